@@ -71,7 +71,7 @@ static void on_bad_list(void *arg, const char *why)
 static bool keeps_list(const struct client *c)
 {
     struct stat st;
-    return strcmp(c->cluster_text, CLIENT_DIR_DEFAULT) == 0 &&
+    return (c->keeps_list || strcmp(c->cluster_text, CLIENT_DIR_DEFAULT) == 0) &&
            lstat(c->cluster.list_file, &st) == 0 && S_ISREG(st.st_mode);
 }
 
@@ -123,6 +123,8 @@ static struct client *make(struct loop *loop, const struct client_options *optio
     c->magic = CLIENT_MAGIC;
     c->loop = loop;
     c->cluster = *cluster;
+    c->keeps_list = options->keeps_list;
+    c->has_one_session = options->has_one_session;
     c->ledger = options->ledger;
     c->cluster_text = xstrdup(options->cluster);
     c->mount = xstrdup(options->mount ? options->mount : "");

@@ -92,7 +92,8 @@ static void finish_open(struct meta_op *op, int status, struct rpc_reply *reply)
         status = decode_session_open_r(reply->body, &r);
     if (status == 0 && (r.session == 0 || r.copies == 0 || r.copies > COPIES_MAX))
         status = -ERR_PROTOCOL;
-    if (status == -ERR_REFUSED) { /* this host was taken out of the cluster */
+    /* This host was taken out of the cluster, or its key allows no further session. */
+    if (status == -ERR_REFUSED || status == -ERR_LOCKED) {
         s->state = SESSION_NONE;
         session_end_for_good(c, status, reply ? reply->detail : "");
         return;
@@ -423,6 +424,10 @@ void session_lost(struct client *c, uint64_t session)
     struct client_session *s = &c->session;
     if (s->state != SESSION_UP || s->id != session)
         return;
+    if (c->has_one_session && !s->over && !c->closing && !c->start) { /* which comes back here */
+        session_end_for_good(c, -ERR_NO_SESSION, "the session has ended");
+        return;
+    }
     s->state = SESSION_NONE;
     s->id = s->leased = 0;
     s->is_returning = false;

@@ -94,10 +94,12 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/copy/local_dirs.c %D%/copy/local_dirs.h \
     %D%/copy/local_file.c \
     %D%/copy/over_quota.c \
+    %D%/copy/patch.c \
     %D%/copy/plan.c %D%/copy/plan.h \
     %D%/copy/put.c \
     %D%/copy/remove.c \
     %D%/copy/report.c %D%/copy/report.h \
+    %D%/copy/resume.c \
     %D%/copy/run.c %D%/copy/run.h \
     %D%/copy/settle.c \
     %D%/copy/shares.c %D%/copy/shares.h \

@@ -26,6 +26,7 @@
 #include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/base/slice.h"
+#include "common/base/span.h"
 #include "common/net/key.h"
 #include "common/net/loop.h"
 #include "common/wire/types.h" /* struct wire_attr; the flags of setattr, open and rename */
@@ -53,13 +54,15 @@ struct client_options {
     const char *mount;    /* the mount point; NULL or "" for tools */
     uint64_t deadline_ms; /* 0 = CLIENT_DEADLINE_MS; likewise for connect_ms */
     unsigned connect_ms;
-    bool no_cache;   /* for tools: take no leases, and always query the leader */
-    bool waits;      /* no write-behind: an acknowledged metadata change is durable */
-    bool no_session; /* for admin tools: only client_leader_call and client_statfs work */
+    bool no_cache;        /* for tools: take no leases, and always query the leader */
+    bool waits;           /* no write-behind: an acknowledged metadata change is durable */
+    bool no_session;      /* for admin tools: only client_leader_call and client_statfs work */
+    bool keeps_list;      /* it updates the directory's list of metaservers, as for /etc/cairn */
+    bool has_one_session; /* when that is lost, all calls fail with -ERR_NO_SESSION */
     /* The limit of unflushed data over all files; 0 = 256 MiB. At this limit, or at 16 MiB of one
      * file, client_write delays its callback. */
     uint64_t write_buffer_bytes;
-    uint64_t read_ahead_bytes; /* limit of prefetched data over all files; 0 = 64 MiB */
+    uint64_t read_ahead_bytes; /* limit of prefetched data over all files; 0 = 64 MiB, 1 = none */
     unsigned cached_inodes;    /* limit of the metadata cache; 0 = 65,536 */
     /* For a mount (succession.h); borrowed; or NULL. If a predecessor has written to it,
      * client_create waits for no server. */
@@ -428,6 +431,16 @@ typedef void client_seek_fn(void *arg, int status, uint64_t offset);
  * hole. -ERR_NO_ADDRESS (ENXIO) at or beyond the end, or if no data follows. */
 void client_seek(struct client_handle *h, uint64_t offset, enum client_seek what,
                  client_seek_fn *done, void *arg);
+
+/* `next`: from the end of the span up to there, the file is known to be a hole. */
+typedef void client_hashes_fn(void *arg, int status, const struct span_hashes *hashes,
+                              uint64_t next);
+/* Has a chunkserver hash the span at `offset`, a multiple of SPAN_BYTES below the file's size. The
+ * piece with the end of the file may include bytes behind it. Earlier writes are flushed first. */
+void client_hashes(struct client_handle *h, uint64_t offset, client_hashes_fn *done, void *arg);
+/* The live inode number in the id of the file's first chunk; 0 if that is a hole. For a clone, it
+ * is the file with which it shares the chunk. */
+uint64_t client_chunk_origin(const struct client_handle *h);
 
 /* ---- locks (docs/internals/coherence.md, "Locks") ----
  * A lock is valid across all mounts, until it is unlocked or the session ends. Then it is *lost*,

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "client/core/load.h"
+#include "common/base/span.h"
 #include "common/ring/ring.h"
 #include "common/ring/shard_table.h"
 
@@ -55,8 +56,7 @@ static bool goes_to_reader(const struct chunk_io *io)
 
 static uint64_t load_bytes(const struct chunk_io *io)
 {
-    bool has_data =
-        io->kind == CHUNK_IO_WRITE || (io->kind == CHUNK_IO_READ && !(io->flags & CHUNK_READ_CRCS));
+    bool has_data = io->kind == CHUNK_IO_WRITE || (io->kind == CHUNK_IO_READ && io->flags == 0);
     return has_data ? io->length : 0;
 }
 
@@ -124,9 +124,11 @@ static void pause_io(struct chunk_io *io, int status)
 
 static int take_crcs(struct chunk_io *io, struct slice crcs)
 {
-    if (crcs.size % sizeof(uint32_t) != 0 || crcs.size / sizeof(uint32_t) > io->length / BLOCK_SIZE)
+    size_t count = crcs.size / sizeof(uint32_t);
+    bool are_hashes = io->flags & CHUNK_READ_HASHES; /* release 0.7 sends the bytes instead */
+    if (!are_hashes && (crcs.size % sizeof(uint32_t) != 0 || count > io->length / BLOCK_SIZE))
         return -ERR_PROTOCOL;
-    if (crcs.size == 0)
+    if (are_hashes ? crcs.size != sizeof(struct span_hashes) : count == 0)
         return 0;
     io->data = buf_create(crcs.size);
     io->data_size = (uint32_t)crcs.size;
@@ -148,7 +150,7 @@ static int take_read(struct chunk_io *io, struct rpc_reply *reply)
         return -ERR_LOST_CHUNK; /* D8: a power cut has taken its end */
     io->version = (struct chunk_version){r.version_epoch, r.version_seq};
     io->chunk_length = r.chunk_length;
-    if (io->flags & CHUNK_READ_CRCS)
+    if (io->flags & (CHUNK_READ_CRCS | CHUNK_READ_HASHES))
         return take_crcs(io, r.crcs);
     struct chunk_id id = chunk_io_stored(io);
     uint32_t bad_block = 0, first_block = chunk_io_offset(io) / BLOCK_SIZE;

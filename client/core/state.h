@@ -250,6 +250,7 @@ struct client {
     struct ledger *ledger; /* core/kept.h; borrowed; or NULL */
     uint64_t deadline_ms;
     bool no_session, no_cache, closing;
+    bool keeps_list, has_one_session;
     uint64_t write_buffer_bytes, read_ahead_bytes; /* limits, for the data path */
     uint8_t copies;                                /* of new files */
     uint32_t shard_count;

@@ -380,7 +380,7 @@ static void begin(struct read *r)
         chunk_misses_try(&r->misses, file_map(f));
     if (r->refreshed) /* what is lost may lie behind it, in what is fetched ahead */
         read_ahead_drop(fd, r->offset, r->end);
-    else if (r->end > r->offset)
+    else if (r->end > r->offset && fd->f->c->read_ahead_bytes > 1)
         (void)read_ahead_note(fd, r->offset, r->end, &until);
     for (uint64_t end = tail_offset(r); at < end;) {
         struct stretch stretch;

@@ -1,6 +1,7 @@
 /* Where data and holes are. What is buffered here is flushed first; then the chunkservers know all:
- * a block has a CRC when it was ever written. */
+ * a block has a CRC when it was ever written. They also make the hashes of a span. */
 #include <stdlib.h>
+#include <string.h>
 
 #include "client/file/data.h"
 #include "common/base/xalloc.h"
@@ -25,6 +26,7 @@ struct seek {
     uint64_t deadline_ms;
     struct chunk_io io;
     client_seek_fn *done;
+    client_hashes_fn *hashed; /* in place of `done` and `what` */
     void *arg;
 };
 
@@ -36,9 +38,18 @@ static void seek_free(struct seek *seek)
     file_drop(f);
 }
 
+static void tell(const struct seek *seek, int status, uint64_t offset)
+{
+    static const struct span_hashes hole;
+    if (seek->hashed)
+        seek->hashed(seek->arg, status, &hole, offset);
+    else
+        seek->done(seek->arg, status, offset);
+}
+
 static void finish(struct seek *seek, int status, uint64_t offset)
 {
-    seek->done(seek->arg, status, offset);
+    tell(seek, status, offset);
     seek_free(seek);
 }
 
@@ -78,6 +89,18 @@ static uint32_t find_block(const struct seek *seek)
     return wants_data ? count : known;
 }
 
+static void finish_hashes(struct seek *seek)
+{
+    struct span_hashes hashes;
+    if (seek->io.data)
+        memcpy(&hashes, seek->io.data->data, sizeof hashes);
+    else
+        span_set_unknown(&hashes);
+    buf_unref(seek->io.data);
+    seek->hashed(seek->arg, 0, &hashes, seek->offset + SPAN_BYTES);
+    seek_free(seek);
+}
+
 static void on_crcs(struct chunk_io *io, int status)
 {
     struct seek *seek = CONTAINER_OF(io, struct seek, io);
@@ -88,6 +111,10 @@ static void on_crcs(struct chunk_io *io, int status)
     }
     if (status != 0) {
         finish(seek, status, 0);
+        return;
+    }
+    if (seek->hashed) {
+        finish_hashes(seek);
         return;
     }
     uint32_t block = find_block(seek);
@@ -108,7 +135,7 @@ static void ask_chunk(struct seek *seek)
     seek->io = (struct chunk_io){
         .c = f->c,
         .kind = CHUNK_IO_READ,
-        .flags = CHUNK_READ_CRCS,
+        .flags = seek->hashed ? CHUNK_READ_HASHES : CHUNK_READ_CRCS,
         .inode = f->inode,
         .id = place.id,
         .layout = place.layout,
@@ -122,7 +149,7 @@ static void ask_chunk(struct seek *seek)
     };
     if (seek->refreshed)
         chunk_misses_try(&seek->misses, file_map(f));
-    if (seek->span < CHUNK_SIZE)
+    if (seek->span < CHUNK_SIZE && !seek->hashed)
         seek->span *= SPAN_GROWTH;
     chunk_io_start(&seek->io);
 }
@@ -136,14 +163,21 @@ static void go_on(struct seek *seek)
         refresh(seek);
         return;
     }
-    if (seek->offset < size && f->attr.blocks >= (size + BLOCK_SIZE - 1) / BLOCK_SIZE) {
+    if (seek->hashed && file_locate(f, seek->offset).exists) {
+        ask_chunk(seek);
+        return;
+    }
+    if (!seek->hashed && seek->offset < size &&
+        f->attr.blocks >= (size + BLOCK_SIZE - 1) / BLOCK_SIZE) {
         finish(seek, 0, wants_data ? seek->offset : size); /* it has no holes */
         return;
     }
     /* No slot: a hole of a whole chunk. */
     while (seek->offset < size && wants_data && !file_locate(f, seek->offset).exists)
         seek->offset += file_locate(f, seek->offset).length;
-    if (seek->offset >= size)
+    if (seek->hashed)
+        finish(seek, 0, seek->offset);
+    else if (seek->offset >= size)
         finish(seek, wants_data ? -ERR_NO_ADDRESS : 0, size);
     else if (!file_locate(f, seek->offset).exists)
         finish(seek, 0, seek->offset);
@@ -167,21 +201,39 @@ static void on_flushed(void *arg, int status)
         go_on(seek);
 }
 
+static void begin(struct client_handle *h, struct seek like)
+{
+    CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
+    struct seek *seek = xmalloc(sizeof *seek);
+    *seek = like;
+    seek->f = file_hold(h->file);
+    seek->abandons = file_data_get(h->file)->abandons;
+    seek->deadline_ms = client_deadline(h->file->c);
+    list_init(&seek->node);
+    file_data_flush(seek->f, FLUSH_CLOSE, seek->deadline_ms, on_flushed, seek);
+}
+
 void client_seek(struct client_handle *h, uint64_t offset, enum client_seek what,
                  client_seek_fn *done, void *arg)
 {
-    CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
-    struct seek *seek = xcalloc(1, sizeof *seek);
-    *seek = (struct seek){.f = file_hold(h->file),
-                          .what = what,
-                          .offset = offset,
-                          .span = SPAN_FIRST,
-                          .abandons = file_data_get(h->file)->abandons,
-                          .deadline_ms = client_deadline(h->file->c),
-                          .done = done,
-                          .arg = arg};
-    list_init(&seek->node);
-    file_data_flush(seek->f, FLUSH_CLOSE, seek->deadline_ms, on_flushed, seek);
+    begin(h, (struct seek){
+                 .what = what, .offset = offset, .span = SPAN_FIRST, .done = done, .arg = arg});
+}
+
+void client_hashes(struct client_handle *h, uint64_t offset, client_hashes_fn *done, void *arg)
+{
+    CHECK(offset % SPAN_BYTES == 0);
+    begin(h, (struct seek){.what = CLIENT_SEEK_DATA,
+                           .offset = offset,
+                           .span = SPAN_BYTES,
+                           .hashed = done,
+                           .arg = arg});
+}
+
+uint64_t client_chunk_origin(const struct client_handle *h)
+{
+    struct chunk_place place = file_locate(h->file, 0);
+    return place.exists ? place.id.inode : 0;
 }
 
 void seek_abandon(struct file_data *fd, int status)
@@ -189,7 +241,7 @@ void seek_abandon(struct file_data *fd, int status)
     while (!list_empty(&fd->seeks)) {
         struct seek *seek = CONTAINER_OF(fd->seeks.next, struct seek, node);
         list_remove(&seek->node);
-        seek->done(seek->arg, status, 0);
+        tell(seek, status, 0);
         seek->abandoned = true; /* freed at the leader's reply, or now */
         if (seek->refreshing)
             continue;

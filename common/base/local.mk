@@ -27,6 +27,7 @@ noinst_LIBRARIES += %D%/libbase.a
     %D%/metrics.h \
     %D%/prng.c %D%/prng.h \
     %D%/retention.c %D%/retention.h \
+    %D%/span.c %D%/span.h \
     %D%/slice.h \
     %D%/stripe.c %D%/stripe.h \
     %D%/tolerance.c %D%/tolerance.h \

@@ -56,7 +56,8 @@ enum client_rights {
     CLIENT_SQUASH_ROOT = 4, /* its root acts as the user `nobody` */
     CLIENT_WATCH = 8, /* ask how the cluster is, and nothing else; with no other but CLIENT_NAMES */
     CLIENT_AS = 16,   /* all its users act as one; only with an export and CLIENT_SQUASH_ROOT */
-    CLIENT_NAMES = 32, /* only with CLIENT_WATCH: it also sees the names and sizes of all files */
+    CLIENT_NAMES = 32,  /* only with CLIENT_WATCH: it also sees the names and sizes of all files */
+    CLIENT_MIRROR = 64, /* a key of a mirror (common/wire/mirror.h) */
 };
 
 enum inode_type { /* the short form of the S_IFMT bits of a mode */
@@ -447,8 +448,8 @@ enum chunk_write_flags {
     CHUNK_WRITE_CLONE = 1u << 4
 };
 /* CRCS: the reply has only CRCs, so a read may cover a whole chunk. They show where the holes
- * are. */
-enum chunk_read_flags { CHUNK_READ_CRCS = 1u << 0 };
+ * are. HASHES: the reply has only the hashes of the range (common/base/span.h). */
+enum chunk_read_flags { CHUNK_READ_CRCS = 1u << 0, CHUNK_READ_HASHES = 1u << 1 };
 /* LOSE marks the blocks of a range as lost. Only a chunkserver sends it. It
  * goes down the chain as a CHAIN_ZERO with the flag CHAIN_ZERO_LOSES. */
 enum chunk_change_kind {
@@ -518,7 +519,7 @@ enum {
     SNAPSHOTS_MAX = 4096, /* in the cluster */
     SNAPSHOT_NAME_MAX = 64,
     SCHEDULE_KEPT_MAX = 1000,
-    SNAPSHOT_UNDO = 2, /* the token of the snapshot that a restore takes first; others are odd */
+    SNAPSHOT_UNDO = 2, /* the token of the snapshot that a restore takes first; a user's is odd */
     UNDO_KEPT_DAYS = 7,
     PUT_BACK_SLOTS = 1024, /* that one snapshot_put_back shares */
     PERMIT_REQUESTS_MAX = 256,

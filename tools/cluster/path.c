@@ -241,10 +241,8 @@ static int find_cluster(const struct arguments *a, unsigned first, const struct 
     return EXIT_GOOD;
 }
 
-int places_parse(const struct arguments *a, unsigned first, struct place **ret_places,
-                 char ret_cluster[CLUSTER_TEXT_MAX])
+static int parse_words(const struct arguments *a, unsigned first, struct place *places)
 {
-    struct place *places = xcalloc(a->word_count, sizeof *places);
     int code = EXIT_GOOD;
     for (unsigned i = first; i < a->word_count && code == EXIT_GOOD; i++) {
         int status = place_parse(a->words[i], &places[i - first]);
@@ -257,8 +255,53 @@ int places_parse(const struct arguments *a, unsigned first, struct place **ret_p
         else if (status != 0)
             code = complain(status, "%s", a->words[i]);
     }
+    return code;
+}
+
+int places_parse(const struct arguments *a, unsigned first, struct place **ret_places,
+                 char ret_cluster[CLUSTER_TEXT_MAX])
+{
+    struct place *places = xcalloc(a->word_count, sizeof *places);
+    int code = parse_words(a, first, places);
     if (code == EXIT_GOOD)
         code = find_cluster(a, first, places, ret_cluster);
+    if (code == EXIT_GOOD)
+        *ret_places = places;
+    else
+        free(places);
+    return code;
+}
+
+/* Two names of one cluster do not count, or a destination within the source would go unseen. */
+static bool are_two_clusters(const char *one, const char *other)
+{
+    struct client_cluster a, b;
+    struct err_text why;
+    return client_cluster_parse(one, &a, &why) == 0 && client_cluster_parse(other, &b, &why) == 0 &&
+           memcmp(&a.key.cluster, &b.key.cluster, sizeof a.key.cluster) != 0;
+}
+
+/* False unless the word is in a cluster that is known without the other words. */
+static bool cluster_of_place(const struct arguments *a, const struct place *place,
+                             char ret_cluster[CLUSTER_TEXT_MAX])
+{
+    (void)snprintf(ret_cluster, CLUSTER_TEXT_MAX, "%s", place->cluster);
+    return place->is_remote && (*ret_cluster || cluster_find(a, ret_cluster));
+}
+
+int places_parse_copy(const struct arguments *a, struct place **ret_places,
+                      char ret_cluster[CLUSTER_TEXT_MAX], char ret_source[CLUSTER_TEXT_MAX])
+{
+    struct place *places = xcalloc(a->word_count, sizeof *places);
+    struct arguments sources = *a;
+    sources.word_count--;
+    int code = parse_words(a, 0, places);
+    bool are_two = code == EXIT_GOOD && cluster_of_place(a, &places[0], ret_source) &&
+                   cluster_of_place(a, &places[sources.word_count], ret_cluster) &&
+                   are_two_clusters(ret_source, ret_cluster);
+    *ret_source = '\0';
+    if (code == EXIT_GOOD)
+        code = find_cluster(are_two ? &sources : a, 0, places, are_two ? ret_source : ret_cluster);
     if (code == EXIT_GOOD)
         *ret_places = places;
     else

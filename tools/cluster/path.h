@@ -37,6 +37,10 @@ int place_follow(struct blocking_client *b, const char *cluster, const char *pat
  * Prints any error, and returns an exit code. */
 int places_parse(const struct arguments *a, unsigned first, struct place **ret_places,
                  char ret_cluster[CLUSTER_TEXT_MAX]);
+/* The same for a copy, whose last word may lie in another cluster than the others. Theirs is then
+ * `ret_source`; else that is "". */
+int places_parse_copy(const struct arguments *a, struct place **ret_places,
+                      char ret_cluster[CLUSTER_TEXT_MAX], char ret_source[CLUSTER_TEXT_MAX]);
 /* Runs `each` on those words, all of which must be in the cluster. Returns the exit code of the
  * last failure. */
 typedef int place_fn(void *arg, struct blocking_client *b, const char *path);

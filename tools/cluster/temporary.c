@@ -63,6 +63,29 @@ void temporary_name(const struct run_id *run, uint32_t serial, char ret_name[TEM
                    run->start, serial);
 }
 
+static uint64_t hash_of(const char *target)
+{
+    uint8_t digest[SHA1_SIZE];
+    uint64_t hash = 0;
+    checksum_sha1(target, strlen(target), digest);
+    for (size_t i = 0; i < sizeof hash; i++)
+        hash = hash << 8 | digest[i];
+    return hash;
+}
+
+void temporary_add_target(char name[TEMPORARY_SIZE], const char *target)
+{
+    size_t size = strlen(name);
+    (void)snprintf(name + size, TEMPORARY_SIZE - size, "-%016" PRIx64, hash_of(target));
+}
+
+bool temporary_is_for(const char *name, const char *target)
+{
+    const char *last = strrchr(name, '-');
+    return temporary_is(name) && strlen(name) < TEMPORARY_SIZE && strlen(last + 1) == 16 &&
+           (!target || strtoull(last + 1, NULL, 16) == hash_of(target));
+}
+
 bool temporary_is(const char *name)
 {
     return strncmp(name, PREFIX, sizeof PREFIX - 1) == 0;

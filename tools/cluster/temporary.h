@@ -2,7 +2,8 @@
  * after a dead one. Pure, but for temporary_self and temporary_is_running.
  *
  * ".cairn-cp-HOST-PID-START-SERIAL": the run that is at work on the file. HOST stands for this boot
- * of this machine (of this container), so there its process can be looked for. */
+ * of this machine (of this container), so there its process can be looked for. A large file
+ * also has "-TARGET", a hash of the name that it is to get. */
 #ifndef CAIRN_TOOLS_CLUSTER_TEMPORARY_H
 #define CAIRN_TOOLS_CLUSTER_TEMPORARY_H
 
@@ -25,6 +26,9 @@ struct run_id temporary_self(void);
 bool temporary_is_running(const struct run_id *run);
 
 void temporary_name(const struct run_id *run, uint32_t serial, char ret_name[TEMPORARY_SIZE]);
+void temporary_add_target(char name[TEMPORARY_SIZE], const char *target);
+/* True if the name has that target; with NULL, any. */
+bool temporary_is_for(const char *name, const char *target);
 /* True for a temporary name or a mark. Neither is part of the tree. */
 bool temporary_is(const char *name);
 /* Whether the run that made the name is over. changed_ns: when the file was touched last. */

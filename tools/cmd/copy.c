@@ -83,28 +83,41 @@ static int take_options(const struct arguments *a, bool mirrors, struct run *run
 
 /* ---- */
 
-static int run_planned(struct copy_plan *p, const char *cluster, bool mirrors)
+static int make_plan(struct copy_plan *p, bool mirrors)
 {
-    int code = connect_copying(cluster, &p->ends.client);
+    const char *other = p->run.source_cluster;
+    p->from = other ? (struct ends){.cluster = other} : p->to;
+    int code = other ? connect_copying(other, &p->from.client) : EXIT_GOOD;
     if (code != EXIT_GOOD)
         return code;
-    p->ends.cluster = cluster;
     code = mirrors ? plan_sync(p) : plan_cp(p);
+    if (other) /* the run needs both clients on one loop */
+        (void)blocking_stop(p->from.client);
+    return code;
+}
+
+static int run_planned(struct copy_plan *p, const char *cluster, bool mirrors)
+{
+    int code = connect_copying(cluster, &p->to.client);
+    if (code != EXIT_GOOD)
+        return code;
+    p->to.cluster = cluster;
+    code = make_plan(p, mirrors);
     if (p->run.count > 0 && (!mirrors || code == EXIT_GOOD)) {
-        int worse = run_copy(p->ends.client, &p->run);
+        int worse = run_copy(p->to.client, &p->run);
         /* If only some sources were bad, the result is partial. */
         code = code != EXIT_GOOD && worse == EXIT_GOOD ? EXIT_PARTIAL
                : worse != EXIT_GOOD                    ? worse
                                                        : code;
     }
     /* Each file that got its name was synced. An error that is left is of one that was given up. */
-    (void)blocking_stop(p->ends.client);
+    (void)blocking_stop(p->to.client);
     return code;
 }
 
 static int run_command(const struct arguments *a, bool mirrors)
 {
-    char cluster[CLUSTER_TEXT_MAX] = "";
+    char cluster[CLUSTER_TEXT_MAX] = "", source[CLUSTER_TEXT_MAX] = "";
     struct copy_plan p = {.a = a,
                           .recursive = mirrors || option_given(a, "recursive"),
                           .run = {.stream_from = -1, .stream_to = -1}};
@@ -113,7 +126,8 @@ static int run_command(const struct arguments *a, bool mirrors)
     if (code == EXIT_GOOD)
         code = take_options(a, mirrors, &p.run);
     if (code == EXIT_GOOD)
-        code = places_parse(a, 0, &p.places, cluster);
+        code = places_parse_copy(a, &p.places, cluster, source);
+    p.run.source_cluster = *source ? source : NULL;
     for (unsigned i = 0; i < a->word_count && code == EXIT_GOOD; i++)
         is_remote |= p.places[i].is_remote;
     if (code == EXIT_GOOD && !is_remote)
@@ -159,7 +173,8 @@ const struct command command_cp = {
     .name = "cp",
     .run = run_cp,
     .usage = "[-r] [OPTIONS] FROM... TO",
-    .summary = "copy into, out of or within the cluster, bypassing the mount; rerun to resume",
+    .summary =
+        "copy into, out of, within or between clusters, bypassing the mount; rerun to resume",
     .examples = "cairn cp -r ./data cairn:/proj/\n"
                 "cairn cp /mnt/cairn/big ./big\n"
                 "pg_dump db | cairn cp - cairn:/backup/db.sql\n",

@@ -268,6 +268,7 @@ static const struct side_ops ops = {
     .xattrs = cluster_xattrs,
     .set_xattr = cluster_set_xattr,
     .open = cluster_open,
+    .edit = cluster_edit,
     .create = cluster_create,
     .put = cluster_put,
     .look_again = cluster_look_again,
@@ -275,6 +276,9 @@ static const struct side_ops ops = {
     .write = cluster_write,
     .clone = cluster_clone,
     .next_data = cluster_next_data,
+    .hashes = cluster_hashes,
+    .resize = cluster_resize,
+    .punch = cluster_punch,
     .reserve = cluster_reserve,
     .room = cluster_room,
     .finish = cluster_finish,
@@ -289,9 +293,74 @@ void side_cluster_init(struct side *side, struct tasks *tasks, struct client *cl
     list_init(&side->open_dirs);
 }
 
+static void on_ready(void *arg, int status, struct client *client, const char *why)
+{
+    struct answer *a = arg;
+    a->client = client;
+    answer_give(a, status ? err_set((enum err) - status, a->why, "%s", why) : 0);
+}
+
+int side_cluster_connect(struct side *side, const struct side *like,
+                         const struct client_options *options, struct err_text *why)
+{
+    struct answer a = answer_new(like);
+    a.why = why;
+    client_create(client_loop(like->client), options, on_ready, &a);
+    int status = answer_wait(like, &a);
+    if (status == 0)
+        side_cluster_init(side, like->tasks, a.client, like->who);
+    return status;
+}
+
+void side_cluster_disconnect(struct side *side)
+{
+    if (!side->client)
+        return;
+    struct answer a = answer_new(side);
+    client_close(side->client, answer_on_done, &a);
+    (void)answer_wait(side, &a);
+    side->client = NULL;
+}
+
 struct dir *side_cluster_top(struct side *side, const char *path, uint64_t inode)
 {
     struct dir *d = dir_new(side, NULL, path);
     d->inode = inode;
     return d;
+}
+
+int side_cluster_move(struct dir *d, const char *name, struct dir *to, const char *new_name)
+{
+    struct answer a = answer_new(d->side);
+    client_rename(d->side->client, d->side->who, d->inode, slice_str(name), to->inode,
+                  slice_str(new_name), RENAME_FLAG_NOREPLACE, answer_on_attr, &a);
+    return answer_wait(d->side, &a);
+}
+
+static void on_reply(void *arg, int status, uint16_t code, struct slice body, const char *detail)
+{
+    struct answer *a = arg;
+    (void)code, (void)detail;
+    if (status == 0 && a->text)
+        bytes_append(a->text, body.data, body.size);
+    answer_give(a, status);
+}
+
+int side_cluster_call(struct side *side, struct wire_message message, struct bytes *out)
+{
+    struct answer a = answer_new(side);
+    struct bytes body = {0};
+    a.text = out;
+    message_encode(&body, message);
+    client_leader_call(side->client, message.code, bytes_slice(&body), on_reply, &a);
+    bytes_release(&body);
+    return answer_wait(side, &a);
+}
+
+struct client_usage side_cluster_usage(struct side *side, uint64_t inode)
+{
+    struct answer a = answer_new(side);
+    struct client_usage usage;
+    client_usage(side->client, side->who, inode, &usage, answer_on_done, &a);
+    return answer_wait(side, &a) == 0 ? usage : (struct client_usage){.bytes = 0};
 }

@@ -22,6 +22,9 @@ struct answer {
     bool is_root;
     uint64_t cookie, offset;
     bool is_end;
+    struct span_hashes *hashes;
+    struct client *client;
+    struct err_text *why;
 };
 
 struct answer answer_new(const struct side *side);
@@ -37,6 +40,12 @@ void cluster_entry(const struct wire_attr *attr, struct entry *ret_entry);
 /* ---- cluster_file.c: members of struct side_ops ---- */
 int cluster_open(struct dir *d, const char *name, const struct entry *entry,
                  struct side_file **ret_file, struct entry *ret_now);
+int cluster_edit(struct dir *d, const char *name, const struct entry *entry,
+                 struct side_file **ret_file, struct entry *ret_now);
+int cluster_hashes(struct side_file *f, uint64_t offset, struct span_hashes *ret_hashes,
+                   uint64_t *ret_next);
+int cluster_resize(struct side_file *f, uint64_t size);
+int cluster_punch(struct side_file *f, uint64_t offset, size_t size);
 int cluster_create(struct dir *d, const char *name, uint8_t layout, struct side_file **ret_file,
                    struct entry *ret_made);
 int cluster_put(struct dir *d, const char *name, const struct entry *old, const struct entry *like,

@@ -55,6 +55,20 @@ int cluster_open(struct dir *d, const char *name, const struct entry *entry,
     return 0;
 }
 
+int cluster_edit(struct dir *d, const char *name, const struct entry *entry,
+                 struct side_file **ret_file, struct entry *ret_now)
+{
+    (void)name;
+    struct client_opened opened;
+    int status = open_inode(d->side, entry->inode, OPEN_READ | OPEN_WRITE, &opened);
+    if (status != 0)
+        return status;
+    *ret_file = file_new(d, &opened);
+    *ret_now = (*ret_file)->opened;
+    (*ret_file)->end = ret_now->size;
+    return 0;
+}
+
 static void on_copies(void *arg, int status, const struct wire_attr *attr, const char *detail)
 {
     (void)attr, (void)detail;
@@ -227,7 +241,34 @@ int cluster_next_data(struct side_file *f, uint64_t offset, uint64_t size, uint6
     return status == -ERR_NO_ADDRESS ? 0 : status;
 }
 
-static int extend(struct side_file *f, uint64_t size)
+static void on_hashes(void *arg, int status, const struct span_hashes *hashes, uint64_t next)
+{
+    struct answer *a = arg;
+    if (status == 0)
+        *a->hashes = *hashes;
+    a->offset = next;
+    answer_give(a, status);
+}
+
+int cluster_hashes(struct side_file *f, uint64_t offset, struct span_hashes *ret_hashes,
+                   uint64_t *ret_next)
+{
+    struct answer a = answer_new(f->side);
+    a.hashes = ret_hashes;
+    client_hashes(f->handle, offset, on_hashes, &a);
+    int status = answer_wait(f->side, &a);
+    *ret_next = a.offset;
+    return status;
+}
+
+int cluster_punch(struct side_file *f, uint64_t offset, size_t size)
+{
+    struct answer a = answer_new(f->side);
+    client_fallocate(f->handle, f->side->who, CLIENT_PUNCH_HOLE, offset, size, answer_on_done, &a);
+    return answer_wait(f->side, &a);
+}
+
+int cluster_resize(struct side_file *f, uint64_t size)
 {
     struct answer a = answer_new(f->side);
     client_truncate(f->handle, f->side->who, size, answer_on_attr, &a);
@@ -240,7 +281,7 @@ static int extend(struct side_file *f, uint64_t size)
  * quota's last bytes, and none would complete. */
 int cluster_reserve(struct side_file *f, uint64_t size)
 {
-    return f->has_quota && size > RESERVED_MIN && size > f->end ? extend(f, size) : 0;
+    return f->has_quota && size > RESERVED_MIN && size > f->end ? cluster_resize(f, size) : 0;
 }
 
 static void on_statfs(void *arg, int status, const struct client_statfs *statfs)
@@ -266,7 +307,7 @@ int cluster_room(struct dir *d, struct side_room *ret_room)
 int cluster_finish(struct side_file *f, uint64_t size)
 {
     const struct side *side = f->side;
-    int status = f->end < size ? extend(f, size) : 0; /* it ends in a hole */
+    int status = f->end < size ? cluster_resize(f, size) : 0; /* it ends in a hole */
     if (status != 0)
         return status;
     struct answer a = answer_new(side);

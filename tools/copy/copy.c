@@ -36,6 +36,7 @@ void copy_init(struct bulk_copy *c, struct tasks *tasks, const struct copy_optio
     list_init(&c->over_quota);
     task_line_init(&c->room);
     task_line_init(&c->settled);
+    task_line_init(&c->window.line);
     map_init(&c->groups, random_u64());
     map_init(&c->claims, random_u64());
     map_init(&c->met, random_u64());
@@ -156,10 +157,12 @@ static int begin_top(struct bulk_copy *c, const struct copy_top *top, struct pai
     if (top->mark) { /* by it a repeated command finds the half-copied directory */
         j->mark = xstrdup(top->mark);
     }
-    if (top->from)
-        copy_meet(c, p, j);
-    else
+    if (!top->from) {
         job_add(c, j);
+        return 0;
+    }
+    resume_look(c, p, j);
+    copy_meet(c, p, j);
     return 0;
 }
 

@@ -18,6 +18,7 @@
 enum {
     COPY_AT_ONCE = 256, /* files; 1,024 were no faster */
     COPY_AT_ONCE_MAX = 1024,
+    RESUME_BYTES_MIN = 64 << 20, /* an interrupted copy of a smaller file begins again */
 };
 
 struct copy_options {
@@ -59,6 +60,7 @@ struct pair {
     char *mark;                  /* a file in it that says it is not complete; NULL = none */
     struct copy_job *successor;  /* of a removal: the job that takes the name afterwards */
     struct quota_budget *budget; /* over_quota.c; NULL = not known */
+    struct names leftovers;      /* resume.c; the name of a taken one is "" */
     bool is_top;                 /* no directory of the copy itself: only holds its names */
     bool is_new, has_failed, is_changed;
     bool is_unopened;  /* opening it has failed, so it gets no attributes at its end */
@@ -128,6 +130,11 @@ struct bulk_copy {
     uint64_t harmless_failures;
     bool source_failed; /* what could not be read is not missing */
 
+    struct window { /* bounds the bytes that patch.c has asked for and not received yet */
+        uint64_t limit, flying;
+        uint64_t moved, since_ms; /* since the limit was last measured */
+        struct task_line line;
+    } window;
     uint64_t paced_us; /* when the rate limit allows the next bytes */
     struct list full;  /* jobs that found no space; retried at the end */
     unsigned full_count;
@@ -223,6 +230,7 @@ struct new_file {
     char temporary[TEMPORARY_SIZE]; /* or "" */
     struct side_file *file;
     struct entry made;
+    bool is_resumable, is_resumed;
     bool replaces; /* a file that has its name by then */
 };
 /* Creates the file. `old`: the entry that it will replace. `size`: an upper bound of its size. */
@@ -253,6 +261,45 @@ int copy_compare(struct bulk_copy *c, struct side_file *one, struct side_file *o
                  uint64_t size);
 /* Counts `bytes` against the rate limit, and sleeps as long as the limit requires. */
 void copy_pace(struct bulk_copy *c, uint64_t bytes);
+
+/* ---- patch.c ---- */
+/* Two open files that are to become equal. `to` must have the size already. */
+struct patch {
+    struct bulk_copy *c;
+    struct side_file *from, *to;
+    uint64_t size;
+    bool is_dense;      /* the source seems to have no holes */
+    bool is_empty;      /* `to` is one hole */
+    bool minds_holes;   /* holes and written zeros count as different */
+    bool only_compares; /* nothing is written; COPY_DIFFERS if the bytes differ */
+    uint64_t reached;   /* result: the range is done up to here */
+    uint64_t synced_ms;
+};
+/* Makes the bytes from `at`, a multiple of CHUNK_SIZE, up to `end` equal. Only the pieces whose
+ * hashes differ are sent. from->is_unread says whether an error is the source's. */
+int patch_range(struct patch *p, uint64_t at, uint64_t end);
+/* True if one of the blocks is all zeros. */
+bool patch_has_zeros(const uint8_t *data, size_t size);
+/* Reads 1 to SIDE_PIECE bytes into a new buffer, within the window and the rate limit. */
+int patch_read(struct bulk_copy *c, struct side_file *from, uint64_t at, size_t size,
+               struct buf **ret_block);
+
+/* ---- resume.c ---- */
+/* True if an interrupted copy of this source is worth keeping. */
+bool resume_suits(const struct side *from, const struct side *to, const struct entry *source);
+/* Keeps a dead run's temporary file in `p`, if it is for one of the sources. Else returns false. */
+bool resume_note(struct pair *p, const struct listed *left, const struct names *sources);
+/* The same for a name of the command line, whose directory is not listed otherwise. */
+void resume_look(struct bulk_copy *c, struct pair *p, const struct copy_job *j);
+/* Opens the job's leftover as `n`, which has its temporary name. False if there is none. */
+bool resume_take(struct copy_job *j, struct new_file *n);
+/* As copy_data, for such a file. */
+int resume_fill(struct bulk_copy *c, struct side_file *from, struct side_file *to,
+                const struct entry *entry);
+/* Closes and keeps a file that has failed with `status`, if a later try may succeed. */
+bool resume_keep(struct copy_job *j, struct new_file *n, int status);
+/* Removes the leftovers that a complete directory has not needed. */
+void resume_end(struct bulk_copy *c, struct pair *p);
 
 /* ---- attributes.c ---- */
 /* Says once in a run that a copy has another owner than its source. */

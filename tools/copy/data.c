@@ -12,6 +12,7 @@ enum {
     STRETCHES_AT_ONCE = 8,
     PACE_AHEAD_US = 100000, /* allowed lead over the limit; saves a sleep per piece */
     PACE_LOOK_MS = 200,     /* longest sleep, so that a signal is noticed */
+    COMMIT_MS = 30000,      /* a killed copy of a large file is resumed from its last commit */
 };
 
 /* ---- the limit ---- */
@@ -37,6 +38,7 @@ struct span {
     struct bulk_copy *c;
     struct side_file *from, *to;
     uint64_t size, next; /* where the next stretch begins */
+    uint64_t committed_ms;
     bool has_holes;
     int status;
     unsigned running;
@@ -89,7 +91,10 @@ static int copy_piece(struct span *s, uint64_t at, size_t size)
         s->c->counts.bytes_done += size;
         copy_pace(s->c, size);
     }
-    return status;
+    if (status != 0 || loop_now_ms() < s->committed_ms + COMMIT_MS)
+        return status;
+    s->committed_ms = loop_now_ms();
+    return s->to->side->ops->finish(s->to, 0);
 }
 
 /* A hole reaches up to `data`: no task needs to ask again in each stretch of it. */
@@ -171,6 +176,7 @@ int copy_data(struct bulk_copy *c, struct side_file *from, struct side_file *to,
                      .to = to,
                      .size = entry->size,
                      .next = cloned,
+                     .committed_ms = loop_now_ms(),
                      .has_holes = entry->stored < entry->size,
                      .owner = task_self(c->tasks)};
     uint64_t stretches = (entry->size - cloned + CHUNK_SIZE - 1) / CHUNK_SIZE;

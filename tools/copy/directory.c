@@ -243,9 +243,10 @@ static void only_there(struct bulk_copy *c, struct pair *p, const struct listed 
         remove_later(c, p, one, NULL);
 }
 
-/* Drops temporary names and marks from the listing. At the target it also removes the temporary
- * names of dead runs. `sync` removes all marks, too, because it completes the directory. */
-static void take_temporaries_off(struct bulk_copy *c, struct pair *p, bool is_target,
+/* Drops temporary names and marks from the listing. At the target, which has `sources`, it also
+ * removes the temporary names of dead runs that cannot be resumed. `sync` removes all marks, too,
+ * because it completes the directory. */
+static void take_temporaries_off(struct bulk_copy *c, struct pair *p, const struct names *sources,
                                  struct names *n)
 {
     struct dir *d = p->to;
@@ -260,7 +261,7 @@ static void take_temporaries_off(struct bulk_copy *c, struct pair *p, bool is_ta
         bool is_left = (c->options.mirrors && temporary_is_mark(one->name)) ||
                        temporary_is_left(one->name, &c->run, temporary_is_running,
                                          one->entry.ctime_ns, now_ns);
-        if (is_target && !c->options.dry_run && is_left &&
+        if (sources && !c->options.dry_run && is_left && !resume_note(p, one, sources) &&
             d->side->ops->remove(d, one->name, S_ISDIR(one->entry.mode)) == 0)
             p->is_changed = true;
         free(one->name);
@@ -318,8 +319,8 @@ static void go_through(struct bulk_copy *c, struct pair *p)
         p->has_failed = true;
         copy_fail(c, p->to, NULL, status);
     } else if (p->from) {
-        take_temporaries_off(c, p, false, &from);
-        take_temporaries_off(c, p, true, &to);
+        take_temporaries_off(c, p, NULL, &from);
+        take_temporaries_off(c, p, &from, &to);
         c->target_count += to.count;
         compare(c, p, &from, &to);
     } else {

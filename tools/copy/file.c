@@ -10,7 +10,8 @@ enum {
     FULL_MAX = 1000, /* the run stops when so many files have found no space */
     /* Large files have no name in a cluster until they are complete, so a killed run leaves no
      * partial file. A client that always has such a file open cannot tell a new leader what it has
-     * open, so small ones, many at a time, have temporary names. */
+     * open, so small ones, many at a time, have temporary names. So do those that can be resumed.
+     */
     NAMED_MAX = 8 << 20,
 };
 
@@ -140,11 +141,11 @@ static int keep_old(struct bulk_copy *c, const struct copy_job *j, struct slice 
 
 /* From an open file to a complete one under a temporary name. */
 static int fill(struct bulk_copy *c, struct side_file *from, struct node *from_node,
-                struct node *to)
+                struct node *to, bool is_resumed)
 {
     const struct entry *now = &from_node->entry;
     const struct side_ops *ops = to->file->side->ops;
-    int status = copy_data(c, from, to->file, now);
+    int status = (is_resumed ? resume_fill : copy_data)(c, from, to->file, now);
     if (status == 0)
         status = copy_check_unchanged(from_node);
     if (status == 0)
@@ -157,6 +158,15 @@ static int fill(struct bulk_copy *c, struct side_file *from, struct node *from_n
     return status;
 }
 
+static int create(struct new_file *n, const struct entry *old)
+{
+    int status = n->to->side->ops->create(n->to, n->temporary, S_ISREG(old->mode) ? old->layout : 0,
+                                          &n->file, &n->made);
+    if (status == -ERR_IO && *n->temporary) /* a lost session: the file may exist */
+        copy_discard(n->to, n->temporary, status);
+    return status;
+}
+
 int new_file_begin(struct bulk_copy *c, struct dir *to, const struct entry *old, uint64_t size,
                    struct new_file *n)
 {
@@ -164,11 +174,17 @@ int new_file_begin(struct bulk_copy *c, struct dir *to, const struct entry *old,
     *n = (struct new_file){.to = to, .replaces = !c->options.ignore_existing};
     if (!is_nameless)
         copy_temporary(c, n->temporary);
-    int status = to->side->ops->create(to, n->temporary, S_ISREG(old->mode) ? old->layout : 0,
-                                       &n->file, &n->made);
-    if (status == -ERR_IO && !is_nameless) /* a lost session: the file may exist */
-        copy_discard(to, n->temporary, status);
-    return status;
+    return create(n, old);
+}
+
+static int begin_resumable(struct bulk_copy *c, struct copy_job *j, struct new_file *n)
+{
+    *n = (struct new_file){
+        .to = j->in->to, .replaces = !c->options.ignore_existing, .is_resumable = true};
+    copy_temporary(c, n->temporary);
+    temporary_add_target(n->temporary, j->target);
+    n->is_resumed = resume_take(j, n);
+    return n->is_resumed ? 0 : create(n, &j->to);
 }
 
 int new_file_end(struct new_file *n, const char *name, int status)
@@ -210,15 +226,19 @@ static int copy_once(struct bulk_copy *c, struct copy_job *j, struct entry *ret_
         close_source(j, from, status);
         return status;
     }
-    status = new_file_begin(c, to, &j->to, from_node.entry.size, &n);
+    status = resume_suits(from->side, to->side, &from_node.entry)
+                 ? begin_resumable(c, j, &n)
+                 : new_file_begin(c, to, &j->to, from_node.entry.size, &n);
     if (status != 0) {
         from->side->ops->close(from);
         return status;
     }
     struct node to_node = {.dir = to, .name = n.temporary, .file = n.file, .entry = n.made};
-    status = fill(c, from, &from_node, &to_node);
+    status = fill(c, from, &from_node, &to_node, n.is_resumed);
     close_source(j, from, status);
     *ret_made = to_node.entry;
+    if (n.is_resumable && resume_keep(j, &n, status))
+        return status;
     if (status != 0 || !to->side->is_settling) {
         status = new_file_end(&n, j->target, status);
         if (status == 0)

@@ -128,6 +128,7 @@ void pair_leave(struct bulk_copy *c, struct pair *p)
 {
     while (p && --p->pending == 0) { /* no recursion: a tree may be deep */
         struct pair *parent = p->parent;
+        resume_end(c, p);
         if (p->is_top || p->is_unopened || !p->to)
             ; /* nothing was done to it */
         else if (p->from)

@@ -14,6 +14,12 @@ void local_entry(const struct stat *st, struct entry *ret_entry);
 /* ---- local_file.c: members of struct side_ops ---- */
 int local_open(struct dir *d, const char *name, const struct entry *entry,
                struct side_file **ret_file, struct entry *ret_now);
+int local_edit(struct dir *d, const char *name, const struct entry *entry,
+               struct side_file **ret_file, struct entry *ret_now);
+int local_hashes(struct side_file *f, uint64_t offset, struct span_hashes *ret_hashes,
+                 uint64_t *ret_next);
+int local_resize(struct side_file *f, uint64_t size);
+int local_punch(struct side_file *f, uint64_t offset, size_t size);
 int local_create(struct dir *d, const char *name, uint8_t layout, struct side_file **ret_file,
                  struct entry *ret_made);
 int local_look_again(struct side_file *f, struct entry *ret_now);

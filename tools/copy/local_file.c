@@ -4,9 +4,11 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "tools/copy/local.h"
 #include "tools/copy/local_dirs.h"
 
@@ -39,6 +41,22 @@ int local_open(struct dir *d, const char *name, const struct entry *entry,
         return 0;
     local_close(*ret_file); /* it was a file when the directory was listed */
     return -ERR_INVALID;
+}
+
+int local_edit(struct dir *d, const char *name, const struct entry *entry,
+               struct side_file **ret_file, struct entry *ret_now)
+{
+    int at = local_fd(d);
+    int fd =
+        at < 0 ? at : openat(at, name, O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+    if (fd < 0)
+        return at < 0 ? at : err_from_errno(errno);
+    *ret_file = file_new(d->side, fd, ret_now);
+    (*ret_file)->end = ret_now->size;
+    if (ret_now->inode == entry->inode && ret_now->device == entry->device)
+        return 0;
+    local_close(*ret_file);
+    return -ERR_STALE_HANDLE;
 }
 
 int local_create(struct dir *d, const char *name, uint8_t layout, struct side_file **ret_file,
@@ -145,6 +163,54 @@ int local_next_data(struct side_file *f, uint64_t offset, uint64_t size, uint64_
     if (end > begin && (uint64_t)end < size)
         *ret_end = (uint64_t)end;
     return 0;
+}
+
+struct hashing {
+    struct transfer read;
+    struct span_hashes *hashes;
+};
+
+static int hash_span(void *arg)
+{
+    struct hashing *h = arg;
+    int status = read_piece(&h->read);
+    span_hash(h->read.data, NULL, (uint32_t)((h->read.moved + BLOCK_SIZE - 1) / BLOCK_SIZE),
+              h->hashes);
+    return status;
+}
+
+int local_hashes(struct side_file *f, uint64_t offset, struct span_hashes *ret_hashes,
+                 uint64_t *ret_next)
+{
+    uint64_t end;
+    int status = local_next_data(f, offset, UINT64_MAX, ret_next, &end);
+    *ret_hashes = (struct span_hashes){0};
+    if (status != 0 || *ret_next >= offset + SPAN_BYTES)
+        return status;
+    struct hashing h = {
+        {.fd = f->fd, .data = xcalloc(1, SPAN_BYTES), .size = SPAN_BYTES, .offset = offset},
+        ret_hashes};
+    status = task_block(f->side->tasks, hash_span, &h);
+    free(h.read.data);
+    *ret_next = offset + SPAN_BYTES;
+    return status;
+}
+
+int local_resize(struct side_file *f, uint64_t size)
+{
+    f->end = size;
+    return local_status(ftruncate(f->fd, (off_t)size));
+}
+
+int local_punch(struct side_file *f, uint64_t offset, size_t size)
+{
+    if (fallocate(f->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)offset, (off_t)size) ==
+        0)
+        return 0;
+    size = size < f->end - offset ? size : (size_t)(f->end - offset);
+    struct buf *zeros = buf_create(size);
+    memset(zeros->data, 0, size);
+    return local_write(f, offset, zeros, size);
 }
 
 int local_finish(struct side_file *f, uint64_t size)

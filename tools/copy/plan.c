@@ -11,6 +11,12 @@
 
 #include "common/base/banned.h"
 
+static int find_overlap(const struct copy_plan *p, const struct run_top *top, bool *ret_overlaps)
+{
+    *ret_overlaps = false;
+    return p->run.source_cluster ? 0 : ends_overlap(&p->to, &top->from, &top->to, ret_overlaps);
+}
+
 /* ---- pipes and devices ---- */
 
 static bool is_stream(const char *word, const struct end *end)
@@ -97,11 +103,11 @@ static int find_mark(struct copy_plan *p, const struct run_top *top, const struc
     char identity[PATH_MAX + 64];
     struct end mark;
     *ret_unfinished = false;
-    ends_identity(&p->ends, &top->from, identity);
+    ends_identity(&p->from, &top->from, identity);
     temporary_mark(identity, ret_mark);
     if (!S_ISDIR(to->mode) || !may_be_unfinished(&top->from, to))
         return 0;
-    int status = ends_below(&p->ends, to, ret_mark, &mark);
+    int status = ends_below(&p->to, to, ret_mark, &mark);
     *ret_unfinished = status == 0 && mark.mode != 0;
     return status;
 }
@@ -113,13 +119,13 @@ static int find_inside(struct copy_plan *p, unsigned i, const struct end *to, st
     const char *name;
     if (place_is_dots(p->a->words[i]) || place_split(p->places[i].path, dir, &name) != 0)
         return 0; /* it has no name: what is in it comes right into the directory */
-    return ends_below(&p->ends, to, name, &top->to);
+    return ends_below(&p->to, to, name, &top->to);
 }
 
 static int find_source(struct copy_plan *p, unsigned i, const struct end *to, struct run_top *top)
 {
     bool is_inside = S_ISDIR(to->mode), is_unfinished = false;
-    int status = ends_find(&p->ends, p->a->words[i], &p->places[i], !p->recursive, &top->from);
+    int status = ends_find(&p->from, p->a->words[i], &p->places[i], !p->recursive, &top->from);
     if (status == 0 && top->from.mode == 0)
         status = -ERR_NO_ENTRY;
     top->to = *to;
@@ -141,7 +147,7 @@ static int add_source(struct copy_plan *p, unsigned i, const struct end *to)
     if (status == 0 && S_ISDIR(top->from.mode) && !p->recursive)
         return complain_text(EXIT_USAGE, "%s is a directory\n  try: cairn cp -r", word);
     if (status == 0 && S_ISDIR(top->from.mode))
-        status = ends_overlap(&p->ends, &top->from, &top->to, &overlaps);
+        status = find_overlap(p, top, &overlaps);
     if (status != 0)
         return complain(status, "%s", word);
     if (overlaps)
@@ -176,9 +182,9 @@ int plan_cp(struct copy_plan *p)
     const char *target = p->a->words[last];
     struct end first = {0}, to = {0};
     if (strcmp(p->a->words[0], "-") != 0) /* what is wrong with it is said below */
-        (void)ends_find(&p->ends, p->a->words[0], p->places, !p->recursive, &first);
+        (void)ends_find(&p->from, p->a->words[0], p->places, !p->recursive, &first);
     int status =
-        strcmp(target, "-") == 0 ? 0 : ends_find(&p->ends, target, &p->places[last], true, &to);
+        strcmp(target, "-") == 0 ? 0 : ends_find(&p->to, target, &p->places[last], true, &to);
     if (status != 0 && status != -ERR_NO_ENTRY)
         return complain(status, "%s", target);
     if (is_stream(target, &to))
@@ -204,20 +210,20 @@ int plan_sync(struct copy_plan *p)
     struct run_top *top = &p->run.tops[0];
     const char *from = p->a->words[0], *to = p->a->words[1];
     bool overlaps = false, is_empty = false;
-    int status = ends_find(&p->ends, from, &p->places[0], true, &top->from);
+    int status = ends_find(&p->from, from, &p->places[0], true, &top->from);
     if (status == 0 && top->from.mode == 0)
         status = -ERR_NO_ENTRY;
     if (status != 0)
         return complain(status, "%s", from);
-    status = ends_find(&p->ends, to, &p->places[1], true, &top->to);
+    status = ends_find(&p->to, to, &p->places[1], true, &top->to);
     if (status != 0)
         return complain(status, "%s", to);
     if (top->to.mode != 0 && S_ISDIR(top->to.mode) != S_ISDIR(top->from.mode))
         return complain_text(EXIT_REFUSED, "one of %s and %s is a directory, the other is not",
                              from, to);
-    status = ends_overlap(&p->ends, &top->from, &top->to, &overlaps);
+    status = find_overlap(p, top, &overlaps);
     if (status == 0 && S_ISDIR(top->from.mode))
-        status = ends_is_empty(&p->ends, &top->from, &is_empty);
+        status = ends_is_empty(&p->from, &top->from, &is_empty);
     if (status != 0)
         return complain(status, "%s", from);
     if (overlaps)

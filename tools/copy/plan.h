@@ -7,8 +7,8 @@
 struct copy_plan {
     const struct arguments *a;
     struct place *places; /* of its words */
-    struct ends ends;
-    struct run run; /* tops has room for all words */
+    struct ends from, to; /* the same, unless the copy is between two clusters */
+    struct run run;       /* tops has room for all words */
     bool recursive;
 };
 

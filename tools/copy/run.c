@@ -45,6 +45,18 @@ static void catch_signal(int number)
         (void)sigaction(number, &action, NULL);
 }
 
+void run_catch_signals(void)
+{
+    catch_signal(SIGINT);
+    catch_signal(SIGTERM);
+    catch_signal(SIGHUP);
+}
+
+bool run_is_interrupted(void)
+{
+    return ended_by != 0;
+}
+
 /* ---- on the loop ---- */
 
 struct running {
@@ -52,7 +64,7 @@ struct running {
     struct blocking_call *call;
     struct client *client;
     struct tasks *tasks;
-    struct side local, cluster;
+    struct side local, cluster, source; /* the last only between two clusters */
     struct bulk_copy copy;
     struct loop_timer tick;
     struct report_rate rate;
@@ -100,11 +112,12 @@ static void end(void *arg)
     blocking_done(r->call, r->status);
 }
 
-static int open_end(struct running *r, const struct end *end, struct dir **ret_dir)
+static int open_end(struct running *r, struct side *cluster, const struct end *end,
+                    struct dir **ret_dir)
 {
     if (!end->is_remote)
         return side_local_top(&r->local, end->dir, ret_dir);
-    *ret_dir = side_cluster_top(&r->cluster, end->dir, end->inode);
+    *ret_dir = side_cluster_top(cluster, end->dir, end->inode);
     return 0;
 }
 
@@ -115,9 +128,10 @@ static int copy_tops(struct running *r, struct copy_top *tops)
     for (size_t i = 0; i < run->count && status == 0; i++) {
         const struct run_top *top = &run->tops[i];
         if (run->stream_from < 0 && !run->removes)
-            status = open_end(r, &top->from, &tops[i].from);
+            status = open_end(r, run->source_cluster ? &r->source : &r->cluster, &top->from,
+                              &tops[i].from);
         if (status == 0 && run->stream_to < 0)
-            status = open_end(r, &top->to, &tops[i].to);
+            status = open_end(r, &r->cluster, &top->to, &tops[i].to);
         tops[i].name = top->from.name;
         tops[i].target = top->to.name;
         tops[i].mode = run->removes ? top->to.mode : top->from.mode;
@@ -136,7 +150,12 @@ static void main_task(void *arg)
 {
     struct running *r = arg;
     struct copy_top *tops = xcalloc(r->run->count, sizeof *tops);
-    r->status = copy_tops(r, tops);
+    const char *other = r->run->source_cluster;
+    r->status = other ? side_cluster_connect(&r->source, &r->cluster,
+                                             &(struct client_options){.cluster = other}, &r->why)
+                      : 0;
+    if (r->status == 0)
+        r->status = copy_tops(r, tops);
     for (size_t i = 0; i < r->run->count; i++) {
         if (tops[i].from)
             dir_drop(tops[i].from);
@@ -144,6 +163,7 @@ static void main_task(void *arg)
             dir_drop(tops[i].to);
     }
     free(tops);
+    side_cluster_disconnect(&r->source);
     loop_post(client_loop(r->client), end, r);
 }
 
@@ -252,9 +272,7 @@ int run_copy(struct blocking_client *b, const struct run *run)
     struct running *r = xcalloc(1, sizeof *r);
     r->run = run;
     r->is_terminal = isatty(STDERR_FILENO);
-    catch_signal(SIGINT);
-    catch_signal(SIGTERM);
-    catch_signal(SIGHUP);
+    run_catch_signals();
     (void)blocking_run(b, start, r);
     bool has_run = r->call != NULL;
     int code = has_run ? tell(r) : complain_text(EXIT_ERROR, "%s", r->why.text);

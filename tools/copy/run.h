@@ -15,6 +15,7 @@ struct run {
     struct copy_options options;
     struct run_top *tops;
     size_t count;
+    const char *source_cluster; /* if it is not that of the destination; else NULL */
     int stream_from, stream_to; /* descriptors; -1 = none */
     bool removes;               /* `cairn rm`: remove each top's `to`; there is no source */
     bool is_json;
@@ -24,8 +25,11 @@ struct run {
  * any copy, and returns the exit code. run_copy checks again when the cluster's size is known. */
 int run_check_limit(void);
 /* Runs the copy, prints progress and failures, and returns the exit code. A signal ends it early;
- * incomplete files are then removed. */
+ * incomplete files are then removed, unless they can be resumed. */
 int run_copy(struct blocking_client *b, const struct run *run);
+/* From now on SIGINT, SIGTERM and SIGHUP only make run_is_interrupted true, once each. */
+void run_catch_signals(void);
+bool run_is_interrupted(void);
 /* Ends the process by the signal that ended run_copy, if one did, so that a script ends, too. */
 void run_end_by_signal(void);
 

@@ -14,6 +14,7 @@
 #include "common/base/err.h"
 #include "common/base/list.h"
 #include "common/net/task.h"
+#include "common/wire/codec.h"
 #include "tools/copy/entry.h"
 #include "tools/copy/xattrs.h"
 
@@ -115,6 +116,9 @@ struct side_ops {
     /* Files. */
     int (*open)(struct dir *d, const char *name, const struct entry *entry,
                 struct side_file **ret_file, struct entry *ret_now);
+    /* As `open`, but also for writing. -ERR_STALE_HANDLE: the name has another file now. */
+    int (*edit)(struct dir *d, const char *name, const struct entry *entry,
+                struct side_file **ret_file, struct entry *ret_now);
     /* In a cluster "" makes a file that has no name until it is linked (with `of_dir` NULL), and
      * ends when it is closed before that. `layout`: how a cluster shall keep it; 0 = as the
      * directory says. */
@@ -137,6 +141,12 @@ struct side_ops {
      * What is lost is data or an error, never a hole. */
     int (*next_data)(struct side_file *f, uint64_t offset, uint64_t size, uint64_t *ret_begin,
                      uint64_t *ret_end);
+    /* As client_hashes. */
+    int (*hashes)(struct side_file *f, uint64_t offset, struct span_hashes *ret_hashes,
+                  uint64_t *ret_next);
+    int (*resize)(struct side_file *f, uint64_t size);
+    /* Zeroes a range, if possible by a hole. */
+    int (*punch)(struct side_file *f, uint64_t offset, size_t size);
     /* These two are NULL where the side knows no quotas. `reserve` takes a new file's size from its
      * quota before any byte is sent; -ERR_QUOTA. */
     int (*reserve)(struct side_file *f, uint64_t size);
@@ -172,6 +182,18 @@ void side_local_init(struct side *side, struct tasks *tasks, const struct client
 int side_local_top(struct side *side, const char *path, struct dir **ret_dir);
 void side_cluster_init(struct side *side, struct tasks *tasks, struct client *client,
                        const struct client_caller *who);
+/* In a task: makes a side for another cluster, with the loop, the tasks and the user of `like`.
+ * side_cluster_disconnect ends it, and accepts a side that is all zero. */
+int side_cluster_connect(struct side *side, const struct side *like,
+                         const struct client_options *options, struct err_text *why);
+void side_cluster_disconnect(struct side *side);
 struct dir *side_cluster_top(struct side *side, const char *path, uint64_t inode);
+/* Only in a cluster: renames from one directory into another, and never replaces. */
+int side_cluster_move(struct dir *d, const char *name, struct dir *to, const char *new_name);
+/* Only in a cluster: sends a request to the leader, and appends the reply's body to `out`, which
+ * may be NULL. */
+int side_cluster_call(struct side *side, struct wire_message message, struct bytes *out);
+/* The bytes and files below a directory; all zero after an error. */
+struct client_usage side_cluster_usage(struct side *side, uint64_t inode);
 
 #endif

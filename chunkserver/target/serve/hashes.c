@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/span.h"
 #include "common/base/xalloc.h"
 #include "common/wire/prim.h"
 #include "common/base/banned.h"
@@ -148,6 +149,70 @@ static void run_request(struct co *co, void *arg)
 void hashes_on_request(struct disk_target *dt, struct rpc_request *take_request)
 {
     co_start_queued(dt, &dt->cos.checks, run_request, take_request);
+}
+
+/* ---- for a client ---- */
+
+struct span_read {
+    struct rpc_request *request;
+    struct chunk_id id;
+    uint32_t first; /* block */
+    struct store_read read;
+    struct buf *data;
+    uint32_t crcs[SPAN_BLOCKS];
+    struct span_hashes hashes;
+};
+
+/* On a worker. */
+static int hash_span(void *arg)
+{
+    struct span_read *s = arg;
+    bool has_data[SPAN_BLOCKS] = {false};
+    uint32_t count = s->read.size / BLOCK_SIZE;
+    for (uint32_t i = 0; i < count; i++)
+        has_data[i] = s->crcs[i] != 0;
+    span_hash(count > 0 ? s->data->data : NULL, has_data, count, &s->hashes);
+    for (uint32_t i = 0; i < count; i++)
+        if (has_data[i] && s->crcs[i] != chunk_block_crc(&s->id, s->first + i,
+                                                         s->data->data + (size_t)i * BLOCK_SIZE))
+            s->hashes.pieces[i / SPAN_PIECE_BLOCKS].is_unknown = 1;
+    return 0;
+}
+
+static void run_span(struct co *co, void *arg)
+{
+    struct span_read *s = arg;
+    int status = co_work(co, co->dt->pool, hash_span, s);
+    co_reply(co, s->request, status,
+             MESSAGE(chunk_read_r, .version_epoch = s->read.version.epoch,
+                     .version_seq = s->read.version.seq, .chunk_length = s->read.length,
+                     .crcs = slice_of(&s->hashes, sizeof s->hashes)));
+    buf_unref(s->data);
+    free(s);
+}
+
+bool hashes_reply_to_read(struct disk_target *dt, struct rpc_request *request,
+                          const struct store_action *read)
+{
+    struct msg_chunk_read warm = {.flags = 0};
+    struct msg_cold_read cold;
+    if (request->code == MSG_cold_read && decode_cold_read(request->body, &cold) == 0)
+        warm = (struct msg_chunk_read){.id = cold.id, .offset = cold.offset, .flags = cold.flags};
+    else if (request->code == MSG_chunk_read)
+        (void)decode_chunk_read(request->body, &warm);
+    if (warm.flags != CHUNK_READ_HASHES || read->read.size > SPAN_BYTES)
+        return false;
+    struct span_read *s = xcalloc(1, sizeof *s);
+    s->request = request;
+    s->id = warm.id;
+    s->first = warm.offset / BLOCK_SIZE;
+    s->read = read->read;
+    s->read.size = read->data ? read->read.size : 0;
+    s->data = read->data ? buf_ref(read->data) : NULL;
+    if (s->read.size > 0)
+        memcpy(s->crcs, read->read_crcs, s->read.size / BLOCK_SIZE * sizeof *s->crcs);
+    co_start_queued(dt, &dt->cos.checks, run_span, s);
+    return true;
 }
 
 /* ---- for a resync ---- */

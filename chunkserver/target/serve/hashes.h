@@ -37,6 +37,10 @@ int co_hashes(struct co *co, uint32_t target, const struct msg_chunk_hashes *ask
 
 /* Serves chunk_hashes. */
 void hashes_on_request(struct disk_target *dt, struct rpc_request *take_request);
+/* Replies to a read with CHUNK_READ_HASHES, whose bytes `read` has. False, and nothing is done, for
+ * any other request. */
+bool hashes_reply_to_read(struct disk_target *dt, struct rpc_request *request,
+                          const struct store_action *read);
 /* CHAIN_WORK_RESYNC_COMPARE. */
 void hashes_start_compare(struct disk_target *dt, const struct chain_work *item);
 

@@ -4,6 +4,7 @@
  * invariants of their accounting. */
 #include <stdlib.h>
 
+#include "chunkserver/target/serve/hashes.h"
 #include "chunkserver/target/serve/serve.h"
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
@@ -95,6 +96,8 @@ void reply_read(struct pending *p, struct chunk_version version, const struct st
     (void)version;
     struct disk_target *dt = p->dt;
     const struct store_read *r = &a->read;
+    if (hashes_reply_to_read(dt, p->rpc, a))
+        return;
     struct msg_chunk_read_r m = {
         .version_epoch = r->version.epoch,
         .version_seq = r->version.seq,
