@@ -8,6 +8,7 @@
 #include "common/base/xalloc.h"
 #include "common/net/key.h"
 #include "metaserver/daemon.h"
+#include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/sessions/visits.h"
 #include "metaserver/targets/exports.h"
@@ -114,6 +115,15 @@ static int act_as(struct metaserver *m, const struct rpc_request *request,
     return 0;
 }
 
+static bool is_mirror_key(struct metaserver *m, const struct rpc_request *request,
+                          const struct request_needs *needs)
+{
+    struct fs_client c;
+    return fs_find_client(meta_view(m), &request->remote->identity.client, &c) == 0 &&
+           (c.rights & CLIENT_MIRROR) &&
+           !((c.rights & CLIENT_READ_ONLY) && (needs->rights & RIGHT_WRITE));
+}
+
 static int judge(struct metaserver *m, const struct rpc_request *request,
                  const struct request_needs *needs, struct err_text *why)
 {
@@ -128,6 +138,8 @@ static int judge(struct metaserver *m, const struct rpc_request *request,
                                    "server: sudo cairn token");
     if (is_joiner)
         return 0;
+    if ((needs->rights & RIGHT_OR_MIRROR) && is_mirror_key(m, request, needs))
+        return 0;
     if (needs->rights & RIGHT_SERVER)
         return err_set(ERR_REFUSED, why,
                        "only a server can create keys, copy the metadata, or discard snapshots and "
@@ -140,7 +152,10 @@ static int judge(struct metaserver *m, const struct rpc_request *request,
                        "this host's key has no admin rights: run the command on a server, or on a "
                        "host that was added with --admin");
     if (status == 0 && (rights & CLIENT_READ_ONLY) && (needs->rights & RIGHT_WRITE))
-        return err_set(ERR_READ_ONLY, why, "this host's key is read-only");
+        return err_set(ERR_READ_ONLY, why, "%s",
+                       fs_site(meta_view(m)).role == SITE_PRIMARY
+                           ? "this host's key is read-only"
+                           : "this cluster is not a primary");
     if (status == 0 && root != 0)
         status = check_dir(request, needs, root);
     if (status == 0 && (rights & CLIENT_SQUASH_ROOT))

@@ -27,6 +27,7 @@ enum request_right {
     RIGHT_ALL_EXPORTS = 1 << 5, /* not a key that is bound to an export */
     RIGHT_ROOT = 1 << 6,        /* not a key with --squash-root */
     RIGHT_NAMES = 1 << 7,       /* a --watch key only with --names */
+    RIGHT_OR_MIRROR = 1 << 8,   /* also a key of a mirror, despite RIGHT_ADMIN or RIGHT_SERVER */
 };
 struct request_needs {
     unsigned rights;     /* enum request_right */
@@ -125,6 +126,13 @@ struct snapshot_texts {
 /* Fills in the late and flawed schedules, and the snapshots that hold most. `r` borrows from
  * `texts`. With NULL it gets no names. */
 void schedules_report(struct metaserver *m, struct snapshot_texts *texts, struct msg_status_r *r);
+
+/* ---- mirrors.c ---- */
+/* Refuses what the cluster's role forbids to the request's session. */
+int mirrors_check_session(struct metaserver *m, const struct rpc_request *request,
+                          const struct request_needs *needs, struct err_text *why);
+meta_request_fn mirrors_on_standby, mirrors_on_progress, mirrors_on_snapshot_create,
+    mirrors_on_snapshot_remove;
 
 /* ---- status.c ---- */
 /* One row per metaserver; returns how many. Only a leader knows match_index and up of others. */

@@ -10,6 +10,7 @@ sbin_PROGRAMS += %D%/cairn-metaserver
     %D%/maintenance.c \
     %D%/member.c \
     %D%/requests.c %D%/requests.tbl \
+    %D%/mirrors.c \
     %D%/schedule.c \
     %D%/server.c \
     %D%/state_hash.c \

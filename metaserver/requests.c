@@ -58,6 +58,17 @@ static void on_snapshot_diff(struct metaserver *m, struct rpc_request *take_requ
     private_recall_below(m, take_request, ask.live, on_query);
 }
 
+static void on_snapshot_changes(struct metaserver *m, struct rpc_request *take_request)
+{
+    struct msg_snapshot_changes ask = {0};
+    struct fs_snapshot s;
+    (void)decode_snapshot_changes(take_request->body, &ask);
+    if (ask.to == 0 && snapshot_get(meta_view(m), ask.from, &s) == 0)
+        private_recall_below(m, take_request, s.dir, on_query);
+    else
+        on_query(m, take_request);
+}
+
 void meta_answer_queries(void *arg, const struct query_answer *answers, unsigned count)
 {
     answers_send(arg, answers, count, on_query);
@@ -177,7 +188,9 @@ static int check_frozen(struct metaserver *m, const struct request_row *row,
     if ((needs.rights & RIGHT_WRITE) && msg_each_inode(request->code, request->body, is_live,
                                                        &needs.only_reads, NULL) == -ERR_REFUSED)
         return err_set(ERR_READ_ONLY, why, "snapshots are read-only");
-    return program_may_mount(&request->remote->program, fs_client_level(m->fs), why);
+    int status = mirrors_check_session(m, request, &needs, why);
+    return status ? status
+                  : program_may_mount(&request->remote->program, fs_client_level(m->fs), why);
 }
 
 static void dispatch_at_leader(struct metaserver *m, const struct request_row *row,

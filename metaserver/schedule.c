@@ -9,6 +9,7 @@
 #include "common/base/xalloc.h"
 #include "metaserver/cluster/summary.h"
 #include "metaserver/daemon.h"
+#include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/fs/servers/job.h"
 #include "metaserver/fs/chunks/unflushed.h"
 #include "metaserver/sessions/changes.h"
@@ -139,7 +140,7 @@ struct kept {
     int64_t times_ns[SNAPSHOTS_MAX]; /* of the scheduled snapshots, the newest first */
     uint64_t numbers[SNAPSHOTS_MAX];
     unsigned count;
-    uint64_t old_undo; /* a restore's snapshot whose time is over; 0 = none */
+    uint64_t old_undo; /* a snapshot of a restore or a mirror whose time is over; 0 = none */
     bool is_restoring; /* one is less than a day old: its restore may still need its source */
 };
 
@@ -153,9 +154,10 @@ static void list_kept(struct metaserver *m, unsigned lane, struct kept *k)
     while (k->count < SNAPSHOTS_MAX && fs_lane_older(meta_view(m), lane, s.number, &s) == 0) {
         k->times_ns[k->count] = s.time_ns;
         k->numbers[k->count] = s.number;
-        k->count += s.token == 0;
+        k->count += s.token == 0 && !fs_mirror_needs(meta_view(m), &s);
         k->is_restoring |= s.token == SNAPSHOT_UNDO && now_ns - s.time_ns < day_ns;
-        if (s.token == SNAPSHOT_UNDO && now_ns - s.time_ns > UNDO_KEPT_DAYS * day_ns)
+        if ((s.token == SNAPSHOT_UNDO && now_ns - s.time_ns > UNDO_KEPT_DAYS * day_ns) ||
+            fs_mirror_has_left(meta_view(m), &s))
             k->old_undo = s.number;
     }
 }
@@ -184,7 +186,7 @@ static void look(struct metaserver *m, unsigned lane, struct fs_lane *l)
     if (surplus != 0) {
         m->schedules->is_working = true;
         changes_propose(m, MESSAGE(snapshot_remove, .number = surplus), on_removed, NULL);
-    } else if (!lane_has_schedule(l)) {
+    } else if (!lane_has_schedule(l) || fs_site(meta_view(m)).role != SITE_PRIMARY) {
         *state = (struct lane_state){.look_ms = state->look_ms};
     } else if (wall_skew_ms(meta_time_ns(m)) > STANDSTILL_MS) {
         (void)err_set(ERR_REFUSED, &state->failure,

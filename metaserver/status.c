@@ -7,6 +7,7 @@
 #include "metaserver/cluster/room.h"
 #include "metaserver/cluster/summary.h"
 #include "metaserver/daemon.h"
+#include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/fs/servers/job.h"
 #include "metaserver/jobs/jobs.h"
 #include "metaserver/jobs/packer.h"
@@ -200,6 +201,22 @@ static bool may_see_paths(struct metaserver *m, const struct rpc_remote *remote)
             client.root == 0);
 }
 
+static void report_work(struct metaserver *m, struct msg_status_r *r)
+{
+    reconciler_report(m, r);
+    packer_report(m, r);
+    exports_report(m, r);
+    visits_report(m, r);
+}
+
+/* The records point into `rows`: the site's, and the standbys'. */
+static void fill_mirror(struct metaserver *m, struct bytes rows[2], struct msg_status_r *r)
+{
+    r->standbys.count = fs_mirror_describe(meta_view(m), &rows[0], &rows[1]);
+    r->site = (struct wire_list){.count = 1, .raw = bytes_slice(&rows[0])};
+    r->standbys.raw = bytes_slice(&rows[1]);
+}
+
 static void fill_quotas(struct metaserver *m, bool tells_path, struct fs_quota *ret_fullest,
                         struct msg_status_r *r)
 {
@@ -346,7 +363,7 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
     struct cluster_summary summary = cluster_summarize(m->census, t, fs_layouts_unused(m->fs));
-    struct bytes notes = {0};
+    struct bytes notes = {0}, mirror[2] = {{0}};
     bool tells_paths = may_see_paths(m, take_request->remote);
     struct checkpoint_figures checkpoint;
     struct fs_quota fullest;
@@ -404,14 +421,14 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
     fill_quotas(m, tells_paths, &fullest, &r);
     schedules_report(m, tells_paths ? &texts : NULL, &r);
     if (tells_paths) {
-        reconciler_report(m, &r);
-        packer_report(m, &r);
-        exports_report(m, &r);
-        visits_report(m, &r);
+        report_work(m, &r);
+        fill_mirror(m, mirror, &r);
     }
     answer_with_servers(m, take_request, &r);
     bytes_release(&texts.flaws);
     bytes_release(&notes);
+    bytes_release(&mirror[0]);
+    bytes_release(&mirror[1]);
 }
 
 /* At least the age of the oldest heartbeat that the room is made of. */

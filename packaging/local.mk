@@ -9,7 +9,7 @@ bashcompletiondir = $(datadir)/bash-completion/completions
 units = cairn-metaserver.service cairn-chunkserver.service cairn-web.service \
     cairn-backup.service cairn-backup.timer cairn-check.service cairn-check.timer
 scripts = setup
-units += cairn-alert.service
+units += cairn-alert.service cairn-mirror.service
 units += cairn-offsite.service cairn-offsite.timer
 scripts += offsite
 dist_pkgdata_DATA += %D%/offsite.env

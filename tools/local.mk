@@ -59,6 +59,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/meta_change.c \
     %D%/cmd/meta_recover.c \
     %D%/cmd/meta_restore.c \
+    %D%/cmd/mirror.c \
     %D%/cmd/mount.c \
     %D%/cmd/offsite.c \
     %D%/cmd/quota.c \
@@ -122,6 +123,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/report/clocks.c %D%/report/clocks.h \
     %D%/report/dump_json.c %D%/report/dump_json.h \
     %D%/report/gateways.c %D%/report/gateways.h \
+    %D%/report/mirrors.c %D%/report/mirrors.h \
     %D%/report/health.c %D%/report/health.h \
     %D%/report/health/absence.c \
     %D%/report/health/lines.c \
@@ -148,6 +150,14 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/report/directories.c %D%/report/directories.h \
     %D%/report/duties.c %D%/report/duties.h \
     %D%/report/take_out.c %D%/report/take_out.h \
+    %D%/mirror/crew.c %D%/mirror/crew.h \
+    %D%/mirror/failover.c %D%/mirror/follow.c %D%/mirror/roles.h \
+    %D%/mirror/files.c %D%/mirror/names.c %D%/mirror/work_dir.c \
+    %D%/mirror/receive.c %D%/mirror/receive.h %D%/mirror/receive_private.h \
+    %D%/mirror/round.c %D%/mirror/round.h \
+    %D%/mirror/settings.c %D%/mirror/settings.h \
+    %D%/mirror/site.c %D%/mirror/site.h \
+    %D%/mirror/verify.c %D%/mirror/verify.h \
     %D%/snapshot/put_back.c %D%/snapshot/put_back.h \
     %D%/snapshot/versions.c %D%/snapshot/versions.h \
     %D%/trash/listing.c %D%/trash/listing.h \

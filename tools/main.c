@@ -104,6 +104,16 @@ static const struct command *const trash_commands[] = {
     &command_trash_off, &command_trash_on,      NULL,
 };
 
+static const struct command *const mirror_commands[] = {
+    &command_mirror_follow,
+    &command_mirror_status,
+    &command_mirror_verify,
+    &command_mirror_switchover,
+    &command_mirror_failover,
+    &command_mirror_run,
+    NULL,
+};
+
 static const struct command *const offsite_commands[] = {
     &command_offsite_done,
     &command_offsite_off,
@@ -225,6 +235,12 @@ static const struct command offsite_group = {
     .subcommands = offsite_commands,
 };
 
+static const struct command mirror_group = {
+    .name = "mirror",
+    .summary = "keep a standby at a second site: failover, switchover and failback",
+    .subcommands = mirror_commands,
+};
+
 static const struct command gateway_group = {
     .name = "gateway",
     .summary = "list the SMB and NFS gateways that fail over",
@@ -249,6 +265,7 @@ static const struct command *const commands[] = {
     &gateway_group, &command_upgrade,
     COMMAND_HEADING("Manage storage"),
     &storage_group, &replicas_group, &quota_group, &snapshot_group, &trash_group, &offsite_group,
+    &mirror_group,
     COMMAND_HEADING("Check integrity"),
     &command_scrub, &damage_group, &command_fsck, &file_group,
     COMMAND_HEADING("Work with files"),

@@ -25,6 +25,7 @@ enum {
     LEVEL_AUDIT = 7,       /* the audit log */
     LEVEL_BUNDLES = 7,     /* small chunks are packed. Clients must read them there */
     LEVEL_LOCK_LEASES = 7, /* each leader recalls the leases on a file's locks before a new lock */
+    LEVEL_MIRRORS = 7,     /* the roles of a cluster, and the query for changes */
 };
 
 /* The client level that turns on all that a cluster's level has brought. */

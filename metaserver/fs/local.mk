@@ -13,6 +13,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/touches.c %D%/touches.h %D%/touches.tbl \
     %D%/check/fs_check.c %D%/check/fs_check.h \
     %D%/check/fs_check_cold.c \
+    %D%/check/fs_check_mirror.c \
     %D%/check/fs_check_history.c \
     %D%/check/fs_check_private.h \
     %D%/check/fs_check_rows.c \
@@ -70,6 +71,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/restore/restore_packed.c \
     %D%/servers/config.c %D%/servers/config.tbl \
     %D%/servers/job.c %D%/servers/job.h \
+    %D%/mirror/mirror.h %D%/mirror/site.c %D%/mirror/trees.c \
     %D%/servers/note.c \
     %D%/servers/op_cluster.c \
     %D%/servers/op_gateway.c \
@@ -82,6 +84,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/snapshots/op_clone.c \
     %D%/snapshots/op_put_back.c \
     %D%/snapshots/op_snapshot.c \
+    %D%/snapshots/query_changes.c \
     %D%/snapshots/query_diff.c \
     %D%/snapshots/query_snapshot.c \
     %D%/snapshots/shard_walk.c %D%/snapshots/shard_walk.h \

@@ -401,14 +401,15 @@ static bool is_in_others_way(const struct metaserver *m, const struct session_st
 
 /* True if a silent session must end although it blocks no client. A mount may be asleep, with
  * unwritten data and locks, so it stays for COURTESY_MS (L30). But not if its process is gone, or
- * it has not listed its open files: it would hold every removed file, and block replica jobs. */
+ * it has not listed its open files: it would hold every removed file, and block replica jobs.
+ * Nor a mirror's round, because the next one waits for it. */
 static bool is_given_up(const struct session_state *s, uint64_t now)
 {
     if (now <= s->heard_ms + FS_SESSION_TIMEOUT_MS)
         return false;
     bool is_gone = s->closed_ms != 0 && now > s->closed_ms + FS_SESSION_TIMEOUT_MS;
     return !s->keeps || !s->reclaimed || s->connection == 0 || is_gone ||
-           now > s->heard_ms + COURTESY_MS;
+           (s->rights & CLIENT_MIRROR) || now > s->heard_ms + COURTESY_MS;
 }
 
 static void note_held(void *held, uint64_t connection)

@@ -16,6 +16,8 @@
 enum {
     TRY_EVERY_MS = 7000, /* a pause that is aborted may have held writers up for 2 s */
     TRY_FOR_MS = 60000,  /* the session of a killed mount lasts 30 s */
+    FLUSH_USUAL_MS = 2000,
+    FLUSH_WAIT_MS = 120000,
 };
 
 static int ask(struct blocking_client *b, struct wire_message message, uint16_t wanted,
@@ -62,6 +64,37 @@ int admin_ask_paused(struct blocking_client *b, struct wire_message message, uin
         for (uint64_t now_ms; (now_ms = loop_now_ms()) < next_ms;)
             (void)usleep((useconds_t)(next_ms - now_ms < 500 ? next_ms - now_ms : 500) * 1000);
     }
+}
+
+static int ask_for_snapshot(struct blocking_client *b, const struct msg_snapshot_create *m,
+                            struct msg_paused_r *ret, struct err_text *why)
+{
+    struct bytes reply = {0};
+    int status = admin_ask_paused(b, MESSAGE_OF(snapshot_create, m), MSG_paused_r, &reply, why);
+    status = status ? status : decode_paused_r(bytes_slice(&reply), ret);
+    bytes_release(&reply);
+    return status;
+}
+
+/* Repeats the request until the chunkservers have flushed. If a power cut removes the snapshot
+ * meanwhile, that takes it again. */
+int admin_snapshot(struct blocking_client *b, const struct msg_snapshot_create *m,
+                   struct msg_paused_r *ret, struct err_text *why)
+{
+    int status = ask_for_snapshot(b, m, ret, why);
+    uint64_t begun_ms = loop_now_ms();
+    for (uint64_t ms = 0; status == 0 && ret->is_unflushed && ms < FLUSH_WAIT_MS;
+         ms = loop_now_ms() - begun_ms) {
+        struct msg_paused_r r;
+        if (ms >= FLUSH_USUAL_MS && ret->is_stuck)
+            break;
+        (void)usleep((ms < FLUSH_USUAL_MS ? 50 : 500) * 1000);
+        if (ask_for_snapshot(b, m, &r, why) != 0)
+            break;
+        ret->is_unflushed = r.is_unflushed;
+        ret->is_stuck = r.is_stuck;
+    }
+    return status;
 }
 
 int admin_do(struct blocking_client *b, struct wire_message message, struct err_text *why)

@@ -18,6 +18,10 @@ int admin_do(struct blocking_client *b, struct wire_message message, struct err_
  * standard error. -ERR_LOCKED: `why` names a client that does not take part. */
 int admin_ask_paused(struct blocking_client *b, struct wire_message message, uint16_t wanted,
                      struct bytes *out, struct err_text *why);
+/* Takes a snapshot in that way, and waits until it is on the disks. If ret->is_unflushed is set,
+ * the wait has failed, and a power cut may still remove the snapshot. */
+int admin_snapshot(struct blocking_client *b, const struct msg_snapshot_create *m,
+                   struct msg_paused_r *ret, struct err_text *why);
 
 /* These fetch the jobs, the sessions, and the plan of a drain. The lists in the result point into
  * `out`, which the caller releases. */

@@ -116,8 +116,8 @@ static int run_set(const struct arguments *a)
         return code;
     if (settings_write(&settings, &why) != 0)
         return complain_text(EXIT_ERROR, "%s\n  nothing was changed", why.text);
-    if (host_switch_alerts(false, &at_boot, &why) != 0 ||
-        host_switch_alerts(true, &at_boot, &why) != 0)
+    if (host_switch_service("alert", false, &at_boot, &why) != 0 ||
+        host_switch_service("alert", true, &at_boot, &why) != 0)
         return complain_text(EXIT_PARTIAL,
                              "the settings were saved, but NO alerts will be sent: %s", why.text);
     (void)printf(
@@ -240,7 +240,7 @@ static int run_off(const struct arguments *a)
     sender_machine(machine);
     if (a->word_count > 0 && strcmp(a->words[0], machine) != 0)
         return ask_cluster(a->words[0], true);
-    if (host_switch_alerts(false, &at_boot, &why) != 0)
+    if (host_switch_service("alert", false, &at_boot, &why) != 0)
         return complain_text(EXIT_ERROR, "%s", why.text);
     (void)unlink(ALERT_STATE_FILE);
     if (unlink(ALERT_SETTINGS_FILE) != 0 && errno != ENOENT)

@@ -12,6 +12,7 @@
 #include "common/base/escape.h"
 #include "common/base/level.h"
 #include "common/net/loop.h"
+#include "common/wire/mirror.h"
 #include "tools/cli/confirm.h"
 #include "tools/cli/json.h"
 #include "tools/cli/text.h"
@@ -78,7 +79,8 @@ static const char *rights_text(uint8_t rights, uint32_t uid, uint32_t gid,
     char as[sizeof " as 4294967295:4294967295"];
     (void)snprintf(as, sizeof as, " as %u:%u", uid, gid);
     (void)snprintf(ret_text, TABLE_CELL_MAX, "%s%s%s%s",
-                   rights & CLIENT_NAMES   ? "status, names"
+                   rights & CLIENT_MIRROR  ? "mirror"
+                   : rights & CLIENT_NAMES ? "status, names"
                    : rights & CLIENT_WATCH ? "status only"
                                            : "files",
                    rights & CLIENT_READ_ONLY ? ", read-only" : "",
@@ -101,7 +103,7 @@ static int print_line(const struct clients *c, const struct msg_client_add_r *r,
     for (unsigned i = 0; status == 0 && i < all.count && i < CLIENT_ADDRESSES_MAX; i++)
         (void)snprintf(line.address[line.count++], CLIENT_ADDRESS_SIZE, "%s", all.items[i].address);
     if (status == 0 && !prints_key) {
-        (void)join_line_print(&line, &r->client, name);
+        (void)join_line_print(&line, &r->client, name, (r->rights & CLIENT_MIRROR) != 0);
     } else if (status == 0) {
         struct key key = key_of_client(&line.key, &r->client);
         join_line_print_key(&line, &key);
@@ -174,6 +176,9 @@ static int parse_rights(const struct arguments *a, struct msg_client_add *ret)
                   (option_given(a, "admin") ? CLIENT_ADMIN : 0) |
                   (option_given(a, "squash-root") ? CLIENT_SQUASH_ROOT : 0) |
                   (option_given(a, "watch") ? CLIENT_WATCH : 0);
+    if (option_given(a, "mirror") && (ret->rights != 0 || only))
+        return complain_text(EXIT_USAGE, "--mirror cannot be combined with other rights");
+    ret->rights |= option_given(a, "mirror") ? RIGHTS_OF_STANDBY : 0;
     if (only && (ret->rights & CLIENT_ADMIN))
         return complain_text(
             EXIT_USAGE,
@@ -241,10 +246,11 @@ static int add(const struct arguments *a, struct clients *c)
     (void)snprintf(path, sizeof path, "%.*s", status == 0 ? (int)r.path.size : 0,
                    status == 0 ? (const char *)r.path.data : "");
     bytes_release(&out);
-    if (status == -ERR_INVALID && (ask.rights & CLIENT_NAMES))
-        (void)fputs("cairn: --names works only after cairn upgrade finish; if the upgrade is "
-                    "already finished, the cause is:\n",
-                    stderr);
+    if (status == -ERR_INVALID && (ask.rights & (CLIENT_NAMES | CLIENT_MIRROR)))
+        (void)fputs(
+            "cairn: --names and --mirror work only after cairn upgrade finish; if the upgrade is "
+            "already finished, the cause is:\n",
+            stderr);
     if (status != 0)
         return complain_add(status, name, only, &why);
     (void)rights_text(r.rights, r.as_uid, r.as_gid, texts);
@@ -273,7 +279,7 @@ const struct command command_client_add = {
     .name = "add",
     .run = run_client_add,
     .usage = "NAME [--only DIRECTORY [--space SIZE] [--as UID:GID]] [--read-only] [--squash-root] "
-             "[--admin] [--watch [--names]] "
+             "[--admin] [--watch [--names]] [--mirror] "
              "[--print-key]",
     .summary = "create a key for a client host, and print the command to run there",
     .examples = "sudo cairn client add web1\n"
@@ -296,6 +302,8 @@ const struct command command_client_add = {
                 {"watch", 0, OPTION_SWITCH, NULL, "the client can only monitor the cluster"},
                 {"names", 0, OPTION_SWITCH, NULL,
                  "with --watch: it can also see the names and sizes of all files"},
+                {"mirror", 0, OPTION_SWITCH, NULL,
+                 "the client is a standby cluster, which can read all files"},
                 {"print-key", 0, OPTION_SWITCH, NULL,
                  "print only the key, for CAIRN_KEY (e.g. in a container)"}},
 };

@@ -167,7 +167,7 @@ static int run_cluster_init(const struct arguments *a)
                   "storage set cairn:/ --disks %s",
                   disk_class_name(h.choice.disk_class));
     if (code == EXIT_GOOD)
-        code = fetch_list(&cluster, &why) == 0 ? join_line_print(&cluster, NULL, NULL)
+        code = fetch_list(&cluster, &why) == 0 ? join_line_print(&cluster, NULL, NULL, false)
                                                : complain_text(EXIT_NO_LEADER, "%s", why.text);
     return code;
 }
@@ -192,7 +192,7 @@ static int run_token(const struct arguments *a)
     int status = fetch_list(&cluster, &why);
     if (status == 0 && !key_is_server(&cluster.key))
         status = err_set(ERR_REFUSED, &why, "this host has a client key, not a server key");
-    return status == 0 ? join_line_print(&cluster, NULL, NULL)
+    return status == 0 ? join_line_print(&cluster, NULL, NULL, false)
                        : complain_text((enum exit_code)exit_of(status),
                                        "cannot create a join line on this machine: %s\n"
                                        "  run this on a server of the cluster: sudo cairn token",
@@ -287,35 +287,6 @@ static int give_up_own(const struct host *h, const struct key *own)
     return EXIT_GOOD;
 }
 
-static int ask_key(const struct client_cluster *line, struct key *ret_key, char *ret_from)
-{
-    struct bytes answer = {0};
-    struct err_text why = {""};
-    struct msg_join_r r;
-    int status = -ERR_UNREACHABLE;
-    for (unsigned i = 0; status != 0 && i < line->count; i++) {
-        bytes_clear(&answer);
-        status = member_ask(&line->key, line->address[i], MESSAGE(join), MEMBER_ASK_MS, MSG_join_r,
-                            &answer, &why);
-        (void)snprintf(ret_from, CLIENT_ADDRESS_SIZE, "%s", line->address[i]);
-    }
-    if (status == 0)
-        status = decode_join_r(bytes_slice(&answer), &r);
-    if (status == 0) {
-        char text[KEY_TEXT_SIZE];
-        (void)snprintf(text, sizeof text, "%.*s", (int)r.key.size, (const char *)r.key.data);
-        status = key_parse(text, ret_key, &why);
-        OPENSSL_cleanse(text, sizeof text);
-    }
-    bytes_release(&answer);
-    return status == 0 ? EXIT_GOOD
-                       : complain_text(
-                             (enum exit_code)exit_of(status),
-                             "cannot join the cluster through %s: %s\n"
-                             "  check that a metaserver is running there and that its port is open",
-                             ret_from, why.text);
-}
-
 /* Writes this machine's list of metaservers, merged with the addresses of the join line. */
 static int put_list(const struct host *h, const struct client_cluster *line, bool is_known,
                     struct err_text *why)
@@ -340,7 +311,7 @@ static int take_key(const struct host *h, const struct client_cluster *line, boo
 {
     char id[UUID_TEXT_SIZE], from[CLIENT_ADDRESS_SIZE] = "";
     struct err_text why = {""};
-    int code = is_known ? EXIT_GOOD : ask_key(line, key, from);
+    int code = is_known ? EXIT_GOOD : join_line_ask_key(line, key, from);
     if (code != EXIT_GOOD)
         return code;
     int status = put_list(h, line, is_known, &why);
@@ -388,7 +359,7 @@ static int take_client_key(const struct client_cluster *line, const struct uuid 
     } else if (status != -ERR_NO_ENTRY) {
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
     }
-    int code = is_ours ? EXIT_GOOD : ask_key(line, &key, from);
+    int code = is_ours ? EXIT_GOOD : join_line_ask_key(line, &key, from);
     if (code != EXIT_GOOD)
         return code;
     status = put_list(NULL, line, is_ours, &why);

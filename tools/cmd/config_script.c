@@ -98,6 +98,8 @@ static void print_policy(const struct settings *s)
 
 static void print_client(const struct rec_client_info *c, struct slice only)
 {
+    if (c->rights & CLIENT_MIRROR) /* `cairn mirror follow` sets a mirror up again */
+        return;
     (void)printf("    run client add");
     print_word("", c->name);
     if (only.size > 0) {

@@ -110,7 +110,7 @@ static int print_join_line(void)
     struct client_cluster cluster = {.count = 1, .key = all.key};
     memcpy(cluster.address[0], all.items[0].address, CLIENT_ADDRESS_SIZE);
     members_release(&all);
-    return status == 0 ? join_line_print(&cluster, NULL, NULL) : not_started(&why);
+    return status == 0 ? join_line_print(&cluster, NULL, NULL, false) : not_started(&why);
 }
 
 static int restore_host(const struct arguments *a)

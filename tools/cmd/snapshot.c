@@ -82,8 +82,6 @@ static int find_listed(struct order *o, struct msg_snapshot_list_r *list, uint64
 
 /* ---- create, schedule ---- */
 
-enum { FLUSH_USUAL_MS = 2000, FLUSH_WAIT_MS = 120000 };
-
 static struct slice shown_path(const struct order *o)
 {
     size_t size = strlen(o->path);
@@ -129,38 +127,12 @@ static void name_exports(struct order *o, uint64_t dir)
     } while (r.next != 0);
 }
 
-static int ask_for(struct order *o, const struct msg_snapshot_create *m, struct msg_paused_r *ret)
-{
-    int status = admin_ask_paused(o->admin, MESSAGE_OF(snapshot_create, m), MSG_paused_r, &o->reply,
-                                  &o->why);
-    return status ? status : decode_paused_r(bytes_slice(&o->reply), ret);
-}
-
-/* Repeats the request until the chunkservers have flushed. If a power cut removes the snapshot
- * meanwhile, that takes it again. */
-static int await_disks(struct order *o, const struct msg_snapshot_create *m, bool *is_unflushed)
-{
-    uint64_t begun_ms = loop_now_ms();
-    struct msg_paused_r r = {.is_unflushed = *is_unflushed};
-    int status = 0;
-    for (uint64_t ms = 0; status == 0 && r.is_unflushed && ms < FLUSH_WAIT_MS;
-         ms = loop_now_ms() - begun_ms) {
-        if (ms >= FLUSH_USUAL_MS && r.is_stuck)
-            break;
-        (void)usleep((ms < FLUSH_USUAL_MS ? 50 : 500) * 1000);
-        status = ask_for(o, m, &r);
-    }
-    *is_unflushed = r.is_unflushed != 0;
-    return status;
-}
-
 int order_take(struct order *o, const struct msg_snapshot_create *m, struct msg_paused_r *ret)
 {
-    int status = ask_for(o, m, ret);
+    int status = admin_snapshot(o->admin, m, ret, &o->why);
     if (status != 0)
         return refused(o, status);
-    bool is_unflushed = ret->is_unflushed != 0;
-    if (await_disks(o, m, &is_unflushed) != 0 || is_unflushed)
+    if (ret->is_unflushed)
         return complain_text(EXIT_PARTIAL,
                              "%s: the snapshot has not been flushed to the disks yet, because "
                              "servers are down or slow\n"

@@ -8,6 +8,7 @@
 #include "tools/cluster/admin.h"
 #include "tools/cmd/commands.h"
 #include "tools/report/job_text.h"
+#include "tools/report/mirrors.h"
 #include "tools/report/senders.h"
 #include "tools/report/server_text.h"
 #include "tools/report/snapshots.h"
@@ -111,6 +112,7 @@ static void print_backups(const struct msg_status_r *s)
         (void)printf("   off-site backup: %s ago\n", text_duration(age_ms, age));
     else
         (void)printf("   off-site backup: none\n");
+    mirrors_print(s, "mirror   ");
 }
 
 static void print_senders(const struct msg_status_r *s)

@@ -462,17 +462,20 @@ int host_stop(const struct host *h, enum dev_kind kind, struct err_text *why)
     return launch_stop(&d.launch, SIGTERM, STOP_LIMIT_MS, why);
 }
 
-int host_switch_alerts(bool is_on, bool *ret_at_boot, struct err_text *why)
+int host_switch_service(const char *word, bool is_on, bool *ret_at_boot, struct err_text *why)
 {
-    static const char *const argv[] = {"cairn", "alert", "run", NULL};
-    char program[DEV_PATH_MAX + 64];
+    const char *const argv[] = {"cairn", word, "run", NULL};
+    char program[DEV_PATH_MAX + 64], name[32], log[64], pid_file[64];
     dev_program_path(DEV_WEB, program);
-    const struct launch launch = {.name = "cairn-alert",
+    (void)snprintf(name, sizeof name, "cairn-%s", word);
+    (void)snprintf(log, sizeof log, DATA "/%s.log", word);
+    (void)snprintf(pid_file, sizeof pid_file, DATA "/%s.pid", word);
+    const struct launch launch = {.name = name,
                                   .program = program,
                                   .argv = argv,
-                                  .mark = "alert",
-                                  .log = DATA "/alert.log",
-                                  .pid_file = DATA "/alert.pid"};
+                                  .mark = word,
+                                  .log = log,
+                                  .pid_file = pid_file};
     *ret_at_boot = host_has_systemd();
     if (is_on && mkdir(DATA, 0755) != 0 && errno != EEXIST) /* a client has none */
         return err_set(ERR_IO, why, "cannot create " DATA ": %s", strerror(errno));

@@ -76,9 +76,9 @@ bool host_has_systemd(void);
  * unit. Without it they use launch.h. */
 int host_start(const struct host *h, enum dev_kind kind, struct err_text *why);
 int host_stop(const struct host *h, enum dev_kind kind, struct err_text *why);
-/* The same for `cairn alert run`, also on a client. Stop it before each start. *ret_at_boot: there
+/* The same for `cairn WORD run`, also on a client. Stop it before each start. *ret_at_boot: there
  * is a systemd to start it at each boot. */
-int host_switch_alerts(bool is_on, bool *ret_at_boot, struct err_text *why);
+int host_switch_service(const char *word, bool is_on, bool *ret_at_boot, struct err_text *why);
 /* Makes the chunkserver serve the disks of its configuration, and starts it if need be. */
 int host_reload_chunk(const struct host *h, struct err_text *why);
 /* Makes a target of the missing or empty directory that has this number in the configuration. */

@@ -8,9 +8,10 @@
 enum { JOIN_LINE_SIZE = 2048 };
 
 /* Prints a join command to standard output, and its explanation to standard error. It is for the
- * client `client` called `name`, or for servers if `client` is NULL. Returns an exit code. */
+ * client `client` called `name`, or for servers if `client` is NULL. For a standby, the command is
+ * `mirror follow`. Returns an exit code. */
 int join_line_print(const struct client_cluster *cluster, const struct uuid *client,
-                    const char *name);
+                    const char *name, bool is_standby);
 /* ADDRESS,ADDRESS/KEY alone, to standard output. */
 void join_line_print_key(const struct client_cluster *cluster, const struct key *key);
 /* Parses a join line, alone or inside a whole command. *ret_client: the client that this machine
@@ -18,5 +19,9 @@ void join_line_print_key(const struct client_cluster *cluster, const struct key 
  * servers would refuse it (S14). */
 int join_line_read(const char *text, struct client_cluster *ret_cluster, struct uuid *ret_client,
                    struct err_text *why);
+/* Exchanges the line's key for the real one. `ret_from` is the metaserver that was asked last.
+ * Prints any error, and returns an exit code. */
+int join_line_ask_key(const struct client_cluster *line, struct key *ret_key,
+                      char ret_from[CLIENT_ADDRESS_SIZE]);
 
 #endif

@@ -11,6 +11,7 @@
 #include "tools/report/clocks.h"
 #include "tools/report/job_text.h"
 #include "tools/report/gateways.h"
+#include "tools/report/mirrors.h"
 #include "tools/report/senders.h"
 #include "tools/report/tolerances.h"
 
@@ -577,6 +578,7 @@ void health_judge_with_jobs(const struct msg_status_r *s, const struct msg_job_l
             "files, add a disk, or shorten the retention with: cairn config set trash_keep");
     judge_backup(s, r);
     health_judge_offsite(s, r);
+    health_judge_mirrors(s, r);
     health_judge_senders(s, r);
     health_judge_gateways(s, r);
     judge_clients(s, r);

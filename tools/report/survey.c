@@ -8,6 +8,7 @@
 #include "tools/cluster/admin.h"
 #include "tools/cluster/member.h"
 #include "tools/report/job_text.h"
+#include "tools/report/mirrors.h"
 #include "tools/report/owners.h"
 #include "tools/report/senders.h"
 #include "tools/report/server_text.h"
@@ -251,6 +252,7 @@ json_t *survey_json(const struct survey *s)
     json_object_set_new(all, "trash", trash_json(&s->status));
     json_object_set_new(all, "snapshots", snapshot_sums_json(&s->status));
     json_object_set_new(all, "backups", backups_json(&s->status));
+    json_object_set_new(all, "mirror", mirrors_json(&s->status));
     json_object_set_new(all, "alert_senders", senders_json(&s->status));
     return all;
 }

@@ -26,6 +26,9 @@ struct walk {
     struct put_back *p;
     struct bytes path;         /* of the entry at hand */
     struct map twins, claimed; /* see meet_file: old inode -> live inode; live inodes */
+    struct map changed;        /* the live directories that lead to a change */
+    bool skips;                /* all others */
+    bool has_parted;           /* a file with several names has got a new inode */
     struct step steps[STEPS_MAX];
     unsigned count, open;
     struct blocking_call *call;
@@ -173,6 +176,7 @@ static void meet_file(struct walk *w, uint64_t dir, const struct rec_difference 
     bool differs = twin ? twin != inode : (d->what & DIFFERS_INODE) || map_get(&w->claimed, inode);
     if (differs)
         tell(w, d);
+    w->has_parted |= differs && d->old.nlink > 1;
     if (differs && w->p->changes && twin)
         send_later(w,
                    (struct msg_snapshot_put_back){.parent = dir, .name = d->name, .same_as = twin});
@@ -235,7 +239,8 @@ static void meet_dir(struct walk *w, uint64_t dir, const struct rec_difference *
     uint64_t inode = begin_dir(w, dir, d), made = w->made;
     if (inode == 0 && w->p->changes)
         return;
-    go_through(w, d->old.inode, inode);
+    if (!w->skips || d->old.inode != inode || map_get(&w->changed, inode))
+        go_through(w, d->old.inode, inode);
     if (!w->p->changes || w->status != 0 || (made == w->made && !(d->what & DIFFERS_TIME)))
         return;
     finish_steps(w); /* they change its time */
@@ -244,12 +249,7 @@ static void meet_dir(struct walk *w, uint64_t dir, const struct rec_difference *
 
 static void meet_export(struct walk *w, const struct rec_difference *d)
 {
-    if (d->old.inode == d->live.inode || d->old.inode == 0)
-        text_print_line(
-            stderr,
-            "cairn: the export %s was not changed, because the snapshot does not include exports",
-            path_of(w));
-    else
+    if (d->old.inode != d->live.inode && d->old.inode != 0)
         leave_out(w, path_of(w),
                   "this is or was an export, and the snapshot does not include its files");
 }
@@ -366,6 +366,55 @@ int put_back_check(struct put_back *p)
     return descend(p, NULL);
 }
 
+/* Sets w->skips, unless the leader is too old, or a changed file may have names in directories that
+ * it does not list. */
+static void find_changes(struct walk *w)
+{
+    struct msg_snapshot_changes_r r = {.has_links = 0};
+    struct bytes reply = {0}, next = {0};
+    struct rec_changed one;
+    struct err_text why;
+    do {
+        w->skips =
+            admin_ask(w->p->admin,
+                      MESSAGE(snapshot_changes, .from = w->p->snapshot, .next = bytes_slice(&next)),
+                      MSG_snapshot_changes_r, &reply, &why) == 0 &&
+            decode_snapshot_changes_r(bytes_slice(&reply), &r) == 0 && !r.has_links;
+        while (w->skips && rec_changed_next(&r.changes.raw, &one))
+            (void)map_put(&w->changed, one.inode, w);
+        bytes_clear(&next);
+        bytes_append(&next, r.next.data, w->skips ? r.next.size : 0);
+    } while (next.size > 0);
+    bytes_release(&reply);
+    bytes_release(&next);
+}
+
+/* The walk does not come to those in unchanged directories. */
+static void name_exports(const struct put_back *p)
+{
+    struct msg_export_find_r r = {.next = 0};
+    struct bytes reply = {0}, top = {0};
+    struct err_text why;
+    bytes_append(&top, p->dir_path, strlen(p->dir_path));
+    bytes_append(&top, p->below, strlen(p->below));
+    bytes_append(&top, "/", 1);
+    do {
+        if (admin_ask(p->admin, MESSAGE(export_find, .dir = p->dir, .from = r.next),
+                      MSG_export_find_r, &reply, &why) != 0 ||
+            decode_export_find_r(bytes_slice(&reply), &r) != 0)
+            break;
+        if (r.path.size > 0 &&
+            (r.path.data[0] != '/' ||
+             (r.path.size > top.size && memcmp(r.path.data, top.data, top.size) == 0)))
+            text_print_line(stderr,
+                            "cairn: the export %.*s was not changed, because the snapshot does not "
+                            "include exports",
+                            (int)r.path.size, (const char *)r.path.data);
+    } while (r.next != 0);
+    bytes_release(&reply);
+    bytes_release(&top);
+}
+
 int put_back_run(struct put_back *p)
 {
     struct walk *w = xcalloc(1, sizeof *w);
@@ -373,11 +422,22 @@ int put_back_run(struct put_back *p)
     map_init(&w->twins, p->snapshot);
     map_init(&w->claimed, p->snapshot);
     bytes_append(&w->path, p->dir_path, strlen(p->dir_path));
+    map_init(&w->changed, p->snapshot);
+    find_changes(w);
     int status = descend(p, w);
     finish_steps(w);
+    if (status == 0 && w->skips && w->has_parted && p->changes) { /* its other names must follow */
+        w->skips = false;
+        w->path.size = strlen(p->dir_path);
+        status = descend(p, w);
+        finish_steps(w);
+    }
     status = w->status ? w->status : status;
+    if (status == 0 && !p->minds_no_exports)
+        name_exports(p);
     map_release(&w->twins);
     map_release(&w->claimed);
+    map_release(&w->changed);
     bytes_release(&w->path);
     free(w);
     return status;

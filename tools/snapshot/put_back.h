@@ -13,6 +13,7 @@ struct put_back {
     bool changes, lists;    /* it puts back; it prints each difference on standard output */
     bool is_undo;           /* the path may be missing in the snapshot, and is then removed */
     bool wants_dir;         /* it was named with a slash at its end */
+    bool minds_no_exports;  /* it does not say that the exports below stay as they are */
 
     uint64_t added, removed, changed; /* names, since the snapshot */
     uint64_t failed;                  /* names that are not as in the snapshot; each was told */

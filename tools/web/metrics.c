@@ -5,8 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/escape.h"
 #include "common/base/xalloc.h"
 #include "tools/report/job_text.h"
+#include "tools/report/mirrors.h"
 #include "tools/web/exposition.h"
 #include "tools/web/replies.h"
 
@@ -173,6 +175,24 @@ static void write_watch(struct exposition *e, const struct watch *w)
 
 /* ---- by the leader ---- */
 
+static void write_mirrors(struct exposition *e, const struct msg_status_r *s)
+{
+    struct rec_site site = mirrors_site(s);
+    struct rec_standby one;
+    char name[TABLE_CELL_MAX];
+    if (site.role == SITE_PRIMARY && s->standbys.count == 0)
+        return;
+    single(e, "mirror_primary", "gauge", "1 if this cluster accepts writes, 0 if it does not.",
+           site.role == SITE_PRIMARY);
+    expose_family(e, "mirror_age_seconds", "gauge", "Age of a standby's newest complete copy.");
+    if (site.role == SITE_STANDBY && site.complete_ns != 0)
+        labelled(e, "standby", "", (double)mirrors_age_ms(s, site.complete_ns) / 1000);
+    for (struct slice at = s->standbys.raw; rec_standby_next(&at, &one);)
+        if (one.complete_ns != 0)
+            labelled(e, "standby", escape_text(one.name, name, sizeof name),
+                     (double)mirrors_age_ms(s, one.complete_ns) / 1000);
+}
+
 static void write_cluster(struct exposition *e, const struct msg_status_r *s)
 {
     struct health_note backup = health_note(s, NOTE_BACKUP);
@@ -228,6 +248,7 @@ static void write_cluster(struct exposition *e, const struct msg_status_r *s)
     if (s->checkpoint_age_ms != UINT64_MAX)
         single(e, "checkpoint_age_seconds", "gauge", "Time since the leader's last checkpoint.",
                (double)s->checkpoint_age_ms / 1000);
+    write_mirrors(e, s);
     if (offsite.is_written && offsite.count > 0)
         single(e, "offsite_age_seconds", "gauge", "Time since the last complete off-site backup.",
                (double)offsite.age_ms / 1000);

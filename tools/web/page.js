@@ -539,6 +539,8 @@ function safety({status, servers, snapshots: dirs, redundancy: degraded}) {
     row('Metadata backup', ...duty(status.backups.metadata_age_ms, 'BACKUP_OLD')),
     row('Newest snapshot', ...duty(ages.length ? Math.min(...ages) : null, 'SNAPSHOT_LATE', 'None')),
     row('Off-site backup', ...duty(status.backups.offsite_age_ms, 'OFFSITE_OLD', 'None')),
+    row(status.mirror.role == 'primary' ? 'Standby site' : `Mirror (${status.mirror.role})`,
+        ...duty(status.mirror.age_ms, 'MIRROR_LATE', 'None')),
     row('Alerts', ...alerts(status)),
     row('Release', '', [...releases].filter(Boolean).join(', '))));
 }

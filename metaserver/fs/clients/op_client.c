@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "metaserver/fs/mirror/mirror.h"
 
 #include "common/base/banned.h"
 
@@ -104,6 +105,8 @@ int client_admit(struct fs_view *v, const struct uuid *owner, struct fs_client *
     int status = fs_find_client(v, owner, ret);
     if (status == 0 && ret->sessions >= FS_CLIENT_SESSIONS_MAX)
         return -ERR_LIMIT;
+    if (status == 0 && ret->rights == RIGHTS_OF_RECEIVER && ret->sessions > 0)
+        return -ERR_LOCKED;
     return status == -ERR_NO_ENTRY ? -ERR_REFUSED : status;
 }
 
@@ -138,6 +141,8 @@ static bool are_rights(const struct msg_client_add *m)
     if ((m->rights & CLIENT_AS) ? !has_export || !(rights & CLIENT_SQUASH_ROOT) || m->as_uid == 0
                                 : m->as_uid != 0)
         return false;
+    if (rights & CLIENT_MIRROR)
+        return !has_export && (rights == RIGHTS_OF_STANDBY || rights == RIGHTS_OF_RECEIVER);
     if (rights & CLIENT_WATCH)
         return !has_export && (rights == CLIENT_WATCH || rights == (CLIENT_WATCH | CLIENT_NAMES));
     return (rights & ~(CLIENT_READ_ONLY | CLIENT_ADMIN | CLIENT_SQUASH_ROOT)) == 0 &&
@@ -163,12 +168,22 @@ static int add_again(struct op *o, const struct msg_client_add *m, struct fs_cli
     return answer(o, c);
 }
 
+/* Only a primary makes new exports for its clients. */
+static int export_of_client(struct op *o, const struct msg_client_add *m, uint64_t *ret_root)
+{
+    if (fs_site(o->view).role != SITE_PRIMARY &&
+        (fs_find_name(o->view, m->parent, m->dir, ret_root) != 0 || export_of(*ret_root) == 0))
+        return -ERR_READ_ONLY;
+    return export_get(o, m->parent, m->dir, ret_root);
+}
+
 int op_client_add(struct op *o, const struct msg_client_add *m)
 {
     struct fs_client c = {.id = {{0}}};
     unsigned count = 0;
     int status;
-    if (!is_name(m->name) || !uuid_is_custom(&m->client) || !are_rights(m))
+    if (!is_name(m->name) || !uuid_is_custom(&m->client) || !are_rights(m) ||
+        ((m->rights & CLIENT_MIRROR) && fs_level(o->fs) < LEVEL_MIRRORS))
         return -ERR_INVALID;
     while ((status = fs_next_client(o->view, count ? &c.id : NULL, &c)) == 0) {
         if (slice_equal(slice_str(c.name), m->name))
@@ -185,7 +200,7 @@ int op_client_add(struct op *o, const struct msg_client_add *m)
                            .as_uid = m->as_uid,
                            .as_gid = m->as_gid,
                            .space = m->space == UINT64_MAX ? 0 : m->space};
-    status = m->path.size ? export_get(o, m->parent, m->dir, &c.root) : 0;
+    status = m->path.size ? export_of_client(o, m, &c.root) : 0;
     if (status || o->check_only)
         return status;
     memcpy(c.name, m->name.data, m->name.size);
@@ -212,6 +227,7 @@ int op_client_remove(struct op *o, const struct msg_client_remove *m)
         }
     if (status == 0)
         row_remove(o->fs, key_of_uuid(TABLE_HOSTS, &m->client));
+    mirror_forget_standby(o, &m->client);
     o->result->client_ended = m->client;
     return reply_done(o);
 }

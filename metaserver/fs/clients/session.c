@@ -1,6 +1,7 @@
 /* Sessions: their rows, their holds on orphans, and their stored replies, which keep a resent
  * request from running twice (R22). */
 #include "metaserver/fs/leftover.h"
+#include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/fs/trash/trash.h"
 
 #include "common/base/check.h"
@@ -106,16 +107,19 @@ void session_remember(struct fs *fs, const struct wire_caller *c, int status, ui
 
 /* ---- open and end ---- */
 
-static int answer_open(struct op *o, uint64_t session, const struct fs_client *client)
+static int answer_open(struct op *o, uint64_t session)
 {
     const struct fs_state *s = &o->fs->state;
+    struct fs_session row;
+    if (session_get(o->view, session, &row) != 0)
+        return -ERR_CORRUPT;
     struct msg_session_open_r reply = {.session = session,
                                        .timeout_ms = FS_SESSION_TIMEOUT_MS,
                                        .copies = layout_copies(s->layout),
                                        .shard_count = s->shard_count,
                                        .time_ns = o->now_ns,
-                                       .rights = client->rights,
-                                       .root = client->root,
+                                       .rights = row.rights,
+                                       .root = row.root,
                                        .quota_epoch = fs_quota_epoch(o->view),
                                        .snapshot_epoch = s->history.epoch,
                                        .level = s->level,
@@ -138,7 +142,7 @@ int op_session_open(struct op *o, const struct msg_session_open *m)
     if (status == 0 && value.size != 8)
         return -ERR_CORRUPT;
     if (status == 0)
-        return o->check_only ? 0 : answer_open(o, load_u64(value.data), &client);
+        return o->check_only ? 0 : answer_open(o, load_u64(value.data));
     if (s->session_count >= FS_SESSIONS_MAX)
         return -ERR_LIMIT;
     if (refusal)
@@ -152,7 +156,7 @@ int op_session_open(struct op *o, const struct msg_session_open *m)
     put_uuid(&row, m->owner);
     put_str(&row, m->name);
     put_str(&row, m->mount);
-    put_u8(&row, client.rights);
+    put_u8(&row, site_session_rights(o->view, client.rights));
     put_u8(&row, m->keeps);
     put_u64(&row, client.root);
     store_u64(id, session);
@@ -163,7 +167,7 @@ int op_session_open(struct op *o, const struct msg_session_open *m)
     s->session_count++;
     client_count(o, &m->owner, 1);
     o->result->sessions_changed = true;
-    return answer_open(o, session, &client);
+    return answer_open(o, session);
 }
 
 void hold_put(struct fs *fs, uint64_t session, uint64_t inode, bool may_link)

@@ -5,6 +5,7 @@
 #include "common/base/check.h"
 #include "common/ring/ring.h"
 #include "metaserver/fs/chunks/footprint.h"
+#include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/fs/trash/trash.h"
 
 #include "common/base/banned.h"
@@ -234,6 +235,7 @@ void inode_free(struct op *o, struct inode *i)
     } else {
         s->file_count--;
     }
+    mirror_forget_pair(o, i->number);
     layout_count_inode(o->fs, i, -1);
     owners_follow(o->fs, i->number, NULL);
     row_remove(o->fs, key_of_u64(TABLE_INODES, i->number));

@@ -122,6 +122,7 @@ struct listing {
     struct msg_meta_readdir_r reply;
     struct bytes list;
     size_t bytes_max;
+    uint64_t session;
 };
 
 /* -ERR_RANGE when it does not fit. */
@@ -146,8 +147,13 @@ static int add_row(struct fs_view *v, struct slice key, struct slice value, stru
     if (status != 0)
         return status;
     if (is_hidden(v, key_u64(key, 1), d.inode)) {
+        struct fs_session s;
+        struct rec_dirent root = {
+            .cookie = d.cookie, .name = d.name, .attr = attr_of_export(d.inode)};
         l->reply.has_hidden = 1;
-        return 0;
+        return session_get(v, l->session, &s) == 0 && (s.rights & CLIENT_MIRROR)
+                   ? add_entry(l, &root)
+                   : 0;
     }
     status = inode_get(v, d.inode, &i);
     if (status)
@@ -188,7 +194,8 @@ static int list_snapshots(struct fs_view *v, const struct inode *dir, uint64_t c
 int query_meta_readdir(struct query *q, const struct msg_meta_readdir *m)
 {
     struct inode dir;
-    struct listing l = {.bytes_max = m->bytes_max < FS_READDIR_BYTES_MAX ? m->bytes_max
+    struct listing l = {.session = m->caller.session,
+                        .bytes_max = m->bytes_max < FS_READDIR_BYTES_MAX ? m->bytes_max
                                                                          : FS_READDIR_BYTES_MAX};
     /* The right to read was checked at open. A removed directory gives ENOENT, not ESTALE: programs
      * that walk a tree tolerate only that. */

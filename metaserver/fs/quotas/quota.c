@@ -1,4 +1,5 @@
 /* Quotas: their rows, the check of a change against them, and the command that sets them. */
+#include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/snapshots/snapshots.h"
 
@@ -338,6 +339,8 @@ int quota_take_change(const struct msg_quota_change *m, struct quota_amount *lim
 int op_quota_change(struct op *o, const struct msg_quota_change *m)
 {
     struct inode dir;
+    if (fs_site(o->view).role == SITE_STANDBY) /* a limit would stop the mirror */
+        return -ERR_READ_ONLY;
     if (m->owner != 0)
         return owner_limit_change(o, m);
     int status = directory_get(o->view, m->dir, &dir);

@@ -5,6 +5,7 @@
 #include "common/ring/ring.h"
 #include "metaserver/fs/audit.h"
 #include "metaserver/fs/chunks/footprint.h"
+#include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/fs/restore/restore_newer.h"
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/chunks/unflushed.h"
@@ -351,6 +352,7 @@ int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_s
     (void)op_config_set(
         &o, &(struct msg_config_set){.name = slice_str("hold_deletes"), .value = slice_str("1")});
     audit_restored(&o);
+    mirror_restored(&o);
     note_put(fs, &(struct rec_note){.kind = NOTE_RESTORED, .time_ns = now_ns, .count = o.index});
     status = fs_commit_batch(fs);
     if (status == 0)

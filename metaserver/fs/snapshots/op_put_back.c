@@ -13,6 +13,7 @@
 #include "metaserver/fs/audit.h"
 #include "metaserver/fs/chunks/footprint.h"
 #include "metaserver/fs/leftover.h"
+#include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/fs/snapshots/shared.h"
 #include "metaserver/fs/snapshots/snapshots.h"
 #include "metaserver/fs/trash/trash.h"
@@ -249,6 +250,9 @@ static uint64_t apply_request(struct op *o, const struct msg_snapshot_put_back *
 int op_snapshot_put_back(struct op *o, const struct msg_snapshot_put_back *m)
 {
     struct put_back p = {.count = 0};
+    enum site_role role = fs_site(o->view).role;
+    if (role != SITE_PRIMARY && role != SITE_DEMOTING && role != SITE_PROMOTING)
+        return -ERR_READ_ONLY;
     int status = m->source && m->same_as ? -ERR_INVALID : check_request(o, m, &p);
     if (status == 0 && !o->check_only)
         encode_snapshot_put_back_r(o->reply, &(struct msg_snapshot_put_back_r){

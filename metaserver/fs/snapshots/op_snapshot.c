@@ -6,6 +6,7 @@
  * are committed. The command returns -ERR_BUSY if a session that began later has missed that pause.
  *
  * Removing a snapshot deletes its record, and starts a sweep that frees its saved rows. */
+#include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/fs/snapshots/snapshots.h"
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/chunks/unflushed.h"
@@ -164,6 +165,15 @@ static void take_snapshot(struct op *o, const struct msg_snapshot_take *m, struc
     h->epoch = o->result->snapshot_epoch = s.number;
 }
 
+/* How many snapshots of the lane the standby with this token has. */
+static unsigned count_of_standby(struct fs_view *v, unsigned lane, uint64_t token)
+{
+    unsigned count = 0;
+    for (struct fs_snapshot s = {.number = UINT64_MAX}; fs_lane_older(v, lane, s.number, &s) == 0;)
+        count += token_is_mirrors(s.token) && s.token >> 32 == token >> 32;
+    return count;
+}
+
 int op_snapshot_take(struct op *o, const struct msg_snapshot_take *m)
 {
     struct lane_choice c;
@@ -180,6 +190,9 @@ int op_snapshot_take(struct op *o, const struct msg_snapshot_take *m)
         return -ERR_NO_ENTRY; /* the schedule has ended during the pause */
     if (o->fs->state.history.snapshot_count >= SNAPSHOTS_MAX)
         return -ERR_RANGE;
+    if (token_is_mirrors(m->token) && fs_level(o->fs) >= LEVEL_MIRRORS &&
+        count_of_standby(o->view, c.lane, m->token) >= MIRROR_SNAPSHOTS_MAX)
+        return -ERR_EXISTS;
     if (!m->is_paused || session_is_newer(o, m->session_last, (struct fs_scope){.dir = m->dir}))
         return -ERR_BUSY;
     if (!o->check_only)

@@ -62,6 +62,11 @@ struct wire_attr view_attr(const struct fs_view *v, const struct inode *i)
     return attr;
 }
 
+struct wire_attr attr_of_export(uint64_t root)
+{
+    return (struct wire_attr){.inode = root, .mode = S_IFDIR, .nlink = 2};
+}
+
 /* ---- cairn snapshot ls ---- */
 
 int query_snapshot_list(struct query *q, const struct msg_snapshot_list *m)
@@ -92,7 +97,8 @@ int query_snapshot_list(struct query *q, const struct msg_snapshot_list *m)
                                                                       .prefix = s.prefix,
                                                                       .lane = s.lane,
                                                                       .is_scheduled = s.token == 0,
-                                                                      .held_bytes = s.held_bytes});
+                                                                      .held_bytes = s.held_bytes,
+                                                                      .token = s.token});
     r.dirs.raw = bytes_slice(&dirs);
     r.snapshots.raw = bytes_slice(&snapshots);
     encode_snapshot_list_r(q->out, &r);
@@ -150,7 +156,7 @@ int query_export_find(struct query *q, const struct msg_export_find *m)
     struct fs_quota found = {.dir = fs_find_export(q->view, m->dir, &at)};
     if (found.dir != 0)
         (void)fs_quota_find_path(q->view, &found, &(unsigned){0});
-    encode_export_find_r(q->out,
-                         &(struct msg_export_find_r){.path = slice_str(found.path), .next = at});
+    encode_export_find_r(q->out, &(struct msg_export_find_r){
+                                     .path = slice_str(found.path), .next = at, .dir = found.dir});
     return q->view->failure;
 }

@@ -75,6 +75,8 @@ int view_enter(struct fs_view *v, uint64_t session, uint64_t number, struct inod
 void view_leave(struct fs_view *v);
 /* The attributes as a client sees them in the view's snapshot, or else as they are. */
 struct wire_attr view_attr(const struct fs_view *v, const struct inode *i);
+/* How a mirror sees the root of an export, which the snapshot above it does not include. */
+struct wire_attr attr_of_export(uint64_t root);
 /* Fills in the fields of `with_sharing`. */
 void snapshots_tell_sharing(struct fs_view *v, const struct inode *i, struct msg_meta_usage_r *r);
 /* Enters the snapshot at the inode with this live number. */

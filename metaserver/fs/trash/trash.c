@@ -3,6 +3,7 @@
 
 #include "common/base/check.h"
 #include "metaserver/fs/chunks/footprint.h"
+#include "metaserver/fs/mirror/mirror.h"
 
 #include "common/base/banned.h"
 
@@ -133,7 +134,7 @@ uint64_t fs_trash_keep_ms(const struct fs *fs)
 bool trash_is_on(const struct fs *fs, struct fs_view *v, const struct inode *dir)
 {
     struct inode at = *dir;
-    if (fs_trash_keep_ms(fs) == 0)
+    if (fs_trash_keep_ms(fs) == 0 || fs_site(v).role == SITE_STANDBY) /* which has snapshots */
         return false;
     for (unsigned depth = 0; depth < SETTING_DEPTH_MAX; depth++)
         if (at.trash.setting != TRASH_INHERIT || at.number == ROOT_INODE ||

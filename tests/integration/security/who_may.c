@@ -14,6 +14,7 @@
 #include "common/net/rpc_client.h"
 #include "common/net/tls.h"
 #include "common/wire/codec.h"
+#include "common/wire/mirror.h"
 
 enum { BODY_SIZE = 512, CALL_MS = 5000, LINE_S = 3600, ALIVE_MS = 5000 };
 
@@ -266,8 +267,11 @@ int main(int argc, char **argv)
                         {.name = "read-only", .key = add_client("read-only", CLIENT_READ_ONLY, "")},
                         {.name = "client", .key = add_client("client", 0, "")},
                         {.name = "admin", .key = add_client("admin", CLIENT_ADMIN, "")},
-                        {.name = "watch", .key = add_client("watch", CLIENT_WATCH, "")}};
-    for (unsigned i = 1; i <= 6; i++) { /* "watch" gets no session */
+                        {.name = "watch", .key = add_client("watch", CLIENT_WATCH, "")},
+                        {.name = "standby", .key = add_client("standby", RIGHTS_OF_STANDBY, "")}};
+    for (unsigned i = 1; i < sizeof all / sizeof *all; i++) {
+        if (i == 7) /* "watch" gets no session */
+            continue;
         all[i].session = open_session(&all[i].key);
         all[i].is_own = i > 2; /* not "foreign" */
     }

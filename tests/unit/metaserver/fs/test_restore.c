@@ -1,6 +1,7 @@
 /* D4: restored metadata gives out no number that the lost history has used. */
 #include "common/base/xalloc.h"
 #include "common/ring/ring.h"
+#include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/fs/restore/restore.h"
 #include "tests/unit/metaserver/fs/cluster.h"
 
@@ -41,6 +42,24 @@ static bool is_dead(uint64_t inode, uint32_t index, uint32_t generation)
     bool dead = false;
     CHECK(fs_chunk_is_dead(m.view, &(struct chunk_id){inode, index, generation}, 0, &dead) == 0);
     return dead;
+}
+
+/* M9 */
+static void a_restored_mirror_is_read_only(void)
+{
+    for (unsigned has_standby = 0; has_standby < 2; has_standby++) {
+        struct uuid key = {.bytes = {1, [6] = 0x80}};
+        machine_start(&m, kv_mem_create());
+        form(COPIES);
+        CU_ASSERT_EQUAL(APPLY(&m, client_add, key, slice_str("b"), .rights = RIGHTS_OF_STANDBY), 0);
+        if (has_standby)
+            CU_ASSERT_EQUAL(APPLY(&m, standby_report, .client = key, .every_s = 60), 0);
+        struct shard_table table = kept_table();
+        restore(&table, &(struct fs_seen){.index = 1000, .term = 5});
+        CU_ASSERT_EQUAL(fs_site(m.view).role, has_standby ? SITE_RESTORED : SITE_PRIMARY);
+        CU_ASSERT_EQUAL(site_session_rights(m.view, 0), has_standby ? CLIENT_READ_ONLY : 0);
+        machine_stop(&m);
+    }
 }
 
 static void lost_chunks_are_dead(void)
@@ -321,6 +340,7 @@ CU_TestInfo restore_tests[] = {
     {"no_file_takes_a_draft", no_file_takes_a_draft},
     {"dropped_writes_are_listed", dropped_writes_are_listed},
     {"another_restore_is_the_last_resort", another_restore_is_the_last_resort},
+    {"a_restored_mirror_is_read_only", a_restored_mirror_is_read_only},
     {"lost_chunks_are_dead", lost_chunks_are_dead},
     {"the_newest_table_starts_cold", the_newest_table_starts_cold},
     CU_TEST_INFO_NULL};

@@ -1,0 +1,56 @@
+/* The numbers in the messages of a mirror (docs/internals/mirror.md). Pure; any thread. */
+#ifndef CAIRN_WIRE_MIRROR_H
+#define CAIRN_WIRE_MIRROR_H
+
+#include "common/wire/prim.h"
+#include "common/wire/types.h"
+
+/* The role of a whole cluster. Only a primary lets its clients write. */
+enum site_role {
+    SITE_PRIMARY,
+    SITE_RELEASED,  /* a switchover has stopped its writers, and has named a successor */
+    SITE_DEMOTING,  /* `cairn mirror follow` is at work, or was interrupted */
+    SITE_STANDBY,   /* only the mirror service writes */
+    SITE_PROMOTING, /* the same for `cairn mirror failover` */
+    SITE_RESTORED,  /* its metadata has gone back in time, so it may have forgotten its role */
+    SITE_ROLES_END
+};
+
+/* What a changed row says of its inode. */
+enum change_kind {
+    CHANGED_NAME = 1, /* an entry of this directory */
+    CHANGED_INODE,    /* the attributes */
+    CHANGED_CHUNK,    /* one chunk */
+    CHANGED_CHUNKS,   /* any chunk from this one on */
+};
+
+enum {
+    MIRROR_TEXT_MAX = 400,     /* of an error, and of the name of a source */
+    MIRROR_PATHS_MAX = 4096,   /* bytes */
+    MIRROR_RETRIES_MAX = 1024, /* inodes of one tree */
+    MIRROR_SNAPSHOTS_MAX = 2,  /* that one standby has of one directory of its source */
+};
+
+/* A key with CLIENT_MIRROR has one of two uses. */
+enum {
+    RIGHTS_OF_STANDBY = CLIENT_MIRROR | CLIENT_READ_ONLY, /* another cluster pulls with it */
+    RIGHTS_OF_RECEIVER = CLIENT_MIRROR,                   /* this cluster's service writes */
+};
+
+/* The token of a snapshot that a standby takes at its source. It names the standby's key. */
+static inline uint64_t mirror_token(const struct uuid *client, uint64_t random)
+{
+    return (load_u64(client->bytes + 8) & ~(uint64_t)UINT32_MAX) | ((uint32_t)random & ~7u) | 4;
+}
+
+static inline bool token_is_mirrors(uint64_t token)
+{
+    return (token & 7) == 4;
+}
+
+static inline bool token_is_of(uint64_t token, const struct uuid *client)
+{
+    return token == mirror_token(client, token);
+}
+
+#endif

@@ -1,0 +1,38 @@
+/* What the state machine keeps for mirrors (docs/internals/mirror.md): the cluster's role, the
+ * standbys that follow it, and the trees that it receives. Texts and blobs in a result are borrowed
+ * from the view. An unreadable row becomes the view's failure. */
+#ifndef CAIRN_METASERVER_FS_MIRROR_MIRROR_H
+#define CAIRN_METASERVER_FS_MIRROR_MIRROR_H
+
+#include "common/wire/mirror.h"
+#include "metaserver/fs/fs.h"
+
+struct op;
+struct fs_snapshot;
+
+/* ---- site.c ---- */
+
+/* All zero for a cluster that has never had another role than primary. */
+struct rec_site fs_site(struct fs_view *v);
+/* The rights of a session that opens now with a key that has these. */
+uint8_t site_session_rights(struct fs_view *v, uint8_t key_rights);
+/* True if the leader must not remove the snapshot, because a round may start from it. */
+bool fs_mirror_needs(struct fs_view *v, const struct fs_snapshot *s);
+/* True for a snapshot that a standby has taken here, and that nobody will use again. */
+bool fs_mirror_has_left(struct fs_view *v, const struct fs_snapshot *s);
+/* Appends the records site and standby, as a status shows them. Returns the number of the latter.
+ */
+uint32_t fs_mirror_describe(struct fs_view *v, struct bytes *site, struct bytes *standbys);
+void mirror_forget_standby(struct op *o, const struct uuid *client);
+/* A step of a restore. */
+void mirror_restored(struct op *o);
+
+/* ---- trees.c ---- */
+
+/* The first tree whose directory has a number above `after`. False if there is none. */
+bool fs_next_mirror_tree(struct fs_view *v, uint64_t after, struct rec_mirror_tree *ret);
+void mirror_forget_trees(struct op *o);
+/* The inode is being freed. */
+void mirror_forget_pair(struct op *o, uint64_t inode);
+
+#endif

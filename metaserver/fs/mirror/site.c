@@ -1,0 +1,298 @@
+/* The role of the cluster, and the standbys that follow it (mirror.h).
+ *
+ * Why only a primary changes: a session gets its rights when it opens, and keeps them. One that
+ * opens in another role is read-only, and the chunkservers know that, too. A role that promises a
+ * still tree is entered only while no session may write. The receiver is the one exception, and has
+ * at most one session.
+ *
+ * Why there is one primary: a standby becomes primary without force only after its source has
+ * logged that it yields to this very cluster. The source does so once, and only while it is
+ * released. After that it becomes primary again only by force, or as a standby in its turn. */
+#include "metaserver/fs/mirror/mirror.h"
+
+#include "metaserver/fs/snapshots/snapshots.h"
+#include "metaserver/fs/state.h"
+
+#include "common/base/banned.h"
+
+static bool is_same(const struct uuid *a, const struct uuid *b)
+{
+    return memcmp(a, b, sizeof *a) == 0;
+}
+
+/* ---- rows ---- */
+
+struct rec_site fs_site(struct fs_view *v)
+{
+    struct rec_site site = {.role = SITE_PRIMARY};
+    struct slice row;
+    if (row_get_live(v, key_of_table(TABLE_SITE), &row) == 0 &&
+        (!rec_site_next(&row, &site) || site.role >= SITE_ROLES_END)) {
+        view_fail(v, -ERR_CORRUPT);
+        return (struct rec_site){.role = SITE_RESTORED};
+    }
+    return site;
+}
+
+static void site_put(struct fs *fs, const struct rec_site *site)
+{
+    struct bytes row = {0};
+    put_rec_site(&row, site);
+    row_put(fs, key_of_table(TABLE_SITE), bytes_slice(&row));
+    bytes_release(&row);
+}
+
+static bool standby_get(struct fs_view *v, const struct uuid *client, struct rec_standby *ret)
+{
+    struct slice row;
+    return row_get(v, key_of_uuid(TABLE_STANDBYS, client), &row) == 0 &&
+           view_fail(v, rec_standby_next(&row, ret) ? 0 : -ERR_CORRUPT) == 0;
+}
+
+/* Appends the rows. They are as many as there are keys for standbys. */
+static void standbys_list(struct fs_view *v, struct bytes *out)
+{
+    struct row_key from = key_of_table(TABLE_STANDBYS);
+    struct slice key, value;
+    for (int status = row_seek(v, from, 1, &key, &value); status == 0;
+         status = row_next(v, from, 1, &key, &value))
+        bytes_append(out, value.data, value.size);
+}
+
+void mirror_forget_standby(struct op *o, const struct uuid *client)
+{
+    struct rec_standby s;
+    if (standby_get(o->view, client, &s))
+        row_remove(o->fs, key_of_uuid(TABLE_STANDBYS, client));
+}
+
+static void forget_standbys_in(struct op *o, const struct uuid *cluster)
+{
+    struct bytes all = {0};
+    struct rec_standby s;
+    standbys_list(o->view, &all);
+    for (struct slice at = bytes_slice(&all); rec_standby_next(&at, &s);)
+        if (is_same(&s.cluster, cluster))
+            mirror_forget_standby(o, &s.client);
+    bytes_release(&all);
+}
+
+/* ---- what the role means for others ---- */
+
+uint8_t site_session_rights(struct fs_view *v, uint8_t key_rights)
+{
+    enum site_role writes_in = key_rights & CLIENT_MIRROR ? SITE_STANDBY : SITE_PRIMARY;
+    return fs_site(v).role == writes_in ? key_rights : key_rights | CLIENT_READ_ONLY;
+}
+
+/* A standby takes its next base before it records it. */
+bool fs_mirror_needs(struct fs_view *v, const struct fs_snapshot *s)
+{
+    struct rec_mirror_tree t;
+    if (!fs_next_mirror_tree(v, s->dir - 1, &t) || t.dir != s->dir)
+        return false;
+    uint64_t base = t.local_base;
+    return s->number == base || (s->number > base && fs_site(v).role == SITE_STANDBY);
+}
+
+bool fs_mirror_has_left(struct fs_view *v, const struct fs_snapshot *s)
+{
+    if (!token_is_mirrors(s->token) || fs_mirror_needs(v, s))
+        return false;
+    if (fs_site(v).role == SITE_STANDBY)
+        return true;
+    struct bytes all = {0};
+    struct rec_standby one;
+    bool has_owner = false;
+    standbys_list(v, &all);
+    for (struct slice at = bytes_slice(&all); !has_owner && rec_standby_next(&at, &one);)
+        has_owner = token_is_of(s->token, &one.client);
+    bytes_release(&all);
+    return !has_owner && fs_site(v).role == SITE_PRIMARY && v->failure == 0;
+}
+
+void mirror_restored(struct op *o)
+{
+    struct slice key, value;
+    bool has_standbys = row_seek(o->view, key_of_table(TABLE_STANDBYS), 1, &key, &value) == 0;
+    struct rec_site site = fs_site(o->view);
+    enum site_role was = site.role;
+    if (was != SITE_PRIMARY || has_standbys) {
+        site.role = SITE_RESTORED;
+        site.role_index = site.epoch = o->index;
+        site.role_ns = o->now_ns;
+        site_put(o->fs, &site);
+    }
+    if (was != SITE_STANDBY && was != SITE_PROMOTING && was != SITE_RESTORED)
+        mirror_forget_trees(o); /* a failover must not go back to their bases */
+}
+
+/* ---- changes of the role ---- */
+
+static bool has_writer(struct fs_view *v)
+{
+    struct fs_session s = {.id = 0};
+    int status;
+    while ((status = fs_next_session(v, s.id, &s)) == 0)
+        if (!(s.rights & CLIENT_READ_ONLY))
+            return true;
+    return status != -ERR_NO_ENTRY;
+}
+
+static bool may_follow(enum site_role from, enum site_role to)
+{
+    switch (to) {
+    case SITE_PRIMARY:
+        return from == SITE_RELEASED || from == SITE_PROMOTING;
+    case SITE_RELEASED:
+        return from == SITE_PRIMARY;
+    case SITE_STANDBY:
+        return from == SITE_DEMOTING || from == SITE_STANDBY;
+    case SITE_PROMOTING:
+        return from != SITE_PRIMARY;
+    default:
+        return to == SITE_DEMOTING;
+    }
+}
+
+static bool is_in_bounds(const struct rec_site *s)
+{
+    return s->source_name.size <= MIRROR_TEXT_MAX && s->error.size <= MIRROR_TEXT_MAX &&
+           s->paths.size <= MIRROR_PATHS_MAX &&
+           retention_total(RETENTION_OF(*s)) <= SCHEDULE_KEPT_MAX;
+}
+
+/* Compare-and-set by role_index, so the tool's reasons for the change still hold. */
+int op_site_set(struct op *o, const struct msg_site_set *m)
+{
+    struct rec_site old = fs_site(o->view), site;
+    struct slice at = m->site.raw;
+    if (!rec_site_next(&at, &site) || !is_in_bounds(&site))
+        return -ERR_INVALID;
+    if (site.role_index != old.role_index)
+        return site.change == old.change ? reply_done(o) : -ERR_STALE_HANDLE;
+    if (!may_follow(old.role, site.role))
+        return -ERR_INVALID;
+    bool is_transition = site.role == SITE_DEMOTING || site.role == SITE_PROMOTING;
+    if (!is_transition && site.role != old.role && has_writer(o->view))
+        return -ERR_FILE_OPEN;
+    if (o->check_only)
+        return 0;
+    site.role_index = o->index;
+    site.role_ns = site.role == old.role ? old.role_ns : o->now_ns;
+    site.epoch = m->voids_pairs ? o->index : old.epoch;
+    site_put(o->fs, &site);
+    if (m->forgets_trees)
+        mirror_forget_trees(o);
+    if (site.role == SITE_STANDBY)
+        forget_standbys_in(o, &site.source);
+    return reply_done(o);
+}
+
+int op_site_yield(struct op *o, const struct msg_site_yield *m)
+{
+    struct rec_site site = fs_site(o->view);
+    struct rec_standby s;
+    if (site.role != SITE_RELEASED || !is_same(&site.successor, &m->client))
+        return -ERR_REFUSED;
+    bool has_yielded = site.has_yielded;
+    if (!standby_get(o->view, &m->client, &s) || !is_same(&s.cluster, &m->cluster))
+        return -ERR_REFUSED;
+    if (o->check_only || has_yielded)
+        return reply_done(o);
+    site = fs_site(o->view);
+    site.has_yielded = 1;
+    site.role_index = o->index;
+    site.change = 0;
+    site_put(o->fs, &site);
+    return reply_done(o);
+}
+
+/* ---- reports ---- */
+
+/* A key serves the first cluster that reports with it. */
+int op_standby_report(struct op *o, const struct msg_standby_report *m)
+{
+    struct rec_standby s = {.client = m->client, .cluster = m->cluster, .since_ns = o->now_ns};
+    struct fs_client key;
+    struct bytes row = {0};
+    if (fs_find_client(o->view, &m->client, &key) != 0 || key.rights != RIGHTS_OF_STANDBY)
+        return -ERR_REFUSED;
+    if (standby_get(o->view, &m->client, &s) && !is_same(&s.cluster, &m->cluster))
+        return -ERR_EXISTS;
+    if (o->check_only || fs_site(o->view).role == SITE_STANDBY)
+        return reply_done(o);
+    s.name = slice_str(key.name);
+    s.every_s = m->every_s;
+    s.failed = m->failed;
+    s.is_primary = m->is_primary != 0;
+    if (m->age_ms < (uint64_t)o->now_ns / 1000000)
+        s.complete_ns = o->now_ns - (int64_t)m->age_ms * 1000000;
+    put_rec_standby(&row, &s);
+    row_put(o->fs, key_of_uuid(TABLE_STANDBYS, &m->client), bytes_slice(&row));
+    bytes_release(&row);
+    struct rec_site site = fs_site(o->view);
+    if (m->age_ms != UINT64_MAX && site.role == SITE_PRIMARY && is_same(&site.source, &m->cluster))
+        mirror_forget_trees(o); /* the former primary is back, and needs the old base no more */
+    return reply_done(o);
+}
+
+int op_mirror_progress(struct op *o, const struct msg_mirror_progress *m)
+{
+    struct rec_site site = fs_site(o->view);
+    if (m->error.size > MIRROR_TEXT_MAX)
+        return -ERR_INVALID;
+    if (o->check_only || site.role != SITE_STANDBY)
+        return reply_done(o);
+    site.progress_ns = o->now_ns;
+    site.bytes_done = m->bytes_done;
+    site.bytes_found = m->bytes_found;
+    site.bytes_per_s = m->bytes_per_s;
+    site.error = m->error;
+    site_put(o->fs, &site);
+    return reply_done(o);
+}
+
+/* ---- queries ---- */
+
+uint32_t fs_mirror_describe(struct fs_view *v, struct bytes *site, struct bytes *standbys)
+{
+    int64_t complete_ns = INT64_MAX;
+    uint64_t failed = 0;
+    uint32_t count = 0;
+    struct rec_standby s;
+    for (struct rec_mirror_tree t = {.dir = 0}; fs_next_mirror_tree(v, t.dir, &t);) {
+        complete_ns = t.base_ns < complete_ns ? t.base_ns : complete_ns;
+        failed += t.failed;
+    }
+    struct rec_site own = fs_site(v);
+    own.complete_ns = complete_ns == INT64_MAX ? 0 : complete_ns;
+    own.failed = failed;
+    put_rec_site(site, &own);
+    standbys_list(v, standbys);
+    for (struct slice at = bytes_slice(standbys); rec_standby_next(&at, &s);)
+        count++;
+    return count;
+}
+
+int query_site_get(struct query *q, const struct msg_site_get *m)
+{
+    struct bytes site = {0}, standbys = {0}, trees = {0};
+    struct rec_note restored = {.count = 0};
+    struct msg_site_get_r r = {.cluster = q->fs->state.cluster};
+    (void)m;
+    (void)fs_get_note(q->view, NOTE_RESTORED, &restored);
+    r.restored_index = restored.count;
+    r.standbys.count = fs_mirror_describe(q->view, &site, &standbys);
+    for (struct rec_mirror_tree t = {.dir = 0}; fs_next_mirror_tree(q->view, t.dir, &t);
+         r.trees.count++)
+        put_rec_mirror_tree(&trees, &t);
+    r.site = (struct wire_list){.count = 1, .raw = bytes_slice(&site)};
+    r.standbys.raw = bytes_slice(&standbys);
+    r.trees.raw = bytes_slice(&trees);
+    encode_site_get_r(q->out, &r);
+    bytes_release(&site);
+    bytes_release(&standbys);
+    bytes_release(&trees);
+    return q->view->failure;
+}

@@ -1,0 +1,186 @@
+/* The trees that a standby receives, and their *pairs*: which inode here is the copy of which inode
+ * of the source (mirror.h).
+ *
+ * Invariant: PAIRS and ORIGINS mirror each other, so a pair joins one inode with one. It goes when
+ * the local inode is freed. It counts only in the epoch in which it was made. */
+#include "metaserver/fs/mirror/mirror.h"
+
+#include "metaserver/fs/snapshots/snapshots.h"
+#include "metaserver/fs/state.h"
+
+#include "common/base/banned.h"
+
+enum { PAIR_SIZE = 24, ORIGIN_SIZE = 16 };
+
+/* The receiver, or an operator who prepares a failback. -ERR_STALE_HANDLE: the epoch is over. */
+static int writer_check(struct op *o, uint64_t session, uint64_t epoch)
+{
+    struct fs_session s = {.rights = 0};
+    if (session != 0 && session_get(o->view, session, &s) != 0)
+        return -ERR_NO_SESSION;
+    struct rec_site site = fs_site(o->view);
+    if (session != 0 ? s.rights != RIGHTS_OF_RECEIVER || site.role != SITE_STANDBY
+                     : site.role != SITE_DEMOTING)
+        return -ERR_READ_ONLY;
+    return site.epoch == epoch ? 0 : -ERR_STALE_HANDLE;
+}
+
+/* ---- trees ---- */
+
+bool fs_next_mirror_tree(struct fs_view *v, uint64_t after, struct rec_mirror_tree *ret)
+{
+    struct slice key, value;
+    return row_seek(v, key_of_u64(TABLE_TREES, after + 1), 1, &key, &value) == 0 &&
+           view_fail(v, rec_mirror_tree_next(&value, ret) && ret->dir == key_u64(key, 1)
+                            ? 0
+                            : -ERR_CORRUPT) == 0;
+}
+
+void mirror_forget_trees(struct op *o)
+{
+    for (struct rec_mirror_tree t = {.dir = 0}; fs_next_mirror_tree(o->view, t.dir, &t);)
+        row_remove(o->fs, key_of_u64(TABLE_TREES, t.dir));
+}
+
+static uint16_t larger(uint16_t a, uint16_t b)
+{
+    return a > b ? a : b;
+}
+
+/* P10: the directory's schedule never keeps less than before. */
+static int keep_history(struct op *o, uint64_t dir)
+{
+    struct fs_lane l = {.dir = dir};
+    int lane = lane_of(o->view, dir);
+    if (lane >= 0)
+        (void)fs_get_lane(o->view, (unsigned)lane, &l);
+    struct rec_site site = fs_site(o->view);
+    return op_snapshot_schedule(
+        o, &(struct msg_snapshot_schedule){.dir = dir,
+                                           .path = slice_str(""),
+                                           .hourly = larger(l.hourly, site.hourly),
+                                           .daily = larger(l.daily, site.daily),
+                                           .weekly = larger(l.weekly, site.weekly),
+                                           .monthly = larger(l.monthly, site.monthly)});
+}
+
+/* There is one writer, so a version that is not newer is that of a repeated request. */
+int op_mirror_tree(struct op *o, const struct msg_mirror_tree *m)
+{
+    struct rec_mirror_tree t, old;
+    struct slice at = m->tree.raw;
+    if (!rec_mirror_tree_next(&at, &t) || t.dir == 0 || t.path.size > MIRROR_PATHS_MAX ||
+        t.retries.size > MIRROR_RETRIES_MAX * sizeof(uint64_t))
+        return -ERR_INVALID;
+    int status = writer_check(o, m->session, m->epoch);
+    if (status != 0)
+        return status;
+    bool exists = fs_next_mirror_tree(o->view, t.dir - 1, &old) && old.dir == t.dir;
+    if (exists ? t.version <= old.version : t.source_dir == 0)
+        return reply_done(o);
+    if (t.source_dir == 0) {
+        if (!o->check_only)
+            row_remove(o->fs, key_of_u64(TABLE_TREES, t.dir));
+        return reply_done(o);
+    }
+    status = keep_history(o, t.dir); /* which makes the reply */
+    if (status == 0 && !o->check_only)
+        row_put(o->fs, key_of_u64(TABLE_TREES, t.dir),
+                slice_of(m->tree.raw.data, m->tree.raw.size - at.size));
+    return status;
+}
+
+/* Each export needs a lane, so a hostile source cannot use up the numbers of exports. */
+int op_mirror_export(struct op *o, const struct msg_mirror_export *m)
+{
+    uint64_t root = 0;
+    int status = m->session != 0 ? writer_check(o, m->session, m->epoch) : -ERR_NO_SESSION;
+    if (status == 0 && o->fs->state.history.lanes == UINT64_MAX)
+        status = -ERR_RANGE;
+    if (status == 0)
+        status = export_get(o, m->parent, m->name, &root);
+    return status != 0 || o->check_only ? status : keep_history(o, root);
+}
+
+/* ---- pairs ---- */
+
+struct pair {
+    uint64_t local, as_of, epoch;
+};
+
+static bool pair_get(struct fs_view *v, uint64_t tree, uint64_t source, struct pair *ret)
+{
+    struct slice row;
+    if (row_get(v, key_of_pair(TABLE_PAIRS, tree, source), &row) != 0 ||
+        view_fail(v, row.size == PAIR_SIZE ? 0 : -ERR_CORRUPT) != 0)
+        return false;
+    *ret = (struct pair){load_u64(row.data), load_u64(row.data + 8), load_u64(row.data + 16)};
+    return true;
+}
+
+static bool origin_get(struct fs_view *v, uint64_t local, uint64_t *ret_tree, uint64_t *ret_source)
+{
+    struct slice row;
+    if (row_get(v, key_of_u64(TABLE_ORIGINS, local), &row) != 0 ||
+        view_fail(v, row.size == ORIGIN_SIZE ? 0 : -ERR_CORRUPT) != 0)
+        return false;
+    *ret_tree = load_u64(row.data);
+    *ret_source = load_u64(row.data + 8);
+    return true;
+}
+
+void mirror_forget_pair(struct op *o, uint64_t inode)
+{
+    uint64_t tree, source;
+    if (!origin_get(o->view, inode, &tree, &source))
+        return;
+    row_remove(o->fs, key_of_pair(TABLE_PAIRS, tree, source));
+    row_remove(o->fs, key_of_u64(TABLE_ORIGINS, inode));
+}
+
+static bool is_taken(struct fs_view *v, const struct msg_mirror_pair *m)
+{
+    uint64_t tree, source;
+    struct pair p;
+    return origin_get(v, m->inode, &tree, &source) && (tree != m->tree || source != m->source) &&
+           pair_get(v, tree, source, &p) && p.epoch == m->epoch;
+}
+
+int op_mirror_pair(struct op *o, const struct msg_mirror_pair *m)
+{
+    struct inode i;
+    struct pair old;
+    uint8_t row[PAIR_SIZE];
+    int status = m->session != 0 ? writer_check(o, m->session, m->epoch) : -ERR_NO_SESSION;
+    if (status == 0)
+        status = inode_get(o->view, m->inode, &i);
+    if (status == 0 && m->source != 0 && is_taken(o->view, m))
+        status = -ERR_EXISTS;
+    if (status != 0 || o->check_only)
+        return status;
+    mirror_forget_pair(o, m->inode);
+    if (m->source == 0)
+        return reply_done(o);
+    if (pair_get(o->view, m->tree, m->source, &old))
+        mirror_forget_pair(o, old.local);
+    store_u64(row, m->inode);
+    store_u64(row + 8, m->as_of);
+    store_u64(row + 16, m->epoch);
+    row_put(o->fs, key_of_pair(TABLE_PAIRS, m->tree, m->source), slice_of(row, PAIR_SIZE));
+    store_u64(row, m->tree);
+    store_u64(row + 8, m->source);
+    row_put(o->fs, key_of_u64(TABLE_ORIGINS, m->inode), slice_of(row, ORIGIN_SIZE));
+    return reply_done(o);
+}
+
+int query_mirror_find(struct query *q, const struct msg_mirror_find *m)
+{
+    struct msg_mirror_find_r r = {.as_of = 0};
+    struct pair p;
+    struct inode i;
+    if (pair_get(q->view, m->tree, m->source, &p) && p.epoch == fs_site(q->view).epoch &&
+        inode_get(q->view, p.local, &i) == 0 && i.nlink > 0)
+        r = (struct msg_mirror_find_r){.attr = inode_attr(&i), .as_of = p.as_of};
+    encode_mirror_find_r(q->out, &r);
+    return q->view->failure;
+}

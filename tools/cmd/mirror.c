@@ -1,0 +1,411 @@
+/* cairn mirror: a second site (docs/guide/second-site.md). */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/base/conf.h"
+#include "common/base/log.h"
+#include "common/net/service.h"
+#include "tools/cmd/commands.h"
+#include "tools/copy/run.h"
+#include "tools/mirror/roles.h"
+#include "tools/mirror/verify.h"
+#include "tools/report/mirrors.h"
+
+#include "common/base/banned.h"
+
+#define OPTION_YES                                                     \
+    {                                                                  \
+        "yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation" \
+    }
+
+enum {
+    EVERY_MIN_MS = 10000,
+    EVERY_MAX_S = 31 * 86400,
+    LOOK_MS = 10000,       /* the service reads its settings so often */
+    RETRY_FIRST_MS = 2000, /* after a failed round; it doubles */
+    RETRY_MAX_MS = 60000,
+    LOCK_WAIT_S = 45, /* the session of a killed round lasts 30 s */
+};
+
+typedef int site_command_fn(const struct arguments *a, struct site *own);
+
+static int with_site(const struct arguments *a, site_command_fn *then)
+{
+    char cluster[CLUSTER_TEXT_MAX];
+    struct site own = {.admin = NULL};
+    struct err_text why = {""};
+    int code = cluster_of(a, cluster);
+    int status = code == EXIT_GOOD ? site_open(&own, cluster, &why) : 0;
+    if (status != 0)
+        code = complain_text((enum exit_code)exit_of(status), "%s: %s", cluster, why.text);
+    if (code == EXIT_GOOD)
+        code = then(a, &own);
+    site_close(&own);
+    return code;
+}
+
+/* ---- follow ---- */
+
+static bool is_within(const char *path, const char *dir)
+{
+    size_t size = strlen(dir);
+    return strncmp(path, dir, size) == 0 && (path[size] == '\0' || path[size] == '/' || size == 1);
+}
+
+static int parse_paths(const struct arguments *a, struct bytes *ret_paths)
+{
+    for (unsigned i = 0; i < a->repeated_count; i++) {
+        const char *path = a->repeated[i].value;
+        size_t size = strlen(path);
+        if (*path != '/' || (size > 1 && path[size - 1] == '/') || strchr(path, '\n') ||
+            strstr(path, "//") || strstr(path, "/./") || strstr(path, "/../") ||
+            place_is_dots(path))
+            return complain_text(
+                EXIT_USAGE,
+                "--only takes a plain path from the root of the cluster, such as /home");
+        for (unsigned other = 0; other < i; other++)
+            if (is_within(path, a->repeated[other].value) ||
+                is_within(a->repeated[other].value, path))
+                return complain_text(EXIT_USAGE, "%s and %s are nested", a->repeated[other].value,
+                                     path);
+        bytes_append(ret_paths, path, size);
+        put_u8(ret_paths, '\n');
+    }
+    return ret_paths->size <= MIRROR_PATHS_MAX
+               ? EXIT_GOOD
+               : complain_text(EXIT_USAGE, "the paths are too long");
+}
+
+static int parse_retention(const struct arguments *a, struct follow_order *o)
+{
+    static const char *const names[] = {"hourly", "daily", "weekly", "monthly"};
+    uint16_t *counts[] = {&o->retention.hourly, &o->retention.daily, &o->retention.weekly,
+                          &o->retention.monthly};
+    struct err_text why;
+    for (unsigned i = 0, count; i < sizeof names / sizeof *names; i++) {
+        if (option_number(a, names[i], 0, 0, SCHEDULE_KEPT_MAX, &count, &why) != 0)
+            return complain_text(EXIT_USAGE, "%s", why.text);
+        *counts[i] = (uint16_t)count;
+        o->has_retention |= option_given(a, names[i]);
+    }
+    unsigned total = retention_total(o->retention);
+    return o->has_retention && (total == 0 || total > SCHEDULE_KEPT_MAX)
+               ? complain_text(EXIT_USAGE, "a standby keeps 1 to %d snapshots of each directory",
+                               SCHEDULE_KEPT_MAX)
+               : EXIT_GOOD;
+}
+
+static int follow(const struct arguments *a, struct site *own)
+{
+    const char *every = option_text(a, "every"), *rate = option_text(a, "bwlimit");
+    struct follow_order o = {.line = a->word_count ? a->words[0] : NULL,
+                             .has_rate = rate != NULL,
+                             .adopts = option_given(a, "adopt"),
+                             .is_confirmed = option_given(a, "yes")};
+    struct bytes paths = {0};
+    struct err_text why;
+    uint64_t every_ms = 0;
+    if (every && (conf_parse_time(every, &every_ms, &why) != 0 || every_ms < EVERY_MIN_MS ||
+                  every_ms / 1000 > EVERY_MAX_S))
+        return complain_text(EXIT_USAGE, "--every takes a time from 10s to 31d, such as 15m");
+    if (rate && rate_parse(rate, &o.rate_max, &why) != 0)
+        return complain_text(EXIT_USAGE, "--bwlimit: %s", why.text);
+    o.every_s = (uint32_t)(every_ms / 1000);
+    int code = parse_retention(a, &o);
+    if (code == EXIT_GOOD)
+        code = parse_paths(a, &paths);
+    o.paths = bytes_slice(&paths);
+    if (code == EXIT_GOOD)
+        code = mirror_follow(own, &o);
+    bytes_release(&paths);
+    return code;
+}
+
+static int run_follow(const struct arguments *a)
+{
+    return with_site(a, follow);
+}
+
+const struct command command_mirror_follow = {
+    .name = "follow",
+    .alias = "failback",
+    .run = run_follow,
+    .usage = "[LINE] [--every TIME] [--hourly N] [--daily N] [--monthly N] [--only DIRECTORY]...",
+    .summary = "make this cluster a standby of another; the first step of a failback, too",
+    .examples = "sudo cairn mirror follow 'LINE'     # from: cairn client add NAME --mirror\n"
+                "sudo cairn mirror follow --every 5m --bwlimit 20M\n",
+    .words_max = 1,
+    .options = {OPTION_CLUSTER,
+                {"every", 0, OPTION_VALUE, "TIME", "time between two rounds (default 15m)"},
+                {"hourly", 0, OPTION_VALUE, "N", "keep a snapshot of each of N hours (default 24)"},
+                {"daily", 0, OPTION_VALUE, "N", "the same for days (default 30)"},
+                {"weekly", 0, OPTION_VALUE, "N", "the same for weeks"},
+                {"monthly", 0, OPTION_VALUE, "N", "the same for months (default 12)"},
+                {"bwlimit", 0, OPTION_VALUE, "RATE",
+                 "limit in bytes per second, e.g. 20M; 0 = none"},
+                {"only", 0, OPTION_LIST, "DIRECTORY",
+                 "mirror only this directory of the source, e.g. /home"},
+                {"adopt", 0, OPTION_SWITCH, NULL,
+                 "this cluster has a copy of the files; keep it in a snapshot, and update it"},
+                OPTION_YES},
+};
+
+/* ---- status ---- */
+
+static int run_status(const struct arguments *a)
+{
+    char cluster[CLUSTER_TEXT_MAX];
+    struct blocking_client *admin;
+    struct msg_status_r s;
+    struct bytes bytes = {0};
+    struct err_text why = {""};
+    int code = cluster_of(a, cluster);
+    if (code != EXIT_GOOD || (code = connect_admin(cluster, &admin)) != EXIT_GOOD)
+        return code;
+    int status = status_fetch(admin, &bytes, &s, &why);
+    (void)blocking_stop(admin);
+    if (status == 0 && a->is_json)
+        json_print(mirrors_json(&s));
+    else if (status == 0 && mirrors_site(&s).role == SITE_PRIMARY && s.standbys.count == 0)
+        (void)printf(
+            "primary, without a standby\n  to add one: sudo cairn client add NAME --mirror\n");
+    else if (status == 0)
+        mirrors_print(&s, "");
+    bytes_release(&bytes);
+    return status ? complain_text((enum exit_code)exit_of(status), "%s", why.text) : EXIT_GOOD;
+}
+
+const struct command command_mirror_status = {
+    .name = "status",
+    .run = run_status,
+    .usage = "[--cluster X] [-o json]",
+    .summary = "show this cluster's role, and how old the standby's copy is",
+    .examples = "cairn mirror status\n",
+    .options = {OPTION_CLUSTER, OPTION_OUTPUT},
+};
+
+/* ---- run ---- */
+
+static int one_round(struct mirror *m, struct err_text *why)
+{
+    if (m->standby.role.role != SITE_STANDBY)
+        return err_set(ERR_REFUSED, why, "this cluster is no standby; see: cairn mirror status");
+    int status = mirror_open_source(m, why);
+    if (status != 0)
+        mirror_tell_error(m, why);
+    return status ? status : mirror_round(m, why);
+}
+
+static int run_once(const char *cluster)
+{
+    char bytes[TEXT_SIZE], took[TEXT_SIZE];
+    struct mirror m = {.cluster = cluster, .shows_progress = true};
+    struct err_text why = {""};
+    uint64_t begun_ms = loop_now_ms();
+    int status = mirror_open(&m, &why);
+    status = status ? status : one_round(&m, &why);
+    for (unsigned waited_s = 0;
+         status == -ERR_LOCKED && waited_s < LOCK_WAIT_S && !run_is_interrupted(); waited_s++) {
+        (void)sleep(1);
+        status = mirror_round(&m, &why);
+    }
+    mirror_close(&m);
+    if (status != 0)
+        return complain_and_repeat(status, "the round has not finished", &why);
+    if (m.failed != 0)
+        return complain_text(EXIT_PARTIAL, "%llu %s not copied: %s", (unsigned long long)m.failed,
+                             text_plural(m.failed, "file was", "files were"), m.failure.text);
+    (void)printf("The standby is up to date: %s compared or copied in %s\n",
+                 text_bytes(m.bytes, bytes), text_duration(loop_now_ms() - begun_ms, took));
+    return EXIT_GOOD;
+}
+
+struct service_state {
+    uint64_t begun_ms;   /* of the last round that has finished; 0 = none */
+    uint64_t retry_ms;   /* the pause after the next failure */
+    uint64_t role_index; /* of the last promotion that the source has heard of */
+};
+
+/* Returns the pause until the next step. After a failover, the source must learn of it. */
+static uint64_t step(struct service_state *s, struct mirror *m)
+{
+    struct err_text why = {""};
+    uint64_t now_ms = loop_now_ms();
+    int status = mirror_open(m, &why);
+    const struct rec_site *site = &m->standby.role;
+    if (status == 0 && site->role == SITE_PRIMARY && site->role_index != s->role_index) {
+        if (mirror_open_source(m, &why) == 0 && mirror_report(m, &why) == 0)
+            s->role_index = site->role_index;
+        return RETRY_MAX_MS;
+    }
+    uint64_t due_ms = s->begun_ms ? s->begun_ms + site->every_s * UINT64_C(1000) : now_ms;
+    if (status == 0 && (site->role != SITE_STANDBY || now_ms < due_ms))
+        return site->role == SITE_STANDBY && due_ms - now_ms < LOOK_MS ? due_ms - now_ms : LOOK_MS;
+    status = status ? status : one_round(m, &why);
+    if (status == 0) {
+        *s = (struct service_state){.begun_ms = now_ms, .retry_ms = RETRY_FIRST_MS};
+        log_info("mirror.round", "bytes=%llu failed=%llu took_ms=%llu",
+                 (unsigned long long)m->bytes, (unsigned long long)m->failed,
+                 (unsigned long long)(loop_now_ms() - now_ms));
+        return 0;
+    }
+    if (status != -ERR_INTERRUPTED)
+        log_warn("mirror.failed", "why=\"%s\": the service will try again", why.text);
+    s->retry_ms = m->bytes > 0                     ? RETRY_FIRST_MS
+                  : 2 * s->retry_ms < RETRY_MAX_MS ? 2 * s->retry_ms
+                                                   : RETRY_MAX_MS;
+    return s->retry_ms;
+}
+
+static int run_service(const char *cluster)
+{
+    struct service_state s = {.retry_ms = RETRY_FIRST_MS / 2};
+    struct service service = {0};
+    struct loop *loop = loop_create();
+    (void)log_open(NULL, LOG_INFO);
+    log_info("mirror.started", "cluster=%s", cluster);
+    service_ready(&service, loop);
+    service_stop(&service);
+    loop_destroy(loop);
+    while (!run_is_interrupted()) {
+        struct mirror m = {.cluster = cluster};
+        uint64_t pause_ms = step(&s, &m);
+        mirror_close(&m);
+        for (uint64_t end_ms = loop_now_ms() + pause_ms;
+             loop_now_ms() < end_ms && !run_is_interrupted();)
+            (void)usleep(200000);
+    }
+    return EXIT_GOOD;
+}
+
+static int run_run(const struct arguments *a)
+{
+    char cluster[CLUSTER_TEXT_MAX];
+    int code = cluster_of(a, cluster);
+    if (code != EXIT_GOOD)
+        return code;
+    run_catch_signals();
+    return option_given(a, "once") ? run_once(cluster) : run_service(cluster);
+}
+
+const struct command command_mirror_run = {
+    .name = "run",
+    .run = run_run,
+    .usage = "[--once]",
+    .summary = "copy the source's changes; the service cairn-mirror runs this",
+    .examples = "sudo cairn mirror run --once\n",
+    .options = {OPTION_CLUSTER,
+                {"once", 0, OPTION_SWITCH, NULL, "run one round now, show its progress, and exit"}},
+};
+
+/* ---- verify ---- */
+
+static int verify(const struct arguments *a, struct site *own)
+{
+    char files[TEXT_SIZE], bytes[TEXT_SIZE];
+    struct mirror m = {.cluster = own->cluster, .shows_progress = true};
+    struct verdict_of_mirror v = {.files = 0};
+    struct err_text why = {""};
+    (void)a;
+    if (own->role.role != SITE_STANDBY)
+        return complain_text(EXIT_REFUSED,
+                             "this cluster is no standby\n  see: cairn mirror status");
+    run_catch_signals();
+    int status = mirror_open(&m, &why);
+    if (status == 0 && (status = mirror_open_source(&m, &why)) == 0)
+        status = mirror_verify(&m, own, &v, &why);
+    mirror_close(&m);
+    if (v.differing > 0) {
+        bool will_compare =
+            site_fetch(own, &why) == 0 && own->role.role == SITE_STANDBY &&
+            site_set(own, own->role, (struct msg_site_set){.voids_pairs = 1}, &why) == 0;
+        return complain_text(EXIT_MISMATCH, "%s %s from the source%s",
+                             text_count(v.differing, files),
+                             text_plural(v.differing, "file differs", "files differ"),
+                             will_compare ? "; the next round compares and repairs all files" : "");
+    }
+    if (status != 0)
+        return complain_and_repeat(status, "the comparison has not finished", &why);
+    if (v.unread > 0)
+        return complain_text(
+            EXIT_PARTIAL, "%s %s not be read\n  run at both sites: cairn damage ls",
+            text_count(v.unread, files), text_plural(v.unread, "file could", "files could"));
+    (void)printf("The standby equals its source: %s %s, %s\n", text_count(v.files, files),
+                 text_plural(v.files, "file", "files"), text_bytes(v.bytes, bytes));
+    return EXIT_GOOD;
+}
+
+static int run_verify(const struct arguments *a)
+{
+    return with_site(a, verify);
+}
+
+const struct command command_mirror_verify = {
+    .name = "verify",
+    .run = run_verify,
+    .usage = "[--cluster X]",
+    .summary = "compare the standby's newest copy with the source, by hashes",
+    .examples = "sudo cairn mirror verify\n",
+    .options = {OPTION_CLUSTER},
+};
+
+/* ---- switchover and failover ---- */
+
+static int switchover(const struct arguments *a, struct site *own)
+{
+    if (option_given(a, "undo"))
+        return mirror_undo_switchover(own, option_given(a, "force"), option_given(a, "yes"));
+    if (option_given(a, "force"))
+        return complain_text(EXIT_USAGE, "--force is only for --undo");
+    return mirror_switchover(own, a->word_count ? a->words[0] : NULL);
+}
+
+static int run_switchover(const struct arguments *a)
+{
+    return with_site(a, switchover);
+}
+
+const struct command command_mirror_switchover = {
+    .name = "switchover",
+    .run = run_switchover,
+    .usage = "[STANDBY] | --undo [--force]",
+    .summary = "make this primary read-only, so that its standby can fail over without loss",
+    .examples = "sudo cairn mirror switchover\n",
+    .words_max = 1,
+    .options = {OPTION_CLUSTER,
+                {"undo", 0, OPTION_SWITCH, NULL, "cancel the switchover, and be primary again"},
+                {"force", 0, OPTION_SWITCH, NULL,
+                 "with --undo: also if the standby may be primary"},
+                OPTION_YES},
+};
+
+static int failover(const struct arguments *a, struct site *own)
+{
+    return mirror_failover(own, &(struct failover_order){.snapshot = option_text(a, "snapshot"),
+                                                         .is_forced = option_given(a, "force"),
+                                                         .is_confirmed = option_given(a, "yes"),
+                                                         .is_dry = option_given(a, "dry-run")});
+}
+
+static int run_failover(const struct arguments *a)
+{
+    return with_site(a, failover);
+}
+
+const struct command command_mirror_failover = {
+    .name = "failover",
+    .run = run_failover,
+    .usage = "[--force [--snapshot NAME]] [--dry-run]",
+    .summary = "make this standby the primary, after a switchover or a disaster",
+    .examples = "sudo cairn mirror failover            # after cairn mirror switchover\n"
+                "sudo cairn mirror failover --force    # the primary is lost\n",
+    .options = {OPTION_CLUSTER,
+                {"force", 0, OPTION_SWITCH, NULL,
+                 "without a switchover; the source's last changes are missing"},
+                {"snapshot", 0, OPTION_VALUE, "NAME",
+                 "go back to this older snapshot, as after ransomware"},
+                {"dry-run", 'n', OPTION_SWITCH, NULL, "only show what would be done"},
+                OPTION_YES},
+};

@@ -1,0 +1,393 @@
+/* Switchover and failover (roles.h). metaserver/fs/mirror/site.c says why they never leave two
+ * primaries without --force. */
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "tools/cli/confirm.h"
+#include "tools/copy/run.h"
+#include "tools/mirror/roles.h"
+#include "tools/mirror/settings.h"
+#include "tools/report/sessions.h"
+#include "tools/report/snapshots.h"
+#include "tools/snapshot/put_back.h"
+
+#include "common/base/banned.h"
+
+#define NEXT_AT_STANDBY "Now run on the standby: sudo cairn mirror failover\n"
+
+/* ---- shared ---- */
+
+int complain_and_repeat(int status, const char *what, const struct err_text *why)
+{
+    return complain_text((enum exit_code)exit_of(status),
+                         "%s: %s\n  when that is solved, run the command again", what,
+                         *why->text ? why->text : err_text(status));
+}
+
+unsigned print_sessions(struct site *own, bool all)
+{
+    char label[TABLE_CELL_MAX];
+    struct bytes bytes = {0};
+    struct msg_session_list_r list;
+    struct rec_session_info one;
+    struct err_text why;
+    unsigned count = 0;
+    if (admin_sessions(own->admin, &bytes, &list, &why) == 0)
+        while (rec_session_info_next(&list.sessions.raw, &one))
+            if ((all || one.mount.size > 0) && ++count <= 20)
+                text_print_line(stderr, "  %s", session_label(&one, label));
+    bytes_release(&bytes);
+    return count;
+}
+
+int roll_back(struct site *own, struct rollback *r, struct err_text *why)
+{
+    char path[PATH_MAX];
+    struct rec_snapshot_info kept;
+    (void)site_path_of(own, r->dir, path);
+    const struct put_back like = {.admin = own->admin,
+                                  .snapshot = r->snapshot,
+                                  .dir = r->dir,
+                                  .dir_path = strcmp(path, "/") == 0 ? "" : path,
+                                  .below = "",
+                                  .minds_no_exports = true};
+    struct put_back p = like;
+    p.lists = r->lists;
+    int status = put_back_run(&p);
+    r->differing = p.added + p.removed + p.changed + p.failed;
+    if (status == 0 && r->differing > 0) {
+        status = site_take_snapshot(own, r->dir, r->prefix, r->token, &kept, &p.why);
+        if (status == 0)
+            text_print_line(stdout, "Kept the present state in %s/" SNAP_DIR "/%.*s", like.dir_path,
+                            (int)kept.name.size, (const char *)kept.name.data);
+    }
+    if (status == 0) { /* also for the times of directories, which do not count as differences */
+        p = like;
+        p.changes = true;
+        status = put_back_run(&p);
+    }
+    r->failed = p.failed;
+    *why = p.why;
+    return status;
+}
+
+/* ---- switchover, at the primary ---- */
+
+static int find_standby(const struct site *own, const char *name, struct rec_standby *ret)
+{
+    struct rec_standby one;
+    unsigned count = 0;
+    for (struct slice at = own->state.standbys.raw; rec_standby_next(&at, &one);)
+        if (!name || slice_equal(one.name, slice_str(name))) {
+            *ret = one;
+            count++;
+        }
+    if (count == 0)
+        return complain_text(EXIT_NOT_FOUND,
+                             "no standby%s%s follows this cluster\n  see: cairn mirror status",
+                             name ? " named " : "", name ? name : "");
+    if (count > 1)
+        return complain_text(
+            EXIT_USAGE,
+            "several standbys follow this cluster; name one\n  see: cairn mirror status");
+    if (ret->complete_ns == 0)
+        return complain_text(
+            EXIT_REFUSED,
+            "the standby has not finished its first copy\n  see there: cairn mirror status");
+    return EXIT_GOOD;
+}
+
+int mirror_switchover(struct site *own, const char *name)
+{
+    struct rec_standby next = {.since_ns = 0};
+    struct rec_site role = own->role;
+    struct err_text why = {""};
+    if (role.role != SITE_PRIMARY && role.role != SITE_RELEASED)
+        return complain_text(EXIT_REFUSED,
+                             "a switchover begins at the primary, and this cluster is none\n"
+                             "  see: cairn mirror status");
+    int code = find_standby(own, name, &next);
+    if (code != EXIT_GOOD)
+        return code;
+    if (role.role == SITE_RELEASED && !is_same_id(&role.successor, &next.client))
+        return complain_text(EXIT_REFUSED, "a switchover to another standby has begun\n"
+                                           "  to cancel it: cairn mirror switchover --undo");
+    role.successor = next.client;
+    role.has_yielded = 0;
+    role.role = SITE_RELEASED;
+    int status = own->role.role == SITE_RELEASED
+                     ? 0
+                     : site_set(own, role, (struct msg_site_set){.voids_pairs = 0}, &why);
+    if (status == -ERR_FILE_OPEN) {
+        (void)complain_text(EXIT_REFUSED, "nothing was changed, because clients can still write; "
+                                          "unmount or stop these, then run the command again:");
+        (void)print_sessions(own, true);
+        return EXIT_REFUSED;
+    }
+    if (status != 0)
+        return complain_and_repeat(status, "the switchover has not begun", &why);
+    (void)printf("This cluster is read-only now.\n" NEXT_AT_STANDBY);
+    return EXIT_GOOD;
+}
+
+int mirror_undo_switchover(struct site *own, bool is_forced, bool is_confirmed)
+{
+    struct rec_site role = own->role;
+    struct err_text why = {""};
+    if (role.role != SITE_RELEASED && role.role != SITE_PRIMARY)
+        return complain_text(EXIT_REFUSED,
+                             "no switchover has begun here\n  see: cairn mirror status");
+    if (role.has_yielded && !is_forced)
+        return complain_text(
+            EXIT_REFUSED, "the standby has begun its failover, and may be primary already\n"
+                          "  finish it there with cairn mirror failover; only if that cluster is "
+                          "destroyed, add --force");
+    int code = role.has_yielded
+                   ? confirm_or_refuse(is_confirmed, "If the standby is primary, too, the two "
+                                                     "clusters diverge. Make this one primary?")
+                   : EXIT_GOOD;
+    if (code != EXIT_GOOD)
+        return code;
+    bool is_done = role.role == SITE_PRIMARY;
+    role.role = SITE_PRIMARY;
+    role.has_yielded = 0;
+    int status = is_done ? 0 : site_end_sessions(own, &why);
+    if (status == 0 && !is_done)
+        status = site_set(own, role, (struct msg_site_set){.voids_pairs = 0}, &why);
+    if (status != 0)
+        return complain_and_repeat(status, "the switchover was not undone", &why);
+    (void)printf("This cluster is primary. Mount it again where it was mounted read-only.\n");
+    return EXIT_GOOD;
+}
+
+/* ---- failover, at the standby ---- */
+
+/* Waits for the service's round, if one is running. */
+static int run_own_round(struct mirror *m, struct err_text *why)
+{
+    int status = mirror_round(m, why);
+    if (status == -ERR_LOCKED)
+        (void)printf("Waiting for the round that is running.\n");
+    for (; status == -ERR_LOCKED && !run_is_interrupted(); status = mirror_round(m, why))
+        (void)sleep(1);
+    return status;
+}
+
+/* The first round shows that the copy can be completed, while the switchover can still be undone.
+ * The second one follows the yield, after which the source cannot change. */
+static int take_over(struct mirror *m, const struct failover_order *order, struct err_text *why)
+{
+    int status = m->source.role.has_yielded ? 0 : run_own_round(m, why);
+    if (status == 0 && m->failed != 0 && !order->is_forced)
+        return err_set(
+            ERR_REFUSED, why,
+            "%llu files cannot be copied, such as %.150s; to go on without them, add --force",
+            (unsigned long long)m->failed, m->failure.text);
+    if (status == 0)
+        status = admin_do(m->source.admin, MESSAGE(site_yield, .cluster = m->standby.state.cluster),
+                          why);
+    return status ? status : run_own_round(m, why);
+}
+
+/* True if the source has stopped its writers for this standby. Else `why` says what it does. */
+static bool is_released(struct mirror *m, struct err_text *why)
+{
+    if (mirror_open(m, why) != 0 || mirror_open_source(m, why) != 0)
+        return false;
+    bool is_ours =
+        m->source.role.role == SITE_RELEASED && is_same_id(&m->source.role.successor, &m->key);
+    if (!is_ours)
+        (void)err_set(ERR_REFUSED, why, "%s",
+                      m->source.role.role == SITE_PRIMARY
+                          ? "the source is still primary; for a failover without loss, run there: "
+                            "sudo cairn mirror switchover"
+                          : "the source has not named this cluster as its successor");
+    return is_ours;
+}
+
+/* The snapshot to which a tree goes back: its base, or the newest that is not behind `until`. A
+ * tree that has only later ones takes the first of these. */
+static bool choose(const struct site *own, const struct rec_mirror_tree *t,
+                   const struct rec_snapshot_info *until, struct rec_snapshot_info *ret)
+{
+    struct rec_snapshot_info s;
+    bool is_found = false;
+    if (!until && site_find_snapshot(own, t->dir, t->local_base, ret))
+        return true;
+    for (struct slice at = own->snapshots.snapshots.raw; rec_snapshot_info_next(&at, &s);)
+        if (s.dir == t->dir &&
+            (until ? s.number == until->number ||
+                         (s.token == 0 && (s.number < until->number || !is_found))
+                   : s.token == 0)) {
+            *ret = s;
+            is_found = true;
+        }
+    return is_found;
+}
+
+/* Prints what each tree goes back to, and with `acts` does that. Counts what stays incomplete. */
+static int roll_trees_back(struct site *own, uint64_t until_number, bool acts, uint64_t *incomplete,
+                           struct err_text *why)
+{
+    char path[PATH_MAX];
+    struct rec_snapshot_info until = {.number = until_number}, s;
+    struct rec_mirror_tree t;
+    int status = site_fetch_snapshots(own, why);
+    for (struct slice at = own->state.trees.raw; status == 0 && rec_mirror_tree_next(&at, &t);) {
+        bool has_one = choose(own, &t, until_number ? &until : NULL, &s);
+        struct rollback r = {.dir = t.dir,
+                             .snapshot = has_one ? s.number : 0,
+                             .prefix = "before-failover-",
+                             .token = SNAPSHOT_UNDO};
+        *incomplete += !has_one || (s.number == t.local_base && t.failed != 0);
+        if (!has_one)
+            text_print_line(stdout, "%s: it has no complete copy, and stays as it is",
+                            site_path_of(own, t.dir, path));
+        else if (!acts)
+            text_print_line(stdout, "%s: as in its snapshot %.*s", site_path_of(own, t.dir, path),
+                            (int)s.name.size, (const char *)s.name.data);
+        else
+            status = roll_back(own, &r, why);
+        *incomplete += r.failed;
+    }
+    return status;
+}
+
+/* A repeat must go back to the same snapshots, so the choice is in the record. */
+static int promote(struct site *own, uint64_t until_number, bool is_lossless)
+{
+    struct rec_site role = own->role;
+    struct err_text why = {""};
+    uint64_t incomplete = 0;
+    bool forgets_trees = role.role == SITE_DEMOTING;
+    role.role = SITE_PROMOTING;
+    role.back_to = until_number;
+    int status = site_set(own, role, (struct msg_site_set){.forgets_trees = forgets_trees}, &why);
+    if (status == 0)
+        status = site_end_sessions(own, &why);
+    if (status == 0)
+        status = roll_trees_back(own, until_number, true, &incomplete, &why);
+    if (status != 0)
+        return complain_and_repeat(status, "the failover is not finished", &why);
+    incomplete += own->state.trees.count > 0 ? settings_apply(own, true) : 0;
+    role = own->role;
+    role.role = SITE_PRIMARY;
+    role.has_yielded = 0;
+    role.back_to = 0;
+    status = site_end_sessions(own, &why);
+    if (status != 0 ||
+        (status = site_set(own, role, (struct msg_site_set){.voids_pairs = 0}, &why)) != 0)
+        return complain_and_repeat(status, "the failover is not finished", &why);
+    (void)printf("This cluster is primary%s.\n"
+                 "For the join line of each client, run: sudo cairn client add NAME\n"
+                 "To mirror it to the former primary, run: sudo cairn client add NAME --mirror\n",
+                 is_lossless && incomplete == 0 ? "; nothing was lost" : "");
+    return incomplete == 0
+               ? EXIT_GOOD
+               : complain_text(EXIT_PARTIAL, "some files or settings are missing; see above");
+}
+
+static int find_until(struct site *own, const char *name, uint64_t *ret_number)
+{
+    struct rec_snapshot_info s;
+    struct rec_mirror_tree t;
+    struct err_text why = {""};
+    int status = site_fetch_snapshots(own, &why);
+    *ret_number = name ? 0 : own->role.back_to;
+    for (struct slice at = own->state.trees.raw;
+         name && status == 0 && rec_mirror_tree_next(&at, &t);)
+        if (site_find_named(own, t.dir, slice_str(name), &s) && s.number > *ret_number)
+            *ret_number = s.number;
+    if (status != 0)
+        return complain_and_repeat(status, "nothing was changed", &why);
+    return name && *ret_number == 0
+               ? complain_text(
+                     EXIT_NOT_FOUND,
+                     "no mirrored directory has a snapshot named %s\n  see: cairn snapshot ls",
+                     name)
+               : EXIT_GOOD;
+}
+
+/* Returns false if files are missing besides the newest changes. */
+static bool tell_loss(struct site *own, uint64_t until_number)
+{
+    char age[TEXT_SIZE];
+    struct err_text why;
+    uint64_t incomplete = 0;
+    int64_t now_ns = 0;
+    if (own->role.complete_ns != 0 && until_number == 0 && site_time(own, &now_ns, &why) == 0)
+        (void)printf("The source's changes of the last %s will be missing.\n",
+                     text_duration(now_ns > own->role.complete_ns
+                                       ? (uint64_t)(now_ns - own->role.complete_ns) / 1000000
+                                       : 0,
+                                   age));
+    (void)roll_trees_back(own, until_number, false, &incomplete, &why);
+    (void)fflush(stdout);
+    return incomplete == 0;
+}
+
+/* Returns EXIT_GOOD if the promotion may follow. */
+static int prepare(struct site *own, struct mirror *m, const struct failover_order *order,
+                   uint64_t until_number, bool *ret_is_planned)
+{
+    struct err_text why = {"this cluster does not follow a source"};
+    *ret_is_planned = own->role.role == SITE_STANDBY && !order->snapshot && is_released(m, &why);
+    if (order->snapshot)
+        (void)err_set(ERR_REFUSED, &why, "--snapshot discards the changes since then");
+    if (*ret_is_planned && order->is_dry)
+        (void)printf("The source is read-only, so nothing will be lost.\n");
+    if (*ret_is_planned) {
+        int status = order->is_dry ? 0 : take_over(m, order, &why);
+        status = status ? status : site_fetch(own, &why);
+        if (status == 0 || !order->is_forced)
+            return status ? complain_and_repeat(status, "this cluster is still a standby", &why)
+                          : EXIT_GOOD;
+        *ret_is_planned = false;
+        if ((status = site_fetch(own, &(struct err_text){""})) != 0)
+            return complain(status, "this cluster is still a standby");
+    }
+    if (!order->is_forced && !order->is_dry)
+        return complain_text(
+            EXIT_REFUSED,
+            "%s\n  to make this cluster primary anyway, first keep all clients off "
+            "the other one, and then add --force",
+            why.text);
+    text_print_line(stdout, "This failover needs --force: %s", why.text);
+    if (!tell_loss(own, until_number) && order->is_dry)
+        return complain_text(EXIT_PARTIAL, "the copy is incomplete\n  see: cairn mirror status");
+    return order->is_dry
+               ? EXIT_GOOD
+               : confirm_or_refuse(
+                     order->is_confirmed,
+                     "Nothing stops the clients of the other cluster. Make this one primary?");
+}
+
+int mirror_failover(struct site *own, const struct failover_order *order)
+{
+    struct mirror m = {.cluster = own->cluster, .shows_progress = true};
+    struct err_text why;
+    uint64_t until_number;
+    bool is_planned = false;
+    if (own->role.role == SITE_PRIMARY) {
+        (void)printf("This cluster is primary already.\n");
+        return EXIT_GOOD;
+    }
+    if (own->role.role == SITE_RELEASED)
+        return complain_text(
+            EXIT_REFUSED,
+            "this cluster has begun a switchover, so run this command on its standby\n"
+            "  to cancel the switchover: cairn mirror switchover --undo");
+    int code = find_until(own, order->snapshot, &until_number);
+    if (code == EXIT_GOOD &&
+        (own->role.role != SITE_PROMOTING || until_number != own->role.back_to))
+        code = prepare(own, &m, order, until_number, &is_planned);
+    if (code == EXIT_GOOD && order->is_dry)
+        code = settings_apply(own, false) == 0 ? EXIT_GOOD : EXIT_PARTIAL;
+    else if (code == EXIT_GOOD)
+        code = promote(own, until_number, is_planned);
+    if (m.source.admin && own->role.role == SITE_PRIMARY && m.source.state.site.count > 0)
+        (void)mirror_report(&m, &why); /* the service repeats it */
+    mirror_close(&m);
+    return code;
+}

@@ -1,0 +1,221 @@
+/* The contents and attributes of the standby's files (receive_private.h). Files change in place,
+ * because readers see only snapshots. */
+#include <string.h>
+#include <sys/stat.h>
+
+#include "tools/mirror/receive_private.h"
+
+#include "common/base/banned.h"
+
+/* The first put takes a block of 131,072 inode numbers, which is too much for a few files. */
+enum { PUT_FROM = 16, NOT_PUT = 1 };
+
+int inode_set_attributes(struct receiver *x, struct side *from, const struct entry *wanted,
+                         uint64_t local, struct side_file *file)
+{
+    struct node source = {.dir = DIR_AT(from, 0), .name = "", .entry = *wanted};
+    struct node copy = {.dir = DIR_AT(x->to, 0), .name = "", .file = file};
+    int status = crew_stat(x->to, local, &copy.entry);
+    if (copy.entry.mtime_ns != wanted->mtime_ns) /* no rounded time counts as equal */
+        copy.entry.mtime_ns = wanted->mtime_ns == INT64_MIN ? 0 : INT64_MIN;
+    return status ? status : copy_attributes(&x->crew->copy, &source, &copy);
+}
+
+/* ---- contents ---- */
+
+static bool is_damage(int status)
+{
+    return status == -ERR_CORRUPT || status == -ERR_LOST_CHUNK;
+}
+
+/* Also after an error it syncs what has arrived, so that the next run need not fetch it again. */
+static int patch_file(struct receiver *x, struct side_file *from, struct side_file *to,
+                      const struct bytes *chunks)
+{
+    const struct entry *wanted = &from->opened;
+    struct patch p = {.c = &x->crew->copy,
+                      .from = from,
+                      .to = to,
+                      .size = wanted->size,
+                      .is_dense = wanted->stored >= wanted->size,
+                      .is_empty = to->end == 0,
+                      .minds_holes = true};
+    int status = to->end != p.size ? x->to->ops->resize(to, p.size) : 0;
+    if (status == 0 && !chunks)
+        status = patch_range(&p, 0, p.size);
+    for (size_t i = 0; status == 0 && chunks && i < chunks->size; i += sizeof(uint32_t)) {
+        uint64_t at = (uint64_t)load_u32(chunks->data + i) * CHUNK_SIZE;
+        bool is_repeat = i > 0 && memcmp(chunks->data + i, chunks->data + i - sizeof(uint32_t),
+                                         sizeof(uint32_t)) == 0;
+        status = is_repeat ? 0 : patch_range(&p, at, at + CHUNK_SIZE);
+    }
+    int sync_status =
+        status == 0 || from->is_unread || status == p.c->over ? x->to->ops->finish(to, p.size) : 0;
+    return status ? status : sync_status;
+}
+
+/* A copy that is damaged itself is written anew. */
+static int fill(struct receiver *x, struct side_file *from, struct side_file *to,
+                const struct bytes *chunks)
+{
+    int status = patch_file(x, from, to, chunks);
+    if (is_damage(status) && !from->is_unread) {
+        (void)x->to->ops->finish(to, 0); /* which reports the error once */
+        status = x->to->ops->resize(to, 0);
+        status = status ? status : patch_file(x, from, to, NULL);
+    }
+    if (is_damage(status) && !from->is_unread)
+        return -ERR_IO;
+    return status ? status : inode_set_attributes(x, from->side, &from->opened, to->inode, to);
+}
+
+/* No snapshot may show a mix of two versions. */
+static int go_back(struct receiver *x, struct side_file *to)
+{
+    struct entry old = {.inode = inode_with_prefix(to->inode, x->r->local_prefix)};
+    struct side_file *from;
+    int status = x->r->local_prefix ? x->to->ops->open(DIR_AT(x->to, 0), "", &old, &from, &old)
+                                    : -ERR_NO_ENTRY;
+    if (status == -ERR_NO_ENTRY || status == -ERR_STALE_HANDLE)
+        return -ERR_NO_DATA;
+    if (status != 0)
+        return status;
+    status = fill(x, from, to, NULL);
+    x->to->ops->close(from);
+    return is_damage(status) ? -ERR_IO : status;
+}
+
+static int fill_or_go_back(struct receiver *x, struct side_file *from, struct side_file *to,
+                           const struct bytes *chunks)
+{
+    int status = fill(x, from, to, chunks);
+    int back_status = is_damage(status) ? go_back(x, to) : 0;
+    return back_status ? back_status : status;
+}
+
+int file_update(struct receiver *x, const struct entry *wanted, const struct entry *had,
+                const struct bytes *chunks)
+{
+    struct side_file *from = NULL, *to;
+    struct entry now;
+    if (!S_ISREG(wanted->mode))
+        return inode_set_attributes(x, x->from, wanted, had->inode, NULL);
+    int status = x->to->ops->edit(DIR_AT(x->to, 0), "", had, &to, &now);
+    if (status != 0)
+        return status;
+    if (chunks && chunks->size == 0 && now.size == wanted->size)
+        status = inode_set_attributes(x, x->from, wanted, had->inode, to);
+    else if ((status = x->from->ops->open(DIR_AT(x->from, 0), "", wanted, &from, &now)) == 0)
+        status = fill_or_go_back(x, from, to, chunks);
+    if (from)
+        x->from->ops->close(from);
+    x->to->ops->close(to);
+    return status;
+}
+
+/* ---- new files ---- */
+
+static bool may_put(struct receiver *x, const struct entry *wanted)
+{
+    return wanted->size <= PUT_BYTES_MAX && wanted->stored >= wanted->size &&
+           !wanted->may_have_xattrs && client_may_put(x->to->client) && x->files_made++ >= PUT_FROM;
+}
+
+/* Returns NOT_PUT if the file may have a hole after all. */
+static int put(struct receiver *x, struct dir *in, const char *name, const struct entry *wanted)
+{
+    struct side_file *from = NULL;
+    struct buf *data = NULL;
+    struct entry made;
+    int status =
+        wanted->size ? x->from->ops->open(DIR_AT(x->from, 0), "", wanted, &from, &made) : 0;
+    if (from) {
+        status = patch_read(&x->crew->copy, from, 0, (size_t)wanted->size, &data);
+        x->from->ops->close(from);
+    }
+    if (status == 0 && data && patch_has_zeros(data->data, (size_t)wanted->size)) {
+        buf_unref(data);
+        return NOT_PUT;
+    }
+    if (status == 0)
+        status = x->to->ops->put(in, name, &(struct entry){.mode = 0}, wanted, data, &made);
+    buf_unref(data);
+    x->crew->copy.counts.bytes_done += wanted->size;
+    return status ? status
+                  : pair_store(x, source_of(x, wanted->inode), made.inode, x->r->tree.pending);
+}
+
+/* The local file that most likely has the same bytes: the copy of the file from which the source
+ * was cloned, or else the file that has had the name. 0 = none. */
+static uint64_t find_model(struct receiver *x, uint64_t dir, const char *name,
+                           const struct side_file *from)
+{
+    struct pairing pair = {.as_of = 0};
+    struct bytes key = {0};
+    uint64_t origin = client_chunk_origin(from->handle);
+    if (origin != 0 && origin != source_of(x, from->inode) && pair_find(x, origin, &pair) == 0 &&
+        pair.as_of != 0)
+        return pair.entry.inode;
+    put_u64(&key, dir);
+    bytes_append(&key, name, strlen(name));
+    uint64_t model = (uintptr_t)map_get_bytes(&x->replaced, bytes_slice(&key));
+    bytes_release(&key);
+    return model;
+}
+
+/* It only saves work: the hashes decide what stays. */
+static void start_as_clone(struct receiver *x, uint64_t model, struct side_file *to)
+{
+    struct side_file *from;
+    struct entry e = {.inode = model};
+    if (model == 0 || x->to->ops->open(DIR_AT(x->to, 0), "", &e, &from, &e) != 0)
+        return;
+    while (e.size >= CLONE_BYTES_MIN && to->end < e.size &&
+           x->to->ops->clone(from, to, e.size - to->end) == 0)
+        ;
+    x->to->ops->close(from);
+}
+
+/* M6: one file that cannot fit must not stop all others. */
+static int check_room(struct receiver *x, struct dir *in, const struct entry *wanted)
+{
+    struct side_room room;
+    int status = x->to->ops->room(in, &room);
+    return status == 0 && room.bytes < wanted->stored && room.bytes < wanted->size
+               ? -ERR_FILE_TOO_BIG
+               : status;
+}
+
+static int create(struct receiver *x, struct dir *in, const char *name, struct side_file *from)
+{
+    struct side_file *to;
+    struct entry made;
+    uint64_t source = source_of(x, from->inode);
+    bool is_large = from->opened.size >= CLONE_BYTES_MIN;
+    uint64_t model = is_large ? find_model(x, in->inode, name, from) : 0;
+    int status = is_large && model == 0 ? check_room(x, in, &from->opened) : 0;
+    if (status != 0 || (status = x->to->ops->create(in, name, 0, &to, &made)) != 0)
+        return status;
+    if (is_large) {
+        start_as_clone(x, model, to);
+        status = pair_store(x, source, made.inode, 0); /* so that a later run finds it */
+    }
+    if (status == 0)
+        status = fill(x, from, to, NULL);
+    x->to->ops->close(to);
+    return status ? status : pair_store(x, source, made.inode, x->r->tree.pending);
+}
+
+int file_make(struct receiver *x, uint64_t dir, const char *name, const struct entry *wanted)
+{
+    struct side_file *from;
+    struct entry now;
+    int status = may_put(x, wanted) ? put(x, DIR_AT(x->to, dir), name, wanted) : NOT_PUT;
+    if (status == NOT_PUT &&
+        (status = x->from->ops->open(DIR_AT(x->from, 0), "", wanted, &from, &now)) == 0) {
+        status =
+            now.inode == wanted->inode ? create(x, DIR_AT(x->to, dir), name, from) : -ERR_INVALID;
+        x->from->ops->close(from);
+    }
+    return is_damage(status) ? -ERR_NO_DATA : status;
+}

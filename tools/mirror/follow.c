@@ -1,0 +1,448 @@
+/* Makes a cluster the standby of another (roles.h). That is also the first step of a failback.
+ *
+ * No file is deleted without a snapshot: the rounds change only the mirrored directories and the
+ * exports in them. Each of these is empty, equals the common snapshot, or gets a snapshot here,
+ * after all writers are gone and before the role allows a round. */
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/base/dir.h"
+#include "common/base/level.h"
+#include "tools/cli/confirm.h"
+#include "tools/cli/text.h"
+#include "tools/cluster/member.h"
+#include "tools/cluster/path.h"
+#include "tools/host/host.h"
+#include "tools/host/join_line.h"
+#include "tools/mirror/receive.h"
+#include "tools/mirror/roles.h"
+#include "tools/mirror/settings.h"
+
+#include "common/base/banned.h"
+
+#define RECEIVER_NAME "mirror-receiver"
+#define NEW_SOURCE    "new-source" /* until the source has been checked */
+#define KEPT_NAME     "before-follow-"
+enum { EVERY_S = 900 };
+
+struct following {
+    const struct follow_order *order;
+    struct site *own, source;
+    struct client_cluster line; /* the source's addresses and key */
+    char source_name[MIRROR_TEXT_MAX];
+    struct bytes paths;
+    bool is_failback; /* the source has failed over from this cluster, and knows the common
+                         snapshots */
+    struct err_text why;
+};
+
+/* ---- the keys ---- */
+
+/* The service may run as another user, who then owns the directory `mirror`. */
+static int put_file(struct following *f, const char *dir, const char *name, const char *text)
+{
+    char path[PATH_MAX], file[PATH_MAX];
+    struct stat top;
+    struct err_text *why = &f->why;
+    (void)mkdir(mirror_path(f->own->cluster, "", path), 0700);
+    int status = stat(path, &top) == 0 ? 0 : err_from_errno(errno);
+    (void)mkdir(mirror_path(f->own->cluster, dir, path), 0700);
+    if (status != 0 || (status = place_join(path, name, file)) != 0)
+        return err_set(ERR_IO, why, "cannot write to %.150s: %s", path, err_text(status));
+    status = dir_put_secret(file, text, why);
+    if (status == 0 && top.st_uid != geteuid() &&
+        (lchown(path, top.st_uid, top.st_gid) != 0 || lchown(file, top.st_uid, top.st_gid) != 0))
+        return err_set(ERR_IO, why, "cannot change the owner of %.150s: %s", file, strerror(errno));
+    return status;
+}
+
+static int put_cluster(struct following *f, const char *dir, const struct client_cluster *cluster)
+{
+    char key[KEYS_TEXT_SIZE];
+    struct bytes list = {0};
+    for (unsigned i = 0; i < cluster->count; i++) {
+        bytes_append(&list, cluster->address[i], strlen(cluster->address[i]));
+        put_u8(&list, '\n');
+    }
+    put_u8(&list, 0);
+    keys_format(&(struct keys){.first = cluster->key}, key);
+    int status = put_file(f, dir, "metaservers", (const char *)list.data);
+    bytes_release(&list);
+    return status ? status : put_file(f, dir, "key", key);
+}
+
+static int add_receiver(struct following *f)
+{
+    struct client_cluster own;
+    struct msg_client_add_r r;
+    struct bytes reply = {0};
+    int status = admin_ask(f->own->admin,
+                           MESSAGE(client_add, .client = key_client_make(),
+                                   .name = slice_str(RECEIVER_NAME), .rights = RIGHTS_OF_RECEIVER),
+                           MSG_client_add_r, &reply, &f->why);
+    status = status ? status : decode_client_add_r(bytes_slice(&reply), &r);
+    bytes_release(&reply);
+    if (status == 0 && r.rights != RIGHTS_OF_RECEIVER)
+        return err_set(ERR_EXISTS, &f->why,
+                       "a client named " RECEIVER_NAME " is in the way; remove it");
+    if (status != 0 || (status = client_cluster_parse(f->own->cluster, &own, &f->why)) != 0)
+        return status;
+    own.key = key_of_client(&own.key, &r.client);
+    status = put_cluster(f, MIRROR_RECEIVER, &own);
+    return status ? status : put_cluster(f, MIRROR_SOURCE, &f->line);
+}
+
+/* ---- checks; none changes a cluster ---- */
+
+static int read_line(struct following *f)
+{
+    char path[PATH_MAX], from[CLIENT_ADDRESS_SIZE];
+    struct uuid client;
+    if (!f->order->line)
+        return client_cluster_parse(mirror_path(f->own->cluster, MIRROR_SOURCE, path), &f->line,
+                                    &f->why) == 0
+                   ? EXIT_GOOD
+                   : complain_text(
+                         EXIT_USAGE,
+                         "a join line is needed\n"
+                         "  to get one, run at the source: sudo cairn client add NAME --mirror");
+    if (join_line_read(f->order->line, &f->line, &client, &f->why) != 0 || !uuid_is_custom(&client))
+        return complain_text(
+            EXIT_USAGE, "this is not a valid join line for a standby, or it has expired\n"
+                        "  to get one, run at the source: sudo cairn client add NAME --mirror");
+    struct client_cluster line = f->line;
+    return join_line_ask_key(&line, &f->line.key, from);
+}
+
+static bool is_standby_key(struct following *f)
+{
+    struct msg_client_list_r list;
+    struct rec_client_info c;
+    struct bytes reply = {0};
+    bool is = false;
+    if (admin_ask(f->source.admin, MESSAGE(client_list), MSG_client_list_r, &reply, &f->why) == 0 &&
+        decode_client_list_r(bytes_slice(&reply), &list) == 0)
+        while (rec_client_info_next(&list.clients.raw, &c))
+            is |= is_same_id(&c.client, &f->line.key.client) && c.rights == RIGHTS_OF_STANDBY;
+    bytes_release(&reply);
+    return is;
+}
+
+static int open_source(struct following *f)
+{
+    char path[PATH_MAX];
+    int code = read_line(f);
+    if (code != EXIT_GOOD)
+        return code;
+    (void)snprintf(f->source_name, sizeof f->source_name, "%s", f->line.address[0]);
+    if (is_same_id(&f->line.key.cluster, &f->own->state.cluster))
+        return complain_text(
+            EXIT_USAGE, "that join line is of this cluster; run the command at the second site");
+    int status = put_cluster(f, NEW_SOURCE, &f->line);
+    if (status == 0)
+        status = site_open(&f->source, mirror_path(f->own->cluster, NEW_SOURCE, path), &f->why);
+    if (status != 0 && status != -ERR_REFUSED)
+        return complain_text((enum exit_code)exit_of(status), "cannot follow %s: %s",
+                             f->source_name, f->why.text);
+    if (status != 0 || !is_standby_key(f))
+        return complain_text(EXIT_NOT_ALLOWED,
+                             "%s does not know this key as that of a standby\n"
+                             "  to get a join line, run there: sudo cairn client add NAME --mirror",
+                             f->source_name);
+    if (f->source.role.role != SITE_PRIMARY)
+        return complain_text(EXIT_REFUSED, "%s is not a primary\n  see there: cairn mirror status",
+                             f->source_name);
+    f->is_failback = is_same_id(&f->source.role.source, &f->own->state.cluster) &&
+                     f->source.state.trees.count > 0;
+    return EXIT_GOOD;
+}
+
+/* Calls `each` for the paths, until that returns an error. */
+static int each_path(struct following *f,
+                     int (*each)(struct following *f, struct blocking_client *files,
+                                 const char *path),
+                     struct site *site)
+{
+    char path[PATH_MAX];
+    struct blocking_client *files;
+    int status =
+        site_start_session(site, (struct client_options){.no_cache = true}, &files, &f->why);
+    if (status != 0)
+        return status;
+    for (size_t at = 0, size; status == 0 && at < f->paths.size; at += size + 1) {
+        for (size = 0; at + size < f->paths.size && f->paths.data[at + size] != '\n';)
+            size++;
+        (void)snprintf(path, sizeof path, "%.*s", (int)size, (const char *)f->paths.data + at);
+        status = each(f, files, path);
+    }
+    (void)blocking_stop(files);
+    return status;
+}
+
+static int check_path(struct following *f, struct blocking_client *files, const char *path)
+{
+    struct wire_attr attr;
+    int status = blocking_resolve(files, caller_self(), path, &attr);
+    status = status == 0 && (!S_ISDIR(attr.mode) || inode_is_snapped(attr.inode)) ? -ERR_NOT_DIR
+                                                                                  : status;
+    return status ? err_set((enum err) - status, &f->why, "%.150s: %s", path, err_text(status)) : 0;
+}
+
+static bool follows_already(const struct following *f)
+{
+    return is_same_id(&f->own->role.source, &f->source.state.cluster) &&
+           f->own->role.role != SITE_PRIMARY && f->own->role.role != SITE_RELEASED;
+}
+
+static int choose_paths(struct following *f)
+{
+    struct slice before = follows_already(f) ? f->own->role.paths
+                          : f->is_failback   ? f->source.role.paths
+                                             : slice_str("/\n");
+    struct slice paths = f->order->paths.size > 0 ? f->order->paths : before;
+    bytes_append(&f->paths, paths.data, paths.size);
+    if (f->own->role.role == SITE_STANDBY && follows_already(f) && !slice_equal(paths, before) &&
+        !f->order->adopts)
+        return complain_text(EXIT_REFUSED,
+                             "this standby mirrors other directories\n"
+                             "  to change them, add --adopt; all files are then compared");
+    f->is_failback = f->is_failback && slice_equal(paths, f->source.role.paths);
+    int status = each_path(f, check_path, &f->source);
+    return status ? complain_text((enum exit_code)exit_of(status), "at the source: %s", f->why.text)
+                  : EXIT_GOOD;
+}
+
+static int check_own(struct following *f)
+{
+    struct bytes bytes = {0};
+    struct msg_status_r s = {.level = 0};
+    int status = status_fetch(f->own->admin, &bytes, &s, &f->why);
+    bytes_release(&bytes);
+    if (status != 0)
+        return complain_and_repeat(status, "nothing was changed", &f->why);
+    if (s.level < LEVEL_MIRRORS || s.client_level < LEVEL_MIRRORS)
+        return complain_text(EXIT_REFUSED,
+                             "this cluster's upgrade is not finished\n  see: cairn upgrade");
+    if (s.file_count == 0)
+        return EXIT_GOOD;
+    if (!f->is_failback && !follows_already(f) && !f->order->adopts)
+        return complain_text(EXIT_REFUSED,
+                             "this cluster is not empty, and has no snapshot in common with the "
+                             "source; nothing was changed\n"
+                             "  if its files are a copy of the source's, add --adopt: they are "
+                             "kept in a snapshot, and then made equal");
+    if (f->own->role.role == SITE_PRIMARY && print_sessions(f->own, false) > 0)
+        return complain_text(
+            EXIT_REFUSED,
+            "nothing was changed, because the mounts above can still write; unmount them\n"
+            "  to end the session of a host that is gone: cairn client evict");
+    return confirm_or_refuse(
+        f->order->is_confirmed || f->own->role.role == SITE_DEMOTING,
+        "This cluster becomes read-only, and its files become those of the source. What it "
+        "has now is kept in a snapshot. Follow the source?");
+}
+
+/* ---- what is here already ---- */
+
+/* True if the source's record still says which two snapshots are equal. */
+static bool is_common(const struct following *f, const struct rec_mirror_tree *t)
+{
+    struct rec_snapshot_info s;
+    return f->is_failback && t->epoch == f->source.role.epoch && t->base_ns != 0 &&
+           f->source.role.source_restored == f->own->state.restored_index &&
+           site_find_snapshot(f->own, t->source_dir, t->base, &s) &&
+           site_find_snapshot(&f->source, t->dir, t->local_base, &s);
+}
+
+/* Goes back to the common snapshot, so that only the source's changes since then must travel. */
+static int fail_back(struct following *f, const struct rec_mirror_tree *theirs)
+{
+    struct rollback r = {.dir = theirs->source_dir,
+                         .snapshot = theirs->base,
+                         .prefix = KEPT_NAME,
+                         .token = random_u64() | 1,
+                         .lists = true};
+    int status = roll_back(f->own, &r, &f->why);
+    if (status == 0 && r.differing > 0)
+        (void)printf("The changes above have never reached the other cluster.\n");
+    if (status != 0 || r.failed + theirs->failed > 0)
+        return status;
+    struct rec_mirror_tree t = {.dir = theirs->source_dir,
+                                .version = 1,
+                                .source_dir = theirs->dir,
+                                .path = theirs->path,
+                                .base = theirs->local_base,
+                                .local_base = theirs->base,
+                                .epoch = f->own->role.epoch,
+                                .pending = theirs->local_base,
+                                .method = ROUND_PAIR};
+    return admin_do(f->own->admin,
+                    MESSAGE(mirror_tree, .epoch = t.epoch, .tree = {.count = 1, .items = &t}),
+                    &f->why);
+}
+
+static int keep_dir(struct following *f, uint64_t dir, const char *path)
+{
+    struct rec_mirror_tree t;
+    struct rec_snapshot_info kept;
+    for (struct slice at = f->source.state.trees.raw; rec_mirror_tree_next(&at, &t);)
+        if (t.source_dir == dir && is_common(f, &t))
+            return fail_back(f, &t);
+    int status = site_take_snapshot(f->own, dir, KEPT_NAME, random_u64() | 1, &kept, &f->why);
+    if (status == 0)
+        text_print_line(stdout, "Kept the present state in %s/" SNAP_DIR "/%.*s",
+                        path[1] ? path : "", (int)kept.name.size, (const char *)kept.name.data);
+    return status;
+}
+
+/* The exports come first, while their paths still hold. */
+static int keep_path(struct following *f, struct blocking_client *files, const char *path)
+{
+    char below[PATH_MAX];
+    struct msg_export_find_r r = {.next = 0};
+    struct wire_attr top;
+    struct bytes reply = {0};
+    int status = blocking_resolve(files, caller_self(), path, &top);
+    if (status != 0)
+        return status == -ERR_NO_ENTRY
+                   ? 0
+                   : err_set((enum err) - status, &f->why, "%s", err_text(status));
+    do {
+        status = admin_ask(f->own->admin, MESSAGE(export_find, .dir = top.inode, .from = r.next),
+                           MSG_export_find_r, &reply, &f->why);
+        status = status ? status : decode_export_find_r(bytes_slice(&reply), &r);
+        if (status != 0 || r.path.size == 0)
+            continue;
+        (void)snprintf(below, sizeof below, "%.*s", (int)r.path.size, (const char *)r.path.data);
+        status = keep_dir(f, r.dir, below);
+    } while (status == 0 && r.next != 0);
+    bytes_release(&reply);
+    return status ? status : keep_dir(f, top.inode, path);
+}
+
+/* ---- the role ---- */
+
+static struct rec_site next_role(const struct following *f, enum site_role role)
+{
+    const struct follow_order *o = f->order;
+    struct rec_site old = f->own->role;
+    struct retention keep = o->has_retention ? o->retention
+                            : retention_total(RETENTION_OF(old)) > 0
+                                ? RETENTION_OF(old)
+                                : (struct retention){24, 30, 0, 12};
+    return (struct rec_site){.role = (uint8_t)role,
+                             .source = f->source.state.cluster,
+                             .source_name = slice_str(f->source_name),
+                             .source_restored = f->source.state.restored_index,
+                             .paths = bytes_slice(&f->paths),
+                             .work = old.work ? old.work : random_u64(),
+                             .every_s = o->every_s    ? o->every_s
+                                        : old.every_s ? old.every_s
+                                                      : EVERY_S,
+                             .rate_max = o->has_rate ? o->rate_max : old.rate_max,
+                             .hourly = keep.hourly,
+                             .daily = keep.daily,
+                             .weekly = keep.weekly,
+                             .monthly = keep.monthly};
+}
+
+/* A file may have come between the check and the demotion. */
+static bool is_empty(struct following *f)
+{
+    struct bytes bytes = {0};
+    struct msg_status_r s;
+    bool is = status_fetch(f->own->admin, &bytes, &s, &f->why) == 0 && s.file_count == 0;
+    bytes_release(&bytes);
+    return is;
+}
+
+static int demote(struct following *f)
+{
+    struct site *own = f->own;
+    struct msg_site_set anew = {.voids_pairs = 1, .forgets_trees = 1};
+    int status = site_set(own, next_role(f, SITE_DEMOTING), anew, &f->why);
+    if (status == 0)
+        status = site_end_sessions(own, &f->why);
+    if (status == 0 && (status = site_fetch_snapshots(own, &f->why)) == 0)
+        status = site_fetch_snapshots(&f->source, &f->why);
+    if (status == 0 && (f->is_failback || !is_empty(f)))
+        status = each_path(f, keep_path, own);
+    return status ? status : settings_lift_quotas(own, &f->why);
+}
+
+static int become_standby(struct following *f, bool is_unchanged)
+{
+    int status = admin_do(f->source.admin,
+                          MESSAGE(standby_report, .cluster = f->own->state.cluster,
+                                  .every_s = next_role(f, SITE_STANDBY).every_s,
+                                  .age_ms = UINT64_MAX, .failed = f->own->role.failed),
+                          &f->why);
+    if (status == -ERR_EXISTS)
+        return complain_text(
+            EXIT_REFUSED,
+            "another standby uses this key; nothing was changed\n"
+            "  run at the source, with another name: sudo cairn client add NAME --mirror");
+    if (status == 0 && !is_unchanged)
+        status = demote(f);
+    if (status == 0)
+        status = add_receiver(f);
+    if (status == 0)
+        status = site_set(f->own, next_role(f, SITE_STANDBY),
+                          (struct msg_site_set){.voids_pairs = 0}, &f->why);
+    return status
+               ? complain_and_repeat(status, "this cluster does not follow the source yet", &f->why)
+               : EXIT_GOOD;
+}
+
+static int start_service(struct following *f)
+{
+    bool at_boot;
+    text_print_line(stdout, "This cluster is a standby of %s. See: cairn mirror status",
+                    f->source_name);
+    if (strcmp(f->own->cluster, CLIENT_DIR_DEFAULT) != 0) {
+        text_print_line(stdout, "To run the rounds: cairn mirror run --cluster %s",
+                        f->own->cluster);
+        return EXIT_GOOD;
+    }
+    if (host_switch_service("mirror", false, &at_boot, &f->why) != 0 ||
+        host_switch_service("mirror", true, &at_boot, &f->why) != 0)
+        return complain_text(EXIT_PARTIAL, "the service cairn-mirror has not started: %s",
+                             f->why.text);
+    if (!at_boot)
+        (void)printf("This host has no systemd, so after each boot run: sudo cairn mirror run\n");
+    return EXIT_GOOD;
+}
+
+static void forget_new_source(const struct following *f)
+{
+    char path[PATH_MAX];
+    (void)unlink(mirror_path(f->own->cluster, NEW_SOURCE "/key", path));
+    (void)unlink(mirror_path(f->own->cluster, NEW_SOURCE "/metaservers", path));
+    (void)rmdir(mirror_path(f->own->cluster, NEW_SOURCE, path));
+}
+
+int mirror_follow(struct site *own, const struct follow_order *order)
+{
+    struct following f = {.order = order, .own = own};
+    if (!dir_is_meant(own->cluster))
+        return complain_text(EXIT_USAGE,
+                             "run this on a server of the standby, or with --cluster DIRECTORY");
+    int code = open_source(&f);
+    if (code == EXIT_GOOD)
+        code = choose_paths(&f);
+    bool is_unchanged = code == EXIT_GOOD && own->role.role == SITE_STANDBY &&
+                        follows_already(&f) && !order->adopts &&
+                        slice_equal(own->role.paths, bytes_slice(&f.paths)) &&
+                        own->role.source_restored == f.source.state.restored_index;
+    if (code == EXIT_GOOD && !is_unchanged)
+        code = check_own(&f);
+    if (code == EXIT_GOOD)
+        code = become_standby(&f, is_unchanged);
+    site_close(&f.source);
+    forget_new_source(&f);
+    bytes_release(&f.paths);
+    return code == EXIT_GOOD ? start_service(&f) : code;
+}

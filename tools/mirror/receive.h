@@ -1,0 +1,38 @@
+/* Makes one live tree of the standby equal to a snapshot of the source (docs/internals/mirror.md,
+ * "A round"). Each step compares states, and replays no operation. So a round that was interrupted
+ * at any point can run again. */
+#ifndef CAIRN_TOOLS_MIRROR_RECEIVE_H
+#define CAIRN_TOOLS_MIRROR_RECEIVE_H
+
+#include "common/wire/mirror.h"
+#include "tools/mirror/crew.h"
+
+enum round_method {
+    ROUND_CHANGES, /* visits only what has changed since the base */
+    ROUND_COMPARE, /* walks the whole tree, and compares the hashes of all files */
+    ROUND_PAIR,    /* walks a tree that is known to be equal, and only makes the pairs */
+};
+
+struct receipt {
+    struct crew crew; /* with the caller's fields, but for `main` */
+    uint64_t session, epoch, work;
+    struct rec_mirror_tree tree; /* with the pending snapshot and the method */
+    struct slice trees;          /* the records of all */
+    uint16_t prefix;             /* of the pending snapshot */
+    uint16_t local_prefix;       /* of the local base; 0 = there is none */
+    struct slice changes;        /* records changed; for ROUND_CHANGES */
+
+    /* Results. The caller releases `retries`. */
+    uint64_t failed;
+    struct bytes retries;
+    struct err_text failure; /* the first name, and its error */
+};
+
+/* Blocks. Returns 0 also if single names have failed, because the source cannot read them or they
+ * are not valid here. Any other error ends the round, with a text in r->crew.why. */
+int receive_tree(struct receipt *r, struct blocking_client *receiver);
+/* True if a round has given the live directory `dir` this name, at the top of its tree. The source
+ * has removed such a directory, but it still has snapshots here. */
+bool receive_has_kept(const char *name, uint64_t dir);
+
+#endif

@@ -1,0 +1,49 @@
+/* The commands that change a cluster's role: follow, switchover and failover
+ * (docs/internals/mirror.md, "Roles"). Each can be killed at any point, and repeated. One thread.
+ * They print what they do, and return an exit code. */
+#ifndef CAIRN_TOOLS_MIRROR_ROLES_H
+#define CAIRN_TOOLS_MIRROR_ROLES_H
+
+#include "common/base/retention.h"
+#include "tools/mirror/round.h"
+
+struct follow_order {
+    const char *line;   /* NULL: the source that this host has the key of */
+    struct slice paths; /* as in the record site; empty = not given */
+    uint32_t every_s;   /* 0 = not given */
+    bool has_rate, has_retention;
+    uint64_t rate_max;
+    struct retention retention;
+    bool adopts, is_confirmed;
+};
+/* `own` is open with a server's key, in each of these. */
+int mirror_follow(struct site *own, const struct follow_order *order);
+
+/* `name`: of the standby's key; NULL if there is only one. */
+int mirror_switchover(struct site *own, const char *name);
+int mirror_undo_switchover(struct site *own, bool is_forced, bool is_confirmed);
+
+struct failover_order {
+    const char *snapshot; /* NULL = the newest */
+    bool is_forced, is_confirmed, is_dry;
+};
+int mirror_failover(struct site *own, const struct failover_order *order);
+
+/* ---- shared by them ---- */
+
+struct rollback {
+    uint64_t dir, snapshot;
+    const char *prefix;         /* of the snapshot that keeps the present state, if that differs */
+    uint64_t token;             /* of that one */
+    bool lists;                 /* prints the differences */
+    uint64_t differing, failed; /* results: names */
+};
+/* Makes a live tree equal to one of its snapshots. No session may write. */
+int roll_back(struct site *own, struct rollback *r, struct err_text *why);
+/* Prints the mounts, and with `all` the other sessions, too, each on an indented line of standard
+ * error. Returns their number. */
+unsigned print_sessions(struct site *own, bool all);
+/* Prints "WHAT: WHY", and what to do. */
+int complain_and_repeat(int status, const char *what, const struct err_text *why);
+
+#endif

@@ -1,0 +1,470 @@
+/* The steps of a round, for each tree (round.h):
+ *
+ *   1. Take a snapshot at the source, and wait until it is on the disks.
+ *   2. Record it as pending. From here on, the live tree may differ from the base.
+ *   3. Make the live tree equal to it (receive.h).
+ *   4. Take a snapshot here, and wait until it is on the disks.
+ *   5. Record both as the new base. Then remove the source's old one.
+ *
+ * After an interruption, the pending snapshot is finished first. If it is gone, nobody knows what
+ * the tree has, so all of it is compared. The round holds the receiver's only session from start to
+ * end, and never opens another. So no two rounds overlap. */
+#include "tools/mirror/round.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/base/xalloc.h"
+#include "tools/copy/run.h"
+#include "tools/mirror/receive.h"
+#include "tools/mirror/settings.h"
+
+#include "common/base/banned.h"
+
+/* Some ten million changes. With more, the tree is compared. */
+#define CHANGES_BYTES_MAX ((size_t)2 << 30)
+
+static const struct client_caller root = {.uid = 0};
+
+struct round {
+    struct mirror *m;
+    struct blocking_client *receiver;
+    uint64_t session;
+    struct err_text *why;
+};
+
+/* ---- connections ---- */
+
+/* Says which cluster an error is of. */
+static int at(const char *where, int status, struct err_text *why)
+{
+    struct err_text inner = *why;
+    return status ? err_set((enum err) - status, why, "%s: %.200s", where, inner.text) : 0;
+}
+#define AT_SOURCE(call, why)  at("the source", call, why)
+#define AT_STANDBY(call, why) at("this cluster", call, why)
+
+int mirror_open(struct mirror *m, struct err_text *why)
+{
+    char path[PATH_MAX];
+    if (access(mirror_path(m->cluster, MIRROR_RECEIVER "/key", path), F_OK) != 0)
+        return err_set(ERR_NO_ENTRY, why,
+                       "this host has no keys of a mirror; run this as root on the host where "
+                       "cairn mirror follow was run");
+    return AT_STANDBY(site_open(&m->standby, mirror_path(m->cluster, MIRROR_RECEIVER, path), why),
+                      why);
+}
+
+int mirror_open_source(struct mirror *m, struct err_text *why)
+{
+    char path[PATH_MAX];
+    struct client_cluster source;
+    int status = client_cluster_parse(mirror_path(m->cluster, MIRROR_SOURCE, path), &source, why);
+    if (status == 0)
+        status = site_open(&m->source, path, why);
+    if (status == -ERR_REFUSED || status == -ERR_WRONG_CLUSTER)
+        (void)err_set((enum err) - status, why,
+                      "it does not accept the key; run there: cairn client add NAME --mirror, and "
+                      "here the command that it prints");
+    if (status == 0 && !is_same_id(&m->source.state.cluster, &m->standby.role.source))
+        status = err_set(ERR_WRONG_CLUSTER, why, "it is not the cluster that this one follows");
+    if (status == 0)
+        m->key = source.key.client;
+    return AT_SOURCE(status, why);
+}
+
+void mirror_close(struct mirror *m)
+{
+    site_close(&m->standby);
+    site_close(&m->source);
+}
+
+/* ---- reports ---- */
+
+void mirror_tell_error(struct mirror *m, const struct err_text *error)
+{
+    struct err_text why;
+    if (m->standby.admin)
+        (void)admin_do(m->standby.admin, MESSAGE(mirror_progress, .error = slice_str(error->text)),
+                       &why);
+}
+
+int mirror_report(struct mirror *m, struct err_text *why)
+{
+    int64_t now_ns = 0;
+    int status = site_fetch(&m->standby, why);
+    if (AT_STANDBY(status ? status : site_time(&m->standby, &now_ns, why), why) != 0)
+        return status ? status : -ERR_UNAVAILABLE;
+    const struct rec_site *own = &m->standby.role;
+    uint64_t age_ms =
+        now_ns > own->complete_ns ? (uint64_t)(now_ns - own->complete_ns) / 1000000 : 0;
+    status =
+        admin_do(m->source.admin,
+                 MESSAGE(standby_report, .cluster = m->standby.state.cluster,
+                         .every_s = own->every_s, .age_ms = own->complete_ns ? age_ms : UINT64_MAX,
+                         .failed = own->failed, .is_primary = own->role == SITE_PRIMARY),
+                 why);
+    return AT_SOURCE(status, why);
+}
+
+/* ---- the records of the trees ---- */
+
+static int store_tree(struct round *r, struct rec_mirror_tree *t)
+{
+    t->version++;
+    int status =
+        admin_do(r->m->standby.admin,
+                 MESSAGE(mirror_tree, .session = r->session, .epoch = r->m->standby.role.epoch,
+                         .tree = {.count = 1, .items = t}),
+                 r->why);
+    if (status == -ERR_RANGE)
+        (void)err_set(ERR_RANGE, r->why, "at most %d directories can have snapshots",
+                      SNAPSHOT_LANES);
+    return AT_STANDBY(status, r->why);
+}
+
+/* Gives a new parent of a named path the owner and mode that it has at the source. */
+static int make_parent(struct round *r, uint64_t parent, const char *name,
+                       const struct wire_attr *like)
+{
+    struct wire_attr made;
+    struct client_setattr set = {.valid = SETATTR_UID | SETATTR_GID | SETATTR_MODE,
+                                 .uid = like->uid,
+                                 .gid = like->gid,
+                                 .mode = like->mode & 07777};
+    int status = blocking_mkdir(r->receiver, &root, parent, slice_str(name), 0700, &made);
+    return status ? status : blocking_setattr(r->receiver, &root, made.inode, NULL, &set, &made);
+}
+
+/* Walks a named path at both sites, and makes its directories here. The last one is an export if
+ * the source's is. Sets the two directories of `t`. */
+static int make_path(struct round *r, struct blocking_client *source, char *path,
+                     struct rec_mirror_tree *t)
+{
+    struct wire_attr theirs = {.inode = ROOT_INODE}, ours = {.inode = ROOT_INODE, .mode = S_IFDIR};
+    char *state, *name = strtok_r(path, "/", &state);
+    int status = 0;
+    for (char *next; status == 0 && name; name = next) {
+        uint64_t parent = ours.inode, their_parent = theirs.inode;
+        next = strtok_r(NULL, "/", &state);
+        status = blocking_lookup(source, &root, their_parent, slice_str(name), &theirs);
+        if (status != 0 || inode_is_snapped(theirs.inode))
+            return status ? status : -ERR_INVALID;
+        if (!next && export_of(theirs.inode) != export_of(their_parent))
+            status = admin_do(r->m->standby.admin,
+                              MESSAGE(mirror_export, .session = r->session,
+                                      .epoch = r->m->standby.role.epoch, .parent = parent,
+                                      .name = slice_str(name)),
+                              r->why);
+        else
+            status = make_parent(r, parent, name, &theirs);
+        if (status == 0 || status == -ERR_EXISTS)
+            status = blocking_lookup(r->receiver, &root, parent, slice_str(name), &ours);
+    }
+    t->source_dir = theirs.inode;
+    t->dir = ours.inode;
+    return status == 0 && !S_ISDIR(ours.mode) ? -ERR_NOT_DIR : status;
+}
+
+static int add_named_tree(struct round *r, struct slice named)
+{
+    char path[PATH_MAX];
+    struct rec_mirror_tree t;
+    struct blocking_client *source;
+    struct client_options options = {.no_cache = true};
+    for (struct slice all = r->m->standby.state.trees.raw; rec_mirror_tree_next(&all, &t);)
+        if (slice_equal(t.path, named))
+            return 0;
+    t = (struct rec_mirror_tree){.path = named};
+    (void)snprintf(path, sizeof path, "%.*s", (int)named.size, (const char *)named.data);
+    int status = AT_SOURCE(site_start_session(&r->m->source, options, &source, r->why), r->why);
+    if (status != 0)
+        return status;
+    status = make_path(r, source, path, &t);
+    (void)blocking_stop(source);
+    if (status != 0)
+        return err_set((enum err) - status, r->why, "cannot mirror the directory %.*s: %s",
+                       (int)(named.size < 100 ? named.size : 100), (const char *)named.data,
+                       err_text(status));
+    return store_tree(r, &t);
+}
+
+static int add_named_trees(struct round *r)
+{
+    struct slice paths = r->m->standby.role.paths;
+    int status = 0;
+    for (const uint8_t *end;
+         status == 0 && paths.size > 0 && (end = memchr(paths.data, '\n', paths.size));) {
+        size_t size = (size_t)(end - paths.data);
+        status = add_named_tree(r, slice_of(paths.data, size));
+        paths = slice_of(end + 1, paths.size - size - 1);
+    }
+    return status;
+}
+
+/* ---- one tree ---- */
+
+/* True if the live tree is the base with the retries, or on its way from there to `pending`. */
+static bool may_take_changes(const struct mirror *m, const struct rec_mirror_tree *t)
+{
+    struct rec_snapshot_info s;
+    return t->epoch == m->standby.role.epoch &&
+           t->retries.size < MIRROR_RETRIES_MAX * sizeof(uint64_t) &&
+           site_find_snapshot(&m->source, t->source_dir, t->base, &s) &&
+           site_find_snapshot(&m->standby, t->dir, t->local_base, &s);
+}
+
+static bool may_resume(const struct mirror *m, const struct rec_mirror_tree *t)
+{
+    struct rec_snapshot_info s;
+    return t->epoch == m->standby.role.epoch &&
+           site_find_snapshot(&m->source, t->source_dir, t->pending, &s) &&
+           (t->method != ROUND_CHANGES || may_take_changes(m, t));
+}
+
+/* Removes the standby's snapshots at the source that no tree needs. */
+static int release_snapshots(struct round *r)
+{
+    struct mirror *m = r->m;
+    struct rec_snapshot_info s;
+    struct rec_mirror_tree t;
+    int status = 0;
+    for (struct slice all = m->source.snapshots.snapshots.raw;
+         status == 0 && rec_snapshot_info_next(&all, &s);) {
+        bool is_needed = !token_is_of(s.token, &m->key);
+        for (struct slice trees = m->standby.state.trees.raw;
+             !is_needed && rec_mirror_tree_next(&trees, &t);)
+            is_needed = s.number == t.base || (s.number == t.pending && may_resume(m, &t));
+        if (!is_needed)
+            status =
+                admin_do(m->source.admin, MESSAGE(snapshot_remove, .number = s.number), r->why);
+    }
+    return AT_SOURCE(status, r->why);
+}
+
+/* -ERR_RANGE: they are too many. */
+static int fetch_changes(struct round *r, const struct rec_mirror_tree *t, struct bytes *all)
+{
+    struct msg_snapshot_changes_r page = {.has_links = 0};
+    struct bytes reply = {0}, next = {0};
+    int status;
+    do {
+        status = admin_ask(r->m->source.admin,
+                           MESSAGE(snapshot_changes, .from = t->base, .to = t->pending,
+                                   .next = bytes_slice(&next)),
+                           MSG_snapshot_changes_r, &reply, r->why);
+        status = status ? status : decode_snapshot_changes_r(bytes_slice(&reply), &page);
+        if (status == 0 && all->size + reply.size > CHANGES_BYTES_MAX)
+            status = -ERR_RANGE;
+        if (status != 0)
+            break;
+        bytes_append(all, page.changes.raw.data, page.changes.raw.size);
+        bytes_clear(&next);
+        bytes_append(&next, page.next.data, page.next.size);
+    } while (next.size > 0 && !(status = run_is_interrupted() ? -ERR_INTERRUPTED : 0));
+    bytes_release(&reply);
+    bytes_release(&next);
+    return status == -ERR_RANGE ? status : AT_SOURCE(status, r->why);
+}
+
+/* Steps 1 and 2. */
+static int begin(struct round *r, struct rec_mirror_tree *t)
+{
+    char path[PATH_MAX];
+    struct mirror *m = r->m;
+    struct rec_snapshot_info s;
+    int status = AT_STANDBY(site_time(&m->standby, &t->pending_ns, r->why), r->why);
+    if (status == 0)
+        status = AT_SOURCE(site_take_snapshot(&m->source, t->source_dir, "mirror-",
+                                              mirror_token(&m->key, random_u64()), &s, r->why),
+                           r->why);
+    if (status != 0)
+        return status;
+    if (t->path.size > 0 && t->path.size < QUOTA_PATH_MAX &&
+        !slice_equal(t->path, slice_str(site_path_of(&m->source, t->source_dir, path))))
+        return err_set(
+            ERR_STALE_HANDLE, r->why,
+            "the source has moved %.*s; move it back, or run: cairn mirror follow --adopt",
+            (int)(t->path.size < 100 ? t->path.size : 100), (const char *)t->path.data);
+    t->method = t->pending == 0 && may_take_changes(m, t) ? ROUND_CHANGES : ROUND_COMPARE;
+    t->pending = s.number;
+    t->epoch = m->standby.role.epoch;
+    return store_tree(r, t);
+}
+
+/* Step 3. */
+static int receive(struct round *r, struct rec_mirror_tree *t, struct receipt *receipt)
+{
+    struct mirror *m = r->m;
+    struct rec_snapshot_info pending, base;
+    struct bytes changes = {0};
+    if (!site_find_snapshot(&m->source, t->source_dir, t->pending, &pending) ||
+        pending.prefix < PREFIX_SNAPSHOTS || pending.prefix >= PREFIX_SNAP_DIRS)
+        return err_set(ERR_PROTOCOL, r->why, "the source has named an invalid snapshot");
+    int status = t->method == ROUND_CHANGES ? fetch_changes(r, t, &changes) : 0;
+    if (status == -ERR_RANGE) {
+        t->method = ROUND_COMPARE;
+        status = store_tree(r, t);
+    }
+    *receipt = (struct receipt){
+        .crew = {.source = m->source.cluster,
+                 .rate_max = m->standby.role.rate_max,
+                 .shows_progress = m->shows_progress,
+                 .reports_progress = true},
+        .session = r->session,
+        .epoch = t->epoch,
+        .work = m->standby.role.work,
+        .tree = *t,
+        .trees = m->standby.state.trees.raw,
+        .prefix = pending.prefix,
+        .local_prefix =
+            site_find_snapshot(&m->standby, t->dir, t->local_base, &base) ? base.prefix : 0,
+        .changes = bytes_slice(&changes)};
+    if (status == 0 && (t->method != ROUND_CHANGES || changes.size + t->retries.size > 0) &&
+        (status = receive_tree(receipt, r->receiver)) != 0)
+        (void)err_set((enum err) - status, r->why, "%s",
+                      *receipt->crew.why.text ? receipt->crew.why.text : err_text(status));
+    m->bytes += receipt->crew.copy.counts.bytes_done;
+    bytes_release(&changes);
+    return status;
+}
+
+/* Steps 3 to 5. A tree that was only paired still equals its local base. */
+static int finish(struct round *r, struct rec_mirror_tree *t)
+{
+    struct mirror *m = r->m;
+    struct receipt *receipt = xcalloc(1, sizeof *receipt);
+    struct rec_snapshot_info s = {.number = t->local_base};
+    int status = receive(r, t, receipt);
+    if (status == 0 && t->method != ROUND_PAIR)
+        status =
+            AT_STANDBY(site_take_snapshot(&m->standby, t->dir,
+                                          receipt->failed ? "incomplete-" : "auto-", 0, &s, r->why),
+                       r->why);
+    if (status == 0) {
+        t->base = t->pending;
+        t->base_ns = t->pending_ns;
+        t->local_base = s.number;
+        t->pending = 0;
+        t->failed = receipt->failed;
+        t->retries = bytes_slice(&receipt->retries);
+        status = store_tree(r, t);
+    }
+    if (receipt->failed != 0)
+        m->failure = receipt->failure;
+    bytes_release(&receipt->retries);
+    free(receipt);
+    return status;
+}
+
+static int refresh(struct round *r)
+{
+    int status = site_fetch(&r->m->standby, r->why);
+    status = AT_STANDBY(status ? status : site_fetch_snapshots(&r->m->standby, r->why), r->why);
+    return status ? status : AT_SOURCE(site_fetch_snapshots(&r->m->source, r->why), r->why);
+}
+
+/* False if each tree has had its turn. The exports that a round finds come behind their parents. */
+static bool next_tree(const struct mirror *m, const struct map *done, struct rec_mirror_tree *ret)
+{
+    for (struct slice all = m->standby.state.trees.raw; rec_mirror_tree_next(&all, ret);)
+        if (!map_get(done, ret->dir))
+            return true;
+    return false;
+}
+
+/* The first error is kept, and the other trees still get their turn. */
+static int run_trees(struct round *r)
+{
+    struct mirror *m = r->m;
+    struct err_text first = {""};
+    struct rec_mirror_tree t;
+    struct map done;
+    int status, worst = 0;
+    map_init(&done, random_u64());
+    while ((status = refresh(r)) == 0 && (status = release_snapshots(r)) == 0 &&
+           next_tree(m, &done, &t)) {
+        bool resumes = may_resume(m, &t);
+        status = resumes ? 0 : begin(r, &t);
+        status = status ? status : finish(r, &t);
+        if (!resumes || status != 0)
+            (void)map_put(&done, t.dir, r);
+        if (status == -ERR_INTERRUPTED || status == -ERR_NO_SESSION || may_come_back(status))
+            break;
+        if (worst == 0 && (worst = status) != 0)
+            first = *r->why;
+    }
+    map_release(&done);
+    if (status == 0 && worst != 0)
+        *r->why = first;
+    return status ? status : worst;
+}
+
+/* ---- all of it ---- */
+
+static int check_source(const struct mirror *m, struct err_text *why)
+{
+    enum site_role role = m->source.role.role;
+    if (m->source.state.restored_index != m->standby.role.source_restored)
+        return err_set(ERR_OTHER_HISTORY, why,
+                       "the source's metadata was restored, so this cluster may have newer files; "
+                       "run here: cairn mirror follow, or: cairn mirror failover --force");
+    if (role == SITE_RELEASED && m->source.role.has_yielded &&
+        !is_same_id(&m->source.role.successor, &m->key))
+        return err_set(ERR_REFUSED, why,
+                       "another standby has taken over; with a join line from there, run: cairn "
+                       "mirror follow LINE --adopt");
+    if (role != SITE_PRIMARY && role != SITE_RELEASED)
+        return err_set(ERR_REFUSED, why,
+                       "the source is not a primary; see there: cairn mirror status");
+    return 0;
+}
+
+static void ask_session(struct blocking_call *call, struct client *c, void *ret_session)
+{
+    *(uint64_t *)ret_session = client_session(c);
+    blocking_done(call, client_is_read_only(c) ? -ERR_READ_ONLY : 0);
+}
+
+static int run(struct round *r)
+{
+    struct mirror *m = r->m;
+    if (blocking_run(r->receiver, ask_session, &r->session) != 0)
+        return err_set(ERR_READ_ONLY, r->why, "this cluster is no standby any more");
+    int status = AT_STANDBY(site_fetch(&m->standby, r->why), r->why);
+    if (status == 0)
+        status = check_source(m, r->why);
+    if (status == 0)
+        status = add_named_trees(r);
+    if (status != 0)
+        return status;
+    struct err_text later; /* a tree that fails must not hold back the settings */
+    status = run_trees(r);
+    if (status == -ERR_INTERRUPTED || may_come_back(status))
+        return status;
+    struct err_text *why = status ? &later : r->why;
+    int last = AT_SOURCE(settings_save(&m->source, m->cluster, why), why);
+    last = last ? last : mirror_report(m, why);
+    return status ? status : last;
+}
+
+int mirror_round(struct mirror *m, struct err_text *why)
+{
+    struct round r = {.m = m, .why = why};
+    struct client_options options = {.name = "mirror", .has_one_session = true};
+    m->bytes = 0;
+    m->failure.text[0] = '\0';
+    int status = site_start_session(&m->standby, options, &r.receiver, why);
+    if (status == -ERR_LOCKED)
+        return err_set(ERR_LOCKED, why, "another round is running; see: cairn mirror status");
+    if (status != 0)
+        return AT_STANDBY(status, why);
+    status = run(&r);
+    (void)blocking_stop(r.receiver);
+    m->failed = m->standby.role.failed;
+    mirror_tell_error(m, status ? why : &m->failure);
+    return status;
+}

@@ -1,0 +1,35 @@
+/* The rounds of a standby (docs/internals/mirror.md). One thread; the functions block. */
+#ifndef CAIRN_TOOLS_MIRROR_ROUND_H
+#define CAIRN_TOOLS_MIRROR_ROUND_H
+
+#include "tools/mirror/site.h"
+
+/* Both clusters, with the keys of the mirror. All zero but for the first two fields at first. */
+struct mirror {
+    const char *cluster; /* the standby's directory */
+    bool shows_progress;
+    struct site standby, source;
+    struct uuid key; /* the id of the standby's key at the source */
+
+    /* Of the last round. */
+    uint64_t failed;         /* names that it could not copy */
+    struct err_text failure; /* the first of them */
+    uint64_t bytes;          /* that it has compared or copied */
+};
+
+/* Connects to the standby. -ERR_NO_ENTRY: this host has no keys of a mirror. Call mirror_close also
+ * after an error. */
+int mirror_open(struct mirror *m, struct err_text *why);
+/* Then connects to the source, and checks that it is the one that was followed. */
+int mirror_open_source(struct mirror *m, struct err_text *why);
+void mirror_close(struct mirror *m);
+
+/* Brings each tree up to a new snapshot of the source, after the round that was interrupted. Tells
+ * both clusters the result. -ERR_LOCKED: another process is in a round. */
+int mirror_round(struct mirror *m, struct err_text *why);
+/* Records an error of the service at the standby, for `cairn mirror status` and health. */
+void mirror_tell_error(struct mirror *m, const struct err_text *error);
+/* Tells the source how old the standby's copy is, or that it has become primary. */
+int mirror_report(struct mirror *m, struct err_text *why);
+
+#endif

@@ -1,0 +1,65 @@
+/* An operator's connection to one of the two clusters of a mirror (docs/internals/mirror.md). One
+ * thread. The functions block, print nothing, and return 0 or a negated err with a text in `why`.
+ */
+#ifndef CAIRN_TOOLS_MIRROR_SITE_H
+#define CAIRN_TOOLS_MIRROR_SITE_H
+
+#include <limits.h>
+
+#include "common/wire/mirror.h"
+#include "tools/cluster/admin.h"
+
+/* What a standby's host keeps in the directory `mirror` of its cluster directory. The first two are
+ * cluster directories themselves, each with the key of the mirror for that cluster. */
+#define MIRROR_SOURCE   "source"
+#define MIRROR_RECEIVER "receiver"
+#define MIRROR_SETTINGS "settings"
+/* Writes the path of one of them; "" is the directory itself. Returns `ret_path`. */
+const char *mirror_path(const char *cluster, const char *name, char ret_path[PATH_MAX]);
+
+/* All zero at first. The lists and texts are valid until their next fetch. */
+struct site {
+    char cluster[CLUSTER_TEXT_MAX];
+    struct blocking_client *admin;
+    struct msg_site_get_r state;
+    struct rec_site role;
+    struct msg_snapshot_list_r snapshots;
+    struct bytes state_bytes, snapshot_bytes;
+};
+
+/* Connects, and fetches the state. -ERR_VERSION: the cluster knows no mirrors. Call site_close also
+ * after an error. */
+int site_open(struct site *s, const char *cluster, struct err_text *why);
+void site_close(struct site *s);
+int site_fetch(struct site *s, struct err_text *why);
+int site_fetch_snapshots(struct site *s, struct err_text *why);
+/* Starts a client with a session, for the same cluster. The caller stops it. */
+int site_start_session(const struct site *s, struct client_options options,
+                       struct blocking_client **ret_client, struct err_text *why);
+
+/* Replaces s->role by `role`, unless it has changed since its fetch, and fetches the state again.
+ * `like` has the other fields of the request. -ERR_FILE_OPEN: a session may still write. */
+int site_set(struct site *s, struct rec_site role, struct msg_site_set like, struct err_text *why);
+/* Ends all sessions. Each mount then opens another, with the rights of the present role. */
+int site_end_sessions(struct site *s, struct err_text *why);
+/* The leader's clock. */
+int site_time(struct site *s, int64_t *ret_ns, struct err_text *why);
+
+/* These search s->snapshots, among those of `dir`. */
+bool site_find_snapshot(const struct site *s, uint64_t dir, uint64_t number,
+                        struct rec_snapshot_info *ret);
+bool site_find_named(const struct site *s, uint64_t dir, struct slice name,
+                     struct rec_snapshot_info *ret);
+/* The path of a directory with snapshots; "" if it has none. Returns `ret_path`. */
+const char *site_path_of(const struct site *s, uint64_t dir, char ret_path[PATH_MAX]);
+/* Takes a snapshot whose name is `prefix` and the leader's time, waits until it is on the disks,
+ * and fetches the list. `ret` may be NULL. */
+int site_take_snapshot(struct site *s, uint64_t dir, const char *prefix, uint64_t token,
+                       struct rec_snapshot_info *ret, struct err_text *why);
+
+static inline bool is_same_id(const struct uuid *a, const struct uuid *b)
+{
+    return memcmp(a, b, sizeof *a) == 0;
+}
+
+#endif
