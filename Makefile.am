@@ -58,6 +58,7 @@ include tests/world/local.mk
 include tests/history/local.mk
 include tests/sim/local.mk
 include tests/sim/cluster/local.mk
+include tests/sim/mirror/local.mk
 include tests/integration/local.mk
 include tests/fuzz/local.mk
 include tests/bench/local.mk

@@ -104,7 +104,7 @@ subject_of() { # PROGRAM or SCRIPT
     *test-metaserver* | *test-history | *sim-@(raft|meta)) echo meta ;;
     *test-common-@(net*|wire)) echo network ;;
     *test-fuse) echo posix ;;
-    *sim-cluster) echo storm ;;
+    *sim-@(cluster|mirror)) echo storm ;;
     *) echo data ;;
     esac
 }

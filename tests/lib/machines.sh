@@ -86,7 +86,7 @@ machines_start() { # from $tree as it is
 }
 
 seen() { echo "/proc/${first[$1]}/root${2:-/mnt/cairn}"; } # HOST [PATH]: from outside; without a path, its mount
-line_of() { sed -n "s/^  sudo cairn join '\([^']*\)'.*/\1/p" "$1"; }
+line_of() { sed -n "s/^  sudo cairn [a-z ]* '\([^']*\)'.*/\1/p" "$1"; }
 
 gets_well() { wait_for 60 on "$1" cairn health || on "$1" cairn health; } # SERVER
 # By docs/guide/deploy.md.

@@ -20,6 +20,15 @@ cluster() { # NAME BUILD SETTING...
 cluster cluster-asan asan SEED=3 SEEDS=1 LENGTH=150
 [ "$check" = quick ] || cluster cluster-more-asan asan SEED=1 SEEDS=2 LENGTH=150
 cluster cluster-aimed-asan asan SEED=1 SEEDS=1 AIM=50
+mirror() { # NAME BUILD SETTING...: two clusters
+    job "sim/storm/$1" computes 3000 "build/$2-tests" "$(unit_inputs "${!2}" tests/sim/sim-mirror)" \
+        env "${@:3}" tests/world/run.sh "${!2}" tests/sim/sim-mirror
+}
+mirror mirror-asan asan SEED=2 LENGTH=60
+case $check in
+full) mirror mirror-scenes release SEED=1 SCENE=all ;;
+release) mirror mirror-scenes release "SEED=$first_seed" SEEDS=4 SCENE=all ;;
+esac
 case $check in
 coverage) cluster cluster-drills asan SEED=0 ROUNDS=1 DRILL=all ;;
 full) # in halves, so that no core is idle at the end. A rare seed costs ten times the usual CPU: `release` has those

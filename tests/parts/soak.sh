@@ -69,6 +69,7 @@ tests/sim/sim-chain          SEEDS=100000
 tests/sim/sim-planner        SEEDS=10000
 tests/sim/sim-deleg          SEEDS=5000
 tests/sim/sim-ring
+tests/sim/sim-mirror         SEED=+0 SEEDS=40
 tests/sim/sim-cluster        SEED=+100 SEEDS=120
 tests/sim/sim-cluster        SEED=+220 SEEDS=120
 tests/sim/sim-cluster        SEED=+340 SEEDS=120

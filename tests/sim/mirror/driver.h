@@ -1,0 +1,23 @@
+/* The program `driver` of sim-mirror: it changes, describes and compares trees through a client.
+ * It shares no code with the rounds of a mirror, and reads all bytes.
+ *
+ *   driver churn CLUSTER COUNT HOLES    random changes below /in and /out
+ *   driver fill CLUSTER COUNT BYTES     so many files of up to so many bytes in /in
+ *   driver digest CLUSTER PATH          prints one hash of the tree, without exports below it
+ *   driver compare SOURCE STANDBY HOLES the two bases of each tree
+ *
+ * HOLES is 1 if both clusters must have the same holes: nothing packs files or reserves space. */
+#ifndef CAIRN_TESTS_SIM_MIRROR_DRIVER_H
+#define CAIRN_TESTS_SIM_MIRROR_DRIVER_H
+
+#include "tools/copy/side.h"
+
+enum driver_exit { DRIVER_GOOD, DRIVER_DIFFERS, DRIVER_FAILED, DRIVER_NO_BASE };
+
+#define DIR_OF(side_, inode_) (&(struct dir){.side = (side_), .inode = (inode_), .references = 1})
+
+/* churn.c; in a task. Errors of single changes are ignored. */
+void churn(struct side *side, unsigned count, bool keeps_holes);
+int fill(struct side *side, unsigned count, uint64_t bytes_max);
+
+#endif
