@@ -6,6 +6,7 @@
 #include <sys/statvfs.h>
 #include <sys/sysmacros.h>
 
+#include "client/api/write_out_ioctl.h"
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "fuse/ops/caller.h"
@@ -447,6 +448,14 @@ void ops_statfs(fuse_req_t req, fuse_ino_t inode)
         client_statfs(request_mount(req)->client, &who, inode, on_statfs, request_new(req));
 }
 
+static void on_written_out(void *arg, int status)
+{
+    fuse_req_t req = request_end(arg);
+    (void)status;
+    if (req)
+        fuse_reply_ioctl(req, 0, NULL, 0);
+}
+
 void ops_ioctl(fuse_req_t req, fuse_ino_t inode, unsigned command, void *argument,
                struct fuse_file_info *fi, unsigned flags, const void *in, size_t in_size,
                size_t out_size)
@@ -461,6 +470,10 @@ void ops_ioctl(fuse_req_t req, fuse_ino_t inode, unsigned command, void *argumen
         trace_read(req, inode, slice_of(in, in_size));
         return;
     }
+    if (command == WRITE_OUT_IOCTL) {
+        client_write_out(m->client, false, on_written_out, request_new(req));
+        return;
+    }
     if (command == REPLACE_IOCTL && m->on_replace) {
         if (inode == FUSE_ROOT_ID)
             m->on_replace(m->handover, req);
@@ -472,7 +485,7 @@ void ops_ioctl(fuse_req_t req, fuse_ino_t inode, unsigned command, void *argumen
         fuse_reply_ioctl(req, 0, NULL, 0);
         return;
     }
-    if (command != REMOUNT_IOCTL || fuse_req_ctx(req)->uid != 0) {
+    if (command != REMOUNT_IOCTL || fuse_req_ctx(req)->uid != 0 || inode != FUSE_ROOT_ID) {
         fuse_reply_err(req, ENOSYS); /* as without this function: the kernel says ENOTTY */
         return;
     }
