@@ -9,6 +9,7 @@
 #include "common/net/key.h"
 #include "metaserver/daemon.h"
 #include "metaserver/fs/mirror/mirror.h"
+#include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/sessions/visits.h"
 #include "metaserver/targets/exports.h"
@@ -115,13 +116,31 @@ static int act_as(struct metaserver *m, const struct rpc_request *request,
     return 0;
 }
 
-static bool is_mirror_key(struct metaserver *m, const struct rpc_request *request,
-                          const struct request_needs *needs)
+struct fs_client clients_key_of(struct metaserver *m, const struct rpc_request *request)
 {
-    struct fs_client c;
-    return fs_find_client(meta_view(m), &request->remote->identity.client, &c) == 0 &&
-           (c.rights & CLIENT_MIRROR) &&
-           !((c.rights & CLIENT_READ_ONLY) && (needs->rights & RIGHT_WRITE));
+    struct fs_client key;
+    return request->remote->has_client_key &&
+                   fs_find_client(meta_view(m), &request->remote->identity.client, &key) == 0
+               ? key
+               : (struct fs_client){.rights = 0};
+}
+
+/* True if the request is one of the few that a special key may send beyond its other rights. */
+static bool is_excepted(struct metaserver *m, const struct rpc_request *request,
+                        const struct request_needs *needs)
+{
+    if (!(needs->rights & (RIGHT_OR_MIRROR | RIGHT_OR_VOLUMES)))
+        return false;
+    struct fs_client key = clients_key_of(m, request);
+    if (key.rights & CLIENT_MIRROR)
+        return (needs->rights & RIGHT_OR_MIRROR) &&
+               !((key.rights & CLIENT_READ_ONLY) && (needs->rights & RIGHT_WRITE));
+    return (key.rights & CLIENT_VOLUMES) && (needs->rights & RIGHT_OR_VOLUMES) &&
+           check_dir(request, needs, key.root) == 0 &&
+           (needs->disks == 0 ||
+            fs_export_has_class(meta_view(m), export_of(key.root), needs->disks - 1u)) &&
+           (needs->volume == 0 ||
+            (export_of(needs->volume) == export_of(key.root) && needs->volume != key.root));
 }
 
 static int judge(struct metaserver *m, const struct rpc_request *request,
@@ -136,9 +155,7 @@ static int judge(struct metaserver *m, const struct rpc_request *request,
                        is_joiner ? "a join line is valid only for cairn join"
                                  : "this host is a client; to make it a server, run on an existing "
                                    "server: sudo cairn token");
-    if (is_joiner)
-        return 0;
-    if ((needs->rights & RIGHT_OR_MIRROR) && is_mirror_key(m, request, needs))
+    if (is_joiner || is_excepted(m, request, needs))
         return 0;
     if (needs->rights & RIGHT_SERVER)
         return err_set(ERR_REFUSED, why,
@@ -229,6 +246,19 @@ int clients_key(struct metaserver *m, const struct rpc_request *request, const s
         return err_set(ERR_REFUSED, why, "this client was removed from the cluster; " ON_A_SERVER);
     *ret_key = key_of_client(server, &joins_as);
     return 0;
+}
+
+/* The root is the first field, and the request owns its body. */
+void clients_on_volume_set(struct metaserver *m, struct rpc_request *take_request)
+{
+    struct fs_client key = clients_key_of(m, take_request);
+    if (key.rights != CLIENT_VOLUMES || take_request->body.size < sizeof key.root) {
+        rpc_reply_error(take_request, -ERR_REFUSED,
+                        "this needs a key from: cairn client add NAME --only DIR --volumes", NULL);
+        return;
+    }
+    store_u64((uint8_t *)(uintptr_t)take_request->body.data, key.root);
+    changes_on_request(m, take_request);
 }
 
 /* ---- lists ---- */

@@ -28,10 +28,13 @@ enum request_right {
     RIGHT_ROOT = 1 << 6,        /* not a key with --squash-root */
     RIGHT_NAMES = 1 << 7,       /* a --watch key only with --names */
     RIGHT_OR_MIRROR = 1 << 8,   /* also a key of a mirror, despite RIGHT_ADMIN or RIGHT_SERVER */
+    RIGHT_OR_VOLUMES = 1 << 9,  /* the same for a --volumes key, within its export */
 };
 struct request_needs {
     unsigned rights;     /* enum request_right */
     uint64_t leaves;     /* it asks for ".." of this directory; 0 = of none */
+    uint64_t volume;     /* a --volumes key needs it strictly below its export's root; 0 = none */
+    uint8_t disks;       /* as in layout_request. Such a key needs a class that its export has */
     bool names_no_inode; /* its inode 0 stands for the whole cluster */
     uint64_t only_reads; /* with RIGHT_WRITE: an inode that may lie in a snapshot all the same */
     uint32_t mode;       /* that it gives to a file */
@@ -80,6 +83,9 @@ void maintenance_on_admin(struct metaserver *m, struct rpc_request *take_request
 bool clients_know(void *arg, const struct uuid *client);
 /* Logs which client floods this metaserver. */
 void clients_on_throttled(struct metaserver *m, const struct rpc_remote *remote);
+/* The sender's key. It is all zero for a server's key, and for one that was revoked. */
+struct fs_client clients_key_of(struct metaserver *m, const struct rpc_request *request);
+meta_request_fn clients_on_volume_set;
 /* Checks a request against the rights of its client key (S8).  False:
  * the request is refused and taken. */
 bool clients_admit(struct metaserver *m, struct rpc_request *request,
@@ -131,8 +137,10 @@ void schedules_report(struct metaserver *m, struct snapshot_texts *texts, struct
 /* Refuses what the cluster's role forbids to the request's session. */
 int mirrors_check_session(struct metaserver *m, const struct rpc_request *request,
                           const struct request_needs *needs, struct err_text *why);
-meta_request_fn mirrors_on_standby, mirrors_on_progress, mirrors_on_snapshot_create,
-    mirrors_on_snapshot_remove;
+meta_request_fn mirrors_on_standby, mirrors_on_progress;
+
+/* ---- own_snapshots.c ---- */
+meta_request_fn own_snapshots_on_create, own_snapshots_on_remove;
 
 /* ---- status.c ---- */
 /* One row per metaserver; returns how many. Only a leader knows match_index and up of others. */

@@ -11,6 +11,7 @@ sbin_PROGRAMS += %D%/cairn-metaserver
     %D%/member.c \
     %D%/requests.c %D%/requests.tbl \
     %D%/mirrors.c \
+    %D%/own_snapshots.c \
     %D%/schedule.c \
     %D%/server.c \
     %D%/state_hash.c \

@@ -26,6 +26,7 @@ enum {
     LEVEL_BUNDLES = 7,     /* small chunks are packed. Clients must read them there */
     LEVEL_LOCK_LEASES = 7, /* each leader recalls the leases on a file's locks before a new lock */
     LEVEL_MIRRORS = 7,     /* the roles of a cluster, and the query for changes */
+    LEVEL_VOLUMES = 7,     /* keys that make volumes and their snapshots */
 };
 
 /* The client level that turns on all that a cluster's level has brought. */

@@ -58,6 +58,7 @@ enum client_rights {
     CLIENT_AS = 16,   /* all its users act as one; only with an export and CLIENT_SQUASH_ROOT */
     CLIENT_NAMES = 32,  /* only with CLIENT_WATCH: it also sees the names and sizes of all files */
     CLIENT_MIRROR = 64, /* a key of a mirror (common/wire/mirror.h) */
+    CLIENT_VOLUMES = 128, /* alone, with an export (common/wire/volumes.h) */
 };
 
 enum inode_type { /* the short form of the S_IFMT bits of a mode */

@@ -296,6 +296,8 @@ struct fs_client {
     bool is_refused;             /* that program */
 };
 int fs_find_client(struct fs_view *view, const struct uuid *id, struct fs_client *ret);
+/* True if an inode of the export is in this class of disks (S50). */
+bool fs_export_has_class(struct fs_view *v, uint16_t export_id, unsigned disk_class);
 /* The first client with id > after, or the very first with NULL; -ERR_NO_ENTRY. */
 int fs_next_client(struct fs_view *view, const struct uuid *after, struct fs_client *ret);
 /* The block of inode numbers (block_of_inode) that the session gives out by itself; 0 = none. */

@@ -15,6 +15,8 @@
 
 #include "common/base/banned.h"
 
+enum { YIELD_MS = 2000 }; /* longer than the time in which a refused request comes again */
+
 static void join_all(struct metaserver *m)
 {
     MAP_EACH(e, &m->sessions->by_id)
@@ -67,6 +69,21 @@ void pausing_reply(struct metaserver *m, void *take_request, const struct paused
         rpc_reply_error(take_request, result->status, result->why, NULL);
 }
 
+static void keep_tenants_off(struct pausing *p, uint64_t ms)
+{
+    if (p->tenants_wait_ms < loop_now_ms() + ms)
+        p->tenants_wait_ms = loop_now_ms() + ms;
+}
+
+bool pausing_admit_tenant(struct metaserver *m)
+{
+    struct pausing *p = &m->sessions->pausing;
+    if (p->done || loop_now_ms() < p->tenants_wait_ms)
+        return false;
+    p->is_of_tenant = true;
+    return true;
+}
+
 static void end(struct metaserver *m, int status, const char *why)
 {
     struct pausing *p = &m->sessions->pausing;
@@ -74,6 +91,8 @@ static void end(struct metaserver *m, int status, const char *why)
     uint64_t waited_ms = p->pause.phase == PAUSE_PREPARE ? loop_now_ms() - p->prepared_ms : 0;
     p->done(m, p->arg, &(struct paused_result){status, why, (uint32_t)waited_ms});
     p->done = NULL;
+    keep_tenants_off(p, p->is_of_tenant ? 3 * waited_ms : 0);
+    p->is_of_tenant = false;
     pause_end(&p->pause);
     if (!was_paused)
         return;
@@ -291,6 +310,7 @@ void pausing_run(struct metaserver *m, const struct paused_command *command, str
     struct pausing *p = &m->sessions->pausing;
     struct err_text why = {""};
     if (p->done) {
+        keep_tenants_off(p, YIELD_MS);
         int busy =
             err_set(ERR_BUSY, &why, "another change to %s is in progress", p->command->subject);
         done(m, arg, &(struct paused_result){.status = busy, .why = why.text});

@@ -40,12 +40,17 @@ struct pausing {
     struct fs_scope scope;
     uint64_t prepared_ms;
     struct map unsent; /* session -> the inodes that its vote has left out */
+    bool is_of_tenant;
+    uint64_t tenants_wait_ms; /* until then, pausing_admit_tenant says no */
 };
 
 /* Calls `done` when the command is applied or refused, perhaps at once. `command` must stay valid,
  * and `body` is copied. */
 void pausing_run(struct metaserver *m, const struct paused_command *command, struct slice body,
                  paused_fn *done, void *arg);
+/* P8: true if a key in an export may call pausing_run now, which it then must. Such keys yield to
+ * each other request, and together hold the writers for at most a quarter of the time. */
+bool pausing_admit_tenant(struct metaserver *m);
 /* A `done` that takes a struct rpc_request, and replies done_r. */
 paused_fn pausing_reply;
 /* Proposes the request's log entry. The pause ends with its result. */

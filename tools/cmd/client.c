@@ -79,10 +79,11 @@ static const char *rights_text(uint8_t rights, uint32_t uid, uint32_t gid,
     char as[sizeof " as 4294967295:4294967295"];
     (void)snprintf(as, sizeof as, " as %u:%u", uid, gid);
     (void)snprintf(ret_text, TABLE_CELL_MAX, "%s%s%s%s",
-                   rights & CLIENT_MIRROR  ? "mirror"
-                   : rights & CLIENT_NAMES ? "status, names"
-                   : rights & CLIENT_WATCH ? "status only"
-                                           : "files",
+                   rights & CLIENT_MIRROR    ? "mirror"
+                   : rights & CLIENT_VOLUMES ? "files, volumes"
+                   : rights & CLIENT_NAMES   ? "status, names"
+                   : rights & CLIENT_WATCH   ? "status only"
+                                             : "files",
                    rights & CLIENT_READ_ONLY ? ", read-only" : "",
                    rights & CLIENT_ADMIN ? ", admin" : "",
                    rights & CLIENT_AS            ? as
@@ -179,6 +180,9 @@ static int parse_rights(const struct arguments *a, struct msg_client_add *ret)
     if (option_given(a, "mirror") && (ret->rights != 0 || only))
         return complain_text(EXIT_USAGE, "--mirror cannot be combined with other rights");
     ret->rights |= option_given(a, "mirror") ? RIGHTS_OF_STANDBY : 0;
+    if (option_given(a, "volumes") && (ret->rights != 0 || !only || as))
+        return complain_text(EXIT_USAGE, "--volumes requires --only, and allows no other rights");
+    ret->rights |= option_given(a, "volumes") ? CLIENT_VOLUMES : 0;
     if (only && (ret->rights & CLIENT_ADMIN))
         return complain_text(
             EXIT_USAGE,
@@ -246,10 +250,10 @@ static int add(const struct arguments *a, struct clients *c)
     (void)snprintf(path, sizeof path, "%.*s", status == 0 ? (int)r.path.size : 0,
                    status == 0 ? (const char *)r.path.data : "");
     bytes_release(&out);
-    if (status == -ERR_INVALID && (ask.rights & (CLIENT_NAMES | CLIENT_MIRROR)))
+    if (status == -ERR_INVALID && (ask.rights & (CLIENT_NAMES | CLIENT_MIRROR | CLIENT_VOLUMES)))
         (void)fputs(
-            "cairn: --names and --mirror work only after cairn upgrade finish; if the upgrade is "
-            "already finished, the cause is:\n",
+            "cairn: --names, --mirror and --volumes work only after cairn upgrade finish; if the "
+            "upgrade is already finished, the cause is:\n",
             stderr);
     if (status != 0)
         return complain_add(status, name, only, &why);
@@ -304,6 +308,8 @@ const struct command command_client_add = {
                  "with --watch: it can also see the names and sizes of all files"},
                 {"mirror", 0, OPTION_SWITCH, NULL,
                  "the client is a standby cluster, which can read all files"},
+                {"volumes", 0, OPTION_SWITCH, NULL,
+                 "with --only: the client can make volumes and their snapshots, for cairn-csi"},
                 {"print-key", 0, OPTION_SWITCH, NULL,
                  "print only the key, for CAIRN_KEY (e.g. in a container)"}},
 };

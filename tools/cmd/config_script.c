@@ -110,7 +110,8 @@ static void print_client(const struct rec_client_info *c, struct slice only)
         (void)printf(" --space %llu", (unsigned long long)c->space);
     if (c->rights & CLIENT_AS)
         (void)printf(" --as %u:%u", c->as_uid, c->as_gid);
-    (void)printf("%s%s%s%s%s\n", c->rights & CLIENT_READ_ONLY ? " --read-only" : "",
+    (void)printf("%s%s%s%s%s%s\n", c->rights & CLIENT_VOLUMES ? " --volumes" : "",
+                 c->rights & CLIENT_READ_ONLY ? " --read-only" : "",
                  c->rights & CLIENT_SQUASH_ROOT ? " --squash-root" : "",
                  c->rights & CLIENT_ADMIN ? " --admin" : "",
                  c->rights & CLIENT_WATCH ? " --watch" : "",

@@ -71,6 +71,11 @@ static int judge_chunk(const struct judge *j)
     return inode_was_given(&j->state, id->inode) ? 0 : -ERR_STALE_HANDLE; /* S36 */
 }
 
+bool fs_export_has_class(struct fs_view *v, uint16_t export_id, unsigned disk_class)
+{
+    return disk_class < CLASS_COUNT && export_usage_get(v, export_id).inodes[disk_class] > 0;
+}
+
 /* S50: a client in an export keeps to the disk classes that an admin has given to its files. */
 static bool is_foreign_class(const struct judge *j)
 {
@@ -79,9 +84,7 @@ static bool is_foreign_class(const struct judge *j)
         j->state.counted_below != OWNERS_COUNTED ||
         session_get(j->view, j->request.session, &s) != 0 || s.root == 0)
         return false;
-    unsigned disk_class = layout_class(j->request.layout);
-    return disk_class >= CLASS_COUNT ||
-           export_usage_get(j->view, export_of(s.root)).inodes[disk_class] == 0;
+    return !fs_export_has_class(j->view, export_of(s.root), layout_class(j->request.layout));
 }
 
 static struct rec_permit permit_for(struct judge *j)

@@ -143,6 +143,8 @@ static bool are_rights(const struct msg_client_add *m)
         return false;
     if (rights & CLIENT_MIRROR)
         return !has_export && (rights == RIGHTS_OF_STANDBY || rights == RIGHTS_OF_RECEIVER);
+    if (rights & CLIENT_VOLUMES)
+        return has_export && m->rights == CLIENT_VOLUMES;
     if (rights & CLIENT_WATCH)
         return !has_export && (rights == CLIENT_WATCH || rights == (CLIENT_WATCH | CLIENT_NAMES));
     return (rights & ~(CLIENT_READ_ONLY | CLIENT_ADMIN | CLIENT_SQUASH_ROOT)) == 0 &&
@@ -183,7 +185,8 @@ int op_client_add(struct op *o, const struct msg_client_add *m)
     unsigned count = 0;
     int status;
     if (!is_name(m->name) || !uuid_is_custom(&m->client) || !are_rights(m) ||
-        ((m->rights & CLIENT_MIRROR) && fs_level(o->fs) < LEVEL_MIRRORS))
+        ((m->rights & CLIENT_MIRROR) && fs_level(o->fs) < LEVEL_MIRRORS) ||
+        ((m->rights & CLIENT_VOLUMES) && fs_level(o->fs) < LEVEL_VOLUMES))
         return -ERR_INVALID;
     while ((status = fs_next_client(o->view, count ? &c.id : NULL, &c)) == 0) {
         if (slice_equal(slice_str(c.name), m->name))

@@ -1,5 +1,6 @@
 /* New names: create, mknod, mkdir, symlink. */
 #include "metaserver/fs/audit.h"
+#include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/trash/trash.h"
 
@@ -196,6 +197,38 @@ int op_meta_mkdir(struct op *o, const struct msg_meta_mkdir *m)
     if (status == 0)
         status = number_use(o, m->number, m->parent);
     return status ? status : make_directory(o, &p, m->name, m->mode, m->umask, &m->caller);
+}
+
+/* ---- volumes ---- */
+
+/* No client knows the new directory, so its quota needs no pause, and no dead host can delay it. */
+int op_volume_set(struct op *o, const struct msg_volume_set *m)
+{
+    static const struct wire_caller root = {.groups = {NULL, 0}};
+    struct msg_volume_set_r r = {.bytes = m->bytes};
+    struct place p;
+    if (fs_site(o->view).role != SITE_PRIMARY)
+        return -ERR_READ_ONLY;
+    int status = (m->creates && m->bytes == 0) || m->bytes > INT64_MAX
+                     ? -ERR_INVALID
+                     : place_check(o->view, m->root, m->name, &root, &p);
+    if (status == -ERR_EXISTS && (status = fs_find_name(o->view, m->root, m->name, &r.dir)) == 0) {
+        status = quota_raise(o, r.dir, m->creates ? 0 : m->bytes, &r.bytes);
+    } else if (status == 0) {
+        status = !m->creates                           ? -ERR_NO_ENTRY
+                 : !quota_has_room_for_volume(o->view) ? -ERR_RANGE
+                 : p.parent.nlink >= FS_LINK_MAX       ? -ERR_TOO_MANY_LINKS
+                                                 : place_admit(o, m->root, m->name, &root, &p);
+        if (status != 0 || (status = sums_check_depth(o, m->root, 0)) != 0 || o->check_only)
+            return status;
+        struct inode i = inode_make(o, &p.parent, S_IFDIR | 0700, 0, &root);
+        p.parent.nlink++;
+        place_fill(o, &p, m->name, &i, root.uid);
+        quota_dir_made(o, r.dir = i.number, m->bytes);
+    }
+    if (status == 0 && !o->check_only)
+        encode_volume_set_r(o->reply, &r);
+    return status;
 }
 
 /* ---- exports ---- */

@@ -285,6 +285,37 @@ void quota_dir_restored(struct op *o, uint64_t dir, uint64_t heir)
     set(o, heir, &row);
 }
 
+bool quota_has_room_for_volume(struct fs_view *v)
+{
+    return state_of(v).quota_count < FS_QUOTAS_MAX / 4 * 3;
+}
+
+int quota_check_restored(struct op *o, uint64_t dir)
+{
+    struct slice value;
+    return fs_level(o->fs) >= LEVEL_VOLUMES && export_of(dir) != 0 &&
+                   !quota_has_room_for_volume(o->view) &&
+                   row_get(o->view, key_of_u64(TABLE_TRASHED_QUOTAS, dir), &value) == 0
+               ? -ERR_QUOTA
+               : 0;
+}
+
+void quota_dir_made(struct op *o, uint64_t dir, uint64_t bytes)
+{
+    set(o, dir, &(struct quota_row){.limit.bytes = bytes});
+}
+
+int quota_raise(struct op *o, uint64_t dir, uint64_t bytes, uint64_t *ret_bytes)
+{
+    struct quota_row row = quota_get(o->view, dir);
+    if (row.limit.bytes == 0)
+        return -ERR_EXISTS;
+    *ret_bytes = row.limit.bytes = bytes > row.limit.bytes ? bytes : row.limit.bytes;
+    if (!o->check_only)
+        quota_put(o->fs, dir, &row);
+    return 0;
+}
+
 void quota_dir_freed(struct op *o, uint64_t dir)
 {
     struct slice value;

@@ -78,6 +78,14 @@ int quota_check_border(struct fs_view *v, uint64_t dir, uint64_t other);
 void quota_dir_removed(struct op *o, uint64_t dir);
 /* The quota that waits for `dir` is in force for `heir`, which is empty. It may be `dir` itself. */
 void quota_dir_restored(struct op *o, uint64_t dir, uint64_t heir);
+/* For volumes. They leave a quarter of FS_QUOTAS_MAX to the operator. */
+bool quota_has_room_for_volume(struct fs_view *v);
+/* -ERR_QUOTA if the quota that waits for `dir` in an export would exceed that share. */
+int quota_check_restored(struct op *o, uint64_t dir);
+/* Gives a limit to a directory that this command has made. */
+void quota_dir_made(struct op *o, uint64_t dir, uint64_t bytes);
+/* Raises the limit to at least `bytes`, unless o->check_only. -ERR_EXISTS: `dir` has no limit. */
+int quota_raise(struct op *o, uint64_t dir, uint64_t bytes, uint64_t *ret_bytes);
 void quota_dir_freed(struct op *o, uint64_t dir);
 /* Changes the limit and the address as the command asks. -ERR_INVALID for a bad address. */
 int quota_take_change(const struct msg_quota_change *m, struct quota_amount *limit,

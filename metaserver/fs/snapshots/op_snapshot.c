@@ -6,6 +6,7 @@
  * are committed. The command returns -ERR_BUSY if a session that began later has missed that pause.
  *
  * Removing a snapshot deletes its record, and starts a sweep that frees its saved rows. */
+#include "common/wire/volumes.h"
 #include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/fs/snapshots/snapshots.h"
 #include "metaserver/fs/state.h"
@@ -174,6 +175,13 @@ static unsigned count_of_standby(struct fs_view *v, unsigned lane, uint64_t toke
     return count;
 }
 
+/* P10: the snapshots of volumes leave a quarter of the lanes and of the snapshots to others. */
+static bool has_room_for_volume(const struct history_state *h, unsigned lane)
+{
+    return h->snapshot_count < SNAPSHOTS_MAX / 4 * 3 &&
+           (h->lanes >> lane & 1 || __builtin_popcountll(h->lanes) < SNAPSHOT_LANES / 4 * 3);
+}
+
 int op_snapshot_take(struct op *o, const struct msg_snapshot_take *m)
 {
     struct lane_choice c;
@@ -188,7 +196,9 @@ int op_snapshot_take(struct op *o, const struct msg_snapshot_take *m)
         return same.token == m->token ? reply_done(o) : -ERR_EXISTS;
     if (m->token == 0 && !lane_has_schedule(&c.row))
         return -ERR_NO_ENTRY; /* the schedule has ended during the pause */
-    if (o->fs->state.history.snapshot_count >= SNAPSHOTS_MAX)
+    if (o->fs->state.history.snapshot_count >= SNAPSHOTS_MAX ||
+        (m->token == SNAPSHOT_VOLUME && fs_level(o->fs) >= LEVEL_VOLUMES &&
+         !has_room_for_volume(&o->fs->state.history, c.lane)))
         return -ERR_RANGE;
     if (token_is_mirrors(m->token) && fs_level(o->fs) >= LEVEL_MIRRORS &&
         count_of_standby(o->view, c.lane, m->token) >= MIRROR_SNAPSHOTS_MAX)

@@ -74,9 +74,9 @@ int query_snapshot_list(struct query *q, const struct msg_snapshot_list *m)
     struct msg_snapshot_list_r r = {.is_sweeping = history_is_sweeping(q->view)};
     struct bytes dirs = {0}, snapshots = {0};
     struct fs_lane l;
-    (void)m;
     for (unsigned lane = 0; lane < SNAPSHOT_LANES; lane++) {
-        if (fs_get_lane(q->view, lane, &l) != 0)
+        if (fs_get_lane(q->view, lane, &l) != 0 ||
+            (m->dir != 0 && export_of(l.dir) != export_of(m->dir)))
             continue;
         fs_lane_find_path(q->view, &l);
         put_rec_snapshot_dir(&dirs, &(struct rec_snapshot_dir){.dir = l.dir,
@@ -88,8 +88,10 @@ int query_snapshot_list(struct query *q, const struct msg_snapshot_list *m)
                                                                .is_held = l.is_held});
         r.dirs.count++;
     }
-    for (struct fs_snapshot s = {0}; fs_next_snapshot(q->view, s.number, &s) == 0;
-         r.snapshots.count++)
+    for (struct fs_snapshot s = {0}; fs_next_snapshot(q->view, s.number, &s) == 0;) {
+        if (m->dir != 0 && export_of(s.dir) != export_of(m->dir))
+            continue;
+        r.snapshots.count++;
         put_rec_snapshot_info(&snapshots, &(struct rec_snapshot_info){.number = s.number,
                                                                       .dir = s.dir,
                                                                       .name = slice_str(s.name),
@@ -99,6 +101,7 @@ int query_snapshot_list(struct query *q, const struct msg_snapshot_list *m)
                                                                       .is_scheduled = s.token == 0,
                                                                       .held_bytes = s.held_bytes,
                                                                       .token = s.token});
+    }
     r.dirs.raw = bytes_slice(&dirs);
     r.snapshots.raw = bytes_slice(&snapshots);
     encode_snapshot_list_r(q->out, &r);

@@ -128,6 +128,8 @@ int op_trash_restore(struct op *o, const struct msg_trash_restore *m)
     int status = restore_check(o->view, m, &r);
     if (status == 0 && S_ISDIR(r.inode.mode))
         status = sums_check_depth(o, r.to.number, 0);
+    if (status == 0 && S_ISDIR(r.inode.mode))
+        status = quota_check_restored(o, r.inode.number);
     if (status == 0)
         status = quota_admit_name(o, &r.inode, r.to.number);
     if (status || o->check_only)

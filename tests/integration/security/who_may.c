@@ -15,6 +15,7 @@
 #include "common/net/tls.h"
 #include "common/wire/codec.h"
 #include "common/wire/mirror.h"
+#include "common/wire/volumes.h"
 
 enum { BODY_SIZE = 512, CALL_MS = 5000, LINE_S = 3600, ALIVE_MS = 5000 };
 
@@ -251,6 +252,41 @@ static void print_hidden(const struct who *who)
     bytes_release(&a.body);
 }
 
+static void print_snapshot(const char *title, const struct key *key, uint64_t dir, const char *name,
+                           uint64_t token)
+{
+    struct answer made = {0}, listed = {0};
+    DO(&made, key, ROLE_CLIENT, snapshot_create, .dir = dir, .name = slice_str(name),
+       .token = token);
+    DO(&listed, key, ROLE_CLIENT, snapshot_list, .dir = dir);
+    (void)printf("%-25s%s, list %s\n", title, made.status ? err_name(made.status) : "SERVED",
+                 listed.status ? err_name(listed.status) : "SERVED");
+    bytes_release(&made.body);
+    bytes_release(&listed.body);
+}
+
+static uint64_t make_volume(const struct key *key)
+{
+    struct answer a = {0};
+    struct msg_volume_set_r r = {.dir = 0};
+    DO(&a, key, ROLE_CLIENT, volume_set, .root = ROOT_INODE, .name = slice_str("v"), .bytes = 1,
+       .creates = 1);
+    (void)decode_volume_set_r(bytes_slice(&a.body), &r);
+    bytes_release(&a.body);
+    return r.dir;
+}
+
+/* The snapshots that a --volumes key asks for. */
+static void print_volumes(const struct key *key)
+{
+    struct key other = add_client("other-volumes", CLIENT_VOLUMES, "other");
+    uint64_t own = make_volume(key);
+    print_snapshot("outside all exports", key, ROOT_INODE, "csi-a", SNAPSHOT_VOLUME);
+    print_snapshot("of another export", key, make_volume(&other), "csi-a", SNAPSHOT_VOLUME);
+    print_snapshot("with a schedule's name", key, own, "auto-a", SNAPSHOT_VOLUME);
+    print_snapshot("with a schedule's token", key, own, "csi-a", 0);
+}
+
 int main(int argc, char **argv)
 {
     struct err_text why = {""};
@@ -268,7 +304,8 @@ int main(int argc, char **argv)
                         {.name = "client", .key = add_client("client", 0, "")},
                         {.name = "admin", .key = add_client("admin", CLIENT_ADMIN, "")},
                         {.name = "watch", .key = add_client("watch", CLIENT_WATCH, "")},
-                        {.name = "standby", .key = add_client("standby", RIGHTS_OF_STANDBY, "")}};
+                        {.name = "standby", .key = add_client("standby", RIGHTS_OF_STANDBY, "")},
+                        {.name = "volumes", .key = add_client("volumes", CLIENT_VOLUMES, "k8s")}};
     for (unsigned i = 1; i < sizeof all / sizeof *all; i++) {
         if (i == 7) /* "watch" gets no session */
             continue;
@@ -281,6 +318,7 @@ int main(int argc, char **argv)
     bytes_release(&a.body);
     print_strangers();
     print_hidden(&all[3]);
+    print_volumes(&all[9].key);
     print_table(all, sizeof all / sizeof all[0]);
     return 0;
 }
