@@ -51,6 +51,7 @@ include chunkserver/local.mk
 include fuse/local.mk
 include tools/local.mk
 include tools/offline/local.mk
+include csi/local.mk
 include docs/local.mk
 include packaging/local.mk
 include tests/lib/local.mk

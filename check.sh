@@ -61,7 +61,7 @@ job_names=
 job() { [[ $1 = build/* ]] || job_names+=" $1"; local IFS=$'\t'; echo "${*:1:5}$IFS${stamp:-}$IFS${*:6}"; }
 shuffled() { sort -R --random-source=<(git rev-parse HEAD 2>&1; echo "the order without a history"); } # anew for each commit
 # Inputs: the daemons and tools of a build; and those with the helpers of scripts.
-programs_of() { echo "$1"/{metaserver,chunkserver,fuse,tools}; }
+programs_of() { echo "$1"/{metaserver,chunkserver,fuse,tools,csi}; }
 script_programs_of() { echo "$(programs_of "$1")" "$1"/tests/{lib,history,integration}; }
 script_inputs() { # SCRIPT: what it reads in the tree. The programs stand for their sources
     local directory=${1%/*}

@@ -21,6 +21,7 @@ CAIRN_SANITIZERS
 CAIRN_HARDENING
 CAIRN_PROBE_LIBRARIES
 CAIRN_PROBE_WORLD
+CAIRN_PROBE_CSI
 
 AC_ARG_WITH([systemdsystemunitdir],
   [AS_HELP_STRING([--with-systemdsystemunitdir=DIR], [units of systemd @<:@PREFIX/lib/systemd/system@:>@])],

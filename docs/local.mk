@@ -1,6 +1,7 @@
 # Documents, manual pages, and docs/reference/protocol.md, which is made from the message table.
 dist_man1_MANS = %D%/reference/man/cairn.1
 dist_man8_MANS = \
+    %D%/reference/man/cairn-csi.8 \
     %D%/reference/man/cairn-gateway.8 \
     %D%/reference/man/cairn-inspect.8 \
     %D%/reference/man/cairn-metaserver.8 \
@@ -14,7 +15,7 @@ nobase_dist_doc_DATA = \
     %D%/guide/README.md %D%/guide/audit.md %D%/guide/small-files.md %D%/guide/backups.md %D%/guide/comparison.md %D%/guide/concepts.md %D%/guide/containers.md \
     %D%/guide/deploy.md %D%/guide/disasters.md %D%/guide/disks.md %D%/guide/failures.md %D%/guide/faq.md \
     %D%/guide/gateways.md %D%/guide/health.md %D%/guide/install.md %D%/guide/monitoring.md %D%/guide/moving-in.md \
-    %D%/guide/limits.md %D%/guide/second-site.md %D%/guide/network.md %D%/guide/zones.md \
+    %D%/guide/limits.md %D%/guide/second-site.md %D%/guide/kubernetes.md %D%/guide/network.md %D%/guide/zones.md \
     %D%/guide/offsite.md %D%/guide/one-machine.md %D%/guide/performance.md %D%/guide/planning.md \
     %D%/guide/ansible.md %D%/guide/classes.md %D%/guide/cold.md %D%/guide/diagnosis.md %D%/guide/mounting.md \
     %D%/guide/quotas.md %D%/guide/replicas.md %D%/guide/security.md %D%/guide/semantics.md %D%/guide/servers.md \
@@ -24,7 +25,7 @@ nobase_dist_doc_DATA = \
     %D%/reference/settings.md \
     %D%/images/architecture.svg %D%/images/page-light.png %D%/images/page-dark.png \
     %D%/internals/benchmarks.md %D%/internals/leftovers.md %D%/internals/snapshots.md \
-    %D%/internals/audit.md %D%/internals/bundles.md %D%/internals/mirror.md %D%/internals/authority.md %D%/internals/power-cuts.md %D%/internals/client.md %D%/internals/coherence.md %D%/internals/succession.md \
+    %D%/internals/audit.md %D%/internals/bundles.md %D%/internals/mirror.md %D%/internals/csi.md %D%/internals/authority.md %D%/internals/power-cuts.md %D%/internals/client.md %D%/internals/coherence.md %D%/internals/succession.md \
     %D%/internals/backup.md %D%/internals/database.md %D%/internals/fairness.md %D%/internals/figures.md %D%/internals/gateways.md \
     %D%/internals/data-path.md %D%/internals/decisions.md %D%/internals/hazards.md \
     %D%/internals/placement.md %D%/internals/raft.md %D%/internals/replicas.md \

@@ -21,6 +21,17 @@ AC_DEFUN([CAIRN_PROBE_WORLD], [
     [AC_MSG_NOTICE([without them "make check" skips the tests in the world: docs/internals/world.md])])
   AM_CONDITIONAL([HAVE_WORLD], [test $have_world = yes])
 ])
+# Only cairn-csi needs these. Without them it is not built, unless --with-csi demands it.
+AC_DEFUN([CAIRN_PROBE_CSI], [
+  AC_ARG_WITH([csi], [AS_HELP_STRING([--with-csi], [build the driver for Kubernetes @<:@if its libraries are there@:>@])])
+  have_csi=no
+  AS_IF([test "x$with_csi" != xno], [
+    AC_CHECK_PROGS([PROTOC_C], [protoc-c])
+    PKG_CHECK_MODULES([CSI], [libnghttp2 libprotobuf-c >= 1.3], [test -z "$PROTOC_C" || have_csi=yes], [:])
+    missing="cairn-csi cannot be built; on Debian: apt-get install libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler"
+    AS_CASE([$have_csi/$with_csi], [no/yes], [AC_MSG_ERROR([$missing])], [no/*], [AC_MSG_NOTICE([$missing])])])
+  AM_CONDITIONAL([HAVE_CSI], [test $have_csi = yes])
+])
 AC_DEFUN([CAIRN_PROBE_LIBRARIES], [
   AC_CHECK_TYPE([unsigned __int128], [],
     [AC_MSG_ERROR([the compiler has no __int128: Cairn needs a 64-bit system, and gcc or clang])])

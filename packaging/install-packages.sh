@@ -34,17 +34,18 @@ else
     exit 0
 fi
 
-check="autoconf automake libcunit1-dev acl attr libcap2-bin clang-format-14 e2fsprogs iproute2 nftables python3 strace procps"
+csi="libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler"
+check="$csi autoconf automake libcunit1-dev acl attr libcap2-bin clang-format-14 e2fsprogs iproute2 nftables python3 strace procps"
 site="mandoc mkdocs mkdocs-material python3-markdown-it"
 repository="apt-utils dpkg-dev gnupg"
 case $purpose in
 build) [ -e "$(dirname "$0")/../MANIFEST" ] || wanted="$wanted autoconf automake" ;; # the archive has its configure
-deb) wanted="$wanted autoconf automake build-essential debhelper dpkg-dev"; [ ! -e "$(dirname "$0")/../.git" ] || wanted="$wanted git" ;;
+deb) wanted="$wanted $csi autoconf automake build-essential debhelper dpkg-dev"; [ ! -e "$(dirname "$0")/../.git" ] || wanted="$wanted git" ;;
 site) wanted=$site ;;
-release) wanted="$wanted $site $repository autoconf automake build-essential debhelper debootstrap git patchelf xz-utils" ;;
+release) wanted="$wanted $csi $site $repository autoconf automake build-essential debhelper debootstrap git patchelf xz-utils" ;;
 check) wanted="$wanted $check" ;;
 full) wanted="$wanted $check $site $repository bc clang-14 libclang-rt-14-dev clang-tidy-14 cppcheck debhelper debootstrap patchelf rpm rsync sqlite3 xfsprogs
-    ansible-core openssh-client
+    ansible-core openssh-client python3-grpcio
     mariadb-server postgresql chromium chromium-driver curl openapi-specification prometheus python3-jsonschema python3-selenium" ;;
 *) echo "usage: install-packages.sh build|deb|site|release|check|full" >&2; exit 2 ;;
 esac

@@ -17,6 +17,10 @@ dist_pkgdata_DATA += %D%/gateways/smb.conf %D%/gateways/ganesha.conf %D%/gateway
     %D%/gateways/needs-cairn.conf
 units += cairn-gateway.service
 dist_pkgdata_DATA += %D%/kubernetes/volume.yaml
+dist_pkgdata_DATA += %D%/kubernetes/csi.yaml
+if HAVE_CSI
+units += cairn-csi.service
+endif
 # The Ansible role is used from the sources, on a machine that needs no Cairn.
 EXTRA_DIST = %D%/ansible
 

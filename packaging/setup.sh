@@ -7,6 +7,7 @@ set -eu
 PATH=$PATH:/usr/sbin:/sbin
 helpers="mount.cairn mount.fuse.cairn umount.fuse.cairn"
 daemons="cairn-metaserver.service cairn-chunkserver.service cairn-web.service cairn-alert.service cairn-mirror.service"
+[ ! -e "@sbindir@/cairn-csi" ] || daemons="$daemons cairn-csi.service"
 timers="cairn-backup.timer cairn-check.timer" # their services do nothing before the machine has joined a cluster
 has() { command -v "$1" > /dev/null; }
 runs_systemd() { [ -d /run/systemd/system ]; }

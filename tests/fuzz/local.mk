@@ -58,3 +58,11 @@ EXTRA_PROGRAMS += %D%/fuzz_conf
 EXTRA_PROGRAMS += %D%/fuzz_mount_options
 %C%_fuzz_mount_options_SOURCES = %D%/fuzz_mount_options.c $(FUZZ_SHARED) fuse/process/options.c fuse/process/unmount.c
 %C%_fuzz_mount_options_LDADD = $(BASE_LIBS)
+
+if HAVE_CSI
+EXTRA_PROGRAMS += %D%/fuzz_grpc
+%C%_fuzz_grpc_SOURCES = %D%/fuzz_grpc.c $(FUZZ_SHARED) csi/call.c csi/grpc.c csi/requests.c
+%C%_fuzz_grpc_CFLAGS = $(AM_CFLAGS) $(CSI_CFLAGS)
+%C%_fuzz_grpc_LDADD = csi/libmessages.a $(BASE_LIBS) $(CSI_LIBS)
+$(%C%_fuzz_grpc_OBJECTS): csi/csi.pb-c.h
+endif

@@ -6,7 +6,7 @@ quick="t0001 t0004 t0034"
 # take turns.
 full="t0094 t0200 t0005 t0035 t0040 t0031 t0049 t0202"
 # Other systems, compilers and programs: only `ports` runs these.
-ports="t0141 t0142 t0143 t0144 t0145 t0146 t0147 t0148 t0212 t0220 t0221 t0222 t0223"
+ports="t0141 t0142 t0143 t0144 t0145 t0146 t0147 t0148 t0212 t0220 t0221 t0222 t0223 t0225"
 # Only `soak` runs these, or a check that names them.
 long="t0173"
 # These run under ASan. The others run on the release build, and in `soak` under ASan.
@@ -51,7 +51,7 @@ for script in $(in_order | awk '!seen[$0]++'); do
         directory=$release needs=build/release-tests programs=$(script_programs_of "$release")
     fi
     case $name in
-    t0043-* | t0050-* | t0091-* | t0093-* | t014[1-9]-* | t0150-* | t020[34]-* | t022[0-3]-*) # they download, and have networks for what they install
+    t0043-* | t0050-* | t0091-* | t0093-* | t014[1-9]-* | t0150-* | t020[34]-* | t022[0-35]-*) # they download, and have networks for what they install
         [ "$check" != soak ] || continue
         needs="build/release build/packages build/tree" isolate=(unshare --mount --propagation slave)
         settings=("CAIRN_DEBS=${CAIRN_DEBS:-$out/packages}" "DEBIAN_TREE=${DEBIAN_TREE:-$out/tree}")
@@ -62,7 +62,7 @@ for script in $(in_order | awk '!seen[$0]++'); do
     t0093-*) # it clones the commit, and not the files
         lane=installs needs=build/tree limit=3000 programs= settings+=("COMMIT=$(git rev-parse HEAD 2> /dev/null)") ;;
     t014[1-5]-*) lane=installs needs="build/release build/tree" limit=6000 ;;
-    t0146-* | t0204-* | t022[0-3]-*) limit=1800 ;;
+    t0146-* | t0204-* | t022[0-35]-*) limit=1800 ;;
     t0202-*) needs= programs="*.md NEWS configure.ac docs/*" ;; # it runs no program of Cairn
     t0203-*) needs="build/packages build/tree" ;;
     esac

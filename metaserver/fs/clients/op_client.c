@@ -6,6 +6,7 @@
 
 #include "common/base/check.h"
 #include "metaserver/fs/mirror/mirror.h"
+#include "metaserver/fs/quotas/quota.h"
 
 #include "common/base/banned.h"
 
@@ -206,6 +207,10 @@ int op_client_add(struct op *o, const struct msg_client_add *m)
     status = m->path.size ? export_of_client(o, m, &c.root) : 0;
     if (status || o->check_only)
         return status;
+    /* K1: a volume's quota begins no epoch. But before the first epoch, a mount believes the
+     * attributes of a listing, which name no quota. */
+    if ((c.rights & CLIENT_VOLUMES) && fs_quota_epoch(o->view) == 0)
+        quota_begin_epoch(o, c.root);
     memcpy(c.name, m->name.data, m->name.size);
     memcpy(c.path, m->path.data,
            m->path.size < FS_CLIENT_PATH_MAX ? m->path.size : FS_CLIENT_PATH_MAX);

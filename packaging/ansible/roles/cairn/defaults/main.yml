@@ -43,6 +43,9 @@ cairn_client_options: []
 cairn_mount_point: /mnt/cairn
 # Options of mount.cairn(8), such as [noatime, timeout=120s].
 cairn_mount_options: []
+# For a node of Kubernetes: the export that holds the volumes, such as /k8s (docs/guide/kubernetes.md).
+cairn_volumes: ""
+cairn_kubelet_directory: /var/lib/kubelet
 
 # ---- Upgrades ----
 

@@ -11,7 +11,7 @@ import socket
 import subprocess
 import sys
 
-PACKAGES = ['cairn-tools', 'cairn-server', 'cairn-client']
+PACKAGES = ['cairn-tools', 'cairn-server', 'cairn-client', 'cairn-csi']
 
 
 def read(path):

@@ -16,7 +16,7 @@
 # `cairn join` mounts with the default options, so that mount is ended at once.
 - ansible.builtin.import_tasks: join.yml
   vars:
-    cairn_line_command: "{{ ['cairn', 'client', 'add', cairn_client_name] + cairn_client_options }}"
+    cairn_line_command: "{{ ['cairn', 'client', 'add', cairn_client_name] + cairn_key_options }}"
     cairn_join_command:
       - sh
       - -c
@@ -33,3 +33,20 @@
       The line for {{ cairn_mount_point }} in /etc/fstab has changed. The running mount keeps its old
       options until you unmount and mount it again.
   when: cairn_fstab is changed and cairn_state.is_mounted
+
+- name: Run the CSI driver
+  when: cairn_has_csi
+  block:
+    - name: Write its options
+      ansible.builtin.copy:
+        content: |
+          OPTIONS="--mount {{ cairn_mount_point }} --kubelet {{ cairn_kubelet_directory }}"
+        dest: /etc/default/cairn-csi
+        mode: "0644"
+      register: cairn_csi_options
+
+    - name: Start it
+      ansible.builtin.systemd:
+        name: cairn-csi
+        enabled: true
+        state: "{{ 'restarted' if cairn_csi_options is changed else 'started' }}"

@@ -3,9 +3,12 @@
 cairn_all_servers: "{{ groups['cairn_servers'] | default([]) }}"
 cairn_is_server: "{{ 'cairn_servers' in group_names }}"
 cairn_is_client: "{{ 'cairn_clients' in group_names }}"
+cairn_has_csi: "{{ cairn_is_client and cairn_volumes | length > 0 }}"
+cairn_key_options: "{{ cairn_client_options + (['--only', cairn_volumes, '--volumes'] if cairn_has_csi else []) }}"
 cairn_wanted_packages: >-
   {{ ['cairn-tools'] + (['cairn-server'] if cairn_is_server else [])
-                     + (['cairn-client'] if cairn_is_client else []) }}
+                     + (['cairn-client'] if cairn_is_client else [])
+                     + (['cairn-csi'] if cairn_has_csi else []) }}
 
 cairn_staging_directory: /var/cache/cairn-ansible
 cairn_apt_keyring: "/etc/apt/keyrings/cairn{{ '.asc' if cairn_apt_key_file.endswith('.asc') else '.gpg' }}"
