@@ -20,6 +20,18 @@ json_t *json_of_number(uint64_t n)
     return json_integer(n > INT64_MAX ? -1 : (json_int_t)n);
 }
 
+json_t *json_of_inode(uint64_t inode)
+{
+    return inode > INT64_MAX ? json_null() : json_of_number(inode);
+}
+
+json_t *json_of_inode_text(uint64_t inode)
+{
+    char text[24];
+    (void)snprintf(text, sizeof text, "%llu", (unsigned long long)inode);
+    return json_string(text);
+}
+
 /* Bytes of the character that begins here; 0 when it is no UTF-8. Only jansson knows what it takes.
  */
 static size_t character_size(const char *at, size_t left)

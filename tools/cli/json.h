@@ -8,6 +8,10 @@
 
 /* A JSON integer; -1 if `n` is above INT64_MAX. */
 json_t *json_of_number(uint64_t n);
+/* The fields "inode" and "inode_text". The first is null for a file in a snapshot, whose number is
+ * too large for jansson's integers. */
+json_t *json_of_inode(uint64_t inode);
+json_t *json_of_inode_text(uint64_t inode);
 /* A JSON string of any bytes. A byte that is not valid UTF-8 becomes \xNN. A backslash that would
  * look like such an escape becomes \x5c, so nothing is lost. Use these for all names, and texts
  * with names: jansson returns NULL for invalid UTF-8, and the whole row would be missing. */

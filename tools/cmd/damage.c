@@ -63,18 +63,15 @@ static void print_json(const struct damage *found)
     json_t *list = json_array();
     for (size_t i = 0; i < found->name_count; i++) {
         const struct file_report *f = found->names[i].file;
-        char inode[TEXT_SIZE]; /* in a snapshot it is too large for jansson's integers */
-        (void)snprintf(inode, sizeof inode, "%llu", (unsigned long long)f->inode);
         json_array_append_new(
             list,
-            json_pack("{s:o s:o s:s s:o s:o s:o s:o s:I s:b s:b s:b s:b}", "path",
-                      json_of_text(found->names[i].path), "inode",
-                      f->inode > INT64_MAX ? json_null() : json_of_number(f->inode), "inode_text",
-                      inode, "size", json_of_number(f->size), "lost_bytes",
-                      json_of_number(f->lost_bytes), "first_lost", json_of_number(f->first_lost),
-                      "good_size", json_of_number(f->good_size), "mtime_ns",
-                      (json_int_t)f->mtime_ns, "final", !f->may_return, "copies_differ", f->differs,
-                      "in_trash", found->names[i].is_removed, "in_snapshot",
+            json_pack("{s:o s:o s:o s:o s:o s:o s:o s:I s:b s:b s:b s:b}", "path",
+                      json_of_text(found->names[i].path), "inode", json_of_inode(f->inode),
+                      "inode_text", json_of_inode_text(f->inode), "size", json_of_number(f->size),
+                      "lost_bytes", json_of_number(f->lost_bytes), "first_lost",
+                      json_of_number(f->first_lost), "good_size", json_of_number(f->good_size),
+                      "mtime_ns", (json_int_t)f->mtime_ns, "final", !f->may_return, "copies_differ",
+                      f->differs, "in_trash", found->names[i].is_removed, "in_snapshot",
                       is_snapped(&found->names[i])));
     }
     json_print(json_pack("{s:i s:o s:o s:o}", "version", 1, "files",

@@ -24,6 +24,7 @@ mkdir "$M/home" "$M/empty" && echo open > "$M/home/open" && install -m 600 "$0" 
 check "no snapshot is there at first" test ! -e "$second/home/.snap/one"
 check "the command says how long writers waited" eval '"$cairn" snapshot create "$M/home" one | grep "writes were paused"'
 check "another mount sees it at once" equal "$(ls "$second/home/.snap")" one
+check "stat gives the inode number as text" eval '"$cairn" stat -o json cairn:/home/.snap/one/open | grep -E "\"inode\": ?null, ?\"inode_text\": ?\"[0-9]{19,}\""'
 check "a name is not given twice" eval '! take home one && equal "$(snapshots_of home)" one'
 refuse "rm asks first" 7 "yes" "$cairn" snapshot rm "$M/home" one
 chmod 600 "$M/home/open" && chmod 644 "$M/home/secret"
