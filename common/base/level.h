@@ -27,6 +27,7 @@ enum {
     LEVEL_LOCK_LEASES = 7, /* each leader recalls the leases on a file's locks before a new lock */
     LEVEL_MIRRORS = 7,     /* the roles of a cluster, and the query for changes */
     LEVEL_VOLUMES = 7,     /* keys that make volumes and their snapshots */
+    LEVEL_INHERITS = 7,    /* the job that removes a cold rule applies the rule above it */
 };
 
 /* The client level that turns on all that a cluster's level has brought. */

@@ -557,7 +557,8 @@ struct job *job_append(struct fs *fs);
 /* Ends a job. This may drop an old job and shift the list, so `j` is invalid afterwards. */
 void job_finish(struct fs *fs, struct job *j, enum job_state state, int64_t now_ns);
 
-/* Validates a job_start of JOB_COPIES, and fills ret->of_copies (op_layout_job.c). */
+/* Validates a job_start of JOB_COPIES, and fills ret->of_copies (op_layout_job.c). The job that
+ * removes a cold rule gets the directory and the rate of the rule above it. */
 int job_read_copies(struct op *o, const struct msg_job_start *m, struct job *ret);
 /* Sets the cold rule that a valid job_start has, if any. A job that warms ends the cooling. */
 void job_set_rule(struct op *o, const struct msg_job_start *m);

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "common/base/conf.h"
+#include "common/base/level.h"
 #include "common/base/tolerance.h"
 #include "tools/cli/text.h"
 #include "tools/cluster/admin.h"
@@ -258,6 +259,33 @@ static int check_rule(struct blocking_client *b, const char *path, const struct 
     return rule->is_forced ? EXIT_GOOD : storage_check_warming(b, path, attr);
 }
 
+/* True if the job that removes a rule does not apply the inherited one yet. */
+static bool is_before_upgrade(struct blocking_client *b)
+{
+    struct bytes out = {0};
+    struct msg_status_r s;
+    bool is_before =
+        status_fetch(b, &out, &s, &(struct err_text){""}) == 0 && s.level < LEVEL_INHERITS;
+    bytes_release(&out);
+    return is_before;
+}
+
+static int await_inherited(struct blocking_client *b, const struct storage_change *c,
+                           const char *path, const struct msg_cold_rule_r *rule, uint32_t job)
+{
+    char text[COLD_RULE_TEXT_SIZE];
+    text_print_line(stdout, "%s: its own cold rule is removed; inherited rule: %s", path,
+                    cold_rule_text(rule, text));
+    if (rule->layout == 0 && !rule->warms)
+        return EXIT_GOOD;
+    if (is_before_upgrade(b))
+        return complain_text(c->is_waiting ? EXIT_PARTIAL : EXIT_GOOD,
+                             "%s: until cairn upgrade finish, existing files take up to two hours "
+                             "to follow an inherited rule, and --wait cannot wait for them",
+                             path);
+    return storage_await_job(b, c, path, job, GOAL_COOL);
+}
+
 int cold_set(struct blocking_client *b, const struct storage_change *c, const char *path,
              const struct wire_attr *attr)
 {
@@ -286,13 +314,8 @@ int cold_set(struct blocking_client *b, const struct storage_change *c, const ch
     if (code != EXIT_GOOD)
         return code;
     rule = storage_fetch_rule(b, attr->inode);
-    if (start.removes_rule) {
-        text_print_line(stdout,
-                        "%s: its own cold rule is removed; inherited rule: %s. Existing files "
-                        "follow it within two hours",
-                        path, cold_rule_text(&rule, text));
-        return EXIT_GOOD;
-    }
+    if (start.removes_rule)
+        return await_inherited(b, c, path, &rule, job);
     text_print_line(stdout, "%s: cold rule %s; it applies to existing and future files", path,
                     cold_rule_text(&rule, text));
     if (rule.rate_max != start.rate_max || (start.cold_layout == 0 && !rule.warms))

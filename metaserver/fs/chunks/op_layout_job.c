@@ -24,6 +24,17 @@ static int check_goal(const struct msg_job_start *m)
     return m->uid != 0 ? -ERR_PERMISSION : 0;
 }
 
+/* The rule that the directory follows once the command has removed its own. `dir` is 0 if there is
+ * none, or if the command removes no rule. */
+static struct fs_cold_rule inherited_rule(struct op *o, const struct msg_job_start *m,
+                                          const struct inode *dir)
+{
+    if (!m->removes_rule || m->goal != GOAL_COOL || o->fs->state.level < LEVEL_INHERITS ||
+        dir->number == ROOT_INODE || dir->nlink == 0)
+        return (struct fs_cold_rule){0};
+    return fs_cold_rule_of(o->view, dir->parent);
+}
+
 int job_read_copies(struct op *o, const struct msg_job_start *m, struct job *ret)
 {
     struct inode i;
@@ -51,6 +62,11 @@ int job_read_copies(struct op *o, const struct msg_job_start *m, struct job *ret
                              .is_recursive = m->recursive && S_ISDIR(i.mode),
                              .uid = m->uid};
     memcpy(c->path, m->path.data, m->path.size);
+    struct fs_cold_rule above = inherited_rule(o, m, &i);
+    if (above.dir != 0) { /* a job sees only the files of the rule at its own directory */
+        c->inode = above.dir;
+        ret->rate_max = above.rate_max;
+    }
     return 0;
 }
 
@@ -62,7 +78,11 @@ void job_set_rule(struct op *o, const struct msg_job_start *m)
         return;
     bool has_policies = o->fs->state.level >= LEVEL_POLICIES;
     if (m->removes_rule) {
+        struct fs_cold_rule above = inherited_rule(o, m, &i);
         cold_rule_remove(o->fs, m->inode);
+        above.set_ns = o->now_ns; /* a running job of that rule starts over */
+        if (above.dir != 0)
+            cold_rule_put(o->fs, &above);
         return;
     }
     cold_rule_put(o->fs, &(struct fs_cold_rule){.dir = m->inode,

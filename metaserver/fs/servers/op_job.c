@@ -145,7 +145,7 @@ static int start_again(struct op *o, uint32_t number, uint64_t rate_max)
 
 int op_job_start(struct op *o, const struct msg_job_start *m)
 {
-    struct job wanted = {.kind = (enum job_kind)m->kind};
+    struct job wanted = {.kind = (enum job_kind)m->kind, .rate_max = m->rate_max};
     uint32_t number = 0;
     if (m->kind != JOB_DRAIN && m->kind != JOB_COPIES)
         return -ERR_INVALID;
@@ -160,13 +160,12 @@ int op_job_start(struct op *o, const struct msg_job_start *m)
     if ((status == 0 || status == -ERR_EXISTS) && !o->check_only)
         job_set_rule(o, m);
     if (status == -ERR_EXISTS)
-        return o->check_only ? 0 : start_again(o, number, m->rate_max);
+        return o->check_only ? 0 : start_again(o, number, wanted.rate_max);
     if (status || o->check_only)
         return status;
     struct job *j = job_append(o->fs);
     wanted.number = j->number;
     wanted.state = JOB_RUNNING;
-    wanted.rate_max = m->rate_max;
     wanted.started_ns = o->now_ns;
     for (unsigned i = 0; i < wanted.target_count; i++)
         if (target_known(o->fs, wanted.targets[i])->admin == TARGET_DRAINING)

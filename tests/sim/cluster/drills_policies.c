@@ -173,6 +173,24 @@ static void links_and_renames(void)
     expect_sound();
 }
 
+/* The command applies the inherited rule at once, also if a job of that rule is past the files. */
+static void inherit_waits(void)
+{
+    insist(GOOD, "mkdir cairn:/d/sub");
+    EXPECT(set("d/sub", "--cold none --force") == EXIT_GOOD);
+    struct sample s = sample_put("d/sub/f", 2 * MIB), slow = sample_put("d/g", 16 * MIB);
+    insist(GOOD, "storage set cairn:/d --cold 4+2 --after 0 --bwlimit 500KiB");
+    EXPECT(has(s.inode, 2, 0) && replicas_of(slow.inode).count == 2);
+    EXPECT(set("d/sub", "--cold inherit") == EXIT_GOOD && has(s.inode, 0, PARTS));
+
+    EXPECT(set("d/sub", "--cold none --force") == EXIT_GOOD && has(s.inode, 2, 0));
+    EXPECT(set("d/sub", "--cold inherit") == EXIT_GOOD && has(s.inode, 0, PARTS));
+    EXPECT(set("d", "--cold inherit") == EXIT_GOOD); /* no rule is above it */
+    sample_check(&s);
+    sample_check(&slow);
+    expect_sound();
+}
+
 static void a_cut_chunk_is_trimmed(void)
 {
     struct sample s = sample_put("d/f", 8 * MIB);
@@ -255,10 +273,17 @@ static void restore_after_a_new_code(void)
 }
 
 const struct drill policy_drills[] = {
-    DRILL(a_small_tail_cools, 3, 2, 2),        DRILL(codes_change_in_place, 3, 2, 2),
-    DRILL(a_clone_leaves_its_source, 3, 2, 2), DRILL(a_move_leaves_its_snapshot, 3, 2, 3),
-    DRILL(many_clones_are_reported, 3, 2, 2),  DRILL(links_and_renames, 3, 2, 2),
-    DRILL(a_cut_chunk_is_trimmed, 3, 2, 2),    DRILL(a_move_leaves_cold_chunks, 3, 2, 2),
-    DRILL(restore_of_two_layouts, 3, 2, 2),    DRILL(restore_from_within_a_move, 3, 2, 2),
-    DRILL(restore_after_a_new_code, 3, 2, 2),  {NULL, NULL, {0}},
+    DRILL(a_small_tail_cools, 3, 2, 2),
+    DRILL(codes_change_in_place, 3, 2, 2),
+    DRILL(a_clone_leaves_its_source, 3, 2, 2),
+    DRILL(a_move_leaves_its_snapshot, 3, 2, 3),
+    DRILL(many_clones_are_reported, 3, 2, 2),
+    DRILL(links_and_renames, 3, 2, 2),
+    DRILL(a_cut_chunk_is_trimmed, 3, 2, 2),
+    DRILL(a_move_leaves_cold_chunks, 3, 2, 2),
+    DRILL(restore_of_two_layouts, 3, 2, 2),
+    DRILL(restore_from_within_a_move, 3, 2, 2),
+    DRILL(restore_after_a_new_code, 3, 2, 2),
+    DRILL(inherit_waits, 3, 2, 2),
+    {NULL, NULL, {0}},
 };
