@@ -207,6 +207,7 @@ int fs_check_view(struct fs_view *view, const struct fs_check_options *options,
                                                          : FS_CHECK_INODES_AT_ONCE};
     int status = walk_all(&w);
     free(w.seen);
+    free(w.rooted);
     shard_table_release(&w.table);
     counts.orphans = w.orphans;
     *ret = counts;

@@ -41,6 +41,9 @@ struct walk {
     /* The range of inodes: ascending; all that lie in first .. last are here. */
     struct seen *seen;
     uint64_t seen_count, seen_max, first, last;
+    /* Directories of any range that have a path to the root, by a hash of their number. A new one
+     * displaces the one in its place. */
+    uint64_t *rooted, rooted_count;
     uint64_t orphans;
     struct trash_state trash;
     struct history_state history;

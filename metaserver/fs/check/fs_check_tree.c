@@ -262,12 +262,35 @@ int check_hold(struct walk *w, struct slice key, struct slice value)
 
 /* ---- judgement of a range ---- */
 
+static uint64_t *rooted_place(const struct walk *w, uint64_t number)
+{
+    return &w->rooted[mark_of(number) % w->rooted_count];
+}
+
+/* True if an earlier climb from this directory has reached the root. */
+static bool is_rooted(const struct walk *w, uint64_t number)
+{
+    return number == ROOT_INODE || (number != 0 && *rooted_place(w, number) == number);
+}
+
+/* Remembers the directories of a climb that has succeeded. It is bounded by the steps of that
+ * climb, because it may displace the directory at which the climb ended. */
+static void note_rooted(struct walk *w, uint64_t number, uint64_t steps)
+{
+    struct inode i = {.parent = number};
+    for (; steps > 0; steps--) {
+        *rooted_place(w, i.parent) = i.parent;
+        if (steps > 1 && inode_get(w->view, i.parent, &i) != 0)
+            return;
+    }
+}
+
 /* Up the parents; a ring that does not hold the root is found as Brent does it (An improved Monte
  * Carlo factorization algorithm, BIT 1980): the mark moves to where we are at powers of two. */
 static bool reaches_root(struct walk *w, uint64_t number)
 {
-    uint64_t at = number, mark = number;
-    for (uint64_t steps = 1, power = 2; at != ROOT_INODE; steps++) {
+    uint64_t at = number, mark = number, steps = 1;
+    for (uint64_t power = 2; !is_rooted(w, at); steps++) {
         struct inode i;
         if (inode_get(w->view, at, &i) != 0 || !S_ISDIR(i.mode))
             return false;
@@ -279,6 +302,7 @@ static bool reaches_root(struct walk *w, uint64_t number)
             power *= 2;
         }
     }
+    note_rooted(w, number, steps - 1);
     return true;
 }
 
@@ -345,7 +369,9 @@ int walk_tree(struct walk *w)
     if (wanted < w->seen_max)
         w->seen_max = wanted; /* should the counters be wrong, there are just more ranges */
     w->seen = calloc(w->seen_max, sizeof *w->seen);
-    CHECK(w->seen != NULL);
+    w->rooted_count = w->seen_max + FS_DEPTH_MAX;
+    w->rooted = calloc(w->rooted_count, sizeof *w->rooted);
+    CHECK(w->seen != NULL && w->rooted != NULL);
     for (;;) {
         int status = walk_range(w);
         if (status || w->last == UINT64_MAX)

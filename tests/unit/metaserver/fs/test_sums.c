@@ -1,6 +1,7 @@
 /* The sums of directories equal a recount after random changes (Q6). The check finds sums that are
  * wrong. The depth of a tree is bounded (Q5). */
 #include "common/base/prng.h"
+#include "metaserver/fs/check/fs_check.h"
 #include "metaserver/fs/trash/trash.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 
@@ -213,6 +214,41 @@ static void depth_is_bounded(void)
     machine_stop(&m);
 }
 
+static const struct kv_ops *usual_ops;
+static uint64_t get_count;
+
+static int get_and_count(struct kv_view *view, struct slice key, struct slice *ret_value)
+{
+    get_count++;
+    return usual_ops->get(view, key, ret_value);
+}
+
+/* Also if the directories above one are in another range of the check. */
+static void the_check_is_linear_in_the_depth(void)
+{
+    enum { DEPTH = 2000, GETS_EACH_MAX = 20 };
+    machine_start(&m, kv_mem_create());
+    machine_init_cluster(&m);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_numbers, ROOT), 0);
+    uint64_t top = load_u64(m.result.body.data);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_mkdir, ROOT, ROOT_INODE, S("top"), .number = top), 0);
+    (void)dig(top, DEPTH);
+    usual_ops = m.view->kv->ops;
+    struct kv_ops counting = *usual_ops;
+    counting.get = get_and_count;
+    m.view->kv->ops = &counting;
+    for (uint64_t at_once = 0; at_once <= DEPTH / 4; at_once += DEPTH / 4) {
+        struct fs_check_options options = {.inodes_at_once = at_once};
+        struct fs_check_counts counts = {.findings = 0};
+        get_count = 0;
+        CU_ASSERT_EQUAL(fs_check_view(m.view, &options, &counts), 0);
+        CU_ASSERT_EQUAL(counts.findings, 0);
+        CU_ASSERT(get_count >= DEPTH && get_count < DEPTH * GETS_EACH_MAX);
+    }
+    m.view->kv->ops = usual_ops;
+    machine_stop(&m);
+}
+
 /* S35: a client that ignores the recall. */
 static void private_depth_is_bounded(void)
 {
@@ -261,6 +297,7 @@ static void a_deep_batch_takes_steps(void)
 }
 
 CU_TestInfo sums_tests[] = {{"a_deep_batch_takes_steps", a_deep_batch_takes_steps},
+                            {"the_check_is_linear_in_the_depth", the_check_is_linear_in_the_depth},
                             {"private_depth_is_bounded", private_depth_is_bounded},
                             {"a_file_counts_once", a_file_counts_once},
                             {"sums_equal_a_recount", sums_equal_a_recount},
