@@ -35,9 +35,11 @@ int meta_write_checkpoint(struct metaserver *m, const struct raft_config *config
 int restore_survey(struct metaserver *m, const struct raft_config *metaservers,
                    struct shard_table *ret_newest, struct fs_seen *ret_seen, struct err_text *why);
 /* The survey's last step: sets the lists of `seen`. `peers` has one entry for each target of the
- * table, in its order; NULL for a silent one. Errors are those of a call that fails. */
+ * table, in its order; NULL for a silent one. Errors are those of a call that fails. *failed is
+ * then its target, and else NULL. After an error the lists are empty, so it may be repeated. */
 int restore_list_chunks(struct metaserver *m, const struct shard_table *table,
-                        struct rpc_peer *const *peers, struct fs_seen *seen, struct err_text *why);
+                        struct rpc_peer *const *peers, struct fs_seen *seen,
+                        const struct target **failed, struct err_text *why);
 
 /* ---- dump.c ---- */
 struct dumper *dumper_create(struct metaserver *m);

@@ -49,6 +49,7 @@ struct listing {
     uint32_t shard_next;
     unsigned under_way;
     int status;
+    const struct target *failed; /* whose reply has set `status`; or NULL */
     struct err_text *why;
 };
 
@@ -348,10 +349,14 @@ static void on_list(void *arg, struct rpc_reply *reply)
         note_row(lane, &row);
         lane->ask.after = row.id;
     }
-    if (status != 0)
-        l->status = err_set((enum err) - status, l->why,
-                            "cannot list the chunks of %.80s (%s); check its log, and try again",
-                            lane->target->name, err_text(status));
+    if (status != 0 && l->status == 0) {
+        l->status =
+            err_set((enum err) - status, l->why,
+                    "cannot list the chunks of %.80s (%s); check its log, and try again. If "
+                    "the disk is permanently lost, add --allow-silent",
+                    lane->target->name, err_text(status));
+        l->failed = lane->target;
+    }
     if (l->status == 0 && (!r.end || advance(lane)))
         ask(lane);
     if (--l->under_way == 0)
@@ -395,7 +400,8 @@ static void list_all(struct listing *l, bool only_bundles)
 }
 
 int restore_list_chunks(struct metaserver *m, const struct shard_table *table,
-                        struct rpc_peer *const *peers, struct fs_seen *seen, struct err_text *why)
+                        struct rpc_peer *const *peers, struct fs_seen *seen,
+                        const struct target **failed, struct err_text *why)
 {
     struct fs_status backup;
     fs_get_status(m->fs, &backup);
@@ -423,7 +429,9 @@ int restore_list_chunks(struct metaserver *m, const struct shard_table *table,
         bytes_release(&l.packed);
         bytes_release(&l.bundles.bundles);
         seen->bundles = NULL;
+        seen->bundle_count = 0;
     }
+    *failed = l.failed;
     seen->cold = (void *)l.cold.data;
     seen->cold_count = l.cold.size / sizeof *seen->cold;
     seen->packed = (void *)l.packed.data;

@@ -202,6 +202,14 @@ static const struct place *place_of(const struct survey *s, const struct target 
     return asked;
 }
 
+static void warn_of_silent(const struct survey *s)
+{
+    (void)printf(
+        "  later changes that exist only on unreachable disks are not included. If such a disk "
+        "comes back, repeat this step from the %s before you run --finish\n",
+        s->m->options.restore[0] ? "backup" : "copy of the directory");
+}
+
 /* Refuses the restore if a metaserver runs, or if a disk is silent: it may have a newer table. A
  * disk that was down and empty does not count. */
 static int judge(const struct survey *s, struct err_text *why)
@@ -232,10 +240,7 @@ static int judge(const struct survey *s, struct err_text *why)
     if (silent == 0)
         return 0;
     if (replied > 0 && s->m->options.restore_allow_silent) {
-        (void)printf(
-            "  later changes that exist only on unreachable disks are not included. If such a disk "
-            "comes back, repeat this step from the %s before you run --finish\n",
-            s->m->options.restore[0] ? "backup" : "copy of the directory");
+        warn_of_silent(s);
         return 0;
     }
     return err_set(ERR_REFUSED, why,
@@ -264,6 +269,33 @@ static struct layout_set *silent_shards(const struct shard_table *t, struct rpc_
     return silent;
 }
 
+static bool has_other_member(const struct shard_table *t, struct rpc_peer *const *peers,
+                             const struct target *one)
+{
+    for (unsigned i = 0; i < t->target_count; i++)
+        if (peers[i] && &t->targets[i] != one && shard_table_holds(t, &t->targets[i].id, 1))
+            return true;
+    return false;
+}
+
+/* With the operator's consent, a disk that gives no list counts as silent, unless it is the last.
+ * The listing then starts over, because each verdict on a chunk depends on who is silent. */
+static int list_or_drop(struct survey *s, struct rpc_peer **peers, struct err_text *why)
+{
+    const struct shard_table *t = s->newest;
+    for (;;) {
+        const struct target *failed = NULL;
+        int status = restore_list_chunks(s->m, t, peers, s->seen, &failed, why);
+        if (!failed || !s->m->options.restore_allow_silent || !has_other_member(t, peers, failed))
+            return status;
+        (void)printf("cannot list the chunks of %s (%s), so it counts as unreachable\n",
+                     failed->name, err_text(status));
+        warn_of_silent(s);
+        rpc_peer_destroy(peers[failed - t->targets]);
+        peers[failed - t->targets] = NULL;
+    }
+}
+
 static int list_chunks(struct survey *s, struct err_text *why)
 {
     const struct shard_table *t = s->newest;
@@ -273,7 +305,7 @@ static int list_chunks(struct survey *s, struct err_text *why)
         if (is_at(&t->targets[i], p))
             peers[i] = peer_create(s, p);
     }
-    int status = restore_list_chunks(s->m, t, peers, s->seen, why);
+    int status = list_or_drop(s, peers, why);
     if (status == 0)
         s->seen->silent = silent_shards(t, peers);
     for (unsigned i = 0; i < t->target_count; i++)

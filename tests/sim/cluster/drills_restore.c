@@ -452,6 +452,43 @@ static void restore_beside_lost_chunks(void)
     EXPECT(check_metadata());
 }
 
+/* The first disk delays the survey, so that the last one has replied before it dies. */
+static int kill_during_the_survey(void *arg, const struct disk_call *call)
+{
+    (void)arg;
+    if (call->kind == DISK_OPEN && strstr(call->path, "/cairn/table")) {
+        world_sleep_us(SECOND);
+        daemon_kill(chunkserver(2));
+    }
+    return 0;
+}
+
+/* A disk that replies to the survey, but gives no list, counts as silent. */
+static void restore_without_a_list(void)
+{
+    struct sample s = sample_create("d/f", MIB);
+    const struct backup *b = make_backup();
+    struct disk *disk = site.servers[0]->drives[0].disk;
+    disk_fault_fn *usual = disk->fault;
+    mark(&s, 1);
+    unmount_all();
+    disaster_lose_metaservers(NULL);
+    for (unsigned allows = 0; allows < 2; allows++) {
+        world_sleep_us(2 * LEASE_US);
+        disk->fault = kill_during_the_survey;
+        struct outcome o = disaster_try_revival(site.servers[0], b, allows);
+        disk->fault = usual;
+        EXPECT(strstr(o.text, "3 of 3 have replied") && strstr(o.text, "the chunks of s3.1"));
+        EXPECT(allows ? o.status == 0 && strstr(o.text, "may have outdated data: ")
+                      : o.status != 0 && strstr(o.text, "add --allow-silent"));
+        chunkservers_start(2, 3);
+    }
+    daemon_start(metaserver(0));
+    remount();
+    verdict_heals(true);
+    expect_file(&s);
+}
+
 /* ---- D4, F7: the survivor of three metaservers was behind ---- */
 
 /* The time in the command that lists files, behind this text of a report. */
@@ -550,6 +587,7 @@ const struct drill restore_drills[] = {
     DRILL(restore_of_a_newer_backup, 2, 1, 2),
     DRILL(restore_beside_bad_replicas, 2, 1, 2),
     DRILL(restore_beside_lost_chunks, 2, 1, 2),
+    DRILL(restore_without_a_list, 3, 1, 3),
     DRILL(recovery_from_behind, 3, 1, 2, .metaservers = 3),
     {NULL, NULL, {0}},
 };
