@@ -17,7 +17,8 @@
 #include "tools/host/host_place.h"
 
 enum { META_WANTED = 3, ENTER_MS = 30000, VOTE_S = 60, POLL_US = 100000 };
-enum { FILL_S = 3600 }; /* an old cluster may have many gigabytes of metadata */
+enum { SILENT_MS = 2000 }; /* four heartbeats */
+enum { FILL_S = 3600 };    /* an old cluster may have many gigabytes of metadata */
 
 void enter_say(const char *what, const char *format, ...)
 {
@@ -316,16 +317,69 @@ static int look(struct blocking_client *client, const struct host *h, struct sur
     return status;
 }
 
-static int check_targets(const struct key *key, const struct survey *s)
+/* The disk of another server that is to call this machine's disks. */
+struct witness {
+    uint32_t target; /* 0 = none */
+    char address[CLIENT_ADDRESS_SIZE];
+};
+
+static struct witness witness_of(const struct rec_target_status *t)
 {
-    char from[CLIENT_ADDRESS_SIZE], to[CLIENT_ADDRESS_SIZE];
+    struct witness w = {.target = t->target};
+    if (w.target != 0)
+        (void)snprintf(w.address, sizeof w.address, "%.*s", (int)t->address.size,
+                       (const char *)t->address.data);
+    return w;
+}
+
+/* True if the leader no longer hears the witness, which then is replaced by one that it hears. */
+static bool replace_if_dead(struct blocking_client *client, const struct host *h, struct witness *w)
+{
+    struct bytes bytes = {0};
+    struct msg_status_r s;
+    struct rec_target_status t;
+    struct witness next = {.target = 0};
+    (void)usleep((SILENT_MS + SILENT_MS / 4) * 1000);
+    bool is_dead = status_fetch(client, &bytes, &s, &(struct err_text){""}) == 0;
+    while (is_dead && rec_target_status_next(&s.targets.raw, &t)) {
+        if (!is_up(&t) || t.heard_ms >= SILENT_MS)
+            continue;
+        is_dead = t.target != w->target;
+        if (!is_own_address(h, t.address) && !is_named(t.name, h->name))
+            next = witness_of(&t);
+    }
+    if (is_dead)
+        *w = next;
+    bytes_release(&bytes);
+    return is_dead;
+}
+
+/* A server that has just failed counts as up until its lease ends. If it does not reply, that says
+ * nothing about a firewall. */
+static struct witness find_witness(struct blocking_client *client, const struct host *h,
+                                   const struct key *key, const struct survey *s)
+{
+    struct witness w = witness_of(&s->other);
+    for (uint64_t end = loop_now_ms() + ENTER_MS; w.target != 0 && loop_now_ms() < end;) {
+        bool has_replied = false;
+        if (server_reaches(key, w.address, ROLE_CHUNK, s->own[0].target, &has_replied,
+                           &(struct err_text){""}) == 0 ||
+            has_replied || !replace_if_dead(client, h, &w))
+            break;
+    }
+    return w;
+}
+
+static int check_targets(struct blocking_client *client, const struct host *h,
+                         const struct key *key, const struct survey *s)
+{
+    char to[CLIENT_ADDRESS_SIZE];
     int code = EXIT_GOOD;
-    (void)snprintf(from, sizeof from, "%.*s", (int)s->other.address.size,
-                   (const char *)s->other.address.data);
-    for (unsigned i = 0; code == EXIT_GOOD && s->other.target != 0 && i < s->up; i++) {
+    struct witness from = find_witness(client, h, key, s);
+    for (unsigned i = 0; code == EXIT_GOOD && from.target != 0 && i < s->up; i++) {
         (void)snprintf(to, sizeof to, "%.*s", (int)s->own[i].address.size,
                        (const char *)s->own[i].address.data);
-        code = check_route(key, from, ROLE_CHUNK, s->own[i].target, to);
+        code = check_route(key, from.address, ROLE_CHUNK, s->own[i].target, to);
     }
     return code;
 }
@@ -402,7 +456,7 @@ int enter_chunks(const struct host *h, const struct key *key)
                              s.up, wanted, text_plural(wanted, "disk is", "disks are"),
                              ENTER_MS / 1000);
     else
-        code = check_targets(key, &s);
+        code = check_targets(client, h, key, &s);
     if (code == EXIT_GOOD)
         say_targets(&s, goes_on);
     else
@@ -444,7 +498,7 @@ int enter_disk(struct blocking_client *client, const struct host *h, const struc
         look_for_disk(client, h, name, &s);
     }
     int code =
-        s.up ? check_targets(key, &s)
+        s.up ? check_targets(client, h, key, &s)
              : complain_text(EXIT_NO_LEADER,
                              "%s is not up after %d s\n"
                              "  check the log of cairn-chunkserver, then run this command again",

@@ -57,6 +57,12 @@ check "the old disk is free" wait_for 30 umount /mnt/n1
 new_disk /mnt/e
 check "a new disk gets no number that was used" says 'n1\.4 .*:7104' disk add /mnt/e
 
+new_disk /mnt/f
+kill -9 "$(cat "$work/n4/lib/chunkserver.pid")"
+check "a server that has just failed is not taken for a closed port" on n1 cairn disk add /mnt/f
+check "that server is back" wait_for 30 on n4 cairn disk add /mnt/n4
+check "and in sync" wait_for 60 on n1 cairn health
+
 check "n2 has data" wait_for 60 has_chunks n2
 kill "$(cat "$work/n2/lib/chunkserver.pid")"
 check "its chunkserver has stopped" wait_for 30 says UNAVAILABLE health
