@@ -187,9 +187,11 @@ static int put_all(struct chunk_map *map, const struct wire_list *slots)
     struct rec_chunk_slot r;
 
     for (unsigned i = 0; i < slots->count; i++) {
-        if (!rec_chunk_slot_next(&cursor, &r) || r.index >= FILE_CHUNKS_MAX ||
-            r.length > CHUNK_SIZE || (r.cold.layout != 0 && !cold_is_valid(&r.cold)))
+        if (!rec_chunk_slot_next(&cursor, &r) || r.length > CHUNK_SIZE ||
+            (r.cold.layout != 0 && !cold_is_valid(&r.cold)))
             return -ERR_PROTOCOL;
+        if (r.index >= FILE_CHUNKS_MAX) /* forged before the leader refused such commits */
+            return -ERR_FILE_TOO_BIG;
         struct packed packed = slot_packed(&r);
         if (packed.bundle != 0 && !packed_is_valid(&packed))
             return -ERR_PROTOCOL;

@@ -123,11 +123,11 @@ void chunk_map_cut(struct chunk_map *map, uint64_t size);
 
 /* ---- what the leader says ---- */
 
-/* Adds the slots of a reply to an unknown map. -ERR_PROTOCOL if one is malformed or out of range;
- * the caller then releases the map. */
+/* Adds the slots of a reply to an unknown map. -ERR_PROTOCOL if one is malformed, and
+ * -ERR_FILE_TOO_BIG if it lies beyond the largest file; the caller then releases the map. */
 int chunk_map_add(struct chunk_map *map, const struct wire_list *slots);
 /* Takes the slots that a copy-on-write or a clone has set, and the file's generation after it.
- * -ERR_PROTOCOL. */
+ * Errors are those of chunk_map_add. */
 int chunk_map_update(struct chunk_map *map, const struct wire_list *slots, uint32_t generation);
 /* F2: true if slots that the leader has read at this generation may lack a copy-on-write that the
  * map has. */

@@ -93,7 +93,7 @@ static void slots_match_the_model(void)
 static void bad_slots_are_errors(void)
 {
     struct chunk_map map = {0};
-    CU_ASSERT_EQUAL(add(&map, FILE_CHUNKS_MAX, 0), -ERR_PROTOCOL);
+    CU_ASSERT_EQUAL(add(&map, FILE_CHUNKS_MAX, 0), -ERR_FILE_TOO_BIG);
     CU_ASSERT_EQUAL(add(&map, 0, CHUNK_SIZE + 1), -ERR_PROTOCOL);
     CU_ASSERT_EQUAL(add(&map, FILE_CHUNKS_MAX - 1, CHUNK_SIZE), 0);
     chunk_map_release(&map);
