@@ -28,6 +28,7 @@ enum {
     LEVEL_MIRRORS = 7,     /* the roles of a cluster, and the query for changes */
     LEVEL_VOLUMES = 7,     /* keys that make volumes and their snapshots */
     LEVEL_INHERITS = 7,    /* the job that removes a cold rule applies the rule above it */
+    LEVEL_FORGOTTEN = 7,   /* the names of forgotten targets are kept */
 };
 
 /* The client level that turns on all that a cluster's level has brought. */

@@ -532,6 +532,7 @@ void table_forget(struct op *o, unsigned layout);
 /* -ERR_REFUSED if this incarnation of the target, or a later one, was removed. After a restart the
  * same disk may register as a new target. */
 int removed_check(struct fs_view *v, const struct uuid *uuid, uint64_t incarnation);
+bool removed_row_is_sane(struct slice value);
 void removed_forget(struct fs *fs, const struct uuid *uuid);
 /* Drops the removed targets that no shard refers to any more. */
 void removed_drop(struct fs *fs);

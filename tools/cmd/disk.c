@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/base/level.h"
 #include "common/base/xalloc.h"
 #include "tools/cli/text.h"
 #include "tools/cluster/admin.h"
@@ -29,12 +30,31 @@ struct change {
     uint32_t target;          /* the new one, once it is served */
     struct target_set old;    /* empty for `add` */
     bool is_old_up;
+    unsigned highest_forgotten; /* number of a disk of this server; 0 = none */
     struct class_choice choice;
 };
 
 static int fail(int status, const struct err_text *why)
 {
     return status ? complain_text((enum exit_code)exit_of(status), "%s", why->text) : EXIT_GOOD;
+}
+
+static int ask_forgotten(struct change *c)
+{
+    struct bytes out = {0};
+    struct err_text why = {""};
+    struct msg_forgotten_disks_r r = {.highest = 0};
+    if (c->status.level < LEVEL_FORGOTTEN)
+        return EXIT_GOOD;
+    int status =
+        admin_ask(c->client, MESSAGE(forgotten_disks, .server = slice_str(c->disks.server)),
+                  MSG_forgotten_disks_r, &out, &why);
+    if (status == 0)
+        status = decode_forgotten_disks_r(bytes_slice(&out), &r);
+    bytes_release(&out);
+    c->highest_forgotten = r.highest;
+    return status ? complain(status, "cannot get the numbers of forgotten disks (%s)", why.text)
+                  : EXIT_GOOD;
 }
 
 static int look(struct change *c)
@@ -53,7 +73,7 @@ static int look(struct change *c)
     int code = connect_admin(CLIENT_DIR_DEFAULT, &c->client);
     if (code == EXIT_GOOD && (status = status_fetch(c->client, &c->bytes, &c->status, &why)) != 0)
         code = complain(status, "cannot get the cluster status (%s)", why.text);
-    return code;
+    return code == EXIT_GOOD ? ask_forgotten(c) : code;
 }
 
 /* The best enum target_state of the targets with this name; 0 = there is none. */
@@ -197,6 +217,7 @@ static unsigned free_number(const struct change *c)
         else if (lowest_free == 0)
             lowest_free = number;
     }
+    highest = c->highest_forgotten > highest ? c->highest_forgotten : highest;
     return highest < USUAL_MAX ? highest + 1 : lowest_free;
 }
 

@@ -206,7 +206,7 @@ static int judge_jobs(struct walk *w, const struct job_list *jobs)
 int check_removed(struct walk *w, struct slice key, struct slice value)
 {
     struct uuid uuid;
-    if (key.size != 1 + UUID_SIZE || value.size != 12)
+    if (key.size != 1 + UUID_SIZE || !removed_row_is_sane(value))
         return WRONG(w, "removed target: unreadable");
     memcpy(uuid.bytes, key.data + 1, UUID_SIZE);
     if (shard_table_target_by_uuid(&w->table, &uuid))

@@ -2,10 +2,12 @@
 #include "metaserver/fs/state.h"
 
 #include "common/base/check.h"
+#include "common/base/level.h"
 
 #include "common/base/banned.h"
 
-enum { REMOVED_ROW_SIZE = 12 };
+enum { REMOVED_ROW_SIZE = 12 }; /* without the name */
+enum { NAME_SIZE = sizeof((struct target *)0)->name };
 
 const struct target *target_known(const struct fs *fs, uint32_t id)
 {
@@ -15,13 +17,18 @@ const struct target *target_known(const struct fs *fs, uint32_t id)
 
 /* ---- rows ---- */
 
+bool removed_row_is_sane(struct slice value)
+{
+    return value.size >= REMOVED_ROW_SIZE && value.size < REMOVED_ROW_SIZE + NAME_SIZE;
+}
+
 int removed_check(struct fs_view *v, const struct uuid *uuid, uint64_t incarnation)
 {
     struct slice value;
     int status = row_get(v, key_of_uuid(TABLE_REMOVED, uuid), &value);
     if (status)
         return status == -ERR_NO_ENTRY ? 0 : status;
-    if (value.size != REMOVED_ROW_SIZE)
+    if (!removed_row_is_sane(value))
         return -ERR_CORRUPT;
     return incarnation <= load_u64(value.data + 4) ? -ERR_REFUSED : 0;
 }
@@ -34,15 +41,59 @@ void removed_forget(struct fs *fs, const struct uuid *uuid)
 }
 
 /* An incarnation is the time of its start, in microseconds. The process that runs now may not have
- * registered yet. */
-static void remember(struct op *o, const struct target *t)
+ * registered yet. Only a forgotten target keeps its name: a failed `cairn disk add` removes its
+ * disk, and needs the same number again. */
+static void remember(struct op *o, const struct target *t, bool is_forgotten)
 {
-    uint8_t row[REMOVED_ROW_SIZE];
+    uint8_t row[REMOVED_ROW_SIZE + NAME_SIZE];
     uint64_t now_us = o->now_ns > 0 ? (uint64_t)o->now_ns / 1000 : 0;
     CHECK(t != NULL);
     store_u32(row, t->id);
     store_u64(row + 4, t->incarnation > now_us ? t->incarnation : now_us);
-    row_put(o->fs, key_of_uuid(TABLE_REMOVED, &t->uuid), slice_of(row, sizeof row));
+    size_t name_size = is_forgotten && o->fs->state.level >= LEVEL_FORGOTTEN ? strlen(t->name) : 0;
+    memcpy(row + REMOVED_ROW_SIZE, t->name, name_size);
+    row_put(o->fs, key_of_uuid(TABLE_REMOVED, &t->uuid),
+            slice_of(row, REMOVED_ROW_SIZE + name_size));
+}
+
+/* 3 for "n2.3", and 1 for "n2". 0 for a disk of another server. */
+static uint32_t disk_number(struct slice name, struct slice server)
+{
+    enum { DIGITS_MAX = 5 }; /* the number decides a port */
+    uint32_t number = 0;
+    if (server.size == 0 || name.size < server.size ||
+        memcmp(name.data, server.data, server.size) != 0)
+        return 0;
+    if (name.size == server.size)
+        return 1;
+    if (name.data[server.size] != '.' || name.size > server.size + 1 + DIGITS_MAX)
+        return 0;
+    for (size_t i = server.size + 1; i < name.size; i++) {
+        if (name.data[i] < '0' || name.data[i] > '9')
+            return 0;
+        number = number * 10 + (uint32_t)(name.data[i] - '0');
+    }
+    return number;
+}
+
+/* Reads one row for each disk that was ever removed. Only an admin asks, to add a disk. */
+int query_forgotten_disks(struct query *q, const struct msg_forgotten_disks *m)
+{
+    struct msg_forgotten_disks_r r = {.highest = 0};
+    struct row_key table = key_of_table(TABLE_REMOVED);
+    struct slice key, value;
+    int status = row_seek(q->view, table, 1, &key, &value);
+    for (; status == 0; status = row_next(q->view, table, 1, &key, &value)) {
+        if (!removed_row_is_sane(value))
+            return -ERR_CORRUPT;
+        uint32_t number = disk_number(
+            slice_of(value.data + REMOVED_ROW_SIZE, value.size - REMOVED_ROW_SIZE), m->server);
+        r.highest = number > r.highest ? number : r.highest;
+    }
+    if (status != -ERR_NO_ENTRY)
+        return status;
+    encode_forgotten_disks_r(q->out, &r);
+    return 0;
 }
 
 void removed_drop(struct fs *fs)
@@ -103,7 +154,7 @@ int op_target_remove(struct op *o, const struct msg_target_remove *m)
     if (r.count == 0)
         return reply_done(o);
     for (unsigned i = 0; i < r.count; i++)
-        remember(o, target_known(o->fs, targets[i]));
+        remember(o, target_known(o->fs, targets[i]), r.data_loss);
     shard_table_remove(&o->fs->table, o->index, &r);
     table_save(o);
     return reply_done(o);

@@ -63,6 +63,13 @@ check "a server that has just failed is not taken for a closed port" on n1 cairn
 check "that server is back" wait_for 30 on n4 cairn disk add /mnt/n4
 check "and in sync" wait_for 60 on n1 cairn health
 
+new_disk /mnt/g && new_disk /mnt/h
+check "a further disk" says 'n1\.6 ' disk add /mnt/g
+sed -i '\,/mnt/g/,d' "$work/n1/etc/chunkserver.conf" && kill -HUP "$(cat "$work/n1/lib/chunkserver.pid")"
+check "is forgotten" wait_for 30 on n1 cairn disk forget n1.6 --data-loss --yes
+check "and no longer listed" wait_for 60 eval '! says "n1\.6" disk ls'
+check "a new disk does not get its number" says 'n1\.7 .*:7107' disk add /mnt/h
+
 check "n2 has data" wait_for 60 has_chunks n2
 kill "$(cat "$work/n2/lib/chunkserver.pid")"
 check "its chunkserver has stopped" wait_for 30 says UNAVAILABLE health
