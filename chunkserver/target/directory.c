@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "chunkserver/target/private.h"
+#include "common/base/dir.h"
 #include "common/base/banned.h"
 
 enum { BOOT_ID_SIZE = 64, USER_NAME_SIZE = 33 };
@@ -137,6 +138,9 @@ int directory_open_store(struct disk_target *dt, struct err_text *why)
     if (dt->data_fd < 0)
         return err_set(ERR_IO, why, "data directory %.150s: %s", dt->config.data, strerror(errno));
     device_describe(dt->data_fd, dt->device);
+    struct stat st;
+    dt->may_rejoin = fstatat(dt->data_fd, REJOIN_FILE, &st, 0) == 0 &&
+                     unlinkat(dt->data_fd, REJOIN_FILE, 0) == 0;
     status = store_suspects(dt->store, &cursor, &entry, 1, &count);
     dt->has_suspects = count > 0;
     char target[UUID_TEXT_SIZE];

@@ -126,6 +126,7 @@ static void registered(struct disk_target *dt, const struct msg_target_register_
         return;
     }
     h->registered = true;
+    dt->may_rejoin = false;
     h->first_version = 0;
     h->is_disk_right = false;
     store_hear_index(dt->store, 0);
@@ -156,6 +157,10 @@ static void on_register(void *arg, struct rpc_reply *reply)
     dt->heartbeat.registering = false;
     if (dt->closing || dt->life >= LIFE_LEAVING)
         return;
+    /* Only after a refusal, because a cluster at a lower level does not take that field. */
+    dt->asks_to_rejoin = dt->may_rejoin && !dt->asks_to_rejoin && says_removed(reply);
+    if (dt->asks_to_rejoin)
+        return;
     int status = reply->status;
     if (status == 0)
         status = decode_target_register_r(reply->body, &m);
@@ -171,7 +176,8 @@ static void on_register(void *arg, struct rpc_reply *reply)
     } else if (says_removed(reply)) {
         log_warn("target.removed",
                  "name=%s data=%s: this disk was removed from the cluster and is stopping. If it "
-                 "is still configured when the daemon restarts, it joins as a new disk",
+                 "is still configured when the daemon restarts, it joins as a new disk. But a "
+                 "disk of a retired server returns only through cairn join",
                  dt->config.name, dt->config.data);
         disk_target_end(dt, DISK_TARGET_REMOVED);
     } else if (status != 0) {
@@ -202,7 +208,8 @@ static void register_send(struct disk_target *dt)
                                     .bytes_reserve = space->bytes_reserve,
                                     .flushed_index = store_flushed_index(dt->store),
                                     .target = space->chunk_count > 0 ? number : 0,
-                                    .disk_class = dt->info.disk_class};
+                                    .disk_class = dt->info.disk_class,
+                                    .is_rejoining = dt->asks_to_rejoin};
     bytes_clear(&dt->body);
     encode_target_register(&dt->body, &m);
     struct rpc_call_options options = {.code = MSG_target_register,

@@ -47,4 +47,8 @@ bool dir_is_in_cairn(int fd, uid_t *ret_owner);
  * it, and lead the command to a false cluster (S40). */
 bool dir_is_meant(const char *word);
 
+/* A file of this name in a data directory lets a retired disk rejoin. The chunkserver removes the
+ * file when it opens the disk. */
+#define REJOIN_FILE "rejoin"
+
 #endif

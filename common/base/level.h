@@ -29,6 +29,7 @@ enum {
     LEVEL_VOLUMES = 7,     /* keys that make volumes and their snapshots */
     LEVEL_INHERITS = 7,    /* the job that removes a cold rule applies the rule above it */
     LEVEL_FORGOTTEN = 7,   /* the names of forgotten targets are kept */
+    LEVEL_RETIRES = 7,     /* a retired disk returns only if an operator wants that */
 };
 
 /* The client level that turns on all that a cluster's level has brought. */

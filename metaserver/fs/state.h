@@ -530,8 +530,8 @@ void table_save(struct op *o);
 /* Drops the rows of a table that the mirror has given up, and saves the rest. */
 void table_forget(struct op *o, unsigned layout);
 /* -ERR_REFUSED if this incarnation of the target, or a later one, was removed. After a restart the
- * same disk may register as a new target. */
-int removed_check(struct fs_view *v, const struct uuid *uuid, uint64_t incarnation);
+ * same disk may register as a new target; a retired one only with is_rejoining. */
+int removed_check(struct fs_view *v, const struct msg_target_register *m);
 bool removed_row_is_sane(struct slice value);
 void removed_forget(struct fs *fs, const struct uuid *uuid);
 /* Drops the removed targets that no shard refers to any more. */

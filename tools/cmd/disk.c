@@ -280,10 +280,12 @@ static int serve_new(struct change *c)
     }
     if (status == 0) {
         enter_say("disk", "%s%s", c->path, is_empty ? "" : "   keeps its existing data");
+        host_disk_invite(c->path, true);
         status = host_reload_chunk(&c->host, &why);
     }
     int code = status ? fail(status, &why)
                       : enter_disk(c->client, &c->host, &c->key, line->name, &c->target);
+    host_disk_invite(c->path, false);
     if (code != EXIT_GOOD && is_new)
         withdraw(c);
     return code;
@@ -315,7 +317,7 @@ static int remove_old(struct change *c)
     int code = take_out_begin(&wait);
     if (code == EXIT_GOOD)
         code = job_wait(&wait);
-    return code == EXIT_GOOD ? take_out_end(c->client, &c->old) : code;
+    return code == EXIT_GOOD ? take_out_end(c->client, &c->old, false) : code;
 }
 
 static int finish_replacement(struct change *c)

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "common/base/dir.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 
@@ -117,6 +118,29 @@ int host_disks_add(struct host_disks *d, unsigned number, const char *path, stru
 int host_disks_write(const struct host_disks *d, struct err_text *why)
 {
     return dir_put_file(CONFIG, d->text, why);
+}
+
+void host_disk_invite(const char *path, bool is_invited)
+{
+    int dir = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC), fd = -1;
+    if (dir < 0)
+        return;
+    if (!is_invited)
+        (void)unlinkat(dir, REJOIN_FILE, 0);
+    else if (faccessat(dir, "label", F_OK, 0) == 0)
+        fd = openat(dir, REJOIN_FILE, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
+    if (fd >= 0)
+        (void)close(fd);
+    (void)close(dir);
+}
+
+void host_disks_invite(bool is_invited)
+{
+    struct host_disks *d = xmalloc(sizeof *d);
+    if (host_disks_read(d, &(struct err_text){""}) == 0)
+        for (unsigned i = 0; i < d->count; i++)
+            host_disk_invite(d->items[i].path, is_invited);
+    free(d);
 }
 
 /* On the key, because no other user can open that, and hold the lock for ever. */

@@ -32,6 +32,10 @@ const struct host_disk *host_disks_find(const struct host_disks *d, const char *
 void host_disks_drop(struct host_disks *d, const char *word);
 int host_disks_add(struct host_disks *d, unsigned number, const char *path, struct err_text *why);
 int host_disks_write(const struct host_disks *d, struct err_text *why);
+/* Creates or removes the REJOIN_FILE of the disk at `path`, or of all configured disks. An unused
+ * directory gets none. They ignore errors: the disk then stays out, and its log says why. */
+void host_disk_invite(const char *path, bool is_invited);
+void host_disks_invite(bool is_invited);
 /* Waits until no other command edits the disks. The caller closes the descriptor; -1 on an error.
  */
 int host_disks_lock(void);

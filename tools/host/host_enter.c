@@ -14,6 +14,7 @@
 #include "tools/cluster/member.h"
 #include "tools/cluster/meta_change.h"
 #include "tools/cluster/targets.h"
+#include "tools/host/host_disks.h"
 #include "tools/host/host_place.h"
 
 enum { META_WANTED = 3, ENTER_MS = 30000, VOTE_S = 60, POLL_US = 100000 };
@@ -425,7 +426,7 @@ static int check_classes(const struct host *h, const struct survey *s)
     return code;
 }
 
-int enter_chunks(const struct host *h, const struct key *key)
+static int start_chunks(const struct host *h, const struct key *key)
 {
     struct blocking_client *client;
     struct survey s = {.up = 0};
@@ -436,8 +437,10 @@ int enter_chunks(const struct host *h, const struct key *key)
     if (code != EXIT_GOOD)
         return code;
     int status = host_write_chunk(h, &why);
-    if (status == 0)
+    if (status == 0) {
+        host_disks_invite(true);
         status = host_start(h, DEV_CHUNK, &why);
+    }
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
     code = connect_admin(CLIENT_DIR_DEFAULT, &client);
@@ -465,6 +468,13 @@ int enter_chunks(const struct host *h, const struct key *key)
         code = check_classes(h, &s);
     bytes_release(&s.bytes);
     (void)blocking_stop(client);
+    return code;
+}
+
+int enter_chunks(const struct host *h, const struct key *key)
+{
+    int code = start_chunks(h, key);
+    host_disks_invite(false); /* a chunkserver that was running has not taken the invitations */
     return code;
 }
 

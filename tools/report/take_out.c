@@ -34,9 +34,11 @@ int take_out_begin(struct job_wait *w)
     return EXIT_GOOD;
 }
 
-int take_out_end(struct blocking_client *client, const struct target_set *set)
+int take_out_end(struct blocking_client *client, const struct target_set *set, bool retires)
 {
     struct err_text why = {""};
-    return targets_remove(client, set, false, &why) == 0 ? EXIT_GOOD
-                                                         : not_finished(set, "removed", &why);
+    return admin_do(client, MESSAGE(target_remove, .targets = target_refs(set), .retires = retires),
+                    &why) == 0
+               ? EXIT_GOOD
+               : not_finished(set, "removed", &why);
 }

@@ -261,6 +261,8 @@ struct disk_target {
     struct store_progress progress; /* of its opening; any thread */
     struct store_info info;
     bool has_suspects;
+    bool may_rejoin;     /* it has found a REJOIN_FILE, and has not registered since */
+    bool asks_to_rejoin; /* in its next registration, because the last was refused */
     int data_fd;
     char device[DEVICE_TEXT_SIZE];
     struct rpc_identity identity;

@@ -9,6 +9,8 @@
 enum { REMOVED_ROW_SIZE = 12 }; /* without the name */
 enum { NAME_SIZE = sizeof((struct target *)0)->name };
 
+#define RETIRED UINT64_MAX /* as the last refused incarnation */
+
 const struct target *target_known(const struct fs *fs, uint32_t id)
 {
     const struct target *t = shard_table_target(&fs->table, id);
@@ -22,15 +24,18 @@ bool removed_row_is_sane(struct slice value)
     return value.size >= REMOVED_ROW_SIZE && value.size < REMOVED_ROW_SIZE + NAME_SIZE;
 }
 
-int removed_check(struct fs_view *v, const struct uuid *uuid, uint64_t incarnation)
+int removed_check(struct fs_view *v, const struct msg_target_register *m)
 {
     struct slice value;
-    int status = row_get(v, key_of_uuid(TABLE_REMOVED, uuid), &value);
+    int status = row_get(v, key_of_uuid(TABLE_REMOVED, &m->uuid), &value);
     if (status)
         return status == -ERR_NO_ENTRY ? 0 : status;
     if (!removed_row_is_sane(value))
         return -ERR_CORRUPT;
-    return incarnation <= load_u64(value.data + 4) ? -ERR_REFUSED : 0;
+    uint64_t last_refused = load_u64(value.data + 4);
+    if (last_refused == RETIRED && m->is_rejoining)
+        return 0;
+    return m->incarnation <= last_refused ? -ERR_REFUSED : 0;
 }
 
 void removed_forget(struct fs *fs, const struct uuid *uuid)
@@ -43,14 +48,14 @@ void removed_forget(struct fs *fs, const struct uuid *uuid)
 /* An incarnation is the time of its start, in microseconds. The process that runs now may not have
  * registered yet. Only a forgotten target keeps its name: a failed `cairn disk add` removes its
  * disk, and needs the same number again. */
-static void remember(struct op *o, const struct target *t, bool is_forgotten)
+static void remember(struct op *o, const struct target *t, const struct msg_target_remove *m)
 {
     uint8_t row[REMOVED_ROW_SIZE + NAME_SIZE];
     uint64_t now_us = o->now_ns > 0 ? (uint64_t)o->now_ns / 1000 : 0;
     CHECK(t != NULL);
     store_u32(row, t->id);
-    store_u64(row + 4, t->incarnation > now_us ? t->incarnation : now_us);
-    size_t name_size = is_forgotten && o->fs->state.level >= LEVEL_FORGOTTEN ? strlen(t->name) : 0;
+    store_u64(row + 4, m->retires ? RETIRED : t->incarnation > now_us ? t->incarnation : now_us);
+    size_t name_size = m->data_loss && o->fs->state.level >= LEVEL_FORGOTTEN ? strlen(t->name) : 0;
     memcpy(row + REMOVED_ROW_SIZE, t->name, name_size);
     row_put(o->fs, key_of_uuid(TABLE_REMOVED, &t->uuid),
             slice_of(row, REMOVED_ROW_SIZE + name_size));
@@ -154,7 +159,7 @@ int op_target_remove(struct op *o, const struct msg_target_remove *m)
     if (r.count == 0)
         return reply_done(o);
     for (unsigned i = 0; i < r.count; i++)
-        remember(o, target_known(o->fs, targets[i]), r.data_loss);
+        remember(o, target_known(o->fs, targets[i]), m);
     shard_table_remove(&o->fs->table, o->index, &r);
     table_save(o);
     return reply_done(o);

@@ -248,7 +248,7 @@ int op_target_register(struct op *o, const struct msg_target_register *m)
         return -ERR_INVALID; /* the row could not be read back */
     if (is_of_other_history(&o->fs->table, m))
         return -ERR_OTHER_HISTORY;
-    int status = removed_check(o->view, &m->uuid, m->incarnation);
+    int status = removed_check(o->view, m);
     if (status || o->check_only)
         return status;
     struct target_registration r = {.uuid = m->uuid,

@@ -90,6 +90,8 @@ check "and not those of others" eval "on n4 cairn server retire n2 --dry-run > '
 check "a retirement is interrupted at four metaservers" interrupt "4 voting metaservers" on n4 cairn server retire n3
 check "another machine finishes it" says "n3: SAFE TO POWER OFF" server retire n3
 check "the chunkserver says why it ends" wait_for 30 grep -Pzo '(?s)target.removed.* stop clean=yes' "$work/n3/lib/chunkserver.log"
+stays_out() { on n3 timeout 20 setpriv --reuid cairn cairn-chunkserver --config /etc/cairn/chunkserver.conf > "$work/said" 2>&1 && grep target.removed "$work/said"; }
+check "it stays out at its next start" wait_for 10 stays_out
 check "it can join again" on n3 cairn join "$line" --address "$(address n3)" --disk /mnt/n3
 check "and take a metaserver, though its old one still runs" eval "on n3 timeout 120 cairn server retire n2 > '$work/said'"
 check "with no advice for the way by hand" eval "! grep -E 'start it there|Stop the removed' '$work/said'"
