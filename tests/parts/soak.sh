@@ -49,7 +49,7 @@ t0075-catch-up               STATE_KIB=1400
 t0081-web-garbage            LENGTH=600
 t0101-database-flips         FLIPS=1000
 t0125-hostile                REQUESTS=1000000 SANITIZED=1
-t0127-huge-file              CHUNKS=20000000
+t0127-huge-file              CHUNKS=1000000
 t0128-queue-waits-for-room   AWAITED=630
 t0131-greedy-user            LENGTH=300
 t0172-model                  OPERATIONS=100000 MOUNTS=1

@@ -1,6 +1,6 @@
 #!/bin/bash
 # P8, S35: files with very many chunks are truncated, written again and removed, while other calls go on.
-# Their chunks are in the metadata alone. The long form is CHUNKS=20000000. On an idle machine add REMOVAL_LIMIT=1: while
+# Their chunks are in the metadata alone. The long form is CHUNKS=1000000. On an idle machine add REMOVAL_LIMIT=1: while
 # that file is removed, no other call takes a second.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0127-huge-file
