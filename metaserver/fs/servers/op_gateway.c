@@ -43,7 +43,7 @@ int op_gateway_set(struct op *o, const struct msg_gateway_set *m)
 {
     struct fs_client client;
     struct slice name = m->name;
-    uint8_t kind;
+    uint8_t kind = 0;
     bool exists, removes = m->state == GATEWAY_REMOVED;
     if (m->state >= GATEWAY_STATES_END || (!removes && !is_address(m->address)))
         return -ERR_INVALID;
