@@ -583,8 +583,8 @@ void bundlings_tend(struct metaserver *m, struct bundlings *set)
 
 void bundlings_drop(struct metaserver *m, struct bundlings *set)
 {
-    while (!list_empty(&set->all))
-        drop(m, CONTAINER_OF(set->all.next, struct bundling, node));
+    LIST_EACH_OF(struct bundling, b, &set->all, node)
+        drop(m, b);
     bytes_release(&set->overlong);
 }
 
