@@ -354,6 +354,13 @@ static bool takes_width(struct tolerances *c, unsigned layout, struct tolerance 
            !tolerance_is_below(planned(c, layout, true), goal);
 }
 
+bool tolerances_take_width(struct tolerances *c, const struct shard_table *table, unsigned layout,
+                           struct tolerance goal)
+{
+    follow(c, table);
+    return takes_width(c, layout, goal);
+}
+
 struct layout_set tolerances_wide_tables(struct tolerances *c, const struct shard_table *table)
 {
     struct layout_set wide = {{0}};

@@ -56,6 +56,9 @@ struct tolerance tolerance_promised(struct tolerances *c, const struct shard_tab
 
 /* Notes what the cold rules ask of each layout. Nothing is asked at first. */
 void tolerances_set_wanted(struct tolerances *c, const struct tolerance wanted[LAYOUT_END]);
+/* As tolerance_takes_width, for the targets that stay. */
+bool tolerances_take_width(struct tolerances *c, const struct shard_table *table, unsigned layout,
+                           struct tolerance goal);
 /* E29: the codes that must be wide, to survive what is wanted, or what they survive now. */
 struct layout_set tolerances_wide_tables(struct tolerances *c, const struct shard_table *table);
 /* As placed, or as wanted if the planner is widening the table for that. */

@@ -134,10 +134,32 @@ void reconciler_find_wanted(struct metaserver *m, struct tolerance ret_wanted[LA
     }
 }
 
+/* A chunk that has not got its code yet asks for a wide table, too, if that would let it cool. It
+ * has lost no tolerance so far, so health does not count it. */
+static void add_awaited(struct metaserver *m, struct tolerance wanted[LAYOUT_END])
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    MAP_EACH(e, &m->layout_jobs->reconciler->found.totals) {
+        const struct policy_totals *t = e->value;
+        struct fs_cold_rule rule = fs_cold_rule_at(meta_view(m), e->key);
+        if (rule.layout == 0 || rule.is_forced)
+            continue;
+        LAYOUT_EACH(layout) {
+            if (!layout_set_has(t->awaited, layout))
+                continue;
+            struct tolerance goal = tolerance_max(wanted[rule.layout],
+                                                  tolerance_promised(m->tolerances, table, layout));
+            if (tolerances_take_width(m->tolerances, table, rule.layout, goal))
+                wanted[rule.layout] = goal;
+        }
+    }
+}
+
 static void tell_planner(struct metaserver *m)
 {
     struct tolerance wanted[LAYOUT_END];
     reconciler_find_wanted(m, wanted);
+    add_awaited(m, wanted);
     tolerances_set_wanted(m->tolerances, wanted);
 }
 

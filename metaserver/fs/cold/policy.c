@@ -443,5 +443,7 @@ void policy_totals_add(struct policy_totals *t, const struct verdict *v)
         (v->chunk.cold.layout != 0 ? sealed_part_bytes(&v->chunk) : replica_bytes) / v->slots;
     if (v->chunk.cold.layout != 0 && v->chunk.cold.layout == v->rule.layout)
         layout_set_add(&t->replaced, v->layout);
+    if (v->state >= COLD_DUE)
+        layout_set_add(&t->awaited, present_layout(v));
     t->overdue_bytes += v->is_overdue ? v->length : 0;
 }

@@ -81,6 +81,7 @@ struct policy_totals {
     uint64_t last_inode[COLD_STATES_END]; /* so that a file counts once in each */
     uint64_t overdue_bytes;
     struct layout_set replaced; /* the layouts of the files that have their rule's code */
+    struct layout_set awaited;  /* the present layouts of the chunks that should get it */
 };
 void policy_totals_add(struct policy_totals *t, const struct verdict *v);
 /* True if a truncate has left so much of a small file's chunk that it needs a copy to be packed. */

@@ -110,6 +110,21 @@ static void a_code_matches_three_replicas(void)
     expect_two_servers(&s);
 }
 
+/* E29: only a subdirectory has three replicas. Five are beyond any table of this code. */
+static void a_subdirectory_widens_the_table(void)
+{
+    insist(GOOD, "mkdir cairn:/d/three cairn:/d/five");
+    insist(GOOD, "replicas set 3 cairn:/d/three");
+    insist(GOOD, "replicas set 5 cairn:/d/five");
+    struct sample s = sample_put("d/three/f", 2 * MIB), five = sample_put("d/five/f", 2 * MIB);
+    EXPECT(set("--cold 4+2").status == EXIT_PARTIAL);
+    EXPECT(parts_of(s.inode).count == 6 && parts_of(five.inode).count == 0);
+    AWAIT(replicas_of(s.inode).count == 0);
+    EXPECT(!health_says("LOW_TOLERANCE"));
+    insist(GOOD, "rm -r cairn:/d/five");
+    expect_two_servers(&s);
+}
+
 /* E28: two replicas survive fewer disks than 4+2. Three do not, once the file has them, too. */
 static void warming_keeps_the_tolerance(void)
 {
@@ -180,6 +195,7 @@ const struct drill zone_drills[] = {
     DRILL(a_file_asks_for_more_than_its_rule, 3, 2, 2),
     DRILL(new_disks_keep_the_tolerance, 6, 1, 2),
     DRILL(a_code_matches_three_replicas, 6, 2, 3),
+    DRILL(a_subdirectory_widens_the_table, 6, 2, 2),
     DRILL(warming_keeps_the_tolerance, 3, 2, 2),
     DRILL(the_link_between_rooms_is_cut, 5, 1, 2, .zones = 2, .metaservers = 3),
     DRILL(the_link_between_two_servers_is_cut, 3, 1, 2, .zones = 2, .metaservers = 3),
