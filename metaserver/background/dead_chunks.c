@@ -9,6 +9,7 @@
  *   leader knows that only after it has heard each member of the cold shard.
  * - So are its parts in another code. That answer can become false, because the chunk may get that
  *   code later. A target therefore forgets it when it builds the part (E25).
+ * - So are the parts of a warm chunk, once a target has listed a replica of it.
  * - The same holds for what a packed chunk has left, and the copies of its bundle.
  * - As for a query, the leader must be sure to lead, and reads all that is applied.
  * - Nothing is dead while hold_deletes is set, as after the restore of a backup.
@@ -32,6 +33,7 @@
 enum {
     CHUNKS_MAX = 4096, /* of one request; about 10 ms of the loop */
     CHUNKS_PER_MS = 5, /* of all targets together; about 1 % of the loop */
+    TRIED_MAX = 4096,  /* chunks with abandoned parts; then the leader forgets them all */
 };
 
 struct waiting_check {
@@ -96,8 +98,49 @@ static bool is_bundle_good(struct metaserver *m, const struct sealed *member)
            are_copies_good(m, member->cold.layout != 0 ? member->cold.layout : b.layout, shard);
 }
 
-/* E9: the parts of a warm chunk may be those of a try under way, so they live as long as it does.
- */
+struct tried_chunk {
+    uint8_t layout; /* of a replica that a target has listed since; 0 = none yet */
+};
+
+static struct tried_chunk *find_tried(const struct metaserver *m, const struct chunk_id *id)
+{
+    return map_get_bytes(&m->tried_chunks, slice_of(id, sizeof *id));
+}
+
+/* E9: true if the row is a part of this warm chunk that no try needs. A former leader can leave
+ * such parts. The metadata alone does not prove that the replicas exist, because a restore without
+ * some disks can take a cold chunk for warm. So a target must have listed one. */
+static bool is_abandoned_part(struct metaserver *m, const struct chunk_id *id,
+                              const struct rec_chunk_ref *row)
+{
+    struct tried_chunk *tried = find_tried(m, id);
+    if (!layout_is_cold(row->layout)) {
+        if (tried && !row->has_lost)
+            tried->layout = row->layout;
+        return false;
+    }
+    /* The packer encodes bundles without a job, and aborts its own. */
+    if (chunk_id_is_bundle(id) || !chunk_is_sealed(meta_view(m), id) ||
+        may_be_new_code(m, row->layout))
+        return false;
+    if (tried)
+        return tried->layout != 0 && are_copies_good(m, tried->layout, row->shard);
+    if (m->tried_chunks.count >= TRIED_MAX)
+        map_release_and_free(&m->tried_chunks);
+    (void)map_put_bytes(&m->tried_chunks, slice_of(id, sizeof *id), xcalloc(1, sizeof *tried));
+    return false;
+}
+
+void dead_chunks_begin(struct metaserver *m)
+{
+    map_init(&m->tried_chunks, random_u64());
+}
+
+void dead_chunks_stop(struct metaserver *m)
+{
+    map_release_and_free(&m->tried_chunks);
+}
+
 static int is_dead_row(struct metaserver *m, uint32_t target, const struct rec_chunk_ref *row,
                        bool *ret_dead)
 {
@@ -109,6 +152,10 @@ static int is_dead_row(struct metaserver *m, uint32_t target, const struct rec_c
         return 0;
     }
     struct cold cold = s.cold;
+    if (cold.layout == 0 && is_abandoned_part(m, &id, row)) {
+        *ret_dead = true;
+        return 0;
+    }
     if (cold.layout == 0)
         return fs_chunk_is_dead(meta_view(m), &id, private_session(m, id.inode), ret_dead);
     bool is_other = cold.layout == row->layout ? is_of_other_slot(m, target, row)

@@ -4,6 +4,9 @@
 
 #include "metaserver/node/metaserver.h"
 
+/* At the start and at the end of a term. */
+void dead_chunks_begin(struct metaserver *m);
+void dead_chunks_stop(struct metaserver *m);
 /* Replies to an inventory_check with those of its chunks that are dead. */
 void dead_chunks_on_check(struct metaserver *m, struct rpc_request *take_request);
 

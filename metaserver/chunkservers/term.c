@@ -1,4 +1,5 @@
 /* Begins, ticks and ends the leader's work on the chunkservers (chunkservers.h). */
+#include "metaserver/background/dead_chunks.h"
 #include "metaserver/background/expiry.h"
 #include "metaserver/background/garbage.h"
 #include "metaserver/background/planning.h"
@@ -19,6 +20,7 @@ void chunkservers_start(struct metaserver *m)
     m->plan_at_ms = 0;
     m->is_data_ample = false; /* until all targets have reported */
     unflushed_tails_start(m);
+    dead_chunks_begin(m);
     jobs_begin(m);
     layout_job_start(m);
 }
@@ -40,5 +42,6 @@ void chunkservers_stop(struct metaserver *m)
 {
     slow_stop(m);
     allowlist_stop(m);
+    dead_chunks_stop(m);
     map_release_and_free(&m->target_reports);
 }

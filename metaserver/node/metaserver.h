@@ -132,6 +132,7 @@ struct metaserver {
     struct map tight_exports;      /* a set: those that are near their limit; exports.c keeps it */
     struct slice command_reply;    /* see changes_propose */
     struct map target_reports;     /* leader: target -> struct target_report */
+    struct map tried_chunks;       /* leader, dead_chunks.c: warm chunks that have parts */
     struct census *census;         /* of the shard table */
     struct tolerances *tolerances; /* likewise */
     struct planner *planner;

@@ -272,6 +272,56 @@ static void more_replicas_during_a_job(void)
     sample_check(&s);
 }
 
+/* Returns when a try has left parts of the file that no leader knows of. The directory `e` keeps
+ * the table in use, and the absent server keeps the next leader from trying again. */
+static void interrupt_a_try(const struct sample *s)
+{
+    make_directory("e");
+    (void)sample_put("e/f", 2 * MIB);
+    insist(GOOD, "storage set cairn:/e --cold 4+2 --after 0 --wait");
+    insist(GOOD, "config set hold_deletes 1");
+    insist(GOOD, "storage set cairn:/d --cold 4+2 --after 0");
+    insist(GOOD, "config set hold_deletes 0");
+    while (parts_of(s->inode).count == 0)
+        world_sleep_us(MS);
+    daemon_kill(metaserver(0));
+    world_sleep_us(2 * SECOND);
+    daemon_kill(chunkserver(2));
+    daemon_start(metaserver(0));
+    insist(GOOD, "storage set cairn:/d --cold inherit");
+    world_sleep_us(20 * SECOND);
+    daemon_start(chunkserver(2));
+    world_sleep_us(MINUTE);
+    EXPECT(parts_of(s->inode).count > 0 && replicas_of(s->inode).count == 2);
+}
+
+/* E9 */
+static void parts_of_a_former_leader_go(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    interrupt_a_try(&s);
+    world_sleep_us(20 * MINUTE); /* inventories */
+    EXPECT(parts_of(s.inode).count == 0 && replicas_of(s.inode).count == 2);
+    sample_check(&s);
+    cool_all();
+    sample_check(&s);
+    expect_sound();
+}
+
+/* E9: they are the last good bytes. */
+static void parts_of_a_former_leader_stay(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    interrupt_a_try(&s);
+    struct places replicas = replicas_of(s.inode);
+    unsigned parts = parts_of(s.inode).count;
+    for (unsigned i = 0; i < replicas.count; i++)
+        spoil_block(&replicas.at[i], 1);
+    (void)CAIRN("scrub --wait");
+    world_sleep_us(20 * MINUTE);
+    EXPECT(health_says("LOST") && parts_of(s.inode).count == parts);
+}
+
 const struct drill cold_drills[] = {
     DRILL(old_map_of_a_down_shard, 3, 2, 1),
     DRILL(cooling_while_a_read_waits, 4, 2, 1),
@@ -284,5 +334,7 @@ const struct drill cold_drills[] = {
     DRILL(new_code_during_a_job, 3, 2, 2),
     DRILL(rules_that_leave_a_file, 3, 2, 2),
     DRILL(more_replicas_during_a_job, 3, 2, 2),
+    DRILL(parts_of_a_former_leader_go, 3, 2, 2),
+    DRILL(parts_of_a_former_leader_stay, 3, 2, 2),
     {NULL, NULL, {0}},
 };
