@@ -407,6 +407,8 @@ int store_open(const char *path, const struct store_options *options, struct sto
                                         .start = how,
                                         .may_have_orphans = s->label.cut_generation != 0,
                                         .can_prove_kill = s->note.fd >= 0};
+    if (ret_info)
+        memcpy(ret_info->instance, s->label.instance, INSTANCE_SIZE);
     *ret_store = s;
     return 0;
 }

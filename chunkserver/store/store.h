@@ -92,6 +92,8 @@ struct store_scrub {
     bool is_hurried;
 };
 
+enum { INSTANCE_SIZE = 16 };
+
 struct store_info {
     struct uuid cluster, target;
     uint64_t incarnation;  /* unique per open: a restarted target is a different member */
@@ -103,6 +105,8 @@ struct store_info {
     bool may_have_orphans;    /* see store_orphans.h */
     bool can_prove_kill;      /* false without /dev/shm: a kill then counts as a power cut (D47) */
     struct store_scrub scrub; /* as store_set_scrub left it */
+    /* Changes with each boot, and each time that the file system is mounted. */
+    uint8_t instance[INSTANCE_SIZE];
 };
 
 /* Opens `path`. The directory is locked against other processes until store_close.

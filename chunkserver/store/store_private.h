@@ -34,8 +34,6 @@ enum {
 
 /* ---- label: the target's identity, and how it was last closed ---- */
 
-enum { INSTANCE_SIZE = 16 };
-
 struct label {
     struct uuid cluster, target;
     uint64_t sequence; /* of the two slots the higher one counts */

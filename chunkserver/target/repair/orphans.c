@@ -1,10 +1,10 @@
 /* After a power cut, moves the orphaned chunk files to trash/ (store.h). No other job would meet
- * them, because the index does not know them. It also looks for the opposite: chunks whose files a
- * file system check has removed.
+ * them, because the index does not know them. After that, and after each new mount of the file
+ * system, it looks for the opposite: chunks whose files a file system check has removed.
  *
- * It lists each directory twice. Once takes a hard disk with ten million chunks about 20 minutes.
- * Nothing waits for it, so it uses a fifth of the disk's time. The label says that it is due until
- * it has succeeded, so a restart repeats it. */
+ * Each of the two lists all directories. That takes a hard disk with ten million chunks about 20
+ * minutes. Nothing waits for it, so it uses a fifth of the disk's time. The label and the file
+ * `searched` say that they are due until they have succeeded, so a restart repeats them. */
 #include <stdlib.h>
 
 #include "chunkserver/store/store_orphans.h"
@@ -13,6 +13,10 @@
 
 enum { FIRST_DELAY_MS = 10000, REST_TIMES = 4, RETRY_MS = 10000 };
 
+/* It holds the instance (store.h) in which the last search for missing files has ended. */
+static const struct small_file searched = {"searched", "searched.new",
+                                           UINT64_C(0x4145534e52494143)}; /* "CAIRNSEA" */
+
 struct sweep {
     struct store *store;
     struct store_shard *dirs;
@@ -20,7 +24,7 @@ struct sweep {
     uint64_t orphan_count;
 };
 
-/* These three run on a worker. */
+/* These five run on a worker. */
 
 static int list_dirs(void *arg)
 {
@@ -42,6 +46,23 @@ static int end_sweep(void *arg)
 {
     const struct sweep *s = arg;
     return store_end_sweep(s->store);
+}
+
+/* -ERR_STALE if the file system may have been checked since the last search. */
+static int check_searched(void *arg)
+{
+    const struct disk_target *dt = arg;
+    struct bytes instance = {0};
+    small_file_read(dt->data_fd, &searched, &instance);
+    bool is_same = slice_equal(bytes_slice(&instance), slice_of(dt->info.instance, INSTANCE_SIZE));
+    bytes_release(&instance);
+    return is_same ? 0 : -ERR_STALE;
+}
+
+static int note_searched(void *arg)
+{
+    const struct disk_target *dt = arg;
+    return small_file_write(dt->data_fd, &searched, slice_of(dt->info.instance, INSTANCE_SIZE));
 }
 
 /* Returns when all shards are done, or the target closes. One that fails does not hold up the rest.
@@ -66,6 +87,8 @@ static void look_for_missing(struct co *co)
             (void)co_sleep_ms(co, RETRY_MS);
     }
     bytes_release(&list);
+    if (co_status(co) == 0) /* after a failure, the next start searches again */
+        (void)co_work(co, co->dt->behind, note_searched, co->dt);
 }
 
 static void run_sweep(struct co *co, void *arg)
@@ -89,8 +112,18 @@ static void run_sweep(struct co *co, void *arg)
     free(s.dirs);
 }
 
+static void run_search(struct co *co, void *arg)
+{
+    struct disk_target *dt = arg;
+    bool is_empty = !store_next_shard(dt->store, &(struct store_shard){.layout = 0});
+    if (co_work(co, dt->behind, check_searched, dt) == 0)
+        return;
+    if (!is_empty) /* a new disk is done before it gets its first chunk */
+        (void)co_sleep_ms(co, FIRST_DELAY_MS);
+    look_for_missing(co);
+}
+
 void orphans_start(struct disk_target *dt)
 {
-    if (dt->info.may_have_orphans)
-        (void)co_start(dt, run_sweep, dt);
+    (void)co_start(dt, dt->info.may_have_orphans ? run_sweep : run_search, dt);
 }

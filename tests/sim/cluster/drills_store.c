@@ -174,9 +174,41 @@ static void scan_outlasts_down_out(void)
         sample_check(&s[i]);
 }
 
+/* ---- a file system check removes a chunk file from a disk that was stopped cleanly ---- */
+
+static void check_file_system(const struct place *replica)
+{
+    struct machine *server = site.servers[1];
+    daemon_stop(chunkserver(1));
+    host_unmount(server->host, replica->drive->disk);
+    host_mount(server->host, "/mnt/d1", replica->drive->disk);
+    files_remove(server->host, replica->path);
+    daemon_start(chunkserver(1));
+}
+
+/* Nobody reads the files. The second time, a restart comes before the search. */
+static void a_new_mount_finds_missing_files(void)
+{
+    struct sample s = sample_put("d/f", MIB);
+    for (unsigned restarts = 0; restarts < 2; restarts++) {
+        world_sleep_us(5 * MINUTE);
+        struct places replicas = replicas_of(s.inode);
+        check_file_system(&replicas.at[1]);
+        if (restarts) {
+            world_sleep_us(3 * SECOND);
+            daemon_stop(chunkserver(1));
+            daemon_start(chunkserver(1));
+        }
+        world_sleep_us(2 * MINUTE);
+        EXPECT(replicas_of(s.inode).count == 2);
+    }
+    sample_check(&s);
+}
+
 const struct drill store_drills[] = {
     DRILL(scan_outlasts_down_out, 3, 1, 2),
     DRILL(power_cuts_in_a_directory_move, 2, 1, 1),
     DRILL(kill_in_a_syncfs, 2, 1, 1),
+    DRILL(a_new_mount_finds_missing_files, 2, 1, 2),
     {NULL, NULL, {0}},
 };
