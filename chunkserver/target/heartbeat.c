@@ -397,6 +397,7 @@ static void beat_send(struct disk_target *dt, bool failed)
         .stray_worth = (uint8_t)held.worth,
         .tables = {.count = held.table_count, .items = held.tables},
         .lost_parts = {.count = held.lost_count, .items = held.lost},
+        .lost_bundles = lost_bundles_list(dt),
         .rotted = dt->rot.found > dt->rot.told,
         .lacking = {.count = dt->lacking.count, .items = dt->lacking.rows}};
     struct beat *b = xmalloc(sizeof *b);

@@ -24,6 +24,7 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/repair/differences.c \
     %D%/repair/kept_table.c \
     %D%/repair/losses.c \
+    %D%/repair/lost_bundles.c \
     %D%/repair/orphans.c \
     %D%/repair/repair_state.c %D%/repair/repair.h \
     %D%/repair/repair.c \

@@ -176,6 +176,8 @@ typedef struct wire_figures wire_figures;
 
 /* A heartbeat lists the lost parts of so many shards. In others each part counts as a chunk. */
 enum { LOST_SHARDS_MAX = 512 };
+/* And so many bundles with lost bytes. If that list is full, any bundle may have some. */
+enum { LOST_BUNDLES_MAX = 256 };
 
 /* How many more chunks the disk has inodes for. */
 static inline uint64_t figures_inodes_free(const struct wire_figures *f)

@@ -49,6 +49,14 @@ static void keep_text(char *ret_text, size_t size, struct slice text)
                    text.size ? (const char *)text.data : "");
 }
 
+static void keep_lost_bundles(struct target_report *h, struct slice list)
+{
+    struct rec_inode_ref bundle;
+    h->lost_bundle_count = 0;
+    while (h->lost_bundle_count < LOST_BUNDLES_MAX && rec_inode_ref_next(&list, &bundle))
+        h->lost_bundles[h->lost_bundle_count++] = bundle.inode;
+}
+
 static void take_figures(struct metaserver *m, struct target_report *h,
                          const struct msg_heartbeat *ask)
 {
@@ -71,6 +79,7 @@ static void take_figures(struct metaserver *m, struct target_report *h,
     h->index_unlocked_bytes = ask->index_unlocked_bytes;
     h->differing_chunks = ask->differing_chunks;
     weights_on_heartbeat(h, ask);
+    keep_lost_bundles(h, ask->lost_bundles.raw);
     h->lacks_space = ask->lacks_space != 0;
     /* An index above index_seen is from before a rollback of the metadata. The target's next
      * checkpoint replaces it. */

@@ -159,14 +159,34 @@ static void tend_files(struct metaserver *m, struct packer *p)
 
 /* ---- compaction ---- */
 
+/* What the heartbeats say. */
+struct disks {
+    struct class_disks of_class[CLASS_COUNT];
+    struct map lost_bundles; /* a set */
+};
+
+static void disks_init(struct metaserver *m, struct disks *disks)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    for (unsigned disk_class = 0; disk_class < CLASS_COUNT; disk_class++)
+        disks->of_class[disk_class] = class_disks_of(m, disk_class);
+    map_init(&disks->lost_bundles, 0);
+    for (const struct target *t = table->targets; t < table->targets + table->target_count; t++) {
+        const struct target_report *h = targets_report(m, t->id);
+        for (uint32_t i = 0; h && t->state == TARGET_UP && i < h->lost_bundle_count; i++)
+            (void)map_put(&disks->lost_bundles, h->lost_bundles[i], m);
+    }
+}
+
 /* A lost block of a removed file would keep health from ever being OK. */
-static bool is_sparse(const struct metaserver *m, const struct class_disks *disks,
-                      const struct bundle *b)
+static bool is_sparse(const struct metaserver *m, const struct disks *disks, const struct bundle *b)
 {
     uint64_t dead = b->blocks > b->live_blocks ? b->blocks - b->live_blocks : 0;
     struct cold cold = dead > 0 ? fs_chunk_cold(m->view, &b->id) : (struct cold){0};
-    const struct class_disks *d = &disks[layout_class(cold.layout ? cold.layout : b->layout)];
-    if (d->fullest_percent >= FULL_PERCENT || d->has_losses ||
+    const struct class_disks *d =
+        &disks->of_class[layout_class(cold.layout ? cold.layout : b->layout)];
+    if (d->fullest_percent >= FULL_PERCENT || d->has_unlisted_losses ||
+        map_get(&disks->lost_bundles, b->id.inode) ||
         map_get(&m->tight_exports, export_of(b->id.inode)))
         return dead > 0;
     return dead * (d->fullest_percent >= CLASS_SHORT_PERCENT ? 8 : 2) >= b->blocks;
@@ -198,7 +218,7 @@ static void keep_emptiest(struct packer *p)
 }
 
 /* The puts of a client's new bundle may still be arriving, so it waits for the next scan. */
-static void look_at(struct metaserver *m, struct packer *p, const struct class_disks *disks,
+static void look_at(struct metaserver *m, struct packer *p, const struct disks *disks,
                     const struct bundle *b)
 {
     struct totals *sum = &p->bundles.finding;
@@ -222,18 +242,18 @@ static void look_at(struct metaserver *m, struct packer *p, const struct class_d
 
 static void scan_bundles(struct metaserver *m, struct packer *p)
 {
-    struct class_disks disks[CLASS_COUNT];
+    struct disks disks;
     struct bundle b;
     int status = 0;
-    for (unsigned disk_class = 0; disk_class < CLASS_COUNT; disk_class++)
-        disks[disk_class] = class_disks_of(m, disk_class);
+    disks_init(m, &disks);
     for (unsigned looks = 0; looks < LOOKS / 4 && status == 0; looks++) {
         status = fs_next_bundle(meta_view(m), p->bundles.next, &b);
         if (status != 0)
             break;
         p->bundles.next = b.id.inode + 1;
-        look_at(m, p, disks, &b);
+        look_at(m, p, &disks, &b);
     }
+    map_release(&disks.lost_bundles);
     keep_emptiest(p);
     if (status == 0)
         return;

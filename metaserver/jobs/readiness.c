@@ -43,7 +43,7 @@ struct class_disks class_disks_of(const struct metaserver *m, unsigned disk_clas
         d.fullest_percent = percent > d.fullest_percent ? (unsigned)percent : d.fullest_percent;
         blocks = blocks > BUNDLE_BLOCKS_MIN ? blocks : BUNDLE_BLOCKS_MIN;
         d.bundle_blocks = blocks < d.bundle_blocks ? (uint32_t)blocks : d.bundle_blocks;
-        d.has_losses = d.has_losses || h->figures.lost_chunks > 0;
+        d.has_unlisted_losses = d.has_unlisted_losses || h->lost_bundle_count == LOST_BUNDLES_MAX;
     }
     return d;
 }

@@ -13,8 +13,8 @@ bool code_is_wide_enough(struct metaserver *m, uint8_t code);
 /* What the disks of one class report. */
 struct class_disks {
     unsigned fullest_percent;
-    uint32_t bundle_blocks; /* so large a bundle fits into the reserve of each */
-    bool has_losses;
+    uint32_t bundle_blocks;   /* so large a bundle fits into the reserve of each */
+    bool has_unlisted_losses; /* a disk has more damaged bundles than its heartbeat can name */
 };
 enum { BUNDLE_BLOCKS_MIN = 64 }; /* the least of bundle_blocks */
 struct class_disks class_disks_of(const struct metaserver *m, unsigned disk_class);

@@ -36,6 +36,8 @@ struct target_report {
     uint64_t table_bytes[TABLE_COUNT];           /* for weights.h, by table_index */
     struct rec_lost_parts lost[LOST_SHARDS_MAX]; /* the same */
     uint32_t lost_count;
+    uint64_t lost_bundles[LOST_BUNDLES_MAX]; /* of the last heartbeat */
+    uint32_t lost_bundle_count;
     /* Of its last target_starting; the time is 0 once it has registered. */
     uint64_t starting_ms;
     uint8_t start_phase, scan_percent;

@@ -66,6 +66,13 @@ struct losses {
     uint64_t walked_version, walking_version; /* between these two tables */
 };
 
+/* lost_bundles.c */
+struct lost_bundles {
+    struct rec_inode_ref bundles[LOST_BUNDLES_MAX];
+    uint32_t count;
+    uint64_t due_ms; /* of the next search; UINT64_MAX while one runs */
+};
+
 /* The leader is asked which of our chunks are dead (dead_chunks.c). */
 struct dead_chunks {
     bool is_running; /* a batch is under way */
@@ -91,6 +98,7 @@ struct repair_state {
     struct differences differences;
     struct stray stray;
     struct losses losses;
+    struct lost_bundles lost_bundles;
     struct dead_chunks dead_chunks;
     unsigned repair_count; /* under way, without those for the core */
 };
@@ -129,6 +137,12 @@ int losses_look_for_missing(struct co *co, uint8_t layout, uint32_t shard);
 void losses_tick(struct disk_target *dt);
 void losses_assert(const struct disk_target *dt); /* part of disk_target_assert */
 void losses_release(struct disk_target *dt);      /* after the coroutines have ended */
+
+/* ---- lost_bundles.c ---- */
+
+void lost_bundles_tick(struct disk_target *dt);
+/* For a heartbeat. It borrows from `dt`. */
+struct wire_list lost_bundles_list(const struct disk_target *dt);
 
 /* ---- orphans.c ---- */
 

@@ -22,6 +22,7 @@ void repair_state_tick(struct disk_target *dt)
     kept_table_tick(dt);
     stray_tick(dt);
     losses_tick(dt);
+    lost_bundles_tick(dt);
     dead_chunks_tick(dt);
     scrub_tick(dt);
     differences_tick(dt);

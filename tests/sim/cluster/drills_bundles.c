@@ -251,6 +251,33 @@ static void a_lost_block_names_its_file(void)
     expect_sound();
 }
 
+/* Each of two bundles has a removed file, and one has a lost block. */
+static void a_loss_compacts_only_its_bundle(void)
+{
+    struct sample *f = make_files(FILES, SIZE), other[FILES];
+    char path[NAME_SIZE];
+    pack(f, FILES);
+    for (unsigned i = 0; i < FILES; i++) {
+        (void)snprintf(path, sizeof path, "d/g%u", i);
+        other[i] = sample_create(path, SIZE);
+    }
+    pack(other, FILES);
+    uint64_t damaged = home_of(&f[0]), sound = home_of(&other[0]);
+    struct places places = bundle_replicas(damaged);
+    for (unsigned i = 0; i < places.count; i++)
+        spoil_block(&places.at[i], member_blocks(SIZE) + 1);
+    (void)CAIRN("scrub --wait");
+    remove_files(other, 1, 2);
+    purge();
+    world_sleep_us(5 * MINUTE);
+    EXPECT(health_says("LOST") && home_of(&other[0]) == sound);
+    remove_files(f, 1, 2);
+    purge();
+    AWAIT(replicas_of(damaged).count == 0);
+    EXPECT(home_of(&other[0]) == sound);
+    check_files(f, 2, FILES);
+}
+
 /* E37: no bundle loses all its members, and no disk has more than its reserve. */
 static void removal_frees_a_full_cluster(void)
 {
@@ -347,6 +374,7 @@ const struct drill bundle_drills[] = {
     DRILL(power_fails_while_packing, 3, 1, 2),
     DRILL(a_truncated_file_cools, 6, 1, 2),
     DRILL(a_lost_block_names_its_file, 3, 1, 2),
+    DRILL(a_loss_compacts_only_its_bundle, 3, 1, 2),
     DRILL(removal_frees_a_full_cluster, 2, 1, 2),
     DRILL(restore_finds_packed_files, 3, 1, 2),
     DRILL(restore_follows_a_cold_bundle, 6, 1, 2),
