@@ -25,6 +25,9 @@ enum {
     RETRY_MS = 20,
     TRIES_WRITTEN = 5, /* for a chunk that is being written */
     SYNC_WAIT_MS = 60000,
+    ASK_AGAIN_MS = 200,
+    ASK_WAIT_MS = 15000,  /* for a member that does not reply; by then the table shows it as down */
+    ASK_REST_MS = 600000, /* after that was in vain, each piece gets one try for so long */
 };
 
 static const struct small_file file = {"differences", "differences.new",
@@ -244,6 +247,35 @@ static void await_resync(struct co *co, const struct scrubbed_piece *piece)
     }
 }
 
+/* True if the piece may be compared in a moment. The level is 0 just after this target's start. */
+static bool is_worth_a_retry(struct co *co, const struct scrubbed_piece *piece)
+{
+    const struct disk_target *dt = co->dt;
+    if (loop_now_ms() < dt->repair->differences.patient_from_ms ||
+        (dt->heartbeat.level != 0 && dt->heartbeat.level < LEVEL_COMPARES))
+        return false;
+    await_resync(co, piece);
+    return chain_of(dt, piece->layout, &piece->id).insync_count >= layout_copies(piece->layout);
+}
+
+/* A call can fail although the shard is whole, for example if its connection breaks, or the member
+ * has just been restarted. */
+static enum likeness compare_patiently(struct co *co, const struct scrubbed_piece *piece,
+                                       const struct msg_chunk_hashes *ask, const struct hashes *own)
+{
+    for (uint64_t end_ms = loop_now_ms() + ASK_WAIT_MS;;) {
+        enum likeness likeness = co->dt->heartbeat.level < LEVEL_COMPARES
+                                     ? LIKENESS_UNASKED
+                                     : compare_with_peers(co, ask, own);
+        if (likeness != LIKENESS_UNASKED || !is_worth_a_retry(co, piece))
+            return likeness;
+        if (loop_now_ms() >= end_ms) /* after one last try */
+            co->dt->repair->differences.patient_from_ms = loop_now_ms() + ASK_REST_MS;
+        if (co_sleep_ms(co, ASK_AGAIN_MS) != 0)
+            return likeness;
+    }
+}
+
 enum likeness differences_check(struct co *co, const struct scrubbed_piece *piece)
 {
     struct difference at = {piece->id, piece->layout, piece->offset, piece->version};
@@ -253,10 +285,8 @@ enum likeness differences_check(struct co *co, const struct scrubbed_piece *piec
     struct chain_view chain = chain_of(co->dt, at.layout, &at.id);
     if (!is_comparer(co->dt, &chain, piece->shard))
         return LIKENESS_UNKNOWN;
-    if (co->dt->heartbeat.level < LEVEL_COMPARES)
-        return LIKENESS_UNASKED;
     ask.is_scrub = true;
-    enum likeness likeness = compare_with_peers(co, &ask, &own);
+    enum likeness likeness = compare_patiently(co, piece, &ask, &own);
     if (likeness == LIKENESS_DIFFERENT) /* this copy may have been a suspect */
         likeness = compare_at(co, &at, &own);
     for (unsigned tries = 0;

@@ -87,8 +87,9 @@ struct dead_chunks {
 struct differences {
     struct map by_chunk;
     bool is_file_busy, is_unsaved;
-    bool has_waited;        /* in vain, for a resync to end */
-    uint64_t review_due_ms; /* UINT64_MAX while a review runs */
+    bool has_waited;          /* in vain, for a resync to end */
+    uint64_t patient_from_ms; /* until then, a failed call to a member is not repeated */
+    uint64_t review_due_ms;   /* UINT64_MAX while a review runs */
 };
 
 struct repair_state {

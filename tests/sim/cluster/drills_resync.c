@@ -2,6 +2,7 @@
 #include "config.h"
 
 #include <endian.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "common/base/checksum.h"
@@ -128,11 +129,29 @@ static void differing_replicas_meet_a_dead_server(void)
     expect_sound();
 }
 
+/* Health is still OK, because the leader has not heard of the restart. */
+static void a_scrub_meets_a_restart(void)
+{
+    char path[NAME_SIZE];
+    for (unsigned i = 0; i < 24; i++) {
+        (void)snprintf(path, sizeof path, "d/f%u", i);
+        (void)sample_put(path, BLOCK_SIZE);
+    }
+    for (unsigned round = 0; round < 24; round++) {
+        world_sleep_us(10 * SECOND);
+        daemon_kill(chunkserver(round % 3));
+        daemon_start(chunkserver(round % 3));
+        struct outcome o = run_on(site.admin, HOUR, "cairn scrub --wait");
+        EXPECT(strstr(o.text, "all blocks are good") && !strstr(o.text, "not compared"));
+    }
+}
+
 const struct drill resync_drills[] = {
     DRILL(rot_after_a_resync, 2, 1, 2),
     DRILL(resync_of_a_record, 2, 1, 2),
     DRILL(resync_sends_what_differs, 2, 1, 2),
     DRILL(differing_replicas_meet_a_drain, 3, 1, 2),
     DRILL(differing_replicas_meet_a_dead_server, 2, 1, 2),
+    DRILL(a_scrub_meets_a_restart, 3, 2, 2),
     {NULL, NULL, {0}},
 };
