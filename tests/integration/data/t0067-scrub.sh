@@ -12,7 +12,7 @@ exec < /dev/null
 mkdir "$work/files"
 for n in $(seq "${FILES:-40}"); do head -c $((n % 20 ? 9000 + n * 7919 % 600000 : 2500000)) /dev/urandom > "$work/files/f$n"; done
 { echo "a needle for the scrub"; head -c 9000 /dev/urandom; } > "$work/files/needle"
-"$cairn" cp -q -r "$work/files" cairn:/ && sync -f "$D"
+cp -r "$work/files" "$M" && sync "$M" && sync -f "$D" # through the mount, so that each file has chunks of its own
 says() { "$cairn" "$1" | grep -E "$2"; }
 are_whole() { python3 "$here/rot.py" "$D"; }
 accept_all() { for one in c1 c2 c3 c4; do "$cairn" target accept $one; done; "$cairn" health; }
