@@ -485,7 +485,8 @@ void ops_ioctl(fuse_req_t req, fuse_ino_t inode, unsigned command, void *argumen
         fuse_reply_ioctl(req, 0, NULL, 0);
         return;
     }
-    if (command != REMOUNT_IOCTL || fuse_req_ctx(req)->uid != 0 || inode != FUSE_ROOT_ID) {
+    if (command != REMOUNT_IOCTL || fuse_req_ctx(req)->uid != 0 ||
+        !request_has_whole_mount(req, inode)) {
         fuse_reply_err(req, ENOSYS); /* as without this function: the kernel says ENOTTY */
         return;
     }

@@ -143,6 +143,11 @@ void request_on_attr_done(void *arg, int status, const struct wire_attr *attr)
     request_end_status(arg, status);
 }
 
+bool request_has_whole_mount(fuse_req_t req, uint64_t inode)
+{
+    return inode == FUSE_ROOT_ID || caller_shares_pids(fuse_req_ctx(req)->pid);
+}
+
 uint64_t request_shown_inode(const struct mount *m, uint64_t inode)
 {
     bool is_plain = m->live_inodes && inode_is_snapped(inode) && !inode_is_snap_dir(inode);

@@ -65,6 +65,9 @@ fuse_req_t request_end(struct request *r);
 void request_end_status(struct request *r, int status);
 /* It ends with ESTALE, upon which the kernel may ask again (estale.h). */
 void request_note_refusal(struct request *r);
+/* The caller may act on the whole mount: it has opened the mount's root, or it runs on the host,
+ * where a mount of a subdirectory is a bind mount. Root of a container may have only a volume. */
+bool request_has_whole_mount(fuse_req_t req, uint64_t inode);
 /* The st_ino of an inode. */
 uint64_t request_shown_inode(const struct mount *m, uint64_t inode);
 /* Lets the request wait for an invalidation, at most `limit_ms` unless that is 0. Then then(r)

@@ -151,11 +151,12 @@ static void take_records(struct bytes *records, struct trace_ioctl *out)
     memmove(records->data, records->data + out->size, records->size);
 }
 
-/* The trace shows all users and the whole mount. Root of a container may have only a volume. */
-static bool may_trace(const struct fuse_ctx *who, uint64_t inode)
+/* The trace shows all users and the whole mount. */
+static bool may_trace(fuse_req_t req, uint64_t inode)
 {
+    const struct fuse_ctx *who = fuse_req_ctx(req);
     return (who->uid == 0 || who->uid == getuid()) && who->pid != 0 &&
-           (inode == FUSE_ROOT_ID || caller_shares_pids(who->pid));
+           request_has_whole_mount(req, inode);
 }
 
 void trace_read(fuse_req_t req, uint64_t inode, struct slice in)
@@ -163,7 +164,7 @@ void trace_read(fuse_req_t req, uint64_t inode, struct slice in)
     struct mount *m = request_mount(req);
     const struct fuse_ctx *who = fuse_req_ctx(req);
     struct trace_ioctl out = {.is_new = false};
-    if (!may_trace(who, inode) || in.size < sizeof out.min_us) {
+    if (!may_trace(req, inode) || in.size < sizeof out.min_us) {
         fuse_reply_err(req, EPERM);
         return;
     }

@@ -1,5 +1,5 @@
 """The steps of t0224. K1 to K9 are in docs/internals/hazards.md.  usage: volumes.py TEST-NAME [STEP...]"""
-import concurrent.futures, errno, fcntl, json, os, random, signal, socket, subprocess, sys, threading, time, traceback
+import concurrent.futures, errno, json, os, random, signal, socket, subprocess, sys, threading, time, traceback
 from csi import Client, Code, GIB, MIB, code_of, insist, unpack
 from nodes import ALL, BUILD, CAIRN, EXPORT, Node, cairn, wait_for
 
@@ -185,9 +185,9 @@ def k3_a_pod_cannot_reach_beyond_its_volume():
     files = filled('undone')
     a.publish('undone', a.target('undone'))
     assert subprocess.run([f'{BUILD}/fuse/cairn-mount', '--replace', a.target('undone')], capture_output=True).returncode == 1
-    volume = os.open(a.target('undone'), os.O_RDONLY)
-    assert errno_of(fcntl.ioctl, volume, 0xca01, 1) == errno.ENOTTY  # the flags of the whole mount
-    os.close(volume)
+    sets_flags = f'import fcntl, os; fcntl.ioctl(os.open("{a.target("undone")}", os.O_RDONLY), 0xca01, 1)'  # of the whole mount
+    in_pod = subprocess.run(['unshare', '--pid', '--fork', 'python3', '-c', sets_flags], capture_output=True, text=True)
+    assert f'[Errno {errno.ENOTTY}]' in in_pod.stderr
     cairn('trash', 'off', f'{a.mount}/undone/data')
     a.unpublish('undone', a.target('undone'))
     a.delete('undone')
