@@ -28,7 +28,7 @@ keep_reading() { until [ -e "$work/stop" ]; do is_whole $M/archive && sleep 1 ||
 keep_reading > "$work/reader.out" 2>&1 & reader=$!
 
 check "the archive is converted" set_rule --cold 2+1
-check "the space is back, in spite of the snapshot" wait_for 60 stores_at_most 155
+check "the space is back, in spite of the snapshot" wait_for 150 stores_at_most 155 # a disk with room keeps a moved copy for a minute
 reported_kib() { on n1 cairn status -o json | python3 -c 'import json, sys; print(json.load(sys.stdin)["cold"]["part_bytes"] // 1024)'; }
 is_near() { [ $(($1 * 100)) -ge $(($2 * 95)) ] && [ $(($1 * 100)) -le $(($2 * 105)) ]; }
 check "status is within 5 % of the disks" is_near "$(reported_kib)" "$(stored_kib)"
