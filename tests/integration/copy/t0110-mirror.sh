@@ -52,4 +52,13 @@ mkdir "$M/in" "$work/out"
 head -c 200K /dev/urandom | tee "$work/slow" > "$M/slow"; sync "$M/slow"
 check "--ignore-existing spares a file that appears in the cluster" appears "$work/slow" cairn:/in "$M/in"
 check "or on a local disk" appears cairn:/slow "$work/out" "$work/out"
+
+other=$work/other && mkdir -p "$other/mnt"
+trap 'code=$?; "$cairn" dev down --dir "$other" > /dev/null 2>&1; (exit $code); finish' EXIT
+is_equal() { diff <(python3 "$lib/tree.py" "$M/tree") <(python3 "$lib/tree.py" "$other/mnt/tree"); }
+check "a second cluster" "$cairn" dev up --dir "$other" --mount "$other/mnt" --meta 1 --chunk 1
+mkdir -p "$M/tree/sub" && seq 100000 | tee "$M/tree/"{changed,removed,sub/kept} > /dev/null && ln -s sub/kept "$M/tree/link"
+check "cp copies to another cluster" eval '"$cairn" cp -r "$M/tree" "$other/mnt/tree" && is_equal'
+echo more >> "$M/tree/changed" && rm "$M/tree/removed"
+check "so does sync" eval '"$cairn" sync "$M/tree" "$other/mnt/tree" && is_equal'
 check "cluster stops" cluster_down
