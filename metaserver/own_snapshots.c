@@ -35,6 +35,11 @@ void own_snapshots_on_create(struct metaserver *m, struct rpc_request *take_requ
     struct msg_snapshot_create ask;
     if (decode_snapshot_create(take_request->body, &ask) == 0 && !may_take(m, &key, &ask))
         rpc_reply_error(take_request, -ERR_REFUSED, "this key cannot take such a snapshot", NULL);
+    else if (key.rights != RIGHTS_OF_RECEIVER && fs_site(meta_view(m)).role == SITE_STANDBY)
+        rpc_reply_error(take_request, -ERR_REFUSED, /* M2 */
+                        "this cluster is a standby, and a new snapshot could show half a round; "
+                        "use one of its snapshots, or take one at the primary",
+                        NULL);
     else if (key.rights == CLIENT_VOLUMES && !pausing_admit_tenant(m))
         rpc_reply_error(take_request, -ERR_BUSY, "other snapshots and quotas come first", NULL);
     else

@@ -302,6 +302,8 @@ static void roles(void)
         insist_at(now.standby, "mirror run --once");
         EXPECT(now.standby->admin.host->received_bytes - before <
                4 * MIB); /* only what has changed */
+        EXPECT(cairn_at(now.standby, MINUTE, "snapshot create cairn:/ mine") == EXIT_REFUSED &&
+               strstr(said, "half a round"));
     }
     expect_equal_and_sound();
 }
