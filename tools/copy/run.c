@@ -115,10 +115,12 @@ static void end(void *arg)
 static int open_end(struct running *r, struct side *cluster, const struct end *end,
                     struct dir **ret_dir)
 {
-    if (!end->is_remote)
-        return side_local_top(&r->local, end->dir, ret_dir);
-    *ret_dir = side_cluster_top(cluster, end->dir, end->inode);
-    return 0;
+    if (end->is_remote) {
+        *ret_dir = side_cluster_top(cluster, end->dir, end->inode);
+        return 0;
+    }
+    int status = side_local_top(&r->local, end->dir, ret_dir);
+    return status ? err_set(-status, &r->why, "%s: %s", end->dir, err_text(status)) : 0;
 }
 
 static int copy_tops(struct running *r, struct copy_top *tops)
@@ -254,6 +256,8 @@ static int tell(const struct running *r)
             "the destination is full; free some space, then run the same command again to resume");
     if (c->over != 0)
         return complain(c->over, "stopped early; run the same command again to resume");
+    if (r->status != 0 && r->why.text[0])
+        return complain_text((enum exit_code)exit_of(r->status), "%s", r->why.text);
     if (r->status != 0)
         return r->status == -ERR_REFUSED ? EXIT_REFUSED : complain(r->status, "not copied");
     return n->differ > 0 ? EXIT_MISMATCH : n->failed > 0 ? EXIT_PARTIAL : EXIT_GOOD;

@@ -52,6 +52,7 @@ mkdir "$M/in" "$work/out"
 head -c 200K /dev/urandom | tee "$work/slow" > "$M/slow"; sync "$M/slow"
 check "--ignore-existing spares a file that appears in the cluster" appears "$work/slow" cairn:/in "$M/in"
 check "or on a local disk" appears cairn:/slow "$work/out" "$work/out"
+refuse "a missing local directory is named" 3 "$work/no: no such" "$cairn" sync "$M/in" "$work/no/in"
 
 other=$work/other && mkdir -p "$other/mnt"
 trap 'code=$?; "$cairn" dev down --dir "$other" > /dev/null 2>&1; (exit $code); finish' EXIT
