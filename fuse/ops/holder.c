@@ -96,21 +96,31 @@ static long compare(pid_t one, int one_fd, pid_t other, int other_fd)
     return syscall(SYS_kcmp, one, other, KCMP_FILE, one_fd, other_fd);
 }
 
-/* With AT_STATX_DONT_SYNC the kernel asks no file system. */
-static struct opens opens_of(pid_t process, uint64_t inode, const uint32_t device[2])
+static DIR *list_descriptors(pid_t process)
 {
     char path[32];
-    struct opens found = {.process = process};
     (void)snprintf(path, sizeof path, "/proc/%d/fd", (int)process);
-    DIR *descriptors = opendir(path);
+    return opendir(path);
+}
+
+/* 0 if the file is not of this mount. With AT_STATX_DONT_SYNC the kernel asks no file system. */
+static uint64_t inode_behind(DIR *descriptors, const struct dirent *e, const uint32_t device[2])
+{
+    struct statx st;
+    bool is_ours = statx(dirfd(descriptors), e->d_name, AT_STATX_DONT_SYNC, STATX_INO, &st) == 0 &&
+                   st.stx_dev_major == device[0] && st.stx_dev_minor == device[1];
+    return is_ours ? st.stx_ino : 0;
+}
+
+static struct opens opens_of(pid_t process, uint64_t inode, const uint32_t device[2])
+{
+    struct opens found = {.process = process};
+    DIR *descriptors = list_descriptors(process);
     if (!descriptors)
         return found;
     for (const struct dirent *e; found.count < OPENS_MAX && (e = readdir(descriptors)) != NULL;) {
-        struct statx st;
         int fd = (int)strtol(e->d_name, NULL, 10);
-        bool is_new =
-            statx(dirfd(descriptors), e->d_name, AT_STATX_DONT_SYNC, STATX_INO, &st) == 0 &&
-            st.stx_ino == inode && st.stx_dev_major == device[0] && st.stx_dev_minor == device[1];
+        bool is_new = inode_behind(descriptors, e, device) == inode;
         for (unsigned i = 0; is_new && i < found.count; i++)
             is_new = compare(process, fd, process, found.fds[i]) > 0;
         if (is_new)
@@ -151,8 +161,8 @@ static unsigned count_others(const struct process *line, unsigned count,
 }
 
 /* True if line[0] has the lock's descriptor. `witness`: a process that had it; 0 = none is left. */
-static bool has_inherited(const struct process *line, unsigned count, pid_t witness,
-                          const struct holder_lock *lock, const uint32_t device[2])
+static bool has_descriptor(const struct process *line, unsigned count, pid_t witness,
+                           const struct holder_lock *lock, const uint32_t device[2])
 {
     struct opens own = opens_of(line->id, lock->inode, device);
     if (own.count == 0)
@@ -173,14 +183,35 @@ static bool holds(const struct process *line, unsigned count, const struct holde
     for (unsigned i = 0; i < count; i++) {
         if (line[i].id == locker || line[i].id == opener)
             return true;
-        if (!is_later(&line[i], lock))
+        /* An earlier process can have received the descriptor through a socket. But init keeps
+         * descriptors for services, and must not make holders of all its children. */
+        bool is_earlier = !is_later(&line[i], lock);
+        if (is_earlier && ((i > 0 && line[i].id == 1) || line[i].id == process_of(lock->opener)))
             return false;
-        if (has_inherited(line + i, count - i, locker ? locker : opener, lock, device))
+        if (has_descriptor(line + i, count - i, locker ? locker : opener, lock, device))
             return true;
+        if (is_earlier)
+            return false;
         if (!is_passed_on && !lock->counts_children)
             return false;
     }
     return false;
+}
+
+bool holder_has_open(pid_t thread, const struct holder_lock *locks, unsigned lock_count,
+                     const uint32_t device[2])
+{
+    bool is_open = false;
+    DIR *descriptors = list_descriptors(thread);
+    if (!descriptors)
+        return false;
+    for (const struct dirent *e; !is_open && (e = readdir(descriptors)) != NULL;) {
+        uint64_t inode = inode_behind(descriptors, e, device);
+        for (unsigned i = 0; inode != 0 && i < lock_count; i++)
+            is_open = is_open || locks[i].inode == inode;
+    }
+    (void)closedir(descriptors);
+    return is_open;
 }
 
 bool holder_holds(pid_t thread, const struct holder_lock *locks, unsigned lock_count,

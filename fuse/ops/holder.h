@@ -1,8 +1,8 @@
 /* Whether a process holds a lock, by what /proc says. The kernel names only the process that took
- * it, but a lock belongs to a descriptor that others inherit. Holders are:
+ * it, but a lock belongs to a descriptor that others inherit or receive. Holders are:
  *   - the process that took the lock, with all its threads;
- *   - each later process that has the file open more often than it and its ancestors have opened it
- *     anew, unless kcmp(2) shows that it shares none of these with the process that took the lock;
+ *   - each process that has the file open more often than it and its ancestors have opened it,
+ *     unless kcmp(2) shows that it shares none of these with the process that took the lock;
  *   - for flock also the process that opened the descriptor, as a shell does for flock(1), and
  *     all that a holder has started since the open.
  * For a new lock in the same file, all that a holder has started since the open count with fcntl,
@@ -37,6 +37,10 @@ struct holder_lock {
 uint64_t holder_now_ms(void);
 /* When the thread was started; UINT64_MAX if there is none. */
 uint64_t holder_started_ms(pid_t thread);
+/* True if it has the file of one of the locks open. A thread that held none of them can become a
+ * holder only in this way. */
+bool holder_has_open(pid_t thread, const struct holder_lock *locks, unsigned lock_count,
+                     const uint32_t device[2]);
 /* True if it holds one of the locks. `device`: major and minor of the mount. True also in doubt:
  * for a thread that has ended, and for an invisible one if the locker is invisible, too. */
 bool holder_holds(pid_t thread, const struct holder_lock *locks, unsigned lock_count,

@@ -21,7 +21,7 @@ enum {
     /* The worker may wait for a process in exec, and that for a request which waits here. A look at
      * /proc takes less than a millisecond. */
     PATIENCE_MS = 10000,
-    CLEARED_MAX = 256, /* threads that are known to hold nothing; a new one displaces another */
+    CLEARED_MAX = 256, /* threads that have held nothing; a new one displaces another */
 };
 
 /* The kernel bounds the number of requests. */
@@ -171,7 +171,8 @@ static void inquire(struct work *work)
     struct cleared now = {q->thread, holder_started_ms(q->thread), q->losses};
     q->holds = false;
     if (known->thread == now.thread && known->started_ms == now.started_ms &&
-        known->losses == now.losses && !q->locks->counts_children)
+        known->losses == now.losses && !q->locks->counts_children &&
+        !holder_has_open(q->thread, q->locks, q->lock_count, q->device))
         return;
     q->holds = holder_holds(q->thread, q->locks, q->lock_count, q->device);
     if (!q->holds && q->is_all)

@@ -12,6 +12,7 @@ import mmap
 import multiprocessing
 import os
 import signal
+import socket
 import sqlite3
 import struct
 import subprocess
@@ -361,6 +362,34 @@ def each_way(top):
         time.sleep(2 / os.sysconf("SC_CLK_TCK"))  # the kernel counts start times in ticks
         yield from way(name, flock, lambda fd: (child.step(), change(), child.end())[:2])
 
+    def passed_on(name, lock, is_late=False, is_kept=True):
+        """An older process gets the locked descriptor through a socket, before or after the loss."""
+        def receiver():
+            ours.close()
+            fd = None if is_late else socket.recv_fds(theirs, 1, 1)[1][0]
+            yield "ready"
+            before = change()
+            fd = fd or socket.recv_fds(theirs, 1, 1)[1][0]
+            yield before, change(), touch(), said(os.close, fd), change()
+
+        ours, theirs = socket.socketpair()
+        child = Program(receiver)
+        time.sleep(2 / os.sysconf("SC_CLK_TCK"))
+        lock(fd := opened(f"{top}/{name}"))
+        socket.send_fds(ours, [b"x"], [fd])
+        if not is_kept:
+            os.close(fd)
+        yield child.value()
+        yield (child.step(), child.end())[0]
+
+    def opens_for_a_child(name):
+        """The fcntl lock is the child's alone."""
+        time.sleep(2 / os.sysconf("SC_CLK_TCK"))
+        fd = opened(f"{top}/{name}")
+        child = Program(lambda: iter([ranged(fd) or "ready", "ok"]))
+        yield child.value()
+        yield (change(), child.end())[0]
+
     def background_job(name):
         """The shell that took the lock has ended. Its job appends to the locked file."""
         script = 'exec 9>> "$1" 8<&0; flock 9; (read -r _ <&8; echo new >> "$1" && echo ok || echo EIO) &'
@@ -401,6 +430,14 @@ def each_way(top):
             file.write(b"old")
         yield name, Program(way, name, before, after), wanted
     yield "a child from before", Program(earlier_child, "a child from before"), ("ok", "EIO")
+    for name, wanted, *how in [
+        ("sent", ("EIO", "EIO", "EIO"), flock),
+        ("sent and closed", ("EIO", "EIO", "EIO"), flock, False, False),
+        ("received after the loss", ("ok", "EIO", "EIO"), flock, True),
+        ("sent with an open file description lock", ("EIO", "EIO", "ok"), lambda fd: lock_range(fd, fcntl.F_WRLCK, 0, 0, fcntl.F_OFD_SETLK)),
+    ]:
+        yield name, Program(passed_on, name, *how), wanted + ("ok", "ok")
+    yield "the opener of a child's fcntl lock", Program(opens_for_a_child, "opened for a child"), "ok"
     yield "a background job", Program(background_job, "a background job"), "EIO"
     yield "a thread that has ended opened the locked file", Program(
         way, "no lock", lambda fd: in_thread(opened, f"{top}/another thread"), lambda fd: change()), "ok"
