@@ -265,7 +265,9 @@ void chunk_load_done(struct chain *c, const struct chain_action *a, const struct
     k->lost = done->exists && done->lost;
     k->latest = done->exists ? done->version : (struct chunk_version){0};
     k->load = CHUNK_READY;
-    if (done->exists && done->damaged) {
+    /* A resync that ended with its table leaves a partial copy, which has no version. It becomes
+     * in sync if that table is formed again. */
+    if (done->exists && (done->damaged || version_is_zero(done->version))) {
         loaded_damaged(c, k);
         return;
     }

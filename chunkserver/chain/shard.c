@@ -156,6 +156,8 @@ static void shard_continue(struct chain *c, struct chain_shard *s)
     LIST_EACH_OF(struct chain_chunk, k, &s->chunks, shard_node) {
         k->mirrored = 0;
         k->gap_count = 0;
+        /* A partial copy is not fit for a member that is in sync (chunk_load_done). */
+        k->reload = k->reload || k->exclusive || (k->exists && version_is_zero(k->latest));
         LIST_EACH(pending, &k->pending) {
             CONTAINER_OF(pending, struct chain_op, node)->acked = 0;
         }

@@ -539,6 +539,21 @@ static void malformed_requests_are_refused(void)
     CU_ASSERT_EQUAL(reply_of(12), -ERR_INVALID);
 }
 
+/* A table was removed during a resync, and formed again with the partial copy on a member. */
+static void partial_copy_is_not_in_sync(void)
+{
+    view(1, 1, CHAIN_OF(3, SELF));
+    peer_op(10, 1, 3, CHAIN_WRITE, 5, 4);
+    loaded(work_at(CHAIN_WORK_STORE_LOAD, 0).id, true, 0, 0, false);
+    CU_ASSERT_EQUAL(reply_of(10), -ERR_GAP);
+    view(2, 2, CHAIN_OF(SELF, 3));
+    client_write(11, 2, 1, 0);
+    CU_ASSERT_EQUAL_FATAL(work_count(CHAIN_WORK_STORE_LOAD), 1);
+    loaded(work_at(CHAIN_WORK_STORE_LOAD, 0).id, true, 0, 0, false);
+    struct chain_work report = work_at(CHAIN_WORK_REPORT, 0);
+    CU_ASSERT(report.report == REPORT_OUT_OF_SYNC && report.target == SELF);
+}
+
 #define TESTS(T)                             \
     T(head_answers_after_store_and_ack)      \
     T(one_copy_is_enough)                    \
@@ -562,6 +577,7 @@ static void malformed_requests_are_refused(void)
     T(sync_behind_a_refused_write)           \
     T(sync_behind_a_delayed_write)           \
     T(lost_chunk_is_reported)                \
+    T(partial_copy_is_not_in_sync)           \
     T(delete_waits_for_a_sync)               \
     T(deleted_chunk_stays_deleted)           \
     T(deletes_elsewhere_are_done)            \

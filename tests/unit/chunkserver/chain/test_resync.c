@@ -186,6 +186,16 @@ static void damaged_chunk_is_given_up(void)
     CU_ASSERT_EQUAL(work_count(CHAIN_WORK_RESYNC_CRCS), 1);
 }
 
+static void partial_copy_gets_a_version(void)
+{
+    struct chain_work own, peer;
+    begin(&own, &peer);
+    listed(own.id, &(struct chain_inventory){.id = chunk_a, .length = 5000}, 1);
+    listed(peer.id, NULL, 0);
+    loaded(work_at(CHAIN_WORK_STORE_LOAD, 0).id, true, 0, 0, false);
+    CU_ASSERT_EQUAL(work_at(CHAIN_WORK_STORE_RESOLVE, 0).version.epoch, 1);
+}
+
 /* The only one in sync finds its file gone. The member that is filled may have the chunk, so the
  * reader is told to come again, and then waits for the repair. */
 static void reader_waits_for_a_repair(void)
@@ -551,6 +561,7 @@ static void older_jobs_are_over(void)
     T(blocks_that_nobody_has_go_as_lost)          \
     T(damaged_chunk_is_given_up)                  \
     T(reader_waits_for_a_repair)                  \
+    T(partial_copy_gets_a_version)                \
     T(damaged_copy_is_made_anew)                  \
     T(extra_chunk_is_deleted)                     \
     T(slow_finish_is_repeated)                    \
