@@ -193,6 +193,25 @@ static void a_tenant_fills_only_its_share(void)
     expect_sound();
 }
 
+static void forge_a_write(void *handle)
+{
+    (void)mount_call(site.clients[0], CALL(forge, .handle = *(struct handle *)handle));
+}
+
+/* A forged request belongs to no file, so the test must end it, or the mount seems to leak. */
+static void a_forger_unmounts(void)
+{
+    struct sample s = sample_put("d/f", BLOCK_SIZE);
+    struct handle handle = sample_open(&s, OPEN_READ);
+    for (unsigned i = 0; i < site.server_count; i++) {
+        chunkserver(i)->pauses++;
+        daemon_settle(chunkserver(i));
+    }
+    world_spawn(forge_a_write, &handle);
+    world_sleep_us(10 * MS);
+    remount();
+}
+
 const struct drill rights_drills[] = {
     DRILL(only_admins_administer, 2, 1, 1),
     DRILL(watchers_only_watch, 2, 1, 1),
@@ -200,6 +219,7 @@ const struct drill rights_drills[] = {
     DRILL(tenants_stay_in_their_export, 2, 1, 1),
     DRILL(root_becomes_another_user, 2, 1, 1),
     DRILL(tenants_follow_their_class, 2, 2, 1, .second_class = CLASS_SSD),
+    DRILL(a_forger_unmounts, 2, 1, 1),
     DRILL(a_tenant_fills_only_its_share, 3, 1, 1, .metaservers = 3, .database_mib = 32),
     {NULL, NULL, {0}},
 };

@@ -138,14 +138,26 @@ static struct buf *block_of(const struct call *call)
 struct forgery {
     struct chunk_io io;
     struct call *call;
+    struct list node;
 };
+static struct list forgeries; /* under way */
 
 static void on_forged(struct chunk_io *io, int status)
 {
     struct forgery *f = CONTAINER_OF(io, struct forgery, io);
     buf_unref(io->slices[0].buf);
+    list_remove(&f->node);
     on_done(f->call, status);
     free(f);
+}
+
+/* The client ends only the requests of its files. */
+static void cancel_forgeries(void)
+{
+    LIST_EACH_OF(struct forgery, f, &forgeries, node) {
+        chunk_io_cancel(&f->io);
+        on_forged(&f->io, -ERR_CANCELLED);
+    }
 }
 
 /* It goes past all checks of the client. */
@@ -157,18 +169,19 @@ static void forge(struct call *call, const struct client_file *file)
     struct forgery *f = xmalloc(sizeof *f);
     struct buf *block = buf_create(BLOCK_SIZE);
     memset(block->data, 0xee, BLOCK_SIZE);
-    *f =
-        (struct forgery){{.c = client,
-                          .kind = call->flags ? CHUNK_IO_CHANGE : CHUNK_IO_WRITE,
-                          .change = call->flags,
-                          .inode = place.id.inode,
-                          .id = place.id,
-                          .layout = place.layout,
-                          .length = call->flags == 0 || call->flags == CHANGE_ZERO ? BLOCK_SIZE : 0,
-                          .slices = {{block, 0, BLOCK_SIZE}},
-                          .slice_count = call->flags == 0,
-                          .done = on_forged},
-                         call};
+    *f = (struct forgery){
+        .io = {.c = client,
+               .kind = call->flags ? CHUNK_IO_CHANGE : CHUNK_IO_WRITE,
+               .change = call->flags,
+               .inode = place.id.inode,
+               .id = place.id,
+               .layout = place.layout,
+               .length = call->flags == 0 || call->flags == CHANGE_ZERO ? BLOCK_SIZE : 0,
+               .slices = {{block, 0, BLOCK_SIZE}},
+               .slice_count = call->flags == 0,
+               .done = on_forged},
+        .call = call};
+    list_append(&forgeries, &f->node);
     chunk_io_start(&f->io);
 }
 
@@ -313,6 +326,7 @@ static void end(void *arg)
 {
     if (client && !is_ending) {
         is_ending = true;
+        cancel_forgeries();
         client_close(client, on_closed, arg);
     }
 }
@@ -378,6 +392,7 @@ int main(int argc, char **argv)
 {
     (void)argc;
     arguments = argv;
+    list_init(&forgeries);
     if (probe_has_ledger())
         ledger = ledger_open(open(LEDGER_PATH, O_RDWR), SUCCESSION_FORMAT);
     is_successor = ledger && ledger_find(ledger, KEPT_SESSION, 0, NULL);
