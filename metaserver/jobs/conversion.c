@@ -172,7 +172,9 @@ static bool judge(struct metaserver *m, struct conversion *c, struct verdict *re
 {
     struct policy_context context = reconciler_context(m, 0);
     bool is_ours = policy_judge(&context, c->plan.inode, c->plan.chunk.id.index, ret) &&
-                   ret->rule.dir == c->of->dir;
+                   (c->of->run->job != 0 ? ret->rule.dir == c->of->dir : ret->needs_unpacking);
+    if (is_ours && c->of->run->job == 0)
+        ret->action = POLICY_COPY;
     c->of->looks += context.looks;
     policy_context_release(&context);
     if (is_ours && ret->action != POLICY_NOTHING && ret->action != POLICY_PACK)
@@ -373,8 +375,8 @@ static void begin_try(struct metaserver *m, struct conversion *c, uint64_t rate)
         return;
     c->plan = v;
     struct copy_task task = {.ask = {.id = v.chunk.id, .layout = v.layout, .cold = v.chunk.cold},
-                             .run = (unsigned)(c->of->run - m->layout_jobs->runs),
                              .file = c->key};
+    task.run = c->of->run->job ? (unsigned)(c->of->run - m->layout_jobs->runs) : RUN_OF_PACKER;
     int status = copies(c) ? give_copy(m, c, &task, rate) : give_parts(m, c, &task, rate);
     c->reason = status == -ERR_UNAVAILABLE            ? JOB_NO_SOURCE
                 : status == -ERR_NOT_SYNCED           ? JOB_REPAIR
@@ -559,9 +561,11 @@ void conversions_tend(struct metaserver *m, struct conversions *all)
 {
     uint64_t now_ms = loop_now_ms();
     bool may_begin = all->run->is_running && !fs_config(m->fs, CONFIG_hold_deletes);
+    const struct job of_packer = {.rate_max = fs_config(m->fs, CONFIG_background_bandwidth),
+                                  .of_copies.goal = GOAL_RECONCILE};
     all->looks = TEND_LOOKS;
     LIST_EACH_OF(struct conversion, c, &all->all, node) {
-        const struct job *job = fs_job(m->fs, all->run->job);
+        const struct job *job = all->run->job != 0 ? fs_job(m->fs, all->run->job) : &of_packer;
         if (!job)
             return;
         if (all->looks <= 0) { /* the next call begins here */

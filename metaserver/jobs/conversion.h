@@ -7,11 +7,11 @@
 
 enum { CONVERSIONS_MAX = 256 }; /* of one job; a shard that is not whole holds up its own */
 
-/* The conversions of one job, and what paces them. */
+/* The conversions of one job or of the packer, and what paces them. */
 struct conversions {
-    struct layout_job_run *run;
-    uint64_t dir;            /* of its rule */
-    struct bundlings *small; /* takes the copies that are to be packed */
+    struct layout_job_run *run; /* the packer's has the job 0 */
+    uint64_t dir;               /* of its rule */
+    struct bundlings *small;    /* takes the copies that are to be packed */
     struct list all;
     unsigned count;
     unsigned trying, window;        /* tries under way, and how many may be */

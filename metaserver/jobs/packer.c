@@ -1,9 +1,10 @@
 /* The packer (packer.h). It runs two scans side by side, each over many ticks: one of the inodes,
- * for files at rest, and one of the bundles, for sparse ones. Their results are only hints: each
- * command checks again, and whatever a scan has missed, the next one finds.
+ * for files at rest and truncated ones, and one of the bundles, for sparse ones. Their results are
+ * only hints: each command checks again, and whatever a scan has missed, the next one finds.
  *
- * It cannot loop. A packed file is never found again, and a compacted bundle has no dead blocks. A
- * bundle that has outlived its compaction, because a member cannot be read, rests for an hour. */
+ * It cannot loop. A packed file is found again only if it has a tail, which its copy lacks. And a
+ * compacted bundle has no dead blocks. A bundle that has outlived its compaction, because a member
+ * cannot be read, rests for an hour. */
 #include "metaserver/jobs/packer.h"
 
 #include <stdlib.h>
@@ -12,6 +13,7 @@
 #include "common/base/xalloc.h"
 #include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/jobs/bundling.h"
+#include "metaserver/jobs/conversion.h"
 #include "metaserver/jobs/readiness.h"
 #include "metaserver/jobs/reconciler.h"
 #include "metaserver/sessions/changes.h"
@@ -51,6 +53,10 @@ struct packer {
         bool is_scanning;
         uint64_t inode, ended_ms;
     } files;
+    struct { /* truncated files, which are copied out of their bundles */
+        struct conversions hand;
+        struct layout_job_run run;
+    } tails;
     struct { /* compaction */
         struct bundlings hand;
         enum { SCAN_RESTING, SCAN_LOOKING, SCAN_COMPACTING } phase;
@@ -70,6 +76,8 @@ struct packer *packer_create(void)
     struct packer *p = xcalloc(1, sizeof *p);
     p->files.hand.members_min = FILES_MIN;
     bundlings_init(&p->files.hand);
+    p->tails.run.is_running = true;
+    conversions_init(&p->tails.hand, &p->tails.run, 0, NULL);
     bundlings_init(&p->bundles.hand);
     map_init(&p->bundles.tried, 0);
     return p;
@@ -78,6 +86,7 @@ struct packer *packer_create(void)
 static void drop_all(struct metaserver *m, struct packer *p)
 {
     bundlings_drop(m, &p->files.hand);
+    conversions_drop(m, &p->tails.hand);
     bundlings_drop(m, &p->bundles.hand);
     bytes_release(&p->bundles.sparse);
     map_release_and_free(&p->bundles.tried);
@@ -110,21 +119,24 @@ static void take_file(struct metaserver *m, struct packer *p, struct policy_cont
 {
     struct verdict v;
     c->looks -= 4;
-    if (!policy_judge(c, f->inode, 0, &v) || v.action != POLICY_NOTHING ||
-        policy_is_overlong(c, &f->chunk) || c->is_short[layout_class(f->layout)])
+    if (!policy_judge(c, f->inode, 0, &v) || v.action != POLICY_NOTHING)
+        return;
+    if (v.needs_unpacking)
+        conversions_add(m, &p->tails.hand, &v);
+    if (f->has_tail || policy_is_overlong(c, &f->chunk) || c->is_short[layout_class(f->layout)])
         return;
     bundlings_add(m, &p->files.hand, (struct bundle_form){.layout = f->layout}, &f->chunk, f->inode,
                   f->length);
 }
 
-static void scan_files(struct metaserver *m, struct packer *p, uint64_t after_ms)
+static void scan_files(struct metaserver *m, struct packer *p, int64_t before_ns)
 {
     struct policy_context c = reconciler_context(m, LOOKS);
     struct small_file f;
-    int64_t before_ns = c.now_ns - (int64_t)after_ms * 1000000;
     int status = 0;
-    while (status >= 0 && c.looks > 0 && bundlings_have_room(m, &p->files.hand)) {
-        status = fs_next_loose_file(c.view, &p->files.inode, before_ns, &c.looks, &f);
+    while (status >= 0 && c.looks > 0 && bundlings_have_room(m, &p->files.hand) &&
+           p->tails.hand.count < CONVERSIONS_MAX) {
+        status = fs_next_file_to_tend(c.view, &p->files.inode, before_ns, &c.looks, &f);
         if (status == 1)
             take_file(m, p, &c, &f);
     }
@@ -143,12 +155,15 @@ static void tend_files(struct metaserver *m, struct packer *p)
     uint64_t rest_ms = after_ms > REST_MS       ? REST_MS
                        : after_ms < REST_MIN_MS ? REST_MIN_MS
                                                 : after_ms;
-    if (after_ms > (uint64_t)wall_now_ns() / 1000000) {
+    int64_t now_ns = wall_now_ns();
+    bool packs = after_ms <= (uint64_t)now_ns / 1000000;
+    if (!packs)
         bundlings_drop(m, &p->files.hand);
+    if (!packs && p->bundles.found.bundles == 0) { /* so no file has a tail */
         p->files.is_scanning = false;
     } else if (p->files.is_scanning) {
-        scan_files(m, p, after_ms);
-    } else if (!list_empty(&p->files.hand.all)) {
+        scan_files(m, p, packs ? now_ns - (int64_t)after_ms * 1000000 : INT64_MIN);
+    } else if (!list_empty(&p->files.hand.all) || p->tails.hand.count > 0) {
         p->files.ended_ms = loop_now_ms();
     } else if (loop_now_ms() - p->files.ended_ms >= rest_ms) {
         p->files.is_scanning = !fs_suspects_loss(meta_view(m));
@@ -358,6 +373,7 @@ static void tend_bundles(struct metaserver *m, struct packer *p)
 void packer_tend(struct metaserver *m)
 {
     bundlings_tend(m, &m->layout_jobs->packer->files.hand);
+    conversions_tend(m, &m->layout_jobs->packer->tails.hand);
     bundlings_tend(m, &m->layout_jobs->packer->bundles.hand);
 }
 
@@ -373,7 +389,7 @@ void packer_tick(struct metaserver *m)
 bool packer_is_busy(const struct metaserver *m)
 {
     const struct packer *p = m->layout_jobs->packer;
-    return p->files.hand.closed_count + p->bundles.hand.closed_count > 0;
+    return p->files.hand.closed_count + p->tails.hand.count + p->bundles.hand.closed_count > 0;
 }
 
 bool packer_frees_space(const struct metaserver *m, unsigned disk_class)

@@ -14,7 +14,7 @@ void packer_tick(struct metaserver *m);
 /* Advances the bundles in hand. */
 void packer_tend(struct metaserver *m);
 
-/* True if it has a bundle in hand. */
+/* True if it has a bundle or a copy in hand. */
 bool packer_is_busy(const struct metaserver *m);
 /* True if the class is short of space, and compaction may soon free what was removed. */
 bool packer_frees_space(const struct metaserver *m, unsigned disk_class);

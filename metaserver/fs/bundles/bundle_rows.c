@@ -151,14 +151,19 @@ bool fs_small_file(struct fs_view *v, uint64_t inode, struct small_file *ret)
     return inode_get(v, inode, &i) == 0 && describe(&i, ret);
 }
 
-static bool is_loose(struct fs_view *v, const struct small_file *f)
+static bool needs_packer(struct fs_view *v, const struct inode *i, int64_t before_ns,
+                         struct small_file *ret)
 {
     struct sealed s;
-    return !fs_sealed(v, &f->chunk, &s) || (s.packed.bundle == 0 && s.cold.layout == 0);
+    bool is_due = describe(i, ret) && i->ctime_ns < before_ns;
+    if (!fs_sealed(v, &ret->chunk, &s))
+        return is_due;
+    ret->has_tail = member_has_tail(&s.packed, chunk_part(i, 0));
+    return ret->has_tail || (is_due && s.packed.bundle == 0 && s.cold.layout == 0);
 }
 
-int fs_next_loose_file(struct fs_view *v, uint64_t *inode, int64_t before_ns, int64_t *looks,
-                       struct small_file *ret)
+int fs_next_file_to_tend(struct fs_view *v, uint64_t *inode, int64_t before_ns, int64_t *looks,
+                         struct small_file *ret)
 {
     struct row_key from = key_of_u64(TABLE_INODES, *inode);
     struct slice key, value;
@@ -166,10 +171,10 @@ int fs_next_loose_file(struct fs_view *v, uint64_t *inode, int64_t before_ns, in
     int status = row_seek(v, from, 1, &key, &value);
     for (; status == 0; status = row_next(v, from, 1, &key, &value)) {
         *inode = key_u64(key, 1) + 1;
-        bool is_due = inode_unpack(*inode - 1, value, &i) == 0 && i.nlink > 0 &&
-                      i.ctime_ns < before_ns && describe(&i, ret);
-        *looks -= 1 + is_due;
-        if (is_due && is_loose(v, ret))
+        bool is_small = inode_unpack(*inode - 1, value, &i) == 0 && i.nlink > 0 &&
+                        S_ISREG(i.mode) && i.size < COLD_BYTES_MIN && i.first.generation != 0;
+        *looks -= 1 + is_small;
+        if (is_small && needs_packer(v, &i, before_ns, ret))
             return 1;
         if (*looks <= 0)
             return 0;

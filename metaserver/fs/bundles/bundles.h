@@ -61,13 +61,20 @@ struct small_file {
     uint32_t length; /* of the slot */
     uint8_t layout;
     bool is_frozen;
+    bool has_tail; /* only from fs_next_file_to_tend; only `inode` is valid then */
 };
+/* True if a truncate has left whole blocks of a packed chunk behind the end of its file. */
+static inline bool member_has_tail(const struct packed *place, uint32_t length_in_file)
+{
+    return place->bundle != 0 && member_blocks(place->length) > member_blocks(length_in_file);
+}
 /* False if the inode is no such file. */
 bool fs_small_file(struct fs_view *v, uint64_t inode, struct small_file *ret);
 /* Finds the first such file from *inode on that has a name, is neither packed nor cold, and has not
- * changed since `before_ns`. Advances *inode past it, and returns 1. 0: `*looks`, of which each row
- * takes one, is used up first. -ERR_NO_ENTRY: there is none. Or an error of the store. */
-int fs_next_loose_file(struct fs_view *v, uint64_t *inode, int64_t before_ns, int64_t *looks,
-                       struct small_file *ret);
+ * changed since `before_ns`; or a packed file of any age that has a name and a tail. Advances
+ * *inode past it, and returns 1. 0: `*looks`, of which each row takes one, is used up first.
+ * -ERR_NO_ENTRY: there is none. Or an error of the store. */
+int fs_next_file_to_tend(struct fs_view *v, uint64_t *inode, int64_t before_ns, int64_t *looks,
+                         struct small_file *ret);
 
 #endif

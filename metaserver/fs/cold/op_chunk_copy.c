@@ -12,7 +12,10 @@
 static int get_slot(struct op *o, uint32_t job, const struct chunk_id *copy, struct inode *ret_file,
                     struct rec_chunk_slot *ret)
 {
-    int status = cooling_job_check(o, job);
+    bool is_packer = job == 0 && fs_client_level(o->fs) >= LEVEL_BUNDLES;
+    int status = !is_packer                              ? cooling_job_check(o, job)
+                 : fs_config(o->fs, CONFIG_hold_deletes) ? -ERR_REFUSED /* E13 */
+                                                         : 0;
     if (status == 0)
         status = inode_get(o->view, copy->inode, ret_file);
     if (status != 0)
@@ -57,7 +60,7 @@ int op_chunk_copy_end(struct op *o, const struct msg_chunk_copy_end *m)
     inode_relocated(o, &i);
     inode_put(o->fs, &i);
     /* Under a code the copy is only a step, and the chunk counts when it is encoded. */
-    if (fs_cold_rule_at(o->view, fs_job(o->fs, m->job)->of_copies.inode).layout == 0)
+    if (m->job != 0 && fs_cold_rule_at(o->view, fs_job(o->fs, m->job)->of_copies.inode).layout == 0)
         cooling_job_count(o, m->job, slot.length);
     return reply_done(o);
 }

@@ -262,6 +262,23 @@ static enum cold_state judge_small(const struct trial *t, bool is_refused)
                                                                              : act(t, POLICY_PACK);
 }
 
+/* True if a packed chunk has a tail, and a copy without it can get the rule's code again at once.
+ */
+static bool can_repack_shorter(const struct trial *t)
+{
+    const struct verdict *v = t->v;
+    return member_has_tail(&v->chunk.packed, v->length_in_file) && slot_may_pack(&t->slot) &&
+           !is_too_new(t) && !t->c->is_short[layout_class(v->layout)];
+}
+
+/* The packer's copy has replicas, and must not be less durable than the bundle. */
+static bool needs_unpacking(const struct trial *t)
+{
+    const struct verdict *v = t->v;
+    return v->action == POLICY_NOTHING && member_has_tail(&v->chunk.packed, v->length_in_file) &&
+           !(is_cold(t) && t->c->is_less_safe(t->c->arg, v->layout, v->chunk.cold.layout));
+}
+
 /* Sets v->action, and the vote. */
 static enum cold_state judge(const struct trial *t)
 {
@@ -273,7 +290,7 @@ static enum cold_state judge(const struct trial *t)
     if (is_cold(t) && !is_packed(t) && needs_trim(t))
         return act(t, POLICY_COPY);
     if (v->chunk.cold.layout == v->rule.layout && v->chunk.compresses == v->rule.compresses)
-        return COLD_ENCODED;
+        return can_repack_shorter(t) ? act(t, POLICY_COPY) : COLD_ENCODED;
     bool is_refused = !v->rule.is_forced && weakens(t);
     if (is_packed(t) || (!is_cold(t) && i->size < COLD_BYTES_MIN))
         return judge_small(t, is_refused);
@@ -307,6 +324,7 @@ static void judge_slot(struct policy_context *c, const struct inode *i,
                             .slots = t.shared.slots > 1 ? t.shared.slots : 1};
     ret->is_sealed = fs_stored(c->view, &id, &ret->chunk);
     ret->state = judge(&t);
+    ret->needs_unpacking = needs_unpacking(&t);
     int64_t since_ns = c->now_ns - DAY_NS;
     ret->is_overdue = ret->state == COLD_DUE && rule->set_ns < since_ns && i->ctime_ns < since_ns &&
                       (is_cold(&t) || due_ns(&t) < since_ns);

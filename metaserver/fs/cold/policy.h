@@ -20,6 +20,7 @@ struct verdict {
     enum policy_action action; /* none for a shared chunk that is due, but has no vote result yet */
     struct fs_cold_rule rule;  /* the file's policy; `dir` is 0 if it has none */
     bool is_overdue;           /* it has been due for over a day */
+    bool needs_unpacking;      /* no rule frees the tail of this packed chunk, so the packer does */
 
     uint64_t inode, data_version;
     uint32_t generation; /* of the file */

@@ -83,6 +83,13 @@ static void resize(struct sample *s, uint64_t size)
     s->size = size;
 }
 
+/* A new leader scans the inodes after a minute, and not only after an hour. */
+static void make_leader_scan(void)
+{
+    daemon_stop(metaserver(0));
+    daemon_start(metaserver(0));
+}
+
 static void purge(void)
 {
     insist(GOOD | EXITS(EXIT_NOT_FOUND), "trash purge cairn:/ --yes");
@@ -199,6 +206,46 @@ static void a_truncated_file_cools(void)
     remount();
     sample_check(&s);
     sample_check(&snapped);
+}
+
+/* Half of the bundle is then unused. The snapshot keeps the tails as long as it exists. */
+static void a_truncate_frees_a_member(void)
+{
+    struct sample *f = make_files(FILES, SIZE), whole[FILES];
+    pack(f, FILES);
+    uint64_t first = home_of(&f[0]);
+    insist(GOOD, "snapshot create cairn:/d s");
+    for (unsigned i = 0; i < FILES; i++) {
+        whole[i] = f[i];
+        whole[i].data = memcpy(xmalloc(f[i].size), f[i].data, f[i].size);
+        resize(&f[i], i == 0 ? SIZE - 1 : 1000);
+    }
+    resize(&f[1], 2 * BLOCK_SIZE); /* the old bytes must not come back */
+    make_leader_scan();
+    for (unsigned i = 1; i < FILES; i++)
+        AWAIT(home_of(&f[i]) == f[i].inode);
+    EXPECT(home_of(&f[0]) == first); /* it has no block to give up */
+    check_copies_in(whole, "d/.snap/s");
+    insist(GOOD, "snapshot rm cairn:/d s --yes");
+    AWAIT(replicas_of(first).count == 0);
+    remount();
+    check_files(f, 0, FILES);
+    expect_sound();
+    expect_nothing_left();
+}
+
+/* The packer leaves it, because two replicas are less durable. Its rule packs the copy at once. */
+static void a_truncate_frees_a_cold_member(void)
+{
+    struct sample s = sample_put("d/f", SIZE);
+    cool_all();
+    uint64_t first = home_of(&s);
+    resize(&s, 1000);
+    cool_all();
+    EXPECT(home_of(&s) != first && home_of(&s) != s.inode && parts_of(first).count == 0);
+    remount();
+    sample_check(&s);
+    expect_sound();
 }
 
 /* ---- faults ---- */
@@ -373,6 +420,8 @@ const struct drill bundle_drills[] = {
     DRILL(packed_files_follow_their_policy, 6, 1, 2),
     DRILL(power_fails_while_packing, 3, 1, 2),
     DRILL(a_truncated_file_cools, 6, 1, 2),
+    DRILL(a_truncate_frees_a_member, 3, 1, 2),
+    DRILL(a_truncate_frees_a_cold_member, 6, 1, 2),
     DRILL(a_lost_block_names_its_file, 3, 1, 2),
     DRILL(a_loss_compacts_only_its_bundle, 3, 1, 2),
     DRILL(removal_frees_a_full_cluster, 2, 1, 2),
