@@ -1,6 +1,6 @@
 /* How a program without a key reaches the trash: by an ioctl on an open directory of a mount. The
  * mount sends the request with the caller's ids, and with that directory as `top`
- * (docs/internals/trash.md, "Without a key"). */
+ * (docs/internals/trash.md, "Without a key"). An open file takes only meta_usage. */
 #ifndef CAIRN_CLIENT_API_TRASH_IOCTL_H
 #define CAIRN_CLIENT_API_TRASH_IOCTL_H
 

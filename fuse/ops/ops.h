@@ -74,7 +74,7 @@ void ops_lseek(fuse_req_t req, fuse_ino_t inode, off_t offset, int whence,
 
 /* ops_trash.c */
 void ops_mark_writable(fuse_req_t req, fuse_ino_t inode);
-/* `in`: a struct trash_ioctl, as a program has written it. */
+/* `in`: a struct trash_ioctl, as a program has written it. `d` is NULL for a file. */
 void ops_trash(fuse_req_t req, fuse_ino_t inode, const struct directory *d, struct slice in);
 
 /* ops_lock.c */

@@ -461,8 +461,9 @@ void ops_ioctl(fuse_req_t req, fuse_ino_t inode, unsigned command, void *argumen
                size_t out_size)
 {
     (void)out_size;
-    if (command == TRASH_IOCTL && (flags & FUSE_IOCTL_DIR)) {
-        ops_trash(req, inode, directory_of(req, fi), slice_of(in, in_size));
+    if (command == TRASH_IOCTL) {
+        ops_trash(req, inode, flags & FUSE_IOCTL_DIR ? directory_of(req, fi) : NULL,
+                  slice_of(in, in_size));
         return;
     }
     struct mount *m = request_mount(req);

@@ -51,11 +51,11 @@ void ops_trash(fuse_req_t req, fuse_ino_t inode, const struct directory *d, stru
     struct trash_ioctl ask = {0};
     if (in.size == sizeof ask)
         memcpy(&ask, in.data, sizeof ask);
-    if (in.size != sizeof ask || ask.size > sizeof ask.body) {
+    if (in.size != sizeof ask || ask.size > sizeof ask.body || (!d && ask.code != MSG_meta_usage)) {
         fuse_reply_err(req, EINVAL);
         return;
     }
-    if (!client_trash_only_reads(ask.code) && !d->is_writable) {
+    if (!client_trash_only_reads(ask.code) && (!d || !d->is_writable)) {
         reply(req, -ERR_READ_ONLY, 0, slice_of(NULL, 0));
         return;
     }

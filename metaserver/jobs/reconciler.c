@@ -44,6 +44,7 @@ struct reconciler {
     uint64_t inode; /* where the pass continues */
     uint32_t index; /* not 0: within that file */
     bool is_in_file;
+    bool has_foreign_parts; /* that file has a cold chunk of another file */
     uint64_t begun_ms, ended_ms, took_ms;
     uint64_t last_started; /* the rule of the last job, so that all rules take turns */
 };
@@ -284,6 +285,7 @@ static void feed_add(struct feed *f, const struct verdict *v)
 static bool note(void *arg, const struct verdict *v)
 {
     struct reconciler *r = arg;
+    r->has_foreign_parts |= v->chunk.cold.layout != 0 && v->chunk.id.inode != v->inode;
     if (v->has_vote)
         votes_add(&r->finding.votes, &v->chunk.id, v->slots, v->vote);
     if (v->rule.dir == 0)
@@ -311,22 +313,35 @@ static void begin_pass(struct metaserver *m, struct reconciler *r)
         f->state = f->state == FEED_WANTED ? FEED_FILLING : f->state;
 }
 
-/* True if the pass is complete. After an error of the store it tries again in the next tick. */
+/* True if the pass is complete. After an error of the store it tries again in the next tick. No row
+ * leads from a chunk to its clones, so only a pass finds those that an encoding has made smaller.
+ */
 static bool continue_pass(struct metaserver *m, struct reconciler *r)
 {
     struct policy_context c = reconciler_context(m, PASS_LOOKS);
     int status = fs_next_cold_rule(c.view, 0, &(struct fs_cold_rule){0});
-    while (status >= 0 && c.looks > 0) {
+    struct rec_inode_ref stale[MEASURED_FILES_MAX];
+    uint32_t stale_count = 0;
+    bool measures = fs_level(m->fs) >= LEVEL_OWNERS;
+    if (status == -ERR_NO_ENTRY && measures && fs_cold_totals(c.view).chunks > 0)
+        status = 0; /* their rule is gone */
+    while (status >= 0 && c.looks > 0 && stale_count < MEASURED_FILES_MAX) {
         if (!r->is_in_file) {
             status = policy_next_file(&c, &r->inode);
             r->is_in_file = status == 1;
             r->index = 0;
+            r->has_foreign_parts = false;
         } else if (policy_visit(&c, r->inode, &r->index, note, r)) {
+            if (measures && r->has_foreign_parts && fs_footprint_is_stale(c.view, r->inode))
+                stale[stale_count++] = (struct rec_inode_ref){.inode = r->inode};
             r->is_in_file = false;
             r->inode++;
         }
     }
     policy_context_release(&c);
+    if (stale_count > 0)
+        changes_propose(m, MESSAGE(files_measure, .files = {.count = stale_count, .items = stale}),
+                        NULL, NULL);
     return status == -ERR_NO_ENTRY;
 }
 

@@ -164,23 +164,42 @@ static int du_each(void *arg, struct blocking_client *b, const char *path)
 
 /* ---- through a mount, which needs no key ---- */
 
+/* Closes `top`. */
+static int ask_and_close(struct trash_top *top, struct client_usage *ret)
+{
+    struct bytes out = {0};
+    struct msg_meta_usage_r r;
+    int status = inode_is_snapped(top->inode)
+                     ? IN_SNAPSHOT
+                     : trash_ask(top, MESSAGE(meta_usage, .inode = top->inode), &out);
+    if (status == 0 && (status = decode_meta_usage_r(bytes_slice(&out), &r)) == 0)
+        *ret = (struct client_usage){r.bytes, r.files, r.dirs, r.has_stored != 0, r.stored_bytes};
+    bytes_release(&out);
+    trash_top_close(top);
+    return status;
+}
+
 /* -ERR_CROSS_DEVICE: no mount tells it. */
 static int ask_mount(const char *word, struct client_usage *ret)
 {
     struct trash_top top;
-    struct bytes out = {0};
-    struct msg_meta_usage_r r;
     int status = trash_top_in_mount(word, &top);
-    if (status != 0)
-        return status;
-    status = inode_is_snapped(top.inode)
-                 ? IN_SNAPSHOT
-                 : trash_ask(&top, MESSAGE(meta_usage, .inode = top.inode), &out);
-    if (status == 0 && (status = decode_meta_usage_r(bytes_slice(&out), &r)) == 0)
-        *ret = (struct client_usage){r.bytes, r.files, r.dirs, r.has_stored != 0, r.stored_bytes};
-    bytes_release(&out);
-    trash_top_close(&top);
-    return status;
+    return status != 0 ? status : ask_and_close(&top, ret);
+}
+
+/* The space on the disks stays unknown if the user cannot read the file, or it is in a snapshot. */
+static struct client_usage usage_of_file(const char *word, const struct stat *st)
+{
+    struct client_usage told = {.has_stored = !S_ISREG(st->st_mode)};
+    struct trash_top file = {.fd = -1, .inode = st->st_ino};
+    if (S_ISREG(st->st_mode))
+        file.fd = open(word, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    if (file.fd >= 0)
+        (void)ask_and_close(&file, &told);
+    return (struct client_usage){.bytes = S_ISREG(st->st_mode) ? (uint64_t)st->st_size : 0,
+                                 .files = 1,
+                                 .has_stored = told.has_stored,
+                                 .stored_bytes = told.stored_bytes};
 }
 
 struct measured {
@@ -198,7 +217,7 @@ static struct measured measure(const char *word)
     else if (place_parse(word, &place) == 0 && !place.cluster[0])
         m.status = -ERR_CROSS_DEVICE;
     else
-        m.usage.bytes = S_ISREG(st.st_mode) ? (uint64_t)st.st_size : 0;
+        m.usage = usage_of_file(word, &st);
     return m;
 }
 

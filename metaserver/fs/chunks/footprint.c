@@ -40,11 +40,9 @@ struct footprint footprint_measure(struct fs *fs, const struct inode *i)
     return (struct footprint){.warm_blocks = i->blocks * layout_copies(i->layout)};
 }
 
-bool footprint_renew(struct fs *fs, struct inode *i)
+/* True if that is a change. */
+static bool note(struct inode *i, struct footprint f)
 {
-    if (fs->state.level < LEVEL_OWNERS || !S_ISREG(i->mode))
-        return false;
-    struct footprint f = footprint_measure(fs, i);
     uint64_t part_blocks = f.cold_data_blocks != 0 ? f.cold_blocks : 0;
     bool is_changed =
         i->cold.data_blocks != f.cold_data_blocks || i->cold.part_blocks != part_blocks;
@@ -53,11 +51,32 @@ bool footprint_renew(struct fs *fs, struct inode *i)
     return is_changed;
 }
 
+bool footprint_renew(struct fs *fs, struct inode *i)
+{
+    return fs->state.level >= LEVEL_OWNERS && S_ISREG(i->mode) && note(i, footprint_measure(fs, i));
+}
+
 void footprint_renew_file(struct fs *fs, uint64_t number)
 {
     struct inode i;
     if (inode_get(&fs->writer, number, &i) == 0 && footprint_renew(fs, &i))
         inode_put_unsaved(fs, &i);
+}
+
+bool fs_footprint_is_stale(struct fs_view *v, uint64_t number)
+{
+    struct inode i;
+    return inode_get(v, number, &i) == 0 && S_ISREG(i.mode) && note(&i, measure(v, &i));
+}
+
+int op_files_measure(struct op *o, const struct msg_files_measure *m)
+{
+    struct rec_inode_ref file;
+    if (m->files.count > MEASURED_FILES_MAX)
+        return -ERR_INVALID;
+    for (struct slice at = m->files.raw; !o->check_only && rec_inode_ref_next(&at, &file);)
+        footprint_renew_file(o->fs, file.inode);
+    return reply_done(o);
 }
 
 /* A sweep may have dropped blocks since the file was measured. */

@@ -108,4 +108,10 @@ int cooling_job_check(const struct op *o, uint32_t number);
 /* Adds a converted chunk to the progress of a running job. */
 void cooling_job_count(struct op *o, uint32_t number, uint32_t bytes);
 
+/* Of one files_measure, which reads up to FS_OPEN_CHUNKS_MAX slots of each. */
+enum { MEASURED_FILES_MAX = 64 };
+/* True if files_measure would change what the file's row says about its space on the disks. That
+ * happens when another file has encoded a chunk that both share. */
+bool fs_footprint_is_stale(struct fs_view *v, uint64_t number);
+
 #endif

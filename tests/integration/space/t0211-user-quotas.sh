@@ -50,6 +50,7 @@ check "and counts apart" says '^ +2.0 MiB .* 1502 in /office$' du --users
 
 for place in "$M" cairn:/; do
     check "du of $place has depth and order" equal "$("$cairn" du "$place" --depth 1 --sort disk | awk 'NR > 1 { print $3, $NF }' | xargs)" "184.0 / 180.0 /pub 4.0 /office"
+    check "and knows the space of one file" equal "$("$cairn" du "${place%/}/office/file" | awk 'NR > 1 { print $1, $3 }')" "2.0 4.0"
 done
 
 check "the audit log is turned on" "$cairn" config set audit_size 1M

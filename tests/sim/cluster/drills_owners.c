@@ -163,6 +163,20 @@ static void cold_files_count_their_parts(void)
     expect_sound();
 }
 
+/* The conversion knows of two files at most. */
+static void clones_count_their_parts(void)
+{
+    struct sample s = sample_put("d/archive", 4 * MIB);
+    sample_clone(&s, "d/a");
+    sample_clone(&s, "d/b");
+    sample_clone(&s, "d/c");
+    cool_all();
+    uint64_t one = disk_bytes("cairn:/d/archive", 0);
+    EXPECT(one < 7 * MIB && disk_bytes("cairn:/d", 0) == 4 * one);
+    EXPECT(disk_bytes("--users", 0) == 4 * one);
+    expect_sound();
+}
+
 /* ---- the audit log ---- */
 
 static void move_as(uint32_t uid, const char *dir, const char *name, const char *new_name)
@@ -261,6 +275,7 @@ const struct drill owner_drills[] = {
     DRILL(a_full_user_waits_only_once, 2, 1, 1),
     DRILL(space_is_not_reserved_past_a_limit, 2, 1, 1),
     DRILL(cold_files_count_their_parts, 3, 2, 2),
+    DRILL(clones_count_their_parts, 3, 2, 2),
     DRILL(events_keep_their_paths, 2, 1, 1, .clients = 2),
     DRILL(no_failover_leaves_a_gap, 3, 1, 1, .metaservers = 3, .clients = 2),
     {NULL, NULL, {0}},
