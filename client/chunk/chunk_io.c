@@ -258,7 +258,7 @@ static void on_reply(void *arg, struct rpc_reply *reply)
         /* The leader says whether the session has ended, and session_lost then fails the write. If
          * the write failed now, a program would start again in the same dead session. */
         session_want_reclaim(c);
-        if (io->kind == CHUNK_IO_READ || io->kind == CHUNK_IO_WRITE)
+        if (io->kind == CHUNK_IO_READ || io->kind == CHUNK_IO_WRITE || io->outlives_session)
             pause_io(io, -ERR_UNAVAILABLE);
         else
             end(io, -ERR_IO);
@@ -430,7 +430,7 @@ static void attempt(struct chunk_io *io)
         return;
     }
     /* A read goes by whatever session there is; a write that began in one must not outlive it. */
-    if (io->kind == CHUNK_IO_READ || io->session == 0)
+    if (io->kind == CHUNK_IO_READ || io->outlives_session || io->session == 0)
         io->session = c->session.id;
     if (io->session == 0) {
         if (c->session.over && io->state != CHUNK_IO_IDLE) /* there will be none */

@@ -44,6 +44,7 @@ struct chunk_io {
     uint32_t flags;          /* WRITE: enum chunk_write_flags; READ: enum chunk_read_flags */
     /* READ: if the chunk may have cooled, a shard that is down gives -ERR_LOST_CHUNK */
     bool map_may_be_stale;
+    bool outlives_session; /* as a read does. Only for a sync, which changes no bytes */
     struct net_slice slices[NET_SLICES_MAX];
     uint32_t reserve_first, reserve_end; /* blocks, with CHUNK_WRITE_RESERVE; none = release */
     unsigned slice_count;    /* WRITE: the bytes; references are the caller's until the end */

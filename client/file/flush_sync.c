@@ -117,6 +117,7 @@ void flush_sync_chunk(struct flush *flush, uint32_t index)
         .c = f->c,
         .kind = CHUNK_IO_CHANGE,
         .change = CHANGE_SYNC,
+        .outlives_session = true, /* if the file is dirty, the session's end cancels the flush */
         .inode = f->inode,
         .id = place.id,
         .layout = place.layout,

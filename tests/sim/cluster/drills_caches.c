@@ -257,10 +257,73 @@ static void lock_leases_of_a_sleeping_mount(void)
     EXPECT(sees_lock(READER) && !mount_has_lost_since(site.clients[READER], begun_us));
 }
 
+/* ---- an eviction that loses nothing fails no fsync ---- */
+
+static void evict_first_mount(void)
+{
+    insist(GOOD, "client evict %" PRIu64 " --yes", mount_on_eviction(site.clients[0]));
+}
+
+static struct handle commit_without_sync(struct sample *s)
+{
+    struct handle handle = sample_open(s, OPEN_WRITE);
+    EXPECT(sample_write(s, handle, s->size, BLOCK_SIZE) == 0);
+    must_call(CALL(flush, .handle = handle));
+    world_sleep_us(100 * MS); /* a close may leave the commit to the background */
+    return handle;
+}
+
+static void reconnect_first_mount(void *arg)
+{
+    (void)arg;
+    world_sleep_us(SECOND);
+    net_repair(watch.leader->host, site.clients[0]->host);
+}
+
+/* The head of the chunk's chain hears of the eviction before the mount does. */
+static void fsync_after_an_eviction(void)
+{
+    char path[NAME_SIZE];
+    struct sample s;
+    unsigned number = 0;
+    do {
+        (void)snprintf(path, sizeof path, "d/f%u", number++);
+        s = sample_create(path, BLOCK_SIZE);
+    } while (site.servers[server_in_chain(&s, 0)] == watch.leader);
+    struct handle handle = commit_without_sync(&s);
+    net_cut(watch.leader->host, site.clients[0]->host);
+    evict_first_mount();
+    world_sleep_us(1500 * MS);
+    world_spawn(reconnect_first_mount, NULL);
+    EXPECT(sample_sync(handle) == 0);
+    sample_close(handle);
+    sample_check(&s);
+}
+
+static void evict_and_start_chunkservers(void *arg)
+{
+    (void)arg;
+    evict_first_mount();
+    chunkservers_start(0, site.server_count);
+}
+
+static void fsync_across_an_eviction(void)
+{
+    struct sample s = sample_create("d/f", BLOCK_SIZE);
+    struct handle handle = commit_without_sync(&s);
+    chunkservers_stop(0, site.server_count);
+    world_spawn(evict_and_start_chunkservers, NULL);
+    EXPECT(sample_sync(handle) == 0);
+    sample_close(handle);
+    sample_check(&s);
+}
+
 #define LOCK_DRILL(name) DRILL(name, 3, 1, 2, .metaservers = 3, .clients = MOUNTS)
 
 const struct drill cache_drills[] = {
     DRILL(listing_outlives_own_changes, 3, 1, 2, .clients = 2),
+    DRILL(fsync_after_an_eviction, 2, 1, 2),
+    DRILL(fsync_across_an_eviction, 2, 1, 2),
     LOCK_DRILL(lock_leases_are_recalled),
     LOCK_DRILL(lock_leases_and_delegations),
     LOCK_DRILL(lock_leases_of_a_silent_mount),
