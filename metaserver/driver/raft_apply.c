@@ -1,6 +1,10 @@
 /* Gives committed entries to the state machine, in log order. A leader applies them at once,
  * because clients are waiting. A follower collects them briefly, to make larger transactions.
  *
+ * A *backlog* arises at a start, and during a stall. It is applied in one batch for each iteration
+ * of the loop, so that the node keeps answering its peers. New entries never add to it: a slow node
+ * would otherwise accept more of them than it can apply, without a limit.
+ *
  * If the database has no free space, the driver *stalls*: the entries stay in the log, and a timer
  * retries them. No entry is skipped, because applied_index advances only after a success. */
 #include "common/base/check.h"
@@ -38,19 +42,28 @@ static void stall(struct raft_driver *d)
             "applied=%llu committed=%llu: no disk space for the database; waiting for free space",
             (unsigned long long)d->applied_index, (unsigned long long)d->apply_wanted);
     d->is_stalled = true;
+    d->backlog_max = d->apply_wanted - d->applied_index;
     (void)log_store_ballast_release(d->options.log);
     loop_timer_start_ms(&d->apply_timer, SPACE_RETRY_MS);
 }
 
+static int apply_batch(struct raft_driver *d)
+{
+    uint64_t count = d->apply_wanted - d->applied_index;
+    count = count < RAFT_DRIVER_APPLY_MAX ? count : RAFT_DRIVER_APPLY_MAX;
+    return count == 0 ? 0 : apply_some(d, d->applied_index + 1, d->applied_index + count);
+}
+
 void raft_driver_apply_wanted(struct raft_driver *d)
 {
-    int status = 0;
-    while (status == 0 && d->applied_index < d->apply_wanted) {
-        uint64_t first = d->applied_index + 1, last = d->apply_wanted;
-        if (last - first >= RAFT_DRIVER_APPLY_MAX)
-            last = first + RAFT_DRIVER_APPLY_MAX - 1;
-        status = apply_some(d, first, last);
+    uint64_t before = d->applied_index;
+    int status = apply_batch(d);
+    if (status == 0) {
+        uint64_t done = d->applied_index - before;
+        d->backlog_max -= done < d->backlog_max ? done : d->backlog_max;
     }
+    while (status == 0 && d->apply_wanted - d->applied_index > d->backlog_max)
+        status = apply_batch(d);
     if (status != 0) {
         stall(d);
         return;
@@ -59,7 +72,11 @@ void raft_driver_apply_wanted(struct raft_driver *d)
         log_info("meta.database_room", "applied=%llu: database writes have resumed",
                  (unsigned long long)d->applied_index);
     d->is_stalled = false;
-    loop_timer_stop(&d->apply_timer);
+    d->is_replaying = d->applied_index < d->apply_wanted;
+    if (d->is_replaying)
+        loop_timer_start_ms(&d->apply_timer, 0);
+    else
+        loop_timer_stop(&d->apply_timer);
 }
 
 void raft_driver_on_apply_timer(void *arg)
@@ -72,13 +89,13 @@ void raft_driver_on_apply_timer(void *arg)
 enum { FOLLOWER_APPLY_MAX = 256, FOLLOWER_APPLY_MS = 20 };
 
 /* No client waits for what a follower applies, so it gathers entries into larger transactions. A
- * node that stops being a follower applies the rest first. */
+ * node that stops being a follower applies the rest first, except for a backlog. */
 void raft_driver_apply(struct raft_driver *d, uint64_t upto)
 {
     if (upto > d->apply_wanted)
         d->apply_wanted = upto;
-    if (d->is_stalled || d->apply_wanted == d->applied_index)
-        return; /* the timer retries, or nothing is to do */
+    if (d->is_stalled || d->is_replaying || d->apply_wanted == d->applied_index)
+        return; /* the timer continues, or nothing is to do */
     if (d->role != RAFT_FOLLOWER || d->apply_wanted >= d->applied_index + FOLLOWER_APPLY_MAX)
         raft_driver_apply_wanted(d);
     else if (!loop_timer_is_running(&d->apply_timer))
@@ -94,7 +111,8 @@ void raft_driver_take_back(struct raft_driver *d, uint64_t index)
 void raft_driver_set_applied(struct raft_driver *d, uint64_t index)
 {
     d->applied_index = d->apply_wanted = index;
-    d->is_stalled = false;
+    d->backlog_max = 0;
+    d->is_stalled = d->is_replaying = false;
     loop_timer_stop(&d->apply_timer);
 }
 

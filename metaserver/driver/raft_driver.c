@@ -377,6 +377,8 @@ static int start(struct raft_driver *d, struct err_text *why)
     event.start.entries = g->entries;
     event.start.entry_count = g->count;
     raft_driver_set_applied(d, o->applied_index);
+    if (o->recovery->last_index > o->applied_index)
+        d->backlog_max = o->recovery->last_index - o->applied_index;
     int status = raft_driver_step(d, &event);
     log_gather_release(g);
     if (status != 0)

@@ -99,6 +99,8 @@ struct raft_driver {
 
     uint64_t election_ms;
     uint64_t applied_index, apply_wanted; /* the entries in between wait: raft_apply.c */
+    uint64_t backlog_max;    /* so many of them may be left for later iterations of the loop */
+    bool is_replaying;       /* some were left, and apply_timer runs */
     uint64_t answered_index; /* the last entry whose outcome was reported. It exceeds applied_index
                               * only after raft_driver_take_back */
     uint64_t noop_index;     /* leader: its first entry, the no-op of the term */
@@ -127,7 +129,7 @@ void raft_driver_serve_reads(struct raft_driver *d);
 /* raft_apply.c */
 /* Applies the entries up to `upto`. A follower may delay that, to gather more. */
 void raft_driver_apply(struct raft_driver *d, uint64_t upto);
-void raft_driver_apply_wanted(struct raft_driver *d); /* now, all that is wanted */
+void raft_driver_apply_wanted(struct raft_driver *d); /* now; of a backlog only one batch */
 void raft_driver_on_apply_timer(void *arg);
 /* The state machine was replaced by one that has applied `index`. */
 void raft_driver_set_applied(struct raft_driver *d, uint64_t index);

@@ -1,5 +1,5 @@
 /* The Raft driver of a sole voter, on a real log: the limits of proposals hold also for those that
- * a callback makes. */
+ * a callback makes, and the replay of a long log does not block the loop. */
 #include <string.h>
 
 #include "common/base/check.h"
@@ -8,18 +8,32 @@
 
 #include "common/base/banned.h"
 
-enum { SEGMENT_BYTES = 64 << 10, REFUSALS = 3 };
+enum { SEGMENT_BYTES = 64 << 10, REFUSALS = 3, REPLAYED = 5 * RAFT_DRIVER_APPLY_MAX };
 
 static struct {
     struct loop *loop;
     struct log_store *log;
     struct raft_driver *driver;
     unsigned refused_count;
+    struct loop_defer iteration;
+    uint64_t applied, iteration_count, iteration_count_max; /* of entries */
 } f;
+
+static void on_iteration(void *arg)
+{
+    (void)arg;
+    f.iteration_count = 0;
+}
 
 static int apply(void *arg, uint64_t first, uint64_t last)
 {
-    (void)arg, (void)first, (void)last;
+    (void)arg;
+    CU_ASSERT_EQUAL(first, f.applied + 1);
+    f.applied = last;
+    f.iteration_count += last - first + 1;
+    f.iteration_count_max =
+        f.iteration_count > f.iteration_count_max ? f.iteration_count : f.iteration_count_max;
+    loop_defer_schedule(&f.iteration);
     return 0;
 }
 
@@ -33,19 +47,31 @@ static void disk_failed(void *arg)
     (void)arg;
 }
 
+static int gather(void *arg, const struct log_entry *entry)
+{
+    const struct log_sink *sink = arg;
+    sink->add(sink->arg, entry);
+    return 0;
+}
+
 static void start(void)
 {
     static const struct raft_driver_ops ops = {
         .apply = apply, .role_changed = role_changed, .disk_failed = disk_failed};
     static struct raft_options raft;
     static struct log_recovery recovery;
-    static struct log_gather no_entries;
+    static struct log_gather entries;
     struct raft_config config = {0};
     struct err_text why;
     raft_options_defaults(&raft);
     CHECK(raft_config_add(&config, FIXTURE_NODE, true, slice_str("127.0.0.1:1")) == 0);
     CHECK(log_reopen(&f.log, &recovery, SEGMENT_BYTES) == 0);
+    struct log_sink sink = log_gather_sink(&entries);
+    CHECK(recovery.last_index == 0 ||
+          log_store_read(f.log, 1, recovery.last_index, 0, gather, &sink) == 0);
     f.loop = loop_create();
+    f.applied = f.iteration_count = f.iteration_count_max = 0;
+    loop_defer_init(&f.iteration, f.loop, on_iteration, NULL);
     struct raft_driver_options options = {.loop = f.loop,
                                           .self = FIXTURE_NODE,
                                           .address = "127.0.0.1:1",
@@ -53,7 +79,7 @@ static void start(void)
                                           .raft = &raft,
                                           .log = f.log,
                                           .recovery = &recovery,
-                                          .take_entries = &no_entries,
+                                          .take_entries = &entries,
                                           .ops = &ops};
     CHECK(raft_driver_create(&options, &f.driver, &why) == 0);
 }
@@ -62,6 +88,8 @@ static void stop(void)
 {
     raft_driver_destroy(f.driver);
     log_store_close(f.log);
+    f.log = NULL;
+    loop_defer_cancel(&f.iteration);
     loop_destroy(f.loop);
 }
 
@@ -99,9 +127,34 @@ static void callbacks_meet_the_limits(void)
     stop();
 }
 
+static void on_written(void *arg, int status, uint64_t index)
+{
+    (void)arg;
+    if (status == 0 && index < REPLAYED)
+        propose(1, on_written);
+    else
+        loop_stop(f.loop);
+}
+
+static void a_replay_leaves_the_loop_running(void)
+{
+    start();
+    for (unsigned i = 0; i < 512; i++)
+        propose(1, on_written);
+    loop_run(f.loop);
+    stop();
+    start();
+    propose(1, on_applied);
+    loop_run(f.loop);
+    /* The timer may fire in the iteration that has started the replay. */
+    CU_ASSERT(f.applied > REPLAYED && f.iteration_count_max <= 2 * RAFT_DRIVER_APPLY_MAX);
+    stop();
+}
+
 int main(int argc, char **argv)
 {
     CU_TestInfo tests[] = {{"callbacks_meet_the_limits", callbacks_meet_the_limits},
+                           {"a_replay_leaves_the_loop_running", a_replay_leaves_the_loop_running},
                            CU_TEST_INFO_NULL};
     CU_SuiteInfo suites[] = {
         {"metaserver/driver", NULL, NULL, fixture_setup, fixture_teardown, tests},
