@@ -220,6 +220,7 @@ static int load_committed(struct fs *fs)
             .inode_next = ROOT_INODE + 1, .export_next = 1, .session_next = 1, .garbage_next = 1};
     }
     fs->committed = fs->state;
+    table_drop_replies(fs);
     if (status == 0)
         status = table_load(&fs->table, &fs->state, v);
     if (status == 0)
@@ -254,6 +255,7 @@ void fs_close(struct fs *fs)
         fs_abort_batch(fs);
     fs->kv->ops->destroy(fs->kv);
     shard_table_release(&fs->table);
+    table_drop_replies(fs);
     bytes_release(&fs->reply);
     fs->magic = 0;
     free(fs);

@@ -102,6 +102,7 @@ struct fs {
     uint64_t batch_weight; /* see fs_batch_weight */
     struct fs_state state, committed;
     struct shard_table table;
+    struct table_replies *table_replies; /* encoded forms of `table`; NULL = none */
     struct job_list jobs;
     struct config_values config;
     char first_down_out[CONFIG_TEXT_MAX];         /* not replicated: fs_config_show_first */
@@ -261,8 +262,7 @@ void inode_drop_link(struct op *o, struct inode *i);
 void inode_free(struct op *o, struct inode *i);
 
 enum { MAY_EXECUTE = 1, MAY_WRITE = 2, MAY_READ = 4 };
-/* True if the caller has the capability that a call needs: it is root, or its kernel has
- * checked. */
+/* True if the caller has the capability that a call needs: it is root, or its kernel says so. */
 static inline bool caller_is_allowed(const struct wire_caller *c)
 {
     return c->uid == 0 || (c->flags & CALLER_CHECKED);
@@ -347,8 +347,7 @@ void chunk_commit_slot(struct op *o, struct inode *i, const struct rec_chunk_slo
                        bool may_add);
 /* Blocks of 4 KiB up to `size`. */
 uint64_t blocks_of(uint64_t size);
-/* Drops all slots >= first; their chunks become garbage, now or by a sweep. True when there was
- * one. */
+/* Drops all slots >= first; their chunks become garbage, now or by a sweep. False: had none. */
 bool chunks_drop(struct op *o, struct inode *i, uint32_t first);
 /* The slots from `first` on, at most count_max, as a reply that borrows from `list`. */
 int chunks_list(struct fs_view *v, const struct inode *i, uint32_t first, uint32_t count_max,
@@ -527,6 +526,7 @@ uint64_t epoch_min(uint64_t term);
 const struct target *target_known(const struct fs *fs, uint32_t id);
 /* Writes this command's changes of fs->table to the rows, and counts the progress of drains. */
 void table_save(struct op *o);
+void table_drop_replies(struct fs *fs); /* call it whenever fs->table changes */
 /* Drops the rows of a table that the mirror has given up, and saves the rest. */
 void table_forget(struct op *o, unsigned layout);
 /* -ERR_REFUSED if this incarnation of the target, or a later one, was removed. After a restart the

@@ -2,6 +2,7 @@
 #include "metaserver/fs/state.h"
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 #include "common/ring/ring.h"
 
 #include "common/base/banned.h"
@@ -128,6 +129,7 @@ static void note_forgetting(struct op *o, unsigned layout, uint32_t number, cons
 void table_save(struct op *o)
 {
     const struct shard_table *t = &o->fs->table;
+    table_drop_replies(o->fs);
     removed_drop(o->fs);
     for (unsigned i = 0; i < t->target_count; i++)
         put_target(o->fs, &t->targets[i]);
@@ -462,8 +464,46 @@ int op_target_admin(struct op *o, const struct msg_target_admin *m)
     return table_done(o, table->version != before);
 }
 
+/* ---- replies with the table ---- */
+
+/* After a change all targets ask at once, usually with the same version. Encoding 16,384 cold
+ * shards takes 3 ms, and copying the result 0.05 ms. A further reply replaces the oldest. */
+enum { TABLE_REPLIES_MAX = 4 };
+struct table_replies {
+    uint64_t count; /* of all that were encoded; the newest is at count - 1, modulo the maximum */
+    struct table_reply {
+        uint64_t since;
+        struct bytes body; /* empty = unused */
+    } items[TABLE_REPLIES_MAX];
+};
+
+void table_drop_replies(struct fs *fs)
+{
+    for (unsigned i = 0; fs->table_replies && i < TABLE_REPLIES_MAX; i++)
+        bytes_release(&fs->table_replies->items[i].body);
+    free(fs->table_replies);
+    fs->table_replies = NULL;
+}
+
+static const struct bytes *encoded_table(struct fs *fs, uint64_t since)
+{
+    if (!fs->table_replies)
+        fs->table_replies = xcalloc(1, sizeof *fs->table_replies);
+    struct table_replies *all = fs->table_replies;
+    for (const struct table_reply *r = all->items; r < all->items + TABLE_REPLIES_MAX; r++)
+        if (r->body.size > 0 && r->since == since)
+            return &r->body;
+    struct table_reply *oldest = &all->items[all->count++ % TABLE_REPLIES_MAX];
+    oldest->since = since;
+    bytes_clear(&oldest->body);
+    shard_table_encode(&fs->table, since, &oldest->body);
+    return &oldest->body;
+}
+
+/* Only on the thread that applies, like every use of fs->table. */
 int query_shard_table(struct query *q, const struct msg_shard_table *m)
 {
-    shard_table_encode(&q->fs->table, m->since, q->out);
+    const struct bytes *body = encoded_table(q->fs, m->since);
+    bytes_append(q->out, body->data, body->size);
     return 0;
 }

@@ -303,6 +303,16 @@ static void step(void)
     compare(chunks);
 }
 
+/* The state machine keeps its encoded replies. None may outlive a change. */
+static void check_table_reply(uint64_t since)
+{
+    struct bytes fresh = {0};
+    shard_table_encode(fs_shard_table(m.fs), since, &fresh);
+    CU_ASSERT_EQUAL_FATAL(ASK(&m, shard_table, .since = since), 0);
+    CU_ASSERT_FATAL(slice_equal(bytes_slice(&m.out), bytes_slice(&fresh)));
+    bytes_release(&fresh);
+}
+
 static void live(uint64_t seed)
 {
     unsigned done = w.done, counted = w.counted;
@@ -320,6 +330,7 @@ static void live(uint64_t seed)
     remember();
     for (unsigned i = 0; i < STEPS; i++) {
         step();
+        check_table_reply(i % 8 < 6 ? 0 : m.index - i % 5);
         if (i % 300 == 299)
             load_anew();
     }
