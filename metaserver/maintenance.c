@@ -13,6 +13,7 @@ static int check(struct metaserver *m, const struct msg_target_admin *ask, struc
         return err_set(ERR_BUSY, why,
                        "the leader is processing another maintenance request; try again");
     targets_look(m, &look);
+    look.view.unused = fs_layouts_empty(m->fs);
     struct maintenance_request request = {
         .view = &look.view, .targets = ask->targets.raw, .node = ask->node, .metas = metas};
     request.meta_count = status_fill_metas(m, metas, &request.commit_index);

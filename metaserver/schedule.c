@@ -74,7 +74,7 @@ static void force_if_late(struct metaserver *m, const struct fs_lane *l, struct 
     if (now_ms < state->force_ms)
         return;
     state->force_ms = now_ms + FORCE_EVERY_MS;
-    if (cluster_summarize(m->census, fs_shard_table(m->fs), fs_layouts_unused(m->fs)).unavailable >
+    if (cluster_summarize(m->census, fs_shard_table(m->fs), fs_layouts_empty(m->fs)).unavailable >
         0)
         return;
     state->is_forced = true;

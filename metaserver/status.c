@@ -341,7 +341,7 @@ static void answer_with_servers(struct metaserver *m, struct rpc_request *take_r
     struct rec_meta_status metas[RAFT_MEMBERS_MAX];
     struct rec_target_status *targets = xcalloc(t->target_count + 1, sizeof *targets);
     struct fs_place *places = xcalloc(t->target_count + 1, sizeof *places);
-    struct slot_counts *slots = cluster_count_slots(m->census, t, fs_layouts_unused(m->fs));
+    struct slot_counts *slots = cluster_count_slots(m->census, t, fs_layouts_empty(m->fs));
     struct rec_table_tolerance tolerances[TABLE_COUNT];
     struct msg_status_r r = *figures;
     if (may_see_paths(m, take_request->remote))
@@ -359,10 +359,18 @@ static void answer_with_servers(struct metaserver *m, struct rpc_request *take_r
     free(targets);
 }
 
+/* The shards of an empty table count only while they are whole. */
+static struct cluster_summary summarize(struct metaserver *m, const struct shard_table *t)
+{
+    struct cluster_summary summary = cluster_summarize(m->census, t, fs_layouts_empty(m->fs));
+    summary.full = cluster_summarize(m->census, t, fs_layouts_unused(m->fs)).full;
+    return summary;
+}
+
 void status_answer(struct metaserver *m, struct rpc_request *take_request)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
-    struct cluster_summary summary = cluster_summarize(m->census, t, fs_layouts_unused(m->fs));
+    struct cluster_summary summary = summarize(m, t);
     struct bytes notes = {0}, mirror[2] = {{0}};
     bool tells_paths = may_see_paths(m, take_request->remote);
     struct checkpoint_figures checkpoint;

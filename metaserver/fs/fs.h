@@ -411,6 +411,9 @@ struct layout_set fs_layouts_wanted(const struct fs *fs);
 /* The wanted tables that can be removed: no file, directory, deleted chunk or running job uses
  * them. Never the cluster's default, and none while deletes are held. */
 struct layout_set fs_layouts_unused(const struct fs *fs);
+/* The same, and the tables of one replica that only directories use. These stay, but no data
+ * becomes unavailable with their shards. */
+struct layout_set fs_layouts_empty(const struct fs *fs);
 
 /* ---- the stream of a checkpoint: (index, term), rows, the driver's config ---- */
 

@@ -73,6 +73,7 @@ struct fs_state {
     struct trash_state trash;
     struct history_state history;
     uint64_t counted_below; /* the usage of owners has the inodes with lower numbers (owners.h) */
+    uint64_t one_replica_dirs[CLASS_COUNT]; /* of those inodes, by class */
     uint32_t owner_limit_count;
     struct audit_state audit;
     struct layout_set layouts_used; /* stored as the LAYOUTS rows */
@@ -302,8 +303,7 @@ int number_use(struct op *o, uint64_t number, uint64_t parent);
 /* The same, but puts may overtake each other. -ERR_STALE_HANDLE: the number is not to be had. */
 int number_use_for_put(struct op *o, uint64_t number, uint64_t parent);
 struct session_window;
-/* True if a file with this number of the session's block may still be made. Once false, it stays
- * so. */
+/* True if a file with this number of the session's block may still be made. False is final. */
 bool number_may_come(const struct session_window *w, uint64_t number);
 /* False if a write-behind batch names an inode that is not private to its session. The leader
  * recalls no leases for a batch, so other mounts would keep stale caches. */

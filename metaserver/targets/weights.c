@@ -96,7 +96,7 @@ static uint64_t count_lost_repeats(const struct metaserver *m)
 
 void weights_report(struct metaserver *m, struct msg_status_r *r)
 {
-    struct layout_set unused = fs_layouts_unused(m->fs);
+    struct layout_set unused = fs_layouts_empty(m->fs);
     TABLE_EACH(layout)
         if (fs_shard_table(m->fs)->shards[layout] && !layout_set_has(unused, layout))
             add_table(m, layout, r);

@@ -137,6 +137,8 @@ int check_counters(struct walk *w)
             return WRONG(w, "counters: %llu/%llu with %u replicas",
                          (unsigned long long)a->by_layout[table_index(layout)].count,
                          (unsigned long long)w->by_layout[layout], layout);
+    if (memcmp(a->one_replica_dirs, w->one_replica_dirs, sizeof w->one_replica_dirs) != 0)
+        return WRONG(w, "counters: directories with one replica");
     return 0;
 }
 

@@ -54,6 +54,7 @@ struct walk {
     int64_t client_sessions;   /* of hosts with a key of their own; those that their rows count are
                                   taken off */
     uint64_t by_layout[LAYOUT_END]; /* files, directories and deleted chunks */
+    uint64_t one_replica_dirs[CLASS_COUNT];
     struct fs_cold_totals cold;
     uint64_t cold_listed;
 };

@@ -52,6 +52,8 @@ static void count_inode(struct walk *w, const struct inode *i)
     }
     if (inode_needs_table(i->mode))
         w->by_layout[i->layout]++;
+    if (S_ISDIR(i->mode) && layout_copies(i->layout) == 1 && inode_is_counted(&w->state, i->number))
+        w->one_replica_dirs[layout_class(i->layout)]++;
 }
 
 int check_inode(struct walk *w, struct slice key, struct slice value)

@@ -83,6 +83,21 @@ struct layout_set fs_layouts_unused(const struct fs *fs)
     return unused;
 }
 
+/* After an upgrade some directories are not counted yet. Their table then does not look empty. */
+struct layout_set fs_layouts_empty(const struct fs *fs)
+{
+    const struct fs_state *s = &fs->state;
+    struct layout_set empty = fs_layouts_unused(fs);
+    for (uint8_t i = 0; i < CLASS_COUNT && !fs_config(fs, CONFIG_hold_deletes); i++) {
+        uint8_t layout = layout_of(i, 1);
+        if (layout_set_has(s->layouts_used, layout) &&
+            s->by_layout[table_index(layout)].count == s->one_replica_dirs[i] &&
+            !is_wanted_by_a_job(fs, layout))
+            layout_set_add(&empty, layout);
+    }
+    return empty;
+}
+
 /* Removes an unused shard table, with any chunks that a cancelled job has copied into it. If it is
  * formed again, it starts with unused epochs, so that late messages fail. */
 int op_shards_unform(struct op *o, const struct msg_shards_unform *m)

@@ -313,6 +313,9 @@ static void put_history(struct bytes *out, const struct fs_state *s)
 static bool get_owners_and_audit(struct wire_in *in, struct fs_state *s)
 {
     struct audit_state *a = &s->audit;
+    for (unsigned i = 0; s->level >= LEVEL_OWNERS && i < CLASS_COUNT; i++)
+        if (!get_u64(in, &s->one_replica_dirs[i]))
+            return false;
     return s->level < LEVEL_OWNERS ||
            (get_u64(in, &s->counted_below) && get_u32(in, &s->owner_limit_count) &&
             get_u64(in, &a->first) && get_u64(in, &a->next) && get_u64(in, &a->bytes) &&
@@ -323,6 +326,8 @@ static void put_owners_and_audit(struct bytes *out, const struct fs_state *s)
 {
     if (s->level < LEVEL_OWNERS)
         return;
+    for (unsigned i = 0; i < CLASS_COUNT; i++)
+        put_u64(out, s->one_replica_dirs[i]);
     put_u64(out, s->counted_below);
     put_u32(out, s->owner_limit_count);
     put_u64(out, s->audit.first);

@@ -110,6 +110,8 @@ static void count_class(struct fs *fs, const struct inode *i, int by)
     struct export_change change = {.export_id = export_of(i->number)};
     change.by.inodes[layout_class(i->layout)] = (uint64_t)(int64_t)by;
     export_usage_add(fs, change);
+    if (S_ISDIR(i->mode) && layout_copies(i->layout) == 1)
+        fs->state.one_replica_dirs[layout_class(i->layout)] += (uint64_t)(int64_t)by;
 }
 
 /* Either may be NULL. */

@@ -144,11 +144,41 @@ static void cp_tells_of_a_changed_class(void)
     EXPECT(o.status == EXIT_GOOD && strstr(o.text, "could not keep ssd"));
 }
 
+static int try_maintenance(const struct machine *server)
+{
+    return run_on(site.admin, MINUTE, "cairn server maintenance %s --for 2m", server->host->name)
+        .status;
+}
+
+/* A table of one replica counts only while a file has it. */
+static void empty_directory_with_one_replica(void)
+{
+    struct machine *server = site.servers[SERVERS - 1];
+    insist(GOOD, "storage set cairn:/d --replicas 1");
+    (void)sample_put("d/f", MIB);
+    EXPECT(try_maintenance(server) != EXIT_GOOD);
+    server_leaves(server);
+    AWAIT(health_says("UNAVAILABLE"));
+    server_returns(server);
+    AWAIT(watch_is_whole());
+    insist(GOOD, "rm cairn:/d/f");
+    EXPECT(try_maintenance(server) != EXIT_GOOD); /* the trash has it */
+    insist(GOOD, "trash purge cairn:/ --yes");
+    world_sleep_us(10 * SECOND);
+    AWAIT(deletes_pending() == 0);
+    server_leaves(server);
+    world_sleep_us(10 * SECOND);
+    EXPECT(!health_says("UNAVAILABLE"));
+    server_returns(server);
+    AWAIT(watch_is_whole());
+    EXPECT(try_maintenance(server) == EXIT_GOOD);
+    insist(GOOD, "server maintenance %s --end", server->host->name);
+    expect_sound();
+}
+
 #define CLASS_DRILL(name) DRILL(name, SERVERS, 2, REPLICAS, .second_class = CLASS_SSD)
 const struct drill class_drills[] = {
-    CLASS_DRILL(restore_of_a_class_that_was_given_up),
-    CLASS_DRILL(repair_waits_for_its_class),
-    CLASS_DRILL(busy_file_changes_its_class),
-    CLASS_DRILL(cp_tells_of_a_changed_class),
-    {NULL, NULL, {0}},
+    CLASS_DRILL(restore_of_a_class_that_was_given_up), CLASS_DRILL(repair_waits_for_its_class),
+    CLASS_DRILL(busy_file_changes_its_class),          CLASS_DRILL(cp_tells_of_a_changed_class),
+    CLASS_DRILL(empty_directory_with_one_replica),     {NULL, NULL, {0}},
 };
