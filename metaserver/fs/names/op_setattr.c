@@ -113,8 +113,7 @@ int op_meta_setattr(struct op *o, const struct msg_meta_setattr *m)
         unflushed_state_of(o->view, i.number) == UNFLUSHED_LOST)
         status = -ERR_BUSY; /* the cut comes first */
     if (status == 0 && (m->valid & SETATTR_SIZE) && m->size > i.size)
-        status = quota_admit(o, i.counted_in, owners_of_inode(&i),
-                             (struct quota_amount){.bytes = m->size - i.size});
+        status = quota_admit_growth(o, &i, m->size - i.size);
     if (status == 0)
         status = admit_new_owners(o, &i, m);
     if (status || o->check_only)

@@ -149,6 +149,15 @@ static int check_request(struct op *o, const struct msg_meta_credit *m)
     return has_payer && fs_quota_of(o->view, m->inode) == m->quota ? 0 : -ERR_STALE_HANDLE;
 }
 
+static int judge_request(struct op *o, uint64_t inode, struct payer payer, struct quota_amount need,
+                         struct quota_amount *ret_left)
+{
+    struct inode i;
+    if (o->fs->state.level >= LEVEL_OWNERS && inode_get(o->view, inode, &i) == 0)
+        need.bytes += quota_uncharged_bytes(o, &i);
+    return quota_judge(o, payer, need, ret_left);
+}
+
 /* The session's old credit goes back also when it gets no new one. So two sessions that both lack
  * what the other holds do not wait for each other. */
 int op_meta_credit(struct op *o, const struct msg_meta_credit *m)
@@ -169,7 +178,7 @@ int op_meta_credit(struct op *o, const struct msg_meta_credit *m)
              has_too_many(o->view, credit.session))
         reply.error = ERR_BUSY;
     else if (m->wants)
-        reply.error = (uint32_t)-quota_judge(o, payer, need, &left);
+        reply.error = (uint32_t)-judge_request(o, m->inode, payer, need, &left);
     if (m->wants && reply.error == 0) {
         reply.bytes = need.bytes + smaller(EXTRA_BYTES, left.bytes / EXTRA_SHARE);
         reply.files = smaller(EXTRA_FILES, left.files / EXTRA_SHARE);

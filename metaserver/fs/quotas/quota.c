@@ -233,6 +233,19 @@ int quota_admit(struct op *o, uint64_t dir, struct owners owners, struct quota_a
     return payer.quota != 0 || fs_limits_owners(o->fs) ? quota_judge(o, payer, need, &left) : 0;
 }
 
+uint64_t quota_uncharged_bytes(struct op *o, const struct inode *i)
+{
+    bool is_orphan = S_ISREG(i->mode) && i->nlink == 0 && i->counted_in != 0;
+    return o->fs->state.level >= LEVEL_OWNERS && is_orphan && !sums_is_charged(o->view, i) ? i->size
+                                                                                           : 0;
+}
+
+int quota_admit_growth(struct op *o, const struct inode *i, uint64_t bytes)
+{
+    bytes += o->block == 0 ? quota_uncharged_bytes(o, i) : 0;
+    return quota_admit(o, i->counted_in, owners_of_inode(i), (struct quota_amount){.bytes = bytes});
+}
+
 int quota_admit_name(struct op *o, const struct inode *i, uint64_t dir)
 {
     if (i->nlink > 0)

@@ -68,6 +68,11 @@ int quota_judge(struct op *o, struct payer payer, struct quota_amount need,
 /* The last check of a change that adds `need` in `dir`; errors of quota_judge. One of many changes
  * was acknowledged already, so it is paid from credit instead. */
 int quota_admit(struct op *o, uint64_t dir, struct owners owners, struct quota_amount need);
+/* Q10: the size of an orphan that no session is charged for; else 0. A mount that has lost its
+ * session can ask for growth before it has listed its open files. This size must then fit, too. */
+uint64_t quota_uncharged_bytes(struct op *o, const struct inode *i);
+/* quota_admit for a file that grows by `bytes`. */
+int quota_admit_growth(struct op *o, const struct inode *i, uint64_t bytes);
 /* The same for a name of an inode that exists. Its first name must fit, and a further one must not
  * cross a border. */
 int quota_admit_name(struct op *o, const struct inode *i, uint64_t dir);

@@ -192,8 +192,7 @@ static int clone_check(struct op *o, const struct msg_meta_clone *m, struct inod
         export_of(c->source.number) != export_of(i->number) ||
         is_unflushed(o, c->source.number, snapshot) || has_foreign_code(o, i, c))
         return -ERR_NOT_SUPPORTED;
-    return quota_admit(o, i->counted_in, owners_of_inode(i),
-                       (struct quota_amount){.bytes = c->end - m->offset});
+    return quota_admit_growth(o, i, c->end - m->offset);
 }
 
 int op_meta_clone(struct op *o, const struct msg_meta_clone *m)

@@ -1,6 +1,7 @@
 /* Drills on the quotas of users and groups (Q4, Q12), and on the audit log. */
 #include "config.h"
 
+#include <inttypes.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -126,6 +127,38 @@ static void a_full_user_waits_only_once(void)
     EXPECT(world_now_us() - begun_us < 2 * SECOND);
     finish(&ann);
     EXPECT(mount_call(ann.client, more) == 0);
+}
+
+static void evict_while_asleep(void *arg)
+{
+    struct machine *client = arg;
+    struct daemon *d = &client->daemons[MOUNT];
+    world_sleep_us(world_below(SECOND));
+    d->pauses++;
+    daemon_settle(d);
+    insist(GOOD, "client evict %" PRIu64 " --yes", mount_on_eviction(client));
+    d->pauses--;
+    daemon_settle(d);
+}
+
+/* Q10: a call waits, because the orphan itself fills the quota. The charge ends with the session,
+ * and the mount repeats its request before it has listed its open files in the next one. */
+static void an_orphan_is_charged_in_a_new_session(void)
+{
+    insist(GOOD, "quota set cairn:/d --size %u", PIECE);
+    for (unsigned round = 0; round < 6; round++) {
+        struct writer_of_user w = create_as(0, ANN, "a");
+        EXPECT(append_piece(&w) == 0 && mount_call(w.client, CALL(fsync, .handle = w.handle)) == 0);
+        must_call(CALL(unlink, .inode = inode_of("d"), .name = "a"));
+        world_spawn(evict_while_asleep, w.client);
+        struct call *grow = round % 2 ? CALL(truncate, .handle = w.handle, .offset = PIECE + 1)
+                                      : CALL(write, .handle = w.handle, .offset = PIECE, .size = 1,
+                                             .data = (uint8_t[]){1});
+        EXPECT(mount_call(w.client, grow) != 0);
+        EXPECT(mount_call(w.client, grow) != 0); /* with any credit that the first has got */
+        world_sleep_us(5 * SECOND);
+        (void)mount_call(w.client, CALL(release, .handle = w.handle));
+    }
 }
 
 static void space_is_not_reserved_past_a_limit(void)
@@ -273,6 +306,7 @@ const struct drill owner_drills[] = {
     DRILL(owners_change_under_a_quota, 2, 1, 1, .clients = 2),
     DRILL(chgrp_counts_all_writes, 2, 1, 1, .clients = 2),
     DRILL(a_full_user_waits_only_once, 2, 1, 1),
+    DRILL(an_orphan_is_charged_in_a_new_session, 2, 1, 1),
     DRILL(space_is_not_reserved_past_a_limit, 2, 1, 1),
     DRILL(cold_files_count_their_parts, 3, 2, 2),
     DRILL(clones_count_their_parts, 3, 2, 2),

@@ -252,6 +252,20 @@ static void orphans_count_while_they_are_open(void)
     end();
 }
 
+/* Another session keeps the file, and nobody is charged for it. */
+static void an_uncharged_orphan_must_fit(void)
+{
+    begin();
+    uint64_t holder = fs_sessions_end(m.fs);
+    CU_ASSERT(APPLY(&m, session_open, .client = {{9}}) == 0 && resize(600) == 0);
+    m.holders = slice_of(&holder, sizeof holder);
+    CU_ASSERT(APPLY(&m, meta_unlink, ROOT, inner, S("file")) == 0 && used_bytes() == 0);
+    CU_ASSERT(resize(1001) == -ERR_QUOTA && resize(700) == 0);
+    CU_ASSERT_EQUAL(ask(0, 301).error, ERR_QUOTA);
+    CU_ASSERT_EQUAL(ask(0, 300).bytes, 300);
+    end();
+}
+
 /* Q11: a mount that holds such a file has a stake, so a pause of the directory must ask it. */
 static void a_file_is_below_each_ancestor(void)
 {
@@ -269,6 +283,7 @@ static void a_file_is_below_each_ancestor(void)
 CU_TestInfo quota_tests[] = {
     {"a_file_is_below_each_ancestor", a_file_is_below_each_ancestor},
     {"orphans_count_while_they_are_open", orphans_count_while_they_are_open},
+    {"an_uncharged_orphan_must_fit", an_uncharged_orphan_must_fit},
     {"sparse_files_do_not_wrap_the_sum", sparse_files_do_not_wrap_the_sum},
     {"restore_meets_quotas", restore_meets_quotas},
     {"limits_are_exact", limits_are_exact},
