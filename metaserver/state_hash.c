@@ -3,14 +3,17 @@
  * Each sends the others its hash at the newest multiple of FS_HASH_INTERVAL. The leader logs a hash
  * only if a majority of the voters has it, itself included. A member that differs ends when it
  * applies that entry (apply.c). A leader that a majority contradicts ends itself, and logs no hash.
- * With two voters no majority can decide, so the leader counts as right. */
+ * With two voters no majority can decide, so the leader counts as right.
+ *
+ * A metaserver also asks for a comparison before it writes a checkpoint (checkpoint.c). The leader
+ * then logs a *mark*, at which all keep their hash as at the start of an interval. */
 #include <stdlib.h>
 
 #include "common/base/log.h"
 #include "metaserver/daemon.h"
 #include "metaserver/sessions/changes.h"
 
-enum { REPEAT_MS = 1000, FRESH_MS = 3000 };
+enum { REPEAT_MS = 1000, FRESH_MS = 3000, ASK_AGAIN_MS = 2000 };
 
 static void send_report(struct metaserver *m)
 {
@@ -23,12 +26,26 @@ static void send_report(struct metaserver *m)
     raft_driver_broadcast(m->driver, MESSAGE_OF(meta_hash, &report));
 }
 
+static void ask_for_mark(struct metaserver *m)
+{
+    if (!m->wants_comparison) {
+        m->hash_asked_ms = 0;
+    } else if (m->hash_asked_ms == 0 || loop_now_ms() >= m->hash_asked_ms + ASK_AGAIN_MS) {
+        m->hash_asked_ms = loop_now_ms();
+        m->is_mark_wanted = true;
+        raft_driver_broadcast(m->driver, MESSAGE(meta_hash, .node = (uint32_t)m->options.id));
+    }
+}
+
 void hashes_on_report(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_meta_hash report;
     struct peer_hash *place = &m->hashes[0];
-    if (decode_meta_hash(take_request->body, &report) == 0 &&
-        report.node == take_request->remote->identity.node) {
+    bool is_valid = decode_meta_hash(take_request->body, &report) == 0 &&
+                    report.node == take_request->remote->identity.node;
+    if (is_valid && report.index == 0) {
+        m->is_mark_wanted = true;
+    } else if (is_valid) {
         for (unsigned i = 0; i < RAFT_MEMBERS_MAX && place->node != report.node; i++)
             if (m->hashes[i].node == report.node || m->hashes[i].heard_ms < place->heard_ms)
                 place = &m->hashes[i];
@@ -89,6 +106,10 @@ void hashes_tick(struct metaserver *m)
 {
     unsigned majority = raft_config_voters(raft_driver_config(m->driver)) / 2 + 1;
     send_report(m);
+    ask_for_mark(m);
+    if (m->is_mark_wanted && meta_is_ready(m))
+        changes_propose(m, MESSAGE(state_hash, .index = 0), NULL, NULL);
+    m->is_mark_wanted = false;
     if (!meta_is_ready(m))
         return;
     struct verdict v = judge(m, 0);

@@ -30,6 +30,7 @@ enum {
     LEVEL_INHERITS = 7,    /* the job that removes a cold rule applies the rule above it */
     LEVEL_FORGOTTEN = 7,   /* the names of forgotten targets are kept */
     LEVEL_RETIRES = 7,     /* a retired disk returns only if an operator wants that */
+    LEVEL_HASH_MARKS = 7,  /* the metaservers compare their states between two checkpoints */
 };
 
 /* The client level that turns on all that a cluster's level has brought. */

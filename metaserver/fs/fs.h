@@ -123,10 +123,11 @@ struct fs_result {
     struct slice body; /* encoded reply; valid until the next call with this fs */
     uint64_t session;  /* that gets the reply; 0 = no client request */
     uint64_t sequence;
-    bool repeated;      /* the stored answer of an earlier entry; nothing was done */
-    bool table_changed; /* the shard table has a new version */
-    bool has_lost_ends; /* there may be unflushed tails to cut (unflushed.h) */
-    bool diverged;      /* this replica's state hash differs: stop it (R28) */
+    bool repeated;         /* the stored answer of an earlier entry; nothing was done */
+    bool table_changed;    /* the shard table has a new version */
+    bool has_lost_ends;    /* there may be unflushed tails to cut (unflushed.h) */
+    bool diverged;         /* this replica's state hash differs: stop it (R28) */
+    uint64_t agreed_index; /* its state before this index was that of the majority; 0 = no news */
     /* A meta_many has made directories below FS_DEPTH_MAX. They were acknowledged, so they stay.
      * The leader recalls the session's private inodes, and then refuses the next mkdir. */
     bool is_too_deep;
@@ -186,7 +187,7 @@ int fs_check_request(struct fs *fs, struct fs_view *view, uint16_t code, struct 
 
 /* The newest (index, hash) for a state_hash command; false before the first interval is over. */
 bool fs_last_hash(const struct fs *fs, uint64_t *ret_index, uint64_t *ret_hash);
-/* The hash of one of the last FS_HASHES_KEPT intervals; false for any other index. */
+/* One of the last FS_HASHES_KEPT hashes; false for any other index. */
 bool fs_hash_at(const struct fs *fs, uint64_t index, uint64_t *ret_hash);
 
 /* ---- queries ---- */

@@ -142,6 +142,8 @@ static void after_apply(struct metaserver *m, uint64_t index, const struct fs_re
 {
     m->identity.level = fs_level(m->fs);
     m->identity.client_level = fs_client_level(m->fs);
+    if (result->agreed_index > m->hash_agreed)
+        m->hash_agreed = result->agreed_index;
     if (result->session_lost)
         m->allowlist_loss_ms = loop_now_ms();
     if (!m->is_leader)

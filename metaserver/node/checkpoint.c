@@ -19,6 +19,7 @@ enum {
     PART_SIZE = 256 << 10,
     WAITING_MAX = 16,
     CHECKPOINT_NICE = 10,
+    COMPARISON_MS = 5000, /* an urgent checkpoint waits so long; a comparison takes four ticks */
 };
 
 struct checkpointer {
@@ -42,6 +43,7 @@ struct checkpointer {
     char error[300];   /* of the last one; "" = it succeeded */
     uint32_t retry_ms; /* 0 = the last one succeeded */
     uint64_t begun_ms, next_ms;
+    uint64_t held_ms;    /* since when the next one waits for a comparison; 0 = it does not */
     uint64_t free_bytes; /* when the last one began */
     bool has_one;        /* a good one is on the disk */
     int64_t done_ms; /* on the clock of loop_now_ms; below 0 when the machine was booted since */
@@ -168,6 +170,7 @@ static void done(struct work *work)
     c->retry_ms = 0;
     c->is_forced = false;
     c->has_one = true;
+    m->lacks_checkpoint = false;
     c->done_ms = (int64_t)loop_now_ms();
     c->next_ms = loop_now_ms() + checkpoint_due_ms(m->options.checkpoint_every, c->took_ms);
     m->checkpoint = c->id;
@@ -290,12 +293,28 @@ static void note_lag(struct checkpointer *c, uint64_t last_index)
     c->current_index = index;
 }
 
+/* R28: a new checkpoint replaces the older of the two. The newer one is then the only way back
+ * from a wrong state, so it must be known to be right. That needs a quorum that agrees. Without
+ * one, only an urgent checkpoint is written. */
+static bool awaits_comparison(struct checkpointer *c, bool is_urgent)
+{
+    struct metaserver *m = c->m;
+    if (m->checkpoint.index == 0 || m->checkpoint.index < m->hash_agreed || c->is_forced ||
+        m->lacks_checkpoint || fs_level(m->fs) < LEVEL_HASH_MARKS ||
+        raft_config_voters(raft_driver_config(m->driver)) < 2)
+        return false;
+    if (c->held_ms == 0)
+        c->held_ms = loop_now_ms();
+    return !is_urgent || loop_now_ms() < c->held_ms + COMPARISON_MS;
+}
+
 void checkpointer_tick(struct metaserver *m)
 {
     struct checkpointer *c = m->checkpointer;
     struct raft_status status;
     uint8_t config[RAFT_CONFIG_BYTES_MAX];
     int config_size;
+    m->wants_comparison = false;
     if (c->is_running)
         return;
     raft_driver_status(m->driver, &status);
@@ -322,6 +341,11 @@ void checkpointer_tick(struct metaserver *m)
                        "this metaserver is syncing from another metaserver; try again later");
         return;
     }
+    m->wants_comparison =
+        awaits_comparison(c, is_full || c->waiting_count > 0 || !space_is_ample(m));
+    if (m->wants_comparison)
+        return;
+    c->held_ms = 0;
     c->begun_ms = loop_now_ms();
     c->free_bytes = space_left_for_database(m);
     c->why.text[0] = '\0';

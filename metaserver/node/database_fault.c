@@ -172,6 +172,6 @@ void meta_end_diverged(const struct metaserver *m, uint64_t index)
               "rebuilds it from the checkpoint and the log. If the metaserver exits again, move %s "
               "aside and restart it to resync from the others",
               (unsigned long long)index, m->options.data);
-    checkpointer_drop_newest(m); /* a checkpoint does not wait for the comparison of hashes */
+    checkpointer_drop_newest(m); /* only the older one has been compared */
     abort();
 }

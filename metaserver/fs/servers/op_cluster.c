@@ -47,12 +47,20 @@ int op_cluster_init(struct op *o, const struct msg_cluster_init *m)
 
 int op_state_hash(struct op *o, const struct msg_state_hash *m)
 {
-    const struct fs_state *s = &o->fs->state;
+    struct fs_state *s = &o->fs->state;
     if (o->check_only)
         return 0;
-    for (unsigned i = 0; i < FS_HASHES_KEPT; i++)
-        if (s->hashes[i].index == m->index && m->index != 0 && s->hashes[i].hash != m->hash)
+    /* A mark. At the start of an interval the hash has been kept already. */
+    if (m->index == 0 && s->level >= LEVEL_HASH_MARKS && o->index % FS_HASH_INTERVAL != 0)
+        s->hashes[s->hash_count++ % FS_HASHES_KEPT] = (struct fs_hash){o->index, s->hash};
+    for (unsigned i = 0; i < FS_HASHES_KEPT; i++) {
+        if (s->hashes[i].index != m->index || m->index == 0)
+            continue;
+        if (s->hashes[i].hash != m->hash)
             o->result->diverged = true;
+        else
+            o->result->agreed_index = m->index;
+    }
     return reply_done(o);
 }
 

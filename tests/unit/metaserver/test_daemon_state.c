@@ -21,7 +21,7 @@ static void make_many(unsigned count)
             char name[24];
             struct wire_caller caller = caller_of(&one, true);
             caller.lowest_unanswered = lowest;
-            (void)snprintf(name, sizeof name, "f%llu", (unsigned long long)one.sequence);
+            (void)snprintf(name, sizeof name, "f%u-%u", (unsigned)one.id, (unsigned)one.sequence);
             ENCODE(meta_mknod, &body, .caller = caller, .parent = ROOT_INODE,
                    .name = slice_str(name), .mode = 0100644);
             answers[i] = (struct answer){.is_done = false};
@@ -142,9 +142,10 @@ static void change_state(unsigned which)
     files_overwrite(daemons_host(which), DAEMON_DATA "/database/data.mdb", 0,
                     slice_of(file, files_read(own, "/tmp/database/data.mdb", 0, file, size)));
     free(file);
+    files_remove(own, "/tmp/database");
 }
 
-static void write_checkpoint_on(unsigned which)
+static void make_leader(unsigned which)
 {
     for (unsigned i = 0; i < 10 && daemons_leader() != which; i++) {
         struct bytes body = {0};
@@ -153,6 +154,11 @@ static void write_checkpoint_on(unsigned which)
         pause_ms(1000);
     }
     CU_ASSERT_EQUAL_FATAL(daemons_leader(), which);
+}
+
+static void write_checkpoint_on(unsigned which)
+{
+    make_leader(which);
     CU_ASSERT_EQUAL(ask(MSG_meta_checkpoint, &(struct bytes){0})->status, 0);
 }
 
@@ -165,20 +171,48 @@ static void odd_leader_ends_alone(void)
     make_many(100);
     unsigned odd = daemons_leader();
     write_checkpoint_on(odd);
+    make_many(FS_HASH_INTERVAL); /* so the next checkpoint needs no comparison of its own */
     daemons_kill(odd, SIGKILL);
     change_state(odd);
     daemons_start(odd);
     daemons_wait_all_up();
+    make_leader(odd);
+    pause_ms(2000); /* it logs the last agreed hash again */
     write_checkpoint_on(odd);
     make_many(FS_HASH_INTERVAL + 100);
     CU_ASSERT_EQUAL(daemons_end(odd, WITHIN_MS), PROCESS_SIGNALED + SIGABRT);
-    CU_ASSERT(daemons_has_said(odd, "meta.diverged"));
+    CU_ASSERT(daemons_has_said(odd, "meta.diverged") && daemons_has_said(odd, "checkpoint.bad"));
     make_many(100);
     daemons_start(odd);
     daemons_wait_all_up();
     make_many(2 * FS_HASH_INTERVAL);
     for (unsigned i = 0; i < METAS; i++)
         CU_ASSERT_EQUAL(daemons_end(i, 1000), PROCESS_RUNS);
+}
+
+/* The state becomes wrong long before the next multiple of FS_HASH_INTERVAL. One of the two
+ * checkpoints must stay right. */
+static void a_wrong_state_spares_one_checkpoint(void)
+{
+    session_begin(&one);
+    unsigned odd = daemons_leader();
+    write_checkpoint_on(odd);
+    daemons_kill(odd, SIGKILL);
+    change_state(odd);
+    daemons_start(odd);
+    daemons_wait_all_up();
+    for (unsigned i = 0; i < 2 && daemons_end(odd, 0) == PROCESS_RUNS; i++) {
+        make_leader(odd);
+        make_many(1);
+        (void)ask(MSG_meta_checkpoint, &(struct bytes){0});
+    }
+    make_many(FS_HASH_INTERVAL + 100);
+    CU_ASSERT_EQUAL(daemons_end(odd, WITHIN_MS), PROCESS_SIGNALED + SIGABRT);
+    CU_ASSERT(daemons_has_said(odd, "meta.diverged"));
+    daemons_start(odd);
+    make_many(FS_HASH_INTERVAL + 100);
+    CU_ASSERT_EQUAL_FATAL(daemons_end(odd, 5000), PROCESS_RUNS);
+    daemons_wait_all_up();
 }
 
 /* R29: in the log each of these would end all metaservers. */
@@ -197,7 +231,9 @@ static void later_levels_are_refused(void)
     CU_ASSERT_EQUAL(file_create(&user, "later", &inode), 0);
 }
 
-CU_TestInfo daemon_state_tests[] = {{"later levels are refused", later_levels_are_refused},
-                                    {"hashes_are_told_and_compared", hashes_are_told_and_compared},
-                                    {"odd_leader_ends_alone", odd_leader_ends_alone},
-                                    CU_TEST_INFO_NULL};
+CU_TestInfo daemon_state_tests[] = {
+    {"later levels are refused", later_levels_are_refused},
+    {"hashes_are_told_and_compared", hashes_are_told_and_compared},
+    {"odd_leader_ends_alone", odd_leader_ends_alone},
+    {"a_wrong_state_spares_one_checkpoint", a_wrong_state_spares_one_checkpoint},
+    CU_TEST_INFO_NULL};
