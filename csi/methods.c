@@ -31,7 +31,8 @@ static void reply_capabilities(struct call *c, const int *numbers, size_t count)
     Csi__Capabilities reply = CSI__CAPABILITIES__INIT;
     for (size_t i = 0; i < count; i++) {
         csi__number__init(&values[i]);
-        csi__capability__init(pointers[i] = &items[i]);
+        csi__capability__init(&items[i]);
+        pointers[i] = &items[i];
         values[i].value = numbers[i] < 0 ? -numbers[i] : numbers[i];
         *(numbers[i] < 0 ? &items[i].expansion : &items[i].service) = &values[i];
     }

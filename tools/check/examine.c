@@ -229,8 +229,12 @@ static int check_member(struct disks *d, struct chunk_check *check, struct map *
         *c = *known;
     else
         status = disks_persist(d, check_chunk, check);
-    if (bundles && !known && status == 0 && c->copy_count > 0 && bundles->count < KEPT_BUNDLES_MAX)
-        (void)map_put(bundles, c->id.inode, memcpy(xmalloc(sizeof *c), c, sizeof *c));
+    if (bundles && !known && status == 0 && c->copy_count > 0 &&
+        bundles->count < KEPT_BUNDLES_MAX) {
+        struct chunk_report *kept = xmalloc(sizeof *kept);
+        *kept = *c;
+        (void)map_put(bundles, c->id.inode, kept);
+    }
     c->packed = member.packed;
     c->length = member.length;
     c->part = member.part;

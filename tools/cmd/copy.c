@@ -86,7 +86,8 @@ static int take_options(const struct arguments *a, bool mirrors, struct run *run
 static int make_plan(struct copy_plan *p, bool mirrors)
 {
     const char *other = p->run.source_cluster;
-    p->from = other ? (struct ends){.cluster = other} : p->to;
+    const struct ends of_other = {.cluster = other};
+    p->from = other ? of_other : p->to;
     int code = other ? connect_copying(other, &p->from.client) : EXIT_GOOD;
     if (code != EXIT_GOOD)
         return code;

@@ -441,7 +441,7 @@ static int run(struct round *r)
         status = add_named_trees(r);
     if (status != 0)
         return status;
-    struct err_text later; /* a tree that fails must not hold back the settings */
+    struct err_text later = {""}; /* a tree that fails must not hold back the settings */
     status = run_trees(r);
     if (status == -ERR_INTERRUPTED || may_come_back(status))
         return status;

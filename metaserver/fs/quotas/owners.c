@@ -129,10 +129,11 @@ static void replace_share(struct fs *fs, const struct inode *old, const struct i
         count_class(fs, new, 1);
     }
     for (enum owner_kind kind = 0; kind < OWNER_KINDS; kind++) {
-        uint64_t from = inode_owner(old ? old : new, kind), to = inode_owner(new ? new : old, kind);
-        if (from != to)
-            owner_usage_add(fs, from, less);
-        owner_usage_add(fs, to, from != to ? more : sum_of(less, more));
+        bool stays = old && new &&inode_owner(old, kind) == inode_owner(new, kind);
+        if (old && !stays)
+            owner_usage_add(fs, inode_owner(old, kind), less);
+        if (new)
+            owner_usage_add(fs, inode_owner(new, kind), stays ? sum_of(less, more) : more);
     }
     if (old && old->nlink > 0)
         sums_stored(fs, old->counted_in, less.total.stored_bytes);

@@ -253,7 +253,8 @@ int quota_admit_name(struct op *o, const struct inode *i, uint64_t dir)
     bool is_charged = sums_is_charged(o->view, i); /* then its owners count it already */
     if (is_charged && quota_check_border(o->view, i->counted_in, dir) == 0)
         return 0;
-    return quota_admit(o, dir, is_charged ? (struct owners){0} : owners_of_inode(i),
+    const struct owners nobody = {0};
+    return quota_admit(o, dir, is_charged ? nobody : owners_of_inode(i),
                        (struct quota_amount){totals_bytes(totals_of_file(i)), 1});
 }
 
