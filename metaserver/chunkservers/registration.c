@@ -107,8 +107,9 @@ static void on_registered(struct metaserver *m, struct rpc_request *request, str
     h->flushed_index = h->clean_index = 0;
     h->silent_ms = 0;
     h->starting_ms = h->start_reached = 0;
-    /* A machine that lost power may lack what it had not flushed. */
-    h->kept_index = ask.memory_since == ask.incarnation ? ask.flushed_index : UINT64_MAX;
+    /* A machine that lost power may lack what it had not flushed. Any other may lack a write that
+     * nobody had acknowledged, and that its client repeats and commits from now on. */
+    h->kept_index = ask.memory_since == ask.incarnation ? ask.flushed_index : meta_applied(m);
     h->deleted_batch = 0;
     m->plan_at_ms = 0;
 }

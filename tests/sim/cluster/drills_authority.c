@@ -4,6 +4,7 @@
  * damaged, and the servers start in random order. Each synced byte must be there. Health must name
  * the damaged disks, and no others. Sets of servers are masks. */
 #include "config.h"
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,6 +12,7 @@
 #include "tests/sim/cluster/drill.h"
 #include "tests/sim/cluster/watch.h"
 #include "tests/world/files.h"
+#include "tests/world/net.h"
 
 enum { BUSY_FILES = 10, FIRST_FILES = 50, NEW_FILES = 10, FILES_MAX = 200, ROUNDS = 5 };
 enum { SURE_LOSSES = 8 }; /* a disk that has lost so many chunks must be named */
@@ -336,8 +338,55 @@ static void cold_starts(void)
     EXPECT(number_of(json_object_get(ask("status"), "replicas"), "lost_chunks") <= power_cuts);
 }
 
+/* ---- a write that only the head got ---- */
+
+enum { WRITERS = 24 };
+static unsigned writers_begun, writers_done;
+
+static void write_new_file(void *arg)
+{
+    char path[NAME_SIZE];
+    (void)arg;
+    (void)snprintf(path, sizeof path, "d/new%u", writers_begun++);
+    struct sample s = sample_create(path, 3000);
+    sample_check(&s);
+    writers_done++;
+}
+
+static void signal_chunkservers(unsigned first, int signal_number)
+{
+    for (unsigned i = first; i < site.server_count; i++)
+        process_signal(chunkserver(i)->process, signal_number);
+}
+
+/* The last server returns first, and adopts the chunk. The client repeats its write, and can commit
+ * the chunk before the leader hears that this server has lacked it. */
+static void a_repeated_write_blames_no_disk(void)
+{
+    make_leader(site.servers[0]);
+    server_leaves(site.servers[2]); /* a kill loses no write */
+    server_returns(site.servers[2]);
+    for (unsigned round = 0; round < ROUNDS; round++) {
+        AWAIT(watch_is_whole());
+        net_cut(site.servers[1]->host, site.servers[2]->host);
+        for (unsigned i = 0; i < WRITERS; i++)
+            world_spawn(write_new_file, NULL);
+        world_sleep_us(300 * MS);
+        signal_chunkservers(0, SIGSTOP);
+        world_sleep_us(5 * SECOND);
+        signal_chunkservers(2, SIGCONT);
+        world_sleep_us(world_between(4 * SECOND, 6 * SECOND));
+        net_repair(site.servers[1]->host, site.servers[2]->host);
+        signal_chunkservers(0, SIGCONT);
+        AWAIT(writers_done == writers_begun);
+        world_sleep_us(3 * SECOND);
+        EXPECT(named_servers() == 0);
+    }
+}
+
 const struct drill authority_drills[] = {
     {"cold_starts_with_two_replicas", cold_starts, {.servers = 4, .drives = 1, .replicas = 2}},
     {"cold_starts_with_three_replicas", cold_starts, {.servers = 5, .drives = 1, .replicas = 3}},
+    DRILL(a_repeated_write_blames_no_disk, 3, 1, 2),
     {NULL, NULL, {0}},
 };
