@@ -12,7 +12,7 @@
 struct named_chunk {
     struct chunk_id id;
     uint64_t file;
-    uint32_t length;
+    uint32_t length; /* that its copies need; UINT32_MAX if no copy can have all its bytes */
     uint16_t shard;
     uint8_t layout;
 };

@@ -109,7 +109,8 @@ static int add_slot(uint64_t inode, const struct rec_chunk_slot *slot, uint8_t s
                                .origin = slot->origin,
                                .saved_layout = saved_layout,
                                .bundle = packed_bundle(&packed),
-                               .bundle_base = packed.block * BLOCK_SIZE};
+                               .bundle_base = packed.block * BLOCK_SIZE,
+                               .bundle_length = packed.length};
     put_rec_dump_chunk(&rows->chunks, &r);
     rows->chunk_count++;
     return 1;
@@ -176,7 +177,8 @@ static int add_inode(struct slice key, struct slice value, struct fs_dump_rows *
                                .first_origin = i.first.origin,
                                .trash_setting = i.trash.setting,
                                .first_bundle = packed_bundle(&packed),
-                               .first_bundle_base = packed.block * BLOCK_SIZE};
+                               .first_bundle_base = packed.block * BLOCK_SIZE,
+                               .first_bundle_length = packed.length};
     put_rec_dump_inode(&rows->inodes, &r);
     rows->inode_count++;
     return 1;

@@ -414,6 +414,20 @@ static void restore_names_a_packed_write(void)
     EXPECT(after->attr.ctime_ns > before->attr.ctime_ns);
 }
 
+/* The member is shorter than the restored slot, although its bundle is long enough. */
+static void restore_lists_a_short_member(void)
+{
+    struct sample *f = make_files(FILES, SIZE);
+    const struct backup *b = make_backup();
+    for (unsigned i = 0; i < 2; i++) /* at most one is the last in its bundle */
+        resize(&f[i], SIZE - 200);
+    pack(f, FILES);
+    disaster_lose_metaservers(NULL);
+    restore_backup(b, false);
+    EXPECT(is_listed_as_damaged(f[0].path) && is_listed_as_damaged(f[1].path));
+    check_files(f, 2, FILES);
+}
+
 const struct drill bundle_drills[] = {
     DRILL(packed_files_change_alone, 3, 1, 2),
     DRILL(compaction_keeps_history, 3, 1, 2),
@@ -429,5 +443,6 @@ const struct drill bundle_drills[] = {
     DRILL(restore_follows_a_cold_bundle, 6, 1, 2),
     DRILL(restore_survives_what_the_code_does, 6, 1, 2),
     DRILL(restore_names_a_packed_write, 3, 1, 2),
+    DRILL(restore_lists_a_short_member, 3, 1, 2),
     {NULL, NULL, {0}},
 };
