@@ -51,7 +51,11 @@ bool estale_found_twice(struct estale *e, pid_t thread, uint32_t name, const str
     row->looked_up_by = thread;
     row->name = name;
     row->found = attr->inode;
-    return is_other_name && (S_ISDIR(attr->mode) || attr->nlink == 1) && estale_is_renaming(thread);
+    bool has_links = !S_ISDIR(attr->mode) && attr->nlink != 1;
+    if (!is_other_name || (has_links && row->twice == attr->inode) || !estale_is_renaming(thread))
+        return false;
+    row->twice = attr->inode;
+    return true;
 }
 
 void estale_note_owner(struct estale *e, uint32_t name, const struct wire_attr *attr)

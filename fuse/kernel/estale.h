@@ -27,6 +27,7 @@ struct estale {
         pid_t looked_up_by, refused_to, retried_by; /* thread ids; 0 = none */
         uint32_t name;                              /* estale_name of the last lookup, */
         uint64_t found;                             /* and its inode */
+        uint64_t twice;                             /* the last inode that was found twice */
         uint64_t refused;                           /* inode */
     } threads[ESTALE_THREADS];
     struct {
@@ -41,7 +42,8 @@ uint32_t estale_name(uint64_t parent, const char *name);
 bool estale_is_renaming(pid_t thread);
 
 /* Records a lookup. True if the thread is in a rename and has just found the same inode under
- * another name, although the inode has only one. */
+ * another name. For a file with several links it is true only once: both names may be right, and
+ * the kernel's second try must then succeed. */
 bool estale_found_twice(struct estale *e, pid_t thread, uint32_t name,
                         const struct wire_attr *attr);
 

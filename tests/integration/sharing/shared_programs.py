@@ -1,8 +1,9 @@
 """Programs of two hosts use the same repository and the same mailbox at once.
 
-usage: shared_programs.py MOUNT OTHER git|maildir
+usage: shared_programs.py MOUNT OTHER git|maildir|queue
 """
 import collections
+import contextlib
 import multiprocessing
 import os
 import subprocess
@@ -87,4 +88,28 @@ def use_maildir(mounts):
         sys.exit(f"# lost or torn: {wanted - mails}; twice or torn: {mails - wanted}")
 
 
-{"git": use_git, "maildir": use_maildir}[sys.argv[3]](sys.argv[1:3])
+def take_jobs(queue, start, taken):
+    for number in range(MAILS):
+        start.wait(60)
+        with contextlib.suppress(FileNotFoundError):
+            os.rename(f"{queue}/new/{number}", f"{queue}/taken/{number}")
+            taken.put(number)
+
+
+def use_queue(mounts):
+    """Both hosts take each job at once. It has a second link, as a mail has during its delivery."""
+    queue, shared = f"{mounts[0]}/queue", multiprocessing.Manager()
+    for directory in "", "/tmp", "/new", "/taken":
+        os.mkdir(queue + directory)
+    for number in range(MAILS):
+        open(f"{queue}/tmp/{number}", "w").close()
+        os.link(f"{queue}/tmp/{number}", f"{queue}/new/{number}")
+    start, taken = shared.Barrier(2), shared.Queue()
+    together(*((take_jobs, f"{mount}/queue", start, taken) for mount in mounts))
+    if taken.qsize() != MAILS:
+        sys.exit(f"# {MAILS} jobs were taken {taken.qsize()} times")
+    for mount in mounts * 2:  # a rename between two links of one file does nothing
+        os.rename(f"{mount}/queue/tmp/0", f"{mount}/queue/taken/0")
+
+
+{"git": use_git, "maildir": use_maildir, "queue": use_queue}[sys.argv[3]](sys.argv[1:3])

@@ -9,6 +9,6 @@ trap 'finish_code=$?; umount -l "$second" 2> /dev/null; (exit $finish_code); fin
 check "a second mount" "$cairn" mount "$D" "$second"
 export HOME=$work GIT_CONFIG_NOSYSTEM=1
 git config --global user.name tester && git config --global user.email tester@example.org
-for program in git maildir; do
+for program in git maildir queue; do
     check "nothing is lost or torn: $program" timeout 300 python3 "$here/shared_programs.py" "$M" "$second" "$program"
 done
