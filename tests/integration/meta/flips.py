@@ -10,6 +10,7 @@ import signal
 import struct
 import subprocess
 import sys
+import threading
 import time
 
 program, cairn, cluster = sys.argv[1:4]
@@ -149,7 +150,7 @@ def checkpoint():
 
 
 def rebuilds():
-    return sum(len(lines_of(node, ' meta.database ')) for node in nodes)
+    return len(crashes) + sum(len(lines_of(node, ' meta.database ')) for node in nodes)
 
 
 def force_rebuild(node):
@@ -164,8 +165,27 @@ def force_rebuild(node):
     checkpoint()
 
 
-last = 'the start'
+def has_ended(node):
+    try:
+        with open(f'{cluster}/{node}/pid') as pid:
+            tasks = glob.glob(f'/proc/{int(pid.read())}/task/*/stat')
+        return all(open(path).read().rpartition(') ')[2][0] == 'Z' for path in tasks)
+    except OSError:  # a thread has ended meanwhile
+        return False
+
+
+def supervise():
+    """As systemd does. LMDB may overwrite the heap and return, and the process then crashes elsewhere (database.md)."""
+    while True:
+        time.sleep(1)
+        for node in filter(has_ended, nodes):
+            crashes.append(last)
+            subprocess.run([cairn, 'dev', 'start', '--dir', cluster, node], stdout=subprocess.DEVNULL)
+
+
+last, crashes = 'the start', []
 nodes = [os.path.basename(path) for path in glob.glob(f'{cluster}/m[0-9]')]
+threading.Thread(target=supervise, daemon=True).start()
 client = subprocess.Popen([program, cluster], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, errors='replace')
 client.stdout.readline()
 model = {path: must(f'stat {path}') for path in (line.split()[1] for line in must('list') if line[0] == 'f')}
@@ -192,3 +212,5 @@ client.wait()
 print('# flips and rebuilds:', ', '.join(f'{kind} {both[0]}/{both[1]}' for kind, both in sorted(counts.items())))
 if sum(both[1] for both in counts.values()) < flips // 4:
     fail('few flips were noticed')
+if len(crashes) > 1 + flips // 100:
+    fail(f'too many crashes, after: {crashes}')

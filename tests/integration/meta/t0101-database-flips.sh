@@ -1,6 +1,6 @@
 #!/bin/bash
 # P4, P5, R31: bits flip, one at a time, in the pages that the running leader's database uses. No reply is wrong, no chunk is deleted,
-# and nobody starts a process. With one metaserver and with three. FLIPS= in all, SEED=.
+# and a process rarely needs its supervisor. With one metaserver and with three. FLIPS= in all, SEED=.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0101-database-flips
 flips=${FLIPS:-16} seed=${SEED:-$RANDOM}
