@@ -116,6 +116,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/host/host_zone.c %D%/host/host_zone.h \
     %D%/host/host_enter.c %D%/host/host_enter.h \
     %D%/host/host_mount.c \
+    %D%/host/join_key.c %D%/host/join_key.h \
     %D%/host/join_line.c %D%/host/join_line.h \
     %D%/host/launch.c %D%/host/launch.h \
     %D%/host/recover.c %D%/host/recover.h \

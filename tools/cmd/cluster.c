@@ -13,6 +13,7 @@
 #include "tools/cmd/commands.h"
 #include "tools/host/host_enter.h"
 #include "tools/host/host_place.h"
+#include "tools/host/join_key.h"
 #include "tools/host/join_line.h"
 
 #include "common/base/banned.h"
@@ -311,7 +312,7 @@ static int take_key(const struct host *h, const struct client_cluster *line, boo
 {
     char id[UUID_TEXT_SIZE], from[CLIENT_ADDRESS_SIZE] = "";
     struct err_text why = {""};
-    int code = is_known ? EXIT_GOOD : join_line_ask_key(line, key, from);
+    int code = is_known ? EXIT_GOOD : join_key_ask(line, key, from);
     if (code != EXIT_GOOD)
         return code;
     int status = put_list(h, line, is_known, &why);
@@ -359,7 +360,7 @@ static int take_client_key(const struct client_cluster *line, const struct uuid 
     } else if (status != -ERR_NO_ENTRY) {
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
     }
-    int code = is_ours ? EXIT_GOOD : join_line_ask_key(line, &key, from);
+    int code = is_ours ? EXIT_GOOD : join_key_ask(line, &key, from);
     if (code != EXIT_GOOD)
         return code;
     status = put_list(NULL, line, is_ours, &why);

@@ -1,14 +1,12 @@
 /* Join lines: printing and reading. */
 #include "tools/host/join_line.h"
 
-#include <openssl/crypto.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
 
 #include "tools/cli/command.h"
 #include "tools/cli/text.h"
-#include "tools/cluster/member.h"
 
 enum { LINE_LIFE_S = 24 * 3600 };
 
@@ -97,34 +95,4 @@ int join_line_read(const char *text, struct client_cluster *ret_cluster, struct 
             uuid_is_custom(ret_client) ? "client add, with the same name" : "token");
     *ret_cluster = cluster;
     return 0;
-}
-
-int join_line_ask_key(const struct client_cluster *line, struct key *ret_key,
-                      char ret_from[CLIENT_ADDRESS_SIZE])
-{
-    struct bytes answer = {0};
-    struct err_text why = {""};
-    struct msg_join_r r;
-    int status = -ERR_UNREACHABLE;
-    for (unsigned i = 0; status != 0 && i < line->count; i++) {
-        bytes_clear(&answer);
-        status = member_ask(&line->key, line->address[i], MESSAGE(join), MEMBER_ASK_MS, MSG_join_r,
-                            &answer, &why);
-        (void)snprintf(ret_from, CLIENT_ADDRESS_SIZE, "%s", line->address[i]);
-    }
-    if (status == 0)
-        status = decode_join_r(bytes_slice(&answer), &r);
-    if (status == 0) {
-        char text[KEY_TEXT_SIZE];
-        (void)snprintf(text, sizeof text, "%.*s", (int)r.key.size, (const char *)r.key.data);
-        status = key_parse(text, ret_key, &why);
-        OPENSSL_cleanse(text, sizeof text);
-    }
-    bytes_release(&answer);
-    return status == 0 ? EXIT_GOOD
-                       : complain_text(
-                             (enum exit_code)exit_of(status),
-                             "cannot join the cluster through %s: %s\n"
-                             "  check that a metaserver is running there and that its port is open",
-                             ret_from, why.text);
 }

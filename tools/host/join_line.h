@@ -19,9 +19,5 @@ void join_line_print_key(const struct client_cluster *cluster, const struct key 
  * servers would refuse it (S14). */
 int join_line_read(const char *text, struct client_cluster *ret_cluster, struct uuid *ret_client,
                    struct err_text *why);
-/* Exchanges the line's key for the real one. `ret_from` is the metaserver that was asked last.
- * Prints any error, and returns an exit code. */
-int join_line_ask_key(const struct client_cluster *line, struct key *ret_key,
-                      char ret_from[CLIENT_ADDRESS_SIZE]);
 
 #endif

@@ -16,6 +16,7 @@
 #include "tools/cluster/member.h"
 #include "tools/cluster/path.h"
 #include "tools/host/host.h"
+#include "tools/host/join_key.h"
 #include "tools/host/join_line.h"
 #include "tools/mirror/receive.h"
 #include "tools/mirror/roles.h"
@@ -114,7 +115,7 @@ static int read_line(struct following *f)
             EXIT_USAGE, "this is not a valid join line for a standby, or it has expired\n"
                         "  to get one, run at the source: sudo cairn client add NAME --mirror");
     struct client_cluster line = f->line;
-    return join_line_ask_key(&line, &f->line.key, from);
+    return join_key_ask(&line, &f->line.key, from);
 }
 
 static bool is_standby_key(struct following *f)
