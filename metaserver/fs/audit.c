@@ -109,9 +109,9 @@ static void append_change(struct op *o, const struct inode *i, struct rec_audit_
 void audit_name(struct op *o, enum audit_kind kind, uint32_t uid, const struct inode *i,
                 uint64_t dir, struct slice name, struct slice text)
 {
-    append_change(
-        o, i,
-        (struct rec_audit_event){.kind = kind, .uid = uid, .dir = dir, .name = name, .text = text});
+    append_change(o, i,
+                  (struct rec_audit_event){
+                      .kind = (uint8_t)kind, .uid = uid, .dir = dir, .name = name, .text = text});
 }
 
 void audit_rename(struct op *o, const struct msg_meta_rename *m, const struct inode *i,

@@ -54,7 +54,7 @@ static void expect_empty(struct machine *m, enum table table)
     struct slice key, value;
     int status = row_seek(m->view, key_of_table(table), 1, &key, &value);
     if (status != -ERR_NO_ENTRY)
-        printf("# the restore has left rows of %s\n", table_info(table)->name);
+        printf("# the restore has left rows of %s\n", table_info((uint8_t)table)->name);
     CU_ASSERT_EQUAL(status, -ERR_NO_ENTRY);
 }
 
