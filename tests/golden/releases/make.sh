@@ -9,6 +9,7 @@ export CAIRN_CLUSTER=$D CAIRN_DEV=$D
 version=$("$cairn" --version | grep -oE '[0-9]+\.[0-9]+\.[0-9]+' | head -1)
 
 cool() { timeout 60 "$cairn" storage set "$M/cold/$1" --cold 2+1 --after 0 --force --wait "${@:2}"; } # DIRECTORY OPTION...
+is_packed() { "$cairn" file locate "$1" -o json | grep -E '"bundle_offset": ?[0-9]'; }
 has_only_parts() { [ "$(find "$D"/c?/data/[0-9]*-* -name "$(printf %x "$(stat -c %i "$1")").*" | wc -l)" = 3 ]; }
 
 few_shards 16 --chunk 5
@@ -21,6 +22,11 @@ check "another number of replicas, by a job" "$cairn" replicas set -r --wait 3 "
 check "a client with an export" "$cairn" client add web --only /export
 check "one with a limit and a user" "$cairn" client add gateway --only /shared --space 1G --as 1000:1000
 check "one that watches names" "$cairn" client add page --watch --names
+check "one for volumes" "$cairn" client add k8s --only /k8s --volumes
+check "one for a standby" "$cairn" client add site-b --mirror
+check "an audit log" "$cairn" config set audit_size 16MiB
+check "limits for users and a group" sh -c "'$cairn' quota set --user default --size 1G && '$cairn' quota set --user 1501 --size 1M --mail ann@example.org &&
+    '$cairn' quota set --group 1502 --files 100"
 check "a policy" "$cairn" config set scrub_every 7d
 mkdir -p "$M/limited/scratch" "$M/removed"
 echo linked > "$M/limited/file"
@@ -44,6 +50,9 @@ for name in plain/{file,thawed,exempt/file} packed/file; do yes "$name is at res
 sync "$M"/cold/*/file "$M"/cold/plain/{thawed,exempt/file}
 check "a directory that does not cool" "$cairn" storage set "$M/cold/plain/exempt" --cold none
 check "a cold rule, and its parts" cool plain
+mkdir "$work/small" && for n in $(seq 30); do yes "$n is small" | head -c $((n * 700)) > "$work/small/$n"; done
+check "a bundle by cairn cp" eval '"$cairn" cp -r "$work/small" cairn:/bundled && is_packed "$M/bundled/7"'
+check "a cold bundle by the reconciler" eval 'cp -r "$work/small" "$M/cold/small" && sync "$M"/cold/small/* && cool small && is_packed "$M/cold/small/7"'
 for node in m1 m2 m3; do check "a checkpoint of $node" "$cairn" meta checkpoint --node $node; done
 # These are in the log only.
 check "another snapshot" "$cairn" snapshot create "$M/kept" second
@@ -58,6 +67,7 @@ check "a rule with a rate" cool ends --bwlimit 50M
 check "a copy by the reconciler" eval 'truncate -s 1100000 "$M/cold/ends/cut" && cool ends'
 check "a clone and a thaw of cold chunks" sh -c "cd '$M/cold/plain' && '$cairn' cp cairn:/cold/plain/file cairn:/cold/clone && echo more >> thawed && sync thawed"
 for name in plain packed; do check "the replicas of $name are gone" wait_for 60 has_only_parts "$M/cold/$name/file"; done
+check "a write to a packed file, and a removal" sh -c "cd '$M/bundled' && echo more >> 3 && rm 4 && sync 3 ."
 echo new > "$M/fast/new"
 check "a new mount" sh -c "'$cairn' umount '$M' && '$cairn' mount '$D' '$M'"
 check "takes an old directory" sh -c "cd '$M/three' && for n in \$(seq 50); do echo \$n > new\$n; done"

@@ -43,6 +43,12 @@ expect_classes_and_parts() {
     check "$release: so are its cold rules" eval 'grep "packed. --cold 2+1 .*--compress" "$work/settings" && grep "exempt. --cold none" "$work/settings"'
     for server in c1 c2 c3; do check "$release: its parts are decoded without $server" is_read_without $server; done
 }
+expect_users_and_audit() {
+    "$cairn" config script > "$work/settings"
+    check "$release: its limits for users are kept" grep -e "--user 1501 .*ann@example.org" "$work/settings"
+    check "$release: so is its audit log" eval '"$cairn" audit "$M/three" | grep renamed'
+    check "$release: and its keys for volumes and a standby" eval '"$cairn" client ls | grep "k8s.*volumes" && "$cairn" client ls | grep site-b'
+}
 
 for archive in "$top"/tests/golden/releases/*.tar.xz "$top"/tests/golden/0.4.0-raised-by-0.6.1.tar.xz; do
     release=$(basename "$archive" .tar.xz)
@@ -56,6 +62,7 @@ for archive in "$top"/tests/golden/releases/*.tar.xz "$top"/tests/golden/0.4.0-r
     check "$release: and the policy" sh -c "'$cairn' config show | grep 'scrub_every *7d'"
     check "$release: all copies get in sync" wait_for 60 all_copies
     [[ $release = 0.4.* ]] || expect_classes_and_parts
+    [[ $release = 0.[4-7].* ]] || expect_users_and_audit
     check "$release: a copy works" sh -c "'$cairn' cp -r '$lib' cairn:/lib && diff -r '$lib' '$M/lib' && rm -r '$M/lib'"
     check "$release: the upgrade is finished" wait_for 30 "$cairn" upgrade finish --yes
     check "$release: a tree is removed and restored" sh -c "rm -r '$M/tree' && '$cairn' trash restore '$M/tree'"
