@@ -1,8 +1,8 @@
-/* Compares the two bases of each tree (verify.h).
+/* Compares the *bases* of each tree: the last snapshot that both sites have (verify.h).
  *
  * Neither snapshot changes, so a difference is always real. But a round may replace both, and then
- * reads fail. So after an error the work stops, and goes on in the newest bases, at the same
- * inodes. An error counts only if it comes again in the same bases. */
+ * reads fail. So after an error the comparison resumes at the same inodes, in the newest bases. It
+ * reports an error only if that occurs again in the same bases. */
 #include "tools/mirror/verify.h"
 
 #include <stdio.h>
