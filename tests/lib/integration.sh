@@ -16,7 +16,7 @@ broken='check failed|meta\.diverged|other_history|ERROR: (Address|Undefined|Leak
 
 begin() {
     test_name=$1
-    work=$(mktemp -d "${CAIRN_TEST_DIR:-/var/tmp}/cairn-$test_name.XXXXXX")
+    work=$(mktemp -d "${CAIRN_TEST_DIR:-/var/tmp}/cairn-${test_name%% *}.XXXXXX")
     D=$work/cluster M=$work/mnt
     mkdir -p "$M"
     trap finish EXIT
@@ -32,18 +32,18 @@ not_ok() { echo "not ok $test_name: $1"; failed_steps=$((failed_steps + 1)); }
 # check NAME COMMAND...: the step succeeds when the command does.
 check() {
     local name=$1; shift
-    if "$@" > "$work/step.out" 2>&1; then ok "$name"; else
-        tail -15 "$work/step.out" | sed 's/^/# /'
+    if "$@" > "${step_output:-$work/step.out}" 2>&1; then ok "$name"; else
+        tail -15 "${step_output:-$work/step.out}" | sed 's/^/# /'
         not_ok "$name"
     fi
 }
 # refuse NAME CODE PATTERN COMMAND...: it must fail with this exit code and say PATTERN.
 refuse() {
     local name=$1 code=$2 pattern=$3 status; shift 3
-    timeout 30 "$@" > "$work/step.out" 2>&1
+    timeout 30 "$@" > "${step_output:-$work/step.out}" 2>&1
     status=$?
-    if [ "$status" -eq "$code" ] && grep -qE "$pattern" "$work/step.out"; then ok "$name"; else
-        echo "# exit $status, wanted $code; said:"; tail -5 "$work/step.out" | sed 's/^/# /'
+    if [ "$status" -eq "$code" ] && grep -qE "$pattern" "${step_output:-$work/step.out}"; then ok "$name"; else
+        echo "# exit $status, wanted $code; said:"; tail -5 "${step_output:-$work/step.out}" | sed 's/^/# /'
         not_ok "$name"
     fi
 }
