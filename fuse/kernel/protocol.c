@@ -30,15 +30,17 @@ static const void *arguments(const uint8_t *request, size_t size, uint32_t opcod
 bool protocol_patch_init(const uint8_t *request, size_t size, const struct iovec *reply, int count,
                          bool *ret_long_setxattr)
 {
-    struct fuse_init_in offered;
-    const void *in = arguments(request, size, FUSE_INIT, sizeof offered);
+    const size_t short_size = offsetof(struct fuse_init_in, flags2); /* before Linux 5.17 */
+    struct fuse_init_in offered = {0};
+    const void *in = arguments(request, size, FUSE_INIT, short_size);
     if (!in || count < 2 || reply[0].iov_len < sizeof(struct fuse_out_header) ||
         reply[1].iov_len < sizeof(struct fuse_init_out))
         return false;
     const struct fuse_out_header *header = reply[0].iov_base;
     if (header->error != 0)
         return true;
-    memcpy(&offered, in, sizeof offered);
+    bool is_long = arguments(request, size, FUSE_INIT, sizeof offered) != NULL;
+    memcpy(&offered, in, is_long ? sizeof offered : short_size);
     struct fuse_init_out *out = reply[1].iov_base;
     out->flags |= offered.flags & (FUSE_PARALLEL_DIROPS | FUSE_HANDLE_KILLPRIV_V2 | FUSE_INIT_EXT |
                                    FUSE_SETXATTR_EXT);

@@ -142,6 +142,11 @@ static void init_is_patched(void)
         protocol_patch_init((const uint8_t *)&request, sizeof request, iov, 2, &is_long));
     CU_ASSERT_EQUAL(out.flags, FUSE_ASYNC_READ | FUSE_PARALLEL_DIROPS | FUSE_INIT_EXT);
     CU_ASSERT_EQUAL(out.flags2, 1 << 4 | 1 << 12); /* DIRECT_IO_ALLOW_MMAP, HAS_SYNCFS */
+    out = (struct fuse_init_out){0};
+    request.in.flags = FUSE_PARALLEL_DIROPS; /* before Linux 5.17, INIT ends behind these */
+    CU_ASSERT_TRUE(protocol_patch_init((const uint8_t *)&request, sizeof request.header + 16, iov,
+                                       2, &is_long));
+    CU_ASSERT(out.flags == FUSE_PARALLEL_DIROPS && out.flags2 == 0);
     request.header.opcode = FUSE_SYNCFS;
     CU_ASSERT_FALSE(is_long);
     CU_ASSERT_EQUAL(protocol_translate((uint8_t *)&request, sizeof request, false), sizeof request);
