@@ -8,7 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/base/list.h"
-#include "common/base/locked_file.h"
+#include "common/base/memory.h"
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
@@ -190,7 +190,7 @@ static struct disk_target_config config_of(const struct daemon_config *c,
                                : share < REQUEST_BYTES_MIN ? REQUEST_BYTES_MIN
                                                            : share;
     config.open_chunks_max = open_chunks_of(c->target_count);
-    config.index_memory_max = physical_memory_bytes() / INDEX_MEMORY_SHARE / c->target_count;
+    config.index_memory_max = memory_limit_bytes() / INDEX_MEMORY_SHARE / c->target_count;
     return config;
 }
 

@@ -24,6 +24,7 @@ noinst_LIBRARIES += %D%/libbase.a
     %D%/locked_file.c %D%/locked_file.h \
     %D%/log.c %D%/log.h \
     %D%/map.c %D%/map.h \
+    %D%/memory.c %D%/memory.h \
     %D%/metrics.h \
     %D%/prng.c %D%/prng.h \
     %D%/retention.c %D%/retention.h \

@@ -1,11 +1,8 @@
 /* A file that is locked in memory (locked_file.h). */
 #include "common/base/locked_file.h"
 
-#include <fcntl.h>
-#include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "common/base/banned.h"
 
@@ -37,26 +34,4 @@ bool locked_file_extend(struct locked_file *l, int fd, size_t step)
         return false;
     l->size += size;
     return true;
-}
-
-/* Inside a container, the root of the cgroup tree has the container's limit. 0 = there is none. */
-static uint64_t container_limit_bytes(void)
-{
-    char text[32] = "";
-    int fd = open("/sys/fs/cgroup/memory.max", O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return 0;
-    ssize_t size = read(fd, text, sizeof text - 1);
-    (void)close(fd);
-    return size > 0 ? strtoull(text, NULL, 10) : 0;
-}
-
-uint64_t physical_memory_bytes(void)
-{
-    long pages = sysconf(_SC_PHYS_PAGES);
-    if (pages <= 0)
-        return 0;
-    uint64_t bytes = (uint64_t)pages * (uint64_t)sysconf(_SC_PAGESIZE);
-    uint64_t limit = container_limit_bytes();
-    return limit != 0 && limit < bytes ? limit : bytes;
 }

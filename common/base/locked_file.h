@@ -23,7 +23,4 @@ bool locked_file_extend(struct locked_file *l, int fd, size_t step);
 /* Unlocks all. It may be extended again. */
 void locked_file_release(struct locked_file *l);
 
-/* The machine's RAM in bytes, or a container's limit; 0 = not known. Any thread. */
-uint64_t physical_memory_bytes(void);
-
 #endif

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "common/base/locked_file.h"
+#include "common/base/memory.h"
 #include "metaserver/backup/backup.h"
 #include "metaserver/node/start.h"
 
@@ -46,7 +46,7 @@ static int change_state(struct history *h, const struct raft_config *metaservers
         status = fs_view_renew(m->view);
     if (status != 0)
         return not_written(m, status, why);
-    status = fs_check(m->fs, m->view, physical_memory_bytes(), &wrong);
+    status = fs_check(m->fs, m->view, memory_limit_bytes(), &wrong);
     return status == 0 ? 0
                        : err_set((enum err) - status, why,
                                  "the metadata is inconsistent (%.150s); restore an older backup",

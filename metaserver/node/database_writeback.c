@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "common/base/locked_file.h"
+#include "common/base/memory.h"
 #include "common/base/log.h"
 #include "common/base/write_out.h"
 #include "common/base/xalloc.h"
@@ -82,7 +83,7 @@ struct writeback *writeback_create(const struct metaserver *m)
 {
     struct writeback *w = xcalloc(1, sizeof *w);
     w->m = m;
-    uint64_t share = physical_memory_bytes() / 8;
+    uint64_t share = memory_limit_bytes() / 8;
     w->locked.size_max = share < LOCKED_MAX ? (size_t)share : LOCKED_MAX;
     w->locks = share > 0;
     w->pool = work_pool_create(m->loop, 1, 1);

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
-#include "common/base/locked_file.h"
+#include "common/base/memory.h"
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "common/net/work.h"
@@ -46,8 +46,7 @@ static bool on_question(void *arg)
 static void run(struct work *work)
 {
     struct fsck *f = CONTAINER_OF(work, struct fsck, work);
-    struct fs_check_options options = {.inodes_at_once =
-                                           fs_check_inodes_for(physical_memory_bytes()),
+    struct fs_check_options options = {.inodes_at_once = fs_check_inodes_for(memory_limit_bytes()),
                                        .findings_max = f->findings_max,
                                        .finding = on_finding,
                                        .go_on = on_question,

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "config.h"
-#include "common/base/locked_file.h"
+#include "common/base/memory.h"
 #include "tools/cli/json.h"
 #include "tools/cli/text.h"
 
@@ -165,8 +165,7 @@ static void print_counts(const struct fs_check_counts *c, bool json)
 
 int inspect_check(struct fs_view *view, bool json, unsigned *ret_findings)
 {
-    struct fs_check_options options = {.inodes_at_once =
-                                           fs_check_inodes_for(physical_memory_bytes()),
+    struct fs_check_options options = {.inodes_at_once = fs_check_inodes_for(memory_limit_bytes()),
                                        .finding = print_finding,
                                        .arg = &json};
     struct fs_check_counts counts;
