@@ -433,6 +433,12 @@ void client_on_inval(struct client *c, client_inval_fn *inval, void *arg)
     c->inval_arg = arg;
 }
 
+void client_on_barrier(struct client *c, client_barrier_fn *barrier, void *arg)
+{
+    c->barrier = barrier;
+    c->barrier_arg = arg;
+}
+
 void client_on_discard(struct client *c, client_discard_fn *discard, void *arg)
 {
     c->discard = discard;

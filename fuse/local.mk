@@ -3,6 +3,7 @@ noinst_LIBRARIES += %D%/libfuseroom.a
 %C%_libfuseroom_a_SOURCES = \
     %D%/mount.c %D%/mount.h \
     %D%/succession.c %D%/succession.h \
+    %D%/kernel/barrier.c %D%/kernel/barrier.h \
     %D%/kernel/estale.c %D%/kernel/estale.h \
     %D%/kernel/invalidate.c %D%/kernel/invalidate.h \
     %D%/kernel/moved.c %D%/kernel/moved.h \
@@ -30,14 +31,15 @@ noinst_LIBRARIES += %D%/libfuseroom.a
     %D%/ops/size_watch.c %D%/ops/size_watch.h \
     %D%/ops/state.h \
     %D%/ops/trace.c %D%/ops/trace.h \
+    %D%/ops/write_backs.c %D%/ops/write_backs.h \
     %D%/process/anchor.c %D%/process/anchor.h \
-    %D%/process/bdi.c %D%/process/bdi.h \
     %D%/process/estate.c %D%/process/estate.h \
     %D%/process/options.c %D%/process/options.h \
     %D%/process/remount.c %D%/process/remount.h \
     %D%/process/replace.c %D%/process/replace.h \
     %D%/process/supervisor.c %D%/process/supervisor.h \
     %D%/process/title.c %D%/process/title.h \
+    %D%/process/tuning.c %D%/process/tuning.h \
     %D%/process/unmount.c %D%/process/unmount.h
 %C%_libfuseroom_a_CFLAGS = $(AM_CFLAGS) $(FUSE_CFLAGS)
 

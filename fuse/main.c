@@ -14,12 +14,12 @@
 #include "common/base/descriptors.h"
 #include "common/base/log.h"
 #include "common/net/service.h"
-#include "fuse/process/bdi.h"
 #include "fuse/mount.h"
 #include "fuse/process/options.h"
 #include "fuse/process/remount.h"
 #include "fuse/process/replace.h"
 #include "fuse/process/title.h"
+#include "fuse/process/tuning.h"
 #include "fuse/process/unmount.h"
 #include "fuse/process/supervisor.h"
 #include "fuse/succession.h"
@@ -291,7 +291,7 @@ static void on_mounted(void *arg)
                  p->estate.served >= 0 ? "handover" : "crash");
         return;
     }
-    int status = geteuid() == 0 ? bdi_set_read_ahead(p->mount->device, READ_AHEAD_KB) : 0;
+    int status = geteuid() == 0 ? tuning_set_read_ahead(p->mount->device, READ_AHEAD_KB) : 0;
     if (status != 0)
         log_warn("mount.readahead", "kernel default kept: %s", err_text(status));
     status = succession_anchor(p->mount, &p->estate);

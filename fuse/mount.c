@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/kernel.h"
 #include "common/base/xalloc.h"
 #include "fuse/ops/directory.h"
 #include "fuse/ops/lock_filter.h"
@@ -24,22 +25,20 @@
 #include "fuse/ops/size_watch.h"
 #include "fuse/kernel/timing.h"
 #include "fuse/ops/trace.h"
+#include "fuse/ops/write_backs.h"
+#include "fuse/process/tuning.h"
 
 #include "common/base/banned.h"
 #include "client/api/page_cache.h"
 
-enum {
-    MOUNT_REQUESTS_PER_WAKE = 32, /* then the loop flushes what they asked for */
-    BACKGROUND_MAX = 128, /* reads ahead and asynchronous writes under way; the kernel's 12 would
-                             leave a chain of 1 MiB reads idle */
-};
+enum { MOUNT_REQUESTS_PER_WAKE = 32 }; /* then the loop flushes what they asked for */
 
 static void on_init(void *arg, struct fuse_conn_info *conn)
 {
     (void)arg;
     conn->max_write = MOUNT_WRITE_MAX;
-    conn->max_background = BACKGROUND_MAX;
-    conn->congestion_threshold = BACKGROUND_MAX * 3 / 4;
+    conn->max_background = TUNING_BACKGROUND;
+    conn->congestion_threshold = TUNING_BACKGROUND * 3 / 4;
     /* Splice costs 1.5 to 5 times what copying does; pages are dropped when we say so, and when the
      * size is another one than the kernel knows, but not whenever a time stamp moved. (With
      * EXPLICIT_INVAL_DATA they would stay when another mount has made the file longer, and the last
@@ -102,8 +101,7 @@ static ssize_t write_reply(int fd, struct iovec *iov, int count, void *arg)
 {
     struct mount *m = arg;
     if (!m->init_done) {
-        m->init_done =
-            protocol_patch_init(m->request, m->request_size, iov, count, &m->hears_kill_sgid);
+        m->init_done = protocol_patch_init(m->request, m->request_size, iov, count, &m->kernel);
         if (ledger_find(m->ledger, KEPT_INIT, 0, NULL))
             return 0; /* a predecessor has replied */
         if (m->init_done)
@@ -114,6 +112,7 @@ static ssize_t write_reply(int fd, struct iovec *iov, int count, void *arg)
         return 0;
     struct timed_call *t = timing_end(&m->calls, iov, count);
     if (t && !m->ended) { /* else the client may be gone */
+        barriers_on_reply(&m->barriers, &t->barrier, loop_now_ms());
         client_count_call(m->client, &t->call);
         if (m->trace)
             trace_add(m, t);
@@ -185,11 +184,16 @@ static void handle(struct mount *m, const uint8_t *request, size_t size)
     memcpy(&header, request, sizeof header);
     if ((pid_t)header.pid == m->watched)
         m->watched = 0;
-    timing_begin(&m->calls, request, size, m->trace != NULL);
+    if (write_backs_take_marker(m, request, size))
+        return;
+    const struct timed_call *t = timing_begin(&m->calls, request, size, m->trace != NULL);
+    if (t)
+        barriers_on_request(&m->barriers, &t->barrier, t->began_us / 1000);
     if (lock_filter_lets_pass(m->lock_filter, request, size))
         mount_process(m, m->block, request, size);
     if (m->init_done && !m->ready) {
         m->ready = true;
+        write_backs_start(m);
         if (m->on_ready)
             m->on_ready(m->arg);
     }
@@ -218,7 +222,7 @@ static bool handle_one(struct mount *m)
         return false;
     }
     memcpy(at, parts[0].iov_base, LEDGER_SCRATCH_BYTES);
-    handle(m, at, protocol_translate(at, (size_t)size, m->hears_kill_sgid));
+    handle(m, at, protocol_translate(at, (size_t)size, m->kernel.has_long_setxattr));
     memset(ledger_scratch(m->ledger), 0, sizeof(struct fuse_in_header));
     if (fuse_session_exited(m->session)) {
         mount_stop(m);
@@ -284,8 +288,10 @@ static void on_discard(void *arg, uint64_t inode)
 static void on_invalidated(void *arg, uint64_t inode, int status)
 {
     struct mount *m = arg;
-    if (status == 0 && !m->ended)
-        client_invalidated(m->client, inode);
+    if (status != 0 || m->ended)
+        return;
+    barriers_on_invalidation(&m->barriers, inode, false);
+    client_invalidated(m->client, inode);
 }
 
 static void on_inval(void *arg, uint64_t inode, const struct deleg_range *ranges, unsigned count)
@@ -295,6 +301,7 @@ static void on_inval(void *arg, uint64_t inode, const struct deleg_range *ranges
         client_invalidated(m->client, inode);
         return;
     }
+    barriers_on_invalidation(&m->barriers, inode, true);
     invalidate_ranges(m->invalidations, inode, ranges, count,
                       (struct invalidate_wait){.done = on_invalidated, .arg = m});
 }
@@ -402,6 +409,9 @@ int mount_create(struct client *client, const struct mount_options *options,
     CHECK(flags >= 0 && fcntl(fd, F_SETFL, flags | O_NONBLOCK) == 0);
     client_on_discard(client, on_discard, m);
     client_on_inval(client, on_inval, m);
+    m->kernel.keeps_size_of_copy = !kernel_is_before(5, 16);
+    m->kernel.copies_write_backs = kernel_is_before(6, 16);
+    write_backs_init(m);
     loop_watch_init(&m->watch, m->loop, fd, on_readable, NULL, m);
     loop_watch_read(&m->watch, true);
     *ret_mount = m;
@@ -413,6 +423,7 @@ void mount_destroy(struct mount *m)
     m->ended = true;
     loop_watch_release(&m->watch);
     invalidations_destroy(m->invalidations);
+    write_backs_release(m);
     unmount_own(m); /* never waits for us */
     fuse_session_destroy(m->session);
     lock_filter_destroy(m->lock_filter);

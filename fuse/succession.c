@@ -122,7 +122,8 @@ static void look_for_rest(struct handover *h)
     enum { STILL_MS = 3000, BREAK_MS = 500 };
     struct mount *m = h->m;
     bool is_at_rest = client_come_to_rest(m->client) && lock_filter_is_at_rest(m->lock_filter);
-    bool is_invalidating = invalidations_are_pending(m->invalidations);
+    bool is_invalidating =
+        invalidations_are_pending(m->invalidations) || barriers_are_running(&m->barriers);
     if (is_at_rest && !is_invalidating && !h->is_reading) {
         hand_over(h);
         return;

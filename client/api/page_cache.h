@@ -21,6 +21,18 @@ void client_on_inval(struct client *c, client_inval_fn *inval, void *arg);
 /* Reports that the invalidation is complete. */
 void client_invalidated(struct client *c, uint64_t inode);
 
+/* For a kernel whose invalidations do not wait for all write-backs (fuse/kernel/barrier.h). Tells
+ * the mount to wait for those of the file. False: there can be none. Otherwise it calls
+ * client_passed_barrier, perhaps before it returns. A second call for the file replaces the first.
+ */
+typedef bool client_barrier_fn(void *arg, uint64_t inode);
+void client_on_barrier(struct client *c, client_barrier_fn *barrier, void *arg);
+void client_passed_barrier(struct client *c, uint64_t inode);
+/* During a barrier, runs the file's waiting calls under the old delegation, or only a truncate. */
+void client_run_held(struct client *c, uint64_t inode, bool only_truncate);
+/* Soon begins to return the file's delegation, as after a recall. */
+void client_return_deleg(struct client *c, uint64_t inode);
+
 /* Returns for how many ms the kernel may cache the reply that it gets now; 0 = not at all. This
  * covers the attributes of `inode` and its entry in `parent`. inode 0 = a negative entry; parent 0
  * = only the attributes. */

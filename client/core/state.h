@@ -261,6 +261,8 @@ struct client {
     void *discard_arg;
     client_inval_fn *inval;
     void *inval_arg;
+    client_barrier_fn *barrier; /* or NULL */
+    void *barrier_arg;
     client_over_fn *over;
     void *over_arg;
     client_news_fn *news;

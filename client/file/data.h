@@ -370,6 +370,8 @@ void gate_resume(struct file_data *fd);
 /* Runs the waiting calls that the mode `mode` (enum deleg_mode) allows, although the delegation is
  * being returned. */
 void gate_run(struct file_data *fd, uint8_t mode);
+/* The same for a waiting truncate alone. */
+void gate_run_truncate(struct file_data *fd);
 /* Fails the calls that wait for a delegation which was not granted. If the error is temporary,
  * calls with time left wait for the next request, at most until it ends. */
 void gate_fail(struct file_data *fd, int status);

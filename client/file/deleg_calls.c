@@ -51,6 +51,19 @@ bool delegs_may_run(const struct data_call *call)
            deleg_may_run(&t->deleg, &asked);
 }
 
+bool delegs_is_late(const struct data_call *call)
+{
+    const struct file_deleg *t =
+        call->is_writeback ? file_deleg_find(call->f->c, call->f->inode) : NULL;
+    struct deleg_call asked = deleg_call_of(call);
+    if (!t || !deleg_is_late(&t->deleg, &asked))
+        return false;
+    LIST_EACH_OF(const struct data_call, held, &file_data_get(call->f)->waiting, node)
+        if (deleg_call_of(held).kind == DELEG_WRITE)
+            return false;
+    return true;
+}
+
 bool delegs_overtakes(const struct data_call *call)
 {
     return !needs_none(call) && (call->kind == CALL_SIZE || call->is_writeback);

@@ -319,6 +319,8 @@ static void carry_out(struct file_deleg *t, enum deleg_duty duty)
         claim(t);
     else if (duty == DELEG_INVAL)
         page_cache_invalidate(t);
+    else if (duty == DELEG_BARRIER)
+        page_cache_barrier(t);
     else if (duty == DELEG_RUN && f && f->data)
         gate_run(f->data, t->deleg.mode);
     else if (duty == DELEG_WRITE_OUT)
@@ -418,6 +420,15 @@ void delegs_recalled(struct client *c, uint64_t inode)
         queue(t);
     ask_back(t);
     file_deleg_pump(t);
+}
+
+void client_return_deleg(struct client *c, uint64_t inode)
+{
+    struct file_deleg *t = file_deleg_find(c, inode);
+    if (!t || t->deleg.mode == DELEG_MODE_NONE)
+        return;
+    ask_back(t);
+    loop_timer_start_ms(&t->timer, 0);
 }
 
 void delegs_recall_all(struct client *c, bool was_silent)

@@ -34,6 +34,8 @@ void delegs_set_unclean(struct client *c, uint64_t inode, bool is_unclean);
 
 /* True if the call may run now. Otherwise it waits in the gate. */
 bool delegs_may_run(const struct data_call *call);
+/* True for a write-back that the last return of the delegation has missed. It must fail (L66). */
+bool delegs_is_late(const struct data_call *call);
 /* True if the call may pass those that wait before it. */
 bool delegs_overtakes(const struct data_call *call);
 /* Records that the call runs. */

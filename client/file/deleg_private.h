@@ -58,6 +58,8 @@ uint8_t delegs_mode_needed(const struct client_file *f);
 void page_cache_note_call(struct file_deleg *t, const struct data_call *call);
 /* Starts the invalidation of a return. It ends with client_invalidated. */
 void page_cache_invalidate(struct file_deleg *t);
+/* Starts the barrier of a return. It ends with client_passed_barrier, or at once. */
+void page_cache_barrier(struct file_deleg *t);
 /* Marks the waiting calls as older than the invalidation that has just ended. */
 void page_cache_note_invalidated(const struct file_data *fd);
 

@@ -227,6 +227,12 @@ void file_fail(struct client_file *f, int status)
         lose_closed(f);
 }
 
+void file_fail_write_back(struct client_file *f, int status)
+{
+    file_fail(f, status);
+    file_tell_dropped(f, status);
+}
+
 /* A mount keeps the error over a close, because fork, exec and dup cause closes whose result is
  * ignored. A tool has no such closes. */
 int file_take_error(struct client_handle *h, bool is_sync)

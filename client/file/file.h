@@ -70,6 +70,8 @@ void file_handle_free(struct client_handle *h);
 void file_tell_dropped(const struct client_file *f, int status);
 /* Like file_lost, for data that could not be written. */
 void file_fail(struct client_file *f, int status);
+/* The same for a write-back. The kernel calls its page clean, and soon forgets the error. */
+void file_fail_write_back(struct client_file *f, int status);
 /* The error that no sync of this handle has reported yet, or 0. `is_sync`: also what happened
  * before it was opened, and it counts as reported now. */
 int file_take_error(struct client_handle *h, bool is_sync);

@@ -363,11 +363,8 @@ static void run_call(struct data_call *call)
     if (call->has_waited)
         call->deadline_ms = deadline_after_wait(call);
     int status = call->kind == CALL_WRITE || call->kind == CALL_RESIZE ? pass_steps(call) : 0;
-    if (status < 0 && call->is_writeback && !delegs_was_lost(call->f->c, call->f->inode)) {
-        file_fail(call->f,
-                  status); /* the kernel calls the page clean, and soon forgets the error */
-        file_tell_dropped(call->f, status);
-    }
+    if (status < 0 && call->is_writeback && !delegs_was_lost(call->f->c, call->f->inode))
+        file_fail_write_back(call->f, status);
     if (status < 0)
         refuse(call, status);
     if (status != 0)
@@ -507,6 +504,18 @@ void gate_run(struct file_data *fd, uint8_t mode)
         }
     }
     file_drop(f);
+}
+
+void gate_run_truncate(struct file_data *fd)
+{
+    LIST_EACH_OF(struct data_call, call, &fd->waiting, node) {
+        if (!is_truncate(call) || is_held_up(fd, call))
+            continue;
+        struct client_file *f = file_hold(fd->f);
+        run_waiting(call);
+        file_drop(f);
+        return;
+    }
 }
 
 void gate_open(struct file_data *fd)

@@ -59,6 +59,35 @@ void client_invalidated(struct client *c, uint64_t inode)
     file_deleg_pump(t);
 }
 
+void page_cache_barrier(struct file_deleg *t)
+{
+    const struct client *c = t->c;
+    if (t->deleg.mode != DELEG_MODE_WRITE || !c->barrier || !c->barrier(c->barrier_arg, t->inode))
+        deleg_passed_barrier(&t->deleg, false);
+}
+
+void client_passed_barrier(struct client *c, uint64_t inode)
+{
+    struct file_deleg *t = file_deleg_find(c, inode);
+    if (!t)
+        return;
+    deleg_passed_barrier(&t->deleg, true);
+    file_deleg_pump(t);
+}
+
+void client_run_held(struct client *c, uint64_t inode, bool only_truncate)
+{
+    struct file_deleg *t = file_deleg_find(c, inode);
+    const struct client_file *f = file_find(c, inode);
+    if (!t || t->deleg.phase != DELEG_AT_BARRIER || !f || !f->data)
+        return;
+    if (only_truncate)
+        gate_run_truncate(f->data);
+    else
+        gate_run(f->data, t->deleg.mode);
+    delegs_resume(c, inode);
+}
+
 bool client_may_be_cached(const struct client *c, uint64_t inode, uint64_t from, uint64_t end)
 {
     const struct file_deleg *t = file_deleg_find(c, inode);
@@ -162,7 +191,7 @@ bool client_size_is_news(struct client *c, uint64_t inode, uint64_t *ret_size)
     if (size == 0)
         return false;
     uint64_t at = range_of_size_push(size, page_size()).from;
-    deleg_ran(&t->deleg, &(struct deleg_call){.kind = DELEG_READ, .offset = at, .end = at + 1},
+    deleg_ran(&t->deleg, &(struct deleg_call){.kind = DELEG_SIZE_PUSH, .offset = at, .end = at + 1},
               loop_now_ms());
     *ret_size = size;
     return true;

@@ -3,6 +3,7 @@
 
 #include "client/core/tail.h"
 #include "client/file/data.h"
+#include "client/file/deleg_driver.h"
 
 #include "client/core/clock.h"
 
@@ -32,6 +33,12 @@ static void submit_write(const struct client_handle *h, struct data_call *call,
     call->uid = h->uid;
     call->gid = h->gid;
     call->errors_told = h->errors_told;
+    if (delegs_is_late(call)) { /* L66 */
+        file_fail_write_back(call->f, -ERR_IO);
+        buf_unref(call->buf);
+        done(arg, -ERR_IO);
+        return;
+    }
     gate_submit(call);
 }
 

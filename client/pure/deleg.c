@@ -51,6 +51,16 @@ bool deleg_may_be_cached(const struct deleg *t, uint64_t from, uint64_t end)
     return t->phase == DELEG_INVALIDATING;
 }
 
+/* The kernel sends no read for a page while it holds a copy of it. So the page of a late write-back
+ * is not among the cached ones. Once an invalidation has begun, those are forgotten. */
+bool deleg_is_late(const struct deleg *t, const struct deleg_call *call)
+{
+    bool knows_pages =
+        t->phase == DELEG_STEADY || t->phase == DELEG_LINGERING || t->phase == DELEG_REQUESTING;
+    return call->kind == DELEG_WRITEBACK && t->may_lag && knows_pages &&
+           !deleg_may_be_cached(t, call->offset, call->end);
+}
+
 bool deleg_begin_clearing(struct deleg *t, struct deleg_range *range)
 {
     if (t->phase != DELEG_STEADY || t->is_clearing ||
@@ -70,17 +80,31 @@ void deleg_cleared(struct deleg *t)
 {
     if (t->is_clearing && !t->is_refilled)
         t->cached_count = 0;
+    t->may_lag = t->may_lag && t->cached_count != 0;
     t->is_clearing = false;
+}
+
+static void note_changeable(struct deleg *t, const struct deleg_call *call)
+{
+    /* A running barrier sees the write-backs itself. A later one shows that it has ended too soon.
+     */
+    if (call->kind != DELEG_WRITEBACK || t->phase == DELEG_WRITING)
+        t->barrier = DELEG_BARRIER_DUE;
+    /* A write has the inode's lock, so no thread blocks write-backs any more. */
+    if (call->kind == DELEG_WRITE)
+        t->may_lag = false;
 }
 
 void deleg_ran(struct deleg *t, const struct deleg_call *call, uint64_t now_ms)
 {
     const uint64_t page = DELEG_PAGE;
     t->served_ms = now_ms;
-    if (call->kind == DELEG_READ)
+    if (call->kind == DELEG_READ || call->kind == DELEG_SIZE_PUSH)
         note_cached(t, call->offset / page * page, (call->end + page - 1) / page * page);
     else if (call->kind == DELEG_WRITE) /* the kernel does not cache a partly written page */
         note_cached(t, (call->offset + page - 1) / page * page, call->end / page * page);
+    if (call->kind == DELEG_READ || call->kind == DELEG_WRITE || call->kind == DELEG_WRITEBACK)
+        note_changeable(t, call);
 }
 
 /* ---- events ---- */
@@ -114,6 +138,14 @@ void deleg_recalled(struct deleg *t)
 void deleg_invalidated(struct deleg *t)
 {
     t->has_ended = t->has_ended || t->phase == DELEG_INVALIDATING;
+}
+
+void deleg_passed_barrier(struct deleg *t, bool may_lag)
+{
+    if (t->barrier != DELEG_BARRIER_RUNNING)
+        return;
+    t->barrier = DELEG_BARRIER_NONE;
+    t->may_lag = may_lag;
 }
 
 void deleg_written(struct deleg *t)
@@ -151,9 +183,9 @@ static uint64_t pause_end(const struct deleg *t)
 
 static enum deleg_duty claim(struct deleg *t, uint8_t needs, uint64_t now_ms)
 {
-    CHECK(t->phase == DELEG_STEADY
-              ? t->mode == DELEG_MODE_NONE
-              : t->phase == DELEG_WRITING && t->has_ended && t->cached_count == 0);
+    CHECK(t->phase == DELEG_STEADY ? t->mode == DELEG_MODE_NONE
+                                   : t->phase == DELEG_WRITING && t->has_ended &&
+                                         t->cached_count == 0 && t->barrier == DELEG_BARRIER_NONE);
     t->mode = DELEG_MODE_NONE;
     t->mode_requested = needs;
     t->is_recalled = false;
@@ -174,13 +206,22 @@ static enum deleg_duty steady(struct deleg *t, uint8_t needs, uint64_t now_ms)
 }
 
 /* Invalidates again if calls since the last invalidation have left pages or attributes in the
- * kernel. Otherwise writes out. */
+ * kernel. Otherwise passes the barrier, and then writes out. */
 static enum deleg_duty inval_or_write(struct deleg *t, uint64_t now_ms)
 {
-    CHECK(t->phase == DELEG_PAUSING || t->phase == DELEG_INVALIDATING);
-    bool is_clean = t->cached_count == 0 && !t->is_told;
-    enter(t, is_clean ? DELEG_WRITING : DELEG_INVALIDATING, now_ms);
-    return is_clean ? DELEG_WRITE_OUT : DELEG_INVAL;
+    CHECK(t->phase >= DELEG_PAUSING && t->phase <= DELEG_AT_BARRIER);
+    if (t->cached_count != 0 || t->is_told) {
+        enter(t, DELEG_INVALIDATING, now_ms);
+        return DELEG_INVAL;
+    }
+    if (t->barrier == DELEG_BARRIER_NONE) {
+        enter(t, DELEG_WRITING, now_ms);
+        return DELEG_WRITE_OUT;
+    }
+    bool is_due = t->barrier == DELEG_BARRIER_DUE;
+    t->barrier = DELEG_BARRIER_RUNNING;
+    enter(t, DELEG_AT_BARRIER, now_ms);
+    return is_due ? DELEG_BARRIER : DELEG_NOTHING;
 }
 
 static enum deleg_duty invalidating(struct deleg *t, uint64_t now_ms)
@@ -211,10 +252,15 @@ enum deleg_duty deleg_next(struct deleg *t, uint8_t needs, uint64_t now_ms)
         return now_ms >= pause_end(t) ? inval_or_write(t, now_ms) : DELEG_NOTHING;
     case DELEG_INVALIDATING:
         return invalidating(t, now_ms);
+    case DELEG_AT_BARRIER:
+        if (t->cached_count == 0)
+            return inval_or_write(t, now_ms);
+        enter(t, DELEG_PAUSING, now_ms); /* the page of a size push may wait for a held read */
+        return DELEG_NOTHING;
     case DELEG_WRITING:
-        if (t->has_ended && t->cached_count == 0)
+        if (t->has_ended && t->cached_count == 0 && t->barrier == DELEG_BARRIER_NONE)
             return claim(t, needs, now_ms);
-        if (t->has_ended) /* a size push has touched a page */
+        if (t->has_ended) /* a size push has touched a page, or a write-back has come */
             enter(t, DELEG_PAUSING, now_ms);
         return DELEG_NOTHING;
     default:

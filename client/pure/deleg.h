@@ -8,7 +8,8 @@
  *   2. Calls wait briefly. Programs stop, each in a call whose pages the kernel has locked.
  *   3. The kernel invalidates the pages read or written since the last invalidation, except those
  *      locked pages. A later call may have locked a page that must go. Then all waiting calls run
- *      under the old delegation, and step 2 follows again (L4, L24).
+ *      under the old delegation, and step 2 follows again (L4, L24). At the end a barrier waits for
+ *      the write-backs that the kernel had begun before, and for which it has not waited (L66).
  *   4. The driver writes out the dirty data. No new data can arrive. */
 #ifndef CAIRN_CLIENT_PURE_DELEG_H
 #define CAIRN_CLIENT_PURE_DELEG_H
@@ -38,6 +39,7 @@ enum deleg_phase {
     DELEG_LINGERING,
     DELEG_PAUSING,
     DELEG_INVALIDATING,
+    DELEG_AT_BARRIER,
     DELEG_WRITING,
 };
 
@@ -45,14 +47,23 @@ enum deleg_duty {
     DELEG_NOTHING,
     DELEG_REQUEST,   /* request `mode_requested`; DELEG_MODE_NONE only returns the delegation */
     DELEG_INVAL,     /* invalidate deleg_ranges, then call deleg_invalidated */
+    DELEG_BARRIER,   /* wait for the kernel's write-backs, then call deleg_passed_barrier */
     DELEG_RUN,       /* run all waiting calls that the mode `mode` allows */
     DELEG_WRITE_OUT, /* write all dirty data, then call deleg_written */
+};
+
+enum deleg_barrier {
+    DELEG_BARRIER_NONE,
+    DELEG_BARRIER_DUE, /* a program may have changed a page since the last barrier began */
+    DELEG_BARRIER_RUNNING,
 };
 
 struct deleg {
     uint8_t mode, mode_requested; /* enum deleg_mode: the current and the requested one */
     uint8_t phase;
+    uint8_t barrier; /* enum deleg_barrier */
     bool is_recalled, has_ended;
+    bool may_lag;          /* a write-back may have missed the last barrier: deleg_is_late */
     bool is_told;          /* the kernel has cached the attributes; the driver sets it */
     uint64_t since_ms;     /* when the phase began */
     uint64_t asked_ms;     /* when the return began */
@@ -71,6 +82,7 @@ enum deleg_kind {
     DELEG_READ,        /* a read into the page cache; the kernel has locked the pages */
     DELEG_READ_DIRECT, /* a read that bypasses the page cache */
     DELEG_SIZE,        /* a size query, for a read or seek at the end */
+    DELEG_SIZE_PUSH,   /* locks a page, as a read does, but leaves no bytes in it */
     DELEG_WRITE,       /* the kernel has locked the last page if it is partial and uncached */
     DELEG_WRITEBACK,   /* a write of a dirty mapped page; an invalidation waits for it (L5) */
     DELEG_CHANGE,      /* truncate, fallocate, direct write, or an open for writing under READ */
@@ -86,6 +98,9 @@ struct deleg_call {
 bool deleg_may_run(const struct deleg *t, const struct deleg_call *call);
 /* True if the kernel may have cached a page of [from, end) under this delegation. */
 bool deleg_may_be_cached(const struct deleg *t, uint64_t from, uint64_t end);
+/* True if a write-back that arrives now has a page of an earlier delegation, so that it could
+ * overwrite another mount's data. Do not ask while a write waits: programs can change its pages. */
+bool deleg_is_late(const struct deleg *t, const struct deleg_call *call);
 /* Records that a direct write must invalidate `range`. After DELEG_DROPS of them with no page
  * cached in between, it widens the range to all cached pages and returns true: a *clearing*. The
  * caller then calls deleg_cleared when that invalidation has ended. Each clearing doubles the
@@ -109,6 +124,8 @@ void deleg_opened(struct deleg *t, uint8_t mode);
 /* Starts the return: another mount waits, or the client can no longer know whether one does. */
 void deleg_recalled(struct deleg *t);
 void deleg_invalidated(struct deleg *t);
+/* `may_lag`: the kernel is one that holds write-backs, and the file could be mapped for writing. */
+void deleg_passed_barrier(struct deleg *t, bool may_lag);
 void deleg_written(struct deleg *t);
 
 /* Returns the next duty, each one once. `needs` is the highest mode that a waiting call needs, or

@@ -15,6 +15,7 @@ noinst_LIBRARIES += %D%/libbase.a
     %D%/dir.c %D%/dir.h \
     %D%/err.c %D%/err.h %D%/err.tbl \
     %D%/escape.c %D%/escape.h \
+    %D%/kernel.c %D%/kernel.h \
     %D%/latency.c %D%/latency.h \
     %D%/layout.c %D%/layout.h \
     %D%/ledger.c %D%/ledger.h \

@@ -261,6 +261,14 @@ void invalidate_size_at_once(struct invalidations *n, uint64_t inode, uint64_t s
     send_unsent(n);
 }
 
+void invalidate_mark(struct invalidations *n, uint64_t inode, uint64_t marker)
+{
+    struct pending *p = add(n, NOTICE_MARK, inode);
+    p->notice.marker = marker;
+    p->notice.is_urgent = true;
+    send_unsent(n);
+}
+
 void invalidate_name(struct invalidations *n, uint64_t inode, uint64_t parent, const char *name,
                      pid_t thread, struct invalidate_wait wait)
 {

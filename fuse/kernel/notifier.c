@@ -201,6 +201,9 @@ static void tell_kernel(const struct notice *notice)
     case NOTICE_NAME:
         protocol_inval_entry(DEVICE_FD, notice->parent, notice->name);
         return;
+    case NOTICE_MARK:
+        protocol_mark(DEVICE_FD, notice->inode, notice->marker);
+        return;
     }
 }
 

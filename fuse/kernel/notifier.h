@@ -23,15 +23,17 @@ enum notice_kind {
     NOTICE_PAGES, /* attributes, and the pages of `offset` and `size`; offset -1: no page */
     NOTICE_SIZE,  /* the file has at least `offset` + `size` bytes */
     NOTICE_NAME,  /* `name` in `parent` */
+    NOTICE_MARK,  /* the kernel queues `marker` (barrier.h) */
 };
 
 struct notice {
-    uint64_t id, inode, parent;
+    uint64_t id, inode, parent, marker;
     off_t offset, size; /* bytes; size 0 = to the end */
     enum notice_kind kind;
     bool may_merge; /* all pages, and no request waits for it */
     /* A NOTICE_SIZE whose page may be locked until the mount has the id back. The kernel takes the
-     * size first, so the id returns as soon as the thread sleeps. It then returns twice. */
+     * size first, so the id returns as soon as the thread sleeps. It then returns twice.
+     * A NOTICE_MARK is urgent, too: it must not wait behind a notice that its barrier holds up. */
     bool is_urgent;
     char name[NAME_LENGTH_MAX + 1];
 };

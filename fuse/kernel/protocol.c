@@ -28,7 +28,7 @@ static const void *arguments(const uint8_t *request, size_t size, uint32_t opcod
 }
 
 bool protocol_patch_init(const uint8_t *request, size_t size, const struct iovec *reply, int count,
-                         bool *ret_long_setxattr)
+                         struct kernel_traits *traits)
 {
     const size_t short_size = offsetof(struct fuse_init_in, flags2); /* before Linux 5.17 */
     struct fuse_init_in offered = {0};
@@ -44,8 +44,10 @@ bool protocol_patch_init(const uint8_t *request, size_t size, const struct iovec
     struct fuse_init_out *out = reply[1].iov_base;
     out->flags |= offered.flags & (FUSE_PARALLEL_DIROPS | FUSE_HANDLE_KILLPRIV_V2 | FUSE_INIT_EXT |
                                    FUSE_SETXATTR_EXT);
-    *ret_long_setxattr = (out->flags & FUSE_SETXATTR_EXT) != 0;
     out->flags2 |= offered.flags2 & (DIRECT_IO_ALLOW_MMAP | HAS_SYNCFS);
+    traits->flags_set_id = (out->flags & FUSE_HANDLE_KILLPRIV_V2) != 0;
+    traits->has_long_setxattr = (out->flags & FUSE_SETXATTR_EXT) != 0;
+    traits->maps_direct_files = (out->flags2 & DIRECT_IO_ALLOW_MMAP) != 0;
     return true;
 }
 
@@ -129,6 +131,25 @@ void protocol_store_nothing(int fd, uint64_t inode, uint64_t offset, uint32_t si
     notify(fd, FUSE_NOTIFY_STORE, (struct iovec){&store, sizeof store}, (struct iovec){NULL, size});
 }
 
+/* Asks for none of the file's cached bytes. The kernel's answer is a request. */
+void protocol_mark(int fd, uint64_t inode, uint64_t marker)
+{
+    struct fuse_notify_retrieve_out retrieve = {.notify_unique = marker, .nodeid = inode};
+    notify(fd, FUSE_NOTIFY_RETRIEVE, (struct iovec){&retrieve, sizeof retrieve}, (struct iovec){0});
+}
+
+bool protocol_is_marker(const uint8_t *request, size_t size, uint64_t *ret_inode,
+                        uint64_t *ret_marker)
+{
+    struct fuse_in_header header;
+    if (!arguments(request, size, FUSE_NOTIFY_REPLY, 0))
+        return false;
+    memcpy(&header, request, sizeof header);
+    *ret_inode = header.nodeid;
+    *ret_marker = header.unique;
+    return true;
+}
+
 /* A field of the request's arguments; 0 when it is another request. */
 static uint32_t field(const uint8_t *request, size_t size, uint32_t opcode, size_t want,
                       size_t offset)
@@ -151,11 +172,15 @@ bool protocol_write_kills_setid(const uint8_t *request, size_t size)
     return (write_flags(request, size) & FUSE_WRITE_KILL_SUIDGID) != 0;
 }
 
+static uint32_t setattr_valid(const uint8_t *request, size_t size)
+{
+    return field(request, size, FUSE_SETATTR, sizeof(struct fuse_setattr_in),
+                 offsetof(struct fuse_setattr_in, valid));
+}
+
 bool protocol_setattr_kills_setid(const uint8_t *request, size_t size)
 {
-    return (field(request, size, FUSE_SETATTR, sizeof(struct fuse_setattr_in),
-                  offsetof(struct fuse_setattr_in, valid)) &
-            FATTR_KILL_SUIDGID) != 0;
+    return (setattr_valid(request, size) & FATTR_KILL_SUIDGID) != 0;
 }
 
 uint32_t protocol_open_flags(const uint8_t *request, size_t size)
@@ -169,6 +194,36 @@ uint32_t protocol_open_flags(const uint8_t *request, size_t size)
 bool protocol_is_write_back(const uint8_t *request, size_t size)
 {
     return (write_flags(request, size) & FUSE_WRITE_CACHE) != 0;
+}
+
+static enum barrier_kind barrier_kind_of(uint32_t opcode, const uint8_t *request, size_t size)
+{
+    switch (opcode) {
+    case FUSE_WRITE:
+        return protocol_is_write_back(request, size) ? BARRIER_WRITE_BACK : BARRIER_BACKGROUND;
+    case FUSE_READ:
+    case FUSE_RELEASE:
+    case FUSE_RELEASEDIR:
+        return BARRIER_BACKGROUND;
+    case FUSE_SETATTR:
+        return setattr_valid(request, size) & FATTR_SIZE ? BARRIER_TRUNCATE : BARRIER_OTHER;
+    case FUSE_FSYNC:
+        return BARRIER_FSYNC;
+    case FUSE_FLUSH:
+        return BARRIER_CLOSE;
+    default:
+        return BARRIER_OTHER;
+    }
+}
+
+struct barrier_request protocol_barrier_request(const uint8_t *request, size_t size)
+{
+    struct fuse_in_header header;
+    if (size < sizeof header)
+        return (struct barrier_request){.kind = BARRIER_OTHER};
+    memcpy(&header, request, sizeof header);
+    return (struct barrier_request){barrier_kind_of(header.opcode, request, size), header.nodeid,
+                                    header.unique};
 }
 
 uint32_t protocol_ioctl(const uint8_t *request, size_t size)

@@ -12,6 +12,8 @@
 #endif
 #include <fuse3/fuse_lowlevel.h>
 
+#include "fuse/kernel/barrier.h"
+
 enum {
     MOUNT_WRITE_MAX = 1 << 20,
     /* Requests are read so far behind the start of a block that the data of a WRITE, behind its 80
@@ -20,16 +22,26 @@ enum {
     MOUNT_BLOCK_SIZE = 4096 + MOUNT_WRITE_MAX + 4096,
 };
 
+/* How this kernel differs from others (docs/internals/kernels.md). */
+struct kernel_traits {
+    /* From INIT. */
+    bool flags_set_id;      /* it leaves set-id bits to the mount, and flags the request (5.11) */
+    bool has_long_setxattr; /* it says whether an ACL takes the set-gid bit away (5.13) */
+    bool maps_direct_files; /* and it writes dirty pages back before a direct call (6.6) */
+    /* From its version. */
+    bool keeps_size_of_copy; /* copy_file_range raises its size of the file (5.16) */
+    bool copies_write_backs; /* barrier.h (until 6.15) */
+};
+
 /* Adds flags to the reply to INIT that libfuse 3.14 never sets, if the kernel has offered them:
  *   - parallel lookups and readdirs in one directory (7 times the lookups per second at 5 ms of
  *     server latency);
  *   - set-id bits cleared by the mount, which saves a getxattr per write;
  *   - shared mappings of files that were opened with O_APPEND;
  *   - SYNCFS.
- * True if `reply` was the reply to INIT. `ret_long_setxattr`: SETXATTR will come in its longer form
- * (Linux 5.13). */
+ * True if `reply` was the reply to INIT. It then sets the traits that INIT shows. */
 bool protocol_patch_init(const uint8_t *request, size_t size, const struct iovec *reply, int count,
-                         bool *ret_long_setxattr);
+                         struct kernel_traits *traits);
 
 /* Changes requests that libfuse 3.14 does not know into those of the same form. TMPFILE becomes
  * CREATE with PROTOCOL_NO_NAME. SYNCFS becomes ACCESS, which the kernel never sends to a mount with
@@ -47,6 +59,11 @@ bool protocol_setattr_kills_setid(const uint8_t *request, size_t size);
 uint32_t protocol_open_flags(const uint8_t *request, size_t size);
 /* True for a WRITE of a page that is dirty through a mapping. */
 bool protocol_is_write_back(const uint8_t *request, size_t size);
+/* What a barrier needs to know of the request. */
+struct barrier_request protocol_barrier_request(const uint8_t *request, size_t size);
+/* True for the request that protocol_mark has caused. */
+bool protocol_is_marker(const uint8_t *request, size_t size, uint64_t *ret_inode,
+                        uint64_t *ret_marker);
 /* The command of an IOCTL; else 0. */
 uint32_t protocol_ioctl(const uint8_t *request, size_t size);
 /* The process in a SETLK or SETLKW, which libfuse does not pass on for flock; else 0. */
@@ -59,13 +76,15 @@ bool protocol_takes_lock(const uint8_t *request, size_t size, uint64_t *ret_owne
  * close fails only the requests that were read from it; the last close ends the connection. */
 int protocol_clone_device(int fd);
 
-/* For the notifier only: these three wait for locks of the kernel. `fd` is the device. */
+/* For the notifier only: these wait for locks of the kernel. `fd` is the device. */
 /* Drops the attributes, and the pages of that range. Offset -1: no page; size 0: to the end. */
 void protocol_inval_inode(int fd, uint64_t inode, off_t offset, off_t size);
 /* Drops the directory entry. */
 void protocol_inval_entry(int fd, uint64_t parent, const char *name);
 /* Makes the file at least `offset` + `size` bytes long for the kernel, and changes no page. */
 void protocol_store_nothing(int fd, uint64_t inode, uint64_t offset, uint32_t size);
+/* Has the kernel queue a request behind all others in the device. `inode` is a regular file. */
+void protocol_mark(int fd, uint64_t inode, uint64_t marker);
 
 /* Replies with an errno value to a request that was read from the device `fd`. */
 void protocol_refuse(int fd, const uint8_t *request, size_t size, int error);

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/base/xalloc.h"
+#include "fuse/kernel/protocol.h"
 
 #include "common/base/banned.h"
 
@@ -52,23 +53,26 @@ static struct slice name_in(const uint8_t *request, size_t size, uint32_t opcode
     return slice_of(request + at, strnlen((const char *)request + at, size - at));
 }
 
-void timing_begin(struct map *calls, const uint8_t *request, size_t size, bool keeps_name)
+const struct timed_call *timing_begin(struct map *calls, const uint8_t *request, size_t size,
+                                      bool keeps_name)
 {
     struct fuse_in_header header;
     if (size < sizeof header)
-        return;
+        return NULL;
     memcpy(&header, request, sizeof header);
     if (!is_call(header.opcode))
-        return;
+        return NULL;
     struct slice name = keeps_name ? name_in(request, size, header.opcode) : slice_str("");
     struct timed_call *t = xmalloc(sizeof *t + name.size + 1);
     *t = (struct timed_call){.call = {.inode = header.nodeid, .uid = header.uid},
+                             .barrier = protocol_barrier_request(request, size),
                              .began_us = loop_now_us(),
                              .opcode = header.opcode,
                              .pid = header.pid};
     memcpy(t->name, name.data, name.size);
     t->name[name.size] = '\0';
     free(map_put(calls, header.unique, t));
+    return t;
 }
 
 bool timing_is_running(const struct map *calls, const uint8_t *request, size_t size)

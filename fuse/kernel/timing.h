@@ -8,17 +8,21 @@
 
 #include "client/api/client.h"
 #include "common/base/map.h"
+#include "fuse/kernel/barrier.h"
 
 struct timed_call {
     struct client_call call;
+    struct barrier_request barrier;
     uint64_t began_us;
     uint32_t opcode, pid;
     char name[]; /* of the entry in the directory call.inode; "" if there is none, or it is not kept
                   */
 };
 
-/* `calls` has an entry for each request that awaits its reply. The kernel bounds their number. */
-void timing_begin(struct map *calls, const uint8_t *request, size_t size, bool keeps_name);
+/* `calls` has an entry for each request that awaits its reply. The kernel bounds their number.
+ * Returns the new entry; NULL if the request gets no reply. */
+const struct timed_call *timing_begin(struct map *calls, const uint8_t *request, size_t size,
+                                      bool keeps_name);
 /* True if the request awaits its reply. */
 bool timing_is_running(const struct map *calls, const uint8_t *request, size_t size);
 /* The call to which `message` is the reply, or NULL; the caller frees it. Any thread may pass a

@@ -13,6 +13,7 @@
 #include "common/base/banned.h"
 #include "client/api/page_cache.h"
 #include "fuse/ops/removers.h"
+#include "fuse/ops/write_backs.h"
 
 /* A reply being filled. */
 struct filling {
@@ -210,6 +211,12 @@ static void on_synced(void *arg, int status)
     request_end_status(r, status);
 }
 
+static void sync_mount(void *arg)
+{
+    struct request *r = arg;
+    client_sync_all(r->m->client, on_synced, r);
+}
+
 /* The leader replies only when a change is durable, but write-behind acknowledges it earlier. The
  * root stands for the whole mount, because most kernels pass on neither syncfs nor an unmount. */
 void ops_fsyncdir(fuse_req_t req, fuse_ino_t inode, int datasync, struct fuse_file_info *fi)
@@ -218,7 +225,7 @@ void ops_fsyncdir(fuse_req_t req, fuse_ino_t inode, int datasync, struct fuse_fi
     (void)datasync;
     r->directory = directory_of(req, fi);
     if (inode == ROOT_INODE)
-        client_sync_all(r->m->client, on_synced, r);
+        write_backs_await(r, 0, sync_mount);
     else
         client_write_out(r->m->client, false, on_synced, r);
 }

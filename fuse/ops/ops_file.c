@@ -19,6 +19,7 @@
 #include "fuse/process/remount.h"
 #include "fuse/ops/removers.h"
 #include "fuse/ops/size_watch.h"
+#include "fuse/ops/write_backs.h"
 
 #include "common/base/banned.h"
 
@@ -31,6 +32,7 @@ enum { TAKE_BLOCK_BYTES = 64 << 10 };
 void ops_close_file(struct mount *m, struct open_file *take_file)
 {
     size_watch_destroy(take_file->watch);
+    write_backs_on_release(m, take_file);
     client_release(take_file->handle);
     ledger_drop(m->ledger, KEPT_FILE, take_file->number);
     (void)map_remove(&m->handles, take_file->number);
@@ -59,6 +61,7 @@ struct open_file *ops_add_file(struct mount *m, uint64_t number, struct client_h
     client_handle_set_user(file->handle, file);
     if (file->is_direct && (client_handle_flags(file->handle) & OPEN_READ))
         file->watch = size_watch_create(m, client_handle_inode(file->handle));
+    write_backs_on_open(m, file);
     list_append(&m->files, &file->node);
     (void)map_put(&m->handles, number, file);
     return file;

@@ -17,6 +17,7 @@
 #include "fuse/kernel/invalidate.h"
 #include "fuse/kernel/protocol.h"
 #include "fuse/ops/trace.h"
+#include "fuse/ops/write_backs.h"
 #include "fuse/process/remount.h"
 
 #include "common/base/banned.h"
@@ -382,6 +383,27 @@ static void on_renamed(void *arg, int status, const struct wire_attr *attr)
     request_end_status(arg, status);
 }
 
+static void rename_now(void *arg)
+{
+    struct request *r = arg;
+    const char *name = r->old_text;
+    struct client_caller who = remover_of(r->req, r->old_parent, name);
+    who.removal.id &= ~(uint64_t)REMOVAL_OF_SCRATCH; /* the trash gets what it replaces */
+    who.flags |= saw_foreign(r->req, &who, r->parent, r->text, CALLER_SAW_FOREIGN_NEW);
+    if (r->rename_flags & RENAME_FLAG_EXCHANGE)
+        moved_forget(&r->m->names, moved_find(&r->m->names, r->parent, r->text));
+    r->m->renames++;
+    client_rename(r->m->client, &who, r->old_parent, slice_str(name), r->parent, slice_str(r->text),
+                  r->rename_flags, on_renamed, r);
+}
+
+/* The rename itself reports a missing name. */
+static void on_source_found(void *arg, int status, const struct wire_attr *attr)
+{
+    write_backs_await(arg, status == 0 ? attr->inode : ROOT_INODE, rename_now);
+}
+
+/* A rename syncs the file that it moves (D43). That must include what munmap has written back. */
 void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t new_parent,
                 const char *new_name, unsigned flags)
 {
@@ -389,15 +411,16 @@ void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t 
         fuse_reply_err(req, EINVAL);
         return;
     }
-    struct client_caller who = remover_of(req, parent, name);
-    who.removal.id &= ~(uint64_t)REMOVAL_OF_SCRATCH; /* the trash gets what it replaces */
-    who.flags |= saw_foreign(req, &who, new_parent, new_name, CALLER_SAW_FOREIGN_NEW);
     struct request *r = request_in(req, new_parent, new_name);
-    if (flags & RENAME_FLAG_EXCHANGE)
-        moved_forget(&r->m->names, moved_find(&r->m->names, new_parent, new_name));
-    r->m->renames++;
-    client_rename(r->m->client, &who, parent, slice_str(name), new_parent, slice_str(new_name),
-                  flags, on_renamed, r);
+    r->old_parent = parent;
+    r->old_text = xstrdup(name);
+    r->rename_flags = flags;
+    if (!barriers_may_be_unmapped(&r->m->barriers, 0)) {
+        rename_now(r);
+        return;
+    }
+    struct client_caller who = request_caller(req);
+    client_lookup(r->m->client, &who, parent, slice_str(name), on_source_found, r);
 }
 
 void ops_link(fuse_req_t req, fuse_ino_t inode, fuse_ino_t new_parent, const char *new_name)
@@ -436,6 +459,12 @@ static void on_written_for_umount(void *arg, int status)
     request_end_status(arg, -ERR_NOT_SUPPORTED);
 }
 
+static void sync_for_umount(void *arg)
+{
+    struct request *r = arg;
+    client_sync_all(r->m->client, on_written_for_umount, r);
+}
+
 /* The kernel does not wait for the mount at an unmount. But umount(8) first asks statfs for the
  * type. With a reply it would assume a generic FUSE mount, and skip umount.fuse.cairn (L29). */
 void ops_statfs(fuse_req_t req, fuse_ino_t inode)
@@ -443,7 +472,7 @@ void ops_statfs(fuse_req_t req, fuse_ino_t inode)
     const struct fuse_ctx *context = fuse_req_ctx(req);
     const struct client_caller who = {.uid = context->uid, .gid = context->gid};
     if (caller_is_named(context->pid, "umount"))
-        client_sync_all(request_mount(req)->client, on_written_for_umount, request_new(req));
+        write_backs_await(request_new(req), 0, sync_for_umount);
     else
         client_statfs(request_mount(req)->client, &who, inode, on_statfs, request_new(req));
 }

@@ -200,7 +200,7 @@ void ops_setxattr(fuse_req_t req, fuse_ino_t inode, const char *name, const char
                   size_t size, int flags)
 {
     struct client_caller who = setter(req, inode, name);
-    if (!request_mount(req)->hears_kill_sgid && strcmp(name, XATTR_ACL) == 0)
+    if (!request_mount(req)->kernel.has_long_setxattr && strcmp(name, XATTR_ACL) == 0)
         who.flags = 0;
     if (strcmp(name, TRASH_XATTR_WRITABLE) == 0)
         ops_mark_writable(req, inode);

@@ -63,6 +63,7 @@ fuse_req_t request_end(struct request *r)
     if (req)
         fuse_req_interrupt_func(req, NULL, NULL);
     free(r->text);
+    free(r->old_text);
     free(r);
     return req;
 }

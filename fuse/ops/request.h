@@ -35,8 +35,11 @@ struct request {
     struct loop_timer timer;
     uint64_t inode, parent, offset;
     size_t size, at;
-    uint32_t name;    /* estale_name */
-    char *text;       /* of that name; owned, or NULL */
+    uint32_t name;       /* estale_name */
+    char *text;          /* of that name; owned, or NULL */
+    uint64_t old_parent; /* of a rename, */
+    char *old_text;      /* and its old name; owned, or NULL */
+    unsigned rename_flags;
     bool has_dropped; /* moved.h */
     struct buf *block;
     struct open_file *file;

@@ -25,6 +25,9 @@ struct mount {
     const char *mount_point; /* borrowed */
     uint32_t device[2];      /* major and minor; unique while /dev/fuse is open */
     struct invalidations *invalidations;
+    struct kernel_traits kernel;
+    struct barriers barriers; /* write_backs.c */
+    struct loop_timer barrier_timer;
     struct loop_watch watch;
     struct buf *block;      /* requests are read into it; a WRITE takes it over */
     const uint8_t *request; /* the one being handled, and its size */
@@ -40,7 +43,6 @@ struct mount {
     unsigned sizes_under_way; /* to the kernel: request_tell_size */
     struct list held_reads;   /* held_reads.c */
     uint32_t *groups;         /* GROUPS_MAX slots: the groups of the last caller examined */
-    bool hears_kill_sgid;     /* the kernel says whether an ACL takes the set-gid bit away */
     struct map handles;       /* the kernel's number -> struct open_file or struct directory */
     struct map calls;         /* requests without a reply: timing.h */
     struct trace *trace;      /* NULL unless `cairn trace` runs */

@@ -240,6 +240,7 @@ static bool is_calm; /* nothing goes wrong any more */
 static void on_restart(void *arg, uint64_t mount)
 {
     (void)arg;
+    lives[mount]++; /* the leader's messages to the dead process may have caused events */
     leader_forget((int)mount);
     client_start((int)mount);
     kernel_start((int)mount);

@@ -1,6 +1,6 @@
 /* The world of sim-deleg: mounts that share one file, each with a kernel that has pages and locks
- * them as Linux does, a client with client/pure/deleg.h, and a leader with
- * metaserver/leases/deleg_table.h. Chunks are a plain array.
+ * them as Linux does, a client with client/pure/deleg.h and fuse/kernel/barrier.h, and a leader
+ * with metaserver/leases/deleg_table.h. Chunks are a plain array.
  *
  * The file is counted in units, two to a page. A unit has the number of the write that it comes
  * from. The first units are overwritten in place, behind them everybody appends. */
@@ -24,6 +24,10 @@ enum {
     UNITS = 4096, /* no appends beyond */
     OP_UNITS = 6, /* at most, of one operation */
     OPS = 1 << 16,
+    SLOTS = 3, /* for write-backs, in a kernel that copies them */
+    SHARED_INODE = 1,
+    OTHER_INODE = 2, /* of a file that only causes write-backs */
+    NO_THREAD = -1,
 };
 
 /* Zeroed, until the seed ends: what was on its way to a dead receiver needs no care. */
@@ -81,7 +85,8 @@ extern uint64_t sessions_ended;
 
 struct request {
     struct list node;
-    int mount, thread; /* -1: a page that is written back */
+    int mount, thread; /* NO_THREAD: a write-back, a truncate or a marker */
+    uint64_t inode, marker;
     struct deleg_call call;
     uint32_t from, count; /* units */
     uint32_t op;          /* of a write: what the units become */
@@ -94,6 +99,7 @@ struct request {
 void client_start(int mount);
 void client_stop(int mount); /* it is stopped (SIGSTOP) or goes on */
 void client_request(struct request *take_request);
+void client_replied(const struct request *r);
 struct heard {
     uint64_t session, leased, sent_us;
 };
@@ -104,14 +110,20 @@ void client_recalled(int mount);
 void client_invalidated(int mount);
 /* Its kernel may show pages that nobody takes from it (L19). */
 bool client_is_doubtful(int mount);
+/* A handle for writing was opened or released, on a kernel that copies write-backs. */
+void client_handle_changed(int mount, uint64_t inode, bool is_open);
 void client_die(int mount);
+bool client_is_invalidating(int mount);
 bool client_is_idle(int mount);
 void client_open(int mount, int thread);
 
 /* ---- kernel ---- */
 
+struct request *request_new(int mount, int thread, enum deleg_kind kind, uint32_t from,
+                            uint32_t count);
 void kernel_start(int mount);
 void kernel_die(int mount);
+void kernel_poll(int mount); /* waiting threads try again */
 void kernel_answered(struct request *take_request);
 /* The same, when it has dropped the pages where an append stands. */
 void kernel_drop(struct request *take_request);
@@ -122,5 +134,16 @@ bool kernel_is_idle(int mount);
 void kernel_finish(bool is_end); /* no further operations */
 void kernel_close(void);         /* what was changed through mappings is written back */
 extern uint64_t operations;
+
+/* ---- the write-backs of a kernel before Linux 6.16 ---- */
+
+void copies_start(int mount, bool has_other_file);
+void copies_send(struct request *take_request);
+void copies_answered(const struct request *r); /* a write-back or a truncate */
+void copies_mark(int mount, uint64_t inode, uint64_t marker);
+void copies_block(int mount, bool truncates); /* an fsync or a truncate begins */
+bool copies_are_blocked(int mount);
+void copies_recall_other(int mount); /* the other file's writer pauses */
+void copies_finish(int mount);       /* it ends */
 
 #endif

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "tests/sim/deleg_sim.h"
+#include "tests/sim/deleg_sim_client.h"
 
 enum { SURE_MS = 4000, ALIVE_US = 500000 };
 
@@ -14,29 +14,11 @@ struct letter {
     uint64_t number;
 };
 
-static struct client {
-    struct deleg deleg;
-    struct list waiting; /* struct request */
-    uint32_t units[UNITS], size;
-    bool is_dirty, is_writing;
-    /* of the leader */
-    uint64_t session, leased,
-        leased_next;  /* leased_next: to be said when nothing is held any more */
-    uint64_t sure_us; /* when the last keep-alive left that was answered */
-    bool is_void, was_silent;
-    bool is_lost; /* the session has ended: nothing may be written before the next turn */
-    /* */
-    bool is_opening[THREADS]; /* the leader is asked */
-    bool is_stopped;
-    struct list inbox;
-    uint64_t timer, call; /* the newest timer and delegation request */
-} clients[MOUNTS];
-
-static void pump(int mount);
+struct client clients[MOUNTS];
 
 /* ---- a process that may stand still ---- */
 
-static void deliver(int mount, event_fn *fn, void *arg, uint64_t number)
+void deliver(int mount, event_fn *fn, void *arg, uint64_t number)
 {
     struct client *c = &clients[mount];
     if (!c->is_stopped) {
@@ -144,6 +126,17 @@ static void append(struct client *c, struct request *r)
         kernel_answered(r);
 }
 
+static void reply(void *arg, uint64_t number)
+{
+    (void)number;
+    kernel_answered(arg);
+}
+
+static void on_slow_reply(void *arg, uint64_t mount)
+{
+    deliver((int)mount, reply, arg, mount);
+}
+
 static void run(struct client *c, struct request *r)
 {
     int mount = (int)(c - clients);
@@ -158,12 +151,20 @@ static void run(struct client *c, struct request *r)
     case DELEG_CHANGE:
         if (r->appends)
             append(c, r);
+        else if (r->thread == NO_THREAD) /* a truncate */
+            after_us(between(300, 4000), mount, on_slow_reply, r, (uint64_t)mount);
         else
             kernel_opened(mount, r->thread);
         return;
     case DELEG_SIZE:
         r->size = c->size > stored_size ? c->size : stored_size;
         break;
+    case DELEG_WRITEBACK:
+        write_units(c, r);
+        if (!one_in(4))
+            break;
+        after_us(between(300, 20000), mount, on_slow_reply, r, (uint64_t)mount); /* a full buffer */
+        return;
     default:
         write_units(c, r);
     }
@@ -183,10 +184,45 @@ static bool overtakes(const struct request *r)
     return r->call.kind == DELEG_SIZE || r->call.kind == DELEG_WRITEBACK;
 }
 
+static struct barrier_request barrier_request_of(const struct request *r)
+{
+    enum barrier_kind kind =
+        r->call.kind == DELEG_WRITEBACK ? BARRIER_WRITE_BACK : BARRIER_TRUNCATE;
+    return (struct barrier_request){r->thread == NO_THREAD ? kind : BARRIER_OTHER, r->inode,
+                                    (uintptr_t)r};
+}
+
+void client_replied(const struct request *r)
+{
+    struct barrier_request request = barrier_request_of(r);
+    barriers_on_reply(&clients[r->mount].barriers, &request, now_us / 1000);
+}
+
+/* No thread of the simulated kernel wakes later than a barrier waits for it. */
+static void check_in_time(const struct client *c, const struct request *r)
+{
+    LIST_EACH_OF(const struct request, held, &c->waiting, node)
+        if (held->call.kind == DELEG_WRITE)
+            return;
+    if (deleg_is_late(&c->deleg, &r->call))
+        fail("mount %d takes the write-back of unit %u for a late one", r->mount, r->from);
+}
+
 static void on_request(void *arg, uint64_t number)
 {
     struct request *r = arg;
     struct client *c = &clients[number];
+    struct barrier_request request = barrier_request_of(r);
+    if (r->marker != 0) {
+        barriers_on_marker(&c->barriers, r->inode, r->marker, SLOTS, now_us / 1000);
+        return;
+    }
+    barriers_on_request(&c->barriers, &request, now_us / 1000);
+    if (r->inode == OTHER_INODE) {
+        after_us(between(1000, 10000), r->mount, on_slow_reply, r, number);
+        return;
+    }
+    check_in_time(c, r);
     if ((overtakes(r) || list_empty(&c->waiting)) && may_run(c, r))
         run(c, r);
     else
@@ -227,6 +263,7 @@ static void inval(struct client *c)
         count++;
     }
     count = deleg_ranges(&c->deleg, locked, count, ranges);
+    barriers_on_invalidation(&c->barriers, SHARED_INODE, true);
     kernel_inval((int)(c - clients), ranges, count);
 }
 
@@ -247,10 +284,10 @@ static void claim(struct client *c)
     leader_on_claim(mount, c->session, c->leased, c->deleg.mode_requested, ++c->call);
 }
 
-static void run_all(struct client *c)
+void run_all(struct client *c, bool only_truncate)
 {
     LIST_EACH_OF(struct request, r, &c->waiting, node) {
-        if (r->call.needs > c->deleg.mode)
+        if (r->call.needs > c->deleg.mode || (only_truncate && r->thread != NO_THREAD))
             continue;
         list_remove(&r->node);
         run(c, r);
@@ -271,11 +308,16 @@ static void run_next(struct client *c)
     }
 }
 
+/* ---- the pump ---- */
+
 static void on_timer(void *arg, uint64_t number);
 
-static void pump(int mount)
+void pump(int mount)
 {
     struct client *c = &clients[mount];
+    if (c->is_pumping)
+        return;
+    c->is_pumping = true;
     c->was_silent = c->was_silent || !is_sure(c);
     if (c->is_void || c->was_silent)
         deleg_recalled(&c->deleg);
@@ -289,11 +331,14 @@ static void pump(int mount)
             claim(c);
         else if (duty == DELEG_INVAL)
             inval(c);
+        else if (duty == DELEG_BARRIER)
+            begin_barrier(c);
         else if (duty == DELEG_RUN)
-            run_all(c);
+            run_all(c, false);
         else if (duty == DELEG_WRITE_OUT)
             write_out(mount);
     }
+    c->is_pumping = false;
     uint64_t wake_ms = deleg_wake_ms(&c->deleg, needs(mount));
     if (wake_ms != 0)
         after_us(wake_ms * 1000 > now_us ? wake_ms * 1000 - now_us : 1, mount, on_timer, c,
@@ -314,6 +359,7 @@ static void on_timer(void *arg, uint64_t number)
 
 static void on_invalidated(void *arg, uint64_t number)
 {
+    barriers_on_invalidation(&((struct client *)arg)->barriers, SHARED_INODE, false);
     deleg_invalidated(&((struct client *)arg)->deleg);
     pump((int)number);
 }
@@ -452,7 +498,10 @@ void client_opened(int mount, int thread, uint8_t deleg_mode)
 void client_start(int mount)
 {
     struct client *c = &clients[mount];
+    if (c->barriers.act)
+        barriers_release(&c->barriers);
     *c = (struct client){.is_void = false};
+    barriers_init(&c->barriers, on_barrier_duty, c, now_us / 1000);
     list_init(&c->waiting);
     list_init(&c->inbox);
     after_us(0, mount, on_alive, c, (uint64_t)mount);
@@ -463,6 +512,11 @@ void client_die(int mount)
     list_init(&clients[mount].waiting);
     list_init(&clients[mount].inbox);
     clients[mount].is_stopped = false;
+}
+
+bool client_is_invalidating(int mount)
+{
+    return clients[mount].deleg.phase == DELEG_INVALIDATING;
 }
 
 bool client_is_idle(int mount)

@@ -7,7 +7,8 @@
  *     the request there and goes on with the next one;
  *   - an append has that lock, too, and goes past the pages, to where the kernel believes the end.
  *     Since Linux 6.6 it drops those that are there;
- *   - a page changed through a mapping is written back when it is dropped. */
+ *   - a page changed through a mapping is written back when it is dropped, or by the flusher.
+ * Before Linux 6.16, the drop of a clean page does not wait for its copy (deleg_sim_copies.c). */
 #include "tests/sim/deleg_sim.h"
 
 #include <string.h>
@@ -41,6 +42,9 @@ static struct kernel {
     uint64_t version, write_version; /* raised by dropping pages; by writing */
     int inode_locked_by;
     bool is_dead, is_new; /* Linux 6.6 */
+    bool copies;          /* before Linux 6.16 */
+    bool
+        has_copy[PAGES]; /* it outlasts the page, and whatever fills or changes that waits for it */
     struct deleg_range ranges[2 * DELEG_RANGES + THREADS];
     unsigned range_count, range;
     uint32_t inval_page;
@@ -50,20 +54,19 @@ static struct kernel {
 static bool is_finishing;
 uint64_t operations;
 
-static void poll_mount(int mount);
-
 static struct page *page_at(struct kernel *k, uint32_t index)
 {
     CHECK(index < PAGES);
     return &k->pages[index];
 }
 
-static struct request *request_new(int mount, int thread, enum deleg_kind kind, uint32_t from,
-                                   uint32_t count)
+struct request *request_new(int mount, int thread, enum deleg_kind kind, uint32_t from,
+                            uint32_t count)
 {
     struct request *r = alloc(sizeof *r);
     r->mount = mount;
     r->thread = thread;
+    r->inode = SHARED_INODE;
     r->from = from;
     r->count = count;
     r->call = (struct deleg_call){
@@ -77,12 +80,31 @@ static void on_inval(void *arg, uint64_t number);
 
 static void write_back(int mount, uint32_t index)
 {
-    struct page *p = page_at(&kernels[mount], index);
-    struct request *r = request_new(mount, -1, DELEG_WRITEBACK, index * 2, 2);
+    struct kernel *k = &kernels[mount];
+    struct page *p = page_at(k, index);
+    struct request *r = request_new(mount, NO_THREAD, DELEG_WRITEBACK, index * 2, 2);
     p->is_dirty = false;
-    p->in_writeback = true;
+    p->in_writeback = !k->copies;
+    k->has_copy[index] = k->copies;
     memcpy(r->page_units, p->units, sizeof p->units);
-    client_request(r);
+    if (k->copies)
+        copies_send(r);
+    else
+        client_request(r);
+}
+
+/* The kernel's flusher, or `sync`; and programs that call fsync or truncate. */
+static void on_flusher(void *arg, uint64_t number)
+{
+    struct kernel *k = arg;
+    int mount = (int)number;
+    for (uint32_t i = 0; i < PLACES / 2; i++)
+        if (page_at(k, i)->is_dirty && page_at(k, i)->locked_by == UNLOCKED && one_in(2))
+            write_back(mount, i);
+    if (k->copies && k->writers > 0 && !is_finishing && one_in(4))
+        copies_block(mount, one_in(4));
+    if (!is_finishing)
+        after_us(between(100, 20000), mount, on_flusher, k, number);
 }
 
 /* True when the invalidation may go on to the next page. */
@@ -92,6 +114,8 @@ static bool drop_page(int mount, uint32_t index)
     if (!p->is_there)
         return true;
     if (p->in_writeback || (p->locked_by != UNLOCKED && p->locked_by != INVALIDATOR))
+        return false;
+    if (p->locked_by == INVALIDATOR) /* it waits for its own write-back */
         return false;
     if (p->is_dirty) {
         p->locked_by = INVALIDATOR;
@@ -117,7 +141,7 @@ static void on_inval(void *arg, uint64_t number)
         }
         bool is_done = drop_page(mount, k->inval_page);
         k->inval_page += is_done;
-        poll_mount(mount);
+        kernel_poll(mount);
         /* Another one may take the lock first. */
         after_us(is_done ? STEP_US : between(10, 100), mount, on_inval, NULL, number);
         return;
@@ -201,6 +225,8 @@ static bool read_on(int mount, int thread)
         t->values[t->at++] = p->units[unit % 2];
         return true;
     }
+    if (k->has_copy[unit / 2])
+        return false;
     *p = (struct page){.is_there = true, .locked_by = thread};
     t->state = WAITS;
     client_request(request_new(mount, thread, DELEG_READ, unit / 2 * 2, 2));
@@ -221,7 +247,7 @@ static bool write_on(int mount, int thread)
     /* One page after another, as its lock is free. A request of its own for what we have so far
      * would be right, too. */
     for (uint32_t at = unit / 2; at <= (end - 1) / 2; at++)
-        if (page_at(k, at)->locked_by != UNLOCKED)
+        if (page_at(k, at)->locked_by != UNLOCKED || k->has_copy[at])
             return false;
     while (unit < end) {
         p = page_at(k, unit / 2);
@@ -271,7 +297,7 @@ static void on_drop(void *arg, uint64_t number)
             after_us(between(10, 100), r->mount, on_drop, r, number);
             return;
         }
-    poll_mount(r->mount);
+    kernel_poll(r->mount);
     kernel_answered(r);
 }
 
@@ -293,7 +319,8 @@ static bool store_on(int mount, int thread)
     }
     /* What is stored into a page that another thread writes as a whole, and waits, is seen by
      * others when it is written back: late. */
-    if (p->locked_by != UNLOCKED || p->in_writeback || k->inode_locked_by != UNLOCKED)
+    if (p->locked_by != UNLOCKED || p->in_writeback || k->has_copy[t->from / 2] ||
+        k->inode_locked_by != UNLOCKED)
         return false;
     if (p->is_there && p->is_true) {
         p->units[t->from % 2] = t->op;
@@ -339,9 +366,9 @@ static void on_awake(void *arg, uint64_t number)
     int mount = r->mount;
     struct kernel *k = &kernels[mount];
     (void)number;
-    if (r->thread < 0) {
+    if (r->thread == NO_THREAD) {
         struct page *p = page_at(k, r->from / 2);
-        p->in_writeback = false;
+        p->in_writeback = k->has_copy[r->from / 2] = false;
         if (p->locked_by == INVALIDATOR)
             p->locked_by = UNLOCKED;
     } else {
@@ -362,12 +389,17 @@ static void on_awake(void *arg, uint64_t number)
                 finish(mount, r->thread);
         }
     }
-    poll_mount(mount);
+    kernel_poll(mount);
 }
 
 void kernel_answered(struct request *r)
 {
     uint64_t most_us = one_in(20) ? 900 : 60;
+    client_replied(r);
+    if (r->thread == NO_THREAD && kernels[r->mount].copies)
+        copies_answered(r);
+    if (r->inode != SHARED_INODE || (r->thread == NO_THREAD && r->call.kind == DELEG_CHANGE))
+        return;
     if (r->call.kind == DELEG_SIZE && one_in(4)) /* a busy machine */
         most_us = 30000;
     after_us(between(5, most_us), r->mount, on_awake, r, 0);
@@ -412,8 +444,10 @@ static void on_opened(void *arg, uint64_t thread)
     int mount = (int)(k - kernels);
     k->opening--;
     k->writers++;
+    if (k->copies)
+        client_handle_changed(mount, SHARED_INODE, true);
     finish(mount, (int)thread);
-    poll_mount(mount);
+    kernel_poll(mount);
 }
 
 void kernel_opened(int mount, int thread)
@@ -430,13 +464,17 @@ static bool close_on(int mount, int thread)
             return false; /* they have it open */
     for (uint32_t i = 0; i < PLACES / 2; i++) {
         struct page *p = page_at(k, i);
-        if (p->locked_by != UNLOCKED || p->in_writeback)
+        if (p->locked_by != UNLOCKED || p->in_writeback || k->has_copy[i])
             return false;
         if (p->is_dirty) {
             write_back(mount, i);
             return false;
         }
     }
+    if (copies_are_blocked(mount))
+        return false;
+    if (k->copies && k->writers > 0)
+        client_handle_changed(mount, SHARED_INODE, false);
     k->writers -= k->writers > 0;
     finish(mount, thread);
     return true;
@@ -468,7 +506,7 @@ static bool go_on(int mount, int thread)
     return false;
 }
 
-static void poll_mount(int mount)
+void kernel_poll(int mount)
 {
     if (kernels[mount].is_dead)
         return;
@@ -486,7 +524,7 @@ static void on_thread(void *arg, uint64_t number)
     (void)arg;
     if (kernels[mount].threads[thread].state == IDLE && !is_finishing) {
         begin(mount, thread);
-        poll_mount(mount);
+        kernel_poll(mount);
     }
     /* Some programs pause, others go on at once. */
     uint64_t pause_us = one_in(50) ? between(1000, 300000) : between(1, 200);
@@ -499,6 +537,11 @@ void kernel_start(int mount)
     *k = (struct kernel){.inode_locked_by = UNLOCKED, .version = 1, .is_new = one_in(2)};
     for (uint32_t i = 0; i < PAGES; i++)
         k->pages[i].locked_by = UNLOCKED;
+    k->copies = !k->is_new || one_in(2);
+    if (k->copies)
+        client_handle_changed(mount, OTHER_INODE, true);
+    copies_start(mount, k->copies);
+    on_flusher(k, (uint64_t)mount);
     for (int i = 0; i < THREADS; i++)
         after_us(between(0, 5000), mount, on_thread, NULL, (uint64_t)(mount * THREADS + i));
 }
@@ -515,10 +558,12 @@ void kernel_finish(bool is_end)
 
 void kernel_close(void)
 {
-    for (int i = 0; i < MOUNTS; i++)
+    for (int i = 0; i < MOUNTS; i++) {
+        copies_finish(i);
         for (uint32_t at = 0; !kernels[i].is_dead && at < PLACES / 2; at++)
             if (page_at(&kernels[i], at)->is_dirty)
                 write_back(i, at);
+    }
 }
 
 bool kernel_is_writer(int mount)

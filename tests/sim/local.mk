@@ -63,8 +63,11 @@ check_PROGRAMS += %D%/sim-planner
 check_PROGRAMS += %D%/sim-deleg
 %C%_sim_deleg_SOURCES = \
     %D%/deleg_sim.c %D%/deleg_sim.h \
-    %D%/deleg_sim_client.c \
+    %D%/deleg_sim_barrier.c \
+    %D%/deleg_sim_client.c %D%/deleg_sim_client.h \
+    %D%/deleg_sim_copies.c \
     %D%/deleg_sim_kernel.c \
     %D%/deleg_sim_leader.c \
-    client/pure/deleg.c
+    client/pure/deleg.c \
+    fuse/kernel/barrier.c
 %C%_sim_deleg_LDADD = metaserver/leases/libleases.a $(BASE_LIBS)

@@ -376,6 +376,21 @@ void client_invalidated(struct client *c, uint64_t inode)
     (void)c, (void)inode;
 }
 
+void client_passed_barrier(struct client *c, uint64_t inode)
+{
+    (void)c, (void)inode;
+}
+
+void client_run_held(struct client *c, uint64_t inode, bool only_truncate)
+{
+    (void)c, (void)inode, (void)only_truncate;
+}
+
+void client_return_deleg(struct client *c, uint64_t inode)
+{
+    (void)c, (void)inode;
+}
+
 void client_read_direct(struct client_handle *h, uint64_t offset, size_t size, client_read_fn *done,
                         void *arg)
 {

@@ -40,6 +40,28 @@ static void pages_of_a_lost_session_stay_out(void)
     client_release(df.handle);
 }
 
+static bool pass_barrier(void *arg, uint64_t inode)
+{
+    client_passed_barrier(arg, inode);
+    return true;
+}
+
+/* L66: the kernel has held it for longer than the barrier has waited. */
+static void a_late_write_back_fails(void)
+{
+    write_one();
+    client_on_barrier(df.client, pass_barrier, df.client);
+    df.cluster->recalled = client_handle_inode(df.handle);
+    for (unsigned n = 0; df.cluster->claimed != DELEG_MODE_NONE && n < WAITS_MAX; n++)
+        data_sleep_ms(WAIT_MS);
+    CU_ASSERT_EQUAL(write_back(2), -ERR_IO);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_IO);
+    CU_ASSERT_EQUAL(data_read(0, 4096), 0);
+    CU_ASSERT(data_is_pattern(0, 4096, 1));
+    CU_ASSERT_EQUAL(write_back(3), 0); /* of the page that was just read */
+    client_release(df.handle);
+}
+
 /* L39: a write that waits for the delegation of the next session. */
 static void a_write_outlives_no_lock(void)
 {
@@ -534,6 +556,7 @@ static void an_open_overtakes_no_close(void)
     T(a_read_older_than_a_inval_tells_no_end)  \
     T(a_read_older_than_a_lookup_tells_no_end) \
     T(pages_of_a_lost_session_stay_out)        \
+    T(a_late_write_back_fails)                 \
     T(a_write_outlives_no_lock)                \
     T(a_resize_outlives_no_delegation)         \
     T(pages_end_with_the_file)                 \

@@ -19,11 +19,15 @@ static bool call(enum deleg_kind kind, uint64_t offset, uint64_t size)
     return may;
 }
 
-/* The next duty, and the time when it came. */
+/* The next duty, and the time when it came. The kernel needs no barrier. */
 static enum deleg_duty next(uint8_t needs)
 {
     for (unsigned i = 0; i < 10; i++) {
         enum deleg_duty duty = deleg_next(&t, needs, now_ms);
+        if (duty == DELEG_BARRIER) {
+            deleg_passed_barrier(&t, false);
+            continue;
+        }
         if (duty != DELEG_NOTHING)
             return duty;
         uint64_t wake_ms = deleg_wake_ms(&t, needs);

@@ -137,22 +137,22 @@ static void init_is_patched(void)
     struct fuse_out_header header = {.error = 0};
     struct fuse_init_out out = {.flags = FUSE_ASYNC_READ};
     struct iovec iov[2] = {{&header, sizeof header}, {&out, sizeof out}};
-    bool is_long = true;
-    CU_ASSERT_TRUE(
-        protocol_patch_init((const uint8_t *)&request, sizeof request, iov, 2, &is_long));
+    struct kernel_traits traits = {.has_long_setxattr = true};
+    CU_ASSERT_TRUE(protocol_patch_init((const uint8_t *)&request, sizeof request, iov, 2, &traits));
     CU_ASSERT_EQUAL(out.flags, FUSE_ASYNC_READ | FUSE_PARALLEL_DIROPS | FUSE_INIT_EXT);
     CU_ASSERT_EQUAL(out.flags2, 1 << 4 | 1 << 12); /* DIRECT_IO_ALLOW_MMAP, HAS_SYNCFS */
+    CU_ASSERT_TRUE(traits.maps_direct_files);
     out = (struct fuse_init_out){0};
     request.in.flags = FUSE_PARALLEL_DIROPS; /* before Linux 5.17, INIT ends behind these */
     CU_ASSERT_TRUE(protocol_patch_init((const uint8_t *)&request, sizeof request.header + 16, iov,
-                                       2, &is_long));
-    CU_ASSERT(out.flags == FUSE_PARALLEL_DIROPS && out.flags2 == 0);
+                                       2, &traits));
+    CU_ASSERT(out.flags == FUSE_PARALLEL_DIROPS && out.flags2 == 0 && !traits.maps_direct_files);
     request.header.opcode = FUSE_SYNCFS;
-    CU_ASSERT_FALSE(is_long);
+    CU_ASSERT_FALSE(traits.has_long_setxattr);
     CU_ASSERT_EQUAL(protocol_translate((uint8_t *)&request, sizeof request, false), sizeof request);
     CU_ASSERT_EQUAL(request.header.opcode, FUSE_ACCESS);
     CU_ASSERT_FALSE(
-        protocol_patch_init((const uint8_t *)&request, sizeof request, iov, 2, &is_long));
+        protocol_patch_init((const uint8_t *)&request, sizeof request, iov, 2, &traits));
     struct {
         struct fuse_in_header header;
         struct fuse_write_in in;

@@ -6,6 +6,7 @@
 #include <signal.h>
 #include <stdio.h>
 #include <sys/resource.h>
+#include <sys/utsname.h>
 
 enum { CORES = 2, DESCRIPTORS_MAX = 65536 };
 
@@ -147,6 +148,13 @@ long sys_sysconf(int name)
         return -1;
     CHECK(name == _SC_PAGESIZE || name == _SC_NPROCESSORS_ONLN);
     return name == _SC_PAGESIZE ? DISK_PAGE : CORES;
+}
+
+SYS(uname);
+int sys_uname(struct utsname *ret)
+{
+    *ret = (struct utsname){.sysname = "Linux", .release = "6.12.0"};
+    return 0;
 }
 
 SYS(gethostname);

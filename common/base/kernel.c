@@ -1,0 +1,129 @@
+/* Where the supported Linux kernels differ. */
+#define _GNU_SOURCE /* statx, syncfs */
+#include "common/base/kernel.h"
+
+#include <fcntl.h>
+#include <linux/btrfs.h>
+#include <linux/magic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/stat.h>
+#include <sys/utsname.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#include "common/base/banned.h"
+
+enum {
+    OLDEST_MAJOR = 5, /* the oldest kernel that the tests boot */
+    OLDEST_MINOR = 10,
+    STATX_MOUNT_UNIQUE = 0x4000, /* STATX_MNT_ID_UNIQUE of Linux 6.8, not in every header */
+};
+
+bool kernel_is_before(unsigned major, unsigned minor)
+{
+    struct utsname name;
+    char *end;
+    if (uname(&name) != 0)
+        return true;
+    unsigned long own_major = strtoul(name.release, &end, 10);
+    unsigned long own_minor = *end == '.' ? strtoul(end + 1, NULL, 10) : 0;
+    return own_major < major || (own_major == major && own_minor < minor);
+}
+
+int kernel_check(struct err_text *why)
+{
+    struct utsname name = {.release = "?"};
+    if (!kernel_is_before(OLDEST_MAJOR, OLDEST_MINOR))
+        return 0;
+    (void)uname(&name);
+    return err_set(ERR_CONFIG, why,
+                   "Linux %s is too old: it can hide failed writes from Cairn; boot Linux %d.%d or "
+                   "later",
+                   name.release, OLDEST_MAJOR, OLDEST_MINOR);
+}
+
+/* ---- flushes ---- */
+
+static bool has_type(int fd, uint32_t magic)
+{
+    struct statfs fs;
+    return fstatfs(fd, &fs) == 0 && (uint32_t)fs.f_type == magic;
+}
+
+/* A new time needs a commit of the journal. That flushes the disk's cache, and reports failure. */
+static int commit_journal(int fd)
+{
+    return futimens(fd, NULL) != 0 ? -1 : fsync(fd);
+}
+
+/* D66: before Linux 6.0, XFS ignores the result of a flush that no journal commit carries. */
+int kernel_fdatasync(int fd)
+{
+    if (fdatasync(fd) != 0)
+        return -1;
+    return kernel_is_before(6, 0) && has_type(fd, XFS_SUPER_MAGIC) ? commit_journal(fd) : 0;
+}
+
+/* D66: syncfs succeeds at once on an ext4 or btrfs that an error has stopped. And XFS flushes no
+ * cache if its journal is clean, as it is after overwrites. */
+int kernel_syncfs(int directory)
+{
+    return syncfs(directory) != 0 ? -1 : commit_journal(directory);
+}
+
+/* ---- mounts ---- */
+
+static uint64_t inode_at(const char *path)
+{
+    struct stat st;
+    return stat(path, &st) == 0 ? st.st_ino : 0;
+}
+
+static uint64_t btrfs_number(int fd)
+{
+    struct btrfs_ioctl_fs_info_args info = {0};
+    char path[64] = "/sys/fs/btrfs/";
+    if (ioctl(fd, BTRFS_IOC_FS_INFO, &info) != 0)
+        return 0;
+    for (unsigned i = 0; i < BTRFS_FSID_SIZE; i++) {
+        size_t at = strlen(path);
+        bool begins_group = i >= 4 && i <= 10 && i % 2 == 0;
+        (void)snprintf(path + at, sizeof path - at, "%s%02x", begins_group ? "-" : "",
+                       info.fsid[i]);
+    }
+    return inode_at(path);
+}
+
+/* ext4, XFS and btrfs make a directory in sysfs when they read their superblock. Its inode number
+ * is new each time, and the same in all mount namespaces. 0: there is none. */
+static uint64_t superblock_number(int fd, const struct statx *x)
+{
+    static const char *const kinds[] = {"ext4", "xfs"};
+    char path[128], device[256] = "";
+    uint64_t number = 0;
+    if (has_type(fd, BTRFS_SUPER_MAGIC))
+        return btrfs_number(fd);
+    (void)snprintf(path, sizeof path, "/sys/dev/block/%u:%u", x->stx_dev_major, x->stx_dev_minor);
+    const char *name = readlink(path, device, sizeof device - 1) > 0 ? strrchr(device, '/') : NULL;
+    for (size_t i = 0; name && number == 0 && i < sizeof kinds / sizeof *kinds; i++) {
+        (void)snprintf(path, sizeof path, "/sys/fs/%s%.64s", kinds[i], name);
+        number = inode_at(path);
+    }
+    return number;
+}
+
+/* D53: the mount id is only the second choice, because systemd gives a service new mounts at each
+ * start. Before Linux 6.8 it proves nothing: the next mount gets the same id. */
+uint64_t kernel_mount_number(int fd)
+{
+    struct statx x = {0};
+    if (statx(fd, "", AT_EMPTY_PATH, STATX_MOUNT_UNIQUE, &x) != 0)
+        return 0;
+    uint64_t superblock = superblock_number(fd, &x);
+    if (superblock != 0 || !(x.stx_mask & STATX_MOUNT_UNIQUE))
+        return superblock;
+    return x.stx_mnt_id | (uint64_t)1 << 63;
+}

@@ -1,0 +1,120 @@
+/* Runs the barriers of a mount. */
+#include "fuse/ops/write_backs.h"
+
+#include "client/api/page_cache.h"
+#include "common/base/memory.h"
+#include "fuse/process/tuning.h"
+
+#include "common/base/banned.h"
+
+/* A barrier needs a free slot, so more slots let it end sooner beside deep queues of other files.
+ * Each slot can hold a write, so all of them get a quarter of the memory at most. */
+enum { BACKGROUND_MAX = 1024, SLOTS_MEMORY_DIVISOR = 4 };
+
+static void keep_stepping(struct mount *m)
+{
+    if (barriers_are_running(&m->barriers) && !loop_timer_is_running(&m->barrier_timer))
+        loop_timer_start_ms(&m->barrier_timer, BARRIER_STEP_MS);
+}
+
+static void on_timer(void *arg)
+{
+    struct mount *m = arg;
+    if (m->ended)
+        return;
+    barriers_step(&m->barriers, loop_now_ms());
+    keep_stepping(m);
+}
+
+static void carry_out(void *arg, enum barrier_duty duty, uint64_t inode, uint64_t marker)
+{
+    struct mount *m = arg;
+    switch (duty) {
+    case BARRIER_MARK:
+        invalidate_mark(m->invalidations, inode, marker);
+        return;
+    case BARRIER_RUN_TRUNCATE:
+    case BARRIER_RUN_CALLS:
+        client_run_held(m->client, inode, duty == BARRIER_RUN_TRUNCATE);
+        return;
+    case BARRIER_RECALL:
+        client_return_deleg(m->client, inode);
+        return;
+    case BARRIER_DONE:
+        client_passed_barrier(m->client, inode);
+        return;
+    }
+}
+
+static bool on_barrier(void *arg, uint64_t inode)
+{
+    struct mount *m = arg;
+    bool has_begun = !m->ended && barriers_begin(&m->barriers, inode, loop_now_ms());
+    keep_stepping(m);
+    return has_begun;
+}
+
+void write_backs_init(struct mount *m)
+{
+    barriers_init(&m->barriers, carry_out, m, loop_now_ms());
+    loop_timer_init(&m->barrier_timer, m->loop, on_timer, m);
+    client_on_barrier(m->client, on_barrier, m);
+}
+
+void write_backs_start(const struct mount *m)
+{
+    uint64_t bytes =
+        memory_share_bytes(SLOTS_MEMORY_DIVISOR, (uint64_t)BACKGROUND_MAX * MOUNT_WRITE_MAX);
+    if (m->kernel.copies_write_backs)
+        tuning_raise_background(m->device, (unsigned)(bytes / MOUNT_WRITE_MAX));
+}
+
+void write_backs_release(struct mount *m)
+{
+    loop_timer_stop(&m->barrier_timer);
+    barriers_release(&m->barriers);
+}
+
+static bool needs_barrier(const struct mount *m, const struct open_file *file)
+{
+    const uint32_t both = OPEN_READ | OPEN_WRITE;
+    return m->kernel.copies_write_backs && (client_handle_flags(file->handle) & both) == both;
+}
+
+void write_backs_on_open(struct mount *m, const struct open_file *file)
+{
+    if (needs_barrier(m, file))
+        barriers_on_open(&m->barriers, client_handle_inode(file->handle));
+}
+
+void write_backs_on_release(struct mount *m, const struct open_file *file)
+{
+    if (needs_barrier(m, file))
+        barriers_on_release(&m->barriers, client_handle_inode(file->handle));
+}
+
+bool write_backs_take_marker(struct mount *m, const uint8_t *request, size_t size)
+{
+    uint64_t inode, marker;
+    if (!protocol_is_marker(request, size, &inode, &marker))
+        return false;
+    barriers_on_marker(&m->barriers, inode, marker, tuning_background(m->device), loop_now_ms());
+    return true;
+}
+
+static void on_awaited(void *arg)
+{
+    struct request *r = arg;
+    if (r->req && !r->m->ended)
+        r->then(r);
+    else
+        request_end_status(r, -ERR_CANCELLED);
+}
+
+void write_backs_await(struct request *r, uint64_t inode, loop_fn *then)
+{
+    struct mount *m = r->m;
+    r->then = then;
+    barriers_await(&m->barriers, inode, on_awaited, r);
+    keep_stepping(m);
+}
