@@ -115,11 +115,13 @@ static void daemonise(struct program *p)
     }
     close(fds[0]);
     p->report_fd = fds[1];
-    (void)setsid();
 }
 
+/* An automounter lets only its own process group reach a mount point that it is mounting. So the
+ * mount leaves that group only when it is in place. */
 static void leave_terminal(void)
 {
+    (void)setsid();
     int null = open("/dev/null", O_RDWR | O_CLOEXEC), journal = service_journal("cairn-mount");
     CHECK(null >= 0);
     (void)dup2(null, STDIN_FILENO);
