@@ -177,6 +177,10 @@ static void on_create(void *arg, int status, const struct client_opened *opened)
     estale_note_owner(&r->m->estale, r->name, &opened->attr);
     unsigned valid_ms = client_valid_ms(r->m->client, r->parent, opened->attr.inode);
     struct fuse_entry_param entry = request_entry(r->m, &opened->attr, valid_ms);
+    /* Such an entry has no name that could become stale, or be looked up again. The overlayfs of
+     * Linux 6.1 keeps using it for a file that it has copied up. */
+    if (client_handle_flags(opened->handle) & OPEN_NAMELESS)
+        entry.entry_timeout = UINT32_MAX;
     fuse_req_t req = request_end(r);
     if (!req || fuse_reply_create(req, &entry, &info) != 0)
         ops_close_file(m, file);

@@ -19,6 +19,7 @@ changes() { (cd "$work/root" && echo more >> etc/a && mv etc/b etc/moved && rm e
 shows_them() { [ "$(cd "$work/root" && echo * etc/* var/* && cat etc/*)" = "etc var etc/a etc/moved var/*"$'\n'a$'\n'more$'\n'b ]; }
 check "overlayfs takes the mount as its upper layer" overlay "$M"
 check "files of the image are changed, renamed and removed" changes
+sleep 0.3 # the kernel's entries expire
 check "it shows that" shows_them
 umount "$work/root"
 check "the layers are mounted on another host" overlay "$second"
