@@ -130,7 +130,7 @@ static void on_open(void *arg, int status, const struct client_opened *opened)
     r->opened = *opened;
     if (opened->is_elsewhere)
         client_attr_replaced(r->m->client, opened->attr.inode);
-    if (opened->is_elsewhere || (r->truncates && r->m->sizes_under_way != 0))
+    if (opened->is_elsewhere || r->kills_setid || (r->truncates && r->m->sizes_under_way != 0))
         invalidate_ranges(r->m->invalidations, opened->attr.inode, NULL, 0,
                           request_wait(r, answer_open, 0));
     else
@@ -146,6 +146,14 @@ static bool notes_read(const struct mount *m, const struct fuse_file_info *fi)
            !(fi->flags & O_NOATIME);
 }
 
+/* L43: O_TRUNC clears these bits, but leaves the kernel's cached mode as it is. */
+static bool may_have_setid(struct client *c, uint64_t inode)
+{
+    struct wire_attr attr = {.inode = inode};
+    client_newest_attr(c, &attr);
+    return attr.mode == 0 || (attr.mode & (S_ISUID | S_ISGID)) != 0;
+}
+
 void ops_open(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
 {
     uint32_t flags = convert_open_flags(fi->flags);
@@ -155,6 +163,7 @@ void ops_open(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
     r->inode = inode;
     r->is_direct = wants_direct(fi);
     r->truncates = (flags & OPEN_TRUNCATE) != 0;
+    r->kills_setid = r->truncates && may_have_setid(r->m->client, inode);
     r->executes = (fi->flags & KERNEL_OPENS_TO_EXECUTE) != 0;
     r->notes_read = notes_read(r->m, fi);
     if (estale_take_refusal(&r->m->estale, fuse_req_ctx(req)->pid, inode))
@@ -468,6 +477,15 @@ static struct buf *take_data(struct mount *m, const char *data, size_t size, siz
     return block;
 }
 
+/* Before Linux 5.11 only direct writes have the flag. For others the kernel clears the bits itself,
+ * but it goes by a mode that it may have cached before another host set them. */
+static bool kills_setid(fuse_req_t req, const struct fuse_file_info *fi)
+{
+    const struct mount *m = request_mount(req);
+    return protocol_write_kills_setid(m->request, m->request_size) ||
+           (!m->kernel.flags_set_id && !fi->writepage && fuse_req_ctx(req)->uid != 0);
+}
+
 void ops_write(fuse_req_t req, fuse_ino_t inode, const char *data, size_t size, off_t offset,
                struct fuse_file_info *fi)
 {
@@ -477,7 +495,7 @@ void ops_write(fuse_req_t req, fuse_ino_t inode, const char *data, size_t size, 
         return;
     }
     struct request *r = request_new(req);
-    r->kills_setid = protocol_write_kills_setid(m->request, m->request_size);
+    r->kills_setid = kills_setid(req, fi);
     r->file = open_file_of(req, fi);
     r->offset = (uint64_t)offset;
     r->size = size;

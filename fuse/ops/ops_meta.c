@@ -277,6 +277,20 @@ enum {
     SETATTR_OF_OWNER = SETATTR_MODE | SETATTR_UID | SETATTR_GID | SETATTR_ATIME | SETATTR_MTIME
 };
 
+/* Before Linux 5.11 the kernel clears set-id bits by a chmod in the name of the writer. It passes
+ * on no other chmod of a user who does not own the file. */
+static bool is_chmod_for_writer(struct mount *m, uint64_t inode, const struct client_caller *who,
+                                const struct client_setattr *set)
+{
+    const uint32_t others = 07777 & ~(uint32_t)(S_ISUID | S_ISGID);
+    struct wire_attr attr = {.inode = inode};
+    if (m->kernel.flags_set_id || (set->valid & SETATTR_OF_OWNER) != SETATTR_MODE || who->uid == 0)
+        return false;
+    client_newest_attr(m->client, &attr);
+    return S_ISREG(attr.mode) && attr.uid != who->uid && !(set->mode & S_ISUID) &&
+           (set->mode & others) == (attr.mode & others);
+}
+
 void ops_setattr(fuse_req_t req, fuse_ino_t inode, struct stat *st, int to_set,
                  struct fuse_file_info *fi)
 {
@@ -285,12 +299,15 @@ void ops_setattr(fuse_req_t req, fuse_ino_t inode, struct stat *st, int to_set,
     struct client_caller who =
         set.valid & SETATTR_OF_OWNER ? request_owner(req, inode) : request_caller_with_groups(req);
     struct client_handle *handle = fi ? open_file_of(req, fi)->handle : NULL;
+    bool is_for_writer = is_chmod_for_writer(m, inode, &who, &set);
+    if (is_for_writer)
+        set.valid &= ~(uint32_t)SETATTR_MODE;
     /* Nothing to set: the kernel announces a write that takes the set-id bits away. (To root also
      * for capabilities, which it removes by themselves.) */
     bool is_announced = set.valid == 0 && who.uid != 0;
     if (is_announced) /* the kernel has checked nothing: any user's chown(-1, -1) looks the same */
         who.flags = 0;
-    if (is_announced || protocol_setattr_kills_setid(m->request, m->request_size))
+    if (is_announced || is_for_writer || protocol_setattr_kills_setid(m->request, m->request_size))
         set.valid |= SETATTR_KILL_SUID;
     if (is_announced || estale_take_refusal(&m->estale, fuse_req_ctx(req)->pid, inode))
         handle = open_for_writing(m, inode);

@@ -404,9 +404,7 @@ def privileges_after_a_direct_write(here, _):
         os.fstat(file)
         os.write(file, mmap.mmap(-1, 4096))
         os.seteuid(0)
-        answer = ctypes.create_string_buffer(256)  # of statx, for the mode alone: fstat would ask for the new size
-        ctypes.CDLL(None).statx(file, b"", 0x1000, 2, answer)
-        equal(oct(struct.unpack_from("H", answer, 28)[0]), oct(0o100777))
+        equal(cached_mode(file), oct(0o100777))
         equal(str(os.listxattr(file)), "[]")
 
 
@@ -558,6 +556,28 @@ def scattered(here, there):
     os.fsync(file)
 
 
+def cached_mode(file):
+    """By statx, for the mode alone: fstat would ask for the new size."""
+    answer = ctypes.create_string_buffer(256)
+    ctypes.CDLL(None).statx(file, b"", 0x1000, 2, answer)
+    return oct(struct.unpack_from("H", answer, 28)[0])
+
+
+def privileges_after_a_truncate(here, _):
+    """L43: another user's truncate succeeds, and exec would not find the set-uid bit in the kernel's cache."""
+    file = opened(here)
+    for truncate in (lambda: os.write(opened(here, os.O_WRONLY | os.O_TRUNC | os.O_APPEND), b"x"),
+                     lambda: os.truncate(here, 1), lambda: os.ftruncate(file, 1)):
+        os.pwrite(file, b"program", 0)
+        os.fchmod(file, 0o4777)
+        os.seteuid(4321)
+        os.fstat(file)
+        truncate()
+        os.seteuid(0)
+        equal(cached_mode(file), oct(0o100777))
+        equal(str(os.fstat(file).st_size), "1")
+
+
 CASES = {case.__name__: case for case in (appends, synced_appends, long_appends, appends_in_turn, reader_has_it_open,
                                           cut_by_the_other, cut_under_a_long_read, cut_before_several_readers,
                                           cut_under_a_busy_reader, cut_before_a_lock, mapped, mapped_and_read_beside, last_byte_mapped,
@@ -565,7 +585,8 @@ CASES = {case.__name__: case for case in (appends, synced_appends, long_appends,
                                           direct_clears_pages, grown_for_an_asynchronous_read, refused_asynchronous_write,
                                           privileges_after_a_direct_write, synced_by_the_other, write_at_the_end,
                                           written_beyond_the_old_end, extended_beside_a_read, mapped_before_an_append, one_page,
-                                          followers, many_files, busy_readers, scattered)}
+                                          followers, many_files, busy_readers, scattered,
+                                          privileges_after_a_truncate)}
 
 if __name__ == "__main__" and len(sys.argv) == 1:
     print("\n".join(CASES))

@@ -4,6 +4,7 @@
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0051-shared-files
 cluster_up --chunk 2
+chmod 755 "$work" # other users come along
 second=$work/second
 mkdir "$second"
 check "a second mount" "$cairn" mount "$D" "$second"
