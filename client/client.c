@@ -12,6 +12,7 @@
 #include "client/file/deleg_driver.h"
 #include "client/ops/lock_deleg.h"
 #include "client/ops/open_ahead.h"
+#include "common/base/kernel.h"
 #include "common/base/xalloc.h"
 
 #include "common/net/tls.h"
@@ -132,6 +133,7 @@ static struct client *make(struct loop *loop, const struct client_options *optio
     c->deadline_ms = options->deadline_ms ? options->deadline_ms : CLIENT_DEADLINE_MS;
     c->no_cache = options->no_cache;
     c->waits = options->waits;
+    c->kernel_reads_beyond_end = kernel_is_before(5, 16);
     c->no_session = options->no_session;
     c->write_buffer_bytes =
         options->write_buffer_bytes ? options->write_buffer_bytes : WRITE_BUFFER_BYTES;

@@ -75,6 +75,8 @@ bool client_size_is_news(struct client *c, uint64_t inode, uint64_t *ret_size);
 /* Like client_size_is_news, from the callback of client_read. True if the caller must push the size
  * before the kernel gets the pages: this mount may write, and has not pushed one yet (L54). */
 bool client_size_precedes_pages(struct client *c, uint64_t inode, uint64_t *ret_size);
+/* Reports that the file has grown without the kernel's knowledge, as if by another mount. */
+void client_size_is_stale(struct client *c, uint64_t inode);
 /* Reports that the kernel has this size. Until then client_size_is_news is true for other callers,
  * too. */
 void client_size_told(struct client *c, uint64_t inode, uint64_t size);

@@ -263,6 +263,7 @@ struct client {
     void *inval_arg;
     client_barrier_fn *barrier; /* or NULL */
     void *barrier_arg;
+    bool kernel_reads_beyond_end; /* delegs_is_beyond_known_end */
     client_over_fn *over;
     void *over_arg;
     client_news_fn *news;
@@ -317,6 +318,7 @@ struct client_file {
 
     /* file/file.c, ops/open.c */
     struct wire_attr attr;   /* the newest attributes from the leader */
+    uint64_t longest_size;   /* before any change of `attr`: the kernel may still have it */
     bool is_opened;          /* by a reply of the leader */
     bool is_gone;            /* a successor has not found it at the leader: its handles fail */
     bool may_lack_slots;     /* it may have changed unseen, as by a clone without a reply */

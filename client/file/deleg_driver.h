@@ -34,6 +34,8 @@ void delegs_set_unclean(struct client *c, uint64_t inode, bool is_unclean);
 
 /* True if the call may run now. Otherwise it waits in the gate. */
 bool delegs_may_run(const struct data_call *call);
+/* True if the kernel has never had a size that reaches this read, so it shows no truncate. */
+bool delegs_is_beyond_known_end(const struct data_call *call);
 /* True for a write-back that the last return of the delegation has missed. It must fail (L66). */
 bool delegs_is_late(const struct data_call *call);
 /* True if the call may pass those that wait before it. */

@@ -122,6 +122,8 @@ void file_absorb(struct client *c, const struct wire_attr *attr, uint64_t leased
         return;
     bool has_other_rights = attr->mode != f->attr.mode || attr->extras != f->attr.extras;
     struct wire_attr old = f->attr;
+    if (file_size(f) > f->longest_size)
+        f->longest_size = file_size(f);
     f->attr = *attr;
     /* A clone freezes its source without a recall, so write-behind may have built on older ones. An
      * in-place unfreeze raises data_version. */

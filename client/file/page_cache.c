@@ -109,12 +109,20 @@ void client_cleared(struct client *c, uint64_t inode)
 
 /* ---- reads that show a truncate ---- */
 
-/* True if the read shows the kernel a truncate: it assumes a longer file. The kernel reads no page
- * beyond the end that it knows. */
+/* Before Linux 5.16, a program's read at or beyond the end of the file reaches the mount. */
+bool delegs_is_beyond_known_end(const struct data_call *call)
+{
+    const struct client_file *f = call->f;
+    return f->c->kernel_reads_beyond_end && call->size <= page_size() &&
+           call->offset >= file_size(f) && call->offset >= f->longest_size;
+}
+
+/* True if the read shows the kernel a truncate: it assumes a longer file. Newer kernels read no
+ * page beyond the end that they know. */
 static bool shows_cut(const struct data_call *call)
 {
     uint64_t size = file_size(call->f), end = call->offset + call->size;
-    return delegs_fills_pages(call) && end > size &&
+    return delegs_fills_pages(call) && end > size && !delegs_is_beyond_known_end(call) &&
            (size < call->invalidated_size || end - size >= page_size());
 }
 
@@ -202,6 +210,15 @@ bool client_size_precedes_pages(struct client *c, uint64_t inode, uint64_t *ret_
     const struct file_deleg *t = file_deleg_find(c, inode);
     return t && t->deleg.mode == DELEG_MODE_WRITE && !t->is_told &&
            client_size_is_news(c, inode, ret_size);
+}
+
+void client_size_is_stale(struct client *c, uint64_t inode)
+{
+    struct file_deleg *t = file_deleg_find(c, inode);
+    if (!t)
+        return;
+    t->is_shared = true;
+    t->is_told = false;
 }
 
 void client_size_told(struct client *c, uint64_t inode, uint64_t size)

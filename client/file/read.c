@@ -35,6 +35,7 @@ struct read {
     int status;
     bool refreshed, refreshing, has_flushed, abandoned;
     bool is_for_pages; /* of the kernel */
+    bool is_plain_end; /* delegs_is_beyond_known_end */
     bool is_retry;
     bool may_be_beside; /* a bad block has failed a fetch that had more than this read needs */
     bool is_short;      /* the file ends before all that was asked for */
@@ -268,7 +269,7 @@ static void finish(struct read *r)
         file_refresh(r->f, r->deadline_ms, on_refreshed, r);
         return;
     }
-    if (r->is_for_pages && r->end == r->offset)
+    if (r->is_for_pages && r->end == r->offset && !r->is_plain_end)
         loop_timer_start_ms(&r->timer, EMPTY_WAIT_MS);
     else
         end_read(r);
@@ -410,6 +411,7 @@ void read_start(const struct data_call *call)
                        .offset = call->offset,
                        .end = call->offset + call->size,
                        .is_for_pages = delegs_fills_pages(call),
+                       .is_plain_end = delegs_is_beyond_known_end(call),
                        .is_retry = call->is_retry,
                        .deadline_ms = call->deadline_ms,
                        .done = call->read_done,

@@ -146,16 +146,20 @@ static struct request *request_in(fuse_req_t req, uint64_t parent, const char *n
     return r;
 }
 
+/* Linux 6.1 caches the reply to a setattr even if an invalidation has come in between. The size of
+ * an open file would then be stale. */
 static void on_attr(void *arg, int status, const struct wire_attr *attr)
 {
-    struct client *c = ((struct request *)arg)->m->client;
+    const struct request *r = arg;
+    struct client *c = r->m->client;
+    bool is_cached = status == 0 && r->req && !(r->sets_attr && client_is_open(c, attr->inode));
     fuse_req_t req = request_end(arg);
     if (!req)
         return;
     if (status == 0) {
         struct stat st = convert_stat(attr);
         st.st_ino = request_shown_inode(request_mount(req), attr->inode);
-        fuse_reply_attr(req, &st, client_valid_ms(c, 0, attr->inode) / 1000.0);
+        fuse_reply_attr(req, &st, is_cached ? client_valid_ms(c, 0, attr->inode) / 1000.0 : 0);
     } else {
         fuse_reply_err(req, err_errno(status));
     }
@@ -315,6 +319,7 @@ void ops_setattr(fuse_req_t req, fuse_ino_t inode, struct stat *st, int to_set,
         handle = open_without_name(m, inode);
     struct request *r = request_new(req);
     r->inode = inode;
+    r->sets_attr = true;
     r->truncates = (set.valid & SETATTR_SIZE) != 0;
     client_setattr(m->client, &who, inode, handle, &set, on_attr_set, r);
 }

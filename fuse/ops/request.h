@@ -48,7 +48,7 @@ struct request {
     uint64_t lock_owner;
     uint64_t lock_losses; /* of a read or write: client_lock_losses at its arrival */
     struct directory *directory;
-    bool plus;
+    bool plus, sets_attr;
     bool appends, is_writeback, is_direct, syncs, syncs_times, truncates, executes, kills_setid;
     loop_fn *then; /* of request_wait */
     off_t from;    /* of a seek */

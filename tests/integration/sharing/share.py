@@ -578,6 +578,36 @@ def privileges_after_a_truncate(here, _):
         equal(str(os.fstat(file).st_size), "1")
 
 
+def poll_the_end(path, is_over):
+    file = opened(path, os.O_RDONLY)
+    while not is_over.value:
+        equal(os.pread(file, 1, 8192), b"")
+        os.posix_fadvise(file, 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def read_at_the_end(here, there):
+    """Linux 5.10 asks the mount for the page behind the end. That is no sign of a truncate."""
+    file, is_over = opened(there), multiprocessing.RawValue("b")
+    os.write(file, bytes(8192))
+
+    def overwrite_slowly():
+        for _ in range(100):
+            os.pwrite(file, b"x", 0)
+            time.sleep(0.005)
+        is_over.value = True
+
+    together((overwrite_slowly,), (poll_the_end, here, is_over), (poll_the_end, here, is_over))
+
+
+def clone_of_a_clone(here, _):
+    """The second copy goes by the kernel's size of the first."""
+    data, files = os.urandom(2 << 20), [opened(f"{here}{number}") for number in range(3)]
+    os.write(files[0], data)
+    for source, target in zip(files, files[1:]):
+        equal(str(os.copy_file_range(source, target, len(data), 0, 0)), str(len(data)))
+    equal(os.pread(files[2], len(data), 0), data)
+
+
 CASES = {case.__name__: case for case in (appends, synced_appends, long_appends, appends_in_turn, reader_has_it_open,
                                           cut_by_the_other, cut_under_a_long_read, cut_before_several_readers,
                                           cut_under_a_busy_reader, cut_before_a_lock, mapped, mapped_and_read_beside, last_byte_mapped,
@@ -586,7 +616,8 @@ CASES = {case.__name__: case for case in (appends, synced_appends, long_appends,
                                           privileges_after_a_direct_write, synced_by_the_other, write_at_the_end,
                                           written_beyond_the_old_end, extended_beside_a_read, mapped_before_an_append, one_page,
                                           followers, many_files, busy_readers, scattered,
-                                          privileges_after_a_truncate)}
+                                          privileges_after_a_truncate,
+                                          read_at_the_end, clone_of_a_clone)}
 
 if __name__ == "__main__" and len(sys.argv) == 1:
     print("\n".join(CASES))

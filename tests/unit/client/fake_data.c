@@ -376,6 +376,11 @@ void client_invalidated(struct client *c, uint64_t inode)
     (void)c, (void)inode;
 }
 
+void client_size_is_stale(struct client *c, uint64_t inode)
+{
+    (void)c, (void)inode;
+}
+
 void client_passed_barrier(struct client *c, uint64_t inode)
 {
     (void)c, (void)inode;
