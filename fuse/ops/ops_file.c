@@ -251,6 +251,15 @@ static void on_read(void *arg, int status, const struct slice *pieces, unsigned 
     fuse_reply_iov(req, iov, (int)count);
 }
 
+static void read_direct(void *arg)
+{
+    struct request *r = arg;
+    if (r->req && !r->m->ended) /* an interrupted request may outlive its handle */
+        client_read_direct(r->file->handle, r->offset, r->size, on_read, r);
+    else
+        request_end_status(r, -ERR_CANCELLED);
+}
+
 void ops_read(fuse_req_t req, fuse_ino_t inode, size_t size, off_t offset,
               struct fuse_file_info *fi)
 {
@@ -261,10 +270,12 @@ void ops_read(fuse_req_t req, fuse_ino_t inode, size_t size, off_t offset,
     r->lock_losses = client_lock_losses(r->m->client);
     r->inode = inode;
     r->is_direct = fi->lock_owner != 0; /* the kernel sets it only for a direct read */
+    r->offset = (uint64_t)offset;
+    r->size = size;
     if (r->is_direct)
-        client_read_direct(r->file->handle, (uint64_t)offset, size, on_read, r);
+        write_backs_flush(r, read_direct);
     else
-        client_read(r->file->handle, (uint64_t)offset, size, on_read, r);
+        client_read(r->file->handle, r->offset, size, on_read, r);
 }
 
 /* ---- write ---- */
@@ -517,7 +528,9 @@ void ops_write(fuse_req_t req, fuse_ino_t inode, const char *data, size_t size, 
         return;
     }
     r->block = take_data(m, data, size, &r->at);
-    if (r->is_direct || r->is_writeback)
+    if (r->is_direct)
+        write_backs_flush(r, clear_setid);
+    else if (r->is_writeback)
         clear_setid(r);
     else
         request_drop_old_end(r, clear_setid);

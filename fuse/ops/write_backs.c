@@ -102,6 +102,31 @@ bool write_backs_take_marker(struct mount *m, const uint8_t *request, size_t siz
     return true;
 }
 
+/* Before Linux 6.6 the kernel does not do this for FOPEN_DIRECT_IO. It also maps no such handle. */
+static bool may_have_dirty_pages(const struct request *r)
+{
+    const struct mount *m = r->m;
+    if (m->kernel.maps_direct_files || !r->file->is_direct ||
+        !client_may_be_cached(m->client, r->inode, r->offset, r->offset + r->size))
+        return false;
+    const struct client_handle *h = r->file->handle;
+    while ((h = client_handle_next(h)) != r->file->handle) {
+        const struct open_file *other = client_handle_user(h);
+        if (other && !other->is_direct && needs_barrier(m, other))
+            return true;
+    }
+    return false;
+}
+
+void write_backs_flush(struct request *r, loop_fn *then)
+{
+    struct deleg_range range = {r->offset, r->offset + r->size};
+    if (may_have_dirty_pages(r))
+        invalidate_ranges(r->m->invalidations, r->inode, &range, 1, request_wait(r, then, 0));
+    else
+        then(r);
+}
+
 static void on_awaited(void *arg)
 {
     struct request *r = arg;

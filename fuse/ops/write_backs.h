@@ -18,6 +18,11 @@ void write_backs_on_release(struct mount *m, const struct open_file *file);
 /* True if the request is the marker of a barrier. It then needs nothing else. */
 bool write_backs_take_marker(struct mount *m, const uint8_t *request, size_t size);
 
+/* For a direct read or write of `r->size` bytes at `r->offset`. Calls then(r), perhaps at once,
+ * when the mount has what programs have stored there through a mapping. The mount may have ended by
+ * then.
+ */
+void write_backs_flush(struct request *r, loop_fn *then);
 /* Calls then(r), perhaps at once, when the mount has what programs had stored into `inode` before
  * they unmapped it. Inode 0 stands for all files. If the request has been interrupted or the mount
  * has ended by then, it ends the request instead. */

@@ -608,6 +608,19 @@ def clone_of_a_clone(here, _):
     equal(os.pread(files[2], len(data), 0), data)
 
 
+def direct_beside_a_mapping(here, there):
+    """A direct call comes after a store, although nothing has written the page back."""
+    file, block = opened(here), mmap.mmap(-1, 4096)
+    os.write(file, bytes(4096))
+    mapping, direct = mmap.mmap(file, 4096), opened(here, os.O_RDWR | os.O_DIRECT)
+    mapping[:5] = b"first"
+    os.preadv(direct, [block], 0)
+    equal(block[:5], b"first")
+    mapping[:5], block[:5] = b"older", b"newer"
+    os.pwrite(direct, block, 0)
+    equal(os.pread(opened(there), 5, 0), b"newer")
+
+
 CASES = {case.__name__: case for case in (appends, synced_appends, long_appends, appends_in_turn, reader_has_it_open,
                                           cut_by_the_other, cut_under_a_long_read, cut_before_several_readers,
                                           cut_under_a_busy_reader, cut_before_a_lock, mapped, mapped_and_read_beside, last_byte_mapped,
@@ -617,7 +630,8 @@ CASES = {case.__name__: case for case in (appends, synced_appends, long_appends,
                                           written_beyond_the_old_end, extended_beside_a_read, mapped_before_an_append, one_page,
                                           followers, many_files, busy_readers, scattered,
                                           privileges_after_a_truncate,
-                                          read_at_the_end, clone_of_a_clone)}
+                                          read_at_the_end, clone_of_a_clone,
+                                          direct_beside_a_mapping)}
 
 if __name__ == "__main__" and len(sys.argv) == 1:
     print("\n".join(CASES))
