@@ -13,6 +13,7 @@
 #include "client/ops/lock_deleg.h"
 #include "client/ops/open_ahead.h"
 #include "common/base/kernel.h"
+#include "common/base/memory.h"
 #include "common/base/xalloc.h"
 
 #include "common/net/tls.h"
@@ -135,9 +136,12 @@ static struct client *make(struct loop *loop, const struct client_options *optio
     c->waits = options->waits;
     c->kernel_reads_beyond_end = kernel_is_before(5, 16);
     c->no_session = options->no_session;
-    c->write_buffer_bytes =
-        options->write_buffer_bytes ? options->write_buffer_bytes : WRITE_BUFFER_BYTES;
-    c->read_ahead_bytes = options->read_ahead_bytes ? options->read_ahead_bytes : READ_AHEAD_BYTES;
+    c->write_buffer_bytes = options->write_buffer_bytes
+                                ? options->write_buffer_bytes
+                                : memory_share_bytes(CLIENT_MEMORY_DIVISOR, WRITE_BUFFER_BYTES);
+    c->read_ahead_bytes = options->read_ahead_bytes
+                              ? options->read_ahead_bytes
+                              : memory_share_bytes(CLIENT_MEMORY_DIVISOR, READ_AHEAD_BYTES);
     c->copies = 1;
     prng_init(&c->prng, random_u64());
     attr_cache_init(&c->cache, options->cached_inodes ? options->cached_inodes : ATTR_CACHE_ENTRIES,

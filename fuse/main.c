@@ -408,19 +408,20 @@ static void run(struct program *p)
     loop_watch_signals(p->loop, on_signal, p);
     loop_timer_init(&p->pause, p->loop, on_pause, p);
     supervisor_watch_init(&p->supervisor, p->loop, &p->estate);
-    client_create(p->loop,
-                  &(struct client_options){
-                      .cluster = o->cluster,
-                      .ledger = p->estate.ledger,
-                      .name = o->name,
-                      .mount = p->mount_point,
-                      .deadline_ms = o->timeout_ms,
-                      .write_buffer_bytes = o->write_buffer_bytes,
-                      .read_ahead_bytes = o->read_ahead_bytes,
-                      .cached_inodes = o->cached_inodes ? o->cached_inodes : OPTIONS_CACHED_INODES,
-                      .waits = o->sync_metadata || (o->flags & (MS_SYNCHRONOUS | MS_DIRSYNC)),
-                  },
-                  on_client, p);
+    client_create(
+        p->loop,
+        &(struct client_options){
+            .cluster = o->cluster,
+            .ledger = p->estate.ledger,
+            .name = o->name,
+            .mount = p->mount_point,
+            .deadline_ms = o->timeout_ms,
+            .write_buffer_bytes = o->write_buffer_bytes,
+            .read_ahead_bytes = o->read_ahead_bytes,
+            .cached_inodes = o->cached_inodes ? o->cached_inodes : options_default_inodes(),
+            .waits = o->sync_metadata || (o->flags & (MS_SYNCHRONOUS | MS_DIRSYNC)),
+        },
+        on_client, p);
     loop_run(p->loop);
     supervisor_watch_stop(&p->supervisor);
     if (p->unmounter_started)
@@ -491,6 +492,7 @@ static void start_first(struct program *p)
     status = estate_create(&p->estate);
     if (status != 0)
         refuse_start(strerror(-status));
+    tuning_avoid_oom_killer();
     (void)descriptors_raise();      /* a connection for each disk */
     (void)signal(SIGCHLD, SIG_DFL); /* if it was inherited as ignored, waitpid would tell nothing */
     bool has_failed = false;

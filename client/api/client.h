@@ -48,6 +48,10 @@ enum {
 /* As a deadline: thirty years, so that sums of times do not overflow. */
 #define CLIENT_FOREVER_MS (UINT64_C(30) * 365 * 86400000)
 
+/* By default, each of the caches and buffers gets at most this part of the memory that the process
+ * may use. A host with 512 MiB then still has room for servers and programs. */
+enum { CLIENT_MEMORY_DIVISOR = 16 };
+
 struct client_options {
     const char *cluster;  /* see client_cluster_parse */
     const char *name;     /* shown in `cairn top`; NULL = host name, for a tool with process id */
@@ -59,11 +63,12 @@ struct client_options {
     bool no_session;      /* for admin tools: only client_leader_call and client_statfs work */
     bool keeps_list;      /* it updates the directory's list of metaservers, as for /etc/cairn */
     bool has_one_session; /* when that is lost, all calls fail with -ERR_NO_SESSION */
-    /* The limit of unflushed data over all files; 0 = 256 MiB. At this limit, or at 16 MiB of one
-     * file, client_write delays its callback. */
+    /* The limit of unflushed data over all files; 0 = 256 MiB at most. At this limit, or at 16 MiB
+     * of one file, client_write delays its callback. */
     uint64_t write_buffer_bytes;
-    uint64_t read_ahead_bytes; /* limit of prefetched data over all files; 0 = 64 MiB, 1 = none */
-    unsigned cached_inodes;    /* limit of the metadata cache; 0 = 65,536 */
+    uint64_t
+        read_ahead_bytes; /* limit of prefetched data over all files; 0 = up to 64 MiB, 1 = none */
+    unsigned cached_inodes; /* limit of the metadata cache; 0 = 65,536 */
     /* For a mount (succession.h); borrowed; or NULL. If a predecessor has written to it,
      * client_create waits for no server. */
     struct ledger *ledger;

@@ -14,10 +14,18 @@
 #include "common/base/bytes.h"
 #include "common/base/conf.h"
 #include "common/base/dir.h"
+#include "common/base/memory.h"
 #include "client/api/client.h"
 #include "fuse/process/unmount.h"
 
 #include "common/base/banned.h"
+
+enum {
+    INODES_MIN = 65536,
+    INODES_DEFAULT = 250000, /* the Linux tree with a build */
+    INODES_MAX = 4000000,
+    INODE_BYTES = 600, /* with its name, in the client's cache */
+};
 
 const char options_usage[] =
     "usage: cairn-mount CLUSTER MOUNTPOINT [-f] [-o option,...]\n"
@@ -51,7 +59,6 @@ const char options_usage[] =
  * of the largest size. */
 static int parse_inodes(const char *text, unsigned *ret_count)
 {
-    enum { INODES_MIN = 65536, INODES_MAX = 4000000 };
     struct err_text why;
     uint64_t count;
     if (conf_parse_number(text, &count, &why) != 0 || count < INODES_MIN || count > INODES_MAX)
@@ -362,4 +369,12 @@ uint32_t options_digest(const struct mount_args *o)
 {
     uLong crc = crc32_z(0, (const Bytef *)o->cluster, strlen(o->cluster));
     return (uint32_t)crc32_z(crc, (const Bytef *)o->texts, o->texts_used) | 1;
+}
+
+unsigned options_default_inodes(void)
+{
+    uint64_t count =
+        memory_share_bytes(CLIENT_MEMORY_DIVISOR, (uint64_t)INODES_DEFAULT * INODE_BYTES) /
+        INODE_BYTES;
+    return count > INODES_MIN ? (unsigned)count : INODES_MIN;
 }

@@ -12,8 +12,6 @@
 
 enum { OPTIONS_FLAGS_SIZE = 4096, OPTIONS_PATH_SIZE = 4096, OPTIONS_CONTEXTS = 4 };
 
-enum { OPTIONS_CACHED_INODES = 250000 }; /* the default: the Linux tree with a build */
-
 struct mount_args {
     const char *cluster, *mount_point;
     const char *source; /* what df shows instead of the cluster; NULL = nothing else */
@@ -50,5 +48,8 @@ void options_resolve_cluster(struct mount_args *o, char space[OPTIONS_PATH_SIZE]
 uint32_t options_digest(const struct mount_args *o);
 
 extern const char options_usage[];
+
+/* The default of cached_inodes, for the memory that this process may use. */
+unsigned options_default_inodes(void);
 
 #endif
