@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "chunkserver/store/store_private.h"
+#include "common/base/kernel.h"
 #include "common/base/write_out.h"
 #include "common/base/banned.h"
 
@@ -83,7 +84,7 @@ static void note_syncfs(const struct kill_note *n, bool is_under_way)
 int store_syncfs(struct store *s)
 {
     note_syncfs(&s->note, true);
-    if (syncfs(s->root) != 0)
+    if (kernel_syncfs(s->root) != 0)
         return store_fail(s, "syncfs", errno);
     note_syncfs(&s->note, false);
     return 0;
@@ -117,7 +118,7 @@ static int end_wait(int fd, int error)
 int wait_for_file(int fd)
 {
     set_hint(fd, 0);
-    return end_wait(fd, fdatasync(fd) == 0 ? 0 : errno);
+    return end_wait(fd, kernel_fdatasync(fd) == 0 ? 0 : errno);
 }
 
 int wait_for_range(int fd, uint64_t offset, uint64_t size)

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "chunkserver/store/store_private.h"
+#include "common/base/kernel.h"
 #include "common/base/banned.h"
 
 /* "CAIRNTGT" read as a little-endian number. */
@@ -131,7 +132,7 @@ int label_write(int fd, struct label *l)
     l->sequence++;
     pack(l, slot);
     int error = write_page(fd, slot, sizeof slot, l->sequence % SLOT_COUNT * SLOT_SPACING);
-    if (error == 0 && fdatasync(fd) != 0)
+    if (error == 0 && kernel_fdatasync(fd) != 0)
         error = errno;
     return error;
 }

@@ -11,6 +11,7 @@
 
 #include "chunkserver/store/store_blocks.h"
 #include "chunkserver/store/store_private.h"
+#include "common/base/kernel.h"
 #include "common/base/banned.h"
 
 enum { CRC_BATCH = 64 };
@@ -227,7 +228,7 @@ int store_take_name(struct store *s, int fd, const char *made, const char *name,
     int error = linkat(s->root, name, s->trash, kept, 0) == 0 ? 0 : errno;
     if (error == ENOSPC || error == EDQUOT || names_is_bad_trash(s, name, error))
         return -ERR_NO_SPACE; /* it may be all that is left of the chunk */
-    if (fdatasync(fd) != 0)
+    if (kernel_fdatasync(fd) != 0)
         return store_fail(s, "flush of a chunk", errno);
     error = names_from_trash(s, made, name);
     if (error == ENOENT) { /* its directory is gone, too */

@@ -59,7 +59,7 @@ static int commit_journal(int fd)
     return futimens(fd, NULL) != 0 ? -1 : fsync(fd);
 }
 
-/* D66: before Linux 6.0, XFS ignores the result of a flush that no journal commit carries. */
+/* D64: before Linux 6.0, XFS ignores the result of a flush that no journal commit carries. */
 int kernel_fdatasync(int fd)
 {
     if (fdatasync(fd) != 0)
@@ -67,7 +67,7 @@ int kernel_fdatasync(int fd)
     return kernel_is_before(6, 0) && has_type(fd, XFS_SUPER_MAGIC) ? commit_journal(fd) : 0;
 }
 
-/* D66: syncfs succeeds at once on an ext4 or btrfs that an error has stopped. And XFS flushes no
+/* D64: syncfs succeeds at once on an ext4 or btrfs that an error has stopped. And XFS flushes no
  * cache if its journal is clean, as it is after overwrites. */
 int kernel_syncfs(int directory)
 {

@@ -15,6 +15,7 @@
 
 #include "common/base/check.h"
 #include "common/base/checksum.h"
+#include "common/base/kernel.h"
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "metaserver/store/log_files.h"
@@ -196,7 +197,7 @@ bool meta_may_trust_database(const struct metaserver *m)
 static int sync_data(const struct metaserver *m)
 {
     int fd = open(m->options.data, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int result = fd < 0 ? -1 : syncfs(fd);
+    int result = fd < 0 ? -1 : kernel_syncfs(fd);
     if (fd >= 0)
         (void)close(fd);
     return result == 0 ? 0 : -ERR_IO;

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "common/base/buf.h"
+#include "common/base/kernel.h"
 #include "common/base/xalloc.h"
 #include "metaserver/store/log_store_private.h"
 #include "common/base/banned.h"
@@ -149,7 +150,7 @@ static int batch_write(struct log_store *store, struct log_header *header, struc
         log_write_all(segment->fd, image, size, (uint64_t)store->tail_block * LOG_BLOCK_SIZE);
     if (status != 0)
         return log_store_fail(store, status);
-    if (fdatasync(segment->fd) != 0)
+    if (kernel_fdatasync(segment->fd) != 0)
         return log_store_fail(store, err_from_errno(errno));
     *ret_extent = (struct log_extent){
         .first_index = header->first_index,
@@ -351,7 +352,7 @@ int log_vote_store(struct log_store *store, const struct log_vote_record *next)
     log_vote_pack(&record, slot);
     uint64_t offset = (uint64_t)log_vote_slot(record.sequence) * LOG_BLOCK_SIZE;
     int status = log_write_all(store->vote_fd, slot, sizeof slot, offset);
-    if (status == 0 && fdatasync(store->vote_fd) != 0)
+    if (status == 0 && kernel_fdatasync(store->vote_fd) != 0)
         status = err_from_errno(errno);
     if (status != 0)
         return log_store_fail(store, status);

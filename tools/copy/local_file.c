@@ -3,11 +3,14 @@
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/write_out.h"
 #include "common/base/xalloc.h"
 #include "tools/copy/local.h"
 #include "tools/copy/local_dirs.h"
@@ -232,10 +235,33 @@ static int sync_file(void *arg)
     return local_status(fsync(*fd));
 }
 
+/* syncfs alone succeeds on a file system that an error has stopped (D64). */
 static int sync_all(void *arg)
 {
     const int *fd = arg;
-    return local_status(syncfs(*fd));
+    return local_status(syncfs(*fd) != 0 ? -1 : fsync(*fd));
+}
+
+struct batch {
+    struct side_file *const *files;
+    unsigned count;
+};
+
+/* An earlier syncfs may have taken the error of one of these files. And no syncfs reaches the
+ * server of a FUSE mount. */
+static int check_files(void *arg)
+{
+    const struct batch *b = arg;
+    int status = 0;
+    for (unsigned i = 0; i < b->count && status == 0; i++) {
+        struct statfs fs;
+        int fd = b->files[i]->fd;
+        if (fstatfs(fd, &fs) != 0 || fs.f_type == FUSE_SUPER_MAGIC)
+            status = local_status(fsync(fd));
+        else if ((errno = write_out(fd, 0, 0, true)) != 0)
+            status = err_from_errno(errno);
+    }
+    return status;
 }
 
 static int settle_devices(struct side_file *const *files, unsigned count)
@@ -248,7 +274,8 @@ static int settle_devices(struct side_file *const *files, unsigned count)
         if (is_first)
             status = task_block(files[i]->side->tasks, sync_all, &files[i]->fd);
     }
-    return status;
+    struct batch batch = {files, count};
+    return status != 0 ? status : task_block(files[0]->side->tasks, check_files, &batch);
 }
 
 int local_settle(struct side_file *const *files, unsigned count)
