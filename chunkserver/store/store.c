@@ -292,7 +292,7 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
     uint8_t instance[INSTANCE_SIZE];
     struct err_text reason = {""};
     s->progress->target = s->label.target;
-    label_instance(s->root, o->boot_id, instance);
+    label_instance(s->root, o->boot_id, s->label.incarnation, instance);
     int status = intent_open(s->root, &s->intents);
     if (status != 0 && status != -ERR_CORRUPT) /* the recovery replaces a damaged one */
         return err_set((enum err)(-status), why, "cannot open the intent log");

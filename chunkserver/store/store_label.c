@@ -30,7 +30,6 @@ enum {
     FLAG_LOGS_OVERWRITES = 8, /* a program that does not know it clears it */
     FLAG_INDEX_DURABLE = 16,  /* the same */
     LABEL_SIZE = SLOT_COUNT * SLOT_SPACING,
-    STATX_MOUNT_UNIQUE = 0x4000, /* a mount id that is never used twice; Linux 6.8 */
 };
 
 /* Writes a whole page. For a partial write the kernel reads the page first, which fails on a bad
@@ -145,36 +144,14 @@ int label_write_both(int fd, struct label *l)
     return error;
 }
 
-/* ext4 and XFS make a directory in sysfs when they read their superblock. Its inode number is new
- * each time, and the same in all mount namespaces. 0: there is none. */
-static uint64_t superblock_number(const struct statx *x)
+void label_instance(int root, const char *boot_id, uint64_t incarnation,
+                    uint8_t ret_instance[INSTANCE_SIZE])
 {
-    static const char *const kinds[] = {"ext4", "xfs"};
-    char path[128], device[256] = "";
-    struct stat st;
-    (void)snprintf(path, sizeof path, "/sys/dev/block/%u:%u", x->stx_dev_major, x->stx_dev_minor);
-    const char *name = readlink(path, device, sizeof device - 1) > 0 ? strrchr(device, '/') : NULL;
-    for (size_t i = 0; name && i < sizeof kinds / sizeof *kinds; i++) {
-        (void)snprintf(path, sizeof path, "/sys/fs/%s%.64s", kinds[i], name);
-        if (stat(path, &st) == 0)
-            return st.st_ino;
-    }
-    return 0;
-}
-
-/* D53: the mount id is only the second choice. systemd gives a service new mounts at each start. */
-void label_instance(int root, const char *boot_id, uint8_t ret_instance[INSTANCE_SIZE])
-{
-    struct statx x = {0};
     char text[160];
     uint8_t digest[SHA1_SIZE];
-    if (statx(root, "", AT_EMPTY_PATH, STATX_MOUNT_UNIQUE, &x) != 0 ||
-        !(x.stx_mask & STATX_MOUNT_UNIQUE))
-        (void)statx(root, "", AT_EMPTY_PATH, STATX_MNT_ID, &x);
-    uint64_t superblock = superblock_number(&x);
-    int size =
-        snprintf(text, sizeof text, "%.100s:%c%llu", boot_id ? boot_id : "", superblock ? 's' : 'm',
-                 (unsigned long long)(superblock ? superblock : x.stx_mnt_id));
+    uint64_t mount = kernel_mount_number(root);
+    int size = snprintf(text, sizeof text, "%.100s:%c%llu", boot_id ? boot_id : "",
+                        mount ? 's' : 'i', (unsigned long long)(mount ? mount : incarnation));
     checksum_sha1(text, (size_t)size, digest);
     memcpy(ret_instance, digest, INSTANCE_SIZE);
 }

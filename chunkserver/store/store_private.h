@@ -68,8 +68,10 @@ static inline bool label_was_cut(const struct label *l, uint64_t generation)
            (generation == l->cut_generation || generation == l->cut_generation + 1);
 }
 /* Names the page cache of this directory: it changes with a boot, and when the file system is
- * mounted anew. Unflushed writes can survive only while it stays. */
-void label_instance(int root, const char *boot_id, uint8_t ret_instance[INSTANCE_SIZE]);
+ * mounted anew. Unflushed writes can survive only while it stays. Where the kernel does not show a
+ * new mount, it changes with `incarnation`, and so with each start. */
+void label_instance(int root, const char *boot_id, uint64_t incarnation,
+                    uint8_t ret_instance[INSTANCE_SIZE]);
 /* True if the label can be read past the page cache. Another read error then means a bad sector,
  * not a missing disk. */
 bool store_disk_answers(struct store *s);

@@ -25,7 +25,6 @@ enum {
     PATH_SIZE = 4096,
     MARK_SIZE = 250,
     PIECE_SIZE = 1 << 20,
-    STATX_MOUNT_UNIQUE = 0x4000, /* STATX_MNT_ID_UNIQUE of Linux 6.8, not in every header */
 };
 
 /* The largest database that gets a checksum. Reading it takes up to ten seconds from a slow disk,
@@ -50,21 +49,17 @@ int meta_open_database_file(const struct metaserver *m)
 static void make_mark(const struct metaserver *m, const char *word, char ret_mark[MARK_SIZE])
 {
     char boot[64] = "?";
-    struct statx sx = {0};
     int fd = open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC);
     ssize_t size = fd < 0 ? -1 : read(fd, boot, sizeof boot - 1);
     if (fd >= 0)
         (void)close(fd);
     boot[size > 0 ? size - 1 : 0] = '\0';
-    (void)statx(AT_FDCWD, m->options.data, 0, STATX_BASIC_STATS | STATX_MOUNT_UNIQUE, &sx);
-    unsigned long long mount_id = 0;
-    memcpy(&mount_id, (const char *)&sx + 0x90,
-           sizeof mount_id); /* stx_mnt_id, not in every header */
     /* The mark names the database file too, so a copy that was taken while it was written, and put
      * back here, is not trusted. */
     struct statx file = {0};
     fd = meta_open_database_file(m);
     (void)statx(fd, "", AT_EMPTY_PATH, STATX_INO | STATX_BTIME, &file);
+    unsigned long long mount_id = kernel_mount_number(fd);
     if (fd >= 0)
         (void)close(fd);
     (void)snprintf(ret_mark, MARK_SIZE, "%s form=2 boot=%s mount=%llx file=%llx.%llx.%x\n", word,
@@ -181,8 +176,8 @@ bool meta_may_trust_database(const struct metaserver *m)
     if (strncmp(found, CLEAN, strlen(CLEAN)) == 0)
         return is_as_vouched(m, found);
     make_mark(m, "open", same);
-    if (strstr(same, "boot=?"))
-        return false; /* the machine may have rebooted since */
+    if (strstr(same, "boot=?") || strstr(same, " mount=0 "))
+        return false; /* the machine may have rebooted since, or the disk was mounted again */
     /* Only the first line counts: a kill in write_mark can leave the end of a longer mark. */
     if (strncmp(found, same, strlen(same)) != 0)
         return false;
