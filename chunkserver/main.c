@@ -15,6 +15,7 @@
 #include "common/base/conf.h"
 #include "common/base/descriptors.h"
 #include "common/base/dir.h"
+#include "common/base/kernel.h"
 #include "common/base/log.h"
 #include "common/net/service.h"
 #include "common/net/tls.h"
@@ -178,6 +179,8 @@ static int make_target(const struct options *options)
 static int run(struct program *p)
 {
     struct err_text why = {""};
+    if (kernel_check(&why) != 0)
+        return complain(why.text);
     if (p->options->values.init != 0)
         return make_target(p->options);
     int status = log_open(p->options->log_file, p->options->level);

@@ -12,6 +12,7 @@
 
 #include "common/base/check.h"
 #include "common/base/descriptors.h"
+#include "common/base/kernel.h"
 #include "common/base/log.h"
 #include "common/net/service.h"
 #include "fuse/mount.h"
@@ -473,6 +474,8 @@ static void start_first(struct program *p)
     struct mount_args *o = &p->options;
     struct kept_process *process = &p->estate.process;
     struct err_text why = {""};
+    if (kernel_check(&why) != 0)
+        refuse_start(why.text);
     (void)snprintf(process->cluster, sizeof process->cluster, "%s", o->cluster);
     options_resolve_cluster(o, process->cluster);
     int status = options_check_mount_point(o, process->mount_point, &why);

@@ -8,6 +8,7 @@
 #include "config.h"
 #include "common/base/descriptors.h"
 #include "common/base/dir.h"
+#include "common/base/kernel.h"
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "common/net/service.h"
@@ -438,7 +439,7 @@ static int configure(struct metaserver *m, int argc, char **argv, bool *ret_run)
     }
     if (command.first_argument < argc)
         return complain("unexpected argument: only options are accepted; try --help") + 1;
-    if (check(m, &level, &key, &why) != 0)
+    if (kernel_check(&why) != 0 || check(m, &level, &key, &why) != 0)
         return complain(why.text) + 1;
     if (command.check_only)
         return 0;

@@ -117,4 +117,8 @@ assert got == open(here + '/log', 'rb').read(), (len(got), got.count(b'\0'))
 P
 "$cairn" umount "$work/second" > /dev/null 2>&1
 check "rm -rf" rm -rf "$M/linux" "$M/again"
+for program in "metaserver/cairn-metaserver --config $D/m1/metaserver.conf" "chunkserver/cairn-chunkserver --config $D/c1/chunkserver.conf" \
+    "fuse/cairn-mount $D $work/second"; do
+    refuse "${program%% *} refuses an old kernel" "$([[ $program = meta* ]] && echo 2 || echo 1)" 'too old.*boot Linux 5\.10' setarch --uname-2.6 "$build"/$program
+done
 check "cluster stops" cluster_down
