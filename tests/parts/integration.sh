@@ -51,7 +51,7 @@ for script in $(in_order | awk '!seen[$0]++'); do
         directory=$release needs=build/release-tests programs=$(script_programs_of "$release")
     fi
     case $name in
-    t0043-* | t0050-* | t0091-* | t0093-* | t014[1-9]-* | t0150-* | t020[34]-* | t022[0-35]-*) # they download, and have networks for what they install
+    t0043-* | t0050-* | t0091-* | t0093-* | t014[1-9]-* | t0150-* | t020[34]-* | t022[0-35]-* | t0236-*) # they download, and have networks for what they install
         [ "$check" != soak ] || continue
         needs="build/release build/packages build/tree" isolate=(unshare --mount --propagation slave)
         settings=("CAIRN_DEBS=${CAIRN_DEBS:-$out/packages}" "DEBIAN_TREE=${DEBIAN_TREE:-$out/tree}")
@@ -64,6 +64,7 @@ for script in $(in_order | awk '!seen[$0]++'); do
     t014[1-5]-*) lane=installs needs="build/release build/tree" limit=6000 ;;
     t0146-* | t0204-* | t022[0-35]-*) limit=1800 ;;
     t0202-*) needs= programs="*.md NEWS configure.ac docs/*" ;; # it runs no program of Cairn
+    t0236-*) needs+=" build/linux-6.1" settings+=("CAIRN_KERNEL=$out/linux-6.1") ;;
     t0203-*) needs="build/packages build/tree" ;;
     esac
     stamp=$own_hash job "integration/$subject/$name" $lane $limit "$needs" "$(script_inputs "$script") $programs" \

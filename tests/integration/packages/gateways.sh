@@ -38,3 +38,9 @@ plug_in() { ip -n "$(net switch)" link set "v-$1" master bridge; }
 # No reset reaches a client. The host's network outlives it, so its floating address is removed here.
 crash() { unplug "$1" && pull_plug "$1" && { ip -n "$(net "$1")" address del "$floating/24" dev card 2> /dev/null; true; }; }
 revive() { plug_in "$1" && boot "$1"; }
+cluster_addresses="{ $(address n1), $(address n2), $(address n3) }"
+drop_packets() { # HOST ADDRESSES
+    ip netns exec "$(net "$1")" nft "add table ip cut; add chain ip cut in { type filter hook input priority 0; };
+        add chain ip cut out { type filter hook output priority 0; }; add rule ip cut in ip saddr $2 drop; add rule ip cut out ip daddr $2 drop"
+}
+heal() { ip netns exec "$(net "$1")" nft delete table ip cut; }

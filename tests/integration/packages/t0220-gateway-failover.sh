@@ -42,12 +42,6 @@ check "control: on a healthy gateway the late changes take effect" late_control
 
 # ---- faults ----
 
-cluster_addresses="{ $(address n1), $(address n2), $(address n3) }"
-drop_packets() { # HOST ADDRESSES
-    ip netns exec "$(net "$1")" nft "add table ip cut; add chain ip cut in { type filter hook input priority 0; };
-        add chain ip cut out { type filter hook output priority 0; }; add rule ip cut in ip saddr $2 drop; add rule ip cut out ip daddr $2 drop"
-}
-heal() { ip netns exec "$(net "$1")" nft delete table ip cut; }
 has_queued_requests() { [ "$(ip netns exec "$(net "$1")" ss -Htn state established src "$(address "$1")" '( sport = :445 or sport = :2049 )' | awk '$1 > 0' | wc -l)" -ge 8 ]; }
 set_frozen() { echo "$2" > "$groups/$(net "$1")/cgroup.freeze"; }
 
