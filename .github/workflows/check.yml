@@ -33,8 +33,8 @@ jobs:
       - run: git config --global --add safe.directory "$PWD"
       # The sanitizers of gcc 12 crash with more random bits in addresses.
       - run: echo 28 > /proc/sys/vm/mmap_rnd_bits
-      # t0146 needs a newer rclone than Debian's.
-      - if: env.CHECK == 'ports'
+      # t0146 needs a newer rclone than Debian's, and t0237 needs Kubernetes.
+      - if: env.CHECK == 'ports' || env.CHECK == 'release'
         uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

@@ -12,7 +12,7 @@ long="t0173"
 # These run under ASan. The others run on the release build, and in `soak` under ASan.
 sanitized="$quick t0002 t0003 t0007 t0031 t0035 t0042 t0125"
 # These begin first, so that none of them is left alone at the end.
-longest="t0145 t0144 t0093 t0094 t0204 t0050 t0149 t0091 t0043 t0014 t0021 t0037 t0039 t0052 t0053 t0073 t0175 t0179"
+longest="t0145 t0144 t0093 t0094 t0204 t0237 t0050 t0149 t0091 t0043 t0014 t0021 t0037 t0039 t0052 t0053 t0073 t0175 t0179"
 
 scripts() { for number in "$@"; do ls tests/integration/*/"$number"*.sh; done; }
 in_order() {
@@ -66,6 +66,9 @@ for script in $(in_order | awk '!seen[$0]++'); do
     t0202-*) needs= programs="*.md NEWS configure.ac docs/*" ;; # it runs no program of Cairn
     t0236-*) needs+=" build/linux-6.1" settings+=("CAIRN_KERNEL=$out/linux-6.1") ;;
     t0203-*) needs="build/packages build/tree" ;;
+    t0237-*) # it downloads, and then makes a network of its own
+        [ "$check" != soak ] || continue
+        needs="build/release build/linux-6.1" isolate=(unshare --mount --propagation slave) settings=("CAIRN_KERNEL=$out/linux-6.1") ;;
     esac
     stamp=$own_hash job "integration/$subject/$name" $lane $limit "$needs" "$(script_inputs "$script") $programs" \
         env "CAIRN_ASAN=$directory" "${settings[@]}" "${isolate[@]}" bash "$script"
