@@ -7,7 +7,9 @@
     %D%/test_bad_disk.c \
     %D%/test_changes.c \
     %D%/test_crash.c \
+    %D%/loop_disk.c %D%/loop_disk.h \
     %D%/test_disk.c \
+    %D%/test_kernel.c \
     %D%/test_faults.c \
     %D%/test_import.c \
     %D%/test_index.c \

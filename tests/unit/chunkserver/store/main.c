@@ -18,6 +18,7 @@ int main(int argc, char **argv)
         {"store/strays", NULL, NULL, fixture_setup, fixture_teardown, store_strays_tests},
         {"store/bad_disk", NULL, NULL, fixture_setup, fixture_teardown, store_bad_disk_tests},
         {"store/disk", NULL, NULL, NULL, NULL, store_disk_tests},
+        {"store/kernel", NULL, NULL, NULL, NULL, store_kernel_tests},
         CU_SUITE_INFO_NULL};
     int status = tap_run(suites, argc, argv);
     fixture_program_end();

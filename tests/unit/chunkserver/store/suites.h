@@ -8,7 +8,7 @@ extern CU_TestInfo store_operation_tests[];
 extern CU_TestInfo store_bad_disk_tests[], store_bad_disk_timed_tests[];
 extern CU_TestInfo store_change_tests[];
 extern CU_TestInfo store_crash_tests[], store_crash_timed_tests[];
-extern CU_TestInfo store_disk_tests[];
+extern CU_TestInfo store_disk_tests[], store_kernel_tests[];
 extern CU_TestInfo store_fault_tests[];
 extern CU_TestInfo store_import_tests[];
 extern CU_TestInfo store_index_tests[];

@@ -5,7 +5,6 @@
 
 #include <fcntl.h>
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,73 +14,11 @@
 
 #include "common/base/check.h"
 #include "tests/unit/chunkserver/store/fixture.h"
+#include "tests/unit/chunkserver/store/loop_disk.h"
 #include "common/base/banned.h"
 
 enum { BLOCKS = 1000, LENGTH = BLOCKS * 4096, CHUNKS = 6 };
 static uint8_t data[LENGTH], back[LENGTH], synced[CHUNKS][LENGTH];
-static char image[300], mounted[300];
-
-#define EXT4_SHUTDOWN        0x8004587d
-#define EXT4_SHUTDOWN_NO_LOG 2u /* what the journal has not written is gone */
-
-__attribute__((format(printf, 1, 2))) static bool run(const char *format, ...)
-{
-    char line[800];
-    va_list args;
-    va_start(args, format);
-    (void)vsnprintf(line, sizeof line, format, args);
-    va_end(args);
-    return system(line) == 0;
-}
-
-static void attach(void)
-{
-    CHECK(run("mount -o loop '%s' '%s'", image, mounted));
-}
-
-/* A target on a file system of `size`; false (with the reason) where that cannot be had. */
-static bool disk_setup_by(const char *mkfs, const char *size)
-{
-    if (geteuid() != 0) {
-        tap_skip("needs root to mount a loop file");
-        return false;
-    }
-    fixture_setup();
-    CHECK(store_close(f.store) == 0);
-    fixture_remove(f.path);
-    (void)snprintf(image, sizeof image, "%s/image", f.base);
-    (void)snprintf(mounted, sizeof mounted, "%s/disk", f.base);
-    CHECK(mkdir(mounted, 0700) == 0);
-    if (!run("truncate -s %s '%s'", size, image) || !run("%s '%s'", mkfs, image) ||
-        !run("mount -o loop '%s' '%s' 2>/dev/null", image, mounted)) {
-        tap_skip("no such file system or no loop device here");
-        (void)rmdir(mounted);
-        return false;
-    }
-    (void)snprintf(f.path, sizeof f.path, "%s/disk/target", f.base);
-    CHECK(mkdir(f.path, 0700) == 0);
-    struct store_options o = {.cluster = f.cluster,
-                              .init = true,
-                              .reserve_per_mille = 1,
-                              .open_chunks_max = 64,
-                              .boot_id = f.boot_id};
-    CHECK(store_open(f.path, &o, &f.store, &f.info, &f.why) == 0);
-    return true;
-}
-
-static bool disk_setup(const char *size)
-{
-    return disk_setup_by("mkfs.ext4 -q -F -m 0", size);
-}
-
-static void disk_teardown(void)
-{
-    (void)store_close(f.store);
-    f.store = NULL;
-    (void)run("umount '%s'", mounted);
-    (void)rmdir(mounted);
-    (void)unlink(image);
-}
 
 /* Takes all space but `keep` bytes with a file that is not the store's. */
 static void fill_disk(uint64_t keep)
