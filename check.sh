@@ -2,6 +2,7 @@
 # Builds Cairn and tests it. Needs Debian 12 and root (missing packages are installed).
 #   ./check.sh          in minutes, with sanitizers: lint, unit tests, a slice of each simulator, three real clusters
 #   ./check.sh full     more of each; other clusters and changed plants in turn; clang-tidy where something has changed
+#   ./check.sh kernels  the mount's tests on Linux 5.10, 6.1 and 6.12, in virtual machines; after a change in fuse/ or client/
 #   ./check.sh release  all clusters and files; new seeds; packages, upgrades, fuzzers
 #   ./check.sh ports    other systems, compilers and programs: Debian 11 and 13, rpm, clang, arm64, gateways
 #   ./check.sh soak     for hours: many seeds and rounds, and all plants. It resumes where it stopped; MINUTES= limits it
@@ -15,7 +16,7 @@ set -u
 shopt -s extglob
 cd "$(dirname "$0")" || exit 1
 check=quick
-case ${1:-} in full | release | ports | soak | coverage) check=$1; shift ;; esac
+case ${1:-} in full | kernels | release | ports | soak | coverage) check=$1; shift ;; esac
 words=("$@")
 out=${CAIRN_BUILD_DIR:-${CAIRN_BUILD:-$PWD/build}}
 mkdir -p "$out" || exit 1
@@ -32,7 +33,8 @@ export CAIRN_RELEASE=$release CAIRN_ASAN=$asan
 case $check in
 quick) parts="lint sim unit integration" ;;
 full) parts="lint integration unit analysis sim plants" ;;
-release) parts="lint integration unit analysis fuzz sim" ;;
+kernels) parts="kernels" ;;
+release) parts="lint kernels integration unit analysis fuzz sim" ;;
 ports) parts="integration" ;;
 soak) parts="soak integration analysis fuzz plants" ;;
 coverage) parts="sim unit coverage"; export AGAIN=1 ;;
@@ -40,10 +42,11 @@ esac
 # With words, the counts add to those of the last run.
 [ "$check/${words[*]}" != coverage/ ] || [ ! -d "$asan" ] || find "$asan" -name '*.gcda' -delete
 [ "$(id -u)" = 0 ] || echo "# not root: the tests that need a mount or a loop device are skipped, and listed at the end"
-[[ -z ${CAIRN_BUILD:-} || $check = @(quick|ports|coverage) ]] || echo "# CAIRN_BUILD: TSan and the fuzzers need builds of their own, and are left out"
+[[ -z ${CAIRN_BUILD:-} || $check = @(quick|kernels|ports|coverage) ]] || echo "# CAIRN_BUILD: TSan and the fuzzers need builds of their own, and are left out"
 if [ -z "${CAIRN_BUILD:-}" ]; then
     parts="build $parts"
-    sh packaging/install-packages.sh "$([[ $check = @(quick|coverage) ]] && echo check || echo full)" || exit 1
+    case $check in quick | coverage) packages=check ;; kernels) packages=kernels ;; *) packages=full ;; esac
+    sh packaging/install-packages.sh $packages || exit 1
     [ -x configure ] && [ configure -nt configure.ac ] && [ configure -nt Makefile.am ] || ./autogen.sh > "$log" 2>&1 || { tail -20 "$log"; exit 1; }
 fi
 
@@ -108,5 +111,6 @@ subject_of() { # PROGRAM or SCRIPT
     *) echo data ;;
     esac
 }
+[[ $check = @(quick|coverage) ]] || parts="linux $parts"
 jobs=$(for part in $parts; do . "tests/parts/$part.sh" || exit; done) || exit 1
 exec tests/lib/pool.py "$out" tests/parts/budgets.txt $check "${words[@]}" <<< "$jobs"

@@ -1,8 +1,8 @@
 #!/bin/sh
 # Installs the packages that are missing, by apt, dnf or pacman. Only that needs root or sudo.
-#   install-packages.sh build|deb|site|release|check|full
+#   install-packages.sh build|deb|site|release|check|kernels|full
 # deb: also what builds the packages; site: only what builds the documentation site; release: all that makes the files of a release;
-# check, full: what the checks run. The last four need Debian 12.
+# check, kernels, full: what the checks run. The last five need Debian 12.
 set -eu
 purpose=${1:-build}
 has() { command -v "$1" > /dev/null; }
@@ -36,6 +36,7 @@ fi
 
 csi="libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler"
 check="$csi autoconf automake libcunit1-dev acl attr libcap2-bin clang-format-14 e2fsprogs iproute2 nftables python3 strace procps"
+kernels="autofs busybox-static cpio cryptsetup-bin debian-archive-keyring kmod qemu-system-x86 systemd udev xfsprogs btrfs-progs"
 site="mandoc mkdocs mkdocs-material python3-markdown-it"
 repository="apt-utils dpkg-dev gnupg"
 case $purpose in
@@ -44,10 +45,11 @@ deb) wanted="$wanted $csi autoconf automake build-essential debhelper dpkg-dev";
 site) wanted=$site ;;
 release) wanted="$wanted $csi $site $repository autoconf automake build-essential debhelper debootstrap git patchelf xz-utils" ;;
 check) wanted="$wanted $check" ;;
-full) wanted="$wanted $check $site $repository bc clang-14 libclang-rt-14-dev clang-tidy-14 cppcheck debhelper debootstrap patchelf rpm rsync sqlite3 xfsprogs
+kernels) wanted="$wanted $check $kernels" ;;
+full) wanted="$wanted $check $kernels $site $repository bc clang-14 libclang-rt-14-dev clang-tidy-14 cppcheck debhelper debootstrap patchelf rpm rsync sqlite3 openssl
     ansible-core openssh-client python3-grpcio
     mariadb-server postgresql chromium chromium-driver curl openapi-specification prometheus python3-jsonschema python3-selenium" ;;
-*) echo "usage: install-packages.sh build|deb|site|release|check|full" >&2; exit 2 ;;
+*) echo "usage: install-packages.sh build|deb|site|release|check|kernels|full" >&2; exit 2 ;;
 esac
 missing=
 for package in $wanted; do

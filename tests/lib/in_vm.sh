@@ -13,7 +13,7 @@ PATH=$build/tools:$build/fuse:$PATH:/usr/sbin
 
 vm_begin() { # NAME
     if [ -z "${vm_function:-}" ]; then
-        begin "$1 on ${kernel##*/}"
+        begin "$1"
         chmod 755 "$work"
         return
     fi

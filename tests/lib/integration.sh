@@ -15,8 +15,8 @@ failed_steps=0
 broken='check failed|meta\.diverged|other_history|ERROR: (Address|Undefined|Leak)|runtime error|mount\.crashed.* signal=[0-8]'
 
 begin() {
-    test_name=$1
-    work=$(mktemp -d "${CAIRN_TEST_DIR:-/var/tmp}/cairn-${test_name%% *}.XXXXXX")
+    test_name=$1${CAIRN_KERNEL:+ on ${CAIRN_KERNEL##*/}}
+    work=$(mktemp -d "${CAIRN_TEST_DIR:-/var/tmp}/cairn-$1.XXXXXX")
     D=$work/cluster M=$work/mnt
     mkdir -p "$M"
     trap finish EXIT

@@ -14,9 +14,10 @@ CORES = len(os.sched_getaffinity(0))
 # Tests with leases and elections fail when they get no processor. So all that only computes runs in the time that they leave.
 Lane = collections.namedtuple('Lane', 'width nice has_clock avoids')
 LANES = {
-    'builds': Lane(1, 5, False, {'clusters', 'installs'}),
-    'installs': Lane(1, 0, True, {'clusters', 'builds'}),
-    'clusters': Lane(CORES * 3 // 2, 0, True, {'builds', 'installs'}),  # a script waits for most of its time
+    'builds': Lane(1, 5, False, {'clusters', 'installs', 'emulates'}),
+    'installs': Lane(1, 0, True, {'clusters', 'builds', 'emulates'}),
+    'emulates': Lane(CORES, 0, True, {'builds', 'installs', 'clusters'}),  # a virtual machine uses a whole core
+    'clusters': Lane(CORES * 3 // 2, 0, True, {'builds', 'installs', 'emulates'}),  # a script waits for most of its time
     'waits': Lane(3 * CORES, 0, True, set()),
     'computes': Lane(CORES, 19, False, set()),
 }

@@ -29,6 +29,7 @@ in_order() {
 for script in $(in_order | awk '!seen[$0]++'); do
     name=$(basename "$script" .sh) subject=$(subject_of "$script")
     number=${name%%-*} lane=clusters limit=900 own_hash= settings=() isolate=(tests/lib/own_network.sh)
+    [ "$subject" != kernels ] || continue # kernels.sh has these
     [ "$check" != quick ] || [[ $quick = *$number* ]] || continue
     if [ "$check" = ports ]; then [[ $ports = *$number* ]]; else [[ $ports != *$number* ]]; fi || continue
     [[ $long != *$number* || $check = soak || " ${words[*]}" = *" $number"* ]] || continue

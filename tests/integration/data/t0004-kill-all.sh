@@ -15,6 +15,7 @@ lost=0 total=0 left=0
 for round in $(seq "$ROUNDS"); do
     python3 "$lib/manifest_writer.py" "$M" "$work/manifest" "$round" > "$work/writer.out" 2>&1 &
     writer=$!
+    wait_for 60 grep -s "^/w$round/" "$work/manifest"
     sleep $((2 + round % 2))
     servers=$(cat "$D"/[cm][0-9]*/pid)
     "$cairn" dev kill --dir "$D" all > /dev/null 2>&1

@@ -4,6 +4,7 @@ usage: succession.py CASE MOUNT VOLUME OTHER CAIRN CLUSTER
 VOLUME is a bind mount of MOUNT/app, and OTHER that directory on another mount."""
 import contextlib, errno, fcntl, itertools, mmap, multiprocessing, os, random, signal, sqlite3, subprocess, sys, time
 
+import kernel
 from cluster import wait_for
 
 ROUNDS = int(os.getenv('ROUNDS', 8))
@@ -77,7 +78,7 @@ def stopped(daemon):
 
 @case
 def a_handover_keeps_data_locks_and_orphans():
-    dirty, log, orphan = make('dirty', b'one'), make('log', b'a', os.O_APPEND), os.open('.', os.O_TMPFILE | os.O_RDWR)
+    dirty, log, orphan = make('dirty', b'one'), make('log', b'a', os.O_APPEND), kernel.open_nameless('.')
     mapped = mmap.mmap(make('mapped', bytes(8192)), 8192)
     os.mkdir('many')
     for n in range(2000):
@@ -201,14 +202,15 @@ def the_directory_with_the_loss_hears_of_it():
 
 @case
 def a_crash_fences_holders_of_locks():
-    locked, orphan = make('locked', b'x'), os.open('.', os.O_TMPFILE | os.O_RDWR)
+    locked, orphan = make('locked', b'x'), kernel.open_nameless('.')
     os.write(orphan, b'x'), os.fsync(orphan), os.fsync(locked), fcntl.lockf(locked, fcntl.LOCK_EX)
     kill()
     assert wait_for(30, lambda: not is_locked('locked'), 0.05)
     replace()
     assert error_of(os.write, locked, b'y') == 'EIO' and error_of(os.mkdir, 'elsewhere') == 'EIO'
     os.close(locked), os.mkdir('elsewhere')
-    assert error_of(os.pread, orphan, 1, 0) in ('EIO', 'ESTALE'), 'a file that is gone is not empty'
+    if kernel.has_nameless_files('.'):  # else the trash keeps it
+        assert error_of(os.pread, orphan, 1, 0) in ('EIO', 'ESTALE'), 'a file that is gone is not empty'
 
 
 # ---- under load ----

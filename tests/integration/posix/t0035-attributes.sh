@@ -23,7 +23,10 @@ setfattr -n trusted.note -v secret "$f"; setfattr -n security.label -v open "$f"
 check "root sees all names" test "$(names "$f")" = "security.label trusted.note user.color "
 check "others see no trusted ones" test "$($as_user bash -c "$(declare -f names); names $f")" = "security.label user.color "
 check "their owner sets user attributes" $as_user setfattr -n user.color -v red "$f"
-refuse "but no others" 1 "not permitted" $as_user setfattr -n security.label -v closed "$f"
+install -o 1002 /dev/null "$work/own" # some kernels leave security. to their security modules
+sets_label() { $as_user setfattr -n security.note -v closed "$1" 2> /dev/null && setfattr -x security.note "$1"; echo $?; }
+check "and others only as on the local file system" test "$(sets_label "$f")" = "$(sets_label "$work/own")"
+refuse "which never includes trusted ones" 1 "not permitted" $as_user setfattr -n trusted.note -v closed "$f"
 head -c 65536 /dev/urandom > "$work/big"
 check "a value of 64 KiB comes back" python3 -c '
 import os, sys
@@ -154,9 +157,11 @@ check "who asks for no trace leaves none" test "$(times "$box")" = new
 
 # ---- files without a name ----
 mkdir "$M/nameless"
-check "a file without a name is written, read, and given one" python3 -c '
-import os, sys
+check "a file without a name is written, read, and given one; or the kernel has none" python3 -c '
+import kernel, os, sys
 directory, second = sys.argv[1:]
+if not kernel.has_nameless_files(directory):
+    sys.exit()
 before = os.stat(directory).st_mtime_ns
 f = os.open(directory, os.O_TMPFILE | os.O_RDWR, 0o640)
 os.write(f, b"text" * 100000)

@@ -16,7 +16,7 @@ find_them() { server=$(pgrep -f "^cairn-mount $D $at ") && notifier=$(pgrep -f "
 has_ended() { for pid; do [ -z "$(ls "/proc/$pid/task/"*/fd 2> /dev/null | grep -x '[0-9]*')" ] || return; done; }
 is_stopped() { grep -q '^State:.T' "/proc/$1/status"; }
 stop() { kill -STOP "$1" && wait_for 10 is_stopped "$1"; }
-waits_for_page() { grep -qs 'folio_wait\|folio_lock\|on_page_bit\|lock_page' "/proc/$1/task/"*/wchan; }
+waits_for_page() { grep -qs 'folio_wait\|folio_lock\|on_page_bit\|lock_page' "/proc/$1/task/"*/{wchan,stack}; } # wchan is 0 in Linux 5.10
 # It keeps the lock of its page until the reply, and the mount invalidates that page before it replies (Q9).
 refused_writes() {
     exec python3 -c "

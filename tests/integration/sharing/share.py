@@ -16,6 +16,8 @@ import tempfile
 import threading
 import time
 
+import kernel
+
 LINES = 1000
 FILES = 400  # more than a mount may ask for at once
 
@@ -204,7 +206,8 @@ def cut_under_a_busy_reader(here, there):
 def mapped(here, there):
     with open(here, "wb") as file:
         file.write(b"\0" * 16384)
-    maps = [mmap.mmap(opened(path, os.O_RDWR | flag), 16384) for path, flag in ((here, os.O_DIRECT), (there, 0))]
+    direct = os.O_DIRECT if kernel.maps_direct_files(here) else 0
+    maps = [mmap.mmap(opened(path, os.O_RDWR | flag), 16384) for path, flag in ((here, direct), (there, 0))]
     for number in range(100):
         mine, other = maps[number % 2], maps[1 - number % 2]
         mine[5000:5004] = b"%04d" % number

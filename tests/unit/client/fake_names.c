@@ -354,8 +354,12 @@ static void do_names(struct fake_meta *m, struct fake_reply *a, const struct rpc
         uint64_t number = r.number != 0 ? r.number : m->inode_count + 1;
         m->wanted_number = r.number;
         do_made(m, a, &r.caller, r.parent, r.name, S_IFLNK | 0777);
-        if (a->status == 0)
-            memcpy(m->inodes[number].target, r.link_target.data, r.link_target.size);
+        if (a->status != 0)
+            return;
+        memcpy(m->inodes[number].target, r.link_target.data, r.link_target.size);
+        m->inodes[number].attr.size = r.link_target.size; /* Linux 5.10 cuts the target there */
+        a->body.size = 0;
+        answer_entry(a, &m->inodes[number]);
         return;
     }
     case MSG_meta_link: {
