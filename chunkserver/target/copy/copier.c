@@ -310,10 +310,9 @@ static int make_draft(struct copier *c)
 
 int copy_chunk(struct co *co, const struct copier_order *order, uint64_t *bytes)
 {
-    struct copier c = {.co = co,
-                       .dt = co->dt,
-                       .ask = order,
-                       .to = {co, order->new_id, order->new_layout, order->is_cow}};
+    struct draft to = {
+        .co = co, .id = order->new_id, .layout = order->new_layout, .is_cow = order->is_cow};
+    struct copier c = {.co = co, .dt = co->dt, .ask = order, .to = to};
     CHECK(order->length <= CHUNK_SIZE && order->known_length <= order->length);
     int status = c.dt->life == LIFE_SERVING ? START_OVER : -ERR_UNAVAILABLE;
     while (status == START_OVER)
