@@ -4,9 +4,10 @@ noinst_LIBRARIES += %D%/libmessages.a
 nodist_%C%_libmessages_a_SOURCES = %D%/csi.pb-c.c %D%/csi.pb-c.h
 %C%_libmessages_a_CFLAGS = -w $(CAIRN_SANITIZE) $(CSI_CFLAGS)
 CLEANFILES += %D%/csi.pb-c.c %D%/csi.pb-c.h
-# The generated macros cast const away.
+# The generated macros cast const away. clang warns of that even in a system header.
 %D%/csi.pb-c.h: %D%/csi.proto
-	$(AM_V_GEN)$(PROTOC_C) -I$(srcdir) --c_out=. $(srcdir)/%D%/csi.proto && sed -i '1i #pragma GCC system_header' $@
+	$(AM_V_GEN)$(PROTOC_C) -I$(srcdir) --c_out=. $(srcdir)/%D%/csi.proto && \
+	    sed -i -e '1i #pragma GCC system_header' -e 's/(char \*)\(protobuf_c_empty_string\)/(char *)(uintptr_t)\1/g' $@
 %D%/csi.pb-c.c: %D%/csi.pb-c.h ;
 
 sbin_PROGRAMS += %D%/cairn-csi
