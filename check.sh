@@ -45,7 +45,7 @@ esac
 [[ -z ${CAIRN_BUILD:-} || $check = @(quick|kernels|ports|coverage) ]] || echo "# CAIRN_BUILD: TSan and the fuzzers need builds of their own, and are left out"
 if [ -z "${CAIRN_BUILD:-}" ]; then
     parts="build $parts"
-    case $check in quick | coverage) packages=check ;; kernels) packages=kernels ;; *) packages=full ;; esac
+    case $check in quick | coverage) packages=check ;; kernels | ports) packages=$check ;; *) packages=full ;; esac
     sh packaging/install-packages.sh $packages || exit 1
     [ -x configure ] && [ configure -nt configure.ac ] && [ configure -nt Makefile.am ] || ./autogen.sh > "$log" 2>&1 || { tail -20 "$log"; exit 1; }
 fi
