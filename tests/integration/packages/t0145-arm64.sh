@@ -1,6 +1,7 @@
 #!/bin/bash
-# All is built for arm64 with warnings as errors, and the unit tests run under qemu-user. That shows an unsigned char, and other
-# system calls and structs. It does not show the weaker order of memory, nor larger pages.
+# All is built for arm64 with warnings as errors. The unit tests and a few seeds of each simulator run under qemu-user, and each
+# architecture reads the other's data directories (arm64_data.sh). That shows an unsigned char, other system calls and structs, and
+# ISA-L's other code for CRCs and parity. It does not show the weaker order of memory, nor larger pages.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0145-arm64
 . "$lib/debian.sh"
@@ -29,9 +30,9 @@ ulimit -d $((6 << 20))
 cd /cairn
 QEMU_CPU=neoverse-n1 "$@"
 E
-passes() {
+passes() { # PROGRAM ARGUMENT...; with the variables in $settings
     unshare --map-root-user --mount --net --pid --fork --kill-child \
-        chroot "$tree" env -i PATH=/usr/sbin:/usr/bin TEST_PERCENT=10 sh -e /emulate "$@" > "$work/${1##*/}.out" 2>&1 &&
+        chroot "$tree" env -i PATH=/usr/sbin:/usr/bin TEST_PERCENT=10 ${settings:-} sh -e /emulate "$@" > "$work/${1##*/}.out" 2>&1 &&
         grep -q '^ok' "$work/${1##*/}.out" || { grep -v '^ok' "$work/${1##*/}.out"; false; }
 }
 for program in $(cd "$tree/cairn" && find tests/unit -name 'test-*' ! -name test-fuse -type f -executable | sort); do
@@ -39,3 +40,11 @@ for program in $(cd "$tree/cairn" && find tests/unit -name 'test-*' ! -name test
 done
 # qemu-user does not pass the ioctl FUSE_DEV_IOC_CLONE on, so nothing can mount.
 check "test-fuse, without a mount" passes tests/unit/fuse/test-fuse fuse/pure fuse/invalidate
+
+simulate() { settings=${*:2} check "sim-$1, ${*:2}" passes "tests/sim/sim-$1"; } # NAME SETTING...
+for name in raft meta chain planner deleg; do simulate $name SEEDS=5; done
+simulate ring SIZES=10
+simulate cluster SEED=1 SEEDS=3 LENGTH=60
+simulate mirror SEED=2 LENGTH=60
+
+"$lib/own_network.sh" bash "$here/arm64_data.sh" "$tree" || not_ok "each architecture reads the other's data"
