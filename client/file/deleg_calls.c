@@ -4,6 +4,8 @@
  * delegations. */
 #include "client/file/deleg_private.h"
 
+#include <unistd.h>
+
 #include "common/base/banned.h"
 
 static struct deleg_call deleg_call_of(const struct data_call *call)
@@ -35,6 +37,16 @@ static bool needs_none(const struct data_call *call)
     return call->kind == CALL_FLUSH || !client_is_mount(call->f->c);
 }
 
+static bool is_awaited_end_read(const struct data_call *call)
+{
+    if (!delegs_fills_pages(call) || call->offset < file_size(call->f) ||
+        call->size > (size_t)sysconf(_SC_PAGESIZE))
+        return false;
+    const struct file_deleg *t = file_deleg_find(call->f->c, call->f->inode);
+    struct deleg_call asked = deleg_call_of(call);
+    return t && deleg_awaits_end_read(&t->deleg, &asked, loop_now_ms());
+}
+
 bool delegs_may_run(const struct data_call *call)
 {
     const struct client *c = call->f->c;
@@ -48,7 +60,7 @@ bool delegs_may_run(const struct data_call *call)
     if (call->progress.step && t && t->deleg.mode == DELEG_MODE_WRITE)
         return true;
     return t && (is_writeback || (!t->was_silent && delegs_are_sure(c))) &&
-           deleg_may_run(&t->deleg, &asked);
+           (deleg_may_run(&t->deleg, &asked) || is_awaited_end_read(call));
 }
 
 bool delegs_is_late(const struct data_call *call)
@@ -66,7 +78,8 @@ bool delegs_is_late(const struct data_call *call)
 
 bool delegs_overtakes(const struct data_call *call)
 {
-    return !needs_none(call) && (call->kind == CALL_SIZE || call->is_writeback);
+    return !needs_none(call) &&
+           (call->kind == CALL_SIZE || call->is_writeback || is_awaited_end_read(call));
 }
 
 bool delegs_fills_pages(const struct data_call *call)

@@ -51,6 +51,16 @@ bool deleg_may_be_cached(const struct deleg *t, uint64_t from, uint64_t end)
     return t->phase == DELEG_INVALIDATING;
 }
 
+/* A read-ahead that was refused after a truncate leaves unread pages beyond the end. Each later
+ * read of the last bytes fetches one of them, and holds the pages before it meanwhile. If the file
+ * grew during that wait, it would return their zeros, although they were invalidated. */
+bool deleg_awaits_end_read(const struct deleg *t, const struct deleg_call *call, uint64_t now_ms)
+{
+    return t->phase == DELEG_PAUSING && t->truncated_ms != 0 &&
+           now_ms < t->asked_ms + DELEG_END_READS_MS &&
+           deleg_may_be_cached(t, call->offset, call->end);
+}
+
 /* The kernel sends no read for a page while it holds a copy of it. So the page of a late write-back
  * is not among the cached ones. Once an invalidation has begun, those are forgotten. */
 bool deleg_is_late(const struct deleg *t, const struct deleg_call *call)

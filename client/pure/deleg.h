@@ -25,7 +25,8 @@ enum {
     DELEG_QUIET_MS = 2, /* step 1 ends after this long without a call */
     DELEG_MOST_MS = 20, /* or after this long in all, because other mounts wait */
     DELEG_PAUSE_MS = 2,
-    DELEG_TRUNCATE_MS = 100, /* see deleg_shortened; enough for a busy machine */
+    DELEG_TRUNCATE_MS = 100,   /* see deleg_shortened; enough for a busy machine */
+    DELEG_END_READS_MS = 1000, /* see deleg_awaits_end_read; the kernel makes 30 of 10 ms at most */
     DELEG_BLOCKED_MS = 2,
     DELEG_PAGE = 4096, /* with larger pages, more is invalidated than necessary */
     DELEG_RANGES = 8,
@@ -96,6 +97,8 @@ struct deleg_call {
 
 /* True if the call may run now. Otherwise it waits, in order, for a grant or for DELEG_RUN. */
 bool deleg_may_run(const struct deleg *t, const struct deleg_call *call);
+/* For a read of one page beyond the end of the file. True if it must run in step 2 (L67). */
+bool deleg_awaits_end_read(const struct deleg *t, const struct deleg_call *call, uint64_t now_ms);
 /* True if the kernel may have cached a page of [from, end) under this delegation. */
 bool deleg_may_be_cached(const struct deleg *t, uint64_t from, uint64_t end);
 /* True if a write-back that arrives now has a page of an earlier delegation, so that it could
