@@ -49,7 +49,7 @@ void ops_fsyncdir(fuse_req_t req, fuse_ino_t inode, int datasync, struct fuse_fi
 /* It comes as ACCESS (protocol.h). */
 void ops_syncfs(fuse_req_t req, fuse_ino_t inode, int unused);
 
-/* ops_file.c */
+/* ops_open.c */
 /* Adds an open file to the mount, which owns it. */
 struct open_file *ops_add_file(struct mount *m, uint64_t number, struct client_handle *take_handle,
                                const struct kept_file *as);
@@ -57,12 +57,16 @@ void ops_close_file(struct mount *m, struct open_file *take_file);
 void ops_open(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi);
 void ops_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
                 struct fuse_file_info *fi);
+void ops_release(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi);
+/* False if the caller or the mount asks for no atime updates. */
+bool ops_notes_read(const struct mount *m, const struct fuse_file_info *fi);
+
+/* ops_file.c, ops_clone.c, ops_seek.c */
 void ops_read(fuse_req_t req, fuse_ino_t inode, size_t size, off_t offset,
               struct fuse_file_info *fi);
 void ops_write(fuse_req_t req, fuse_ino_t inode, const char *data, size_t size, off_t offset,
                struct fuse_file_info *fi);
 void ops_flush(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi);
-void ops_release(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi);
 void ops_fsync(fuse_req_t req, fuse_ino_t inode, int datasync, struct fuse_file_info *fi);
 void ops_copy_range(fuse_req_t req, fuse_ino_t from_inode, off_t from_offset,
                     struct fuse_file_info *from, fuse_ino_t to_inode, off_t to_offset,

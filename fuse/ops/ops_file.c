@@ -1,4 +1,4 @@
-/* Requests about open files and their data. */
+/* Requests about the data of open files. */
 #define _GNU_SOURCE /* O_DIRECT */
 #include "fuse/ops/ops.h"
 
@@ -9,16 +9,12 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
-#include "common/base/xalloc.h"
 #include "client/api/page_cache.h"
 #include "fuse/ops/convert.h"
 #include "fuse/ops/lock_filter.h"
 #include "fuse/ops/held_reads.h"
 #include "fuse/kernel/invalidate.h"
 #include "fuse/kernel/protocol.h"
-#include "fuse/process/remount.h"
-#include "fuse/ops/removers.h"
-#include "fuse/ops/size_watch.h"
 #include "fuse/ops/write_backs.h"
 
 #include "common/base/banned.h"
@@ -26,199 +22,6 @@
 /* A WRITE this long takes the block it came in; a shorter one is copied, so that it does not pin a
  * megabyte: copying 32 KiB costs 3 us, a tenth of the request. */
 enum { TAKE_BLOCK_BYTES = 64 << 10 };
-
-/* ---- open, create, release ---- */
-
-void ops_close_file(struct mount *m, struct open_file *take_file)
-{
-    size_watch_destroy(take_file->watch);
-    write_backs_on_release(m, take_file);
-    client_release(take_file->handle);
-    ledger_drop(m->ledger, KEPT_FILE, take_file->number);
-    (void)map_remove(&m->handles, take_file->number);
-    list_remove(&take_file->node);
-    free(take_file);
-}
-
-/* An append past the kernel's pages comes in one piece, and leaves none in the wrong place: the
- * kernel puts it where it believes the end to be (docs/internals/coherence.md). And when an
- * ordinary write with O_DIRECT fails, the kernel truncates the file to that end, with all that
- * others wrote (L27). */
-static bool wants_direct(const struct fuse_file_info *fi)
-{
-    return (fi->flags & (O_APPEND | O_DIRECT)) != 0 && (fi->flags & O_ACCMODE) != O_RDONLY;
-}
-
-struct open_file *ops_add_file(struct mount *m, uint64_t number, struct client_handle *take_handle,
-                               const struct kept_file *as)
-{
-    struct open_file *file = xmalloc(sizeof *file);
-    *file = (struct open_file){.handle = take_handle,
-                               .number = number,
-                               .opener = {as->opener, as->opened_ms},
-                               .mode = as->mode,
-                               .is_direct = as->is_direct};
-    client_handle_set_user(file->handle, file);
-    if (file->is_direct && (client_handle_flags(file->handle) & OPEN_READ))
-        file->watch = size_watch_create(m, client_handle_inode(file->handle));
-    write_backs_on_open(m, file);
-    list_append(&m->files, &file->node);
-    (void)map_put(&m->handles, number, file);
-    return file;
-}
-
-static struct open_file *file_make(struct request *r, const struct client_opened *opened)
-{
-    const struct kept_file kept = {.opened_ms = holder_now_ms(),
-                                   .opener = r->req ? fuse_req_ctx(r->req)->pid : 0,
-                                   .mode = (uint16_t)opened->attr.mode,
-                                   .is_direct = r->is_direct};
-    uint64_t number = ledger_new_key(r->m->ledger);
-    LEDGER_PUT(r->m->ledger, KEPT_FILE, number, &kept);
-    client_handle_keep(opened->handle, number);
-    return ops_add_file(r->m, number, opened->handle, &kept);
-}
-
-/* The mount invalidated its pages before another mount could change the file. */
-static struct fuse_file_info file_info(const struct open_file *file)
-{
-    return (struct fuse_file_info){
-        .fh = file->number, .keep_cache = 1, .direct_io = file->is_direct};
-}
-
-static void answer_open(void *arg)
-{
-    struct request *r = arg;
-    if (r->m->ended) { /* and the client has ended its handles */
-        request_end_status(r, -ERR_CANCELLED);
-        return;
-    }
-    struct mount *m = r->m;
-    struct open_file *file = file_make(r, &r->opened);
-    struct fuse_file_info info = file_info(file);
-    if (r->notes_read) /* the kernel does not report reads of cached pages */
-        client_note_read(r->m->client, r->opened.attr.inode);
-    fuse_req_t req = request_end(r);
-    if (!req || fuse_reply_open(req, &info) != 0)
-        ops_close_file(m, file);
-}
-
-/* A snapshot keeps a program whose bug has been fixed since. stat must show its bits to a
- * backup, and the kernel would then grant them. */
-static bool is_stale_privilege(const struct mount *m, const struct wire_attr *attr)
-{
-    return inode_is_snapped(attr->inode) && !(m->flags & MS_NOSUID) &&
-           ((attr->mode & S_ISUID) || (attr->mode & (S_ISGID | S_IXGRP)) == (S_ISGID | S_IXGRP) ||
-            (attr->extras & ATTR_HAS_CAPABILITY));
-}
-
-static void on_open(void *arg, int status, const struct client_opened *opened)
-{
-    struct request *r = arg;
-    if (status == 0 && r->executes && is_stale_privilege(r->m, &opened->attr)) {
-        client_release(opened->handle);
-        status = -ERR_ACCESS;
-    }
-    if (status != 0) {
-        if (status == -ERR_STALE_HANDLE)
-            request_note_refusal(r);
-        request_end_status(r, status);
-        return;
-    }
-    /* The kernel reads by the size that it knows. And a size push in flight must not arrive after a
-     * truncate. */
-    r->opened = *opened;
-    if (opened->is_elsewhere)
-        client_attr_replaced(r->m->client, opened->attr.inode);
-    if (opened->is_elsewhere || r->kills_setid || (r->truncates && r->m->sizes_under_way != 0))
-        invalidate_ranges(r->m->invalidations, opened->attr.inode, NULL, 0,
-                          request_wait(r, answer_open, 0));
-    else
-        answer_open(r);
-}
-
-enum { KERNEL_OPENS_TO_EXECUTE = 0x20 }; /* __FMODE_EXEC */
-
-/* False if the caller or the mount asks for no atime updates. */
-static bool notes_read(const struct mount *m, const struct fuse_file_info *fi)
-{
-    return !(m->flags & (MS_RDONLY | MS_NOATIME)) && (fi->flags & O_ACCMODE) != O_WRONLY &&
-           !(fi->flags & O_NOATIME);
-}
-
-/* L43: O_TRUNC clears these bits, but leaves the kernel's cached mode as it is. */
-static bool may_have_setid(struct client *c, uint64_t inode)
-{
-    struct wire_attr attr = {.inode = inode};
-    client_newest_attr(c, &attr);
-    return attr.mode == 0 || (attr.mode & (S_ISUID | S_ISGID)) != 0;
-}
-
-void ops_open(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
-{
-    uint32_t flags = convert_open_flags(fi->flags);
-    struct client_caller who =
-        flags & OPEN_TRUNCATE ? request_caller_with_groups(req) : request_caller(req);
-    struct request *r = request_new(req);
-    r->inode = inode;
-    r->is_direct = wants_direct(fi);
-    r->truncates = (flags & OPEN_TRUNCATE) != 0;
-    r->kills_setid = r->truncates && may_have_setid(r->m->client, inode);
-    r->executes = (fi->flags & KERNEL_OPENS_TO_EXECUTE) != 0;
-    r->notes_read = notes_read(r->m, fi);
-    if (estale_take_refusal(&r->m->estale, fuse_req_ctx(req)->pid, inode))
-        flags |= OPEN_NAMELESS;
-    if (estale_take_retry(&r->m->estale, fuse_req_ctx(req)->pid, inode))
-        flags |= OPEN_TRASHED;
-    client_open(r->m->client, &who, inode, flags, on_open, r);
-}
-
-static void on_create(void *arg, int status, const struct client_opened *opened)
-{
-    struct request *r = arg;
-    if (status != 0) {
-        request_end_status(r, status);
-        return;
-    }
-    struct mount *m = r->m;
-    struct open_file *file = file_make(r, opened);
-    struct fuse_file_info info = file_info(file);
-    estale_note_owner(&r->m->estale, r->name, &opened->attr);
-    unsigned valid_ms = client_valid_ms(r->m->client, r->parent, opened->attr.inode);
-    struct fuse_entry_param entry = request_entry(r->m, &opened->attr, valid_ms);
-    /* Such an entry has no name that could become stale, or be looked up again. The overlayfs of
-     * Linux 6.1 keeps using it for a file that it has copied up. */
-    if (client_handle_flags(opened->handle) & OPEN_NAMELESS)
-        entry.entry_timeout = UINT32_MAX;
-    fuse_req_t req = request_end(r);
-    if (!req || fuse_reply_create(req, &entry, &info) != 0)
-        ops_close_file(m, file);
-}
-
-void ops_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
-                struct fuse_file_info *fi)
-{
-    struct client_caller who = request_creator(req, mode);
-    uint32_t flags = convert_open_flags(fi->flags);
-    struct request *r = request_new(req);
-    r->parent = parent;
-    r->name = estale_name(parent, name);
-    r->is_direct = wants_direct(fi);
-    removers_note_create(r->m->removers, fuse_req_ctx(req)->pid, parent, name);
-    if (strcmp(name, PROTOCOL_NO_NAME) == 0) {
-        flags |= OPEN_NAMELESS;
-        name = "";
-    }
-    client_create_file(r->m->client, &who, parent, slice_str(name), mode & 07777, flags, on_create,
-                       r);
-}
-
-void ops_release(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
-{
-    (void)inode;
-    ops_close_file(request_mount(req), open_file_of(req, fi));
-    fuse_reply_err(req, 0);
-}
 
 /* ---- read ---- */
 
@@ -263,7 +66,7 @@ static void read_direct(void *arg)
 void ops_read(fuse_req_t req, fuse_ino_t inode, size_t size, off_t offset,
               struct fuse_file_info *fi)
 {
-    if (notes_read(request_mount(req), fi))
+    if (ops_notes_read(request_mount(req), fi))
         client_note_read(request_mount(req)->client, inode);
     struct request *r = request_new(req);
     r->file = open_file_of(req, fi);
