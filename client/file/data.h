@@ -262,6 +262,8 @@ void chunk_state_unmake(struct file_data *fd, struct chunk_state *state);
 void write_send(struct file_data *fd);
 /* Call it when capacity is free again, or when memory has run short. */
 void write_send_others(struct client_data *data);
+/* True while the buffer is full, for this file or for all. */
+bool write_must_wait(const struct file_data *fd);
 void write_room_wait(struct client_data *data, client_done_fn *done, void *arg,
                      struct file_data *fd);
 /* True if the buffer is down to the size that it has during a pause. */

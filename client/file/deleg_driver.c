@@ -340,7 +340,10 @@ void file_deleg_pump(struct file_deleg *t)
             gate_resume(f->data);
         if (t->deleg.phase == DELEG_WRITING && !t->deleg.has_ended)
             write_out(t);
-        needed = delegs_mode_needed(file_find(c, t->inode));
+        f = file_find(c, t->inode);
+        if (f && f->data && write_must_wait(f->data))
+            deleg_buffer_is_full(&t->deleg, loop_now_ms());
+        needed = delegs_mode_needed(f);
         duty = deleg_next(&t->deleg, needed, loop_now_ms());
         carry_out(t, duty);
     }

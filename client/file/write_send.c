@@ -64,10 +64,15 @@ static void give_room(struct client_data *data)
     }
 }
 
+bool write_must_wait(const struct file_data *fd)
+{
+    return is_full(fd->f->c->data) || is_file_full(fd);
+}
+
 void write_room_wait(struct client_data *data, client_done_fn *done, void *arg,
                      struct file_data *fd)
 {
-    if (!is_full(data) && !is_file_full(fd)) {
+    if (!write_must_wait(fd)) {
         done(arg, 0);
         return;
     }

@@ -109,6 +109,8 @@ void deleg_ran(struct deleg *t, const struct deleg_call *call, uint64_t now_ms)
 {
     const uint64_t page = DELEG_PAGE;
     t->served_ms = now_ms;
+    if (call->kind == DELEG_WRITEBACK)
+        t->written_back_ms = now_ms;
     if (call->kind == DELEG_READ || call->kind == DELEG_SIZE_PUSH)
         note_cached(t, call->offset / page * page, (call->end + page - 1) / page * page);
     else if (call->kind == DELEG_WRITE) /* the kernel does not cache a partly written page */
@@ -143,6 +145,12 @@ void deleg_opened(struct deleg *t, uint8_t mode)
 void deleg_recalled(struct deleg *t)
 {
     t->is_recalled = t->phase != DELEG_REQUESTING;
+}
+
+void deleg_buffer_is_full(struct deleg *t, uint64_t now_ms)
+{
+    if (t->phase == DELEG_INVALIDATING && t->written_back_ms != 0)
+        t->written_back_ms = now_ms;
 }
 
 void deleg_invalidated(struct deleg *t)
@@ -189,6 +197,12 @@ static uint64_t linger_end(const struct deleg *t)
 static uint64_t pause_end(const struct deleg *t)
 {
     return later(t->since_ms + DELEG_PAUSE_MS, truncate_end(t));
+}
+
+static uint64_t blocked_from(const struct deleg *t)
+{
+    return later(t->since_ms + DELEG_BLOCKED_MS, earlier(t->written_back_ms + DELEG_WRITING_BACK_MS,
+                                                         t->since_ms + DELEG_WRITING_BACK_MOST_MS));
 }
 
 static enum deleg_duty claim(struct deleg *t, uint8_t needs, uint64_t now_ms)
@@ -240,7 +254,7 @@ static enum deleg_duty invalidating(struct deleg *t, uint64_t now_ms)
         return inval_or_write(t, now_ms);
     if (t->has_ended) {
         enter(t, DELEG_PAUSING, now_ms);
-    } else if (now_ms >= t->since_ms + DELEG_BLOCKED_MS) {
+    } else if (now_ms >= blocked_from(t)) {
         t->since_ms = now_ms;
         return DELEG_RUN;
     }
@@ -286,7 +300,7 @@ uint64_t deleg_wake_ms(const struct deleg *t, uint8_t needs)
     case DELEG_PAUSING:
         return pause_end(t);
     case DELEG_INVALIDATING: /* L37: only a call that waits can block it */
-        return needs != DELEG_MODE_NONE ? t->since_ms + DELEG_BLOCKED_MS : 0;
+        return needs != DELEG_MODE_NONE ? blocked_from(t) : 0;
     default:
         return 0;
     }

@@ -28,6 +28,10 @@ enum {
     DELEG_TRUNCATE_MS = 100,   /* see deleg_shortened; enough for a busy machine */
     DELEG_END_READS_MS = 1000, /* see deleg_awaits_end_read; the kernel makes 30 of 10 ms at most */
     DELEG_BLOCKED_MS = 2,
+    /* An invalidation that writes pages back is not blocked, and held page faults would only bring
+     * more dirty pages (L68). But the write-backs may be another thread's, so that has a limit. */
+    DELEG_WRITING_BACK_MS = 10,
+    DELEG_WRITING_BACK_MOST_MS = 4000,
     DELEG_PAGE = 4096, /* with larger pages, more is invalidated than necessary */
     DELEG_RANGES = 8,
     DELEG_DROPS = 8,      /* see deleg_begin_clearing */
@@ -64,12 +68,13 @@ struct deleg {
     uint8_t phase;
     uint8_t barrier; /* enum deleg_barrier */
     bool is_recalled, has_ended;
-    bool may_lag;          /* a write-back may have missed the last barrier: deleg_is_late */
-    bool is_told;          /* the kernel has cached the attributes; the driver sets it */
-    uint64_t since_ms;     /* when the phase began */
-    uint64_t asked_ms;     /* when the return began */
-    uint64_t served_ms;    /* when the last call ran */
-    uint64_t truncated_ms; /* when the kernel was told of a truncate; 0 = never */
+    bool may_lag;             /* a write-back may have missed the last barrier: deleg_is_late */
+    bool is_told;             /* the kernel has cached the attributes; the driver sets it */
+    uint64_t since_ms;        /* when the phase began */
+    uint64_t asked_ms;        /* when the return began */
+    uint64_t served_ms;       /* when the last call ran */
+    uint64_t written_back_ms; /* when a write-back last ran or waited; 0 = never */
+    uint64_t truncated_ms;    /* when the kernel was told of a truncate; 0 = never */
     /* The whole pages that the kernel may have cached since the last invalidation began. */
     struct deleg_range cached[DELEG_RANGES];
     unsigned cached_count;
@@ -126,6 +131,8 @@ void deleg_shortened(struct deleg *t, uint64_t now_ms);
 void deleg_opened(struct deleg *t, uint8_t mode);
 /* Starts the return: another mount waits, or the client can no longer know whether one does. */
 void deleg_recalled(struct deleg *t);
+/* Records that the write buffer is full, so that the reply to a write-back may be waiting. */
+void deleg_buffer_is_full(struct deleg *t, uint64_t now_ms);
 void deleg_invalidated(struct deleg *t);
 /* `may_lag`: the kernel is one that holds write-backs, and the file could be mapped for writing. */
 void deleg_passed_barrier(struct deleg *t, bool may_lag);

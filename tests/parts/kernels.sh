@@ -27,7 +27,7 @@ if [ "$check" = release ]; then # what depends least on the mount's code
 fi
 # All of share.py but the cases that mostly load the mount.
 light=$(PYTHONPATH=tests/lib python3 -B tests/integration/sharing/share.py |
-    grep -vxE '(synced_|long_)?appends|one_page|followers|many_files|busy_readers|scattered' | xargs)
+    grep -vxE '(synced_|long_)?appends|one_page|followers|many_files|busy_(readers|mappers)|scattered' | xargs)
 
 on_kernel 6.1 t0051
 on_kernel 6.1 t0054 CYCLES=100 LEADERS=1

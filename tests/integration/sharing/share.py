@@ -624,6 +624,30 @@ def direct_beside_a_mapping(here, there):
     equal(os.pread(opened(there), 5, 0), b"newer")
 
 
+def keep_storing(path, is_over):
+    mapping = mmap.mmap(opened(path), 0)
+    for number in itertools.takewhile(lambda _: not is_over.value, itertools.count()):
+        for place in range(0, len(mapping), 8192):
+            mapping[place] = number % 255 + 1
+
+
+def busy_mappers(here, there):
+    """L68: each of their page faults brings hundreds of pages, which they change at once."""
+    os.ftruncate(opened(here), 20 << 20)
+    is_over, reader = multiprocessing.RawValue("b"), opened(there, os.O_RDONLY)
+
+    def read():
+        try:
+            for _ in range(3):
+                seen = os.pread(reader, 1, 19 << 20)
+                while os.pread(reader, 1, 19 << 20) == seen:
+                    time.sleep(0.3)
+        finally:
+            is_over.value = True
+
+    together((keep_storing, here, is_over), (keep_storing, here, is_over), (read,))
+
+
 CASES = {case.__name__: case for case in (appends, synced_appends, long_appends, appends_in_turn, reader_has_it_open,
                                           cut_by_the_other, cut_under_a_long_read, cut_before_several_readers,
                                           cut_under_a_busy_reader, cut_before_a_lock, mapped, mapped_and_read_beside, last_byte_mapped,
@@ -634,7 +658,8 @@ CASES = {case.__name__: case for case in (appends, synced_appends, long_appends,
                                           followers, many_files, busy_readers, scattered,
                                           privileges_after_a_truncate,
                                           read_at_the_end, clone_of_a_clone,
-                                          direct_beside_a_mapping)}
+                                          direct_beside_a_mapping,
+                                          busy_mappers)}
 
 if __name__ == "__main__" and len(sys.argv) == 1:
     print("\n".join(CASES))

@@ -206,12 +206,31 @@ static void read_during_a_clearing_counts(void)
     CU_ASSERT_TRUE(deleg_may_be_cached(&t, 0, 1));
 }
 
-CU_TestInfo tests_deleg[] = {{"direct_writes_clear_the_cache", direct_writes_clear_the_cache},
-                             {"read_during_a_clearing_counts", read_during_a_clearing_counts},
-                             {"is_returning", is_returning},
-                             {"blocked", blocked},
-                             {"calls_run_on_after_a_cut", calls_run_on_after_a_cut},
-                             {"locked_pages_stay", locked_pages_stay},
-                             {"from_reading_to_writing", from_reading_to_writing},
-                             {"appends_drop_the_last_page", appends_drop_the_last_page},
-                             CU_TEST_INFO_NULL};
+/* L68. Another thread's write-backs must not hold the calls for ever. */
+static void calls_wait_while_pages_are_written_back(void)
+{
+    begin(DELEG_MODE_WRITE);
+    CU_ASSERT_TRUE(call(DELEG_READ, 0, 1));
+    deleg_recalled(&t);
+    CU_ASSERT_EQUAL(next(DELEG_MODE_WRITE), DELEG_INVAL);
+    uint64_t end_ms = now_ms + DELEG_WRITING_BACK_MOST_MS;
+    bool has_run = false;
+    for (; now_ms < end_ms && !has_run; now_ms += DELEG_BLOCKED_MS) {
+        CU_ASSERT_TRUE(call(DELEG_WRITEBACK, 0, DELEG_PAGE));
+        has_run = deleg_next(&t, DELEG_MODE_WRITE, now_ms) != DELEG_NOTHING;
+    }
+    CU_ASSERT_FALSE(has_run);
+    CU_ASSERT_EQUAL(deleg_next(&t, DELEG_MODE_WRITE, now_ms), DELEG_RUN);
+}
+
+CU_TestInfo tests_deleg[] = {
+    {"calls_wait_while_pages_are_written_back", calls_wait_while_pages_are_written_back},
+    {"direct_writes_clear_the_cache", direct_writes_clear_the_cache},
+    {"read_during_a_clearing_counts", read_during_a_clearing_counts},
+    {"is_returning", is_returning},
+    {"blocked", blocked},
+    {"calls_run_on_after_a_cut", calls_run_on_after_a_cut},
+    {"locked_pages_stay", locked_pages_stay},
+    {"from_reading_to_writing", from_reading_to_writing},
+    {"appends_drop_the_last_page", appends_drop_the_last_page},
+    CU_TEST_INFO_NULL};
