@@ -496,6 +496,11 @@ void client_newest_attr(struct client *c, struct wire_attr *attr)
     file_overlay(c, attr);
 }
 
+bool client_attr_is_current(struct client *c, uint64_t inode)
+{
+    return attr_cache_is_current(&c->cache, inode, client_lease_ms());
+}
+
 uint64_t client_name_changes(const struct client *c, uint64_t parent)
 {
     return attr_cache_name_changes(&c->cache, parent);

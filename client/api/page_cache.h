@@ -44,6 +44,8 @@ unsigned client_valid_name_ms(struct client *c, uint64_t parent, struct slice na
  * must be set. Call it before passing on stored attributes: an append at a stale size overwrites
  * data. */
 void client_newest_attr(struct client *c, struct wire_attr *attr);
+/* False if another client may have changed what client_newest_attr returns. */
+bool client_attr_is_current(struct client *c, uint64_t inode);
 /* Returns a number that changes whenever this client changes an entry of the directory. */
 uint64_t client_name_changes(const struct client *c, uint64_t parent);
 

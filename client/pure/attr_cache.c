@@ -237,6 +237,12 @@ void attr_cache_touch_dir(struct attr_cache *cache, uint64_t parent,
     e->attr.nlink = (uint32_t)((int64_t)e->attr.nlink + nlink_delta);
 }
 
+bool attr_cache_is_current(struct attr_cache *cache, uint64_t inode, uint64_t now_ms)
+{
+    const struct attr_entry *e = attr_entry_use(cache, inode, now_ms);
+    return e && e->told != 0;
+}
+
 const struct wire_attr *attr_cache_last(const struct attr_cache *cache, uint64_t inode)
 {
     const struct attr_entry *e = attr_entry_find(cache, inode);

@@ -64,6 +64,8 @@ void attr_cache_change_times(struct attr_cache *cache, uint64_t inode);
 
 /* Returns the attributes, or NULL if they are unknown or not leased. The cache owns them. */
 const struct wire_attr *attr_cache_get(struct attr_cache *cache, uint64_t inode, uint64_t now_ms);
+/* True if no other client can have changed the inode since attr_cache_last. */
+bool attr_cache_is_current(struct attr_cache *cache, uint64_t inode, uint64_t now_ms);
 /* Returns the last attributes received, which may be stale, or NULL. */
 const struct wire_attr *attr_cache_last(const struct attr_cache *cache, uint64_t inode);
 /* Stores the attributes of a reply, unless the cache has a newer attr.version. `leased_at` is the

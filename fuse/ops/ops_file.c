@@ -277,6 +277,27 @@ static void clear_setid(void *arg)
     }
 }
 
+static void on_mode(void *arg, int status, const struct wire_attr *attr)
+{
+    (void)attr;
+    if (may_go_on(arg, status))
+        clear_setid(arg);
+}
+
+/* Another host's chmod recalls the metadata lease, but not the delegation. */
+static void learn_mode(void *arg)
+{
+    struct request *r = arg;
+    if (!may_go_on(r, 0))
+        return;
+    if (!r->kills_setid || client_attr_is_current(r->m->client, r->inode)) {
+        clear_setid(r);
+        return;
+    }
+    struct client_caller who = request_anybody(r->req);
+    client_getattr(r->m->client, &who, r->inode, on_mode, r);
+}
+
 /* The block the request came in, or a copy of a short one. */
 static struct buf *take_data(struct mount *m, const char *data, size_t size, size_t *ret_at)
 {
@@ -332,11 +353,11 @@ void ops_write(fuse_req_t req, fuse_ino_t inode, const char *data, size_t size, 
     }
     r->block = take_data(m, data, size, &r->at);
     if (r->is_direct)
-        write_backs_flush(r, clear_setid);
+        write_backs_flush(r, learn_mode);
     else if (r->is_writeback)
         clear_setid(r);
     else
-        request_drop_old_end(r, clear_setid);
+        request_drop_old_end(r, learn_mode);
 }
 
 /* ---- flush, fsync, fallocate ---- */

@@ -648,6 +648,19 @@ def busy_mappers(here, there):
     together((keep_storing, here, is_over), (keep_storing, here, is_over), (read,))
 
 
+def privileges_from_the_other(here, there):
+    """L43: the other host sets the bit between two writes of a user."""
+    file = opened(here)
+    os.fchmod(file, 0o777)
+    for mode in 0o4777, None:
+        os.seteuid(4321)
+        os.write(file, b"x")
+        os.seteuid(0)
+        if mode:
+            os.chmod(there, mode)
+    equal(oct(os.stat(there).st_mode), oct(0o100777))
+
+
 CASES = {case.__name__: case for case in (appends, synced_appends, long_appends, appends_in_turn, reader_has_it_open,
                                           cut_by_the_other, cut_under_a_long_read, cut_before_several_readers,
                                           cut_under_a_busy_reader, cut_before_a_lock, mapped, mapped_and_read_beside, last_byte_mapped,
@@ -659,7 +672,8 @@ CASES = {case.__name__: case for case in (appends, synced_appends, long_appends,
                                           privileges_after_a_truncate,
                                           read_at_the_end, clone_of_a_clone,
                                           direct_beside_a_mapping,
-                                          busy_mappers)}
+                                          busy_mappers,
+                                          privileges_from_the_other)}
 
 if __name__ == "__main__" and len(sys.argv) == 1:
     print("\n".join(CASES))
