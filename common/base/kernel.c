@@ -2,6 +2,7 @@
 #define _GNU_SOURCE /* statx, syncfs */
 #include "common/base/kernel.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <linux/btrfs.h>
 #include <linux/magic.h>
@@ -13,6 +14,8 @@
 #include <sys/utsname.h>
 #include <sys/vfs.h>
 #include <unistd.h>
+
+#include "common/base/write_out.h"
 
 #include "common/base/banned.h"
 
@@ -62,9 +65,10 @@ static int commit_journal(int fd)
 /* D64: before Linux 6.0, XFS ignores the result of a flush that no journal commit carries. */
 int kernel_fdatasync(int fd)
 {
-    if (fdatasync(fd) != 0)
-        return -1;
-    return kernel_is_before(6, 0) && has_type(fd, XFS_SUPER_MAGIC) ? commit_journal(fd) : 0;
+    if (!kernel_is_before(6, 0) || !has_type(fd, XFS_SUPER_MAGIC))
+        return fdatasync(fd);
+    errno = write_out(fd, 0, 0, true);
+    return errno != 0 ? -1 : commit_journal(fd);
 }
 
 /* D64: syncfs succeeds at once on an ext4 or btrfs that an error has stopped. And XFS flushes no

@@ -23,6 +23,7 @@ all="5.10 6.1 6.12"
 if [ "$check" = release ]; then # what depends least on the mount's code
     on_kernel 6.1 t0233 ROUNDS=2
     on_kernel 6.1 t0234
+    on_kernel 5.10 t0238
     return
 fi
 # All of share.py but the cases that mostly load the mount.
