@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "chunkserver/store/store_private.h"
+#include "common/base/kernel.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
@@ -151,7 +152,7 @@ static bool is_for_syncfs(struct store *s, struct chunk **chunks, uint32_t count
     for (uint32_t i = 0; i < count; i++)
         in_hurry += !chunks[i]->written_gently;
     unlock_mutex(&s->cache.lock);
-    return in_hurry >= SYNCFS_FROM;
+    return in_hurry >= SYNCFS_FROM && kernel_syncfs_reports_errors(s->root);
 }
 
 static int flush_these(struct store *s, struct chunk **chunks, uint32_t count)

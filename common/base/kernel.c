@@ -56,6 +56,12 @@ static bool has_type(int fd, uint32_t magic)
     return fstatfs(fd, &fs) == 0 && (uint32_t)fs.f_type == magic;
 }
 
+bool kernel_syncfs_reports_errors(int fd)
+{
+    return has_type(fd, EXT4_SUPER_MAGIC) || has_type(fd, XFS_SUPER_MAGIC) ||
+           has_type(fd, BTRFS_SUPER_MAGIC);
+}
+
 /* A new time needs a commit of the journal. That flushes the disk's cache, and reports failure. */
 static int commit_journal(int fd)
 {
@@ -124,7 +130,8 @@ static uint64_t superblock_number(int fd, const struct statx *x)
 uint64_t kernel_mount_number(int fd)
 {
     struct statx x = {0};
-    if (statx(fd, "", AT_EMPTY_PATH, STATX_MOUNT_UNIQUE, &x) != 0)
+    if (!kernel_syncfs_reports_errors(fd) ||
+        statx(fd, "", AT_EMPTY_PATH, STATX_MOUNT_UNIQUE, &x) != 0)
         return 0;
     uint64_t superblock = superblock_number(fd, &x);
     if (superblock != 0 || !(x.stx_mask & STATX_MOUNT_UNIQUE))

@@ -13,6 +13,9 @@ bool kernel_is_before(unsigned major, unsigned minor);
 /* 0, or -ERR_CONFIG with the reason if Cairn does not support the running kernel. */
 int kernel_check(struct err_text *why);
 
+/* True for ext4, XFS and btrfs. On others, such as overlayfs, syncfs may not report a failed write,
+ * so only the fsync of a file proves that it is on the disk. */
+bool kernel_syncfs_reports_errors(int fd);
 /* Like fdatasync, but it also reports a failed flush of the disk's cache on every kernel. It may
  * update the file's times. 0, or -1 with errno. */
 int kernel_fdatasync(int fd);
@@ -21,7 +24,8 @@ int kernel_fdatasync(int fd);
 int kernel_syncfs(int directory);
 
 /* Returns a number that changes within one boot whenever the file system of `fd` may have lost its
- * page cache by an unmount. 0: the kernel has none for it, so assume that it has. */
+ * page cache by an unmount. 0: there is none, or the file system can hide failed writes. Assume
+ * then that the cache is lost. */
 uint64_t kernel_mount_number(int fd);
 
 #endif

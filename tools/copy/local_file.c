@@ -3,13 +3,12 @@
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/magic.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/kernel.h"
 #include "common/base/write_out.h"
 #include "common/base/xalloc.h"
 #include "tools/copy/local.h"
@@ -247,16 +246,14 @@ struct batch {
     unsigned count;
 };
 
-/* An earlier syncfs may have taken the error of one of these files. And no syncfs reaches the
- * server of a FUSE mount. */
+/* An earlier syncfs may have taken the error of one of these files. */
 static int check_files(void *arg)
 {
     const struct batch *b = arg;
     int status = 0;
     for (unsigned i = 0; i < b->count && status == 0; i++) {
-        struct statfs fs;
         int fd = b->files[i]->fd;
-        if (fstatfs(fd, &fs) != 0 || fs.f_type == FUSE_SUPER_MAGIC)
+        if (!kernel_syncfs_reports_errors(fd))
             status = local_status(fsync(fd));
         else if ((errno = write_out(fd, 0, 0, true)) != 0)
             status = err_from_errno(errno);
