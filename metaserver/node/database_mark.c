@@ -82,9 +82,33 @@ static int write_mark(const struct metaserver *m, const char *mark)
     return status;
 }
 
+/* The kernel forgets a failed write when it evicts the inode. A write hint goes with the inode, and
+ * this one changes no placement (chunkserver/store/store_kill.c does the same). */
+static void set_hint(const struct metaserver *m)
+{
+    uint64_t hint = RWH_WRITE_LIFE_NONE;
+    int fd = meta_open_database_file(m);
+    if (fd < 0)
+        return;
+    (void)fcntl(fd, F_SET_RW_HINT, &hint);
+    (void)close(fd);
+}
+
+static bool has_stayed_cached(const struct metaserver *m)
+{
+    uint64_t hint = 0;
+    int fd = meta_open_database_file(m);
+    if (fd < 0)
+        return false;
+    (void)fcntl(fd, F_GET_RW_HINT, &hint);
+    (void)close(fd);
+    return hint == RWH_WRITE_LIFE_NONE;
+}
+
 int meta_mark_database(const struct metaserver *m, const char *word, struct err_text *why)
 {
     char mark[MARK_SIZE];
+    set_hint(m);
     make_mark(m, word, mark);
     int status = write_mark(m, mark);
     return status == 0 ? 0
@@ -181,7 +205,7 @@ bool meta_may_trust_database(const struct metaserver *m)
     /* Only the first line counts: a kill in write_mark can leave the end of a longer mark. */
     if (strncmp(found, same, strlen(same)) != 0)
         return false;
-    if (is_written(m))
+    if (is_written(m) && has_stayed_cached(m)) /* in this order: an eviction may come in between */
         return true;
     /* The kernel reports a failed write only once, and this start may end without a rebuild. */
     meta_distrust_database();
