@@ -365,21 +365,23 @@ static void on_client(void *arg, int status, struct client *client, const char *
         p->options.flags |= MS_RDONLY;
     status = options_mount_flags(&p->options, flags, &text);
     if (status == 0)
-        status =
-            mount_create(client,
-                         &(struct mount_options){.mount_point = p->mount_point,
-                                                 .mount_flags = flags,
-                                                 .flags = p->options.flags,
-                                                 .live_inodes = p->options.live_inodes,
-                                                 .ledger = p->estate.ledger,
-                                                 .anchor = &p->estate.anchor,
-                                                 .served = p->is_successor ? inherit_device(p) : 0,
-                                                 .is_patient = p->was_mounted,
-                                                 .on_ready = on_mounted,
-                                                 .on_remount = on_remount,
-                                                 .on_end = on_unmounted,
-                                                 .arg = p},
-                         &p->mount, &text);
+        status = mount_create(
+            client,
+            &(struct mount_options){.mount_point = p->mount_point,
+                                    .mount_flags = flags,
+                                    .flags = p->options.flags,
+                                    .live_inodes = p->options.live_inodes,
+                                    .shows_subdirectory =
+                                        p->options.source && strstr(p->options.source, ":/"),
+                                    .ledger = p->estate.ledger,
+                                    .anchor = &p->estate.anchor,
+                                    .served = p->is_successor ? inherit_device(p) : 0,
+                                    .is_patient = p->was_mounted,
+                                    .on_ready = on_mounted,
+                                    .on_remount = on_remount,
+                                    .on_end = on_unmounted,
+                                    .arg = p},
+            &p->mount, &text);
     if (status != 0 && p->is_successor)
         fail_to_follow(p, text.text);
     if (status != 0) {

@@ -382,6 +382,7 @@ int mount_create(struct client *client, const struct mount_options *options,
     m->loop = client_loop(client);
     m->flags = options->flags;
     m->live_inodes = options->live_inodes;
+    m->shows_subdirectory = options->shows_subdirectory;
     m->on_ready = options->on_ready;
     m->on_remount = options->on_remount;
     m->on_end = options->on_end;

@@ -13,6 +13,7 @@ struct mount_options {
     const char *mount_flags;     /* for libfuse: "nosuid,nodev,..." */
     unsigned long flags;         /* the same as MS_ flags, with those that libfuse does not know */
     bool live_inodes;            /* st_ino has no prefix of a snapshot */
+    bool shows_subdirectory;     /* programs see only a bind mount of one directory */
     struct ledger *ledger;       /* borrowed */
     const struct anchor *anchor; /* borrowed; or NULL */
     int served;        /* a clone of an existing connection, which the mount takes; 0 = it mounts */

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "common/base/xalloc.h"
+#include "fuse/ops/caller.h"
 #include "fuse/ops/convert.h"
 #include "fuse/ops/directory.h"
 #include "fuse/kernel/moved.h"
@@ -208,13 +209,25 @@ static void on_synced(void *arg, int status)
     }
     if (r->req && client_take_directory_loss(r->m->client, r->directory->inode))
         status = -ERR_IO;
+    if (r->req && r->inode == ROOT_INODE && client_take_directory_loss(r->m->client, ROOT_INODE))
+        status = -ERR_IO;
     request_end_status(r, status);
 }
 
 static void sync_mount(void *arg)
 {
     struct request *r = arg;
+    r->inode = ROOT_INODE;
     client_sync_all(r->m->client, on_synced, r);
+}
+
+/* D61: the mount of a subdirectory is a bind mount, and its root looks like any other directory. So
+ * the programs that sync before an unmount get the whole mount from each directory. */
+static bool stands_for_root(fuse_req_t req)
+{
+    pid_t thread = fuse_req_ctx(req)->pid;
+    return request_mount(req)->shows_subdirectory &&
+           (caller_is_named(thread, "sync") || caller_is_named(thread, "cairn"));
 }
 
 /* The leader replies only when a change is durable, but write-behind acknowledges it earlier. The
@@ -224,7 +237,7 @@ void ops_fsyncdir(fuse_req_t req, fuse_ino_t inode, int datasync, struct fuse_fi
     struct request *r = request_new(req);
     (void)datasync;
     r->directory = directory_of(req, fi);
-    if (inode == ROOT_INODE)
+    if (inode == ROOT_INODE || stands_for_root(req))
         write_backs_await(r, 0, sync_mount);
     else
         client_write_out(r->m->client, false, on_synced, r);

@@ -40,6 +40,7 @@ struct mount {
     bool init_done, ready, ended;
     unsigned long flags;      /* MS_RDONLY and so on; a remount changes them */
     bool live_inodes;         /* st_ino has no prefix of a snapshot */
+    bool shows_subdirectory;  /* programs see only a bind mount of one directory */
     unsigned sizes_under_way; /* to the kernel: request_tell_size */
     struct list held_reads;   /* held_reads.c */
     uint32_t *groups;         /* GROUPS_MAX slots: the groups of the last caller examined */

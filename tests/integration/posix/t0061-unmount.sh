@@ -47,6 +47,18 @@ says_lost() { ! packaged umount "$job" 2> "$work/said" && grep "are lost" "$work
 check "umount says so, and leaves it mounted" says_lost
 check "the next try unmounts" "$cairn" umount "$job"
 
+# D61: the chunkserver has the data, and only the flush is missing.
+syncs_subdirectory() { # COMMAND...
+    mkdir -p "$M/directory" && "$work/sbin/mount.cairn" "$D:/directory" "$job" -o timeout=1 && cp "$work/results/1" "$job/$((++tries))" &&
+        cmp "$work/results/1" "$M/directory/$tries" && kill -STOP "$chunkserver" || return
+    ! "$@" "$job" && mountpoint "$job"
+    local status=$?
+    kill -CONT "$chunkserver" && wait_for 30 "$@" "$job" && return $status
+}
+cp "$top/fuse/mount.cairn" "$build/fuse/cairn-mount" "$work/sbin"
+check "the helper waits for the disks in the mount of a subdirectory" syncs_subdirectory "$work/sbin/umount.fuse.cairn"
+check "and so does cairn umount" syncs_subdirectory "$cairn" umount
+
 # D61: without a leader even the root cannot be opened. That does not mean that the mount is dead.
 cannot_open() { ! (exec < "$job") 2> /dev/null; }
 refuses() { ! "$@" 2> "$work/said" && grep "not written yet" "$work/said" && grep -q " $job " /proc/mounts; }
