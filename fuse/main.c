@@ -497,7 +497,6 @@ static void start_first(struct program *p)
     status = estate_create(&p->estate);
     if (status != 0)
         refuse_start(strerror(-status));
-    tuning_avoid_oom_killer();
     (void)descriptors_raise();      /* a connection for each disk */
     (void)signal(SIGCHLD, SIG_DFL); /* if it was inherited as ignored, waitpid would tell nothing */
     bool has_failed = false;
@@ -557,6 +556,7 @@ int main(int argc, char **argv)
             refuse_start(why.text);
         return 0;
     }
+    tuning_avoid_oom_killer();
     if (p.estate.watched >= 0)
         start_as_supervisor(&p);
     else if (p.is_successor)

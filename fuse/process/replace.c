@@ -34,7 +34,8 @@ static const char *reason_of(int error)
     case ENODEV:
         return "Cairn is not mounted there";
     case EXDEV:
-        return "the path is inside a mount; specify the mount point";
+        return "the path is inside a mount; specify the mount point. If only a subdirectory of the "
+               "cluster is mounted, unmount and mount it again";
     case ENOEXEC:
         return "the installed program failed its test run; see the mount's log for the reason";
     case EDEADLK:
