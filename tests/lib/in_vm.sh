@@ -27,7 +27,9 @@ vm_begin() { # NAME
             route add 127.0.0.1 via 10.77.0.1 src 10.77.0.2"
     fi
     step_output=/run/step.out
+    sysctl -qw 'kernel.core_pattern=|/usr/bin/touch /run/crashed.%e'
     $vm_function
+    ! compgen -G '/run/crashed.cairn*' || not_ok "no program of Cairn crashes"
     exit $((failed_steps > 0))
 }
 

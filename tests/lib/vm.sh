@@ -93,4 +93,5 @@ echo $qemu > "$share/qemu.pid"
 { tail -s 0.2 -n +1 -f --pid $qemu "$share/vm.output" & wait $!; } 2> /dev/null
 qemu=''
 [ -s "$share/vm.status" ] || { tail -n 15 "$share/console.log" >&2; fail "the virtual machine has ended before the command"; }
+! grep -aA25 -E 'WARNING: CPU|BUG[: ]|Oops' "$share/console.log" >&2 || fail "the kernel has reported a bug"
 exit "$(cat "$share/vm.status")"
