@@ -16,6 +16,7 @@
 #include "common/base/log.h"
 #include "common/net/service.h"
 #include "fuse/mount.h"
+#include "fuse/ops/write_backs.h"
 #include "fuse/process/options.h"
 #include "fuse/process/remount.h"
 #include "fuse/process/replace.h"
@@ -34,6 +35,7 @@ enum {
     EXIT_NO_CLUSTER = 5,
     AGAIN_MS = 1000, /* between two tries to mount again */
     TELL_AGAIN_MS = 10000,
+    LAST_WRITES_MS = 10000, /* after a signal; as long as the last sync may take */
 };
 
 struct program {
@@ -46,7 +48,7 @@ struct program {
     int report_fd; /* where the parent waits; -1 in the foreground */
     int exit_code;
     bool again; /* mount again when this mount has ended */
-    struct loop_timer pause;
+    struct loop_timer pause, last_writes;
     struct supervisor_watch supervisor;
     bool was_mounted;
     bool is_successor; /* it goes on with the connection of an earlier process */
@@ -183,8 +185,9 @@ static void *unmount_then_end(void *arg)
     return NULL;
 }
 
-static void unmount(struct program *p)
+static void unmount(void *arg)
 {
+    struct program *p = arg;
     if (p->unmounter_started || !p->mount || p->stopping)
         return;
     succession_stop(p->mount);
@@ -200,7 +203,8 @@ static void on_signal(void *arg, int number)
     if (!p->mount)
         _exit(p->was_mounted ? 0 : 1); /* nothing is mounted, so nothing is unsaved */
     p->signalled = true;
-    unmount(p);
+    loop_timer_start_ms(&p->last_writes, LAST_WRITES_MS);
+    write_backs_await_all(p->mount, unmount, p); /* an unmount would discard them */
 }
 
 /* The kernel's directory entries, pages and open files belong to a newer state, or this host may no
@@ -410,6 +414,7 @@ static void run(struct program *p)
     p->loop = loop_create();
     loop_watch_signals(p->loop, on_signal, p);
     loop_timer_init(&p->pause, p->loop, on_pause, p);
+    loop_timer_init(&p->last_writes, p->loop, unmount, p);
     supervisor_watch_init(&p->supervisor, p->loop, &p->estate);
     client_create(
         p->loop,
@@ -427,6 +432,7 @@ static void run(struct program *p)
         on_client, p);
     loop_run(p->loop);
     supervisor_watch_stop(&p->supervisor);
+    loop_timer_stop(&p->last_writes);
     if (p->unmounter_started)
         pthread_join(p->unmounter, NULL);
     if (p->mount)

@@ -19,7 +19,6 @@ struct barrier_file {
     uint64_t truncate_count;          /* that have their replies */
     uint64_t released_ms;             /* until then a thread may block its write-backs */
     bool is_invalidating;
-    bool was_closed;
     struct barrier *returning;
 };
 
@@ -107,7 +106,6 @@ void barriers_on_release(struct barriers *d, uint64_t inode)
         return;
     LIST_EACH_OF(struct barrier, x, &d->running, node)
         x->is_over = x->is_over || x->inode == inode;
-    d->closed_count -= f->was_closed;
     free(map_remove(&d->files, inode));
 }
 
@@ -135,10 +133,6 @@ void barriers_on_request(struct barriers *d, const struct barrier_request *reque
         f->truncate = request->unique;
     else if (request->kind == BARRIER_FSYNC) /* it has the inode's lock, which blocking needs */
         f->released_ms = 0;
-    if (request->kind == BARRIER_CLOSE && !f->was_closed) {
-        f->was_closed = true;
-        d->closed_count++;
-    }
 }
 
 void barriers_on_reply(struct barriers *d, const struct barrier_request *request, uint64_t now_ms)
@@ -265,6 +259,8 @@ static struct barrier *add(struct barriers *d, uint64_t inode, struct waiter *w)
     struct barrier *x = xcalloc(1, sizeof *x);
     x->inode = inode;
     x->waiter = w;
+    if (w)
+        w->barrier_count++;
     list_append(&d->running, &x->node);
     return x;
 }
@@ -283,23 +279,26 @@ bool barriers_begin(struct barriers *d, uint64_t inode, uint64_t now_ms)
     return true;
 }
 
-bool barriers_may_be_unmapped(const struct barriers *d, uint64_t inode)
+bool barriers_have_file(const struct barriers *d, uint64_t inode)
 {
-    const struct barrier_file *f = map_get(&d->files, inode);
-    return inode == 0 ? d->closed_count > 0 : f && f->was_closed;
+    return inode == 0 ? d->files.count > 0 : map_get(&d->files, inode) != NULL;
 }
 
 void barriers_await(struct barriers *d, uint64_t inode, barrier_done_fn *done, void *arg)
 {
     struct waiter *w = xmalloc(sizeof *w);
     *w = (struct waiter){.barrier_count = 1, .done = done, .arg = arg};
-    MAP_EACH(e, &d->files) {
-        if ((inode != 0 && e->key != inode) || !barriers_may_be_unmapped(d, e->key))
-            continue;
-        w->barrier_count++;
-        (void)add(d, e->key, w);
-    }
+    if (inode == 0)
+        MAP_EACH(e, &d->files)
+            (void)add(d, e->key, w);
+    else if (barriers_have_file(d, inode))
+        (void)add(d, inode, w);
     waiter_drop(w);
+}
+
+unsigned barriers_taken_slots(const struct barriers *d)
+{
+    return (unsigned)(d->read_count - d->reply_count);
 }
 
 bool barriers_are_running(const struct barriers *d)

@@ -43,7 +43,6 @@ enum barrier_kind {
     BARRIER_WRITE_BACK,
     BARRIER_TRUNCATE,
     BARRIER_FSYNC,
-    BARRIER_CLOSE,
 };
 
 struct barrier_request {
@@ -70,8 +69,7 @@ struct barriers {
     uint64_t read_count;  /* of requests that may have a slot, */
     uint64_t reply_count; /* and of their replies */
     uint64_t last_marker;
-    uint64_t first_ms;     /* no barrier ends earlier: a predecessor's replies are not known */
-    unsigned closed_count; /* files for which barriers_may_be_unmapped is true */
+    uint64_t first_ms; /* no barrier ends earlier: a predecessor's replies are not known */
     barrier_duty_fn *act;
     void *arg;
 };
@@ -97,13 +95,14 @@ void barriers_on_marker(struct barriers *d, uint64_t inode, uint64_t marker, uns
 /* Begins the barrier for the return of a delegation, in place of an earlier one. The file must have
  * no page that a program can change. False: it needs no barrier, and BARRIER_DONE will not come. */
 bool barriers_begin(struct barriers *d, uint64_t inode, uint64_t now_ms);
-/* True if a program may have unmapped the file after its last close, which would have waited for
- * the write-backs. Inode 0 stands for any file. */
-bool barriers_may_be_unmapped(const struct barriers *d, uint64_t inode);
-/* If barriers_may_be_unmapped, waits for the write-backs that the kernel holds now, but not for
- * later ones. Then it calls `done`, otherwise at once. */
+/* True if the file is open for reading and writing. Inode 0 stands for any file. */
+bool barriers_have_file(const struct barriers *d, uint64_t inode);
+/* Calls `done`, perhaps at once, when the write-backs that the kernel holds now have their replies.
+ * It does not wait for later ones. Inode 0 stands for all files. */
 void barriers_await(struct barriers *d, uint64_t inode, barrier_done_fn *done, void *arg);
 
+/* The requests without a reply that may have a slot. */
+unsigned barriers_taken_slots(const struct barriers *d);
 /* True while barriers_step must be called, every BARRIER_STEP_MS. */
 bool barriers_are_running(const struct barriers *d);
 void barriers_step(struct barriers *d, uint64_t now_ms);

@@ -209,8 +209,6 @@ static enum barrier_kind barrier_kind_of(uint32_t opcode, const uint8_t *request
         return setattr_valid(request, size) & FATTR_SIZE ? BARRIER_TRUNCATE : BARRIER_OTHER;
     case FUSE_FSYNC:
         return BARRIER_FSYNC;
-    case FUSE_FLUSH:
-        return BARRIER_CLOSE;
     default:
         return BARRIER_OTHER;
     }

@@ -218,7 +218,8 @@ static void sync_mount(void *arg)
 {
     struct request *r = arg;
     r->inode = ROOT_INODE;
-    client_sync_all(r->m->client, on_synced, r);
+    if (!request_end_if_over(r))
+        client_sync_all(r->m->client, on_synced, r);
 }
 
 /* D61: the mount of a subdirectory is a bind mount, and its root looks like any other directory. So

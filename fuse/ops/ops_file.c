@@ -57,10 +57,8 @@ static void on_read(void *arg, int status, const struct slice *pieces, unsigned 
 static void read_direct(void *arg)
 {
     struct request *r = arg;
-    if (r->req && !r->m->ended) /* an interrupted request may outlive its handle */
+    if (!request_end_if_over(r)) /* an interrupted request may outlive its handle */
         client_read_direct(r->file->handle, r->offset, r->size, on_read, r);
-    else
-        request_end_status(r, -ERR_CANCELLED);
 }
 
 void ops_read(fuse_req_t req, fuse_ino_t inode, size_t size, off_t offset,
@@ -76,7 +74,7 @@ void ops_read(fuse_req_t req, fuse_ino_t inode, size_t size, off_t offset,
     r->offset = (uint64_t)offset;
     r->size = size;
     if (r->is_direct)
-        write_backs_flush(r, read_direct);
+        write_backs_flush_direct(r, read_direct);
     else
         client_read(r->file->handle, r->offset, size, on_read, r);
 }
@@ -109,9 +107,9 @@ static void drop_pages(struct request *r)
         answer_write(r);
         return;
     }
-    bool clears = client_begin_clearing(r->m->client, r->inode, &range);
-    invalidate_ranges(r->m->invalidations, r->inode, &range, 1,
-                      request_wait(r, clears ? on_cleared : answer_write, 0));
+    bool clears =
+        !request_has_last_slot(r) && client_begin_clearing(r->m->client, r->inode, &range);
+    request_invalidate(r, range, clears ? on_cleared : answer_write);
 }
 
 static void sync_file(struct request *r, client_done_fn *done)
@@ -353,7 +351,7 @@ void ops_write(fuse_req_t req, fuse_ino_t inode, const char *data, size_t size, 
     }
     r->block = take_data(m, data, size, &r->at);
     if (r->is_direct)
-        write_backs_flush(r, learn_mode);
+        write_backs_flush_direct(r, learn_mode);
     else if (r->is_writeback)
         clear_setid(r);
     else

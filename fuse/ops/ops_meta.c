@@ -409,6 +409,12 @@ static void rename_now(void *arg)
 {
     struct request *r = arg;
     const char *name = r->old_text;
+    if (request_end_if_over(r))
+        return;
+    if (r->lock_losses != client_lock_losses(r->m->client)) { /* L39 */
+        request_end_status(r, -ERR_ASK_AGAIN);
+        return;
+    }
     struct client_caller who = remover_of(r->req, r->old_parent, name);
     who.removal.id &= ~(uint64_t)REMOVAL_OF_SCRATCH; /* the trash gets what it replaces */
     who.flags |= saw_foreign(r->req, &who, r->parent, r->text, CALLER_SAW_FOREIGN_NEW);
@@ -437,7 +443,8 @@ void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t 
     r->old_parent = parent;
     r->old_text = xstrdup(name);
     r->rename_flags = flags;
-    if (!barriers_may_be_unmapped(&r->m->barriers, 0)) {
+    r->lock_losses = client_lock_losses(r->m->client);
+    if (!barriers_have_file(&r->m->barriers, 0)) {
         rename_now(r);
         return;
     }
@@ -484,7 +491,8 @@ static void on_written_for_umount(void *arg, int status)
 static void sync_for_umount(void *arg)
 {
     struct request *r = arg;
-    client_sync_all(r->m->client, on_written_for_umount, r);
+    if (!request_end_if_over(r))
+        client_sync_all(r->m->client, on_written_for_umount, r);
 }
 
 /* The kernel does not wait for the mount at an unmount. But umount(8) first asks statfs for the

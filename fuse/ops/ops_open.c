@@ -99,6 +99,22 @@ static bool is_stale_privilege(const struct mount *m, const struct wire_attr *at
             (attr->extras & ATTR_HAS_CAPABILITY));
 }
 
+/* The kernel reads by the size that it knows. And a size push in flight must not arrive after a
+ * truncate. */
+static void invalidate_before_open(void *arg)
+{
+    struct request *r = arg;
+    const struct client_opened *opened = &r->opened;
+    if (!r->m->ended && opened->is_elsewhere)
+        client_attr_replaced(r->m->client, opened->attr.inode);
+    if (!r->m->ended &&
+        (opened->is_elsewhere || r->kills_setid || (r->truncates && r->m->sizes_under_way != 0)))
+        invalidate_ranges(r->m->invalidations, opened->attr.inode, NULL, 0,
+                          request_wait(r, answer_open, 0));
+    else
+        answer_open(r);
+}
+
 static void on_open(void *arg, int status, const struct client_opened *opened)
 {
     struct request *r = arg;
@@ -112,16 +128,12 @@ static void on_open(void *arg, int status, const struct client_opened *opened)
         request_end_status(r, status);
         return;
     }
-    /* The kernel reads by the size that it knows. And a size push in flight must not arrive after a
-     * truncate. */
     r->opened = *opened;
-    if (opened->is_elsewhere)
-        client_attr_replaced(r->m->client, opened->attr.inode);
-    if (opened->is_elsewhere || r->kills_setid || (r->truncates && r->m->sizes_under_way != 0))
-        invalidate_ranges(r->m->invalidations, opened->attr.inode, NULL, 0,
-                          request_wait(r, answer_open, 0));
+    if (r->truncates) /* older write-backs must arrive while the file is empty, so that they vanish
+                       */
+        write_backs_await(r, r->inode, invalidate_before_open);
     else
-        answer_open(r);
+        invalidate_before_open(r);
 }
 
 enum { KERNEL_OPENS_TO_EXECUTE = 0x20 }; /* __FMODE_EXEC */

@@ -7,6 +7,7 @@
 
 #include "client/api/page_cache.h"
 #include "fuse/ops/request.h"
+#include "fuse/ops/write_backs.h"
 
 #include "common/base/banned.h"
 
@@ -29,7 +30,14 @@ static void on_seek_size(void *arg, int status)
                     r->whence == SEEK_DATA ? CLIENT_SEEK_DATA : CLIENT_SEEK_HOLE, on_found, r);
 }
 
-/* The kernel handles the other kinds itself. */
+static void on_flushed(void *arg)
+{
+    struct request *r = arg;
+    if (!request_end_if_over(r))
+        client_await_size(r->m->client, r->inode, on_seek_size, r);
+}
+
+/* A store through a mapping fills a hole. The kernel handles the other kinds itself. */
 void ops_lseek(fuse_req_t req, fuse_ino_t inode, off_t offset, int whence,
                struct fuse_file_info *fi)
 {
@@ -41,5 +49,6 @@ void ops_lseek(fuse_req_t req, fuse_ino_t inode, off_t offset, int whence,
     r->file = open_file_of(req, fi);
     r->from = offset;
     r->whence = whence;
-    client_await_size(r->m->client, inode, on_seek_size, r);
+    r->inode = inode;
+    write_backs_flush(r, (struct deleg_range){(uint64_t)offset, INT64_MAX}, on_flushed);
 }

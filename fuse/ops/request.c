@@ -100,6 +100,36 @@ struct invalidate_wait request_wait(struct request *r, loop_fn *then, unsigned l
     return (struct invalidate_wait){.done = on_waited, .arg = r, .limit_ms = limit_ms};
 }
 
+bool request_has_last_slot(const struct request *r)
+{
+    return r->is_direct && r->m->slot_waits + 1 >= r->m->slots;
+}
+
+static void on_invalidated(void *arg, uint64_t inode, int status)
+{
+    const struct request *r = arg;
+    r->m->slot_waits -= r->is_direct;
+    on_waited(arg, inode, status);
+}
+
+void request_invalidate(struct request *r, struct deleg_range range, loop_fn *then)
+{
+    struct invalidate_wait wait = {.done = on_invalidated,
+                                   .arg = r,
+                                   .limit_ms = request_has_last_slot(r) ? LOCKED_PAGE_MS : 0};
+    r->then = then;
+    r->m->slot_waits += r->is_direct;
+    invalidate_ranges(r->m->invalidations, r->inode, &range, 1, wait);
+}
+
+bool request_end_if_over(struct request *r)
+{
+    bool is_over = !r->req || r->m->ended;
+    if (is_over)
+        request_end_status(r, -ERR_CANCELLED);
+    return is_over;
+}
+
 static void on_size_told(void *arg, uint64_t inode, int status)
 {
     struct request *r = arg;

@@ -50,8 +50,9 @@ struct request {
     struct directory *directory;
     bool plus, sets_attr;
     bool appends, is_writeback, is_direct, syncs, syncs_times, truncates, executes, kills_setid;
-    loop_fn *then; /* of request_wait */
-    off_t from;    /* of a seek */
+    loop_fn *then;        /* of request_wait */
+    loop_fn *after_flush; /* of write_backs_flush */
+    off_t from;           /* of a seek */
     int whence;
     bool notes_read; /* an open for reading */
     struct client_append append;
@@ -77,6 +78,14 @@ uint64_t request_shown_inode(const struct mount *m, uint64_t inode);
  * runs; the mount may have ended by then. If the invalidation was cancelled, the request has
  * already failed, and then(r) only cleans up, as after an interrupt. */
 struct invalidate_wait request_wait(struct request *r, loop_fn *then, unsigned limit_ms);
+/* Invalidates these bytes of `r->inode`, and then calls then(r) as request_wait does. */
+void request_invalidate(struct request *r, struct deleg_range range, loop_fn *then);
+/* L69: an asynchronous direct call has one of the kernel's slots, and an invalidation may need one
+ * for a write-back. True if the next call that waits may have the last slot. request_invalidate
+ * then does not let it wait for longer than LOCKED_PAGE_MS. */
+bool request_has_last_slot(const struct request *r);
+/* True if the request has been interrupted or the mount has ended. It then ends the request. */
+bool request_end_if_over(struct request *r);
 /* From the callback of client_await_size: the kernel takes the size of `r->inode`, if another mount
  * may have changed it. Then then(r), perhaps at once; the mount may have ended by then. */
 void request_tell_size(struct request *r, loop_fn *then);

@@ -17,6 +17,12 @@ static void keep_stepping(struct mount *m)
         loop_timer_start_ms(&m->barrier_timer, BARRIER_STEP_MS);
 }
 
+static void step_soon(struct mount *m)
+{
+    if (barriers_are_running(&m->barriers))
+        loop_timer_start_ms(&m->barrier_timer, 0);
+}
+
 static void on_timer(void *arg)
 {
     struct mount *m = arg;
@@ -61,12 +67,13 @@ void write_backs_init(struct mount *m)
     client_on_barrier(m->client, on_barrier, m);
 }
 
-void write_backs_start(const struct mount *m)
+void write_backs_start(struct mount *m)
 {
     uint64_t bytes =
         memory_share_bytes(SLOTS_MEMORY_DIVISOR, (uint64_t)BACKGROUND_MAX * MOUNT_WRITE_MAX);
     if (m->kernel.copies_write_backs)
         tuning_raise_background(m->device, (unsigned)(bytes / MOUNT_WRITE_MAX));
+    m->slots = tuning_background(m->device);
 }
 
 void write_backs_release(struct mount *m)
@@ -75,10 +82,15 @@ void write_backs_release(struct mount *m)
     barriers_release(&m->barriers);
 }
 
-static bool needs_barrier(const struct mount *m, const struct open_file *file)
+static bool is_read_write(const struct open_file *file)
 {
     const uint32_t both = OPEN_READ | OPEN_WRITE;
-    return m->kernel.copies_write_backs && (client_handle_flags(file->handle) & both) == both;
+    return (client_handle_flags(file->handle) & both) == both;
+}
+
+static bool needs_barrier(const struct mount *m, const struct open_file *file)
+{
+    return m->kernel.copies_write_backs && is_read_write(file);
 }
 
 void write_backs_on_open(struct mount *m, const struct open_file *file)
@@ -99,47 +111,61 @@ bool write_backs_take_marker(struct mount *m, const uint8_t *request, size_t siz
     if (!protocol_is_marker(request, size, &inode, &marker))
         return false;
     barriers_on_marker(&m->barriers, inode, marker, tuning_background(m->device), loop_now_ms());
+    step_soon(m);
     return true;
-}
-
-/* Before Linux 6.6 the kernel does not do this for FOPEN_DIRECT_IO. It also maps no such handle. */
-static bool may_have_dirty_pages(const struct request *r)
-{
-    const struct mount *m = r->m;
-    if (m->kernel.maps_direct_files || !r->file->is_direct ||
-        !client_may_be_cached(m->client, r->inode, r->offset, r->offset + r->size))
-        return false;
-    const struct client_handle *h = r->file->handle;
-    while ((h = client_handle_next(h)) != r->file->handle) {
-        const struct open_file *other = client_handle_user(h);
-        if (other && !other->is_direct && needs_barrier(m, other))
-            return true;
-    }
-    return false;
-}
-
-void write_backs_flush(struct request *r, loop_fn *then)
-{
-    struct deleg_range range = {r->offset, r->offset + r->size};
-    if (may_have_dirty_pages(r))
-        invalidate_ranges(r->m->invalidations, r->inode, &range, 1, request_wait(r, then, 0));
-    else
-        then(r);
-}
-
-static void on_awaited(void *arg)
-{
-    struct request *r = arg;
-    if (r->req && !r->m->ended)
-        r->then(r);
-    else
-        request_end_status(r, -ERR_CANCELLED);
 }
 
 void write_backs_await(struct request *r, uint64_t inode, loop_fn *then)
 {
     struct mount *m = r->m;
-    r->then = then;
-    barriers_await(&m->barriers, inode, on_awaited, r);
-    keep_stepping(m);
+    barriers_await(&m->barriers, inode, then, r);
+    step_soon(m);
+}
+
+void write_backs_await_all(struct mount *m, loop_fn *then, void *arg)
+{
+    barriers_await(&m->barriers, 0, then, arg);
+    step_soon(m);
+}
+
+static bool is_mappable(const struct mount *m, const struct open_file *any)
+{
+    const struct client_handle *h = any->handle;
+    do {
+        const struct open_file *file = client_handle_user(h);
+        if (file && is_read_write(file) && (!file->is_direct || m->kernel.maps_direct_files))
+            return true;
+    } while ((h = client_handle_next(h)) != any->handle);
+    return false;
+}
+
+/* A direct call may have a slot, and a barrier needs a free one. */
+static void on_flushed(void *arg)
+{
+    struct request *r = arg;
+    if (r->m->ended || (r->is_direct && barriers_taken_slots(&r->m->barriers) > r->m->slots / 2))
+        r->after_flush(r);
+    else
+        write_backs_await(r, r->inode, r->after_flush);
+}
+
+void write_backs_flush(struct request *r, struct deleg_range range, loop_fn *then)
+{
+    struct mount *m = r->m;
+    r->after_flush = then;
+    if (!is_mappable(m, r->file))
+        then(r);
+    else if (client_may_be_cached(m->client, r->inode, range.from, range.end))
+        request_invalidate(r, range, on_flushed);
+    else
+        on_flushed(r);
+}
+
+void write_backs_flush_direct(struct request *r, loop_fn *then)
+{
+    struct deleg_range range = {r->offset, r->offset + r->size};
+    if (r->m->kernel.maps_direct_files || !r->file->is_direct)
+        then(r);
+    else
+        write_backs_flush(r, range, then);
 }

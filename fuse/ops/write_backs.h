@@ -8,7 +8,7 @@
 
 void write_backs_init(struct mount *m);
 /* After INIT, which resets the connection's limits. */
-void write_backs_start(const struct mount *m);
+void write_backs_start(struct mount *m);
 /* After the mount has ended. Waiting requests fail. */
 void write_backs_release(struct mount *m);
 
@@ -18,14 +18,19 @@ void write_backs_on_release(struct mount *m, const struct open_file *file);
 /* True if the request is the marker of a barrier. It then needs nothing else. */
 bool write_backs_take_marker(struct mount *m, const uint8_t *request, size_t size);
 
-/* For a direct read or write of `r->size` bytes at `r->offset`. Calls then(r), perhaps at once,
- * when the mount has what programs have stored there through a mapping. The mount may have ended by
- * then.
- */
-void write_backs_flush(struct request *r, loop_fn *then);
-/* Calls then(r), perhaps at once, when the mount has what programs had stored into `inode` before
- * they unmapped it. Inode 0 stands for all files. If the request has been interrupted or the mount
- * has ended by then, it ends the request instead. */
+/* Each of the following calls then(r), perhaps at once. By then the request may have been
+ * interrupted, or the mount have ended. */
+
+/* Waits until the mount has what programs had stored into `inode` before they unmapped it. Inode 0
+ * stands for all files. */
 void write_backs_await(struct request *r, uint64_t inode, loop_fn *then);
+/* Waits until the mount also has what is still dirty in these bytes of `r->file`. Drops their
+ * pages, but only if the file can be mapped for writing. */
+void write_backs_flush(struct request *r, struct deleg_range range, loop_fn *then);
+/* The same for a direct call of `r->size` bytes at `r->offset`, unless the kernel has done it. */
+void write_backs_flush_direct(struct request *r, loop_fn *then);
+
+/* The same as write_backs_await for all files, without a request. */
+void write_backs_await_all(struct mount *m, loop_fn *then, void *arg);
 
 #endif

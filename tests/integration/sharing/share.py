@@ -661,6 +661,15 @@ def privileges_from_the_other(here, there):
     equal(oct(os.stat(there).st_mode), oct(0o100777))
 
 
+def holes_of_a_mapping(here, _):
+    """cp and tar ask for the data before the kernel has written it back."""
+    file = opened(here)
+    os.ftruncate(file, 8 << 20)
+    mapping = mmap.mmap(file, 0)
+    mapping[4 << 20] = 1
+    equal(str(os.lseek(opened(here, os.O_RDONLY), 0, os.SEEK_DATA) <= 4 << 20), "True")
+
+
 CASES = {case.__name__: case for case in (appends, synced_appends, long_appends, appends_in_turn, reader_has_it_open,
                                           cut_by_the_other, cut_under_a_long_read, cut_before_several_readers,
                                           cut_under_a_busy_reader, cut_before_a_lock, mapped, mapped_and_read_beside, last_byte_mapped,
@@ -673,7 +682,8 @@ CASES = {case.__name__: case for case in (appends, synced_appends, long_appends,
                                           read_at_the_end, clone_of_a_clone,
                                           direct_beside_a_mapping,
                                           busy_mappers,
-                                          privileges_from_the_other)}
+                                          privileges_from_the_other,
+                                          holes_of_a_mapping)}
 
 if __name__ == "__main__" and len(sys.argv) == 1:
     print("\n".join(CASES))
