@@ -35,6 +35,7 @@ struct barrier {
     struct waiter *waiter;   /* NULL for a return */
     uint64_t truncate_count; /* the file's, when the barrier began */
     uint64_t stalled_ms;     /* since when all slots are taken; 0 = they are not */
+    uint64_t stalled_count;  /* read_count when a marker first found them taken; 0 = none has */
     bool is_over;            /* the file's last handle was released */
 
     /* One try. */
@@ -119,9 +120,23 @@ static struct barrier_file *file_of(const struct barriers *d, const struct barri
     return request->kind > BARRIER_BACKGROUND ? map_get(&d->files, request->inode) : NULL;
 }
 
+/* A streak: requests that one thread has in flight at once. */
+static void extend_streak(struct barriers *d, const struct barrier_request *request)
+{
+    struct barrier_streak *s = &d->streaks[request->thread % BARRIER_THREADS];
+    if (s->thread != request->thread)
+        *s = (struct barrier_streak){request->thread, 0, request->unique, d->read_count};
+    if (++s->length < BARRIER_STREAK)
+        return;
+    d->admitted_count = s->read_count > d->admitted_count ? s->read_count : d->admitted_count;
+    s->thread = 0;
+}
+
 void barriers_on_request(struct barriers *d, const struct barrier_request *request, uint64_t now_ms)
 {
     struct barrier_file *f = file_of(d, request);
+    if (request->kind == BARRIER_BACKGROUND && request->thread != 0)
+        extend_streak(d, request);
     d->read_count += may_have_slot(request);
     if (!f)
         return;
@@ -138,6 +153,9 @@ void barriers_on_request(struct barriers *d, const struct barrier_request *reque
 void barriers_on_reply(struct barriers *d, const struct barrier_request *request, uint64_t now_ms)
 {
     struct barrier_file *f = file_of(d, request);
+    struct barrier_streak *s = &d->streaks[request->thread % BARRIER_THREADS];
+    if (s->thread == request->thread && request->unique >= s->unique)
+        s->thread = 0;
     d->reply_count += may_have_slot(request);
     CHECK(d->reply_count <= d->read_count);
     if (f && request->kind == BARRIER_WRITE_BACK && f->reply_count < f->read_count) {
@@ -217,10 +235,16 @@ static void step(struct barriers *d, struct barrier *x, uint64_t now_ms)
             awaits_truncate(x, f) || f->reply_count < f->read_count || now_ms < f->released_ms;
         if (is_busy || (x->marker != 0 && f->read_count != x->read_count))
             begin_try(x, now_ms);
+        if (is_busy)
+            x->stalled_count = 0;
         if (awaits_truncate(x, f))
             d->act(d->arg, BARRIER_RUN_TRUNCATE, inode, 0);
         if (is_busy)
             return;
+    }
+    if (f && !x->has_passed && x->stalled_count != 0 && d->admitted_count >= x->stalled_count) {
+        x->has_passed = true;
+        x->read_count = f->read_count;
     }
     if (!f || is_done(x, f)) {
         if (end(d, x))
@@ -245,6 +269,8 @@ void barriers_on_marker(struct barriers *d, uint64_t inode, uint64_t marker, uns
         x->has_passed = d->read_count - x->reply_count < slots;
         if (x->has_passed || x->stalled_ms == 0)
             x->stalled_ms = x->has_passed ? 0 : now_ms;
+        if (!x->has_passed && x->stalled_count == 0)
+            x->stalled_count = d->read_count;
         if (!x->has_passed)
             begin_try(x, now_ms + BARRIER_AGAIN_MS);
         else if (x->waiter)

@@ -7,7 +7,10 @@
  *   2. In the device. That is a FIFO, so the barrier sends a *marker* through it.
  *   3. In the kernel's queue for background requests, while all their *slots* are taken. A request
  *      that had a slot when the marker entered the device was at the mount, or ahead of the marker.
- *      So if these are fewer than the slots, that queue was empty. Otherwise it tries again.
+ *      So if these are fewer than the slots, that queue was empty. Otherwise it tries again. A deep
+ *      queue of reads or writes gives another proof: the kernel admits such a request only while
+ *      that queue is empty. Of BARRIER_STREAK that one thread has in flight behind the marker, one
+ *      may be synchronous, and two may have been admitted before. So the last one proves it.
  *   4. At the inode, while a thread blocks its write-backs. A truncate does that until its reply.
  *      fsync and close do it until the earlier write-backs have their replies. The thread releases
  *      the copies when it next runs, and no request shows that. So the barrier lasts a while longer
@@ -34,7 +37,9 @@ enum {
     BARRIER_RELEASE_SOON_MS = 10,
     BARRIER_AGAIN_MS = 10,    /* between two markers, while all slots are taken */
     BARRIER_RESEND_MS = 1000, /* the kernel drops a marker if it has no memory for it */
-    BARRIER_STALL_MS = 1000,  /* of taken slots; after that, waiting alone may never end */
+    BARRIER_STREAK = 4,
+    BARRIER_THREADS = 64,    /* whose streaks are counted; a collision begins a new one */
+    BARRIER_STALL_MS = 1000, /* of taken slots; after that, waiting alone may never end */
 };
 
 enum barrier_kind {
@@ -48,6 +53,7 @@ enum barrier_kind {
 struct barrier_request {
     enum barrier_kind kind;
     uint64_t inode, unique; /* the kernel's numbers */
+    uint32_t thread;        /* of a READ or WRITE; else 0 */
 };
 
 enum barrier_duty {
@@ -68,6 +74,11 @@ struct barriers {
     struct list running;  /* struct barrier: one for each file, and one for each waiting request */
     uint64_t read_count;  /* of requests that may have a slot, */
     uint64_t reply_count; /* and of their replies */
+    struct barrier_streak {
+        uint32_t thread, length;
+        uint64_t unique, read_count; /* of its first request, and before that */
+    } streaks[BARRIER_THREADS];
+    uint64_t admitted_count; /* read_count before the latest complete streak */
     uint64_t last_marker;
     uint64_t first_ms; /* no barrier ends earlier: a predecessor's replies are not known */
     barrier_duty_fn *act;

@@ -220,8 +220,9 @@ struct barrier_request protocol_barrier_request(const uint8_t *request, size_t s
     if (size < sizeof header)
         return (struct barrier_request){.kind = BARRIER_OTHER};
     memcpy(&header, request, sizeof header);
+    bool is_io = header.opcode == FUSE_READ || header.opcode == FUSE_WRITE;
     return (struct barrier_request){barrier_kind_of(header.opcode, request, size), header.nodeid,
-                                    header.unique};
+                                    header.unique, is_io ? header.pid : 0};
 }
 
 uint32_t protocol_ioctl(const uint8_t *request, size_t size)

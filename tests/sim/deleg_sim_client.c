@@ -189,7 +189,7 @@ static struct barrier_request barrier_request_of(const struct request *r)
     enum barrier_kind kind =
         r->call.kind == DELEG_WRITEBACK ? BARRIER_WRITE_BACK : BARRIER_TRUNCATE;
     return (struct barrier_request){r->thread == NO_THREAD ? kind : BARRIER_OTHER, r->inode,
-                                    (uintptr_t)r};
+                                    (uintptr_t)r, 0};
 }
 
 void client_replied(const struct request *r)

@@ -2,6 +2,7 @@
 check_PROGRAMS += %D%/test-fuse
 %C%_test_fuse_SOURCES = \
     %D%/main.c \
+    %D%/test_barrier.c \
     %D%/test_fuse.h \
     %D%/test_invalidate.c \
     %D%/test_mount.c \

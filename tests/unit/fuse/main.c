@@ -7,6 +7,7 @@ int main(int argc, char **argv)
 {
     CU_SuiteInfo all[] = {
         {"fuse/pure", NULL, NULL, NULL, NULL, tests_pure},
+        {"fuse/barrier", NULL, NULL, NULL, NULL, tests_barrier},
         {"fuse/invalidate", NULL, NULL, NULL, NULL, tests_invalidate},
         {"fuse/mount", mount_suite_init, mount_suite_clean, NULL, NULL, tests_mount},
         {"fuse/detached", NULL, NULL, NULL, NULL, tests_detached},

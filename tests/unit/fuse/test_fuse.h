@@ -6,7 +6,8 @@
 
 #include "tests/lib/tap.h"
 
-extern CU_TestInfo tests_pure[], tests_invalidate[], tests_mount[], tests_detached[];
+extern CU_TestInfo tests_pure[], tests_barrier[], tests_invalidate[], tests_mount[],
+    tests_detached[];
 int mount_suite_init(void);
 int mount_suite_clean(void);
 bool mount_is_possible(void);
