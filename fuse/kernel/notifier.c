@@ -50,6 +50,7 @@ struct worker {
     struct notifier *n;
     pid_t thread;
     uint64_t inode;     /* of its notice; 0 = none */
+    bool pushes_size;   /* that is a NOTICE_SIZE */
     uint64_t urgent_id; /* of its notice, if that is urgent and the mount has not been told */
 };
 
@@ -75,9 +76,22 @@ static bool is_in_work(const struct notifier *n, uint64_t inode)
     return false;
 }
 
+static bool is_asleep(pid_t thread);
+
+/* The kernel takes the size before the thread can sleep. */
+static bool is_pushing_size(const struct notifier *n, uint64_t inode)
+{
+    LIST_EACH_OF(const struct worker, w, &n->workers, node)
+        if (w->inode == inode && w->pushes_size && !is_asleep(w->thread))
+            return true;
+    return false;
+}
+
 static struct queued *next(const struct notifier *n)
 {
     LIST_EACH_OF(struct queued, q, &n->queue, node) {
+        if (q->notice.kind == NOTICE_END_SIZES && is_pushing_size(n, q->notice.inode))
+            continue;
         if (q->notice.is_urgent || !is_in_work(n, q->notice.inode))
             return q;
     }
@@ -158,6 +172,8 @@ static void on_look(void *arg)
     CHECK(pthread_mutex_lock(&n->lock) == 0);
     if (n->idle == 0 && n->taken == n->seen && next(n))
         start_worker(n);
+    else if (n->idle > 0)
+        go_on(n);
     n->seen = n->taken;
     if (tell_of_sleepers(n) || !list_empty(&n->queue))
         loop_timer_start_ms(&n->look, STUCK_MS);
@@ -179,6 +195,7 @@ static struct queued *take(struct worker *w)
         list_remove(&q->node);
         n->taken++;
         w->inode = q->notice.inode;
+        w->pushes_size = q->notice.kind == NOTICE_SIZE;
         w->urgent_id = q->notice.is_urgent ? q->notice.id : 0;
         go_on(n);
     } else {
@@ -200,6 +217,8 @@ static void tell_kernel(const struct notice *notice)
         return;
     case NOTICE_NAME:
         protocol_inval_entry(DEVICE_FD, notice->parent, notice->name);
+        return;
+    case NOTICE_END_SIZES:
         return;
     case NOTICE_MARK:
         protocol_mark(DEVICE_FD, notice->inode, notice->marker);
@@ -231,10 +250,22 @@ static void *run(void *take_worker)
 
 /* ---- the main thread ---- */
 
+static void cancel_sizes(struct notifier *n, uint64_t inode)
+{
+    LIST_EACH_OF(struct queued, q, &n->queue, node) {
+        if (q->notice.inode != inode || q->notice.kind != NOTICE_SIZE)
+            continue;
+        list_remove(&q->node);
+        loop_post(n->loop, on_told, q);
+    }
+}
+
 /* False: the last notice in the queue does the same. */
 static bool add(struct notifier *n, const struct notice *notice)
 {
     CHECK(pthread_mutex_lock(&n->lock) == 0);
+    if (notice->kind == NOTICE_END_SIZES)
+        cancel_sizes(n, notice->inode);
     const struct notice *last = list_empty(&n->queue)
                                     ? NULL
                                     : &CONTAINER_OF(n->queue.previous, struct queued, node)->notice;

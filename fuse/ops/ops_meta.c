@@ -254,7 +254,7 @@ static void on_attr_set(void *arg, int status, const struct wire_attr *attr)
         return;
     }
     r->opened.attr = *attr;
-    invalidate_ranges(r->m->invalidations, r->inode, NULL, 0, request_wait(r, answer_attr, 0));
+    invalidate_end_sizes(r->m->invalidations, r->inode, request_wait(r, answer_attr, 0));
 }
 
 /* For what is asked without a handle though it is done through one. */
