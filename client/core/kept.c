@@ -120,7 +120,7 @@ void keep_inode(const struct client *c, uint64_t number)
                                 .gid = f->attr.gid,
                                 .extras = f->attr.extras,
                                 .is_dirty = f->dirty,
-                                .is_promised = f->is_promised,
+                                .is_promised = f->is_promised || f->has_write_backs,
                                 .snapshot_version = inode_is_snapped(number) ? f->attr.version : 0};
     kept.directory = inode->directory;
     kept.unreported = inode->error;

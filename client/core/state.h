@@ -356,8 +356,9 @@ struct client_file {
     uint32_t writer_uid, writer_gid; /* of the last handle that wrote: the caller of commits */
     struct queued *place;            /* in the queue, for the commit of what is being written out */
     bool is_promised;                /* a close has returned before all data was written */
-    bool is_rewritten;               /* its writers replace truncated contents: see rewrite_note */
-    struct file_data *data;          /* data path, NULL until it needs it */
+    bool has_write_backs;   /* among the dirty data: the file may have had its last close */
+    bool is_rewritten;      /* its writers replace truncated contents: see rewrite_note */
+    struct file_data *data; /* data path, NULL until it needs it */
 };
 
 struct client_handle {

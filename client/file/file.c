@@ -188,7 +188,7 @@ void file_wrote(struct client_file *f, const struct client_handle *h, uint64_t o
 
 void file_cleaned(struct client_file *f)
 {
-    f->dirty = f->is_promised = f->dirty_has_grown = false;
+    f->dirty = f->is_promised = f->has_write_backs = f->dirty_has_grown = false;
     f->dirty_end = 0;
     f->dirty_mtime_ns = 0;
     f->blocks_told = f->blocks_written;
@@ -225,13 +225,15 @@ static void lose_closed(const struct client_file *f)
 void file_fail(struct client_file *f, int status)
 {
     file_lost(f->c, f->inode, status);
-    if (f->is_promised && f->attr.nlink > 0) /* else no program misses it */
+    if ((f->is_promised || f->has_write_backs) && f->attr.nlink > 0) /* else no program misses it */
         lose_closed(f);
 }
 
 void file_fail_write_back(struct client_file *f, int status)
 {
-    file_fail(f, status);
+    file_lost(f->c, f->inode, status);
+    if (f->attr.nlink > 0)
+        lose_closed(f);
     file_tell_dropped(f, status);
 }
 

@@ -1,6 +1,7 @@
 /* Writes and appends: from the caller to the gate (gate.c), and from there into the buffer. */
 #include <stdlib.h>
 
+#include "client/core/kept.h"
 #include "client/core/tail.h"
 #include "client/file/data.h"
 #include "client/file/deleg_driver.h"
@@ -119,6 +120,10 @@ void write_run(struct data_call *call)
     write_buf_put(fd, call->offset, call->buf, call->at, call->size);
     buf_unref(call->buf);
     file_data_dirty(fd, &writer, call->offset, end);
+    if (call->is_writeback && !f->has_write_backs) {
+        f->has_write_backs = true;
+        keep_inode(f->c, f->inode);
+    }
     read_ahead_drop(fd, call->offset, end);
     write_send(fd);
     write_room_wait(data, call->done, call->arg, fd);
