@@ -431,6 +431,46 @@ static void on_allocated(void *arg, int status)
         request_drop_old_end(r, tell_allocated);
 }
 
+static void allocate(struct request *r)
+{
+    struct client_caller who = request_anybody(r->req);
+    client_fallocate(r->file->handle, &who, r->how, r->offset - r->size, r->size, on_allocated, r);
+}
+
+/* False if the request has ended. */
+static bool may_allocate(struct request *r, int status)
+{
+    if (request_end_if_over(r))
+        return false;
+    if (status == 0 && r->lock_losses != client_lock_losses(r->m->client))
+        status = -ERR_ASK_AGAIN; /* L39 */
+    if (status != 0)
+        request_end_status(r, status);
+    return status == 0;
+}
+
+static void on_setid_gone(void *arg, int status, const struct wire_attr *attr)
+{
+    (void)attr;
+    if (may_allocate(arg, status))
+        allocate(arg);
+}
+
+/* L43: the kernel has gone by its cached mode, and another host may have set the bits since. */
+static void on_mode_to_allocate(void *arg, int status, const struct wire_attr *attr)
+{
+    struct request *r = arg;
+    if (!may_allocate(r, status))
+        return;
+    if (!(attr->mode & (S_ISUID | S_ISGID))) {
+        allocate(r);
+        return;
+    }
+    struct client_caller who = request_caller_with_groups(r->req);
+    struct client_setattr set = {.valid = SETATTR_KILL_SUID};
+    client_setattr(r->m->client, &who, r->inode, r->file->handle, &set, on_setid_gone, r);
+}
+
 void ops_fallocate(fuse_req_t req, fuse_ino_t inode, int mode, off_t offset, off_t size,
                    struct fuse_file_info *fi)
 {
@@ -447,6 +487,12 @@ void ops_fallocate(fuse_req_t req, fuse_ino_t inode, int mode, off_t offset, off
     struct request *r = request_new(req);
     r->inode = inode;
     r->offset = (uint64_t)offset + (uint64_t)size;
-    client_fallocate(open_file_of(req, fi)->handle, &who, how, (uint64_t)offset, (uint64_t)size,
-                     on_allocated, r);
+    r->size = (size_t)size;
+    r->how = how;
+    r->file = open_file_of(req, fi);
+    r->lock_losses = client_lock_losses(r->m->client);
+    if (who.uid == 0)
+        allocate(r);
+    else
+        client_getattr(r->m->client, &who, inode, on_mode_to_allocate, r);
 }

@@ -54,6 +54,7 @@ struct request {
     loop_fn *after_flush; /* of write_backs_flush */
     off_t from;           /* of a seek */
     int whence;
+    enum client_fallocate_mode how;
     bool notes_read; /* an open for reading */
     struct client_append append;
     struct client_opened opened;

@@ -652,13 +652,14 @@ def privileges_from_the_other(here, there):
     """L43: the other host sets the bit between two writes of a user."""
     file = opened(here)
     os.fchmod(file, 0o777)
-    for mode in 0o4777, None:
-        os.seteuid(4321)
-        os.write(file, b"x")
-        os.seteuid(0)
-        if mode:
-            os.chmod(there, mode)
-    equal(oct(os.stat(there).st_mode), oct(0o100777))
+    for change in (lambda: os.write(file, b"x")), (lambda: os.posix_fallocate(file, 0, 1)):
+        for mode in 0o4777, None:
+            os.seteuid(4321)
+            change()
+            os.seteuid(0)
+            if mode:
+                os.chmod(there, mode)
+        equal(oct(os.stat(there).st_mode), oct(0o100777))
 
 
 def holes_of_a_mapping(here, _):
