@@ -13,5 +13,7 @@ int write_out(int fd, uint64_t offset, uint64_t size, bool wait)
     if (sync_file_range(fd, (off_t)offset, (off_t)size,
                         SYNC_FILE_RANGE_WRITE | (wait ? waits : 0u)) == 0)
         return 0;
-    return errno == EIO || errno == ENOSPC || errno == EDQUOT ? errno : 0;
+    bool is_unsupported = errno == ENOSYS || errno == EINVAL || errno == ESPIPE ||
+                          errno == EOPNOTSUPP || errno == EPERM;
+    return is_unsupported ? 0 : errno;
 }

@@ -9,8 +9,8 @@
  * waits until it is written. Nothing is durable before a flush; but the flush then has little left
  * to do, and does not delay other flushes of the same disk.
  *
- * Any thread. 0 or an errno: EIO, ENOSPC and EDQUOT, which the flush would give, too, and may not
- * give again. Whatever else the call says (a file system that cannot do it) counts as success. */
+ * Any thread. 0 or the errno of a failed write, which the flush may not report again. A system that
+ * lacks the call counts as success. */
 int write_out(int fd, uint64_t offset, uint64_t size, bool wait);
 
 #endif
