@@ -149,7 +149,7 @@ void deleg_recalled(struct deleg *t)
 
 void deleg_buffer_is_full(struct deleg *t, uint64_t now_ms)
 {
-    if (t->phase == DELEG_INVALIDATING && t->written_back_ms != 0)
+    if (t->phase == DELEG_INVALIDATING && t->written_back_ms >= t->asked_ms)
         t->written_back_ms = now_ms;
 }
 
