@@ -322,11 +322,6 @@ void barriers_await(struct barriers *d, uint64_t inode, barrier_done_fn *done, v
     waiter_drop(w);
 }
 
-unsigned barriers_taken_slots(const struct barriers *d)
-{
-    return (unsigned)(d->read_count - d->reply_count);
-}
-
 bool barriers_are_running(const struct barriers *d)
 {
     return !list_empty(&d->running);

@@ -112,8 +112,6 @@ bool barriers_have_file(const struct barriers *d, uint64_t inode);
  * It does not wait for later ones. Inode 0 stands for all files. */
 void barriers_await(struct barriers *d, uint64_t inode, barrier_done_fn *done, void *arg);
 
-/* The requests without a reply that may have a slot. */
-unsigned barriers_taken_slots(const struct barriers *d);
 /* True while barriers_step must be called, every BARRIER_STEP_MS. */
 bool barriers_are_running(const struct barriers *d);
 void barriers_step(struct barriers *d, uint64_t now_ms);

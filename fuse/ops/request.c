@@ -108,15 +108,18 @@ bool request_has_last_slot(const struct request *r)
 static void on_invalidated(void *arg, uint64_t inode, int status)
 {
     const struct request *r = arg;
-    r->m->slot_waits -= r->is_direct;
+    struct mount *m = r->m;
+    m->slot_waits -= r->is_direct;
+    m->lacks_slots = status == -ERR_TIMEOUT || (m->lacks_slots && m->slot_waits > m->slots / 2);
     on_waited(arg, inode, status);
 }
 
 void request_invalidate(struct request *r, struct deleg_range range, loop_fn *then)
 {
-    struct invalidate_wait wait = {.done = on_invalidated,
-                                   .arg = r,
-                                   .limit_ms = request_has_last_slot(r) ? LOCKED_PAGE_MS : 0};
+    enum { NEXT_SLOT_MS = 2 }; /* each dirty page needs one, and there may be thousands */
+    struct invalidate_wait wait = {.done = on_invalidated, .arg = r};
+    if (request_has_last_slot(r))
+        wait.limit_ms = r->m->lacks_slots ? NEXT_SLOT_MS : LOCKED_PAGE_MS;
     r->then = then;
     r->m->slot_waits += r->is_direct;
     invalidate_ranges(r->m->invalidations, r->inode, &range, 1, wait);

@@ -128,7 +128,7 @@ void write_backs_await_all(struct mount *m, loop_fn *then, void *arg)
     step_soon(m);
 }
 
-static bool is_mappable(const struct mount *m, const struct open_file *any)
+bool write_backs_may_come(const struct mount *m, const struct open_file *any)
 {
     const struct client_handle *h = any->handle;
     do {
@@ -139,21 +139,31 @@ static bool is_mappable(const struct mount *m, const struct open_file *any)
     return false;
 }
 
-/* A direct call may have a slot, and a barrier needs a free one. */
+static void on_passed(void *arg)
+{
+    struct request *r = arg;
+    r->m->slot_waits -= r->is_direct;
+    r->after_flush(r);
+}
+
+/* L69: a direct call may have a slot, and a barrier needs a free one. */
 static void on_flushed(void *arg)
 {
     struct request *r = arg;
-    if (r->m->ended || (r->is_direct && barriers_taken_slots(&r->m->barriers) > r->m->slots / 2))
+    struct mount *m = r->m;
+    if (m->ended || (r->is_direct && m->slot_waits >= m->slots / 2)) {
         r->after_flush(r);
-    else
-        write_backs_await(r, r->inode, r->after_flush);
+        return;
+    }
+    m->slot_waits += r->is_direct;
+    write_backs_await(r, r->inode, on_passed);
 }
 
 void write_backs_flush(struct request *r, struct deleg_range range, loop_fn *then)
 {
     struct mount *m = r->m;
     r->after_flush = then;
-    if (!is_mappable(m, r->file))
+    if (!write_backs_may_come(m, r->file))
         then(r);
     else if (client_may_be_cached(m->client, r->inode, range.from, range.end))
         request_invalidate(r, range, on_flushed);

@@ -18,6 +18,9 @@ void write_backs_on_release(struct mount *m, const struct open_file *file);
 /* True if the request is the marker of a barrier. It then needs nothing else. */
 bool write_backs_take_marker(struct mount *m, const uint8_t *request, size_t size);
 
+/* True if any handle of this file can be mapped for writing. */
+bool write_backs_may_come(const struct mount *m, const struct open_file *any);
+
 /* Each of the following calls then(r), perhaps at once. By then the request may have been
  * interrupted, or the mount have ended. */
 
