@@ -261,9 +261,11 @@ void invalidate_size_at_once(struct invalidations *n, uint64_t inode, uint64_t s
     send_unsent(n);
 }
 
-void invalidate_end_sizes(struct invalidations *n, uint64_t inode, struct invalidate_wait wait)
+void invalidate_end_sizes(struct invalidations *n, uint64_t inode, uint64_t size,
+                          struct invalidate_wait wait)
 {
     struct pending *p = add(n, NOTICE_END_SIZES, inode);
+    p->notice.size = (off_t)size;
     p->notice.is_urgent = true;
     wait_begin(p, wait);
     send_unsent(n);

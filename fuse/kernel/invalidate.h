@@ -53,9 +53,10 @@ void invalidate_size(struct invalidations *n, uint64_t inode, uint64_t size,
  * invalidations, and `done` does not wait for a page: some ms later at most, the size is taken. */
 void invalidate_size_at_once(struct invalidations *n, uint64_t inode, uint64_t size,
                              struct invalidate_wait wait);
-/* For a truncate: `done` runs when no earlier size of the file can reach the kernel any more. It
+/* For a truncate: `done` runs when no size above `size` can reach the kernel any more. It
  * waits for no invalidation, because the truncate blocks the write-backs that those wait for. */
-void invalidate_end_sizes(struct invalidations *n, uint64_t inode, struct invalidate_wait wait);
+void invalidate_end_sizes(struct invalidations *n, uint64_t inode, uint64_t size,
+                          struct invalidate_wait wait);
 /* Has the kernel queue the marker of a barrier. It overtakes the file's invalidations. */
 void invalidate_mark(struct invalidations *n, uint64_t inode, uint64_t marker);
 /* Drops the entry `name` of the directory `inode`, for a lookup by `thread`. The kernel needs the

@@ -250,10 +250,11 @@ static void *run(void *take_worker)
 
 /* ---- the main thread ---- */
 
-static void cancel_sizes(struct notifier *n, uint64_t inode)
+static void cancel_sizes(struct notifier *n, const struct notice *end)
 {
     LIST_EACH_OF(struct queued, q, &n->queue, node) {
-        if (q->notice.inode != inode || q->notice.kind != NOTICE_SIZE)
+        if (q->notice.inode != end->inode || q->notice.kind != NOTICE_SIZE ||
+            q->notice.offset + q->notice.size <= end->size)
             continue;
         list_remove(&q->node);
         loop_post(n->loop, on_told, q);
@@ -265,7 +266,7 @@ static bool add(struct notifier *n, const struct notice *notice)
 {
     CHECK(pthread_mutex_lock(&n->lock) == 0);
     if (notice->kind == NOTICE_END_SIZES)
-        cancel_sizes(n, notice->inode);
+        cancel_sizes(n, notice);
     const struct notice *last = list_empty(&n->queue)
                                     ? NULL
                                     : &CONTAINER_OF(n->queue.previous, struct queued, node)->notice;

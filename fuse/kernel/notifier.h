@@ -23,7 +23,7 @@ enum notice_kind {
     NOTICE_PAGES,     /* attributes, and the pages of `offset` and `size`; offset -1: no page */
     NOTICE_SIZE,      /* the file has at least `offset` + `size` bytes */
     NOTICE_NAME,      /* `name` in `parent` */
-    NOTICE_END_SIZES, /* each earlier NOTICE_SIZE of the inode has taken effect, or never will */
+    NOTICE_END_SIZES, /* each earlier NOTICE_SIZE beyond `size` has taken effect, or never will */
     NOTICE_MARK,      /* the kernel queues `marker` (barrier.h) */
 };
 

@@ -157,8 +157,7 @@ static void on_attr(void *arg, int status, const struct wire_attr *attr)
     if (!req)
         return;
     if (status == 0) {
-        struct stat st = convert_stat(attr);
-        st.st_ino = request_shown_inode(request_mount(req), attr->inode);
+        struct stat st = request_stat(request_mount(req), attr);
         fuse_reply_attr(req, &st, is_cached ? client_valid_ms(c, 0, attr->inode) / 1000.0 : 0);
     } else {
         fuse_reply_err(req, err_errno(status));
@@ -254,7 +253,8 @@ static void on_attr_set(void *arg, int status, const struct wire_attr *attr)
         return;
     }
     r->opened.attr = *attr;
-    invalidate_end_sizes(r->m->invalidations, r->inode, request_wait(r, answer_attr, 0));
+    invalidate_end_sizes(r->m->invalidations, r->inode, attr->size,
+                         request_wait(r, answer_attr, 0));
 }
 
 /* For what is asked without a handle though it is done through one. */
@@ -449,7 +449,10 @@ void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t 
         return;
     }
     struct client_caller who = request_caller(req);
-    client_lookup(r->m->client, &who, parent, slice_str(name), on_source_found, r);
+    if (flags & RENAME_FLAG_EXCHANGE) /* it moves two files */
+        write_backs_await(r, 0, rename_now);
+    else
+        client_lookup(r->m->client, &who, parent, slice_str(name), on_source_found, r);
 }
 
 void ops_link(fuse_req_t req, fuse_ino_t inode, fuse_ino_t new_parent, const char *new_name)

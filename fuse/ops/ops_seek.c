@@ -11,8 +11,38 @@
 
 #include "common/base/banned.h"
 
+static void seek(void *arg);
+
+/* The bytes that the answer calls a hole. For SEEK_HOLE that is only its first page, but each
+ * further try takes twice as much. */
+static struct deleg_range claimed_hole(const struct request *r, uint64_t found)
+{
+    if (r->whence == SEEK_DATA)
+        return (struct deleg_range){(uint64_t)r->from, found};
+    return (struct deleg_range){found, found + (r->size ? 2 * r->size : BLOCK_SIZE)};
+}
+
+/* A store through a mapping may have filled that hole. `r->offset` and `r->size` are the bytes that
+ * were last written back. False if the answer stands. */
+static bool flush_hole(struct request *r, uint64_t found)
+{
+    struct deleg_range hole = claimed_hole(r, found);
+    bool is_flushed = r->size != 0 && (r->whence == SEEK_DATA || found < r->offset + r->size);
+    if (is_flushed || hole.from >= hole.end || !r->req || r->m->ended ||
+        !write_backs_may_come(r->m, r->file))
+        return false;
+    r->offset = hole.from;
+    r->size = (size_t)(hole.end - hole.from);
+    write_backs_flush(r, hole, seek);
+    return true;
+}
+
 static void on_found(void *arg, int status, uint64_t offset)
 {
+    const struct request *r = arg;
+    bool has_no_data = r->whence == SEEK_DATA && err_errno(status) == ENXIO;
+    if ((status == 0 || has_no_data) && flush_hole(arg, has_no_data ? INT64_MAX : offset))
+        return;
     fuse_req_t req = request_end(arg);
     if (req && status == 0)
         fuse_reply_lseek(req, (off_t)offset);
@@ -30,14 +60,14 @@ static void on_seek_size(void *arg, int status)
                     r->whence == SEEK_DATA ? CLIENT_SEEK_DATA : CLIENT_SEEK_HOLE, on_found, r);
 }
 
-static void on_flushed(void *arg)
+static void seek(void *arg)
 {
     struct request *r = arg;
     if (!request_end_if_over(r))
         client_await_size(r->m->client, r->inode, on_seek_size, r);
 }
 
-/* A store through a mapping fills a hole. The kernel handles the other kinds itself. */
+/* The kernel handles the other kinds itself. */
 void ops_lseek(fuse_req_t req, fuse_ino_t inode, off_t offset, int whence,
                struct fuse_file_info *fi)
 {
@@ -50,5 +80,5 @@ void ops_lseek(fuse_req_t req, fuse_ino_t inode, off_t offset, int whence,
     r->from = offset;
     r->whence = whence;
     r->inode = inode;
-    write_backs_flush(r, (struct deleg_range){(uint64_t)offset, INT64_MAX}, on_flushed);
+    seek(r);
 }

@@ -8,6 +8,7 @@
 #include "fuse/ops/caller.h"
 #include "fuse/ops/convert.h"
 #include "fuse/kernel/invalidate.h"
+#include "fuse/ops/write_backs.h"
 
 #include "common/base/banned.h"
 #include "client/api/page_cache.h"
@@ -188,13 +189,33 @@ uint64_t request_shown_inode(const struct mount *m, uint64_t inode)
     return is_plain ? number_of_snapped(inode) : convert_inode(inode);
 }
 
+/* tar -S reads nothing of a file without blocks, although a mapping may have dirty pages. */
+static bool may_have_dirty_pages(const struct mount *m, uint64_t inode)
+{
+    if (!client_is_open(m->client, inode) || !client_may_be_cached(m->client, inode, 0, INT64_MAX))
+        return false;
+    LIST_EACH_OF(const struct open_file, file, &m->files, node)
+        if (client_handle_inode(file->handle) == inode)
+            return write_backs_may_come(m, file);
+    return false;
+}
+
+struct stat request_stat(const struct mount *m, const struct wire_attr *attr)
+{
+    struct stat st = convert_stat(attr);
+    st.st_ino = request_shown_inode(m, attr->inode);
+    if (st.st_blocks == 0 && st.st_size > 0 && may_have_dirty_pages(m, attr->inode))
+        st.st_blocks = 1;
+    return st;
+}
+
 /* L32: the kernel forgets a cached ACL when it asks for attributes, but not when it finds the inode
  * by a new name. */
 struct fuse_entry_param request_entry(const struct mount *m, const struct wire_attr *attr,
                                       unsigned valid_ms)
 {
     struct fuse_entry_param entry = convert_entry(attr, valid_ms);
-    entry.attr.st_ino = request_shown_inode(m, attr->inode);
+    entry.attr = request_stat(m, attr);
     client_attr_replaced(m->client, attr->inode);
     if ((attr->extras & ATTR_HAS_ACL) || ledger_find(m->ledger, KEPT_ACL, attr->inode, NULL))
         entry.attr_timeout = 0;

@@ -73,6 +73,8 @@ void request_note_refusal(struct request *r);
 /* The caller may act on the whole mount: it has opened the mount's root, or it runs on the host,
  * where a mount of a subdirectory is a bind mount. Root of a container may have only a volume. */
 bool request_has_whole_mount(fuse_req_t req, uint64_t inode);
+/* What stat shows. */
+struct stat request_stat(const struct mount *m, const struct wire_attr *attr);
 /* The st_ino of an inode. */
 uint64_t request_shown_inode(const struct mount *m, uint64_t inode);
 /* Lets the request wait for an invalidation, at most `limit_ms` unless that is 0. Then then(r)

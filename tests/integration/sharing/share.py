@@ -668,7 +668,10 @@ def holes_of_a_mapping(here, _):
     os.ftruncate(file, 8 << 20)
     mapping = mmap.mmap(file, 0)
     mapping[4 << 20] = 1
-    equal(str(os.lseek(opened(here, os.O_RDONLY), 0, os.SEEK_DATA) <= 4 << 20), "True")
+    reader = opened(here, os.O_RDONLY)
+    assert os.fstat(reader).st_blocks > 0 and os.lseek(reader, 0, os.SEEK_DATA) <= 4 << 20
+    mapping[4 << 20:6 << 20] = b"x" * (2 << 20)
+    assert os.lseek(reader, 4 << 20, os.SEEK_HOLE) >= 6 << 20
 
 
 CASES = {case.__name__: case for case in (appends, synced_appends, long_appends, appends_in_turn, reader_has_it_open,
