@@ -20,7 +20,10 @@ unit_on_kernel() { # "VERSION..." PROGRAM WORD...
 }
 all="5.10 6.1 6.12"
 
-if [ "$check" = release ]; then # what depends least on the mount's code
+if [ "$check" = release ]; then # what does not fit into the 15 minutes of `kernels`
+    on_kernel 6.1 t0054 CYCLES=100 LEADERS=1
+    on_kernel "5.10 6.12" t0235
+    on_kernel 6.1 t0063
     on_kernel 6.1 t0233 ROUNDS=2
     on_kernel 6.1 t0234
     on_kernel 5.10 t0238
@@ -31,19 +34,16 @@ light=$(PYTHONPATH=tests/lib python3 -B tests/integration/sharing/share.py |
     grep -vxE '(synced_|long_)?appends|one_page|followers|many_files|busy_(readers|mappers)|scattered' | xargs)
 
 on_kernel 6.1 t0051
-on_kernel 6.1 t0054 CYCLES=100 LEADERS=1
 on_kernel "5.10 6.12" t0051 "CASES=$light"
 on_kernel "$all" t0001 SIZE_MIB=70 NAMES=500
-on_kernel "$all" t0235
+on_kernel 6.1 t0235
 on_kernel "$all" t0230
 on_kernel 6.1 t0073 "CASES=a_handover_keeps_data_locks_and_orphans no_old_page_stays a_crash_tells_what_it_has_lost a_crash_fences_holders_of_locks"
 on_kernel "$all" t0034
 on_kernel "$all" t0035
 on_kernel 6.1 t0231
 on_kernel 6.1 t0232
-on_kernel 6.1 t0233
 on_kernel "$all" t0004 ROUNDS=1
-on_kernel 6.1 t0063
 on_kernel "$all" t0064
 on_kernel 6.1 t0061
 on_kernel 6.1 t0060
