@@ -59,7 +59,9 @@ static void only_who_waits_ends_the_pause(void)
 {
     close_one(20000, 0, 0);
     loop_timer_start_ms(&df.client->queue.pause, 60000);
+    uint64_t began_ms = loop_now_ms();
     CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT(loop_now_ms() < began_ms + 1000); /* other timers end the pause after seconds */
     CU_ASSERT_EQUAL(df.cluster->files[2].size, WINDOW_SIZE + LAST);
     client_release(df.handle);
     close_one(20000, 0, 0);
