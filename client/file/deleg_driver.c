@@ -22,7 +22,8 @@
 #include "common/base/banned.h"
 
 enum {
-    AGAIN_MS = 50, /* something could not be written out yet */
+    AGAIN_MS = 50,   /* something could not be written out yet */
+    UNSURE_MS = 200, /* a silent mount has 1 s to invalidate its pages */
     IDLE_RETURNS_MAX = 4096,
     /* Another mount goes through the idle files of this one: */
     IDLE_MS = 2000,
@@ -312,6 +313,14 @@ static void write_out(struct file_deleg *t)
 
 /* ---- the pump ---- */
 
+/* A mount that wakes up may have lost its locks, and the leader's next reply says so. A write that
+ * ran before that reply would succeed, and then be dropped. */
+static bool awaits_leader(const struct file_deleg *t)
+{
+    return t->deleg.mode == DELEG_MODE_WRITE && !delegs_are_sure(t->c) &&
+           loop_now_ms() < t->deleg.asked_ms + UNSURE_MS;
+}
+
 static void carry_out(struct file_deleg *t, enum deleg_duty duty)
 {
     struct client_file *f = file_find(t->c, t->inode);
@@ -321,7 +330,7 @@ static void carry_out(struct file_deleg *t, enum deleg_duty duty)
         page_cache_invalidate(t);
     else if (duty == DELEG_BARRIER)
         page_cache_barrier(t);
-    else if (duty == DELEG_RUN && f && f->data)
+    else if (duty == DELEG_RUN && f && f->data && !awaits_leader(t))
         gate_run(f->data, t->deleg.mode);
     else if (duty == DELEG_WRITE_OUT)
         write_out(t);
