@@ -65,6 +65,8 @@ void client_write_direct(struct client_handle *h, uint64_t offset, struct buf *t
 /* Like client_write, for a page that is dirty through a mapping. Never extends the file. */
 void client_write_back(struct client_handle *h, uint64_t offset, struct buf *take_block, size_t at,
                        size_t size, client_done_fn *done, void *arg);
+/* Reports that the mount has refused such a page. The file's next sync or rename then fails. */
+void client_drop_write_back(const struct client_handle *h);
 /* True if this client has a delegation of the file, in any mode. */
 bool client_has_deleg(const struct client *c, uint64_t inode);
 /* Waits until the size from client_getattr includes the writes of all mounts. Finishes at once if

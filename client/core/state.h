@@ -330,6 +330,7 @@ struct client_file {
     uint32_t dirty_generation;
     int error;            /* the last write-back error, sticky (D11, D28) */
     uint64_t error_count; /* raised with each error: a handle that saw fewer has one to report */
+    bool has_told_drop;   /* of a write-back, since the last write that was accepted */
 
     /* file/credit.c: the quota that it pays into. `attr` may lose it to a listing. */
     uint64_t quota, quota_epoch;

@@ -176,6 +176,7 @@ void file_wrote(struct client_file *f, const struct client_handle *h, uint64_t o
         keep_inode(f->c, f->inode);
     }
     f->is_promised = false; /* the new writer learns of failures */
+    f->has_told_drop = false;
     if (end > file_size(f))
         f->growth += end - file_size(f);
     if (end > f->dirty_end)
@@ -234,7 +235,9 @@ void file_fail_write_back(struct client_file *f, int status)
     file_lost(f->c, f->inode, status);
     if (f->attr.nlink > 0)
         lose_closed(f);
-    file_tell_dropped(f, status);
+    if (!f->has_told_drop)
+        file_tell_dropped(f, status);
+    f->has_told_drop = true;
 }
 
 /* A mount keeps the error over a close, because fork, exec and dup cause closes whose result is

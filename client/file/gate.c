@@ -363,7 +363,7 @@ static void run_call(struct data_call *call)
     if (call->has_waited)
         call->deadline_ms = deadline_after_wait(call);
     int status = call->kind == CALL_WRITE || call->kind == CALL_RESIZE ? pass_steps(call) : 0;
-    if (status < 0 && call->is_writeback && !delegs_was_lost(call->f->c, call->f->inode))
+    if (status < 0 && call->is_writeback)
         file_fail_write_back(call->f, status);
     if (status < 0)
         refuse(call, status);

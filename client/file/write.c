@@ -66,6 +66,12 @@ void client_write_back(struct client_handle *h, uint64_t offset, struct buf *tak
     submit_write(h, &call, done, arg);
 }
 
+void client_drop_write_back(const struct client_handle *h)
+{
+    CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
+    file_fail_write_back(h->file, -ERR_IO);
+}
+
 void client_append(struct client_handle *h, struct client_append *append, struct buf *take_block,
                    size_t at, size_t size, client_done_fn *done, void *arg)
 {

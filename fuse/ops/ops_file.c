@@ -345,6 +345,7 @@ void ops_write(fuse_req_t req, fuse_ino_t inode, const char *data, size_t size, 
     }
     if (r->is_writeback && lock_filter_refuses_write_back(m->lock_filter, r->file->handle)) {
         struct deleg_range written = {r->offset, r->offset + size};
+        client_drop_write_back(r->file->handle);
         request_end_status(r, -ERR_IO); /* first, because the invalidation waits for it */
         invalidate_ranges(m->invalidations, inode, &written, 1, (struct invalidate_wait){0});
         return;

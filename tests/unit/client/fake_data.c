@@ -414,6 +414,11 @@ void client_write_back(struct client_handle *h, uint64_t offset, struct buf *tak
     client_write(h, offset, take_block, at, size, done, arg);
 }
 
+void client_drop_write_back(const struct client_handle *h)
+{
+    (void)h;
+}
+
 void client_fdatasync(struct client_handle *h, client_done_fn *done, void *arg)
 {
     client_fsync(h, done, arg);

@@ -33,6 +33,7 @@ static void pages_of_a_lost_session_stay_out(void)
     CU_ASSERT_EQUAL(data_fsync(), 0);
     session_lost(df.client, df.client->session.id);
     CU_ASSERT_EQUAL(write_back(3), -ERR_IO);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_IO); /* a rename asks the client, not the kernel */
     CU_ASSERT_EQUAL(data_read(0, 4096), 0);
     CU_ASSERT(data_is_pattern(0, 4096, 2));
     CU_ASSERT_EQUAL(data_write(0, 4096, 4), 0);
