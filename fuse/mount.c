@@ -376,6 +376,7 @@ int mount_create(struct client *client, const struct mount_options *options,
     struct mount *m = xcalloc(1, sizeof *m);
     list_init(&m->files);
     list_init(&m->held_reads);
+    list_init(&m->appends);
     list_init(&m->directories);
     m->client = client;
     m->ledger = options->ledger;

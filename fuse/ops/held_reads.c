@@ -54,6 +54,9 @@ bool held_reads_take(struct request *r, const struct slice *pieces, unsigned cou
     uint64_t pushed_size = 0;
     if (!holds_file(m, r->inode) && !client_size_precedes_pages(m->client, r->inode, &pushed_size))
         return false;
+    pushed_size = request_shown_size(m, r->inode, pushed_size);
+    if (pushed_size == 0 && !holds_file(m, r->inode))
+        return false;
     struct held_read *h = xmalloc(sizeof *h + size);
     *h = (struct held_read){.r = r, .pushed_size = pushed_size};
     for (unsigned i = 0; i < count; h->size += pieces[i++].size)

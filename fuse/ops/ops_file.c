@@ -90,28 +90,6 @@ static void answer_write(void *arg)
         fuse_reply_write(req, size);
 }
 
-static void on_cleared(void *arg)
-{
-    const struct request *r = arg;
-    if (!r->m->ended)
-        client_cleared(r->m->client, r->inode);
-    answer_write(arg);
-}
-
-/* It went past the kernel's pages. One that others have read has zeros behind the old end: it is
- * dropped before the kernel hears of the new end. */
-static void drop_pages(struct request *r)
-{
-    struct deleg_range range = {r->offset, r->offset + r->size};
-    if (!client_may_be_cached(r->m->client, r->inode, range.from, range.end)) {
-        answer_write(r);
-        return;
-    }
-    bool clears =
-        !request_has_last_slot(r) && client_begin_clearing(r->m->client, r->inode, &range);
-    request_invalidate(r, range, clears ? on_cleared : answer_write);
-}
-
 static void sync_file(struct request *r, client_done_fn *done)
 {
     (r->syncs_times ? client_fsync : client_fdatasync)(r->file->handle, done, r);
@@ -120,9 +98,41 @@ static void sync_file(struct request *r, client_done_fn *done)
 static void on_synced(void *arg, int status)
 {
     if (status == 0)
-        drop_pages(arg);
+        answer_write(arg);
     else
         request_end_status(arg, status);
+}
+
+static void on_pages_dropped(void *arg)
+{
+    struct request *r = arg;
+    request_show_append(r);
+    if (!r->syncs)
+        answer_write(r);
+    else if (!request_end_if_over(r))
+        sync_file(r, on_synced);
+}
+
+static void on_cleared(void *arg)
+{
+    const struct request *r = arg;
+    if (!r->m->ended)
+        client_cleared(r->m->client, r->inode);
+    on_pages_dropped(arg);
+}
+
+/* It went past the kernel's pages. One that others have read has zeros behind the old end: it is
+ * dropped before the kernel hears of the new end. */
+static void drop_pages(struct request *r)
+{
+    struct deleg_range range = {r->offset, r->offset + r->size};
+    if (!client_may_be_cached(r->m->client, r->inode, range.from, range.end)) {
+        on_pages_dropped(r);
+        return;
+    }
+    bool clears =
+        !request_has_last_slot(r) && client_begin_clearing(r->m->client, r->inode, &range);
+    request_invalidate(r, range, clears ? on_cleared : on_pages_dropped);
 }
 
 static void answer_failed(void *arg)
@@ -156,6 +166,7 @@ static void fail_write(struct request *r, int status)
     struct mount *m = r->m;
     bool is_past_pages = r->is_direct || r->is_writeback;
     r->status = status;
+    request_show_append(r);
     if (m->ended || status == -ERR_ASK_AGAIN)
         answer_failed(r);
     else if (r->is_direct && !m->is_refusing && err_retry(status) == RETRY_NEVER)
@@ -178,10 +189,7 @@ static void on_written(void *arg, int status)
     if (r->append.is_placed)
         r->offset = r->append.offset;
     bool is_moved = r->offset != believed;
-    if (r->syncs && r->req) {
-        r->append.is_placed = false; /* it is not done before it is on the disks */
-        sync_file(r, on_synced);
-    } else if (r->is_direct) {
+    if (r->is_direct) {
         drop_pages(r);
     } else {
         answer_write(r);
@@ -193,6 +201,8 @@ static void on_written(void *arg, int status)
 static void write_now(struct request *r)
 {
     r->append.offset = r->offset;
+    if (r->appends && r->is_direct)
+        request_hide_append(r);
     if (r->is_writeback)
         client_write_back(r->file->handle, r->offset, r->block, r->at, r->size, on_written, r);
     else if (r->appends)

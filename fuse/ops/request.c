@@ -24,7 +24,8 @@ static void on_interrupt_timer(void *arg)
         return;
     }
     r->m->dying = fuse_req_ctx(r->req)->pid;
-    if (r->append.is_placed) { /* it waits for buffer space; a flush reports later errors */
+    /* It waits for buffer space or an invalidation. A flush reports later errors. */
+    if (r->append.is_placed && !r->syncs) {
         fuse_reply_write(r->req, r->size);
     } else {
         r->append.is_unwanted = true;
@@ -52,6 +53,7 @@ struct request *request_new(fuse_req_t req)
     struct request *r = xcalloc(1, sizeof *r);
     r->m = request_mount(req);
     r->req = req;
+    list_init(&r->append_node);
     loop_timer_init(&r->timer, r->m->loop, on_interrupt_timer, r);
     fuse_req_interrupt_func(req, on_interrupt, r);
     return r;
@@ -61,6 +63,7 @@ fuse_req_t request_end(struct request *r)
 {
     fuse_req_t req = r->req;
     loop_timer_stop(&r->timer);
+    request_show_append(r);
     if (req)
         fuse_req_interrupt_func(req, NULL, NULL);
     free(r->text);
@@ -134,6 +137,25 @@ bool request_end_if_over(struct request *r)
     return is_over;
 }
 
+void request_hide_append(struct request *r)
+{
+    list_append(&r->m->appends, &r->append_node);
+}
+
+void request_show_append(struct request *r)
+{
+    list_remove(&r->append_node);
+}
+
+/* After an early reply, the kernel has the new size. A lower one would discard dirty pages. */
+uint64_t request_shown_size(const struct mount *m, uint64_t inode, uint64_t size)
+{
+    LIST_EACH_OF(const struct request, r, &m->appends, append_node)
+        if (r->inode == inode && r->req && r->append.is_placed && r->append.offset < size)
+            size = r->append.offset;
+    return size;
+}
+
 static void on_size_told(void *arg, uint64_t inode, int status)
 {
     struct request *r = arg;
@@ -147,7 +169,10 @@ static void on_size_told(void *arg, uint64_t inode, int status)
  * request. */
 void request_tell_size(struct request *r, loop_fn *then)
 {
-    if (r->m->ended || !client_size_is_news(r->m->client, r->inode, &r->offset)) {
+    bool is_news = !r->m->ended && client_size_is_news(r->m->client, r->inode, &r->offset);
+    if (is_news)
+        r->offset = request_shown_size(r->m, r->inode, r->offset);
+    if (!is_news || r->offset == 0) {
         then(r);
         return;
     }
@@ -204,6 +229,7 @@ struct stat request_stat(const struct mount *m, const struct wire_attr *attr)
 {
     struct stat st = convert_stat(attr);
     st.st_ino = request_shown_inode(m, attr->inode);
+    st.st_size = (off_t)request_shown_size(m, attr->inode, (uint64_t)st.st_size);
     if (st.st_blocks == 0 && st.st_size > 0 && may_have_dirty_pages(m, attr->inode))
         st.st_blocks = 1;
     return st;

@@ -57,6 +57,7 @@ struct request {
     enum client_fallocate_mode how;
     bool notes_read; /* an open for reading */
     struct client_append append;
+    struct list append_node; /* mount.appends */
     struct client_opened opened;
 };
 
@@ -73,6 +74,12 @@ void request_note_refusal(struct request *r);
 /* The caller may act on the whole mount: it has opened the mount's root, or it runs on the host,
  * where a mount of a subdirectory is a bind mount. Root of a container may have only a volume. */
 bool request_has_whole_mount(fuse_req_t req, uint64_t inode);
+/* L70: until this append has dropped the cached page with the old end, that page has zeros in its
+ * place. So the kernel must not hear of the new size before request_show_append or the reply. */
+void request_hide_append(struct request *r);
+void request_show_append(struct request *r);
+/* The file's `size`, without the hidden appends. */
+uint64_t request_shown_size(const struct mount *m, uint64_t inode, uint64_t size);
 /* What stat shows. */
 struct stat request_stat(const struct mount *m, const struct wire_attr *attr);
 /* The st_ino of an inode. */

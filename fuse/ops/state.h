@@ -46,6 +46,7 @@ struct mount {
     bool shows_subdirectory;  /* programs see only a bind mount of one directory */
     unsigned sizes_under_way; /* to the kernel: request_tell_size */
     struct list held_reads;   /* held_reads.c */
+    struct list appends;      /* struct request: request_hide_append */
     uint32_t *groups;         /* GROUPS_MAX slots: the groups of the last caller examined */
     struct map handles;       /* the kernel's number -> struct open_file or struct directory */
     struct map calls;         /* requests without a reply: timing.h */

@@ -10,7 +10,9 @@ import mmap
 import multiprocessing
 import os
 import random
+import signal
 import struct
+import subprocess
 import sys
 import tempfile
 import threading
@@ -502,6 +504,25 @@ def followers(here, there):
     together((append, here, b"A", LINES // 5, True), *[(follow, there, wanted)] * 3)
 
 
+def stat_during_an_append(here, _):
+    """L70: the kernel must not hear of a size for which its last page still has zeros."""
+    log = opened(here, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+    os.write(log, b"old")
+    reader = opened(here, os.O_RDONLY)
+    equal(os.read(reader, 10), b"old")
+    notifier = int(subprocess.check_output(["pgrep", "-f", f"^cairn-notifier {os.path.dirname(here)}$"]))
+    appender = threading.Thread(target=os.write, args=(log, b"new"))
+    os.kill(notifier, signal.SIGSTOP)
+    try:
+        appender.start()
+        appender.join(0.5)
+        assert appender.is_alive() and os.fstat(reader).st_size == 3
+    finally:
+        os.kill(notifier, signal.SIGCONT)
+    appender.join()
+    equal(os.read(reader, 10), b"new")
+
+
 def append_to_each(directory, who):
     """One thread for each file: all of them wait at once."""
     logs = [opened(f"{directory}/{number}", os.O_WRONLY | os.O_APPEND) for number in range(FILES)]
@@ -687,7 +708,7 @@ CASES = {case.__name__: case for case in (appends, synced_appends, long_appends,
                                           direct_beside_a_mapping,
                                           busy_mappers,
                                           privileges_from_the_other,
-                                          holes_of_a_mapping)}
+                                          holes_of_a_mapping, stat_during_an_append)}
 
 if __name__ == "__main__" and len(sys.argv) == 1:
     print("\n".join(CASES))
