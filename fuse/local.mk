@@ -23,6 +23,7 @@ noinst_LIBRARIES += %D%/libfuseroom.a
     %D%/ops/ops_file.c \
     %D%/ops/ops_lock.c \
     %D%/ops/ops_meta.c \
+    %D%/ops/ops_mount.c \
     %D%/ops/ops_open.c \
     %D%/ops/ops_seek.c \
     %D%/ops/ops_trash.c \

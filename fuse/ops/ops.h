@@ -20,6 +20,8 @@ void ops_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const ch
 void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t new_parent,
                 const char *new_name, unsigned flags);
 void ops_link(fuse_req_t req, fuse_ino_t inode, fuse_ino_t new_parent, const char *new_name);
+
+/* ops_mount.c */
 void ops_statfs(fuse_req_t req, fuse_ino_t inode);
 void ops_ioctl(fuse_req_t req, fuse_ino_t inode, unsigned command, void *argument,
                struct fuse_file_info *fi, unsigned flags, const void *in, size_t in_size,

@@ -1,0 +1,114 @@
+/* Requests about the mount as a whole: statfs, and the ioctls of Cairn's own programs. */
+#include "fuse/ops/ops.h"
+
+#include <errno.h>
+#include <sys/statvfs.h>
+
+#include "client/api/trash_ioctl.h"
+#include "client/api/write_out_ioctl.h"
+#include "fuse/ops/caller.h"
+#include "fuse/ops/convert.h"
+#include "fuse/ops/directory.h"
+#include "fuse/ops/trace.h"
+#include "fuse/ops/write_backs.h"
+#include "fuse/process/remount.h"
+#include "fuse/process/replace.h"
+
+#include "common/base/banned.h"
+
+static void on_statfs(void *arg, int status, const struct client_statfs *s)
+{
+    fuse_req_t req = request_end(arg);
+    if (!req)
+        return;
+    if (status != 0) {
+        fuse_reply_err(req, err_errno(status));
+        return;
+    }
+    struct statvfs out = {
+        .f_bsize = BLOCK_SIZE,
+        .f_frsize = BLOCK_SIZE,
+        .f_blocks = s->bytes_total / BLOCK_SIZE,
+        .f_bfree = s->bytes_free / BLOCK_SIZE,
+        .f_bavail = s->bytes_free / BLOCK_SIZE,
+        .f_files = s->file_count + s->files_free,
+        .f_ffree = s->files_free,
+        .f_favail = s->files_free,
+        .f_namemax = NAME_LENGTH_MAX,
+    };
+    fuse_reply_statfs(req, &out);
+}
+
+static void on_written_for_umount(void *arg, int status)
+{
+    (void)status; /* umount.fuse.cairn reports it */
+    request_end_status(arg, -ERR_NOT_SUPPORTED);
+}
+
+static void sync_for_umount(void *arg)
+{
+    struct request *r = arg;
+    if (!request_end_if_over(r))
+        client_sync_all(r->m->client, on_written_for_umount, r);
+}
+
+/* The kernel does not wait for the mount at an unmount. But umount(8) first asks statfs for the
+ * type. With a reply it would assume a generic FUSE mount, and skip umount.fuse.cairn (L29). */
+void ops_statfs(fuse_req_t req, fuse_ino_t inode)
+{
+    const struct fuse_ctx *context = fuse_req_ctx(req);
+    const struct client_caller who = {.uid = context->uid, .gid = context->gid};
+    if (caller_is_named(context->pid, "umount"))
+        write_backs_await(request_new(req), 0, sync_for_umount);
+    else
+        client_statfs(request_mount(req)->client, &who, inode, on_statfs, request_new(req));
+}
+
+static void on_written_out(void *arg, int status)
+{
+    fuse_req_t req = request_end(arg);
+    (void)status;
+    if (req)
+        fuse_reply_ioctl(req, 0, NULL, 0);
+}
+
+void ops_ioctl(fuse_req_t req, fuse_ino_t inode, unsigned command, void *argument,
+               struct fuse_file_info *fi, unsigned flags, const void *in, size_t in_size,
+               size_t out_size)
+{
+    (void)out_size;
+    if (command == TRASH_IOCTL) {
+        ops_trash(req, inode, flags & FUSE_IOCTL_DIR ? directory_of(req, fi) : NULL,
+                  slice_of(in, in_size));
+        return;
+    }
+    struct mount *m = request_mount(req);
+    if (command == TRACE_IOCTL) {
+        trace_read(req, inode, slice_of(in, in_size));
+        return;
+    }
+    if (command == WRITE_OUT_IOCTL) {
+        client_write_out(m->client, false, on_written_out, request_new(req));
+        return;
+    }
+    if (command == REPLACE_IOCTL && m->on_replace) {
+        if (inode == FUSE_ROOT_ID)
+            m->on_replace(m->handover, req);
+        else /* a container that has only a volume must not pause all others */
+            fuse_reply_err(req, EXDEV);
+        return;
+    }
+    if (command == SURVIVED_IOCTL && (uintptr_t)argument == m->survived_as) {
+        fuse_reply_ioctl(req, 0, NULL, 0);
+        return;
+    }
+    if (command != REMOUNT_IOCTL || fuse_req_ctx(req)->uid != 0 ||
+        !request_has_whole_mount(req, inode)) {
+        fuse_reply_err(req, ENOSYS); /* as without this function: the kernel says ENOTTY */
+        return;
+    }
+    m->flags = (uintptr_t)argument;
+    if (m->on_remount)
+        m->on_remount(m->arg);
+    fuse_reply_ioctl(req, 0, NULL, 0);
+}
