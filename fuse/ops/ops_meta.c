@@ -420,12 +420,40 @@ static void rename_now(void *arg)
 }
 
 /* The rename itself reports a missing name. */
-static void on_source_found(void *arg, int status, const struct wire_attr *attr)
+static void flush_found(struct request *r, int status, const struct wire_attr *attr, loop_fn *then)
 {
-    write_backs_await(arg, status == 0 ? attr->inode : ROOT_INODE, rename_now);
+    r->file = status == 0 && !r->m->ended ? write_backs_find_mappable(r->m, attr->inode) : NULL;
+    if (!r->file) {
+        then(r);
+        return;
+    }
+    r->inode = attr->inode;
+    write_backs_flush(r, (struct deleg_range){0, INT64_MAX}, then);
 }
 
-/* A rename syncs the file that it moves (D43). That must include what munmap has written back. */
+static void on_target_found(void *arg, int status, const struct wire_attr *attr)
+{
+    flush_found(arg, status, attr, rename_now);
+}
+
+/* An exchange moves two files. */
+static void flush_target(void *arg)
+{
+    struct request *r = arg;
+    if (request_end_if_over(r))
+        return;
+    struct client_caller who = request_caller(r->req);
+    client_lookup(r->m->client, &who, r->parent, slice_str(r->text), on_target_found, r);
+}
+
+static void on_source_found(void *arg, int status, const struct wire_attr *attr)
+{
+    struct request *r = arg;
+    flush_found(r, status, attr,
+                r->rename_flags & RENAME_FLAG_EXCHANGE ? flush_target : rename_now);
+}
+
+/* A rename syncs the file that it moves (D43). That must include the stores of its mappings. */
 void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t new_parent,
                 const char *new_name, unsigned flags)
 {
@@ -438,15 +466,12 @@ void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t 
     r->old_text = xstrdup(name);
     r->rename_flags = flags;
     r->lock_losses = client_lock_losses(r->m->client);
-    if (!barriers_have_file(&r->m->barriers, 0)) {
+    if (r->m->mappable_count == 0) {
         rename_now(r);
         return;
     }
     struct client_caller who = request_caller(req);
-    if (flags & RENAME_FLAG_EXCHANGE) /* it moves two files */
-        write_backs_await(r, 0, rename_now);
-    else
-        client_lookup(r->m->client, &who, parent, slice_str(name), on_source_found, r);
+    client_lookup(r->m->client, &who, parent, slice_str(name), on_source_found, r);
 }
 
 void ops_link(fuse_req_t req, fuse_ino_t inode, fuse_ino_t new_parent, const char *new_name)

@@ -217,12 +217,8 @@ uint64_t request_shown_inode(const struct mount *m, uint64_t inode)
 /* tar -S reads nothing of a file without blocks, although a mapping may have dirty pages. */
 static bool may_have_dirty_pages(const struct mount *m, uint64_t inode)
 {
-    if (!client_is_open(m->client, inode) || !client_may_be_cached(m->client, inode, 0, INT64_MAX))
-        return false;
-    LIST_EACH_OF(const struct open_file, file, &m->files, node)
-        if (client_handle_inode(file->handle) == inode)
-            return write_backs_may_come(m, file);
-    return false;
+    return client_may_be_cached(m->client, inode, 0, INT64_MAX) &&
+           write_backs_find_mappable(m, inode);
 }
 
 struct stat request_stat(const struct mount *m, const struct wire_attr *attr)

@@ -28,9 +28,10 @@ struct mount {
     struct kernel_traits kernel;
     struct barriers barriers; /* write_backs.c */
     struct loop_timer barrier_timer;
-    unsigned slots;      /* for background requests, as the connection had them at the start */
-    unsigned slot_waits; /* direct calls that wait for an invalidation or a barrier */
-    bool lacks_slots;    /* one of them has had to give up its slot, and most still wait */
+    unsigned mappable_count; /* of open files that can be mapped for writing */
+    unsigned slots;          /* for background requests, as the connection had them at the start */
+    unsigned slot_waits;     /* direct calls that wait for an invalidation or a barrier */
+    bool lacks_slots;        /* one of them has had to give up its slot, and most still wait */
     struct loop_watch watch;
     struct buf *block;      /* requests are read into it; a WRITE takes it over */
     const uint8_t *request; /* the one being handled, and its size */

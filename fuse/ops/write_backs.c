@@ -2,6 +2,7 @@
 #include "fuse/ops/write_backs.h"
 
 #include "client/api/page_cache.h"
+#include "common/base/check.h"
 #include "common/base/memory.h"
 #include "fuse/process/tuning.h"
 
@@ -93,14 +94,22 @@ static bool needs_barrier(const struct mount *m, const struct open_file *file)
     return m->kernel.copies_write_backs && is_read_write(file);
 }
 
+static bool is_mappable(const struct mount *m, const struct open_file *file)
+{
+    return is_read_write(file) && (!file->is_direct || m->kernel.maps_direct_files);
+}
+
 void write_backs_on_open(struct mount *m, const struct open_file *file)
 {
+    m->mappable_count += is_mappable(m, file);
     if (needs_barrier(m, file))
         barriers_on_open(&m->barriers, client_handle_inode(file->handle));
 }
 
 void write_backs_on_release(struct mount *m, const struct open_file *file)
 {
+    CHECK(m->mappable_count >= is_mappable(m, file));
+    m->mappable_count -= is_mappable(m, file);
     if (needs_barrier(m, file))
         barriers_on_release(&m->barriers, client_handle_inode(file->handle));
 }
@@ -133,10 +142,20 @@ bool write_backs_may_come(const struct mount *m, const struct open_file *any)
     const struct client_handle *h = any->handle;
     do {
         const struct open_file *file = client_handle_user(h);
-        if (file && is_read_write(file) && (!file->is_direct || m->kernel.maps_direct_files))
+        if (file && is_mappable(m, file))
             return true;
     } while ((h = client_handle_next(h)) != any->handle);
     return false;
+}
+
+struct open_file *write_backs_find_mappable(const struct mount *m, uint64_t inode)
+{
+    if (m->mappable_count == 0 || !client_is_open(m->client, inode))
+        return NULL;
+    LIST_EACH_OF(struct open_file, file, &m->files, node)
+        if (client_handle_inode(file->handle) == inode && is_mappable(m, file))
+            return file;
+    return NULL;
 }
 
 static void on_passed(void *arg)

@@ -20,6 +20,8 @@ bool write_backs_take_marker(struct mount *m, const uint8_t *request, size_t siz
 
 /* True if any handle of this file can be mapped for writing. */
 bool write_backs_may_come(const struct mount *m, const struct open_file *any);
+/* Returns such a handle of the inode, or NULL. */
+struct open_file *write_backs_find_mappable(const struct mount *m, uint64_t inode);
 
 /* Each of the following calls then(r), perhaps at once. By then the request may have been
  * interrupted, or the mount have ended. */

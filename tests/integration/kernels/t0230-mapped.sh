@@ -20,7 +20,7 @@ if not sys.argv[2:]:
     os.close(file)
 for place in range(0, size, 8192):
     ctypes.memset(at + place, 1, 1)
-libc.munmap(ctypes.c_void_p(at), size)
+libc.munmap(ctypes.c_void_p(at), size // 2 if os.path.isabs(sys.argv[-1]) and sys.argv[2:] else size) # a rename meets both kinds
 if sys.argv[2:] == ["truncate"]:
     emptied = os.open(sys.argv[1], os.O_RDWR | os.O_TRUNC)
     os.posix_fallocate(emptied, 0, size)
