@@ -289,6 +289,19 @@ static bool is_chmod_for_writer(struct mount *m, uint64_t inode, const struct cl
            (set->mode & others) == (attr.mode & others);
 }
 
+static void set_times_now(void *arg)
+{
+    struct request *r = arg;
+    if (request_end_if_over(r))
+        return;
+    if (r->lock_losses != client_lock_losses(r->m->client)) { /* L39 */
+        request_end_status(r, -ERR_ASK_AGAIN);
+        return;
+    }
+    struct client_caller who = request_owner(r->req, r->inode);
+    client_setattr(r->m->client, &who, r->inode, NULL, &r->set, on_attr_set, r);
+}
+
 void ops_setattr(fuse_req_t req, fuse_ino_t inode, struct stat *st, int to_set,
                  struct fuse_file_info *fi)
 {
@@ -315,7 +328,14 @@ void ops_setattr(fuse_req_t req, fuse_ino_t inode, struct stat *st, int to_set,
     r->inode = inode;
     r->sets_attr = true;
     r->truncates = (set.valid & SETATTR_SIZE) != 0;
-    client_setattr(m->client, &who, inode, handle, &set, on_attr_set, r);
+    if (handle || r->truncates || !(set.valid & SETATTR_MTIME) ||
+        !barriers_have_file(&m->barriers, inode)) {
+        client_setattr(m->client, &who, inode, handle, &set, on_attr_set, r);
+        return;
+    }
+    r->set = set;
+    r->lock_losses = client_lock_losses(m->client);
+    write_backs_await(r, inode, set_times_now); /* or what munmap has written back replaces them */
 }
 
 static void on_link_target(void *arg, int status, struct slice target)

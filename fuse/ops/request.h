@@ -59,6 +59,7 @@ struct request {
     struct client_append append;
     struct list append_node; /* mount.appends */
     struct client_opened opened;
+    struct client_setattr set; /* of a setattr that waits */
 };
 
 struct request *request_new(fuse_req_t req);

@@ -122,6 +122,20 @@ def both_progress_under_steady_write_backs():
 
 
 @case
+def a_time_is_set_after_munmap():
+    """Python's own mappings close a descriptor, which waits for the write-backs."""
+    file, libc = opened(f"timed{host}", 2 << 20), ctypes.CDLL(None)
+    libc.mmap.restype = ctypes.c_void_p
+    at = libc.mmap(None, 2 << 20, mmap.PROT_READ | mmap.PROT_WRITE, mmap.MAP_SHARED, file, ctypes.c_long(0))
+    for place in range(0, 2 << 20, STRIDE):
+        ctypes.memset(at + place, 1, 1)
+    libc.munmap(ctypes.c_void_p(at), 2 << 20)
+    os.utime(file, (1, 1))
+    os.fsync(file)
+    assert os.fstat(file).st_mtime == 1
+
+
+@case
 def a_recall_on_idle_hosts():
     print(f"# host {host} has recalled {COUNTERS} changed pages in {1000 * statistics.median(count(15)):.0f} ms (median)")
 
