@@ -23,6 +23,7 @@
 #include "fuse/process/remount.h"
 #include "fuse/ops/removers.h"
 #include "fuse/ops/size_watch.h"
+#include "fuse/kernel/side_replies.h"
 #include "fuse/kernel/timing.h"
 #include "fuse/ops/trace.h"
 #include "fuse/ops/write_backs.h"
@@ -97,6 +98,19 @@ static const struct fuse_lowlevel_ops mount_ops = {
 
 /* ---- between libfuse and the kernel ---- */
 
+static void count_reply(void *arg, void *take_call)
+{
+    struct mount *m = arg;
+    struct timed_call *t = take_call;
+    if (t && !m->ended) { /* else the client may be gone */
+        barriers_on_reply(&m->barriers, &t->barrier, loop_now_ms());
+        client_count_call(m->client, &t->call);
+        if (m->trace)
+            trace_add(m, t);
+    }
+    free(t);
+}
+
 static ssize_t write_reply(int fd, struct iovec *iov, int count, void *arg)
 {
     struct mount *m = arg;
@@ -111,13 +125,12 @@ static ssize_t write_reply(int fd, struct iovec *iov, int count, void *arg)
     if (lock_filter_takes_reply(m->lock_filter, iov))
         return 0;
     struct timed_call *t = timing_end(&m->calls, iov, count);
-    if (t && !m->ended) { /* else the client may be gone */
-        barriers_on_reply(&m->barriers, &t->barrier, loop_now_ms());
-        client_count_call(m->client, &t->call);
-        if (m->trace)
-            trace_add(m, t);
+    if (t && t->is_direct_read && m->mappable_count > 0) { /* L71 */
+        barriers_before_reply(&m->barriers, &t->barrier);
+        side_replies_send(m->side_replies, iov, count, t);
+        return 0;
     }
-    free(t);
+    count_reply(m, t);
     return writev(fd, iov, count);
 }
 
@@ -409,6 +422,7 @@ int mount_create(struct client *client, const struct mount_options *options,
     int fd = fuse_session_fd(m->session);
     int flags = fcntl(fd, F_GETFL);
     CHECK(flags >= 0 && fcntl(fd, F_SETFL, flags | O_NONBLOCK) == 0);
+    m->side_replies = side_replies_create(m->loop, fd, count_reply, m);
     client_on_discard(client, on_discard, m);
     client_on_inval(client, on_inval, m);
     m->kernel.keeps_size_of_copy = !kernel_is_before(5, 16);
@@ -427,6 +441,7 @@ void mount_destroy(struct mount *m)
     invalidations_destroy(m->invalidations);
     write_backs_release(m);
     unmount_own(m); /* never waits for us */
+    side_replies_destroy(m->side_replies);
     fuse_session_destroy(m->session);
     lock_filter_destroy(m->lock_filter);
     removers_destroy(m->removers);

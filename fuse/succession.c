@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "common/base/xalloc.h"
+#include "fuse/kernel/side_replies.h"
 #include "fuse/kernel/moved.h"
 #include "fuse/ops/lock_filter.h"
 #include "fuse/ops/ops.h"
@@ -122,8 +123,9 @@ static void look_for_rest(struct handover *h)
     enum { STILL_MS = 3000, BREAK_MS = 500 };
     struct mount *m = h->m;
     bool is_at_rest = client_come_to_rest(m->client) && lock_filter_is_at_rest(m->lock_filter);
-    bool is_invalidating =
-        invalidations_are_pending(m->invalidations) || barriers_are_running(&m->barriers);
+    bool is_invalidating = invalidations_are_pending(m->invalidations) ||
+                           barriers_are_running(&m->barriers) ||
+                           side_replies_are_pending(m->side_replies);
     if (is_at_rest && !is_invalidating && !h->is_reading) {
         hand_over(h);
         return;

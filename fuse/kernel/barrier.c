@@ -150,12 +150,17 @@ void barriers_on_request(struct barriers *d, const struct barrier_request *reque
         f->released_ms = 0;
 }
 
-void barriers_on_reply(struct barriers *d, const struct barrier_request *request, uint64_t now_ms)
+void barriers_before_reply(struct barriers *d, const struct barrier_request *request)
 {
-    struct barrier_file *f = file_of(d, request);
     struct barrier_streak *s = &d->streaks[request->thread % BARRIER_THREADS];
     if (s->thread == request->thread && request->unique >= s->unique)
         s->thread = 0;
+}
+
+void barriers_on_reply(struct barriers *d, const struct barrier_request *request, uint64_t now_ms)
+{
+    struct barrier_file *f = file_of(d, request);
+    barriers_before_reply(d, request);
     d->reply_count += may_have_slot(request);
     CHECK(d->reply_count <= d->read_count);
     if (f && request->kind == BARRIER_WRITE_BACK && f->reply_count < f->read_count) {

@@ -97,6 +97,8 @@ void barriers_on_release(struct barriers *d, uint64_t inode);
 void barriers_on_request(struct barriers *d, const struct barrier_request *request,
                          uint64_t now_ms);
 void barriers_on_reply(struct barriers *d, const struct barrier_request *request, uint64_t now_ms);
+/* Call it if the kernel may get the reply before barriers_on_reply is called. */
+void barriers_before_reply(struct barriers *d, const struct barrier_request *request);
 /* The invalidation of a return begins or ends. It writes dirty pages back, and waits for those. */
 void barriers_on_invalidation(struct barriers *d, uint64_t inode, bool is_running);
 /* The marker was read from the device. `slots` is the connection's max_background. */

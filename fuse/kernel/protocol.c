@@ -196,6 +196,13 @@ bool protocol_is_write_back(const uint8_t *request, size_t size)
     return (write_flags(request, size) & FUSE_WRITE_CACHE) != 0;
 }
 
+bool protocol_is_direct_read(const uint8_t *request, size_t size)
+{
+    return field(request, size, FUSE_READ, sizeof(struct fuse_read_in),
+                 offsetof(struct fuse_read_in, read_flags)) &
+           FUSE_READ_LOCKOWNER;
+}
+
 static enum barrier_kind barrier_kind_of(uint32_t opcode, const uint8_t *request, size_t size)
 {
     switch (opcode) {

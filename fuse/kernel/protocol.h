@@ -61,6 +61,8 @@ uint32_t protocol_open_flags(const uint8_t *request, size_t size);
 bool protocol_is_write_back(const uint8_t *request, size_t size);
 /* What a barrier needs to know of the request. */
 struct barrier_request protocol_barrier_request(const uint8_t *request, size_t size);
+/* True for a READ into a program's own buffer. */
+bool protocol_is_direct_read(const uint8_t *request, size_t size);
 /* True for the request that protocol_mark has caused. */
 bool protocol_is_marker(const uint8_t *request, size_t size, uint64_t *ret_inode,
                         uint64_t *ret_marker);

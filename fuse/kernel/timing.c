@@ -68,7 +68,8 @@ const struct timed_call *timing_begin(struct map *calls, const uint8_t *request,
                              .barrier = protocol_barrier_request(request, size),
                              .began_us = loop_now_us(),
                              .opcode = header.opcode,
-                             .pid = header.pid};
+                             .pid = header.pid,
+                             .is_direct_read = protocol_is_direct_read(request, size)};
     memcpy(t->name, name.data, name.size);
     t->name[name.size] = '\0';
     free(map_put(calls, header.unique, t));

@@ -15,6 +15,7 @@ struct timed_call {
     struct barrier_request barrier;
     uint64_t began_us;
     uint32_t opcode, pid;
+    bool is_direct_read;
     char name[]; /* of the entry in the directory call.inode; "" if there is none, or it is not kept
                   */
 };

@@ -15,6 +15,7 @@ struct lock_filter;
 struct handover;
 struct invalidations;
 struct removers;
+struct side_replies;
 struct trace;
 
 struct mount {
@@ -25,6 +26,7 @@ struct mount {
     const char *mount_point; /* borrowed */
     uint32_t device[2];      /* major and minor; unique while /dev/fuse is open */
     struct invalidations *invalidations;
+    struct side_replies *side_replies;
     struct kernel_traits kernel;
     struct barriers barriers; /* write_backs.c */
     struct loop_timer barrier_timer;

@@ -136,6 +136,20 @@ def a_time_is_set_after_munmap():
 
 
 @case
+def direct_reads_into_a_mapping():
+    """L71: they must end. The kernel may lose their bytes (docs/guide/limits.md)."""
+    target, source = opened("target", 1 << 20), opened(f"source{host}", 1 << 20)
+    direct, end = os.open(f"/proc/self/fd/{source}", os.O_RDONLY | os.O_DIRECT), time.monotonic() + 3
+    mapping = mmap.mmap(target, 0)
+    while time.monotonic() < end:
+        if host == 0:
+            assert os.preadv(direct, [mapping], 0) == len(mapping)
+        else:
+            os.pread(target, 1, 0)
+            time.sleep(0.02)
+
+
+@case
 def a_recall_on_idle_hosts():
     print(f"# host {host} has recalled {COUNTERS} changed pages in {1000 * statistics.median(count(15)):.0f} ms (median)")
 
