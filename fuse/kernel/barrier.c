@@ -36,6 +36,7 @@ struct barrier {
     uint64_t truncate_count; /* the file's, when the barrier began */
     uint64_t stalled_ms;     /* since when all slots are taken; 0 = they are not */
     uint64_t stalled_count;  /* read_count when a marker first found them taken; 0 = none has */
+    uint64_t deadlock_ms;    /* BARRIER_DEADLOCK_MS after that */
     bool is_over;            /* the file's last handle was released */
 
     /* One try. */
@@ -230,6 +231,11 @@ static bool is_done(const struct barrier *x, const struct barrier_file *f)
     return x->has_passed && f->reply_count >= x->read_count;
 }
 
+static bool ends_stall(const struct barriers *d, const struct barrier *x, uint64_t now_ms)
+{
+    return d->admitted_count >= x->stalled_count || (!x->waiter && now_ms >= x->deadlock_ms);
+}
+
 /* Acts once at most, as its last step: the duty may end the barrier. */
 static void step(struct barriers *d, struct barrier *x, uint64_t now_ms)
 {
@@ -247,7 +253,7 @@ static void step(struct barriers *d, struct barrier *x, uint64_t now_ms)
         if (is_busy)
             return;
     }
-    if (f && !x->has_passed && x->stalled_count != 0 && d->admitted_count >= x->stalled_count) {
+    if (f && !x->has_passed && x->stalled_count != 0 && ends_stall(d, x, now_ms)) {
         x->has_passed = true;
         x->read_count = f->read_count;
     }
@@ -274,8 +280,10 @@ void barriers_on_marker(struct barriers *d, uint64_t inode, uint64_t marker, uns
         x->has_passed = d->read_count - x->reply_count < slots;
         if (x->has_passed || x->stalled_ms == 0)
             x->stalled_ms = x->has_passed ? 0 : now_ms;
-        if (!x->has_passed && x->stalled_count == 0)
+        if (!x->has_passed && x->stalled_count == 0) {
             x->stalled_count = d->read_count;
+            x->deadlock_ms = now_ms + BARRIER_DEADLOCK_MS;
+        }
         if (!x->has_passed)
             begin_try(x, now_ms + BARRIER_AGAIN_MS);
         else if (x->waiter)

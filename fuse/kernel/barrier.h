@@ -16,6 +16,10 @@
  *      the copies when it next runs, and no request shows that. So the barrier lasts a while longer
  *      than such a reply. The client refuses a copy that comes even later (deleg_is_late).
  *
+ * Reads that wait for another host may have all slots, while that host's barrier waits for reads of
+ * this file (L72). After BARRIER_DEADLOCK_MS a return goes on without a proof, and the client again
+ * refuses a late copy. Otherwise both hosts would lose their sessions, with all unsent data.
+ *
  * Only a file that is open for reading and writing can be mapped for writing. Each copy keeps its
  * handle open, so other files need no barrier.
  *
@@ -38,8 +42,9 @@ enum {
     BARRIER_AGAIN_MS = 10,    /* between two markers, while all slots are taken */
     BARRIER_RESEND_MS = 1000, /* the kernel drops a marker if it has no memory for it */
     BARRIER_STREAK = 4,
-    BARRIER_THREADS = 64,    /* whose streaks are counted; a collision begins a new one */
-    BARRIER_STALL_MS = 1000, /* of taken slots; after that, waiting alone may never end */
+    BARRIER_THREADS = 64,        /* whose streaks are counted; a collision begins a new one */
+    BARRIER_STALL_MS = 1000,     /* of taken slots; after that, waiting alone may never end */
+    BARRIER_DEADLOCK_MS = 15000, /* the same: half of what the leader waits for a return */
 };
 
 enum barrier_kind {

@@ -45,5 +45,24 @@ static void a_deep_queue_needs_no_pause(void)
     barriers_release(&barriers);
 }
 
+/* L72: the reads wait for another host, and that waits for this return. */
+static void a_deadlock_ends(void)
+{
+    uint64_t now_ms = NOW_MS;
+    is_done = false;
+    barriers_init(&barriers, act, NULL, 0);
+    barriers_on_open(&barriers, FILE_INODE);
+    for (unsigned i = 0; i < SLOTS; i++)
+        (void)read_by(THREAD);
+    CU_ASSERT_TRUE(barriers_begin(&barriers, FILE_INODE, now_ms));
+    for (; !is_done && now_ms < 2 * BARRIER_DEADLOCK_MS; now_ms += BARRIER_AGAIN_MS) {
+        barriers_step(&barriers, now_ms);
+        barriers_on_marker(&barriers, FILE_INODE, last_marker, SLOTS, now_ms);
+    }
+    CU_ASSERT(is_done && now_ms >= NOW_MS + BARRIER_DEADLOCK_MS);
+    barriers_release(&barriers);
+}
+
 CU_TestInfo tests_barrier[] = {{"a_deep_queue_needs_no_pause", a_deep_queue_needs_no_pause},
+                               {"a_deadlock_ends", a_deadlock_ends},
                                CU_TEST_INFO_NULL};
