@@ -2,8 +2,8 @@
  *
  * The members' old copies are deleted once the bundle is committed. So success must mean:
  *   - Each member that the table of contents lists is exact and whole. Its blocks have matched
- *     their CRCs, it is at least as long as the leader knows it, and no member of its shard could
- *     still bring newer bytes (E22). A member for which that fails is left out.
+ *     their CRCs, its replicas agree (E41), it is at least as long as the leader knows it, and no
+ *     member of its shard could still bring newer bytes (E22). Otherwise it is left out.
  *   - Both chunks are durable and sealed, the bundle first. So a restore that finds a sealed table
  *     of contents may use it.
  * Nothing is written twice: after a change of the shard's epoch the task fails, and the leader
@@ -15,6 +15,7 @@
 
 #include "chunkserver/target/cold/cold.h"
 #include "chunkserver/target/copy/draft.h"
+#include "chunkserver/target/repair/repair.h"
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/wire/prim.h"
@@ -37,6 +38,7 @@ struct bundler {
     struct co *co;
     struct output out;
     struct retries retries;
+    bool compares_all; /* of the task */
 };
 
 /* ---- writing ---- */
@@ -176,6 +178,15 @@ static int read_warm(struct co *co, struct source *s, struct rec_member *m, uint
     return status == 0 ? 0 : worst;
 }
 
+static int read_compared(const struct bundler *b, struct source *s, struct rec_member *m)
+{
+    uint8_t layout = b->out.draft.layout;
+    int status =
+        differences_rule_out(b->co, &(struct replica_range){s->id, layout, s->first * BLOCK_SIZE,
+                                                            s->size, b->compares_all});
+    return status == 0 ? read_warm(b->co, s, m, layout) : status;
+}
+
 static int read_cold(struct co *co, struct source *s, struct rec_member *m)
 {
     struct msg_cold_read ask = {
@@ -201,8 +212,7 @@ static int copy_member(struct bundler *b, struct rec_member *m)
                            is_packed ? member_blocks(m->length) * BLOCK_SIZE : MEMBER_BYTES_MAX};
     int status = TRY_AGAIN;
     while (status == TRY_AGAIN) {
-        status = m->cold.layout != 0 ? read_cold(b->co, &s, m)
-                                     : read_warm(b->co, &s, m, b->out.draft.layout);
+        status = m->cold.layout != 0 ? read_cold(b->co, &s, m) : read_compared(b, &s, m);
         if (status != 0 && !is_damage(status))
             status = retries_pause(b->co, &b->retries, status);
     }
@@ -267,6 +277,7 @@ int bundler_run(struct co *co, const struct rec_copy_task *ask, struct bucket *b
 {
     struct bundler *b = xcalloc(1, sizeof *b);
     b->co = co;
+    b->compares_all = ask->compares_all != 0;
     b->out.draft = (struct draft){.co = co, .id = ask->id, .layout = ask->new_layout};
     b->retries.patience_ms = READ_PATIENCE_MS;
     int status = write_members(b, ask->members, bucket, ret_contents);

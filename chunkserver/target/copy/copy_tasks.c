@@ -12,6 +12,7 @@
 #include "chunkserver/target/copy/bundler.h"
 #include "chunkserver/target/copy/copier.h"
 #include "chunkserver/target/copy/copy.h"
+#include "chunkserver/target/copy/draft.h"
 #include "chunkserver/target/repair/repair.h"
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
@@ -21,6 +22,7 @@
 enum {
     RUNNING_MAX = 8, /* tasks at a time; the others wait */
     REPORT_EVERY_MS = 50,
+    COMPARE_PATIENCE_MS = 5000,
 };
 
 /* One task: a chunk that the leader has asked this target to copy. */
@@ -69,6 +71,21 @@ static struct cold cold_of(const struct rec_copy_task *ask)
         .layout = ask->new_layout, .warm_layout = warm_layout, .length = ask->length};
 }
 
+/* E41: the leader deletes all replicas of the source once the task has succeeded. */
+static int compare_source(struct co *co, const struct rec_copy_task *ask, uint32_t length)
+{
+    struct replica_range range = {ask->id, ask->layout, ask->base, length, ask->compares_all != 0};
+    struct retries retries = {.patience_ms = COMPARE_PATIENCE_MS};
+    int status = ask->cold.layout == 0 ? TRY_AGAIN : 0;
+    while (status == TRY_AGAIN) {
+        status = differences_rule_out(co, &range);
+        if (status == -ERR_UNAVAILABLE)
+            status = retries_pause(co, &retries, status);
+    }
+    return status;
+}
+
+/* A commit needs all parts, so it is enough that one compares. */
 static int make_part(struct co *co, struct taken_task *c)
 {
     struct part_build_order order = {.id = c->ask.id,
@@ -81,8 +98,11 @@ static int make_part(struct co *co, struct taken_task *c)
                                      .bucket = &c->dt->copying->tasks.bucket};
     struct chunk_id part = part_id(&order.id, order.cold.layout, order.part);
     struct made made;
+    int status = order.part == 0 ? compare_source(co, &c->ask, CHUNK_SIZE) : 0;
+    if (status != 0)
+        return status;
     dead_chunks_forget(co->dt, &part);
-    int status = part_build(co, &order, &made);
+    status = part_build(co, &order, &made);
     c->cold = made.cold;
     c->bytes = made.bytes;
     return status;
@@ -103,7 +123,8 @@ static int make_copy(struct co *co, struct taken_task *c)
         .length = c->ask.length,
         .known_length = c->ask.packed_length < c->ask.length ? c->ask.packed_length : c->ask.length,
         .bucket = &c->dt->copying->tasks.bucket};
-    return copy_chunk(co, &order, &c->bytes);
+    int status = compare_source(co, &c->ask, is_packed ? order.known_length : order.length);
+    return status == 0 ? copy_chunk(co, &order, &c->bytes) : status;
 }
 
 static void run_task(struct co *co, void *arg)
@@ -159,7 +180,7 @@ static bool is_valid(const struct rec_copy_task *ask)
     if (ask->members.size > 0)
         return bundler_is_valid(ask);
     if (ask->replica != 0)
-        return cold_is_valid(&cold) && ask->part < layout_copies(cold.layout);
+        return cold_is_valid(&cold) && ask->part < layout_copies(cold.layout) && ask->base == 0;
     return ask->length <= CHUNK_SIZE && layout_is_valid(ask->layout) &&
            layout_is_valid(ask->new_layout) &&
            copier_source_is_valid(&ask->id, ask->base, ask->packed_length);

@@ -8,10 +8,14 @@
  * All members list the chunk, so the entry outlives the loss of a disk. It goes only when its chunk
  * has left this target, or has been written since and all of its replicas are equal. Equal replicas
  * alone are not enough: a rebuild may have copied the wrong one. A target that has left the shard
- * passes its entry to a member. */
+ * passes its entry to a member.
+ *
+ * A rewrite by the leader deletes all replicas, and so both the right bytes and the entry. Each one
+ * therefore begins with differences_rule_out. */
 #include <stdlib.h>
 
 #include "chunkserver/target/repair/repair.h"
+#include "common/base/check.h"
 #include "common/base/level.h"
 #include "common/base/xalloc.h"
 #include "common/wire/prim.h"
@@ -225,11 +229,12 @@ static void record(struct co *co, const struct difference *d)
                   "name=%s chunk=%s inode=%llu offset=%u: the replicas of this chunk differ; none "
                   "was changed. To find the file, run: cairn damage ls",
                   co->dt->config.name, chunk, (unsigned long long)d->id.inode, d->offset);
-    list(co, d);
     /* A member that misses this is told again by the next scrub. */
     struct chain_view chain = chain_of(co->dt, d->layout, &d->id);
     for (unsigned i = 0; i < chain.insync_count; i++)
-        if (chain.member[i] != co->dt->target)
+        if (chain.member[i] == co->dt->target)
+            list(co, d);
+        else
             (void)tell(co, chain.member[i], d);
 }
 
@@ -317,6 +322,102 @@ static void run_told(struct co *co, void *arg)
 void differences_on_told(struct disk_target *dt, struct rpc_request *take_request)
 {
     co_start_queued(dt, &dt->cos.checks, run_told, take_request);
+}
+
+static void run_hashes(struct co *co, void *arg)
+{
+    hashes_serve(co, arg, differences_has);
+}
+
+void differences_on_hashes(struct disk_target *dt, struct rpc_request *take_request)
+{
+    co_start_queued(dt, &dt->cos.checks, run_hashes, take_request);
+}
+
+/* ---- before a rewrite ---- */
+
+struct comparison {
+    const struct replica_range *range;
+    struct chain_view chain;
+    uint32_t longest;   /* of the replicas so far */
+    unsigned bad_count; /* replicas with a bad block in the last piece */
+};
+
+/* The versions do not prove that the bytes should be equal. A read has each member resolve a
+ * suspect copy, so the next try can tell. */
+static int resolve_versions(struct co *co, const struct comparison *a)
+{
+    const struct replica_range *r = a->range;
+    for (unsigned i = 0; i < a->chain.reader_count; i++)
+        (void)co_call(co, a->chain.reader[i],
+                      MESSAGE(chunk_read, .id = r->id,
+                              .shard = table_shard_of_chunk(co->dt, &r->id, r->layout),
+                              .length = BLOCK_SIZE, .flags = CHUNK_READ_CRCS));
+    return -ERR_UNAVAILABLE;
+}
+
+/* A replica that is missing or bad has no say: the copy checks the CRCs of what it reads. */
+static int compare_piece(struct co *co, struct comparison *a, uint32_t offset, uint32_t length)
+{
+    const struct replica_range *r = a->range;
+    struct msg_chunk_hashes ask = {.id = r->id,
+                                   .layout = r->layout,
+                                   .offset = offset,
+                                   .length = length,
+                                   .piece_length = length};
+    struct hashes first = {.chunk_length = 0}, its;
+    a->bad_count = 0;
+    for (unsigned i = 0; i < a->chain.reader_count; i++) {
+        int status = co_hashes(co, a->chain.reader[i], &ask, &its);
+        if (status == -ERR_LOST_CHUNK || status == -ERR_CORRUPT)
+            continue;
+        if (status != 0 || its.is_listed)
+            return status != 0 ? -ERR_UNAVAILABLE : -ERR_LOST_CHUNK;
+        a->longest = its.chunk_length > a->longest ? its.chunk_length : a->longest;
+        if (!piece_hash_exists(its.pieces)) {
+            a->bad_count++;
+        } else if (!piece_hash_exists(first.pieces)) {
+            first = its;
+        } else if (!piece_hashes_match(first.pieces, its.pieces)) {
+            if (judge(&first, &its) != LIKENESS_DIFFERENT)
+                return resolve_versions(co, a);
+            record(co, &(struct difference){r->id, r->layout, offset - offset % HASHED_BYTES_MAX,
+                                            its.version});
+            return -ERR_LOST_CHUNK;
+        }
+    }
+    return 0;
+}
+
+/* One bad block leaves a piece without a hash, so its blocks are then compared one by one. */
+static int compare_blocks(struct co *co, struct comparison *a, uint32_t offset, uint32_t end)
+{
+    int status = compare_piece(co, a, offset, end - offset);
+    bool has_bad = a->bad_count > 0 && end - offset > BLOCK_SIZE;
+    for (; has_bad && status == 0 && offset < end && offset < a->longest; offset += BLOCK_SIZE)
+        status = compare_piece(co, a, offset, BLOCK_SIZE);
+    return status;
+}
+
+/* A single replica, or an empty range, is still asked whether the chunk is listed. */
+int differences_rule_out(struct co *co, const struct replica_range *range)
+{
+    struct comparison a = {.range = range, .chain = chain_of(co->dt, range->layout, &range->id)};
+    uint32_t length = a.chain.reader_count > 1 && range->length > 0 ? range->length : BLOCK_SIZE;
+    uint32_t at = range->offset, end = at + (length + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
+    int status = 0;
+    CHECK(at % BLOCK_SIZE == 0 && at < end && end <= CHUNK_SIZE);
+    if (differences_has(co->dt, &range->id))
+        return co_result(co, -ERR_LOST_CHUNK);
+    if (a.chain.reader_count == 0 ||
+        (range->needs_all && a.chain.insync_count < layout_copies(range->layout)))
+        return co_result(co, -ERR_UNAVAILABLE);
+    do {
+        uint32_t next = at - at % HASHED_BYTES_MAX + HASHED_BYTES_MAX;
+        status = compare_blocks(co, &a, at, next < end ? next : end);
+        at = next;
+    } while (status == 0 && at < end && at < a.longest);
+    return co_result(co, status);
 }
 
 /* ---- the review of the list ---- */

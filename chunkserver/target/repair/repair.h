@@ -179,8 +179,24 @@ enum likeness {
 /* Compares the piece with the other in-sync replicas, and lists its chunk if they differ. */
 enum likeness differences_check(struct co *co, const struct scrubbed_piece *piece);
 bool differences_has(const struct disk_target *dt, const struct chunk_id *id);
-/* Serves chunk_differs. */
+
+/* A range of a warm chunk that nobody writes. `offset` is a multiple of BLOCK_SIZE. */
+struct replica_range {
+    struct chunk_id id;
+    uint8_t layout;
+    uint32_t offset, length; /* bytes; the range may go beyond the chunk's end */
+    bool needs_all;          /* else replicas that are out of sync are ignored */
+};
+/* E41: call it before a copy that will replace all replicas. This target need not have one.
+ *   0                 no two replicas have different good blocks there
+ *   -ERR_LOST_CHUNK   they do, and the chunk is listed now; or it was listed before
+ *   -ERR_UNAVAILABLE  a replica cannot be compared now
+ * or co_status. */
+int differences_rule_out(struct co *co, const struct replica_range *range);
+
+/* These serve chunk_differs and chunk_hashes. */
 void differences_on_told(struct disk_target *dt, struct rpc_request *take_request);
+void differences_on_hashes(struct disk_target *dt, struct rpc_request *take_request);
 void differences_start(struct disk_target *dt);
 void differences_tick(struct disk_target *dt);
 

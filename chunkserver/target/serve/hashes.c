@@ -122,18 +122,19 @@ int co_hashes(struct co *co, uint32_t target, const struct msg_chunk_hashes *ask
         return -ERR_PROTOCOL;
     *ret_hashes = (struct hashes){.version = {r.version_epoch, r.version_seq},
                                   .chunk_length = r.chunk_length,
-                                  .is_strained = r.is_strained != 0};
+                                  .is_strained = r.is_strained != 0,
+                                  .is_listed = r.is_listed != 0};
     memcpy(ret_hashes->pieces, r.hashes.data, r.hashes.size);
     return 0;
 }
 
-static void run_request(struct co *co, void *arg)
+void hashes_serve(struct co *co, struct rpc_request *take_request,
+                  bool (*is_listed)(const struct disk_target *dt, const struct chunk_id *id))
 {
-    struct rpc_request *request = arg;
     struct msg_chunk_hashes ask;
     struct msg_chunk_hashes_r r = {0};
     struct hashes own;
-    int status = co_result(co, decode_chunk_hashes(request->body, &ask));
+    int status = co_result(co, decode_chunk_hashes(take_request->body, &ask));
     if (status == 0)
         status = is_sane(&ask) ? co_hashes(co, co->dt->target, &ask, &own) : -ERR_INVALID;
     if (status == 0)
@@ -142,13 +143,9 @@ static void run_request(struct co *co, void *arg)
             .version_seq = own.version.seq,
             .chunk_length = own.chunk_length,
             .is_strained = chain_is_strained(co->dt->driver.chain),
+            .is_listed = is_listed(co->dt, &ask.id),
             .hashes = slice_of(own.pieces, piece_count(&ask) * sizeof *own.pieces)};
-    co_reply(co, request, status, MESSAGE_OF(chunk_hashes_r, &r));
-}
-
-void hashes_on_request(struct disk_target *dt, struct rpc_request *take_request)
-{
-    co_start_queued(dt, &dt->cos.checks, run_request, take_request);
+    co_reply(co, take_request, status, MESSAGE_OF(chunk_hashes_r, &r));
 }
 
 /* ---- for a client ---- */

@@ -19,6 +19,7 @@ struct hashes {
     struct chunk_version version; /* zero if it does not vouch for the bytes */
     uint32_t chunk_length;
     bool is_strained; /* as in done_r */
+    bool is_listed;   /* as in chunk_hashes_r; never set for this target's own copy */
     struct piece_hash pieces[HASHED_PIECES_MAX];
 };
 
@@ -35,8 +36,9 @@ bool piece_hashes_match(const struct piece_hash *a, const struct piece_hash *b);
 int co_hashes(struct co *co, uint32_t target, const struct msg_chunk_hashes *ask,
               struct hashes *ret_hashes);
 
-/* Serves chunk_hashes. */
-void hashes_on_request(struct disk_target *dt, struct rpc_request *take_request);
+/* Serves chunk_hashes. `is_listed` gives that field of the reply. */
+void hashes_serve(struct co *co, struct rpc_request *take_request,
+                  bool (*is_listed)(const struct disk_target *dt, const struct chunk_id *id));
 /* Replies to a read with CHUNK_READ_HASHES, whose bytes `read` has. False, and nothing is done, for
  * any other request. */
 bool hashes_reply_to_read(struct disk_target *dt, struct rpc_request *request,

@@ -351,9 +351,13 @@ static void parts_come_from_a_longest_copy(void)
     struct store_entry e;
     begin();
     wanted = layout_of_code(CLASS_DEFAULT, 2, 1);
-    struct store *store = disk_target_store(f.servers[source]);
-    CHECK(store_stat(store, &old_id, &e) == 0 &&
-          store_truncate(store, &old_id, e.version, MIB, NULL) == 0);
+    for (unsigned at = 0; at < OLD; at++) { /* the rest is a hole, so no block differs (E41) */
+        struct store *store = disk_target_store(f.servers[member_at(shard, at)]);
+        CHECK(store_stat(store, &old_id, &e) == 0 &&
+              store_truncate(store, &old_id, e.version, MIB, NULL) == 0);
+        if (member_at(shard, at) != source)
+            CHECK(store_truncate(store, &old_id, e.version, 2 * MIB, NULL) == 0);
+    }
     for (unsigned at = 0; at < OLD; at++) {
         give(1 + at, &old_id, MIB);
         f.leader.copy_tasks[0].replica = disk_target_number(f.servers[member_at(shard, at)]);

@@ -7,9 +7,10 @@
 
 #include "common/base/level.h"
 
+/* A release without a new level gives the next one to its fields that are not logged. */
 static inline bool is_known(int level)
 {
-    return level >= 1 && level <= this_program.level_max;
+    return level >= 1 && level <= this_program.level_max + 1;
 }
 
 /* True if the message itself has fields of a later level than 1. */
