@@ -61,22 +61,6 @@ uint32_t status_fill_metas(struct metaserver *m, struct rec_meta_status ret[RAFT
     return config->count;
 }
 
-/* As the planner counts it: each new leader begins anew. */
-static uint32_t rebuild_in_ms(const struct metaserver *m, const struct target *t,
-                              const struct target_report *h)
-{
-    uint64_t now_ms = loop_now_ms();
-    uint64_t since_ms = h && h->heard_ms > m->leader_ready_ms ? h->heard_ms : m->leader_ready_ms;
-    if (t->state == TARGET_UP && t->aside)
-        since_ms = h && h->aside_ms ? h->aside_ms : now_ms;
-    else if (t->state != TARGET_DOWN)
-        return 0;
-    else if (h && h->starting_ms > since_ms)
-        since_ms = h->starting_ms;
-    uint64_t end_ms = since_ms + fs_config(m->fs, CONFIG_down_out);
-    return t->admin == TARGET_ACTIVE && end_ms > now_ms ? (uint32_t)(end_ms - now_ms) : 0;
-}
-
 static void fill_target(struct metaserver *m, const struct target *t,
                         const struct slot_counts *counts, struct rec_target_status *ret)
 {
@@ -94,7 +78,7 @@ static void fill_target(struct metaserver *m, const struct target *t,
                                       .slots_went_back = counts->went_back,
                                       .slots_awaited = counts->awaited,
                                       .flushed_index = t->flushed_index,
-                                      .rebuild_in_ms = rebuild_in_ms(m, t, h),
+                                      .rebuild_in_ms = targets_rebuild_in_ms(m, t),
                                       .heard_ms = UINT32_MAX};
     if (t->admin == TARGET_DRAINING) { /* it is not empty before all that it had is elsewhere */
         ret->slots += counts->owed;

@@ -16,6 +16,7 @@
 #include "metaserver/jobs/bundling.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/base/check.h"
 #include "common/base/log.h"
@@ -24,6 +25,7 @@
 #include "metaserver/jobs/job_rates.h"
 #include "metaserver/jobs/readiness.h"
 #include "metaserver/jobs/reconciler.h"
+#include "metaserver/jobs/rewrite.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
 
@@ -222,8 +224,7 @@ static struct bundling *find_open(struct metaserver *m, struct bundlings *set,
     LIST_EACH_OF(struct bundling, b, &set->all, node) {
         if (b->step == STEP_GATHERING && b->export_id != export_id)
             close_one(m, b);
-        else if (b->step == STEP_GATHERING && b->form.layout == form.layout &&
-                 b->form.code == form.code && b->form.compresses == form.compresses)
+        else if (b->step == STEP_GATHERING && memcmp(&b->form, &form, sizeof form) == 0)
             return b;
     }
     struct bundling *b = xcalloc(1, sizeof *b);
@@ -303,9 +304,23 @@ static void seal_all(struct metaserver *m, struct bundling *b)
 
 /* ---- 3. a number ---- */
 
+static struct copy_task task_of(const struct metaserver *m, const struct bundling *b)
+{
+    return (struct copy_task){
+        .ask = {.id = {.inode = b->number},
+                .layout = b->form.layout,
+                .new_layout = b->form.layout,
+                .contents_layout = bundle_contents_layout(b->form.layout, b->form.code),
+                .length = b->blocks * BLOCK_SIZE},
+        .run = b->set->run ? (unsigned)(b->set->run - m->layout_jobs->runs) : RUN_OF_PACKER,
+        .file = b->number,
+        .absent_max = b->form.absent_max};
+}
+
 static enum job_reason obstacle_of(struct metaserver *m, const struct bundling *b)
 {
-    return bundle_obstacle(m, b->number, b->form.layout, b->form.code, b->set->frees_space);
+    struct copy_task task = task_of(m, b);
+    return bundle_obstacle(m, &task, b->form.code);
 }
 
 static void on_begun(struct metaserver *m, void *arg, int status)
@@ -340,17 +355,6 @@ static void begin(struct metaserver *m, struct bundling *b)
 
 /* ---- 4. writing ---- */
 
-static struct copy_task task_of(const struct metaserver *m, const struct bundling *b)
-{
-    return (struct copy_task){.ask = {.id = {.inode = b->number},
-                                      .layout = b->form.layout,
-                                      .new_layout = b->form.layout,
-                                      .length = b->blocks * BLOCK_SIZE},
-                              .run = b->set->run ? (unsigned)(b->set->run - m->layout_jobs->runs)
-                                                 : RUN_OF_PACKER,
-                              .file = b->number};
-}
-
 static uint64_t rate_of(const struct metaserver *m, const struct bundling *b)
 {
     const struct job *job = b->set->run ? fs_job(m->fs, b->set->run->job) : NULL;
@@ -372,14 +376,7 @@ static uint32_t make_plan(struct metaserver *m, struct bundling *b)
             continue;
         }
         x->rec.bundle = s.packed.bundle;
-        put_rec_member(&b->plan, &(struct rec_member){.id = s.id,
-                                                      .length = s.packed.bundle ? s.packed.length
-                                                                                : x->rec.length,
-                                                      .seq = s.seq,
-                                                      .bundle = s.packed.bundle,
-                                                      .bundle_index = s.packed.index,
-                                                      .bundle_block = s.packed.block,
-                                                      .cold = s.cold});
+        member_put_source(&b->plan, &s, x->rec.length);
         blocks += member_blocks(x->rec.length);
     }
     return blocks;
@@ -394,10 +391,10 @@ static void write_bundle(struct metaserver *m, struct bundling *b)
         return;
     }
     task.ask.members = bytes_slice(&b->plan);
-    task.ask.contents_layout = bundle_contents_layout(b->form.layout, b->form.code);
-    if (reason == 0 &&
-        copy_tasks_give(&m->layout_jobs->tasks, fs_shard_table(m->fs), &task, rate_of(m, b)) == 0)
+    if (reason == 0 && rewrite_give(m, &task, rate_of(m, b)) == 0)
         enter(b, STEP_WRITING);
+    else if (reason == JOB_REPAIR && !b->set->run) /* the next number has other shards */
+        try_failed(m, b, -ERR_NOT_SYNCED);
     else
         wait_for(m, b, reason);
 }
@@ -439,8 +436,7 @@ static void encode(struct metaserver *m, struct bundling *b)
     task.ask.length = b->cold.length;
     task.ask.compresses = b->form.compresses;
     task.ask.may_use_reserve = b->set->frees_space ? 2 : 1;
-    if (reason != 0 ||
-        copy_tasks_give_parts(&m->layout_jobs->tasks, t, &task, b->tries, rate_of(m, b)) != 0) {
+    if (reason != 0 || rewrite_give_parts(m, &task, b->tries, rate_of(m, b)) != 0) {
         wait_for(m, b, reason != 0 ? reason : JOB_NO_SOURCE);
         return;
     }
@@ -474,6 +470,7 @@ static void on_committed(struct metaserver *m, void *arg, int status)
     }
     log_debug("bundle.made", "bundle=%llu chunks=%u", (unsigned long long)b->number, b->count);
     forget_number(m, b);
+    b->set->made_ms = loop_now_ms();
     enter(b, STEP_COMMITTING); /* bundlings_tend finishes it, on a view that has the commit */
 }
 

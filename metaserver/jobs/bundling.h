@@ -10,6 +10,7 @@
 struct bundle_form {
     uint8_t layout, code; /* code 0: replicas */
     bool compresses;
+    uint8_t absent_max; /* replicas that it may lack; 0 but for the exception of rewrites.md */
 };
 
 struct bundlings {
@@ -17,12 +18,13 @@ struct bundlings {
     struct layout_job_run *run; /* NULL for the packer */
     uint64_t dir;               /* of the job's rule */
     unsigned members_min;       /* fewer are not worth a bundle */
-    bool frees_space;           /* it need not wait for shards that lack a replica */
+    bool frees_space;           /* its parts may use most of the disks' reserve */
 
     struct list all;
     unsigned closed_count; /* those that take no further member */
     uint64_t refused;      /* chunks that were given up */
     struct bytes overlong; /* uint64_t: files that need a copy first. The job takes them out */
+    uint64_t made_ms;      /* when the last bundle was committed */
     uint64_t rest_end_ms;  /* no bundle begins until then, because a disk was full */
 };
 
@@ -37,7 +39,7 @@ void bundlings_add(struct metaserver *m, struct bundlings *set, struct bundle_fo
 static inline void bundlings_add_due(struct metaserver *m, struct bundlings *set,
                                      const struct verdict *v)
 {
-    bundlings_add(m, set, (struct bundle_form){v->layout, v->rule.layout, v->rule.compresses},
+    bundlings_add(m, set, (struct bundle_form){v->layout, v->rule.layout, v->rule.compresses, 0},
                   &v->chunk.id, v->inode, v->length);
 }
 /* Starts the bundles that are not full. */

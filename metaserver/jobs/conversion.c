@@ -27,6 +27,7 @@
 #include "metaserver/jobs/job_rates.h"
 #include "metaserver/jobs/readiness.h"
 #include "metaserver/jobs/reconciler.h"
+#include "metaserver/jobs/rewrite.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
 #include "metaserver/targets/targets.h"
@@ -349,7 +350,7 @@ static int give_parts(struct metaserver *m, struct conversion *c, struct copy_ta
     task->ask.may_use_reserve = policy_frees_space(v) + relieves(m, c);
     c->epoch = shard->epoch;
     c->tasks_left = layout_copies(v->rule.layout);
-    return copy_tasks_give_parts(&m->layout_jobs->tasks, t, task, c->tries, rate);
+    return rewrite_give_parts(m, task, c->tries, rate);
 }
 
 static int give_copy(struct metaserver *m, struct conversion *c, struct copy_task *task,
@@ -361,7 +362,7 @@ static int give_copy(struct metaserver *m, struct conversion *c, struct copy_tas
     task->ask.new_generation = c->copy.generation;
     task->ask.length = c->plan.length_in_file;
     c->tasks_left = 1;
-    return copy_tasks_give(&m->layout_jobs->tasks, fs_shard_table(m->fs), task, rate);
+    return rewrite_give(m, task, rate);
 }
 
 static void begin_try(struct metaserver *m, struct conversion *c, uint64_t rate)
@@ -484,6 +485,10 @@ static void commit(struct metaserver *m, struct conversion *c)
     struct verdict now;
     if (!confirm(m, c, &now))
         return;
+    if (copies(c) && rewrite_absent_count(m, plan->layout, &c->copy) > 0) { /* E42 */
+        put_off(m, c, STEP_FOUND, JOB_REPAIR);
+        return;
+    }
     if (copies(c) && delegs_pin(m, plan->inode) != 0) {
         put_off(m, c, STEP_FOUND, JOB_FILE_OPEN);
         return;

@@ -76,12 +76,9 @@ static int choose(const struct copy_tasks *t, const struct shard_table *table,
     uint32_t shard = ring_shard_of_chunk(ask->id.inode, ask->id.index, table->shard_count);
     uint32_t readers[SLOTS_MAX];
     unsigned count = list_readers(table, ask, shard, readers);
-    struct chain_view to = shard_table_chain(table, ask->new_layout, shard);
     uint32_t turn = ask->new_generation / FS_MOVE_STEP + ask->new_generation % FS_MOVE_STEP;
     uint64_t least = UINT64_MAX;
     bool is_any_up = false;
-    if (to.insync_count == 0)
-        return -ERR_UNAVAILABLE;
     for (unsigned i = 0; i < count; i++) {
         uint32_t id = readers[(i + turn) % count];
         const struct target *target = shard_table_target(table, id);

@@ -20,6 +20,7 @@ struct copy_task {
     struct rec_copy_task ask;
     unsigned run; /* the job's index in layout_jobs.runs, or RUN_OF_PACKER */
     uint64_t file;
+    unsigned absent_max; /* replicas that a new bundle may lack (rewrite.h); else 0 */
 };
 
 /* A target with its unfinished tasks. */
@@ -43,7 +44,7 @@ void copy_tasks_begin(struct copy_tasks *t, uint64_t term);
 void copy_tasks_release(struct copy_tasks *t);
 /* Assigns the task to the least loaded in-sync target of the chunk that is up, and sets the task's
  * number. `rate` is the job's limit in bytes a second; 0 = none. -ERR_BUSY: these targets have
- * enough work. -ERR_UNAVAILABLE: none is up, or the new chunk's shard has no in-sync target. */
+ * enough work. -ERR_UNAVAILABLE: none is up. Only rewrite.c calls this function and the next. */
 int copy_tasks_give(struct copy_tasks *t, const struct shard_table *table, struct copy_task *task,
                     uint64_t rate);
 /* Gives each member of the chunk's cold shard the task to make its part. `turn` chooses the replica

@@ -192,7 +192,7 @@ static void tend_files(struct metaserver *m)
             try_again(m, f);
         else if (f->state == MOVING_COPYING && !delegs_is_pin_kept(m, f->inode))
             moving_put_off(m, f, -ERR_FILE_OPEN);
-        else if (f->state == MOVING_COPYING && f->copied == f->given)
+        else if (f->state == MOVING_COPYING && f->copied == f->given && now >= f->due_ms)
             moving_end(m, f);
     }
     if (now < c->look_at_lost_ms)

@@ -6,7 +6,8 @@
  * 2. BEGINNING: layout_job_begin reserves a generation for the new chunks.
  * 3. COPYING: each chunk gets a copy task, and chunkservers write it under that generation. Cold
  *    chunks stay as they are, unless the job warms.
- * 4. ENDING: layout_job_end switches the file to all new chunks at once.
+ * 4. ENDING: layout_job_end switches the file to all new chunks at once, when all their
+ *    replicas are in sync (rewrite.h).
  *
  * Until step 4 is applied the file keeps its old chunks, and no client uses the new ones. So any
  * failure just returns the file to step 1, and layout_job_drop queues the new chunks for deletion.
@@ -33,6 +34,7 @@
 #include "common/base/xalloc.h"
 #include "metaserver/fs/cold/cold.h"
 #include "metaserver/jobs/job_rates.h"
+#include "metaserver/jobs/rewrite.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
 
@@ -156,6 +158,8 @@ static uint8_t reason_of(int status)
         return JOB_NO_TARGET;
     case ERR_LOST_CHUNK:
         return JOB_LOST;
+    case ERR_NOT_SYNCED:
+        return JOB_REPAIR;
     default:
         return JOB_NO_SOURCE;
     }
@@ -273,7 +277,7 @@ void moving_begin(struct metaserver *m, struct moving *f, const struct layout_jo
         layout_request_apply(m->layout_jobs->runs[f->run].walk.wanted.request, item->attr.layout);
     f->generation = item->attr.chunk_generation + FS_MOVE_STEP - 1;
     f->next_index = f->given = f->copied = f->cold_count = 0;
-    f->begun_ms = loop_now_ms();
+    f->begun_ms = f->due_ms = loop_now_ms();
     f->reason = 0;
     propose_for(m, f, MOVING_BEGINNING,
                 MESSAGE(layout_job_begin, .job = m->layout_jobs->runs[f->run].job,
@@ -302,6 +306,12 @@ static void on_ended(struct metaserver *m, void *arg, int status)
 void moving_end(struct metaserver *m, struct moving *f)
 {
     CHECK(f->state == MOVING_COPYING && f->copied == f->given);
+    if (f->given > 0 && !rewrite_is_whole(m, f->layout, f->inode, f->next_index)) {
+        f->reason = JOB_REPAIR; /* the copies stay, and their repair completes them */
+        f->due_ms = loop_now_ms() + WAIT_FIRST_MS;
+        return;
+    }
+    f->reason = 0;
     int status =
         f->copied + f->cold_count == f->item.chunk_total ? delegs_pin(m, f->inode) : -ERR_FILE_OPEN;
     if (status != 0) {
@@ -353,16 +363,16 @@ static void give_chunks(struct metaserver *m, struct moving *f)
         task.ask.new_inode = task.ask.id.inode != f->inode ? f->inode : 0;
         bool stays = keeps_cold && task.ask.cold.layout != 0 && task.ask.packed_length == 0;
         if (!stays)
-            status = copy_tasks_give(&c->tasks, fs_shard_table(m->fs), &task, job->rate_max);
+            status = rewrite_give(m, &task, job->rate_max);
         if (status == 0) {
             f->next_index = id.index + 1;
             f->given += !stays;
             f->cold_count += stays;
         }
     }
-    f->reason = status == -ERR_UNAVAILABLE ? JOB_NO_SOURCE : 0;
-    bool is_stranded = status == -ERR_UNAVAILABLE && f->given == 0 &&
-                       loop_now_ms() >= f->begun_ms + WAIT_SOURCE_MS;
+    f->reason = status == -ERR_UNAVAILABLE || status == -ERR_NOT_SYNCED ? reason_of(status) : 0;
+    bool is_stranded =
+        f->reason != 0 && f->given == 0 && loop_now_ms() >= f->begun_ms + WAIT_SOURCE_MS;
     if (status == -ERR_NO_ENTRY)
         moving_put_off(m, f, -ERR_FILE_OPEN); /* it is being truncated */
     else if (is_stranded)

@@ -16,4 +16,5 @@ noinst_LIBRARIES += %D%/libjobs.a
     %D%/layout_run.c %D%/layout_run.h \
     %D%/packer.c %D%/packer.h \
     %D%/readiness.c %D%/readiness.h \
-    %D%/reconciler.c %D%/reconciler.h
+    %D%/reconciler.c %D%/reconciler.h \
+    %D%/rewrite.c %D%/rewrite.h

@@ -16,6 +16,7 @@
 #include "metaserver/jobs/conversion.h"
 #include "metaserver/jobs/readiness.h"
 #include "metaserver/jobs/reconciler.h"
+#include "metaserver/jobs/rewrite.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/targets/targets.h"
 
@@ -113,7 +114,8 @@ void packer_start(struct metaserver *m)
 
 /* ---- files at rest ---- */
 
-/* A file that the job of a rule will pack is left to it. */
+/* A file that the job of a rule will pack is left to it. One with an absent replica could not be
+ * compared, so it is not even sealed. */
 static void take_file(struct metaserver *m, struct packer *p, struct policy_context *c,
                       const struct small_file *f)
 {
@@ -123,7 +125,8 @@ static void take_file(struct metaserver *m, struct packer *p, struct policy_cont
         return;
     if (v.needs_unpacking)
         conversions_add(m, &p->tails.hand, &v);
-    if (f->has_tail || policy_is_overlong(c, &f->chunk) || c->is_short[layout_class(f->layout)])
+    if (f->has_tail || policy_is_overlong(c, &f->chunk) || c->is_short[layout_class(f->layout)] ||
+        rewrite_absent_count(m, f->layout, &f->chunk) > 0)
         return;
     bundlings_add(m, &p->files.hand, (struct bundle_form){.layout = f->layout}, &f->chunk, f->inode,
                   f->length);
@@ -306,7 +309,7 @@ static void compact(struct metaserver *m, struct packer *p, uint64_t number)
     if (b.members == 0)
         return;
     (void)fs_sealed(meta_view(m), &b.id, &whole);
-    struct bundle_form form = {b.layout, whole.cold.layout, whole.compresses};
+    struct bundle_form form = {b.layout, whole.cold.layout, whole.compresses, 0};
     for (uint32_t block = 0; fs_next_member(meta_view(m), number, block, &member) == 0;
          block = member.packed.block + 1)
         bundlings_add(m, &p->bundles.hand, form, &member.id, 0, member.packed.length);

@@ -5,6 +5,7 @@
 #include "metaserver/cluster/tolerances.h"
 #include "metaserver/fs/cold/cold.h"
 #include "metaserver/jobs/reconciler.h"
+#include "metaserver/jobs/rewrite.h"
 #include "metaserver/targets/targets.h"
 
 #include "common/base/banned.h"
@@ -61,19 +62,14 @@ bool bundles_are_allowed(const struct metaserver *m)
     return fs_client_level(m->fs) >= LEVEL_BUNDLES && !fs_config(m->fs, CONFIG_hold_deletes);
 }
 
-enum job_reason bundle_obstacle(struct metaserver *m, uint64_t bundle, uint8_t layout, uint8_t code,
-                                bool frees_space)
+enum job_reason bundle_obstacle(struct metaserver *m, const struct copy_task *task, uint8_t code)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
-    for (uint32_t index = BUNDLE_OF_SERVER; index <= BUNDLE_CONTENTS; index++) {
-        uint32_t shard = ring_shard_of_chunk(bundle, index, t->shard_count);
-        uint8_t table = index == BUNDLE_CONTENTS ? bundle_contents_layout(layout, code) : layout;
-        if (!t->shards[table])
-            return JOB_NO_TARGET;
-        if (shard_table_chain(t, table, shard).insync_count <
-            (frees_space ? 1 : layout_copies(table)))
-            return JOB_REPAIR;
-    }
+    uint64_t bundle = task->ask.id.inode;
+    if (!t->shards[task->ask.new_layout] || !t->shards[task->ask.contents_layout])
+        return JOB_NO_TARGET;
+    if (rewrite_check(m, task) != 0)
+        return JOB_REPAIR;
     if (code == 0)
         return 0;
     const struct shard *s =

@@ -22,9 +22,8 @@ bool any_class_is_short(const struct metaserver *m);
 
 /* False while the cluster's level is too low, or deletes are held. */
 bool bundles_are_allowed(const struct metaserver *m);
-/* 0 if chunks would be as safe in this bundle as they are to be; else why not. `code` may be 0.
- * With `frees_space`, one replica is enough. */
-enum job_reason bundle_obstacle(struct metaserver *m, uint64_t bundle, uint8_t layout, uint8_t code,
-                                bool frees_space);
+/* 0 if chunks would be as safe in the bundle of this task as they are to be; else why not. `code`
+ * may be 0. */
+enum job_reason bundle_obstacle(struct metaserver *m, const struct copy_task *task, uint8_t code);
 
 #endif

@@ -142,6 +142,21 @@ void targets_look_end(struct leader_view *look)
     free(look->drains);
 }
 
+uint32_t targets_rebuild_in_ms(const struct metaserver *m, const struct target *t)
+{
+    const struct target_report *h = targets_report(m, t->id);
+    uint64_t now_ms = loop_now_ms();
+    uint64_t since_ms = h && h->heard_ms > m->leader_ready_ms ? h->heard_ms : m->leader_ready_ms;
+    if (t->state == TARGET_UP && t->aside)
+        since_ms = h && h->aside_ms ? h->aside_ms : now_ms;
+    else if (t->state != TARGET_DOWN)
+        return 0;
+    else if (h && h->starting_ms > since_ms)
+        since_ms = h->starting_ms;
+    uint64_t end_ms = since_ms + fs_config(m->fs, CONFIG_down_out);
+    return t->admin == TARGET_ACTIVE && end_ms > now_ms ? (uint32_t)(end_ms - now_ms) : 0;
+}
+
 bool targets_is_heard(const struct metaserver *m, const struct target *t)
 {
     const struct target_report *h = targets_report(m, t->id);

@@ -66,6 +66,9 @@ const char *targets_name(const struct metaserver *m, uint32_t target);
 /* True if the target is up and was heard in the last 2 s. Its state alone is not enough: a dead
  * target stays up until its lease expires. */
 bool targets_is_heard(const struct metaserver *m, const struct target *t);
+/* The time until the planner gives the slots of an absent target away. Each new leader begins anew.
+ * 0 if that time has passed, or the target is not absent, or not active. */
+uint32_t targets_rebuild_in_ms(const struct metaserver *m, const struct target *t);
 /* True if a target that is up reports chunks with lost blocks. Also true while a shard is
  * unavailable: no member can then report its losses. */
 bool targets_may_have_losses(const struct metaserver *m);

@@ -52,7 +52,9 @@ static int send_piece(struct output *o)
                                 .length = size,
                                 .flags = CHUNK_WRITE_CREATE,
                                 .crcs = slice_of(o->crcs, o->filled * sizeof *o->crcs)};
-    int status = draft_write(&o->draft, m, &(struct net_slice){o->piece, 0, size});
+    int status = o->written == 0 ? draft_begin(&o->draft) : 0;
+    if (status == 0)
+        status = draft_write(&o->draft, m, &(struct net_slice){o->piece, 0, size});
     buf_unref(o->piece);
     o->piece = NULL;
     o->written += o->filled;

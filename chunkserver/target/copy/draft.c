@@ -78,6 +78,18 @@ int draft_write(struct draft *d, struct msg_chunk_write m, const struct net_slic
     return status;
 }
 
+int draft_begin(struct draft *d)
+{
+    struct wire_shardref shard = shard_of(d);
+    CHECK(d->epoch == 0 && d->bytes == 0);
+    if (shard_table_chain(&d->co->dt->table, shard.layout, shard.shard).insync_count >=
+        layout_copies(d->layout))
+        return 0;
+    int status = draft_write(d, (struct msg_chunk_write){.flags = CHUNK_WRITE_CREATE}, NULL);
+    d->epoch = 0; /* it had no bytes to lose */
+    return status;
+}
+
 int draft_change(const struct draft *d, enum chunk_change_kind kind, uint32_t offset,
                  uint32_t length)
 {

@@ -28,6 +28,9 @@ struct retries {
 int retries_pause(struct co *co, struct retries *r, int status);
 
 bool draft_may_be_lost(const struct draft *d); /* see START_OVER */
+/* Call it first if the draft cannot start over. The first write to a degraded shard raises its
+ * epoch, so this sends an empty one. Errors as of draft_write. */
+int draft_begin(struct draft *d);
 /* Completes `m`, and sends it. `data` may be NULL. Errors are those of a write, and of co_status.
  */
 int draft_write(struct draft *d, struct msg_chunk_write m, const struct net_slice *data);

@@ -125,6 +125,18 @@ void fs_find_source(struct fs_view *v, const struct chunk_id *id, struct rec_cop
     task->packed_length = s.packed.length;
 }
 
+void member_put_source(struct bytes *members, const struct sealed *s, uint32_t length)
+{
+    put_rec_member(members,
+                   &(struct rec_member){.id = s->id,
+                                        .length = s->packed.bundle ? s->packed.length : length,
+                                        .seq = s->seq,
+                                        .bundle = s->packed.bundle,
+                                        .bundle_index = s->packed.index,
+                                        .bundle_block = s->packed.block,
+                                        .cold = s->cold});
+}
+
 /* ---- files ---- */
 
 bool slot_may_pack(const struct rec_chunk_slot *slot)

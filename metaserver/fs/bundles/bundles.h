@@ -40,6 +40,9 @@ bool fs_stored(struct fs_view *v, const struct chunk_id *id, struct sealed *ret)
 void slot_find_place(struct fs_view *v, const struct inode *i, struct rec_chunk_slot *slot);
 /* Sets the fields of a copy task that say where the chunk is: id, cold, base and packed_length. */
 void fs_find_source(struct fs_view *v, const struct chunk_id *id, struct rec_copy_task *task);
+/* The same for a task that makes a bundle: appends a rec_member. `s` is of fs_stored. `length`
+ * counts unless it is packed. */
+void member_put_source(struct bytes *members, const struct sealed *s, uint32_t length);
 
 /* Writes the row, in place of the one that it has. */
 void bundle_put(struct fs *fs, const struct bundle *b);

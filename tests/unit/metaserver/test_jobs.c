@@ -313,8 +313,6 @@ static void copying_is_shared(void)
     unsigned given = 0, most = 0, least = COPY_TASKS_MAX;
     start();
     copy_tasks_begin(&tasks, 7);
-    CU_ASSERT_EQUAL(give(1, 0, 100, 0, &status), 0);
-    CU_ASSERT_EQUAL(status, -ERR_UNAVAILABLE); /* there is no table with three yet */
     CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = 3), 0);
     for (uint32_t i = 0; i < 100; i++) {
         uint32_t target = give(1, i, 100, 0, &status);
