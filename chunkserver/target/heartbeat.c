@@ -349,57 +349,63 @@ static uint64_t clean_index(const struct disk_target *dt)
     return chain_has_void_changes(dt->driver.chain) ? 0 : store_clean_index(dt->store);
 }
 
+static struct wire_figures figures_of(struct disk_target *dt, const struct held *held)
+{
+    const struct store_space *space = &dt->housekeeping.space;
+    struct store_counters store = store_counters(dt->store);
+    struct chain_counters chain = chain_counters(dt->driver.chain);
+    return (struct wire_figures){.bytes_total = space->bytes_total,
+                                 .bytes_used = space->bytes_used,
+                                 .bytes_reserve = space->bytes_reserve,
+                                 .inodes_total = space->inodes_total,
+                                 .inodes_free = space->inodes_free,
+                                 .chunks = held->ours.chunks,
+                                 .chunk_bytes = held->ours.bytes,
+                                 .lost_chunks = held->ours.lost,
+                                 .stray_chunks = held->stray.chunks,
+                                 .stray_bytes = held->stray.bytes,
+                                 .read_bytes = metric_get(&dt->metrics.read_bytes),
+                                 .write_bytes = metric_get(&dt->metrics.write_bytes),
+                                 .resync_bytes = chain.resync_bytes + dt->parts->backfilled_bytes,
+                                 .resync_chunks = chain.resync_chunks + dt->parts->backfilled_count,
+                                 .crc_errors = store.crc_errors,
+                                 .blocks_repaired = store.blocks_repaired};
+}
+
 static void beat_send(struct disk_target *dt, bool failed)
 {
     struct heartbeat *h = &dt->heartbeat;
     const struct store_space *space = &dt->housekeeping.space;
-    struct store_counters store = store_counters(dt->store);
     struct held held = stray_held(dt);
-    struct chain_counters chain = chain_counters(dt->driver.chain);
     struct rec_copy_result copied[COPY_TASKS_LISTED_MAX];
     char relays[RELAYS_MAX];
     rpc_server_relays(dt->server, relays, sizeof relays);
-    struct msg_heartbeat m = {
-        .target = dt->target,
-        .incarnation = dt->info.incarnation,
-        .table_version = dt->table.version,
-        .figures = {.bytes_total = space->bytes_total,
-                    .bytes_used = space->bytes_used,
-                    .bytes_reserve = space->bytes_reserve,
-                    .inodes_total = space->inodes_total,
-                    .inodes_free = space->inodes_free,
-                    .chunks = held.ours.chunks,
-                    .chunk_bytes = held.ours.bytes,
-                    .lost_chunks = held.ours.lost,
-                    .stray_chunks = held.stray.chunks,
-                    .stray_bytes = held.stray.bytes,
-                    .read_bytes = metric_get(&dt->metrics.read_bytes),
-                    .write_bytes = metric_get(&dt->metrics.write_bytes),
-                    .resync_bytes = chain.resync_bytes + dt->parts->backfilled_bytes,
-                    .resync_chunks = chain.resync_chunks + dt->parts->backfilled_count,
-                    .crc_errors = store.crc_errors,
-                    .blocks_repaired = store.blocks_repaired},
-        .deleted_batch = dt->deletes.batch_done,
-        .failed = failed,
-        .copied = {.count = copy_tasks_report(dt, copied), .items = copied},
-        .term_seen = h->term_told,
-        .index_seen = h->index_told,
-        .wall_ns = wall_now_ns(),
-        .silent_ms = disk_silent_ms(dt),
-        .relays = slice_str(relays),
-        .directory = slice_str(dt->config.data),
-        .device = slice_str(dt->device),
-        .flushed_index = store_flushed_index(dt->store),
-        .clean_index = clean_index(dt),
-        .index_unlocked_bytes = space->index_unlocked_bytes,
-        .differing_chunks = (uint32_t)dt->repair->differences.by_chunk.count,
-        .lacks_space = h->lacks_space,
-        .stray_worth = (uint8_t)held.worth,
-        .tables = {.count = held.table_count, .items = held.tables},
-        .lost_parts = {.count = held.lost_count, .items = held.lost},
-        .lost_bundles = lost_bundles_list(dt),
-        .rotted = dt->rot.found > dt->rot.told,
-        .lacking = {.count = dt->lacking.count, .items = dt->lacking.rows}};
+    struct msg_heartbeat m = {.target = dt->target,
+                              .incarnation = dt->info.incarnation,
+                              .table_version = dt->table.version,
+                              .figures = figures_of(dt, &held),
+                              .deleted_batch = dt->deletes.batch_done,
+                              .failed = failed,
+                              .copied = {.count = copy_tasks_report(dt, copied), .items = copied},
+                              .term_seen = h->term_told,
+                              .index_seen = h->index_told,
+                              .wall_ns = wall_now_ns(),
+                              .silent_ms = disk_silent_ms(dt),
+                              .relays = slice_str(relays),
+                              .directory = slice_str(dt->config.data),
+                              .device = slice_str(dt->device),
+                              .flushed_index = store_flushed_index(dt->store),
+                              .clean_index = clean_index(dt),
+                              .index_unlocked_bytes = space->index_unlocked_bytes,
+                              .differing_chunks = (uint32_t)dt->repair->differences.by_chunk.count,
+                              .lacks_space = h->lacks_space,
+                              .refused_export = h->refused_export,
+                              .stray_worth = (uint8_t)held.worth,
+                              .tables = {.count = held.table_count, .items = held.tables},
+                              .lost_parts = {.count = held.lost_count, .items = held.lost},
+                              .lost_bundles = lost_bundles_list(dt),
+                              .rotted = dt->rot.found > dt->rot.told,
+                              .lacking = {.count = dt->lacking.count, .items = dt->lacking.rows}};
     struct beat *b = xmalloc(sizeof *b);
     scrub_tell(dt, &m.figures);
     housekeeping_tell_work(dt, &m);
@@ -416,6 +422,7 @@ static void beat_send(struct disk_target *dt, bool failed)
                        .has_strangers = dt->strangers != NULL};
     h->beat_ms = loop_now_ms();
     h->lacks_space = false; /* if this one is lost, the writer's next try sets it again */
+    h->refused_export = 0;
     struct rpc_call_options options = {.code = MSG_heartbeat,
                                        .body = bytes_slice(&dt->body),
                                        .deadline_ms = loop_now_ms() + HEARTBEAT_DEADLINE_MS};

@@ -120,6 +120,16 @@ static bool is_blocked(const struct metaserver *m, unsigned disk_class)
     return false;
 }
 
+/* T8: compaction frees the last eighth of a bundle only for a writer. Until one is refused, these
+ * bytes must not cost more of the trash. */
+static void count_as_free(struct wire_figures *f, uint64_t dead_bytes)
+{
+    dead_bytes = dead_bytes < f->chunk_bytes ? dead_bytes : f->chunk_bytes;
+    dead_bytes = dead_bytes < f->bytes_used ? dead_bytes : f->bytes_used;
+    f->chunk_bytes -= dead_bytes;
+    f->bytes_used -= dead_bytes;
+}
+
 static struct trash_sight look(struct metaserver *m, const struct fs_status *counts,
                                unsigned disk_class)
 {
@@ -145,6 +155,8 @@ static struct trash_sight look(struct metaserver *m, const struct fs_status *cou
             continue;
         struct trash_disk disk = {t->targets[i].id, h->figures, h->lacks_space};
         trash_disk_spare_meta(&disk, meta_wanted);
+        if (!disk.has_refused && !s.is_blocked)
+            count_as_free(&disk.figures, packer_dead_bytes_on(m, disk.target));
         bytes_append(&m->expiry->disks, &disk, sizeof disk);
         s.disk_count++;
     }

@@ -27,6 +27,7 @@
 #include "metaserver/jobs/job_rates.h"
 #include "metaserver/jobs/jobs.h"
 #include "metaserver/jobs/layout_job.h"
+#include "metaserver/jobs/packer.h"
 #include "metaserver/targets/exports.h"
 #include "metaserver/targets/targets.h"
 #include "metaserver/targets/weights.h"
@@ -57,6 +58,17 @@ static void keep_lost_bundles(struct target_report *h, struct slice list)
         h->lost_bundles[h->lost_bundle_count++] = bundle.inode;
 }
 
+static void keep_refusal(struct target_report *h, const struct msg_heartbeat *ask)
+{
+    h->lacks_space = ask->lacks_space != 0;
+    if (h->lacks_space)
+        h->lacked_space_ms = loop_now_ms();
+    if (ask->refused_export == 0)
+        return;
+    h->refused_ms = loop_now_ms();
+    h->refused_export = (uint16_t)(ask->refused_export - 1);
+}
+
 static void take_figures(struct metaserver *m, struct target_report *h,
                          const struct msg_heartbeat *ask)
 {
@@ -80,7 +92,7 @@ static void take_figures(struct metaserver *m, struct target_report *h,
     h->differing_chunks = ask->differing_chunks;
     weights_on_heartbeat(h, ask);
     keep_lost_bundles(h, ask->lost_bundles.raw);
-    h->lacks_space = ask->lacks_space != 0;
+    keep_refusal(h, ask);
     /* An index above index_seen is from before a rollback of the metadata. The target's next
      * checkpoint replaces it. */
     h->flushed_index = ask->flushed_index <= ask->index_seen ? ask->flushed_index : 0;
@@ -150,7 +162,8 @@ void chunkservers_on_heartbeat(struct metaserver *m, struct rpc_request *take_re
             garbage_fill(m, h, &r);
             layout_job_fill(m, &ask, &r, tasks);
             jobs_fill_rates(m, ask.target, &r);
-            r.frees_space = expiry_frees_space(m, target->disk_class);
+            r.frees_space =
+                expiry_frees_space(m, target->disk_class) || packer_serves_writers(m, ask.target);
             r.beat_ms = next_beat(m);
             r.scrub_every_ms = fs_config(m->fs, CONFIG_scrub_every);
         }

@@ -2,6 +2,7 @@
 noinst_LIBRARIES += %D%/libjobs.a
 %C%_libjobs_a_SOURCES = \
     %D%/bundling.c %D%/bundling.h \
+    %D%/compaction_need.c %D%/compaction_need.h \
     %D%/conversion.c %D%/conversion.h \
     %D%/cooling.c %D%/cooling.h \
     %D%/copy_tasks.c %D%/copy_tasks.h \

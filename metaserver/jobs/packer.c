@@ -13,6 +13,7 @@
 #include "common/base/xalloc.h"
 #include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/jobs/bundling.h"
+#include "metaserver/jobs/compaction_need.h"
 #include "metaserver/jobs/conversion.h"
 #include "metaserver/jobs/readiness.h"
 #include "metaserver/jobs/reconciler.h"
@@ -29,10 +30,16 @@ enum {
     REST_MIN_MS = 2000,
     BUNDLES_MS = 60000, /* between two scans of the bundles */
     BUNDLES_SHORT_MS = 300,
-    RETRY_MS = 10000, /* after a bundle has outlived its compaction; it doubles up to REST_MS */
-    FULL_PERCENT = 90,
+    RETRY_MS = 10000,  /* after a bundle has outlived its compaction; it doubles up to REST_MS */
+    STALL_MS = 10000,  /* without a new bundle, writers no longer wait for compaction */
     SPARSE_MAX = 4096, /* of one scan */
 };
+
+/* Removed bytes leave their bundle within 30 days: a *sweep* begins every 25 days, counted from the
+ * founding of the cluster. A new leader begins it again during its first 5 days. */
+#define DAY_NS          (INT64_C(86400) * 1000000000)
+#define SWEEP_EVERY_NS  (25 * DAY_NS)
+#define SWEEP_WITHIN_NS (5 * DAY_NS)
 
 struct sparse {
     uint64_t number;
@@ -46,6 +53,8 @@ struct tried {
 
 struct totals {
     uint64_t bundles, members, dead_blocks;
+    uint64_t swept;        /* bundles that the sweep wants */
+    struct map dead_bytes; /* target -> what compaction can free there */
 };
 
 struct packer {
@@ -61,7 +70,9 @@ struct packer {
     struct { /* compaction */
         struct bundlings hand;
         enum { SCAN_RESTING, SCAN_LOOKING, SCAN_COMPACTING } phase;
-        uint64_t next, ended_ms;
+        uint64_t next, looked_ms, ended_ms;
+        int64_t sweep;             /* the last that was seen; -1 = none */
+        uint64_t sweep_index;      /* as in compaction_sight; 0 = no sweep is under way */
         uint64_t dropped;          /* fs_members_dropped, when the scan began */
         uint64_t index, old_index; /* the log's, when this scan and the one before began */
         bool was_short, has_more;
@@ -91,6 +102,8 @@ static void drop_all(struct metaserver *m, struct packer *p)
     bundlings_drop(m, &p->bundles.hand);
     bytes_release(&p->bundles.sparse);
     map_release_and_free(&p->bundles.tried);
+    map_release(&p->bundles.found.dead_bytes);
+    map_release(&p->bundles.finding.dead_bytes);
 }
 
 void packer_destroy(struct metaserver *m, struct packer *take_packer)
@@ -110,6 +123,8 @@ void packer_start(struct metaserver *m)
     p->bundles.phase = SCAN_RESTING;
     p->bundles.ended_ms = loop_now_ms() - BUNDLES_MS;
     p->bundles.index = meta_applied(m);
+    p->bundles.sweep = -1;
+    p->bundles.sweep_index = 0;
 }
 
 /* ---- files at rest ---- */
@@ -177,39 +192,6 @@ static void tend_files(struct metaserver *m, struct packer *p)
 
 /* ---- compaction ---- */
 
-/* What the heartbeats say. */
-struct disks {
-    struct class_disks of_class[CLASS_COUNT];
-    struct map lost_bundles; /* a set */
-};
-
-static void disks_init(struct metaserver *m, struct disks *disks)
-{
-    const struct shard_table *table = fs_shard_table(m->fs);
-    for (unsigned disk_class = 0; disk_class < CLASS_COUNT; disk_class++)
-        disks->of_class[disk_class] = class_disks_of(m, disk_class);
-    map_init(&disks->lost_bundles, 0);
-    for (const struct target *t = table->targets; t < table->targets + table->target_count; t++) {
-        const struct target_report *h = targets_report(m, t->id);
-        for (uint32_t i = 0; h && t->state == TARGET_UP && i < h->lost_bundle_count; i++)
-            (void)map_put(&disks->lost_bundles, h->lost_bundles[i], m);
-    }
-}
-
-/* A lost block of a removed file would keep health from ever being OK. */
-static bool is_sparse(const struct metaserver *m, const struct disks *disks, const struct bundle *b)
-{
-    uint64_t dead = b->blocks > b->live_blocks ? b->blocks - b->live_blocks : 0;
-    struct cold cold = dead > 0 ? fs_chunk_cold(m->view, &b->id) : (struct cold){0};
-    const struct class_disks *d =
-        &disks->of_class[layout_class(cold.layout ? cold.layout : b->layout)];
-    if (d->fullest_percent >= FULL_PERCENT || d->has_unlisted_losses ||
-        map_get(&disks->lost_bundles, b->id.inode) ||
-        map_get(&m->tight_exports, export_of(b->id.inode)))
-        return dead > 0;
-    return dead * (d->fullest_percent >= CLASS_SHORT_PERCENT ? 8 : 2) >= b->blocks;
-}
-
 static bool is_resting(struct packer *p, uint64_t number)
 {
     struct tried *t = map_get(&p->bundles.tried, number);
@@ -236,7 +218,7 @@ static void keep_emptiest(struct packer *p)
 }
 
 /* The puts of a client's new bundle may still be arriving, so it waits for the next scan. */
-static void look_at(struct metaserver *m, struct packer *p, const struct disks *disks,
+static void look_at(struct metaserver *m, struct packer *p, const struct compaction_sight *sight,
                     const struct bundle *b)
 {
     struct totals *sum = &p->bundles.finding;
@@ -248,8 +230,16 @@ static void look_at(struct metaserver *m, struct packer *p, const struct disks *
     }
     sum->bundles++;
     sum->members += b->members;
-    sum->dead_blocks += b->blocks > b->live_blocks ? b->blocks - b->live_blocks : 0;
-    if (is_resting(p, b->id.inode) || !is_sparse(m, disks, b))
+    sum->dead_blocks += bundle_dead_blocks(b);
+    struct compaction_need need = compaction_need_of(m, sight, b);
+    sum->swept += need.is_swept;
+    if (is_resting(p, b->id.inode))
+        return;
+    for (unsigned i = 0; need.dead_bytes > 0 && i < need.target_count; i++) {
+        uintptr_t before = (uintptr_t)map_get(&sum->dead_bytes, need.targets[i]);
+        (void)map_put(&sum->dead_bytes, need.targets[i], (void *)(before + need.dead_bytes));
+    }
+    if (!need.is_due)
         return;
     if (b->id.index == BUNDLE_OF_CLIENT && b->since > p->bundles.old_index)
         p->bundles.has_more = true;
@@ -260,22 +250,27 @@ static void look_at(struct metaserver *m, struct packer *p, const struct disks *
 
 static void scan_bundles(struct metaserver *m, struct packer *p)
 {
-    struct disks disks;
+    struct compaction_sight sight;
     struct bundle b;
     int status = 0;
-    disks_init(m, &disks);
+    compaction_sight_init(m, &sight, p->bundles.sweep_index);
     for (unsigned looks = 0; looks < LOOKS / 4 && status == 0; looks++) {
         status = fs_next_bundle(meta_view(m), p->bundles.next, &b);
         if (status != 0)
             break;
         p->bundles.next = b.id.inode + 1;
-        look_at(m, p, &disks, &b);
+        look_at(m, p, &sight, &b);
     }
-    map_release(&disks.lost_bundles);
+    compaction_sight_release(&sight);
     keep_emptiest(p);
     if (status == 0)
         return;
+    map_release(&p->bundles.found.dead_bytes);
     p->bundles.found = p->bundles.finding;
+    p->bundles.finding = (struct totals){0};
+    if (p->bundles.found.swept == 0)
+        p->bundles.sweep_index = 0;
+    p->bundles.looked_ms = loop_now_ms();
     p->bundles.phase = SCAN_COMPACTING;
     p->bundles.at = 0;
     MAP_EACH(e, &p->bundles.tried) {
@@ -297,8 +292,10 @@ static void note_try(struct packer *p, uint64_t number)
     t->due_ms = loop_now_ms() + t->pause_ms;
 }
 
-/* While space is short, each old bundle goes before the next new one is written. */
-static void compact(struct metaserver *m, struct packer *p, uint64_t number)
+/* While space is short, each old bundle goes before the next new one is written. That may end the
+ * need for the next. */
+static void compact(struct metaserver *m, struct packer *p, const struct compaction_sight *sight,
+                    uint64_t number)
 {
     struct bundle b;
     struct sealed whole, member;
@@ -308,8 +305,11 @@ static void compact(struct metaserver *m, struct packer *p, uint64_t number)
         changes_propose(m, MESSAGE(bundle_abort, .bundle = number), NULL, NULL);
     if (b.members == 0)
         return;
+    struct compaction_need need = compaction_need_of(m, sight, &b);
+    if (!need.is_due)
+        return;
     (void)fs_sealed(meta_view(m), &b.id, &whole);
-    struct bundle_form form = {b.layout, whole.cold.layout, whole.compresses, 0};
+    struct bundle_form form = {b.layout, whole.cold.layout, whole.compresses, need.absent_max};
     for (uint32_t block = 0; fs_next_member(meta_view(m), number, block, &member) == 0;
          block = member.packed.block + 1)
         bundlings_add(m, &p->bundles.hand, form, &member.id, 0, member.packed.length);
@@ -322,9 +322,12 @@ static void compact_some(struct metaserver *m, struct packer *p)
 {
     const struct sparse *all = (const void *)p->bundles.sparse.data;
     size_t count = p->bundles.sparse.size / sizeof *all;
+    struct compaction_sight sight;
+    compaction_sight_init(m, &sight, p->bundles.sweep_index);
     for (unsigned n = 0; n < 8 && p->bundles.at < count && bundlings_have_room(m, &p->bundles.hand);
          n++)
-        compact(m, p, all[p->bundles.at++].number);
+        compact(m, p, &sight, all[p->bundles.at++].number);
+    compaction_sight_release(&sight);
     if (p->bundles.at < count)
         return;
     bundlings_close(m, &p->bundles.hand);
@@ -335,14 +338,39 @@ static void compact_some(struct metaserver *m, struct packer *p)
     bytes_clear(&p->bundles.sparse);
 }
 
+/* True if a disk of the class refuses space. CLASS_COUNT stands for any class. */
+static bool has_refusal(const struct metaserver *m, unsigned disk_class)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    for (const struct target *t = table->targets; t < table->targets + table->target_count; t++)
+        if ((disk_class == CLASS_COUNT || t->disk_class == disk_class) &&
+            compaction_disk_refuses(m, t->id))
+            return true;
+    return false;
+}
+
 static bool has_news(const struct metaserver *m, const struct packer *p)
 {
     return p->bundles.has_more || !p->bundles.was_short ||
-           p->bundles.dropped != fs_members_dropped(m->fs);
+           p->bundles.dropped != fs_members_dropped(m->fs) ||
+           (p->bundles.found.dead_blocks > 0 && has_refusal(m, CLASS_COUNT));
+}
+
+static void look_at_calendar(struct metaserver *m, struct packer *p)
+{
+    struct rec_note founded;
+    if (fs_get_note(meta_view(m), NOTE_FOUNDED, &founded) != 0)
+        return;
+    int64_t age_ns = space_agreed_time_ns(m) - founded.time_ns, sweep = age_ns / SWEEP_EVERY_NS;
+    if (sweep > 0 && sweep != p->bundles.sweep &&
+        (p->bundles.sweep >= 0 || age_ns % SWEEP_EVERY_NS < SWEEP_WITHIN_NS))
+        p->bundles.sweep_index = meta_applied(m) + 1;
+    p->bundles.sweep = sweep;
 }
 
 static void begin_scan(struct metaserver *m, struct packer *p, bool is_short)
 {
+    look_at_calendar(m, p);
     p->bundles.phase = SCAN_LOOKING;
     p->bundles.next = 0;
     p->bundles.dropped = fs_members_dropped(m->fs);
@@ -350,6 +378,7 @@ static void begin_scan(struct metaserver *m, struct packer *p, bool is_short)
     p->bundles.index = meta_applied(m);
     p->bundles.was_short = p->bundles.hand.frees_space = is_short;
     p->bundles.has_more = false;
+    map_release(&p->bundles.finding.dead_bytes);
     p->bundles.finding = (struct totals){0};
     bytes_clear(&p->bundles.sparse);
 }
@@ -358,7 +387,8 @@ static void tend_bundles(struct metaserver *m, struct packer *p)
 {
     uint64_t rested_ms = loop_now_ms() - p->bundles.ended_ms;
     if (p->bundles.phase == SCAN_RESTING && rested_ms >= BUNDLES_SHORT_MS) {
-        bool is_short = any_class_is_short(m) || m->tight_exports.count > 0;
+        bool is_short =
+            any_class_is_short(m) || m->tight_exports.count > 0 || has_refusal(m, CLASS_COUNT);
         uint64_t rest_ms = fs_config(m->fs, CONFIG_pack_after) < BUNDLES_MS || is_short
                                ? RETRY_MS / 2
                                : BUNDLES_MS;
@@ -398,12 +428,29 @@ bool packer_is_busy(const struct metaserver *m)
 bool packer_frees_space(const struct metaserver *m, unsigned disk_class)
 {
     const struct packer *p = m->layout_jobs->packer;
-    if (!bundles_are_allowed(m) ||
+    if (!bundles_are_allowed(m) || has_refusal(m, disk_class) ||
         class_disks_of(m, disk_class).fullest_percent < CLASS_SHORT_PERCENT)
         return false;
     return p->bundles.sparse.size > 0 || p->bundles.has_more ||
            p->bundles.dropped != fs_members_dropped(m->fs) ||
            (p->bundles.phase == SCAN_LOOKING && p->bundles.found.bundles > 0);
+}
+
+uint64_t packer_dead_bytes_on(const struct metaserver *m, uint32_t target)
+{
+    const struct packer *p = m->layout_jobs->packer;
+    return bundles_are_allowed(m) ? (uintptr_t)map_get(&p->bundles.found.dead_bytes, target) : 0;
+}
+
+bool packer_serves_writers(const struct metaserver *m, uint32_t target)
+{
+    const struct packer *p = m->layout_jobs->packer;
+    uint64_t now_ms = loop_now_ms();
+    bool is_stalled = p->bundles.phase == SCAN_COMPACTING &&
+                      now_ms >= p->bundles.looked_ms + STALL_MS &&
+                      now_ms >= p->bundles.hand.made_ms + STALL_MS;
+    return !is_stalled && packer_dead_bytes_on(m, target) > 0 &&
+           compaction_disk_is_short(m, target);
 }
 
 void packer_report(const struct metaserver *m, struct msg_status_r *status)

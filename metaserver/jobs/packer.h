@@ -16,8 +16,14 @@ void packer_tend(struct metaserver *m);
 
 /* True if it has a bundle or a copy in hand. */
 bool packer_is_busy(const struct metaserver *m);
-/* True if the class is short of space, and compaction may soon free what was removed. */
+/* True if the trash should wait: the class is short of space, no writer is refused, and compaction
+ * may soon free what was removed. */
 bool packer_frees_space(const struct metaserver *m, unsigned disk_class);
+/* What compaction can free on the disk, as of its last scan. It does so when a writer is refused.
+ */
+uint64_t packer_dead_bytes_on(const struct metaserver *m, uint32_t target);
+/* True if a writer that the disk refuses should wait for that. */
+bool packer_serves_writers(const struct metaserver *m, uint32_t target);
 /* Sets the fields that count bundles, as of its last scan. */
 void packer_report(const struct metaserver *m, struct msg_status_r *status);
 

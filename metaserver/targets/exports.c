@@ -177,6 +177,12 @@ uint64_t exports_used(const struct metaserver *m, uint16_t export_id)
     return e ? e->used : 0;
 }
 
+bool exports_is_full(const struct metaserver *m, uint16_t export_id)
+{
+    const struct export *e = map_get(&m->exports->by_id, export_id);
+    return e && e->limit != 0 && e->used >= e->limit;
+}
+
 void exports_report(const struct metaserver *m, struct msg_status_r *r)
 {
     MAP_EACH(entry, &m->exports->by_id) {

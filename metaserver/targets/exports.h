@@ -14,6 +14,8 @@ void exports_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *ask,
                           struct msg_heartbeat_r *r);
 /* Bytes with all copies, on the targets that are up. */
 uint64_t exports_used(const struct metaserver *m, uint16_t export_id);
+/* True if the export has reached its limit, so that the targets refuse its writes. */
+bool exports_is_full(const struct metaserver *m, uint16_t export_id);
 /* Fills in the full exports. `r` borrows until the next heartbeat. */
 void exports_report(const struct metaserver *m, struct msg_status_r *r);
 

@@ -38,6 +38,9 @@ struct target_report {
     uint32_t lost_count;
     uint64_t lost_bundles[LOST_BUNDLES_MAX]; /* of the last heartbeat */
     uint32_t lost_bundle_count;
+    /* When a heartbeat last had lacks_space, and last had a refused_export; 0 = never. */
+    uint64_t lacked_space_ms, refused_ms;
+    uint16_t refused_export;
     /* Of its last target_starting; the time is 0 once it has registered. */
     uint64_t starting_ms;
     uint8_t start_phase, scan_percent;

@@ -172,6 +172,7 @@ void checks_start_write(struct pending *p, struct chain_event *e)
     const struct store_space *space = &p->dt->housekeeping.space;
     p->may_hide_loss =
         hides_loss(m, 0) && hides_loss(m, stored_length(p->dt->store, &m->id, STORE_READ_NOWAIT));
+    p->export_id = export_of(m->id.inode);
     p->meets_loss = may_meet_loss(p->dt, &m->shard);
     p->counts_inodes = space->inodes_total > 0 && space->inodes_free < INODES_FEW;
     /* This write is among the pending bytes already. */

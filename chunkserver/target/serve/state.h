@@ -119,6 +119,7 @@ struct pending {
     bool counts_inodes;   /* a write while the disk has few free inodes */
     bool lacks_room;      /* a write that needs space or an inode on a full disk */
     int over_limit;       /* not 0: the error if the write needs space, as of ceilings_check */
+    uint16_t export_id;   /* of a write */
     bool may_hide_loss;   /* a write that could turn a lost end of the chunk into a hole */
     struct work check;
 };
@@ -173,7 +174,8 @@ struct heartbeat {
     uint64_t beat_ms;   /* when the last heartbeat was sent */
     bool seeing, failing;
     struct work see_work, number_work;
-    bool lacks_space; /* for the next heartbeat */
+    bool lacks_space; /* these two: for the next heartbeat */
+    uint32_t refused_export;
     bool frees_space; /* of the last reply */
     bool silent;      /* because the disk hangs */
     char address[SOCK_TEXT_SIZE];
