@@ -115,6 +115,8 @@ static void on_jobs(void *arg, int status, uint16_t code, struct slice body, con
     ch->blocked = is_blocked ? ch->blocked + 1 : 0;
     if (job.state == JOB_DONE && job.lost > 0)
         finish(ch, -ERR_LOST_CHUNK, NULL, "");
+    else if (job.state == JOB_DONE && job.refused > 0)
+        finish(ch, -ERR_NOT_SUPPORTED, NULL, "a small cold file keeps its replicas and class");
     else if (job.state == JOB_DONE) {
         attr_cache_change(&ch->c->cache, ch->inode); /* by the job */
         client_getattr(ch->c, &ch->who, ch->inode, on_attr, ch);

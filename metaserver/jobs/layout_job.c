@@ -162,7 +162,8 @@ static void try_again(struct metaserver *m, struct moving *f)
     int status = layout_job_look(meta_view(m), f->inode, &item);
     if (status != 0) {
         moving_put_off(m, f, status);
-    } else if (!layout_job_is_needed(meta_view(m), &run->walk.wanted, f->inode, item.attr.layout)) {
+    } else if (!layout_job_is_needed(meta_view(m), &run->walk.wanted, f->inode, item.attr.layout) ||
+               layout_job_would_warm(meta_view(m), &run->walk.wanted, f->inode)) {
         moving_drop(m, f);
     } else {
         moving_insist(m, f, &item);

@@ -306,6 +306,10 @@ static void on_ended(struct metaserver *m, void *arg, int status)
 void moving_end(struct metaserver *m, struct moving *f)
 {
     CHECK(f->state == MOVING_COPYING && f->copied == f->given);
+    if (layout_job_would_warm(meta_view(m), &m->layout_jobs->runs[f->run].walk.wanted, f->inode)) {
+        moving_drop(m, f); /* it has cooled meanwhile */
+        return;
+    }
     if (f->given > 0 && !rewrite_is_whole(m, f->layout, f->inode, f->next_index)) {
         f->reason = JOB_REPAIR; /* the copies stay, and their repair completes them */
         f->due_ms = loop_now_ms() + WAIT_FIRST_MS;

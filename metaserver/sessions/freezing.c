@@ -18,7 +18,11 @@ static int pin_source(struct metaserver *m, const struct rpc_request *request, u
 {
     struct msg_meta_clone ask;
     (void)why;
-    if (decode_meta_clone(request->body, &ask) != 0 || inode_is_snapped(ask.source))
+    if (decode_meta_clone(request->body, &ask) != 0)
+        return 0;
+    if (fs_clone_takes_foreign_bundle(meta_view(m), &ask))
+        return -ERR_NOT_SUPPORTED;
+    if (inode_is_snapped(ask.source))
         return 0;
     if (delegs_pin(m, ask.source) != 0)
         return -ERR_FILE_OPEN;

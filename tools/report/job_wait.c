@@ -9,6 +9,7 @@
 #include "common/net/loop.h"
 #include "tools/cli/json.h"
 #include "tools/cluster/admin.h"
+#include "tools/cluster/path.h"
 #include "tools/report/health.h"
 #include "tools/report/job_text.h"
 
@@ -187,6 +188,7 @@ static int say_cooled(const struct job_wait *w, const struct rec_job_info *job)
 static int say_copied(const struct job_wait *w, const struct rec_job_info *job)
 {
     char files[TEXT_SIZE], bytes[TEXT_SIZE], left[TEXT_SIZE];
+    bool are_cold = w->goal == GOAL_LAYOUT && caller_self()->uid == 0; /* root skips no others */
     text_print_line(stdout, "%s: %s existing %s got %s, %s copied", w->path,
                     text_count(job->slots_done, files),
                     text_plural(job->slots_done, "file", "files"), result_text(w).text,
@@ -206,12 +208,20 @@ static int say_copied(const struct job_wait *w, const struct rec_job_info *job)
             w->path, text_count(job->refused, left),
             text_plural(job->refused, "directory in it stays", "directories in it stay"),
             text_plural(job->refused, "its", "their"), text_plural(job->refused, "it", "them"));
+    else if (job->refused > 0 && !are_cold)
+        (void)complain_text(
+            EXIT_PARTIAL, "%s: %s %s", w->path, text_count(job->refused, left),
+            text_plural(job->refused,
+                        "file or directory of another user, or small cold file, was skipped",
+                        "files and directories of other users, or small cold files, were skipped"));
     else if (job->refused > 0)
-        (void)complain_text(EXIT_PARTIAL, "%s: %s %s", w->path, text_count(job->refused, left),
-                            text_plural(job->refused,
-                                        "file or directory of another user was skipped",
-                                        "files and directories of other users were skipped"));
-    return job->lost > 0 || job->refused > 0 ? EXIT_PARTIAL : EXIT_GOOD;
+        text_print_line(stdout,
+                        "%s: %s small cold %s not affected\n"
+                        "  such a file keeps its erasure code, and gets its former replicas and "
+                        "class if it is written again",
+                        w->path, text_count(job->refused, left),
+                        text_plural(job->refused, "file is", "files are"));
+    return job->lost > 0 || (job->refused > 0 && !are_cold) ? EXIT_PARTIAL : EXIT_GOOD;
 }
 
 /* Prints that the job continues in the background. `v` is NULL if the leader did not report it. */

@@ -102,6 +102,16 @@ bool fs_stored(struct fs_view *v, const struct chunk_id *id, struct sealed *ret)
     return true;
 }
 
+bool fs_is_in_cold_bundle(struct fs_view *v, uint64_t inode)
+{
+    struct inode i;
+    struct sealed s;
+    if (inode_get(v, inode, &i) != 0 || i.chunk_total != 1 || i.first.generation == 0)
+        return false;
+    struct chunk_id id = slot_chunk(inode, &i.first);
+    return fs_stored(v, &id, &s) && s.packed.bundle != 0 && s.cold.layout != 0;
+}
+
 void slot_find_place(struct fs_view *v, const struct inode *i, struct rec_chunk_slot *slot)
 {
     struct chunk_id id = slot_chunk(i->number, slot);

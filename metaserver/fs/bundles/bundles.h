@@ -36,6 +36,8 @@ uint64_t fs_members_dropped(const struct fs *fs);
 
 /* As fs_sealed. But a packed chunk has the code of its bundle, and its share of the parts. */
 bool fs_stored(struct fs_view *v, const struct chunk_id *id, struct sealed *ret);
+/* True if the file has only one chunk, and that is in a cold bundle. */
+bool fs_is_in_cold_bundle(struct fs_view *v, uint64_t inode);
 /* Sets slot->cold and the place in a bundle, for a reply. */
 void slot_find_place(struct fs_view *v, const struct inode *i, struct rec_chunk_slot *slot);
 /* Sets the fields of a copy task that say where the chunk is: id, cold, base and packed_length. */

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/base/xalloc.h"
+#include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/fs/state.h"
 
 #include "common/base/banned.h"
@@ -51,6 +52,11 @@ bool layout_job_is_needed(struct fs_view *view, const struct job_copies *wanted,
                                      : !layout_request_is_met(wanted->request, layout);
 }
 
+bool layout_job_would_warm(struct fs_view *view, const struct job_copies *wanted, uint64_t inode)
+{
+    return wanted->goal == GOAL_LAYOUT && fs_is_in_cold_bundle(view, inode);
+}
+
 /* The rule of such a directory would cool again what a job has warmed. */
 static bool stays_out(struct layout_job_walk *w, struct fs_view *view, uint64_t directory)
 {
@@ -73,6 +79,10 @@ static bool look_at(struct layout_job_walk *w, struct fs_view *view, const struc
     bool is_right = !layout_job_is_needed(view, &w->wanted, i->number, i->layout);
     if (w->wanted.uid != 0 && w->wanted.uid != i->uid) {
         w->refused += is_directory || !is_right;
+        return false;
+    }
+    if (!is_right && !is_directory && layout_job_would_warm(view, &w->wanted, i->number)) {
+        w->refused++;
         return false;
     }
     if (is_directory && w->wanted.is_recursive)

@@ -25,7 +25,7 @@ struct layout_job_walk {
     unsigned depth, capacity;
     bool is_begun, is_over;
     bool is_disturbed; /* inodes may have been missed: a directory moved, or a read failed */
-    uint64_t refused;  /* not looked into: other users' inodes, and directories with a rule */
+    uint64_t refused;  /* other users' inodes, directories with a rule, files in cold bundles */
 };
 
 void layout_job_walk_begin(struct layout_job_walk *w, const struct job_copies *wanted);
@@ -39,6 +39,10 @@ int layout_job_walk_next(struct layout_job_walk *w, struct fs_view *view, unsign
 /* True if the job has to change this inode. For GOAL_WARM that reads all its slots. */
 bool layout_job_is_needed(struct fs_view *view, const struct job_copies *wanted, uint64_t inode,
                           uint8_t layout);
+
+/* E44: true if a move would cost the file its erasure code, so the job must leave it. A member of a
+ * bundle cannot get another layout without a copy. */
+bool layout_job_would_warm(struct fs_view *view, const struct job_copies *wanted, uint64_t inode);
 
 /* Reads the current state of one inode; -ERR_NO_ENTRY. */
 int layout_job_look(struct fs_view *view, uint64_t inode, struct layout_job_item *ret);

@@ -156,7 +156,8 @@ static bool is_unflushed(struct op *o, uint64_t source, uint64_t snapshot)
     return unflushed_state_of(o->view, source) != UNFLUSHED_NONE;
 }
 
-/* E26: true if the clone would get a code that its own rule does not ask for. */
+/* E26: true if the clone would get a code that its own rule does not ask for. For packed chunks,
+ * the leader asks fs_clone_takes_foreign_bundle. */
 static bool has_foreign_code(struct op *o, const struct inode *i, const struct clone *c)
 {
     if (o->fs->state.level < LEVEL_POLICIES)
@@ -171,6 +172,19 @@ static bool has_foreign_code(struct op *o, const struct inode *i, const struct c
             return true;
     }
     return false;
+}
+
+bool fs_clone_takes_foreign_bundle(struct fs_view *v, const struct msg_meta_clone *m)
+{
+    struct clone c = {.count = 0};
+    struct sealed s;
+    int status = m->offset == 0 ? read_source(v, m, &c) : 0;
+    view_leave(v);
+    if (status != 0 || c.count == 0)
+        return false;
+    struct chunk_id id = slot_chunk(m->inode, &c.slots[0]);
+    return fs_stored(v, &id, &s) && s.packed.bundle != 0 && s.cold.layout != 0 &&
+           s.cold.layout != fs_cold_rule_of(v, m->inode).layout;
 }
 
 static int clone_check(struct op *o, const struct msg_meta_clone *m, struct inode *i,

@@ -99,4 +99,8 @@ int snap_dir_list(struct fs_view *v, const struct inode *dir, uint64_t cookie,
 /* chmod and chgrp of a SNAP_DIR. */
 int snap_dir_setattr(struct op *o, const struct msg_meta_setattr *m);
 
+/* E26: true if the clone would share a member of a cold bundle, whose code its own rule does not
+ * ask for. The command cannot refuse that without a new level, so the leader does. */
+bool fs_clone_takes_foreign_bundle(struct fs_view *v, const struct msg_meta_clone *m);
+
 #endif
