@@ -58,7 +58,7 @@ void entry_client(struct chain *c, const struct chain_event *event)
         op->offset = m->offset;
         op->length = m->length;
         op->flags = m->flags & (CHUNK_WRITE_CREATE | CHUNK_WRITE_SYNC | CHUNK_WRITE_RESERVE |
-                                CHUNK_WRITE_CLONE);
+                                CHUNK_WRITE_CLONE | CHUNK_WRITE_UNPACKS);
         op_set_crcs(op, m->crcs);
         sane = write_is_whole(c, op);
     } else {

@@ -120,12 +120,12 @@ static int measure(struct store *s, struct store_space *ret_space)
     return 0;
 }
 
-/* E37. The head of the chain refuses a bundle a little earlier, so its members stay in sync. */
+/* E37, E45. The head of the chain refuses such a write earlier, so its members stay in sync. */
 int store_take_space_for(struct store *s, const struct store_write *w, uint64_t bytes)
 {
     struct store_space space = {0};
     bool is_new_bundle = chunk_id_is_servers(&w->id) && chunk_seq_is_draft(w->version.seq);
-    if (is_new_bundle && measure(s, &space) == 0 &&
+    if ((is_new_bundle || (w->flags & STORE_WRITE_USES_RESERVE)) && measure(s, &space) == 0 &&
         space.bytes_used + bytes + space.bytes_reserve / 16 <= space.bytes_total) {
         atomic_store(&s->space_credit_bytes, 0);
         return 0;

@@ -440,15 +440,15 @@ enum note_kind {
 };
 
 /* RESERVE: the write has no bytes, and a struct block_map in place of its CRCs. The targets
- * allocate disk space for these blocks. Without a map they free the reserved blocks that were never
- * written.
- * CLONE: the write has no bytes, and a struct chunk_clone in place of its CRCs.
- * Only a chunkserver sends it. */
+ * allocate space for these blocks. Without a map they free the reserved, unwritten blocks.
+ * Only a chunkserver sends the next two. CLONE: the write has no bytes, and a struct chunk_clone in
+ * place of its CRCs. UNPACKS: it copies a packed chunk, and may use half of the disk's reserve. */
 enum chunk_write_flags {
     CHUNK_WRITE_CREATE = 1u << 0,
     CHUNK_WRITE_SYNC = 1u << 1,
     CHUNK_WRITE_RESERVE = 1u << 2,
-    CHUNK_WRITE_CLONE = 1u << 4
+    CHUNK_WRITE_CLONE = 1u << 4,
+    CHUNK_WRITE_UNPACKS = 1u << 5
 };
 /* CRCS: the reply has only CRCs, so a read may cover a whole chunk. They show where the holes
  * are. HASHES: the reply has only the hashes of the range (common/base/span.h). */

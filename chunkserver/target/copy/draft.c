@@ -65,6 +65,7 @@ int draft_write(struct draft *d, struct msg_chunk_write m, const struct net_slic
     struct retries retries = {.patience_ms = PATIENCE_MS};
     int status = TRY_AGAIN;
     m.id = d->id;
+    m.flags |= d->unpacks ? CHUNK_WRITE_UNPACKS : 0u;
     m.session =
         (m.flags & CHUNK_WRITE_SYNC ? ALLOWLIST_SERVERS : ALLOWLIST_DRAFTS) | d->co->dt->target;
     m.op = ++d->co->dt->copying->last_op;

@@ -15,6 +15,7 @@ struct draft {
     struct chunk_id id;
     uint8_t layout;
     bool is_cow;    /* a client gets the error, and must not blame the old chunk */
+    bool unpacks;   /* its writes have CHUNK_WRITE_UNPACKS */
     uint64_t epoch; /* of its shard, at its first acknowledged write; 0 = none yet */
     uint64_t bytes; /* written */
 };

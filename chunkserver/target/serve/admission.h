@@ -46,6 +46,7 @@ void ceilings_report(struct disk_target *dt, struct bytes *list, struct msg_hear
 void ceilings_take(struct disk_target *dt, const struct msg_heartbeat_r *m);
 /* May chunks of this inode grow? -ERR_NO_SPACE: its export is full. -ERR_BUSY: that has used up
  * this target's share, until the next heartbeat. */
-int ceilings_check(const struct disk_target *dt, uint64_t inode);
+/* With `may_overdraw`, a full export may grow by some MiB more. */
+int ceilings_check(const struct disk_target *dt, uint64_t inode, bool may_overdraw);
 
 #endif

@@ -10,16 +10,18 @@
  *   - It has reached the ceiling: the client tries again, and the next reply brings a new share.
  *   - The share was zero, so the export is full: the write fails with "no space".
  *
- * Overwrites of existing blocks always proceed (checks.c). The limit is not exact, since writes
+ * Overwrites of existing blocks always proceed (checks.c). The copy that an overwrite of a packed
+ * file needs may overdraw a full export a little (E45). The limit is not exact, since writes
  * that are under way are not counted. Ceilings are kept only in memory, and each reply replaces
  * them all. */
 #include "chunkserver/target/serve/serve.h"
 
 #include "common/base/banned.h"
 
-/* dt->ceilings holds FULL + the ceiling, because a map cannot hold 0. A full export has the
- * ceiling 0. */
-enum { FULL = 1 };
+/* A value of dt->ceilings is a number of bytes, and one of these flags. */
+#define HAS_SHARE (UINT64_C(1) << 62)
+#define IS_FULL   (UINT64_C(1) << 63) /* the bytes are then the limit of its overdraft */
+enum { OVERDRAFT_BYTES = 16 << 20 };  /* enough until compaction has freed the old members */
 
 void ceilings_report(struct disk_target *dt, struct bytes *list, struct msg_heartbeat *m)
 {
@@ -34,22 +36,31 @@ void ceilings_report(struct disk_target *dt, struct bytes *list, struct msg_hear
     m->exports.raw = bytes_slice(list);
 }
 
+/* The overdraft counts from the moment when the export became full, so it cannot creep upwards. */
 void ceilings_take(struct disk_target *dt, const struct msg_heartbeat_r *m)
 {
     struct rec_export_bytes room;
-    map_release(&dt->ceilings);
+    struct map old = dt->ceilings;
     map_init(&dt->ceilings, 0);
     for (struct slice at = m->rooms.raw; rec_export_bytes_next(&at, &room);) {
-        uint64_t ceiling =
-            room.bytes ? store_export_bytes(dt->store, room.export_id) + room.bytes : 0;
-        (void)map_put(&dt->ceilings, room.export_id, (void *)(uintptr_t)(ceiling + FULL));
+        uint64_t here = store_export_bytes(dt->store, room.export_id);
+        uint64_t before = old.count ? (uintptr_t)map_get(&old, room.export_id) : 0;
+        uint64_t share = room.bytes < HAS_SHARE / 2 ? room.bytes : HAS_SHARE / 2;
+        uint64_t value = share != 0         ? HAS_SHARE | (here + share)
+                         : before & IS_FULL ? before
+                                            : IS_FULL | (here + OVERDRAFT_BYTES);
+        (void)map_put(&dt->ceilings, room.export_id, (void *)(uintptr_t)value);
     }
+    map_release(&old);
 }
 
-int ceilings_check(const struct disk_target *dt, uint64_t inode)
+int ceilings_check(const struct disk_target *dt, uint64_t inode, bool may_overdraw)
 {
-    uint64_t ceiling = dt->ceilings.count ? (uintptr_t)map_get(&dt->ceilings, export_of(inode)) : 0;
-    if (ceiling <= FULL)
-        return ceiling == FULL ? -ERR_NO_SPACE : 0;
-    return store_export_bytes(dt->store, export_of(inode)) < ceiling - FULL ? 0 : -ERR_BUSY;
+    uint64_t value = dt->ceilings.count ? (uintptr_t)map_get(&dt->ceilings, export_of(inode)) : 0;
+    if (value == 0)
+        return 0;
+    bool is_below = store_export_bytes(dt->store, export_of(inode)) < value % HAS_SHARE;
+    if (value & IS_FULL)
+        return may_overdraw && is_below ? 0 : -ERR_NO_SPACE;
+    return is_below ? 0 : -ERR_BUSY;
 }

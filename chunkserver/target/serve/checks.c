@@ -155,14 +155,33 @@ static void check_start(struct pending *p, void (*run)(struct work *))
         pending_reply(p, -ERR_BUSY, (struct chunk_version){0}, NULL);
 }
 
-/* E37: only a new bundle frees the space of removed members. So it may use most of the reserve, and
- * pass its export's limit. Its refusal must not cost any trash. */
-static void check_room_for_bundle(struct pending *p)
+/* True if the disk then keeps less than one of so many parts of its reserve. */
+static bool exceeds_reserve(const struct pending *p, unsigned parts)
 {
     const struct store_space *space = &p->dt->housekeeping.space;
-    p->lacks_room = space->bytes_used + p->dt->space_bytes_pending + space->bytes_reserve / 8 >
-                    space->bytes_total;
-    p->over_limit = p->lacks_room ? -ERR_NO_SPACE : 0;
+    return space->bytes_used + p->dt->space_bytes_pending + space->bytes_reserve / parts >
+           space->bytes_total;
+}
+
+/* This write is among the pending bytes already.
+ *
+ * E37: only a new bundle frees the space of removed members. So it may use most of the reserve, and
+ * pass its export's limit. Its refusal must not cost any trash.
+ *
+ * E45: a file could be overwritten on a full disk before it was packed. Its copy may therefore use
+ * half of the reserve. That leaves a dead member, which compaction frees. */
+static void check_space(struct pending *p, const struct msg_chunk_write *m)
+{
+    bool unpacks = (m->flags & CHUNK_WRITE_UNPACKS) != 0;
+    if (chunk_id_is_servers(&m->id)) {
+        p->lacks_room = exceeds_reserve(p, 8);
+        p->over_limit = p->lacks_room ? -ERR_NO_SPACE : 0;
+        return;
+    }
+    p->over_limit = ceilings_check(p->dt, m->id.inode, unpacks);
+    p->lacks_room = p->over_limit != 0 ||
+                    (unpacks ? exceeds_reserve(p, 2)
+                             : p->dt->housekeeping.space.bytes_free <= p->dt->space_bytes_pending);
 }
 
 void checks_start_write(struct pending *p, struct chain_event *e)
@@ -175,12 +194,7 @@ void checks_start_write(struct pending *p, struct chain_event *e)
     p->export_id = export_of(m->id.inode);
     p->meets_loss = may_meet_loss(p->dt, &m->shard);
     p->counts_inodes = space->inodes_total > 0 && space->inodes_free < INODES_FEW;
-    /* This write is among the pending bytes already. */
-    p->lacks_room = space->bytes_free <= p->dt->space_bytes_pending;
-    p->over_limit = ceilings_check(p->dt, m->id.inode);
-    p->lacks_room = p->lacks_room || p->over_limit != 0;
-    if (chunk_id_is_servers(&m->id))
-        check_room_for_bundle(p);
+    check_space(p, m);
     if (p->payload_size <= CHECK_INLINE_MAX && !p->meets_loss && !p->lacks_room &&
         !p->may_hide_loss && !p->counts_inodes) {
         checked(p, pending_check(p));

@@ -287,7 +287,7 @@ struct disk_target {
     struct driver driver;
     struct peers peers;
     struct heartbeat heartbeat;
-    struct map ceilings; /* export -> 1 + its bytes here at which it must wait; 1 = full */
+    struct map ceilings; /* of ceilings.c, by export */
     struct deletes deletes;
     bool may_delete; /* a leader has said that it holds no deletes: for strays and trash/ */
     struct table_fetch table_fetch;

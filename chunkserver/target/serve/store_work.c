@@ -45,7 +45,8 @@ static int run_write(struct store_action *a)
         .shard = w->shard,
         .layout = w->layout,
         .flags = STORE_WRITE_CRCS_CHECKED | (w->create ? STORE_WRITE_CREATE : 0u) |
-                 (w->sync ? STORE_WRITE_SYNC : 0u),
+                 (w->sync ? STORE_WRITE_SYNC : 0u) |
+                 (w->flags & CHUNK_WRITE_UNPACKS ? STORE_WRITE_USES_RESERVE : 0u),
         .version = w->version,
         .offset = w->offset,
         .data = data,

@@ -52,18 +52,19 @@ static bool marks_loss(const struct rpc_request *q)
            m.kind == CHANGE_LOSE;
 }
 
-/* Only a cloner may clone. A commit without its pieces would put members out of sync (F29). */
-static bool clones(const struct rpc_request *q)
+/* Only a cloner may clone. A commit without its pieces would put members out of sync (F29). And
+ * only a copier may use the reserve. */
+static bool has_server_flag(const struct rpc_request *q)
 {
     struct msg_chunk_write m;
     return q->code == MSG_chunk_write && decode_chunk_write(q->body, &m) == 0 &&
-           (m.flags & CHUNK_WRITE_CLONE);
+           (m.flags & (CHUNK_WRITE_CLONE | CHUNK_WRITE_UNPACKS));
 }
 
 static int check(const struct disk_target *dt, const struct rpc_request *q)
 {
     struct named n;
-    int status = marks_loss(q) || clones(q) ? -ERR_INVALID : read_named(q, &n);
+    int status = marks_loss(q) || has_server_flag(q) ? -ERR_INVALID : read_named(q, &n);
     if (status == 0)
         status = allowlist_check(&dt->allowlist, n.session, &q->remote->identity.client, n.id.inode,
                                  n.writes);
