@@ -272,6 +272,8 @@ static void seal(struct metaserver *m, struct bundling *b, struct member *x)
     } else if (!fs_small_file(meta_view(m), x->rec.inode, &f) ||
                !chunk_id_equal(&f.chunk, &x->rec.id)) {
         x->state = MEMBER_OUT;
+    } else if (!space_has_slack(m)) { /* E46 */
+        x->state = MEMBER_OUT;
     } else if (f.data_version <= m->unflushed.clean_index &&
                !map_get(&m->layout_jobs->by_inode, f.inode) &&
                (f.is_frozen || delegs_pin(m, f.inode) == 0)) {

@@ -177,7 +177,9 @@ static void tend_files(struct metaserver *m, struct packer *p)
     bool packs = after_ms <= (uint64_t)now_ns / 1000000;
     if (!packs)
         bundlings_drop(m, &p->files.hand);
+    packs = packs && space_has_slack(m);           /* what is sealed already is still packed */
     if (!packs && p->bundles.found.bundles == 0) { /* so no file has a tail */
+        bundlings_close(m, &p->files.hand);
         p->files.is_scanning = false;
     } else if (p->files.is_scanning) {
         scan_files(m, p, packs ? now_ns - (int64_t)after_ms * 1000000 : INT64_MIN);

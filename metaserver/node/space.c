@@ -431,6 +431,14 @@ bool space_is_tight(const struct metaserver *m, uint64_t more_bytes)
            database_left(m) < m->options.database_max / 4;
 }
 
+/* Tight space already costs the trash and the audit log their oldest entries. */
+bool space_has_slack(const struct metaserver *m)
+{
+    uint64_t left = database_left(m);
+    return left >= m->options.database_max / 2 &&
+           !space_is_tight(m, (m->options.database_max - left) / 2);
+}
+
 /* An empty place means that the limit is database_max. */
 uint64_t space_wanted_bytes(const struct metaserver *m)
 {
