@@ -492,6 +492,14 @@ int store_raise_level(struct store *s, uint16_t level)
     return error == 0 ? status : store_fail(s, "write of the label", error);
 }
 
+uint16_t store_level(struct store *s)
+{
+    lock_mutex(&s->label_lock);
+    uint16_t level = s->label.level;
+    unlock_mutex(&s->label_lock);
+    return level;
+}
+
 void store_hear_index(struct store *s, uint64_t index)
 {
     atomic_store(&s->heard_index, index);

@@ -161,6 +161,7 @@ int store_set_number(struct store *s, uint32_t number);
  * release that does not know the level refuses the directory. So call it before anything of that
  * level is stored. Blocks; -ERR_IO. */
 int store_raise_level(struct store *s, uint16_t level);
+uint16_t store_level(struct store *s); /* in the label; waits while that is written */
 /* Makes the place of the scrub durable in the label. */
 int store_set_scrub(struct store *s, const struct store_scrub *scrub);
 

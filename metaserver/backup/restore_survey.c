@@ -82,6 +82,8 @@ static int take_reply(struct place *p, struct slice body)
     struct fs_seen *seen = s->seen;
     struct msg_restore_survey_r r;
     int status = decode_restore_survey_r(body, &r);
+    if (status == 0)
+        status = program_runs_at(&this_program, r.level, NULL);
     if (status != 0)
         return status;
     p->uuid = r.uuid;
@@ -91,6 +93,7 @@ static int take_reply(struct place *p, struct slice body)
     seen->inode_number = r.inode_number > seen->inode_number ? r.inode_number : seen->inode_number;
     seen->export_id = r.export_id > seen->export_id ? r.export_id : seen->export_id;
     seen->generation = r.generation > seen->generation ? r.generation : seen->generation;
+    seen->level = r.level > seen->level ? r.level : seen->level;
     return r.table.size > 0 ? take_table(s, r.table) : 0;
 }
 

@@ -102,6 +102,7 @@ static void survey_run(struct work *work)
 {
     struct survey *s = CONTAINER_OF(work, struct survey, work);
     small_file_read(s->dt->data_fd, &file, &s->table);
+    s->reply.level = store_level(s->dt->store);
     work->status = find_highest_ids(s->dt->store, &s->reply);
 }
 

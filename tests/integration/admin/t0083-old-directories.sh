@@ -23,8 +23,10 @@ is_refused() { : > "$D/$1/log"; ! "$cairn" dev start "$1" && grep "$advice" "$D/
 contents() { find "$D"/[cm][0-9]/data -name 'database*' -prune -o -type f -print0 | sort -z | xargs -0 cksum; }
 cool_old_files() {
     "$cairn" damage ls && "$cairn" meta restore --finish && wait_for 30 "$cairn" upgrade finish --yes &&
-        timeout 60 "$cairn" storage set "$M/kept" --cold 2+1 --after 0 --force --wait && sleep 2
+        timeout 60 "$cairn" storage set "$M/kept" --cold 2+1 --after 0 --force --wait && sleep 2 &&
+        "$cairn" config set pack_after 1s && wait_for 30 eval '"$cairn" status | grep ^packed'
 }
+is_upgraded() { "$cairn" upgrade -o json | tee /dev/stderr | python3 -c 'import json, sys; u = json.load(sys.stdin); assert u["level"] == u["client_level"] == 7'; }
 expect_refusals() {
     contents > "$work/before"
     for server in m1 c1; do check "$release: $server is refused" is_refused $server; done
@@ -87,13 +89,14 @@ for archive in "$top"/tests/golden/releases/*.tar.xz "$top"/tests/golden/0.4.0-r
     check "$release: its backup is restored" wait_for 30 "$cairn" meta restore "$D"/backup/*.backup
     cluster_up
     check "$release: with all files" is_as_listed
-    check "$release: they cool" cool_old_files
+    check "$release: they cool, and the small ones are packed" cool_old_files
     cluster_down
     rm -r "$D"/m?/data
     "$cairn" dev start "${chunkservers[@]}" > /dev/null
     check "$release: E11: the backup is restored again" wait_for 30 "$cairn" meta restore "$D"/backup/*.backup
     cluster_up
     check "$release: with all files, from their parts" eval 'is_as_listed && "$cairn" storage get "$M/kept/clone" | grep "1 of 1 chunks are cold"'
+    check "$release: R29: and at the levels that the disks have reached" is_upgraded
 done
 
 # These were raised by 0.4.0, and then by 0.6.1. That has left rows of level 1 in the database, and older checkpoints beside it.
