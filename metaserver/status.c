@@ -395,6 +395,7 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
         .notes = list_notes(m, tells_paths, &notes),
         .time_ns = meta_time_ns(m),
         .holds_deletes = (uint8_t)fs_config(m->fs, CONFIG_hold_deletes),
+        .is_rolled_back = m->is_rolled_back,
         .trash_names = counts.trash_names,
         .trash_bytes = counts.trash_bytes,
         .trash_keep_ms = fs_trash_keep_ms(m->fs),

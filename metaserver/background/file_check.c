@@ -1,11 +1,13 @@
 /* Asks for a check of all files, and says whether old copies must stay until then (file_check.h).
  *
- * Both facts are notes in the replicated state, so this file keeps nothing that a change of leader
- * could lose. */
+ * Both facts are notes in the replicated state, so a change of leader loses neither. It loses only
+ * health's explanation of a rollback. */
 #include "metaserver/background/file_check.h"
 
 #include "common/base/log.h"
+#include "metaserver/fs/servers/job.h"
 #include "metaserver/sessions/changes.h"
+#include "metaserver/targets/targets.h"
 
 #include "common/base/banned.h"
 
@@ -54,9 +56,29 @@ void file_check_on_reports(struct metaserver *m, const struct rec_shard_report *
 
 void file_check_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *beat)
 {
+    if (!fs_config(m->fs, CONFIG_hold_deletes) && !changes_is_pending(m, MSG_config_set))
+        m->is_rolled_back = false;
     if (beat->differing_chunks == 0 || fs_suspects_loss(meta_view(m)) ||
         changes_is_pending(m, MSG_note_set))
         return;
     log_warn("check.due", "target=%u: a scrub found replicas that differ", beat->target);
+    changes_propose(m, MESSAGE(note_set, .kind = NOTE_FILES_CHECKED), NULL, NULL);
+}
+
+/* The old state names replicas that rewrites have deleted since, and calls their copies dead. */
+void file_check_on_other_history(struct metaserver *m, uint32_t target, uint64_t index)
+{
+    if (m->is_rolled_back || index < note_of(m, NOTE_RESTORED).count)
+        return;
+    log_error(
+        "meta.rolled_back",
+        "disk=%s index=%llu: this disk has seen changes that the metaservers lack, so they "
+        "were rolled back to an older state. Deletes are suspended. Restore a metadata backup "
+        "with: cairn meta restore",
+        targets_name(m, target), (unsigned long long)index);
+    m->is_rolled_back = true;
+    changes_propose(m,
+                    MESSAGE(config_set, .name = slice_str("hold_deletes"), .value = slice_str("1")),
+                    NULL, NULL);
     changes_propose(m, MESSAGE(note_set, .kind = NOTE_FILES_CHECKED), NULL, NULL);
 }

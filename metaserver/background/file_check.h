@@ -14,4 +14,8 @@ void file_check_on_reports(struct metaserver *m, const struct rec_shard_report *
  * so that a drain deletes neither version. */
 void file_check_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *beat);
 
+/* D4: call it when a disk has seen the log index `index`, and this history lacks that entry. Unless
+ * a restore explains that, it proposes to hold all deletes, and that a check is due. */
+void file_check_on_other_history(struct metaserver *m, uint32_t target, uint64_t index);
+
 #endif

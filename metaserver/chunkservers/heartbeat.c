@@ -130,6 +130,7 @@ void chunkservers_on_heartbeat(struct metaserver *m, struct rpc_request *take_re
         return;
     }
     if (!meta_has_been_at(m, ask.term_seen, ask.index_seen)) {
+        file_check_on_other_history(m, ask.target, ask.index_seen);
         rpc_reply_error(take_request, -ERR_OTHER_HISTORY, NULL, NULL);
         return;
     }

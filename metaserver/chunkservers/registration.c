@@ -12,6 +12,7 @@
  * Invariant: once a new process has registered, its report has no figures (has_figures) until its
  * first heartbeat. */
 #include "common/base/log.h"
+#include "metaserver/background/file_check.h"
 #include "metaserver/chunkservers/chunkservers.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/targets/targets.h"
@@ -67,6 +68,8 @@ static bool may_register(struct metaserver *m, struct rpc_request *request)
                         NULL);
         return false;
     }
+    if (known && ask.flushed_index > meta_applied(m) && raft_driver_may_read(m->driver))
+        file_check_on_other_history(m, known->id, ask.flushed_index);
     if (known && ask.flushed_index < known->flushed_index)
         log_warn("target.went_back",
                  "target=%u name=%s flushed_index=%llu was=%llu: the disk was rolled back to an "

@@ -19,6 +19,7 @@ void chunkservers_start(struct metaserver *m)
 {
     m->plan_at_ms = 0;
     m->is_data_ample = false; /* until all targets have reported */
+    m->is_rolled_back = false;
     unflushed_tails_start(m);
     dead_chunks_begin(m);
     jobs_begin(m);

@@ -130,6 +130,7 @@ struct metaserver {
     uint64_t allowlist_index;       /* leader: the last entry that has changed it */
     struct allowed_list *allowlist; /* leader: of allowlist.c; NULL until it is needed */
     bool is_data_ample;             /* leader: the chunkservers have ample space */
+    bool is_rolled_back;            /* leader, file_check.c: as in status_r */
     bool is_sweeping;               /* sweep.c: a step is proposed */
     struct schedules *schedules;
     struct exports *exports;

@@ -354,24 +354,6 @@ static void judge_new_leader(const struct msg_status_r *s, struct health_report 
             s->leader, unheard, text_plural(unheard, "disk is", "disks are"));
 }
 
-/* The timer of the package saves it daily, so one run may fail. */
-static void judge_backup(const struct msg_status_r *s, struct health_report *r)
-{
-    enum { DAY_MS = 86400000, OLD_MS = 2 * DAY_MS };
-    struct health_note backup = health_note(s, NOTE_BACKUP);
-    if (s->holds_deletes)
-        add(r, HEALTH_WARN,
-            "DELETES_HELD  deletes and scheduled snapshots are suspended, as after a metadata "
-            "restore, so no space is freed; to see what is lost, run: cairn damage ls; then run: "
-            "cairn meta restore --finish");
-    if (backup.age_ms > OLD_MS)
-        add(r, HEALTH_WARN,
-            "BACKUP_OLD  the metadata %s %llu days; on a server, see: journalctl -u cairn-backup, "
-            "or run: cairn meta backup DIRECTORY",
-            backup.is_written ? "has not been backed up for" : "has never been backed up in",
-            (unsigned long long)(backup.age_ms / DAY_MS));
-}
-
 static void judge_awaited(const struct msg_status_r *s, struct health_report *r)
 {
     enum { LONG_MS = 30000, NAME_SIZE = 64 };
@@ -576,7 +558,7 @@ void health_judge_with_jobs(const struct msg_status_r *s, const struct msg_job_l
         add(r, HEALTH_WARN,
             "TRASH_SHORT  free space is low, so files were purged from the trash early; delete "
             "files, add a disk, or shorten the retention with: cairn config set trash_keep");
-    judge_backup(s, r);
+    health_judge_backup(s, r);
     health_judge_offsite(s, r);
     health_judge_mirrors(s, r);
     health_judge_senders(s, r);

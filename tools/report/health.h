@@ -102,7 +102,8 @@ struct health_note {
 struct health_note health_note(const struct msg_status_r *s, enum note_kind kind);
 /* The age of the last copy elsewhere. False if there is none, or no more are expected. */
 bool health_offsite_age(const struct msg_status_r *s, uint64_t *ret_age_ms);
-/* The part of health_judge about the copy elsewhere. */
+/* The parts of health_judge about the metadata's backup and restore, and the off-site backup. */
+void health_judge_backup(const struct msg_status_r *s, struct health_report *r);
 void health_judge_offsite(const struct msg_status_r *s, struct health_report *report);
 
 #define CHECK_EVERY_MS (UINT64_C(7) * 86400000) /* of `cairn damage ls --if-due` */

@@ -348,6 +348,9 @@ static void put_back_metaservers(unsigned count)
                -ERR_NO_ENTRY);
     world_sleep_us(2 * MINUTE); /* two inventories */
     EXPECT(batch_replica_count(&later) == BATCH_FILES * site.replicas);
+    EXPECT(health_says("DELETES_HELD") == is_older && health_says("ROLLED_BACK") == is_older);
+    if (is_older)
+        finish_restore();
 
     struct batch fresh = batch_create_of(2 * BATCH_FILES, 1);
     for (unsigned i = 0; i < fresh.count; i++) /* every second one has a hole */

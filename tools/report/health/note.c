@@ -18,6 +18,36 @@ struct health_note health_note(const struct msg_status_r *s, enum note_kind kind
                                 .machine = found.machine};
 }
 
+/* The timer of the package saves it daily, so one run may fail. */
+void health_judge_backup(const struct msg_status_r *s, struct health_report *r)
+{
+    enum { DAY_MS = 86400000, OLD_MS = 2 * DAY_MS };
+    char text[HEALTH_LINE_MAX];
+    struct health_note backup = health_note(s, NOTE_BACKUP);
+    if (s->is_rolled_back)
+        health_insert(
+            r, r->cluster_lines++, "", HEALTH_ERR,
+            "ROLLED_BACK  the metaservers were rolled back to an older state, so even old files "
+            "may "
+            "be unreadable; deletes are suspended; restore the newest metadata backup with: cairn "
+            "meta restore");
+    if (s->holds_deletes)
+        health_insert(
+            r, r->cluster_lines++, "", HEALTH_WARN,
+            "DELETES_HELD  deletes and scheduled snapshots are suspended, as after a metadata "
+            "restore, so no space is freed; to see what is lost, run: cairn damage ls; then run: "
+            "cairn meta restore --finish");
+    if (backup.age_ms <= OLD_MS)
+        return;
+    (void)snprintf(
+        text, sizeof text,
+        "BACKUP_OLD  the metadata %s %llu days; on a server, see: journalctl -u cairn-backup, "
+        "or run: cairn meta backup DIRECTORY",
+        backup.is_written ? "has not been backed up for" : "has never been backed up in",
+        (unsigned long long)(backup.age_ms / DAY_MS));
+    health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
+}
+
 bool health_offsite_age(const struct msg_status_r *s, uint64_t *ret_age_ms)
 {
     struct health_note copy = health_note(s, NOTE_OFFSITE);
