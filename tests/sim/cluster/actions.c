@@ -396,6 +396,7 @@ const struct row actions[] = {
     ROW(quota, 2, CLAIM_QUOTA),
     ROW(ample_quota, 1, 0),
     ROW(user_quota, 2, CLAIM_QUOTA),
+    ROW(limit_export, 4, CLAIM_EXPORT),
     ROW(audit, 1, 0),
     ROW(scrub, 1, 0),
     ROW(schedule, 1, 0),

@@ -75,3 +75,38 @@ void chunk_file_compare(const struct chunk_file *a, const struct chunk_file *b)
                        a->host->name, b->host->name);
     }
 }
+
+static bool has_header(const struct chunk_file *f)
+{
+    uint8_t page[HEADER_SIZE];
+    struct chunk_header header;
+    return files_size(f->host, f->path) >= HEADER_SIZE &&
+           files_read(f->host, f->path, 0, page, HEADER_SIZE) == HEADER_SIZE &&
+           header_unpack(page, &header) == 0;
+}
+
+static bool read_good_block(const struct loaded *l, const struct chunk_id *id, uint32_t block,
+                            uint8_t into[BLOCK_SIZE])
+{
+    return read_block(l, block, into) &&
+           chunk_block_crc(id, block, into) == header_crc(l->page, l->tail, block);
+}
+
+bool chunk_files_differ(const struct chunk_file *a, const struct chunk_file *b,
+                        const struct chunk_id *id, uint32_t offset, uint32_t length)
+{
+    static struct loaded first, second;
+    uint8_t ours[BLOCK_SIZE], theirs[BLOCK_SIZE];
+    if (!has_header(a) || !has_header(b))
+        return false;
+    load(a, &first);
+    load(b, &second);
+    if (chunk_version_compare(&first.header.version, &second.header.version) != 0)
+        return false;
+    for (uint32_t at = offset; at - offset < length && at < first.header.length; at += BLOCK_SIZE)
+        if (read_good_block(&first, id, at / BLOCK_SIZE, ours) &&
+            read_good_block(&second, id, at / BLOCK_SIZE, theirs) &&
+            memcmp(ours, theirs, BLOCK_SIZE) != 0)
+            return true;
+    return false;
+}

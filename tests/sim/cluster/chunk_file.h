@@ -17,4 +17,9 @@ void chunk_file_raise_version(const struct chunk_file *f, uint64_t by);
 /* Fails the seed unless both have the same version, length, holes and bytes. */
 void chunk_file_compare(const struct chunk_file *a, const struct chunk_file *b);
 
+/* True if both have the same version, and a block of the range matches its CRC in each, but has
+ * other bytes. False if a file is missing, or has no header. */
+bool chunk_files_differ(const struct chunk_file *a, const struct chunk_file *b,
+                        const struct chunk_id *id, uint32_t offset, uint32_t length);
+
 #endif

@@ -6,6 +6,7 @@
 
 __typeof__(rpc_reply_error) __real_rpc_reply_error, __wrap_rpc_reply_error;
 __typeof__(survey_read_stray) __real_survey_read_stray, __wrap_survey_read_stray;
+__typeof__(pending_reply) __real_pending_reply, __wrap_pending_reply;
 __typeof__(heartbeat_tick) __real_heartbeat_tick, __wrap_heartbeat_tick;
 
 void __wrap_heartbeat_tick(struct disk_target *dt)
@@ -33,4 +34,15 @@ void __wrap_survey_read_stray(struct pending *take_pending, const struct msg_rep
 {
     probe_count(EVENT_stray_read_for_repair);
     __real_survey_read_stray(take_pending, m);
+}
+
+void __wrap_pending_reply(struct pending *take_pending, int status, struct chunk_version version,
+                          const struct store_action *result)
+{
+    const struct rpc_request *q = take_pending->rpc;
+    struct msg_chunk_write m;
+    if (status == -ERR_NO_SPACE && q && q->code == MSG_chunk_write &&
+        decode_chunk_write(q->body, &m) == 0 && !chunk_id_is_servers(&m.id))
+        probe_write_refused(export_of(m.id.inode), take_pending->over_limit != 0);
+    __real_pending_reply(take_pending, status, version, result);
 }

@@ -291,6 +291,15 @@ void spoil_block(const struct place *p, uint64_t block)
     site.has_rotted = true;
 }
 
+/* It adds the polynomial of CRC-32. */
+void change_with_equal_crc(const struct place *p)
+{
+    static const uint8_t polynomial[] = {0x41, 0x06, 0x71, 0xdb, 0x01};
+    site.has_differing_replicas = true;
+    for (unsigned i = 0; i < sizeof polynomial; i++)
+        EXPECT(files_flip(p->drive->machine->host, p->path, BLOCK_SIZE + 10 + i, polynomial[i]));
+}
+
 /* ---- hands ---- */
 
 void cool_all(void)
@@ -404,12 +413,11 @@ void expect_sound(void)
 /* ---- the story ---- */
 
 static const struct drill *const tables[] = {
-    cold_drills,   policy_drills,     loss_drills,       link_drills,
-    resync_drills, store_drills,      class_drills,      rights_drills,
-    put_drills,    succession_drills, metaserver_drills, replica_drills,
-    target_drills, authority_drills,  restore_drills,    history_drills,
-    path_drills,   zone_drills,       figure_drills,     cache_drills,
-    owner_drills,  small_drills,      bundle_drills,     NULL};
+    cold_drills,       policy_drills,  loss_drills,   link_drills,      resync_drills,
+    store_drills,      class_drills,   rights_drills, put_drills,       succession_drills,
+    metaserver_drills, replica_drills, target_drills, authority_drills, restore_drills,
+    history_drills,    path_drills,    zone_drills,   figure_drills,    cache_drills,
+    owner_drills,      small_drills,   bundle_drills, rewrite_drills,   NULL};
 
 /* Returns the nth drill that `name` chooses, counted from 0; NULL if there are fewer. */
 static const struct drill *find_drill(const char *name, uint64_t n)

@@ -25,7 +25,7 @@ extern const struct drill cold_drills[], policy_drills[], loss_drills[], link_dr
     resync_drills[], store_drills[], class_drills[], rights_drills[], put_drills[],
     succession_drills[], metaserver_drills[], replica_drills[], target_drills[], authority_drills[],
     restore_drills[], history_drills[], path_drills[], zone_drills[], figure_drills[],
-    cache_drills[], owner_drills[], small_drills[], bundle_drills[];
+    cache_drills[], owner_drills[], small_drills[], bundle_drills[], rewrite_drills[];
 
 #define EXPECT(condition)                                                    \
     do {                                                                     \
@@ -96,6 +96,8 @@ unsigned server_in_chain(const struct sample *s, unsigned position);
 /* Spoils the block that is so many blocks from the end of a part, or from the start of a replica.
  */
 void spoil_block(const struct place *p, uint64_t block);
+/* Changes the first block of a replica so that its CRC stays the same. */
+void change_with_equal_crc(const struct place *p);
 
 /* ---- hands ---- */
 

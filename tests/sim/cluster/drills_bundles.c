@@ -1,5 +1,7 @@
 /* The drills in which bundles meet the other mechanisms (docs/internals/hazards.md, "Bundles"). */
 #include "config.h"
+#include "tests/sim/cluster/drills_bundles.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,20 +16,23 @@ enum { FILES = 32, SIZE = 5 * BLOCK_SIZE + 100, PARTS = 6 };
 
 /* ---- steps ---- */
 
-/* Through a mount, so each has a chunk of its own. */
-static struct sample *make_files(unsigned count, uint64_t size)
+struct sample *make_files_in(const char *directory, unsigned count, uint64_t size)
 {
     struct sample *all = xcalloc(count, sizeof *all);
     char path[NAME_SIZE];
     for (unsigned i = 0; i < count; i++) {
-        (void)snprintf(path, sizeof path, "d/f%u", i);
+        (void)snprintf(path, sizeof path, "%s/f%u", directory, i);
         all[i] = sample_create(path, size + i);
     }
     return all;
 }
 
-/* The inode number in the id of the file's first chunk, or of its bundle. */
-static uint64_t home_of(const struct sample *s)
+struct sample *make_files(unsigned count, uint64_t size)
+{
+    return make_files_in("d", count, size);
+}
+
+uint64_t home_of(const struct sample *s)
 {
     json_t *said = ask("file locate cairn:/%s", s->path);
     const json_t *first = json_array_get(json_object_get(said, "copies"), 0);
@@ -36,13 +41,13 @@ static uint64_t home_of(const struct sample *s)
     return number;
 }
 
-static void await_packed(const struct sample *all, unsigned count)
+void await_packed(const struct sample *all, unsigned count)
 {
     for (unsigned i = 0; i < count; i++)
         AWAIT(replicas_of(all[i].inode).count == 0);
 }
 
-static void pack(const struct sample *all, unsigned count)
+void pack_files(const struct sample *all, unsigned count)
 {
     world_sleep_us(5 * SECOND);
     insist(GOOD, "config set pack_after 1s");
@@ -50,7 +55,7 @@ static void pack(const struct sample *all, unsigned count)
     insist(GOOD, "config set pack_after forever");
 }
 
-static void check_files(const struct sample *all, unsigned first, unsigned end)
+void check_files(const struct sample *all, unsigned first, unsigned end)
 {
     for (unsigned i = first; i < end; i++)
         sample_check(&all[i]);
@@ -66,7 +71,7 @@ static void check_copies_in(const struct sample *all, const char *directory)
     }
 }
 
-static void remove_files(const struct sample *all, unsigned first, unsigned end)
+void remove_files(const struct sample *all, unsigned first, unsigned end)
 {
     for (unsigned i = first; i < end; i++)
         insist(GOOD, "rm cairn:/%s", all[i].path);
@@ -83,14 +88,13 @@ static void resize(struct sample *s, uint64_t size)
     s->size = size;
 }
 
-/* A new leader scans the inodes after a minute, and not only after an hour. */
-static void make_leader_scan(void)
+void make_leader_scan(void)
 {
     daemon_stop(metaserver(0));
     daemon_start(metaserver(0));
 }
 
-static void purge(void)
+void purge_trash(void)
 {
     insist(GOOD | EXITS(EXIT_NOT_FOUND), "trash purge cairn:/ --yes");
 }
@@ -98,13 +102,12 @@ static void purge(void)
 static void expect_nothing_left(void)
 {
     insist(GOOD, "rm -r cairn:/d");
-    purge();
+    purge_trash();
     AWAIT(replicas_of(0).count == 0 && parts_of(0).count == 0);
     EXPECT(check_metadata());
 }
 
-/* The replicas of the bundle itself, without those of its table of contents. */
-static struct places bundle_replicas(uint64_t bundle)
+struct places bundle_replicas(uint64_t bundle)
 {
     struct places all = replicas_of(bundle), found = {0};
     struct chunk_id id;
@@ -122,7 +125,7 @@ static void packed_files_change_alone(void)
 {
     struct sample *f = make_files(FILES, SIZE);
     struct handle old = sample_open(&f[0], OPEN_READ);
-    pack(f, FILES);
+    pack_files(f, FILES);
     EXPECT(replicas_of(0).count == 4);
     EXPECT(sample_read(&f[0], old, 0, SIZE) == 0);
     sample_close(old);
@@ -142,15 +145,15 @@ static void packed_files_change_alone(void)
 static void compaction_keeps_history(void)
 {
     struct sample *f = make_files(4 * FILES, SIZE);
-    pack(f, 4 * FILES);
+    pack_files(f, 4 * FILES);
     uint64_t first = home_of(&f[0]);
     insist(GOOD, "config set pack_after 1s");
     insist(GOOD, "config set hold_deletes 1");
     remove_files(f, FILES, 4 * FILES);
-    purge();
+    purge_trash();
     insist(GOOD, "snapshot create cairn:/d s");
     remove_files(f, 1, FILES / 2);
-    purge();
+    purge_trash();
     remove_files(f, FILES / 2, FILES / 2 + 1);
     EXPECT(replicas_of(first).count == 4);
     insist(GOOD, "config set hold_deletes 0");
@@ -168,7 +171,7 @@ static void compaction_keeps_history(void)
 static void packed_files_follow_their_policy(void)
 {
     struct sample *f = make_files(FILES, SIZE);
-    pack(f, FILES);
+    pack_files(f, FILES);
     insist(GOOD, "replicas set 3 cairn:/d -r --wait");
     AWAIT(replicas_of(0).count == 3 * FILES);
     insist(GOOD, "snapshot create cairn:/d s");
@@ -212,7 +215,7 @@ static void a_truncated_file_cools(void)
 static void a_truncate_frees_a_member(void)
 {
     struct sample *f = make_files(FILES, SIZE), whole[FILES];
-    pack(f, FILES);
+    pack_files(f, FILES);
     uint64_t first = home_of(&f[0]);
     insist(GOOD, "snapshot create cairn:/d s");
     for (unsigned i = 0; i < FILES; i++) {
@@ -274,7 +277,7 @@ static void power_fails_while_packing(void)
 static void a_lost_block_names_its_file(void)
 {
     struct sample *f = make_files(FILES, SIZE);
-    pack(f, FILES);
+    pack_files(f, FILES);
     struct places places = bundle_replicas(home_of(&f[0]));
     spoil_block(&places.at[0], 3);
     insist(GOOD | EXITS(1), "scrub --wait");
@@ -290,7 +293,7 @@ static void a_lost_block_names_its_file(void)
     for (unsigned i = 0; i < 3; i++)
         EXPECT(is_listed_as_damaged(f[i].path) == (i == 1));
     remove_files(f, 1, 2);
-    purge();
+    purge_trash();
     AWAIT(bundle_replicas(home_of(&f[0])).count == 2 &&
           strcmp(bundle_replicas(home_of(&f[0])).at[0].path, places.at[0].path) != 0);
     check_files(f, 2, FILES);
@@ -303,23 +306,23 @@ static void a_loss_compacts_only_its_bundle(void)
 {
     struct sample *f = make_files(FILES, SIZE), other[FILES];
     char path[NAME_SIZE];
-    pack(f, FILES);
+    pack_files(f, FILES);
     for (unsigned i = 0; i < FILES; i++) {
         (void)snprintf(path, sizeof path, "d/g%u", i);
         other[i] = sample_create(path, SIZE);
     }
-    pack(other, FILES);
+    pack_files(other, FILES);
     uint64_t damaged = home_of(&f[0]), sound = home_of(&other[0]);
     struct places places = bundle_replicas(damaged);
     for (unsigned i = 0; i < places.count; i++)
         spoil_block(&places.at[i], member_blocks(SIZE) + 1);
     (void)CAIRN("scrub --wait");
     remove_files(other, 1, 2);
-    purge();
+    purge_trash();
     world_sleep_us(5 * MINUTE);
     EXPECT(health_says("LOST") && home_of(&other[0]) == sound);
     remove_files(f, 1, 2);
-    purge();
+    purge_trash();
     AWAIT(replicas_of(damaged).count == 0);
     EXPECT(home_of(&other[0]) == sound);
     check_files(f, 2, FILES);
@@ -330,7 +333,7 @@ static void removal_frees_a_full_cluster(void)
 {
     enum { MANY = 96 };
     struct sample *f = make_files(MANY, MIB / 4);
-    pack(f, MANY);
+    pack_files(f, MANY);
     crowd(CLASS_DEFAULT, 0);
     world_sleep_us(10 * SECOND);
     struct sample more = sample_create("d/more", 0);
@@ -362,7 +365,7 @@ static void restore_finds_packed_files(void)
     struct sample *f = make_files(FILES, SIZE);
     insist(GOOD, "snapshot create cairn:/d s");
     const struct backup *b = make_backup();
-    pack(f, FILES);
+    pack_files(f, FILES);
     restore_and_check(b, f, FILES);
     check_copies_in(f, "d/.snap/s");
     insist(GOOD, "snapshot rm cairn:/d s --yes");
@@ -373,7 +376,7 @@ static void restore_finds_packed_files(void)
 static void restore_follows_a_cold_bundle(void)
 {
     struct sample *f = make_files(FILES, SIZE);
-    pack(f, FILES);
+    pack_files(f, FILES);
     uint64_t first = home_of(&f[0]);
     const struct backup *b = make_backup();
     sample_store(&f[0], 0, 100);
@@ -408,7 +411,7 @@ static void restore_names_a_packed_write(void)
                 *after = CALL(getattr, .inode = f[0].inode);
     sample_store(&f[0], 0, 100);
     must_call(before);
-    pack(f, FILES);
+    pack_files(f, FILES);
     restore_and_check(b, f, FILES);
     must_call(after);
     EXPECT(after->attr.ctime_ns > before->attr.ctime_ns);
@@ -421,7 +424,7 @@ static void restore_lists_a_short_member(void)
     const struct backup *b = make_backup();
     for (unsigned i = 0; i < 2; i++) /* at most one is the last in its bundle */
         resize(&f[i], SIZE - 200);
-    pack(f, FILES);
+    pack_files(f, FILES);
     disaster_lose_metaservers(NULL);
     restore_backup(b, false);
     EXPECT(is_listed_as_damaged(f[0].path) && is_listed_as_damaged(f[1].path));

@@ -79,15 +79,6 @@ static void resync_sends_what_differs(void)
     sample_check(&s);
 }
 
-/* Adds the polynomial of CRC-32 to the first block. */
-static void change_with_equal_crc(const struct place *p)
-{
-    static const uint8_t polynomial[] = {0x41, 0x06, 0x71, 0xdb, 0x01};
-    site.has_differing_replicas = true;
-    for (unsigned i = 0; i < sizeof polynomial; i++)
-        EXPECT(files_flip(p->drive->machine->host, p->path, BLOCK_SIZE + 10 + i, polynomial[i]));
-}
-
 /* A drain keeps one or both versions. Health must know which, without another scrub. */
 static void differing_replicas_meet_a_drain(void)
 {

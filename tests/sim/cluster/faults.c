@@ -478,6 +478,7 @@ const struct row faults[] = {
     ROW(disk_fills, 2, 0),
     ROW(system_disks_fill, 2, 0),
     ROW(rot, 2, CLAIM_REDUNDANCY),
+    ROW(rot_when_sealed, 4, CLAIM_REDUNDANCY),
     ROW(rot_part, 4, CLAIM_REDUNDANCY),
     ROW(rot_alone, 4, CLAIM_REDUNDANCY | CLAIM_LAYOUT),
     ROW(rot_and_kill, 1, CLAIM_REDUNDANCY | CLAIM_LAYOUT),

@@ -3,13 +3,13 @@ EXTRA_PROGRAMS += %D%/metaserver.img
 %C%_metaserver_img_SOURCES = $(metaserver_cairn_metaserver_SOURCES) %D%/metaserver_probe.c %D%/net_probe.c %D%/probe.h
 %C%_metaserver_img_LDADD = $(metaserver_cairn_metaserver_LDADD)
 %C%_metaserver_img_LINK = $(IMAGE_LINK) --wrap=fs_apply --wrap=chunkservers_tick --wrap=rpc_server_create \
-    --wrap=log_store_options_defaults
+    --wrap=log_store_options_defaults --wrap=changes_propose
 EXTRA_%C%_metaserver_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
 EXTRA_PROGRAMS += %D%/chunkserver.img
 %C%_chunkserver_img_SOURCES = $(chunkserver_cairn_chunkserver_SOURCES) %D%/chunkserver_probe.c %D%/net_probe.c %D%/store_probe.c
 %C%_chunkserver_img_LDADD = $(chunkserver_cairn_chunkserver_LDADD)
-%C%_chunkserver_img_LINK = $(IMAGE_LINK) --wrap=rpc_reply_error --wrap=survey_read_stray \
+%C%_chunkserver_img_LINK = $(IMAGE_LINK) --wrap=rpc_reply_error --wrap=survey_read_stray --wrap=pending_reply \
     --wrap=store_give_up --wrap=store_read --wrap=store_clone --wrap=heartbeat_tick --wrap=rpc_server_create
 EXTRA_%C%_chunkserver_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
@@ -38,7 +38,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/disasters.c %D%/disasters.h \
     %D%/drill.c %D%/drill.h \
     %D%/drills_authority.c \
-    %D%/drills_bundles.c \
+    %D%/drills_bundles.c %D%/drills_bundles.h \
     %D%/drills_caches.c \
     %D%/drills_classes.c \
     %D%/drills_cold.c \
@@ -55,6 +55,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/drills_figures.c \
     %D%/drills_replicas.c \
     %D%/drills_restore.c \
+    %D%/drills_rewrites.c \
     %D%/drills_rights.c \
     %D%/drills_small.c \
     %D%/drills_store.c \
@@ -71,6 +72,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/operator.c %D%/operator.h \
     %D%/points.c %D%/points.h \
     %D%/reading.c %D%/reading.h \
+    %D%/rewrites.c %D%/rewrites.h \
     %D%/rot.c %D%/rot.h \
     %D%/rows.c %D%/rows.h \
     %D%/site.c %D%/site.h \
@@ -82,6 +84,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/workload_archive.c \
     %D%/workload_bursts.c \
     %D%/workload_data.c \
+    %D%/workload_mail.c \
     %D%/workload_names.c \
     %D%/workload_saves.c \
     %D%/workload_trees.c \

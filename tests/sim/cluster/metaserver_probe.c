@@ -1,14 +1,18 @@
 /* In the image of the metaserver: shows each applied entry to watch.c, and asserts the leader's
- * invariants at each tick. It also gives a drill's log its small segments. */
+ * invariants at each tick. It shows each rewrite to rewrites.c, and gives a drill's log its small
+ * segments. */
 #include "metaserver/chunkservers/chunkservers.h"
 #include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/fs/fs.h"
+#include "metaserver/fs/servers/job.h"
 #include "metaserver/jobs/layout_job.h"
+#include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/store/log_store.h"
 #include "tests/sim/cluster/probe.h"
 
 __typeof__(fs_apply) __real_fs_apply, __wrap_fs_apply;
+__typeof__(changes_propose) __real_changes_propose, __wrap_changes_propose;
 __typeof__(chunkservers_tick) __real_chunkservers_tick, __wrap_chunkservers_tick;
 __typeof__(log_store_options_defaults) __real_log_store_options_defaults,
     __wrap_log_store_options_defaults;
@@ -54,4 +58,86 @@ int __wrap_fs_apply(struct fs *fs, uint64_t index, uint64_t term, struct slice e
     if (status == 0 && fs_command_decode(envelope, &command) == 0)
         probe_applied(index, term, &command, ret, fs_shard_table(fs));
     return status;
+}
+
+/* ---- rewrites ---- */
+
+/* `layout` is that of the chunk's replicas, if it has any. */
+static struct rewrite rewrite_of(struct metaserver *m, const struct chunk_id *id, uint8_t layout)
+{
+    struct rec_copy_task source;
+    fs_find_source(meta_view(m), id, &source);
+    return (struct rewrite){.table = fs_shard_table(m->fs),
+                            .from = source.id,
+                            .from_layout = source.cold.layout != 0 ? source.cold.layout : layout,
+                            .offset = source.base,
+                            .length =
+                                source.packed_length != 0 ? source.packed_length : CHUNK_SIZE};
+}
+
+static void see_bundle(struct metaserver *m, const struct msg_bundle_commit *c)
+{
+    struct bundle made, old;
+    struct rec_member member;
+    if (!fs_bundle(meta_view(m), &(struct chunk_id){.inode = c->bundle}, &made))
+        return;
+    for (struct slice at = c->members.raw; rec_member_next(&at, &member);) {
+        if (member.is_left_out || !chunk_is_sealed(meta_view(m), &member.id))
+            continue;
+        struct rewrite r = rewrite_of(m, &member.id, made.layout);
+        r.keeps_code = c->job == 0;
+        r.to = made.id;
+        r.to_layout = c->cold.layout != 0 ? c->cold.layout : made.layout;
+        probe_rewrite(&r);
+        if (c->job == 0 && fs_bundle(meta_view(m), &r.from, &old))
+            probe_compaction(old.id.inode, old.live_blocks, old.blocks - old.live_blocks);
+    }
+}
+
+/* The chunks from index `first` to before `end`. A job of a layout leaves those that are cold. */
+static void see_copies(struct metaserver *m, uint64_t inode, uint32_t first, uint32_t end,
+                       const struct job *job)
+{
+    struct wire_attr attr;
+    struct chunk_id id;
+    bool is_of_layout = job && job->of_copies.goal == GOAL_LAYOUT;
+    if (fs_get_attr(meta_view(m), inode, &attr) != 0)
+        return;
+    for (; fs_next_chunk(meta_view(m), inode, first, &id) == 0 && id.index < end;
+         first = id.index + 1) {
+        if (is_of_layout && fs_chunk_cold(meta_view(m), &id).layout != 0)
+            continue;
+        struct rewrite r = rewrite_of(m, &id, attr.layout);
+        r.keeps_code = is_of_layout && attr.size < COLD_BYTES_MIN;
+        r.to = (struct chunk_id){inode, id.index, 0};
+        r.to_layout = job ? layout_request_apply(job->of_copies.request, attr.layout) : attr.layout;
+        probe_rewrite(&r);
+    }
+}
+
+static void see_parts(struct metaserver *m, const struct msg_cold_commit *c)
+{
+    struct rewrite r = rewrite_of(m, &c->id, c->cold.warm_layout);
+    r.to = c->id;
+    r.to_layout = c->cold.layout;
+    probe_rewrite(&r);
+}
+
+void __wrap_changes_propose(struct metaserver *m, struct wire_message message,
+                            meta_command_fn *done, void *arg)
+{
+    const struct msg_chunk_copy_end *copy = message.fields;
+    const struct msg_layout_job_end *move = message.fields;
+    const struct msg_bundle_seal *seal = message.fields;
+    if (message.code == MSG_bundle_commit)
+        see_bundle(m, message.fields);
+    else if (message.code == MSG_cold_commit)
+        see_parts(m, message.fields);
+    else if (message.code == MSG_chunk_copy_end)
+        see_copies(m, copy->inode, copy->copy.index, copy->copy.index + 1, NULL);
+    else if (message.code == MSG_layout_job_end && fs_job(m->fs, move->job))
+        see_copies(m, move->inode, 0, UINT32_MAX, fs_job(m->fs, move->job));
+    else if (message.code == MSG_bundle_seal)
+        probe_sealing(seal->inode, space_is_tight(m, 0));
+    __real_changes_propose(m, message, done, arg);
 }

@@ -37,6 +37,24 @@ void probe_applied(uint64_t index, uint64_t term, const struct fs_command *comma
 /* The leader tells the mounts that all writes which were committed up to this index are flushed. */
 void probe_clean_index(uint64_t index);
 
+/* ---- from metaserver_probe.c and chunkserver_probe.c to rewrites.c ---- */
+
+/* The leader proposes the commit that replaces a chunk by its copy. */
+struct rewrite {
+    const struct shard_table *table; /* the leader's */
+    struct chunk_id from, to;        /* where the bytes are stored: the chunk, or its bundle */
+    uint8_t from_layout, to_layout;  /* a code if that is cold */
+    uint32_t offset, length;         /* in `from` */
+    bool keeps_code;                 /* no cold rule has asked for it */
+};
+void probe_rewrite(const struct rewrite *r);
+/* The packer proposes to copy a member out of a bundle that has so many live and dead blocks. */
+void probe_compaction(uint64_t bundle, uint32_t live, uint32_t dead);
+/* The leader proposes to seal a further chunk for a bundle. */
+void probe_sealing(uint64_t inode, bool is_meta_tight);
+/* A disk has refused a write of this export, because it is full, or because the export is. */
+void probe_write_refused(uint16_t export_id, bool is_by_limit);
+
 /* ---- from metaserver_probe.c to copies.c ---- */
 
 /* What the leader's metadata says of a chunk. */

@@ -9,6 +9,7 @@
 #include "tests/sim/cluster/model.h"
 #include "tests/sim/cluster/operator.h"
 #include "tests/sim/cluster/probe.h"
+#include "tests/sim/cluster/rewrites.h"
 #include "tests/sim/cluster/rows.h"
 #include "tests/sim/cluster/story.h"
 #include "tests/sim/cluster/watch.h"
@@ -22,8 +23,9 @@ struct victim {
     struct host *host;
     char path[TEXT_SIZE];
     unsigned seen;
-    uint64_t at; /* the byte that has rotted */
-    uint8_t bad; /* its value now */
+    uint64_t inode; /* that it must have; 0 = any */
+    uint64_t at;    /* the byte that has rotted */
+    uint8_t bad;    /* its value now */
 };
 
 /* The inodes in which a header has rotted; a server has then given the chunk up. */
@@ -51,6 +53,8 @@ bool rot_has_hit(const struct content *c)
 static void consider(void *arg, const char *path)
 {
     struct victim *v = arg;
+    if (v->inode != 0 && inode_of(path) != v->inode)
+        return;
     uint8_t layout = watch_layout_of(path);
     int64_t size = files_size(v->host, path);
     if (!layout_is_cold(layout) && layout_copies(layout) >= 2 && size > CHUNK_HEADER_BYTES &&
@@ -139,6 +143,20 @@ bool rot(void)
 {
     struct victim v = {.host = any_server()->host};
     return choose_byte(&v, consider, false) && flip(&v) && await_repair(&v);
+}
+
+/* The replicas are deleted within seconds, so no scrub is needed unless the packing fails. */
+bool rot_when_sealed(void)
+{
+    uint64_t inode = rewrites_await_seal(world_now_us() + MINUTE);
+    for (unsigned i = 0, first = (unsigned)world_below(site.server_count);
+         inode != 0 && i < site.server_count; i++) {
+        struct victim v = {.host = site.servers[(first + i) % site.server_count]->host,
+                           .inode = inode};
+        if (choose_byte(&v, consider, false))
+            return flip(&v) && await_repair(&v);
+    }
+    return false;
 }
 
 static void consider_part(void *arg, const char *path)

@@ -6,6 +6,8 @@
 
 /* A row of the faults: one block rots. Returns when it is repaired. */
 bool rot(void);
+/* The same in a chunk that the leader has just sealed, before it is copied into a bundle. */
+bool rot_when_sealed(void);
 /* The same in a part of a cold chunk. */
 bool rot_part(void);
 /* A row of the faults. The servers of the other copies are away, so a block or a whole chunk is

@@ -17,6 +17,7 @@ enum claim {
     CLAIM_SNAPSHOTS = 8,
     CLAIM_BACKUP = 16,
     CLAIM_QUOTA = 32,
+    CLAIM_EXPORT = 64,
 };
 
 /* A fault, an action of the operator, or a disaster. `play` does its harm and undoes it. It returns

@@ -94,6 +94,7 @@ extern struct site {
     unsigned last_meta_id;
     bool is_nearly_full, has_rotted, has_lost_headers, has_lost_disks, has_differing_replicas;
     bool has_small_disks;    /* of some MiB, so that a test can fill them; set before site_found */
+    bool has_full_export;    /* one may be at its limit now */
     bool has_forged;         /* a client has attacked a snapshot */
     bool has_gone_back;      /* the metadata was lost, and an older state came back */
     bool is_calm;            /* the faults are over and the cluster has healed: nothing may fail */

@@ -357,6 +357,7 @@ void verdict_clear_era(void)
                json_string_value(json_object_get(entry, "name")));
     json_decref(listed);
     insist(GOOD | EXITS(EXIT_NOT_FOUND), "rm -r cairn:/%s", era.name);
+    mail_clear();
     insist(GOOD | EXITS(EXIT_NOTHING) | EXITS(EXIT_NOT_FOUND), "trash purge cairn:/ --yes");
 }
 

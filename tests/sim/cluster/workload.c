@@ -13,9 +13,10 @@
 #include "tests/sim/cluster/watch.h"
 
 const struct workload *const workloads[] = {
-    &workload_files, &workload_logs,  &workload_images,  &workload_copies,  &workload_readers,
-    &workload_trees, &workload_names, &workload_locks,   &workload_bursts,  &workload_scratch,
-    &workload_spool, &workload_saves, &workload_archive, &workload_library, NULL,
+    &workload_files,   &workload_logs,    &workload_images, &workload_copies,
+    &workload_readers, &workload_trees,   &workload_names,  &workload_locks,
+    &workload_bursts,  &workload_scratch, &workload_spool,  &workload_saves,
+    &workload_archive, &workload_library, &workload_mail,   NULL,
 };
 
 struct era era;

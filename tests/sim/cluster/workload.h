@@ -8,7 +8,7 @@
 #include "tests/sim/cluster/mount.h"
 
 enum {
-    SHELVES_MAX = 14,
+    SHELVES_MAX = 15,
     SLOTS = 8,                /* files of a shelf that are in use */
     CONTENT_CHANGES_MAX = 40, /* of one content; then its file is replaced */
 };
@@ -34,7 +34,12 @@ struct workload {
 extern const struct workload *const workloads[];
 extern const struct workload workload_files, workload_logs, workload_images, workload_copies,
     workload_readers, workload_trees, workload_names, workload_locks, workload_bursts,
-    workload_scratch, workload_spool, workload_saves, workload_archive, workload_library;
+    workload_scratch, workload_spool, workload_saves, workload_archive, workload_library,
+    workload_mail;
+/* A row of the actions: the export of "mail" gets a space limit for a while. */
+bool limit_export(void);
+/* Removes the files of that export. */
+void mail_clear(void);
 
 struct snapshot {
     char name[NAME_SIZE];

@@ -1,5 +1,5 @@
 /* Cold chunks in the state machine (docs/internals/cold.md). */
-#include "metaserver/fs/cold/cold.h"
+#include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/fs/restore/restore.h"
 #include "metaserver/fs/state.h"
 #include "tests/unit/metaserver/fs/cluster.h"
@@ -129,6 +129,32 @@ static void a_copy_of_deleted_replicas_does_not_count(void)
         CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file, 0, copy, 1, 0, (uint8_t)was_cold), 0);
         CU_ASSERT_EQUAL(inode().first.generation, was_cold ? copy : id.generation);
         CU_ASSERT_EQUAL(fs_cold_totals(m.view).chunks, !was_cold);
+    }
+    end();
+}
+
+/* The same for a chunk that is packed during the copy. The second copy begins after that. */
+static void a_copy_of_a_packed_chunk_does_not_count(void)
+{
+    struct rec_chunk_slot slot = {.generation = 1, .blocks = 1, .length = BLOCK_SIZE};
+    begin();
+    file = machine_make(&m, ROOT, ROOT_INODE, "small", S_IFREG | 0644);
+    struct rec_member member = {.id = {file, 0, 1}, .length = BLOCK_SIZE};
+    struct bundle b;
+    CU_ASSERT_EQUAL(
+        APPLY(&m, meta_commit, ROOT, file, BLOCK_SIZE, INT64_MIN, {.count = 1, .items = &slot}), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, bundle_seal, .inode = file, .data_version = inode().data_version), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, bundle_begin, .layout = 1), 0);
+    CU_ASSERT_EQUAL(fs_next_bundle(m.view, 0, &b), 0);
+    for (unsigned is_later = 0; is_later < 2; is_later++) {
+        CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file), 0);
+        uint32_t copy = inode().chunk_generation;
+        if (!is_later)
+            CU_ASSERT_EQUAL(APPLY(&m, bundle_commit, .bundle = b.id.inode,
+                                  .members = {.count = 1, .items = &member}),
+                            0);
+        CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file, 0, copy, 1), 0);
+        CU_ASSERT_EQUAL(inode().first.generation, is_later ? copy : 1);
     }
     end();
 }
@@ -265,6 +291,7 @@ static void the_trash_counts_parts_from_level_6(void)
     T(only_unchanged_bytes_are_sealed)           \
     T(a_commit_needs_the_part_builders_in_sync)  \
     T(a_copy_of_deleted_replicas_does_not_count) \
+    T(a_copy_of_a_packed_chunk_does_not_count)   \
     T(no_commit_beside_a_delete)                 \
     T(a_copy_of_another_code_does_not_count)     \
     T(a_writer_voids_the_leaders_copy)           \

@@ -1,0 +1,329 @@
+/* The drills in which background work could leave data worse off (docs/internals/rewrites.md). Most
+ * only stage the situation, and the oracle of rewrites.h judges it. */
+#include "config.h"
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "tests/sim/cluster/drills_bundles.h"
+#include "tests/sim/cluster/verdict.h"
+#include "tests/sim/cluster/watch.h"
+#include "tests/world/files.h"
+
+enum { FILES = 32, SIZE = 5 * BLOCK_SIZE + 100, PARTS = 6, MANY = 96 };
+
+static void remove_each(const struct sample *all, unsigned count, unsigned stride)
+{
+    for (unsigned i = 0; i < count; i += stride)
+        remove_files(all, i, i + 1);
+    purge_trash();
+}
+
+static void make_export(const char *name)
+{
+    insist(GOOD, "client add %s --only /%s --print-key", name, name);
+    world_sleep_us(SECOND);
+}
+
+/* Returns a file that cannot grow. */
+static struct sample fill_disks(const char *path)
+{
+    struct sample s = sample_create(path, 0);
+    crowd(CLASS_DEFAULT, 0);
+    world_sleep_us(10 * SECOND);
+    return s;
+}
+
+/* ---- E42 ---- */
+
+/* The other tenant is refused by a full disk, and its own files are compacted. */
+static void an_outage_stops_rewrites(void)
+{
+    make_export("tenant");
+    struct sample *f = make_files(FILES, SIZE);
+    pack_files(f, FILES);
+    uint64_t first = home_of(&f[0]);
+    struct sample *loose = make_files_in("tenant", FILES, SIZE), more = fill_disks("tenant/more");
+    server_leaves(site.servers[1]);
+    remove_files(f, 1, FILES);
+    purge_trash();
+    insist(GOOD, "config set pack_after 1s");
+    for (unsigned i = 0; i < 8; i++, world_sleep_us(3 * SECOND))
+        EXPECT(sample_try_store(&more, 0, MIB) == -ERR_NO_SPACE);
+    site_make_room();
+    world_sleep_us(2 * MINUTE);
+    EXPECT(home_of(&f[0]) == first && home_of(&loose[0]) == loose[0].inode);
+    server_returns(site.servers[1]);
+    AWAIT(replicas_of(first).count == 0);
+    await_packed(loose, FILES);
+    check_files(f, 0, 1);
+}
+
+/* The server leaves while the chunks are copied, or before. */
+static void an_outage_stops_a_move(void)
+{
+    struct sample s = sample_put("d/f", 4 * MIB);
+    insist(GOOD, "replicas set 3 cairn:/");
+    (void)sample_put("g", 1);
+    struct places old = replicas_of(s.inode);
+    unsigned other = 0;
+    while (site.servers[other] == old.at[0].drive->machine ||
+           site.servers[other] == old.at[1].drive->machine)
+        other++;
+    insist(GOOD, "replicas set 3 cairn:/d -r --bwlimit 256K");
+    server_leaves(site.servers[other]);
+    world_sleep_us(2 * MINUTE);
+    EXPECT(files_size(old.at[0].drive->machine->host, old.at[0].path) > 0);
+    server_returns(site.servers[other]);
+    AWAIT(files_size(old.at[0].drive->machine->host, old.at[0].path) < 0);
+    sample_check(&s);
+}
+
+/* E37: the exception. The first write to each degraded shard raises its epoch. */
+static void removal_frees_space_in_an_outage(void)
+{
+    struct sample *f = make_files(MANY, MIB / 4);
+    pack_files(f, MANY);
+    struct sample more = fill_disks("d/more");
+    server_leaves(site.servers[1]);
+    world_sleep_us(10 * SECOND);
+    remove_each(f, MANY, 3);
+    for (unsigned tries = 0; sample_try_store(&more, 0, MIB) != 0; world_sleep_us(3 * SECOND))
+        EXPECT(++tries < 4);
+    EXPECT(!daemon_has_logged(chunkserver(0), "error=ERR_STALE"));
+    check_files(f, 1, 3);
+}
+
+/* ---- E41 ---- */
+
+static void expect_both_versions(const struct places *replicas)
+{
+    for (unsigned i = 0; i < replicas->count; i++)
+        EXPECT(files_size(replicas->at[i].drive->machine->host, replicas->at[i].path) > 0);
+    AWAIT(health_says("REPLICAS_DIFFER"));
+}
+
+/* The second file also has a bad block, in another place. */
+static void differing_replicas_meet_the_packer(void)
+{
+    struct sample *f = make_files(FILES, SIZE);
+    struct places first = replicas_of(f[0].inode), second = replicas_of(f[1].inode);
+    change_with_equal_crc(&first.at[world_below(2)]);
+    change_with_equal_crc(&second.at[0]);
+    spoil_block(&second.at[1], 3);
+    pack_files(f + 2, FILES - 2);
+    expect_both_versions(&first);
+    expect_both_versions(&second);
+    EXPECT(is_listed_as_damaged(f[0].path) && is_listed_as_damaged(f[1].path));
+}
+
+/* The second file is reported, and its replicas are equal again, as after a rebuild. */
+static void differing_replicas_meet_the_jobs(void)
+{
+    struct sample a = sample_put("d/a", 2 * MIB), b = sample_put("d/b", 2 * MIB);
+    struct places first = replicas_of(a.inode), second = replicas_of(b.inode);
+    change_with_equal_crc(&second.at[0]);
+    insist(EXITS(EXIT_ERROR), "scrub --wait");
+    change_with_equal_crc(&second.at[1]);
+    change_with_equal_crc(&first.at[world_below(2)]);
+    EXPECT(run_on(site.admin, 30 * MINUTE,
+                  world_one_in(2) ? "cairn replicas set 3 cairn:/d -r --wait"
+                                  : "cairn storage set cairn:/d --cold 4+2 --after 0 --wait")
+               .status == EXIT_PARTIAL);
+    world_sleep_us(MINUTE);
+    expect_both_versions(&first);
+    expect_both_versions(&second);
+}
+
+/* Each file has a bad block on one replica, which nobody has noticed. */
+static void rot_meets_the_packer(void)
+{
+    struct sample *f = make_files(FILES, SIZE);
+    for (unsigned i = 0; i < FILES; i++) {
+        struct places replicas = replicas_of(f[i].inode);
+        spoil_block(&replicas.at[i % 2], i % 5);
+    }
+    pack_files(f, FILES);
+    remount();
+    check_files(f, 0, FILES);
+}
+
+/* The leader knows nothing of an overwrite until its commit. Only the pin tells it of the writer.
+ */
+static void a_writer_meets_the_packer(void)
+{
+    struct sample *f = make_files(FILES, SIZE);
+    world_sleep_us(MINUTE);
+    struct handle handle = sample_open(&f[0], OPEN_WRITE);
+    insist(GOOD, "config set pack_after 1s");
+    for (uint64_t at = 0; replicas_of(f[1].inode).count > 0; at++) {
+        EXPECT(sample_write(&f[0], handle, at * 7 % SIZE, 1) == 0);
+        world_sleep_us(world_below(20 * MS));
+    }
+    EXPECT(sample_sync(handle) == 0);
+    sample_close(handle);
+    remount();
+    check_files(f, 0, FILES);
+}
+
+/* ---- E43 ---- */
+
+static void a_tight_export_compacts_little(void)
+{
+    make_export("tenant");
+    struct sample *f = make_files_in("tenant", MANY, SIZE);
+    pack_files(f, MANY);
+    uint64_t first = home_of(&f[0]), used = 2 * (uint64_t)MANY * member_blocks(SIZE) * BLOCK_SIZE;
+    world_sleep_us(10 * SECOND);
+    insist(GOOD, "client add limited --only /tenant --space %" PRIu64 " --print-key", used * 5 / 4);
+    for (unsigned i = 1; i <= MANY / 8; i++, world_sleep_us(10 * SECOND)) {
+        EXPECT(home_of(&f[0]) == first);
+        remove_each(f + i, 1, 1);
+    }
+    AWAIT(home_of(&f[0]) != first);
+}
+
+/* Far less than an eighth is dead. The writer must not notice. */
+static void a_writer_waits_for_compaction(void)
+{
+    struct sample *f = make_files(MANY, MIB / 4);
+    pack_files(f, MANY);
+    struct sample more = fill_disks("d/more");
+    uint64_t first = home_of(&f[1]);
+    remove_each(f, MANY, 16);
+    world_sleep_us(MINUTE);
+    EXPECT(home_of(&f[1]) == first);
+    sample_store(&more, 0, MIB / 2);
+}
+
+static void removed_bytes_go_within_30_days(void)
+{
+    struct sample *f = make_files(FILES, SIZE);
+    pack_files(f, FILES);
+    uint64_t first = home_of(&f[1]);
+    remove_each(f, 1, 1);
+    for (unsigned days = 0; replicas_of(first).count > 0; days += 6) {
+        EXPECT(days < 30);
+        for (unsigned i = 0; host_at(i); i++)
+            host_at(i)->wall_offset_us += 6 * 24 * (int64_t)HOUR;
+        site.wall_jump_us = world_now_us();
+        world_sleep_us(90 * SECOND);
+        EXPECT(days >= 24 || replicas_of(first).count > 0);
+    }
+    check_files(f, 1, FILES);
+}
+
+/* No file has the lost block, so no removal could end the error. */
+static void a_lost_table_of_contents_is_replaced(void)
+{
+    struct sample *f = make_files(FILES, SIZE);
+    pack_files(f, FILES);
+    uint64_t first = home_of(&f[0]);
+    struct places all = replicas_of(first), bundle = bundle_replicas(first);
+    spoil_block(&all.at[strcmp(all.at[0].path, bundle.at[0].path) == 0], 0);
+    (void)CAIRN("scrub --wait");
+    AWAIT(replicas_of(first).count == 0);
+    AWAIT(!health_says("LOST"));
+    check_files(f, 0, FILES);
+}
+
+/* The sparse cold bundles cannot be compacted, so only the trash can yield. */
+static void the_trash_yields_in_an_outage(void)
+{
+    struct sample *f = make_files(MANY, MIB / 8);
+    insist(GOOD, "storage set cairn:/d --cold 2+1 --after 0 --force --wait");
+    insist(GOOD, "config set hold_deletes 1");
+    server_leaves(site.servers[2]);
+    remove_each(f, MANY, 4);
+    insist(GOOD, "config set hold_deletes 0");
+    crowd(CLASS_DEFAULT, 12 * MIB);
+    world_sleep_us(10 * SECOND);
+    for (unsigned i = 0; i < 48; i++, world_sleep_us(SECOND / 10)) {
+        uint64_t begun_us = world_now_us();
+        (void)sample_create("big", MIB);
+        EXPECT(world_now_us() < begun_us + 45 * SECOND);
+        must_call(CALL(unlink, .inode = ROOT_INODE, .name = "big"));
+    }
+}
+
+/* ---- E44, E45, E46 ---- */
+
+static void cold_members_keep_their_code(void)
+{
+    struct sample *f = make_files(FILES, SIZE);
+    cool_all();
+    uint64_t first = home_of(&f[0]);
+    struct call *create = CALL(create, .inode = ROOT_INODE, .name = "clone", .flags = OPEN_WRITE);
+    struct handle source = sample_open(&f[0], OPEN_READ);
+    must_call(create);
+    EXPECT(mount_call(site.clients[0], CALL(clone, .handle = create->handle, .source = source,
+                                            .size = SIZE)) == -ERR_NOT_SUPPORTED);
+    struct outcome o = run_on(site.admin, 10 * MINUTE, "cairn replicas set %u cairn:/d -r --wait",
+                              world_one_in(2) ? 1 : 3);
+    EXPECT(o.status == EXIT_GOOD && strstr(o.text, "32 small cold files are not affected"));
+    EXPECT(home_of(&f[0]) == first && parts_of(0).count == PARTS);
+    check_files(f, 0, FILES);
+}
+
+static void overwrite_all(struct sample *f, struct sample *more)
+{
+    EXPECT(sample_try_store(more, 0, 4 * MIB) == -ERR_NO_SPACE);
+    insist(GOOD, "snapshot create cairn:/ s"); /* so no member dies, and frees space */
+    for (unsigned i = 0; i < FILES; i++)
+        sample_store(&f[i], BLOCK_SIZE, 100);
+    remount();
+    check_files(f, 0, FILES);
+}
+
+static void packed_files_change_on_full_disks(void)
+{
+    struct sample *f = make_files(FILES, SIZE);
+    pack_files(f, FILES);
+    struct sample more = fill_disks("d/more");
+    overwrite_all(f, &more);
+}
+
+static void packed_files_change_in_a_full_export(void)
+{
+    make_export("tenant");
+    struct sample *f = make_files_in("tenant", FILES, SIZE), more = sample_create("tenant/more", 0);
+    pack_files(f, FILES);
+    insist(GOOD, "client add limited --only /tenant --space 1M --print-key");
+    world_sleep_us(10 * SECOND);
+    overwrite_all(f, &more);
+}
+
+/* Another program leaves the metaserver's disk so little that it is tight, but not short. */
+static void packing_spares_the_metaservers(void)
+{
+    struct sample *f = make_files(FILES, SIZE);
+    struct disk *system = site.servers[0]->system.disk;
+    system->foreign_bytes += disk_free_bytes(system) - 200 * MIB;
+    world_sleep_us(10 * SECOND);
+    insist(GOOD, "config set pack_after 1s");
+    world_sleep_us(MINUTE);
+    (void)CAIRN("storage set cairn:/d --cold 2+1 --after 0 --force --wait");
+    EXPECT(home_of(&f[0]) == f[0].inode);
+    system->foreign_bytes = 0;
+    insist(GOOD, "storage set cairn:/d --cold 2+1 --after 0 --force");
+    await_packed(f, FILES);
+}
+
+const struct drill rewrite_drills[] = {
+    DRILL(an_outage_stops_rewrites, 2, 1, 2),
+    DRILL(an_outage_stops_a_move, 3, 1, 2),
+    DRILL(removal_frees_space_in_an_outage, 2, 1, 2),
+    DRILL(differing_replicas_meet_the_packer, 3, 1, 2),
+    DRILL(differing_replicas_meet_the_jobs, 6, 1, 2),
+    DRILL(rot_meets_the_packer, 3, 1, 2),
+    DRILL(a_writer_meets_the_packer, 3, 1, 2),
+    DRILL(a_tight_export_compacts_little, 2, 1, 2),
+    DRILL(a_writer_waits_for_compaction, 2, 1, 2),
+    DRILL(removed_bytes_go_within_30_days, 2, 1, 2),
+    DRILL(a_lost_table_of_contents_is_replaced, 2, 1, 1),
+    DRILL(the_trash_yields_in_an_outage, 3, 1, 2),
+    DRILL(cold_members_keep_their_code, 6, 1, 2),
+    DRILL(packed_files_change_on_full_disks, 2, 1, 2),
+    DRILL(packed_files_change_in_a_full_export, 2, 1, 2),
+    DRILL(packing_spares_the_metaservers, 3, 1, 2),
+    {NULL, NULL, {0}},
+};
