@@ -106,6 +106,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/copy/shares.c %D%/copy/shares.h \
     %D%/copy/side.c %D%/copy/side.h \
     %D%/copy/stream.c %D%/copy/stream.h \
+    %D%/copy/survey.c \
     %D%/copy/xattrs.c %D%/copy/xattrs.h \
     %D%/host/dev_cluster.c %D%/host/dev_cluster.h \
     %D%/host/dev_process.c \

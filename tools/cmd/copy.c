@@ -59,6 +59,7 @@ static int take_options(const struct arguments *a, bool mirrors, struct run *run
     const char *rate = option_text(a, "bwlimit");
     *o = (struct copy_options){
         .mirrors = mirrors,
+        .deletes = mirrors && (option_given(a, "delete") || option_given(a, "delete-excluded")),
         .dry_run = option_given(a, "dry-run"),
         .checksum = option_given(a, "checksum"),
         .verify = option_given(a, "verify"),
@@ -75,6 +76,9 @@ static int take_options(const struct arguments *a, bool mirrors, struct run *run
     run->is_json = a->is_json;
     if (rate && conf_parse_size(rate, &o->bytes_per_second, &why) != 0)
         return complain_text(EXIT_USAGE, "--bwlimit: %s", why.text);
+    if (mirrors && option_given(a, "max-delete") && !o->deletes)
+        return complain_text(EXIT_USAGE,
+                             "--max-delete requires --delete, without which nothing is deleted");
     if (mirrors && option_given(a, "max-delete") &&
         conf_parse_number(option_text(a, "max-delete"), &o->max_delete, &why) != 0)
         return complain_text(EXIT_USAGE, "--max-delete: %s", why.text);
@@ -197,14 +201,16 @@ static int run_sync(const struct arguments *a)
 const struct command command_sync = {
     .name = "sync",
     .run = run_sync,
-    .usage = "[OPTIONS] FROM TO",
-    .summary = "make TO a mirror of FROM: copy changes, delete what FROM does not have",
-    .examples = "cairn sync --dry-run -v ./site cairn:/www\n"
+    .usage = "[--delete] [OPTIONS] FROM TO",
+    .summary = "copy the changes of FROM to TO; --delete also removes what FROM does not have",
+    .examples = "cairn sync --delete --dry-run -v ./site cairn:/www\n"
                 "cairn sync ./site cairn:/www --exclude '*.tmp'\n",
     .words_min = 2,
     .words_max = 2,
     .options = {COPY_OPTIONS,
-                {"delete-excluded", 0, OPTION_SWITCH, NULL, "also delete excluded files from TO"},
+                {"delete", 0, OPTION_SWITCH, NULL, "delete from TO what FROM does not have"},
+                {"delete-excluded", 0, OPTION_SWITCH, NULL,
+                 "like --delete, and also delete excluded files"},
                 {"max-delete", 0, OPTION_VALUE, "N",
-                 "delete nothing if more than N entries would go (default: half of TO)"}},
+                 "refuse to delete more than N entries (default: half of TO)"}},
 };

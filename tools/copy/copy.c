@@ -85,8 +85,10 @@ void copy_stop(struct bulk_copy *c, int status)
 
 void copy_fail(struct bulk_copy *c, const struct dir *dir, const char *name, int status)
 {
-    if (c->over)
-        return;                                             /* a result of the stop */
+    if (c->over) /* a result of the stop */
+        return;
+    if (c->is_surveying && !ends_all(status)) /* the run itself will meet it */
+        return;
     if ((c->failure_count & (c->failure_count - 1)) == 0) { /* full: it doubles */
         size_t capacity = c->failure_count ? 2 * c->failure_count : 1;
         c->failures = xrealloc(c->failures, capacity * sizeof *c->failures);
@@ -234,18 +236,35 @@ static void tell_missing(struct bulk_copy *c, const struct copy_top *top)
     }
 }
 
-int copy_run(struct bulk_copy *c, const struct copy_top *tops, size_t count)
+static struct pair *top_pair(const struct copy_top *top)
+{
+    struct pair *p = xcalloc(1, sizeof *p);
+    *p = (struct pair){.from = top->from ? dir_hold(top->from) : NULL,
+                       .to = dir_hold(top->to),
+                       .pending = 1,
+                       .is_top = true};
+    return p;
+}
+
+static void survey(struct bulk_copy *c, const struct copy_top *top)
+{
+    const struct copy_options options = c->options;
+    struct pair *p = top_pair(top);
+    survey_begin(c);
+    (void)begin_top(c, top, p);
+    jobs_wait(c);
+    remove_survey(c);
+    pair_leave(c, p);
+    survey_end(c, &options);
+}
+
+static int copy_all(struct bulk_copy *c, const struct copy_top *tops, size_t count)
 {
     struct pair **pairs = xcalloc(count + 1, sizeof *pairs);
-    c->main = task_self(c->tasks);
     for (size_t i = 0; i < count && tops->from; i++)
         c->is_merging |= is_second(tops, i);
     for (size_t i = 0; i < count; i++) {
-        pairs[i] = xcalloc(1, sizeof **pairs);
-        *pairs[i] = (struct pair){.from = tops[i].from ? dir_hold(tops[i].from) : NULL,
-                                  .to = dir_hold(tops[i].to),
-                                  .pending = 1,
-                                  .is_top = true};
+        pairs[i] = top_pair(&tops[i]);
         if (c->is_merging)
             jobs_wait(c);
         if (begin_top(c, &tops[i], pairs[i]) != 0)
@@ -263,6 +282,18 @@ int copy_run(struct bulk_copy *c, const struct copy_top *tops, size_t count)
     for (size_t i = 0; i < count; i++)
         pair_leave(c, pairs[i]);
     free(pairs);
-    c->main = NULL;
     return status;
+}
+
+int copy_run(struct bulk_copy *c, const struct copy_top *tops, size_t count)
+{
+    int status = 0;
+    c->main = task_self(c->tasks);
+    if (c->options.mirrors)
+        survey(c, tops);
+    /* A dry run continues, so that the user can see what was refused. */
+    if (!c->over && (c->refusal.kind == REFUSAL_NONE || c->options.dry_run))
+        status = copy_all(c, tops, count);
+    c->main = NULL;
+    return c->refusal.kind == REFUSAL_NONE ? status : -ERR_REFUSED;
 }

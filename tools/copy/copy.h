@@ -22,7 +22,8 @@ enum {
 };
 
 struct copy_options {
-    bool mirrors; /* sync: remove what the source lacks, replace names of another type */
+    bool mirrors; /* sync: one source, whose safeguards are judged first (survey.c) */
+    bool deletes; /* sync --delete: remove what the source lacks, replace names of another type */
     bool dry_run, checksum, verify, ignore_existing, update, delete_excluded, verbose, quiet;
     unsigned at_once;
     uint64_t bytes_per_second; /* 0 = no limit */
@@ -44,6 +45,7 @@ struct copy_counts {
     uint64_t bytes_found, bytes_done; /* of the files that are copied */
     uint64_t copied, linked, unchanged, removed, failed, differ;
     uint64_t copied_bytes;
+    uint64_t kept;            /* names that only the target has, in a sync that deletes nothing */
     uint64_t acls_left_out;   /* of NFS 4 */
     uint64_t classes_changed; /* replaced files that could not keep their class of disks */
     bool is_listing;          /* more may be found */
@@ -88,6 +90,17 @@ struct failure {
     int status;
 };
 
+/* Why `sync` has not begun. */
+struct refusal {
+    enum {
+        REFUSAL_NONE,
+        REFUSAL_UNRELATED, /* the target has names, and the source has none of them */
+        REFUSAL_LOCKS_OUT, /* it has at most half of them, and another owner or a stricter mode */
+        REFUSAL_TOO_MANY,  /* `removals` of the target's `names` would be removed */
+    } kind;
+    uint64_t removals, names;
+};
+
 /* One run of `cairn cp` or `cairn sync`. */
 struct bulk_copy {
     struct tasks *tasks;
@@ -96,6 +109,10 @@ struct bulk_copy {
     struct run_id run;
     uint32_t serial; /* of temporary names */
     int over;        /* why the run stops, a negated err; 0 = it continues */
+
+    /* the safeguards of sync (survey.c) */
+    bool is_surveying;
+    struct refusal refusal;
 
     /* jobs (jobs.c) */
     struct list dirs, files;
@@ -161,8 +178,8 @@ struct copy_top {
     uint32_t mode; /* of what is copied or removed, when the command was checked; 0 = any */
 };
 /* Runs the copy; call it in a task. Returns when all is done, or when c->over is set and all jobs
- * have ended: 0, or -ERR_REFUSED if too much would have been removed. Failed names are in
- * c->failures. */
+ * have ended. Failed names are in c->failures. -ERR_REFUSED: nothing was changed; see c->refusal.
+ * -ERR_CANCELLED: the files were copied, but the victims have become too many meanwhile. */
 int copy_run(struct bulk_copy *c, const struct copy_top *tops, size_t count);
 /* Stops the run: no new job begins, and running jobs end soon. The first status is kept. */
 void copy_stop(struct bulk_copy *c, int status);
@@ -351,12 +368,25 @@ bool over_quota_needs_victims(struct bulk_copy *c);
 void over_quota_again(struct bulk_copy *c, bool has_more_room);
 void over_quota_release(struct bulk_copy *c);
 
+/* ---- survey.c ---- */
+/* Between these two the engine makes the survey. The second forgets all but c->refusal, and puts
+ * the run's options back. */
+void survey_begin(struct bulk_copy *c);
+void survey_end(struct bulk_copy *c, const struct copy_options *options);
+/* Stands in for copy_meet. */
+void survey_meet(struct bulk_copy *c, struct pair *p, struct copy_job *take_job);
+/* Judges the sorted listings of the two top directories. */
+void survey_top(struct bulk_copy *c, const struct pair *p, const struct names *from,
+                const struct names *to);
+
 /* ---- remove.c ---- */
 /* Records a victim: a target name to remove at the end. `take_successor`, or NULL, takes its place.
  */
 void remove_later(struct bulk_copy *c, struct pair *in, const struct listed *name,
                   struct copy_job *take_successor);
-/* Removes the victims, unless a copy has failed. -ERR_REFUSED: they are too many. */
+/* For the survey: sets c->refusal if the victims are too many, and forgets them. */
+void remove_survey(struct bulk_copy *c);
+/* Removes the victims, unless a copy has failed. -ERR_CANCELLED: they are too many. */
 int remove_all(struct bulk_copy *c);
 /* Removes one name that is not a directory. */
 void remove_name(struct bulk_copy *c, struct copy_job *take_job);

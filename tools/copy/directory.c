@@ -87,7 +87,7 @@ static int open_target(struct bulk_copy *c, struct copy_job *j, struct pair *p)
     if (S_ISDIR(j->from.mode) && !S_ISDIR(j->to.mode)) {
         if (c->options.dry_run)
             return 0;
-        if (j->to.mode != 0) /* sync; not before the source could be opened */
+        if (j->to.mode != 0) /* --delete; not before the source could be opened */
             status = ops->remove(to, j->target, false);
         if (status != 0)
             return status;
@@ -186,7 +186,7 @@ static void meet_dir(struct bulk_copy *c, struct copy_job *j)
         return;
     }
     /* Never follow a symbolic link at the target: the copy could land outside the tree. */
-    if (c->options.mirrors)
+    if (c->options.deletes)
         job_add(c, j); /* which replaces it */
     else
         job_end(c, j, -ERR_NOT_DIR);
@@ -196,6 +196,10 @@ void copy_meet(struct bulk_copy *c, struct pair *p, struct copy_job *take_job)
 {
     struct copy_job *j = take_job;
     struct entry *from = &j->from, *to = &j->to;
+    if (c->is_surveying) {
+        survey_meet(c, p, j);
+        return;
+    }
     if (S_ISDIR(from->mode)) {
         meet_dir(c, j);
         return;
@@ -203,13 +207,13 @@ void copy_meet(struct bulk_copy *c, struct pair *p, struct copy_job *take_job)
     c->counts.files_found++;
     if (c->is_merging && copy_has_met(c, p->to, j->target)) {
         job_end(c, j, COPY_TWICE);
-    } else if (S_ISDIR(to->mode) && c->options.mirrors) {
+    } else if (S_ISDIR(to->mode) && c->options.deletes) {
         struct listed old = {j->target, *to};
         c->counts.bytes_found += from->size;
         *to = (struct entry){0};
         remove_later(c, p, &old, j);
     } else if (to->mode != 0 &&
-               (S_ISDIR(to->mode) || (!c->options.mirrors && !may_replace(from, to)))) {
+               (S_ISDIR(to->mode) || (!c->options.deletes && !may_replace(from, to)))) {
         job_end(c, j, S_ISDIR(to->mode) ? -ERR_IS_DIR : -ERR_EXISTS);
     } else if (to->mode != 0 &&
                (c->options.ignore_existing ||
@@ -237,7 +241,9 @@ static void only_there(struct bulk_copy *c, struct pair *p, const struct listed 
 {
     if (!c->options.mirrors || !(c->options.delete_excluded || takes(c, p, one)))
         return;
-    if (is_hidden_export(p, one))
+    if (!c->options.deletes)
+        c->counts.kept++;
+    else if (is_hidden_export(p, one))
         note_export(c, p, one->name);
     else
         remove_later(c, p, one, NULL);
@@ -284,7 +290,7 @@ static void compare(struct bulk_copy *c, struct pair *p, const struct names *fro
             copy_meet(
                 c, p,
                 job_new(p, one->name, one->name, &one->entry, same ? &same->entry : &nothing));
-        else if (same && c->options.mirrors && c->options.delete_excluded)
+        else if (same && c->options.deletes && c->options.delete_excluded)
             remove_later(c, p, same, NULL);
         jobs_wait_room(c);
     }
@@ -322,7 +328,10 @@ static void go_through(struct bulk_copy *c, struct pair *p)
         take_temporaries_off(c, p, NULL, &from);
         take_temporaries_off(c, p, &from, &to);
         c->target_count += to.count;
-        compare(c, p, &from, &to);
+        if (c->is_surveying && !p->has_failed && p->parent->is_top)
+            survey_top(c, p, &from, &to);
+        if (!c->is_surveying || !p->has_failed) /* what could not be read is not missing */
+            compare(c, p, &from, &to);
     } else {
         remove_what_is_in(c, p, &to);
     }

@@ -348,7 +348,7 @@ void copy_name(struct bulk_copy *c, struct copy_job *take_job)
     } else if (status == 0) {
         copy_tell(c, "copy", j);
         status = copy_new(c, j, bytes_slice(&text), &made, &is_taken);
-        if (status == COPY_CHANGED && c->options.mirrors)
+        if (status == COPY_CHANGED && c->options.deletes)
             j->has_grown = has_grown(c, j);
     }
     bytes_release(&text);

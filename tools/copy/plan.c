@@ -231,9 +231,11 @@ int plan_sync(struct copy_plan *p)
     if (is_empty)
         return complain_text(
             EXIT_REFUSED,
-            "%s is empty, so this would remove everything in %s\n"
+            "%s is empty, so nothing was changed in %s\n"
             "  check that the source is mounted; to remove the destination, use: %srm -r",
             from, to, top->to.is_remote ? "cairn " : "");
+    p->run.from_word = from;
+    p->run.to_word = to;
     p->run.count = 1;
     return EXIT_GOOD;
 }

@@ -1,11 +1,11 @@
-/* Removes names at the target: the *victims* of `cairn sync`, which the source does not have, and
- * the names given to `cairn rm`. `rm` queues its removal jobs directly. `sync` only records its
- * victims while it copies, and calls remove_all at the end.
+/* Removes names at the target: the *victims* of `cairn sync --delete`, which the source does not
+ * have, and the names given to `cairn rm`. `rm` queues its removal jobs directly. `sync` only
+ * records its victims while it copies, and calls remove_all at the end.
  *
  * A file that was renamed at the source looks like one new name and one victim. Until the new name
  * has been copied, the victim is the only copy of that data at the target. So the victims stay if
  * part of the source was unreadable, or if the copy of any contents has failed. They also stay if
- * they exceed --max-delete, which protects against a wrong or empty source.
+ * they exceed --max-delete. The survey (survey.c) has checked that, but the trees may have changed.
  *
  * Two kinds of victim must go before a copy: a directory whose name a file needs (that file's job
  * is the victim's *successor*), and victims whose quota the new files need (over_quota.c).
@@ -85,19 +85,26 @@ void remove_dir_end(struct bulk_copy *c, struct pair *p)
 }
 
 /* The counting pass. Returns the number of names that would be removed, including the contents of
- * directories. *ret_victim_count is the number without those contents. */
-static uint64_t count_removals(struct bulk_copy *c, uint64_t *ret_victim_count)
+ * directories. *ret_names is the number of all names at the target. */
+static uint64_t count_removals(struct bulk_copy *c, uint64_t *ret_names)
 {
     static const struct entry nothing;
-    *ret_victim_count = 0;
+    uint64_t victim_count = 0;
     c->is_counting = true;
     LIST_EACH_OF(struct copy_job, j, &c->victims, node) {
         job_add(c, job_new(j->in, j->name, j->name, &nothing, &j->to));
-        ++*ret_victim_count;
+        victim_count++;
     }
     jobs_wait(c);
     c->is_counting = false;
+    /* target_count includes the victims, but not the contents of those that are directories. */
+    *ret_names = c->target_count + c->counts.removed - victim_count;
     return c->counts.removed;
+}
+
+static bool are_too_many(const struct bulk_copy *c, uint64_t count, uint64_t names)
+{
+    return count > (c->options.max_delete == COPY_HALF ? names / 2 : c->options.max_delete);
 }
 
 /* Tells the user that the remaining victims stay because a copy has failed. */
@@ -112,10 +119,8 @@ static int cancel_removals(void)
 
 /* Returns 0 if the victims may be removed. Otherwise prints the reason, unless the run is stopping.
  * The counts are those of count_removals. */
-static int check_removals(struct bulk_copy *c, uint64_t count, uint64_t victim_count)
+static int check_removals(struct bulk_copy *c, uint64_t count, uint64_t names)
 {
-    /* target_count includes the victims, but not the contents of those that are directories. */
-    uint64_t all = c->target_count + count - victim_count;
     if (c->over)
         return c->over;
     if (c->source_failed) {
@@ -125,14 +130,15 @@ static int check_removals(struct bulk_copy *c, uint64_t count, uint64_t victim_c
     }
     if (c->counts.failed > c->harmless_failures)
         return cancel_removals();
-    if (c->options.max_delete == COPY_HALF ? count <= all / 2 : count <= c->options.max_delete)
+    if (!are_too_many(c, count, names) || c->refusal.kind != REFUSAL_NONE)
         return 0;
-    (void)fprintf(stderr,
-                  "cairn: refusing to remove %llu of the %llu %s at the destination\n"
-                  "  to list them: --dry-run -v; to remove them: --max-delete %llu\n",
-                  (unsigned long long)count, (unsigned long long)all,
-                  text_plural(all, "name", "names"), (unsigned long long)count);
-    return -ERR_REFUSED;
+    (void)fprintf(
+        stderr,
+        "cairn: the files were copied, but nothing was removed: the source or the destination has "
+        "changed during the run, and now %llu of %llu %s would be removed\n"
+        "  before you run the command again, list them with --dry-run -v\n",
+        (unsigned long long)count, (unsigned long long)names, text_plural(names, "name", "names"));
+    return -ERR_LIMIT;
 }
 
 /* Removes either the victims that have a successor or those that have none, and waits for the jobs.
@@ -158,21 +164,29 @@ static void remove_victims(struct bulk_copy *c, bool with_successor, int status)
     copy_full_again(c);
 }
 
+void remove_survey(struct bulk_copy *c)
+{
+    uint64_t names, count = count_removals(c, &names);
+    if (!c->over && are_too_many(c, count, names))
+        c->refusal = (struct refusal){REFUSAL_TOO_MANY, count, names};
+    remove_victims(c, false, -ERR_CANCELLED);
+}
+
 int remove_all(struct bulk_copy *c)
 {
-    uint64_t victim_count, count;
+    uint64_t names, count;
     if (list_empty(&c->victims))
         return 0;
     /* 1. Count the names, and the quota that their removal would free. */
     over_quota_look(c);
-    count = count_removals(c, &victim_count);
+    count = count_removals(c, &names);
     /* 2. Retry the copies that a quota has refused, so that step 3 sees their failures. But if they
      *    fit only after the removals, and then all fit, copy_run retries them afterwards. */
     bool must_remove_first = over_quota_needs_victims(c);
     if (!must_remove_first)
         over_quota_again(c, false);
     /* 3. Decide whether anything may be removed. */
-    int status = check_removals(c, count, victim_count);
+    int status = check_removals(c, count, names);
     if (!c->options.dry_run)
         c->counts.removed = 0;
     /* 4. Remove the victims that block a name, and copy their successors. */
@@ -183,5 +197,5 @@ int remove_all(struct bulk_copy *c)
     if (status == 0 && c->counts.failed > c->harmless_failures && !list_empty(&c->victims))
         status = cancel_removals();
     remove_victims(c, false, status);
-    return status == -ERR_REFUSED ? status : 0;
+    return status == -ERR_LIMIT ? -ERR_CANCELLED : 0;
 }

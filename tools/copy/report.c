@@ -82,6 +82,13 @@ void report_progress(const struct copy_counts *c, const struct report_rate *rate
     }
 }
 
+void report_survey(uint64_t names, char ret_text[REPORT_SIZE])
+{
+    char count[TEXT_SIZE];
+    (void)snprintf(ret_text, REPORT_SIZE, "checking the destination: %s %s",
+                   text_count(names, count), text_plural(names, "name", "names"));
+}
+
 void report_removal(const struct copy_counts *c, uint64_t took_ms, char ret_text[REPORT_SIZE])
 {
     char a[TEXT_SIZE], b[TEXT_SIZE];

@@ -25,6 +25,8 @@ void report_sample(struct report_rate *rate, const struct copy_counts *counts, u
  * time left. */
 void report_progress(const struct copy_counts *counts, const struct report_rate *rate,
                      uint64_t now_ms, unsigned width, char ret_text[REPORT_SIZE]);
+/* "checking the destination: 12,345 names" */
+void report_survey(uint64_t names, char ret_text[REPORT_SIZE]);
 /* "removed 12,345 names in 4.2 s" */
 void report_removal(const struct copy_counts *counts, uint64_t took_ms, char ret_text[REPORT_SIZE]);
 /* "copied 4,102 files (3.1 GiB), unchanged 124,309, removed 12, failed 1, in 5m41s" */

@@ -81,7 +81,9 @@ static void show(struct running *r, uint64_t now_ms)
         return;
     unsigned columns = text_terminal_width(STDERR_FILENO);
     unsigned width = columns > 1 ? columns - 1 : REPORT_SIZE;
-    if (r->run->removes)
+    if (r->copy.is_surveying)
+        report_survey(r->copy.target_count + r->copy.counts.removed, text);
+    else if (r->run->removes)
         report_removal(&r->copy.counts, now_ms - r->began_ms, text);
     else
         report_progress(&r->copy.counts, &r->rate, now_ms, width, text);
@@ -97,7 +99,8 @@ static void on_tick(void *arg)
     if (ended_by)
         copy_stop(c, -ERR_INTERRUPTED);
     c->counts.is_listing = !list_empty(&c->dirs) || c->dirs_running > 0;
-    report_sample(&r->rate, &c->counts, now_ms);
+    if (!c->is_surveying)
+        report_sample(&r->rate, &c->counts, now_ms);
     show(r, now_ms);
     settle_resume(c);
     loop_timer_start_ms(&r->tick, TICK_MS);
@@ -192,8 +195,10 @@ static void start(struct blocking_call *call, struct client *c, void *arg)
 
 /* ---- the end ---- */
 
-static const char *reason(int status)
+static const char *reason(const struct copy_options *o, int status)
 {
+    if (o->mirrors && !o->deletes && (status == -ERR_IS_DIR || status == -ERR_NOT_DIR))
+        return "it is a directory on one side only; --delete replaces it at the destination";
     switch (-status) {
     case -COPY_CHANGED:
         return "the file changed while it was being read";
@@ -223,7 +228,7 @@ static void print_json(const struct bulk_copy *c, int status, uint64_t took_ms)
     for (size_t i = 0; i < c->failure_count; i++)
         (void)json_array_append_new(failed, json_pack("{s:o s:s}", "path",
                                                       json_of_text(c->failures[i].path), "why",
-                                                      reason(c->failures[i].status)));
+                                                      reason(&c->options, c->failures[i].status)));
     json_print(json_pack(
         "{s:o s:o s:o s:o s:o s:o s:o s:o s:o s:o}", "copied", json_of_number(n->copied), "bytes",
         json_of_number(n->copied_bytes), "linked", json_of_number(n->linked), "unchanged",
@@ -233,21 +238,59 @@ static void print_json(const struct bulk_copy *c, int status, uint64_t took_ms)
         "classes_changed", json_of_number(n->classes_changed)));
 }
 
+static int tell_refusal(const struct run *run, const struct refusal *why)
+{
+    const char *from = run->from_word, *to = run->to_word;
+    if (why->kind == REFUSAL_TOO_MANY)
+        return complain_text(
+            EXIT_REFUSED,
+            "refusing to remove %llu of the %llu %s in %s; nothing was changed\n"
+            "  the destination must be the copy of %s itself, not its parent directory\n"
+            "  to list these names: --dry-run -v; to remove them: --max-delete %llu",
+            (unsigned long long)why->removals, (unsigned long long)why->names,
+            text_plural(why->names, "name", "names"), to, from, (unsigned long long)why->removals);
+    return complain_text(
+        EXIT_REFUSED,
+        "%s does not look like a copy of %s: %s; nothing was changed\n"
+        "  the destination must be the copy itself, not its parent directory: %s%s%s\n"
+        "  to merge the two, and give %s the owner and mode of the source: cairn cp -r %s/. %s",
+        to, from,
+        why->kind == REFUSAL_UNRELATED
+            ? "they have no name in common"
+            : "they have few names in common, and its owner or mode would change",
+        to, place_wants_dir(to) ? "" : "/", *run->tops->from.name ? run->tops->from.name : "NAME",
+        to, from, to);
+}
+
+static void tell_summary(const struct bulk_copy *c, uint64_t took_ms)
+{
+    char text[REPORT_SIZE], count[TEXT_SIZE];
+    report_end(&c->counts, c->options.dry_run, took_ms, text);
+    report_line("%s", text);
+    if (c->counts.kept > 0)
+        report_line("kept %s %s that the source does not have; --delete removes such names",
+                    text_count(c->counts.kept, count),
+                    text_plural(c->counts.kept, "name", "names"));
+}
+
 static int tell(const struct running *r)
 {
     const struct bulk_copy *c = &r->copy;
     const struct copy_counts *n = &c->counts;
-    char text[REPORT_SIZE];
+    bool is_refused = c->refusal.kind != REFUSAL_NONE;
     uint64_t took_ms = loop_now_ms() - r->began_ms;
     if (!r->run->options.quiet)
         report_show("");
     for (size_t i = 0; i < c->failure_count; i++)
-        report_line("failed: %s: %s", c->failures[i].path, reason(c->failures[i].status));
+        report_line("failed: %s: %s", c->failures[i].path,
+                    reason(&c->options, c->failures[i].status));
     if (r->run->is_json)
         print_json(c, r->status, took_ms);
-    report_end(n, r->run->options.dry_run, took_ms, text);
-    if (!r->run->options.quiet && r->run->stream_to < 0 && !r->run->removes)
-        report_line("%s", text);
+    if (!c->options.quiet && r->run->stream_to < 0 && !r->run->removes &&
+        (!is_refused || c->options.dry_run))
+        tell_summary(c, took_ms);
+    if (is_refused)
+        return tell_refusal(r->run, &c->refusal);
     if (c->over == -ERR_INTERRUPTED)
         return complain_text(EXIT_CANCELLED, "interrupted: run the same command again to resume");
     if (c->over == -ERR_NO_SPACE)
@@ -259,7 +302,7 @@ static int tell(const struct running *r)
     if (r->status != 0 && r->why.text[0])
         return complain_text((enum exit_code)exit_of(r->status), "%s", r->why.text);
     if (r->status != 0)
-        return r->status == -ERR_REFUSED ? EXIT_REFUSED : complain(r->status, "not copied");
+        return r->status == -ERR_CANCELLED ? EXIT_PARTIAL : complain(r->status, "not copied");
     return n->differ > 0 ? EXIT_MISMATCH : n->failed > 0 ? EXIT_PARTIAL : EXIT_GOOD;
 }
 

@@ -15,9 +15,10 @@ struct run {
     struct copy_options options;
     struct run_top *tops;
     size_t count;
-    const char *source_cluster; /* if it is not that of the destination; else NULL */
-    int stream_from, stream_to; /* descriptors; -1 = none */
-    bool removes;               /* `cairn rm`: remove each top's `to`; there is no source */
+    const char *source_cluster;      /* if it is not that of the destination; else NULL */
+    const char *from_word, *to_word; /* of `sync`, as the user wrote them */
+    int stream_from, stream_to;      /* descriptors; -1 = none */
+    bool removes;                    /* `cairn rm`: remove each top's `to`; there is no source */
     bool is_json;
 };
 

@@ -33,11 +33,11 @@ check "out" "$cairn" cp -r cairn:/all "$L/back"
 check "all of it is the same" equal "$L/all" "$L/back"
 check "the holes, too" test "$(du -sk "$L/back/holes" | cut -f1)" -lt 100
 check "within the cluster" "$cairn" cp -r cairn:/all cairn:/all2
-check "and out of there" "$cairn" sync cairn:/all2 "$L/back2"
+check "and out of there" "$cairn" sync --delete cairn:/all2 "$L/back2"
 check "it is the same" equal "$L/all" "$L/back2"
 for way in "$L/all cairn:/all" "cairn:/all $L/back" "cairn:/all/ cairn:/all2"; do
     # shellcheck disable=SC2086
-    check "again, ${way//"$L/"/}: nothing is sent" grep -qE '^copied 0 files \(0 B\), unchanged [0-9]+, in' <(said sync $way)
+    check "again, ${way//"$L/"/}: nothing is sent" grep -qE '^copied 0 files \(0 B\), unchanged [0-9]+, in' <(said sync --delete $way)
 done
 
 # ---- holes are compared without being read ----
@@ -65,29 +65,33 @@ change() {
 }
 change
 tree "$L/back" > "$work/changed"
-said sync --dry-run -v cairn:/all "$L/back" > "$work/dry"
+said sync --delete --dry-run -v cairn:/all "$L/back" > "$work/dry"
 check "a dry run names what would go" grep -q 'remove .*/back/more/and/x' "$work/dry"
 check "and changes nothing" diff "$work/changed" <(tree "$L/back")
 "$cairn" cp -r cairn:/all/deep/er "$L/back/deep/new" 2> /dev/null # into a directory whose ACL is inherited
 check "an inherited ACL goes" equal "$L/all/deep/er" "$L/back/deep/new"
-check "sync puts it right" "$cairn" sync cairn:/all "$L/back"
+check "sync puts it right" "$cairn" sync --delete cairn:/all "$L/back"
 check "all of it" equal "$L/all" "$L/back"
 
 # ---- what is refused, and what stays ----
 mkdir "$L/empty" "$L/few" "$L/many"; touch "$L/few/new" "$L/many"/{1..9}
 "$cairn" cp -r "$L/many" cairn:/many 2> /dev/null
-refuse "sync of an empty directory" 7 'is empty' "$cairn" sync "$L/empty" cairn:/many
-refuse "sync that removes most" 7 'refusing to remove 9' "$cairn" sync "$L/few" cairn:/many
-check "nothing went" test "$("$cairn" ls cairn:/many | wc -l)" = 10
-check "when it is meant" "$cairn" sync --max-delete 9 "$L/few" cairn:/many
+refuse "sync of an empty directory" 7 'is empty' "$cairn" sync --delete "$L/empty" cairn:/many
+refuse "sync that removes most" 7 'refusing to remove 9' "$cairn" sync --delete "$L/few" cairn:/many
+refuse "also the second time" 7 'refusing to remove 9' "$cairn" sync --delete "$L/few" cairn:/many
+refuse "sync into an unrelated directory" 7 'cairn:/many/few$' "$cairn" sync "$L/few" cairn:/many
+refuse "a limit without --delete" 2 'requires --delete' "$cairn" sync --max-delete 9 "$L/few" cairn:/many
+check "nothing went, and nothing came" test "$("$cairn" ls cairn:/many | tr -d '\n')" = 123456789
+check "without --delete, what the source lacks stays" eval 'rm "$L/many/9" && said sync "$L/many" cairn:/many | grep "^kept 1 name" && touch "$L/many/9" && test -e "$M/many/9"'
+check "when it is meant" "$cairn" sync --delete --max-delete 9 "$L/few" cairn:/many
 check "it does" test "$("$cairn" ls cairn:/many)" = new
 refuse "a directory into itself" 7 'are nested' "$cairn" cp -r cairn:/all cairn:/all/deep/
-refuse "sync to what is above" 7 'are nested' "$cairn" sync cairn:/all/deep cairn:/all
-refuse "sync from nowhere" 3 'no such file' "$cairn" sync "$L/nowhere" cairn:/many
+refuse "sync to what is above" 7 'are nested' "$cairn" sync --delete cairn:/all/deep cairn:/all
+refuse "sync from nowhere" 3 'no such file' "$cairn" sync --delete "$L/nowhere" cairn:/many
 if [ "$(command -v strace)" ]; then
     mkdir "$L/few/part" && "$cairn" cp "$L/few/new" cairn:/many/old 2> /dev/null
     refuse "sync of what cannot be read" 6 'nothing was removed' env ASAN_OPTIONS="${ASAN_OPTIONS:+$ASAN_OPTIONS:}detect_leaks=0" \
-        strace -f -qq -o /dev/null -P "$L/few/part" -e trace=getdents64 -e inject=getdents64:error=EIO:when=1 "$cairn" sync "$L/few" cairn:/many
+        strace -f -qq -o /dev/null -P "$L/few/part" -e trace=getdents64 -e inject=getdents64:error=EIO:when=1 "$cairn" sync --delete "$L/few" cairn:/many
     check "nothing went" test "$("$cairn" ls cairn:/many | tr '\n' ' ')" = "new old part "
 else
     skip "sync of what cannot be read" "needs strace"
@@ -95,7 +99,7 @@ fi
 
 # ---- patterns and lists ----
 mkdir -p "$L/site/img" "$L/site/tmp"; touch "$L/site"/{a.html,a.log,keep.log} "$L/site/img"/{x.png,x.log} "$L/site/tmp/t"
-check "patterns" "$cairn" sync --include keep.log --exclude '*.log' --exclude=/tmp/ "$L/site" cairn:/site
+check "patterns" "$cairn" sync --delete --include keep.log --exclude '*.log' --exclude=/tmp/ "$L/site" cairn:/site
 check "leave out what they should" test "$("$cairn" ls -R cairn:/site | tr '\n' ' ')" = "a.html img keep.log  /site/img: x.png "
 printf 'img/x.log\ntmp\n' > "$L/list"
 check "a list of names" "$cairn" cp -r --files-from "$L/list" "$L/site" cairn:/listed
@@ -105,10 +109,10 @@ check "copies those" test "$("$cairn" ls -R cairn:/listed | tr '\n' ' ')" = "img
 refuse "names that are not there are told" 6 'site/../all/file: no such' "$cairn" cp -r --files-from <(printf 'a.html\n../all/file\n') "$L/site" cairn:/listed
 "$cairn" cp -r "$L/site" cairn:/gone 2> /dev/null
 rm -r "$L/site/img"
-check "a directory that is gone" "$cairn" sync --exclude '*.log' "$L/site" cairn:/gone
+check "a directory that is gone" "$cairn" sync --delete --exclude '*.log' "$L/site" cairn:/gone
 check "stays with what patterns leave out" test "$("$cairn" ls cairn:/gone/img)" = x.log
 "$cairn" cp -r "$L/many" cairn:/gone/ 2> /dev/null
-check "of a list, names that are gone" "$cairn" sync --files-from <(echo many/3) "$L/site" cairn:/gone
+check "of a list, names that are gone" "$cairn" sync --delete --files-from <(echo many/3) "$L/site" cairn:/gone
 check "go alone" test "$("$cairn" ls cairn:/gone/many | tr -d '\n')" = 12456789
 
 # ---- several sources that become one directory ----
@@ -124,18 +128,18 @@ done
 mkdir "$L/user" && chown 1234 "$L/user" && "$cairn" mkdir cairn:/user && chown 1234 "$M/user" && chmod 755 "$work"
 as_user=(env CAIRN_CLUSTER="$(cluster_for 1234)" setpriv --reuid=1234 --regid=1234 --clear-groups)
 "${as_user[@]}" mkdir "$L/user/from" "$L/user/from/closed"; "${as_user[@]}" touch "$L/user/from"/{1..9}
-"${as_user[@]}" "$cairn" sync "$L/user/from" cairn:/user/to 2> /dev/null
+"${as_user[@]}" "$cairn" sync --delete "$L/user/from" cairn:/user/to 2> /dev/null
 "${as_user[@]}" bash -c "cd '$L/user/from' && mv 1 moved && chmod 0 moved && rm 2 && mkdir -m 0 2"
-refuse "a file that cannot be read" 6 'nothing was removed' "${as_user[@]}" "$cairn" sync "$L/user/from" cairn:/user/to
+refuse "a file that cannot be read" 6 'nothing was removed' "${as_user[@]}" "$cairn" sync --delete "$L/user/from" cairn:/user/to
 check "leaves its old copy, and the one where a directory is now" test "$("$cairn" ls cairn:/user/to | tr -d '\n')" = 123456789closed
 "${as_user[@]}" bash -c "cd '$L/user/from' && chmod 700 2 && chmod 600 moved && mv moved closed && chmod 0 closed"
-refuse "a directory that cannot be read" 6 'nothing was removed' "${as_user[@]}" "$cairn" sync "$L/user/from" cairn:/user/to
+refuse "a directory that cannot be read" 6 'nothing was removed' "${as_user[@]}" "$cairn" sync --delete "$L/user/from" cairn:/user/to
 check "leaves it, too" "$cairn" stat cairn:/user/to/1
 "${as_user[@]}" chmod 700 "$L/user/from/closed"
-check "when all can be read" "${as_user[@]}" "$cairn" sync "$L/user/from" cairn:/user/to
+check "when all can be read" "${as_user[@]}" "$cairn" sync --delete "$L/user/from" cairn:/user/to
 check "it is the same" diff -r "$L/user/from" "$M/user/to"
 ln -s "$M/user" "$L/link"
-refuse "a link to the mount is what it means" 7 'are nested' "$cairn" sync "$L/link" cairn:/user/to
+refuse "a link to the mount is what it means" 7 'are nested' "$cairn" sync --delete "$L/link" cairn:/user/to
 
 # ---- pipes, json, a limit ----
 check "from a pipe to a pipe" bash -c "seq 100000 | '$cairn' cp - cairn:/numbers && '$cairn' cp cairn:/numbers - | cmp - <(seq 100000)"
@@ -174,7 +178,7 @@ check "32 descriptors: in" "${limited[@]}" 32 "$cairn" cp -r --verify "$L/wide" 
 check "out" "${limited[@]}" 32 "$cairn" cp -r --verify cairn:/wide "$L/wide2"
 check "it is the same" equal "$L/wide" "$L/wide2"
 check "rm -r" "${limited[@]}" 32 "$cairn" rm -r cairn:/wide/{1..30}
-check "sync removes" "${limited[@]}" 32 "$cairn" sync --checksum --max-delete 999 cairn:/wide "$L/wide2"
+check "sync removes" "${limited[@]}" 32 "$cairn" sync --delete --checksum --max-delete 999 cairn:/wide "$L/wide2"
 check "what is gone" diff -r "$M/wide" "$L/wide2"
 check "more sources than descriptors" "${limited[@]}" 32 "$cairn" cp "$L/wide"/*/[abc]* cairn:/wide
 check "and out" "${limited[@]}" 32 "$cairn" cp "$M/wide"/[abc]* "$L/wide2"
@@ -195,7 +199,7 @@ mkdir "$L/1000" && (cd "$L/1000" && seq 1000 | split -l 1 -a 3 -)
 wait_for 20 "$cairn" stat cairn:/broken
 check "a copy under way is passed over by ls" test -z "$("$cairn" ls cairn:/broken | grep '^[.]')"
 kill -9 $killed; wait $killed 2> /dev/null
-check "sync finishes a killed copy" "$cairn" sync "$L/1000" cairn:/broken
+check "sync finishes a killed copy" "$cairn" sync --delete "$L/1000" cairn:/broken
 check "with nothing left over" diff -r "$L/1000" "$M/broken"
 check "cluster stops" cluster_down
 

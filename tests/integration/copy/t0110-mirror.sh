@@ -1,12 +1,12 @@
 #!/bin/bash
-# cairn sync keeps old names after a failure that may hide a rename, and only then. cairn cp --ignore-existing replaces nothing.
+# cairn sync --delete keeps old names after a failure that may hide a rename, and only then. cairn cp --ignore-existing replaces nothing.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0110-mirror
 cluster_up --meta 1 --chunk 1
 chmod 755 "$work"
 from=$work/from to=$M/to
 as_user=(env CAIRN_CLUSTER="$(cluster_for 1234)" setpriv --reuid=1234 --regid=1234 --clear-groups)
-sync=("${as_user[@]}" "$cairn" sync "$from" cairn:/to)
+sync=("${as_user[@]}" "$cairn" sync --delete "$from" cairn:/to)
 install -d -o 1234 "$from" "$from/shared" "$to"
 touch "$from"/{1..9}
 echo first > "$from/busy"; echo draft > "$from/draft"; echo old > "$from/final"
@@ -52,7 +52,7 @@ mkdir "$M/in" "$work/out"
 head -c 200K /dev/urandom | tee "$work/slow" > "$M/slow"; sync "$M/slow"
 check "--ignore-existing spares a file that appears in the cluster" appears "$work/slow" cairn:/in "$M/in"
 check "or on a local disk" appears cairn:/slow "$work/out" "$work/out"
-refuse "a missing local directory is named" 3 "$work/no: no such" "$cairn" sync "$M/in" "$work/no/in"
+refuse "a missing local directory is named" 3 "$work/no: no such" "$cairn" sync --delete "$M/in" "$work/no/in"
 
 other=$work/other && mkdir -p "$other/mnt"
 trap 'code=$?; "$cairn" dev down --dir "$other" > /dev/null 2>&1; (exit $code); finish' EXIT
@@ -61,5 +61,5 @@ check "a second cluster" "$cairn" dev up --dir "$other" --mount "$other/mnt" --m
 mkdir -p "$M/tree/sub" && seq 100000 | tee "$M/tree/"{changed,removed,sub/kept} > /dev/null && ln -s sub/kept "$M/tree/link"
 check "cp copies to another cluster" eval '"$cairn" cp -r "$M/tree" "$other/mnt/tree" && is_equal'
 echo more >> "$M/tree/changed" && rm "$M/tree/removed"
-check "so does sync" eval '"$cairn" sync "$M/tree" "$other/mnt/tree" && is_equal'
+check "so does sync" eval '"$cairn" sync --delete "$M/tree" "$other/mnt/tree" && is_equal'
 check "cluster stops" cluster_down

@@ -37,7 +37,7 @@ check "the restore is finished" "$cairn" meta restore --finish
 check "the snapshot is the same after the restore" same $snapshot
 
 check "new files get 2 replicas again" "$cairn" replicas set 2 cairn:/home
-check "cairn sync puts it back" "$cairn" sync "cairn:/$snapshot" cairn:/home/tree
+check "cairn sync puts it back" "$cairn" sync --delete "cairn:/$snapshot" cairn:/home/tree
 check "a large file as a clone" eval '! copies_of home/tree/large'
 check "the snapshot is removed" eval 'drop home before && wait_for 300 is_freed'
 check "the tree is the same as at first" same home/tree

@@ -72,7 +72,7 @@ CAIRN_KEY=$key mount_at "$bound" "${key%%/*}"
 check "a copy into an export is no clone" eval 'cp "$M/tenants/outside" "$M/tenants/web/file" && sync "$M/tenants/web/file" && copies_of tenants/web/file'
 check "a snapshot around an export names it" eval 'take tenants around 2>&1 | grep web'
 check "and leaves it out" test -e "$M/tenants/.snap/around/outside" -a ! -e "$M/tenants/.snap/around/web/file"
-restore_around() { "$cairn" sync cairn:/tenants/.snap/around cairn:/tenants 2>&1 | grep "is an export"; }
+restore_around() { "$cairn" sync --delete cairn:/tenants/.snap/around cairn:/tenants 2>&1 | grep "is an export"; }
 check "putting it back spares the export" eval 'restore_around && holds "$work/data" tenants/web/file'
 mkdir "$M/tenants/newer" && mv "$M/tenants/web" "$M/tenants/newer"
 check "also in a newer directory" eval 'restore_around && holds "$work/data" tenants/newer/web/file'

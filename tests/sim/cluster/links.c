@@ -72,7 +72,7 @@ static void copy(const char *from, const char *to, uint64_t bytes)
 {
     struct meter meter = meter_begin(site.admin);
     uint64_t epochs = epoch_sum();
-    struct outcome o = run_on(site.admin, 30 * MINUTE, "cairn sync %s %s", from, to);
+    struct outcome o = run_on(site.admin, 30 * MINUTE, "cairn sync --delete %s %s", from, to);
     if (o.status != EXIT_GOOD)
         world_fail("a copy to %s has failed without a fault: %s", to, o.text);
     meter_judge(&meter, bytes, to);

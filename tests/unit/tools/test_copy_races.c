@@ -192,10 +192,10 @@ static void tops_keep_their_kind(void)
 
 static unsigned entered;
 
-/* The run enters a victim twice: to count its names, and to remove them. */
+/* The run enters a victim three times: for the survey, to count its names, and to remove them. */
 static int enter_victim_once(struct dir *d, const char *name, struct entry *e, struct dir **ret_dir)
 {
-    return strcmp(name, "x") == 0 && ++entered > 1 ? -ERR_ACCESS : real->enter(d, name, e, ret_dir);
+    return strcmp(name, "x") == 0 && ++entered > 2 ? -ERR_ACCESS : real->enter(d, name, e, ret_dir);
 }
 
 static void close_victim(struct side *side)
@@ -211,7 +211,8 @@ static void close_victim(struct side *side)
  * and never get their attributes. */
 static void failed_removal_ends_its_successor(void)
 {
-    const struct copy_options mirror = {.at_once = 8, .mirrors = true, .max_delete = 9};
+    const struct copy_options mirror = {
+        .at_once = 8, .mirrors = true, .deletes = true, .max_delete = 9};
     struct stat st;
     int status;
     bench_begin();
@@ -220,7 +221,7 @@ static void failed_removal_ends_its_successor(void)
     write_file("from/d/x", "text");
     bench_prepare = close_victim;
     struct copy_counts counts = copy_with(&mirror, 0, &status);
-    CU_ASSERT(entered == 2 && counts.failed == 2 && counts.files_done == counts.files_found);
+    CU_ASSERT(entered == 3 && counts.failed == 2 && counts.files_done == counts.files_found);
     CU_ASSERT(stat("to/d", &st) == 0 && st.st_mode == (S_IFDIR | 0751));
     bench_end();
 }
@@ -241,7 +242,8 @@ static void protect_victims(struct side *side)
 
 static void failed_removal_is_not_counted(void)
 {
-    const struct copy_options mirror = {.at_once = 8, .mirrors = true, .max_delete = 9};
+    const struct copy_options mirror = {
+        .at_once = 8, .mirrors = true, .deletes = true, .max_delete = 9};
     int status;
     bench_begin();
     CHECK(mkdir("to", 0700) == 0 && mkdir("to/dir", 0700) == 0 && mkdir("to/xdir", 0700) == 0);

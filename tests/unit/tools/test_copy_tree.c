@@ -14,7 +14,9 @@
 #include "tests/unit/tools/test_tools.h"
 
 static const struct copy_options plain = {.at_once = 8, .max_delete = COPY_HALF};
-static const struct copy_options mirror = {.at_once = 8, .max_delete = COPY_HALF, .mirrors = true};
+static const struct copy_options mirror = {
+    .at_once = 8, .max_delete = COPY_HALF, .mirrors = true, .deletes = true};
+static const struct copy_options update = {.at_once = 8, .max_delete = COPY_HALF, .mirrors = true};
 
 /* Upper directories are closed and found again, on the way down and on the way back. */
 static void trees_are_deeper_than_descriptors(void)
@@ -124,7 +126,7 @@ static void mirrors_remove_little(void)
     CU_ASSERT_EQUAL(status, -ERR_REFUSED);
     CU_ASSERT_EQUAL(n.removed, 0);
     CU_ASSERT_EQUAL(access("to/old/1", F_OK), 0);
-    CU_ASSERT_TRUE(holds("to/f2", "text"));
+    CU_ASSERT_EQUAL(access("to/f2", F_OK), -1);
     options.max_delete = 5;
     options.dry_run = true;
     n = copy_with(&options, 0, &status);
@@ -137,6 +139,102 @@ static void mirrors_remove_little(void)
     CU_ASSERT_EQUAL(n.failed, 0);
     CU_ASSERT_EQUAL(access("to/old", F_OK), -1);
     CU_ASSERT_TRUE(holds("to/f1", "text")); /* a file in the place of a directory */
+    bench_end();
+}
+
+static void fill(const char *dir, unsigned count)
+{
+    char path[64];
+    CHECK(mkdir(dir, 0755) == 0);
+    for (unsigned i = 0; i < count; i++) {
+        (void)snprintf(path, sizeof path, "%s/%u", dir, i);
+        write_file(path, "text");
+    }
+}
+
+/* True if two runs are refused, and leave the target as it was. */
+static bool is_refused_twice(const struct copy_options *options)
+{
+    struct stat before, after;
+    int first, second;
+    CHECK(utimensat(AT_FDCWD, "to", (struct timespec[]){{1, 0}, {1, 0}}, 0) == 0);
+    CHECK(stat("to", &before) == 0);
+    (void)copy_with(options, 0, &first);
+    (void)copy_with(options, 0, &second);
+    return first == -ERR_REFUSED && second == -ERR_REFUSED && stat("to", &after) == 0 &&
+           after.st_mtime == 1 && after.st_mode == before.st_mode;
+}
+
+/* The target is the parent of where the copy belongs. The copies of a first run must not make the
+ * others look like a small part of it, and one common name does not make it the right target. */
+static void wrong_targets_stay_untouched(void)
+{
+    int status;
+    bench_begin();
+    CHECK(mkdir("to", 0755) == 0 && chmod("to", 0755) == 0 && chmod("from", 0755) == 0);
+    fill("to/ann", 3);
+    fill("from/notes", 20);
+    CU_ASSERT_TRUE(is_refused_twice(&mirror));
+    CU_ASSERT_TRUE(is_refused_twice(&update));
+    write_file("from/common", "text");
+    write_file("to/common", "text");
+    CHECK(chmod("from", 0700) == 0);
+    CU_ASSERT_TRUE(is_refused_twice(&mirror));
+    CU_ASSERT_TRUE(is_refused_twice(&update));
+    CHECK(chmod("from", 0755) == 0);
+    CU_ASSERT_EQUAL(copy_with(&update, 0, &status).kept, 1);
+    CU_ASSERT(status == 0 && holds("to/notes/19", "text") && holds("to/ann/2", "text"));
+    bench_end();
+}
+
+/* Nor does it delete to make way for a name of another type. A new disk is no wrong target. */
+static void updates_delete_nothing(void)
+{
+    int status;
+    bench_begin();
+    CHECK(mkdir("to", 0755) == 0 && mkdir("to/lost+found", 0700) == 0);
+    fill("from/dir", 1);
+    write_file("from/file", "text");
+    CU_ASSERT_EQUAL(copy_with(&update, 0, &status).copied, 2);
+    CHECK(rename("from/dir", "x") == 0 && rename("from/file", "from/dir") == 0 &&
+          rename("x", "from/file") == 0);
+    struct copy_counts n = copy_with(&update, 0, &status);
+    CU_ASSERT(status == 0 && n.failed == 2 && n.removed == 0);
+    CU_ASSERT(holds("to/dir/0", "text") && holds("to/file", "text"));
+    bench_end();
+}
+
+static const struct side_ops *real;
+static unsigned listed;
+
+static int list_then_lose(struct dir *d, struct names *ret_names)
+{
+    if (strcmp(d->name, "from") == 0 && ++listed == 2)
+        CHECK(rename("from/dir", "lost") == 0);
+    return real->list(d, ret_names);
+}
+
+static void lose_after_survey(struct side *side)
+{
+    static struct side_ops ops;
+    real = side->ops;
+    ops = *real;
+    ops.list = list_then_lose;
+    side->ops = &ops;
+}
+
+/* The limit holds, too, if the source shrinks after the survey. That is no refusal any more. */
+static void late_victims_stay(void)
+{
+    int status;
+    bench_begin();
+    fill("from/dir", 3);
+    (void)copy_with(&mirror, 0, &status);
+    write_file("from/new", "text");
+    bench_prepare = lose_after_survey;
+    struct copy_counts n = copy_with(&mirror, 0, &status);
+    CU_ASSERT(status == -ERR_CANCELLED && n.copied == 1 && n.removed == 0);
+    CU_ASSERT_TRUE(holds("to/dir/2", "text"));
     bench_end();
 }
 
@@ -237,6 +335,9 @@ static void acls_of_nfs4_are_counted(void)
     T(dry_runs_compare_contents)         \
     T(links_in_the_way)                  \
     T(mirrors_remove_little)             \
+    T(wrong_targets_stay_untouched)      \
+    T(updates_delete_nothing)            \
+    T(late_victims_stay)                 \
     T(mirrors_keep_what_is_left_out)
 CU_TestInfo tests_copy_tree[] = {
 #define T(name) {#name, name},

@@ -232,7 +232,7 @@ class Mirror(Workload):
             if self.model.setdefault(name, {None}) != {new.get(name)}:
                 self.model[name] |= {new.get(name), None}
         self.is_sure, self.known = False, time.time()
-        self.tool('sync', '-q', '--max-delete', 999, self.source, f'cairn:/{self.directory}')
+        self.tool('sync', '-q', '--delete', '--max-delete', 999, self.source, f'cairn:/{self.directory}')
         self.model, self.is_sure = {name: {digest} for name, digest in new.items()}, True
 
     def step(self):
