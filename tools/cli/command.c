@@ -234,6 +234,28 @@ const struct command *command_find(const struct command *const *commands, const 
     return NULL;
 }
 
+static bool has_changed;
+
+void command_note_change(void)
+{
+    has_changed = true;
+}
+
+bool command_has_changed(void)
+{
+    return has_changed;
+}
+
+static int run_parsed(const struct arguments *a)
+{
+    has_changed = false;
+    int code = a->command->run(a);
+    if (!has_changed || code == EXIT_GOOD || code == EXIT_PARTIAL || code == EXIT_CANCELLED)
+        return code;
+    return complain_text(code == EXIT_REFUSED ? EXIT_PARTIAL : (enum exit_code)code,
+                         "the command was carried out in part; its earlier steps remain in effect");
+}
+
 static int run_one(const struct command *c, const char *prefix, int argc, char **argv)
 {
     struct arguments a;
@@ -247,7 +269,7 @@ static int run_one(const struct command *c, const char *prefix, int argc, char *
         command_help(c, prefix);
         code = EXIT_GOOD;
     } else
-        code = c->run(&a);
+        code = run_parsed(&a);
     free(words);
     return code;
 }

@@ -18,7 +18,7 @@ enum exit_code {
     EXIT_NOT_ALLOWED = 4,
     EXIT_NO_LEADER = 5,
     EXIT_PARTIAL = 6,
-    EXIT_REFUSED = 7,
+    EXIT_REFUSED = 7, /* and nothing was changed; see command_note_change */
     EXIT_MISMATCH = 8,
     EXIT_CANCELLED = 9,
     EXIT_NOTHING = 10,
@@ -106,6 +106,12 @@ int command_run(const struct command *const *commands, const char *prefix, int a
 const struct command *command_find(const struct command *const *commands, const char *name,
                                    const char **ret_near);
 void command_help(const struct command *c, const char *prefix);
+
+/* A command checks all that it can before its first change. If a later step can still fail, it
+ * calls this after the change. Its failure then also says that it was carried out in part, and
+ * EXIT_REFUSED becomes EXIT_PARTIAL. */
+void command_note_change(void);
+bool command_has_changed(void);
 
 /* Flushes standard output at the end of the program, and reports a failed write. Returns `code`, or
  * EXIT_ERROR in place of EXIT_GOOD if output was lost. */

@@ -26,9 +26,11 @@ int confirm_or_refuse(bool is_given, const char *question)
 {
     if (is_given || confirm_on_terminal(question))
         return EXIT_GOOD;
+    const char *result = command_has_changed() ? "stopped" : "nothing was changed";
     if (isatty(STDIN_FILENO))
-        return complain_text(EXIT_REFUSED, "nothing was changed: not confirmed");
+        return complain_text(EXIT_REFUSED, "%s: not confirmed", result);
     return complain_text(EXIT_REFUSED,
-                         "nothing was changed: there is no terminal to ask for confirmation\n"
-                         "  if you are sure, add --yes");
+                         "%s: there is no terminal to ask for confirmation\n"
+                         "  if you are sure, add --yes",
+                         result);
 }

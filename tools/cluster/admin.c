@@ -263,8 +263,10 @@ int admin_drain_start(struct blocking_client *b, const struct target_set *set, u
                            MSG_job_start_r, &out, why);
     if (status == 0)
         status = decode_job_start_r(bytes_slice(&out), &reply);
-    if (status == 0)
+    if (status == 0) {
         *ret_job = reply.job;
+        command_note_change();
+    }
     bytes_release(&out);
     return status;
 }

@@ -237,23 +237,28 @@ static void take_leaders_list(struct members *m)
 int members_fetch(const char *cluster, struct members *ret_members, struct err_text *why)
 {
     struct client_cluster named;
+    memset(ret_members, 0, sizeof *ret_members);
+    int status = client_cluster_parse(cluster, &named, why);
+    return status ? status : members_fetch_at(&named, ret_members, why);
+}
+
+int members_fetch_at(const struct client_cluster *named, struct members *ret_members,
+                     struct err_text *why)
+{
     struct msg_meta_member_r said = {.node = 0};
     struct bytes bytes = {0};
     memset(ret_members, 0, sizeof *ret_members);
-    int status = client_cluster_parse(cluster, &named, why);
-    if (status != 0)
-        return status;
-    int best = -ERR_UNREACHABLE; /* if `cluster` has no address */
-    for (unsigned i = 0; !ret_members->leader && i < named.count; i++) {
+    int best = -ERR_UNREACHABLE; /* if there is no address */
+    for (unsigned i = 0; !ret_members->leader && i < named->count; i++) {
         bytes_clear(&bytes);
-        status = member_fetch(&named.key, named.address[i], &bytes, &said, why);
+        int status = member_fetch(&named->key, named->address[i], &bytes, &said, why);
         if (status != 0) {
             best = best == 0 ? 0 : status;
             continue;
         }
         best = 0;
         members_release(ret_members);
-        *ret_members = (struct members){.key = named.key};
+        *ret_members = (struct members){.key = named->key};
         ask_all(ret_members, &said);
     }
     bytes_release(&bytes);

@@ -66,6 +66,9 @@ struct members {
  * that of a metaserver that answers. The caller calls members_release. -ERR_CONFIG: `cluster` is
  * malformed. -ERR_UNREACHABLE: none answers. */
 int members_fetch(const char *cluster, struct members *ret_members, struct err_text *why);
+/* The same for addresses and a key that are in no file yet. */
+int members_fetch_at(const struct client_cluster *named, struct members *ret_members,
+                     struct err_text *why);
 /* The same for the cluster that the options name; prints why not, and returns an exit code. */
 int members_of(const struct arguments *a, struct members *ret_members);
 /* The same, but fails with EXIT_NO_LEADER if there is no leader. */

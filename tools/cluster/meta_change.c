@@ -22,6 +22,8 @@ static int ask_leader(const struct member *leader, struct wire_message change, s
     struct bytes answer = {0};
     int status = member_ask(leader->key, leader->address, change, ASK_MS, MSG_done_r, &answer, why);
     bytes_release(&answer);
+    if (status == 0)
+        command_note_change();
     return status;
 }
 

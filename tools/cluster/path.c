@@ -309,29 +309,45 @@ int places_parse_copy(const struct arguments *a, struct place **ret_places,
     return code;
 }
 
-int places_each(const struct arguments *a, unsigned first, place_fn *each, void *arg)
+static int visit(const struct arguments *a, unsigned first, const struct place *places,
+                 struct blocking_client *b, place_fn *each, void *arg)
+{
+    int worst = EXIT_GOOD;
+    for (unsigned i = first; i < a->word_count; i++) {
+        int code = places[i - first].is_remote
+                       ? each(arg, b, places[i - first].path)
+                       : complain_text(EXIT_USAGE,
+                                       "%s is not in a cluster\n"
+                                       "  use cairn:/PATH or a path inside a mount",
+                                       a->words[i]);
+        worst = code != EXIT_GOOD ? code : worst;
+    }
+    return worst;
+}
+
+int places_change(const struct arguments *a, unsigned first, place_fn *check, place_fn *each,
+                  void *arg)
 {
     char cluster[CLUSTER_TEXT_MAX] = "";
     struct blocking_client *b = NULL;
     struct place *places;
-    int code = places_parse(a, first, &places, cluster), worst = code;
+    int code = places_parse(a, first, &places, cluster);
     if (code != EXIT_GOOD)
         return code;
     if (*cluster)
-        worst = connect_to(cluster, &b);
-    for (unsigned i = first; i < a->word_count && (b || !*cluster); i++) {
-        if (places[i - first].is_remote)
-            code = each(arg, b, places[i - first].path);
-        else
-            code = complain_text(EXIT_USAGE,
-                                 "%s is not in a cluster\n"
-                                 "  use cairn:/PATH or a path inside a mount",
-                                 a->words[i]);
-        worst = code != EXIT_GOOD ? code : worst;
-    }
+        code = connect_to(cluster, &b);
+    if (code == EXIT_GOOD && check)
+        code = visit(a, first, places, b, check, arg);
+    if (code == EXIT_GOOD)
+        code = visit(a, first, places, b, each, arg);
     free(places);
     int status = b ? blocking_stop(b) : 0;
-    return worst == EXIT_GOOD && status != 0 ? complain(status, "closing") : worst;
+    return code == EXIT_GOOD && status != 0 ? complain(status, "closing") : code;
+}
+
+int places_each(const struct arguments *a, unsigned first, place_fn *each, void *arg)
+{
+    return places_change(a, first, NULL, each, arg);
 }
 
 int place_refuse_snapped(const char *path)

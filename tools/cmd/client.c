@@ -227,6 +227,22 @@ static void warn_of_schedule(struct clients *c, const char *only)
     bytes_release(&out);
 }
 
+static int check_same_rights(const struct msg_client_add *ask, const struct rec_client_info *has,
+                             const char *name)
+{
+    char texts[TABLE_CELL_MAX];
+    if ((ask->rights == 0 || (has->rights == ask->rights && has->as_uid == ask->as_uid &&
+                              has->as_gid == ask->as_gid)) &&
+        (ask->path.size == 0 || slice_equal(has->path, ask->path)))
+        return EXIT_GOOD;
+    return complain_text(EXIT_REFUSED,
+                         "client %s already exists with different rights: %s%s%.*s\n"
+                         "  to change the rights, run cairn client rm %s, then repeat this command",
+                         name, rights_text(has->rights, has->as_uid, has->as_gid, texts),
+                         has->path.size ? " in " : "", (int)has->path.size,
+                         has->path.size ? (const char *)has->path.data : "", name);
+}
+
 static int add(const struct arguments *a, struct clients *c)
 {
     const char *name = a->words[0], *only = option_text(a, "only");
@@ -240,13 +256,19 @@ static int add(const struct arguments *a, struct clients *c)
     int code = parse_rights(a, &ask);
     if (code != EXIT_GOOD || (only && (code = find_dir(c, only, &ask)) != EXIT_GOOD))
         return code;
+    /* Before the request, which would change the --space of that client. */
+    if (is_known && (code = check_same_rights(&ask, &known, name)) != EXIT_GOOD)
+        return code;
     int status = admin_ask(c->client, MESSAGE_OF(client_add, &ask), MSG_client_add_r, &out, &why);
     if (status == 0)
         status = decode_client_add_r(bytes_slice(&out), &r);
-    bool is_other =
-        status == 0 && ((ask.rights != 0 && (r.rights != ask.rights || r.as_uid != ask.as_uid ||
-                                             r.as_gid != ask.as_gid)) ||
-                        (only && !slice_equal(r.path, ask.path)));
+    if (status == 0) { /* another command may have added it meanwhile */
+        known = (struct rec_client_info){
+            .rights = r.rights, .as_uid = r.as_uid, .as_gid = r.as_gid, .path = r.path};
+        code = check_same_rights(&ask, &known, name);
+    }
+    if (status == 0 && (ask.space != 0 || (!is_known && code == EXIT_GOOD)))
+        command_note_change();
     (void)snprintf(path, sizeof path, "%.*s", status == 0 ? (int)r.path.size : 0,
                    status == 0 ? (const char *)r.path.data : "");
     bytes_release(&out);
@@ -257,13 +279,9 @@ static int add(const struct arguments *a, struct clients *c)
             stderr);
     if (status != 0)
         return complain_add(status, name, only, &why);
+    if (code != EXIT_GOOD)
+        return code;
     (void)rights_text(r.rights, r.as_uid, r.as_gid, texts);
-    if (is_other)
-        return complain_text(
-            EXIT_REFUSED,
-            "client %s already exists with different rights: %s%s%s\n"
-            "  to change the rights, run cairn client rm %s, then repeat this command",
-            name, texts, *path ? " in " : "", path, name);
     if (is_known)
         (void)fprintf(stderr, "Client %s already exists and keeps its rights: %s%s\n", name, texts,
                       ask.space ? "; its --space limit was updated" : "");
@@ -330,6 +348,7 @@ static int take_away(struct clients *c, const char *name)
     int status = admin_do(c->client, MESSAGE(client_remove, .client = one.client), &why);
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s: %s", name, why.text);
+    command_note_change();
     uint32_t sessions = one.sessions;
     while ((status = fetch(c, &why)) == 0 && c->list.targets_told < c->list.targets &&
            loop_now_ms() < begun_ms + KNOWN_MS)

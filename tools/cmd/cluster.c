@@ -97,6 +97,8 @@ static int found(const struct host *h, struct key *ret_key)
     if (status == 0)
         status = host_take_key(h, &cluster.key, &why);
     *ret_key = cluster.key;
+    if (status == 0)
+        command_note_change();
     return status ? complain_text((enum exit_code)exit_of(status), "%s", why.text) : EXIT_GOOD;
 }
 
@@ -146,11 +148,14 @@ static int run_cluster_init(const struct arguments *a)
         return code;
     h.shard_count = shards;
     int status = host_key(&key, &why);
-    if (status == 0 && !was_founded_here(&h))
+    bool is_repeated = status == 0;
+    if (is_repeated && !was_founded_here(&h))
         return refuse_member(&key);
     if (status != 0 && status != -ERR_NO_ENTRY)
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
-    code = zone_store(&h.place, h.name);
+    code = enter_check_alone(&h, false);
+    if (code == EXIT_GOOD)
+        code = zone_store(&h.place);
     if (code == EXIT_GOOD && status == -ERR_NO_ENTRY)
         code = found(&h, &key);
     if (code != EXIT_GOOD)
@@ -160,6 +165,8 @@ static int run_cluster_init(const struct arguments *a)
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
     code = enter_metadata(&h, &key);
+    if (code == EXIT_GOOD && is_repeated) /* the cluster may have zones or disk classes by now */
+        code = enter_check(&h);
     if (code == EXIT_GOOD)
         code = enter_chunks(&h, &key);
     if (code == EXIT_GOOD && h.choice.disk_class != CLASS_DEFAULT)
@@ -253,12 +260,11 @@ static int own_has_files(const struct host *h, bool *ret_has_files)
     return code;
 }
 
-/* Sets this machine's own cluster aside, if it has no files and no other servers. The operator may
- * have run `cluster init` on each machine by mistake (S24). */
-static int give_up_own(const struct host *h, const struct key *own)
+/* This machine's own cluster may be set aside if it has no files and no other servers. The operator
+ * may have run `cluster init` on each machine by mistake (S24). */
+static int check_own(const struct host *h, const struct key *own)
 {
     char id[UUID_TEXT_SIZE];
-    struct err_text why = {""};
     bool has_files = true;
     short_id(own, id);
     if (!host_has_cluster())
@@ -279,6 +285,15 @@ static int give_up_own(const struct host *h, const struct key *own)
                              "this machine belongs to cluster %s, which has files or other "
                              "servers; nothing was changed\n  to see it: sudo cairn status",
                              id);
+    return EXIT_GOOD;
+}
+
+static int give_up_own(const struct host *h, const struct key *own)
+{
+    char id[UUID_TEXT_SIZE];
+    struct err_text why = {""};
+    short_id(own, id);
+    command_note_change();
     int status = host_set_aside(h, id, &why);
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
@@ -305,16 +320,16 @@ static int put_list(const struct host *h, const struct client_cluster *line, boo
     return host_write_list(h, &all, why);
 }
 
-/* Fetches and stores the key. `is_known`: this machine has it already, from an interrupted run or a
- * copy by hand. */
-static int take_key(const struct host *h, const struct client_cluster *line, bool is_known,
-                    struct key *key)
+/* Stores the key, which came `from` that metaserver. "": this machine has it already, from an
+ * interrupted run or a copy by hand. */
+static int take_key(const struct host *h, const struct client_cluster *line, const char *from,
+                    const struct key *key)
 {
-    char id[UUID_TEXT_SIZE], from[CLIENT_ADDRESS_SIZE] = "";
+    char id[UUID_TEXT_SIZE];
     struct err_text why = {""};
-    int code = is_known ? EXIT_GOOD : join_key_ask(line, key, from);
-    if (code != EXIT_GOOD)
-        return code;
+    bool is_known = !*from;
+    if (!is_known)
+        command_note_change();
     int status = put_list(h, line, is_known, &why);
     if (status == 0)
         status = host_take_key(h, key, &why);
@@ -393,7 +408,7 @@ static int join_as_client(const struct arguments *a, const struct client_cluster
     if (code == EXIT_GOOD)
         code = take_client_key(line, client, dir);
     if (code == EXIT_GOOD)
-        code = zone_store(&place, NULL);
+        code = zone_store(&place);
     if (code != EXIT_GOOD)
         return code;
     int status = host_mount(dir, &at_boot, &why);
@@ -408,11 +423,10 @@ static int join_as_client(const struct arguments *a, const struct client_cluster
 /* ---- join, as a server ---- */
 
 /* The same command again, without options, leaves a machine as it is. */
-static int enter(struct host *h, const struct key *key, bool is_metadata_only)
+static int enter(const struct host *h, const struct key *key)
 {
     struct client_cluster cluster;
     struct err_text why = {""};
-    h->is_metadata_only = is_metadata_only || (h->disk_count == 0 && host_is_metadata_only());
     /* A leader for the check may need the metaserver that is here already. */
     bool is_member = host_has_cluster() && h->is_metadata_only == host_is_metadata_only();
     int code = is_member ? enter_metadata(h, key) : EXIT_GOOD;
@@ -430,14 +444,46 @@ static int enter(struct host *h, const struct key *key, bool is_metadata_only)
     return h->is_metadata_only ? enter_no_chunks(h) : enter_chunks(h, key);
 }
 
+static int join_as_server(struct host *h, const struct client_cluster *line, bool is_metadata_only)
+{
+    char from[CLIENT_ADDRESS_SIZE] = "";
+    struct client_cluster cluster = *line;
+    struct key own;
+    struct err_text why = {""};
+    int status = host_key(&own, &why);
+    if (status != 0 && status != -ERR_NO_ENTRY)
+        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
+    bool is_ours = status == 0 &&
+                   memcmp(&own.cluster, &line->key.cluster, sizeof own.cluster) == 0 &&
+                   key_is_server(&own);
+    bool has_other = status == 0 && !is_ours;
+    h->is_metadata_only =
+        is_metadata_only || (!has_other && h->disk_count == 0 && host_is_metadata_only());
+    int code = has_other ? check_own(h, &own) : EXIT_GOOD;
+    if (code == EXIT_GOOD)
+        code = enter_check_alone(h, has_other);
+    /* The cluster's key may have changed while this machine was away (S16). */
+    if (is_ours && memcmp(&own.mark, &line->key.mark, sizeof own.mark) == 0)
+        cluster.key = own;
+    else if (code == EXIT_GOOD)
+        code = join_key_ask(line, &cluster.key, from);
+    if (code == EXIT_GOOD && !is_ours) /* else `enter` checks, when the metaserver here runs */
+        code = enter_check_new(h, &cluster, has_other);
+    if (code == EXIT_GOOD && has_other)
+        code = give_up_own(h, &own);
+    if (code == EXIT_GOOD)
+        code = zone_store(&h->place);
+    if (code == EXIT_GOOD)
+        code = take_key(h, line, from, &cluster.key);
+    return code == EXIT_GOOD ? enter(h, &cluster.key) : code;
+}
+
 static int run_join(const struct arguments *a)
 {
     struct disks disks;
     struct client_cluster line = {.count = 0};
     struct host h;
-    struct key key;
     struct uuid client;
-    struct err_text why = {""};
     int code = read_line(a->words[0], &line, &client);
     if (code == EXIT_GOOD && uuid_is_custom(&client))
         return join_as_client(a, &line, &client);
@@ -450,22 +496,7 @@ static int run_join(const struct arguments *a)
         return complain_text(EXIT_USAGE, "--metadata-only and --disk cannot be combined");
     if (code == EXIT_GOOD)
         code = find_host(a, line.address[0], &disks, &h);
-    if (code != EXIT_GOOD)
-        return code;
-    int status = host_key(&key, &why);
-    bool is_own = status == 0 && memcmp(&key.cluster, &line.key.cluster, sizeof key.cluster) == 0 &&
-                  key_is_server(&key);
-    /* The cluster's key may have changed while this machine was away (S16). */
-    bool is_known = is_own && memcmp(&key.mark, &line.key.mark, sizeof key.mark) == 0;
-    if (status != 0 && status != -ERR_NO_ENTRY)
-        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
-    if (status == 0 && !is_own)
-        code = give_up_own(&h, &key);
-    if (code == EXIT_GOOD)
-        code = zone_store(&h.place, h.name);
-    if (code == EXIT_GOOD)
-        code = take_key(&h, &line, is_known, &key);
-    return code == EXIT_GOOD ? enter(&h, &key, option_given(a, "metadata-only")) : code;
+    return code == EXIT_GOOD ? join_as_server(&h, &line, option_given(a, "metadata-only")) : code;
 }
 
 const struct command command_join = {

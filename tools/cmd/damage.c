@@ -224,6 +224,7 @@ static int cut(struct disks *d, const struct damaged_name *name, struct damage *
         status = blocking_setattr(d->files, caller_self(), shown->inode, NULL, &set, NULL);
     if (status != 0 && status != -ERR_NO_ENTRY)
         return complain(status, "%s was not truncated", name->path);
+    command_note_change();
     shown->lost_bytes = 0; /* for its other names */
     found->damaged_count--;
     return EXIT_GOOD;

@@ -134,7 +134,8 @@ static int remove_known(const struct dev_cluster *c, struct dev_daemon d, struct
     if (status == 0)
         return EXIT_GOOD;
     struct err_text start_why = {""};
-    (void)dev_daemon_start(c, d, &start_why);
+    if (dev_daemon_start(c, d, &start_why) != 0)
+        command_note_change();
     return complain_text((enum exit_code)exit_of(status), "%s cannot be removed: %s", name,
                          why.text);
 }

@@ -24,8 +24,10 @@ static int run_dev_add_meta(const struct arguments *a)
     if (code != EXIT_GOOD)
         return code;
     int status = dev_cluster_add_meta(&c, &d, &why);
-    if (status == 0)
+    if (status == 0) {
+        command_note_change();
         status = dev_daemon_start(&c, d, &why);
+    }
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
     dev_daemon_address(&c, d, address, sizeof address);

@@ -288,6 +288,8 @@ static int serve_new(struct change *c)
     host_disk_invite(c->path, false);
     if (code != EXIT_GOOD && is_new)
         withdraw(c);
+    else if (is_new)
+        command_note_change();
     return code;
 }
 
@@ -359,8 +361,9 @@ static int change_disk(const char *old, const char *word, struct class_choice ch
         code = check_place(c, word);
     if (code == EXIT_GOOD)
         code = check_line(c, word);
-    if (code == EXIT_GOOD && host_place_is_blank(c->path))
-        code = class_check_new(c->choice, &word, 1, &c->status);
+    bool is_blank = code == EXIT_GOOD && host_place_is_blank(c->path);
+    if (is_blank && (code = class_check_new(c->choice, &word, 1, &c->status)) == EXIT_GOOD)
+        class_say_new(c->choice, word);
     if (code == EXIT_GOOD)
         code = serve_new(c);
     if (code == EXIT_GOOD)

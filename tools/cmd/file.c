@@ -379,7 +379,10 @@ static int mkdir_one(struct blocking_client *b, const struct arguments *a, const
     }
     if (status == 0)
         status = blocking_mkdir(b, caller_self(), parent.inode, name_of(name), 0777, NULL);
-    return status == 0 ? EXIT_GOOD : complain(status, "cannot create %s", path);
+    if (status != 0)
+        return complain(status, "cannot create %s", path);
+    command_note_change();
+    return EXIT_GOOD;
 }
 
 static int run_mkdir(const struct arguments *a)

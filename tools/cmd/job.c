@@ -212,6 +212,7 @@ static int change(struct listing *l, const char *word, enum job_action action, u
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%.40s: %s\n  try: cairn job ls",
                              word, why.text);
+    command_note_change();
     say_changed(l, &job, action, rate);
     return EXIT_GOOD;
 }

@@ -165,11 +165,12 @@ static int begin(const struct change *c)
                                  "%s (%s) did not accept the new key: %s\n"
                                  "  " GOES_ON,
                                  s.name, s.address, why.text[0] ? why.text : err_text(status));
+        command_note_change();
     }
     if (key_read(c->cluster.key_file, &own, NULL) != 0 ||
         memcmp(&own, &c->keys.first, sizeof own) != 0)
         return complain_text(
-            EXIT_REFUSED,
+            EXIT_PARTIAL,
             "%s was not updated, because no running server on this machine uses that key file\n"
             "  " GOES_ON ", on a machine that runs a server",
             c->cluster.key_file);
@@ -226,7 +227,7 @@ static int wait_for_clients(struct change *c, bool asks)
                    now.clients_behind, lack);
     return asks && confirm_on_terminal(question)
                ? EXIT_GOOD
-               : complain_text(EXIT_REFUSED, "%u %s new key; " GOES_ON, now.clients_behind, lack);
+               : complain_text(EXIT_PARTIAL, "%u %s new key; " GOES_ON, now.clients_behind, lack);
 }
 
 /* ---- the command ---- */

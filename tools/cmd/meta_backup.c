@@ -3,6 +3,8 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -208,13 +210,15 @@ static bool is_in_cluster(const char *dir, const struct key *key)
 
 static int open_dir(struct backup *b, struct err_text *why)
 {
-    if (mkdir(b->dir, 0700) != 0 && errno != EEXIST)
-        return failed(b, "create a directory", why);
-    if (is_in_cluster(b->dir, b->leader->key))
+    char above[PATH_MAX];
+    (void)snprintf(above, sizeof above, "%s", b->dir);
+    if (is_in_cluster(access(b->dir, F_OK) == 0 ? b->dir : dirname(above), b->leader->key))
         return err_set(ERR_REFUSED, why,
                        "%.120s is in the cluster itself, and would be lost with it; specify a "
                        "directory on another disk",
                        b->dir);
+    if (mkdir(b->dir, 0700) != 0 && errno != EEXIST)
+        return failed(b, "create a directory", why);
     b->dir_fd = open(b->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     /* Two runs would write one temporary file. */
     return b->dir_fd >= 0 && flock(b->dir_fd, LOCK_EX) == 0 ? 0 : failed(b, "write", why);

@@ -39,6 +39,10 @@ static int run_daemon(const struct arguments *a, const char *config)
     }
     while (pid > 0 && waitpid(pid, &status, 0) < 0 && errno == EINTR)
         ;
+    if (pid > 0 && WIFSIGNALED(status))
+        return complain_text(EXIT_ERROR,
+                             "the restore was ended by signal %d; run the command again",
+                             WTERMSIG(status));
     return status == 0 ? EXIT_GOOD : complain_text(EXIT_REFUSED, "nothing was restored");
 }
 
@@ -102,6 +106,14 @@ static int become_metaserver(const struct host *h, struct err_text *why)
     return status == 0 ? host_write_meta(h, 1, true, why) : status;
 }
 
+/* Only the daemon can check a backup, and it needs those files. `before`: the earlier list. */
+static void undo_metaserver(const struct host *h, const struct client_cluster *before)
+{
+    if (unlink(HOST_CONFIG) != 0 ||
+        (before->count > 0 && host_write_list(h, before, &(struct err_text){""}) != 0))
+        command_note_change();
+}
+
 static int print_join_line(void)
 {
     struct members all;
@@ -118,12 +130,17 @@ static int restore_host(const struct arguments *a)
     struct host h = {.is_metadata_only = host_is_metadata_only()};
     struct err_text why = {""};
     (void)umask(022); /* the daemons are another user, and read what is made here */
+    struct client_cluster before = {.count = 0};
+    bool is_new = !host_has_cluster();
+    (void)client_cluster_parse(CLIENT_DIR_DEFAULT, &before, NULL);
     int status = host_find(option_text(a, "address"), NULL, &h, &why);
-    if (status == 0 && !host_has_cluster())
+    if (status == 0 && is_new)
         status = become_metaserver(&h, &why);
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
     int code = run_daemon(a, HOST_CONFIG);
+    if (code == EXIT_REFUSED && is_new)
+        undo_metaserver(&h, &before);
     if (code != EXIT_GOOD)
         return code;
     if (host_start(&h, DEV_META, &why) != 0)

@@ -212,6 +212,8 @@ static int run_once(const char *cluster)
         status = mirror_round(&m, &why);
     }
     mirror_close(&m);
+    if (m.bytes > 0)
+        command_note_change();
     if (status != 0)
         return complain_and_repeat(status, "the round has not finished", &why);
     if (m.failed != 0)

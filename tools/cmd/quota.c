@@ -11,6 +11,7 @@
 #include "tools/cli/text.h"
 #include "tools/cluster/admin.h"
 #include "tools/cluster/path.h"
+#include "common/base/xalloc.h"
 #include "tools/cmd/commands.h"
 #include "tools/report/owners.h"
 #include "tools/report/quotas.h"
@@ -96,6 +97,8 @@ static int send_change(const char *cluster, const char *subject, const struct ms
     if (status == 0)
         status = admin_ask_paused(b, MESSAGE_OF(quota_set, set), MSG_done_r, &out, &why);
     bytes_release(&out);
+    if (status == 0)
+        command_note_change();
     if (status == 0 && set->owner != 0)
         say_owner(b, subject, set->owner);
     else if (status == 0)
@@ -112,12 +115,12 @@ static int send_change(const char *cluster, const char *subject, const struct ms
                : complain_text((enum exit_code)exit_of(status), "%s: %s", subject, why.text);
 }
 
-static int change_at(const char *cluster, const char *path, struct msg_quota_set set)
+static int change_at(const char *cluster, const char *path, uint64_t dir, struct msg_quota_set set)
 {
     size_t size = strlen(path);
     set.path = slice_str(path + (size > QUOTA_PATH_MAX ? size - QUOTA_PATH_MAX : 0));
-    int code = place_live_dir(cluster, path, &set.dir);
-    return code == EXIT_GOOD ? send_change(cluster, path, &set) : code;
+    set.dir = dir;
+    return send_change(cluster, path, &set);
 }
 
 static bool names_owner(const struct arguments *a)
@@ -187,13 +190,17 @@ static int change(const struct arguments *a, struct msg_quota_set set)
     int code = places_parse(a, 0, &places, cluster);
     if (code != EXIT_GOOD)
         return code;
+    uint64_t *dirs = xcalloc(a->word_count, sizeof *dirs);
     for (unsigned i = 0; code == EXIT_GOOD && i < a->word_count; i++)
         code = places[i].is_remote
-                   ? change_at(cluster, places[i].path, set)
+                   ? place_live_dir(cluster, places[i].path, &dirs[i])
                    : complain_text(
                          EXIT_USAGE,
                          "%s is not in a cluster\n  write cairn:/PATH or a path inside a mount",
                          a->words[i]);
+    for (unsigned i = 0; code == EXIT_GOOD && i < a->word_count; i++)
+        code = change_at(cluster, places[i].path, dirs[i], set);
+    free(dirs);
     free(places);
     return code;
 }

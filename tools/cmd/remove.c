@@ -69,9 +69,10 @@ static int remove_found(const struct arguments *a, const struct place *places, c
         return code;
     for (unsigned i = 0; i < a->word_count; i++) {
         int worse = find(a, &e, &places[i], a->words[i], run);
-        code = worse != EXIT_GOOD ? worse : code;
+        code = worse != EXIT_GOOD && code != EXIT_REFUSED ? worse : code;
     }
-    int worse = run->count > 0 ? run_copy(e.client, run) : EXIT_GOOD;
+    bool runs = run->count > 0 && code != EXIT_REFUSED;
+    int worse = runs ? run_copy(e.client, run) : EXIT_GOOD;
     code = worse != EXIT_GOOD ? worse : code;
     int status = blocking_stop(e.client);
     return status != 0 && code == EXIT_GOOD ? complain(status, "closing") : code;

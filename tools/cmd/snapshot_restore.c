@@ -102,7 +102,7 @@ static int take_undo(struct order *o, const struct put_back *p, char ret_name[SN
     if (code != EXIT_GOOD)
         text_print_line(stderr, "cairn: nothing was restored, because the snapshot of the current "
                                 "state, which is needed for undo, failed");
-    return code == EXIT_PARTIAL ? EXIT_REFUSED : code;
+    return code == EXIT_PARTIAL ? EXIT_ERROR : code; /* the snapshot exists, so it is no refusal */
 }
 
 /* Users choose the names, and root pastes the line into a shell. */

@@ -42,6 +42,7 @@ bool storage_lacks_key(const char *path)
 static void say_set(const char *path, const struct wire_attr *before, struct layout_request request)
 {
     char copies[TEXT_SIZE] = "", disks[TEXT_SIZE] = "";
+    command_note_change();
     if (request.copies)
         (void)snprintf(copies, sizeof copies, "replicas %u -> %u%s", layout_copies(before->layout),
                        request.copies, request.disks ? ", " : "");
@@ -71,8 +72,10 @@ int storage_start_job(struct blocking_client *b, const char *path, const struct 
     start->by = slice_of(NULL, 0);
     if (status == 0)
         status = decode_job_start_r(bytes_slice(&out), &reply);
-    if (status == 0)
+    if (status == 0) {
         *ret_job = reply.job;
+        command_note_change();
+    }
     bytes_release(&out);
     if (status == -ERR_LIMIT)
         return complain_text(EXIT_REFUSED, "%s: too many jobs%s are running\n  try: cairn job ls",
@@ -215,6 +218,14 @@ static int resolve(struct blocking_client *b, const char *path, struct wire_attr
     return inode_is_snapped(ret_attr->inode) ? place_refuse_snapped(path) : EXIT_GOOD;
 }
 
+static int set_check(void *arg, struct blocking_client *b, const char *path)
+{
+    const struct storage_change *c = arg;
+    struct wire_attr attr;
+    int code = resolve(b, path, &attr);
+    return code == EXIT_GOOD && c->cold.is_given ? cold_check_rule(b, c, path, &attr) : code;
+}
+
 static int set_each(void *arg, struct blocking_client *b, const char *path)
 {
     const struct storage_change *c = arg;
@@ -297,7 +308,7 @@ static int set(const struct arguments *a, const char *replicas, const char *disk
     int code = parse_job_options(a, &c);
     if (code == EXIT_GOOD && !disks && !cold.is_given && storage_lacks_key(a->words[first]))
         return set_without_key(a, first, &c);
-    return code != EXIT_GOOD ? code : places_each(a, first, set_each, &c);
+    return code != EXIT_GOOD ? code : places_change(a, first, set_check, set_each, &c);
 }
 
 #define SET_OPTIONS                                                                   \
@@ -399,6 +410,17 @@ static int check_durability(struct blocking_client *b, const char *path,
     return code != 0 ? cold_check_replicas(b, path, code, attr->layout) : EXIT_GOOD;
 }
 
+static int warm_check(void *arg, struct blocking_client *b, const char *path)
+{
+    const struct storage_change *c = arg;
+    struct wire_attr attr;
+    int code = resolve(b, path, &attr);
+    if (code != EXIT_GOOD || c->cold.is_forced)
+        return code;
+    code = check_durability(b, path, &attr);
+    return code == EXIT_GOOD ? storage_check_warming(b, path, &attr) : code;
+}
+
 /* The job that warms converts all files. So without --force a directory is left to the reconciler,
  * which skips each file that would become less durable. */
 static int warm_each(void *arg, struct blocking_client *b, const char *path)
@@ -409,8 +431,6 @@ static int warm_each(void *arg, struct blocking_client *b, const char *path)
     struct wire_attr attr;
     uint32_t job = 0;
     int code = resolve(b, path, &attr);
-    if (code == EXIT_GOOD && !c->cold.is_forced)
-        code = check_durability(b, path, &attr);
     if (code == EXIT_GOOD && !c->cold.is_forced && S_ISDIR(attr.mode)) {
         code = cold_set(b, c, path, &attr);
         if (code == EXIT_GOOD && !storage_fetch_rule(b, attr.inode).warms)
@@ -442,7 +462,7 @@ static int run_storage_warm(const struct arguments *a)
             EXIT_NOT_ALLOWED,
             "only root can choose disk classes and erasure codes; run the command with sudo");
     int code = parse_job_options(a, &c);
-    return code != EXIT_GOOD ? code : places_each(a, 0, warm_each, &c);
+    return code != EXIT_GOOD ? code : places_change(a, 0, warm_check, warm_each, &c);
 }
 
 const struct command command_storage_warm = {

@@ -49,7 +49,11 @@ int storage_check_warming(struct blocking_client *b, const char *path,
 /* ---- storage_cold.c ---- */
 
 int cold_request_parse(const struct arguments *a, struct cold_request *ret_request);
-/* Says what the code gives, sets the rule, and starts its job. */
+/* Says what the code gives, and whether the rule may be set. */
+int cold_check_rule(struct blocking_client *b, const struct storage_change *c, const char *path,
+                    const struct wire_attr *attr);
+/* Sets the rule, and starts its job. It checks again, silently, because an earlier path of the
+ * command may have changed the rule that this one inherits. */
 int cold_set(struct blocking_client *b, const struct storage_change *c, const char *path,
              const struct wire_attr *attr);
 /* EXIT_REFUSED if replicas with this layout survive less than the code does. */

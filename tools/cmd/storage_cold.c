@@ -182,7 +182,7 @@ int cold_check_replicas(struct blocking_client *b, const char *path, uint8_t cod
 }
 
 static int check_code(struct blocking_client *b, const char *path, const struct msg_code_plan *ask,
-                      bool is_forced)
+                      bool is_forced, bool tells)
 {
     struct msg_code_plan_r plan = {0};
     char text[FLAW_SIZE];
@@ -196,7 +196,8 @@ static int check_code(struct blocking_client *b, const char *path, const struct 
                              path, layout_text(layout).text, layout_copies(layout), plan.disks,
                              plan.better_layout ? "; a code that fits: " : "",
                              plan.better_layout ? layout_text(plan.better_layout).text : "");
-    tell_plan(layout, ask->copies, &plan);
+    if (tells)
+        tell_plan(layout, ask->copies, &plan);
     (void)fflush(stdout);
     const char *flaw = flaw_of(&plan, layout != ask->present_layout, text);
     if (is_forced || !flaw)
@@ -244,19 +245,37 @@ static struct msg_cold_rule_r merge_rule(const struct storage_change *c, struct 
     return rule;
 }
 
-static int check_rule(struct blocking_client *b, const char *path, const struct wire_attr *attr,
-                      const struct msg_cold_rule_r *rule, uint8_t warm_layout,
-                      uint8_t present_layout)
+static int check_rule(struct blocking_client *b, const struct storage_change *c, const char *path,
+                      const struct wire_attr *attr, bool tells, struct msg_cold_rule_r *ret_rule)
 {
+    uint8_t warm_layout = layout_request_apply(c->request, attr->layout);
+    struct msg_cold_rule_r old = storage_fetch_rule(b, attr->inode),
+                           rule = merge_rule(c, old, warm_layout);
+    if (!S_ISDIR(attr->mode))
+        return complain_text(EXIT_USAGE, "%s: only a directory can have a cold rule", path);
+    if (c->cold.names_code == CODE_UNNAMED && rule.layout == 0 &&
+        (!old.warms || c->cold.disks || c->cold.names_after || c->cold.names_compression))
+        return complain_text(EXIT_USAGE,
+                             "%s has no erasure code yet, so these options need --cold K+M", path);
+    *ret_rule = rule;
+    if (c->cold.names_code == CODE_INHERIT)
+        return EXIT_GOOD;
     /* A forced rule need not match the replicas, so the leader does not widen its table. */
     struct msg_code_plan ask = {
-        .layout = rule->layout,
+        .layout = rule.layout,
         .copies = layout_copies(warm_layout),
-        .warm_layout = rule->is_forced ? layout_of(layout_class(warm_layout), 1) : warm_layout,
-        .present_layout = present_layout};
-    if (rule->layout != 0)
-        return check_code(b, path, &ask, rule->is_forced);
-    return rule->is_forced ? EXIT_GOOD : storage_check_warming(b, path, attr);
+        .warm_layout = rule.is_forced ? layout_of(layout_class(warm_layout), 1) : warm_layout,
+        .present_layout = old.layout};
+    if (rule.layout != 0)
+        return check_code(b, path, &ask, rule.is_forced, tells);
+    return rule.is_forced ? EXIT_GOOD : storage_check_warming(b, path, attr);
+}
+
+int cold_check_rule(struct blocking_client *b, const struct storage_change *c, const char *path,
+                    const struct wire_attr *attr)
+{
+    struct msg_cold_rule_r rule;
+    return check_rule(b, c, path, attr, true, &rule);
 }
 
 /* True if the job that removes a rule does not apply the inherited one yet. */
@@ -290,9 +309,10 @@ int cold_set(struct blocking_client *b, const struct storage_change *c, const ch
              const struct wire_attr *attr)
 {
     char text[COLD_RULE_TEXT_SIZE];
-    uint8_t warm = layout_request_apply(c->request, attr->layout);
-    struct msg_cold_rule_r old = storage_fetch_rule(b, attr->inode),
-                           rule = merge_rule(c, old, warm);
+    struct msg_cold_rule_r rule = {0};
+    int code = check_rule(b, c, path, attr, false, &rule);
+    if (code != EXIT_GOOD)
+        return code;
     struct msg_job_start start = {.goal = GOAL_COOL,
                                   .recursive = 1,
                                   .force = rule.is_forced,
@@ -302,15 +322,7 @@ int cold_set(struct blocking_client *b, const struct storage_change *c, const ch
                                   .after_s = rule.after_s,
                                   .removes_rule = c->cold.names_code == CODE_INHERIT};
     uint32_t job = 0;
-    if (!S_ISDIR(attr->mode))
-        return complain_text(EXIT_USAGE, "%s: only a directory can have a cold rule", path);
-    if (c->cold.names_code == CODE_UNNAMED && rule.layout == 0 &&
-        (!old.warms || c->cold.disks || c->cold.names_after || c->cold.names_compression))
-        return complain_text(EXIT_USAGE,
-                             "%s has no erasure code yet, so these options need --cold K+M", path);
-    int code = start.removes_rule ? EXIT_GOOD : check_rule(b, path, attr, &rule, warm, old.layout);
-    if (code == EXIT_GOOD)
-        code = storage_start_job(b, path, attr, &start, &job);
+    code = storage_start_job(b, path, attr, &start, &job);
     if (code != EXIT_GOOD)
         return code;
     rule = storage_fetch_rule(b, attr->inode);

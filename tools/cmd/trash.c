@@ -311,6 +311,8 @@ static int restore_through(struct run *r, const struct trash_top *through,
     if (status != 0)
         return complain(status, "%s", r->word);
     status = trash_restore(&r->listing, &job);
+    if (!job.is_dry && job.restored > 0)
+        command_note_change();
     tell_result(r, &job);
     int code = tell_missing(r, &job);
     return status ? complain(status, "%s", r->word) : code;
@@ -422,21 +424,44 @@ static int purge_chosen(struct run *r, size_t *purged)
     return status;
 }
 
+/* Counts the chosen entries that are still in the trash. Others may have expired meanwhile. */
+static int count_left(struct run *r, size_t *ret_left)
+{
+    struct trash_listing now = {0};
+    struct map chosen;
+    map_init(&chosen, random_u64());
+    for (size_t i = 0; i < r->listing.count; i++)
+        if (r->listing.items[i].is_chosen)
+            (void)map_put(&chosen, r->listing.items[i].entry.row, r);
+    int status = trash_listing_fetch(&now, &r->top, &(struct trash_filter){.since_ns = INT64_MIN});
+    *ret_left = 0;
+    for (size_t i = 0; i < now.count; i++)
+        *ret_left += map_get(&chosen, now.items[i].entry.row) != NULL;
+    trash_listing_release(&now);
+    map_release(&chosen);
+    return status;
+}
+
 static int purge(struct run *r)
 {
     char names[2 * TEXT_SIZE], question[4 * TEXT_SIZE];
-    size_t chosen = r->listing.chosen_count, purged = 0;
+    size_t chosen = r->listing.chosen_count, purged = 0, left = 0;
     (void)snprintf(question, sizeof question, "Purge %s permanently?", names_text(chosen, names));
     int code = chosen ? confirm_or_refuse(option_given(r->a, "yes"), question) : EXIT_GOOD;
     if (code != EXIT_GOOD)
         return code;
     int status = chosen ? purge_chosen(r, &purged) : 0;
     (void)printf("purged %s\n", names_text(purged, names));
-    if (status == 0 && purged < chosen)
-        (void)printf(
-            "skipped %s: no longer in the trash, or directories that contain other users' files\n",
-            names_text(chosen - purged, names));
     (void)fflush(stdout);
+    if (purged > 0)
+        command_note_change();
+    if (status == 0 && purged < chosen)
+        status = count_left(r, &left);
+    if (status == 0 && left > 0)
+        return complain_text(EXIT_PARTIAL,
+                             "not purged: %s; a directory stays while it contains files that are "
+                             "not yours, or that you did not select",
+                             names_text(left, names));
     return status ? complain(status, "%s", r->word) : EXIT_GOOD;
 }
 

@@ -323,6 +323,8 @@ int run_copy(struct blocking_client *b, const struct run *run)
     (void)blocking_run(b, start, r);
     bool has_run = r->call != NULL;
     int code = has_run ? tell(r) : complain_text(EXIT_ERROR, "%s", r->why.text);
+    if (has_run && run->removes && r->copy.counts.removed > 0)
+        command_note_change();
     if (has_run)
         copy_release(&r->copy);
     free(r);

@@ -253,7 +253,9 @@ static int set_metadata_only(bool is_wanted, struct err_text *why)
 uint64_t host_system_disk_bytes(void)
 {
     struct statvfs disk;
-    return statvfs(DATA, &disk) == 0 ? (uint64_t)disk.f_blocks * disk.f_frsize : 0;
+    bool is_known =
+        statvfs(DATA, &disk) == 0 || statvfs("/var/lib", &disk) == 0; /* before a join */
+    return is_known ? (uint64_t)disk.f_blocks * disk.f_frsize : 0;
 }
 
 bool host_has_meta(unsigned number)
@@ -336,6 +338,12 @@ static int find_disks(const struct host *h, bool *ret_named, struct err_text *wh
                                             "  to add a disk: sudo cairn disk add DIRECTORY",
                                             configs[DEV_CHUNK])
                                   : 0;
+}
+
+int host_check_chunk(const struct host *h, struct err_text *why)
+{
+    bool is_named;
+    return find_disks(h, &is_named, why);
 }
 
 int host_write_chunk(const struct host *h, struct err_text *why)

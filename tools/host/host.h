@@ -53,6 +53,8 @@ int host_write_list(const struct host *h, const struct client_cluster *cluster,
  * its directory is missing. Only its line metadata_only follows `h`. */
 int host_write_meta(const struct host *h, unsigned number, bool joins, struct err_text *why);
 int host_write_chunk(const struct host *h, struct err_text *why);
+/* -ERR_REFUSED, as from host_write_chunk, if the configuration has other disks that are in use. */
+int host_check_chunk(const struct host *h, struct err_text *why);
 /* The number of this machine's metaserver, from its configuration; 0 = there is none. */
 unsigned host_meta_number(void);
 /* Whether that configuration says metadata_only. */

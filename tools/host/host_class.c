@@ -96,7 +96,7 @@ static int check_alike(const char *const *mount_points, unsigned count)
         hard, solid);
 }
 
-static void say_kind(struct class_choice choice, const char *mount_point)
+void class_say_new(struct class_choice choice, const char *mount_point)
 {
     enum disk_class kind = kind_at(mount_point);
     if (kind == CLASS_DEFAULT)
@@ -118,8 +118,6 @@ int class_check_new(struct class_choice choice, const char *const *mount_points,
                    : EXIT_GOOD;
     for (unsigned i = 0; code == EXIT_GOOD && i < count; i++)
         code = check_one(choice, mount_points[i], s);
-    for (unsigned i = 0; code == EXIT_GOOD && i < count; i++)
-        say_kind(choice, mount_points[i]);
     return code;
 }
 

@@ -19,11 +19,13 @@ struct class_choice {
 
 /* Reads OPTION_CLASS. */
 int class_choose(const struct arguments *a, struct class_choice *ret_choice);
-/* For disks that are no targets yet. Says what kind each is. A class cannot be changed without a
- * drain, so it refuses one class for both hard disks and SSDs. It also refuses to go without a
- * class if the cluster has one for this kind of disk. */
+/* For disks that are no targets yet. A class cannot be changed without a drain, so it refuses one
+ * class for both hard disks and SSDs. It also refuses to go without a class if the cluster has one
+ * for this kind of disk. */
 int class_check_new(struct class_choice choice, const char *const *mount_points, unsigned count,
                     const struct msg_status_r *s);
+/* Says what kind such a disk is, and which class it gets. */
+void class_say_new(struct class_choice choice, const char *mount_point);
 /* For a disk that is served now. EXIT_PARTIAL if it was a target already, in another class. */
 int class_check_served(struct class_choice choice, const struct rec_target_status *t);
 /* The class that fits the block device with this directory in /sys; CLASS_DEFAULT = not known. */

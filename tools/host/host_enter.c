@@ -10,7 +10,7 @@
 #include "common/base/xalloc.h"
 #include "common/net/loop.h"
 #include "tools/cli/text.h"
-#include "tools/cluster/connect.h"
+#include "tools/cluster/admin.h"
 #include "tools/cluster/member.h"
 #include "tools/cluster/meta_change.h"
 #include "tools/cluster/targets.h"
@@ -250,20 +250,88 @@ static int with_status(const struct host *h,
     return code;
 }
 
-static int judge_machine(const struct host *h, const struct msg_status_r *s)
+static bool is_blank(const struct host *h, unsigned disk)
 {
+    char path[HOST_PATH_MAX];
+    host_disk_path(h, disk, path);
+    return host_place_is_blank(path);
+}
+
+static int check_new_disks(const struct host *h, const struct msg_status_r *s, bool will_go)
+{
+    const char **blank = xcalloc(h->disk_count + 1, sizeof *blank);
+    unsigned count = 0;
+    for (unsigned i = 0; i < h->disk_count; i++)
+        if (will_go || is_blank(h, i))
+            blank[count++] = h->disks[i];
+    int code = class_check_new(h->choice, blank, count, s);
+    free(blank);
+    return code;
+}
+
+static int check_machine(const struct host *h, const struct msg_status_r *s, bool will_go)
+{
+    bool is_new = will_go || !host_has_chunkserver();
     int code = check_name(h, s);
     if (code == EXIT_GOOD && h->is_metadata_only)
         return check_no_disks(h, s);
-    if (code == EXIT_GOOD && !host_has_chunkserver())
+    if (code == EXIT_GOOD && is_new)
         code = zone_check_new(&h->place, s);
-    return code == EXIT_GOOD && h->disk_count == 0 && !host_has_chunkserver() ? check_system_disk(s)
-                                                                              : code;
+    if (code == EXIT_GOOD && is_new && h->disk_count == 0)
+        code = check_system_disk(s);
+    return code == EXIT_GOOD ? check_new_disks(h, s, will_go) : code;
+}
+
+static int judge_machine(const struct host *h, const struct msg_status_r *s)
+{
+    return check_machine(h, s, false);
 }
 
 int enter_check(const struct host *h)
 {
     return with_status(h, judge_machine);
+}
+
+static int ask_status(const struct client_cluster *cluster, struct bytes *bytes,
+                      struct err_text *why)
+{
+    struct members all;
+    int status = members_fetch_at(cluster, &all, why);
+    if (status == 0 && !all.leader)
+        status = err_set(ERR_NOT_LEADER, why, "there is no leader");
+    else if (status == 0)
+        status = member_ask(&all.key, all.leader->address, MESSAGE(status), MEMBER_ASK_MS,
+                            MSG_status_r, bytes, why);
+    members_release(&all);
+    return status;
+}
+
+int enter_check_new(const struct host *h, const struct client_cluster *cluster, bool will_go)
+{
+    struct bytes bytes = {0};
+    struct msg_status_r s;
+    struct err_text why = {""};
+    uint64_t end = loop_now_ms() + ENTER_MS;
+    int status;
+    while (may_come_back(status = ask_status(cluster, &bytes, &why)) && loop_now_ms() < end)
+        (void)usleep(POLL_US);
+    if (status == 0)
+        status = decode_status_r(bytes_slice(&bytes), &s);
+    int code = status ? complain(status, "cannot get the cluster status (%s)", why.text)
+                      : check_machine(h, &s, will_go);
+    bytes_release(&bytes);
+    return code;
+}
+
+int enter_check_alone(const struct host *h, bool will_go)
+{
+    struct err_text why = {""};
+    int code = zone_check(&h->place, h->name, !will_go && host_has_chunkserver());
+    if (code != EXIT_GOOD || h->is_metadata_only)
+        return code;
+    if (!will_go && host_check_chunk(h, &why) != 0)
+        return complain_text(EXIT_REFUSED, "%s", why.text);
+    return check_new_disks(h, &(struct msg_status_r){.level = 0}, will_go);
 }
 
 static int say_role(const struct host *h, const struct msg_status_r *s)
@@ -397,19 +465,11 @@ static void say_targets(const struct survey *s, bool goes_on)
     }
 }
 
-static int check_new_disks(const struct host *h, const struct msg_status_r *s)
+static void say_new_disks(const struct host *h)
 {
-    char path[HOST_PATH_MAX];
-    const char **blank = xcalloc(h->disk_count, sizeof *blank);
-    unsigned count = 0;
-    for (unsigned i = 0; i < h->disk_count; i++) {
-        host_disk_path(h, i, path);
-        if (host_place_is_blank(path))
-            blank[count++] = h->disks[i];
-    }
-    int code = class_check_new(h->choice, blank, count, s);
-    free(blank);
-    return code;
+    for (unsigned i = 0; i < h->disk_count; i++)
+        if (is_blank(h, i))
+            class_say_new(h->choice, h->disks[i]);
 }
 
 /* Only the disks that the command has named: the machine may have others. */
@@ -433,9 +493,7 @@ static int start_chunks(const struct host *h, const struct key *key)
     struct err_text why = {""};
     unsigned wanted = h->disk_count ? h->disk_count : 1;
     bool goes_on = host_has_chunks(h);
-    int code = h->disk_count > 0 ? with_status(h, check_new_disks) : EXIT_GOOD;
-    if (code != EXIT_GOOD)
-        return code;
+    say_new_disks(h);
     int status = host_write_chunk(h, &why);
     if (status == 0) {
         host_disks_invite(true);
@@ -443,7 +501,7 @@ static int start_chunks(const struct host *h, const struct key *key)
     }
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
-    code = connect_admin(CLIENT_DIR_DEFAULT, &client);
+    int code = connect_admin(CLIENT_DIR_DEFAULT, &client);
     if (code != EXIT_GOOD)
         return code;
     uint64_t end = loop_now_ms() + ENTER_MS;

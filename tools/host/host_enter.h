@@ -16,8 +16,14 @@ int enter_metadata(const struct host *h, const struct key *key);
 /* The same however many there are; waits until it votes. */
 int enter_voter(const struct host *h, const struct key *key);
 /* Refuses a machine with the name of another one that is up, a metadata-only one that has disks in
- * the cluster, and one whose system disk is far too small for its share of the data. */
+ * the cluster, one whose system disk is far too small for its share of the data, and one that
+ * lacks a zone or a disk class. */
 int enter_check(const struct host *h);
+/* The same before this machine has the key of the `cluster`. Its present configuration and disks do
+ * not count if they `will_go` (host_set_aside). */
+int enter_check_new(const struct host *h, const struct client_cluster *cluster, bool will_go);
+/* The checks that need no cluster. */
+int enter_check_alone(const struct host *h, bool will_go);
 /* The last step of a metadata-only machine. */
 int enter_no_chunks(const struct host *h);
 /* Configures and starts the chunkserver, and waits until its targets are up. */

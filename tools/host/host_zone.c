@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <string.h>
 #include <sys/stat.h>
 
 #include "common/base/dir.h"
@@ -39,24 +40,33 @@ bool zone_host_text(const struct zone_choice *c, const char *server, char ret_te
                     c->rack[0] ? c->rack : "default", server) < ZONE_HOST_SIZE;
 }
 
-int zone_store(const struct zone_choice *c, const char *server)
+int zone_check(const struct zone_choice *c, const char *server, bool is_configured)
 {
-    char host[ZONE_HOST_SIZE] = "", text[ZONE_NAME_SIZE + 1];
-    struct err_text why = {""};
-    if (server && !zone_host_text(c, server, host))
+    char host[ZONE_HOST_SIZE] = "";
+    if (!zone_host_text(c, server, host))
         return complain_text(EXIT_USAGE,
                              "the names of the zone, the rack and this machine are too long; "
                              "together they may have %d characters",
                              ZONE_HOST_SIZE - 3);
-    if (server && c->is_named && host_has_chunkserver() && !host_has_domain(host))
+    if (c->is_named && is_configured && !host_has_domain(host))
         return complain_text(
             EXIT_REFUSED,
             "this server already has another zone or rack, or has none\n"
             "  to change that, set host = %s in the section [node] of " CLIENT_DIR_DEFAULT
             "/chunkserver.conf, restart cairn-chunkserver, and repeat this command",
             host);
+    return EXIT_GOOD;
+}
+
+int zone_store(const struct zone_choice *c)
+{
+    char text[ZONE_NAME_SIZE + 1], before[ZONE_NAME_SIZE] = "";
+    struct err_text why = {""};
     if (!c->is_named || !c->zone[0])
         return EXIT_GOOD;
+    zone_read(KEY_FILE_DEFAULT, before);
+    if (strcmp(before, c->zone) != 0)
+        command_note_change();
     (void)umask(022);
     (void)mkdir(CLIENT_DIR_DEFAULT, 0755);
     (void)snprintf(text, sizeof text, "%s\n", c->zone);

@@ -28,9 +28,11 @@ int zone_choose(const struct arguments *a, struct zone_choice *ret_choice);
 /* "zone/rack/server", "rack/server", or "" if there is neither. False if it does not fit. */
 bool zone_host_text(const struct zone_choice *choice, const char *server,
                     char ret_text[ZONE_HOST_SIZE]);
-/* Writes /etc/cairn/zone. `server` is the name of this machine's chunkserver, or NULL on a client.
- * Refuses options that contradict its configuration. */
-int zone_store(const struct zone_choice *choice, const char *server);
+/* `server` is the name of this machine's chunkserver. If that `is_configured`, it refuses options
+ * that contradict the configuration. */
+int zone_check(const struct zone_choice *choice, const char *server, bool is_configured);
+/* Writes /etc/cairn/zone. */
+int zone_store(const struct zone_choice *choice);
 /* For a new chunkserver. Refuses one without a zone if the cluster has zones, because it would
  * count as a zone of its own. */
 int zone_check_new(const struct zone_choice *choice, const struct msg_status_r *s);

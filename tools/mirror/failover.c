@@ -153,8 +153,10 @@ int mirror_undo_switchover(struct site *own, bool is_forced, bool is_confirmed)
     role.role = SITE_PRIMARY;
     role.has_yielded = 0;
     int status = is_done ? 0 : site_end_sessions(own, &why);
-    if (status == 0 && !is_done)
+    if (status == 0 && !is_done) {
+        command_note_change();
         status = site_set(own, role, (struct msg_site_set){.voids_pairs = 0}, &why);
+    }
     if (status != 0)
         return complain_and_repeat(status, "the switchover was not undone", &why);
     (void)printf("This cluster is primary. Mount it again where it was mounted read-only.\n");
@@ -171,6 +173,8 @@ static int run_own_round(struct mirror *m, struct err_text *why)
         (void)printf("Waiting for the round that is running.\n");
     for (; status == -ERR_LOCKED && !run_is_interrupted(); status = mirror_round(m, why))
         (void)sleep(1);
+    if (status == 0 || m->bytes > 0)
+        command_note_change();
     return status;
 }
 
@@ -264,8 +268,10 @@ static int promote(struct site *own, uint64_t until_number, bool is_lossless)
     role.role = SITE_PROMOTING;
     role.back_to = until_number;
     int status = site_set(own, role, (struct msg_site_set){.forgets_trees = forgets_trees}, &why);
-    if (status == 0)
+    if (status == 0) {
+        command_note_change();
         status = site_end_sessions(own, &why);
+    }
     if (status == 0)
         status = roll_trees_back(own, until_number, true, &incomplete, &why);
     if (status != 0)

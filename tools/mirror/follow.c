@@ -240,8 +240,11 @@ static int check_own(struct following *f)
             EXIT_REFUSED,
             "nothing was changed, because the mounts above can still write; unmount them\n"
             "  to end the session of a host that is gone: cairn client evict");
+    /* The operator has agreed only to the source and the paths of the interrupted run. */
+    bool is_resumed = f->own->role.role == SITE_DEMOTING && follows_already(f) &&
+                      slice_equal(f->own->role.paths, bytes_slice(&f->paths));
     return confirm_or_refuse(
-        f->order->is_confirmed || f->own->role.role == SITE_DEMOTING,
+        f->order->is_confirmed || is_resumed,
         "This cluster becomes read-only, and its files become those of the source. What it "
         "has now is kept in a snapshot. Follow the source?");
 }
@@ -386,8 +389,10 @@ static int become_standby(struct following *f, bool is_unchanged)
             EXIT_REFUSED,
             "another standby uses this key; nothing was changed\n"
             "  run at the source, with another name: sudo cairn client add NAME --mirror");
-    if (status == 0 && !is_unchanged)
+    if (status == 0 && !is_unchanged) {
+        command_note_change();
         status = demote(f);
+    }
     if (status == 0)
         status = add_receiver(f);
     if (status == 0)

@@ -30,6 +30,8 @@ echo "# $(stat -c %s "$first") bytes"
 check "only its owner may read it" test "$(stat -c %a "$first")" = 600
 check "cairn-inspect reads it" "$build/tools/offline/cairn-inspect" checkpoint "$first"
 refuse "no backup into the cluster itself" 7 'in the cluster itself' "$cairn" meta backup "$M"
+refuse "nor into a new directory there" 7 'in the cluster itself' "$cairn" meta backup "$M/backups"
+check "which is not made" test ! -e "$M/backups"
 mkdir "$work/small"; mount -t tmpfs -o size=16k none "$work/small"
 refuse "a full disk" 1 'No space left' "$cairn" meta backup "$work/small"
 check "keeps no half file" test -z "$(ls -A "$work/small")"

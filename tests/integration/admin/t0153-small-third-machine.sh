@@ -13,6 +13,7 @@ join() { on "$1" cairn join "$line" --address "$(address "$1")" "${@:2}"; }
 check "two servers" servers_up n1 n2
 small n3
 refuse "a small system disk gets no data" 7 "only for quorum: --metadata-only" on n3 cairn join "$line" --address "$(address n3)"
+check "the refusal has left no key" on n3 test ! -e /etc/cairn/key
 echo "$(address n3) third.test" > "$work/hosts" && mount --bind "$work/hosts" /etc/hosts
 check "it joins for the metadata, by a DNS name" on n3 cairn join "$line" --address third.test --metadata-only
 check "the cluster knows its IP address" says "^m3 .*$(address n3):" meta ls

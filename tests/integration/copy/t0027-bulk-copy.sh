@@ -21,6 +21,7 @@ for word in cairn:. cairn:/. cairn:/keep/.. cairn:/keep/below/. cairn:/keep/../ 
 done
 refuse "rm -r .. in the mount" 7 'refusing' bash -c "cd '$M/keep/below' && '$cairn' rm -r .."
 refuse "rm -rf .* in the mount" 7 'refusing' bash -c "cd '$M/keep/below' && '$cairn' rm -rf file . .."
+refuse "rm of a file and the root" 7 'refusing' "$cairn" rm -r cairn:/keep/below/file cairn:/
 refuse "rm -r LINK/ in the mount" 1 'not a directory' "$cairn" rm -r "$M/keep/link/"
 refuse "rm -r cairn:/LINK/" 1 'not a directory' "$cairn" rm -r cairn:/keep/link/
 refuse "rm cairn:/FILE/" 1 'not a directory' "$cairn" rm cairn:/keep/below/file/

@@ -62,6 +62,8 @@ check "its mount ends" "$cairn" umount "$work/slip.mnt"
 mkdir "$M/full" && touch "$M/full/x"
 refuse "a directory with files is not closed for one client" 7 "already has files" "$cairn" client add nas --only /full --cluster "$D"
 check "one that is missing is made" add nas --only /backup
+refuse "its rights do not change" 7 "different rights" "$cairn" client add nas --only /backup --read-only --space 7G --cluster "$D"
+check "nor does its space then" eval '! "$cairn" client ls --cluster "$D" | grep "of 7.0 GiB"'
 refuse "none is made inside another" 7 "inside the export of another client" "$cairn" client add nas2 --only /backup/in --cluster "$D"
 check "the client works in it" "$as" nas mkdir cairn:/inside
 check "others see it there" test -d "$M/backup/inside"

@@ -29,6 +29,8 @@ backup() { "$cairn" meta backup "$work/$1"; }
 
 put_all a && put_all b
 refuse "too few disks" 7 'needs 11 disks, but only 6' "$cairn" storage set "$M/a" --cold 8+3
+refuse "also beside a change of replicas" 7 'needs 11 disks' "$cairn" storage set "$M/a" --replicas 1 --cold 8+3
+check "which is not made" eval '"$cairn" stat "$M/a" | grep "Replicas: 2"'
 refuse "a code that survives no server" 7 'does not survive the loss of a server' "$cairn" storage set "$M/a" --cold 4+1
 check "a backup before" backup before
 check "4+2 says what it gives" eval 'cool a 4+2 --compress | grep "any 2 disks, or of 1 of your 3 servers"'

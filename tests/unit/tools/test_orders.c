@@ -90,6 +90,9 @@ static bool take_order(const struct rpc_request *request)
         note_targets(&admin.targets);
     } else if (request->code == MSG_job_set && decode_job_set(body, &set) == 0) {
         note("job %u %u;", set.job, set.action);
+        for (unsigned i = 0; i < job_count; i++)
+            if (infos[i].job == set.job)
+                refusal = infos[i].state == JOB_DONE ? -ERR_REFUSED : 0;
     } else {
         return false;
     }
@@ -216,6 +219,30 @@ static void a_dead_disk_is_forgotten(void)
     CU_ASSERT_FALSE(says("cairn server"));
 }
 
+static int run_by_table(const struct arguments *a)
+{
+    char *argv[] = {(char[]){"cairn"},
+                    (char[]){"pause"},
+                    (char[]){"-C"},
+                    (char *)(uintptr_t)option_text(a, "cluster"),
+                    (char *)(uintptr_t)a->words[0],
+                    (char *)(uintptr_t)a->words[1]};
+    return command_run((const struct command *const[]){&command_job_pause, NULL}, "cairn", 6, argv);
+}
+
+/* "Refused" means that nothing has changed, in whichever order the words come. */
+static void a_change_is_no_refusal(void)
+{
+    setup();
+    add_job(17, JOB_RUNNING, 1, 1);
+    add_job(18, JOB_DONE, 4, 4);
+    CU_ASSERT_EQUAL(GIVE(run_by_table, "d-18", "d-18"), EXIT_REFUSED);
+    CU_ASSERT_FALSE(says("in part"));
+    CU_ASSERT_EQUAL(GIVE(run_by_table, "d-17", "d-18"), EXIT_PARTIAL);
+    CU_ASSERT_EQUAL(GIVE(run_by_table, "d-18", "d-17"), EXIT_PARTIAL);
+    CU_ASSERT_TRUE(says("in part"));
+}
+
 /* A server that is empty before its job has ended is waited for: cancelled or forgotten it would
  * undo the drain. */
 static void a_drain_is_not_undone(void)
@@ -309,6 +336,7 @@ static void a_drained_disk_stays_so(void)
 #define TESTS(T)                     \
     T(a_disk_stays_a_disk)           \
     T(a_dead_disk_is_forgotten)      \
+    T(a_change_is_no_refusal)        \
     T(a_drain_is_not_undone)         \
     T(a_running_drain_is_found)      \
     T(maintenance_ends_where_it_was) \
