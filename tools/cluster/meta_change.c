@@ -100,17 +100,19 @@ static void say_progress(struct adding *a, const struct members *all, const stru
         return;
     a->said_ms = loop_now_ms() + SAY_MS;
     if (one->is_up)
-        (void)printf("m%u has %s of %s %s\n", a->node, text_count(one->match_index, have),
-                     text_count(all->leader->said.last_index, all_text),
-                     text_plural(all->leader->said.last_index, "entry", "entries"));
+        (void)fprintf(stderr, "m%u has %s of %s %s\n", a->node, text_count(one->match_index, have),
+                      text_count(all->leader->said.last_index, all_text),
+                      text_plural(all->leader->said.last_index, "entry", "entries"));
     else if (a->keeper == KEPT_BY_COMMAND && !a->is_silence_said)
-        (void)printf("waiting for m%u at %s to respond to the leader\n", a->node, one->address);
+        (void)fprintf(stderr, "waiting for m%u at %s to respond to the leader\n", a->node,
+                      one->address);
     else if (a->keeper == KEPT_BY_OPERATOR)
-        (void)printf("m%u is not responding at %s yet; start it there with join = yes and an empty "
-                     "data directory\n",
-                     a->node, one->address);
+        (void)fprintf(
+            stderr,
+            "m%u is not responding at %s yet; start it there with join = yes and an empty "
+            "data directory\n",
+            a->node, one->address);
     a->is_silence_said = !one->is_up;
-    (void)fflush(stdout);
 }
 
 /* One step towards a voter: added, caught up, promoted. */
@@ -128,7 +130,7 @@ static int add_step(struct adding *a, const struct members *all, struct err_text
         return 0;
     }
     if (!a->is_learner_said)
-        (void)printf("m%u is a learner (non-voting) and is syncing\n", a->node);
+        (void)fprintf(stderr, "m%u is a learner (non-voting) and is syncing\n", a->node);
     a->is_learner_said = true;
     int status = ask_change(all->leader, META_CHANGE_PROMOTE, a->node, "", why);
     if (status == -ERR_BUSY)

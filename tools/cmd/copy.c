@@ -68,12 +68,12 @@ static int take_options(const struct arguments *a, bool mirrors, struct run *run
         .ignore_existing = !mirrors && option_given(a, "ignore-existing"),
         .update = !mirrors && option_given(a, "update"),
         .delete_excluded = mirrors && option_given(a, "delete-excluded"),
+        .is_json = a->is_json,
         .max_delete = COPY_HALF,
     };
 
     if (option_number(a, "jobs", COPY_AT_ONCE, 1, COPY_AT_ONCE_MAX, &o->at_once, &why) != 0)
         return complain_text(EXIT_USAGE, "%s", why.text);
-    run->is_json = a->is_json;
     if (rate && conf_parse_size(rate, &o->bytes_per_second, &why) != 0)
         return complain_text(EXIT_USAGE, "--bwlimit: %s", why.text);
     if (mirrors && option_given(a, "max-delete") && !o->deletes)

@@ -119,7 +119,7 @@ void copy_tell_name(struct bulk_copy *c, const char *what, const struct dir *dir
     if (!c->options.verbose)
         return;
     char *path = path_text(dir, name);
-    report_line("%s %s", what, path);
+    (c->options.is_json ? report_line : report_item)("%s %s", what, path);
     free(path);
 }
 

@@ -25,6 +25,7 @@ struct copy_options {
     bool mirrors; /* sync: one source, whose safeguards are judged first (survey.c) */
     bool deletes; /* sync --delete: remove what the source lacks, replace names of another type */
     bool dry_run, checksum, verify, ignore_existing, update, delete_excluded, verbose, quiet;
+    bool is_json; /* standard output is for that alone */
     unsigned at_once;
     uint64_t bytes_per_second; /* 0 = no limit */
     uint64_t max_delete;       /* COPY_HALF = not more than half of the target */

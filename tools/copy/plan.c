@@ -49,7 +49,7 @@ static int plan_stream(struct copy_plan *p, bool in, const struct end *from, con
             EXIT_USAGE,
             "%s is a stream, so --verify, --dry-run, --ignore-existing and --update cannot be used",
             word);
-    if (p->run.is_json && !in && (strcmp(word, "-") == 0 || strcmp(word, "/dev/stdout") == 0))
+    if (o->is_json && !in && (strcmp(word, "-") == 0 || strcmp(word, "/dev/stdout") == 0))
         return complain_text(
             EXIT_USAGE, "%s would receive both the file and the JSON output; omit -o json", word);
     if (in ? !to->is_remote : !from->is_remote)

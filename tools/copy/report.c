@@ -123,7 +123,7 @@ void report_end(const struct copy_counts *c, bool dry_run, uint64_t took_ms,
     (void)snprintf(ret_text + size, REPORT_SIZE - size, "%s", part);
 }
 
-/* ---- standard error ---- */
+/* ---- output ---- */
 
 static bool is_shown; /* a progress line is on the terminal; only the loop's thread writes */
 
@@ -147,4 +147,15 @@ void report_line(const char *format, ...)
     va_start(arguments, format);
     text_vprint(stderr, false, format, arguments);
     va_end(arguments);
+}
+
+void report_item(const char *format, ...)
+{
+    va_list arguments;
+    if (is_shown)
+        report_show("");
+    va_start(arguments, format);
+    text_vprint(stdout, false, format, arguments);
+    va_end(arguments);
+    (void)fflush(stdout); /* a signal may end the process */
 }

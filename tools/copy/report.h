@@ -33,10 +33,12 @@ void report_removal(const struct copy_counts *counts, uint64_t took_ms, char ret
 void report_end(const struct copy_counts *counts, bool dry_run, uint64_t took_ms,
                 char ret_text[REPORT_SIZE]);
 
-/* ---- standard error ---- */
-/* Shows the line, over the last one on a terminal; "" takes it away. */
+/* ---- output ---- */
+/* Shows the line on standard error, over the last one on a terminal; "" takes it away. */
 void report_show(const char *progress);
-/* Prints a permanent line, after clearing the progress line. */
+/* Prints a permanent line there, after clearing the progress line. */
 void report_line(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* The same for a line of a list, which goes to standard output. */
+void report_item(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 #endif

@@ -284,7 +284,7 @@ static int tell(const struct running *r)
     for (size_t i = 0; i < c->failure_count; i++)
         report_line("failed: %s: %s", c->failures[i].path,
                     reason(&c->options, c->failures[i].status));
-    if (r->run->is_json)
+    if (c->options.is_json)
         print_json(c, r->status, took_ms);
     if (!c->options.quiet && r->run->stream_to < 0 && !r->run->removes &&
         (!is_refused || c->options.dry_run))

@@ -19,7 +19,6 @@ struct run {
     const char *from_word, *to_word; /* of `sync`, as the user wrote them */
     int stream_from, stream_to;      /* descriptors; -1 = none */
     bool removes;                    /* `cairn rm`: remove each top's `to`; there is no source */
-    bool is_json;
 };
 
 /* Call it before connecting, which needs descriptors, too. Says so if their limit is too low for

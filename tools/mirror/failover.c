@@ -170,7 +170,7 @@ static int run_own_round(struct mirror *m, struct err_text *why)
 {
     int status = mirror_round(m, why);
     if (status == -ERR_LOCKED)
-        (void)printf("Waiting for the round that is running.\n");
+        (void)fprintf(stderr, "Waiting for the round that is running.\n");
     for (; status == -ERR_LOCKED && !run_is_interrupted(); status = mirror_round(m, why))
         (void)sleep(1);
     if (status == 0 || m->bytes > 0)

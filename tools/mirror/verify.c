@@ -52,7 +52,7 @@ static struct check *check_new(const char *dir, const char *name)
 static void differs(struct verifier *v, const struct check *k, const char *how)
 {
     v->verdict->differing++;
-    report_line("differs: %s: %s", k->path, how);
+    report_item("differs: %s: %s", k->path, how);
 }
 
 /* ---- one inode ---- */

@@ -27,10 +27,11 @@ int take_out_begin(struct job_wait *w)
     w->job = drain.job;
     w->kind = JOB_DRAIN;
     w->is_step = true;
-    (void)printf("draining %s   job %s\n", w->set->text, job_name(JOB_DRAIN, drain.job, name));
-    if (drain.is_paused)
-        (void)printf("the job is paused; to resume it: cairn job resume %s\n", name);
     (void)fflush(stdout);
+    (void)fprintf(stderr, "draining %s   job %s\n", w->set->text,
+                  job_name(JOB_DRAIN, drain.job, name));
+    if (drain.is_paused)
+        (void)fprintf(stderr, "the job is paused; to resume it: cairn job resume %s\n", name);
     return EXIT_GOOD;
 }
 

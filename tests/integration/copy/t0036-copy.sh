@@ -65,7 +65,7 @@ change() {
 }
 change
 tree "$L/back" > "$work/changed"
-said sync --delete --dry-run -v cairn:/all "$L/back" > "$work/dry"
+"$cairn" sync --delete --dry-run -v cairn:/all "$L/back" > "$work/dry" 2> /dev/null
 check "a dry run names what would go" grep -q 'remove .*/back/more/and/x' "$work/dry"
 check "and changes nothing" diff "$work/changed" <(tree "$L/back")
 "$cairn" cp -r cairn:/all/deep/er "$L/back/deep/new" 2> /dev/null # into a directory whose ACL is inherited
