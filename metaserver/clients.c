@@ -13,6 +13,7 @@
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/sessions/visits.h"
 #include "metaserver/targets/exports.h"
+#include "metaserver/targets/last_figures.h"
 #include "metaserver/targets/targets.h"
 
 #define ON_A_SERVER "to get a new key, run on a server: sudo cairn client add NAME"
@@ -274,6 +275,7 @@ void clients_on_list(struct metaserver *m, struct rpc_request *take_request)
         visits_update(m, &row);
         bytes_append(&rows, &row, sizeof row);
     }
+    bool is_partial = last_figures_any_is_away(m);
     struct rec_client_info *items = xcalloc(count + 1, sizeof *items);
     for (unsigned i = 0; i < count; i++) {
         const struct fs_client *c = (const struct fs_client *)(const void *)rows.data + i;
@@ -291,7 +293,8 @@ void clients_on_list(struct metaserver *m, struct rpc_request *take_request)
                                             .is_refused = c->is_refused,
                                             .root = c->root,
                                             .space = c->space,
-                                            .space_used = exports_used(m, export_of(c->root))};
+                                            .space_used = exports_used(m, export_of(c->root)),
+                                            .is_space_partial = is_partial && c->root != 0};
     }
     for (unsigned i = 0; i < t->target_count; i++) {
         const struct target_report *h = targets_report(m, t->targets[i].id);

@@ -151,10 +151,8 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request);
 /* Sets the fields about fault tolerance, after cold_bytes. `r` borrows from `rows`. */
 void status_fill_tolerances(struct metaserver *m, struct rec_table_tolerance rows[TABLE_COUNT],
                             struct msg_status_r *r);
-/* A new leader holds the request until it has heard the disks. status_tick then answers it, or
- * status_stop sends it to the next leader. */
+/* Refuses with -ERR_UNAVAILABLE while the space is not known. The client then asks again. */
 void status_statfs(struct metaserver *m, struct rpc_request *take_request);
-void status_tick(struct metaserver *m);
 void status_stop(struct metaserver *m);
 
 #endif

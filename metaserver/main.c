@@ -30,6 +30,7 @@
 #include "metaserver/sessions/sweep.h"
 #include "metaserver/sessions/visits.h"
 #include "metaserver/targets/exports.h"
+#include "metaserver/targets/last_figures.h"
 #include "metaserver/targets/targets.h"
 
 #define ROW(...) CONF_ROW(struct metaserver_options, __VA_ARGS__)
@@ -148,7 +149,6 @@ static void on_tick(void *arg)
     schedules_tick(m);
     chunkservers_tick(m);
     machines_tick(m);
-    status_tick(m);
 }
 
 static void on_signal(void *arg, int signal_number)
@@ -311,6 +311,7 @@ static int start(struct metaserver *m, struct err_text *why)
     m->expiry = expiry_create(m);
     m->schedules = schedules_create();
     exports_init(m);
+    m->last_figures = last_figures_create(m);
     m->census = census_create();
     m->tolerances = tolerances_create();
     m->planner = planner_create();
@@ -357,6 +358,7 @@ static void stop(struct metaserver *m, bool is_clean)
     expiry_destroy(m->expiry);
     free(m->schedules);
     exports_release(m);
+    last_figures_destroy(m->last_figures);
     shard_walk_release(&m->unflushed.walk);
     planner_destroy(m->planner);
     census_destroy(m->census);

@@ -22,6 +22,7 @@
 #include "metaserver/sessions/quotas.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/sessions/visits.h"
+#include "metaserver/targets/last_figures.h"
 #include "metaserver/targets/slow.h"
 
 #include "common/base/banned.h"

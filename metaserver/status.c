@@ -16,6 +16,7 @@
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/sessions/visits.h"
 #include "metaserver/targets/exports.h"
+#include "metaserver/targets/last_figures.h"
 #include "metaserver/targets/slow.h"
 #include "metaserver/targets/targets.h"
 #include "metaserver/targets/weights.h"
@@ -236,15 +237,18 @@ static unsigned layout_at(struct metaserver *m, const struct fs_status *counts, 
 static struct room compute_room(struct metaserver *m, const struct fs_status *counts,
                                 unsigned layout)
 {
+    unsigned disk_class = layout_class(layout);
     struct leader_view look;
     struct room_trash trash = {0};
     if (!fs_config(m->fs, CONFIG_hold_deletes)) /* F15 */
-        trash =
-            (struct room_trash){counts->trash_freeable[layout_class(layout)], counts->trash_files};
-    targets_look(m, &look);
-    struct room room = room_of(&look.view, layout, trash);
+        trash = (struct room_trash){counts->trash_freeable[disk_class] +
+                                        fs_freed(m->fs)->dead[disk_class],
+                                    counts->trash_files};
+    struct absence absence = last_figures_look(m, disk_class, &look);
+    struct room room =
+        absence.is_unknown ? (struct room){.is_unknown = true} : room_of(&look.view, layout, trash);
     targets_look_end(&look);
-    if (targets_suffice(m, layout, NULL) != 0) /* its table cannot be formed */
+    if (!absence.is_any && targets_suffice(m, layout, NULL) != 0) /* its table cannot be formed */
         room.bytes[layout_copies(layout)] = room.files = 0;
     return room;
 }
@@ -252,7 +256,7 @@ static struct room compute_room(struct metaserver *m, const struct fs_status *co
 /* NULL = there is none, or it is too old. */
 static const struct kept_room *kept_room(const struct metaserver *m, unsigned layout)
 {
-    const struct kept_room *kept = m->statfs.rooms ? &m->statfs.rooms[layout] : NULL;
+    const struct kept_room *kept = m->kept_rooms ? &m->kept_rooms[layout] : NULL;
     return kept && loop_now_ms() < kept->until_ms ? kept : NULL;
 }
 
@@ -266,9 +270,9 @@ static struct room find_room(struct metaserver *m, const struct fs_status *count
     uint64_t took_ms = loop_now_ms() - began_ms, for_ms = took_ms * ROOM_REUSE_FACTOR;
     if (took_ms < ROOM_SLOW_MS)
         return room;
-    if (!m->statfs.rooms)
-        m->statfs.rooms = xcalloc(LAYOUT_END, sizeof *m->statfs.rooms);
-    m->statfs.rooms[layout] = (struct kept_room){
+    if (!m->kept_rooms)
+        m->kept_rooms = xcalloc(LAYOUT_END, sizeof *m->kept_rooms);
+    m->kept_rooms[layout] = (struct kept_room){
         room, began_ms + (for_ms < ROOM_REUSE_MAX_MS ? for_ms : ROOM_REUSE_MAX_MS)};
     return room;
 }
@@ -282,6 +286,7 @@ static void fill_room(struct metaserver *m, const struct fs_status *counts, stru
     r->unusable_bytes = room.unusable_bytes;
     r->largest_target = room.largest;
     r->smallest_target = room.smallest;
+    r->unknown_classes |= (uint8_t)(room.is_unknown << layout_class(r->room_layout));
 }
 
 /* The highest class that has a target. */
@@ -308,6 +313,7 @@ static void fill_classes(struct metaserver *m, const struct fs_status *counts,
         if (!shard_table_has_class(fs_shard_table(m->fs), i))
             continue;
         struct room room = find_room(m, counts, layout_of(i, copies));
+        r->unknown_classes |= (uint8_t)(room.is_unknown << i);
         bool suffices = targets_suffice(m, layout_of(i, copies), &all->needs[i]) == 0;
         all->rows[r->classes.count++] =
             (struct rec_class_room){.layout = layout_of(i, copies),
@@ -440,8 +446,8 @@ static uint32_t room_age_ms(const struct metaserver *m)
     return (uint32_t)(now_ms - oldest_ms) + (may_be_reused ? ROOM_REUSE_MAX_MS : 0);
 }
 
-/* A new leader knows no disk before its heartbeat, and would show a full cluster. It waits only
- * until that disk counts as silent. */
+/* A new leader prefers a disk's heartbeat to its last known figures. It waits only until that disk
+ * counts as silent. */
 static bool awaits_figures(const struct metaserver *m)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
@@ -451,7 +457,22 @@ static bool awaits_figures(const struct metaserver *m)
     return false;
 }
 
-static void answer_statfs(struct metaserver *m, struct rpc_request *take_request)
+/* The room of each layout, for meta_statfs_r. False if the list ends early, before a class whose
+ * space is not known. `room` is that of `layout`. */
+static bool list_rooms(struct metaserver *m, const struct fs_status *counts, unsigned layout,
+                       const struct room *room, struct bytes *rooms)
+{
+    for (unsigned i = 0, last = last_class(m); i <= last; i++) {
+        struct room its = i == layout_class(layout) ? *room : find_room(m, counts, layout_of(i, 1));
+        if (its.is_unknown)
+            return false;
+        for (unsigned n = 1; n <= COPIES_MAX; n++)
+            put_u64(rooms, its.bytes[n]);
+    }
+    return true;
+}
+
+void status_statfs(struct metaserver *m, struct rpc_request *take_request)
 {
     struct fs_status counts;
     struct bytes rooms = {0};
@@ -460,11 +481,15 @@ static void answer_statfs(struct metaserver *m, struct rpc_request *take_request
         ask = (struct msg_meta_statfs){.inode = 0};
     fs_get_status(m->fs, &counts);
     unsigned layout = layout_at(m, &counts, ask.inode);
-    struct room room = find_room(m, &counts, layout);
-    for (unsigned i = 0, last = last_class(m); i <= last; i++) {
-        struct room its = i == layout_class(layout) ? room : find_room(m, &counts, layout_of(i, 1));
-        for (unsigned n = 1; n <= COPIES_MAX; n++)
-            put_u64(&rooms, its.bytes[n]);
+    struct room room =
+        awaits_figures(m) ? (struct room){.is_unknown = true} : find_room(m, &counts, layout);
+    /* A reservation asks without an inode, and would take a missing room for a full class. */
+    if (room.is_unknown || (!list_rooms(m, &counts, layout, &room, &rooms) && ask.inode == 0)) {
+        rpc_reply_error(take_request, -ERR_UNAVAILABLE,
+                        "the free space is not known, because disks are down; see: cairn health",
+                        NULL);
+        bytes_release(&rooms);
+        return;
     }
     uint64_t bytes_free = room.bytes[layout_copies(layout)];
     struct msg_meta_statfs_r r = {.bytes_total = room.used_bytes + bytes_free,
@@ -480,24 +505,8 @@ static void answer_statfs(struct metaserver *m, struct rpc_request *take_request
     bytes_release(&rooms);
 }
 
-void status_statfs(struct metaserver *m, struct rpc_request *take_request)
-{
-    if (m->statfs.count < META_STATFS_HELD_MAX && awaits_figures(m))
-        m->statfs.held[m->statfs.count++] = take_request;
-    else
-        answer_statfs(m, take_request);
-}
-
-void status_tick(struct metaserver *m)
-{
-    while (m->statfs.count > 0 && !awaits_figures(m))
-        answer_statfs(m, m->statfs.held[--m->statfs.count]);
-}
-
 void status_stop(struct metaserver *m)
 {
-    while (m->statfs.count > 0)
-        rpc_reply_error(m->statfs.held[--m->statfs.count], -ERR_NOT_LEADER, "", NULL);
-    free(m->statfs.rooms);
-    m->statfs.rooms = NULL;
+    free(m->kept_rooms);
+    m->kept_rooms = NULL;
 }

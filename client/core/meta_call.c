@@ -52,14 +52,18 @@ static const struct request_row {
     /* It may start with so many calls above the limit of its kind. Changes that wait for other
      * clients must not block what those clients wait for (L24). */
     unsigned spare;
+    /* It leaves so many places of its kind to others. It may wait for a whole outage, and must not
+     * block the keep-alive then. */
+    unsigned leaves;
 } rows[] = {
-    {MSG_meta_many, OF_SESSION | NEEDS_NO_LOCK | PASSES_QUEUE, INT_MAX},
-    {MSG_meta_commit, OF_SESSION | NEEDS_NO_LOCK | STANDS_ALONE, 0},
-    {MSG_meta_lock, NEEDS_NO_LOCK | STANDS_ALONE, 0},
-    {MSG_meta_lock_take, NEEDS_NO_LOCK | STANDS_ALONE, 0},
-    {MSG_meta_lock_return, NEEDS_NO_LOCK | STANDS_ALONE | PASSES_QUEUE, CLIENT_RETURNS_MAX},
-    {MSG_meta_credit, NEEDS_NO_LOCK, 0},
-    {MSG_meta_numbers, NEEDS_NO_LOCK, 0},
+    {MSG_meta_many, OF_SESSION | NEEDS_NO_LOCK | PASSES_QUEUE, INT_MAX, 0},
+    {MSG_meta_commit, OF_SESSION | NEEDS_NO_LOCK | STANDS_ALONE, 0, 0},
+    {MSG_meta_lock, NEEDS_NO_LOCK | STANDS_ALONE, 0, 0},
+    {MSG_meta_lock_take, NEEDS_NO_LOCK | STANDS_ALONE, 0, 0},
+    {MSG_meta_lock_return, NEEDS_NO_LOCK | STANDS_ALONE | PASSES_QUEUE, CLIENT_RETURNS_MAX, 0},
+    {MSG_meta_credit, NEEDS_NO_LOCK, 0, 0},
+    {MSG_meta_numbers, NEEDS_NO_LOCK, 0, 0},
+    {MSG_meta_statfs, 0, 0, CLIENT_PLAIN_MAX / 2},
 };
 
 static struct request_row row_of(const struct meta_call *call)
@@ -306,22 +310,23 @@ static uint64_t after_of(const struct meta_call *call)
     return is_behind ? c->queue.added : c->queue.answered;
 }
 
-static bool has_room(const struct client *c, enum meta_call_kind kind, unsigned spare)
+static bool has_room(const struct client *c, enum meta_call_kind kind, unsigned spare,
+                     unsigned leaves)
 {
     static const unsigned most[CALL_KINDS] = {[META_READ] = CLIENT_READS_MAX,
                                               [META_DELEG] = CLIENT_DELEGS_MAX,
                                               [META_CHANGE] = CLIENT_CHANGES_MAX,
                                               [META_WAIT] = CLIENT_WAITS_MAX,
                                               [META_PLAIN] = CLIENT_PLAIN_MAX};
-    return c->calls.count[kind] < most[kind] + spare;
+    return c->calls.count[kind] + leaves < most[kind] + spare;
 }
 
 static bool start_next(struct client *c, enum meta_call_kind kind)
 {
-    if (c->closing || !has_room(c, kind, 0))
+    if (c->closing || !has_room(c, kind, 0, 0))
         return false;
     LIST_EACH_OF(struct meta_call, call, &c->calls.queued[kind], node) {
-        if (call->after > c->queue.answered)
+        if (call->after > c->queue.answered || !has_room(c, kind, 0, row_of(call).leaves))
             continue;
         list_remove(&call->node);
         begin(call);
@@ -369,7 +374,7 @@ void meta_call_start(struct meta_call *call, struct client *c, enum meta_call_ki
     op_init(&call->op, kind == META_CHANGE, call->deadline_ms);
     call->after = after_of(call);
     bool is_behind = call->after > c->queue.answered;
-    if (!is_behind && has_room(c, kind, row_of(call).spare)) {
+    if (!is_behind && has_room(c, kind, row_of(call).spare, row_of(call).leaves)) {
         begin(call);
         return;
     }

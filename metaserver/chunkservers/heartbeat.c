@@ -29,6 +29,7 @@
 #include "metaserver/jobs/layout_job.h"
 #include "metaserver/jobs/packer.h"
 #include "metaserver/targets/exports.h"
+#include "metaserver/targets/last_figures.h"
 #include "metaserver/targets/targets.h"
 #include "metaserver/targets/weights.h"
 
@@ -156,6 +157,7 @@ void chunkservers_on_heartbeat(struct metaserver *m, struct rpc_request *take_re
             r.lease_ms = (uint32_t)m->options.lease;
             h->program = take_request->remote->program;
             take_figures(m, h, &ask);
+            last_figures_on_heartbeat(m, target, &ask.figures);
             returns_on_heartbeat(m, &ask);
             file_check_on_heartbeat(m, &ask);
             exports_on_heartbeat(m, &ask, &r);

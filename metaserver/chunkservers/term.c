@@ -10,6 +10,8 @@
 #include "metaserver/jobs/jobs.h"
 #include "metaserver/jobs/layout_job.h"
 #include "metaserver/sessions/sessions.h"
+#include "metaserver/targets/ample.h"
+#include "metaserver/targets/last_figures.h"
 #include "metaserver/targets/slow.h"
 #include "metaserver/targets/targets.h"
 
@@ -20,6 +22,7 @@ void chunkservers_start(struct metaserver *m)
     m->plan_at_ms = 0;
     m->is_data_ample = false; /* until all targets have reported */
     m->is_rolled_back = false;
+    last_figures_start(m);
     unflushed_tails_start(m);
     dead_chunks_begin(m);
     jobs_begin(m);
@@ -30,6 +33,7 @@ void chunkservers_tick(struct metaserver *m)
 {
     slow_tick(m);
     returns_tick(m);
+    last_figures_tick(m);
     m->is_data_ample = targets_have_ample_space(m, sessions_count(m));
     planning_tick(m);
     unflushed_tails_tick(m);

@@ -26,6 +26,7 @@ struct takers {
     struct placement_disk *disks;
     uint64_t bytes_max;     /* of one disk, so that no report overflows the sums */
     uint64_t kept, leaving; /* bytes of chunks: on all targets, and on those that are drained */
+    uint64_t kept_up;       /* on those that are up */
 };
 
 static uint64_t least(uint64_t a, uint64_t b)
@@ -56,10 +57,10 @@ static void takers_init(struct takers *all, const struct cluster_view *view, uns
     for (unsigned i = 0; i < table->target_count; i++) {
         const struct target *t = &table->targets[i];
         const struct target_view *v = plan_view_of(view, t->id);
-        if (t->disk_class != disk_class || t->state != TARGET_UP || !v ||
-            v->figures.bytes_total == 0)
+        if (t->disk_class != disk_class || !v || v->figures.bytes_total == 0)
             continue;
         all->kept += kept_by(all, v);
+        all->kept_up += t->state == TARGET_UP ? kept_by(all, v) : 0;
         if (target_ring_weight(t) == 0) {
             all->leaving += least(v->figures.chunk_bytes, all->bytes_max);
             continue;
@@ -83,7 +84,7 @@ static void takers_release(struct takers *all)
     free(all->disks);
 }
 
-/* While too few targets are up, files get as many copies as there are targets. */
+/* While there are too few targets, files get as many copies as there are targets. */
 static uint64_t fit(const struct takers *all, unsigned copies)
 {
     unsigned stored = copies < all->count ? copies : all->count;
@@ -174,7 +175,8 @@ static void find_unusable(const struct takers *all, unsigned copies, struct room
     }
 }
 
-/* Targets that are away report nothing, so each of their slots is taken to hold the mean. */
+/* The figures of targets that are down lack what was written since. So each of their slots is taken
+ * to hold the mean of the others, if there are any. */
 static uint64_t kept_with_absent(const struct takers *all, unsigned layout)
 {
     const struct shard *shards = all->table->shards[layout];
@@ -186,7 +188,7 @@ static uint64_t kept_with_absent(const struct takers *all, unsigned layout)
         }
     if (present == 0 || present == slots)
         return all->kept;
-    double bytes = (double)all->kept * (double)slots / (double)present;
+    double bytes = (double)all->kept_up * (double)slots / (double)present;
     return bytes < (double)SUM_MAX ? (uint64_t)bytes : SUM_MAX;
 }
 

@@ -12,6 +12,7 @@ struct room_trash {
 };
 
 struct room {
+    bool is_unknown;                /* disks are down, and all else is 0; room_of never sets it */
     uint64_t bytes[COPIES_MAX + 1]; /* of files with so many copies */
     /* The rest is for the `layout` of the call. */
     uint64_t files;      /* with contents; each copy needs an inode */
@@ -23,8 +24,9 @@ struct room {
     uint32_t smallest; /* a target of the smallest server on which a further disk would help */
 };
 
-/* Counts the targets of the layout's class that are up and have reported. What a drained one still
- * has must fit, too. Its time grows with the targets, and not with the calm shards. */
+/* Counts the targets of the layout's class for which the view has figures, also if they are down.
+ * What a drained one still has must fit, too. Its time grows with the targets, and not with the
+ * calm shards. */
 struct room room_of(const struct cluster_view *view, unsigned layout, struct room_trash trash);
 
 #endif

@@ -1,5 +1,6 @@
 /* The state machine from outside: open, batches, dispatch of commands and queries. */
 #include "metaserver/fs/state.h"
+#include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/fs/snapshots/snapshots.h"
 
 #include <stdlib.h>
@@ -242,6 +243,8 @@ int fs_open(struct kv *take_kv, struct fs **ret_fs)
         free(fs);
         return status;
     }
+    bundles_count_dead(fs);
+    fs->freed_committed = fs->freed;
     *ret_fs = fs;
     return 0;
 }
@@ -297,6 +300,11 @@ void fs_get_status(const struct fs *fs, struct fs_status *ret)
     }
 }
 
+const struct fs_freed *fs_freed(const struct fs *fs)
+{
+    return &fs->freed;
+}
+
 const struct shard_table *fs_shard_table(const struct fs *fs)
 {
     return &fs->table;
@@ -321,6 +329,7 @@ static void forget_batch(struct fs *fs)
 {
     fs->in_batch = false;
     fs->state = fs->committed;
+    fs->freed = fs->freed_committed;
     fs->export_change = (struct export_change){.export_id = 0};
     if (fs->mirrors_touched)
         load_committed(fs);
@@ -382,6 +391,7 @@ int fs_commit_batch(struct fs *fs)
     }
     fs->in_batch = fs->mirrors_touched = false;
     fs->committed = fs->state;
+    fs->freed_committed = fs->freed;
     return 0;
 }
 

@@ -85,6 +85,14 @@ struct fs_status {
     uint64_t store_bytes;
 };
 void fs_get_status(const struct fs *fs, struct fs_status *ret);
+/* Bytes on the disks of each class that no file needs any more, with all copies. These counts are
+ * not replicated, and no command may depend on them. */
+struct fs_freed {
+    uint64_t dead[CLASS_COUNT]; /* of removed members, in bundles that still exist */
+    uint64_t
+        deleted[CLASS_COUNT]; /* of the removed chunks that have become garbage since fs_open */
+};
+const struct fs_freed *fs_freed(const struct fs *fs);
 /* The level of the cluster, as of the last applied entry; 0 before cluster_init. */
 uint16_t fs_level(const struct fs *fs);
 /* Clients below it must be refused (F19); 0 = none. */

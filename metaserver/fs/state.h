@@ -112,6 +112,7 @@ struct fs {
     unsigned pending_count;
     struct export_change export_change; /* the same */
     uint64_t members_dropped;           /* see fs_members_dropped */
+    struct fs_freed freed, freed_committed;
     uint64_t head_inode; /* history.c has computed `head` for it, in this entry; 0 = none */
     struct saved head;
 };

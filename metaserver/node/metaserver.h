@@ -32,8 +32,7 @@ enum {
     LEASE_MARGIN_MS = 500,
     SUSPECT_MS = 1500,
     META_TICK_MS = 100,
-    META_STATFS_HELD_MAX = 256, /* more get what is known at that moment */
-    META_TICK_COUNTS_MS = 300,  /* at most this much of a gap between ticks counts as silence */
+    META_TICK_COUNTS_MS = 300, /* at most this much of a gap between ticks counts as silence */
     META_APPLY_MAX = RAFT_DRIVER_APPLY_MAX, /* entries of one transaction */
 };
 
@@ -158,11 +157,8 @@ struct metaserver {
         uint64_t log_at_ms;
         bool is_logging;
     } visits;
-    struct {
-        struct rpc_request *held[META_STATFS_HELD_MAX]; /* leader: of status.c */
-        unsigned count;
-        struct kept_room *rooms; /* by layout; NULL until one has taken long to compute */
-    } statfs;
+    struct kept_room *kept_rooms; /* status.c: by layout; NULL until one has taken long */
+    struct last_figures *last_figures;
     struct {
         struct fs_machine rows[RAFT_MEMBERS_MAX]; /* of machines.c; in the order of the members */
         uint64_t look_at_ms, yielded_ms, pause_ms;

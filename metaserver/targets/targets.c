@@ -18,12 +18,7 @@
 
 #include "common/base/banned.h"
 
-enum {
-    SILENT_MS = 2000, /* four heartbeats */
-    AMPLE_BYTES = 1 << 30,
-    BEHIND_BYTES = 16 << 20,    /* what one mount's 4 MiB of closed short files take on disk */
-    BYTES_PER_INODE = 16 << 10, /* as many inodes as mkfs.ext4 makes for these bytes */
-};
+enum { SILENT_MS = 2000 }; /* four heartbeats */
 
 const char *targets_name(const struct metaserver *m, uint32_t target)
 {
@@ -177,19 +172,10 @@ void targets_excuse(struct metaserver *m, uint64_t ms)
     }
 }
 
-bool targets_have_ample_space(const struct metaserver *m, size_t session_count)
+bool targets_lack_shards(const struct metaserver *m)
 {
-    const struct shard_table *t = fs_shard_table(m->fs);
-    uint64_t wanted = AMPLE_BYTES + session_count * BEHIND_BYTES;
-    for (unsigned i = 0; i < t->target_count; i++) {
-        const struct target_report *h = targets_report(m, t->targets[i].id);
-        if (t->targets[i].state == TARGET_UP &&
-            (!h || !h->has_figures || t->targets[i].full ||
-             figures_inodes_free(&h->figures) < wanted / BYTES_PER_INODE ||
-             h->figures.bytes_total < h->figures.bytes_used + h->figures.bytes_reserve + wanted))
-            return false;
-    }
-    return t->target_count > 0;
+    return cluster_summarize(m->census, fs_shard_table(m->fs), fs_layouts_empty(m->fs))
+               .unavailable > 0;
 }
 
 int targets_suffice(const struct metaserver *m, unsigned layout, struct err_text *why)

@@ -61,9 +61,8 @@ const struct target_report *targets_report(const struct metaserver *m, uint32_t 
 /* The same, but adds an empty report if there is none. It lives until the term ends. */
 struct target_report *targets_report_to_fill(struct metaserver *m, uint32_t target);
 void targets_excuse(struct metaserver *m, uint64_t ms); /* as sessions_excuse */
-/* True if no target that is up is full, and each has space for all data that so many mounts may
- * have acknowledged and not written, with a margin for other writes. */
-bool targets_have_ample_space(const struct metaserver *m, size_t session_count);
+/* True if a shard that may have chunks is unavailable. */
+bool targets_lack_shards(const struct metaserver *m);
 /* For the log; "?" if there is no such target. Valid until the table changes. */
 const char *targets_name(const struct metaserver *m, uint32_t target);
 /* True if the target is up and was heard in the last 2 s. Its state alone is not enough: a dead

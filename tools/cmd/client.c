@@ -403,8 +403,9 @@ static struct program_info program_of_client(const struct clients *c,
 static const char *space_text(const struct rec_client_info *one, char ret_text[TABLE_CELL_MAX])
 {
     char used[TEXT_SIZE], limit[TEXT_SIZE];
-    (void)snprintf(ret_text, TABLE_CELL_MAX, "%.20s%s%.20s", text_bytes(one->space_used, used),
-                   one->space ? " of " : "", one->space ? text_bytes(one->space, limit) : "");
+    (void)snprintf(ret_text, TABLE_CELL_MAX, "%s%.20s%s%.20s", one->is_space_partial ? ">= " : "",
+                   text_bytes(one->space_used, used), one->space ? " of " : "",
+                   one->space ? text_bytes(one->space, limit) : "");
     return one->path.size ? ret_text : "-";
 }
 
@@ -472,7 +473,8 @@ static json_t *as_json(const struct clients *c)
                 json_of_number((uint64_t)one.added_ns / 1000000000), "seen_s",
                 json_of_number((uint64_t)one.seen_ns / 1000000000), "as_uid",
                 json_of_number(one.as_uid), "as_gid", json_of_number(one.as_gid), "space_bytes",
-                json_of_number(one.space_used), "space_limit", json_of_number(one.space)));
+                one.is_space_partial ? json_null() : json_of_number(one.space_used), "space_limit",
+                json_of_number(one.space)));
     }
     return list;
 }

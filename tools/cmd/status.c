@@ -185,12 +185,19 @@ static void print_room(const struct msg_status_r *s)
     char a[TEXT_SIZE], b[TEXT_SIZE];
     const char *head = "capacity";
     struct rec_class_room c;
+    if (s->classes.count == 0 && s->unknown_classes != 0)
+        (void)printf("capacity not known, because disks are down\n");
     if (s->classes.count == 0 && s->room_total > 0)
         (void)printf("capacity %s free of %s, for files with %s\n", text_bytes(s->room_free, a),
                      text_bytes(s->room_total, b), layout_text(s->room_layout).text);
     for (struct slice at = s->classes.raw; rec_class_room_next(&at, &c); head = "") {
         struct layout_request request = {layout_copies(c.layout),
                                          (uint8_t)(1 + layout_class(c.layout))};
+        if (s->unknown_classes >> layout_class(c.layout) & 1) {
+            (void)printf("%-8s not known for class %s, because disks are down\n", head,
+                         disk_class_name(layout_class(c.layout)));
+            continue;
+        }
         (void)printf("%-8s %s free of %s, for files with %s\n", head, text_bytes(c.free, a),
                      text_bytes(c.total, b), layout_request_text(request).text);
         if (c.needs.size > 0)

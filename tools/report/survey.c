@@ -167,24 +167,30 @@ static json_t *cold_json(const struct msg_status_r *s)
                      s->cold_bytes ? json_integer(s->cold_spare) : json_null());
 }
 
+/* Null while the space of that layout's class is not known. */
+static json_t *space_json(const struct msg_status_r *s, uint8_t layout, uint64_t bytes)
+{
+    return s->unknown_classes >> layout_class(layout) & 1 ? json_null() : json_of_number(bytes);
+}
+
 static json_t *classes_json(const struct msg_status_r *s)
 {
     json_t *list = json_array();
     struct rec_class_room c;
     for (struct slice at = s->classes.raw; rec_class_room_next(&at, &c);)
         json_array_append_new(
-            list,
-            json_pack("{s:s s:o s:o s:o}", "class", disk_class_name(layout_class(c.layout)),
-                      "total_bytes", json_of_number(c.total), "free_bytes", json_of_number(c.free),
-                      "needs", c.needs.size > 0 ? json_of_slice(c.needs) : json_null()));
+            list, json_pack("{s:s s:o s:o s:o}", "class", disk_class_name(layout_class(c.layout)),
+                            "total_bytes", space_json(s, c.layout, c.total), "free_bytes",
+                            space_json(s, c.layout, c.free), "needs",
+                            c.needs.size > 0 ? json_of_slice(c.needs) : json_null()));
     return list;
 }
 
 static json_t *room_json(const struct msg_status_r *s)
 {
     return json_pack("{s:i s:o s:o s:o s:s s:o}", "replicas", layout_copies(s->room_layout),
-                     "total_bytes", json_of_number(s->room_total), "free_bytes",
-                     json_of_number(s->room_free), "unusable_bytes",
+                     "total_bytes", space_json(s, s->room_layout, s->room_total), "free_bytes",
+                     space_json(s, s->room_layout, s->room_free), "unusable_bytes",
                      json_of_number(s->unusable_bytes), "class",
                      disk_class_name(layout_class(s->room_layout)), "classes", classes_json(s));
 }

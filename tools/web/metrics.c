@@ -271,10 +271,12 @@ static void write_classes(struct exposition *e, const struct msg_status_r *s)
     expose_family(e, "class_room_bytes", "gauge",
                   "Usable capacity of a class of disks, as df shows it.");
     for (struct slice at = s->classes.raw; rec_class_room_next(&at, &c);)
-        labelled(e, "class", disk_class_name(layout_class(c.layout)), (double)c.total);
+        if (!(s->unknown_classes >> layout_class(c.layout) & 1))
+            labelled(e, "class", disk_class_name(layout_class(c.layout)), (double)c.total);
     expose_family(e, "class_room_free_bytes", "gauge", "Usable free space of a class of disks.");
     for (struct slice at = s->classes.raw; rec_class_room_next(&at, &c);)
-        labelled(e, "class", disk_class_name(layout_class(c.layout)), (double)c.free);
+        if (!(s->unknown_classes >> layout_class(c.layout) & 1))
+            labelled(e, "class", disk_class_name(layout_class(c.layout)), (double)c.free);
 }
 
 static void write_metas(struct exposition *e, const struct msg_status_r *s)

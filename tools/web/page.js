@@ -218,10 +218,12 @@ function capacity({status, servers, growth}) {
   const onClass = status.room.classes.length > 0 ? ` in class ${status.room.class}` : '';
   const row = (kind, name, value) => h('div', h(`dt.${kind}`, name), h('dd', value));
   return card('capacity', 'Capacity', `${bytes(total)} raw, on disks that are up`,
-    h('p.large', bytes(room), note(` free with ${plural(replicas, 'replica')}${onClass}`)),
+    room === null ? h('p.large', 'Not known', note(' while disks are down')) :
+      h('p.large', bytes(room), note(` free with ${plural(replicas, 'replica')}${onClass}`)),
     bar(...shown.map(([key, kind]) => [kind, sum(parts, key) / total])),
     h('dl.rows', shown.map(([key, kind, name]) => row(`swatch.${kind}`, name, bytes(sum(parts, key)))),
       status.room.classes.map(c => row('', `Free: ${c.class}`,
+        c.free_bytes === null ? 'Not known' :
         c.needs ? `None: ${c.needs}` : `${bytes(c.free_bytes)} of ${bytes(c.total_bytes)}`)),
       status.room.unusable_bytes > 0 && row('', 'Unusable', bytes(status.room.unusable_bytes)),
       status.cold.bytes > 0 && row('', 'Cold', `${bytes(status.cold.bytes)}; saves ${
@@ -230,7 +232,7 @@ function capacity({status, servers, growth}) {
       status.snapshots.count > 0 && row('', 'Held by snapshots', bytes(status.snapshots.held_bytes)),
       row('', 'Files', count(status.meta.files)),
       row('', 'Directories', count(status.meta.directories)),
-      row('', growth ? `Trend over ${duration(growth.span_ms)}` : 'Trend',
+      room !== null && row('', growth ? `Trend over ${duration(growth.span_ms)}` : 'Trend',
           forecast(growth, room * replicas))));
 }
 

@@ -204,6 +204,32 @@ int fs_next_file_to_tend(struct fs_view *v, uint64_t *inode, int64_t before_ns, 
     return status;
 }
 
+/* ---- dead blocks ---- */
+
+/* Adds the bundle's dead blocks to fs_freed (`by` is 1), or subtracts them (-1). */
+static void count_dead(struct fs *fs, struct fs_view *v, const struct bundle *b, int by)
+{
+    struct sealed whole;
+    if (b->blocks <= b->live_blocks)
+        return;
+    uint64_t blocks = b->blocks - b->live_blocks;
+    bool is_cold = fs_sealed(v, &b->id, &whole) && whole.cold.layout != 0;
+    uint64_t bytes = is_cold ? sealed_part_bytes(&whole) * blocks / b->blocks
+                             : blocks * BLOCK_SIZE * layout_copies(b->layout);
+    uint64_t *dead = &fs->freed.dead[layout_class(is_cold ? whole.cold.layout : b->layout)];
+    *dead = by > 0 ? *dead + bytes : *dead - (bytes < *dead ? bytes : *dead);
+}
+
+void bundles_count_dead(struct fs *fs)
+{
+    struct fs_view *v;
+    if (fs_view_begin(fs, &v) != 0)
+        return;
+    for (struct bundle b = {.members = 0}; fs_next_bundle(v, b.id.inode + 1, &b) == 0;)
+        count_dead(fs, v, &b, 1);
+    fs_view_end(v);
+}
+
 /* ---- changing ---- */
 
 /* F5: a bundle keeps its tables. */
@@ -230,6 +256,9 @@ void bundle_put(struct fs *fs, const struct bundle *b)
     row[22] = b->code;
     row[23] = b->contents_layout;
     row_put(fs, key_of_bundle(&b->id), slice_of(row, sizeof row));
+    if (exists)
+        count_dead(fs, &fs->writer, &old, -1);
+    count_dead(fs, &fs->writer, b, 1);
     if (exists && old.code == b->code && old.contents_layout == b->contents_layout)
         return;
     count(fs, b, 1);
@@ -239,9 +268,12 @@ void bundle_put(struct fs *fs, const struct bundle *b)
 
 void bundle_discard(struct fs *fs, const struct bundle *b)
 {
+    struct bundle old;
     CHECK(b->members == 0);
+    if (fs_bundle(&fs->writer, &b->id, &old))
+        count_dead(fs, &fs->writer, &old, -1);
     row_remove(fs, key_of_bundle(&b->id));
-    garbage_add(fs, b->id, b->layout);
+    garbage_add_removed(fs, b->id, b->layout, b->blocks);
     if (b->code != 0)
         garbage_put(fs, b->id, b->code);
     if (b->contents_layout != 0)

@@ -33,6 +33,9 @@ int fs_next_bundle(struct fs_view *v, uint64_t from, struct bundle *ret);
 int fs_next_member(struct fs_view *v, uint64_t bundle, uint32_t block, struct sealed *ret);
 /* Rises whenever a member leaves a bundle that stays. It is no part of the replicated state. */
 uint64_t fs_members_dropped(const struct fs *fs);
+/* For fs_open: sets `dead` of fs_freed. A row that cannot be read ends the count; fsck reports it.
+ */
+void bundles_count_dead(struct fs *fs);
 
 /* As fs_sealed. But a packed chunk has the code of its bundle, and its share of the parts. */
 bool fs_stored(struct fs_view *v, const struct chunk_id *id, struct sealed *ret);

@@ -188,7 +188,7 @@ static void slot_release(struct op *o, const struct inode *i, const struct rec_c
     struct row_key key = slot->index == 0 ? key_of_u64(TABLE_INODES, i->number)
                                           : key_of_chunk(i->number, slot->index);
     history_keep(o->fs, &key);
-    shared_drop(o->fs, slot_chunk(i->number, slot), i->layout, i->number);
+    shared_drop(o->fs, slot_chunk(i->number, slot), i->layout, slot->blocks, i->number);
 }
 
 void slot_replace(struct op *o, struct inode *i, struct rec_chunk_slot *slot, uint32_t generation)

@@ -277,7 +277,7 @@ static void sweep_row(struct fs *fs, struct row_key row, const struct saved *s)
     if (has_slot && is_read)
         shared_pass_on(fs, id, reader);
     else if (has_slot)
-        shared_drop(fs, id, s->layout, 0);
+        shared_drop(fs, id, s->layout, slot.blocks, 0);
 }
 
 void history_sweep(struct op *o)

@@ -141,11 +141,11 @@ static bool is_in_own_slot(struct fs_view *v, struct chunk_id id)
            slot.origin == 0 && slot.generation == id.generation;
 }
 
-void shared_drop(struct fs *fs, struct chunk_id id, uint8_t layout, uint64_t inode)
+void shared_drop(struct fs *fs, struct chunk_id id, uint8_t layout, uint32_t blocks, uint64_t inode)
 {
     struct shared z;
     if (!get_and_uncount(fs, id, &z)) {
-        garbage_add(fs, id, layout);
+        garbage_add_removed(fs, id, layout, blocks);
         return;
     }
     z.slots -= inode != 0;
@@ -159,7 +159,7 @@ void shared_drop(struct fs *fs, struct chunk_id id, uint8_t layout, uint64_t ino
     }
     row_remove(fs, key_of_shared(id));
     if (z.slots == 0)
-        garbage_add(fs, id, z.layout);
+        garbage_add_removed(fs, id, z.layout, z.blocks);
 }
 
 void shared_pass_on(struct fs *fs, struct chunk_id id, uint64_t snapshot)
@@ -180,6 +180,19 @@ void garbage_add(struct fs *fs, struct chunk_id id, uint8_t layout)
         return;
     uint8_t cold_layout = chunk_forget_cold(fs, &id);
     garbage_put(fs, id, cold_layout != 0 ? cold_layout : layout);
+}
+
+/* A member frees nothing before its bundle goes. Each replica has a header of about one block. */
+void garbage_add_removed(struct fs *fs, struct chunk_id id, uint8_t layout, uint32_t blocks)
+{
+    struct sealed s;
+    (void)fs_sealed(&fs->writer, &id, &s);
+    if (s.packed.bundle == 0 && s.cold.layout != 0)
+        fs->freed.deleted[layout_class(s.cold.layout)] += sealed_part_bytes(&s);
+    else if (s.packed.bundle == 0 && blocks > 0)
+        fs->freed.deleted[layout_class(layout)] +=
+            ((uint64_t)blocks + 1) * BLOCK_SIZE * layout_copies(layout);
+    garbage_add(fs, id, layout);
 }
 
 void garbage_put(struct fs *fs, struct chunk_id id, uint8_t layout)

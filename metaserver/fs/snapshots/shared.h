@@ -32,7 +32,8 @@ void shared_add(struct fs *fs, struct chunk_id id, uint8_t layout, uint32_t bloc
                 uint64_t holder);
 /* Drops the reference of a slot of `inode`, or with 0 that of a saved row. After the last one the
  * chunk is garbage. */
-void shared_drop(struct fs *fs, struct chunk_id id, uint8_t layout, uint64_t inode);
+void shared_drop(struct fs *fs, struct chunk_id id, uint8_t layout, uint32_t blocks,
+                 uint64_t inode);
 /* Makes the row of a cold chunk, if it has one, count in the table of its parts. */
 void shared_follow_cold(struct fs *fs, struct chunk_id id);
 /* This snapshot reads the chunk. It becomes the holder, unless a newer one is. */
@@ -41,6 +42,8 @@ void shared_pass_on(struct fs *fs, struct chunk_id id, uint64_t snapshot);
 /* Queues a chunk for deletion, in the table where it is now. Does nothing while it has a SHARED
  * row. */
 void garbage_add(struct fs *fs, struct chunk_id id, uint8_t layout);
+/* The same for a chunk of so many blocks that no other replaces. It counts in fs_freed. */
+void garbage_add_removed(struct fs *fs, struct chunk_id id, uint8_t layout, uint32_t blocks);
 /* Queues what this table has of the chunk, whatever refers to it. */
 void garbage_put(struct fs *fs, struct chunk_id id, uint8_t layout);
 

@@ -21,7 +21,7 @@
     X(rename)    /* inode, name, other, other_name, flags */                                    \
     X(list)      /* inode, offset, each; gives offset and is_end */                             \
     X(sync)      /* inode; as fsync of a directory */                                           \
-    X(statfs)    /* gives size: the free bytes */                                               \
+    X(statfs)    /* gives size: the free bytes, offset: all bytes, other: the free inodes */    \
     X(create)    /* inode, name, tag, flags; gives handle */                                    \
     X(open)      /* inode, flags; gives handle */                                               \
     X(release)   /* handle */                                                                   \

@@ -25,7 +25,8 @@ extern const struct drill cold_drills[], policy_drills[], loss_drills[], link_dr
     resync_drills[], store_drills[], class_drills[], rights_drills[], put_drills[],
     succession_drills[], metaserver_drills[], replica_drills[], target_drills[], authority_drills[],
     restore_drills[], history_drills[], path_drills[], zone_drills[], figure_drills[],
-    cache_drills[], owner_drills[], small_drills[], bundle_drills[], rewrite_drills[];
+    cache_drills[], owner_drills[], small_drills[], bundle_drills[], rewrite_drills[],
+    space_drills[];
 
 #define EXPECT(condition)                                                    \
     do {                                                                     \

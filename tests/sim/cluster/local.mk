@@ -58,6 +58,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/drills_rewrites.c \
     %D%/drills_rights.c \
     %D%/drills_small.c \
+    %D%/drills_space.c \
     %D%/drills_store.c \
     %D%/drills_succession.c \
     %D%/drills_targets.c \

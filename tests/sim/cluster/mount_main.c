@@ -87,8 +87,12 @@ static void on_link_target(void *arg, int status, struct slice target)
 
 static void on_statfs(void *arg, int status, const struct client_statfs *statfs)
 {
-    if (status == 0)
-        ((struct call *)arg)->size = statfs->bytes_free;
+    struct call *call = arg;
+    if (status == 0) {
+        call->size = statfs->bytes_free;
+        call->offset = statfs->bytes_total;
+        call->other = statfs->files_free;
+    }
     on_done(arg, status);
 }
 

@@ -114,22 +114,20 @@ static void clean_index_is_the_least(void)
 }
 
 /* It shows no room before it has heard the disks, and does not wait long for a dead one. */
-static void new_leader_holds_statfs(void)
+static void new_leader_puts_off_statfs(void)
 {
     for (int with_b = 1; with_b >= 0; with_b--) {
-        struct answer held = {.is_done = false};
         struct msg_meta_statfs_r space;
         CU_ASSERT_EQUAL_FATAL(enroll(&b, "b", b.incarnation + 1), 0);
         beat_for(1000, true, true);
         daemons_change_leader();
         (void)status_now();
-        ask_async(MSG_meta_statfs, &(struct bytes){0}, &held);
         beat_for(300, false, true);
-        CU_ASSERT_FALSE(held.is_done);
+        CU_ASSERT_EQUAL(ask(MSG_meta_statfs, &(struct bytes){0})->status, -ERR_UNAVAILABLE);
         beat_for(with_b ? 300 : 2000, with_b, true);
-        CU_ASSERT_TRUE_FATAL(held.is_done && held.status == 0);
-        CU_ASSERT(DECODE(meta_statfs_r, &held, &space) == 0 && space.bytes_free > 0);
-        bytes_release(&held.body);
+        struct answer *answer = ask(MSG_meta_statfs, &(struct bytes){0});
+        CU_ASSERT_EQUAL_FATAL(answer->status, 0);
+        CU_ASSERT(DECODE(meta_statfs_r, answer, &space) == 0 && space.bytes_free > 0);
     }
 }
 
@@ -590,7 +588,7 @@ CU_TestInfo daemon_target_tests[] = {
     {"new_leader_holds_registrations", new_leader_holds_registrations},
     {"one_server_serves_a_target", one_server_serves_a_target},
     {"roles", roles},
-    {"new_leader_holds_statfs", new_leader_holds_statfs},
+    {"new_leader_puts_off_statfs", new_leader_puts_off_statfs},
     {"place_outlives_leader", place_outlives_leader},
     {"clean_index_is_the_least", clean_index_is_the_least},
     {"full_disk", full_disk},

@@ -1,0 +1,373 @@
+/* The last known space of each disk (last_figures.h).
+ *
+ * The leader takes it from heartbeats, and sends it to the other metaservers. Each keeps it in the
+ * file disks.figures, so it outlives a change of leader and a power cut. It is not in the log,
+ * because it changes all the time, and no command depends on it.
+ *
+ * Files can be removed while their disks are away. The figures follow that, or a program that
+ * removes files until enough is free would never stop. */
+#include "config.h"
+#include "metaserver/targets/last_figures.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/base/checksum.h"
+#include "common/base/log.h"
+#include "common/base/xalloc.h"
+#include "common/net/work.h"
+#include "common/wire/prim.h"
+#include "metaserver/cluster/summary.h"
+#include "metaserver/fs/servers/job.h"
+#include "metaserver/store/log_files.h"
+
+#include "common/base/banned.h"
+
+#define FILE_NAME "disks.figures"
+
+enum {
+    SEND_EVERY_MS = 5000,
+    STEPS = 1000, /* the file is written when a disk's use has changed by one such part */
+    CRC_BYTES = 4,
+    FILE_BYTES_MAX = 512 * TARGET_COUNT_MAX, /* a record has less than half of that */
+};
+
+struct last_figures {
+    const char *directory;
+    struct map disks;              /* target -> struct rec_disk_figures */
+    uint64_t deleted[CLASS_COUNT]; /* leader: the part of fs_freed that `disks` has followed */
+    uint64_t send_at_ms;
+    struct work_pool *pool;
+    struct work work;
+    struct bytes file; /* not empty: the worker is writing it */
+    uint32_t outline;  /* of the file; 0 = it must be written */
+    bool has_failed;   /* the last write */
+};
+
+/* ---- the file ---- */
+
+static int open_directory(const struct last_figures *all)
+{
+    int fd = open(all->directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    return fd < 0 ? err_from_errno(errno) : fd;
+}
+
+static void write_run(struct work *work)
+{
+    struct last_figures *all = CONTAINER_OF(work, struct last_figures, work);
+    int fd = open_directory(all);
+    work->status = fd < 0 ? fd : log_file_replace(fd, FILE_NAME, all->file.data, all->file.size);
+    if (fd >= 0)
+        (void)close(fd);
+}
+
+static void write_done(struct work *work)
+{
+    struct last_figures *all = CONTAINER_OF(work, struct last_figures, work);
+    bytes_release(&all->file);
+    if (work->status != 0 && !all->has_failed)
+        log_error("meta.figures", "error=%s: cannot write %s/" FILE_NAME "; check that disk",
+                  err_name(work->status), all->directory);
+    all->has_failed = work->status != 0;
+    all->outline = all->has_failed ? 0 : all->outline;
+}
+
+/* A checksum that ignores small changes, so that a quiet cluster writes nothing. */
+static uint32_t outline_of(struct slice list)
+{
+    struct rec_disk_figures d;
+    uint32_t crc = 1;
+    while (rec_disk_figures_next(&list, &d)) {
+        const struct wire_figures *f = &d.figures;
+        uint64_t rough[] = {d.target, f->bytes_total, f->bytes_used / (f->bytes_total / STEPS + 1),
+                            f->inodes_free / (f->inodes_total / STEPS + 1)};
+        crc = checksum_crc32(crc, rough, sizeof rough);
+    }
+    return crc;
+}
+
+/* While a write is under way, the next report tries again. */
+static void save(struct last_figures *all, const struct msg_meta_disks *report)
+{
+    uint32_t outline = outline_of(report->disks.raw);
+    if (outline == all->outline || all->file.size > 0)
+        return;
+    all->outline = outline;
+    encode_meta_disks(&all->file, report);
+    put_u32(&all->file, checksum_crc32(0, all->file.data, all->file.size));
+    if (work_submit(all->pool, &all->work) != 0)
+        UNREACHABLE("one work at a time");
+}
+
+static void put(struct last_figures *all, const struct rec_disk_figures *d)
+{
+    if (!map_get(&all->disks, d->target))
+        (void)map_put(&all->disks, d->target, xmalloc(sizeof *d));
+    *(struct rec_disk_figures *)map_get(&all->disks, d->target) = *d;
+}
+
+static void take(struct last_figures *all, struct slice list)
+{
+    struct rec_disk_figures d;
+    map_release_and_free(&all->disks);
+    map_init(&all->disks, 0);
+    while (rec_disk_figures_next(&list, &d))
+        put(all, &d);
+}
+
+static void load(struct last_figures *all)
+{
+    struct msg_meta_disks report;
+    size_t size = 0;
+    int fd = open_directory(all);
+    if (fd < 0)
+        return;
+    uint8_t *bytes = xmalloc(FILE_BYTES_MAX);
+    if (log_file_load(fd, FILE_NAME, bytes, FILE_BYTES_MAX, &size) == 0 && size >= CRC_BYTES &&
+        size <= FILE_BYTES_MAX &&
+        load_u32(bytes + size - CRC_BYTES) == checksum_crc32(0, bytes, size - CRC_BYTES) &&
+        decode_meta_disks(slice_of(bytes, size - CRC_BYTES), &report) == 0)
+        take(all, report.disks.raw);
+    free(bytes);
+    (void)close(fd);
+}
+
+struct last_figures *last_figures_create(struct metaserver *m)
+{
+    struct last_figures *all = xcalloc(1, sizeof *all);
+    all->directory = m->options.data;
+    all->pool = work_pool_create(m->loop, 1, 1);
+    all->work = (struct work){.run = write_run, .done = write_done};
+    map_init(&all->disks, 0);
+    load(all);
+    return all;
+}
+
+void last_figures_destroy(struct last_figures *all)
+{
+    if (!all)
+        return;
+    work_pool_destroy(all->pool);
+    map_release_and_free(&all->disks);
+    free(all);
+}
+
+void last_figures_on_report(struct metaserver *m, struct rpc_request *take_request)
+{
+    struct msg_meta_disks report;
+    if (!m->is_leader && decode_meta_disks(take_request->body, &report) == 0) {
+        take(m->last_figures, report.disks.raw);
+        save(m->last_figures, &report);
+    }
+    rpc_request_drop(take_request);
+}
+
+/* ---- the leader ---- */
+
+/* After a restore, another disk may have the number. */
+static struct rec_disk_figures *find(const struct metaserver *m, const struct target *t)
+{
+    struct rec_disk_figures *d = map_get(&m->last_figures->disks, t->id);
+    bool is_its = d && memcmp(&d->uuid, &t->uuid, sizeof t->uuid) == 0;
+    return is_its && t->state != TARGET_OUT ? d : NULL;
+}
+
+const struct wire_figures *last_figures_of(const struct metaserver *m, const struct target *t)
+{
+    const struct rec_disk_figures *d = find(m, t);
+    return d ? &d->figures : NULL;
+}
+
+static uint64_t scaled(uint64_t amount, double factor)
+{
+    double product = (double)amount * factor;
+    return product < (double)INT64_MAX ? (uint64_t)product : INT64_MAX;
+}
+
+static void delete_part(struct wire_figures *f, double part)
+{
+    uint64_t bytes = scaled(f->chunk_bytes, part), chunks = f->chunks - scaled(f->chunks, 1 - part);
+    bytes = bytes < f->chunk_bytes ? bytes : f->chunk_bytes;
+    f->chunk_bytes -= bytes;
+    f->bytes_used -= bytes < f->bytes_used ? bytes : f->bytes_used;
+    f->chunks -= chunks;
+    f->inodes_free += chunks;
+}
+
+/* Each disk is taken to lose the same part of its chunks. Its next heartbeat corrects that. */
+static void follow_deletes(struct metaserver *m, unsigned disk_class)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    const struct target *end = table->targets + table->target_count;
+    uint64_t deleted = fs_freed(m->fs)->deleted[disk_class];
+    uint64_t *followed = &m->last_figures->deleted[disk_class];
+    double bytes = deleted > *followed ? (double)(deleted - *followed) : 0, kept = 0;
+    *followed = deleted;
+    if (bytes == 0 || fs_config(m->fs, CONFIG_hold_deletes))
+        return;
+    for (const struct target *t = table->targets; t < end; t++) {
+        const struct rec_disk_figures *disk = t->disk_class == disk_class ? find(m, t) : NULL;
+        kept += disk ? (double)disk->figures.chunk_bytes : 0;
+    }
+    for (const struct target *t = table->targets; t < end; t++) {
+        struct rec_disk_figures *disk = t->disk_class == disk_class ? find(m, t) : NULL;
+        if (disk)
+            delete_part(&disk->figures, bytes < kept ? bytes / kept : 1);
+    }
+}
+
+/* Earlier deletes may be a replay of the log, which the figures already show. */
+void last_figures_start(struct metaserver *m)
+{
+    struct last_figures *all = m->last_figures;
+    memcpy(all->deleted, fs_freed(m->fs)->deleted, sizeof all->deleted);
+    all->send_at_ms = loop_now_ms() + SEND_EVERY_MS;
+}
+
+void last_figures_on_heartbeat(struct metaserver *m, const struct target *t,
+                               const struct wire_figures *figures)
+{
+    if (figures->bytes_total == 0) /* it has not measured yet */
+        return;
+    if (!find(m, t))
+        m->last_figures->send_at_ms = 0;
+    put(m->last_figures,
+        &(struct rec_disk_figures){.target = t->id,
+                                   .uuid = t->uuid,
+                                   .figures = {.bytes_total = figures->bytes_total,
+                                               .bytes_used = figures->bytes_used,
+                                               .bytes_reserve = figures->bytes_reserve,
+                                               .inodes_total = figures->inodes_total,
+                                               .inodes_free = figures->inodes_free,
+                                               .chunks = figures->chunks,
+                                               .chunk_bytes = figures->chunk_bytes,
+                                               .stray_bytes = figures->stray_bytes}});
+}
+
+void last_figures_tick(struct metaserver *m)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    struct last_figures *all = m->last_figures;
+    struct msg_meta_disks report = {0};
+    struct bytes rows = {0};
+    for (unsigned disk_class = 0; disk_class < CLASS_COUNT; disk_class++)
+        follow_deletes(m, disk_class);
+    if (loop_now_ms() < all->send_at_ms || all->file.size > 0)
+        return;
+    all->send_at_ms = loop_now_ms() + SEND_EVERY_MS;
+    for (const struct target *t = table->targets; t < table->targets + table->target_count; t++)
+        if (find(m, t)) {
+            put_rec_disk_figures(&rows, find(m, t));
+            report.disks.count++;
+        }
+    report.disks.raw = bytes_slice(&rows);
+    if (report.disks.count > 0) {
+        raft_driver_broadcast(m->driver, MESSAGE_OF(meta_disks, &report));
+        save(all, &report);
+    }
+    bytes_release(&rows);
+}
+
+/* ---- disks that are away ---- */
+
+/* NULL unless the leader hears the disk now. */
+static const struct wire_figures *present_figures(const struct metaserver *m,
+                                                  const struct target *t)
+{
+    const struct target_report *h = targets_report(m, t->id);
+    if (!h || !targets_is_heard(m, t))
+        return NULL;
+    return h->has_figures || !find(m, t) ? &h->figures : last_figures_of(m, t);
+}
+
+static bool has_table(const struct shard_table *table, unsigned disk_class)
+{
+    TABLE_EACH_OF(disk_class, layout)
+        if (table->shards[layout])
+            return true;
+    return false;
+}
+
+/* A disk whose slots have all gone to others is no part of the capacity any more. `slots` is filled
+ * when it is first needed, and the caller frees it. */
+static bool is_away(struct metaserver *m, const struct target *t, struct slot_counts **slots)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    if (t->state == TARGET_OUT || present_figures(m, t))
+        return false;
+    if (!*slots)
+        *slots = cluster_count_slots(m->census, table, (struct layout_set){0});
+    return (*slots)[t - table->targets].slots > 0 || !has_table(table, t->disk_class);
+}
+
+bool last_figures_any_is_away(struct metaserver *m)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    struct slot_counts *slots = NULL;
+    bool is_any = false;
+    for (unsigned i = 0; i < table->target_count && !is_any; i++)
+        is_any = is_away(m, &table->targets[i], &slots);
+    free(slots);
+    return is_any;
+}
+
+/* Gives figures to the disks that have none. The log has their sizes, as weights, and the placement
+ * fills all disks alike. False if no disk can serve as a model. */
+static bool derive_from_weights(const struct shard_table *table, struct leader_view *look)
+{
+    struct target_view *end = look->targets + look->view.target_count;
+    struct wire_figures sum = {0};
+    double weights = 0;
+    for (const struct target_view *v = look->targets; v < end; v++) {
+        uint32_t weight = target_ring_weight(shard_table_target(table, v->target));
+        if (v->figures.bytes_total == 0 || weight == 0)
+            continue;
+        weights += weight;
+#define X(name, since) sum.name += v->figures.name;
+        TARGET_FIGURES(X)
+#undef X
+    }
+    for (struct target_view *v = look->targets; v < end && weights > 0; v++) {
+        if (v->figures.bytes_total != 0)
+            continue;
+        double part = target_ring_weight(shard_table_target(table, v->target)) / weights;
+#define X(name, since) v->figures.name = scaled(sum.name, part);
+        TARGET_FIGURES(X)
+#undef X
+    }
+    return weights > 0;
+}
+
+struct absence last_figures_look(struct metaserver *m, unsigned disk_class,
+                                 struct leader_view *ret_look)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    struct target_view *views = xcalloc(table->target_count + 1, sizeof *views);
+    struct slot_counts *slots = NULL;
+    struct absence absence = {false, false};
+    unsigned count = 0;
+    follow_deletes(m, disk_class);
+    for (const struct target *t = table->targets; t < table->targets + table->target_count; t++) {
+        const struct wire_figures *f = present_figures(m, t);
+        /* What a drained disk had is rebuilt, so it would count twice. */
+        if (t->disk_class != disk_class ||
+            (!f && (target_ring_weight(t) == 0 || !is_away(m, t, &slots))))
+            continue;
+        absence.is_any |= !f;
+        f = f ? f : last_figures_of(m, t);
+        absence.is_unknown |= !f;
+        views[count++] =
+            (struct target_view){.target = t->id, .figures = f ? *f : (struct wire_figures){0}};
+    }
+    free(slots);
+    *ret_look = (struct leader_view){
+        .targets = views,
+        .view = {.table = table, .census = m->census, .targets = views, .target_count = count}};
+    /* P5: while all shards work, no call may wait for a disk that is down. */
+    if (absence.is_unknown && !targets_lack_shards(m))
+        absence.is_unknown = !derive_from_weights(table, ret_look);
+    return absence;
+}

@@ -1,0 +1,272 @@
+/* The drills of free space: what programs hear of it while disks are down (D68), and after packed
+ * files are removed. */
+#include "config.h"
+#include <stdio.h>
+#include <string.h>
+
+#include "tests/sim/cluster/drill.h"
+#include "tests/sim/cluster/mount.h"
+#include "tests/sim/cluster/watch.h"
+#include "tests/world/files.h"
+
+struct df {
+    uint64_t total, free, inodes;
+};
+
+static struct df df(void)
+{
+    struct call *statfs = CALL(statfs, .inode = ROOT_INODE);
+    must_call(statfs);
+    return (struct df){statfs->offset, statfs->size, statfs->other};
+}
+
+static void expect_about(const char *what, uint64_t said, uint64_t wanted, unsigned percent)
+{
+    uint64_t margin = wanted / 100 * percent;
+    if (said > wanted + margin || said < wanted - margin)
+        world_fail("%s: %llu instead of %llu", what, (unsigned long long)said,
+                   (unsigned long long)wanted);
+}
+
+/* Also in the seconds before the leader has noticed a change. */
+static void expect_df_stays(struct df before)
+{
+    for (unsigned i = 0; i < 15; i++, world_sleep_us(SECOND)) {
+        struct df now = df();
+        expect_about("the size", now.total, before.total, 2);
+        expect_about("the free bytes", now.free, before.free, 2);
+        expect_about("the free inodes", now.inodes, before.inodes, 2);
+    }
+}
+
+static void make_files(unsigned count, uint64_t size)
+{
+    char path[NAME_SIZE];
+    for (unsigned i = 0; i < count; i++) {
+        (void)snprintf(path, sizeof path, "d/%u", i);
+        (void)sample_create(path, size);
+    }
+    world_sleep_us(15 * SECOND);
+}
+
+static void remove_file(unsigned number)
+{
+    char name[NAME_SIZE];
+    (void)snprintf(name, sizeof name, "%u", number);
+    must_call(CALL(unlink, .inode = inode_of("d"), .name = name));
+    must_call(CALL(sync, .inode = inode_of("d")));
+}
+
+static void df_outlives_disks_and_leaders(void)
+{
+    make_files(2, MIB);
+    struct df before = df();
+    chunkservers_kill(0, 1);
+    expect_df_stays(before);
+    chunkservers_stop(1, 3);
+    expect_df_stays(before);
+    make_leader(site.servers[watch.leader == site.servers[0]]);
+    expect_df_stays(before);
+    for (unsigned i = 0; i < 3; i++)
+        machine_cut_power(site.servers[i]);
+    for (unsigned i = 0; i < 3; i++)
+        machine_return_power(site.servers[i]);
+    expect_df_stays(before);
+    chunkservers_start(0, 3);
+    expect_df_stays(before);
+}
+
+/* The rebuild makes the cluster smaller. */
+static void df_drops_a_disk_that_was_replaced(void)
+{
+    make_files(2, MIB);
+    uint64_t of_one_disk = site.servers[0]->drives[0].disk->bytes;
+    EXPECT(df().free > of_one_disk);
+    insist(GOOD, "config set down_out 30s");
+    chunkservers_kill(2, 3);
+    world_sleep_us(5 * MINUTE);
+    expect_about("the free bytes", df().free, of_one_disk / 100 * 95, 2); /* without the reserve */
+    chunkservers_start(2, 3);
+}
+
+/* A recorder removes its oldest files until enough is free. */
+static void removals_free_space_in_an_outage(void)
+{
+    insist(GOOD, "trash off cairn:/d");
+    make_files(12, MIB);
+    crowd(CLASS_DEFAULT, 20 * MIB);
+    for (unsigned down = 1, next = 0; down <= 2; down++) {
+        world_sleep_us(15 * SECOND);
+        chunkservers_kill(down - 1, down);
+        world_sleep_us(15 * SECOND);
+        uint64_t before = df().free;
+        for (unsigned i = 0; i < 4; i++)
+            remove_file(next++);
+        world_sleep_us(5 * SECOND);
+        expect_about("the freed bytes", df().free - before, 4 * MIB, 10);
+    }
+    chunkservers_start(0, 2);
+}
+
+/* D21: the data might not fit when the disks are back. */
+static void full_disks_that_are_down_are_not_ample(void)
+{
+    uint8_t data[100] = {0};
+    crowd(CLASS_DEFAULT, 20 * MIB);
+    world_sleep_us(15 * SECOND);
+    chunkservers_stop(0, 2);
+    world_sleep_us(15 * SECOND);
+    make_directory("e");
+    struct call *create =
+        CALL(create, .inode = inode_of("e"), .name = "f", .flags = OPEN_WRITE | OPEN_EXCLUSIVE);
+    must_call(create);
+    must_call(CALL(write, .handle = create->handle, .size = sizeof data, .data = data));
+    EXPECT(mount_call(site.clients[0], CALL(flush, .handle = create->handle)) != 0);
+    (void)mount_call(site.clients[0], CALL(release, .handle = create->handle));
+    chunkservers_start(0, 2);
+}
+
+static void return_soon(void *arg)
+{
+    (void)arg;
+    world_sleep_us(15 * SECOND);
+    chunkservers_start(0, site.server_count);
+}
+
+static void restart_without_figures(void)
+{
+    char path[TEXT_SIZE];
+    daemon_stop(metaserver(0));
+    (void)snprintf(path, sizeof path, "/var/lib/cairn/m%u/disks.figures", site.servers[0]->meta_id);
+    files_write(site.servers[0]->host, path, slice_str("damaged"));
+    daemon_start(metaserver(0));
+}
+
+static void a_reservation_waits_for_the_disks(void)
+{
+    for (unsigned is_known = 0; is_known < 2; is_known++) {
+        struct sample s = sample_create(is_known ? "d/a" : "d/b", 0);
+        struct handle handle = sample_open(&s, OPEN_WRITE);
+        world_sleep_us(15 * SECOND);
+        chunkservers_stop(0, 2);
+        if (!is_known)
+            restart_without_figures();
+        world_sleep_us(10 * SECOND);
+        world_spawn(return_soon, NULL);
+        must_call(
+            CALL(allocate, .handle = handle, .size = CHUNK_SIZE + MIB, .flags = CLIENT_ALLOCATE));
+        sample_close(handle);
+    }
+}
+
+static void make_hard(const struct host *host, struct client_options *options)
+{
+    (void)host;
+    options->deadline_ms = CLIENT_FOREVER_MS;
+}
+
+static void wait_in_df(void *waiting)
+{
+    EXPECT(df().free > 0);
+    --*(unsigned *)waiting;
+}
+
+static bool status_knows_space(void)
+{
+    json_t *status = ask("status");
+    bool is_known = !json_is_null(json_object_get(json_object_get(status, "room"), "free_bytes"));
+    json_decref(status);
+    return is_known;
+}
+
+/* More programs wait than the mount has places for such requests. Its keep-alives must pass. */
+static void unknown_space_is_not_guessed(void)
+{
+    site.tune_mount = make_hard;
+    remount();
+    make_files(2, MIB);
+    struct df before = df();
+    unsigned waiting = 200;
+    chunkservers_stop(0, 3);
+    restart_without_figures();
+    world_sleep_us(10 * SECOND);
+    EXPECT(!status_knows_space());
+    for (unsigned i = 0; i < 200; i++)
+        world_spawn(wait_in_df, &waiting);
+    world_sleep_us(MINUTE);
+    struct call *again = CALL(getattr, .inode = ROOT_INODE);
+    must_call(CALL(getattr, .inode = ROOT_INODE));
+    must_call(again);
+    EXPECT(waiting == 200 && again->was_local); /* only keep-alives renew the lease */
+    chunkservers_start(0, 3);
+    AWAIT(waiting == 0);
+    expect_df_stays(before);
+    EXPECT(status_knows_space());
+
+    chunkservers_stop(2, 3); /* P5: all files can be used, so df must not wait */
+    restart_without_figures();
+    expect_df_stays(before);
+    chunkservers_start(2, 3);
+}
+
+static bool client_space_is_known(void)
+{
+    json_t *said = ask("client ls");
+    const json_t *rows = json_is_array(said) ? said : json_object_get(said, "clients");
+    const json_t *space = json_object_get(json_array_get(rows, 0), "space_bytes");
+    EXPECT(space);
+    bool is_known = !json_is_null(space);
+    json_decref(said);
+    return is_known;
+}
+
+static void an_export_does_not_seem_to_shrink(void)
+{
+    EXPECT(run_on(site.admin, MINUTE, "cairn client add tenant --only /d --print-key").status ==
+           EXIT_GOOD);
+    AWAIT(client_space_is_known());
+    chunkservers_stop(1, 2);
+    EXPECT(!client_space_is_known());
+    chunkservers_start(1, 2);
+    AWAIT(client_space_is_known());
+}
+
+/* Too few are removed for a compaction. */
+static void dead_blocks_are_free(void)
+{
+    enum { FILES = 40, SIZE = 100 << 10 };
+    make_files(FILES, SIZE);
+    insist(GOOD, "config set pack_after 1s");
+    AWAIT(replicas_of(0).count < FILES);
+    insist(GOOD, "config set pack_after forever");
+    world_sleep_us(MINUTE);
+    struct df before = df();
+    for (unsigned i = 0; i < 4; i++)
+        remove_file(i);
+    insist(GOOD, "trash purge cairn:/ --yes");
+    world_sleep_us(SECOND);
+    expect_about("the freed bytes", (before.total - before.free) - (df().total - df().free),
+                 4 * SIZE, 10);
+    daemon_stop(metaserver(0));
+    daemon_start(metaserver(0));
+    expect_about("the freed bytes after a restart",
+                 (before.total - before.free) - (df().total - df().free), 4 * SIZE, 10);
+    for (unsigned i = 4; i < FILES; i++)
+        remove_file(i);
+    insist(GOOD, "trash purge cairn:/ --yes");
+    world_sleep_us(MINUTE);
+    make_files(1, MIB);
+    expect_about("the used bytes", df().total - df().free, MIB, 10);
+}
+
+const struct drill space_drills[] = {
+    DRILL(df_outlives_disks_and_leaders, 3, 1, 2, .metaservers = 3),
+    DRILL(df_drops_a_disk_that_was_replaced, 3, 1, 2),
+    DRILL(removals_free_space_in_an_outage, 2, 1, 2),
+    DRILL(full_disks_that_are_down_are_not_ample, 2, 1, 2),
+    DRILL(a_reservation_waits_for_the_disks, 2, 1, 2),
+    DRILL(unknown_space_is_not_guessed, 3, 1, 2),
+    DRILL(an_export_does_not_seem_to_shrink, 2, 1, 2),
+    DRILL(dead_blocks_are_free, 2, 1, 2),
+    {NULL, NULL, {0}},
+};
