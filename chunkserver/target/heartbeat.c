@@ -284,6 +284,7 @@ static void answered(struct disk_target *dt, const struct beat *b, const struct 
     }
     h->lease_ms = m->lease_ms;
     h->frees_space = m->frees_space != 0;
+    h->may_mark_full = m->may_mark_full != 0;
     ceilings_take(dt, m);
     lacking_told(dt, b->lacking_end);
     dt->rot.told = b->rot_found;

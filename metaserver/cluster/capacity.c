@@ -132,6 +132,12 @@ struct rec_target_weight *plan_weight_of(struct planning *p, const struct target
     return &plan->weights[plan->weight_count++];
 }
 
+/* Also true if these figures will clear the mark, because the disk may fill again at once. */
+bool target_may_be_marked_full(const struct target *t, const struct wire_figures *figures)
+{
+    return !t->aside && !(t->full && is_fuller(figures, PERCENT_FULL));
+}
+
 /* Sets `full` above PERCENT_OVERFULL, and clears it below PERCENT_FULL. */
 static void mark_full(struct planning *p)
 {

@@ -28,6 +28,8 @@ struct target_view {
 
 /* Free bytes above the reserve; 0 if the disk has no free inodes. */
 uint64_t target_view_free(const struct target_view *v);
+/* For a target that is heard: true if it may lack the mark `full`, and gets it when it fills up. */
+bool target_may_be_marked_full(const struct target *t, const struct wire_figures *figures);
 
 /* What a running job wants of the moves of a target that it drains. A target that is DRAINING
  * without one is emptied as fast as the limits allow. */

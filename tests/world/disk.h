@@ -54,15 +54,16 @@ struct disk {
     /* A test may change these at any time. */
     uint64_t bytes;
     uint64_t foreign_bytes; /* taken by others; the disk is full when the files take the rest */
-    uint64_t flush_us;      /* the longest that a flush takes */
-    disk_fault_fn *fault;   /* or NULL */
+    uint64_t inodes, foreign_inodes; /* the same, but only for statvfs; 0 inodes = plenty */
+    uint64_t flush_us;               /* the longest that a flush takes */
+    disk_fault_fn *fault;            /* or NULL */
     void *fault_arg;
     bool fails_queries; /* `fault` also gets calls of the kind DISK_QUERY */
     bool clones;        /* FICLONERANGE works, but its blocks take space at once */
 
     /* The world's. */
     unsigned number;
-    uint64_t mount_id, used_pages, last_inode;
+    uint64_t mount_id, used_pages, used_inodes, last_inode;
     struct inode *root, *mount_point;
     struct list dirty;   /* inodes with unflushed pages or lengths */
     struct list journal; /* uncommitted changes of names, the oldest first */

@@ -45,6 +45,7 @@ struct inode *inode_create(struct disk *d, mode_t mode)
                         .mode = mode,
                         .references = 1,
                         .shrunk_to = NOT_SHRUNK};
+    d->used_inodes++;
     map_init(&i->entries, i->number);
     map_init(&i->pages, 0);
     list_init(&i->dirty);
@@ -74,6 +75,7 @@ void inode_unref(struct inode *i)
     map_release(&i->entries);
     list_remove(&i->dirty_node);
     inode_unref(i->parent);
+    i->disk->used_inodes--;
     free(i->name);
     free(i);
 }

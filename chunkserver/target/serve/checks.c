@@ -4,6 +4,7 @@
  *   - a payload that does not match its CRCs;
  *   - a change that covers only part of a lost block, whose other bytes nobody has;
  *   - a write that needs new space on a full disk or in a full export (the core refuses that one);
+ *   - for a moment, a new chunk on a disk that has filled faster than the leader could react;
  *   - a write behind the end of a replica that is shorter than the client knows it to be. The lost
  *     bytes would become a hole, and read as zeros (D8).
  *
@@ -14,6 +15,32 @@
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
+
+enum {
+    /* More than is used between two measurements of the space. */
+    INODES_FEW = 16384,
+    BYTES_FEW = 256 << 20,
+    /* The leader marks a disk with 5 % left as full (metaserver/cluster/capacity.c). */
+    PERCENT_UNMARKED = 4,
+};
+
+/* True if the disk would be well past the leader's mark after using so much more. */
+static bool is_past_mark(const struct store_space *s, uint64_t bytes, uint64_t inodes)
+{
+    return s->bytes_free < s->bytes_total / 100 * PERCENT_UNMARKED + bytes ||
+           (s->inodes_total > 0 &&
+            s->inodes_free < s->inodes_total * PERCENT_UNMARKED / 100 + inodes);
+}
+
+/* D21: new files avoid a disk once it is marked as full. That takes a heartbeat, a plan and a log
+ * entry, in which time a small disk could fill up. So new chunks wait for the mark, and what is
+ * left then serves the files that have already begun here. */
+static bool must_await_mark(struct pending *p)
+{
+    struct store_space space;
+    return p->may_outrun_mark && store_space(p->dt->store, &space) == 0 &&
+           is_past_mark(&space, 0, 0);
+}
 
 /* D8: the copy has lost its end, and the write would turn that into a hole. */
 static bool hides_loss(const struct msg_chunk_write *m, uint32_t length)
@@ -54,7 +81,7 @@ static int pending_check(struct pending *p)
         p->lacks_room = !store_has_place(p->dt->store, &m.id, m.offset, m.length);
     if (status == 0 && p->counts_inodes && !p->lacks_room)
         p->lacks_room = !store_has_inode(p->dt->store, &m.id);
-    return status;
+    return status == 0 && !p->lacks_room && must_await_mark(p) ? -ERR_BUSY : status;
 }
 
 /* True if this target is the head, and the shard has lost blocks. No member can store a write or a
@@ -186,7 +213,6 @@ static void check_space(struct pending *p, const struct msg_chunk_write *m)
 
 void checks_start_write(struct pending *p, struct chain_event *e)
 {
-    enum { INODES_FEW = 16384 }; /* more than are used between two space measurements */
     const struct msg_chunk_write *m = e->u.write;
     const struct store_space *space = &p->dt->housekeeping.space;
     p->may_hide_loss =
@@ -194,9 +220,11 @@ void checks_start_write(struct pending *p, struct chain_event *e)
     p->export_id = export_of(m->id.inode);
     p->meets_loss = may_meet_loss(p->dt, &m->shard);
     p->counts_inodes = space->inodes_total > 0 && space->inodes_free < INODES_FEW;
+    p->may_outrun_mark = p->dt->heartbeat.may_mark_full && (m->flags & CHUNK_WRITE_CREATE) &&
+                         !chunk_id_is_servers(&m->id) && is_past_mark(space, BYTES_FEW, INODES_FEW);
     check_space(p, m);
     if (p->payload_size <= CHECK_INLINE_MAX && !p->meets_loss && !p->lacks_room &&
-        !p->may_hide_loss && !p->counts_inodes) {
+        !p->may_hide_loss && !p->counts_inodes && !p->may_outrun_mark) {
         checked(p, pending_check(p));
         return;
     }

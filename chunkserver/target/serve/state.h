@@ -117,6 +117,7 @@ struct pending {
     bool reserved;        /* likewise */
     bool meets_loss;      /* a write into a shard with lost blocks, of which we are the head */
     bool counts_inodes;   /* a write while the disk has few free inodes */
+    bool may_outrun_mark; /* a new chunk on a disk that may be due to be marked as full */
     bool lacks_room;      /* a write that needs space or an inode on a full disk */
     int over_limit;       /* not 0: the error if the write needs space, as of ceilings_check */
     uint16_t export_id;   /* of a write */
@@ -176,8 +177,9 @@ struct heartbeat {
     struct work see_work, number_work;
     bool lacks_space; /* these two: for the next heartbeat */
     uint32_t refused_export;
-    bool frees_space; /* of the last reply */
-    bool silent;      /* because the disk hangs */
+    bool frees_space;   /* of the last reply */
+    bool may_mark_full; /* likewise */
+    bool silent;        /* because the disk hangs */
     char address[SOCK_TEXT_SIZE];
 };
 

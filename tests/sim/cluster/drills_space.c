@@ -1,5 +1,5 @@
-/* The drills of free space: what programs hear of it while disks are down (D68), and after packed
- * files are removed. */
+/* The drills of free space: what programs hear of it while disks are down (D68), after packed files
+ * are removed, and while one disk fills up (D21). */
 #include "config.h"
 #include <stdio.h>
 #include <string.h>
@@ -259,6 +259,28 @@ static void dead_blocks_are_free(void)
     expect_about("the used bytes", df().total - df().free, MIB, 10);
 }
 
+/* The files come so fast that the disk would be full before the leader has marked it. */
+static void one_disk_runs_out_of_inodes(void)
+{
+    enum { RESERVE = 64, LEFT = 40 };
+    struct disk *d = site.servers[0]->drives[0].disk;
+    d->inodes = 600;
+    d->foreign_inodes = d->inodes - d->used_inodes - RESERVE - LEFT;
+    world_sleep_us(15 * SECOND);
+    uint64_t directory = inode_of("d");
+    for (unsigned i = 0; i < 200; i++) {
+        uint8_t data[NAME_SIZE] = {0};
+        (void)snprintf((char *)data, sizeof data, "%u", i);
+        struct call *create = CALL(create, .inode = directory, .name = (char *)data,
+                                   .flags = OPEN_WRITE | OPEN_EXCLUSIVE);
+        must_call(create);
+        must_call(CALL(write, .handle = create->handle, .size = sizeof data, .data = data));
+        must_call(CALL(flush, .handle = create->handle));
+        must_call(CALL(release, .handle = create->handle));
+    }
+    AWAIT(daemon_has_logged(metaserver(0), "full: new files are placed on other disks"));
+}
+
 const struct drill space_drills[] = {
     DRILL(df_outlives_disks_and_leaders, 3, 1, 2, .metaservers = 3),
     DRILL(df_drops_a_disk_that_was_replaced, 3, 1, 2),
@@ -268,5 +290,6 @@ const struct drill space_drills[] = {
     DRILL(unknown_space_is_not_guessed, 3, 1, 2),
     DRILL(an_export_does_not_seem_to_shrink, 2, 1, 2),
     DRILL(dead_blocks_are_free, 2, 1, 2),
+    DRILL(one_disk_runs_out_of_inodes, 3, 1, 2),
     {NULL, NULL, {0}},
 };

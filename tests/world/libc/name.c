@@ -395,6 +395,11 @@ static int space_at(int dir_fd, const char *path, struct statvfs *ret)
                             .f_namemax = NAME_MAX};
     ret->f_bfree = ret->f_bavail = disk_free_bytes(i->disk) / DISK_PAGE;
     ret->f_ffree = ret->f_favail = INODES / 2;
+    if (i->disk->inodes != 0) {
+        uint64_t used = i->disk->used_inodes + i->disk->foreign_inodes;
+        ret->f_files = i->disk->inodes;
+        ret->f_ffree = ret->f_favail = used < ret->f_files ? ret->f_files - used : 0;
+    }
     return 0;
 }
 
