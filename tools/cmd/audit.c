@@ -185,16 +185,19 @@ static void tidy(char *path)
     path[size] = '\0';
 }
 
-static void resolve(struct blocking_client *b, const char *path, uint64_t *ret_inode,
-                    struct map *above)
+/* A path that does not exist is no error, and leaves *ret_inode alone. */
+static int resolve(struct blocking_client *b, const char *path, uint64_t *ret_inode,
+                   struct map *above)
 {
     struct wire_attr attr = {.inode = ROOT_INODE};
     for (size_t size; *path == '/' && (size = strcspn(path + 1, "/")) > 0; path += 1 + size) {
         (void)map_put(above, attr.inode, above);
-        if (blocking_lookup(b, caller_self(), attr.inode, slice_of(path + 1, size), &attr) != 0)
-            return;
+        int status = blocking_lookup(b, caller_self(), attr.inode, slice_of(path + 1, size), &attr);
+        if (status != 0)
+            return err_retry(status) == RETRY_NEVER && status != -ERR_IO ? 0 : status;
     }
     *ret_inode = attr.inode;
+    return 0;
 }
 
 /* The path need not exist any more. */
@@ -218,9 +221,9 @@ static int find_path(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MA
         code = connect_to(ret_cluster, &b);
     if (code != EXIT_GOOD)
         return code;
-    resolve(b, ret_path, ret_inode, above);
+    int status = resolve(b, ret_path, ret_inode, above);
     (void)blocking_stop(b);
-    return EXIT_GOOD;
+    return status == 0 ? EXIT_GOOD : complain(status, "%s", a->words[0]);
 }
 
 /* Says what the reader would otherwise take for "nothing has happened". */

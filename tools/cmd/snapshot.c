@@ -370,28 +370,30 @@ static int show(struct order *o)
     return code;
 }
 
-/* A path in a mount needs no key. The list of a directory's own snapshots is for its admin. */
-static bool has_shown_versions(const struct arguments *a)
+/* A path in a mount needs no key. The list of a directory's own snapshots is for its admin.
+ * -ERR_NO_ENTRY: it has no versions to show. */
+static int show_versions(const struct arguments *a)
 {
     struct order o = {.a = a};
     struct blocking_client *files = NULL;
     const char *path = a->words[0];
     if (strncmp(path, "cairn:", 6) == 0) {
         if (parse_path(&o) != EXIT_GOOD || connect_to(o.cluster, &files) != EXIT_GOOD)
-            return false;
+            return -ERR_NO_ENTRY;
         path = o.path;
     }
     bool is_admins = (files || geteuid() == 0) && versions_has_own(files, path);
-    bool has_shown = !is_admins && versions_print(files, path, a->is_json) > 0;
+    int status = is_admins ? -ERR_NO_ENTRY : versions_print(files, path, a->is_json);
     if (files)
         (void)blocking_stop(files);
-    return has_shown;
+    return status;
 }
 
 static int run_ls(const struct arguments *a)
 {
-    if (a->word_count > 0 && has_shown_versions(a))
-        return EXIT_GOOD;
+    int status = a->word_count > 0 ? show_versions(a) : -ERR_NO_ENTRY;
+    if (status != -ERR_NO_ENTRY)
+        return status == 0 ? EXIT_GOOD : complain(status, "%s", a->words[0]);
     if (a->word_count > 0 && geteuid() != 0 && strncmp(a->words[0], "cairn:", 6) != 0)
         return complain_text(EXIT_NOT_FOUND, "none of the snapshots that you can read contains %s",
                              a->words[0]);

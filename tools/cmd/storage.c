@@ -138,19 +138,21 @@ static void tell_sharing(struct blocking_client *b, const char *path, const stru
     bytes_release(&reply);
 }
 
-/* Bytes of files with this layout that still fit; UINT64_MAX if the leader does not say. */
-static uint64_t room_for(struct blocking_client *b, uint8_t layout)
+/* Bytes of files with this layout that still fit; UINT64_MAX if the leader has no such figure. */
+static int room_for(struct blocking_client *b, uint8_t layout, uint64_t *ret_bytes,
+                    struct err_text *why)
 {
     struct bytes out = {0};
     struct msg_meta_statfs_r r;
-    uint64_t room = UINT64_MAX;
-    if (admin_ask(b, MESSAGE(meta_statfs, .inode = 0), MSG_meta_statfs_r, &out,
-                  &(struct err_text){""}) == 0 &&
-        decode_meta_statfs_r(bytes_slice(&out), &r) == 0 &&
-        r.rooms.size / sizeof(uint64_t) > layout_index(layout))
-        room = load_u64(r.rooms.data + layout_index(layout) * sizeof(uint64_t));
+    int status = admin_ask(b, MESSAGE(meta_statfs, .inode = 0), MSG_meta_statfs_r, &out, why);
+    if (status == 0)
+        status = decode_meta_statfs_r(bytes_slice(&out), &r);
+    if (status == 0)
+        *ret_bytes = r.rooms.size / sizeof(uint64_t) > layout_index(layout)
+                         ? load_u64(r.rooms.data + layout_index(layout) * sizeof(uint64_t))
+                         : UINT64_MAX;
     bytes_release(&out);
-    return room;
+    return status;
 }
 
 /* Within a class, the old copies of each file make room for the next. All files are taken to have
@@ -165,9 +167,11 @@ static void tell_room(struct blocking_client *b, const char *path, const struct 
              freed = layout_class(layout) == layout_class(attr->layout)
                          ? layout_copies(attr->layout)
                          : 0;
-    if (copies <= freed || blocking_usage(b, caller_self(), attr->inode, &usage) != 0)
+    uint64_t room = 0;
+    if (copies <= freed || blocking_usage(b, caller_self(), attr->inode, &usage) != 0 ||
+        room_for(b, layout, &room, &(struct err_text){""}) != 0)
         return;
-    uint64_t room = room_for(b, layout), fits = room / (copies - freed) * copies;
+    uint64_t fits = room / (copies - freed) * copies;
     if (room != UINT64_MAX && usage.bytes > fits)
         text_print_line(stderr,
                         "cairn: %s has %s, and there is enough capacity to give %s to about %s. "
@@ -383,11 +387,17 @@ int storage_check_warming(struct blocking_client *b, const char *path, const str
     struct client_usage usage;
     struct msg_status_r s;
     char a[TEXT_SIZE], c[TEXT_SIZE];
-    uint64_t room = room_for(b, attr->layout), cold = 0;
-    if (status_fetch(b, &out, &s, &why) == 0 &&
-        blocking_usage(b, caller_self(), attr->inode, &usage) == 0)
+    uint64_t room = 0, cold = 0;
+    int status = status_fetch(b, &out, &s, &why);
+    if (status == 0 && s.cold_bytes > 0)
+        status = blocking_usage(b, caller_self(), attr->inode, &usage);
+    if (status == 0 && s.cold_bytes > 0)
         cold = usage.bytes < s.cold_bytes ? usage.bytes : s.cold_bytes;
+    if (cold > 0)
+        status = room_for(b, attr->layout, &room, &why);
     bytes_release(&out);
+    if (status != 0)
+        return complain(status, "%s: cannot check the free space", path);
     return cold <= room ? EXIT_GOOD
                         : complain_text(EXIT_REFUSED,
                                         "%s: up to %s are erasure-coded, but there is free space "

@@ -1,6 +1,7 @@
 #include "tools/snapshot/versions.h"
 
 #include <dirent.h>
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -23,6 +24,7 @@ struct version {
 struct search {
     struct blocking_client *files;
     const char *entrance, *rest; /* ".../SNAP_DIR", and the way from its directory to the file */
+    int failure;                 /* the first error that may hide a version */
     struct bytes found;          /* struct version */
 };
 
@@ -31,13 +33,28 @@ static int64_t ns_of(struct timespec t)
     return (int64_t)t.tv_sec * 1000000000 + t.tv_nsec;
 }
 
-static bool look(struct blocking_client *files, const char *path, struct wire_attr *ret)
+/* Returns true for 0. What the user may not read does not count as a version. */
+static bool is_good(struct search *s, int status)
+{
+    bool is_absent = status == -ERR_NO_ENTRY || status == -ERR_NOT_DIR || status == -ERR_ACCESS ||
+                     status == -ERR_PERMISSION || status == -ERR_LOOP ||
+                     status == -ERR_NAME_TOO_LONG || status == -ERR_STALE_HANDLE;
+    if (s->failure == 0 && !is_absent)
+        s->failure = status;
+    return status == 0;
+}
+
+static bool look(struct search *s, const char *path, struct wire_attr *ret)
 {
     struct stat st;
-    if (files)
-        return blocking_resolve(files, caller_self(), path, ret) == 0;
-    if (lstat(path, &st) != 0)
+    if (s->failure != 0)
         return false;
+    if (s->files)
+        return is_good(s, blocking_resolve(s->files, caller_self(), path, ret));
+    if (lstat(path, &st) != 0) {
+        (void)is_good(s, err_from_errno(errno));
+        return false;
+    }
     *ret = (struct wire_attr){.mode = st.st_mode,
                               .nlink = (uint32_t)st.st_nlink,
                               .size = (uint64_t)st.st_size,
@@ -50,8 +67,8 @@ bool versions_has_own(struct blocking_client *files, const char *path)
 {
     char entrance[PATH_MAX];
     struct wire_attr attr;
-    return place_join(path, SNAP_DIR, entrance) == 0 && look(files, entrance, &attr) &&
-           attr.size == 1;
+    return place_join(path, SNAP_DIR, entrance) == 0 &&
+           look(&(struct search){.files = files}, entrance, &attr) && attr.size == 1;
 }
 
 static void try_snapshot(void *arg, const struct client_dirent *entry)
@@ -61,7 +78,7 @@ static void try_snapshot(void *arg, const struct client_dirent *entry)
     char path[PATH_MAX];
     int size = snprintf(path, sizeof path, "%s/%.*s%s", s->entrance, (int)entry->name.size,
                         (const char *)entry->name.data, s->rest);
-    if (size >= PATH_MAX || !look(s->files, path, &v.attr))
+    if (size >= PATH_MAX || !look(s, path, &v.attr))
         return;
     v.path = xstrdup(path);
     bytes_append(&s->found, &v, sizeof v);
@@ -71,18 +88,24 @@ static void search_entrance(struct search *s)
 {
     struct wire_attr attr;
     uint64_t cursor = 0;
-    if (!look(s->files, s->entrance, &attr) || !S_ISDIR(attr.mode) || attr.nlink != 1)
+    if (!look(s, s->entrance, &attr) || !S_ISDIR(attr.mode) || attr.nlink != 1)
         return; /* a real directory of that name has more links, and any user may have made it */
     bool is_end = !s->files;
-    while (!is_end && blocking_readdir(s->files, caller_self(), attr.inode, &cursor, try_snapshot,
-                                       s, &is_end) == 0)
+    while (!is_end && is_good(s, blocking_readdir(s->files, caller_self(), attr.inode, &cursor,
+                                                  try_snapshot, s, &is_end)))
         continue;
-    DIR *dir = s->files ? NULL : opendir(s->entrance);
-    if (!dir)
+    if (s->files)
         return;
-    for (const struct dirent *e; (e = readdir(dir)) != NULL;)
+    DIR *dir = opendir(s->entrance);
+    if (!dir) {
+        (void)is_good(s, err_from_errno(errno));
+        return;
+    }
+    for (const struct dirent *e; errno = 0, (e = readdir(dir)) != NULL;)
         if (!place_is_dots(e->d_name))
             try_snapshot(s, &(struct client_dirent){.name = slice_str(e->d_name)});
+    if (errno != 0)
+        (void)is_good(s, err_from_errno(errno));
     (void)closedir(dir);
 }
 
@@ -124,7 +147,7 @@ static void print_one(const struct search *s, const struct version *v, json_t *r
                         s->files ? "cairn:" : "", v->path);
 }
 
-size_t versions_print(struct blocking_client *files, const char *path, bool is_json)
+int versions_print(struct blocking_client *files, const char *path, bool is_json)
 {
     struct search s = {.files = files};
     char here[PATH_MAX], whole[PATH_MAX];
@@ -133,8 +156,12 @@ size_t versions_print(struct blocking_client *files, const char *path, bool is_j
     search_up(&s, is_relative ? whole : path);
     struct version *all = (void *)s.found.data;
     size_t count = s.found.size / sizeof *all;
-    if (count == 0)
-        return 0;
+    if (count == 0 || s.failure != 0) {
+        for (size_t i = 0; i < count; i++)
+            free(all[i].path);
+        bytes_release(&s.found);
+        return s.failure != 0 ? s.failure : -ERR_NO_ENTRY;
+    }
     json_t *rows = is_json ? json_array() : NULL;
     qsort(all, count, sizeof *all, newest_first);
     if (!is_json)
@@ -147,5 +174,5 @@ size_t versions_print(struct blocking_client *files, const char *path, bool is_j
     if (rows)
         json_print(json_pack("{s:o}", "versions", rows));
     bytes_release(&s.found);
-    return count;
+    return 0;
 }

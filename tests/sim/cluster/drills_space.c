@@ -209,6 +209,17 @@ static void unknown_space_is_not_guessed(void)
     chunkservers_start(2, 3);
 }
 
+static void warming_needs_known_space(void)
+{
+    (void)sample_put("d/f", 2 * MIB);
+    cool_all();
+    chunkservers_stop(0, 3);
+    restart_without_figures();
+    struct outcome o = run_on(site.admin, HOUR, "cairn storage set cairn:/d --cold none");
+    EXPECT(o.status != EXIT_GOOD && strstr(o.text, "cannot check the free space"));
+    chunkservers_start(0, 3);
+}
+
 static bool client_space_is_known(void)
 {
     json_t *said = ask("client ls");
@@ -288,6 +299,7 @@ const struct drill space_drills[] = {
     DRILL(full_disks_that_are_down_are_not_ample, 2, 1, 2),
     DRILL(a_reservation_waits_for_the_disks, 2, 1, 2),
     DRILL(unknown_space_is_not_guessed, 3, 1, 2),
+    DRILL(warming_needs_known_space, 3, 2, 2),
     DRILL(an_export_does_not_seem_to_shrink, 2, 1, 2),
     DRILL(dead_blocks_are_free, 2, 1, 2),
     DRILL(one_disk_runs_out_of_inodes, 3, 1, 2),
