@@ -12,6 +12,7 @@
 #include "common/base/xalloc.h"
 #include "common/net/tls.h"
 #include "common/wire/frame.h"
+#include "common/wire/keeps.h"
 
 #include "client/core/clock.h"
 #include "client/file/file.h"
@@ -124,6 +125,13 @@ static void finish_open(struct meta_op *op, int status, struct rpc_reply *reply)
     client_progress(c);
 }
 
+static uint8_t keeps_of(const struct client *c)
+{
+    if (c->no_cache || c->mount[0] == '\0')
+        return c->no_cache ? KEEPS_NOTHING : KEEPS_PLAIN;
+    return c->deadline_ms >= CLIENT_FOREVER_MS ? KEEPS_HARD : keeps_of_timeout(c->deadline_ms);
+}
+
 static void open_session(struct client *c)
 {
     c->session.state = SESSION_OPENING;
@@ -132,7 +140,7 @@ static void open_session(struct client *c)
                                                                    .name = slice_str(c->name),
                                                                    .mount = slice_str(c->mount),
                                                                    .owner = c->identity.client,
-                                                                   .keeps = !c->no_cache});
+                                                                   .keeps = keeps_of(c)});
     meta_op_start(op, META_PLAIN, MSG_session_open);
 }
 

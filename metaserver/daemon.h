@@ -127,6 +127,7 @@ void schedules_tick(struct metaserver *m);
 struct snapshot_texts {
     struct fs_lane holder, late;
     struct fs_snapshot oldest;
+    struct err_text awaited;
     struct bytes flaws; /* empty at first; the caller releases it */
 };
 /* Fills in the late and flawed schedules, and the snapshots that hold most. `r` borrows from

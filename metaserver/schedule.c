@@ -19,6 +19,7 @@
 enum {
     LOOK_MS = 1000,          /* between two looks at a lane */
     AGAIN_MS = 60000,        /* after a failure: each try may hold all writers */
+    SOON_MS = 5000,          /* after a failure that has held none */
     BUSY_TRIES = 30,         /* before -ERR_BUSY counts as one */
     FORCE_AFTER_MS = 240000, /* then the clients in the way lose their sessions (F24), */
     FORCE_EVERY_MS = 30000,  /* but not more often */
@@ -27,7 +28,8 @@ enum {
 
 struct schedules {
     bool is_working;
-    unsigned lane; /* that was looked at last */
+    unsigned lane;      /* that was looked at last */
+    uint64_t excuse_ms; /* the next look at the shards */
     struct lane_state {
         uint64_t look_ms;
         uint64_t force_ms; /* 0 = no snapshot is due */
@@ -59,13 +61,31 @@ static void on_taken(struct metaserver *m, void *arg, const struct paused_result
         result->status == -ERR_NO_ENTRY ||
         (result->status == -ERR_BUSY && ++state->busy_count < BUSY_TRIES))
         return;
-    state->look_ms = loop_now_ms() + AGAIN_MS;
+    bool is_news = !result->is_for_silence || state->failure.text[0] == '\0';
+    state->look_ms = loop_now_ms() + (result->is_for_silence ? SOON_MS : AGAIN_MS);
     (void)err_set(ERR_REFUSED, &state->failure, "%s",
                   result->why[0] ? result->why : err_text(result->status));
-    log_warn("snapshot.late", "why=\"%s\": the leader will retry in a minute", state->failure.text);
+    if (is_news)
+        log_warn("snapshot.late", "why=\"%s\": the leader will retry", state->failure.text);
 }
 
-/* While shards are unavailable, honest clients cannot send what they have. */
+/* While shards are unavailable, honest clients cannot send what they have. So their time begins
+ * anew when the shards return. */
+static void excuse_clients(struct metaserver *m)
+{
+    struct schedules *all = m->schedules;
+    if (loop_now_ms() < all->excuse_ms)
+        return;
+    all->excuse_ms = loop_now_ms() + LOOK_MS;
+    if (!obstacles_exist(m) ||
+        cluster_summarize(m->census, fs_shard_table(m->fs), fs_layouts_empty(m->fs)).unavailable ==
+            0)
+        return;
+    obstacles_excuse(m);
+    for (unsigned lane = 0; lane < SNAPSHOT_LANES; lane++)
+        all->lanes[lane].force_ms = 0;
+}
+
 static void force_if_late(struct metaserver *m, const struct fs_lane *l, struct lane_state *state)
 {
     uint64_t now_ms = loop_now_ms();
@@ -74,9 +94,6 @@ static void force_if_late(struct metaserver *m, const struct fs_lane *l, struct 
     if (now_ms < state->force_ms)
         return;
     state->force_ms = now_ms + FORCE_EVERY_MS;
-    if (cluster_summarize(m->census, fs_shard_table(m->fs), fs_layouts_empty(m->fs)).unavailable >
-        0)
-        return;
     state->is_forced = true;
     obstacles_remove(m, l->dir);
 }
@@ -211,7 +228,10 @@ void schedules_tick(struct metaserver *m)
 {
     struct schedules *all = m->schedules;
     struct fs_lane l;
-    if (!meta_is_ready(m) || all->is_working || fs_config(m->fs, CONFIG_hold_deletes))
+    if (!meta_is_ready(m))
+        return;
+    excuse_clients(m);
+    if (all->is_working || fs_config(m->fs, CONFIG_hold_deletes))
         return;
     for (unsigned n = 0; n < SNAPSHOT_LANES; n++) {
         all->lane = (all->lane + 1) % SNAPSHOT_LANES;
@@ -293,6 +313,8 @@ void schedules_report(struct metaserver *m, struct snapshot_texts *texts, struct
         r->late_path = path_of(m, lane, &texts->late);
         r->late_why = slice_str(failure);
     }
+    if (texts && r->schedules_late == 0 && pausing_find_awaited(m, &texts->awaited))
+        r->late_why = slice_str(texts->awaited.text);
     if (texts)
         report_holder(m, texts, r);
 }

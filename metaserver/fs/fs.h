@@ -278,7 +278,7 @@ struct fs_session {
     uint8_t rights;             /* enum client_rights */
     uint64_t root;              /* the one export that it may use; 0 = all */
     char name[256], mount[256]; /* may be truncated. A tool has no mount point */
-    bool keeps;                 /* the client caches under metadata leases */
+    uint8_t keeps;              /* not 0: the client caches under leases (common/wire/keeps.h) */
 };
 /* The first session with id > after; -ERR_NO_ENTRY. */
 int fs_next_session(struct fs_view *view, uint64_t after, struct fs_session *ret);

@@ -221,6 +221,8 @@ void deleg_table_add(struct deleg_table *c, struct deleg_claim *claim, uint64_t 
     CHECK(claim->mode <= DELEG_MODE_WRITE);
     struct held_file *f = file_of(c, claim->inode);
     struct hold *own = find(f, claim->session);
+    if (list_empty(&f->waiting))
+        f->waited_ms = now_ms;
     struct list *place = give_up_older(c, f, claim->session);
     if (own)
         take_back(own);
@@ -510,10 +512,19 @@ uint64_t deleg_table_wanted_since(const struct deleg_table *c, uint64_t session)
         if (h->asked_ms == 0)
             break;
         bool is_wanted = h->mode != DELEG_MODE_NONE && !list_empty(&h->file->waiting);
-        if (is_wanted && (since == 0 || h->asked_ms < since))
-            since = h->asked_ms;
+        /* A job may have recalled the file long before the request. */
+        uint64_t wanted_ms = h->asked_ms > h->file->waited_ms ? h->asked_ms : h->file->waited_ms;
+        if (is_wanted && (since == 0 || wanted_ms < since))
+            since = wanted_ms;
     }
     return since;
+}
+
+bool deleg_table_is_too_silent(uint64_t since_ms, struct holder_progress progress, uint64_t now_ms)
+{
+    if (!progress.is_hard)
+        return now_ms >= progress.heard_ms + HOLDER_SILENT_MS;
+    return now_ms >= since_ms + HOLDER_SLOW_MS && now_ms >= progress.heard_ms + HOLDER_SLOW_MS;
 }
 
 bool deleg_table_is_stuck(uint64_t since_ms, struct holder_progress progress, uint64_t now_ms)
@@ -534,7 +545,8 @@ bool deleg_table_must_end(struct deleg_table *c, uint64_t session, struct holder
         return false;
     if (is_silent)
         take_back_reads(c, session, now_ms);
-    bool is_overdue = is_silent || deleg_table_is_stuck(since, progress, now_ms);
+    bool is_overdue = deleg_table_is_too_silent(since, progress, now_ms);
+    is_overdue = is_overdue || deleg_table_is_stuck(since, progress, now_ms);
     return is_overdue && deleg_table_wanted_since(c, session) != 0;
 }
 

@@ -117,6 +117,7 @@ struct holder_progress {
     uint64_t heard_ms;   /* a message came */
     uint64_t moved_ms;   /* its writes made progress, by its own word */
     uint64_t blocked_ms; /* the leader had no room for its commits, or was stalled */
+    bool is_hard;        /* no moment: it is a hard mount */
 };
 /* Checks whether others have waited too long for this session. True: the caller must end the
  * session, and then call deleg_table_drop.
@@ -125,10 +126,13 @@ struct holder_progress {
  * writes may still be in flight, so a wanted write delegation makes it end. A session that is heard
  * is working, perhaps over a slow link (L18). It gets HOLDER_SLOW_MS from the recall, and from
  * `moved_ms`; but HOLDER_LONGEST_MS at most. Both times begin anew at `blocked_ms`: a mount cannot
- * return a file that it cannot commit, and would lose its changes with the session (L44). */
+ * return a file that it cannot commit, and would lose its changes with the session (L44).
+ *
+ * A hard mount that is silent gets HOLDER_SLOW_MS from the request (L73). */
 bool deleg_table_must_end(struct deleg_table *c, uint64_t session, struct holder_progress progress,
                           uint64_t now_ms);
-/* That rule alone, for other things that the leader asked of a session at `since_ms`. */
+/* These rules alone, for other things that a client has wanted of a session since `since_ms`. */
+bool deleg_table_is_too_silent(uint64_t since_ms, struct holder_progress progress, uint64_t now_ms);
 bool deleg_table_is_stuck(uint64_t since_ms, struct holder_progress progress, uint64_t now_ms);
 /* The file is gone. Drops its delegations, unless a request waits for it. */
 void deleg_table_forget(struct deleg_table *c, uint64_t inode);

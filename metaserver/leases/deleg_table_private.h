@@ -27,6 +27,7 @@ struct unknown {
 struct held_file {
     uint64_t inode;
     struct list holds, waiting; /* struct hold; struct deleg_claim, in order */
+    uint64_t waited_ms;         /* since when `waiting` has not been empty */
 };
 
 struct holder {

@@ -1,4 +1,4 @@
-/* Remembers the clients that were in the way of a snapshot, and ends their sessions. */
+/* Remembers the clients that were in the way of a snapshot, and spares or ends their sessions. */
 #include "metaserver/sessions/obstacles.h"
 
 #include <stdlib.h>
@@ -12,6 +12,7 @@
 enum {
     MEMORY_MS = 120000, /* two tries of a schedule */
     HOLD_MS = 180000,
+    SILENCE_MEMORY_MS = 3600000, /* so it lasts from one hourly snapshot to the next */
 };
 
 /* One for each client's key, and for each session with a server's key. */
@@ -20,6 +21,9 @@ struct obstacle {
     uint64_t session, root;
     uint64_t blamed_ms; /* 0 = not since the leader has last acted */
     uint64_t held_until_ms;
+    uint64_t first_ms, last_ms; /* of its series of delays, which has no gap of MEMORY_MS */
+    uint64_t silent_ms;         /* the sum of the silences for which work has waited */
+    uint64_t counted_ms;        /* up to when that counts */
     char name[SESSION_NAME_SIZE];
 };
 
@@ -28,31 +32,74 @@ static uint64_t key_of(const struct uuid *owner, uint64_t session)
     return uuid_is_custom(owner) ? number_of_key(owner) : session;
 }
 
-static bool is_blamed(const struct obstacle *o)
+static bool is_recent(uint64_t then_ms, uint64_t memory_ms)
 {
-    return o->blamed_ms != 0 && loop_now_ms() < o->blamed_ms + MEMORY_MS;
+    return then_ms != 0 && loop_now_ms() < then_ms + memory_ms;
 }
 
 static void forget_old(struct map *all)
 {
     MAP_EACH(e, all) {
         const struct obstacle *o = e->value;
-        if (!is_blamed(o) && loop_now_ms() >= o->held_until_ms)
+        if (!is_recent(o->last_ms, MEMORY_MS) && !is_recent(o->counted_ms, SILENCE_MEMORY_MS) &&
+            loop_now_ms() >= o->held_until_ms)
             free(map_remove(all, e->key));
     }
 }
 
-void obstacles_blame(struct metaserver *m, const struct session_state *s)
+/* Adds an entry only if the key has none. */
+static struct obstacle *note_delay(struct metaserver *m, const struct session_state *s)
 {
     struct map *all = &m->sessions->obstacles;
     struct obstacle *o = map_get(all, key_of(&s->owner, s->id));
-    if (s->rights & CLIENT_READ_ONLY)
-        return;
     if (!o) {
         forget_old(all);
         o = xcalloc(1, sizeof *o);
         (void)map_put(all, key_of(&s->owner, s->id), o);
     }
+    if (!is_recent(o->last_ms, MEMORY_MS))
+        o->first_ms = loop_now_ms();
+    o->last_ms = loop_now_ms();
+    return o;
+}
+
+/* P10: the client says itself how long it may be silent. So the limits belong to its key, and
+ * neither a keep-alive nor a new session renews them. */
+bool obstacles_spare(struct metaserver *m, const struct session_state *s)
+{
+    uint64_t now_ms = loop_now_ms(), silent_ms = session_silent_ms(m, s);
+    bool is_silent = silent_ms >= HOLDER_SILENT_MS;
+    if (silent_ms >= s->patience_ms || !(is_silent || is_recent(s->woke_ms, MEMORY_MS)))
+        return false;
+    struct obstacle *o = note_delay(m, s);
+    if (!is_recent(o->counted_ms, SILENCE_MEMORY_MS))
+        o->silent_ms = 0;
+    if (is_silent) {
+        o->silent_ms += silent_ms < now_ms - o->counted_ms ? silent_ms : now_ms - o->counted_ms;
+        o->counted_ms = now_ms;
+    }
+    return o->silent_ms < PATIENCE_MAX_MS && now_ms < o->first_ms + PATIENCE_MAX_MS;
+}
+
+bool obstacles_exist(const struct metaserver *m)
+{
+    MAP_EACH(e, &m->sessions->obstacles)
+        if (is_recent(((const struct obstacle *)e->value)->last_ms, MEMORY_MS))
+            return true;
+    return false;
+}
+
+void obstacles_excuse(struct metaserver *m)
+{
+    MAP_EACH(e, &m->sessions->obstacles)
+        ((struct obstacle *)e->value)->first_ms = loop_now_ms();
+}
+
+void obstacles_blame(struct metaserver *m, const struct session_state *s)
+{
+    if (s->rights & CLIENT_READ_ONLY)
+        return;
+    struct obstacle *o = note_delay(m, s);
     o->owner = s->owner;
     o->session = s->id;
     o->root = s->root;
@@ -68,7 +115,7 @@ static void end_sessions(struct metaserver *m, const struct obstacle *o, bool en
             s->id == o->session || (ends_all && memcmp(&s->owner, &o->owner, sizeof s->owner) == 0);
         s->is_ousted = s->is_ousted || is_its;
         if (is_its && !s->expiring)
-            session_expire(m, s);
+            session_expire(m, s, "snapshot_overdue");
     }
 }
 
@@ -76,8 +123,11 @@ void obstacles_remove(struct metaserver *m, uint64_t dir)
 {
     MAP_EACH(e, &m->sessions->obstacles) {
         struct obstacle *o = e->value;
-        if (!is_blamed(o) ||
+        if (!is_recent(o->blamed_ms, MEMORY_MS) ||
             !fs_scope_admits(meta_view(m), (struct fs_scope){.dir = dir}, 0, o->root))
+            continue;
+        const struct session_state *s = session_find(m, o->session);
+        if (s && obstacles_spare(m, s))
             continue;
         log_warn("snapshot.forced", "client=\"%s\": this client is delaying a scheduled snapshot",
                  o->name);

@@ -15,7 +15,10 @@
 
 #include "common/base/banned.h"
 
-enum { YIELD_MS = 2000 }; /* longer than the time in which a refused request comes again */
+enum {
+    YIELD_MS = 2000,     /* longer than the time in which a refused request comes again */
+    AWAITED_MS = 120000, /* longer than the time in which a mirror repeats a failed round */
+};
 
 static void join_all(struct metaserver *m)
 {
@@ -38,8 +41,39 @@ static void announce(struct metaserver *m)
         sessions_answer(m, session);
 }
 
-/* Names the participants that have not voted. A silent one loses its session, as when any other
- * client wants what it has. Returns 0 if there is none. */
+/* The mount stays silent, and keeps its session for now. */
+static void wait_for(struct metaserver *m, struct session_state *s)
+{
+    s->pause_waited_ms = loop_now_ms();
+    s->delays_snapshot = m->sessions->pausing.command->holds_writes;
+}
+
+static bool is_awaited(const struct session_state *s)
+{
+    return s->pause_waited_ms > s->heard_ms && loop_now_ms() < s->pause_waited_ms + AWAITED_MS;
+}
+
+static int explain_wait(const struct session_state *s, struct err_text *why)
+{
+    char name[SESSION_NAME_SIZE];
+    session_name(s, name);
+    return err_set(ERR_LOCKED, why,
+                   "no answer from: %s, which may have unsent data and gets up to %u s to return",
+                   name, (unsigned)(s->patience_ms / 1000));
+}
+
+bool pausing_find_awaited(const struct metaserver *m, struct err_text *ret_why)
+{
+    MAP_EACH(e, &m->sessions->by_id) {
+        const struct session_state *s = e->value;
+        if (is_awaited(s) && s->delays_snapshot)
+            return explain_wait(s, ret_why) != 0;
+    }
+    return false;
+}
+
+/* Names the participants that have not voted. A silent one loses its session, unless it is a mount
+ * that may still return (F34). Returns 0 if there is none. */
 static int name_obstacles(struct metaserver *m, struct err_text *why)
 {
     const struct pause *p = &m->sessions->pausing.pause;
@@ -49,8 +83,15 @@ static int name_obstacles(struct metaserver *m, struct err_text *why)
         if (pause_has_voted(p, s))
             continue;
         session_names_add(m, s, &names);
-        obstacles_blame(m, session_find(m, s));
-        sessions_want(m, s, 0);
+        struct session_state *late = session_find(m, s);
+        obstacles_blame(m, late);
+        if (session_silent_ms(m, late) < HOLDER_SILENT_MS)
+            continue;
+        m->sessions->pausing.is_for_silence = p->phase == PAUSE_CAN_COMMIT;
+        if (obstacles_spare(m, late))
+            wait_for(m, late);
+        else if (!late->expiring)
+            session_expire(m, late, "pause");
     }
     if (names.count == 0)
         return 0;
@@ -89,15 +130,16 @@ static void end(struct metaserver *m, int status, const char *why)
     struct pausing *p = &m->sessions->pausing;
     bool was_paused = p->pause.phase != PAUSE_NONE;
     uint64_t waited_ms = p->pause.phase == PAUSE_PREPARE ? loop_now_ms() - p->prepared_ms : 0;
-    p->done(m, p->arg, &(struct paused_result){status, why, (uint32_t)waited_ms});
+    p->done(m, p->arg,
+            &(struct paused_result){status, why, (uint32_t)waited_ms, p->is_for_silence});
     p->done = NULL;
     keep_tenants_off(p, p->is_of_tenant ? 3 * waited_ms : 0);
-    p->is_of_tenant = false;
+    if (status != 0 && (was_paused || p->is_for_silence))
+        log_info("pause.aborted", "error=%s why=\"%s\"", err_name(status), why);
+    p->is_of_tenant = p->is_for_silence = false;
     pause_end(&p->pause);
     if (!was_paused)
         return;
-    if (status != 0)
-        log_info("pause.aborted", "error=%s why=\"%s\"", err_name(status), why);
     announce(m);
     pause_dismiss(&p->pause);
     map_release_and_free(&p->unsent);
@@ -193,6 +235,23 @@ static bool excuse_sleepers(struct metaserver *m)
         pause_excuse(p, s);
     }
     return p->missing == 0;
+}
+
+/* Refuses a pause at once that a silent mount has just made fail, and would make fail again. Only
+ * one pause runs at a time, so the repeated tries would hold up those of other directories. */
+static int check_awaited(struct metaserver *m, struct err_text *why)
+{
+    struct pausing *p = &m->sessions->pausing;
+    MAP_EACH(e, &m->sessions->by_id) {
+        struct session_state *s = e->value;
+        if (!is_awaited(s) || !fs_scope_admits(meta_view(m), p->scope, s->rights, s->root) ||
+            (sessions_is_asleep(m, s->id) && !has_stake(m, s->id)) || !obstacles_spare(m, s))
+            continue;
+        wait_for(m, s);
+        p->is_for_silence = true;
+        return explain_wait(s, why);
+    }
+    return PAUSE_NEEDED;
 }
 
 struct unsent {
@@ -323,6 +382,8 @@ void pausing_run(struct metaserver *m, const struct paused_command *command, str
     bytes_append(&p->body, body.data, body.size);
     p->scope.has_exports = !command->holds_writes;
     int status = command->check(m, body, &p->scope.dir, &why);
+    if (status == PAUSE_NEEDED)
+        status = check_awaited(m, &why);
     if (status < 0) {
         end(m, status, why.text);
     } else if (status == 0) {

@@ -25,7 +25,8 @@ enum { PAUSE_NEEDED = 1 };
 struct paused_result {
     int status;
     const char *why;
-    uint32_t waited_ms; /* how long writers were held */
+    uint32_t waited_ms;  /* how long writers were held */
+    bool is_for_silence; /* it has failed for a silent client, and has held no writer */
 };
 typedef void paused_fn(struct metaserver *m, void *arg, const struct paused_result *result);
 
@@ -40,7 +41,7 @@ struct pausing {
     struct fs_scope scope;
     uint64_t prepared_ms;
     struct map unsent; /* session -> the inodes that its vote has left out */
-    bool is_of_tenant;
+    bool is_of_tenant, is_for_silence;
     uint64_t tenants_wait_ms; /* until then, pausing_admit_tenant says no */
 };
 
@@ -59,6 +60,8 @@ void pausing_commit(struct metaserver *m, struct wire_message entry);
 bool pausing_on_alive(struct metaserver *m, const struct msg_session_alive *ask);
 /* True if this change must wait, because it could void the votes of the running pause. */
 bool pausing_holds(struct metaserver *m, const struct rpc_request *request);
+/* True if a snapshot has lately failed for a mount that is still silent. `ret_why` names it. */
+bool pausing_find_awaited(const struct metaserver *m, struct err_text *ret_why);
 /* Does what is due: the next phase, the commit or the abort. */
 void pausing_go_on(struct metaserver *m);
 

@@ -169,19 +169,24 @@ static bool is_of_another(const struct metaserver *m, uint64_t session, uint64_t
     return owner != 0 && owner != session;
 }
 
+/* A recall that starts no deadline. */
+static void hurry(struct metaserver *m, uint64_t owner)
+{
+    struct private_block *p = sessions_private(m, owner);
+    if (loop_now_ms() < p->hurried_ms + ASK_AGAIN_MS)
+        return;
+    p->hurried_ms = loop_now_ms();
+    leases_recall_contents(m->sessions->leases, owner, 0);
+    sessions_go_on(m);
+}
+
 static bool is_unsent(struct metaserver *m, uint64_t session, uint64_t inode)
 {
     uint64_t owner = private_session(m, inode);
     if (owner == session || !private_is_of(m, owner, inode) ||
         !fs_number_may_come(meta_view(m), owner, inode))
         return false;
-    /* L61: this starts no deadline. The number may be one that its owner has never used. */
-    struct private_block *p = sessions_private(m, owner);
-    if (loop_now_ms() >= p->hurried_ms + ASK_AGAIN_MS) {
-        p->hurried_ms = loop_now_ms();
-        leases_recall_contents(m->sessions->leases, owner, 0);
-        sessions_go_on(m);
-    }
+    hurry(m, owner); /* L61: the number may be one that its owner has never used */
     return true;
 }
 
@@ -203,6 +208,13 @@ bool private_is_early(struct metaserver *m, const struct rpc_request *request)
     return msg_each_inode(request->code, body, is_not_unsent, &asker, NULL) != 0;
 }
 
+/* True of the leader's own commands, and of the requests of a mirror. */
+static bool is_unattended(const struct metaserver *m, uint64_t session, const struct waiter *w)
+{
+    const struct session_state *s = session_find(m, session);
+    return (w->change && !w->change->request) || (s && (s->rights & CLIENT_MIRROR));
+}
+
 /* Recalls all of the inodes that are private to other sessions, and queues `as` to wait for the
  * last of them. False if there is none. */
 static bool wait(struct metaserver *m, uint64_t session, const uint64_t *inodes, unsigned count,
@@ -212,7 +224,11 @@ static bool wait(struct metaserver *m, uint64_t session, const uint64_t *inodes,
     for (unsigned i = 0; m->sessions->privates.count != 0 && i < count; i++) {
         if (!is_of_another(m, session, inodes[i]))
             continue;
-        private_recall(m, private_owner(m, inodes[i]));
+        uint64_t owner = private_owner(m, inodes[i]);
+        if (is_unattended(m, session, &as) && obstacles_spare(m, session_find(m, owner)))
+            hurry(m, owner); /* F34 */
+        else
+            private_recall(m, owner);
         leases_wanted(m->sessions->leases, inodes[i], loop_now_ms());
         as.inode = inodes[i];
     }

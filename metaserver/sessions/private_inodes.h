@@ -16,7 +16,7 @@ struct private_block {
     uint64_t from;  /* the first private number; 0 = the client has not reported it yet */
     /* The time of the last recall, and the start of the current unbroken series of recalls. */
     uint64_t asked_ms, since_ms;
-    uint64_t hurried_ms; /* the last recall for a number without an inode */
+    uint64_t hurried_ms; /* the last recall that has started no deadline */
     bool is_asked;       /* recalled, and `from` has not advanced since */
     struct bytes taken;  /* inodes, as u64 each. They are private until `from` passes: */
     uint64_t dir_deleg_from;

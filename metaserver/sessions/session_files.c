@@ -150,7 +150,7 @@ bool sessions_may_open_more(struct metaserver *m, uint64_t session)
     leases_renumber(m->sessions->leases, largest->id);
     sessions_go_on(m);
     if (count > FILES_MAX + FILES_MAX / 8 && !largest->expiring)
-        session_expire(m, largest);
+        session_expire(m, largest, "files");
     return false;
 }
 

@@ -8,6 +8,7 @@
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "common/net/tls.h"
+#include "common/wire/keeps.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/export_ceiling.h"
 #include "metaserver/sessions/locks.h"
@@ -35,6 +36,9 @@ struct session_state *session_add(struct metaserver *m, const struct fs_session 
     s->reclaimed = reclaimed;
     s->keeps = row->keeps;
     s->is_mount = row->keeps && row->mount[0] != '\0';
+    s->is_hard = s->is_mount && row->keeps == KEEPS_HARD;
+    uint64_t timeout_ms = s->is_mount ? keeps_timeout_ms(row->keeps) : 0;
+    s->patience_ms = timeout_ms < PATIENCE_MAX_MS ? timeout_ms : PATIENCE_MAX_MS;
     session_figures_init(&s->figures, row, reclaimed);
     (void)map_put(&m->sessions->by_id, row->id, s);
     s->may_hold = row->keeps && !reclaimed;
@@ -194,11 +198,20 @@ void sessions_client_ended(struct metaserver *m, const struct uuid *client)
         sessions_ended(m, ended[--count], true);
 }
 
+uint64_t session_silent_ms(const struct metaserver *m, const struct session_state *s)
+{
+    uint64_t listened_ms = meta_listened_ms(m, loop_now_ms());
+    return listened_ms > s->heard_ms ? listened_ms - s->heard_ms : 0;
+}
+
 static void note_alive(struct metaserver *m, uint64_t session)
 {
     struct session_state *s = session_find(m, session);
-    if (s)
-        s->heard_ms = loop_now_ms();
+    if (!s)
+        return;
+    if (session_silent_ms(m, s) >= HOLDER_SILENT_MS)
+        s->woke_ms = loop_now_ms();
+    s->heard_ms = loop_now_ms();
 }
 
 void sessions_disconnected(struct metaserver *m, uint64_t connection)
@@ -255,12 +268,12 @@ static void on_expired(struct metaserver *m, void *arg, int status)
         s->expiring = false;
 }
 
-void session_expire(struct metaserver *m, struct session_state *s)
+void session_expire(struct metaserver *m, struct session_state *s, const char *cause)
 {
     struct msg_session_expire command = {.session = s->id};
     s->expiring = true;
-    log_info("session.expired", "session=%llu silent_ms=%llu", (unsigned long long)s->id,
-             (unsigned long long)(loop_now_ms() - s->heard_ms));
+    log_info("session.expired", "session=%llu silent_ms=%llu cause=%s", (unsigned long long)s->id,
+             (unsigned long long)(loop_now_ms() - s->heard_ms), cause);
     changes_propose(m, MESSAGE_OF(session_expire, &command), on_expired, session_as_arg(s->id));
 }
 
@@ -282,17 +295,24 @@ unsigned sessions_behind(const struct metaserver *m)
 
 static struct holder_progress progress_of(const struct session_state *s)
 {
-    return (struct holder_progress){
-        .heard_ms = s->heard_ms, .moved_ms = s->moved_ms, .blocked_ms = s->blocked_ms};
+    return (struct holder_progress){.heard_ms = s->heard_ms,
+                                    .moved_ms = s->moved_ms,
+                                    .blocked_ms = s->blocked_ms,
+                                    .is_hard = s->is_hard};
 }
 
 void sessions_want(struct metaserver *m, uint64_t session, uint64_t since_ms)
 {
     struct session_state *s = session_find(m, session);
     uint64_t now = meta_listened_ms(m, loop_now_ms());
-    bool is_slow = since_ms != 0 && s && deleg_table_is_stuck(since_ms, progress_of(s), now);
-    if (s && !s->expiring && (is_slow || now > s->heard_ms + LEASES_SILENT_MS))
-        session_expire(m, s);
+    if (!s || s->expiring)
+        return;
+    if (since_ms == 0 && s->lock_wanted_ms < s->heard_ms)
+        s->lock_wanted_ms = loop_now_ms();
+    bool is_slow = since_ms != 0 && deleg_table_is_stuck(since_ms, progress_of(s), now);
+    if (is_slow ||
+        deleg_table_is_too_silent(since_ms ? since_ms : s->lock_wanted_ms, progress_of(s), now))
+        session_expire(m, s, "wanted");
 }
 
 /* True if the session has not listed its open files to this leader, or under its present lease
@@ -393,21 +413,25 @@ bool sessions_is_tool(const struct metaserver *m, uint64_t session)
 static bool is_in_others_way(const struct metaserver *m, const struct session_state *s,
                              uint64_t now)
 {
-    bool is_silent = now >= s->heard_ms + HOLDER_SILENT_MS;
-    bool is_slow = deleg_table_is_stuck(m->leader_ready_ms, progress_of(s), now);
+    uint64_t since_ms = s->is_hard ? s->unknown_wanted_ms : m->leader_ready_ms;
+    bool is_silent = deleg_table_is_too_silent(since_ms, progress_of(s), now);
+    bool is_slow = deleg_table_is_stuck(since_ms, progress_of(s), now);
     return deleg_table_must_end(m->sessions->deleg_table, s->id, progress_of(s), now) ||
-           ((is_silent || is_slow) && deleg_table_awaits_unknown(m->sessions->deleg_table, s->id));
+           ((is_silent || is_slow) && s->unknown_wanted_ms != 0);
 }
 
 /* True if a silent session must end although it blocks no client. A mount may be asleep, with
  * unwritten data and locks, so it stays for COURTESY_MS (L30). But not if its process is gone, or
  * it has not listed its open files: it would hold every removed file, and block replica jobs.
- * Nor a mirror's round, because the next one waits for it. */
+ * Nor a mirror's round, because the next one waits for it. An outage of the network can close a
+ * connection, too, or coincide with an election (L73). */
 static bool is_given_up(const struct session_state *s, uint64_t now)
 {
     if (now <= s->heard_ms + FS_SESSION_TIMEOUT_MS)
         return false;
     bool is_gone = s->closed_ms != 0 && now > s->closed_ms + FS_SESSION_TIMEOUT_MS;
+    if (now <= s->heard_ms + s->patience_ms && (s->is_hard || !is_gone))
+        return false;
     return !s->keeps || !s->reclaimed || s->connection == 0 || is_gone ||
            (s->rights & CLIENT_MIRROR) || now > s->heard_ms + COURTESY_MS;
 }
@@ -440,8 +464,14 @@ void sessions_tick(struct metaserver *m)
             s->blocked_ms = now;
         if (s->reconcile && s->reclaimed)
             session_release_unheld(m, s);
-        if (!s->expiring && (is_given_up(s, listened) || is_in_others_way(m, s, listened)))
-            session_expire(m, s);
+        if (!deleg_table_awaits_unknown(m->sessions->deleg_table, s->id))
+            s->unknown_wanted_ms = 0;
+        else if (s->unknown_wanted_ms == 0)
+            s->unknown_wanted_ms = now;
+        if (!s->expiring && is_given_up(s, listened))
+            session_expire(m, s, "silent");
+        else if (!s->expiring && is_in_others_way(m, s, listened))
+            session_expire(m, s, "wanted");
         if (s->alive && now >= s->alive->received_ms + ALIVE_HELD_MS)
             answer_alive(m, s);
     }
@@ -475,7 +505,7 @@ static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request
     if (ask.is_abandoned) {
         s->is_abandoned = true;
         if (!s->expiring)
-            session_expire(m, s);
+            session_expire(m, s, "crashed");
         return;
     }
     session_figures_take(&s->figures, &ask, &m->sessions->client_load);

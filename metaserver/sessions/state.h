@@ -10,6 +10,10 @@
 #include "metaserver/sessions/session_figures.h"
 #include "metaserver/sessions/sessions.h"
 
+/* The longest that unattended work waits for a silent mount: a switch or a router has restarted by
+ * then (F34). */
+enum { PATIENCE_MAX_MS = 300000 };
+
 struct session_state {
     uint64_t id;
     struct uuid owner;
@@ -20,7 +24,14 @@ struct session_state {
     uint64_t blocked_ms;              /* when the leader last could not take its commits */
     uint64_t connection;              /* of its last keep-alive; 0 = none came to this leader */
     uint64_t closed_ms;               /* when the client closed that; 0 = it has not */
-    bool keeps;                       /* it gets metadata leases and delegations */
+    uint64_t woke_ms;                 /* when it was last heard after a silence; 0 = never */
+    uint64_t patience_ms;       /* the timeout of a mount, at most PATIENCE_MAX_MS; 0 for a tool */
+    uint64_t lock_wanted_ms;    /* the first request for one of its locks since it was heard */
+    uint64_t unknown_wanted_ms; /* since when requests wait because of `may_hold`; 0 = none does */
+    uint64_t pause_waited_ms;   /* when a pause last failed for its silence */
+    bool delays_snapshot;       /* that pause was a snapshot's */
+    bool is_hard;
+    bool keeps;     /* it gets metadata leases and delegations */
     bool is_mount;  /* it keeps, and writes only under a delegation. `cairn cp` only keeps */
     bool reclaimed; /* it has listed its open files to this leader */
     bool reconcile; /* orphans that it does not have open are to be released */
@@ -113,6 +124,9 @@ void changes_stop(struct metaserver *m, struct sessions *ended);
 void pausing_join(struct metaserver *m, const struct session_state *s);
 /* obstacles.c: the session has been in the way of a snapshot, or may have. */
 void obstacles_blame(struct metaserver *m, const struct session_state *s);
+/* obstacles.c: a pause or a job needs this session. True if that work must wait, because the mount
+ * is silent or has just returned. The wait counts against the limits of its key (F34). */
+bool obstacles_spare(struct metaserver *m, const struct session_state *s);
 
 /* NULL: there is none, or the term has ended. */
 static inline struct session_state *session_find(const struct metaserver *m, uint64_t id)
@@ -158,8 +172,8 @@ bool sessions_can_reach(const struct metaserver *m, uint64_t session, uint64_t i
 /* The session's private inodes; NULL if there is no such session. */
 struct private_block *sessions_private(const struct metaserver *m, uint64_t session);
 /* Another client waits for a lock or for private inodes of this session. Expires the session if it
- * is silent, or stuck (deleg_table_is_stuck) since the recall at `since_ms`. With `since_ms` 0,
- * only silence counts. */
+ * is silent (deleg_table_is_too_silent), or stuck (deleg_table_is_stuck) since the recall at
+ * `since_ms`. With `since_ms` 0, only silence counts. */
 void sessions_want(struct metaserver *m, uint64_t session, uint64_t since_ms);
 /* True until a mount has returned the delegations of the last leader. */
 bool sessions_is_unknown(const struct metaserver *m, uint64_t session);
@@ -176,8 +190,10 @@ int sessions_check_open(struct metaserver *m, uint64_t session, uint64_t inode,
                         struct err_text *why);
 /* True if the session takes no delegations. */
 bool sessions_is_tool(const struct metaserver *m, uint64_t session);
-/* Proposes its end. */
-void session_expire(struct metaserver *m, struct session_state *s);
+/* Proposes its end. `cause` is one word for the log (docs/reference/log-events.md). */
+void session_expire(struct metaserver *m, struct session_state *s, const char *cause);
+/* How long the leader has listened without hearing the session. */
+uint64_t session_silent_ms(const struct metaserver *m, const struct session_state *s);
 
 /* Some clients, for an error text. All zero is empty. */
 enum { SESSIONS_NAMED = 3, SESSION_NAME_SIZE = 140 };

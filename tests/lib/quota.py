@@ -272,9 +272,9 @@ def stopped_mount(pid):
     finally:
         os.kill(int(pid), signal.SIGCONT)
     assert setter.wait() == 0
-    fails(errno.EIO, os.fsync, theirs)  # it has lost its session, as if another host had wanted the file
-    assert open(f'{here}/theirs').read() == 'kept'
-    assert os.pwrite(ours, b'x', 7 * MIB - 5) == 1
+    os.fsync(theirs)  # F34: it has returned within its timeout
+    assert open(f'{here}/theirs').read() == 'keptunsent'
+    assert os.pwrite(ours, b'x', 7 * MIB - 11) == 1
 
 
 def deep_tree():

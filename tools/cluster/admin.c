@@ -15,7 +15,7 @@
 
 enum {
     TRY_EVERY_MS = 7000, /* a pause that is aborted may have held writers up for 2 s */
-    TRY_FOR_MS = 60000,  /* the session of a killed mount lasts 30 s */
+    TRY_FOR_MS = 90000,  /* a silent mount with the default timeout keeps its session for 60 s */
     FLUSH_USUAL_MS = 2000,
     FLUSH_WAIT_MS = 120000,
 };

@@ -342,7 +342,7 @@ static int session_unpack(struct slice key, struct slice value, struct fs_sessio
         !get_u8(&in, &keeps) || !get_u64(&in, &root))
         return -ERR_CORRUPT;
     *ret = (struct fs_session){
-        .id = key_u64(key, 1), .owner = owner, .rights = rights, .keeps = keeps != 0, .root = root};
+        .id = key_u64(key, 1), .owner = owner, .rights = rights, .keeps = keeps, .root = root};
     cut_text(ret->name, sizeof ret->name, name);
     cut_text(ret->mount, sizeof ret->mount, mount);
     return 0;

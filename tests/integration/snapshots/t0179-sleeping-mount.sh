@@ -1,11 +1,11 @@
 #!/bin/bash
 # F11: a mount that was idle for a minute before it fell asleep stops no snapshot, and changes none when it wakes up. One that may have
-# unsent writes in that directory loses its session, as when another client wants its files.
+# unsent writes in that directory loses its session after its timeout (F34).
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0179-sleeping-mount
 . "$here/snapshots.sh"
 start --chunk 2
-mount_at "$second"
+mount_at "$second" "$D" -o timeout=20s
 sleeper=$(second_pid)
 mkdir "$M"/{idle,busy,other} && touch "$M"/{idle,busy}/file
 # Only this process has the file open: each close of an inherited descriptor would wait for the sleeping mount.
@@ -39,7 +39,7 @@ check "another directory gets its snapshot" take other second
 check "for which the mount keeps its session" eval '! grep session.expired "$D/m1/log"'
 check "this one gets its snapshot, too" take busy s
 check "the leader has named the mount" grep "pause.aborted.*no answer from.*${second:0:20}" "$D/m1/log"
-check "and has ended its session" grep session.expired "$D/m1/log"
+check "and has ended its session after its timeout" grep -E "session.expired.*silent_ms=[2-9][0-9]{4} cause=pause" "$D/m1/log"
 kept=$("$cairn" cat cairn:/busy/.snap/s/file)
 kill -CONT "$sleeper"
 echo end >&"${COPROC[1]}"

@@ -40,7 +40,7 @@ step "also an open file is restored within the limit" restored_while_open
 step "no space is reserved that the quota does not see" no_space_beyond_the_end
 step "a quota begins at one point for all" at_one_point
 step "pauses and delegations do not wait for each other" shared_file
-step "a stopped mount holds up nobody, and hears of its loss" stopped_mount "$(pgrep -f "^cairn-mount .*$second\$")"
+step "a stopped mount holds up nobody, and loses nothing" stopped_mount "$(pgrep -f "^cairn-mount .*$second\$")"
 
 
 mkdir -p "$M/tenants/web"

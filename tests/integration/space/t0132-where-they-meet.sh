@@ -58,9 +58,9 @@ url=$(grep -o 'http://[^ ]*/' "$work/up.out" | head -1)
 check "each quota has its metrics" wait_for 20 eval 'curl -sf "${url}metrics" | grep -x "cairn_quota_limit_files{path=\"/team\"} 5"'
 
 # ---- a mount sleeps
-mkdir "$laptop" "$M"/{written,private,new} && touch "$M"/{written,new}/f && "$cairn" mount "$D" "$laptop"
+mkdir "$laptop" "$M"/{written,private,new} && touch "$M"/{written,new}/f && "$cairn" mount "$D" "$laptop" -o timeout=10s
 ls "$laptop"/{written,private,new} > /dev/null && echo x >> "$laptop/written/f" && mkdir "$laptop/private/d" && cat "$laptop/old/final/1" > /dev/null
-sleeper=$(pgrep -n -f "cairn-mount $D $laptop") && kill -STOP "$sleeper"
+sleeper=$(pgrep -n -f "cairn-mount .*$laptop") && kill -STOP "$sleeper"
 check "it does not block the quota of another directory" timeout 50 "$cairn" quota set "$M/new" --size 1M
 check "a file that it has read gives its room back" eval 'rm "$M/old/final/1" && make_files 6M "$M/old/more"'
 kill -CONT "$sleeper"

@@ -58,7 +58,9 @@ static void on_line(void *arg, const char *line)
     }
     if (strstr(line, " session.expired "))
         mount_on_expiry_proposed(field_of(line, " session="), d->machine->leader_term,
-                                 field_of(line, " silent_ms="));
+                                 field_of(line, " silent_ms="), strstr(line, " cause="));
+    if (strstr(line, " pause.aborted "))
+        mount_on_aborted_pause();
     if (strstr(line, " write.refused ") && !site.has_forged)
         world_fail("an honest client is refused: %s", line);
     if (strstr(line, " scrub.differs ") && !site.has_differing_replicas)

@@ -22,10 +22,12 @@ static struct mount {
     bool is_up;
     unsigned life, relayed_count;
     uint64_t session, lost_us;
+    uint64_t timeout_ms;
     enum count reason_to_expire; /* why this session has ended, or is going to */
     struct {
         uint64_t session, term;
         enum count reason;
+        uint64_t silent_ms, promised_ms;
     } proposed;                   /* the last expiry that the newest leader has proposed */
     struct list waiting, running; /* calls */
     struct list receiver;
@@ -147,8 +149,40 @@ static enum count reason_for_slowness(void)
     return blame_has_fault_within(HOLDER_SLOW_MS * MS) ? EXCUSE_stuck_mount : NO_DOUBT;
 }
 
+void mount_on_options(const struct client_options *options)
+{
+    own_mount()->timeout_ms = options->deadline_ms ? options->deadline_ms : CLIENT_DEADLINE_MS;
+}
+
+/* An estimate from above of how long pauses have waited for clients. The first failure of a series
+ * may come after a whole default timeout. */
+static uint64_t pauses_waited_us;
+
+void mount_on_aborted_pause(void)
+{
+    static uint64_t last_us;
+    uint64_t gap_us = world_now_us() - last_us;
+    pauses_waited_us += last_us != 0 && gap_us < 2 * MINUTE ? gap_us : MINUTE;
+    last_us = world_now_us();
+}
+
+/* The silence that the guide lets this mount survive, if the leader has this cause. */
+static uint64_t promised_silence_ms(const struct mount *m, const char *cause)
+{
+    enum { HARD_MS = 300000, CLOSED_MS = 30000 };
+    bool is_hard = m->timeout_ms == CLIENT_FOREVER_MS;
+    if (strstr(cause, "=silent"))
+        return is_hard ? HARD_MS : CLOSED_MS;
+    if (!strstr(cause, "=pause") && !strstr(cause, "=snapshot_overdue"))
+        return 0;
+    if (pauses_waited_us >= 4 * MINUTE) /* P10 comes first */
+        return 0;
+    return m->timeout_ms < HARD_MS ? m->timeout_ms : HARD_MS;
+}
+
 /* A deposed leader proposes, too, but without an effect. So the reason waits for its entry. */
-void mount_on_expiry_proposed(uint64_t session, uint64_t term, uint64_t silent_ms)
+void mount_on_expiry_proposed(uint64_t session, uint64_t term, uint64_t silent_ms,
+                              const char *cause)
 {
     for (unsigned i = 0; i < site.client_count; i++) {
         struct mount *m = mount_of(site.clients[i]->host);
@@ -156,6 +190,8 @@ void mount_on_expiry_proposed(uint64_t session, uint64_t term, uint64_t silent_m
             continue;
         m->proposed.session = session;
         m->proposed.term = term;
+        m->proposed.silent_ms = silent_ms;
+        m->proposed.promised_ms = silent_ms < LEASES_SILENT_MS ? 0 : promised_silence_ms(m, cause);
         m->proposed.reason = silent_ms < LEASES_SILENT_MS ? reason_for_slowness()
                                                           : reason_for_silence(site.clients[i]);
     }
@@ -165,8 +201,13 @@ void mount_on_expiry(uint64_t session, uint64_t term)
 {
     for (unsigned i = 0; i < site.client_count; i++) {
         struct mount *m = mount_of(site.clients[i]->host);
-        if (m->session == session && m->proposed.session == session && m->proposed.term == term &&
-            m->reason_to_expire == NO_DOUBT)
+        if (m->session != session || m->proposed.session != session || m->proposed.term != term)
+            continue;
+        if (m->proposed.silent_ms < m->proposed.promised_ms)
+            world_fail("%s has lost its session after %" PRIu64
+                       " ms of silence, although no client has waited for it",
+                       site.clients[i]->host->name, m->proposed.silent_ms);
+        if (m->reason_to_expire == NO_DOUBT)
             m->reason_to_expire = m->proposed.reason;
     }
 }

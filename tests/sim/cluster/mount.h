@@ -25,8 +25,13 @@ uint64_t mount_dropped_us(const struct machine *client, uint64_t inode);
 /* For daemon.c: the mount's process has ended. */
 void mount_on_end(struct machine *client);
 /* For daemon.c: the leader of this term proposes to end a session that it has not heard for so
- * long. */
-void mount_on_expiry_proposed(uint64_t session, uint64_t term, uint64_t silent_ms);
+ * long. `cause` is the end of its log line. */
+void mount_on_expiry_proposed(uint64_t session, uint64_t term, uint64_t silent_ms,
+                              const char *cause);
+/* For daemon.c: a pause has failed. */
+void mount_on_aborted_pause(void);
+/* For site.c: the calling process mounts with these options. */
+void mount_on_options(const struct client_options *options);
 /* For watch.c: such an entry of this term was applied. */
 void mount_on_expiry(uint64_t session, uint64_t term);
 /* For actions.c: the operator is going to evict the mount. Returns its session; 0 = none. */

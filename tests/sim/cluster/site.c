@@ -10,6 +10,7 @@
 #include "common/base/xalloc.h"
 #include "tests/sim/cluster/blame.h"
 #include "tests/sim/cluster/links.h"
+#include "tests/sim/cluster/mount.h"
 #include "tests/sim/cluster/operator.h"
 #include "tests/sim/cluster/probe.h"
 #include "tests/sim/cluster/rows.h"
@@ -164,6 +165,7 @@ void probe_mount_options(struct client_options *options)
 {
     if (site.tune_mount)
         site.tune_mount(process_host(process_self()), options);
+    mount_on_options(options);
 }
 
 /* ---- disks ---- */

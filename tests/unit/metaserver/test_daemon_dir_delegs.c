@@ -234,9 +234,13 @@ static void sleeper_has_a_stake(void)
     fall_silent(&one);
     pause_ms(6000);
     ENCODE(quota_set, &body, .dir = old.dir, .files = 100, .path = slice_str("/old"));
-    (void)ask(MSG_quota_set, &body);
-    pause_ms(2000);
-    CU_ASSERT_EQUAL(tell_chmod(&one, old.file), -ERR_NO_SESSION);
+    CU_ASSERT_EQUAL(ask(MSG_quota_set, &body)->status, -ERR_LOCKED);
+    uint64_t failed_ms = loop_now_ms(); /* F34: while the leader waits for it, no pause begins */
+    ENCODE(quota_set, &body, .dir = old.dir, .files = 100, .path = slice_str("/old"));
+    CU_ASSERT_EQUAL(ask(MSG_quota_set, &body)->status, -ERR_LOCKED);
+    CU_ASSERT(loop_now_ms() < failed_ms + 1000);
+    CU_ASSERT_EQUAL(tell_chmod(&one, old.file), 0);
+    resume(&one);
     resume(&two);
 }
 

@@ -2,6 +2,7 @@
  * pause does with a client that does not vote. */
 #include <sys/stat.h>
 
+#include "common/wire/keeps.h"
 #include "tests/unit/metaserver/daemon_fixture.h"
 
 static struct client_session user;
@@ -123,7 +124,31 @@ static void no_client_stops_a_schedule(void)
     CU_ASSERT(loop_now_ms() > begun_ms + 240000);
 }
 
+/* F34: it claims to be a hard mount, and never votes. It sends a keep-alive every 100 s, so that it
+ * is never silent for five minutes. After the election the leader must assume that it writes
+ * everywhere. */
+static void no_hard_mount_stops_a_schedule(void)
+{
+    struct client_session hard = {.keeps = KEEPS_HARD};
+    begin();
+    make_tree("third");
+    session_begin(&hard);
+    leave();
+    daemons_change_leader();
+    uint32_t before = count_snapshots();
+    uint64_t begun_ms = loop_now_ms();
+    CU_ASSERT_EQUAL(
+        CALL(snapshot_schedule, .dir = dir, .path = slice_str("/dir"), .daily = 1)->status, 0);
+    for (unsigned n = 0; count_snapshots() == before; n++, pause_ms(5000)) {
+        CU_ASSERT_FATAL(loop_now_ms() < begun_ms + 420000);
+        if (n % 20 == 0)
+            (void)CALL(session_alive, .session = hard.id);
+    }
+    CU_ASSERT(loop_now_ms() > begun_ms + 300000);
+}
+
 CU_TestInfo daemon_quota_tests[] = {
     {"a_restore_waits_for_the_writer", a_restore_waits_for_the_writer},
     {"no_client_stops_a_schedule", no_client_stops_a_schedule},
+    {"no_hard_mount_stops_a_schedule", no_hard_mount_stops_a_schedule},
     CU_TEST_INFO_NULL};

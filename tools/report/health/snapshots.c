@@ -66,6 +66,17 @@ static void tell_late(const struct msg_status_r *s, struct health_report *r)
     health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
 }
 
+/* For example that of a mirror's round, or of a volume. */
+static void tell_waiting(const struct msg_status_r *s, struct health_report *r)
+{
+    char why[3 * SHOWN_SIZE], text[HEALTH_LINE_MAX];
+    (void)snprintf(
+        text, sizeof text,
+        "SNAPSHOT_LATE  a snapshot or a mirror round is waiting: %s; see: cairn client ls",
+        escape_text(s->late_why, why, sizeof why));
+    health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
+}
+
 /* An export may be meant to have no snapshots, so that is only a note. */
 static void tell_flaw(const struct rec_flaw *f, struct health_report *r)
 {
@@ -132,6 +143,8 @@ void health_judge_snapshots(const struct msg_status_r *s, struct health_report *
         tell_space(s, r);
     if (s->schedules_late > 0)
         tell_late(s, r);
+    else if (s->late_why.size > 0)
+        tell_waiting(s, r);
     struct rec_flaw flaw;
     for (struct slice at = s->flaws.raw; rec_flaw_next(&at, &flaw);)
         tell_flaw(&flaw, r);

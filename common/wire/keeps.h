@@ -1,0 +1,35 @@
+/* The field `keeps` of session_open. Besides saying that a client caches, it carries the timeout of
+ * a mount. The session's row has the byte as it was sent, so a new leader knows the timeout of a
+ * mount that it has never heard. Release 0.8.0 only compares the byte with zero. Pure. */
+#ifndef CAIRN_WIRE_KEEPS_H
+#define CAIRN_WIRE_KEEPS_H
+
+#include <stdint.h>
+
+enum {
+    KEEPS_NOTHING = 0,
+    KEEPS_PLAIN = 1, /* it names no timeout: a tool, or a mount of 0.8.0 */
+    /* The values in between are the timeout of a soft mount, in steps. */
+    KEEPS_HARD = 255,
+    KEEPS_STEP_MS = 2000,
+    KEEPS_PLAIN_MS = 60000, /* the default timeout of 0.8.0 */
+};
+
+/* For a soft mount. Rounds up, to between 4 s and 508 s. */
+static inline uint8_t keeps_of_timeout(uint64_t ms)
+{
+    uint64_t steps = (ms + KEEPS_STEP_MS - 1) / KEEPS_STEP_MS;
+    return steps <= KEEPS_PLAIN  ? KEEPS_PLAIN + 1
+           : steps >= KEEPS_HARD ? KEEPS_HARD - 1
+                                 : (uint8_t)steps;
+}
+
+/* UINT64_MAX for a hard mount. */
+static inline uint64_t keeps_timeout_ms(uint8_t keeps)
+{
+    return keeps == KEEPS_HARD    ? UINT64_MAX
+           : keeps == KEEPS_PLAIN ? KEEPS_PLAIN_MS
+                                  : (uint64_t)keeps * KEEPS_STEP_MS;
+}
+
+#endif

@@ -1,0 +1,312 @@
+/* Drills on a mount that is cut off from the network while it has unsent data (F34, L73). They play
+ * the table "When a session ends" of docs/guide/semantics.md. */
+#include "config.h"
+
+#include "tests/sim/cluster/drill.h"
+#include "tests/sim/cluster/mount.h"
+#include "tests/sim/cluster/watch.h"
+#include "tests/world/net.h"
+
+enum { FILE_BYTES = 4 * BLOCK_SIZE };
+
+static struct sample file;
+static struct handle handle;
+static uint64_t cut_us;
+
+static void make_first_hard(const struct host *host, struct client_options *options)
+{
+    if (host == site.clients[0]->host)
+        options->deadline_ms = CLIENT_FOREVER_MS;
+}
+
+static void start_job(bool is_hard)
+{
+    site.tune_mount = is_hard ? make_first_hard : NULL;
+    remount();
+    file = sample_put("d/results", FILE_BYTES);
+    handle = sample_open(&file, OPEN_READ | OPEN_WRITE);
+}
+
+static void each_path(void (*change)(const struct host *, const struct host *))
+{
+    for (unsigned i = 0; i < site.server_count; i++) {
+        change(site.clients[0]->host, site.servers[i]->host);
+        change(site.servers[i]->host, site.clients[0]->host);
+    }
+}
+
+static void write_more(void)
+{
+    EXPECT(sample_write(&file, handle, file.size, 100) == 0);
+}
+
+static void cut_off(void)
+{
+    write_more();
+    site.clients[0]->silences++;
+    each_path(net_cut);
+    cut_us = world_now_us();
+}
+
+static void reconnect_at(uint64_t after_cut_us)
+{
+    EXPECT(world_now_us() < cut_us + after_cut_us);
+    world_sleep_us(cut_us + after_cut_us - world_now_us());
+    each_path(net_repair);
+    site.clients[0]->silences--;
+    site.clients[0]->silenced_us = world_now_us();
+}
+
+static void expect_no_loss(void)
+{
+    EXPECT(sample_sync(handle) == 0 && !mount_has_lost_since(site.clients[0], cut_us));
+    EXPECT(sample_try(site.clients[1], &file) == 0);
+}
+
+static bool has_passed(uint64_t since_us, uint64_t least_us, uint64_t most_us)
+{
+    return world_now_us() >= since_us + least_us && world_now_us() <= since_us + most_us;
+}
+
+static void change_leader(void)
+{
+    make_leader(site.servers[watch.leader == site.servers[0]]);
+}
+
+/* ---- snapshots ---- */
+
+static void schedule(void)
+{
+    insist(GOOD, "snapshot schedule cairn:/d --hourly 2");
+}
+
+static bool has_scheduled_snapshot(void)
+{
+    return strstr(run_on(site.admin, MINUTE, "cairn snapshot ls").text, "auto-") != NULL;
+}
+
+/* Meanwhile other directories get their snapshots at once. */
+static void silent_hard_mount_delays_a_schedule(void)
+{
+    insist(GOOD, "mkdir cairn:/other");
+    start_job(true);
+    cut_off();
+    schedule();
+    world_sleep_us(20 * SECOND);
+    EXPECT(health_says("the scheduled snapshot of /d was not taken: no answer from"));
+    EXPECT(CAIRN("snapshot create cairn:/other s") == EXIT_GOOD);
+    reconnect_at(290 * SECOND);
+    expect_no_loss();
+    AWAIT(has_scheduled_snapshot());
+    EXPECT(has_passed(cut_us, 290 * SECOND, 330 * SECOND));
+    expect_no_loss();
+}
+
+static void silent_hard_mount_outlasts_a_leader(void)
+{
+    start_job(true);
+    cut_off();
+    world_sleep_us(10 * SECOND);
+    change_leader();
+    schedule();
+    reconnect_at(4 * MINUTE);
+    expect_no_loss();
+    AWAIT(has_scheduled_snapshot());
+}
+
+static void silent_hard_mount_has_five_minutes(void)
+{
+    start_job(true);
+    cut_off();
+    schedule();
+    AWAIT(has_scheduled_snapshot());
+    EXPECT(has_passed(cut_us, 299 * SECOND, 340 * SECOND));
+}
+
+static void ask_for_snapshot(void *arg)
+{
+    static unsigned count;
+    unsigned number = count++;
+    (void)arg;
+    insist(GOOD, "snapshot create cairn:/d s%u", number);
+}
+
+/* The mirror and the driver for Kubernetes send the same request as the command. */
+static void silent_soft_mount_has_its_timeout(void)
+{
+    start_job(false);
+    cut_off();
+    world_spawn(ask_for_snapshot, NULL);
+    world_sleep_us(15 * SECOND);
+    EXPECT(health_says("SNAPSHOT_LATE  a snapshot or a mirror round is waiting: no answer from"));
+    reconnect_at(45 * SECOND);
+    expect_no_loss();
+    EXPECT(!health_says("SNAPSHOT_LATE"));
+    world_sleep_us(20 * SECOND);
+    cut_off();
+    EXPECT(CAIRN("snapshot create cairn:/d s2") == EXIT_GOOD);
+    EXPECT(has_passed(cut_us, 59 * SECOND, 90 * SECOND));
+}
+
+/* P10 */
+static void silent_again_and_again(void)
+{
+    start_job(true);
+    cut_off();
+    world_spawn(ask_for_snapshot, NULL);
+    reconnect_at(200 * SECOND);
+    expect_no_loss();
+    world_sleep_us(150 * SECOND);
+    cut_off();
+    ask_for_snapshot(NULL);
+    EXPECT(has_passed(cut_us, 90 * SECOND, 140 * SECOND));
+}
+
+/* The mount is heard, but cannot vote without the chunkservers. */
+static void silent_servers_cost_no_session(void)
+{
+    start_job(true);
+    chunkservers_kill(0, site.server_count);
+    cut_us = world_now_us();
+    write_more();
+    schedule();
+    world_sleep_us(5 * MINUTE);
+    chunkservers_start(0, site.server_count);
+    AWAIT(has_scheduled_snapshot());
+    expect_no_loss();
+}
+
+/* ---- jobs ---- */
+
+static uint64_t make_private_directory(void)
+{
+    struct call *call = CALL(mkdir, .inode = inode_of("d"), .name = "private");
+    must_call(call);
+    must_call(CALL(sync, .inode = call->attr.inode));
+    return call->attr.inode;
+}
+
+static void silent_mount_delays_a_job(void)
+{
+    start_job(false);
+    (void)make_private_directory();
+    cut_off();
+    insist(GOOD, "storage set cairn:/ --replicas 3 -r");
+    reconnect_at(45 * SECOND);
+    expect_no_loss();
+}
+
+/* ---- another client ---- */
+
+static uint64_t wanted_directory;
+
+static void want_file(void)
+{
+    struct call *open = CALL(open, .inode = file.inode, .flags = OPEN_READ);
+    uint8_t byte;
+    EXPECT(mount_call(site.clients[1], open) == 0);
+    EXPECT(mount_call(site.clients[1],
+                      CALL(read, .handle = open->handle, .size = 1, .data = &byte)) == 0);
+    EXPECT(mount_call(site.clients[1], CALL(release, .handle = open->handle)) == 0);
+}
+
+static void want_directory(void)
+{
+    EXPECT(mount_call(site.clients[1], CALL(getattr, .inode = wanted_directory)) == 0);
+}
+
+static int lock(unsigned client, struct handle locked, uint32_t type)
+{
+    return mount_call(site.clients[client], CALL(lock, .handle = locked, .flags = type, .tag = 1));
+}
+
+static void reconnect_soon(void *arg)
+{
+    (void)arg;
+    reconnect_at(world_now_us() - cut_us + 20 * SECOND);
+}
+
+/* The time counts from the request, however long the mount has been silent before. */
+static void want_twice(void (*prepare)(void), void (*meanwhile)(void), void (*want)(void))
+{
+    for (unsigned returns = 2; returns-- > 0;) {
+        if (prepare)
+            prepare();
+        cut_off();
+        if (meanwhile)
+            meanwhile();
+        world_sleep_us(50 * SECOND);
+        uint64_t asked_us = world_now_us();
+        if (returns)
+            world_spawn(reconnect_soon, NULL);
+        want();
+        if (returns)
+            expect_no_loss();
+        else
+            EXPECT(has_passed(asked_us, 30 * SECOND, 40 * SECOND));
+    }
+}
+
+/* The job recalls the file long before the request. */
+static void start_layout_job(void)
+{
+    (void)CAIRN("storage set cairn:/d --replicas 3 -r");
+}
+
+static void silent_hard_mount_has_a_file(void)
+{
+    start_job(true);
+    want_twice(NULL, start_layout_job, want_file);
+}
+
+static void silent_hard_mount_is_unknown(void)
+{
+    start_job(true);
+    want_twice(NULL, change_leader, want_file);
+}
+
+static void renew_private_directory(void)
+{
+    if (wanted_directory != 0)
+        must_call(CALL(rmdir, .inode = inode_of("d"), .name = "private"));
+    world_sleep_us(15 * SECOND); /* after a recall, nothing is private for a while */
+    wanted_directory = make_private_directory();
+}
+
+static void silent_hard_mount_has_a_directory(void)
+{
+    start_job(true);
+    want_twice(renew_private_directory, NULL, want_directory);
+}
+
+static void silent_hard_mount_has_a_lock(void)
+{
+    start_job(true);
+    struct sample locked = sample_put("d/locked", FILE_BYTES);
+    struct call *open = CALL(open, .inode = locked.inode, .flags = OPEN_READ | OPEN_WRITE);
+    EXPECT(mount_call(site.clients[1], open) == 0);
+    EXPECT(lock(0, sample_open(&locked, OPEN_READ), LOCK_SHARED) == 0);
+    cut_off();
+    world_sleep_us(50 * SECOND);
+    uint64_t asked_us = world_now_us();
+    while (lock(1, open->handle, LOCK_EXCLUSIVE) != 0 && has_passed(asked_us, 0, MINUTE))
+        world_sleep_us(SECOND);
+    EXPECT(has_passed(asked_us, 30 * SECOND, 40 * SECOND));
+}
+
+#define SILENCE_DRILL(name, ...) DRILL(name, 3, 1, 2, .clients = 2, __VA_ARGS__)
+
+const struct drill silence_drills[] = {
+    SILENCE_DRILL(silent_hard_mount_delays_a_schedule),
+    SILENCE_DRILL(silent_hard_mount_outlasts_a_leader, .metaservers = 3),
+    SILENCE_DRILL(silent_hard_mount_has_five_minutes),
+    SILENCE_DRILL(silent_soft_mount_has_its_timeout),
+    SILENCE_DRILL(silent_again_and_again),
+    SILENCE_DRILL(silent_servers_cost_no_session),
+    SILENCE_DRILL(silent_mount_delays_a_job),
+    SILENCE_DRILL(silent_hard_mount_has_a_file),
+    SILENCE_DRILL(silent_hard_mount_is_unknown, .metaservers = 3),
+    SILENCE_DRILL(silent_hard_mount_has_a_directory),
+    SILENCE_DRILL(silent_hard_mount_has_a_lock),
+    {NULL, NULL, {0}},
+};
