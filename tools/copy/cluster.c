@@ -95,20 +95,18 @@ static void on_entries(void *arg, int status, const struct client_dirent *entrie
 static int cluster_list(struct dir *d, struct names *ret_names)
 {
     uint64_t cookie = 0;
-    for (;;) {
+    int status = 0;
+    for (bool is_end = false; status == 0 && !is_end;) {
         struct answer a = answer_new(d->side);
         a.names = ret_names;
         a.cookie = cookie;
         client_readdir(d->side->client, d->side->who, d->inode, cookie, LIST_BYTES, on_entries, &a);
-        int status = answer_wait(d->side, &a);
-        if (status != 0)
-            return status;
+        status = answer_wait(d->side, &a);
         cookie = a.cookie;
-        if (a.is_end)
-            break;
+        is_end = a.is_end;
     }
     names_sort(ret_names);
-    return 0;
+    return status;
 }
 
 static int cluster_look(struct dir *d, const char *name, struct entry *ret_entry)

@@ -87,7 +87,8 @@ void copy_fail(struct bulk_copy *c, const struct dir *dir, const char *name, int
 {
     if (c->over) /* a result of the stop */
         return;
-    if (c->is_surveying && !ends_all(status)) /* the run itself will meet it */
+    bool stops = ends_all(status) || (c->is_surveying && !c->has_judged_top);
+    if (c->is_surveying && !stops) /* the run itself will meet it */
         return;
     if ((c->failure_count & (c->failure_count - 1)) == 0) { /* full: it doubles */
         size_t capacity = c->failure_count ? 2 * c->failure_count : 1;
@@ -96,7 +97,7 @@ void copy_fail(struct bulk_copy *c, const struct dir *dir, const char *name, int
     c->failures[c->failure_count++] = (struct failure){path_text(dir, name), status};
     c->counts.failed++;
     c->counts.differ += status == COPY_DIFFERS;
-    if (ends_all(status))
+    if (stops)
         copy_stop(c, status);
 }
 

@@ -113,6 +113,7 @@ struct bulk_copy {
 
     /* the safeguards of sync (survey.c) */
     bool is_surveying;
+    bool has_judged_top; /* until then, any failure of the survey stops the run */
     struct refusal refusal;
 
     /* jobs (jobs.c) */
@@ -376,6 +377,8 @@ void survey_begin(struct bulk_copy *c);
 void survey_end(struct bulk_copy *c, const struct copy_options *options);
 /* Stands in for copy_meet. */
 void survey_meet(struct bulk_copy *c, struct pair *p, struct copy_job *take_job);
+/* For a name of the target whose source cannot be examined or opened. */
+void survey_unread(struct bulk_copy *c, struct pair *p, const struct listed *to);
 /* Judges the sorted listings of the two top directories. */
 void survey_top(struct bulk_copy *c, const struct pair *p, const struct names *from,
                 const struct names *to);

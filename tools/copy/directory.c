@@ -133,6 +133,8 @@ static int open_both(struct bulk_copy *c, struct copy_job *j, struct pair *p)
         status = *j->name ? from->side->ops->enter(from, j->name, &p->like, &p->from) : 0;
     if (status != 0)
         c->source_failed = true;
+    if (status != 0 && c->is_surveying)
+        survey_unread(c, j->in, &(struct listed){j->target, j->to, 0});
     if (from && !*j->name)
         p->from = dir_hold(from);
     if (status == 0 && p->from && side_is_in_mount(p->from)) {
@@ -160,7 +162,8 @@ static bool takes(const struct bulk_copy *c, const struct pair *p, const struct 
     if (!p->path)
         return true;
     char *path = path_below(p, one->name);
-    bool is_taken = filter_takes(&c->options.filter, path, S_ISDIR(one->entry.mode));
+    bool is_taken = filter_takes(&c->options.filter, path, S_ISDIR(one->entry.mode)) ||
+                    (one->status != 0 && filter_takes(&c->options.filter, path, true));
     free(path);
     return is_taken;
 }
@@ -208,7 +211,7 @@ void copy_meet(struct bulk_copy *c, struct pair *p, struct copy_job *take_job)
     if (c->is_merging && copy_has_met(c, p->to, j->target)) {
         job_end(c, j, COPY_TWICE);
     } else if (S_ISDIR(to->mode) && c->options.deletes) {
-        struct listed old = {j->target, *to};
+        struct listed old = {j->target, *to, 0};
         c->counts.bytes_found += from->size;
         *to = (struct entry){0};
         remove_later(c, p, &old, j);
@@ -275,6 +278,16 @@ static void take_temporaries_off(struct bulk_copy *c, struct pair *p, const stru
     n->count = kept;
 }
 
+/* A name of the source whose entry could not be read. `same` is the target's, or NULL. */
+static void fail_unread(struct bulk_copy *c, struct pair *p, const struct listed *one,
+                        const struct listed *same)
+{
+    p->has_failed = c->source_failed = true;
+    copy_fail(c, p->from, one->name, one->status);
+    if (c->is_surveying && same)
+        survey_unread(c, p, same);
+}
+
 static void compare(struct bulk_copy *c, struct pair *p, const struct names *from,
                     const struct names *to)
 {
@@ -286,7 +299,9 @@ static void compare(struct bulk_copy *c, struct pair *p, const struct names *fro
         while (there < to->count && (order = strcmp(to->items[there].name, one->name)) < 0)
             only_there(c, p, &to->items[there++]);
         const struct listed *same = there < to->count && order == 0 ? &to->items[there++] : NULL;
-        if (takes(c, p, one))
+        if (one->status != 0 && takes(c, p, one))
+            fail_unread(c, p, one, same);
+        else if (takes(c, p, one))
             copy_meet(
                 c, p,
                 job_new(p, one->name, one->name, &one->entry, same ? &same->entry : &nothing));
@@ -312,6 +327,19 @@ static void remove_what_is_in(struct bulk_copy *c, struct pair *p, const struct 
     }
 }
 
+/* False if it has failed. Nothing may replace or remove a name that could not be examined. */
+static bool list_target(struct bulk_copy *c, struct pair *p, struct names *ret_names)
+{
+    const char *name = NULL;
+    int status = p->to && !p->is_new ? p->to->side->ops->list(p->to, ret_names) : 0;
+    for (size_t i = 0; i < ret_names->count && status == 0; i++)
+        if ((status = ret_names->items[i].status) != 0)
+            name = ret_names->items[i].name;
+    if (status != 0)
+        copy_fail(c, p->to, name, status);
+    return status == 0;
+}
+
 static void go_through(struct bulk_copy *c, struct pair *p)
 {
     struct names from = {0}, to = {0};
@@ -320,18 +348,15 @@ static void go_through(struct bulk_copy *c, struct pair *p)
         p->has_failed = c->source_failed = true;
         copy_fail(c, p->from, NULL, status);
     }
-    status = p->to && !p->is_new ? p->to->side->ops->list(p->to, &to) : 0;
-    if (status != 0) {
+    if (!list_target(c, p, &to)) {
         p->has_failed = true;
-        copy_fail(c, p->to, NULL, status);
     } else if (p->from) {
         take_temporaries_off(c, p, NULL, &from);
         take_temporaries_off(c, p, &from, &to);
         c->target_count += to.count;
-        if (c->is_surveying && !p->has_failed && p->parent->is_top)
+        if (c->is_surveying && !c->over && p->parent->is_top)
             survey_top(c, p, &from, &to);
-        if (!c->is_surveying || !p->has_failed) /* what could not be read is not missing */
-            compare(c, p, &from, &to);
+        compare(c, p, &from, &to); /* to the survey, a name that was not listed is missing */
     } else {
         remove_what_is_in(c, p, &to);
     }

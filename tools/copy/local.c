@@ -108,21 +108,22 @@ static int read_listing(void *arg)
     int fd = dirfd(l->dir);
     for (;;) {
         struct stat st;
-        struct entry entry;
+        struct entry entry = {0};
         errno = 0;
         const struct dirent *e = readdir(l->dir);
         if (!e)
             return errno ? err_from_errno(errno) : 0;
         if (strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0)
             continue;
-        if (fstatat(fd, e->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0) {
-            if (errno == ENOENT)
-                continue; /* it has just gone */
-            return err_from_errno(errno);
+        int status = local_status(fstatat(fd, e->d_name, &st, AT_SYMLINK_NOFOLLOW));
+        if (status == -ERR_NO_ENTRY)
+            continue; /* it has just gone */
+        if (status == 0) {
+            local_entry(&st, &entry);
+            entry.may_have_xattrs = llistxattr(proc_path(fd, e->d_name, path), NULL, 0) != 0;
         }
-        local_entry(&st, &entry);
-        entry.may_have_xattrs = llistxattr(proc_path(fd, e->d_name, path), NULL, 0) != 0;
         names_add(l->names, e->d_name, strlen(e->d_name), &entry);
+        l->names->items[l->names->count - 1].status = status;
     }
 }
 

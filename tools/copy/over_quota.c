@@ -104,8 +104,8 @@ static bool add_tree_size(struct dir *in, const char *name, struct entry entry, 
         const struct listed *one = &names.items[i];
         sum->bytes += S_ISREG(one->entry.mode) ? one->entry.size : 0;
         sum->files++;
-        is_known =
-            !S_ISDIR(one->entry.mode) || add_tree_size(d, one->name, one->entry, depth + 1, sum);
+        is_known = one->status == 0 && (!S_ISDIR(one->entry.mode) ||
+                                        add_tree_size(d, one->name, one->entry, depth + 1, sum));
     }
     names_release(&names);
     dir_drop(d);
@@ -209,7 +209,8 @@ static bool is_readable(struct bulk_copy *c, struct dir *in, const char *name, s
         return false;
     bool is_good = d->side->ops->list(d, &names) == 0;
     for (size_t i = 0; is_good && i < names.count; i++)
-        is_good = is_readable(c, d, names.items[i].name, names.items[i].entry, depth + 1);
+        is_good = names.items[i].status == 0 &&
+                  is_readable(c, d, names.items[i].name, names.items[i].entry, depth + 1);
     names_release(&names);
     dir_drop(d);
     return is_good;

@@ -35,7 +35,7 @@ bool resume_note(struct pair *p, const struct listed *left, const struct names *
 
 void resume_look(struct bulk_copy *c, struct pair *p, const struct copy_job *j)
 {
-    struct listed source = {j->target, j->from};
+    struct listed source = {j->target, j->from, 0};
     struct names all = {0};
     int64_t now_ns = (int64_t)time(NULL) * 1000000000;
     if (!c->options.dry_run && resume_suits(p->from->side, p->to->side, &j->from))

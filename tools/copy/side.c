@@ -15,7 +15,7 @@ void names_add(struct names *n, const char *name, size_t size, const struct entr
         n->capacity = n->capacity ? 2 * n->capacity : 32;
         n->items = xrealloc(n->items, n->capacity * sizeof *n->items);
     }
-    n->items[n->count] = (struct listed){strndup(name, size), *entry};
+    n->items[n->count] = (struct listed){strndup(name, size), *entry, 0};
     CHECK(n->items[n->count++].name);
 }
 

@@ -50,6 +50,7 @@ struct names {
     struct listed {
         char *name;
         struct entry entry; /* mode 0: not told with the name */
+        int status;         /* not 0: why the entry could not be read */
     } * items;
     size_t count, capacity;
 };
@@ -87,6 +88,8 @@ struct side_room {
 };
 
 struct side_ops {
+    /* The names are sorted, also after an error. One whose entry cannot be read has a status of its
+     * own; that happens only on this machine. */
     int (*list)(struct dir *d, struct names *ret_names);
     int (*look)(struct dir *d, const char *name, struct entry *ret_entry);
     /* -ERR_NOT_DIR for anything but a directory, also for a link to one. `entry` becomes that of

@@ -19,8 +19,17 @@ void survey_meet(struct bulk_copy *c, struct pair *p, struct copy_job *take_job)
         return;
     }
     if (S_ISDIR(j->to.mode) && c->options.deletes)
-        remove_later(c, p, &(struct listed){j->target, j->to}, NULL);
+        remove_later(c, p, &(struct listed){j->target, j->to, 0}, NULL);
     job_end(c, j, 0);
+}
+
+/* Its contents count as victims. This run will remove nothing, but its copies would make the half
+ * larger for the next one. */
+void survey_unread(struct bulk_copy *c, struct pair *p, const struct listed *to)
+{
+    if (c->options.deletes && c->options.max_delete == COPY_HALF && !p->is_top &&
+        S_ISDIR(to->entry.mode))
+        remove_later(c, p, to, NULL);
 }
 
 /* True for a name that only the target has, if it would stay without the user having said so. */
@@ -44,6 +53,7 @@ void survey_top(struct bulk_copy *c, const struct pair *p, const struct names *f
                 const struct names *to)
 {
     size_t shared = 0, foreign = 0, at = 0;
+    c->has_judged_top = true;
     for (const struct listed *one = to->items; one < to->items + to->count; one++) {
         while (at < from->count && strcmp(from->items[at].name, one->name) < 0)
             at++;
@@ -69,7 +79,7 @@ void survey_end(struct bulk_copy *c, const struct copy_options *options)
 {
     c->is_surveying = false;
     c->options = *options;
-    c->counts = (struct copy_counts){0};
+    c->counts = (struct copy_counts){.failed = c->failure_count};
     c->target_count = 0;
     c->source_failed = false;
 }

@@ -91,8 +91,13 @@ refuse "sync from nowhere" 3 'no such file' "$cairn" sync --delete "$L/nowhere" 
 if [ "$(command -v strace)" ]; then
     mkdir "$L/few/part" && "$cairn" cp "$L/few/new" cairn:/many/old 2> /dev/null
     refuse "sync of what cannot be read" 6 'nothing was removed' env ASAN_OPTIONS="${ASAN_OPTIONS:+$ASAN_OPTIONS:}detect_leaks=0" \
-        strace -f -qq -o /dev/null -P "$L/few/part" -e trace=getdents64 -e inject=getdents64:error=EIO:when=1 "$cairn" sync --delete "$L/few" cairn:/many
+        strace -f -qq -o /dev/null -P "$L/few/part" -e trace=getdents64 -e inject=getdents64:error=EIO "$cairn" sync --delete "$L/few" cairn:/many
     check "nothing went" test "$("$cairn" ls cairn:/many | tr '\n' ' ')" = "new old part "
+    mkdir -p "$L/odd" "$M"/homes/{ann,bob} && touch "$L/odd"/{1..9} "$L/odd/unread"
+    unread=(env ASAN_OPTIONS="${ASAN_OPTIONS:+$ASAN_OPTIONS:}detect_leaks=0" strace -f -qq -o /dev/null -P unread -e trace=%%stat -e inject=%%stat:error=EACCES)
+    refuse "a name that cannot be examined turns no safeguard off" 7 'not look like a copy' "${unread[@]}" "$cairn" sync "$L/odd" cairn:/homes
+    refuse "it is named" 6 'odd/unread: permission denied' "${unread[@]}" "$cairn" sync "$L/odd" cairn:/odd
+    check "and the others are copied" test "$("$cairn" ls cairn:/odd | tr -d '\n')" = 123456789
 else
     skip "sync of what cannot be read" "needs strace"
 fi

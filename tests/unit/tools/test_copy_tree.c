@@ -238,6 +238,62 @@ static void late_victims_stay(void)
     bench_end();
 }
 
+static const char *unread; /* the directory that fails */
+
+static int list_nothing(struct dir *d, struct names *ret_names)
+{
+    return strcmp(d->name, unread) == 0 ? -ERR_IO : real->list(d, ret_names);
+}
+
+static int enter_nothing(struct dir *d, const char *name, struct entry *e, struct dir **ret_dir)
+{
+    bool fails = strcmp(d->name, "from") == 0 && strcmp(name, unread) == 0;
+    return fails ? -ERR_ACCESS : real->enter(d, name, e, ret_dir);
+}
+
+static int list_no_source(struct dir *d, struct names *ret_names)
+{
+    return strcmp(d->parent->name, "from") == 0 ? list_nothing(d, ret_names)
+                                                : real->list(d, ret_names);
+}
+
+static struct side_ops failing;
+
+static void fail_side(struct side *side)
+{
+    static struct side_ops ops;
+    real = side->ops;
+    ops = *real;
+    ops.list = failing.list ? failing.list : ops.list;
+    ops.enter = failing.enter ? failing.enter : ops.enter;
+    side->ops = &ops;
+}
+
+/* An error must not let a run copy what a later run would count as part of the target. */
+static void unread_sources_are_judged(void)
+{
+    struct stat st;
+    int status;
+    bench_begin();
+    CHECK(mkdir("to", 0755) == 0 && chmod("to", 0755) == 0 && chmod("from", 0700) == 0);
+    fill("to/data", 5);
+    fill("from/data", 0);
+    fill("from/new", 20);
+    bench_prepare = fail_side;
+    failing = (struct side_ops){.list = list_nothing};
+    for (unsigned i = 0; i < 2; i++) {
+        unread = i ? "to" : "from";
+        CU_ASSERT_EQUAL(copy_with(&update, 0, &status).failed, 1);
+        CU_ASSERT(stat("to", &st) == 0 && st.st_mode == (S_IFDIR | 0755));
+    }
+    unread = "data";
+    failing = (struct side_ops){.list = list_no_source};
+    CU_ASSERT_TRUE(is_refused_twice(&mirror));
+    failing = (struct side_ops){.enter = enter_nothing};
+    CU_ASSERT_TRUE(is_refused_twice(&mirror));
+    bench_end();
+}
+
 /* What a mirror's patterns leave out stays at the target. */
 static void mirrors_keep_what_is_left_out(void)
 {
@@ -338,6 +394,7 @@ static void acls_of_nfs4_are_counted(void)
     T(wrong_targets_stay_untouched)      \
     T(updates_delete_nothing)            \
     T(late_victims_stay)                 \
+    T(unread_sources_are_judged)         \
     T(mirrors_keep_what_is_left_out)
 CU_TestInfo tests_copy_tree[] = {
 #define T(name) {#name, name},
