@@ -95,8 +95,8 @@ struct failure {
 struct refusal {
     enum {
         REFUSAL_NONE,
-        REFUSAL_UNRELATED, /* the target has names, and the source has none of them */
-        REFUSAL_LOCKS_OUT, /* it has at most half of them, and another owner or a stricter mode */
+        REFUSAL_UNRELATED, /* the target has more directories of its own than shared names */
+        REFUSAL_LOCKS_OUT, /* at most half of its names are shared, and access would change */
         REFUSAL_TOO_MANY,  /* `removals` of the target's `names` would be removed */
     } kind;
     uint64_t removals, names;

@@ -249,17 +249,23 @@ static int tell_refusal(const struct run *run, const struct refusal *why)
             "  to list these names: --dry-run -v; to remove them: --max-delete %llu",
             (unsigned long long)why->removals, (unsigned long long)why->names,
             text_plural(why->names, "name", "names"), to, from, (unsigned long long)why->removals);
+    const char *slash = place_wants_dir(to) ? "" : "/";
+    const char *name = *run->tops->from.name ? run->tops->from.name : "NAME";
+    if (why->kind == REFUSAL_LOCKS_OUT)
+        return complain_text(
+            EXIT_REFUSED,
+            "%s does not look like a copy of %s: they have few names in common, and its owner or "
+            "permissions would change; nothing was changed\n"
+            "  the destination must be the copy itself, not its parent directory: %s%s%s\n"
+            "  if it is the copy, first give both directories the same owner and permissions",
+            to, from, to, slash, name);
     return complain_text(
         EXIT_REFUSED,
-        "%s does not look like a copy of %s: %s; nothing was changed\n"
+        "%s does not look like a copy of %s: it has other directories, and few names or none in "
+        "common; nothing was changed\n"
         "  the destination must be the copy itself, not its parent directory: %s%s%s\n"
-        "  to merge the two, and give %s the owner and mode of the source: cairn cp -r %s/. %s",
-        to, from,
-        why->kind == REFUSAL_UNRELATED
-            ? "they have no name in common"
-            : "they have few names in common, and its owner or mode would change",
-        to, place_wants_dir(to) ? "" : "/", *run->tops->from.name ? run->tops->from.name : "NAME",
-        to, from, to);
+        "  to merge the two: cairn cp -r %s/. %s",
+        to, from, to, slash, name, from, to);
 }
 
 static void tell_summary(const struct bulk_copy *c, uint64_t took_ms)
@@ -268,9 +274,10 @@ static void tell_summary(const struct bulk_copy *c, uint64_t took_ms)
     report_end(&c->counts, c->options.dry_run, took_ms, text);
     report_line("%s", text);
     if (c->counts.kept > 0)
-        report_line("kept %s %s that the source does not have; --delete removes such names",
-                    text_count(c->counts.kept, count),
-                    text_plural(c->counts.kept, "name", "names"));
+        report_line("kept %s %s that the source does not have, with %s contents; to list what "
+                    "--delete would remove: --delete --dry-run -v",
+                    text_count(c->counts.kept, count), text_plural(c->counts.kept, "name", "names"),
+                    text_plural(c->counts.kept, "its", "their"));
 }
 
 static int tell(const struct running *r)

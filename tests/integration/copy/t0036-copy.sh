@@ -79,10 +79,18 @@ mkdir "$L/empty" "$L/few" "$L/many"; touch "$L/few/new" "$L/many"/{1..9}
 refuse "sync of an empty directory" 7 'is empty' "$cairn" sync --delete "$L/empty" cairn:/many
 refuse "sync that removes most" 7 'refusing to remove 9' "$cairn" sync --delete "$L/few" cairn:/many
 refuse "also the second time" 7 'refusing to remove 9' "$cairn" sync --delete "$L/few" cairn:/many
-refuse "sync into an unrelated directory" 7 'cairn:/many/few$' "$cairn" sync "$L/few" cairn:/many
+mkdir -p "$M"/homes/{ann,bob} "$M/drop" && touch "$M/drop/other"
+refuse "sync into an unrelated directory" 7 'cairn:/homes/few$' "$cairn" sync "$L/few" cairn:/homes
+chmod +t "$M/drop"
+refuse "sync that takes the sticky bit away" 7 'permissions would change' "$cairn" sync "$L/few" cairn:/drop
+chmod -t "$M/drop" && setfacl -m g:1600:rx "$M/drop"
+refuse "or an ACL" 7 'permissions would change' "$cairn" sync "$L/few" cairn:/drop
+chmod 700 "$L/few"
+check "no advice locks users out" eval 'said sync "$L/few" cairn:/homes > "$work/advice"; grep "not look like" "$work/advice" && ! grep "cairn cp" "$work/advice"'
+chmod 755 "$L/few"
 refuse "a limit without --delete" 2 'requires --delete' "$cairn" sync --max-delete 9 "$L/few" cairn:/many
 check "nothing went, and nothing came" test "$("$cairn" ls cairn:/many | tr -d '\n')" = 123456789
-check "without --delete, what the source lacks stays" eval 'rm "$L/many/9" && said sync "$L/many" cairn:/many | grep "^kept 1 name" && touch "$L/many/9" && test -e "$M/many/9"'
+check "without --delete, what the source lacks stays" eval 'rm "$L/many/9" && said sync "$L/many" cairn:/many | grep "^kept 1 name.*--dry-run" && touch "$L/many/9" && test -e "$M/many/9"'
 check "when it is meant" "$cairn" sync --delete --max-delete 9 "$L/few" cairn:/many
 check "it does" test "$("$cairn" ls cairn:/many)" = new
 refuse "a directory into itself" 7 'are nested' "$cairn" cp -r cairn:/all cairn:/all/deep/
@@ -93,7 +101,7 @@ if [ "$(command -v strace)" ]; then
     refuse "sync of what cannot be read" 6 'nothing was removed' env ASAN_OPTIONS="${ASAN_OPTIONS:+$ASAN_OPTIONS:}detect_leaks=0" \
         strace -f -qq -o /dev/null -P "$L/few/part" -e trace=getdents64 -e inject=getdents64:error=EIO "$cairn" sync --delete "$L/few" cairn:/many
     check "nothing went" test "$("$cairn" ls cairn:/many | tr '\n' ' ')" = "new old part "
-    mkdir -p "$L/odd" "$M"/homes/{ann,bob} && touch "$L/odd"/{1..9} "$L/odd/unread"
+    mkdir "$L/odd" && touch "$L/odd"/{1..9} "$L/odd/unread"
     unread=(env ASAN_OPTIONS="${ASAN_OPTIONS:+$ASAN_OPTIONS:}detect_leaks=0" strace -f -qq -o /dev/null -P unread -e trace=%%stat -e inject=%%stat:error=EACCES)
     refuse "a name that cannot be examined turns no safeguard off" 7 'not look like a copy' "${unread[@]}" "$cairn" sync "$L/odd" cairn:/homes
     refuse "it is named" 6 'odd/unread: permission denied' "${unread[@]}" "$cairn" sync "$L/odd" cairn:/odd

@@ -294,6 +294,44 @@ static void unread_sources_are_judged(void)
     bench_end();
 }
 
+/* New file names in each run are normal. But directories outweigh one common name. */
+static void own_directories_are_foreign(void)
+{
+    int status;
+    bench_begin();
+    write_file("from/monday", "text");
+    (void)copy_with(&update, 0, &status);
+    CHECK(rename("from/monday", "from/tuesday") == 0);
+    CU_ASSERT(copy_with(&update, 0, &status).copied == 1 && status == 0);
+    fill("to/ann", 1);
+    fill("to/bob", 1);
+    fill("from/notes", 20);
+    CU_ASSERT_TRUE(is_refused_twice(&update));
+    bench_end();
+}
+
+/* What a filter hides from --delete stays, and its users still need the top directory. */
+static void filters_lock_nobody_out(void)
+{
+    bench_begin();
+    CHECK(mkdir("to", 0755) == 0 && chmod("to", 0755) == 0);
+    fill("to/ann", 1);
+    write_file("from/cv.pdf", "text");
+    for (unsigned i = 0; i < 4; i++) {
+        struct copy_options options = i & 1 ? mirror : update;
+        if (i & 2)
+            filter_add(&options.filter, "*/", true);
+        filter_add(&options.filter, "*.pdf", true);
+        filter_add(&options.filter, "*", false);
+        CHECK(chmod("from", 0700) == 0);
+        CU_ASSERT_TRUE(is_refused_twice(&options));
+        CHECK(chmod("from", 0755) == 0);
+        CU_ASSERT_TRUE(!(i & 2) || is_refused_twice(&options));
+        filter_release(&options.filter);
+    }
+    bench_end();
+}
+
 /* What a mirror's patterns leave out stays at the target. */
 static void mirrors_keep_what_is_left_out(void)
 {
@@ -395,6 +433,8 @@ static void acls_of_nfs4_are_counted(void)
     T(updates_delete_nothing)            \
     T(late_victims_stay)                 \
     T(unread_sources_are_judged)         \
+    T(own_directories_are_foreign)       \
+    T(filters_lock_nobody_out)           \
     T(mirrors_keep_what_is_left_out)
 CU_TestInfo tests_copy_tree[] = {
 #define T(name) {#name, name},
