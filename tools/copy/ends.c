@@ -168,26 +168,30 @@ int ends_overlap(const struct ends *e, const struct end *one, const struct end *
 
 static void on_entry(void *arg, const struct client_dirent *entry)
 {
-    (void)entry;
-    *(bool *)arg = false;
+    if (!slice_equal(entry->name, slice_str("lost+found")))
+        *(bool *)arg = false;
 }
 
 int ends_is_empty(const struct ends *e, const struct end *end, bool *ret_empty)
 {
     char path[PATH_MAX];
     uint64_t cursor = 0;
-    bool is_end;
+    bool is_end = false;
+    int status = 0;
     *ret_empty = true;
+    while (end->is_remote && status == 0 && *ret_empty && !is_end)
+        status = blocking_readdir(e->client, caller_self(), end->there, &cursor, on_entry,
+                                  ret_empty, &is_end);
     if (end->is_remote)
-        return blocking_readdir(e->client, caller_self(), end->there, &cursor, on_entry, ret_empty,
-                                &is_end);
-    int status = path_of(end, path);
+        return status;
+    status = path_of(end, path);
     DIR *dir = status == 0 ? opendir(path) : NULL;
     if (!dir)
         return status != 0 ? status : err_from_errno(errno);
     errno = 0;
     for (const struct dirent *d; *ret_empty && (d = readdir(dir)) != NULL;)
-        *ret_empty = strcmp(d->d_name, ".") == 0 || strcmp(d->d_name, "..") == 0;
+        *ret_empty = strcmp(d->d_name, ".") == 0 || strcmp(d->d_name, "..") == 0 ||
+                     strcmp(d->d_name, "lost+found") == 0;
     status = *ret_empty && errno != 0 ? err_from_errno(errno) : 0;
     (void)closedir(dir);
     return status;

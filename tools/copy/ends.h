@@ -34,6 +34,7 @@ int ends_below(const struct ends *e, const struct end *end, const char *name, st
 /* Whether both are the same, or one contains the other. False unless both are in the cluster. */
 int ends_overlap(const struct ends *e, const struct end *one, const struct end *other,
                  bool *ret_overlap);
+/* lost+found does not count. */
 int ends_is_empty(const struct ends *e, const struct end *end, bool *ret_empty);
 /* A text that identifies a source, however its path was written; for temporary_mark. */
 void ends_identity(const struct ends *e, const struct end *end, char ret_text[PATH_MAX + 64]);

@@ -222,7 +222,7 @@ int plan_sync(struct copy_plan *p)
         return complain_text(EXIT_REFUSED, "one of %s and %s is a directory, the other is not",
                              from, to);
     status = find_overlap(p, top, &overlaps);
-    if (status == 0 && S_ISDIR(top->from.mode))
+    if (status == 0 && S_ISDIR(top->from.mode) && p->run.options.deletes)
         status = ends_is_empty(&p->from, &top->from, &is_empty);
     if (status != 0)
         return complain(status, "%s", from);

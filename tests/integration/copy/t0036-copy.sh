@@ -77,6 +77,9 @@ check "all of it" equal "$L/all" "$L/back"
 mkdir "$L/empty" "$L/few" "$L/many"; touch "$L/few/new" "$L/many"/{1..9}
 "$cairn" cp -r "$L/many" cairn:/many 2> /dev/null
 refuse "sync of an empty directory" 7 'is empty' "$cairn" sync --delete "$L/empty" cairn:/many
+check "is harmless without --delete" "$cairn" sync "$L/empty" cairn:/many
+mkdir "$L/empty/lost+found"
+refuse "a new file system is empty" 7 'is empty' "$cairn" sync --delete --max-delete 99 "$L/empty" cairn:/many
 refuse "sync that removes most" 7 'refusing to remove 9' "$cairn" sync --delete "$L/few" cairn:/many
 refuse "also the second time" 7 'refusing to remove 9' "$cairn" sync --delete "$L/few" cairn:/many
 mkdir -p "$M"/homes/{ann,bob} "$M/drop" && touch "$M/drop/other"
