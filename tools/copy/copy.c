@@ -9,6 +9,7 @@
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "tools/copy/report.h"
+#include "tools/copy/stream.h"
 
 #include "common/base/banned.h"
 
@@ -36,6 +37,7 @@ void copy_init(struct bulk_copy *c, struct tasks *tasks, const struct copy_optio
     list_init(&c->over_quota);
     task_line_init(&c->room);
     task_line_init(&c->settled);
+    task_line_init(&c->list.room);
     task_line_init(&c->window.line);
     map_init(&c->groups, random_u64());
     map_init(&c->claims, random_u64());
@@ -120,7 +122,7 @@ void copy_tell_name(struct bulk_copy *c, const char *what, const struct dir *dir
     if (!c->options.verbose)
         return;
     char *path = path_text(dir, name);
-    (c->options.is_json ? report_line : report_item)("%s %s", what, path);
+    stream_line(c, what, path);
     free(path);
 }
 

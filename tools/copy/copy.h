@@ -149,6 +149,13 @@ struct bulk_copy {
     uint64_t harmless_failures;
     bool source_failed; /* what could not be read is not missing */
 
+    struct {                /* the list of -v (stream.c) */
+        struct bytes lines; /* they wait for the task that is writing */
+        struct task_line room;
+        bool is_writing, is_closed;
+        int status; /* why it is incomplete; 0 if its reader has had enough */
+    } list;
+
     struct window { /* bounds the bytes that patch.c has asked for and not received yet */
         uint64_t limit, flying;
         uint64_t moved, since_ms; /* since the limit was last measured */
@@ -196,7 +203,7 @@ void copy_say(const struct bulk_copy *c, const char *text);
 void copy_note(struct bulk_copy *c, const struct dir *dir, const char *name, const char *text);
 /* For merged sources: records the name in `to`. True if an earlier source has used it. */
 bool copy_has_met(struct bulk_copy *c, const struct dir *to, const char *name);
-/* Print `what` and the path, if the run is verbose. */
+/* Print `what` and the path, if the run is verbose. They may wait. */
 void copy_tell_name(struct bulk_copy *c, const char *what, const struct dir *dir, const char *name);
 void copy_tell(struct bulk_copy *c, const char *what, const struct copy_job *j);
 

@@ -77,6 +77,8 @@ struct running {
 static void show(struct running *r, uint64_t now_ms)
 {
     char text[REPORT_SIZE];
+    if (r->copy.list.is_writing) /* both may go to one terminal, or to one full pipe */
+        return;
     if (r->run->options.quiet || now_ms < r->shown_ms + (r->is_terminal ? SHOW_MS : QUIET_LINE_MS))
         return;
     unsigned columns = text_terminal_width(STDERR_FILENO);
@@ -327,9 +329,16 @@ int run_copy(struct blocking_client *b, const struct run *run)
     r->run = run;
     r->is_terminal = isatty(STDERR_FILENO);
     run_catch_signals();
+    if (!run->options.dry_run && run->stream_to < 0) /* `| head` must not end it halfway */
+        (void)signal(SIGPIPE, SIG_IGN);
     (void)blocking_run(b, start, r);
     bool has_run = r->call != NULL;
     int code = has_run ? tell(r) : complain_text(EXIT_ERROR, "%s", r->why.text);
+    if (r->copy.list.status != 0) {
+        (void)complain_text(EXIT_ERROR, "the list is incomplete: %s",
+                            err_text(r->copy.list.status));
+        code = code == EXIT_GOOD ? EXIT_ERROR : code;
+    }
     if (has_run && run->removes && r->copy.counts.removed > 0)
         command_note_change();
     if (has_run)

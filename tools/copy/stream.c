@@ -2,22 +2,30 @@
 #include "tools/copy/stream.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "tools/cli/text.h"
+#include "tools/copy/report.h"
 
 #include "common/base/banned.h"
 
-enum { LOOK_MS = 200 /* longest poll, so that a signal is noticed */ };
+enum {
+    LOOK_MS = 200,       /* longest poll, so that a signal is noticed */
+    LINES_MAX = 1 << 16, /* bytes that wait for their reader */
+};
 
 struct stream {
     int fd;
     uint8_t *data;
     size_t size, moved;
-    bool is_end;
+    bool is_end; /* the other side has closed it */
 };
 
 static int read_some(void *arg)
@@ -44,16 +52,61 @@ static int write_some(void *arg)
     struct stream *s = arg;
     struct pollfd wait = {.fd = s->fd, .events = POLLOUT};
     while (s->moved < s->size) {
-        if (poll(&wait, 1, LOOK_MS) == 0)
-            return 0;
-        ssize_t n = write(s->fd, s->data + s->moved, s->size - s->moved);
-        if (n < 0 && errno == EPIPE) /* as for any filter; on this thread signals are blocked */
+        /* A descriptor that cannot be written never gets ready, but an empty write fails. */
+        size_t size = poll(&wait, 1, LOOK_MS) == 0 ? 0 : s->size - s->moved;
+        ssize_t n = write(s->fd, s->data + s->moved, size);
+        s->is_end = n < 0 && errno == EPIPE;
+        if (s->is_end) /* as for any filter; on this thread signals are blocked */
             (void)kill(getpid(), SIGPIPE);
         if (n < 0 && errno != EINTR && errno != EAGAIN)
             return err_from_errno(errno);
+        if (size == 0)
+            return 0;
         s->moved += n > 0 ? (size_t)n : 0;
     }
     return 0;
+}
+
+/* Writes whole lines, and no more at once than a pipe that is ready takes without blocking. */
+static void write_lines(struct bulk_copy *c, const struct bytes *lines)
+{
+    struct stream s = {.fd = c->options.is_json ? STDERR_FILENO : STDOUT_FILENO,
+                       .data = lines->data};
+    while (s.moved < lines->size && !c->list.is_closed) {
+        size_t end = lines->size - s.moved > PIPE_BUF ? s.moved + PIPE_BUF : lines->size;
+        for (s.size = end; s.size > s.moved && s.data[s.size - 1] != '\n';)
+            s.size--;
+        s.size = s.size > s.moved ? s.size : end;
+        report_show("");
+        int status = task_block(c->tasks, write_some, &s);
+        c->list.status = s.is_end ? 0 : status;
+        c->list.is_closed = status != 0 || (c->over && s.moved < s.size);
+    }
+}
+
+void stream_line(struct bulk_copy *c, const char *what, const char *path)
+{
+    char *line = NULL;
+    size_t size = 0;
+    FILE *text = open_memstream(&line, &size);
+    CHECK(text);
+    text_print_line(text, "%s %s", what, path);
+    CHECK(fclose(text) == 0);
+    bytes_append(&c->list.lines, line, size);
+    free(line);
+    while (c->list.is_writing && c->list.lines.size > LINES_MAX)
+        task_line_wait(c->tasks, &c->list.room);
+    if (c->list.is_writing)
+        return;
+    c->list.is_writing = true;
+    while (c->list.lines.size > 0) {
+        struct bytes lines = c->list.lines;
+        c->list.lines = (struct bytes){0};
+        task_line_call(&c->list.room);
+        write_lines(c, &lines);
+        bytes_release(&lines);
+    }
+    c->list.is_writing = false;
 }
 
 static int receive(struct bulk_copy *c, int fd, struct side_file *file)

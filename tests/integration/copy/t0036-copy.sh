@@ -160,6 +160,12 @@ refuse "a link to the mount is what it means" 7 'are nested' "$cairn" sync --del
 # ---- pipes, json, a limit ----
 check "from a pipe to a pipe" bash -c "seq 100000 | '$cairn' cp - cairn:/numbers && '$cairn' cp cairn:/numbers - | cmp - <(seq 100000)"
 refuse "until the reader has enough" 141 '^1$' bash -c "'$cairn' cp cairn:/numbers - | head -1; exit \${PIPESTATUS[0]}"
+mkdir "$L/long" && touch "$L/long/$(printf '%0200d' 0)"{1..500} && mkfifo "$work/pipe"
+check "a list whose reader has enough" bash -c "set -o pipefail; '$cairn' sync -v '$L/long' cairn:/long 2>&1 | head -1"
+check "does not end the copy" diff -r "$L/long" "$M/long"
+check "a slow reader gets all lines" test "$("$cairn" sync -nv "$L/long" cairn:/none | (sleep 1; grep -c '^copy /.*[0-9]$'))" = 500
+refuse "one that reads nothing does not block the loop" 124 interrupted bash -c "timeout -k 10 2 '$cairn' sync -nv '$L/long' cairn:/none 1<> '$work/pipe'"
+refuse "a list that cannot be written" 1 'list is incomplete' bash -c "'$cairn' sync -nv '$L/long' cairn:/none >&-"
 check "from a named one" bash -c "seq 10 | '$cairn' cp /dev/stdin cairn:/ten && '$cairn' cat cairn:/ten | cmp - <(seq 10)"
 check "json" bash -c "'$cairn' cp -o json -q '$L/large' '$L/list' cairn:/site | python3 -c 'import json, sys; v = json.load(sys.stdin); assert v[\"copied\"] == 1 and v[\"complete\"]'"
 refuse "json behind a file" 2 'omit -o json' "$cairn" cp -o json cairn:/ten -
