@@ -395,5 +395,6 @@ int mirror_failover(struct site *own, const struct failover_order *order)
     if (m.source.admin && own->role.role == SITE_PRIMARY && m.source.state.site.count > 0)
         (void)mirror_report(&m, &why); /* the service repeats it */
     mirror_close(&m);
-    return code;
+    /* A late refusal would become EXIT_PARTIAL, which says here that the cluster is primary. */
+    return code == EXIT_REFUSED && command_has_changed() ? EXIT_ERROR : code;
 }

@@ -393,6 +393,10 @@ static void damaged_source(void)
     }
     insist_at(now.standby, "ls cairn:/in");
     EXPECT(strstr(said, "f9000-4") && !strstr(said, "f3145728"));
+    insist_at(now.primary, "mirror switchover");
+    EXPECT(cairn_at(now.standby, HOUR, "mirror failover") == EXIT_ERROR &&
+           strstr(said, "still a standby"));
+    insist_at(now.primary, "mirror switchover --undo");
     insist_at(now.primary, "rm cairn:/in/f3145728-0");
     expect_equal_and_sound();
 }
