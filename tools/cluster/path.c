@@ -309,20 +309,36 @@ int places_parse_copy(const struct arguments *a, struct place **ret_places,
     return code;
 }
 
-static int visit(const struct arguments *a, unsigned first, const struct place *places,
-                 struct blocking_client *b, place_fn *each, void *arg)
+/* Skips the places whose code is not EXIT_GOOD, and sets the codes of the others. */
+static void visit(const struct arguments *a, unsigned first, const struct place *places,
+                  struct blocking_client *b, place_fn *each, void *arg, int *codes)
 {
-    int worst = EXIT_GOOD;
-    for (unsigned i = first; i < a->word_count; i++) {
-        int code = places[i - first].is_remote
-                       ? each(arg, b, places[i - first].path)
-                       : complain_text(EXIT_USAGE,
-                                       "%s is not in a cluster\n"
-                                       "  use cairn:/PATH or a path inside a mount",
-                                       a->words[i]);
-        worst = code != EXIT_GOOD ? code : worst;
-    }
-    return worst;
+    for (unsigned i = 0; i < a->word_count - first; i++)
+        if (codes[i] == EXIT_GOOD)
+            codes[i] = places[i].is_remote
+                           ? each(arg, b, places[i].path)
+                           : complain_text(EXIT_USAGE,
+                                           "%s is not in a cluster\n"
+                                           "  use cairn:/PATH or a path inside a mount",
+                                           a->words[first + i]);
+}
+
+static int check_and_visit(const struct arguments *a, unsigned first, const struct place *places,
+                           struct blocking_client *b, place_fn *check, place_fn *each, void *arg)
+{
+    unsigned count = a->word_count - first;
+    int *codes = xcalloc(count + 1, sizeof *codes), code = EXIT_GOOD;
+    bool is_refused = false;
+    if (check)
+        visit(a, first, places, b, check, arg, codes);
+    for (unsigned i = 0; i < count; i++)
+        is_refused |= codes[i] == EXIT_REFUSED;
+    if (!is_refused)
+        visit(a, first, places, b, each, arg, codes);
+    for (unsigned i = 0; i < count; i++)
+        code = codes[i] != EXIT_GOOD ? codes[i] : code;
+    free(codes);
+    return is_refused ? EXIT_REFUSED : code;
 }
 
 int places_change(const struct arguments *a, unsigned first, place_fn *check, place_fn *each,
@@ -336,10 +352,8 @@ int places_change(const struct arguments *a, unsigned first, place_fn *check, pl
         return code;
     if (*cluster)
         code = connect_to(cluster, &b);
-    if (code == EXIT_GOOD && check)
-        code = visit(a, first, places, b, check, arg);
     if (code == EXIT_GOOD)
-        code = visit(a, first, places, b, each, arg);
+        code = check_and_visit(a, first, places, b, check, each, arg);
     free(places);
     int status = b ? blocking_stop(b) : 0;
     return code == EXIT_GOOD && status != 0 ? complain(status, "closing") : code;

@@ -45,7 +45,7 @@ int places_parse_copy(const struct arguments *a, struct place **ret_places,
  * last failure. */
 typedef int place_fn(void *arg, struct blocking_client *b, const char *path);
 int places_each(const struct arguments *a, unsigned first, place_fn *each, void *arg);
-/* The same, but only if `check` has passed for all of them. */
+/* The same, for those that pass `check`. If that refuses one, `each` is not called at all. */
 int places_change(const struct arguments *a, unsigned first, place_fn *check, place_fn *each,
                   void *arg);
 /* Says that the command does not work in SNAP_DIR. Returns the exit code. */

@@ -25,6 +25,8 @@ refuse "help takes a command" 0 "^usage: cairn storage set" "$cairn" help storag
 
 touch "$M"/many/{1..70} && sync "$M/many"
 check "any number of paths" eval '[ "$("$cairn" storage get "$M"/many/* | grep -c /many/)" = 70 ] && "$cairn" rm "$M"/many/*'
+refuse "one of them is missing" 3 "nowhere: no such" "$cairn" replicas set 1 cairn:/nowhere cairn:/many
+refuse "the others are changed" 0 "Replicas: 1" "$cairn" stat cairn:/many
 
 chmod 755 "$work" && cp "$cairn" "$work/cairn" && install -d -o 1502 "$M/bob" && install -o 1502 "$M/d/f" "$M/bob/f"
 bob=(setpriv --reuid 1502 --regid 1502 --clear-groups env -u CAIRN_CLUSTER -u CAIRN_DEV "$work/cairn")
