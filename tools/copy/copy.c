@@ -277,6 +277,7 @@ static int copy_all(struct bulk_copy *c, const struct copy_top *tops, size_t cou
     copy_full_again(c);
     int status = remove_all(c);
     over_quota_again(c, c->counts.removed > 0);
+    c->counts.removed += c->replaced;
     if (!c->source_failed)
         tell_missing(c, tops);
     int worse = settle_end(c); /* makes the last files and names durable */

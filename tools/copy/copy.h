@@ -142,6 +142,7 @@ struct bulk_copy {
     /* victims: names to remove when all is copied (remove.c) */
     struct list victims;   /* jobs */
     uint64_t target_count; /* names seen at the target */
+    uint64_t replaced;     /* files that have made way for a directory; they go at once */
     bool is_counting;
     uint64_t victim_count;
     /* A failed copy stops the removals: after a rename, the old name may have the only copy at the

@@ -85,11 +85,12 @@ static int open_target(struct bulk_copy *c, struct copy_job *j, struct pair *p)
         return to->side->ops->look(to, ".", &p->now);
     }
     if (S_ISDIR(j->from.mode) && !S_ISDIR(j->to.mode)) {
-        if (c->options.dry_run)
-            return 0;
-        if (j->to.mode != 0) /* --delete; not before the source could be opened */
-            status = ops->remove(to, j->target, false);
-        if (status != 0)
+        if (j->to.mode != 0) { /* --delete; not before the source could be opened */
+            copy_tell_name(c, "remove", to, j->target);
+            status = c->options.dry_run ? 0 : ops->remove(to, j->target, false);
+            c->replaced += status == 0;
+        }
+        if (status != 0 || c->options.dry_run)
             return status;
         status = make_dir(c, j, &p->is_new);
         j->in->is_changed = p->is_changed = true;

@@ -18,7 +18,7 @@ void survey_meet(struct bulk_copy *c, struct pair *p, struct copy_job *take_job)
         job_add(c, j);
         return;
     }
-    if (S_ISDIR(j->to.mode) && c->options.deletes)
+    if (j->to.mode != 0 && S_ISDIR(j->to.mode) != S_ISDIR(j->from.mode) && c->options.deletes)
         remove_later(c, p, &(struct listed){j->target, j->to, 0}, NULL);
     job_end(c, j, 0);
 }

@@ -67,6 +67,7 @@ change
 tree "$L/back" > "$work/changed"
 "$cairn" sync --delete --dry-run -v cairn:/all "$L/back" > "$work/dry" 2> /dev/null
 check "a dry run names what would go" grep -q 'remove .*/back/more/and/x' "$work/dry"
+check "also to make way for a directory" grep -q 'remove .*/back/deep/er/dir$' "$work/dry"
 check "and changes nothing" diff "$work/changed" <(tree "$L/back")
 "$cairn" cp -r cairn:/all/deep/er "$L/back/deep/new" 2> /dev/null # into a directory whose ACL is inherited
 check "an inherited ACL goes" equal "$L/all/deep/er" "$L/back/deep/new"

@@ -104,7 +104,12 @@ static void links_in_the_way(void)
     CHECK(symlink("../else", "to/d") == 0);
     CU_ASSERT_EQUAL(copy_with(&plain, 0, &status).failed, 1);
     CU_ASSERT_EQUAL(access("else/f", F_OK), -1);
-    CU_ASSERT_EQUAL(copy_with(&mirror, 0, &status).failed, 0);
+    struct copy_options options = mirror;
+    options.max_delete = 0;
+    CU_ASSERT(copy_with(&options, 0, &status).removed == 0 && status == -ERR_REFUSED);
+    options.max_delete = 1;
+    struct copy_counts n = copy_with(&options, 0, &status);
+    CU_ASSERT(n.failed == 0 && n.removed == 1);
     CU_ASSERT_EQUAL(access("else/f", F_OK), -1);
     CU_ASSERT_TRUE(holds("to/d/f", "text"));
     bench_end();
