@@ -3,7 +3,6 @@
 
 #include <stdio.h>
 #include <string.h>
-#include <string.h>
 #include <sys/stat.h>
 
 #include "common/base/dir.h"
