@@ -22,6 +22,7 @@
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "metaserver/fs/bundles/bundles.h"
+#include "metaserver/jobs/bundling_state.h"
 #include "metaserver/jobs/job_rates.h"
 #include "metaserver/jobs/readiness.h"
 #include "metaserver/jobs/reconciler.h"
@@ -41,44 +42,6 @@ enum {
     PACKER_MS = 3000,  /* the packer waits so long for a file, or for a shard */
     STUCK_MS = 600000, /* a job of the reconciler waits so long for a shard */
     OVERLONG_MAX = 65536,
-};
-
-enum step {
-    STEP_GATHERING,
-    STEP_SEALING,
-    STEP_BEGINNING,
-    STEP_READY,
-    STEP_WRITING,
-    STEP_WRITTEN,
-    STEP_ENCODING,
-    STEP_COMMITTING,
-};
-
-struct member {
-    struct bundling *of;
-    struct rec_member rec;
-    enum { MEMBER_LOOSE, MEMBER_SEALING, MEMBER_SEALED, MEMBER_OUT } state;
-    bool is_pinned;
-};
-
-struct bundling {
-    struct list node;
-    struct bundlings *set; /* NULL: it is dropped, and its last callback frees it */
-    struct bundle_form form;
-    uint16_t export_id;
-    enum step step;
-    uint8_t reason; /* enum job_reason: why it is blocked; 0 = none */
-    unsigned pending, tries;
-    uint64_t term, since_ms, due_ms;
-    unsigned count;
-    uint32_t blocks;
-    struct member members[BUNDLE_MEMBERS_MAX];
-    /* Of the present try. */
-    uint64_t number;
-    struct bytes plan; /* the task borrows it */
-    unsigned tasks_left;
-    uint64_t epoch, part_bytes;
-    struct cold cold;
 };
 
 /* ---- life ---- */
@@ -148,15 +111,14 @@ static void propose(struct metaserver *m, struct bundling *b, struct wire_messag
     changes_propose(m, command, done, arg);
 }
 
-/* True if the job's rule still asks for this form of the chunk. The packer changes no form. */
+/* True if the job's rule still asks for this form of the chunk. */
 static bool is_wanted(const struct bundling *b, const struct member *x,
                       struct policy_context *context)
 {
     struct verdict v;
-    return !b->set->run ||
-           (policy_judge(context, x->rec.inode, 0, &v) && v.action == POLICY_PACK &&
-            chunk_id_equal(&v.chunk.id, &x->rec.id) && v.rule.dir == b->set->dir &&
-            v.rule.layout == b->form.code && v.rule.compresses == b->form.compresses);
+    return policy_judge(context, x->rec.inode, 0, &v) && v.action == POLICY_PACK &&
+           chunk_id_equal(&v.chunk.id, &x->rec.id) && v.rule.dir == b->set->dir &&
+           v.rule.layout == b->form.code && v.rule.compresses == b->form.compresses;
 }
 
 /* Ends it, and counts the chunks that still need a bundle. */
@@ -476,8 +438,32 @@ static void on_committed(struct metaserver *m, void *arg, int status)
     enter(b, STEP_COMMITTING); /* bundlings_tend finishes it, on a view that has the commit */
 }
 
+/* E44: a job may have given the member another code since the packer took it. */
+static bool may_move(struct metaserver *m, const struct bundling *b, const struct member *x,
+                     struct policy_context *context)
+{
+    struct rec_copy_task source;
+    if (b->set->run)
+        return is_wanted(b, x, context);
+    fs_find_source(meta_view(m), &x->rec.id, &source);
+    return source.cold.layout == b->form.code;
+}
+
+/* The view does not show such a commit yet. */
+static bool is_job_committing(const struct metaserver *m)
+{
+    MAP_EACH(e, &m->layout_jobs->bundlings) {
+        const struct bundling *b = e->value;
+        if (b->step == STEP_COMMITTING && b->set->run)
+            return true;
+    }
+    return false;
+}
+
 static void commit(struct metaserver *m, struct bundling *b)
 {
+    if (!b->set->run && is_job_committing(m))
+        return;
     struct msg_bundle_commit c = {.bundle = b->number, .job = b->set->run ? b->set->run->job : 0};
     struct bytes list = {0};
     if (obstacle_of(m, b) != 0) {
@@ -488,7 +474,7 @@ static void commit(struct metaserver *m, struct bundling *b)
     for (struct member *x = b->members; x < b->members + b->count; x++) {
         if (x->state != MEMBER_SEALED)
             continue;
-        x->rec.is_left_out = !is_wanted(b, x, &context);
+        x->rec.is_left_out = !may_move(m, b, x, &context);
         put_rec_member(&list, &x->rec);
         c.members.count++;
     }

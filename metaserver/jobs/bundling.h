@@ -3,15 +3,9 @@
 #ifndef CAIRN_METASERVER_JOBS_BUNDLING_H
 #define CAIRN_METASERVER_JOBS_BUNDLING_H
 
+#include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/fs/cold/policy.h"
 #include "metaserver/jobs/layout_run.h"
-
-/* What the members of one bundle have in common, besides their export. */
-struct bundle_form {
-    uint8_t layout, code; /* code 0: replicas */
-    bool compresses;
-    uint8_t absent_max; /* replicas that it may lack; 0 but for the exception of rewrites.md */
-};
 
 struct bundlings {
     /* The owner sets these, and zeroes the rest. */

@@ -1,7 +1,7 @@
 # metaserver/jobs: drains, changes of layout and cooling at the leader.
 noinst_LIBRARIES += %D%/libjobs.a
 %C%_libjobs_a_SOURCES = \
-    %D%/bundling.c %D%/bundling.h \
+    %D%/bundling.c %D%/bundling.h %D%/bundling_state.h \
     %D%/compaction_need.c %D%/compaction_need.h \
     %D%/conversion.c %D%/conversion.h \
     %D%/cooling.c %D%/cooling.h \

@@ -19,6 +19,13 @@ struct bundle {
     uint64_t since;               /* the log index of its begin, or of its commit */
 };
 
+/* What the members of one bundle have in common, besides their export. */
+struct bundle_form {
+    uint8_t layout, code; /* code 0: replicas */
+    bool compresses;
+    uint8_t absent_max; /* replicas that it may lack; 0 but for the exception of rewrites.md */
+};
+
 /* The layout for the table of contents of a new bundle; `code` is 0 for a warm one. It survives the
  * loss of as many disks as the bundle does (E40). */
 uint8_t bundle_contents_layout(uint8_t layout, uint8_t code);
