@@ -59,15 +59,22 @@ static void keep_lost_bundles(struct target_report *h, struct slice list)
         h->lost_bundles[h->lost_bundle_count++] = bundle.inode;
 }
 
-static void keep_refusal(struct target_report *h, const struct msg_heartbeat *ask)
+/* E42: a refusal that the trash can cure must not cost other files their redundancy. */
+static void keep_refusal(const struct metaserver *m, struct target_report *h,
+                         const struct msg_heartbeat *ask)
 {
+    const struct target *t = shard_table_target(fs_shard_table(m->fs), ask->target);
     h->lacks_space = ask->lacks_space != 0;
     if (h->lacks_space)
         h->lacked_space_ms = loop_now_ms();
-    if (ask->refused_export == 0)
-        return;
-    h->refused_ms = loop_now_ms();
-    h->refused_export = (uint16_t)(ask->refused_export - 1);
+    bool had_trash = h->has_trash;
+    h->has_trash = t && expiry_frees_space(m, t->disk_class);
+    if (had_trash || h->has_trash) {
+        h->refused_ms = 0;
+    } else if (ask->refused_export != 0) {
+        h->refused_ms = loop_now_ms();
+        h->refused_export = (uint16_t)(ask->refused_export - 1);
+    }
 }
 
 static void take_figures(struct metaserver *m, struct target_report *h,
@@ -93,7 +100,7 @@ static void take_figures(struct metaserver *m, struct target_report *h,
     h->differing_chunks = ask->differing_chunks;
     weights_on_heartbeat(h, ask);
     keep_lost_bundles(h, ask->lost_bundles.raw);
-    keep_refusal(h, ask);
+    keep_refusal(m, h, ask);
     /* An index above index_seen is from before a rollback of the metadata. The target's next
      * checkpoint replaces it. */
     h->flushed_index = ask->flushed_index <= ask->index_seen ? ask->flushed_index : 0;

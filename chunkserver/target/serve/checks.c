@@ -218,6 +218,7 @@ void checks_start_write(struct pending *p, struct chain_event *e)
     p->may_hide_loss =
         hides_loss(m, 0) && hides_loss(m, stored_length(p->dt->store, &m->id, STORE_READ_NOWAIT));
     p->export_id = export_of(m->id.inode);
+    p->reserves = (m->flags & CHUNK_WRITE_RESERVE) != 0;
     p->meets_loss = may_meet_loss(p->dt, &m->shard);
     p->counts_inodes = space->inodes_total > 0 && space->inodes_free < INODES_FEW;
     p->may_outrun_mark = p->dt->heartbeat.may_mark_full && (m->flags & CHUNK_WRITE_CREATE) &&

@@ -198,7 +198,8 @@ void pending_reply(struct pending *take_pending, int status, struct chunk_versio
         status = p->over_limit; /* it must not cost the others their trash */
     } else if (status == -ERR_NO_SPACE && p->rpc && p->rpc->code == MSG_chunk_write) {
         p->dt->heartbeat.lacks_space = true;
-        p->dt->heartbeat.refused_export = 1u + p->export_id;
+        if (!p->reserves)
+            p->dt->heartbeat.refused_export = 1u + p->export_id;
         if (p->dt->heartbeat.frees_space)
             status = -ERR_BUSY; /* T9: the client tries again while the leader purges the trash */
     }

@@ -121,6 +121,7 @@ struct pending {
     bool lacks_room;      /* a write that needs space or an inode on a full disk */
     int over_limit;       /* not 0: the error if the write needs space, as of ceilings_check */
     uint16_t export_id;   /* of a write */
+    bool reserves;        /* a write with CHUNK_WRITE_RESERVE */
     bool may_hide_loss;   /* a write that could turn a lost end of the chunk into a hole */
     struct work check;
 };

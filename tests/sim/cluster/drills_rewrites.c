@@ -93,6 +93,24 @@ static void removal_frees_space_in_an_outage(void)
     check_files(f, 1, 3);
 }
 
+/* The disks refuse writes until the trash is purged. */
+static void only_a_full_cluster_degrades(void)
+{
+    struct sample *f = make_files(MANY, SIZE);
+    pack_files(f, MANY);
+    uint64_t first = home_of(&f[1]);
+    remove_each(f, 1, 1);
+    crowd(CLASS_DEFAULT, 12 * MIB);
+    server_leaves(site.servers[1]);
+    world_sleep_us(10 * SECOND);
+    for (unsigned i = 0; i < 24; i++, world_sleep_us(SECOND / 2)) {
+        (void)sample_create("big", MIB);
+        must_call(CALL(unlink, .inode = ROOT_INODE, .name = "big"));
+    }
+    world_sleep_us(10 * SECOND);
+    EXPECT(home_of(&f[1]) == first);
+}
+
 /* ---- E41 ---- */
 
 static void expect_both_versions(const struct places *replicas)
@@ -312,6 +330,7 @@ const struct drill rewrite_drills[] = {
     DRILL(an_outage_stops_rewrites, 2, 1, 2),
     DRILL(an_outage_stops_a_move, 3, 1, 2),
     DRILL(removal_frees_space_in_an_outage, 2, 1, 2),
+    DRILL(only_a_full_cluster_degrades, 2, 1, 2),
     DRILL(differing_replicas_meet_the_packer, 3, 1, 2),
     DRILL(differing_replicas_meet_the_jobs, 6, 1, 2),
     DRILL(rot_meets_the_packer, 3, 1, 2),
