@@ -195,7 +195,7 @@ enum store_write_flags {
     /* With GENTLY: more of the chunk follows. Only a write that completes a window of
      * STORE_COPY_WINDOW bytes waits, for the data of that window. */
     STORE_WRITE_MORE = 1u << 4,
-    STORE_WRITE_USES_RESERVE = 1u << 5, /* as a new bundle does; the caller limits that */
+    STORE_WRITE_USES_RESERVE = 1u << 5, /* up to 5/8 of it */
 };
 
 struct store_write {

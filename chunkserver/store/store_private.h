@@ -352,7 +352,7 @@ int store_write_error(struct store *s, const char *what, int errno_value);
 /* No descriptor is free now. The disk is good: see cache_shed_descriptors. */
 bool store_lacks_descriptor(int errno_value);
 int store_take_space(struct store *s, uint64_t bytes);
-/* The same, but a new bundle, or STORE_WRITE_USES_RESERVE, may use most of the reserve. */
+/* The same, but a new bundle, or STORE_WRITE_USES_RESERVE, may use a part of the reserve. */
 int store_take_space_for(struct store *s, const struct store_write *w, uint64_t bytes);
 void store_file_name(const struct store_entry *e, char ret_name[FILE_NAME_SIZE]);
 /* Copies the directory of such a name, and returns the rest. */

@@ -285,6 +285,7 @@ static void answered(struct disk_target *dt, const struct beat *b, const struct 
     h->lease_ms = m->lease_ms;
     h->frees_space = m->frees_space != 0;
     h->may_mark_full = m->may_mark_full != 0;
+    h->all_know_unpacks = m->all_know_unpacks != 0;
     ceilings_take(dt, m);
     lacking_told(dt, b->lacking_end);
     dt->rot.told = b->rot_found;
@@ -401,6 +402,7 @@ static void beat_send(struct disk_target *dt, bool failed)
                               .differing_chunks = (uint32_t)dt->repair->differences.by_chunk.count,
                               .lacks_space = h->lacks_space,
                               .refused_export = h->refused_export,
+                              .knows_unpacks = 1,
                               .stray_worth = (uint8_t)held.worth,
                               .tables = {.count = held.table_count, .items = held.tables},
                               .lost_parts = {.count = held.lost_count, .items = held.lost},

@@ -77,6 +77,17 @@ static void keep_refusal(const struct metaserver *m, struct target_report *h,
     }
 }
 
+static bool all_know_unpacks(const struct metaserver *m)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    for (const struct target *t = table->targets; t < table->targets + table->target_count; t++) {
+        const struct target_report *h = targets_report(m, t->id);
+        if (t->state == TARGET_UP && !(h && h->knows_unpacks))
+            return false;
+    }
+    return true;
+}
+
 static void take_figures(struct metaserver *m, struct target_report *h,
                          const struct msg_heartbeat *ask)
 {
@@ -95,6 +106,7 @@ static void take_figures(struct metaserver *m, struct target_report *h,
     h->skew_ms = wall_skew_ms(ask->wall_ns);
     h->deleted_batch = ask->deleted_batch;
     h->disk_ms = ask->disk_ms;
+    h->knows_unpacks = ask->knows_unpacks != 0;
     h->silent_ms = ask->silent_ms;
     h->index_unlocked_bytes = ask->index_unlocked_bytes;
     h->differing_chunks = ask->differing_chunks;
@@ -175,6 +187,7 @@ void chunkservers_on_heartbeat(struct metaserver *m, struct rpc_request *take_re
             r.frees_space =
                 expiry_frees_space(m, target->disk_class) || packer_serves_writers(m, ask.target);
             r.may_mark_full = target_may_be_marked_full(target, &ask.figures);
+            r.all_know_unpacks = all_know_unpacks(m);
             r.beat_ms = next_beat(m);
             r.scrub_every_ms = fs_config(m->fs, CONFIG_scrub_every);
         }

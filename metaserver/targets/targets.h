@@ -41,7 +41,8 @@ struct target_report {
     /* When a heartbeat last had lacks_space, and last had a refused_export; 0 = never. */
     uint64_t lacked_space_ms, refused_ms;
     uint16_t refused_export;
-    bool has_trash; /* at its last heartbeat, a purge could free space in its class */
+    bool knows_unpacks; /* of its last heartbeat */
+    bool has_trash;     /* at its last heartbeat, a purge could free space in its class */
     /* Of its last target_starting; the time is 0 once it has registered. */
     uint64_t starting_ms;
     uint8_t start_phase, scan_percent;

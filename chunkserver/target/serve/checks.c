@@ -190,6 +190,14 @@ static bool exceeds_reserve(const struct pending *p, unsigned parts)
            space->bytes_total;
 }
 
+/* Neither a resync nor a member of 0.8.0 uses the reserve, so they could not follow. */
+static bool may_use_reserve(const struct disk_target *dt, const struct wire_shardref *shard)
+{
+    return dt->heartbeat.all_know_unpacks &&
+           shard_table_chain(&dt->table, shard->layout, shard->shard).insync_count >=
+               layout_copies(shard->layout);
+}
+
 /* This write is among the pending bytes already.
  *
  * E37: only a new bundle frees the space of removed members. So it may use most of the reserve, and
@@ -207,8 +215,9 @@ static void check_space(struct pending *p, const struct msg_chunk_write *m)
     }
     p->over_limit = ceilings_check(p->dt, m->id.inode, unpacks);
     p->lacks_room = p->over_limit != 0 ||
-                    (unpacks ? exceeds_reserve(p, 2)
-                             : p->dt->housekeeping.space.bytes_free <= p->dt->space_bytes_pending);
+                    (unpacks && may_use_reserve(p->dt, &m->shard)
+                         ? exceeds_reserve(p, 2)
+                         : p->dt->housekeeping.space.bytes_free <= p->dt->space_bytes_pending);
 }
 
 void checks_start_write(struct pending *p, struct chain_event *e)

@@ -178,9 +178,9 @@ struct heartbeat {
     struct work see_work, number_work;
     bool lacks_space; /* these two: for the next heartbeat */
     uint32_t refused_export;
-    bool frees_space;   /* of the last reply */
-    bool may_mark_full; /* likewise */
-    bool silent;        /* because the disk hangs */
+    bool frees_space;                     /* of the last reply */
+    bool may_mark_full, all_know_unpacks; /* likewise */
+    bool silent;                          /* because the disk hangs */
     char address[SOCK_TEXT_SIZE];
 };
 

@@ -300,6 +300,20 @@ static void packed_files_change_on_full_disks(void)
     overwrite_all(f, &more);
 }
 
+/* A copy in the reserve would not fit on the disk that returns. */
+static void unpacking_leaves_room_for_a_resync(void)
+{
+    struct sample *f = make_files(FILES, SIZE);
+    pack_files(f, FILES);
+    (void)fill_disks("d/more");
+    insist(GOOD, "snapshot create cairn:/ s");
+    server_leaves(site.servers[1]);
+    world_sleep_us(10 * SECOND);
+    EXPECT(sample_try_store(&f[0], BLOCK_SIZE, 100) == -ERR_NO_SPACE);
+    server_returns(site.servers[1]);
+    AWAIT(!health_says("LAST_COPY"));
+}
+
 static void packed_files_change_in_a_full_export(void)
 {
     make_export("tenant");
@@ -342,6 +356,7 @@ const struct drill rewrite_drills[] = {
     DRILL(the_trash_yields_in_an_outage, 3, 1, 2),
     DRILL(cold_members_keep_their_code, 6, 1, 2),
     DRILL(packed_files_change_on_full_disks, 2, 1, 2),
+    DRILL(unpacking_leaves_room_for_a_resync, 2, 1, 2),
     DRILL(packed_files_change_in_a_full_export, 2, 1, 2),
     DRILL(packing_spares_the_metaservers, 3, 1, 2),
     {NULL, NULL, {0}},
