@@ -403,6 +403,7 @@ static void beat_send(struct disk_target *dt, bool failed)
                               .lacks_space = h->lacks_space,
                               .refused_export = h->refused_export,
                               .knows_unpacks = 1,
+                              .limited_export = h->limited_export,
                               .stray_worth = (uint8_t)held.worth,
                               .tables = {.count = held.table_count, .items = held.tables},
                               .lost_parts = {.count = held.lost_count, .items = held.lost},
@@ -425,7 +426,7 @@ static void beat_send(struct disk_target *dt, bool failed)
                        .has_strangers = dt->strangers != NULL};
     h->beat_ms = loop_now_ms();
     h->lacks_space = false; /* if this one is lost, the writer's next try sets it again */
-    h->refused_export = 0;
+    h->refused_export = h->limited_export = 0;
     struct rpc_call_options options = {.code = MSG_heartbeat,
                                        .body = bytes_slice(&dt->body),
                                        .deadline_ms = loop_now_ms() + HEARTBEAT_DEADLINE_MS};

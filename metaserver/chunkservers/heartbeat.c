@@ -67,6 +67,10 @@ static void keep_refusal(const struct metaserver *m, struct target_report *h,
     h->lacks_space = ask->lacks_space != 0;
     if (h->lacks_space)
         h->lacked_space_ms = loop_now_ms();
+    if (ask->limited_export != 0) {
+        h->limited_ms = loop_now_ms();
+        h->limited_export = (uint16_t)(ask->limited_export - 1);
+    }
     bool had_trash = h->has_trash;
     h->has_trash = t && expiry_frees_space(m, t->disk_class);
     if (had_trash || h->has_trash) {

@@ -14,9 +14,11 @@
 #include "common/base/banned.h"
 
 enum {
-    REFUSAL_MS = 5000, /* a writer that waits is refused again within this time */
-    AMPLE_PARTS = 2,   /* a bundle is sparse if one of so many parts is dead */
+    REFUSAL_MS = 5000,  /* a writer that waits is refused again within this time */
+    LIMITED_MS = 30000, /* at the limit of an export, a writer fails, and may try again */
+    AMPLE_PARTS = 2,    /* a bundle is sparse if one of so many parts is dead */
     SHORT_PARTS = 8,
+    AWAITED_PARTS = 64, /* with less, a writer would time out before it has gained a MiB */
 };
 
 void compaction_sight_init(struct metaserver *m, struct compaction_sight *s, uint64_t sweep_index)
@@ -26,16 +28,20 @@ void compaction_sight_init(struct metaserver *m, struct compaction_sight *s, uin
     for (unsigned disk_class = 0; disk_class < CLASS_COUNT; disk_class++)
         s->of_class[disk_class] = class_disks_of(m, disk_class);
     map_init(&s->lost_bundles, 0);
+    map_init(&s->limited_exports, 0);
     for (const struct target *t = table->targets; t < table->targets + table->target_count; t++) {
         const struct target_report *h = targets_report(m, t->id);
         for (uint32_t i = 0; h && t->state == TARGET_UP && i < h->lost_bundle_count; i++)
             (void)map_put(&s->lost_bundles, h->lost_bundles[i], m);
+        if (h && h->limited_ms != 0 && loop_now_ms() < h->limited_ms + LIMITED_MS)
+            (void)map_put(&s->limited_exports, h->limited_export, m);
     }
 }
 
 void compaction_sight_release(struct compaction_sight *s)
 {
     map_release(&s->lost_bundles);
+    map_release(&s->limited_exports);
 }
 
 /* ---- disks ---- */
@@ -71,14 +77,16 @@ static bool refuses_export(const struct metaserver *m, uint32_t target, uint16_t
 
 /* ---- a bundle ---- */
 
-static bool is_sparse(const struct metaserver *m, const struct class_disks *d,
+static bool is_sparse(const struct metaserver *m, const struct compaction_sight *s, uint8_t layout,
                       const struct bundle *b)
 {
+    const struct class_disks *d = &s->of_class[layout_class(layout)];
     uint16_t export_id = export_of(b->id.inode);
     uint64_t dead = bundle_dead_blocks(b);
     bool is_short =
         d->fullest_percent >= CLASS_SHORT_PERCENT || map_get(&m->tight_exports, export_id);
-    if (d->has_unlisted_losses || exports_is_full(m, export_id))
+    if (d->has_unlisted_losses ||
+        (exports_is_full(m, export_id) && map_get(&s->limited_exports, export_id)))
         return dead > 0;
     return dead * (is_short ? SHORT_PARTS : AMPLE_PARTS) >= b->blocks;
 }
@@ -109,8 +117,8 @@ struct compaction_need compaction_need_of(struct metaserver *m, const struct com
     need.absent_max = (uint8_t)rewrite_absent_count(m, layout, &b->id);
     if (need.absent_max > 0 && !may_degrade)
         return (struct compaction_need){.is_swept = need.is_swept};
-    need.dead_bytes = dead * BLOCK_SIZE / layout_needed(layout);
-    need.is_due = has_loss || is_refusing || need.is_swept ||
-                  is_sparse(m, &s->of_class[layout_class(layout)], b);
+    if (dead * AWAITED_PARTS >= b->blocks)
+        need.dead_bytes = dead * BLOCK_SIZE / layout_needed(layout);
+    need.is_due = has_loss || is_refusing || need.is_swept || is_sparse(m, s, layout, b);
     return need;
 }

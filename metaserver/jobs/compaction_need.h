@@ -9,8 +9,9 @@
 /* What the heartbeats say. It is valid within one tick. */
 struct compaction_sight {
     struct class_disks of_class[CLASS_COUNT];
-    struct map lost_bundles; /* a set */
-    uint64_t sweep_index;    /* bundles from before this log index must have no dead block */
+    struct map lost_bundles;    /* a set */
+    struct map limited_exports; /* a set: their limits have just refused a write */
+    uint64_t sweep_index;       /* bundles from before this log index must have no dead block */
 };
 void compaction_sight_init(struct metaserver *m, struct compaction_sight *s, uint64_t sweep_index);
 void compaction_sight_release(struct compaction_sight *s);
@@ -19,7 +20,8 @@ struct compaction_need {
     bool is_due;        /* the rest is valid also without it */
     bool is_swept;      /* the sweep wants it, even if it cannot be compacted now */
     uint8_t absent_max; /* as in bundle_form */
-    /* The disks on which its compaction can free space now, and how much on each. */
+    /* The disks on which its compaction can free space now, and how much on each. That is 0 if it
+     * is too little to wait for. */
     unsigned target_count;
     uint32_t targets[SLOTS_MAX];
     uint64_t dead_bytes;

@@ -38,9 +38,9 @@ struct target_report {
     uint32_t lost_count;
     uint64_t lost_bundles[LOST_BUNDLES_MAX]; /* of the last heartbeat */
     uint32_t lost_bundle_count;
-    /* When a heartbeat last had lacks_space, and last had a refused_export; 0 = never. */
-    uint64_t lacked_space_ms, refused_ms;
-    uint16_t refused_export;
+    /* When a heartbeat last had lacks_space, a refused_export and a limited_export; 0 = never. */
+    uint64_t lacked_space_ms, refused_ms, limited_ms;
+    uint16_t refused_export, limited_export;
     bool knows_unpacks; /* of its last heartbeat */
     bool has_trash;     /* at its last heartbeat, a purge could free space in its class */
     /* Of its last target_starting; the time is 0 once it has registered. */

@@ -196,6 +196,8 @@ void pending_reply(struct pending *take_pending, int status, struct chunk_versio
     CHECK_OBJ(p, PENDING_MAGIC);
     if (status == -ERR_NO_SPACE && p->over_limit != 0) {
         status = p->over_limit; /* it must not cost the others their trash */
+        if (status == -ERR_NO_SPACE && p->export_id != 0)
+            p->dt->heartbeat.limited_export = 1u + p->export_id;
     } else if (status == -ERR_NO_SPACE && p->rpc && p->rpc->code == MSG_chunk_write) {
         p->dt->heartbeat.lacks_space = true;
         if (!p->reserves)

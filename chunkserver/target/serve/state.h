@@ -176,8 +176,8 @@ struct heartbeat {
     uint64_t beat_ms;   /* when the last heartbeat was sent */
     bool seeing, failing;
     struct work see_work, number_work;
-    bool lacks_space; /* these two: for the next heartbeat */
-    uint32_t refused_export;
+    bool lacks_space; /* these three: for the next heartbeat */
+    uint32_t refused_export, limited_export;
     bool frees_space;                     /* of the last reply */
     bool may_mark_full, all_know_unpacks; /* likewise */
     bool silent;                          /* because the disk hangs */

@@ -200,6 +200,20 @@ static void a_tight_export_compacts_little(void)
     AWAIT(home_of(&f[0]) != first);
 }
 
+static void a_full_export_compacts_for_a_writer(void)
+{
+    make_export("tenant");
+    struct sample *f = make_files_in("tenant", MANY, SIZE), more = sample_create("tenant/more", 0);
+    pack_files(f, MANY);
+    uint64_t first = home_of(&f[0]);
+    insist(GOOD, "client add limited --only /tenant --space 1M --print-key");
+    remove_each(f + 1, 1, 1);
+    world_sleep_us(2 * MINUTE);
+    EXPECT(home_of(&f[0]) == first && sample_try_store(&more, 0, MIB) == -ERR_NO_SPACE);
+    world_sleep_us(MINUTE);
+    EXPECT(home_of(&f[0]) != first);
+}
+
 /* Far less than an eighth is dead. The writer must not notice. */
 static void a_writer_waits_for_compaction(void)
 {
@@ -350,6 +364,7 @@ const struct drill rewrite_drills[] = {
     DRILL(rot_meets_the_packer, 3, 1, 2),
     DRILL(a_writer_meets_the_packer, 3, 1, 2),
     DRILL(a_tight_export_compacts_little, 2, 1, 2),
+    DRILL(a_full_export_compacts_for_a_writer, 2, 1, 2),
     DRILL(a_writer_waits_for_compaction, 2, 1, 2),
     DRILL(removed_bytes_go_within_30_days, 2, 1, 2),
     DRILL(a_lost_table_of_contents_is_replaced, 2, 1, 1),
