@@ -244,9 +244,10 @@ static struct room compute_room(struct metaserver *m, const struct fs_status *co
         trash = (struct room_trash){counts->trash_freeable[disk_class] +
                                         fs_freed(m->fs)->dead[disk_class],
                                     counts->trash_files};
-    struct absence absence = last_figures_look(m, disk_class, &look);
+    struct absence absence = last_figures_look(m, layout, &look);
     struct room room =
         absence.is_unknown ? (struct room){.is_unknown = true} : room_of(&look.view, layout, trash);
+    room.lacks_figures = absence.lacks_figures;
     targets_look_end(&look);
     if (!absence.is_any && targets_suffice(m, layout, NULL) != 0) /* its table cannot be formed */
         room.bytes[layout_copies(layout)] = room.files = 0;
@@ -457,21 +458,22 @@ static bool awaits_figures(const struct metaserver *m)
     return false;
 }
 
-/* The room of each layout, for meta_statfs_r. False if the list ends early, before a class whose
- * space is not known. `room` is that of `layout`. */
-static bool list_rooms(struct metaserver *m, const struct fs_status *counts, unsigned layout,
+/* The room of each layout, for meta_statfs_r. `room` is that of `layout`. */
+static void list_rooms(struct metaserver *m, const struct fs_status *counts, unsigned layout,
                        const struct room *room, struct bytes *rooms)
 {
     for (unsigned i = 0, last = last_class(m); i <= last; i++) {
         struct room its = i == layout_class(layout) ? *room : find_room(m, counts, layout_of(i, 1));
-        if (its.is_unknown)
-            return false;
-        for (unsigned n = 1; n <= COPIES_MAX; n++)
-            put_u64(rooms, its.bytes[n]);
+        for (unsigned n = 1; n <= COPIES_MAX; n++) {
+            if (its.lacks_figures)
+                its = find_room(m, counts, layout_of(i, n));
+            put_u64(rooms, its.is_unknown ? ROOM_UNKNOWN : its.bytes[n]);
+        }
     }
-    return true;
 }
 
+/* A mount of 0.8.0 repeats a call after ERR_UNAVAILABLE, and many such calls block its keep-alive.
+ * So only a short wait has that error. Newer clients also ask again after ERR_IO. */
 void status_statfs(struct metaserver *m, struct rpc_request *take_request)
 {
     struct fs_status counts;
@@ -481,16 +483,19 @@ void status_statfs(struct metaserver *m, struct rpc_request *take_request)
         ask = (struct msg_meta_statfs){.inode = 0};
     fs_get_status(m->fs, &counts);
     unsigned layout = layout_at(m, &counts, ask.inode);
-    struct room room =
-        awaits_figures(m) ? (struct room){.is_unknown = true} : find_room(m, &counts, layout);
-    /* A reservation asks without an inode, and would take a missing room for a full class. */
-    if (room.is_unknown || (!list_rooms(m, &counts, layout, &room, &rooms) && ask.inode == 0)) {
-        rpc_reply_error(take_request, -ERR_UNAVAILABLE,
-                        "the free space is not known, because disks are down; see: cairn health",
+    if (awaits_figures(m)) {
+        rpc_reply_error(take_request, -ERR_UNAVAILABLE, "the leader has not heard all disks yet",
                         NULL);
-        bytes_release(&rooms);
         return;
     }
+    struct room room = find_room(m, &counts, layout);
+    if (room.is_unknown && ask.inode != 0) { /* without an inode, the caller wants only `rooms` */
+        rpc_reply_error(take_request, -ERR_IO,
+                        "the free space is not known, because disks are down; see: cairn health",
+                        NULL);
+        return;
+    }
+    list_rooms(m, &counts, layout, &room, &rooms);
     uint64_t bytes_free = room.bytes[layout_copies(layout)];
     struct msg_meta_statfs_r r = {.bytes_total = room.used_bytes + bytes_free,
                                   .bytes_free = bytes_free,

@@ -52,8 +52,8 @@ static const struct request_row {
     /* It may start with so many calls above the limit of its kind. Changes that wait for other
      * clients must not block what those clients wait for (L24). */
     unsigned spare;
-    /* It leaves so many places of its kind to others. It may wait for a whole outage, and must not
-     * block the keep-alive then. */
+    /* It leaves so many places of its kind to others, and twice as many once it has been refused.
+     * It may wait for a whole outage, and must block neither the keep-alive nor new calls then. */
     unsigned leaves;
 } rows[] = {
     {MSG_meta_many, OF_SESSION | NEEDS_NO_LOCK | PASSES_QUEUE, INT_MAX, 0},
@@ -63,7 +63,7 @@ static const struct request_row {
     {MSG_meta_lock_return, NEEDS_NO_LOCK | STANDS_ALONE | PASSES_QUEUE, CLIENT_RETURNS_MAX, 0},
     {MSG_meta_credit, NEEDS_NO_LOCK, 0, 0},
     {MSG_meta_numbers, NEEDS_NO_LOCK, 0, 0},
-    {MSG_meta_statfs, 0, 0, CLIENT_PLAIN_MAX / 2},
+    {MSG_meta_statfs, 0, 0, CLIENT_PLAIN_MAX / 4},
 };
 
 static struct request_row row_of(const struct meta_call *call)
@@ -194,6 +194,9 @@ static void on_rpc(void *arg, struct rpc_reply *reply)
     client_heard_table(c, reply->table_version);
     struct op_event ev = event_of(call, OP_EV_REPLY);
     ev.status = reply->status;
+    /* The space is not known. The error is a final one only for the sake of 0.8.0. */
+    if (call->code == MSG_meta_statfs && reply->is_remote && reply->status == -ERR_IO)
+        ev.status = -ERR_UNAVAILABLE;
     /* What a plain request says about sessions is its caller's business. */
     ev.is_remote =
         reply->is_remote && !(call->kind == META_PLAIN && reply->status == -ERR_NO_SESSION);
@@ -218,6 +221,23 @@ static void send(struct meta_call *call)
     call->rpc_id = rpc_leader_call(c->leader, &options, on_rpc, call);
 }
 
+static bool start_next(struct client *c, enum meta_call_kind kind);
+
+/* A call that was refused gives up its place, and makes its next try from the end of the queue. */
+static void queue_again(struct meta_call *call)
+{
+    struct client *c = call->c;
+    struct client_op before = call->op;
+    op_init(&call->op, before.is_change, before.deadline_ms);
+    call->op.pause_ms = before.pause_ms;
+    call->started = false;
+    c->calls.count[call->kind]--;
+    list_remove(&call->node);
+    list_append(&c->calls.queued[call->kind], &call->node);
+    loop_timer_start_at_ms(&call->timer, call->deadline_ms);
+    (void)start_next(c, call->kind);
+}
+
 static void on_timer(void *arg)
 {
     struct meta_call *call = arg;
@@ -226,11 +246,13 @@ static void on_timer(void *arg)
         finish(call, NULL);
         return;
     }
+    if (call->op.state == OP_PAUSED && row_of(call).leaves > 0) {
+        queue_again(call);
+        return;
+    }
     struct op_event ev = event_of(call, OP_EV_TIMER);
     step(call, &ev, NULL);
 }
-
-static bool start_next(struct client *c, enum meta_call_kind kind);
 
 static void finish(struct meta_call *call, struct rpc_reply *reply)
 {
@@ -326,7 +348,8 @@ static bool start_next(struct client *c, enum meta_call_kind kind)
     if (c->closing || !has_room(c, kind, 0, 0))
         return false;
     LIST_EACH_OF(struct meta_call, call, &c->calls.queued[kind], node) {
-        if (call->after > c->queue.answered || !has_room(c, kind, 0, row_of(call).leaves))
+        unsigned leaves = row_of(call).leaves * (call->op.pause_ms != 0 ? 2 : 1);
+        if (call->after > c->queue.answered || !has_room(c, kind, 0, leaves))
             continue;
         list_remove(&call->node);
         begin(call);

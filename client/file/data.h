@@ -409,6 +409,7 @@ struct resize {
     bool commits;            /* ZERO: tells the leader that contents changed */
     struct loop_timer timer; /* a copy-on-write rests, or a reservation waits for newer figures */
     uint64_t room_first_ms, room_asked_ms; /* its first request for them, and its last */
+    uint64_t room_deadline_ms;             /* for figures that are not known */
     uint64_t epochs; /* the sum of those of the last pauses, at that first request */
     bool is_idle;    /* a reservation waits for these figures, or gives up: it changes no file */
     uint64_t size;   /* TRUNCATE: the new size; GROW: its lower bound */

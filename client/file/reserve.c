@@ -126,6 +126,16 @@ static bool is_room_sure(const struct resize *r, const struct client_statfs *sta
            spare > ROOM_MARGIN + statfs->bytes_total / 1000;
 }
 
+/* D68: disks are down, and the leader does not know their space. */
+static void await_disks(struct resize *r)
+{
+    r->room_first_ms = loop_now_ms();
+    if (loop_now_ms() + ROOM_AGAIN_MS < r->room_deadline_ms)
+        loop_timer_start_ms(&r->timer, ROOM_AGAIN_MS);
+    else
+        resize_finish(r, -ERR_UNAVAILABLE, NULL);
+}
+
 /* T17: a reservation that cannot succeed does not start. It would take all free space for a while,
  * and push out the trash. The blocks that the file has may lie in the range. */
 static void on_room(void *arg, int status, const struct client_statfs *statfs)
@@ -138,8 +148,12 @@ static void on_room(void *arg, int status, const struct client_statfs *statfs)
         return;
     }
     uint64_t wanted = r->reserve_end - r->reserve_from;
-    uint64_t room =
-        statfs->room[layout_index(file_map(r->f)->layout)] + r->f->attr.blocks * BLOCK_SIZE;
+    uint64_t room = statfs->room[layout_index(file_map(r->f)->layout)];
+    if (room == ROOM_UNKNOWN) {
+        await_disks(r);
+        return;
+    }
+    room += r->f->attr.blocks * BLOCK_SIZE;
     bool fits = wanted <= room;
     if (!(fits && is_room_sure(r, statfs, room - wanted)) &&
         r->room_asked_ms < r->room_first_ms + ROOM_WAIT_MS) {
@@ -168,6 +182,7 @@ void reserve_begin(struct resize *r)
     r->next_chunk = (uint32_t)(r->reserve_from / CHUNK_SIZE);
     r->end_chunk = (uint32_t)((r->reserve_end - 1) / CHUNK_SIZE) + 1;
     r->room_first_ms = loop_now_ms();
+    r->room_deadline_ms = client_deadline(r->f->c);
     r->epochs = epochs_of(r->f->c);
     if (r->reserve_end - r->reserve_from <= CHUNK_SIZE)
         reserve_more(r);

@@ -13,6 +13,7 @@ struct room_trash {
 
 struct room {
     bool is_unknown;                /* disks are down, and all else is 0; room_of never sets it */
+    bool lacks_figures;             /* is_unknown may differ between the layouts of the class */
     uint64_t bytes[COPIES_MAX + 1]; /* of files with so many copies */
     /* The rest is for the `layout` of the call. */
     uint64_t files;      /* with contents; each copy needs an inode */

@@ -341,13 +341,23 @@ static bool derive_from_weights(const struct shard_table *table, struct leader_v
     return weights > 0;
 }
 
-struct absence last_figures_look(struct metaserver *m, unsigned disk_class,
+static bool lacks_shards(const struct metaserver *m, unsigned layout)
+{
+    struct layout_set ignored = fs_layouts_empty(m->fs);
+    TABLE_EACH(other)
+        if (other != layout)
+            layout_set_add(&ignored, other);
+    return cluster_summarize(m->census, fs_shard_table(m->fs), ignored).unavailable > 0;
+}
+
+struct absence last_figures_look(struct metaserver *m, unsigned layout,
                                  struct leader_view *ret_look)
 {
+    unsigned disk_class = layout_class(layout);
     const struct shard_table *table = fs_shard_table(m->fs);
     struct target_view *views = xcalloc(table->target_count + 1, sizeof *views);
     struct slot_counts *slots = NULL;
-    struct absence absence = {false, false};
+    struct absence absence = {.is_any = false};
     unsigned count = 0;
     follow_deletes(m, disk_class);
     for (const struct target *t = table->targets; t < table->targets + table->target_count; t++) {
@@ -358,7 +368,7 @@ struct absence last_figures_look(struct metaserver *m, unsigned disk_class,
             continue;
         absence.is_any |= !f;
         f = f ? f : last_figures_of(m, t);
-        absence.is_unknown |= !f;
+        absence.lacks_figures |= !f;
         views[count++] =
             (struct target_view){.target = t->id, .figures = f ? *f : (struct wire_figures){0}};
     }
@@ -366,8 +376,8 @@ struct absence last_figures_look(struct metaserver *m, unsigned disk_class,
     *ret_look = (struct leader_view){
         .targets = views,
         .view = {.table = table, .census = m->census, .targets = views, .target_count = count}};
-    /* P5: while all shards work, no call may wait for a disk that is down. */
-    if (absence.is_unknown && !targets_lack_shards(m))
-        absence.is_unknown = !derive_from_weights(table, ret_look);
+    /* P5: while all shards of the layout work, no call may wait for a disk that is down. */
+    absence.is_unknown =
+        absence.lacks_figures && (lacks_shards(m, layout) || !derive_from_weights(table, ret_look));
     return absence;
 }

@@ -21,12 +21,13 @@ const struct wire_figures *last_figures_of(const struct metaserver *m, const str
 
 /* A disk is *away* if it has slots, and the leader does not hear it now. */
 struct absence {
-    bool is_any;     /* a disk of the class is away */
-    bool is_unknown; /* so is its space, and the view must not be used */
+    bool is_any;        /* a disk of the class is away */
+    bool lacks_figures; /* one of them has no figures */
+    bool is_unknown;    /* they cannot be derived for this layout, and the view must not be used */
 };
-/* The input of room_of: the disks of one class that are heard, and those that are away.
+/* The input of room_of: the disks of the layout's class that are heard, and those that are away.
  * targets_look_end releases it. */
-struct absence last_figures_look(struct metaserver *m, unsigned disk_class,
+struct absence last_figures_look(struct metaserver *m, unsigned layout,
                                  struct leader_view *ret_look);
 /* True if a disk of any class is away. */
 bool last_figures_any_is_away(struct metaserver *m);

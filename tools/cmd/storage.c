@@ -152,7 +152,7 @@ static int room_for(struct blocking_client *b, uint8_t layout, uint64_t *ret_byt
                          ? load_u64(r.rooms.data + layout_index(layout) * sizeof(uint64_t))
                          : UINT64_MAX;
     bytes_release(&out);
-    return status;
+    return status == 0 && *ret_bytes == ROOM_UNKNOWN ? -ERR_UNAVAILABLE : status;
 }
 
 /* Within a class, the old copies of each file make room for the next. All files are taken to have

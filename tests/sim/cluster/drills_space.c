@@ -209,6 +209,58 @@ static void unknown_space_is_not_guessed(void)
     chunkservers_start(2, 3);
 }
 
+static void reserve_in(const char *path)
+{
+    struct sample s = sample_create(path, 0);
+    struct handle handle = sample_open(&s, OPEN_WRITE);
+    must_call(CALL(allocate, .handle = handle, .size = CHUNK_SIZE + MIB, .flags = CLIENT_ALLOCATE));
+    sample_close(handle);
+}
+
+static uint64_t unknown_directory;
+
+static void wait_in_unknown_df(void *waiting)
+{
+    must_call(CALL(statfs, .inode = unknown_directory));
+    --*(unsigned *)waiting;
+}
+
+/* A disk without figures has the only replicas of one directory. However many programs wait there,
+ * the others do not. */
+static void unknown_space_holds_up_no_other_layout(void)
+{
+    unsigned waiting = 200;
+    site.tune_mount = make_hard;
+    remount();
+    make_directory("scratch");
+    insist(GOOD, "replicas set 1 cairn:/scratch");
+    (void)sample_create("scratch/f", MIB);
+    unknown_directory = inode_of("scratch");
+    chunkservers_stop(2, 3);
+    restart_without_figures();
+    world_sleep_us(10 * SECOND);
+    for (unsigned i = 0; i < 200; i++)
+        world_spawn(wait_in_unknown_df, &waiting);
+    world_sleep_us(10 * SECOND);
+    uint64_t began_us = world_now_us();
+    EXPECT(df().free > 0 && world_now_us() < began_us + SECOND);
+    reserve_in("d/f");
+    EXPECT(waiting == 200);
+    chunkservers_start(2, 3);
+    AWAIT(waiting == 0);
+}
+
+static void an_unused_class_holds_up_no_reservation(void)
+{
+    (void)site_add_drive_of(site.servers[2], CLASS_SSD);
+    world_sleep_us(15 * SECOND);
+    chunkservers_stop(2, 3);
+    restart_without_figures();
+    world_sleep_us(10 * SECOND);
+    reserve_in("d/f");
+    chunkservers_start(2, 3);
+}
+
 static void warming_needs_known_space(void)
 {
     (void)sample_put("d/f", 2 * MIB);
@@ -299,6 +351,8 @@ const struct drill space_drills[] = {
     DRILL(full_disks_that_are_down_are_not_ample, 2, 1, 2),
     DRILL(a_reservation_waits_for_the_disks, 2, 1, 2),
     DRILL(unknown_space_is_not_guessed, 3, 1, 2),
+    DRILL(unknown_space_holds_up_no_other_layout, 3, 1, 2),
+    DRILL(an_unused_class_holds_up_no_reservation, 3, 1, 2),
     DRILL(warming_needs_known_space, 3, 2, 2),
     DRILL(an_export_does_not_seem_to_shrink, 2, 1, 2),
     DRILL(dead_blocks_are_free, 2, 1, 2),

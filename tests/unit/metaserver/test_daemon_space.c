@@ -1,5 +1,6 @@
 /* R21, R22: what metaservers short of room refuse, and what they must not. */
 #include <stdio.h>
+#include <unistd.h>
 
 #include "tests/unit/metaserver/daemon_fixture.h"
 
@@ -162,5 +163,31 @@ static void ample(void)
     CU_ASSERT_TRUE(becomes_ample(false, t.target, enough, INODES));
 }
 
+/* D68: a mount of 0.8.0 would repeat any other error until its keep-alive starves. */
+static void unknown_space_is_a_final_error(void)
+{
+    struct bytes body = {0};
+    struct msg_meta_statfs_r space;
+    (void)unlink(ALONE_DATA "/disks.figures");
+    alone_start();
+    session_begin(&one);
+    for (const char *name = "ab"; *name; name++) { /* they never send a heartbeat */
+        ENCODE(target_register, &body, .uuid = {{(uint8_t)*name}}, .incarnation = 1,
+               .name = slice_str(name), .address = slice_str("127.0.0.1:1"),
+               .host = slice_str(name), .bytes_total = 1000);
+        CU_ASSERT_EQUAL_FATAL(ask_as_chunkserver(MSG_target_register, &body)->status, 0);
+    }
+    pause_ms(6000);
+    ENCODE(meta_statfs, &body, .inode = ROOT_INODE);
+    CU_ASSERT_EQUAL(ask(MSG_meta_statfs, &body)->status, -ERR_IO);
+    struct answer *answer = ask(MSG_meta_statfs, &(struct bytes){0}); /* as a reservation does */
+    CU_ASSERT_FATAL(answer->status == 0 && DECODE(meta_statfs_r, answer, &space) == 0);
+    CU_ASSERT(space.rooms.size > 0 && load_u64(space.rooms.data) == ROOM_UNKNOWN);
+    CU_ASSERT_EQUAL(alone_end(SIGTERM, CALL_MS), 0);
+}
+
 CU_TestInfo daemon_space_tests[] = {
-    {"refuses_what_grows", refuses_what_grows}, {"ample", ample}, CU_TEST_INFO_NULL};
+    {"refuses_what_grows", refuses_what_grows},
+    {"ample", ample},
+    {"unknown_space_is_a_final_error", unknown_space_is_a_final_error},
+    CU_TEST_INFO_NULL};
