@@ -30,14 +30,28 @@
 
 enum {
     SEND_EVERY_MS = 5000,
-    STEPS = 1000, /* the file is written when a disk's use has changed by one such part */
+    STEPS = 1000,       /* the file is written when a disk's use has changed by one such part */
+    MEASURED_MS = 2000, /* a delete shows in the heartbeats within this time */
+    DELETES_MAX_MS = 600000,    /* garbage that stays for longer waits for other disks */
+    TRASH_MEASURED_MS = 120000, /* and so does the size of the disk's trash/ */
     CRC_BYTES = 4,
     FILE_BYTES_MAX = 512 * TARGET_COUNT_MAX, /* a record has less than half of that */
 };
 
+struct disk {
+    struct rec_disk_figures known;
+    /* The rest is the leader's. A disk is *behind* from its absence until it has made the deletes
+     * that `known` already shows. */
+    struct wire_figures heard; /* in its last heartbeat; zero = none in this term */
+    bool is_behind;
+    uint64_t garbage_made, unsynced_ms; /* when it was last away or out of sync */
+    uint64_t deleting_ms;               /* when that garbage was last seen in the queue */
+    uint64_t quarantined; /* of the bytes that df has shown as free: still in its trash/ */
+};
+
 struct last_figures {
     const char *directory;
-    struct map disks;              /* target -> struct rec_disk_figures */
+    struct map disks;              /* target -> struct disk */
     uint64_t deleted[CLASS_COUNT]; /* leader: the part of fs_freed that `disks` has followed */
     uint64_t send_at_ms;
     struct work_pool *pool;
@@ -105,8 +119,8 @@ static void save(struct last_figures *all, const struct msg_meta_disks *report)
 static void put(struct last_figures *all, const struct rec_disk_figures *d)
 {
     if (!map_get(&all->disks, d->target))
-        (void)map_put(&all->disks, d->target, xmalloc(sizeof *d));
-    *(struct rec_disk_figures *)map_get(&all->disks, d->target) = *d;
+        (void)map_put(&all->disks, d->target, xcalloc(1, sizeof(struct disk)));
+    ((struct disk *)map_get(&all->disks, d->target))->known = *d;
 }
 
 static void take(struct last_figures *all, struct slice list)
@@ -168,17 +182,17 @@ void last_figures_on_report(struct metaserver *m, struct rpc_request *take_reque
 /* ---- the leader ---- */
 
 /* After a restore, another disk may have the number. */
-static struct rec_disk_figures *find(const struct metaserver *m, const struct target *t)
+static struct disk *find(const struct metaserver *m, const struct target *t)
 {
-    struct rec_disk_figures *d = map_get(&m->last_figures->disks, t->id);
-    bool is_its = d && memcmp(&d->uuid, &t->uuid, sizeof t->uuid) == 0;
+    struct disk *d = map_get(&m->last_figures->disks, t->id);
+    bool is_its = d && memcmp(&d->known.uuid, &t->uuid, sizeof t->uuid) == 0;
     return is_its && t->state != TARGET_OUT ? d : NULL;
 }
 
 const struct wire_figures *last_figures_of(const struct metaserver *m, const struct target *t)
 {
-    const struct rec_disk_figures *d = find(m, t);
-    return d ? &d->figures : NULL;
+    const struct disk *d = find(m, t);
+    return d ? &d->known.figures : NULL;
 }
 
 static uint64_t scaled(uint64_t amount, double factor)
@@ -209,13 +223,13 @@ static void follow_deletes(struct metaserver *m, unsigned disk_class)
     if (bytes == 0 || fs_config(m->fs, CONFIG_hold_deletes))
         return;
     for (const struct target *t = table->targets; t < end; t++) {
-        const struct rec_disk_figures *disk = t->disk_class == disk_class ? find(m, t) : NULL;
-        kept += disk ? (double)disk->figures.chunk_bytes : 0;
+        const struct disk *disk = t->disk_class == disk_class ? find(m, t) : NULL;
+        kept += disk ? (double)disk->known.figures.chunk_bytes : 0;
     }
     for (const struct target *t = table->targets; t < end; t++) {
-        struct rec_disk_figures *disk = t->disk_class == disk_class ? find(m, t) : NULL;
+        struct disk *disk = t->disk_class == disk_class ? find(m, t) : NULL;
         if (disk)
-            delete_part(&disk->figures, bytes < kept ? bytes / kept : 1);
+            delete_part(&disk->known.figures, bytes < kept ? bytes / kept : 1);
     }
 }
 
@@ -227,15 +241,37 @@ void last_figures_start(struct metaserver *m)
     all->send_at_ms = loop_now_ms() + SEND_EVERY_MS;
 }
 
+/* A figure of a disk that is behind: what it gains counts, but what it loses has been counted. */
+static uint64_t without_deletes(uint64_t known, uint64_t before, uint64_t now)
+{
+    known += now > before ? now - before : 0;
+    return known < now ? known : now;
+}
+
+static void keep_deletes(const struct disk *d, struct wire_figures *f)
+{
+    const struct wire_figures *known = &d->known.figures;
+    struct wire_figures before = d->heard.bytes_total != 0 ? d->heard : *f;
+    uint64_t chunks = without_deletes(known->chunks, before.chunks, f->chunks);
+    f->bytes_used = without_deletes(known->bytes_used, before.bytes_used, f->bytes_used);
+    f->chunk_bytes = without_deletes(known->chunk_bytes, before.chunk_bytes, f->chunk_bytes);
+    f->inodes_free += f->chunks - chunks;
+    f->chunks = chunks;
+}
+
+/* D4: what a resync deletes stays in trash/ for an hour or more. */
+static void keep_quarantined(struct disk *d, uint64_t in_trash, struct wire_figures *f)
+{
+    if (loop_now_ms() >= d->deleting_ms + TRASH_MEASURED_MS && in_trash < d->quarantined)
+        d->quarantined = in_trash;
+    f->bytes_used -= d->quarantined < f->bytes_used ? d->quarantined : f->bytes_used;
+}
+
 void last_figures_on_heartbeat(struct metaserver *m, const struct target *t,
                                const struct wire_figures *figures)
 {
-    if (figures->bytes_total == 0) /* it has not measured yet */
-        return;
-    if (!find(m, t))
-        m->last_figures->send_at_ms = 0;
-    put(m->last_figures,
-        &(struct rec_disk_figures){.target = t->id,
+    struct disk *d = find(m, t);
+    struct rec_disk_figures now = {.target = t->id,
                                    .uuid = t->uuid,
                                    .figures = {.bytes_total = figures->bytes_total,
                                                .bytes_used = figures->bytes_used,
@@ -244,7 +280,49 @@ void last_figures_on_heartbeat(struct metaserver *m, const struct target *t,
                                                .inodes_free = figures->inodes_free,
                                                .chunks = figures->chunks,
                                                .chunk_bytes = figures->chunk_bytes,
-                                               .stray_bytes = figures->stray_bytes}});
+                                               .stray_bytes = figures->stray_bytes}};
+    if (figures->bytes_total == 0) /* it has not measured yet */
+        return;
+    if (!d)
+        m->last_figures->send_at_ms = 0;
+    else if (d->is_behind)
+        keep_deletes(d, &now.figures);
+    else
+        keep_quarantined(d, figures->moved_bytes, &now.figures);
+    put(m->last_figures, &now);
+    ((struct disk *)map_get(&m->last_figures->disks, t->id))->heard = *figures;
+}
+
+/* A disk that returns makes the deletes that it has missed in its resync, or from the queue of
+ * garbage. Until then, its heartbeats would take back space that df has shown as free. */
+static void follow_returns(struct metaserver *m)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    struct slot_counts *slots = NULL;
+    struct fs_status counts;
+    uint64_t now_ms = loop_now_ms();
+    fs_get_status(m->fs, &counts);
+    for (unsigned i = 0; i < table->target_count; i++) {
+        struct disk *d = find(m, &table->targets[i]);
+        bool is_heard = targets_is_heard(m, &table->targets[i]);
+        if (d && !is_heard && d->known.figures.chunk_bytes != d->heard.chunk_bytes)
+            d->is_behind = true;
+        if (!d || !d->is_behind)
+            continue;
+        if (is_heard && !slots)
+            slots = cluster_count_slots(m->census, table, (struct layout_set){0});
+        if (!is_heard || slots[i].in_sync < slots[i].slots) {
+            d->garbage_made = counts.garbage_made;
+            d->unsynced_ms = d->deleting_ms = now_ms;
+        }
+        if (counts.garbage_made - counts.garbage_count < d->garbage_made)
+            d->deleting_ms = now_ms;
+        d->is_behind =
+            now_ms < d->deleting_ms + MEASURED_MS && now_ms < d->unsynced_ms + DELETES_MAX_MS;
+        uint64_t shown = d->known.figures.bytes_used;
+        d->quarantined = d->heard.bytes_used > shown ? d->heard.bytes_used - shown : 0;
+    }
+    free(slots);
 }
 
 void last_figures_tick(struct metaserver *m)
@@ -255,12 +333,13 @@ void last_figures_tick(struct metaserver *m)
     struct bytes rows = {0};
     for (unsigned disk_class = 0; disk_class < CLASS_COUNT; disk_class++)
         follow_deletes(m, disk_class);
+    follow_returns(m);
     if (loop_now_ms() < all->send_at_ms || all->file.size > 0)
         return;
     all->send_at_ms = loop_now_ms() + SEND_EVERY_MS;
     for (const struct target *t = table->targets; t < table->targets + table->target_count; t++)
         if (find(m, t)) {
-            put_rec_disk_figures(&rows, find(m, t));
+            put_rec_disk_figures(&rows, &find(m, t)->known);
             report.disks.count++;
         }
     report.disks.raw = bytes_slice(&rows);
@@ -280,7 +359,9 @@ static const struct wire_figures *present_figures(const struct metaserver *m,
     const struct target_report *h = targets_report(m, t->id);
     if (!h || !targets_is_heard(m, t))
         return NULL;
-    return h->has_figures || !find(m, t) ? &h->figures : last_figures_of(m, t);
+    const struct disk *d = find(m, t);
+    bool is_adjusted = d && (d->is_behind || d->quarantined > 0);
+    return is_adjusted || (d && !h->has_figures) ? &d->known.figures : &h->figures;
 }
 
 static bool has_table(const struct shard_table *table, unsigned disk_class)

@@ -108,6 +108,38 @@ static void removals_free_space_in_an_outage(void)
     chunkservers_start(0, 2);
 }
 
+static void start_first(void *count)
+{
+    chunkservers_start(0, *(unsigned *)count);
+}
+
+/* The disks still have the removed files when they return. Afterwards their own figures count. */
+static void freed_space_stays_free_after_an_outage(void)
+{
+    insist(GOOD, "trash off cairn:/d");
+    make_files(12, MIB);
+    crowd(CLASS_DEFAULT, 20 * MIB);
+    for (unsigned down = 1, next = 0; down <= 2; down++) {
+        world_sleep_us(15 * SECOND);
+        chunkservers_stop(0, down);
+        world_sleep_us(15 * SECOND);
+        for (unsigned i = 0; i < 4; i++)
+            remove_file(next++);
+        world_sleep_us(5 * SECOND);
+        uint64_t before = df().free;
+        world_spawn(start_first, &down);
+        for (unsigned i = 0; i < 600; i++, world_sleep_us(SECOND / 4))
+            expect_about("the free bytes", df().free, before, 5);
+    }
+    for (unsigned i = 0; host_at(i); i++) /* the disks empty their trash/ */
+        host_at(i)->wall_offset_us += 2 * (int64_t)HOUR;
+    site.wall_jump_us = world_now_us();
+    world_sleep_us(2 * MINUTE);
+    crowd(CLASS_DEFAULT, 40 * MIB);
+    world_sleep_us(15 * SECOND);
+    expect_about("the free bytes at the end", df().free, 40 * MIB, 5);
+}
+
 /* D21: the data might not fit when the disks are back. */
 static void full_disks_that_are_down_are_not_ample(void)
 {
@@ -348,6 +380,7 @@ const struct drill space_drills[] = {
     DRILL(df_outlives_disks_and_leaders, 3, 1, 2, .metaservers = 3),
     DRILL(df_drops_a_disk_that_was_replaced, 3, 1, 2),
     DRILL(removals_free_space_in_an_outage, 2, 1, 2),
+    DRILL(freed_space_stays_free_after_an_outage, 2, 1, 2),
     DRILL(full_disks_that_are_down_are_not_ample, 2, 1, 2),
     DRILL(a_reservation_waits_for_the_disks, 2, 1, 2),
     DRILL(unknown_space_is_not_guessed, 3, 1, 2),
