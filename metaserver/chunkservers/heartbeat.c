@@ -65,6 +65,8 @@ static void keep_refusal(const struct metaserver *m, struct target_report *h,
 {
     const struct target *t = shard_table_target(fs_shard_table(m->fs), ask->target);
     h->lacks_space = ask->lacks_space != 0;
+    if (h->lacks_space && loop_now_ms() >= h->lacked_space_ms + TARGETS_REFUSAL_MS)
+        h->lacks_since_ms = loop_now_ms();
     if (h->lacks_space)
         h->lacked_space_ms = loop_now_ms();
     if (ask->limited_export != 0) {

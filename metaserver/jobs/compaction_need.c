@@ -14,7 +14,7 @@
 #include "common/base/banned.h"
 
 enum {
-    REFUSAL_MS = 5000,  /* a writer that waits is refused again within this time */
+    NEW_MS = 3000,      /* after a refusal, the figures and the scan of bundles follow so soon */
     LIMITED_MS = 30000, /* at the limit of an export, a writer fails, and may try again */
     AMPLE_PARTS = 2,    /* a bundle is sparse if one of so many parts is dead */
     SHORT_PARTS = 8,
@@ -48,7 +48,7 @@ void compaction_sight_release(struct compaction_sight *s)
 
 static bool is_recent(uint64_t then_ms)
 {
-    return then_ms != 0 && loop_now_ms() < then_ms + REFUSAL_MS;
+    return then_ms != 0 && loop_now_ms() < then_ms + TARGETS_REFUSAL_MS;
 }
 
 /* The reserve of a tiny disk can be more than the rest behind CLASS_SHORT_PERCENT. */
@@ -60,11 +60,21 @@ bool compaction_disk_is_short(const struct metaserver *m, uint32_t target)
             h->figures.bytes_used + 2 * h->figures.bytes_reserve >= h->figures.bytes_total);
 }
 
-/* A disk with much free space refuses only huge reservations, or for want of inodes. */
+/* A reservation of a chunk must leave a second reserve (store_check_room). A disk with more space
+ * than that refuses only for want of inodes. */
 bool compaction_disk_refuses(const struct metaserver *m, uint32_t target)
 {
-    return compaction_disk_is_short(m, target) &&
-           is_recent(targets_report(m, target)->lacked_space_ms);
+    const struct target_report *h = targets_report(m, target);
+    return h && is_recent(h->lacked_space_ms) &&
+           (compaction_disk_is_short(m, target) ||
+            h->figures.bytes_used + 2 * h->figures.bytes_reserve + CHUNK_SIZE >
+                h->figures.bytes_total);
+}
+
+bool compaction_refusal_is_known(const struct metaserver *m, uint32_t target)
+{
+    const struct target_report *h = targets_report(m, target);
+    return h && is_recent(h->lacked_space_ms) && loop_now_ms() >= h->lacks_since_ms + NEW_MS;
 }
 
 /* P8: the refused writes of one export cost no other export its redundancy. */

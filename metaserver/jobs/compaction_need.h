@@ -33,6 +33,8 @@ struct compaction_need compaction_need_of(struct metaserver *m, const struct com
 /* True if the disk is nearly full. The second: it has also refused space within seconds. */
 bool compaction_disk_is_short(const struct metaserver *m, uint32_t target);
 bool compaction_disk_refuses(const struct metaserver *m, uint32_t target);
+/* True if the disk has refused space for so long that the packer has had time to react. */
+bool compaction_refusal_is_known(const struct metaserver *m, uint32_t target);
 
 static inline uint32_t bundle_dead_blocks(const struct bundle *b)
 {

@@ -444,6 +444,8 @@ uint64_t packer_dead_bytes_on(const struct metaserver *m, uint32_t target)
     return bundles_are_allowed(m) ? (uintptr_t)map_get(&p->bundles.found.dead_bytes, target) : 0;
 }
 
+/* A disk can fill between two heartbeats, and the last scan may be a minute old. So the first
+ * refused writers wait if the class has any dead block: df has shown it as free. */
 bool packer_serves_writers(const struct metaserver *m, uint32_t target)
 {
     const struct packer *p = m->layout_jobs->packer;
@@ -451,8 +453,14 @@ bool packer_serves_writers(const struct metaserver *m, uint32_t target)
     bool is_stalled = p->bundles.phase == SCAN_COMPACTING &&
                       now_ms >= p->bundles.looked_ms + STALL_MS &&
                       now_ms >= p->bundles.hand.made_ms + STALL_MS;
-    return !is_stalled && packer_dead_bytes_on(m, target) > 0 &&
-           compaction_disk_is_short(m, target);
+    if (is_stalled || !bundles_are_allowed(m))
+        return false;
+    if (now_ms < p->bundles.hand.made_ms + TARGETS_REFUSAL_MS) /* the old bundle is about to go */
+        return true;
+    if (!compaction_refusal_is_known(m, target))
+        return fs_freed(m->fs)
+                   ->dead[shard_table_target(fs_shard_table(m->fs), target)->disk_class] > 0;
+    return packer_dead_bytes_on(m, target) > 0 && compaction_disk_refuses(m, target);
 }
 
 void packer_report(const struct metaserver *m, struct msg_status_r *status)

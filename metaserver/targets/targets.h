@@ -8,6 +8,8 @@
 
 /* Heartbeats stay fast this long after slots have moved: see m->moving_until_ms. */
 enum { TARGETS_MOVING_MS = 2000 };
+/* A writer that waits for space is refused again within this time. */
+enum { TARGETS_REFUSAL_MS = 5000 };
 
 /* What a target has reported in this term. targets_report returns NULL if nothing. */
 struct target_report {
@@ -41,8 +43,9 @@ struct target_report {
     /* When a heartbeat last had lacks_space, a refused_export and a limited_export; 0 = never. */
     uint64_t lacked_space_ms, refused_ms, limited_ms;
     uint16_t refused_export, limited_export;
-    bool knows_unpacks; /* of its last heartbeat */
-    bool has_trash;     /* at its last heartbeat, a purge could free space in its class */
+    bool knows_unpacks;      /* of its last heartbeat */
+    bool has_trash;          /* at its last heartbeat, a purge could free space in its class */
+    uint64_t lacks_since_ms; /* the first of its latest series of refusals */
     /* Of its last target_starting; the time is 0 once it has registered. */
     uint64_t starting_ms;
     uint8_t start_phase, scan_percent;

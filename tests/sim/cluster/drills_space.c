@@ -326,7 +326,7 @@ static void an_export_does_not_seem_to_shrink(void)
     AWAIT(client_space_is_known());
 }
 
-/* Too few are removed for a compaction. */
+/* Too few are removed for a compaction, until a writer needs their space. */
 static void dead_blocks_are_free(void)
 {
     enum { FILES = 40, SIZE = 100 << 10 };
@@ -346,12 +346,43 @@ static void dead_blocks_are_free(void)
     daemon_start(metaserver(0));
     expect_about("the freed bytes after a restart",
                  (before.total - before.free) - (df().total - df().free), 4 * SIZE, 10);
-    for (unsigned i = 4; i < FILES; i++)
+    for (unsigned i = 8; i < FILES; i += 4)
         remove_file(i);
+    insist(GOOD, "trash purge cairn:/ --yes");
+    world_sleep_us(5 * SECOND);
+    crowd(CLASS_DEFAULT, 0); /* faster than a heartbeat */
+    (void)sample_create("d/promised", 6 * SIZE);
+    crowd(CLASS_DEFAULT, 100 * MIB);
+    must_call(CALL(unlink, .inode = inode_of("d"), .name = "promised"));
+    for (unsigned i = 4; i < FILES; i++)
+        if (i < 8 || i % 4 != 0)
+            remove_file(i);
     insist(GOOD, "trash purge cairn:/ --yes");
     world_sleep_us(MINUTE);
     make_files(1, MIB);
     expect_about("the used bytes", df().total - df().free, MIB, 10);
+}
+
+/* The disks refuse it although they are not nearly full. */
+static void a_reservation_gets_the_dead_blocks(void)
+{
+    enum { FILES = 40, SIZE = 400 << 10 };
+    make_files(FILES, SIZE);
+    insist(GOOD, "config set pack_after 1s");
+    AWAIT(replicas_of(0).count < FILES);
+    insist(GOOD, "config set pack_after forever");
+    world_sleep_us(MINUTE);
+    for (unsigned i = 0; i < FILES; i += 3)
+        remove_file(i);
+    insist(GOOD, "trash purge cairn:/ --yes");
+    uint64_t wanted = CHUNK_SIZE, size = 600 * MIB;
+    site.servers[0]->drives[0].disk->bytes = site.servers[1]->drives[0].disk->bytes = size;
+    crowd(CLASS_DEFAULT, wanted + size / 20 - 2 * MIB); /* it must leave a second reserve */
+    world_sleep_us(5 * SECOND);
+    struct sample s = sample_create("d/big", 0);
+    struct handle handle = sample_open(&s, OPEN_WRITE);
+    must_call(CALL(allocate, .handle = handle, .size = wanted, .flags = CLIENT_ALLOCATE));
+    sample_close(handle);
 }
 
 /* The files come so fast that the disk would be full before the leader has marked it. */
@@ -389,6 +420,7 @@ const struct drill space_drills[] = {
     DRILL(warming_needs_known_space, 3, 2, 2),
     DRILL(an_export_does_not_seem_to_shrink, 2, 1, 2),
     DRILL(dead_blocks_are_free, 2, 1, 2),
+    DRILL(a_reservation_gets_the_dead_blocks, 2, 1, 2),
     DRILL(one_disk_runs_out_of_inodes, 3, 1, 2),
     {NULL, NULL, {0}},
 };
