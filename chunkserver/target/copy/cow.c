@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "chunkserver/target/copy/copier.h"
+#include "chunkserver/target/repair/repair.h"
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/wire/prim.h"
@@ -100,6 +101,8 @@ static void run_cow(struct co *co, void *arg)
     bool is_copy = status == CLONE_DECLINED;
     if (is_copy)
         status = copy_chunk(co, &order, &bytes);
+    if (status == 0 && order.length > 0)
+        status = differences_pass_on(co, &order.id, &order.new_id, order.new_layout);
     chunk_id_format(&m->id, chunk);
     log_debug("cow.end", "chunk=%s by=%s bytes=%llu error=%s", chunk, is_copy ? "copy" : "clone",
               (unsigned long long)bytes, status ? err_name(status) : "none");

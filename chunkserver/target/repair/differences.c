@@ -7,11 +7,14 @@
  *
  * All members list the chunk, so the entry outlives the loss of a disk. It goes only when its chunk
  * has left this target, or has been written since and all of its replicas are equal. Equal replicas
- * alone are not enough: a rebuild may have copied the wrong one. A target that has left the shard
+ * alone are not enough: a rebuild may have copied the wrong one. Nor is a write in another epoch of
+ * the shard, because the resync that follows it may have done so. A target that has left the shard
  * passes its entry to a member.
  *
  * A rewrite by the leader deletes all replicas, and so both the right bytes and the entry. Each one
- * therefore begins with differences_rule_out. */
+ * therefore begins with differences_rule_out. A copy-on-write cannot be refused, so it lists its
+ * new chunk. If that has equal replicas, no later comparison can show that the wrong bytes were
+ * overwritten. Such an entry has no version, and goes only with its chunk. */
 #include <stdlib.h>
 
 #include "chunkserver/target/repair/repair.h"
@@ -41,7 +44,8 @@ struct difference {
     struct chunk_id id;
     uint8_t layout;
     uint32_t offset;              /* of the MiB in which it was last seen */
-    struct chunk_version version; /* of the replicas at that time */
+    struct chunk_version version; /* of the replicas at that time; or zero, see above */
+    uint64_t shard_epoch; /* in which they last had that version; 0 = unknown. Not in the file */
 };
 
 static struct slice key_of(const struct chunk_id *id)
@@ -105,7 +109,7 @@ static void run_load(struct co *co, void *arg)
 {
     struct differences *all = arg;
     struct filing f = {.dir = co->dt->data_fd};
-    struct difference d;
+    struct difference d = {.shard_epoch = 0};
     (void)co_work(co, co->dt->behind, read_file, &f);
     for (struct wire_in in = wire_in_of(bytes_slice(&f.contents)); decode_next(&in, &d);)
         put_entry(all, d);
@@ -216,12 +220,16 @@ static void list(struct co *co, const struct difference *d)
     struct differences *all = &co->dt->repair->differences;
     if (differences_has(co->dt, &d->id) || all->by_chunk.count >= LISTED_MAX)
         return;
-    put_entry(all, *d);
+    struct difference entry = *d;
+    entry.shard_epoch = chain_of(co->dt, d->layout, &d->id).epoch;
+    put_entry(all, entry);
     save(co);
 }
 
-static void record(struct co *co, const struct difference *d)
+/* True if at least one member has the entry on its disk. */
+static bool record(struct co *co, const struct difference *d)
 {
+    bool is_kept = false;
     char chunk[CHUNK_ID_TEXT_SIZE];
     chunk_id_format(&d->id, chunk);
     if (!differences_has(co->dt, &d->id))
@@ -231,11 +239,15 @@ static void record(struct co *co, const struct difference *d)
                   co->dt->config.name, chunk, (unsigned long long)d->id.inode, d->offset);
     /* A member that misses this is told again by the next scrub. */
     struct chain_view chain = chain_of(co->dt, d->layout, &d->id);
-    for (unsigned i = 0; i < chain.insync_count; i++)
-        if (chain.member[i] == co->dt->target)
+    for (unsigned i = 0; i < chain.insync_count; i++) {
+        if (chain.member[i] == co->dt->target) {
             list(co, d);
-        else
-            (void)tell(co, chain.member[i], d);
+            is_kept = is_kept || !co->dt->repair->differences.is_unsaved;
+        } else if (tell(co, chain.member[i], d) == 0) {
+            is_kept = true;
+        }
+    }
+    return is_kept;
 }
 
 /* A scrub often causes a short resync. One that lasts longer is waited for only once. */
@@ -283,7 +295,7 @@ static enum likeness compare_patiently(struct co *co, const struct scrubbed_piec
 
 enum likeness differences_check(struct co *co, const struct scrubbed_piece *piece)
 {
-    struct difference at = {piece->id, piece->layout, piece->offset, piece->version};
+    struct difference at = {piece->id, piece->layout, piece->offset, piece->version, 0};
     struct hashes own = {piece->version, piece->chunk_length, .pieces = {piece->hash}};
     struct msg_chunk_hashes ask = ask_for(&at);
     await_resync(co, piece);
@@ -300,7 +312,7 @@ enum likeness differences_check(struct co *co, const struct scrubbed_piece *piec
         likeness = compare_at(co, &at, &own);
     at.version = own.version;
     if (likeness == LIKENESS_DIFFERENT)
-        record(co, &at);
+        (void)record(co, &at);
     return likeness;
 }
 
@@ -313,7 +325,8 @@ static void run_told(struct co *co, void *arg)
         (!layout_is_valid(m.layout) || m.offset >= CHUNK_SIZE || m.offset % HASHED_BYTES_MAX != 0))
         status = -ERR_INVALID;
     if (status == 0)
-        list(co, &(struct difference){m.id, m.layout, m.offset, {m.version_epoch, m.version_seq}});
+        list(co,
+             &(struct difference){m.id, m.layout, m.offset, {m.version_epoch, m.version_seq}, 0});
     if (status == 0 && co->dt->repair->differences.is_unsaved)
         status = -ERR_BUSY;
     co_reply(co, request, status, MESSAGE(done_r));
@@ -381,8 +394,9 @@ static int compare_piece(struct co *co, struct comparison *a, uint32_t offset, u
         } else if (!piece_hashes_match(first.pieces, its.pieces)) {
             if (judge(&first, &its) != LIKENESS_DIFFERENT)
                 return resolve_versions(co, a);
-            record(co, &(struct difference){r->id, r->layout, offset - offset % HASHED_BYTES_MAX,
-                                            its.version});
+            (void)record(co,
+                         &(struct difference){r->id, r->layout, offset - offset % HASHED_BYTES_MAX,
+                                              its.version, 0});
             return -ERR_LOST_CHUNK;
         }
     }
@@ -420,6 +434,23 @@ int differences_rule_out(struct co *co, const struct replica_range *range)
     return co_result(co, status);
 }
 
+/* ---- after a copy-on-write ---- */
+
+int differences_pass_on(struct co *co, const struct chunk_id *old_id, const struct chunk_id *new_id,
+                        uint8_t layout)
+{
+    const struct difference *old =
+        map_get_bytes(&co->dt->repair->differences.by_chunk, key_of(old_id));
+    struct hashes own;
+    if (!old)
+        return 0;
+    struct difference d = {
+        .id = *new_id, .layout = layout, .offset = chunk_id_is_bundle(old_id) ? 0 : old->offset};
+    if (compare_at(co, &d, &own) == LIKENESS_DIFFERENT) /* each member has cloned its own */
+        d.version = own.version;
+    return co_result(co, record(co, &d) ? 0 : -ERR_UNAVAILABLE);
+}
+
 /* ---- the review of the list ---- */
 
 struct presence {
@@ -446,10 +477,18 @@ static bool is_settled(struct co *co, struct difference *d)
     if (stray_is(dt, d->layout,
                  ring_shard_of_chunk(d->id.inode, d->id.index, dt->table.shard_count)))
         return chain.insync_count == 0 || tell(co, chain.member[0], d) == 0;
+    if (d->version.epoch == 0)
+        return false;
     enum likeness likeness = compare_at(co, d, &own);
     if (likeness == LIKENESS_DIFFERENT)
         d->version = own.version;
-    if (likeness != LIKENESS_EQUAL || chunk_version_compare(&own.version, &d->version) == 0)
+    else if (likeness != LIKENESS_EQUAL)
+        return false;
+    if (chunk_version_compare(&own.version, &d->version) == 0) {
+        d->shard_epoch = chain.epoch;
+        return false;
+    }
+    if (chain.epoch != d->shard_epoch)
         return false;
     for (d->offset = 0; d->offset < own.chunk_length; d->offset += HASHED_BYTES_MAX)
         if (d->offset != known && compare_at(co, d, &own) != LIKENESS_EQUAL)
@@ -466,6 +505,7 @@ static void run_review(struct co *co, void *arg)
     encode(all, &listed);
     for (struct wire_in in = wire_in_of(bytes_slice(&listed));
          decode_next(&in, &d) && co_sleep_ms(co, REVIEW_REST_MS) == 0;) {
+        d = *(const struct difference *)map_get_bytes(&all->by_chunk, key_of(&d.id));
         if (is_settled(co, &d)) {
             free(map_remove_bytes(&all->by_chunk, key_of(&d.id)));
             all->is_unsaved = true;

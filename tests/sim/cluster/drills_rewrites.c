@@ -3,6 +3,7 @@
 #include "config.h"
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "tests/sim/cluster/drills_bundles.h"
 #include "tests/sim/cluster/verdict.h"
@@ -150,6 +151,34 @@ static void differing_replicas_meet_the_jobs(void)
     world_sleep_us(MINUTE);
     expect_both_versions(&first);
     expect_both_versions(&second);
+}
+
+/* The packer leaves the chunks sealed, so each append is a copy-on-write: the first by clone, and
+ * the second by a copy of one replica. The first may then be written again, and resynced. */
+static void differing_replicas_meet_an_append(void)
+{
+    struct sample *f = make_files(FILES, SIZE);
+    struct places old[] = {replicas_of(f[0].inode), replicas_of(f[1].inode)};
+    for (unsigned i = 0; i < 2; i++)
+        change_with_equal_crc(&old[i].at[world_below(2)]);
+    pack_files(f + 2, FILES - 2);
+    AWAIT(is_listed_as_damaged(f[0].path) && is_listed_as_damaged(f[1].path));
+    sample_store(&f[0], SIZE, 5);
+    server_leaves(site.servers[1]);
+    if (world_one_in(2))
+        sample_store(&f[0], 0, 5);
+    sample_store(&f[1], SIZE, 5);
+    server_returns(site.servers[1]);
+    for (unsigned i = 0; i < 4; i++) {
+        const struct place *p = &old[i / 2].at[i % 2];
+        AWAIT(files_size(p->drive->machine->host, p->path) < 0);
+    }
+    world_sleep_us(MINUTE);
+    EXPECT(health_says("REPLICAS_DIFFER"));
+    EXPECT(is_listed_as_damaged(f[0].path) && is_listed_as_damaged(f[1].path));
+    remove_files(f, 0, 2);
+    purge_trash();
+    AWAIT(!health_says("REPLICAS_DIFFER"));
 }
 
 /* Each file has a bad block on one replica, which nobody has noticed. */
@@ -361,6 +390,7 @@ const struct drill rewrite_drills[] = {
     DRILL(only_a_full_cluster_degrades, 2, 1, 2),
     DRILL(differing_replicas_meet_the_packer, 3, 1, 2),
     DRILL(differing_replicas_meet_the_jobs, 6, 1, 2),
+    DRILL(differing_replicas_meet_an_append, 2, 1, 2),
     DRILL(rot_meets_the_packer, 3, 1, 2),
     DRILL(a_writer_meets_the_packer, 3, 1, 2),
     DRILL(a_tight_export_compacts_little, 2, 1, 2),
