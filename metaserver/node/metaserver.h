@@ -369,7 +369,7 @@ bool space_is_for_all(const struct metaserver *m, size_t session_count);
 /* True if `more_bytes` would bring the leader, or half of the voters, near SPACE_LOW. */
 bool space_is_tight(const struct metaserver *m, uint64_t more_bytes);
 /* True if optional work may add rows: the database can grow by half before space is tight. */
-bool space_has_slack(const struct metaserver *m);
+bool space_has_slack(struct metaserver *m);
 /* The free bytes that a metaserver's disk needs to take new files. 0 unless the cluster refuses
  * them for lack of these. */
 uint64_t space_wanted_bytes(const struct metaserver *m);

@@ -431,12 +431,12 @@ bool space_is_tight(const struct metaserver *m, uint64_t more_bytes)
            database_left(m) < m->options.database_max / 4;
 }
 
-/* Tight space already costs the trash and the audit log their oldest entries. */
-bool space_has_slack(const struct metaserver *m)
+/* Tight space already costs the trash and the audit log their oldest entries. The database's file
+ * never shrinks, but new rows fill its unused pages first. */
+bool space_has_slack(struct metaserver *m)
 {
-    uint64_t left = database_left(m);
-    return left >= m->options.database_max / 2 &&
-           !space_is_tight(m, (m->options.database_max - left) / 2);
+    return fs_view_bytes(meta_view(m)) <= m->options.database_max / 2 &&
+           !space_is_tight(m, (m->options.database_max - database_left(m)) / 2);
 }
 
 /* An empty place means that the limit is database_max. */

@@ -383,6 +383,30 @@ static void packing_spares_the_metaservers(void)
     await_packed(f, FILES);
 }
 
+/* The database's file passes half of its limit, and keeps that size when the rows are removed. */
+static void packing_resumes_after_a_cleanup(void)
+{
+    static uint8_t target[4000];
+    char database[TEXT_SIZE], name[NAME_SIZE];
+    struct sample *f = make_files(FILES, SIZE);
+    unsigned count = 0;
+    memset(target, 'x', sizeof target);
+    (void)snprintf(database, sizeof database, "/var/lib/cairn/m%u/database/data.mdb",
+                   site.servers[0]->meta_id);
+    while (files_size(site.servers[0]->host, database) < 17 * (int64_t)MIB) {
+        (void)snprintf(name, sizeof name, "%u", count++);
+        must_call(CALL(symlink, .inode = ROOT_INODE, .name = name, .size = sizeof target,
+                       .data = target));
+    }
+    while (count > 0) {
+        (void)snprintf(name, sizeof name, "%u", --count);
+        must_call(CALL(unlink, .inode = ROOT_INODE, .name = name));
+    }
+    must_call(CALL(sync, .inode = ROOT_INODE));
+    purge_trash();
+    pack_files(f, FILES);
+}
+
 const struct drill rewrite_drills[] = {
     DRILL(an_outage_stops_rewrites, 2, 1, 2),
     DRILL(an_outage_stops_a_move, 3, 1, 2),
@@ -404,5 +428,6 @@ const struct drill rewrite_drills[] = {
     DRILL(unpacking_leaves_room_for_a_resync, 2, 1, 2),
     DRILL(packed_files_change_in_a_full_export, 2, 1, 2),
     DRILL(packing_spares_the_metaservers, 3, 1, 2),
+    DRILL(packing_resumes_after_a_cleanup, 2, 1, 2, .database_mib = 32),
     {NULL, NULL, {0}},
 };
