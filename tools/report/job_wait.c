@@ -216,9 +216,8 @@ static int say_copied(const struct job_wait *w, const struct rec_job_info *job)
                         "files and directories of other users, or small cold files, were skipped"));
     else if (job->refused > 0)
         text_print_line(stdout,
-                        "%s: %s small cold %s not affected\n"
-                        "  such a file keeps its erasure code, and gets its former replicas and "
-                        "class if it is written again",
+                        "%s: %s small cold %s not affected; such a file keeps its erasure code, "
+                        "and gets its former replicas and class if it is written again",
                         w->path, text_count(job->refused, left),
                         text_plural(job->refused, "file is", "files are"));
     return job->lost > 0 || (job->refused > 0 && !are_cold) ? EXIT_PARTIAL : EXIT_GOOD;
