@@ -241,7 +241,10 @@ void heartbeat_table_taken(struct disk_target *dt)
 }
 
 /* H9: while shards wait because this disk went back, its label keeps its old number. Else it would
- * overtake the right disk, and pass for it next time. Only a registration sets that mark. */
+ * overtake the right disk, and pass for it next time. Only a registration sets that mark.
+ *
+ * D4: metaservers that were rolled back tell a lower index. While a backup may still be restored,
+ * the label keeps the higher one, or that backup would find that the disk went back. */
 static void label_hear(struct disk_target *dt, const struct msg_heartbeat_r *m)
 {
     struct heartbeat *h = &dt->heartbeat;
@@ -249,7 +252,7 @@ static void label_hear(struct disk_target *dt, const struct msg_heartbeat_r *m)
         h->first_version = m->table_version;
     if (!h->is_disk_right && dt->table.version >= h->first_version)
         h->is_disk_right = !shard_table_has_went_back(&dt->table, dt->target);
-    if (h->is_disk_right)
+    if (h->is_disk_right && (!m->keeps_index || m->index >= store_flushed_index(dt->store)))
         store_hear_index(dt->store, m->index);
 }
 

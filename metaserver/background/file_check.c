@@ -1,7 +1,8 @@
 /* Asks for a check of all files, and says whether old copies must stay until then (file_check.h).
  *
- * Both facts are notes in the replicated state, so a change of leader loses neither. It loses only
- * health's explanation of a rollback. */
+ * Both facts are notes in the replicated state, so a change of leader loses neither. That deletes
+ * are held because of a rollback is not logged. A new leader learns it from a disk whose label is
+ * still ahead of the log. */
 #include "metaserver/background/file_check.h"
 
 #include "common/base/log.h"
@@ -56,7 +57,9 @@ void file_check_on_reports(struct metaserver *m, const struct rec_shard_report *
 
 void file_check_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *beat)
 {
-    if (!fs_config(m->fs, CONFIG_hold_deletes) && !changes_is_pending(m, MSG_config_set))
+    if (fs_config(m->fs, CONFIG_hold_deletes))
+        m->is_rolled_back = m->is_rolled_back || beat->flushed_index > meta_applied(m);
+    else if (!changes_is_pending(m, MSG_config_set))
         m->is_rolled_back = false;
     if (beat->differing_chunks == 0 || fs_suspects_loss(meta_view(m)) ||
         changes_is_pending(m, MSG_note_set))
@@ -73,8 +76,8 @@ void file_check_on_other_history(struct metaserver *m, uint32_t target, uint64_t
     log_error(
         "meta.rolled_back",
         "disk=%s index=%llu: this disk has seen changes that the metaservers lack, so they "
-        "were rolled back to an older state. Deletes are suspended. Restore a metadata backup "
-        "with: cairn meta restore",
+        "were rolled back to an older state. Deletes are suspended. Restore the newest metadata "
+        "backup from before the rollback with: cairn meta restore",
         targets_name(m, target), (unsigned long long)index);
     m->is_rolled_back = true;
     changes_propose(m,

@@ -171,8 +171,8 @@ void chunkservers_on_heartbeat(struct metaserver *m, struct rpc_request *take_re
     r.client_level = fs_client_level(m->fs);
     r.clean_wanted = fs_unflushed_snapshot(m->fs);
     r.permits_from = permits_from(m);
-    r.holds_deletes = fs_config(m->fs, CONFIG_hold_deletes) != 0 ||
-                      fs_suspects_loss(meta_view(m)) || ask.differing_chunks > 0;
+    r.keeps_index = fs_config(m->fs, CONFIG_hold_deletes) != 0;
+    r.holds_deletes = r.keeps_index || fs_suspects_loss(meta_view(m)) || ask.differing_chunks > 0;
     if (target && target->incarnation == ask.incarnation) {
         struct target_report *h = targets_report_to_fill(m, ask.target);
         /* A lower flushed_index means that the machine was rolled back with its process. It gets no

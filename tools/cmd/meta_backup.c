@@ -224,6 +224,28 @@ static int open_dir(struct backup *b, struct err_text *why)
     return b->dir_fd >= 0 && flock(b->dir_fd, LOCK_EX) == 0 ? 0 : failed(b, "write", why);
 }
 
+/* A backup of a rolled-back state would be the newest, and lack the newest files. */
+static int check_history(const char *cluster)
+{
+    struct blocking_client *client;
+    struct bytes bytes = {0};
+    struct msg_status_r s;
+    struct err_text why = {""};
+    int code = connect_admin(cluster, &client);
+    if (code != EXIT_GOOD)
+        return code;
+    int status = status_fetch(client, &bytes, &s, &why);
+    if (status == 0 && s.is_rolled_back && s.holds_deletes)
+        status = err_set(ERR_REFUSED, &why,
+                         "the metaservers were rolled back to an older state; for advice, run: "
+                         "cairn health");
+    bytes_release(&bytes);
+    (void)blocking_stop(client);
+    return status == 0
+               ? EXIT_GOOD
+               : complain_text((enum exit_code)exit_of(status), "no backup was made: %s", why.text);
+}
+
 static int run_meta_backup(const struct arguments *a)
 {
     char cluster[CLUSTER_TEXT_MAX], size[TEXT_SIZE];
@@ -237,6 +259,11 @@ static int run_meta_backup(const struct arguments *a)
         code = members_with_leader(a, &all);
     if (code != EXIT_GOOD)
         return code;
+    code = key_is_server(&all.key) ? check_history(cluster) : EXIT_GOOD;
+    if (code != EXIT_GOOD) {
+        members_release(&all);
+        return code;
+    }
     struct backup b = {.dir = a->words[0], .dir_fd = -1, .leader = all.leader};
     int status =
         key_is_server(&all.key)

@@ -155,14 +155,26 @@ static int finish(const struct arguments *a)
 {
     char cluster[CLUSTER_TEXT_MAX];
     struct blocking_client *client;
+    struct bytes bytes = {0};
+    struct msg_status_r s;
     struct err_text why = {""};
     int code = cluster_of(a, cluster);
     if (code == EXIT_GOOD)
         code = connect_admin(cluster, &client);
     if (code != EXIT_GOOD)
         return code;
-    int status = admin_do(client, MESSAGE(config_set, .name = slice_str("hold_deletes")), &why);
+    int status = status_fetch(client, &bytes, &s, &why);
+    bool is_refused = status == 0 && s.is_rolled_back && s.holds_deletes;
+    if (status == 0 && !is_refused)
+        status = admin_do(client, MESSAGE(config_set, .name = slice_str("hold_deletes")), &why);
+    bytes_release(&bytes);
     (void)blocking_stop(client);
+    if (is_refused)
+        return complain_text(EXIT_REFUSED,
+                             "refused: the metaservers were rolled back, not restored\n"
+                             "  restore the newest backup from before the rollback\n"
+                             "  to keep the old state, and lose all newer data permanently, run: "
+                             "cairn config set hold_deletes 0");
     if (status != 0)
         return complain(status, "chunk deletion is still suspended (%s)", why.text);
     (void)printf("Chunk deletion has resumed. Chunks that belong to no file are deleted within two "

@@ -6,6 +6,7 @@
 
 #include "tests/sim/cluster/copies.h"
 #include "tests/sim/cluster/watch.h"
+#include "tests/world/files.h"
 
 enum { READ_DEADLINE_MS = 4000 };
 
@@ -110,4 +111,26 @@ void batch_judge_disks(void)
     copies_judge();
     insist(GOOD, "scrub --wait");
     EXPECT(!health_says("ROTTING"));
+}
+
+/* ---- copies of directories, on the operator's host ---- */
+
+const char *directory_copy_of(unsigned server)
+{
+    static char path[TEXT_SIZE];
+    (void)snprintf(path, sizeof path, "/var/tmp/backup%u", server);
+    return path;
+}
+
+void directory_save(unsigned server, const char *path)
+{
+    files_remove(site.admin, directory_copy_of(server));
+    files_copy(site.servers[server]->host, path, site.admin, directory_copy_of(server));
+}
+
+void directory_put_back(unsigned server, const char *path)
+{
+    files_remove(site.servers[server]->host, path);
+    files_copy(site.admin, directory_copy_of(server), site.servers[server]->host, path);
+    site.servers[server]->cache_doubt_us = world_now_us();
 }

@@ -36,4 +36,9 @@ void expect_healing(void);
 /* The disks have whole and equal replicas of the files of all batches, and no other chunk. */
 void batch_judge_disks(void);
 
+/* Copies a directory of this server to the operator's host, and back. Each server has one copy. */
+void directory_save(unsigned server, const char *path);
+void directory_put_back(unsigned server, const char *path);
+const char *directory_copy_of(unsigned server); /* the path; valid until the next call */
+
 #endif

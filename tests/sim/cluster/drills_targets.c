@@ -12,28 +12,6 @@
 
 #define LABEL TARGET_DIRECTORY "/label"
 
-/* ---- copies of directories, on the operator's host ---- */
-
-static const char *backup_of(unsigned server)
-{
-    static char path[TEXT_SIZE];
-    (void)snprintf(path, sizeof path, "/var/tmp/backup%u", server);
-    return path;
-}
-
-static void back_up(unsigned server, const char *path)
-{
-    files_remove(site.admin, backup_of(server));
-    files_copy(site.servers[server]->host, path, site.admin, backup_of(server));
-}
-
-static void put_back(unsigned server, const char *path)
-{
-    files_remove(site.servers[server]->host, path);
-    files_copy(site.admin, backup_of(server), site.servers[server]->host, path);
-    site.servers[server]->cache_doubt_us = world_now_us();
-}
-
 /* ---- a disk that is not what it was ---- */
 
 static void add_to_listing(void *digest, const char *path)
@@ -58,7 +36,7 @@ static void refuse_labels(void (*spoil)(struct host *host), const char *reason)
         chunkservers_stop(0, count);
         uint64_t listing = listing_of_disks(count);
         for (unsigned i = 0; i < count; i++) {
-            back_up(i, LABEL);
+            directory_save(i, LABEL);
             spoil(site.servers[i]->host);
         }
         chunkservers_start(0, count);
@@ -69,7 +47,7 @@ static void refuse_labels(void (*spoil)(struct host *host), const char *reason)
         batch_check_if(count < 3, &b);
         chunkservers_kill(0, count);
         for (unsigned i = 0; i < count; i++)
-            put_back(i, LABEL);
+            directory_put_back(i, LABEL);
         EXPECT(listing_of_disks(count) == listing);
         chunkservers_start(0, count);
         expect_healing();
@@ -155,7 +133,7 @@ static void disk_from_a_backup(void)
             old.files[i] = sample_at(&b.files[i], b.files[i].path);
         chunkservers_stop(0, count);
         for (unsigned i = 0; i < count; i++)
-            back_up(i, TARGET_DIRECTORY);
+            directory_save(i, TARGET_DIRECTORY);
         uint64_t index = watch.index;
         chunkservers_start(0, count);
         expect_healing();
@@ -164,7 +142,7 @@ static void disk_from_a_backup(void)
 
         chunkservers_kill(0, count);
         for (unsigned i = 0; i < count; i++)
-            put_back(i, TARGET_DIRECTORY);
+            directory_put_back(i, TARGET_DIRECTORY);
         chunkservers_start(0, count);
         batch_check_if(count < 3, &b);
         if (count == 3) {
@@ -186,9 +164,15 @@ static struct process *start_twin(unsigned server)
     char name[NAME_SIZE], listen[TEXT_SIZE];
     (void)snprintf(name, sizeof name, "twin%u", server);
     (void)snprintf(listen, sizeof listen, "%s:%u", site.admin->address, 7201 + server);
-    const char *const argv[] = {"chunkserver", "--name",          name,
-                                "--data",      backup_of(server), "--listen",
-                                listen,        "--metaservers",   "/etc/cairn/metaservers",
+    const char *const argv[] = {"chunkserver",
+                                "--name",
+                                name,
+                                "--data",
+                                directory_copy_of(server),
+                                "--listen",
+                                listen,
+                                "--metaservers",
+                                "/etc/cairn/metaservers",
                                 NULL};
     return process_start(site.admin, &(struct process_options){.argv = argv});
 }
@@ -202,7 +186,7 @@ static void disk_in_two_servers(void)
         struct batch b = batch_create();
         chunkservers_stop(0, count);
         for (unsigned i = 0; i < count; i++)
-            back_up(i, TARGET_DIRECTORY);
+            directory_save(i, TARGET_DIRECTORY);
         chunkservers_start(0, count);
         expect_healing();
         batch_rewrite(&b);
@@ -273,105 +257,6 @@ static void disk_was_away_for_long(void)
         EXPECT(batch_replica_count(&removed) == 0);
     }
     batch_judge_disks();
-}
-
-/* ---- D4: the directories of metaservers come back from a copy ---- */
-
-static const char *directory_of(unsigned server)
-{
-    static char path[TEXT_SIZE];
-    (void)snprintf(path, sizeof path, "/var/lib/cairn/m%u", site.servers[server]->meta_id);
-    return path;
-}
-
-static void each_metaserver(void (*fn)(struct daemon *d))
-{
-    for (unsigned i = 0; i < site.server_count; i++)
-        fn(metaserver(i));
-}
-
-/* Two old ones may outvote the third, which then exits, and is refilled. Returns whether the old
- * state has won. */
-static bool start_with_old_metaservers(unsigned count)
-{
-    struct daemon *newer = metaserver(2);
-    site.has_gone_back = true;
-    mount_on_disaster();
-    watch.index = 0;
-    watch.leader = NULL;
-    each_metaserver(daemon_start);
-    newer->may_exit = count == 2;
-    AWAIT(watch.leader != NULL);
-    if (count == 3)
-        return true;
-    while (daemon_runs(newer) && !daemon_has_logged(newer, " leader.ready ") && count == 2)
-        world_sleep_us(MS);
-    if (daemon_runs(newer))
-        return false;
-    EXPECT(daemon_has_logged(newer, " meta.other_history "));
-    daemon_kill(newer);
-    files_remove(site.servers[2]->host, directory_of(2));
-    daemon_start(newer);
-    return true;
-}
-
-/* The names are those of the copy, and newer chunks stay. An inode number that is given out again
- * must not find the chunks of the file that had it. */
-static void put_back_metaservers(unsigned count)
-{
-    batch_prepare_site();
-    struct batch b = batch_create();
-    each_metaserver(daemon_stop);
-    for (unsigned i = 0; i < count; i++)
-        back_up(i, directory_of(i));
-    each_metaserver(daemon_start);
-    batch_rewrite(&b);
-    struct batch later = batch_create();
-    batch_check(&later);     /* both mounts know of them */
-    chunkservers_stop(0, 1); /* and the chunkservers have a newer table */
-    chunkservers_start(0, 1);
-    expect_healing();
-
-    unsigned lives[] = {mount_life(site.clients[0]), mount_life(site.clients[1])};
-    each_metaserver(daemon_stop);
-    for (unsigned i = 0; i < count; i++)
-        put_back(i, directory_of(i));
-    bool is_older = start_with_old_metaservers(count);
-    for (unsigned i = 0; i < 2 && is_older; i++)
-        AWAIT(mount_life(site.clients[i]) > lives[i] && mount_is_up(site.clients[i]));
-    batch_check(&b);
-    if (!is_older)
-        batch_check(&later);
-    for (unsigned i = 0; i < BATCH_FILES && is_older; i++)
-        EXPECT(mount_call(site.clients[1], CALL(lookup, .inode = inode_of("d"),
-                                                .name = later.files[i].path + strlen("d/"))) ==
-               -ERR_NO_ENTRY);
-    world_sleep_us(2 * MINUTE); /* two inventories */
-    EXPECT(batch_replica_count(&later) == BATCH_FILES * site.replicas);
-    EXPECT(health_says("DELETES_HELD") == is_older && health_says("ROLLED_BACK") == is_older);
-    if (is_older)
-        finish_restore();
-
-    struct batch fresh = batch_create_of(2 * BATCH_FILES, 1);
-    for (unsigned i = 0; i < fresh.count; i++) /* every second one has a hole */
-        sample_store(&fresh.files[i], i % 2 * 50000, 1000);
-    expect_healing();
-    batch_check(&fresh);
-}
-
-static void one_metaserver_from_a_copy(void)
-{
-    put_back_metaservers(1);
-}
-
-static void two_metaservers_from_a_copy(void)
-{
-    put_back_metaservers(2);
-}
-
-static void all_metaservers_from_a_copy(void)
-{
-    put_back_metaservers(3);
 }
 
 /* ---- servers that die while others change their place ---- */
@@ -552,9 +437,6 @@ const struct drill target_drills[] = {
     DRILL(disk_in_two_servers, 3, 1, 3),
     DRILL(disk_is_stale, 4, 1, 4),
     DRILL(disk_was_away_for_long, 4, 1, 4),
-    DRILL(one_metaserver_from_a_copy, 3, 1, 3, .metaservers = 3),
-    DRILL(two_metaservers_from_a_copy, 3, 1, 3, .metaservers = 3),
-    DRILL(all_metaservers_from_a_copy, 3, 1, 3, .metaservers = 3),
     DRILL(other_server_dies_in_a_drain, 5, 1, 3),
     DRILL(draining_server_dies, 5, 1, 3),
     DRILL(removal_during_a_rebuild, 5, 1, 3),

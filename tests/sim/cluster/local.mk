@@ -57,6 +57,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/drills_restore.c \
     %D%/drills_rewrites.c \
     %D%/drills_rights.c \
+    %D%/drills_rollback.c \
     %D%/drills_silence.c \
     %D%/drills_small.c \
     %D%/drills_space.c \

@@ -28,15 +28,14 @@ void health_judge_backup(const struct msg_status_r *s, struct health_report *r)
         health_insert(
             r, r->cluster_lines++, "", HEALTH_ERR,
             "ROLLED_BACK  the metaservers were rolled back to an older state, so even old files "
-            "may "
-            "be unreadable; deletes are suspended; restore the newest metadata backup with: cairn "
-            "meta restore");
-    if (s->holds_deletes)
+            "may be unreadable; deletes and backups are suspended; restore the newest metadata "
+            "backup from before the rollback with: cairn meta restore");
+    else if (s->holds_deletes)
         health_insert(
             r, r->cluster_lines++, "", HEALTH_WARN,
-            "DELETES_HELD  deletes and scheduled snapshots are suspended, as after a metadata "
-            "restore, so no space is freed; to see what is lost, run: cairn damage ls; then run: "
-            "cairn meta restore --finish");
+            "DELETES_HELD  deletes and scheduled snapshots are suspended, so no space is freed; "
+            "after a rollback, restore a backup from before it; after a restore, run: cairn damage "
+            "ls; then run: cairn meta restore --finish");
     if (backup.age_ms <= OLD_MS)
         return;
     (void)snprintf(

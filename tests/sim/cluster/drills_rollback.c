@@ -1,0 +1,158 @@
+/* Drills in which the directories of metaservers come back from a copy (D4). */
+#include "config.h"
+#include <stdio.h>
+#include <string.h>
+
+#include "tests/sim/cluster/batch.h"
+#include "tests/sim/cluster/disasters.h"
+#include "tests/sim/cluster/watch.h"
+#include "tests/world/files.h"
+
+static const char *directory_of(unsigned server)
+{
+    static char path[TEXT_SIZE];
+    (void)snprintf(path, sizeof path, "/var/lib/cairn/m%u", site.servers[server]->meta_id);
+    return path;
+}
+
+static void each_metaserver(void (*fn)(struct daemon *d))
+{
+    for (unsigned i = 0; i < site.server_count; i++)
+        fn(metaserver(i));
+}
+
+/* Two old ones may outvote the third, which then exits, and is refilled. Returns whether the old
+ * state has won. */
+static bool start_with_old_metaservers(unsigned count)
+{
+    struct daemon *newer = metaserver(2);
+    site.has_gone_back = true;
+    mount_on_disaster();
+    watch.index = 0;
+    watch.leader = NULL;
+    each_metaserver(daemon_start);
+    newer->may_exit = count == 2;
+    AWAIT(watch.leader != NULL);
+    if (count == 3)
+        return true;
+    while (daemon_runs(newer) && !daemon_has_logged(newer, " leader.ready ") && count == 2)
+        world_sleep_us(MS);
+    if (daemon_runs(newer))
+        return false;
+    EXPECT(daemon_has_logged(newer, " meta.other_history "));
+    daemon_kill(newer);
+    files_remove(site.servers[2]->host, directory_of(2));
+    daemon_start(newer);
+    return true;
+}
+
+/* The names are those of the copy, and newer chunks stay. An inode number that is given out again
+ * must not find the chunks of the file that had it. */
+static void put_back_metaservers(unsigned count)
+{
+    batch_prepare_site();
+    struct batch b = batch_create();
+    each_metaserver(daemon_stop);
+    for (unsigned i = 0; i < count; i++)
+        directory_save(i, directory_of(i));
+    each_metaserver(daemon_start);
+    batch_rewrite(&b);
+    struct batch later = batch_create();
+    batch_check(&later);     /* both mounts know of them */
+    chunkservers_stop(0, 1); /* and the chunkservers have a newer table */
+    chunkservers_start(0, 1);
+    expect_healing();
+
+    unsigned lives[] = {mount_life(site.clients[0]), mount_life(site.clients[1])};
+    each_metaserver(daemon_stop);
+    for (unsigned i = 0; i < count; i++)
+        directory_put_back(i, directory_of(i));
+    bool is_older = start_with_old_metaservers(count);
+    for (unsigned i = 0; i < 2 && is_older; i++)
+        AWAIT(mount_life(site.clients[i]) > lives[i] && mount_is_up(site.clients[i]));
+    batch_check(&b);
+    if (!is_older)
+        batch_check(&later);
+    for (unsigned i = 0; i < BATCH_FILES && is_older; i++)
+        EXPECT(mount_call(site.clients[1], CALL(lookup, .inode = inode_of("d"),
+                                                .name = later.files[i].path + strlen("d/"))) ==
+               -ERR_NO_ENTRY);
+    world_sleep_us(2 * MINUTE); /* two inventories */
+    EXPECT(batch_replica_count(&later) == BATCH_FILES * site.replicas);
+    EXPECT(!health_says("DELETES_HELD") && health_says("ROLLED_BACK") == is_older);
+    if (is_older)
+        insist(GOOD, "config set hold_deletes 0");
+    EXPECT(check_metadata());
+
+    struct batch fresh = batch_create_of(2 * BATCH_FILES, 1);
+    for (unsigned i = 0; i < fresh.count; i++) /* every second one has a hole */
+        sample_store(&fresh.files[i], i % 2 * 50000, 1000);
+    expect_healing();
+    batch_check(&fresh);
+}
+
+static void one_metaserver_from_a_copy(void)
+{
+    put_back_metaservers(1);
+}
+
+static void two_metaservers_from_a_copy(void)
+{
+    put_back_metaservers(2);
+}
+
+static void all_metaservers_from_a_copy(void)
+{
+    put_back_metaservers(3);
+}
+
+/* The rolled-back metaservers run for a while, and change their leader. */
+static void restore_after_a_rollback(void)
+{
+    batch_prepare_site();
+    struct batch b = batch_create();
+    each_metaserver(daemon_stop);
+    for (unsigned i = 0; i < site.server_count; i++)
+        directory_save(i, directory_of(i));
+    each_metaserver(daemon_start);
+    for (unsigned i = 0; i < 4; i++)
+        batch_rewrite(&b);
+    struct batch later = batch_create();
+    chunkservers_stop(0, site.server_count); /* which writes their labels */
+    chunkservers_start(0, site.server_count);
+    expect_healing();
+    const struct backup *right = make_backup();
+
+    each_metaserver(daemon_stop);
+    for (unsigned i = 0; i < site.server_count; i++)
+        directory_put_back(i, directory_of(i));
+    (void)start_with_old_metaservers(site.server_count);
+    AWAIT(health_says("ROLLED_BACK"));
+    expect_healing();
+    for (unsigned i = 0; i < 2; i++) {
+        make_leader(site.servers[i]);
+        world_sleep_us(10 * SECOND);
+        EXPECT(health_says("before the rollback") && !health_says("--finish"));
+        insist(EXITS(EXIT_REFUSED), "meta backup /var/lib/cairn/backups");
+        insist(EXITS(EXIT_REFUSED), "meta restore --finish");
+    }
+    chunkservers_stop(0, site.server_count);
+    chunkservers_start(0, site.server_count);
+    expect_healing();
+
+    disaster_lose_metaservers(NULL);
+    restore_backup(right, false);
+    world_sleep_us(MINUTE);
+    EXPECT(!health_says("WENT_BACK") && !health_says("ROLLED_BACK"));
+    batch_check(&b);
+    batch_check(&later);
+    finish_restore();
+}
+
+const struct drill rollback_drills[] = {
+    DRILL(one_metaserver_from_a_copy, 3, 1, 3, .metaservers = 3),
+    DRILL(two_metaservers_from_a_copy, 3, 1, 3, .metaservers = 3),
+    DRILL(all_metaservers_from_a_copy, 3, 1, 3, .metaservers = 3),
+    DRILL(restore_after_a_rollback, 3, 1, 3, .metaservers = 3),
+    {NULL, NULL, {0}},
+};
