@@ -105,6 +105,15 @@ int sessions_name_older(struct metaserver *m, unsigned level, struct err_text *w
                          names.text);
 }
 
+/* Since when requests wait for the session's delegations or private inodes; 0 = none does. */
+static uint64_t awaited_since(const struct metaserver *m, const struct session_state *s)
+{
+    uint64_t since_ms = deleg_table_awaits_unknown(m->sessions->deleg_table, s->id)
+                            ? m->leader_ready_ms
+                            : deleg_table_wanted_since(m->sessions->deleg_table, s->id);
+    return since_ms != 0 ? since_ms : private_wanted_since(m, s->id);
+}
+
 void sessions_report_worst(const struct metaserver *m, struct msg_status_r *status)
 {
     MAP_EACH(e, &m->sessions->by_id) {
@@ -114,11 +123,7 @@ void sessions_report_worst(const struct metaserver *m, struct msg_status_r *stat
             status->client_skew_ms = f->skew_ms;
             status->skewed_client = slice_str(f->row.name);
         }
-        uint64_t since_ms = deleg_table_awaits_unknown(m->sessions->deleg_table, s->id)
-                                ? m->leader_ready_ms
-                                : deleg_table_wanted_since(m->sessions->deleg_table, s->id);
-        if (since_ms == 0)
-            since_ms = private_wanted_since(m, s->id);
+        uint64_t since_ms = awaited_since(m, s);
         if (since_ms != 0 && loop_now_ms() - since_ms > status->awaited_ms) {
             status->awaited_ms = loop_now_ms() - since_ms;
             status->awaited_session = s->id;
@@ -454,6 +459,17 @@ static void excuse_held(struct metaserver *m)
     map_release(&held);
 }
 
+/* L74: a mount may need this one, perhaps through others, before it can return what it holds. The
+ * wait counts as progress, which has an end (S30). */
+static void excuse_bystanders(struct metaserver *m, const struct session_state *silent)
+{
+    MAP_EACH(e, &m->sessions->by_id) {
+        struct session_state *s = e->value;
+        if (s != silent && (s->root == 0 || sessions_can_reach(m, silent->id, s->root)))
+            s->moved_ms = loop_now_ms();
+    }
+}
+
 void sessions_tick(struct metaserver *m)
 {
     uint64_t now = loop_now_ms(), listened = meta_listened_ms(m, now);
@@ -462,6 +478,8 @@ void sessions_tick(struct metaserver *m)
         struct session_state *s = e->value;
         if (!(s->rights & CLIENT_READ_ONLY) && space_refusal(m, s->may_hold, MSG_meta_commit) != 0)
             s->blocked_ms = now;
+        if (s->is_hard && session_silent_ms(m, s) >= HOLDER_SILENT_MS && awaited_since(m, s) != 0)
+            excuse_bystanders(m, s);
         if (s->reconcile && s->reclaimed)
             session_release_unheld(m, s);
         if (!deleg_table_awaits_unknown(m->sessions->deleg_table, s->id))

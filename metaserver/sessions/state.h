@@ -20,7 +20,7 @@ struct session_state {
     char key_name[FS_CLIENT_NAME_MAX + 1]; /* of the owner; "" = a server */
     uint8_t rights;
     uint64_t root, heard_ms;
-    uint64_t bytes_written, moved_ms; /* as last reported, and when that number changed */
+    uint64_t bytes_written, moved_ms; /* as last reported; when that changed, or was excused */
     uint64_t blocked_ms;              /* when the leader last could not take its commits */
     uint64_t connection;              /* of its last keep-alive; 0 = none came to this leader */
     uint64_t closed_ms;               /* when the client closed that; 0 = it has not */

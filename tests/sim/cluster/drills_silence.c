@@ -265,6 +265,37 @@ static void silent_hard_mount_is_unknown(void)
     want_twice(NULL, change_leader, want_file);
 }
 
+static struct handle open_on_second(const struct sample *s)
+{
+    struct call *open = CALL(open, .inode = s->inode, .flags = OPEN_READ | OPEN_WRITE);
+    EXPECT(mount_call(site.clients[1], open) == 0);
+    return open->handle;
+}
+
+static int write_on_second(struct handle opened, uint64_t offset)
+{
+    uint8_t byte = 1;
+    return mount_call(site.clients[1],
+                      CALL(write, .handle = opened, .offset = offset, .size = 1, .data = &byte));
+}
+
+/* L74: for a new leader, all that the silent mount has made is private. So the second mount cannot
+ * commit, and the third waits for both. */
+static void silent_hard_mount_has_a_bystander(void)
+{
+    start_job(true);
+    struct sample log = sample_create("d/log", 100), other = sample_put("d/other", 100);
+    struct handle opened = open_on_second(&log);
+    EXPECT(write_on_second(opened, log.size) == 0);
+    cut_off();
+    EXPECT(write_on_second(opened, log.size + 1) == 0);
+    change_leader();
+    EXPECT(sample_try(site.clients[2], &other) == 0);
+    EXPECT(has_passed(cut_us, 30 * SECOND, 45 * SECOND));
+    EXPECT(mount_call(site.clients[1], CALL(fsync, .handle = opened)) == 0);
+    EXPECT(!mount_has_lost_since(site.clients[1], cut_us));
+}
+
 static void renew_private_directory(void)
 {
     if (wanted_directory != 0)
@@ -306,6 +337,7 @@ const struct drill silence_drills[] = {
     SILENCE_DRILL(silent_mount_delays_a_job),
     SILENCE_DRILL(silent_hard_mount_has_a_file),
     SILENCE_DRILL(silent_hard_mount_is_unknown, .metaservers = 3),
+    DRILL(silent_hard_mount_has_a_bystander, 3, 1, 2, .clients = 3, .metaservers = 3),
     SILENCE_DRILL(silent_hard_mount_has_a_directory),
     SILENCE_DRILL(silent_hard_mount_has_a_lock),
     {NULL, NULL, {0}},
