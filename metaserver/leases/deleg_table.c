@@ -215,14 +215,21 @@ static struct list *give_up_older(struct deleg_table *c, struct held_file *f, ui
     return place;
 }
 
+/* L75: the time outlasts the request, whose client may give up and try again. */
+static void note_wanted(struct held_file *f, const struct deleg_claim *claim, uint64_t now_ms)
+{
+    LIST_EACH_OF(struct hold, h, &f->holds, of_file) {
+        if (h->wanted_ms == 0 && is_against(h, claim->session, claim->mode))
+            h->wanted_ms = now_ms;
+    }
+}
+
 void deleg_table_add(struct deleg_table *c, struct deleg_claim *claim, uint64_t now_ms)
 {
     CHECK_OBJ(c, DELEG_TABLE_MAGIC);
     CHECK(claim->mode <= DELEG_MODE_WRITE);
     struct held_file *f = file_of(c, claim->inode);
     struct hold *own = find(f, claim->session);
-    if (list_empty(&f->waiting))
-        f->waited_ms = now_ms;
     struct list *place = give_up_older(c, f, claim->session);
     if (own)
         take_back(own);
@@ -235,6 +242,7 @@ void deleg_table_add(struct deleg_table *c, struct deleg_claim *claim, uint64_t 
     } else {
         list_append(&c->waiting, &claim->all);
         list_insert_before(place, &claim->node);
+        note_wanted(f, claim, now_ms);
     }
     go_on(c, f, now_ms);
 }
@@ -467,7 +475,7 @@ static void take_back_reads(struct deleg_table *c, uint64_t session, uint64_t no
             if (h->mode != DELEG_MODE_READ)
                 continue;
             h->mode = DELEG_MODE_NONE;
-            h->asked_ms = 0;
+            h->asked_ms = h->wanted_ms = 0;
             list_remove(&h->recall);
             list_remove(&h->of_session);
             list_append(&own->holds, &h->of_session);
@@ -513,7 +521,7 @@ uint64_t deleg_table_wanted_since(const struct deleg_table *c, uint64_t session)
             break;
         bool is_wanted = h->mode != DELEG_MODE_NONE && !list_empty(&h->file->waiting);
         /* A job may have recalled the file long before the request. */
-        uint64_t wanted_ms = h->asked_ms > h->file->waited_ms ? h->asked_ms : h->file->waited_ms;
+        uint64_t wanted_ms = h->asked_ms > h->wanted_ms ? h->asked_ms : h->wanted_ms;
         if (is_wanted && (since == 0 || wanted_ms < since))
             since = wanted_ms;
     }

@@ -128,7 +128,8 @@ struct holder_progress {
  * `moved_ms`; but HOLDER_LONGEST_MS at most. Both times begin anew at `blocked_ms`: a mount cannot
  * return a file that it cannot commit, and would lose its changes with the session (L44).
  *
- * A hard mount that is silent gets HOLDER_SLOW_MS from the request (L73). */
+ * A hard mount that is silent gets HOLDER_SLOW_MS from the request (L73). The first request for
+ * a delegation counts, even if it was withdrawn. But a session ends only while one waits (L75). */
 bool deleg_table_must_end(struct deleg_table *c, uint64_t session, struct holder_progress progress,
                           uint64_t now_ms);
 /* These rules alone, for other things that a client has wanted of a session since `since_ms`. */

@@ -27,7 +27,6 @@ struct unknown {
 struct held_file {
     uint64_t inode;
     struct list holds, waiting; /* struct hold; struct deleg_claim, in order */
-    uint64_t waited_ms;         /* since when `waiting` has not been empty */
 };
 
 struct holder {
@@ -40,9 +39,10 @@ struct hold {
     struct held_file *file;
     struct holder *holder;
     uint64_t session;
-    uint64_t asked_ms; /* when it was recalled; 0 = not since its last request */
-    uint8_t mode;      /* DELEG_MODE_NONE: it only has the file open */
-    bool writes;       /* it writes without a delegation */
+    uint64_t asked_ms;  /* when it was recalled; 0 = not since its last request */
+    uint64_t wanted_ms; /* the first request of a client that conflicted with it; 0 = none */
+    uint8_t mode;       /* DELEG_MODE_NONE: it only has the file open */
+    bool writes;        /* it writes without a delegation */
 };
 
 #endif

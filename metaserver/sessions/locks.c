@@ -83,6 +83,7 @@ static void want(struct metaserver *m, const struct fs_lock *wanted, const struc
         leases_recall_contents(m->sessions->leases, other->session, other->inode);
     sessions_go_on(m);
     sessions_want(m, other->session, r->since_ms);
+    sessions_want(m, other->session, 0); /* L75: `r` does not outlast a pause between requests */
 }
 
 void locks_tick(struct metaserver *m)

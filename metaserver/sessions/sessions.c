@@ -214,8 +214,11 @@ static void note_alive(struct metaserver *m, uint64_t session)
     struct session_state *s = session_find(m, session);
     if (!s)
         return;
-    if (session_silent_ms(m, s) >= HOLDER_SILENT_MS)
+    if (session_silent_ms(m, s) >= HOLDER_SILENT_MS) {
         s->woke_ms = loop_now_ms();
+        if (awaited_since(m, s) == 0) /* L75: it only now learns of a withdrawn request */
+            s->moved_ms = s->woke_ms;
+    }
     s->heard_ms = loop_now_ms();
 }
 
@@ -422,7 +425,7 @@ static bool is_in_others_way(const struct metaserver *m, const struct session_st
     bool is_silent = deleg_table_is_too_silent(since_ms, progress_of(s), now);
     bool is_slow = deleg_table_is_stuck(since_ms, progress_of(s), now);
     return deleg_table_must_end(m->sessions->deleg_table, s->id, progress_of(s), now) ||
-           ((is_silent || is_slow) && s->unknown_wanted_ms != 0);
+           ((is_silent || is_slow) && deleg_table_awaits_unknown(m->sessions->deleg_table, s->id));
 }
 
 /* True if a silent session must end although it blocks no client. A mount may be asleep, with
@@ -482,9 +485,7 @@ void sessions_tick(struct metaserver *m)
             excuse_bystanders(m, s);
         if (s->reconcile && s->reclaimed)
             session_release_unheld(m, s);
-        if (!deleg_table_awaits_unknown(m->sessions->deleg_table, s->id))
-            s->unknown_wanted_ms = 0;
-        else if (s->unknown_wanted_ms == 0)
+        if (!s->unknown_wanted_ms && deleg_table_awaits_unknown(m->sessions->deleg_table, s->id))
             s->unknown_wanted_ms = now;
         if (!s->expiring && is_given_up(s, listened))
             session_expire(m, s, "silent");

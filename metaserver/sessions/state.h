@@ -27,7 +27,7 @@ struct session_state {
     uint64_t woke_ms;                 /* when it was last heard after a silence; 0 = never */
     uint64_t patience_ms;       /* the timeout of a mount, at most PATIENCE_MAX_MS; 0 for a tool */
     uint64_t lock_wanted_ms;    /* the first request for one of its locks since it was heard */
-    uint64_t unknown_wanted_ms; /* since when requests wait because of `may_hold`; 0 = none does */
+    uint64_t unknown_wanted_ms; /* the first request that waited because of `may_hold`; 0 = none */
     uint64_t pause_waited_ms;   /* when a pause last failed for its silence */
     bool delays_snapshot;       /* that pause was a snapshot's */
     bool is_hard;

@@ -296,6 +296,109 @@ static void silent_hard_mount_has_a_bystander(void)
     EXPECT(!mount_has_lost_since(site.clients[1], cut_us));
 }
 
+static void make_second_impatient(const struct host *host, struct client_options *options)
+{
+    make_first_hard(host, options);
+    if (host == site.clients[1]->host)
+        options->deadline_ms = 10000;
+}
+
+static void start_job_beside_impatient(void)
+{
+    site.tune_mount = make_second_impatient;
+    remount();
+    file = sample_put("d/results", FILE_BYTES);
+    handle = sample_open(&file, OPEN_READ | OPEN_WRITE);
+}
+
+static int try_file(void)
+{
+    struct call *open = CALL(open, .inode = file.inode, .flags = OPEN_READ);
+    int status = mount_call(site.clients[1], open);
+    if (status != 0)
+        return status;
+    status = mount_call(site.clients[1],
+                        CALL(read, .handle = open->handle, .size = 1, .data = &(uint8_t){0}));
+    (void)mount_call(site.clients[1], CALL(release, .handle = open->handle));
+    return status;
+}
+
+/* L75: each request ends before the holder's time does. */
+static void try_until_holder_ends(int (*try)(void))
+{
+    uint64_t asked_us = world_now_us();
+    while (!mount_has_lost_since(site.clients[0], cut_us) && has_passed(asked_us, 0, MINUTE)) {
+        (void)try();
+        world_sleep_us(3 * SECOND);
+    }
+    EXPECT(has_passed(asked_us, 30 * SECOND, 50 * SECOND));
+}
+
+static void silent_holder_and_short_timeout(void)
+{
+    start_job_beside_impatient();
+    cut_off();
+    try_until_holder_ends(try_file);
+    EXPECT(try_file() == 0);
+}
+
+static void silent_unknown_and_short_timeout(void)
+{
+    start_job_beside_impatient();
+    cut_off();
+    change_leader();
+    try_until_holder_ends(try_file);
+    EXPECT(try_file() == 0);
+}
+
+/* The holder is heard, but cannot write out. */
+static void silent_servers_and_short_timeout(void)
+{
+    start_job_beside_impatient();
+    chunkservers_kill(0, site.server_count);
+    cut_us = world_now_us();
+    write_more();
+    try_until_holder_ends(try_file);
+    chunkservers_start(0, site.server_count);
+}
+
+/* It needs some seconds to write out, and meanwhile the second request comes. */
+static void silent_holder_returns_after_a_timeout(void)
+{
+    start_job_beside_impatient();
+    cut_off();
+    EXPECT(try_file() != 0);
+    world_sleep_us(MINUTE);
+    chunkservers_kill(0, site.server_count);
+    reconnect_at(80 * SECOND);
+    world_sleep_us(8 * SECOND);
+    (void)try_file();
+    chunkservers_start(0, site.server_count);
+    expect_no_loss();
+}
+
+static struct handle second_handle;
+
+static int try_lock(void)
+{
+    return lock(1, second_handle, LOCK_EXCLUSIVE);
+}
+
+static void silent_locker_and_short_timeout(void)
+{
+    start_job_beside_impatient();
+    struct sample locked = sample_put("d/locked", FILE_BYTES);
+    struct handle own = sample_open(&locked, OPEN_READ | OPEN_WRITE);
+    for (unsigned i = 0; i <= 20; i++) /* so often that it takes the lock delegation */
+        EXPECT(lock(0, own, i % 2 ? LOCK_NONE : LOCK_EXCLUSIVE) == 0);
+    world_sleep_us(SECOND);
+    cut_off();
+    struct call *open = CALL(open, .inode = locked.inode, .flags = OPEN_READ);
+    EXPECT(mount_call(site.clients[1], open) == 0);
+    second_handle = open->handle;
+    try_until_holder_ends(try_lock);
+}
+
 static void renew_private_directory(void)
 {
     if (wanted_directory != 0)
@@ -338,6 +441,11 @@ const struct drill silence_drills[] = {
     SILENCE_DRILL(silent_hard_mount_has_a_file),
     SILENCE_DRILL(silent_hard_mount_is_unknown, .metaservers = 3),
     DRILL(silent_hard_mount_has_a_bystander, 3, 1, 2, .clients = 3, .metaservers = 3),
+    SILENCE_DRILL(silent_holder_and_short_timeout),
+    SILENCE_DRILL(silent_unknown_and_short_timeout, .metaservers = 3),
+    SILENCE_DRILL(silent_servers_and_short_timeout),
+    SILENCE_DRILL(silent_holder_returns_after_a_timeout),
+    SILENCE_DRILL(silent_locker_and_short_timeout),
     SILENCE_DRILL(silent_hard_mount_has_a_directory),
     SILENCE_DRILL(silent_hard_mount_has_a_lock),
     {NULL, NULL, {0}},
