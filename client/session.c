@@ -127,7 +127,7 @@ static void finish_open(struct meta_op *op, int status, struct rpc_reply *reply)
 
 static uint8_t keeps_of(const struct client *c)
 {
-    if (c->no_cache || c->mount[0] == '\0')
+    if (c->no_cache || (c->mount[0] == '\0' && c->deadline_ms <= CLIENT_DEADLINE_MS))
         return c->no_cache ? KEEPS_NOTHING : KEEPS_PLAIN;
     return c->deadline_ms >= CLIENT_FOREVER_MS ? KEEPS_HARD : keeps_of_timeout(c->deadline_ms);
 }

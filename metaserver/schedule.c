@@ -61,6 +61,10 @@ static void on_taken(struct metaserver *m, void *arg, const struct paused_result
         result->status == -ERR_NO_ENTRY ||
         (result->status == -ERR_BUSY && ++state->busy_count < BUSY_TRIES))
         return;
+    /* No other client is at fault. The next tries come first, also if that mount's time is over. */
+    if (result->is_for_spared && state->force_ms != 0 &&
+        state->force_ms < loop_now_ms() + FORCE_EVERY_MS)
+        state->force_ms = loop_now_ms() + FORCE_EVERY_MS;
     bool is_news = !result->is_for_silence || state->failure.text[0] == '\0';
     state->look_ms = loop_now_ms() + (result->is_for_silence ? SOON_MS : AGAIN_MS);
     (void)err_set(ERR_REFUSED, &state->failure, "%s",

@@ -1,6 +1,9 @@
 /* The field `keeps` of session_open. Besides saying that a client caches, it carries the timeout of
  * a mount. The session's row has the byte as it was sent, so a new leader knows the timeout of a
- * mount that it has never heard. Release 0.8.0 only compares the byte with zero. Pure. */
+ * mount that it has never heard. Release 0.8.0 only compares the byte with zero. Pure.
+ *
+ * A tool names its timeout only if that is longer than the default. It is then patient: its
+ * requests wait for the private inodes of a silent mount as long as a pause would (F34). */
 #ifndef CAIRN_WIRE_KEEPS_H
 #define CAIRN_WIRE_KEEPS_H
 

@@ -32,6 +32,7 @@
 #include "metaserver/jobs/reconciler.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
+#include "metaserver/sessions/private_inodes.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/targets/targets.h"
 
@@ -126,6 +127,9 @@ static void take_item(struct metaserver *m, struct layout_job_run *run, struct m
      * are. */
     int status =
         targets_suffice(m, layout_request_apply(run->walk.wanted.request, item->attr.layout), NULL);
+    /* The whole batch would wait for its owner, and keep its files pinned. */
+    if (status == 0 && private_puts_off_job(m, item->attr.inode))
+        status = -ERR_BUSY;
     if (status == 0 && S_ISREG(item->attr.mode))
         status = delegs_pin(m, item->attr.inode);
     if (!copies_chunks && status == 0) {

@@ -15,13 +15,17 @@ enum {
     SILENCE_MEMORY_MS = 3600000, /* so it lasts from one hourly snapshot to the next */
 };
 
+#define OWED_FOR_GOOD UINT64_MAX /* no commit ends the series */
+
 /* One for each client's key, and for each session with a server's key. */
 struct obstacle {
     struct uuid owner;
     uint64_t session, root;
-    uint64_t blamed_ms; /* 0 = not since the leader has last acted */
+    uint64_t missed_ms; /* it has not voted; 0 = not since the leader has acted or acquitted it */
+    uint64_t lost_ms;   /* it has lost a session or ends; 0 = not since the leader has acted */
     uint64_t held_until_ms;
     uint64_t first_ms, last_ms; /* of its series of delays, which has no gap of MEMORY_MS */
+    uint64_t owed_dir;          /* the first whose schedule waits in that series; 0 = none */
     uint64_t silent_ms;         /* the sum of the silences for which work has waited */
     uint64_t counted_ms;        /* up to when that counts */
     char name[SESSION_NAME_SIZE];
@@ -37,18 +41,28 @@ static bool is_recent(uint64_t then_ms, uint64_t memory_ms)
     return then_ms != 0 && loop_now_ms() < then_ms + memory_ms;
 }
 
+static bool is_blamed(const struct obstacle *o)
+{
+    return is_recent(o->missed_ms, MEMORY_MS) || is_recent(o->lost_ms, MEMORY_MS);
+}
+
+static bool is_in_the_way(const struct obstacle *o)
+{
+    return is_blamed(o) || is_recent(o->last_ms, MEMORY_MS);
+}
+
 static void forget_old(struct map *all)
 {
     MAP_EACH(e, all) {
         const struct obstacle *o = e->value;
-        if (!is_recent(o->last_ms, MEMORY_MS) && !is_recent(o->counted_ms, SILENCE_MEMORY_MS) &&
+        if (!is_in_the_way(o) && !is_recent(o->counted_ms, SILENCE_MEMORY_MS) &&
             loop_now_ms() >= o->held_until_ms)
             free(map_remove(all, e->key));
     }
 }
 
 /* Adds an entry only if the key has none. */
-static struct obstacle *note_delay(struct metaserver *m, const struct session_state *s)
+static struct obstacle *obstacle_of(struct metaserver *m, const struct session_state *s)
 {
     struct map *all = &m->sessions->obstacles;
     struct obstacle *o = map_get(all, key_of(&s->owner, s->id));
@@ -57,10 +71,17 @@ static struct obstacle *note_delay(struct metaserver *m, const struct session_st
         o = xcalloc(1, sizeof *o);
         (void)map_put(all, key_of(&s->owner, s->id), o);
     }
-    if (!is_recent(o->last_ms, MEMORY_MS))
-        o->first_ms = loop_now_ms();
-    o->last_ms = loop_now_ms();
     return o;
+}
+
+/* Work waits for the key now. */
+static void note_delay(struct obstacle *o)
+{
+    if (!is_recent(o->last_ms, MEMORY_MS)) {
+        o->first_ms = loop_now_ms();
+        o->owed_dir = 0;
+    }
+    o->last_ms = loop_now_ms();
 }
 
 /* P10: the client says itself how long it may be silent. So the limits belong to its key, and
@@ -71,7 +92,8 @@ bool obstacles_spare(struct metaserver *m, const struct session_state *s)
     bool is_silent = silent_ms >= HOLDER_SILENT_MS;
     if (silent_ms >= s->patience_ms || !(is_silent || is_recent(s->woke_ms, MEMORY_MS)))
         return false;
-    struct obstacle *o = note_delay(m, s);
+    struct obstacle *o = obstacle_of(m, s);
+    note_delay(o);
     if (!is_recent(o->counted_ms, SILENCE_MEMORY_MS))
         o->silent_ms = 0;
     if (is_silent) {
@@ -84,7 +106,7 @@ bool obstacles_spare(struct metaserver *m, const struct session_state *s)
 bool obstacles_exist(const struct metaserver *m)
 {
     MAP_EACH(e, &m->sessions->obstacles)
-        if (is_recent(((const struct obstacle *)e->value)->last_ms, MEMORY_MS))
+        if (is_in_the_way(e->value))
             return true;
     return false;
 }
@@ -95,16 +117,39 @@ void obstacles_excuse(struct metaserver *m)
         ((struct obstacle *)e->value)->first_ms = loop_now_ms();
 }
 
-void obstacles_blame(struct metaserver *m, const struct session_state *s)
+static struct obstacle *name_culprit(struct metaserver *m, const struct session_state *s)
 {
-    if (s->rights & CLIENT_READ_ONLY)
-        return;
-    struct obstacle *o = note_delay(m, s);
+    struct obstacle *o = obstacle_of(m, s);
     o->owner = s->owner;
     o->session = s->id;
     o->root = s->root;
-    o->blamed_ms = loop_now_ms();
     session_name(s, o->name);
+    return o;
+}
+
+void obstacles_blame(struct metaserver *m, const struct session_state *s)
+{
+    if (!(s->rights & CLIENT_READ_ONLY))
+        name_culprit(m, s)->lost_ms = loop_now_ms();
+}
+
+void obstacles_miss_vote(struct metaserver *m, const struct session_state *s,
+                         uint64_t scheduled_dir)
+{
+    struct obstacle *o = name_culprit(m, s);
+    o->missed_ms = loop_now_ms();
+    note_delay(o);
+    if (o->owed_dir == 0)
+        o->owed_dir = scheduled_dir;
+}
+
+/* P10: a client must not clear its record with other pauses while it blocks a schedule. The sum of
+ * its silences stays in any case. */
+void obstacles_acquit(struct metaserver *m, const struct session_state *s, uint64_t scheduled_dir)
+{
+    struct obstacle *o = map_get(&m->sessions->obstacles, key_of(&s->owner, s->id));
+    if (o && (o->owed_dir == 0 || o->owed_dir == scheduled_dir))
+        o->missed_ms = o->last_ms = 0;
 }
 
 static void end_sessions(struct metaserver *m, const struct obstacle *o, bool ends_all)
@@ -123,16 +168,18 @@ void obstacles_remove(struct metaserver *m, uint64_t dir)
 {
     MAP_EACH(e, &m->sessions->obstacles) {
         struct obstacle *o = e->value;
-        if (!is_recent(o->blamed_ms, MEMORY_MS) ||
+        if (!is_blamed(o) ||
             !fs_scope_admits(meta_view(m), (struct fs_scope){.dir = dir}, 0, o->root))
             continue;
         const struct session_state *s = session_find(m, o->session);
-        if (s && obstacles_spare(m, s))
+        if (s && obstacles_spare(m, s)) {
+            o->owed_dir = OWED_FOR_GOOD; /* lost ends remove a snapshot after its commit */
             continue;
+        }
         log_warn("snapshot.forced", "client=\"%s\": this client is delaying a scheduled snapshot",
                  o->name);
         end_sessions(m, o, loop_now_ms() < o->held_until_ms);
-        o->blamed_ms = 0;
+        o->missed_ms = o->lost_ms = 0;
         o->held_until_ms = uuid_is_custom(&o->owner) ? loop_now_ms() + HOLD_MS : 0;
     }
 }

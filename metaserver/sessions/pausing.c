@@ -41,6 +41,24 @@ static void announce(struct metaserver *m)
         sessions_answer(m, session);
 }
 
+/* The directory of the request, if that is a scheduled snapshot; else 0. */
+static uint64_t scheduled_dir(const struct pausing *p)
+{
+    struct msg_snapshot_create ask;
+    bool is_scheduled = p->command->holds_writes &&
+                        decode_snapshot_create(bytes_slice(&p->body), &ask) == 0 && ask.token == 0;
+    return is_scheduled ? p->scope.dir : 0;
+}
+
+static void acquit_all(struct metaserver *m)
+{
+    const struct pausing *p = &m->sessions->pausing;
+    uint64_t dir = scheduled_dir(p);
+    size_t cursor = 0;
+    for (uint64_t s; (s = pause_each(&p->pause, &cursor)) != 0;)
+        obstacles_acquit(m, session_find(m, s), dir);
+}
+
 /* The mount stays silent, and keeps its session for now. */
 static void wait_for(struct metaserver *m, struct session_state *s)
 {
@@ -78,23 +96,27 @@ static int name_obstacles(struct metaserver *m, struct err_text *why)
 {
     const struct pause *p = &m->sessions->pausing.pause;
     struct session_names names = {0};
+    unsigned spared = 0;
     size_t cursor = 0;
     for (uint64_t s; (s = pause_each(p, &cursor)) != 0;) {
         if (pause_has_voted(p, s))
             continue;
         session_names_add(m, s, &names);
         struct session_state *late = session_find(m, s);
-        obstacles_blame(m, late);
+        obstacles_miss_vote(m, late, scheduled_dir(&m->sessions->pausing));
         if (session_silent_ms(m, late) < HOLDER_SILENT_MS)
             continue;
         m->sessions->pausing.is_for_silence = p->phase == PAUSE_CAN_COMMIT;
-        if (obstacles_spare(m, late))
+        if (obstacles_spare(m, late)) {
             wait_for(m, late);
-        else if (!late->expiring)
+            spared++;
+        } else if (!late->expiring) {
             session_expire(m, late, "pause");
+        }
     }
     if (names.count == 0)
         return 0;
+    m->sessions->pausing.is_for_spared = spared == names.count;
     return err_set(ERR_LOCKED, why, "%s: %s",
                    p->phase == PAUSE_PREPARE ? "not written out in time" : "no answer from",
                    names.text);
@@ -130,13 +152,16 @@ static void end(struct metaserver *m, int status, const char *why)
     struct pausing *p = &m->sessions->pausing;
     bool was_paused = p->pause.phase != PAUSE_NONE;
     uint64_t waited_ms = p->pause.phase == PAUSE_PREPARE ? loop_now_ms() - p->prepared_ms : 0;
+    if (status == 0 && was_paused)
+        acquit_all(m);
     p->done(m, p->arg,
-            &(struct paused_result){status, why, (uint32_t)waited_ms, p->is_for_silence});
+            &(struct paused_result){status, why, (uint32_t)waited_ms, p->is_for_silence,
+                                    p->is_for_spared});
     p->done = NULL;
     keep_tenants_off(p, p->is_of_tenant ? 3 * waited_ms : 0);
     if (status != 0 && (was_paused || p->is_for_silence))
         log_info("pause.aborted", "error=%s why=\"%s\"", err_name(status), why);
-    p->is_of_tenant = p->is_for_silence = false;
+    p->is_of_tenant = p->is_for_silence = p->is_for_spared = false;
     pause_end(&p->pause);
     if (!was_paused)
         return;
@@ -248,7 +273,8 @@ static int check_awaited(struct metaserver *m, struct err_text *why)
             (sessions_is_asleep(m, s->id) && !has_stake(m, s->id)) || !obstacles_spare(m, s))
             continue;
         wait_for(m, s);
-        p->is_for_silence = true;
+        obstacles_miss_vote(m, s, scheduled_dir(p));
+        p->is_for_silence = p->is_for_spared = true;
         return explain_wait(s, why);
     }
     return PAUSE_NEEDED;

@@ -27,6 +27,7 @@ struct paused_result {
     const char *why;
     uint32_t waited_ms;  /* how long writers were held */
     bool is_for_silence; /* it has failed for a silent client, and has held no writer */
+    bool is_for_spared;  /* it has failed only for silent mounts that may still return (F34) */
 };
 typedef void paused_fn(struct metaserver *m, void *arg, const struct paused_result *result);
 
@@ -41,7 +42,7 @@ struct pausing {
     struct fs_scope scope;
     uint64_t prepared_ms;
     struct map unsent; /* session -> the inodes that its vote has left out */
-    bool is_of_tenant, is_for_silence;
+    bool is_of_tenant, is_for_silence, is_for_spared;
     uint64_t tenants_wait_ms; /* until then, pausing_admit_tenant says no */
 };
 

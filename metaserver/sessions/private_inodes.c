@@ -180,6 +180,16 @@ static void hurry(struct metaserver *m, uint64_t owner)
     sessions_go_on(m);
 }
 
+bool private_puts_off_job(struct metaserver *m, uint64_t inode)
+{
+    const struct session_state *s = m->sessions ? session_find(m, private_owner(m, inode)) : NULL;
+    if (!s || (session_silent_ms(m, s) >= HOLDER_SILENT_MS && !obstacles_spare(m, s)))
+        return false;
+    hurry(m, s->id);
+    leases_wanted(m->sessions->leases, inode, loop_now_ms());
+    return true;
+}
+
 static bool is_unsent(struct metaserver *m, uint64_t session, uint64_t inode)
 {
     uint64_t owner = private_session(m, inode);
@@ -208,11 +218,12 @@ bool private_is_early(struct metaserver *m, const struct rpc_request *request)
     return msg_each_inode(request->code, body, is_not_unsent, &asker, NULL) != 0;
 }
 
-/* True of the leader's own commands, and of the requests of a mirror. */
+/* True of the leader's own commands, and of the requests of a mirror or of a patient tool. */
 static bool is_unattended(const struct metaserver *m, uint64_t session, const struct waiter *w)
 {
     const struct session_state *s = session_find(m, session);
-    return (w->change && !w->change->request) || (s && (s->rights & CLIENT_MIRROR));
+    return (w->change && !w->change->request) ||
+           (s && (s->is_patient || (s->rights & CLIENT_MIRROR)));
 }
 
 /* Recalls all of the inodes that are private to other sessions, and queues `as` to wait for the

@@ -57,6 +57,10 @@ bool private_is_early(struct metaserver *m, const struct rpc_request *request);
  * An early one goes to its `propose` at once, with `is_early` set. */
 bool private_holds_up_change(struct metaserver *m, struct leasing_change *c);
 
+/* True if a job must try this inode later, because it is private. This recalls it. False also if
+ * its owner has been silent for too long (F34): the job's command then ends that session. */
+bool private_puts_off_job(struct metaserver *m, uint64_t inode);
+
 /* For a request that concerns all below a directory, as those about the trash do. Recalls the
  * sessions that have taken a directory there, once. Then passes the request to `then`. */
 void private_recall_below(struct metaserver *m, struct rpc_request *take_request, uint64_t dir,

@@ -37,6 +37,7 @@ struct session_state *session_add(struct metaserver *m, const struct fs_session 
     s->keeps = row->keeps;
     s->is_mount = row->keeps && row->mount[0] != '\0';
     s->is_hard = s->is_mount && row->keeps == KEEPS_HARD;
+    s->is_patient = !s->is_mount && row->keeps > KEEPS_PLAIN;
     uint64_t timeout_ms = s->is_mount ? keeps_timeout_ms(row->keeps) : 0;
     s->patience_ms = timeout_ms < PATIENCE_MAX_MS ? timeout_ms : PATIENCE_MAX_MS;
     session_figures_init(&s->figures, row, reclaimed);

@@ -31,10 +31,11 @@ struct session_state {
     uint64_t pause_waited_ms;   /* when a pause last failed for its silence */
     bool delays_snapshot;       /* that pause was a snapshot's */
     bool is_hard;
-    bool keeps;     /* it gets metadata leases and delegations */
-    bool is_mount;  /* it keeps, and writes only under a delegation. `cairn cp` only keeps */
-    bool reclaimed; /* it has listed its open files to this leader */
-    bool reconcile; /* orphans that it does not have open are to be released */
+    bool is_patient; /* a tool that waits for a silent mount as a pause does (keeps.h) */
+    bool keeps;      /* it gets metadata leases and delegations */
+    bool is_mount;   /* it keeps, and writes only under a delegation. `cairn cp` only keeps */
+    bool reclaimed;  /* it has listed its open files to this leader */
+    bool reconcile;  /* orphans that it does not have open are to be released */
     bool expiring;
     bool is_ousted;               /* obstacles.c has ended it */
     bool is_abandoned;            /* the successor of its crashed process has said so */
@@ -122,8 +123,13 @@ void changes_stop(struct metaserver *m, struct sessions *ended);
 
 /* pausing.c: the session joins the running pause, if it may write there. */
 void pausing_join(struct metaserver *m, const struct session_state *s);
-/* obstacles.c: the session has been in the way of a snapshot, or may have. */
+/* obstacles.c: the session is lost, or has lost ends. That may have been in a snapshot's way. */
 void obstacles_blame(struct metaserver *m, const struct session_state *s);
+/* obstacles.c: a pause has failed for this participant, or has been committed with it.
+ * `scheduled_dir`: its directory if it is for a scheduled snapshot, or else 0. */
+void obstacles_miss_vote(struct metaserver *m, const struct session_state *s,
+                         uint64_t scheduled_dir);
+void obstacles_acquit(struct metaserver *m, const struct session_state *s, uint64_t scheduled_dir);
 /* obstacles.c: a pause or a job needs this session. True if that work must wait, because the mount
  * is silent or has just returned. The wait counts against the limits of its key (F34). */
 bool obstacles_spare(struct metaserver *m, const struct session_state *s);

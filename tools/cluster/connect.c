@@ -101,6 +101,13 @@ int connect_copying(const char *cluster, struct blocking_client **ret_client)
     return start_client(&options, ret_client);
 }
 
+int connect_patient(const char *cluster, struct blocking_client **ret_client)
+{
+    enum { PATIENT_MS = 90000 }; /* above the default, which tells the leader (keeps.h) */
+    struct client_options options = {.cluster = cluster, .deadline_ms = PATIENT_MS};
+    return start_client(&options, ret_client);
+}
+
 int connect_admin(const char *cluster, struct blocking_client **ret_client)
 {
     struct client_options options = {

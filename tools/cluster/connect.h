@@ -25,6 +25,9 @@ int connect_to(const char *cluster, struct blocking_client **ret_client);
 
 /* The same with cached attributes, for work on many files. */
 int connect_copying(const char *cluster, struct blocking_client **ret_client);
+/* The same, to find the directory of a snapshot or a quota. If that is private to a silent mount,
+ * a call waits for up to 90 s, and does not end the mount's session early (F34). */
+int connect_patient(const char *cluster, struct blocking_client **ret_client);
 /* For requests of an operator, without a session: a silent cluster is noticed after
  * ADMIN_DEADLINE_MS. */
 int connect_admin(const char *cluster, struct blocking_client **ret_client);

@@ -376,7 +376,7 @@ int place_live_dir(const char *cluster, const char *path, uint64_t *ret_dir)
 {
     struct blocking_client *b;
     struct wire_attr attr;
-    int code = connect_to(cluster, &b);
+    int code = connect_patient(cluster, &b);
     if (code != EXIT_GOOD)
         return code;
     int status = blocking_resolve(b, caller_self(), path, &attr);

@@ -66,7 +66,7 @@ static int find_listed(struct order *o, struct msg_snapshot_list_r *list, uint64
     int status = snapshots_fetch(o->admin, &o->reply, list, &o->why);
     if (status != 0 || !*o->path)
         return status ? order_fail(o, status) : EXIT_GOOD;
-    int code = connect_to(o->cluster, &files);
+    int code = connect_patient(o->cluster, &files);
     if (code != EXIT_GOOD)
         return code;
     status = blocking_resolve(files, caller_self(), o->path, &attr);

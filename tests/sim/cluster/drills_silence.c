@@ -428,6 +428,107 @@ static void silent_hard_mount_has_a_lock(void)
     EXPECT(has_passed(asked_us, 30 * SECOND, 40 * SECOND));
 }
 
+/* ---- the path of a command ---- */
+
+static void reconnect_late(void *arg)
+{
+    (void)arg;
+    reconnect_at(45 * SECOND);
+}
+
+static void silent_mount_has_the_path(void)
+{
+    static const char *const commands[] = {"snapshot create cairn:/d/a s",
+                                           "quota set cairn:/d/b --size 1G",
+                                           "snapshot schedule cairn:/d/c --hourly 2"};
+    start_job(false);
+    for (unsigned i = 0; i < 3; i++) {
+        world_sleep_us(15 * SECOND); /* after a recall, nothing is private for a while */
+        char name[] = {(char)('a' + i), '\0'};
+        struct call *call = CALL(mkdir, .inode = inode_of("d"), .name = name);
+        must_call(call);
+        must_call(CALL(sync, .inode = call->attr.inode));
+        cut_off();
+        world_spawn(reconnect_late, NULL);
+        insist(GOOD, "%s", commands[i]);
+        EXPECT(has_passed(cut_us, 45 * SECOND, 80 * SECOND));
+        expect_no_loss();
+    }
+}
+
+/* ---- who is blamed ---- */
+
+static void silent_often_but_briefly(void)
+{
+    start_job(true);
+    for (unsigned i = 0; i < 5; i++) {
+        cut_off();
+        world_spawn(ask_for_snapshot, NULL);
+        reconnect_at(20 * SECOND);
+        world_sleep_us(80 * SECOND);
+        expect_no_loss();
+    }
+}
+
+static void freeze_chunkservers(bool is_frozen)
+{
+    for (unsigned i = 0; i < site.server_count; i++) {
+        chunkserver(i)->pauses = is_frozen;
+        daemon_settle(chunkserver(i));
+    }
+}
+
+/* The second mount is heard, but cannot write out its file for one try of a snapshot. */
+static void miss_one_vote(const struct sample *other)
+{
+    struct machine *client = site.clients[1];
+    struct call *open = CALL(open, .inode = other->inode, .flags = OPEN_READ | OPEN_WRITE);
+    uint8_t byte = 1;
+    EXPECT(mount_call(client, open) == 0);
+    EXPECT(mount_call(client, CALL(write, .handle = open->handle, .size = 1, .data = &byte)) == 0);
+    freeze_chunkservers(true);
+    insist(GOOD, "snapshot schedule cairn:/other --hourly 2");
+    world_sleep_us(9 * SECOND);
+    freeze_chunkservers(false);
+    insist(GOOD, "snapshot schedule cairn:/other --off");
+}
+
+static void silent_mount_harms_no_other(void)
+{
+    insist(GOOD, "mkdir cairn:/other");
+    struct sample other = sample_put("other/file", FILE_BYTES);
+    start_job(true);
+    cut_off();
+    schedule();
+    world_sleep_us(210 * SECOND);
+    miss_one_vote(&other);
+    AWAIT(has_scheduled_snapshot());
+    EXPECT(!daemon_has_logged(metaserver(0), "snapshot.forced"));
+}
+
+/* ---- what a job holds while it waits ---- */
+
+static void silent_mount_pins_no_other_file(void)
+{
+    insist(GOOD, "mkdir cairn:/d/other");
+    struct sample empty = sample_create("d/other/empty", 0);
+    start_job(true);
+    (void)make_private_directory();
+    cut_off();
+    insist(GOOD, "storage set cairn:/d --replicas 3 -r");
+    world_sleep_us(10 * SECOND);
+    struct call *open = CALL(open, .inode = empty.inode, .flags = OPEN_READ | OPEN_WRITE);
+    uint8_t byte = 1;
+    EXPECT(mount_call(site.clients[1], open) == 0);
+    EXPECT(mount_call(site.clients[1],
+                      CALL(write, .handle = open->handle, .size = 1, .data = &byte)) == 0);
+    EXPECT(mount_call(site.clients[1], CALL(release, .handle = open->handle)) == 0);
+    reconnect_at(30 * SECOND);
+    expect_no_loss();
+    sample_close(handle);
+    insist(GOOD, "storage set cairn:/d --replicas 3 -r --wait");
+}
+
 #define SILENCE_DRILL(name, ...) DRILL(name, 3, 1, 2, .clients = 2, __VA_ARGS__)
 
 const struct drill silence_drills[] = {
@@ -448,5 +549,9 @@ const struct drill silence_drills[] = {
     SILENCE_DRILL(silent_locker_and_short_timeout),
     SILENCE_DRILL(silent_hard_mount_has_a_directory),
     SILENCE_DRILL(silent_hard_mount_has_a_lock),
+    SILENCE_DRILL(silent_mount_has_the_path),
+    SILENCE_DRILL(silent_often_but_briefly),
+    SILENCE_DRILL(silent_mount_harms_no_other),
+    SILENCE_DRILL(silent_mount_pins_no_other_file),
     {NULL, NULL, {0}},
 };
