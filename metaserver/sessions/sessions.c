@@ -422,9 +422,11 @@ bool sessions_is_tool(const struct metaserver *m, uint64_t session)
 static bool is_in_others_way(const struct metaserver *m, const struct session_state *s,
                              uint64_t now)
 {
-    uint64_t since_ms = s->is_hard ? s->unknown_wanted_ms : m->leader_ready_ms;
-    bool is_silent = deleg_table_is_too_silent(since_ms, progress_of(s), now);
-    bool is_slow = deleg_table_is_stuck(since_ms, progress_of(s), now);
+    struct holder_progress unknown = progress_of(s);
+    unknown.is_hard = s->is_hard && !(s->rights & CLIENT_READ_ONLY); /* else it has no data */
+    uint64_t since_ms = unknown.is_hard ? s->unknown_wanted_ms : m->leader_ready_ms;
+    bool is_silent = deleg_table_is_too_silent(since_ms, unknown, now);
+    bool is_slow = deleg_table_is_stuck(since_ms, unknown, now);
     return deleg_table_must_end(m->sessions->deleg_table, s->id, progress_of(s), now) ||
            ((is_silent || is_slow) && deleg_table_awaits_unknown(m->sessions->deleg_table, s->id));
 }

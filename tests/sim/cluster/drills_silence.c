@@ -5,6 +5,7 @@
 #include "tests/sim/cluster/drill.h"
 #include "tests/sim/cluster/mount.h"
 #include "tests/sim/cluster/watch.h"
+#include "tests/world/files.h"
 #include "tests/world/net.h"
 
 enum { FILE_BYTES = 4 * BLOCK_SIZE };
@@ -399,6 +400,23 @@ static void silent_locker_and_short_timeout(void)
     try_until_holder_ends(try_lock);
 }
 
+static void silent_hard_reader_is_unknown(void)
+{
+    file = sample_put("d/results", FILE_BYTES);
+    struct outcome added = run_on(site.admin, MINUTE, "cairn client add r --read-only --print-key");
+    const char *key = strstr(added.text, "cairn1-");
+    EXPECT(added.status == EXIT_GOOD && key);
+    files_write(site.clients[0]->host, "/etc/cairn/key", slice_of(key, strcspn(key, "\n")));
+    site.tune_mount = make_first_hard;
+    remount();
+    site.clients[0]->silences++;
+    each_path(net_cut);
+    change_leader();
+    uint64_t asked_us = world_now_us();
+    EXPECT(write_on_second(open_on_second(&file), 0) == 0);
+    EXPECT(has_passed(asked_us, 0, 20 * SECOND));
+}
+
 static void renew_private_directory(void)
 {
     if (wanted_directory != 0)
@@ -547,6 +565,7 @@ const struct drill silence_drills[] = {
     SILENCE_DRILL(silent_servers_and_short_timeout),
     SILENCE_DRILL(silent_holder_returns_after_a_timeout),
     SILENCE_DRILL(silent_locker_and_short_timeout),
+    SILENCE_DRILL(silent_hard_reader_is_unknown, .metaservers = 3),
     SILENCE_DRILL(silent_hard_mount_has_a_directory),
     SILENCE_DRILL(silent_hard_mount_has_a_lock),
     SILENCE_DRILL(silent_mount_has_the_path),
