@@ -134,9 +134,12 @@ static int peek_piece(void *arg, struct slice piece)
 static int peek_config(struct metaserver *m, struct checkpoint_id id,
                        struct raft_config *ret_config, struct err_text *why)
 {
-    struct peek peek = {ret_config, why, false};
-    int status = checkpoint_store_load(m->checkpoints, id, peek_piece, &peek, why);
-    return peek.is_good ? 0 : status;
+    struct err_text fault = {""};
+    struct peek peek = {ret_config, &fault, false};
+    int status = checkpoint_store_load(m->checkpoints, id, peek_piece, &peek, &fault);
+    if (peek.is_good || status == 0)
+        return 0;
+    return err_set((enum err) - status, why, "%.120s/checkpoints: %s", m->options.data, fault.text);
 }
 
 /* Fills the database in `dir` from the checkpoint. */
