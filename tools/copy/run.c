@@ -37,10 +37,13 @@ void run_end_by_signal(void)
     (void)raise(ended_by);
 }
 
-/* What the caller had ignored (nohup) stays ignored. */
+/* What the caller had ignored (nohup) stays ignored. Only a person means something by a second
+ * signal: timeout(1) sends SIGTERM to the process, and again to its group. */
 static void catch_signal(int number)
 {
-    struct sigaction action = {.sa_handler = on_signal, .sa_flags = SA_RESETHAND | SA_RESTART}, old;
+    struct sigaction action = {.sa_handler = on_signal, .sa_flags = SA_RESTART}, old;
+    if (number == SIGINT)
+        action.sa_flags |= SA_RESETHAND;
     if (sigaction(number, NULL, &old) == 0 && old.sa_handler != SIG_IGN)
         (void)sigaction(number, &action, NULL);
 }
