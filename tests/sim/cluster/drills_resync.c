@@ -114,6 +114,9 @@ static void differing_replicas_meet_a_dead_server(void)
         EXPECT(attempt(EXITS(EXIT_ERROR), "damage ls"));
         server_returns(site.servers[i]);
     }
+    /* A write ends the report only if a review has seen the replicas since their last resync. */
+    AWAIT(watch_can_spare(site.servers[0], NULL));
+    world_sleep_us(MINUTE);
     sample_store(&s, 0, s.size);
     AWAIT(!health_says("REPLICAS_DIFFER"));
     insist(GOOD, "damage ls");
