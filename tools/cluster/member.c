@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/base/check.h"
 #include "common/net/loop.h"
@@ -290,10 +291,13 @@ int members_of(const struct arguments *a, struct members *ret_members)
 
 int members_with_leader(const struct arguments *a, struct members *ret_members)
 {
-    int code = members_of(a, ret_members);
-    if (code != EXIT_GOOD || ret_members->leader)
-        return code;
-    members_release(ret_members);
+    for (unsigned tries = 0; tries < ELECTION_TRIES; tries++) {
+        int code = members_of(a, ret_members);
+        if (code != EXIT_GOOD || ret_members->leader)
+            return code;
+        members_release(ret_members);
+        (void)sleep(1);
+    }
     return complain_text(EXIT_NO_LEADER, "there is no leader\n  try: cairn meta ls");
 }
 

@@ -7,7 +7,11 @@
 #include "common/wire/codec.h"
 #include "tools/cli/command.h"
 
-enum { MEMBERS_MAX = 16, MEMBER_ASK_MS = 3000 };
+enum {
+    MEMBERS_MAX = 16,
+    MEMBER_ASK_MS = 3000,
+    ELECTION_TRIES = 5, /* a second apart: they outlast an election */
+};
 
 /* One request to `address`, by `key`; the answer's body is appended to `out`. Waits at most
  * deadline_ms. `why` tells a person what the server or the network said. */
@@ -71,7 +75,7 @@ int members_fetch_at(const struct client_cluster *named, struct members *ret_mem
                      struct err_text *why);
 /* The same for the cluster that the options name; prints why not, and returns an exit code. */
 int members_of(const struct arguments *a, struct members *ret_members);
-/* The same, but fails with EXIT_NO_LEADER if there is no leader. */
+/* The same, but waits for an election, and then fails with EXIT_NO_LEADER if there is no leader. */
 int members_with_leader(const struct arguments *a, struct members *ret_members);
 void members_release(struct members *m);
 /* "m2" or "2"; NULL when there is none of this number. */

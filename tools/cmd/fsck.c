@@ -1,5 +1,6 @@
 /* cairn fsck: the leader checks all invariants of the metadata on a snapshot. */
 #include <stdio.h>
+#include <unistd.h>
 
 #include "tools/cli/json.h"
 #include "tools/cli/text.h"
@@ -61,7 +62,10 @@ static void print_report(const struct msg_fsck_r *r)
                      r->is_broken_off ? ", then stopped (--findings)" : "");
 }
 
-static int check(const struct member *leader, unsigned findings_max, unsigned wait_s, bool json)
+/* With `may_repeat`, returns -ERR_NOT_LEADER without a word if that metaserver does not lead now.
+ */
+static int check(const struct member *leader, unsigned findings_max, unsigned wait_s, bool json,
+                 bool may_repeat)
 {
     struct bytes answer = {0};
     struct err_text why = {""};
@@ -72,7 +76,9 @@ static int check(const struct member *leader, unsigned findings_max, unsigned wa
                    wait_s * 1000, MSG_fsck_r, &answer, &why);
     if (status == 0)
         status = decode_fsck_r(bytes_slice(&answer), &r);
-    if (status == -ERR_TIMEOUT)
+    if (status == -ERR_NOT_LEADER && may_repeat)
+        code = status;
+    else if (status == -ERR_TIMEOUT)
         code = complain_text(EXIT_NO_LEADER,
                              "m%u did not finish the check within %u s\n"
                              "  try again with a larger --timeout",
@@ -101,12 +107,16 @@ static int run_fsck(const struct arguments *a)
     if (option_number(a, "findings", FINDINGS, 1, FINDINGS_MAX, &findings_max, &why) != 0 ||
         option_number(a, "timeout", WAIT_S, 1, 86400, &wait_s, &why) != 0)
         return complain_text(EXIT_USAGE, "%s", why.text);
-    int code = members_with_leader(a, &all);
-    if (code != EXIT_GOOD)
-        return code;
-    code = check(all.leader, findings_max, wait_s, json);
-    members_release(&all);
-    return code;
+    for (unsigned tries = 1;; tries++) {
+        int code = members_with_leader(a, &all);
+        if (code != EXIT_GOOD)
+            return code;
+        code = check(all.leader, findings_max, wait_s, json, tries < ELECTION_TRIES);
+        members_release(&all);
+        if (code != -ERR_NOT_LEADER)
+            return code;
+        (void)sleep(1);
+    }
 }
 
 const struct command command_fsck = {
