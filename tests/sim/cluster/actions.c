@@ -32,6 +32,11 @@ static bool drain_and_cancel(void)
     return true;
 }
 
+static unsigned refusal_to_drain(const struct machine *server, const struct drive *drive)
+{
+    return watch_has_places_without(server, drive) ? 0 : MAY_REFUSE;
+}
+
 /* The server is switched off as soon as the command says that this is safe. */
 static bool retire_server(void)
 {
@@ -39,7 +44,8 @@ static bool retire_server(void)
     const char *name = server->host->name;
     if (server->meta_id != 0 || site.server_count <= site_servers_needed())
         return false;
-    if (!attempt(GOOD, "server drain %s --yes --wait", name)) {
+    if (!attempt(GOOD | NEEDS_SERVERS | refusal_to_drain(server, NULL),
+                 "server drain %s --yes --wait", name)) {
         activate_server(name);
         return true;
     }
@@ -56,7 +62,8 @@ static bool retire_disk(void)
     if (drive_is_last(drive) || !watch_knows(drive))
         return false;
     (void)snprintf(name, sizeof name, "%s.%u", server->host->name, drive->number);
-    if (!attempt(GOOD, "target drain %s --yes --wait", name)) {
+    if (!attempt(GOOD | NEEDS_SERVERS | refusal_to_drain(server, drive),
+                 "target drain %s --yes --wait", name)) {
         activate_server(server->host->name);
         return true;
     }
@@ -88,7 +95,11 @@ static bool add_disks(void)
 static bool maintenance(void)
 {
     struct machine *server = any_server();
-    if (attempt(GOOD, "server maintenance %s --for 2m", server->host->name)) {
+    bool is_needed =
+        !watch_can_spare(server, NULL) || (server->meta_id != 0 && metaserver_count() < 3);
+    unsigned refusal = is_needed ? MAY_REFUSE : 0;
+    if (attempt(GOOD | NEEDS_SERVERS | refusal, "server maintenance %s --for 2m",
+                server->host->name)) {
         daemon_stop(&server->daemons[CHUNKSERVER]);
         rows_hold();
         daemon_start(&server->daemons[CHUNKSERVER]);
@@ -136,7 +147,7 @@ static bool restart_metaserver(void)
 
 static bool transfer(void)
 {
-    (void)attempt(GOOD, "meta transfer m%u", any_metaserver()->meta_id);
+    (void)attempt(GOOD | NEEDS_SERVERS, "meta transfer m%u", any_metaserver()->meta_id);
     return true;
 }
 
@@ -268,11 +279,12 @@ static uint64_t bytes_below(const char *directory)
  * (Q4). */
 static bool quota(void)
 {
-    const char *directory = any_directory();
+    const struct shelf *shelf = &era.shelves[world_below(era.shelf_count)];
+    const char *directory = shelf->workload->name;
     uint64_t limit = bytes_below(directory) + (1ull << world_between(12, 28));
-    site.quota_us = NEVER;
-    bool is_set =
-        attempt(GOOD, "quota set cairn:/%s/%s --size %" PRIu64, era.name, directory, limit);
+    blame_quota_begins(shelf->inode, 0);
+    bool is_set = attempt(GOOD | NEEDS_MOUNTS, "quota set cairn:/%s/%s --size %" PRIu64, era.name,
+                          directory, limit);
     uint64_t before = bytes_below(directory);
     rows_hold();
     rows_hold();
@@ -283,14 +295,14 @@ static bool quota(void)
         world_fail("%s has grown from %" PRIu64 " to %" PRIu64 " bytes, past its quota of %" PRIu64,
                    directory, before, after, limit);
     insist(GOOD_OR_GONE | EXITS(EXIT_NOTHING), "quota rm cairn:/%s/%s", era.name, directory);
-    site.quota_us = world_now_us();
+    blame_quota_ends();
     return true;
 }
 
 /* It is never reached, and stays until the era ends. */
 static bool ample_quota(void)
 {
-    (void)attempt(GOOD, "quota set cairn:/%s --size 1T", era.name);
+    (void)attempt(GOOD | NEEDS_MOUNTS, "quota set cairn:/%s --size 1T", era.name);
     return true;
 }
 
@@ -299,14 +311,16 @@ static bool ample_quota(void)
 static bool user_quota(void)
 {
     char user[NAME_SIZE] = "default";
-    if (world_one_in(2))
-        (void)snprintf(user, sizeof user, "%u", FIRST_USER + (unsigned)world_below(USERS));
-    site.quota_us = NEVER;
-    (void)attempt(GOOD, "quota set --user %s --size %llu", user, 1ull << world_between(20, 32));
+    uint32_t uid = world_one_in(2) ? FIRST_USER + (uint32_t)world_below(USERS) : 0;
+    if (uid != 0)
+        (void)snprintf(user, sizeof user, "%u", uid);
+    blame_quota_begins(0, uid);
+    (void)attempt(GOOD | NEEDS_MOUNTS, "quota set --user %s --size %llu", user,
+                  1ull << world_between(20, 32));
     rows_hold();
     rows_hold();
     insist(GOOD, "quota rm --user %s", user);
-    site.quota_us = world_now_us();
+    blame_quota_ends();
     return true;
 }
 
@@ -322,13 +336,14 @@ static bool audit(void)
 
 static bool scrub(void)
 {
-    (void)attempt(GOOD, "scrub");
+    (void)attempt(GOOD | NEEDS_SERVERS, "scrub");
     return true;
 }
 
+/* After the row `months`, it would delete snapshots, and so it asks. */
 static bool schedule(void)
 {
-    (void)attempt(GOOD, "snapshot schedule cairn:/%s --hourly 1 --daily 2", era.name);
+    (void)attempt(GOOD | MAY_REFUSE, "snapshot schedule cairn:/%s --hourly 1 --daily 2", era.name);
     return true;
 }
 
@@ -359,7 +374,7 @@ static bool snapshot(void)
     struct snapshot *s = xmalloc(sizeof *s);
     *s = (struct snapshot){.view = {VIEW_SNAPSHOT, world_now_us(), NEVER}, .removed_us = NEVER};
     (void)snprintf(s->name, sizeof s->name, "s%u", ++last_number);
-    if (attempt(GOOD, "snapshot create cairn:/%s %s", era.name, s->name)) {
+    if (attempt(GOOD | NEEDS_MOUNTS, "snapshot create cairn:/%s %s", era.name, s->name)) {
         s->view.to_us = world_now_us();
         s->older = era.snapshots;
         era.snapshots = s;

@@ -52,6 +52,7 @@ enum { FIRST_USER = 1001, USERS = 3 };
 struct handle {
     struct client_handle *of_client; /* NULL: none */
     unsigned life;
+    uint64_t inode;
 };
 
 struct call {
@@ -80,5 +81,14 @@ struct call {
     struct list node, waiter;
     bool is_done;
 };
+
+static inline uint32_t call_uid(const struct call *call)
+{
+    bool makes = call->kind == CALL_mknod || call->kind == CALL_mkdir ||
+                 call->kind == CALL_symlink ||
+                 (call->kind == CALL_create && (call->flags & OPEN_EXCLUSIVE));
+    bool is_users = makes && call->tag != 0 && !call->is_roots;
+    return call->uid ? call->uid : is_users ? FIRST_USER + call->tag % USERS : 0;
+}
 
 #endif

@@ -8,6 +8,7 @@
 #include "tests/sim/cluster/chunk_file.h"
 #include "tests/sim/cluster/operator.h"
 #include "tests/sim/cluster/probe.h"
+#include "tests/sim/cluster/rot.h"
 #include "tests/sim/cluster/watch.h"
 #include "tests/world/files.h"
 
@@ -57,7 +58,7 @@ static struct chunk_file part_on(const struct drive *drive, const struct found *
 static void judge_replicas(const struct found *f, unsigned slot)
 {
     unsigned copies = layout_copies(f->layout);
-    if (copies == 1 || !f->lookup->is_live(f->lookup->arg, &f->id))
+    if (copies == 1 || rot_has_ruined(f->id.inode) || !f->lookup->is_live(f->lookup->arg, &f->id))
         return;
     struct chunk_file own = file_on(f->drive, f, &f->id);
     struct chunk_file next = file_on(drive_at(f->shard, (slot + 1) % copies), f, &f->id);

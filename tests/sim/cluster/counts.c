@@ -18,16 +18,18 @@ enum { ROWS_MAX = 256, LINE_COLUMNS = 110 };
 static const struct {
     enum kind kind;
     const char *name, *text;
+    unsigned ceiling;
 } table[COUNT_KINDS] = {
-#define EVENT(name, line)  [EVENT_##name] = {IS_EVENT, #name, line},
-#define EXCUSE(name, text) [EXCUSE_##name] = {IS_EXCUSE, #name, text},
-#define KNOWN(name, text)  [KNOWN_##name] = {IS_KNOWN, #name, text},
+#define EVENT(name, line)                [EVENT_##name] = {IS_EVENT, #name, line, 0},
+#define EXCUSE(name, ceiling, text, ...) [EXCUSE_##name] = {IS_EXCUSE, #name, text, ceiling},
+#define KNOWN(name, ceiling, text, ...)  [KNOWN_##name] = {IS_KNOWN, #name, text, ceiling},
 #include "tests/sim/cluster/counts.tbl"
 };
 
 /* Shared with the seeds' processes, of which one runs at a time. */
 static struct totals {
     uint64_t counts[COUNT_KINDS], faulty_us;
+    uint64_t samples, samples_of[COUNT_KINDS];
     struct {
         const char *name;
         uint64_t count;
@@ -88,6 +90,12 @@ void count_row(const char *name)
     totals->rows[i].count++;
 }
 
+void count_sample(enum count reason)
+{
+    totals->samples++;
+    totals->samples_of[reason]++;
+}
+
 void count_faulty_us(uint64_t duration_us)
 {
     totals->faulty_us += duration_us;
@@ -122,6 +130,19 @@ static void print_word(int *column, const char *name, uint64_t number)
     *column += printf(" %s=%" PRIu64, name, number);
 }
 
+static void print_samples(void)
+{
+    if (totals->samples == 0)
+        return;
+    (void)printf("# a failed write to a file in use is excused during %" PRIu64 " %% of the storm:",
+                 100 - 100 * totals->samples_of[NO_DOUBT] / totals->samples);
+    for (enum count c = 1; c < COUNT_KINDS; c++)
+        if (totals->samples_of[c] > 0)
+            (void)printf(" %s=%" PRIu64, table[c].name,
+                         100 * totals->samples_of[c] / totals->samples);
+    (void)putchar('\n');
+}
+
 void counts_print(void)
 {
     int column = printf("# rows:");
@@ -137,6 +158,7 @@ void counts_print(void)
             (void)printf("# %s %s=%" PRIu64 ": %s\n",
                          table[c].kind == IS_KNOWN ? "KNOWN" : "excused", table[c].name,
                          totals->counts[c], table[c].text);
+    print_samples();
 }
 
 unsigned counts_print_missing(void)
@@ -148,4 +170,17 @@ unsigned counts_print_missing(void)
             missing++;
         }
     return missing;
+}
+
+unsigned counts_print_excess(void)
+{
+    unsigned excess = 0;
+    for (enum count c = 1; c < COUNT_KINDS; c++) {
+        uint64_t allowed = table[c].ceiling * (totals->faulty_us + HOUR) / HOUR;
+        if (table[c].kind != IS_EVENT && totals->counts[c] > allowed) {
+            (void)printf("# above its ceiling of %" PRIu64 ": %s\n", allowed, table[c].name);
+            excess++;
+        }
+    }
+    return excess;
 }

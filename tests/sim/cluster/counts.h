@@ -7,9 +7,9 @@
 
 enum count {
     NO_DOUBT,
-#define EVENT(name, line)  EVENT_##name,
-#define EXCUSE(name, text) EXCUSE_##name,
-#define KNOWN(name, text)  KNOWN_##name,
+#define EVENT(name, line) EVENT_##name,
+#define EXCUSE(name, ...) EXCUSE_##name,
+#define KNOWN(name, ...)  KNOWN_##name,
 #include "tests/sim/cluster/counts.tbl"
 #undef EVENT
 #undef EXCUSE
@@ -24,6 +24,8 @@ void count(enum count event);
 void count_line(const char *line);
 /* `name` must outlive the run. */
 void count_row(const char *name);
+/* One look at the storm: why a failed call would have been excused, or NO_DOUBT. */
+void count_sample(enum count reason);
 void count_faulty_us(uint64_t duration_us);
 uint64_t counts_faulty_us(void);
 
@@ -34,6 +36,9 @@ __attribute__((format(printf, 2, 3))) void excuse(enum count reason, const char 
 void counts_print(void);
 /* Prints the events that have never happened, and returns their number. */
 unsigned counts_print_missing(void);
+/* Prints the excuses that were used more often than their ceilings allow, and returns their number.
+ */
+unsigned counts_print_excess(void);
 
 /* True if the list in this environment variable, with commas, has the name. */
 bool is_listed(const char *variable, const char *name);

@@ -54,6 +54,7 @@ static void on_line(void *arg, const char *line)
     count_line(line);
     if (strstr(line, " leader.ready ")) {
         watch.leader = d->machine;
+        watch.elected_us = world_now_us();
         d->machine->leader_term = field_of(line, " term=");
     }
     if (strstr(line, " session.expired "))

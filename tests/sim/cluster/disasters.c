@@ -243,6 +243,8 @@ static void check_unreadable(struct step *step, struct handle handle, const stru
 {
     struct view since = {VIEW_BACKUP, past->view.from_us, NEVER};
     bool is_listed = is_damaged(damage, c->inode), is_gone = may_be_damaged(c, past);
+    if (is_listed && rot_has_ruined(c->inode))
+        return;
     excuse(is_listed && (is_gone || content_may_have_lost_end(c, &since))
                ? EXCUSE_damaged_by_restore
                : NO_DOUBT,
@@ -305,7 +307,7 @@ static void check_era(const struct past *past)
         struct step step = step_begin();
         step.meets_damage = s->removed_us != NEVER; /* it may lack chunks, but has no other bytes */
         if (s->view.to_us < past->view.from_us && s->removed_us > past->view.to_us)
-            CHECK(read_snapshot(&step, s) || step.meets_damage);
+            CHECK(read_snapshot(&step, s) || step.meets_damage || rot_has_ruined_any());
     }
     insist(GOOD, "fsck");
 }
@@ -318,9 +320,9 @@ static bool finish(const struct past *past)
     insist(GOOD, "meta restore --finish");
     verdict_on_users();
     verdict_clear_era();
-    for (unsigned i = 0; site.quota_us != 0 && i < USERS; i++) /* the backup may have one */
+    for (unsigned i = 0; site.has_had_quota && i < USERS; i++) /* the backup may have one */
         insist(GOOD, "quota rm --user %u", FIRST_USER + i);
-    if (site.quota_us != 0)
+    if (site.has_had_quota)
         insist(GOOD, "quota rm --user default");
     return true;
 }

@@ -385,7 +385,7 @@ static bool system_disks_fill(void)
  * was acknowledged after its death. So giving it up loses nothing. */
 static void bury(const char *what, const char *name)
 {
-    const unsigned good = GOOD | EXITS(EXIT_NOT_FOUND);
+    const unsigned good = GOOD | EXITS(EXIT_NOT_FOUND) | NEEDS_SERVERS;
     rows_hold();
     if (world_one_in(3) || !attempt(good, "%s drain %s --yes --wait", what, name) ||
         !attempt(good, "%s remove %s", what, name))

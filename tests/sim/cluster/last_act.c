@@ -11,6 +11,7 @@
 #include "common/base/xalloc.h"
 #include "tests/sim/cluster/operator.h"
 #include "tests/sim/cluster/reading.h"
+#include "tests/sim/cluster/rot.h"
 #include "tests/sim/cluster/verdict.h"
 #include "tests/sim/cluster/watch.h"
 
@@ -91,6 +92,62 @@ static int reported_tolerance(uint8_t layout)
     }
     json_decref(said);
     return count;
+}
+
+/* How many domains of the loss's kind this code can survive, if its parts lie as far apart as the
+ * disks of its class allow. */
+static int best_tolerance(uint8_t layout)
+{
+    struct {
+        uintptr_t name;
+        unsigned disks, parts;
+    } all[SERVERS_MAX * DRIVES_MAX] = {{0}};
+    unsigned count = 0, left = layout_copies(layout), lost_parts = 0;
+    for (unsigned i = 0; i < watch.table.target_count; i++) {
+        const struct target *t = &watch.table.targets[i];
+        const struct drive *d = watch_drive_of(t);
+        unsigned at = 0;
+        if (!d || t->disk_class != layout_class(layout) || t->admin != TARGET_ACTIVE)
+            continue;
+        while (at < count && all[at].name != domain_of(d))
+            at++;
+        count += at == count;
+        all[at].name = domain_of(d);
+        all[at].disks++;
+    }
+    for (unsigned round = 0; round < layout_copies(layout); round++)
+        for (unsigned i = 0; i < count && left > 0; i++)
+            if (all[i].disks > round) {
+                all[i].parts++;
+                left--;
+            }
+    for (int survived = 0;; survived++) {
+        unsigned most = 0;
+        for (unsigned i = 1; i < count; i++)
+            most = all[i].parts > all[most].parts ? i : most;
+        lost_parts += all[most].parts;
+        if (left > 0 || all[most].parts == 0 || lost_parts > layout_parity(layout))
+            return survived;
+        all[most].parts = 0;
+    }
+}
+
+bool has_too_wide_code(void)
+{
+    json_t *said = ask("status"),
+           *rows = json_object_get(json_object_get(said, "tolerance"), "layouts");
+    bool is_too_wide = false;
+    for (size_t i = 0; i < json_array_size(rows); i++)
+        for (const uint8_t *code = site.codes; code < site.codes + 2 && *code; code++) {
+            const json_t *row = json_array_get(rows, i), *wanted = json_object_get(row, "wanted");
+            const char *layout = json_string_value(json_object_get(row, "layout"));
+            for (loss.kind = DISK;
+                 strcmp(layout, layout_text(*code).text) == 0 && loss.kind < DOMAINS; loss.kind++)
+                is_too_wide |= best_tolerance(*code) <
+                               json_integer_value(json_object_get(wanted, domain_names[loss.kind]));
+        }
+    json_decref(said);
+    return is_too_wide;
 }
 
 /* ---- choosing ---- */
@@ -217,7 +274,7 @@ void last_act(void)
     for (size_t at = 0; at < files.size; at += sizeof(struct chosen)) {
         const struct chosen *c = (const void *)(files.data + at);
         struct step step = step_begin();
-        CHECK(read_file(&step, c->shelf->inode, c->file, NULL));
+        CHECK(read_file(&step, c->shelf->inode, c->file, NULL) || rot_has_ruined_any());
     }
     bytes_release(&files);
     set_lost(false);

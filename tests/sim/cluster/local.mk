@@ -20,9 +20,9 @@ EXTRA_PROGRAMS += %D%/cairn.img
 EXTRA_%C%_cairn_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
 EXTRA_PROGRAMS += %D%/mount.img
-%C%_mount_img_SOURCES = %D%/mount_main.c %D%/call.h
+%C%_mount_img_SOURCES = %D%/mount_main.c %D%/mount_probe.c %D%/call.h
 %C%_mount_img_LDADD = $(CLIENT_LIBS)
-%C%_mount_img_LINK = $(IMAGE_LINK)
+%C%_mount_img_LINK = $(IMAGE_LINK) --wrap=chunk_io_start
 EXTRA_%C%_mount_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
 IN_WORLD += tests/sim/sim-cluster
@@ -81,6 +81,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/site.c %D%/site.h \
     %D%/story.c %D%/story.h \
     %D%/tree.c %D%/tree.h \
+    %D%/uses.c %D%/uses.h \
     %D%/verdict.c %D%/verdict.h \
     %D%/watch.c %D%/watch.h \
     %D%/workload.c %D%/workload.h \

@@ -83,13 +83,6 @@ bool story_fork(void)
     return child != 0;
 }
 
-void story_break_off(void)
-{
-    (void)printf("# seed=%" PRIu64 " breaks off at a known bug, after %" PRIu64 " s\n", story.seed,
-                 world_now_us() / SECOND);
-    world_exit(0);
-}
-
 static void run_seed(void)
 {
     bool was_cut = story.cut != 0;
@@ -170,6 +163,10 @@ int main(int argc, char **argv)
     bool is_whole = !getenv("ONLY") && !getenv("OFF") && counts_faulty_us() >= LONG_RUN_US;
     if (is_whole && counts_print_missing() > 0) {
         (void)printf("not ok sim/cluster: a long run must bring about each event\n");
+        failures++;
+    }
+    if (counts_faulty_us() > 0 && !getenv("ONLY") && counts_print_excess() > 0) {
+        (void)printf("not ok sim/cluster: an excuse was needed too often\n");
         failures++;
     }
     if (failures == 0)

@@ -9,6 +9,7 @@
 #include "metaserver/leases/leases.h"
 #include "tests/sim/cluster/blame.h"
 #include "tests/sim/cluster/probe.h"
+#include "tests/sim/cluster/uses.h"
 #include "tests/sim/cluster/watch.h"
 #include "tests/sim/cluster/workload.h"
 
@@ -21,7 +22,7 @@
 static struct mount {
     bool is_up;
     unsigned life, relayed_count;
-    uint64_t session, lost_us;
+    uint64_t session, lost_us, last_dropped_us;
     uint64_t timeout_ms;
     enum count reason_to_expire; /* why this session has ended, or is going to */
     struct {
@@ -82,6 +83,10 @@ int mount_call(struct machine *client, struct call *call)
                call->kind == CALL_append ? call->append.offset : call->offset, call->size,
                call->flags, call->status ? err_name(call->status) : "ok", call->attr.inode,
                world_now_us() - begun_us);
+    if (call->status == 0)
+        uses_on_call(call);
+    if (call->kind == CALL_open || call->kind == CALL_create)
+        call->handle.inode = call->kind == CALL_open ? call->inode : call->attr.inode;
     if (call->kind == CALL_fsync && call->status != 0 && call->status != -ERR_TIMEOUT &&
         mount_dropped_us(client, call->inode) == NEVER)
         (void)map_put(&m->dropped, call->inode, (void *)(uintptr_t)world_now_us());
@@ -113,6 +118,11 @@ bool mount_has_lost_since(const struct machine *client, uint64_t since_us)
 uint64_t mount_dropped_us(const struct machine *client, uint64_t inode)
 {
     return (uintptr_t)map_get(&mount_of(client->host)->dropped, inode);
+}
+
+uint64_t mount_last_dropped_us(const struct machine *client)
+{
+    return mount_of(client->host)->last_dropped_us;
 }
 
 void mount_on_end(struct machine *client)
@@ -291,5 +301,6 @@ void probe_news(const struct client_news *news)
     } else if (news->event == CLIENT_DATA_DROPPED) {
         world_note("data of %" PRIx64 " is dropped: %s", news->inode, err_name(news->status));
         (void)map_put(&m->dropped, news->inode, (void *)(uintptr_t)NEVER);
+        m->last_dropped_us = world_now_us();
     }
 }

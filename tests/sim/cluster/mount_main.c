@@ -238,11 +238,7 @@ static void start_on_file(struct call *call, const struct client_caller *who)
 /* The simulated kernel allows everything. */
 static struct client_caller caller_of(const struct call *call)
 {
-    bool makes = call->kind == CALL_mknod || call->kind == CALL_mkdir ||
-                 call->kind == CALL_symlink ||
-                 (call->kind == CALL_create && (call->flags & OPEN_EXCLUSIVE));
-    bool is_users = makes && call->tag != 0 && !call->is_roots;
-    uint32_t uid = call->uid ? call->uid : is_users ? FIRST_USER + call->tag % USERS : 0;
+    uint32_t uid = call_uid(call);
     return (struct client_caller){
         .uid = uid, .gid = call->tag, .flags = uid ? CALLER_CHECKED : 0, .removal.id = call->tag};
 }

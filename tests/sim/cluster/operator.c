@@ -36,18 +36,29 @@ void be_patient(uint64_t begun_us, const char *format, ...)
 
 static bool is_among(int status, unsigned good)
 {
-    return status < 32 && good & EXITS(status);
+    return status <= EXIT_NOTHING && good & EXITS(status);
+}
+
+struct command_start command_begin(void)
+{
+    return (struct command_start){world_now_us(), site.is_calm};
+}
+
+void command_judge(struct command_start start, unsigned needs, const char *words, struct outcome o)
+{
+    bool may_fail = !start.is_calm && o.status != EXIT_USAGE;
+    excuse(may_fail ? blame_for_command(start.at_us, needs, o.text) : NO_DOUBT,
+           "cairn %s ends with %d: %s", words, o.status, o.text);
 }
 
 bool attempt(unsigned good, const char *format, ...)
 {
     char words[TEXT_SIZE];
-    bool was_calm = site.is_calm;
+    struct command_start start = command_begin();
     FORMAT(words, format);
     struct outcome o = run_on(site.admin, COMMAND_US, "cairn %s", words);
-    if (!is_among(o.status, good))
-        excuse(was_calm || o.status == EXIT_USAGE ? NO_DOUBT : EXCUSE_failed_command,
-               "cairn %s ends with %d: %s", words, o.status, o.text);
+    if (!is_among(o.status, good) && !(o.status == EXIT_REFUSED && (good & MAY_REFUSE)))
+        command_judge(start, good, words, o);
     return is_among(o.status, good);
 }
 
@@ -110,9 +121,12 @@ void activate_server(const char *server)
 
 bool check_metadata(void)
 {
+    struct command_start start = command_begin();
     struct outcome o = run_on(site.admin, COMMAND_US, "cairn fsck");
+    if (o.status != EXIT_GOOD && strstr(o.text, "finding"))
+        world_fail("fsck: %s", o.text);
     if (o.status != EXIT_GOOD)
-        excuse(strstr(o.text, "finding") ? NO_DOUBT : EXCUSE_failed_command, "fsck: %s", o.text);
+        command_judge(start, 0, "fsck", o);
     return o.status == EXIT_GOOD;
 }
 
@@ -134,15 +148,15 @@ void remove_drained(const char *what, const char *name)
 
 bool take_backup(void)
 {
-    uint64_t begun_us = world_now_us();
+    struct command_start start = command_begin();
     struct outcome o = run_on(site.admin, COMMAND_US, "cairn meta backup /var/lib/cairn/backups");
     const char *path = strstr(o.text, "/var/lib/cairn/backups/");
     if (o.status != EXIT_GOOD) {
-        excuse(EXCUSE_failed_command, "backup: %s", o.text);
+        command_judge(start, NEEDS_SERVERS, "meta backup", o);
         return false;
     }
     struct backup *b = xmalloc(sizeof *b);
-    *b = (struct backup){.view = {VIEW_BACKUP, begun_us, world_now_us()}, .older = era.backups};
+    *b = (struct backup){.view = {VIEW_BACKUP, start.at_us, world_now_us()}, .older = era.backups};
     (void)snprintf(b->path, sizeof b->path, "%.*s", (int)strcspn(path, " \n"), path);
     era.backups = b;
     return true;

@@ -4,19 +4,30 @@
 
 #include <jansson.h>
 
+#include "tests/sim/cluster/blame.h"
 #include "tests/sim/cluster/site.h"
 #include "tools/cli/command.h" /* the exit statuses */
 
 /* A set of exit statuses. */
 #define EXITS(status) (1u << (status))
 #define GOOD          EXITS(EXIT_GOOD)
+/* For `attempt`: the state of the cluster calls for a refusal, which is then no success. */
+#define MAY_REFUSE (1u << 23)
 
 /* One step of a loop that waits since `begun_us`: sleeps some seconds. Fails the seed with this
  * text if the loop has lasted half an hour after the faults. */
 __attribute__((format(printf, 2, 3))) void be_patient(uint64_t begun_us, const char *format, ...);
 
-/* Runs `cairn` once, and returns whether its status is in `good`. If not, that is excused during
- * the faults, and fails the seed after them. */
+struct command_start {
+    uint64_t at_us;
+    bool is_calm;
+};
+struct command_start command_begin(void);
+/* The command has failed. That is excused only by a fault of what it needs (blame.h). */
+void command_judge(struct command_start start, unsigned needs, const char *words, struct outcome o);
+
+/* Runs `cairn` once, and returns whether its status is in `good`. If not, command_judge decides,
+ * with the enum needs in `good`. */
 __attribute__((format(printf, 2, 3))) bool attempt(unsigned good, const char *format, ...);
 /* Runs `cairn` until its status is in `good`, with patience. */
 __attribute__((format(printf, 2, 3))) void insist(unsigned good, const char *format, ...);

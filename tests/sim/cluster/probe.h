@@ -66,6 +66,11 @@ struct chunk_lookup {
 /* The leader has applied the log up to `index`. `lookup` is borrowed. */
 void probe_leader_tick(uint64_t index, const struct chunk_lookup *lookup);
 
+/* ---- from mount_probe.c to uses.c ---- */
+
+/* A mount begins an operation on a chunk of this file. `layout` is that of the chunk's table. */
+void probe_chunk_used(uint64_t file, const struct chunk_id *stored, uint8_t layout, bool changes);
+
 /* ---- from mount_main.c to mount.c ---- */
 
 /* Waits for the next call of a workload. It stays valid until probe_call_done. */

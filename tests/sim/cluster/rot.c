@@ -11,7 +11,7 @@
 #include "tests/sim/cluster/probe.h"
 #include "tests/sim/cluster/rewrites.h"
 #include "tests/sim/cluster/rows.h"
-#include "tests/sim/cluster/story.h"
+#include "tests/sim/cluster/uses.h"
 #include "tests/sim/cluster/watch.h"
 #include "tests/world/files.h"
 
@@ -31,6 +31,7 @@ struct victim {
 /* The inodes in which a header has rotted; a server has then given the chunk up. */
 static struct map spoilt_headers, given_up;
 static struct map rotten; /* the inodes in which any byte of a replica has rotted */
+static struct map ruined; /* those whose good copies will never be taken back */
 
 /* A path is /mnt/dN/cairn/COPIES-SHARD/CHUNK. */
 static uint64_t inode_of(const char *path)
@@ -45,9 +46,28 @@ static void note_spoilt_header(const char *path)
     site.has_lost_headers = true;
 }
 
-bool rot_has_hit(const struct content *c)
+static bool has_chunk_in(const struct map *inodes, uint64_t inode)
 {
-    return c && (map_get(&rotten, c->inode) || rot_has_hit(c->source));
+    const struct uses *all = uses_of_file(inode);
+    for (const struct use *u = all->items; u < all->items + all->count; u++)
+        if (map_get(inodes, u->inode))
+            return true;
+    return inode != 0 && map_get(inodes, inode);
+}
+
+bool rot_has_hit(uint64_t inode)
+{
+    return has_chunk_in(&rotten, inode);
+}
+
+bool rot_has_ruined(uint64_t inode)
+{
+    return has_chunk_in(&ruined, inode);
+}
+
+bool rot_has_ruined_any(void)
+{
+    return ruined.count > 0;
 }
 
 static void consider(void *arg, const char *path)
@@ -133,7 +153,7 @@ static bool await_repair(const struct victim *v)
     rows_hold();
     for (unsigned tries = 0; files_read(v->host, v->path, v->at, &found, 1) == 1 &&
                              found == v->bad && (rows_are_storming() || tries++ < 2);) {
-        (void)attempt(GOOD | EXITS(EXIT_NOT_FOUND), "scrub %s", v->host->name);
+        (void)attempt(GOOD | EXITS(EXIT_NOT_FOUND) | NEEDS_SERVERS, "scrub %s", v->host->name);
         world_sleep_us(20 * SECOND);
     }
     return true;
@@ -339,13 +359,11 @@ void rot_headers(void)
         files_walk(site.servers[i]->host, "/mnt", rot_header, site.servers[i]->host);
 }
 
-/* The good copies will never be taken back. That spoils reads, snapshots, jobs and health, so the
- * seed ends here. */
-static void end_without_proof(uint64_t inode)
+static void note_ruin(uint64_t inode)
 {
-    excuse(KNOWN_loss_without_proof, "nothing proves the good copies of inode %llx",
-           (unsigned long long)inode);
-    story_break_off();
+    if (!map_put(&ruined, inode, &ruined))
+        excuse(KNOWN_loss_without_proof, "nothing proves the good copies of inode %llx",
+               (unsigned long long)inode);
 }
 
 void probe_given_up(uint64_t inode, bool knows_version)
@@ -354,11 +372,11 @@ void probe_given_up(uint64_t inode, bool knows_version)
         return;
     (void)map_put(&given_up, inode, &given_up);
     if (!knows_version)
-        end_without_proof(inode);
+        note_ruin(inode);
 }
 
 void probe_version_withheld(uint64_t inode)
 {
     if (map_get(&given_up, inode))
-        end_without_proof(inode);
+        note_ruin(inode);
 }

@@ -3,6 +3,7 @@
 #define CAIRN_TESTS_SIM_CLUSTER_ROT_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 /* A row of the faults: one block rots. Returns when it is repaired. */
 bool rot(void);
@@ -23,8 +24,11 @@ void rot_headers(void);
 /* True for the file of a chunk that has been cold for some minutes. */
 bool is_old_chunk(const char *path);
 
-struct content;
-/* True if a replica of the file has rotted, or of a file that it is a clone of. */
-bool rot_has_hit(const struct content *c);
+/* True if a replica of a chunk has rotted that a mount has used for this file. */
+bool rot_has_hit(uint64_t inode);
+/* True if such a chunk is lost, although it has a good copy (KNOWN_loss_without_proof). `inode` may
+ * also be that of the chunk. */
+bool rot_has_ruined(uint64_t inode);
+bool rot_has_ruined_any(void);
 
 #endif

@@ -95,11 +95,11 @@ extern struct site {
     bool is_nearly_full, has_rotted, has_lost_headers, has_lost_disks, has_differing_replicas;
     bool has_small_disks;    /* of some MiB, so that a test can fill them; set before site_found */
     bool has_full_export;    /* one may be at its limit now */
+    bool has_had_quota;      /* a tight one */
     bool has_forged;         /* a client has attacked a snapshot */
     bool has_gone_back;      /* the metadata was lost, and an older state came back */
     bool is_calm;            /* the faults are over and the cluster has healed: nothing may fail */
     uint64_t short_us;       /* when a disk was last nearly full; NEVER while one is */
-    uint64_t quota_us;       /* when a tight quota was last set; NEVER while one is */
     uint64_t wall_jump_us;   /* when a wall clock last jumped */
     unsigned bad_path_count; /* faults of the network that last */
     /* Hears of each call to a server's disk, before it has an effect; or NULL. It may sleep. */

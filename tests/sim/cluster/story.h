@@ -31,7 +31,5 @@ unsigned story_drill_count(const char *name);
 /* Of main.c: forks. The child gets false, and runs to the end of its story. The parent gets true
  * when the child has succeeded; else it ends, too. */
 bool story_fork(void);
-/* Ends the seed at once, without a verdict. The faults of its present era do not count. */
-_Noreturn void story_break_off(void);
 
 #endif

@@ -10,12 +10,12 @@
 #include "common/base/map.h"
 #include "common/base/xalloc.h"
 #include "tests/sim/cluster/copies.h"
+#include "tests/sim/cluster/last_act.h"
 #include "tests/sim/cluster/operator.h"
 #include "tests/sim/cluster/reading.h"
+#include "tests/sim/cluster/rot.h"
 #include "tests/sim/cluster/watch.h"
 #include "tests/world/files.h"
-
-#define LIVE_INODE_BITS (((uint64_t)1 << 48) - 1) /* a snapshot has its prefix above them */
 
 /* ---- healing ---- */
 
@@ -24,15 +24,22 @@ static bool has_code(const char *line, const char *code)
     return strncmp(line, code, strlen(code)) == 0 && line[strlen(code)] == ' ';
 }
 
-/* Damage is judged file by file, later. */
-static bool may_stay(const char *line, bool is_restored)
+enum phase {
+    PHASE_RESTORED, /* before --finish. Damage is judged file by file, later */
+    PHASE_HEALING,  /* programs still run, and no file check has */
+    PHASE_FINAL,    /* each warning that expires must have done so */
+};
+
+static bool may_stay(const char *line, enum phase phase, bool is_code_too_wide)
 {
+    bool is_restored = phase == PHASE_RESTORED, is_final = phase == PHASE_FINAL;
+    bool may_be_damaged = (!is_final && watch.forgot_us != 0) || rot_has_ruined_any();
     const struct {
         const char *code;
         bool may_stay;
     } warnings[] = {
-        {"LOST", watch.forgot_us != 0},
-        {"DAMAGED", watch.forgot_us != 0},
+        {"LOST", may_be_damaged},
+        {"DAMAGED", may_be_damaged},
         {"DELETES_HELD", is_restored},
         {"SNAPSHOT_LATE", is_restored},
         {"QUOTA", is_restored},
@@ -40,11 +47,10 @@ static bool may_stay(const char *line, bool is_restored)
         {"ROTTING", site.has_rotted},                    /* until the operator accepts the disk */
         {"DISK_LACKED", site.has_lost_headers},          /* the same */
         {"TRASH_SHORT", site.short_us != 0},             /* for an hour */
-        {"BROKEN_PATH", true},                           /* for an hour */
+        {"BROKEN_PATH", !is_final},                      /* for ten minutes */
         {"BACKUP_OLD", site.wall_jump_us != 0},
         {"POLICY_UNMET", site.codes[0] != 0}, /* policies.c judges that */
-        /* E13; or the operator has added replicas, or accepted a degrading drain. */
-        {"LOW_TOLERANCE", site.codes[0] != 0},
+        {"LOW_TOLERANCE", is_final ? is_code_too_wide : site.codes[0] != 0},
         {"FEW_SHARDS", true},
         {"UNEVEN", true},
         {"QUORUM_IN_ZONE", site.zone_count > 1},
@@ -57,29 +63,18 @@ static bool may_stay(const char *line, bool is_restored)
 }
 
 /* Returns the first line that must go, or NULL. */
-static const char *first_problem(const char *text, bool is_restored, unsigned *ret_staying)
+static const char *first_problem(const char *text, enum phase phase, bool is_code_too_wide,
+                                 unsigned *ret_staying)
 {
     *ret_staying = 0;
     for (const char *line = text; *line; line += strcspn(line, "\n"), line += *line != '\0') {
         if (strspn(line, "ABCDEFGHIJKLMNOPQRSTUVWXYZ_") < 3 || strncmp(line, "HEALTH_", 7) == 0)
             continue;
-        if (!may_stay(line, is_restored))
+        if (!may_stay(line, phase, is_code_too_wide))
             return line;
         ++*ret_staying;
     }
     return NULL;
-}
-
-/* A program that has missed all of today's metaservers reads their list only at its start. */
-static void restart_if_lost(struct daemon *d, uint64_t waited_since_us)
-{
-    for (unsigned i = 0; i < site.server_count; i++)
-        if (site.servers[i]->meta_id != 0 && site.servers[i]->meta_since_us <= d->started_us)
-            return;
-    if (world_now_us() - waited_since_us < 3 * MINUTE || !daemon_runs(d))
-        return;
-    excuse(KNOWN_stale_metaservers, "%s may know no metaserver", d->machine->host->name);
-    process_signal(d->process, SIGKILL);
 }
 
 /* A restore may bring back the record of a disk that is gone. */
@@ -112,24 +107,23 @@ static void accept_if_blamed(const char *problem)
     (void)CAIRN("%.*s", (int)strcspn(advice, "\n"), advice);
 }
 
-static void await_health(bool is_restored)
+static void await_health(enum phase phase)
 {
     for (uint64_t begun_us = world_now_us();;) {
         unsigned staying = 0;
+        bool is_too_wide = phase == PHASE_FINAL && site.codes[0] != 0 && has_too_wide_code();
         struct outcome o = run_on(site.admin, MINUTE, "cairn health");
-        const char *line = o.status > 2 ? o.text : first_problem(o.text, is_restored, &staying);
+        const char *line =
+            o.status > 2 ? o.text : first_problem(o.text, phase, is_too_wide, &staying);
         if (!line && staying > 0)
             excuse(EXCUSE_warning, "%s", o.text);
         if (!line)
             return;
         char problem[1024]; /* the next command frees the outcome */
         (void)snprintf(problem, sizeof problem, "%s", line);
-        for (unsigned i = 0; i < site.server_count; i++)
-            restart_if_lost(&site.servers[i]->daemons[CHUNKSERVER], begun_us);
-
         be_patient(begun_us, "the cluster does not heal: %s", problem);
         accept_if_blamed(problem);
-        if (is_restored)
+        if (phase == PHASE_RESTORED)
             forget_gone_targets();
         if (has_code(problem, "CHECK_DUE")) /* as cairn-check.timer does each hour */
             (void)CAIRN("damage ls --if-due");
@@ -162,16 +156,14 @@ static bool has_session(struct machine *client)
 static void await_mounts(void)
 {
     for (unsigned i = 0; i < site.client_count; i++)
-        for (uint64_t begun_us = world_now_us(); !has_session(site.clients[i]);) {
-            restart_if_lost(&site.clients[i]->daemons[MOUNT], begun_us);
+        for (uint64_t begun_us = world_now_us(); !has_session(site.clients[i]);)
             be_patient(begun_us, "%s does not get a session", site.clients[i]->host->name);
-        }
 }
 
 void verdict_heals(bool is_restored)
 {
     insist(GOOD, "config set background_bandwidth 0");
-    await_health(is_restored);
+    await_health(is_restored ? PHASE_RESTORED : PHASE_HEALING);
     world_sleep_us(2 * SECOND); /* until its next try, a mount is as stuck as during the fault */
     await_mounts();
     site.is_calm = true;
@@ -192,23 +184,27 @@ void verdict_reads_everything(void)
 {
     for (struct shelf *shelf = era.shelves; shelf < era.shelves + era.shelf_count; shelf++) {
         struct step step = step_begin();
-        CHECK(read_shelf(&step, shelf, shelf->inode, NULL));
+        CHECK(read_shelf(&step, shelf, shelf->inode, NULL) || rot_has_ruined_any());
         if (shelf->workload->verify)
             shelf->workload->verify(shelf);
     }
     for (const struct snapshot *s = era.snapshots; s; s = s->older) {
         struct step step = step_begin();
-        CHECK(s->removed_us != NEVER || read_snapshot(&step, s));
+        CHECK(s->removed_us != NEVER || read_snapshot(&step, s) || rot_has_ruined_any());
     }
+}
+
+static uint64_t inode_of_entry(const json_t *entry)
+{
+    return strtoull(json_string_value(json_object_get(entry, "inode_text")), NULL, 10);
 }
 
 bool is_damaged(const json_t *damage, uint64_t inode)
 {
-    size_t i;
-    json_t *entry;
-    json_array_foreach(json_object_get(damage, "damaged"), i,
-                       entry) if (strtoull(json_string_value(json_object_get(entry, "inode_text")),
-                                           NULL, 10) == inode) return true;
+    const json_t *all = json_object_get(damage, "damaged");
+    for (size_t i = 0; i < json_array_size(all); i++)
+        if (inode_of_entry(json_array_get(all, i)) == inode)
+            return true;
     return false;
 }
 
@@ -216,17 +212,13 @@ bool is_damaged(const json_t *damage, uint64_t inode)
 static void judge_damage(void)
 {
     int status = CAIRN("scrub --wait");
-    if (status == EXIT_PARTIAL) {
-        excuse(EXCUSE_scrub_repeated, "scrub --wait has skipped something");
-        world_sleep_us(MINUTE);
-        status = CAIRN("scrub --wait");
-    }
-    json_t *damage = ask("damage ls");
-    json_t *entry = json_array_get(json_object_get(damage, "damaged"), 0);
-    if (!entry && status != EXIT_GOOD)
+    json_t *damage = ask("damage ls"), *entry;
+    size_t i;
+    if (json_array_size(json_object_get(damage, "damaged")) == 0 && status != EXIT_GOOD)
         world_fail("scrub --wait ends with %d, and no file is damaged", status);
-    if (entry)
-        world_fail("a file is damaged: %s", json_dumps(entry, 0));
+    json_array_foreach(json_object_get(damage, "damaged"), i, entry)
+        excuse(rot_has_ruined(inode_of_entry(entry)) ? KNOWN_loss_without_proof : NO_DOUBT,
+               "a file is damaged: %s", json_dumps(entry, 0));
     json_decref(damage);
 }
 
@@ -338,6 +330,7 @@ void verdict_on_era(void)
     await_jobs();
     verdict_reads_everything();
     judge_damage();
+    await_health(PHASE_FINAL);
     copies_judge();
     judge_sums();
     verdict_on_users();

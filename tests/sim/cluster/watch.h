@@ -10,6 +10,7 @@ extern struct watch {
     struct shard_table table;
     uint64_t index;         /* the highest that was applied */
     struct machine *leader; /* the last one; NULL before the first */
+    uint64_t elected_us;    /* when it became ready */
     uint64_t forgot_us;     /* when a shard last lost all its page caches; 0 = never */
     uint64_t
         caught_up_us[HOSTS_MAX]; /* until then that host's metaserver had applied all entries */

@@ -48,14 +48,24 @@ static bool is_definite(int status)
     return false;
 }
 
-enum count step_blame(const struct step *step, int status)
+enum count step_blame(const struct step *step, const struct call *call)
 {
-    return step->meets_damage ? EXCUSE_damaged_by_restore
-           : step->is_calm    ? NO_DOUBT
-                              : blame_for(step->client, step->begun_us, status);
+    if (step->meets_damage)
+        return EXCUSE_damaged_by_restore;
+    if (rot_has_ruined(call->handle.of_client ? call->handle.inode : call->inode))
+        return KNOWN_loss_without_proof;
+    return step->is_calm ? NO_DOUBT : blame_for(step->client, step->begun_us, call);
 }
 
-/* P4: no number of faults makes a read report damage while each block has a good copy. */
+/* P4: no number of faults makes a read report damage while each block has a good copy online. */
+static enum count reason_for_damage(const struct step *step, uint64_t inode)
+{
+    if (rot_has_ruined(inode))
+        return KNOWN_loss_without_proof;
+    bool is_alone = !step->is_calm && blame_has_missed_a_copy(inode, step->begun_us);
+    return is_alone && rot_has_hit(inode) ? EXCUSE_rot_while_alone : NO_DOUBT;
+}
+
 void step_judge_read(struct step *step, const struct content *c, int status, const char *where)
 {
     if (status == -ERR_IO && mount_dropped_us(step->client, c->inode) >= step->begun_us) {
@@ -63,21 +73,35 @@ void step_judge_read(struct step *step, const struct content *c, int status, con
         return;
     }
     bool is_damage = !step->meets_damage && (status == -ERR_CORRUPT || status == -ERR_LOST_CHUNK);
-    excuse(!is_damage                         ? step_blame(step, status)
-           : !step->is_calm && rot_has_hit(c) ? EXCUSE_rot_while_alone
-                                              : NO_DOUBT,
+    excuse(is_damage ? reason_for_damage(step, c->inode)
+                     : step_blame(step, CALL(read, .inode = c->inode, .status = status)),
            "%s (inode %" PRIx64 ") cannot be read: %s", where, c->inode, err_name(status));
 }
 
-static enum count reason_for_error(const struct step *step, int status)
+static enum count reason_for_error(const struct step *step, const struct call *call)
 {
     struct view now = {VIEW_LIVE, world_now_us(), NEVER};
+    uint64_t file = call->handle.of_client ? call->handle.inode : call->inode;
+    int status = call->status;
     if (is_definite(status))
         return mount_has_lost_since(step->client, step->begun_us) ? EXCUSE_lost_with_session
                                                                   : NO_DOUBT;
-    enum count fault = step_blame(step, status);
+    enum count fault = step_blame(step, call);
+    if (fault == NO_DOUBT && (status == -ERR_CORRUPT || status == -ERR_LOST_CHUNK))
+        fault = reason_for_damage(step, file);
     if (fault != NO_DOUBT)
         return fault;
+    /* A sync reports the losses of all files that the mount has written, and a rename those of its
+     * file. */
+    if (status == -ERR_FORGOTTEN && watch.forgot_us != 0 &&
+        (call->kind == CALL_sync ||
+         (call->kind == CALL_rename && watch.forgot_us >= step->begun_us)))
+        return EXCUSE_old_error;
+    if (call->kind == CALL_sync && mount_last_dropped_us(step->client) >= step->begun_us)
+        return EXCUSE_old_error;
+    if (status == -ERR_IO && call->kind != CALL_read &&
+        mount_last_dropped_us(step->client) + SECOND > world_now_us())
+        return EXCUSE_behind_lost_data;
     /* A mount reports a power cut to the next fsync, although the write may have been flushed. */
     if (step->content && status == -ERR_FORGOTTEN && step->content->count > 0 &&
         watch.forgot_us >= step->content->changes[0].deed.begun_us)
@@ -90,7 +114,7 @@ void step_judge(struct step *step, const struct call *call)
 {
     if (call->status == -ERR_QUOTA)
         count(EVENT_quota_reached);
-    excuse(reason_for_error(step, call->status), "%s %s on %s fails with %s", mount_call_name(call),
+    excuse(reason_for_error(step, call), "%s %s on %s fails with %s", mount_call_name(call),
            call->name ? call->name : "", step->client->host->name, err_name(call->status));
 }
 
@@ -118,6 +142,14 @@ bool step_list(struct step *step, uint64_t dir,
 }
 
 /* ---- eras ---- */
+
+uint64_t shelf_inode(const struct workload *workload)
+{
+    for (const struct shelf *s = era.shelves; s < era.shelves + era.shelf_count; s++)
+        if (s->workload == workload)
+            return s->inode;
+    return 0;
+}
 
 struct file *shelf_add_file(struct shelf *shelf)
 {

@@ -73,6 +73,8 @@ void workloads_stop(void);
 /* Sleeps, and ends early when the workloads stop. Returns whether they go on. */
 bool workload_nap(uint64_t duration_us);
 
+/* The directory of this workload in the present era; 0 if it is off. */
+uint64_t shelf_inode(const struct workload *workload);
 /* Adds a file that does not exist yet. */
 struct file *shelf_add_file(struct shelf *shelf);
 
@@ -106,8 +108,8 @@ bool step_call(struct step *step, struct call *call);
 void step_judge(struct step *step, const struct call *call);
 /* The same for a read of this content. `where` is for the message. */
 void step_judge_read(struct step *step, const struct content *c, int status, const char *where);
-/* The fault that explains this error of the step; NO_DOUBT if none does. */
-enum count step_blame(const struct step *step, int status);
+/* The fault that explains the error of this call; NO_DOUBT if none does. */
+enum count step_blame(const struct step *step, const struct call *call);
 void step_release(struct step *step, struct handle handle);
 /* Lists the whole directory. `each` must not wait. */
 bool step_list(struct step *step, uint64_t dir,

@@ -273,7 +273,8 @@ static void step_copies(struct shelf *shelf)
     world_sleep_us(1);
     struct naming *naming = file_rename(slot->file, NULL, c);
     deed_end(&naming->deed,
-             attempt(GOOD, "cp /tmp/source cairn:/%s/copies/%s", era.name, slot->file->name));
+             attempt(GOOD | NEEDS_SHARDS | NEEDS_SPACE, "cp /tmp/source cairn:/%s/copies/%s",
+                     era.name, slot->file->name));
     slot->is_taken = false;
 }
 

@@ -95,8 +95,9 @@ static void run_client(void *arg)
             continue;
         op.return_ns = history_is_definite(op.status) ? (int64_t)world_now_us() * 1000 : INT64_MAX;
         if (history_unknown(&op))
-            excuse(step_blame(&step, op.status), "%s fails with %s", history_kind_name(op.kind),
-                   err_name(op.status));
+            excuse(step_blame(&step, CALL(mknod, .inode = r->directories[0], .name = "",
+                                          .is_roots = true, .status = op.status)),
+                   "%s fails with %s", history_kind_name(op.kind), err_name(op.status));
         r->has_unknown |= history_unknown(&op) && world_one_in(2);
         history_learn(&r->plan, &r->chance, &op);
         history_add(&r->history, &op);
@@ -123,23 +124,51 @@ static uint64_t make_directory(const struct shelf *shelf)
                : 0;
 }
 
-static void judge(const struct round *r, uint64_t begun_us)
+/* A mount that loses its session may lose the changes that it has acknowledged, and its reads may
+ * have shown those. So the outcomes of its calls become unknown. Those of the others stand. Returns
+ * whether there was such a mount. */
+static bool doubt_lost_sessions(struct history *h)
 {
-    char report[HISTORY_REPORT_SIZE] = "";
+    size_t kept = 0;
+    bool has_doubted = false;
+    for (size_t i = 0; i < h->count; i++) {
+        struct history_op op = h->ops[i];
+        bool is_lost = mount_has_lost_since(site.clients[op.client], (uint64_t)op.invoke_ns / 1000);
+        has_doubted |= is_lost;
+        if (is_lost && !history_unknown(&op) && op.status != 0)
+            continue;
+        if (is_lost)
+            op.return_ns = INT64_MAX;
+        h->ops[kept++] = op;
+    }
+    h->count = kept;
+    return has_doubted;
+}
+
+/* True unless it is certain that no order exists. */
+static bool may_have_order(const struct history *h, char report[HISTORY_REPORT_SIZE])
+{
     struct history_figures figures;
-    bool has_lost = false;
-    for (unsigned i = 0; i < site.client_count; i++)
-        has_lost |= mount_has_lost_since(site.clients[i], begun_us);
-    if (history_search(&r->history, SEARCH_STEPS_MAX, report, &figures) > 0)
-        excuse(has_lost ? EXCUSE_history_unchecked : NO_DOUBT, "no order explains the names: %s",
-               report);
-    else if (figures.undecided == 0)
+    report[0] = '\0';
+    if (history_search(h, SEARCH_STEPS_MAX, report, &figures) > 0)
+        return false;
+    if (figures.undecided == 0)
         count(EVENT_history_checked);
+    return true;
+}
+
+static void judge(struct history *h)
+{
+    char report[HISTORY_REPORT_SIZE];
+    if (may_have_order(h, report))
+        return;
+    bool is_explained = doubt_lost_sessions(h) && may_have_order(h, report);
+    excuse(is_explained ? EXCUSE_lost_with_session : NO_DOUBT, "no order explains the names: %s",
+           report);
 }
 
 static void step_names(struct shelf *shelf)
 {
-    uint64_t begun_us = world_now_us();
     struct round r = {.directories[0] = make_directory(shelf), .plan.groups = 1};
     r.directories[1] = make_directory(shelf);
     r.has_spells = !world_one_in(3);
@@ -150,7 +179,7 @@ static void step_names(struct shelf *shelf)
         world_spawn(run_client, &r);
     while (r.running > 0)
         (void)world_wait(&r.ended, NEVER);
-    judge(&r, begun_us);
+    judge(&r.history);
     history_release(&r.history);
 }
 

@@ -276,7 +276,7 @@ bool file_commit(struct step *step, struct shelf *shelf, struct file *f)
     uint64_t begun_us = world_now_us();
     struct call *sync = CALL(sync, .inode = shelf->inode);
     if (mount_call(step->client, sync) != 0) {
-        enum count fault = step_blame(step, sync->status);
+        enum count fault = step_blame(step, sync);
         bool is_loss = sync->status != -ERR_TIMEOUT && sync->status != -ERR_UNAVAILABLE;
         excuse(fault == NO_DOUBT && is_loss ? EXCUSE_old_error : fault, "a sync fails with %s",
                err_name(sync->status));
@@ -318,6 +318,7 @@ bool file_move(struct step *step, struct shelf *from_shelf, struct file *from,
     struct naming *given = file_rename(to, step->client, c);
     struct naming *taken = file_rename(from, step->client, NULL);
     c->gone_us = NEVER;
+    step->content = c; /* a rename syncs it first, and reports its losses */
     deed_end(&taken->deed, change_name(step, from, rename));
     given->deed = taken->deed;
     return rename->status == 0;
@@ -344,7 +345,7 @@ static enum count reason_to_be_gone(uint64_t removed_us)
 void file_restore(struct shelf *shelf, struct file *f)
 {
     uint64_t removed_us = f->naming->deed.begun_us;
-    bool was_calm = site.is_calm;
+    struct command_start start = command_begin();
     struct naming *naming = file_rename(f, NULL, f->naming->before->content);
     struct outcome o = run_on(site.admin, 3 * MINUTE, "cairn trash restore cairn:/%s/%s/%s",
                               era.name, shelf->workload->name, f->name);
@@ -353,7 +354,8 @@ void file_restore(struct shelf *shelf, struct file *f)
         count(EVENT_back_from_trash);
     else if (o.status == EXIT_NOT_FOUND || o.status == EXIT_NOTHING || strstr(o.text, "given way"))
         excuse(reason_to_be_gone(removed_us), "%s is not in the trash: %s", f->name, o.text);
+    else if (strstr(o.text, "exceed the quota"))
+        excuse(blame_for_quota(shelf->inode, start.at_us), "%s", o.text);
     else
-        excuse(was_calm || o.status == EXIT_USAGE ? NO_DOUBT : EXCUSE_failed_command,
-               "%s cannot be restored: %s", f->name, o.text);
+        command_judge(start, 0, "trash restore", o);
 }
