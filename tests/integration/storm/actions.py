@@ -1,15 +1,15 @@
 """What an operator does, as the guide tells it. A command may be refused; what it has begun must end."""
 import glob, itertools, os, re, signal, subprocess, time
 
-import excuses, journal
+import journal
 from cluster import wait_for
-from events import PATIENCE_S, Busy, Row
+from events import PATIENCE_S, REFUSED, Busy, Row
 from faults import all_of
-from machines import CHUNK, META, MOUNT, join_line, read_text, run
+from machines import CHUNK, META, MOUNT, TIMED_OUT, join_line, read_text, run
 from workloads import DIRECTORIES, QUOTA
 from workloads.model import Snapshot
 
-NOT_FOUND, REFUSED, NOTHING_TO_DO = 3, 7, 10  # exit codes
+NOT_FOUND, NOTHING_TO_DO = 3, 10              # exit codes
 meta_numbers = itertools.count(100, 5)        # `join` and `retire` give the numbers between
 snapshot_numbers = itertools.count(1)
 COMPARE_S = 10                                # a snapshot that is not compared by then stays, until the next one is removed
@@ -31,8 +31,7 @@ def drain(e):
     server = e.chance.choice(e.site.servers)
     e.claim('drain', (server, 'admin'))
     e.begin(server)
-    if e.site.admin.cairn('server', 'drain', server, '--yes').returncode != 0:
-        excuses.grant('command_failed', e)
+    e.judge(e.site.admin.cairn('server', 'drain', server, '--yes'), e.site.admin, needs_all_hosts=True)
     e.hold()
     activate(e, server)
 
@@ -41,8 +40,8 @@ def drain_fully(e, server):
     """Its metaserver stays a member."""
     e.begin(server, 'by a drain')
     try:
-        if e.site.admin.cairn('server', 'drain', server, '--yes', '--wait', limit_s=90).returncode != 0:
-            excuses.grant('command_failed', e)
+        done = e.site.admin.cairn('server', 'drain', server, '--yes', '--wait', limit_s=90)
+        if done.returncode == TIMED_OUT or not e.judge(done, e.site.admin, needs_all_hosts=True):
             raise Busy
         e.claim(*all_of(server), within_s=60)
     except Busy:
@@ -55,6 +54,7 @@ def hand_over(e, server):
     heir = e.chance.choice([other for other in e.site.servers if other is not server and not other.meta_number])
     e.claim(*all_of(server), (heir, META), (heir, 'system'), (heir, 'admin'), within_s=20)
     e.begin(server, 'from', heir)
+    e.harm(server)
     server.running.discard(CHUNK)
     e.see_through('server', 'retire', server, host=heir, good=(0, NOT_FOUND))
     if server.meta_number:
@@ -69,6 +69,7 @@ def retire(e):
     server = e.chance.choice(e.site.servers)
     e.claim('drain', 'members', (server, 'admin'))
     e.chance.choice([drain_fully, hand_over, hand_over])(e, server)
+    e.harm(server)
     server.lose_power()
     server.switch_off()
     server.format('disk')
@@ -119,6 +120,7 @@ def replace_metaserver(e):
     number = next(number for number in meta_numbers if all(number > server.meta_number for server in e.site.metas()))
     e.claim((new, META), (new, 'system'))
     e.begin(f'm{number} on', new)
+    e.harm(new)
     with open(new.config(META), 'w') as file:
         file.write(f'[node]\nid = {number}\ndata = /var/lib/cairn/m{number}\njoin = yes\n[net]\nlisten = {new.address}:7001\n')
     new.start(META)
@@ -139,12 +141,11 @@ def maintenance(e):
     server = e.chance.choice(e.site.servers)
     e.claim((server, 'admin'), (server, CHUNK))
     e.begin(server)
-    if e.site.admin.cairn('server', 'maintenance', server, '--for', '2m').returncode == 0:
+    if e.judge(e.site.admin.cairn('server', 'maintenance', server, '--for', '2m'), e.site.admin, needs_all_hosts=True):
+        e.harm(server)
         server.end(CHUNK, signal.SIGTERM)
         e.hold()
         server.start(CHUNK)
-    else:
-        excuses.grant('command_failed', e)
     e.insist('server', 'maintenance', server, '--end', good=(0, REFUSED, NOTHING_TO_DO))
 
 
@@ -167,22 +168,20 @@ def replace_mount(e):
     client = e.chance.choice(e.site.clients)
     e.claim((client, MOUNT))
     e.begin('of', client)
-    done = subprocess.run([client.program, '--replace', client.mount], capture_output=True, text=True)
-    journal.note(f'{client}: replace -> {done.returncode}', done.stderr)
-    if done.returncode != 0:
-        excuses.grant('command_failed', e)
+    done = subprocess.run([client.program, '--replace', client.mount], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    journal.note(f'{client}: replace -> {done.returncode}', done.stdout)
+    e.judge(done, client, needs_all_hosts=True)
 
 
-def command(e, *words, host=None):
+def command(e, *words, host=None, needs_all_hosts=False):
     e.begin(*words)
     done = (host or e.site.admin).cairn(*words)
-    if done.returncode != 0:
-        excuses.grant('command_failed', e)
+    e.judge(done, host or e.site.admin, needs_all_hosts)
     return done
 
 
 def set_replicas(e):
-    command(e, 'replicas', 'set', e.stage.replicas + e.chance.randrange(2), f'cairn:/{e.chance.choice(DIRECTORIES)}', '-r')
+    command(e, 'replicas', 'set', e.stage.replicas + e.chance.randrange(2), f'cairn:/{e.chance.choice(DIRECTORIES)}', '-r', needs_all_hosts=True)
 
 
 def cool(e):
@@ -195,11 +194,11 @@ def cool(e):
 
 
 def transfer(e):
-    command(e, 'meta', 'transfer', f'm{e.chance.choice(e.site.metas()).meta_number}')
+    command(e, 'meta', 'transfer', f'm{e.chance.choice(e.site.metas()).meta_number}', needs_all_hosts=True)
 
 
 def scrub(e):
-    command(e, 'scrub', *e.chance.sample(e.site.servers, e.chance.randrange(2)), host=e.chance.choice(e.site.servers))
+    command(e, 'scrub', *e.chance.sample(e.site.servers, e.chance.randrange(2)), host=e.chance.choice(e.site.servers), needs_all_hosts=True)
 
 
 def backup(e):
@@ -209,7 +208,7 @@ def backup(e):
 
 
 def set_quota(e):
-    command(e, 'quota', 'set', 'cairn:/quota', '--size', QUOTA * e.chance.choice([2, 3, 4]) // 4)
+    command(e, 'quota', 'set', 'cairn:/quota', '--size', QUOTA * e.chance.choice([2, 3, 4]) // 4, needs_all_hosts=True)
 
 
 def is_compared(e, taken):
@@ -217,22 +216,21 @@ def is_compared(e, taken):
 
 
 def remove_snapshot(e, directory, name):
-    if e.chance.choice(e.site.servers).cairn('snapshot', 'rm', f'cairn:/{directory}', name, '--yes').returncode not in (0, NOT_FOUND):
-        excuses.grant('snapshot_failed', 'rm', name)
+    host = e.chance.choice(e.site.servers)
+    done = host.cairn('snapshot', 'rm', f'cairn:/{directory}', name, '--yes')
+    if done.returncode != NOT_FOUND:
+        e.judge(done, host)
 
 
 def snapshot(e):
     """It overlaps the writes of the workloads below it. They must copy on write, and must not notice. Later they compare it with their histories."""
     directory, name = e.chance.choice(['', e.chance.choice(DIRECTORIES)]), f'event-{next(snapshot_numbers)}'
     e.begin(name, f'of /{directory}')
-    if e.site.admin.cairn('snapshot', 'create', f'cairn:/{directory}', name).returncode != 0:
-        excuses.grant('snapshot_failed', 'create', name)
+    if not e.judge(e.site.admin.cairn('snapshot', 'create', f'cairn:/{directory}', name), e.site.admin, needs_all_hosts=True):
         remove_snapshot(e, directory, name)
         return
     taken = Snapshot(directory, name, e.begun, time.time())
-    below = [workload for workload in e.stage.workloads if directory in ('', workload.directory)]
-    judges = [workload for workload in below if workload.judge_snapshot]
-    excuses.grant('snapshot_not_compared', name, count=len(below) - len(judges))
+    judges = [workload for workload in e.stage.workloads if directory in ('', workload.directory) and workload.judge_snapshot]
     e.hold()
     e.stage.snapshots[taken] = len(judges)
     for workload in judges:

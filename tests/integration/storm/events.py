@@ -1,14 +1,20 @@
 """An event is one fault or one action: a row of a table, played with a seed of its own."""
-import collections, random, threading, time
+import collections, itertools, random, threading, time
 
-import journal
+import blame, excuses, journal
 from cluster import wait_for
 
 PATIENCE_S = 180  # for what must succeed in the end
 HOLDS_S, GENTLE_HOLDS_S = (1, 4, 8, 15, 25, 40), (0.1, 1, 2.5, 4, 8)  # around the lease, an election, a session's end and down_out
+REFUSED = 7       # the tool's exit code
+JOB_S = 120       # a job may outlive its action for so long
+# An action -> those beside which it may be refused.
+LAYOUTS, SERVERS = ('set_replicas', 'cool'), ('drain', 'retire', 'second_disk', 'maintenance', 'replace_metaserver')
+CONFLICTS = {'set_replicas': LAYOUTS + SERVERS, 'cool': LAYOUTS + SERVERS, 'transfer': SERVERS, **dict.fromkeys(SERVERS, LAYOUTS + SERVERS)}
 
 # play(event) must undo what it does. `weight`: how often it is drawn. `is_gentle`: alone, it makes no call fail.
 Row = collections.namedtuple('Row', 'play weight is_gentle', defaults=[1, False])
+event_keys = itertools.count()
 
 
 class Busy(Exception):
@@ -41,12 +47,13 @@ class Stage:
             event.release(*list(self.claims))
         if event.text:
             journal.note('ends', event)
+            journal.note('SPARES', event.key)
 
 
 class Event:
     def __init__(self, stage, name, seed):
         self.stage, self.site, self.name, self.seed = stage, stage.site, name, seed
-        self.chance = random.Random(seed)
+        self.chance, self.key = random.Random(seed), next(event_keys)
         self.hold_s = self.chance.choice(GENTLE_HOLDS_S if stage.is_gentle else HOLDS_S)
         self.begun, self.ended, self.text = time.time(), None, ''
         self.isolated = []  # clients that may lose their session by it
@@ -80,6 +87,21 @@ class Event:
         self.isolated = [host for host in isolates if host in self.site.clients]
         self.stage.played.append(self)
         journal.note('BEGINS', self)
+        self.harm(*isolates)
+
+    def harm(self, *hosts):
+        """From now until the event ends, these hosts count as faulty."""
+        if hosts:
+            journal.note('HARMS', self.key, *hosts)
+
+    def judge(self, done, host, needs_all_hosts=False):
+        """Whether a command has succeeded. If not, there must be a reason."""
+        if done.returncode != 0:
+            others = [event for event in self.stage.played if event is not self and event.name in CONFLICTS.get(self.name, ())]
+            is_refused = done.returncode == REFUSED and any(event.overlaps(self.begun - JOB_S, time.time()) for event in others)
+            reason = 'command_refused' if is_refused else blame.for_command(host, self.begun, needs_all_hosts)
+            excuses.demand(reason, self, f'ends with {done.returncode}:', done.stdout[-300:], since=self.begun)
+        return done.returncode == 0
 
     def hold(self):
         self.stage.over.wait(self.hold_s)

@@ -1,33 +1,61 @@
 """All that the oracle lets pass although it looks wrong, or although it cannot judge it. The storm prints how often it used each excuse.
 
-The journal keeps the counts, so any process may call these functions. Times are those of time.time()."""
-import collections
+The journal keeps the counts, so any process may call these functions."""
+import collections, math
 
 import journal
 
-AFTERMATH_S = 20  # a fault that has ended so long ago may still have effects
+CEILING_S = 600
+SEMANTICS, PLACEMENT = 'docs/guide/semantics.md', 'docs/internals/placement.md'
 
+# ceiling: the most uses in CEILING_S of a storm, or in a shorter one. quotation: the sentence of the document that promises no more.
 # is_gentle: it also holds with one short fault at a time. Otherwise its use there is a finding.
-Excuse = collections.namedtuple('Excuse', 'text is_gentle', defaults=[False])
+Excuse = collections.namedtuple('Excuse', 'ceiling text document quotation is_gentle', defaults=[False])
 EXCUSES = {
-    'trash_evicted': Excuse('a removed file has lost its data: a chunkserver\'s disk was filled meanwhile, and the leader logged trash.short'),
-    'trash_capped': Excuse('a removed name has left the trash: a metaserver\'s disk was filled meanwhile, and the leader logged trash.short'),
-    'snapshot_failed': Excuse('a snapshot was not taken or removed during a fault or an action', True),
-    'snapshot_not_compared': Excuse('a snapshot has the files of a workload that keeps no history', True),
-    'command_failed': Excuse('a command of an action has failed, and is not run again', True),
-    'quota_refused': Excuse('EDQUOT below the small quota, which may come early', True),
-    'database_busy': Excuse('SQLite did not get its lock within 30 s', True),
-    'database_unreadable': Excuse('SQLite calls its database malformed, and reads of it fail or time out'),
-    'unmount_failed': Excuse('an unmount reports lost data, and calls had failed or the mount had logged changes.lost'),
-    'health_warns': Excuse('a line of health stays by design; verdict.staying_lines has the conditions', True),
-    'uncommitted_chunk': Excuse('the copies of a chunk beyond the end of its file are not whole or equal'),
-    'garbage_revived': Excuse('a chunk stays that was garbage before, and a power cut may have undone its delete'),
-    'garbage_of_puts': Excuse('a chunk stays that has the size of a put, which the quota may have refused', True),
-    'garbage_of_tries': Excuse('a part stays of a try to cool that has failed; the inventory takes ten minutes', True),
-    'garbage_of_sessions': Excuse('a chunk stays that an expired session may have left uncommitted', True),
-    'session_isolated': Excuse('a mount has lost its session during a fault of its own', True),
-    'session_replaced': Excuse('the session of a killed mount has expired after its successor began', True),
-    'session_not_silent': Excuse('a session has expired although the leader heard it, as when it keeps another client waiting', True),
+    'faulty_client': Excuse(600, 'a call or a command has failed while its own host had a fault',
+                            SEMANTICS, 'A call ends within `timeout`'),
+    'two_servers': Excuse(200, 'a call or a command has failed while two servers had faults',
+                          'docs/guide/failures.md', 'the failure of any two servers makes some files unavailable'),
+    'no_space': Excuse(50, 'a call or a command has failed while a disk was filled',
+                       SEMANTICS, 'ENOSPC can be reported as late as `fsync` or `close`'),
+    'rot_while_alone': Excuse(20, 'a call has failed after bit rot, while a server had a fault',
+                              SEMANTICS, 'It fails with EIO if all of them are damaged or lost'),
+    'old_error': Excuse(50, 'a step has failed, because its files had to report the failure of the step before',
+                        SEMANTICS, 'The mount drops data that it cannot write, and only fsync clears the error'),
+    'command_needs_host': Excuse(30, 'a command that needs each server or mount has failed while one had a fault',
+                                 SEMANTICS, 'That work is late meanwhile', True),
+    'command_refused': Excuse(30, 'a command was refused beside another action, or beside the job of one',
+                              'docs/reference/man/cairn.1', 'Commands check what they can before they change anything', True),
+    'trash_evicted': Excuse(500, 'a removed file has lost its data: a chunkserver\'s disk was filled meanwhile, and the leader logged trash.short',
+                            'docs/guide/trash.md', 'Files that were purged early to free space'),
+    'trash_capped': Excuse(500, 'a removed name has left the trash: a metaserver\'s disk was filled meanwhile, and the leader logged trash.short',
+                           'docs/internals/trash.md', 'the database grows while the metaservers have little space'),
+    'quota_refused': Excuse(600, 'EDQUOT below the small quota, which may come early',
+                            SEMANTICS, 'A call can get EDQUOT early while a mount that wrote under the quota is silent', True),
+    'database_busy': Excuse(30, 'SQLite did not get its lock within 30 s, while a host had a fault',
+                            SEMANTICS, 'As long as its writes make progress, the session stays, and the waiting call may time out', True),
+    'database_unreadable': Excuse(10, 'SQLite calls its database malformed, and reads of it fail or time out',
+                                  SEMANTICS, 'A read tries every in-sync replica'),
+    'unmount_failed': Excuse(2, 'an unmount reports lost data, and calls had failed or the mount had logged changes.lost',
+                             SEMANTICS, 'it is reported by the fsync of a directory that is opened later, or otherwise by the unmount'),
+    'health_warns': Excuse(30, 'a line of health stays by design; verdict.staying_lines has the conditions',
+                           'docs/guide/health.md', 'Each line of `cairn health`, and each alert, begins with a code and says what to do', True),
+    'uncommitted_chunk': Excuse(10, 'the copies of a chunk beyond the end of its file are not whole or equal',
+                                PLACEMENT, 'uncommitted chunk of a live file stays until the file is removed or truncated'),
+    'garbage_revived': Excuse(500, 'a chunk stays that was garbage before, and a power cut may have undone its delete',
+                              PLACEMENT, 'The delete queue misses chunks that were never committed, came back in a power cut'),
+    'garbage_of_puts': Excuse(40, 'a chunk stays that has the size of a put, which the quota may have refused',
+                              PLACEMENT, 'The delete queue misses chunks that were never committed', True),
+    'garbage_of_tries': Excuse(100, 'a part stays of a try to cool that has failed; the inventory takes ten minutes',
+                               PLACEMENT, 'The target quarantines a chunk through its core after two verdicts at least ten minutes apart', True),
+    'garbage_of_sessions': Excuse(100, 'a chunk stays that an expired session may have left uncommitted',
+                                  PLACEMENT, 'The delete queue misses chunks that were never committed', True),
+    'session_isolated': Excuse(40, 'a mount has lost its session during a fault of its own',
+                               SEMANTICS, 'is silent, and another client wants a file that it is writing', True),
+    'session_replaced': Excuse(10, 'the session of a killed mount has expired after its successor began',
+                               SEMANTICS, 'has closed its connection, as a killed process does', True),
+    'session_not_silent': Excuse(10, 'a mount that kept another client waiting during a fault has lost its session',
+                                 SEMANTICS, 'is not silent, but keeps another client waiting', True),
 }
 is_gentle = False  # set before the first workload starts
 
@@ -42,6 +70,14 @@ def grant(name, *words, count=1):
         journal.note('EXCUSED', name, count, *words)
 
 
+def demand(name, *words, since):
+    """Grants the excuse. None is a finding."""
+    if name:
+        grant(name, *words)
+    else:
+        journal.finding('no fault explains this:', *words, since=since)
+
+
 def counts():
     found = collections.Counter()
     for _, text in journal.lines('EXCUSED'):
@@ -50,6 +86,6 @@ def counts():
     return found
 
 
-def has_event(pattern, since, until):
-    """Whether an event has run in that time. The pattern matches its start, such as 'fill/7 disk of c1'."""
-    return any(begun <= until and ended >= since for begun, ended in journal.events(pattern))
+def excess(length_s):
+    """The excuses that a storm of this length has used too often."""
+    return {name: count for name, count in counts().items() if count > EXCUSES[name].ceiling * math.ceil(length_s / CEILING_S)}

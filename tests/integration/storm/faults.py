@@ -98,7 +98,7 @@ def broken_path(e):
 def lossy_link(e):
     host, percent = e.chance.choice(e.site.hosts), e.chance.choice([2, 10, 30])
     e.claim((host, 'link'))
-    e.begin(f'{percent} % at', host, isolates=e.site.clients)
+    e.begin(f'{percent} % at', host, isolates=[host, *e.site.clients])
     host.ignore(others(e, host), percent)
     e.hold()
     host.hear_all()
@@ -108,7 +108,7 @@ def partition(e):
     few = e.chance.sample(e.site.hosts, 3)
     rest = [host for host in e.site.hosts if host not in few]
     e.claim(*((host, 'link') for host in e.site.hosts))
-    e.begin(*few, isolates=e.site.clients)
+    e.begin(*few, isolates=e.site.hosts)
     for host in e.site.hosts:
         host.ignore(rest if host in few else few)
     e.hold()
@@ -121,6 +121,7 @@ def a_disk(e):
     disk = e.chance.choice(Server.DISKS)
     e.claim((server, disk))
     e.begin(disk, 'of', server)
+    e.harm(server)
     return server.place(disk)
 
 
@@ -141,6 +142,7 @@ def fill(e):
 
 
 def cut_power_of(e, servers):
+    e.harm(*servers)
     for server in servers:
         server.lose_power()
     for server in servers:
@@ -160,7 +162,7 @@ def power_cut(e):
 
 def blackout(e):
     e.claim(*(part for server in e.site.servers for part in all_of(server)), within_s=20)
-    e.begin('of all servers', isolates=e.site.clients)
+    e.begin('of all servers', isolates=e.site.hosts)
     cut_power_of(e, e.site.servers)
 
 

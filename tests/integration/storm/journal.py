@@ -41,3 +41,9 @@ def events(pattern):
     begins, ends = lines('BEGINS'), lines('ends')
     return [(begun, next((ended for ended, other in ends if other == text and ended >= begun), math.inf))
             for begun, text in begins if re.match(pattern, text)]
+
+
+def harms():
+    """For each event that harms hosts: its start, its end, and their names."""
+    ends = {text.split()[0]: at for at, text in lines('SPARES')}
+    return [(at, ends.get(key, math.inf), hosts) for at, text in lines('HARMS') for key, *hosts in [text.split()]]

@@ -14,9 +14,9 @@ import collections, contextlib, os, random, re, signal, sys, threading, time, tr
 
 import excuses, journal, verdict
 from actions import ACTIONS
+from blame import AFTERMATH_S
 from cluster import wait_for
 from events import Busy, Event, Stage
-from excuses import AFTERMATH_S
 from faults import FAULTS
 from machines import Site, read_text
 from workloads import DIRECTORIES, MIRROR_QUOTA, QUOTA, WORKLOADS

@@ -1,20 +1,22 @@
 """What must hold after the storm. Each function of CHECKS and LAST_CHECKS is one step of the test; it writes findings to the journal."""
 import contextlib, glob, json, os, re, subprocess, time
 
-import chunk_files, excuses, journal
+import blame, chunk_files, excuses, journal
 from cluster import wait_for
 from events import PATIENCE_S
-from faults import FAULTS
 from machines import META, MOUNT, read_text
 from workloads import Mirror, Sparse, trash
 
 CALM_S = 8           # of work in the healed cluster
 SILENT_MS = 4000     # a leader that has not heard a mount for so long ends its session for that reason
+WAITING_S = 30       # or if the mount has kept another client waiting for so long
 UNCOMMITTED_MAX = 10  # chunks of a lost session; the inventory takes ten minutes to remove them
 REFUSED_MAX = 40     # the same for puts that the quota has refused: one run of the tool has so many under way
 RECONNECT_S = 10     # after a fault of its own, a mount may be silent for so long
 DELETES_S = 5        # for the last deletes after a purge
 PART_INDEX = 1 << 20  # the least index in the id of a part
+UNSTABLE_S, ELECTIONS_USUAL = 310, 5  # health warns of more elections within five minutes
+BROKEN_PATH_S = 600  # and of a path for so long at most
 DAMAGED = 1          # the tool's exit code
 NEVER = r'|meta\.differs|fsck\.findings'
 
@@ -44,8 +46,9 @@ def may_have_lost_unsynced(s):
 
 def staying_lines(s):
     """Patterns of the warnings that stay by design: while a quota is full, for some minutes, or until an operator accepts the disk."""
-    has_had_fault = s.stage.has_played('retire', *(row.play.__name__ for row in FAULTS))
-    return [r'QUOTA +/(quota|mirror) ', 'LEADER_UNSTABLE', *['BROKEN_PATH'] * has_had_fault,
+    elections = [stamp for stamp in re.findall(r'^(\S+) .*leader\.ready ', logs(s, META), re.M) if journal.moment(stamp) > time.time() - UNSTABLE_S]
+    return [r'QUOTA +/(quota|mirror) ', *['LEADER_UNSTABLE'] * (len(elections) > ELECTIONS_USUAL),
+            *['BROKEN_PATH'] * bool(blame.faulty(time.time() - BROKEN_PATH_S)),
             *['TRASH_SHORT'] * (s.stage.has_played('fill') and 'trash.short' in logs(s, META)),
             *(rf'ROTTING .*\b{server}\b' for server in set(s.stage.rotted.values()))]
 
@@ -285,7 +288,7 @@ def sessions_stay(s):
             excuses.grant('session_isolated', text)
         elif is_replaced:
             excuses.grant('session_replaced', text)
-        elif int(silent_ms) <= SILENT_MS:
+        elif int(silent_ms) <= SILENT_MS and blame.faulty(until - WAITING_S):
             excuses.grant('session_not_silent', text)
         else:
             journal.finding(text, since=since, until=until)
@@ -298,6 +301,12 @@ def logs_are_clean(s):
             journal.finding(f'{os.path.relpath(path, s.site.work)}: {line}')
 
 
+def excuses_are_rare(s):
+    """no excuse was needed more often than its ceiling allows"""
+    for name, count in excuses.excess(s.length_s).items():
+        journal.finding(f'{count} times {name}: {excuses.EXCUSES[name].text}')
+
+
 CHECKS = [sessions_stay, heals, works, jobs_end, data_is_there, nothing_is_damaged, logs_are_clean]
 # These remove files. After a finding they do not run, so that the disks show its cause.
-LAST_CHECKS = [snapshots_go, copies_are_equal, sums_are_right, metadata_is_whole, space_returns, nothing_has_grown, logs_are_clean]
+LAST_CHECKS = [snapshots_go, copies_are_equal, sums_are_right, metadata_is_whole, space_returns, nothing_has_grown, logs_are_clean, excuses_are_rare]

@@ -1,7 +1,7 @@
 """What all workloads share: the process, and the calls on files."""
 import contextlib, errno, multiprocessing, os, random, sqlite3, time
 
-import journal
+import blame, excuses, journal
 
 CALL_LIMIT_S = 60
 
@@ -25,7 +25,7 @@ class Workload(multiprocessing.get_context('fork').Process):
         self.chance = random.Random(f'{seed} {self.name}')
         self.stopping, self.stopped, self.verifying = (multiprocessing.Event() for _ in range(3))
         self.step_begun, self.slowest_s, self.steps, self.failures = (multiprocessing.RawValue('d') for _ in range(4))
-        self.doing = ''
+        self.doing, self.has_just_failed = '', False
         self.to_compare = multiprocessing.SimpleQueue()  # snapshots of the operator; any thread of the storm may add one
         self.put_off = []                                # those that could not be read during the storm
 
@@ -64,16 +64,22 @@ class Workload(multiprocessing.get_context('fork').Process):
 
     # ---- the process ----
 
+    def judge_failure(self, error, begun):
+        reason = blame.for_call([self.client] if self.client else self.site.clients, begun)
+        excuses.demand(reason or ('old_error' if self.has_just_failed else None), f'{self.name}:', self.doing, error, since=begun)
+        self.has_just_failed = bool(reason)
+
     def try_step(self, step):
         begun = self.step_begun.value = time.time()
         try:
             step()
             self.steps.value += 1
+            self.has_just_failed = False
         except Expected:
             pass
         except OSError as error:
             self.failures.value += 1
-            journal.note('failed', f'{self.name}:', self.doing, error)
+            self.judge_failure(error, begun)
             time.sleep(1)
         self.step_begun.value = 0
         self.slowest_s.value = max(self.slowest_s.value, time.time() - begun)

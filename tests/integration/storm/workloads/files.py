@@ -1,7 +1,7 @@
 """Workloads of whole files that come and go: with the trash, below a quota, as clones, and under snapshots."""
 import contextlib, errno, os, time
 
-import excuses
+import blame, excuses
 from . import trash
 from .base import Expected, Workload, must_fit, opened, read, write
 from .model import Content, History, Snapshot, fits
@@ -291,9 +291,8 @@ class Snapshots(Clones):
         done = host.cairn('snapshot', verb, f'cairn:/{self.directory}', *words)
         if done.returncode == 0:
             return
-        if not excuses.has_event('', self.step_begun.value - excuses.AFTERMATH_S, time.time()):
-            raise OSError(errno.EIO, done.stdout[-200:])
-        excuses.grant('snapshot_failed', verb, *words)
+        begun = self.step_begun.value
+        excuses.demand(blame.for_command(host, begun, needs_all_hosts=verb == 'create'), 'snapshot', verb, *words, done.stdout[-200:], since=begun)
         raise Expected
 
     def judge_whole(self, client, snapshot):

@@ -1,7 +1,7 @@
 """Workloads of real programs, and of their habits: rm, SQLite, a lock file, and the tool."""
 import contextlib, errno, fcntl, glob, hashlib, multiprocessing, os, shutil, sqlite3, subprocess, tempfile, time
 
-import excuses
+import blame, excuses
 from machines import TIMED_OUT
 from . import trash
 from .base import CALL_LIMIT_S, Expected, Workload, opened, read, write
@@ -126,7 +126,7 @@ class Bank(Workload):
         except sqlite3.OperationalError as error:
             if error.sqlite_errorname != 'SQLITE_BUSY':
                 raise OSError(errno.EIO, error.sqlite_errorname)
-            excuses.grant('database_busy', self.name)
+            excuses.demand('database_busy' if blame.faulty(self.step_begun.value) else None, self.name, error, since=self.step_begun.value)
             raise Expected
         except sqlite3.DatabaseError as error:
             # SQLite calls the database malformed, too, when a read fails with EIO: in a long outage, or at a rotten block.

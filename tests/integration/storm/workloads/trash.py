@@ -1,7 +1,7 @@
 """The oracle of the trash: a removed file stays there, unless a disk was full after its removal."""
-import errno, re, time
+import errno, re
 
-import excuses, journal
+import blame, excuses, journal
 from machines import META, read_text
 from .base import Expected
 
@@ -15,7 +15,7 @@ def judge_loss(workload, excuse, removed, *words):
     """The trash has given up a file that was removed at that time."""
     disk, message = SHORTAGES[excuse]
     stamps = [stamp for server in workload.site.servers for stamp in re.findall(rf'^(\S+) .*trash\.short .*{message}', read_text(server.log(META)), re.M)]
-    if (excuses.has_event(rf'fill/\d+ {disk} ', removed - excuses.AFTERMATH_S, time.time()) and
+    if (blame.has_event(rf'fill/\d+ {disk} ', removed) and
             any(journal.moment(stamp) > removed - FILL_S for stamp in stamps)):
         excuses.grant(excuse, f'{workload.name}:', *words)
     else:
