@@ -4,9 +4,11 @@ A subclass says where each node listens, with address(node).
 A node is m1, c1 or, for a mount, f1; its data, log and what it says otherwise are in the directory `work`."""
 import json, os, signal, subprocess, time
 
+import deadline
+
 
 def wait_for(seconds, condition, pause_s=0.3):
-    end = time.monotonic() + seconds
+    end = deadline.after(seconds)
     while not condition():
         if time.monotonic() > end:
             return False
@@ -60,7 +62,7 @@ class Cluster:
             self.process[node].terminate()
         for node in nodes:
             try:
-                self.process[node].wait(timeout=60)
+                self.process[node].wait(timeout=deadline.patiently(60))
             except subprocess.TimeoutExpired:
                 hang.append(node)
                 self.kill(node)
@@ -70,7 +72,7 @@ class Cluster:
         """False: its process did not end."""
         subprocess.run(['umount', f'{self.work}/{node}'], check=False)
         try:
-            self.process[node].wait(timeout=60)
+            self.process[node].wait(timeout=deadline.patiently(60))
             return True
         except subprocess.TimeoutExpired:
             self.kill(node)
@@ -78,7 +80,7 @@ class Cluster:
 
     def tool(self, *words, seconds=60):
         try:
-            return subprocess.run([f'{self.build}/tools/cairn', *words, '--cluster', self.text], capture_output=True, text=True, timeout=seconds)
+            return subprocess.run([f'{self.build}/tools/cairn', *words, '--cluster', self.text], capture_output=True, text=True, timeout=deadline.patiently(seconds))
         except subprocess.TimeoutExpired:
             return subprocess.CompletedProcess(words, 124, '', 'no end')
 

@@ -11,6 +11,8 @@ export PYTHONPATH=$lib PYTHONDONTWRITEBYTECODE=1
 build=${CAIRN_BUILD:-${CAIRN_ASAN:-$top/build/release}}
 cairn=$build/tools/cairn
 failed_steps=0
+slowness=${CAIRN_SLOWNESS:-1} # the factor of all deadlines: of wait_for, of timeout, and of deadline.py
+[ "$slowness" = 1 ] || PATH=$lib/slow:$PATH
 # What no log may say. A test that puts metadata back takes other_history out of it.
 broken='check failed|meta\.diverged|other_history|ERROR: (Address|Undefined|Leak)|runtime error|mount\.crashed.* signal=[0-8]'
 
@@ -105,7 +107,7 @@ print(v)" 2>/dev/null; }
 purge_trash() { timeout 120 "$cairn" trash purge "$M" --yes > /dev/null; }
 # wait_for SECONDS COMMAND...: until the command succeeds.
 wait_for() {
-    local end=$((SECONDS + $1)); shift
+    local end=$((SECONDS + $1 * slowness)); shift
     until "$@" > /dev/null 2>&1; do [ $SECONDS -lt $end ] || return 1; sleep 0.3; done
 }
 all_copies() { [ "$(status_value replicas.under)" = 0 ] && [ "$(status_value replicas.unavailable)" = 0 ]; }

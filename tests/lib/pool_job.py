@@ -9,6 +9,8 @@ import subprocess
 import tempfile
 import time
 
+from deadline import patiently
+
 CORES = len(os.sched_getaffinity(0))
 # width: jobs at a time. has_clock: the limit is wall time, else CPU time. avoids: lanes that never run beside it.
 # Tests with leases and elections fail when they get no processor. So all that only computes runs in the time that they leave.
@@ -69,7 +71,7 @@ class Job:
     def fault(self, status, lines):
         """Why the job has failed, if its lines do not say so. Else None."""
         if status == OVER_LIMIT:
-            return f'over its limit of {self.limit_s} s{"" if LANES[self.lane].has_clock else " of CPU"}'
+            return f'over its limit of {f"{patiently(self.limit_s)} s" if LANES[self.lane].has_clock else f"{self.limit_s} s of CPU"}'
         if status == ASLEEP and not LANES[self.lane].has_clock:
             return f'it hangs: no CPU time in {self.limit_s} s'
         if any(line.startswith('not ok ') for line in lines):
@@ -146,7 +148,7 @@ def supervise(job):
     with contextlib.suppress(OSError):  # where Linux shares the processors among sessions first, see sched(7)
         pathlib.Path('/proc/self/autogroup').write_text(str(lane.nice))
     # With 0, timeout(1) has no limit. It still passes SIGTERM on, and kills 20 s later.
-    process = subprocess.Popen(['timeout', '-k', '20', str(job.limit_s if lane.has_clock else 0), *job.command],
+    process = subprocess.Popen(['timeout', '-k', '20', str(patiently(job.limit_s) if lane.has_clock else 0), *job.command],
                                stdin=subprocess.DEVNULL, stdout=job.output, stderr=job.output)
     signal.signal(signal.SIGTERM, lambda *_: terminate(process.pid))
     watch = None if lane.has_clock else CpuWatch(job.limit_s, process.pid)

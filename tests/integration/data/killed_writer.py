@@ -1,6 +1,8 @@
 """The steps of t0066. usage: killed_writer.py STEP MOUNT SECOND-MOUNT CHUNK-DATA"""
 import mmap, os, pathlib, sys, time
 
+import deadline
+
 step, one, two, chunks = sys.argv[1:5]
 LOST, END = b'lost' * 5000, 40000
 STARTS = {'empty': b'', 'short': b'kept'}  # without a chunk, and with one
@@ -47,7 +49,7 @@ def write():
     os.truncate(f'{one}/hole', END)
     for name, data, way in CASES:
         os.pwrite(os.open(f'{two}/{name}', os.O_RDWR), LOST, len(data))
-    limit = time.monotonic() + 30
+    limit = deadline.after(30)
     while sum(LOST in path.read_bytes() for path in pathlib.Path(chunks).glob('1-*/*')) < len(CASES):
         assert time.monotonic() < limit
         time.sleep(.1)

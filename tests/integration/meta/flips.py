@@ -13,6 +13,8 @@ import sys
 import threading
 import time
 
+import deadline
+
 program, cairn, cluster = sys.argv[1:4]
 flips, seed = int(sys.argv[4]), int(sys.argv[5])
 lot = random.Random(seed)
@@ -143,9 +145,9 @@ def change():
 
 def checkpoint():
     """It reads all rows. A leader that finds damage there gives no reply, and the next one is asked."""
-    deadline = time.monotonic() + 60
+    end = deadline.after(60)
     while (verdict := ask('checkpoint')[0]) != 'ok':
-        if time.monotonic() > deadline:
+        if time.monotonic() > end:
             fail(f'checkpoint: {verdict}')
 
 
@@ -155,10 +157,10 @@ def rebuilds():
 
 def force_rebuild(node):
     """The flip did no harm. It must not stay for the next one."""
-    before, deadline = rebuilds(), time.monotonic() + 60
+    before, end = rebuilds(), deadline.after(60)
     with open(f'{cluster}/{node}/data/database/data.mdb', 'r+b', buffering=0) as file:
         while rebuilds() == before:
-            if time.monotonic() > deadline:
+            if time.monotonic() > end:
                 fail('zeros in the meta pages were not noticed')
             os.pwrite(file.fileno(), bytes(2 * PAGE), 0)
             change()

@@ -1,6 +1,8 @@
 """The steps of t0063 that need more than a shell. usage: permissions.py STEP MOUNT SECOND-MOUNT"""
 import contextlib, ctypes, errno, os, signal, struct, subprocess, sys, time
 
+import deadline
+
 step, one, two = sys.argv[1:4]
 BASE = 100000
 
@@ -29,7 +31,7 @@ def end(pid):
 
 
 def until(condition):
-    limit = time.monotonic() + 30
+    limit = deadline.after(30)
     while not condition():
         assert time.monotonic() < limit
         time.sleep(.01)

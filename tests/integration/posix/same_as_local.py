@@ -6,6 +6,8 @@ usage: same_as_local.py LOCAL MOUNT [STORIES [STEPS]]        SEED=1 is the first
 A difference is printed with the shortest list of operations that still shows it."""
 import ctypes, errno, hashlib, multiprocessing, os, random, shutil, stat, struct, sys, time
 
+import deadline
+
 USERS = {'root': (0, 0, []), 'owner': (1001, 1001, [2000]), 'member': (1002, 1002, [2000]), 'stranger': (1003, 1003, [2001, 2002])}
 UIDS, GIDS = [0, 1001, 1002, 1003], [0, 1001, 1002, 1003, 2000, 2001, 2002]
 DIRECTORIES, NAMES = ['', 'd/', 'e/', 'd/sub/'], ['a', 'b', 'c', 'd', 'e', 'sub']
@@ -232,7 +234,7 @@ def make(seed, steps, known):
 
 
 def shorten(roots, story):
-    size, end = len(story) // 2, time.monotonic() + 120
+    size, end = len(story) // 2, deadline.after(120)
     while size > 0:
         at = 0
         while at < len(story) and time.monotonic() < end:

@@ -24,6 +24,8 @@ import threading
 import time
 import traceback
 
+import deadline
+
 WORKERS = 4
 FILES = 6
 MOST = 50000  # bytes of a file
@@ -379,7 +381,7 @@ def stop(why):
 
 
 def call(*args):
-    done = subprocess.run(args, capture_output=True, text=True, timeout=90, check=False)
+    done = subprocess.run(args, capture_output=True, text=True, timeout=deadline.patiently(90), check=False)
     if done.returncode != 0:
         stop(f"{args}: {done.stdout} {done.stderr}")
 

@@ -19,6 +19,8 @@ import sys
 import threading
 import time
 
+import deadline
+
 FLOCK = "hhqqi4x"
 LINE = 8
 KINDS = ["flock", "fcntl", "ofd"]
@@ -59,7 +61,7 @@ def expect(what, seen, wanted):
 
 
 def becomes(what, wanted, call, *args):
-    end = time.monotonic() + SOON
+    end = deadline.after(SOON)
     while said(call, *args) != wanted and time.monotonic() < end:
         time.sleep(0.01)
     expect(what, said(call, *args), wanted)

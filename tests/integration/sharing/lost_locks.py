@@ -21,6 +21,8 @@ import threading
 import time
 import traceback
 
+import deadline
+
 PATIENCE_S = 60
 PR_SET_PDEATHSIG = 1
 ROWS = 40
@@ -345,7 +347,7 @@ def each_way(top):
             page = mmap.mmap(opened(file.name), 3)
             os.pread(file.fileno(), 3, 0)
             page.write(b"new")
-            result, end = said(page.flush), time.monotonic() + PATIENCE_S
+            result, end = said(page.flush), deadline.after(PATIENCE_S)
             while result != "ok" and os.pread(file.fileno(), 3, 0) != b"old" and time.monotonic() < end:
                 time.sleep(0.01)
             return result, os.pread(file.fileno(), 3, 0)

@@ -15,6 +15,8 @@ import subprocess
 import sys
 import time
 
+import deadline
+
 STEPS = 400
 NAMES = [f"{directory}{name}" for directory in ("", "a/", "b/") for name in "xy"]
 SIZES = 1, 100, 4096, 5000, 20000, 200000
@@ -89,7 +91,7 @@ class History:
         return result
 
     def run(self, *command):
-        done = subprocess.run(command, capture_output=True, text=True, timeout=120)
+        done = subprocess.run(command, capture_output=True, text=True, timeout=deadline.patiently(120))
         if done.returncode != 0:
             self.fail(f"{command}: {done.stdout}{done.stderr}")
 
@@ -266,7 +268,7 @@ class History:
         self.check_doubtful(mount)
 
     def copies_missing(self):
-        status = subprocess.run([self.cairn, "status", "--cluster", self.cluster, "-o", "json"], capture_output=True, timeout=60)
+        status = subprocess.run([self.cairn, "status", "--cluster", self.cluster, "-o", "json"], capture_output=True, timeout=deadline.patiently(60))
         replicas = json.loads(status.stdout)["replicas"] if status.returncode == 0 else {"under": 1}
         return replicas["under"] + replicas["unavailable"] if "unavailable" in replicas else 1
 

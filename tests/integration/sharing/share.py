@@ -18,6 +18,7 @@ import tempfile
 import threading
 import time
 
+import deadline
 import kernel
 
 LINES = 1000
@@ -322,7 +323,7 @@ def cut_before_a_lock(here, there):
     last_page = ctypes.byref(ctypes.c_byte.from_buffer(mapping, 2 * page))
     os.ftruncate(writer, 2 * page + 100)
     fcntl.flock(reader, fcntl.LOCK_SH)
-    end = time.monotonic() + 30
+    end = deadline.after(30)
     while not is_cached.value & 1:
         assert time.monotonic() < end, "the read-ahead skips the last page"
         os.posix_fadvise(reader, 0, 4 * page, os.POSIX_FADV_WILLNEED)
@@ -382,7 +383,7 @@ def grown_for_an_asynchronous_read(here, there):
             os.fsync(writer)
         else:
             os.pwrite(reader, space, 0)
-        end = time.monotonic() + 10
+        end = deadline.after(10)
         while submitted(reader, False, space, page * 4096) == 0:
             if time.monotonic() > end:
                 sys.exit(f"page {page} stays behind the end")

@@ -10,6 +10,7 @@ import subprocess
 import sys
 import time
 
+import deadline
 from share import together
 
 ROUNDS = 30
@@ -17,7 +18,7 @@ MAILS = 200
 
 
 def git(directory, *command, may_fail=False):
-    done = subprocess.run(["git", "-C", directory, *command], capture_output=True, text=True, timeout=60)
+    done = subprocess.run(["git", "-C", directory, *command], capture_output=True, text=True, timeout=deadline.patiently(60))
     if done.returncode != 0 and not may_fail:
         sys.exit(f"# git {' '.join(command)}: {done.stdout}{done.stderr}")
     return done.stdout if done.returncode == 0 else None

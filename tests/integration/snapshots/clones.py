@@ -1,6 +1,7 @@
 """The steps of t0170 that need more than a shell."""
 import concurrent.futures, mmap, os, sqlite3
 
+import deadline
 from chunk_files import Chunk
 from frozen import (BLOCK, FIRST, MIB, MOUNTS, PUNCH, RESERVE, SECOND, WORK, ZERO, clone, copies_of, copy_range, fallocate, opened, patched, put,
                     read, run_step, stored, write)
@@ -77,7 +78,7 @@ def crosswise():
     for other in MOUNTS:
         with concurrent.futures.ThreadPoolExecutor() as pool:
             for program in pool.submit(copy, FIRST, 'x', 'y'), pool.submit(copy, other, 'y', 'x'):
-                program.result(timeout=120)
+                program.result(timeout=deadline.patiently(120))
 
 
 def open_database():

@@ -1,6 +1,7 @@
 """Interrupts a copy-on-write at a chosen moment. cut_at.c counts its messages. strace slows the chunkservers, and shows how far they are."""
 import contextlib, fcntl, glob, mmap, os, re, signal, struct, subprocess
 
+import deadline
 from chunk_files import HEADER, Chunk
 from cluster import wait_for
 from frozen import (BLOCK, FIRST, MIB, SECOND, WORK, ask, chunk_pattern, clone, copies_of, drop, error_of, opened, patched, put, read, run_step,
@@ -141,7 +142,7 @@ def stall_copier():
         os.kill(pids[copier], signal.SIGSTOP)
         until(lambda: 'stopped by SIGSTOP' in trace(copier))  # or the signal could end with the tracer
     try:
-        assert cow.writer.wait(timeout=200) == 0
+        assert cow.writer.wait(timeout=deadline.patiently(200)) == 0
     finally:
         os.kill(pids[copier], signal.SIGCONT)
 

@@ -1,6 +1,8 @@
 """What the steps of this subject share. snapshots.sh sets the environment, and calls a step by its name."""
 import contextlib, ctypes, errno, glob, json, os, subprocess, sys
 
+import deadline
+
 CLUSTER, WORK = os.environ['CAIRN_CLUSTER'], os.environ['WORK']
 MOUNTS = FIRST, SECOND = f'{WORK}/mnt', f'{WORK}/second'
 BLOCK, MIB, CHUNK = 4096, 1 << 20, 64 << 20
@@ -15,7 +17,7 @@ def run_step(steps):
 
 
 def tool(*words):
-    return subprocess.check_output([os.environ['TOOL'], *words], timeout=300)
+    return subprocess.check_output([os.environ['TOOL'], *words], timeout=deadline.patiently(300))
 
 
 def ask(*words):

@@ -40,7 +40,7 @@ check "all is equal after that" all_hold
 "$cairn" config set background_bandwidth 2MiB > /dev/null
 check "all files are to get 3 replicas" "$cairn" replicas set 3 cairn:/ -r
 snapshots_beside_job() {
-    local end=$((SECONDS + 200))
+    local end=$((SECONDS + 200 * slowness))
     for ((taken = 0; SECONDS < end; taken++)); do
         [ $taken -lt 10 ] || ! has_no_job || return 0
         take moving "s$taken" || return

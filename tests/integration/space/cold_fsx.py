@@ -10,11 +10,13 @@ import subprocess
 import sys
 import time
 
+import deadline
+
 cairn, fsx, operations, *mounts, work = sys.argv[1:]
 
 
 def run(*words):
-    return subprocess.run([cairn, *words], check=True, capture_output=True, text=True, timeout=100).stdout
+    return subprocess.run([cairn, *words], check=True, capture_output=True, text=True, timeout=deadline.patiently(100)).stdout
 
 
 def is_cold(path):

@@ -3,6 +3,8 @@
 As a program:  csi.py SOCKET create|publish|unpublish|expand VOLUME [TARGET|BYTES]"""
 import grpc, sys, time
 
+import deadline
+
 Code = grpc.StatusCode
 MIB, GIB = 1 << 20, 1 << 30
 
@@ -93,7 +95,7 @@ def code_of(function, *arguments, **more):
 
 def insist(function, *arguments, **more):
     """Repeats a call as Kubernetes does, until its answer is final."""
-    end = time.monotonic() + 120
+    end = deadline.after(120)
     while True:
         try:
             return function(*arguments, **more)

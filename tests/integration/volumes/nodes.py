@@ -1,5 +1,6 @@
 """Two nodes with a key, a mount and a driver each, for a cluster of `cairn dev`. It must run in a mount namespace of its own."""
 import os, subprocess, time
+import deadline
 from csi import Client, Code, code_of
 
 BUILD, WORK, CLUSTER, ALL = (os.environ[name] for name in ('build', 'work', 'D', 'M'))
@@ -14,7 +15,7 @@ def cairn(*words, cluster=CLUSTER, check=True):
 
 
 def wait_for(condition, seconds=30):
-    end = time.monotonic() + seconds
+    end = deadline.after(seconds)
     while not condition():
         assert time.monotonic() < end, 'the time is up'
         time.sleep(0.01)

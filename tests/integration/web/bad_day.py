@@ -3,6 +3,7 @@ import re
 import sys
 import time
 
+import deadline
 from browser import browser, save_picture, set_screen, text_of
 
 url, pictures = sys.argv[1:]
@@ -13,7 +14,7 @@ BAR = "return [...document.querySelectorAll('#capacity .bar > *')].map(e => pars
 
 with browser() as driver:
     driver.get(url)
-    end = time.monotonic() + 60
+    end = deadline.after(60)
     while text_of(driver, '.problem .code').split() != ['SERVER_DOWN', 'QUOTA']:
         assert time.monotonic() < end, text_of(driver, '#verdict')
         time.sleep(0.2)

@@ -9,6 +9,8 @@ import time
 import urllib.parse
 import urllib.request
 
+import deadline
+
 program, mount, dashboard = sys.argv[1:]
 opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 NAME = '<script>"a"} 1'
@@ -26,7 +28,7 @@ def query(expression):
 
 
 def wait_for(expression):
-    end = time.monotonic() + 60
+    end = deadline.after(60)
     while not (rows := query(expression)):
         assert time.monotonic() < end, f'no data: {expression}'
         time.sleep(0.3)
