@@ -60,5 +60,8 @@ jobs:
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: check.log
-          path: build/check.log
+          name: logs
+          path: |
+            build/check.log
+            build/failures
+            /var/tmp/cairn-*/**/*log

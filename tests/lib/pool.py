@@ -17,12 +17,14 @@ A WORD chooses a part or a subject, or else the jobs that have it in their name.
 A job that fails without a "not ok" line, runs over its limit, or prints no "ok" line counts as one failure.
 
 DIRECTORY gets check.log, the record of passes, and CHECK-times.txt with the seconds of each job.
+The whole output of each job that fails stays in DIRECTORY/failures.
 AGAIN=1 runs jobs that have passed, too. With MINUTES= no job begins after that time.
 The exit status is 0 if all has passed, 3 if nothing has failed but jobs have not begun, and else 1.
 """
 import collections
 import os
 import re
+import shlex
 import signal
 import sys
 import time
@@ -118,6 +120,13 @@ class Pool:
                 continue
             self.waiting.remove(job)
 
+    def keep_failure(self, job, lines):
+        """The next check overwrites check.log, but not this."""
+        directory = os.path.join(os.path.dirname(self.log.name), 'failures')
+        os.makedirs(directory, exist_ok=True)
+        with open(f'{directory}/{time.strftime("%Y%m%d-%H%M%S")}-{re.sub(r"[^-.=a-zA-Z0-9]+", "_", job.name)}.log', 'w') as file:
+            print(shlex.join(job.command), *lines, sep='\n', file=file)
+
     def judge(self, job, status):
         lines = job.take_lines()
         if fault := job.fault(status, lines):
@@ -132,6 +141,8 @@ class Pool:
         self.skipped += skipped
         self.passed_count += passed_count
         job.is_good = not failed
+        if failed:
+            self.keep_failure(job, lines)
         # A skip proves nothing. Nor does a run whose inputs have changed under it.
         if (skipped and not failed) or self.inputs.of_job(job) != job.hash:
             job.hash = None

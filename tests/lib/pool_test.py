@@ -85,6 +85,15 @@ def a_pass_after_a_failure_is_flaky_unless_it_was_fixed(t):
 
 
 @test
+def the_output_of_a_failure_outlives_the_next_check(t):
+    t.job('a', 'a', 'grep -q xx a && echo ok it || echo the cause')
+    t.run()
+    t.change('a')
+    assert t.run() == 'a' and t.is_green
+    assert ['\nthe cause\n' in path.read_text() for path in (t.out / 'failures').iterdir()] == [True]
+
+
+@test
 def without_a_clock_only_cpu_time_counts(t):
     stopped = '(sleep 2.5; kill -CONT $$) & kill -STOP $$; echo ok it'
     t.job('a', '', stopped, limit=1)
