@@ -18,6 +18,7 @@ A job that fails without a "not ok" line, runs over its limit, or prints no "ok"
 
 DIRECTORY gets check.log, the record of passes, and CHECK-times.txt with the seconds of each job.
 The whole output of each job that fails stays in DIRECTORY/failures.
+Only a `release` in which each job has run and passed writes its times to the tree, with a hash of the sources.
 AGAIN=1 runs jobs that have passed, too. With MINUTES= no job begins after that time.
 The exit status is 0 if all has passed, 3 if nothing has failed but jobs have not begun, and else 1.
 """
@@ -31,7 +32,7 @@ import time
 
 sys.dont_write_bytecode = True
 from pool_budget import Budgets, Turn
-from pool_inputs import Inputs
+from pool_inputs import VERDICT, Inputs
 from pool_job import CORES, LANES, Job, terminate
 from pool_record import Record
 
@@ -200,13 +201,25 @@ class Pool:
             self.say(f'{len(changed)} of them have changed since they last passed; the same command continues with those: '
                      f'{", ".join(changed[:5])}{", ..." if changed[5:] else ""}')
 
-    def write_times(self, path, words):
+    def is_one_green_run(self):
+        return all(job.is_good and job.has_run and not self.record.result(job).get('is_flaky') for job in self.jobs.values()) and not self.skipped
+
+    def write_times(self, path, words, sources=None):
         with open(path, 'w') as file:
             print(f'# {" ".join([self.check, *words])}: {self.now_s():.0f} s on {CORES} cores. Seconds of wall time and of CPU for each job.\n'
-                  '# A job with * has passed in an earlier run, and has the figures of that run.', file=file)
+                  + (f'# sources {sources}' if sources else '# A job with * has passed in an earlier run, and has the figures of that run.'),
+                  file=file)
             for name, job in sorted(self.jobs.items()):
                 if job.is_good:
                     print(f'{job.wall_s:7.1f} {job.cpu_s:7.1f} {"*" if job.has_passed_before() else " "} {name}', file=file)
+
+    def record_verdict(self, sources):
+        """`sources` is their hash from the start of the run."""
+        if self.is_one_green_run() and sources == Inputs().of_sources():
+            self.write_times(VERDICT, [], sources)
+            self.say(f'These sources can be released: {VERDICT} records it')
+        else:
+            self.say('This run does not count for a release: each job must run and pass, and the sources must not change. Use AGAIN=1')
 
     def report(self, has_budget):
         """Returns the exit status."""
@@ -258,6 +271,7 @@ def main():
     # Soak is there to try new seeds. So no pass of another check counts for it, and its own count only until it is through.
     record = Record(f'{directory}/{"soak" if check == "soak" else "check"}-record.json')
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    sources = Inputs().of_sources()
     with open(f'{directory}/check.log', 'w') as log:
         pool = Pool(check, jobs, log, record, Budgets(budgets, check))
         try:
@@ -266,6 +280,8 @@ def main():
             pool.stop()
             sys.exit(130)
         pool.write_times(f'{directory}/{check}-times.txt', words)
+        if check == 'release' and not words and 'CAIRN_BUILD' not in os.environ:
+            pool.record_verdict(sources)
         status = pool.report(has_budget=not words)
     if status == PASSED and check == 'soak':
         record.forget(jobs)

@@ -8,6 +8,8 @@ The inputs are words, and a later word overrules an earlier one:
     /DIRECTORY  all executable files below it
 
 A job without inputs has no hash, and always runs. So does one with a word that names nothing, and each job outside a git clone.
+
+Run as a program, it prints the hash of the sources.
 """
 import fnmatch
 import functools
@@ -20,6 +22,9 @@ import subprocess
 IGNORED_VARIABLES = re.compile(r'_|PWD|OLDPWD|SHLVL|COLUMNS|LINES|WINDOWID|DISPLAY|STY|(SSH|TMUX|XDG_SESSION|DBUS).*|MINUTES|AGAIN')
 # The installed packages stand for all programs, libraries and headers of the system.
 COMMON_FILES = ['/var/lib/dpkg/status', os.path.join(os.path.dirname(os.path.abspath(__file__)), 'pool_job.py')]
+VERDICT = 'tests/parts/release-times.txt'
+# What a release adds after its check.
+NOT_SOURCES = [VERDICT, 'tests/golden/releases/*.tar.xz', 'tests/golden/released-levels.txt']
 
 
 def digest(value):
@@ -84,6 +89,11 @@ class Inputs:
     def of_files(self, paths):
         return digest([(path, self.tree.get(path), self.file_digest(path)) for path in sorted(paths)])
 
+    def of_sources(self):
+        """Of the names and contents of the whole tree. It is the same in each clone."""
+        paths = (path for path in sorted(self.tree) if not any(fnmatch.fnmatch(path, pattern) for pattern in NOT_SOURCES))
+        return digest([(path, found.split()[1]) for path in paths if (found := self.file_digest(path))])
+
     def of_programs(self, jobs):
         """Of all that these jobs take from builds."""
         return self.of_files({path for job in jobs for path in self.files(job) or [] if path.startswith('/')})
@@ -92,3 +102,7 @@ class Inputs:
         files = self.files(job)
         environment = sorted(item for item in os.environ.items() if not IGNORED_VARIABLES.fullmatch(item[0]))
         return files and digest([job.command, self.of_files(files.union(COMMON_FILES)), environment, os.uname().release, os.getuid()])
+
+
+if __name__ == '__main__':
+    print(Inputs().of_sources())

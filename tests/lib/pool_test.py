@@ -94,6 +94,25 @@ def the_output_of_a_failure_outlives_the_next_check(t):
 
 
 @test
+def only_one_green_run_counts_for_a_release(t):
+    def is_recorded():
+        sources = subprocess.run([sys.executable, POOL.with_name('pool_inputs.py')], cwd=t.top, capture_output=True, text=True).stdout
+        return verdict.exists() and f'# sources {sources}' in verdict.read_text()
+
+    verdict = t.top / 'tests/parts/release-times.txt'
+    verdict.parent.mkdir(parents=True)
+    t.job('a', 'a')
+    t.job('b', 'b', 'grep -q xx b && echo ok it')
+    assert t.run(check='release') == 'ab' and not is_recorded()
+    t.change('b')
+    assert t.run(check='release') == 'b' and t.is_green and not is_recorded()
+    assert t.run('t/a', check='release', AGAIN='1') == 'a' and t.run(AGAIN='1') == 'ab' and not is_recorded()
+    assert t.run(check='release', AGAIN='1') == 'ab' and is_recorded()
+    t.change('lib')
+    assert not is_recorded()
+
+
+@test
 def without_a_clock_only_cpu_time_counts(t):
     stopped = '(sleep 2.5; kill -CONT $$) & kill -STOP $$; echo ok it'
     t.job('a', '', stopped, limit=1)

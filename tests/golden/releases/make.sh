@@ -5,6 +5,8 @@
 # usage: CAIRN_BUILD=... tests/lib/own_network.sh tests/golden/releases/make.sh
 . "$(dirname "$0")/../../lib/integration.sh"
 begin release
+grep -qxF "# sources $(cd "$top" && python3 "$lib/pool_inputs.py")" "$top/tests/parts/release-times.txt" ||
+    { not_ok "./check.sh release has passed with exactly these sources, in one run"; exit 1; }
 export CAIRN_CLUSTER=$D CAIRN_DEV=$D
 version=$("$cairn" --version | grep -oE '[0-9]+\.[0-9]+\.[0-9]+' | head -1)
 
