@@ -3,9 +3,9 @@
 #   ./check.sh          in minutes, with sanitizers: lint, unit tests, a slice of each simulator, three real clusters
 #   ./check.sh full     more of each; other clusters and changed plants in turn; clang-tidy where something has changed
 #   ./check.sh kernels  the mount's tests on Linux 5.10, 6.1 and 6.12, in virtual machines; after a change in fuse/ or client/
-#   ./check.sh release  all clusters and files; new seeds; packages, upgrades, fuzzers
+#   ./check.sh release  all clusters and files; each seed that has ever failed; packages, upgrades, fuzzers
 #   ./check.sh ports    other systems, compilers and programs: Debian 11 and 13, rpm, clang, arm64, gateways
-#   ./check.sh soak     for hours: many seeds and rounds, and all plants. It resumes where it stopped; MINUTES= limits it
+#   ./check.sh soak     for hours: new seeds, many rounds, and all plants. It resumes where it stopped; MINUTES= limits it
 #   ./check.sh coverage which lines the unit tests and the simulators run, by directory
 # Words behind that choose parts (lint, unit, sim, integration, plants, analysis, fuzz), subjects (the directories of
 # tests/integration) or tests: ./check.sh full sharing t0003
@@ -55,9 +55,10 @@ fi
 since=
 [ $check != full ] || since=$(git log -1 --format=%H --diff-filter=A --min-parents=1 -- tests/golden/releases/\*.tar.xz 2> /dev/null)
 
-# Each commit has 1,000 seeds of its own, so that no two releases play the same ones. FIRST_SEED= replays those of another.
+# Each commit has 1,000 seeds of its own, so that no two soaks play the same ones. FIRST_SEED= replays those of another.
 first_seed=${FIRST_SEED:-$((16#0$(git rev-parse HEAD 2> /dev/null | cut -c1-5) * 1000 + 1000))}
-case $check in release | soak) echo "# new seeds begin at $first_seed; to play them again: FIRST_SEED=$first_seed ./check.sh $check ${words[*]}" ;; esac
+[ $check != soak ] || echo "# new seeds begin at $first_seed; to play them again: FIRST_SEED=$first_seed ./check.sh soak ${words[*]}"
+[ $check != release ] || export CAIRN_DEFAULT_SEED=1 # for the tests that would draw one
 
 # [stamp=HASH] job NAME LANE LIMIT-SECONDS NEEDS INPUTS COMMAND...: see tests/lib/pool.py
 job_names=

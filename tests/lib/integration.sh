@@ -10,6 +10,7 @@ export PYTHONPATH=$lib PYTHONDONTWRITEBYTECODE=1
 . "$lib/key.sh"
 build=${CAIRN_BUILD:-${CAIRN_ASAN:-$top/build/release}}
 cairn=$build/tools/cairn
+[ -z "${CAIRN_DEFAULT_SEED:-}" ] || export SEED=${SEED:-$CAIRN_DEFAULT_SEED}
 failed_steps=0
 slowness=${CAIRN_SLOWNESS:-1} # the factor of all deadlines: of wait_for, of timeout, and of deadline.py
 [ "$slowness" = 1 ] || PATH=$lib/slow:$PATH

@@ -18,6 +18,12 @@ void tap_skip(const char *reason)
     skip_reason = reason;
 }
 
+uint64_t tap_seed(uint64_t drawn)
+{
+    const char *text = getenv("SEED") ? getenv("SEED") : getenv("CAIRN_DEFAULT_SEED");
+    return text ? strtoull(text, NULL, 0) : drawn;
+}
+
 static unsigned percent(void)
 {
     const char *text = getenv("TEST_PERCENT");

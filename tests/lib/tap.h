@@ -15,6 +15,9 @@ int tap_run(CU_SuiteInfo *suites, int argc, char **argv);
  * from the test. `reason` must stay valid until then. */
 void tap_skip(const char *reason);
 
+/* The seed of a random test: SEED, or else CAIRN_DEFAULT_SEED, or else `drawn`. */
+uint64_t tap_seed(uint64_t drawn);
+
 /* A long test does TEST_PERCENT of its work, 1 to 100. The check sets it; without it all is done.
  * Returns that share of `count` rounds, and at least 1. */
 unsigned tap_scaled(unsigned count);

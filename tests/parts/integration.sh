@@ -40,8 +40,9 @@ for script in $(in_order | awk '!seen[$0]++'); do
     fi
     if [ "$check/${words[*]}" = full/ ]; then
         [[ "$quick $full" = *$number* ]] || own_hash=$(cksum < "$script")
-        [ $number != t0094 ] || settings=("LENGTH=${LENGTH:-60}")
     fi
+    # The seed of the real storm does not fix its timing, so it is a search. The gates have a minute of it.
+    [[ $number != t0094 || $check/${words[*]} != @(full|release)/ ]] || settings=("LENGTH=${LENGTH:-60}")
     [ "$check" != quick ] || settings=("SIZE_MIB=${SIZE_MIB:-130}" "ROUNDS=${ROUNDS:-2}") # three chunks in t0001, two kills in t0004
     # Some scripts choose the release build themselves. Those of the quick check do not.
     if [[ $quick = *$number* ]]; then

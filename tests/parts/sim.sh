@@ -27,7 +27,7 @@ mirror() { # NAME BUILD SETTING...: two clusters
 mirror mirror-asan asan SEED=2 LENGTH=60
 case $check in
 full) mirror mirror-scenes release SEED=1 SCENE=all ;;
-release) mirror mirror-scenes release "SEED=$first_seed" SEEDS=4 SCENE=all ;;
+release) mirror mirror-scenes release SEED=1 SEEDS=4 SCENE=all ;;
 esac
 case $check in
 coverage) cluster cluster-drills asan SEED=0 ROUNDS=1 DRILL=all ;;
@@ -36,11 +36,17 @@ full) # in halves, so that no core is idle at the end. A rare seed costs ten tim
     cluster cluster-aimed release SEED=101 SEEDS=2 AIM=5
     cluster cluster-drills release SEED=0 ROUNDS=1 DRILL=all
     cluster cluster-fill release SEED=9 SEEDS=4 FILL=1 ;;
-release) # half of the seeds are fixed, and half follow the commit
-    for half in fixed:101 "new:$first_seed"; do
-        cluster "cluster-${half%:*}" release "SEED=${half#*:}" SEEDS=30
-        cluster "cluster-aimed-${half%:*}" release "SEED=${half#*:}" SEEDS=1 AIM=1
-        cluster "cluster-drills-${half%:*}" release "SEED=${half#*:}" ROUNDS=2 DRILL=all
-        cluster "cluster-fill-${half%:*}" release "SEED=${half#*:}" SEEDS=12 FILL=1
-    done ;;
+release) # only fixed seeds, so that a red run means a regression. `soak` has the new ones
+    cluster cluster-1 release SEED=101 SEEDS=30 && cluster cluster-2 release SEED=131 SEEDS=30
+    cluster cluster-aimed release SEED=101 SEEDS=1 AIM=1
+    cluster cluster-drills release SEED=101 ROUNDS=2 DRILL=all
+    cluster cluster-fill release SEED=101 SEEDS=12 FILL=1
+    while read -r name setting seeds; do
+        program=tests/sim/sim-$name
+        [ "$setting" != - ] || setting=
+        for seed in $seeds; do
+            job "sim/$(subject_of "$program")/$name-failed-$seed" computes 3000 build/release-tests "$(unit_inputs "$release" "$program")" \
+                env "SEED=$seed" SEEDS=1 $setting tests/world/run.sh "$release" "$program"
+        done
+    done < <(grep -v '^#' tests/sim/failed-seeds.txt) ;;
 esac

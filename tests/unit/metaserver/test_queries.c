@@ -192,8 +192,7 @@ static void step(void *arg)
 
 static void open_state(unsigned helpers)
 {
-    const char *seed_text = getenv("SEED");
-    uint64_t seed = seed_text ? strtoull(seed_text, NULL, 10) : random_u64() % 1000000;
+    uint64_t seed = tap_seed(random_u64() % 1000000);
     struct kv *kv;
     memset(&f, 0, sizeof f);
     (void)printf("# seed=%llu\n", (unsigned long long)seed);

@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "tests/lib/tap.h"
 #include "common/base/check.h"
 #include "common/base/banned.h"
 
@@ -122,8 +123,7 @@ void reopen_scanned(void)
 
 uint64_t test_seed(void)
 {
-    const char *text = getenv("SEED");
-    uint64_t seed = text ? strtoull(text, NULL, 0) : random_u64();
+    uint64_t seed = tap_seed(random_u64());
     printf("# seed=%" PRIu64 "\n", seed);
     return seed;
 }

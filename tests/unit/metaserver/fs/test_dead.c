@@ -93,8 +93,7 @@ static void dead_stays_dead(void)
 {
     enum { FILES = 4, INDEXES = 4, GENERATIONS = 24, STEPS = 600 };
     static bool said[FILES][INDEXES][GENERATIONS];
-    const char *text = getenv("SEED");
-    uint64_t seed = text ? strtoull(text, NULL, 0) : random_u64();
+    uint64_t seed = tap_seed(random_u64());
     struct prng p;
     printf("# seed=%llu\n", (unsigned long long)seed);
     prng_init(&p, seed);

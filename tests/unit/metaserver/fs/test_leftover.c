@@ -188,8 +188,7 @@ static void expect_same_slots(struct machine *whole, uint64_t file)
 static void steps_equal_the_whole(void)
 {
     enum { INDEXES = 6000, STEPS = 150 };
-    const char *text = getenv("SEED");
-    uint64_t seed = text ? strtoull(text, NULL, 0) : random_u64(), file = 0;
+    uint64_t seed = tap_seed(random_u64()), file = 0;
     struct machine whole, *both[] = {&whole, &m};
     struct prng p;
     unsigned cutoff_steps = 0;
