@@ -6,6 +6,7 @@
 #   ./check.sh release  all clusters and files; each seed that has ever failed; packages, upgrades, fuzzers
 #   ./check.sh ports    other systems, compilers and programs: Debian 11 and 13, rpm, clang, arm64, gateways
 #   ./check.sh soak     for hours: new seeds, many rounds, and all plants. It resumes where it stopped; MINUTES= limits it
+#   ./check.sh commits  each commit that is not yet pushed builds; BASE= names another start
 #   ./check.sh coverage which lines the unit tests and the simulators run, by directory
 # Words behind that choose parts (lint, unit, sim, integration, plants, analysis, fuzz), subjects (the directories of
 # tests/integration) or tests: ./check.sh full sharing t0003
@@ -16,7 +17,7 @@ set -u
 shopt -s extglob
 cd "$(dirname "$0")" || exit 1
 check=quick
-case ${1:-} in full | kernels | release | ports | soak | coverage) check=$1; shift ;; esac
+case ${1:-} in full | kernels | release | ports | soak | commits | coverage) check=$1; shift ;; esac
 words=("$@")
 out=${CAIRN_BUILD_DIR:-${CAIRN_BUILD:-$PWD/build}}
 mkdir -p "$out" || exit 1
@@ -37,6 +38,7 @@ kernels) parts="kernels" ;;
 release) parts="lint kernels integration unit analysis fuzz sim" ;;
 ports) parts="integration" ;;
 soak) parts="soak integration analysis fuzz plants" ;;
+commits) parts="commits" ;;
 coverage) parts="sim unit coverage"; export AGAIN=1 ;;
 esac
 # With words, the counts add to those of the last run.
@@ -45,7 +47,7 @@ esac
 [[ -z ${CAIRN_BUILD:-} || $check = @(quick|kernels|ports|coverage) ]] || echo "# CAIRN_BUILD: TSan and the fuzzers need builds of their own, and are left out"
 if [ -z "${CAIRN_BUILD:-}" ]; then
     parts="build $parts"
-    case $check in quick | coverage) packages=check ;; kernels | ports) packages=$check ;; *) packages=full ;; esac
+    case $check in quick | commits | coverage) packages=check ;; kernels | ports) packages=$check ;; *) packages=full ;; esac
     sh packaging/install-packages.sh $packages || exit 1
     [ -x configure ] && [ configure -nt configure.ac ] && [ configure -nt Makefile.am ] || ./autogen.sh > "$log" 2>&1 || { tail -20 "$log"; exit 1; }
 fi
@@ -112,6 +114,6 @@ subject_of() { # PROGRAM or SCRIPT
     *) echo data ;;
     esac
 }
-[[ $check = @(quick|coverage) ]] || parts="linux $parts"
+[[ $check = @(quick|commits|coverage) ]] || parts="linux $parts"
 jobs=$(for part in $parts; do . "tests/parts/$part.sh" || exit; done) || exit 1
 exec tests/lib/pool.py "$out" tests/parts/budgets.txt $check "${words[@]}" <<< "$jobs"

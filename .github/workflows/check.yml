@@ -40,6 +40,8 @@ jobs:
           init-shell: none
       - if: env.CHECK != 'soak'
         run: ./check.sh $CHECK
+      - if: github.event_name == 'pull_request'
+        run: BASE=${{ github.event.pull_request.base.sha }} ./check.sh commits
 
       # One night is too short for all jobs. The record lets the next night begin with those that have waited longest.
       - if: env.CHECK == 'soak'
