@@ -8,7 +8,9 @@ bin_PROGRAMS =
 sbin_PROGRAMS =
 check_PROGRAMS =
 noinst_PROGRAMS =
-EXTRA_PROGRAMS =
+BENCHMARKS =
+FUZZERS =
+EXTRA_PROGRAMS = $(BENCHMARKS) $(FUZZERS)
 CLEANFILES = $(EXTRA_PROGRAMS)
 
 # Link sets, lowest last. A room that reaches up does not link.
@@ -87,6 +89,12 @@ include tests/unit/world/local.mk
 check-programs: all
 	@$(MAKE) $(AM_MAKEFLAGS) $(check_PROGRAMS)
 .PHONY: check-programs
+
+# The benchmarks and the fuzzers, too. Without libFuzzer a fuzzer has no main, so it gets one that is only good for the linker.
+other-programs: check-programs
+	@$(MAKE) $(AM_MAKEFLAGS) $(BENCHMARKS)
+	@$(MAKE) $(AM_MAKEFLAGS) LDFLAGS='$(LDFLAGS) -Wl,--defsym=main=LLVMFuzzerInitialize' $(FUZZERS)
+.PHONY: other-programs
 
 # The unit tests and a few seeds of each simulator, on this build. ./check.sh runs more.
 CLEANFILES += check.log check-record.json quick-times.txt

@@ -1,17 +1,17 @@
 # tests/bench
-EXTRA_PROGRAMS += %D%/net-bench
+BENCHMARKS += %D%/net-bench
 %C%_net_bench_SOURCES = %D%/net_bench.c
 %C%_net_bench_LDADD = $(NET_LIBS)
-EXTRA_PROGRAMS += %D%/fs-bench
+BENCHMARKS += %D%/fs-bench
 %C%_fs_bench_SOURCES = %D%/fs_bench.c
 %C%_fs_bench_LDADD = $(FS_LIBS)
 # tests/bench: made by name only, e.g. `make tests/bench/log-bench`.
-EXTRA_PROGRAMS += %D%/log-bench
+BENCHMARKS += %D%/log-bench
 %C%_log_bench_SOURCES = %D%/log_bench.c
 %C%_log_bench_LDADD = $(METASTORE_LIBS)
 
 # The metadata service at many files: loader and clients of tests/bench/meta.sh.
-EXTRA_PROGRAMS += %D%/meta-load %D%/meta-client
+BENCHMARKS += %D%/meta-load %D%/meta-client
 %C%_meta_load_SOURCES = %D%/meta_load.c %D%/meta_names.h
 %C%_meta_load_LDADD = metaserver/store/libmetastore.a metaserver/raft/libraft.a $(FS_LIBS)
 %C%_meta_client_SOURCES = %D%/meta_client.c %D%/meta_names.h

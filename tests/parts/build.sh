@@ -12,6 +12,7 @@ else
 fi
 build release-tests build/release "$release" check-programs
 build asan-tests build/asan "$asan" check-programs
+[[ $check != @(full|release) ]] || job link/others builds 3000 "build/release-tests build/asan-tests" "" tests/lib/build.sh "$release" other-programs
 [ -n "${CAIRN_DEBS:-}" ] || job build/packages builds 3000 "" "" tests/lib/debian_once.sh packages "$out/packages"
 [ -n "${DEBIAN_TREE:-}" ] || job build/tree waits 900 "" "" tests/lib/debian_once.sh tree "$out/tree"
 [ -n "${CAIRN_NEXT:-}" ] || job build/next builds 3000 "" "" tests/lib/next_release.py "$out/next"

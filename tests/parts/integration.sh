@@ -14,12 +14,39 @@ sanitized="$quick t0002 t0003 t0007 t0031 t0035 t0042 t0125"
 # These begin first, so that none of them is left alone at the end.
 longest="t0145 t0144 t0093 t0094 t0204 t0237 t0050 t0149 t0091 t0043 t0014 t0021 t0037 t0039 t0052 t0053 t0073 t0175 t0179"
 
+# The code that the scripts of a subject test most.
+declare -A code_of=(
+    [admin]="tools/cmd tools/cluster tools/host tools/check metaserver/backup metaserver/cluster metaserver/jobs metaserver/fs/restore"
+    [copy]="tools/copy client/ops/put.c"
+    [data]="chunkserver client/chunk client/file metaserver/background"
+    [meta]="metaserver/raft metaserver/node metaserver/store tools/offline"
+    [network]="common/net metaserver/chunkservers"
+    [posix]="fuse client/ops metaserver/fs/names"
+    [security]="common/net common/wire metaserver/sessions"
+    [sharing]="fuse client metaserver/leases"
+    [snapshots]="metaserver/fs/snapshots tools/snapshot chunkserver/target/copy"
+    [space]="metaserver/fs/trash metaserver/fs/quotas metaserver/fs/cold metaserver/fs/bundles metaserver/jobs tools/trash"
+    [storm]="chunkserver client metaserver"
+    [volumes]="csi"
+    [web]="tools/web tools/alert tools/report"
+) code_hash=()
+for subject in "${!code_of[@]}"; do
+    # shellcheck disable=SC2086 # several paths
+    sums=$(find ${code_of[$subject]} -name '*.[ch]' -exec cksum {} +) || return
+    code_hash[$subject]=$(sort <<< "$sums" | cksum)
+done
+
 scripts() { for number in "$@"; do ls tests/integration/*/"$number"*.sh; done; }
 in_order() {
     if [ "$check/${words[*]}" = full/ ]; then
-        # The order of the first turn in a fresh clone: changed scripts, then the others in an order that differs for each commit.
+        # The order of the first turn in a fresh clone: changed scripts, those of changed code, and then the others, in an order that
+        # differs for each commit.
         scripts $full $quick
         [ -z "$since" ] || tests/lib/changed.sh "$since" | grep '^tests/integration/.*/t0.*\.sh$'
+        for subject in "${!code_of[@]}"; do
+            # shellcheck disable=SC2086 # several paths
+            [ -z "$since" ] || git diff --quiet "$since" -- ${code_of[$subject]} || ls tests/integration/"$subject"/t0*.sh
+        done | shuffled
         scripts t0 | shuffled
     else
         scripts $longest t0
@@ -39,7 +66,7 @@ for script in $(in_order | awk '!seen[$0]++'); do
         [[ " ${words[*]} " = *" "@(packages|$number|$name)" "* ]] || continue
     fi
     if [ "$check/${words[*]}" = full/ ]; then
-        [[ "$quick $full" = *$number* ]] || own_hash=$(cksum < "$script")
+        [[ "$quick $full" = *$number* ]] || own_hash="$(cksum < "$script") ${code_hash[$subject]:-}"
     fi
     # The seed of the real storm does not fix its timing, so it is a search. The gates have a minute of it.
     [[ $number != t0094 || $check/${words[*]} != @(full|release)/ ]] || settings=("LENGTH=${LENGTH:-60}")
