@@ -204,6 +204,11 @@ void copy_meet(struct bulk_copy *c, struct pair *p, struct copy_job *take_job)
         survey_meet(c, p, j);
         return;
     }
+    if (from->mode == 0) { /* from a faulty server; such a job would be taken for a removal */
+        c->source_failed = true;
+        job_end(c, j, -ERR_PROTOCOL);
+        return;
+    }
     if (S_ISDIR(from->mode)) {
         meet_dir(c, j);
         return;

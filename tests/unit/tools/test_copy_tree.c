@@ -299,6 +299,33 @@ static void unread_sources_are_judged(void)
     bench_end();
 }
 
+static int list_without_modes(struct dir *d, struct names *ret_names)
+{
+    int status = real->list(d, ret_names);
+    for (size_t i = 0; i < ret_names->count && strcmp(d->name, "from") == 0; i++)
+        ret_names->items[i].entry.mode = 0;
+    return status;
+}
+
+/* A source that lists a name without a mode must not make the copy remove that name. */
+static void sources_without_mode_fail(void)
+{
+    struct copy_options options = plain;
+    int status;
+    bench_begin();
+    CHECK(mkdir("to", 0755) == 0);
+    write_file("from/f", "new");
+    write_file("to/f", "old");
+    bench_prepare = fail_side;
+    failing = (struct side_ops){.list = list_without_modes};
+    for (unsigned i = 0; i < 2; i++) {
+        options.dry_run = i == 0;
+        CU_ASSERT_EQUAL(copy_with(&options, 0, &status).failed, 1);
+        CU_ASSERT_TRUE(holds("to/f", "old"));
+    }
+    bench_end();
+}
+
 /* New file names in each run are normal. But directories outweigh one common name. */
 static void own_directories_are_foreign(void)
 {
@@ -438,6 +465,7 @@ static void acls_of_nfs4_are_counted(void)
     T(updates_delete_nothing)            \
     T(late_victims_stay)                 \
     T(unread_sources_are_judged)         \
+    T(sources_without_mode_fail)         \
     T(own_directories_are_foreign)       \
     T(filters_lock_nobody_out)           \
     T(mirrors_keep_what_is_left_out)
