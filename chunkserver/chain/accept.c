@@ -64,6 +64,7 @@ static bool takes_id(struct chain *c, const struct chain_chunk *k)
 static void enqueue(struct chain *c, struct chain_chunk *k, struct chain_op *op)
 {
     CHECK(version_equal(op->previous, k->latest) && version_compare(op->version, k->latest) > 0);
+    CHECK(op->kind == CHAIN_DELETE || !tombstone_has(c, k)); /* D12 */
     bool creates = !k->exists && op->kind == CHAIN_WRITE;
     if (creates && !takes_id(c, k)) {
         refuse(c, op, -ERR_STALE_HANDLE);
@@ -86,6 +87,7 @@ static void enqueue(struct chain *c, struct chain_chunk *k, struct chain_op *op)
 
 static void enqueue_sync(struct chain *c, struct chain_chunk *k, struct chain_op *op)
 {
+    CHECK(k->exists && version_compare(op->version, k->latest) <= 0);
     list_append(&k->syncs, &op->node);
     if (k->shard->pending_count++ == 0)
         for (unsigned i = 0; i < k->shard->member_count; i++)
@@ -146,6 +148,7 @@ static int client_error(struct chain *c, struct chain_chunk *k, const struct cha
 static void accept_client(struct chain *c, struct chain_chunk *k, struct chain_op *op)
 {
     CHECK(k->shard->self == 0 && shard_is_insync(k->shard));
+    CHECK(!k->shard->proof.waits);
     if (op->kind != CHAIN_SYNC && is_repeated(c, k, op))
         return;
     int error = client_error(c, k, op);
@@ -201,6 +204,7 @@ static void accept_peer_sync(struct chain *c, struct chain_chunk *k, struct chai
 
 static void accept_peer(struct chain *c, struct chain_chunk *k, struct chain_op *op)
 {
+    CHECK(k->shard->self > 0 && op->sender == shard_predecessor(k->shard));
     if (op->kind != CHAIN_DELETE && tombstone_has(c, k) && !pending_find(k, op->version)) {
         refuse(c, op, -ERR_STALE_HANDLE);
         return;
@@ -228,10 +232,23 @@ static void accept_peer(struct chain *c, struct chain_chunk *k, struct chain_op 
     enqueue(c, k, op);
 }
 
+/* A resync overwrites and deletes without regard to versions. What admitted its request must still
+ * hold after the wait in the queue. */
+static void resync_op_assert(const struct chain_shard *s, const struct chain_op *op)
+{
+    CHECK(shard_is_syncing(s) && op->sender == shard_predecessor(s));
+    CHECK(op->job == s->source_job);
+}
+
 static void accept_exclusive(struct chain *c, struct chain_chunk *k, struct chain_op *op)
 {
     struct chain_action *a;
     struct chain_work *w;
+    CHECK(chunk_store_is_idle(k));
+    if (op->kind == OP_DELETE_LOCAL)
+        CHECK(list_empty(&k->pending) && list_empty(&k->syncs));
+    else
+        resync_op_assert(k->shard, op);
     k->exclusive = op;
     a = action_create(c, ACTION_EXCLUSIVE, k->shard, k);
     a->serial = op->serial;
@@ -261,7 +278,7 @@ static void accept_exclusive(struct chain *c, struct chain_chunk *k, struct chai
 
 void op_accept(struct chain *c, struct chain_chunk *k, struct chain_op *take_op)
 {
-    CHECK(!k->exclusive);
+    CHECK(!k->exclusive && !k->locked && !k->reload);
     CHECK(take_op->epoch == k->shard->epoch || take_op->kind == OP_DELETE_LOCAL);
     CHECK(k->load == CHUNK_READY || take_op->kind == OP_RESYNC_WRITE); /* is_replaced */
     if (take_op->kind == OP_READ)

@@ -42,6 +42,13 @@ void chunk_free(struct chain *c, struct chain_chunk *k)
     free(k);
 }
 
+static void evict(struct chain *c, struct chain_chunk *k)
+{
+    CHECK(chunk_is_idle(k));
+    CHECK(!k->store_busy && k->locked == 0 && k->late_sends == 0);
+    chunk_free(c, k);
+}
+
 void chunk_note_idle(struct chain *c, struct chain_chunk *k)
 {
     list_remove(&k->lru_node);
@@ -56,11 +63,11 @@ struct chain_chunk *chain_chunk_get(struct chain *c, struct chain_shard *s,
     if (k && (k->shard == s || !chunk_is_idle(k)))
         return k->shard == s ? k : NULL;
     if (k) /* one of the two is misplaced (S28) */
-        chunk_free(c, k);
+        evict(c, k);
     if (c->chunks.count >= c->options.chunks_max) {
         if (list_empty(&c->idle))
             return NULL;
-        chunk_free(c, CONTAINER_OF(c->idle.next, struct chain_chunk, lru_node));
+        evict(c, CONTAINER_OF(c->idle.next, struct chain_chunk, lru_node));
     }
     k = xcalloc(1, sizeof *k);
     k->magic = CHUNK_MAGIC;

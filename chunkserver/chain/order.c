@@ -29,6 +29,7 @@ bool chunk_store_is_idle(const struct chain_chunk *k)
 /* Local deletes survive a new epoch and another delete: they do not depend on the chain. */
 void chunk_fail_arrivals(struct chain *c, struct chain_chunk *k, int status)
 {
+    CHECK(status != 0);
     bool keep_deletes = status == -ERR_STALE || status == -ERR_STALE_HANDLE;
     LIST_EACH_OF(struct chain_op, op, &k->arrivals, node) {
         if (keep_deletes && op->kind == OP_DELETE_LOCAL)
@@ -40,8 +41,24 @@ void chunk_fail_arrivals(struct chain *c, struct chain_chunk *k, int status)
     }
 }
 
+/* What an acknowledgement promises. */
+static void ack_assert(const struct chain *c, const struct chain_chunk *k,
+                       const struct chain_op *op)
+{
+    const struct chain_shard *s = k->shard;
+    CHECK(op->stored && !op->storing);
+    CHECK(op->kind == CHAIN_SYNC || op->node.previous == &k->pending);
+    if (!shard_is_insync(s))
+        return;
+    CHECK(shard_is_last(s) || (op->acked & member_bit((unsigned)s->self + 1)));
+    CHECK(c->now_ms >= s->fence_until_ms);
+    CHECK(!s->proof.has_complete); /* H3 */
+}
+
 static void pending_remove(struct chain *c, struct chain_chunk *k, struct chain_op *op, int status)
 {
+    if (status == 0)
+        ack_assert(c, k, op);
     op->blocks = k->blocks;
     op->reserved_behind = op->reserved_behind || shard_is_last(k->shard);
     op_answer(c, op, status);
@@ -57,6 +74,7 @@ static void pending_remove(struct chain *c, struct chain_chunk *k, struct chain_
 void chunk_fail_pending(struct chain *c, struct chain_chunk *k, int status)
 {
     struct list *lists[] = {&k->pending, &k->syncs};
+    CHECK(status != 0);
     for (unsigned i = 0; i < 2; i++)
         LIST_EACH_OF(struct chain_op, op, lists[i], node) {
             c->counters.ops_stale++;
@@ -173,6 +191,7 @@ static void resolve(struct chain *c, struct chain_chunk *k)
 {
     struct chain_shard *s = k->shard;
     CHECK(shard_is_insync(s) && s->insync_count == 1 && !s->proof.waits);
+    CHECK(k->exists && !k->reload);
     k->load = CHUNK_RESOLVING;
     /* A chunk of unknown version may have been finished, so it must not become a draft (F7). */
     k->latest = chunk_next_version(k, version_is_zero(k->latest) ? chunk_seq_at(1) : 0);
@@ -244,7 +263,8 @@ static void loaded_damaged(struct chain *c, struct chain_chunk *k)
 void chunk_load_done(struct chain *c, const struct chain_action *a, const struct chain_done *done)
 {
     struct chain_chunk *k = a->chunk;
-    CHECK(k->load == CHUNK_LOADING || k->load == CHUNK_RESOLVING);
+    CHECK(k->load == (a->kind == ACTION_RESOLVE ? CHUNK_RESOLVING : CHUNK_LOADING));
+    CHECK(!k->store_busy && !k->exclusive); /* or the result could be out of date */
     /* Even a failed adoption may have left a suspect chunk in the store. */
     if (a->kind == ACTION_ADOPT && (done->status || done->suspect))
         c->options.has_suspects = true;
@@ -307,6 +327,7 @@ static void store_join(struct chain *c, struct chain_action *a, struct chain_op 
     size_t first = c->work->count - 1;
     while (a->joined < CHAIN_JOINED_MAX && next_joins(a->chunk, op)) {
         op = next_pending(a->chunk, op);
+        CHECK(!op->storing && !op->stored);
         op->storing = true;
         struct chain_work *w = work_add(c, CHAIN_WORK_JOINED, a->shard);
         w->chunk = a->chunk_id;
@@ -411,6 +432,7 @@ void chunk_run(struct chain *c, struct chain_chunk *k)
         while (!arrivals_are_blocked(k)) {
             struct chain_op *op = CONTAINER_OF(k->arrivals.next, struct chain_op, node);
             list_remove(&op->node);
+            CHECK(k->arrival_count > 0);
             k->arrival_count--;
             op_accept(c, k, op);
         }
@@ -467,6 +489,8 @@ static void store_failed(struct chain *c, struct chain_chunk *k, int status)
             copy_abandon(c, CONTAINER_OF(node, struct chunk_copy, node), 0);
         }
     }
+    /* No other in-sync member can have shown these operations to a reader. */
+    CHECK(!shard_is_insync(s) || (s->self == 0 && shard_is_last(s)));
     memory_forget(k);
     chunk_fail_pending(c, k, status);
 }
@@ -486,6 +510,8 @@ static void op_stored(struct chain_chunk *k, struct chain_op *op, const struct c
     op->reserved = done->reserved;
     if (op->kind == CHAIN_SYNC)
         return;
+    CHECK(op->node.previous == &k->pending ||
+          CONTAINER_OF(op->node.previous, struct chain_op, node)->stored); /* D48 */
     k->blocks = done->blocks;
     LIST_EACH(node, &k->copies) {
         copy_mark(CONTAINER_OF(node, struct chunk_copy, node), op);
@@ -497,6 +523,7 @@ void chunk_store_done(struct chain *c, const struct chain_action *a, const struc
     struct chain_chunk *k = a->chunk;
     bool is_sync = a->step == CHAIN_SYNC;
     CHECK(done->joined <= a->joined);
+    CHECK(is_sync || (k->store_busy && !k->exclusive));
     if (!is_sync)
         k->store_busy = false;
     struct chain_op *op = op_by_serial(is_sync ? &k->syncs : &k->pending, a->serial);
@@ -526,6 +553,7 @@ void chunk_exclusive_done(struct chain *c, const struct chain_action *a,
     struct chain_chunk *k = a->chunk;
     struct chain_op *op = k->exclusive;
     CHECK(op && op->serial == a->serial);
+    CHECK(!k->store_busy);
     k->exclusive = NULL;
     if (op->kind == OP_RESYNC_CRCS) {
         if (op->request) {

@@ -47,6 +47,7 @@ bool proof_asks(const struct chain_shard *s)
 void proof_load(struct chain *c, struct chain_chunk *k)
 {
     struct chain_shard *s = k->shard;
+    CHECK(shard_is_insync(s) && !s->proof.waits);
     struct chain_action *a = action_create(c, ACTION_ADOPT, s, k);
     struct chain_work *w = work_action(c, CHAIN_WORK_STORE_ADOPT, s, a);
     w->went_back = s->proof.went_back;
@@ -84,6 +85,7 @@ bool proof_look(struct chain *c, const struct resync *job, const struct chain_in
 void proof_walked(struct chain *c, struct resync *job)
 {
     struct chain_shard *s = job->shard;
+    CHECK(job->compares && s->members[job->member].is_witness);
     job->is_compared = true;
     for (unsigned i = 0; i < s->member_count; i++)
         if (s->members[i].is_witness && !(s->members[i].job && s->members[i].job->is_compared))
@@ -112,6 +114,7 @@ static void report_writes(struct chain *c, struct chain_shard *s)
 {
     if (!s->wants_writes || c->now_ms < s->writes_report_ms || proof_asks(s))
         return;
+    CHECK(shard_is_insync(s) && s->proof.has_complete);
     struct chain_work *w = work_add(c, CHAIN_WORK_REPORT, s);
     w->target = c->options.target;
     w->report = REPORT_WRITES;

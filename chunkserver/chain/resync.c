@@ -248,6 +248,8 @@ static void job_begin(struct chain *c, struct resync *job)
         return;
     }
     list_remove(&job->queue_node);
+    CHECK(job->state == RESYNC_WAITING && !job->walked && !job->started && !job->sealed);
+    CHECK(job->copy_count == 0 && list_empty(&job->redo));
     job->own = xmalloc(BATCH_MAX * sizeof *job->own);
     job->peer = xmalloc(BATCH_MAX * sizeof *job->peer);
     c->job_count++;
@@ -358,6 +360,9 @@ static void seal(struct chain *c, struct resync *job)
 
 static void batch_end(struct chain *c, struct resync *job)
 {
+    /* The cursor passes no chunk that was not examined. */
+    CHECK(!entry_at(job, job->own, job->own_count, job->own_next));
+    CHECK(!entry_at(job, job->peer, job->peer_count, job->peer_next));
     if (job->window_end)
         job->walked = true;
     else {
@@ -420,6 +425,8 @@ void resync_run(struct chain *c, struct resync *job)
     case RESYNC_SEALING:
         if (!job->sealed || job->outstanding)
             break;
+        CHECK(job->walked && job->copy_count == 0 && job->redo_map.count == 0);
+        CHECK(shard_is_last(job->shard) && job->shard->members[job->member].is_awaited);
         job->state = RESYNC_REPORTED;
         job_leave_place(c, job);
         c->counters.resync_shards++;
@@ -452,6 +459,7 @@ void resync_done(struct chain *c, const struct chain_action *a, const struct cha
     struct resync *job = s->members[a->member].job;
     if (!job || job->serial != a->serial || job->state == RESYNC_REPORTED)
         return;
+    CHECK(job->state == (a->step == STEP_SEAL ? RESYNC_SEALING : RESYNC_LISTING));
     bool usable = done->status == 0;
     if (a->step == STEP_SEAL && job->seal_gives_way) {
         job->seal_gives_way = false;

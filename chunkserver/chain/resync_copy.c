@@ -93,7 +93,7 @@ bool copy_start(struct chain *c, struct resync *job, const struct chunk_id *id, 
     if (!k)
         return false;
     struct chunk_copy *copy = xcalloc(1, sizeof *copy);
-    CHECK(job->copy_count < RESYNC_CHUNKS_MAX);
+    CHECK(job->state == RESYNC_COPYING && job->copy_count < RESYNC_CHUNKS_MAX);
     copy->job = job;
     copy->chunk = k;
     copy->serial = chain_next_id(c);
@@ -111,6 +111,8 @@ static struct chain_work *copy_call(struct chain *c, struct chunk_copy *copy,
                                     enum chain_work_kind kind, unsigned step)
 {
     struct chain_shard *s = copy->job->shard;
+    CHECK(shard_is_last(s) && !s->proof.waits && !proof_asks(s)); /* the source is proven */
+    CHECK(!(copy->chunk->mirrored & member_bit(copy->job->member)));
     struct chain_action *a = action_create(c, ACTION_COPY, s, copy->chunk);
     a->serial = copy->serial;
     a->member = copy->job->member;
@@ -124,6 +126,7 @@ static struct chain_work *copy_call(struct chain *c, struct chunk_copy *copy,
 static void start_run(struct chain *c, struct chunk_copy *copy, enum chain_work_kind kind,
                       unsigned step, uint32_t offset, uint32_t length)
 {
+    CHECK(copy->state == (step == STEP_WHOLE ? COPY_FINISHING : COPY_RUNNING));
     struct chain_work *w = copy_call(c, copy, kind, step);
     w->offset = offset;
     w->length = length;
@@ -160,6 +163,7 @@ static void end_comparison(struct chain *c, struct chunk_copy *copy, const struc
                            const struct chain_done *done)
 {
     uint32_t first = a->offset / BLOCK_SIZE;
+    CHECK(a->length / BLOCK_SIZE <= CHAIN_COMPARE_BLOCKS_MAX);
     for (uint32_t i = 0; i < a->length / BLOCK_SIZE; i++)
         if (done->status == 0 && (done->equal_blocks >> i & 1))
             pace_take(c, BLOCK_SIZE);
@@ -171,6 +175,7 @@ static void finish(struct chain *c, struct chunk_copy *copy)
 {
     struct chain_chunk *k = copy->chunk;
     CHECK(copy->locked && copy->dirty_count == 0 && chunk_store_is_idle(k));
+    CHECK(copy->own_known && copy->peer_known && copy->comparable_count == 0);
     copy->state = COPY_FINISHING;
     struct chain_work *w = copy_call(c, copy, CHAIN_WORK_RESYNC_FINISH, STEP_FINISH);
     copy->inflight++;
@@ -180,6 +185,7 @@ static void finish(struct chain *c, struct chunk_copy *copy)
 
 static void lock(struct chain *c, struct chunk_copy *copy)
 {
+    CHECK(!copy->locked && copy->inflight == 0);
     copy->locked = true;
     copy->locked_at_ms = c->now_ms;
     copy->chunk->locked++;
@@ -251,6 +257,7 @@ static bool must_heal(const struct chunk_copy *copy)
  * its CRCs, so no earlier operation is under way there. Both sides are listed again afterwards. */
 static void heal(struct chain *c, struct chunk_copy *copy)
 {
+    CHECK(copy->state == COPY_LISTING && copy->inflight == 0);
     free(copy->own_crcs);
     free(copy->peer_crcs);
     copy->own_crcs = copy->peer_crcs = NULL;
@@ -320,6 +327,7 @@ void copies_run(struct chain *c, struct chain_chunk *k)
 
 static void store_crc_list(struct chunk_copy *copy, bool own, const struct chain_done *done)
 {
+    CHECK(copy->state == COPY_LISTING && !(own ? copy->own_known : copy->peer_known));
     uint32_t count = done->crc_count <= CHUNK_BLOCK_COUNT ? done->crc_count : CHUNK_BLOCK_COUNT;
     uint32_t *crcs = count ? malloc(count * sizeof *crcs) : NULL;
     if (count) {
@@ -345,6 +353,8 @@ static void complete_copy(struct chain *c, struct chunk_copy *copy)
 {
     struct resync *job = copy->job;
     struct chain_chunk *k = copy->chunk;
+    CHECK(copy->state == COPY_FINISHING && copy->locked);
+    CHECK(copy->dirty_count == 0 && copy->inflight == 0);
     copy_destroy(c, copy);
     if (!map_get_bytes(&job->redo_map, chunk_key(&k->id)))
         k->mirrored |= member_bit(job->member);

@@ -22,6 +22,7 @@ static void set_comparable(struct chunk_copy *copy, uint32_t block, bool is_comp
 
 void copy_clear_dirty(struct chunk_copy *copy)
 {
+    CHECK(!copy->chunk->exists); /* the peer is about to delete its copy */
     memset(copy->dirty, 0, sizeof copy->dirty);
     memset(copy->comparable, 0, sizeof copy->comparable);
     copy->dirty_count = copy->comparable_count = 0;
@@ -95,6 +96,7 @@ void copy_mark(struct chunk_copy *copy, const struct chain_op *op)
 
 void copy_mark_written(struct chunk_copy *copy)
 {
+    CHECK(copy->own_known && copy->peer_known && copy->inflight == 0);
     /* The peer's blocks beyond the local end are sent too, as holes. The final truncation may not
      * remove them, because a write may extend the chunk before then. */
     uint32_t count = copy->own_count > copy->peer_count ? copy->own_count : copy->peer_count;
@@ -117,6 +119,7 @@ void copy_set_sending(struct chunk_copy *copy, uint32_t offset, uint32_t length,
 {
     for (uint32_t i = offset / BLOCK_SIZE; i < (offset + length) / BLOCK_SIZE; i++) {
         uint64_t bit = 1ull << i % 64;
+        CHECK(((copy->sending[i / 64] & bit) != 0) != is_sending); /* never in flight twice */
         copy->sending[i / 64] =
             is_sending ? copy->sending[i / 64] | bit : copy->sending[i / 64] & ~bit;
     }
@@ -156,5 +159,6 @@ uint32_t copy_take_run(struct chunk_copy *copy, uint32_t first, uint32_t blocks_
         copy->dirty_count--;
         end++;
     }
+    CHECK(end > first && copy->comparable_count <= copy->dirty_count);
     return end;
 }

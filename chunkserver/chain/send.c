@@ -135,6 +135,7 @@ static void on_ack(struct chain *c, const struct chain_action *a, const struct c
 {
     struct chain_chunk *k = a->chunk;
     uint16_t bit = member_bit(a->member);
+    CHECK(a->epoch == k->shard->epoch && (int)a->member > k->shard->self);
     a->shard->members[a->member].progress_ms = c->now_ms;
     k->gap_count = 0;
     LIST_EACH_OF(struct chain_op, op, &k->syncs, node) {

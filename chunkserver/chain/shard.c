@@ -131,6 +131,7 @@ void shard_lose_place(struct chain *c, struct chain_shard *s)
         k->mirrored = 0;
         chunk_note_idle(c, k);
     }
+    CHECK(s->pending_count == 0);
 }
 
 static void members_set(struct chain *c, struct chain_shard *s, const struct chain_shard_view *view)
@@ -139,6 +140,7 @@ static void members_set(struct chain *c, struct chain_shard *s, const struct cha
     s->insync_count = 0;
     s->member_count = view->member_count;
     for (unsigned i = 0; i < view->member_count; i++) {
+        CHECK(!s->members[i].job); /* a resync ends with its epoch */
         s->members[i] = (struct chain_peer){.target = view->members[i].target,
                                             .state = view->members[i].state,
                                             .is_witness = view->members[i].is_witness,

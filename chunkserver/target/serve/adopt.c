@@ -168,11 +168,13 @@ static int put_piece(void *arg)
     struct adoption *a = arg;
     struct store *store = a->dt->store;
     struct chain_copy now;
+    CHECK((a->import == NULL) == (a->blocks.first == 0));
     int status = a->import ? 0 : store_import_begin(store, &a->id, &a->best, &a->import);
     if (status == 0)
         status = store_import_put(a->import, &a->blocks);
     if (status != 0 || !is_last_piece(a))
         return status;
+    CHECK(next_block(a) == (a->best.length + BLOCK_SIZE - 1) / BLOCK_SIZE);
     status = store_import_end(a->import);
     a->import = NULL;
     if (status == 0 && !block_map_is_empty(&a->reserved)) /* best effort: the copy matters more */
@@ -195,6 +197,7 @@ static int look_at_own(void *arg)
 static int drop_own(void *arg)
 {
     struct adoption *a = arg;
+    CHECK(a->is_unvouched && a->winner == 0);
     return store_delete(a->dt->store, &a->id, true);
 }
 
@@ -309,7 +312,9 @@ static int fetch_piece(struct co *co, struct adoption *a)
 
 static int import_best(struct co *co, struct adoption *a)
 {
+    struct chain_copy best = copy_of(&a->best);
     int status;
+    CHECK(chain_copy_is_better(&best, &a->own)); /* it may have won against another witness */
     do {
         status = fetch_piece(co, a);
         if (status == 0)

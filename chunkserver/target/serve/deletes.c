@@ -50,6 +50,7 @@ static void dead_part_run(struct work *work)
 static void dead_part_done(struct work *work)
 {
     struct part_delete *d = CONTAINER_OF(work, struct part_delete, work);
+    CHECK(d->dt->deletes.dead_part_count > 0);
     d->dt->deletes.dead_part_count--;
     if (!d->dt->closing)
         store_status_note(d->dt, work->status);
@@ -99,6 +100,7 @@ static void batch_end(struct disk_target *dt)
 {
     struct deletes *d = &dt->deletes;
     CHECK(d->batch != 0 && d->lane_count == 0);
+    CHECK(d->failed_count <= d->next && d->next <= d->count);
     bool is_done = d->failed_count == 0 && d->next == d->count && !dt->closing;
     if (is_done)
         d->batch_done = d->batch;
@@ -151,6 +153,7 @@ static int delete_row(struct co *co, const struct deletes *d, uint32_t index)
     if (index % ANNOUNCED_COUNT == 0)
         (void)co_work(co, dt->behind, announce,
                       &(struct announcement){dt->store, row, d->rows + end});
+    CHECK(layout_is_table(row->layout) && !chunk_id_is_part(&row->id)); /* E17 */
     if (layout_is_cold(row->layout))
         return co_work(co, dt->behind, delete_all_parts, &(struct cold_delete){dt->store, row});
     return co_delete(co, row);
@@ -194,6 +197,7 @@ void deletes_take(struct disk_target *dt, const struct msg_heartbeat_r *m)
     if (m->delete_batch == 0 || m->delete_batch == d->batch_done || d->batch != 0 ||
         m->deletes.count > BATCH_MAX)
         return;
+    CHECK(d->lane_count == 0 && d->count == 0 && d->failed_count == 0);
     d->batch = m->delete_batch;
     d->rows = xcalloc(m->deletes.count + 1, sizeof *d->rows);
     struct slice at = m->deletes.raw;

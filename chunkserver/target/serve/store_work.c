@@ -35,6 +35,8 @@ static int run_write(struct store_action *a)
     if (status != 0)
         return status;
     const struct chunk_clone *clone = w->flags & CHUNK_WRITE_CLONE ? (void *)a->crcs : NULL;
+    CHECK(!(w->flags & CHUNK_WRITE_CLONE) ||
+          (w->length == 0 && a->crc_count * sizeof *a->crcs == sizeof *clone));
     if (clone && clone->is_commit)
         return store_commit_clone(a->dt->store, &w->chunk, w->version, clone,
                                   &a->action.done.reserved);
@@ -298,6 +300,8 @@ static int write_run(struct store_action *a, enum run_kind kind, uint32_t first,
                                 .data =
                                     slice_of(w->payload->data + (size_t)first * BLOCK_SIZE, size),
                                 .crcs = a->crcs + first};
+    CHECK(count > 0 && first + count <= a->crc_count);
+    CHECK((kind == RUN_HOLE) == (a->crcs[first] == 0));
     if (kind == RUN_PRESENT)
         return 0;
     if (kind == RUN_HOLE)
@@ -323,6 +327,7 @@ static int finish_copy(struct store_action *a, uint32_t length)
     struct store_write create = {
         .id = w->chunk, .shard = w->shard, .layout = w->layout, .flags = STORE_WRITE_CREATE};
     struct store_entry e;
+    CHECK(w->version.epoch != 0 || w->version.seq != 0); /* zero means incomplete */
     int status = stat_here(a, &e);
     if (status == -ERR_LOST_CHUNK)
         status = store_write(a->dt->store, &create, &a->fault);
@@ -354,6 +359,7 @@ static int write_whole(struct store_action *a)
                                 .version = w->version,
                                 .data = slice_of(w->payload->data, w->chunk_length),
                                 .crcs = a->crcs};
+    CHECK(w->offset == 0 && w->chunk_length <= w->payload_size);
     int status = write_crcs_check(&w->chunk, 0, write.data, a->crcs, a->crc_count);
     return status == 0 ? store_write(a->dt->store, &write, &a->fault) : status;
 }

@@ -40,6 +40,8 @@ static void on_loop(struct work *work)
 {
     struct write_batch *b = CONTAINER_OF(work, struct write_batch, work);
     struct store_action *last = b->writes[b->last];
+    for (uint32_t i = 0; i < b->last; i++)
+        CHECK(b->writes[i]->work.status == 0); /* the core takes them as stored */
     last->action.done.id = b->writes[0]->item.id;
     last->action.done.joined = b->last;
     if (last->work.status != 0 && b->last > 0)
@@ -60,6 +62,8 @@ void write_batch_start(struct disk_target *dt, const struct chain_work *items)
     for (uint32_t i = 0; i < count; i++) {
         struct chain_work write = items[i];
         CHECK(chunk_id_equal(&write.chunk, &items->chunk));
+        CHECK(i == 0 || chunk_version_compare(&write.previous, &items[i - 1].version) == 0);
+        CHECK(!write.sync); /* a batch would skip a late flush */
         write.kind = CHAIN_WORK_STORE_WRITE;
         b->writes[i] = store_action_create(dt, &write);
     }
