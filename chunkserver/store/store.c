@@ -426,6 +426,7 @@ int store_close(struct store *s)
     if (status == 0)
         status = store_syncfs(s);
     if (status == 0) {
+        CHECK(changes_count(s) == 0 || !s->label.index_good); /* a clean start repairs nothing */
         s->label.clean = true;
         if (label_write(s->label_fd, &s->label) != 0)
             status = -ERR_IO;

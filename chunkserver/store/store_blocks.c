@@ -75,12 +75,16 @@ static int write_runs(struct store *s, struct chunk *c, const struct block_sourc
 
 int source_write(struct store *s, struct chunk *c, const struct block_source *source)
 {
+    CHECK(c->state == CHUNK_PRESENT);
+    CHECK(source->first <= source->last && source->last < CHUNK_BLOCK_COUNT);
+    intent_assert_covered(s, c);
     int status = write_runs(s, c, source, true);
     return status == 0 ? write_runs(s, c, source, false) : status;
 }
 
 void blocks_punch(const struct chunk *c, uint32_t first, uint32_t last)
 {
+    CHECK(last < CHUNK_BLOCK_COUNT); /* the CRC table lies behind the data */
     if (last >= first)
         (void)fallocate(c->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)data_at(first),
                         (off_t)(last - first + 1) * BLOCK_SIZE);
@@ -156,8 +160,10 @@ void chunk_count_blocks(struct chunk *c, uint32_t end)
 
 void chunk_set_crcs(struct chunk *c, uint32_t first, uint32_t count, const uint32_t *crcs)
 {
+    CHECK(first <= CHUNK_BLOCK_COUNT && count <= CHUNK_BLOCK_COUNT - first);
     for (uint32_t i = 0; i < count; i++) {
         int page = header_tail_page(first + i);
+        CHECK(page < 0 || crcs[i] == 0 || c->tail); /* or the block would stay a hole */
         if (page >= 0 && crcs[i] != 0 && !(c->header.tail_pages & 1u << page)) {
             uint32_t start = HEADER_CRC_COUNT + (uint32_t)page * TAIL_PAGE_CRC_COUNT;
             c->header.tail_pages |= 1u << page;
@@ -192,6 +198,10 @@ static int write_tail(struct store *s, struct chunk *c, struct block_range chang
 
 int chunk_write_header(struct store *s, struct chunk *c, struct block_range changed)
 {
+    CHECK(chunk_id_equal(&c->header.id, &c->id));
+    CHECK(changed.first <= changed.last && changed.last < CHUNK_BLOCK_COUNT);
+    if (c->state == CHUNK_PRESENT) /* else it is the draft of an import */
+        intent_assert_covered(s, c);
     if (c->header.length > 0) /* F32: no commit can follow */
         chunk_drop_pieces(c);
     lost_settle(c, changed);

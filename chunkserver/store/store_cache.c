@@ -98,14 +98,22 @@ static struct chunk *find(struct store *s, const struct chunk_id *id)
     return c;
 }
 
+/* Under cache.lock. An fsync would miss what is unflushed of a chunk that has left the cache. */
+static void take_out(struct store *s, struct chunk *c)
+{
+    CHECK(c->references == 0);
+    CHECK(c->synced_count == c->write_count && c->name_synced_count >= c->created_count);
+    list_remove(&c->node);
+    (void)map_remove_bytes(&s->cache.chunks, key_of(&c->id));
+}
+
 /* Under cache.lock: takes one idle chunk out, for the caller to destroy without the lock. */
 static struct chunk *evict(struct store *s)
 {
     if (s->cache.chunks.count < s->cache.count_max || list_empty(&s->cache.idle))
         return NULL;
     struct chunk *victim = CONTAINER_OF(s->cache.idle.next, struct chunk, node);
-    list_remove(&victim->node);
-    (void)map_remove_bytes(&s->cache.chunks, key_of(&victim->id));
+    take_out(s, victim);
     return victim;
 }
 
@@ -117,8 +125,7 @@ int cache_shed_descriptors(struct store *s)
     list_init(&victims);
     lock_mutex(&s->cache.lock);
     LIST_EACH_OF(struct chunk, c, &s->cache.idle, node) {
-        list_remove(&c->node);
-        (void)map_remove_bytes(&s->cache.chunks, key_of(&c->id));
+        take_out(s, c);
         list_append(&victims, &c->node);
     }
     unlock_mutex(&s->cache.lock);
@@ -145,10 +152,8 @@ void store_forget(struct store *s, const struct store_entry *entry)
     lock_mutex(&s->cache.lock);
     struct chunk *c = map_get_bytes(&s->cache.chunks, key_of(&entry->id));
     bool is_idle = c && c->references == 0 && c->write_count == c->synced_count;
-    if (is_idle) {
-        list_remove(&c->node);
-        (void)map_remove_bytes(&s->cache.chunks, key_of(&c->id));
-    }
+    if (is_idle)
+        take_out(s, c);
     unlock_mutex(&s->cache.lock);
     if (is_idle)
         chunk_destroy(c);
@@ -271,6 +276,7 @@ void chunk_publish(struct store *s, struct chunk *c, bool changed)
 
 void chunk_publish_gone(struct store *s, struct chunk *c)
 {
+    CHECK(c->state == CHUNK_ABSENT && c->fd < 0);
     lock_mutex(&s->cache.lock);
     atomic_store(&s->has_deleted, true);
     c->synced_count = c->name_synced_count = c->write_count;
@@ -282,6 +288,7 @@ void chunk_let_go(struct store *s, struct chunk *c, bool changed)
 {
     if (changed)
         chunk_publish(s, c, true);
+    CHECK(c->inflight == 0);         /* each overwrite is published */
     if (c->state == CHUNK_INDEXED) { /* it was not removed after all */
         c->state = CHUNK_UNKNOWN;
         lock_mutex(&s->cache.lock);

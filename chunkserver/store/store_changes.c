@@ -149,6 +149,7 @@ static void forget(struct store *s, const struct index_change *told, uint32_t co
     lock_mutex(&s->cache.lock);
     for (uint32_t i = 0; i < count; i++) {
         struct change *c = map_get_bytes(&m->by_id, key_of(&told[i].entry.id));
+        CHECK(!c || c->it.number >= told[i].number);
         if (!c || c->it.number != told[i].number)
             continue;
         leave_shard(m, c);

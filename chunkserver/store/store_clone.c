@@ -220,6 +220,9 @@ static int fill(struct cloning *k, uint32_t length)
 {
     struct chunk *c = k->to;
     uint32_t block_count = 0;
+    CHECK(c->header.length == 0); /* a piece lies only under holes (F29) */
+    CHECK(k->first < k->end && k->first * BLOCK_SIZE == c->pieces->end);
+    intent_assert_covered(k->store, c);
     for (uint32_t block = k->first; block < k->end; block++)
         block_count += chunk_crc(k->from, block) != 0;
     int status = take_space(k, block_count);
@@ -292,6 +295,7 @@ static int commit_locked(struct store *s, struct chunk *c, struct chunk_version 
     if (*ret_is_done) {
         if (!p || p->end != ask->end || chunk_version_compare(&p->version, &last) != 0)
             return -ERR_REFUSED;
+        CHECK(c->header.length == 0); /* the pieces replace no content */
         blocks.last = (p->end - 1) / BLOCK_SIZE;
         chunk_set_crcs(c, 0, blocks.last + 1, p->crcs);
         c->header.length = p->end;

@@ -53,6 +53,8 @@ static int zero_edge(struct store *s, struct chunk *c, uint32_t from, uint32_t t
     int status = chunk_read_block(s, c, block, data, ret_fault);
     if (status != 0)
         return status;
+    CHECK(from < to && (to - 1) / BLOCK_SIZE == block);
+    intent_assert_overwrite(c, (struct block_range){block, block});
     memset(data + from % BLOCK_SIZE, 0, to - from);
     struct block_source source = {.first = block, .last = block, .head = data};
     status = source_write(s, c, &source);
@@ -84,6 +86,7 @@ static int clear(struct store *s, struct chunk *c, uint32_t from, uint32_t to,
     uint32_t head_end = whole_first * BLOCK_SIZE < to ? whole_first * BLOCK_SIZE : to;
     uint32_t tail_from = whole_end >= whole_first ? whole_end * BLOCK_SIZE : to;
     struct block_range blocks = {from / BLOCK_SIZE, (to - 1) / BLOCK_SIZE};
+    CHECK(from <= to && to <= CHUNK_SIZE);
     int status = check_edge(s, c, tail_from, to, ret_fault);
     if (status == 0)
         status = chunk_check_shared_edges(s, c, from, to, RESERVE_QUARTER);
@@ -107,8 +110,11 @@ static int clear(struct store *s, struct chunk *c, uint32_t from, uint32_t to,
     if (changed.last >= CHUNK_BLOCK_COUNT)
         changed.first = changed.last = CHUNK_BLOCK_COUNT - 1;
     status = chunk_write_header(s, c, changed);
-    if (status == 0 && whole_end > whole_first)
+    if (status == 0 && whole_end > whole_first) {
+        CHECK(!chunk_has_place(c, whole_first) && !chunk_has_place(c, whole_end - 1));
+        intent_assert_overwrite(c, (struct block_range){whole_first, whole_end - 1});
         blocks_punch(c, whole_first, whole_end - 1);
+    }
     return status;
 }
 
@@ -131,6 +137,7 @@ static int resize(struct store *s, struct chunk *c, struct chunk_version version
 {
     struct chunk_header before = c->header;
     uint32_t end = c->reserved && length < before.length ? CHUNK_SIZE : block_end(before.length);
+    CHECK(from >= length);
     c->header.version = version;
     c->header.length = length;
     int status = clear(s, c, from, from < end ? end : from, ret_fault);
@@ -271,6 +278,7 @@ int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t bloc
         chunk_let_go(s, c, false);
         return status == -ERR_CORRUPT ? -ERR_REFUSED : status;
     }
+    CHECK((c->header.flags & HEADER_SUSPECT) && !header_is_lost(&c->header, block));
     uint32_t crc = chunk_block_crc(id, block, data);
     chunk_set_crcs(c, block, 1, &crc);
     COUNT(s, blocks_accepted);
@@ -281,6 +289,7 @@ static int repair_run(struct store *s, struct chunk *c, uint32_t first, uint32_t
                       const uint8_t *data, const uint32_t *crcs)
 {
     int status = 0;
+    CHECK(count > 0 && (first + count - 1) * BLOCK_SIZE < c->header.length);
     if (crcs[0] != 0) {
         struct block_source source = {
             .first = first, .last = first + count - 1, .middle_first = first, .middle = data};
@@ -379,6 +388,8 @@ static int remove_file(struct store *s, const struct chunk *c, enum removal how)
 {
     struct store_entry e = {.id = c->id, .shard = c->header.shard, .layout = c->header.layout};
     char name[FILE_NAME_SIZE];
+    CHECK(c->entry_present && c->entry.layout == e.layout && c->entry.shard == e.shard);
+    intent_assert_covered(s, c); /* D62 */
     store_file_name(&e, name);
     int status = how == REMOVAL_FINAL
                      ? -ERR_NO_SPACE

@@ -40,6 +40,7 @@ static int merge_edge(struct store *s, struct chunk *c, const struct plan *p, ui
     uint64_t block_at = (uint64_t)block * BLOCK_SIZE, end = (uint64_t)w->offset + w->data.size;
     uint64_t from = w->offset > block_at ? w->offset : block_at;
     uint64_t to = end < block_at + BLOCK_SIZE ? end : block_at + BLOCK_SIZE;
+    CHECK(from < to && to - from < BLOCK_SIZE);
     memset(into, 0, BLOCK_SIZE);
     if (c->state == CHUNK_PRESENT && chunk_crc(c, block) != 0 &&
         !lost_is_covered(c, block, w->offset, (uint32_t)end)) {
@@ -146,6 +147,8 @@ static int create_chunk(struct store *s, struct chunk *c, const struct store_wri
 {
     struct store_entry e = {.id = w->id, .shard = w->shard, .layout = w->layout};
     char name[FILE_NAME_SIZE];
+    CHECK(c->entry_known && !c->entry_present); /* a file of its name goes to trash/ */
+    CHECK(c->fd < 0 && !c->tail && !c->reserved && !c->pieces);
     c->header = (struct chunk_header){.id = w->id, .shard = w->shard, .layout = w->layout};
     c->intent_generation = 0; /* an earlier entry may name another directory */
     int status = store_take_space_for(s, w, 2 * (uint64_t)HEADER_SIZE);
@@ -172,6 +175,7 @@ static void undo_create(struct store *s, struct chunk *c)
 {
     struct store_entry e = {.id = c->id, .shard = c->header.shard, .layout = c->header.layout};
     char name[FILE_NAME_SIZE];
+    CHECK(!c->entry_present && c->created_count > c->write_count); /* it was never published */
     store_file_name(&e, name);
     (void)names_remove(s, name);
     chunk_forget_file(c);
@@ -184,6 +188,8 @@ static int write_joined(struct store *s, struct chunk *c, const struct plan *p)
 {
     struct iovec parts[4] = {{c->page, HEADER_SIZE}};
     int count = 1 + source_parts(&p->source, p->source.first, p->source.last, parts + 1);
+    CHECK(p->source.first == 0 && p->source.last < HEADER_CRC_COUNT);
+    intent_assert_covered(s, c);
     int error = io_writev(c->fd, parts, count, 0);
     return error == 0 ? 0 : store_write_error(s, "write of a chunk", error);
 }
@@ -229,6 +235,8 @@ static int write_plan(struct store *s, struct chunk *c, const struct plan *p, bo
         status = chunk_want_tail(s, c, range);
     if (status != 0)
         return status;
+    if (holes <= range.last - range.first)
+        intent_assert_overwrite(c, (struct block_range){range.first, last_written});
     if (range.first == 0 && range.last < HEADER_CRC_COUNT && (fresh || holes == 0) &&
         !header_has_losses(&c->header)) {
         take_plan(c, p);

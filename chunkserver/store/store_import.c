@@ -207,6 +207,7 @@ void store_import_drop(struct store_import *take_import)
 static int take_place(struct store *s, struct chunk *c, struct store_import *im)
 {
     struct chunk *made = &im->chunk;
+    CHECK(chunk_id_equal(&c->id, &made->id) && made->fd >= 0);
     if (c->state == CHUNK_ABSENT) /* the intent names its directory */
         c->header = (struct chunk_header){
             .id = c->id, .shard = made->header.shard, .layout = made->header.layout};

@@ -219,6 +219,7 @@ bool index_exists(struct store *s)
 int index_drop(struct store *s)
 {
     static const char *const files[] = {INDEX_FILE, "index/lock.mdb"};
+    CHECK(!s->index.env && !s->label.index_good);
     for (unsigned i = 0; i < sizeof files / sizeof files[0]; i++)
         if (unlinkat(s->root, files[i], 0) != 0 && errno != ENOENT)
             return err_from_errno(errno);

@@ -178,6 +178,7 @@ static int append(struct store *s, const struct intent *e)
     struct intent_log *log = &s->intents;
     uint32_t used = atomic_load(&log->used);
     uint8_t raw[INTENT_SIZE];
+    CHECK(e->generation == atomic_load(&log->generation)); /* `used` counts in its area */
     if (used == INTENT_CAPACITY)
         return -ERR_BUSY;
     pack(e, e->is_overwrite ? OVERWRITE_SEED : LOG_SEED, raw);
@@ -310,6 +311,8 @@ bool intent_read_inflight(const struct intent_log *log, uint64_t incarnation,
 
 static int write_inflight(struct store *s, unsigned record, const uint8_t raw[INTENT_SIZE])
 {
+    CHECK(record > 0 && record < INFLIGHT_COUNT);
+    CHECK(atomic_load(&s->intents.is_inflight_used[record]));
     int error =
         io_write(s->intents.fd, raw, INTENT_SIZE, INFLIGHT_AT + (uint64_t)record * INTENT_SIZE);
     return error == 0 ? 0 : store_fail(s, "write to the intent log", error);
@@ -318,6 +321,7 @@ static int write_inflight(struct store *s, unsigned record, const uint8_t raw[IN
 int intent_cover_overwrite(struct store *s, struct chunk *c, struct block_range blocks)
 {
     uint8_t raw[INTENT_SIZE];
+    CHECK(blocks.first <= blocks.last && blocks.last < CHUNK_BLOCK_COUNT);
     int status = log_overwrite(s, c, blocks);
     for (unsigned i = 1; status == 0 && c->inflight == 0 && i < INFLIGHT_COUNT; i++)
         c->inflight = atomic_exchange(&s->intents.is_inflight_used[i], true) ? 0 : i;
@@ -336,6 +340,18 @@ void intent_end_overwrite(struct store *s, struct chunk *c)
     if (c->inflight != 0 && !atomic_load(&s->failed) && write_inflight(s, c->inflight, empty) == 0)
         atomic_store(&s->intents.is_inflight_used[c->inflight], false);
     c->inflight = 0;
+}
+
+/* A checkpoint may have begun the next generation. It then waits for the chunk's lock. */
+void intent_assert_covered(const struct store *s, const struct chunk *c)
+{
+    CHECK(atomic_load(&s->intents.generation) - c->intent_generation <= 1);
+}
+
+void intent_assert_overwrite(const struct chunk *c, struct block_range blocks)
+{
+    CHECK(c->inflight != 0);
+    CHECK(c->overwritten.first <= blocks.first && blocks.last <= c->overwritten.last);
 }
 
 void intent_assert_invariants(struct intent_log *log)

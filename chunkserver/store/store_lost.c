@@ -249,6 +249,7 @@ static int make_lost(struct store *s, struct chunk *c)
     struct chunk_header was = c->header;
     enum chunk_state state = c->state;
     bool known = was.version.epoch != 0 && !(was.flags & HEADER_SUSPECT);
+    CHECK(c->entry_present && (c->entry.flags & STORE_ENTRY_DAMAGED) && c->fd < 0);
     store_file_name(&e, name);
     int status = intent_cover(s, c, true);
     if (status == 0)

@@ -386,6 +386,10 @@ int intent_cover_delete(struct store *s, struct chunk *c);
  * free. */
 int intent_cover_overwrite(struct store *s, struct chunk *c, struct block_range blocks);
 void intent_end_overwrite(struct store *s, struct chunk *c);
+/* Before a chunk's file changes: the log names the chunk, in a generation that is not retired. */
+void intent_assert_covered(const struct store *s, const struct chunk *c);
+/* Before existing bytes of these blocks change: intent_cover_overwrite has named them (D35). */
+void intent_assert_overwrite(const struct chunk *c, struct block_range blocks);
 
 /* store_cache.c */
 enum chunk_access { CHUNK_READ, CHUNK_WRITE, CHUNK_REMOVE /* as WRITE, but opens no file */ };

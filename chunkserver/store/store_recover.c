@@ -282,6 +282,7 @@ static int visit_file(void *context, const struct store_entry *found)
         return status == -ERR_NO_SPACE ? 0 : status;
     }
     bool unborn = is_unborn(r, fd, &e.id);
+    CHECK(!unborn || !r->store->label.clean);
     int status = unborn ? (unlinkat(r->store->root, name, 0) == 0 ? 0 : err_from_errno(errno))
                         : judge(r, fd, &e);
     (void)close(fd);
@@ -464,6 +465,8 @@ static int replace_log(struct store *s)
 static void retire_log(struct recovery *r)
 {
     struct label *l = &r->store->label;
+    CHECK(changes_count(r->store) == 0); /* the index has all that the log has led to (D62) */
+    CHECK(r->generation_max >= l->generation_clean);
     if (!r->kept_all) {
         l->cut_generation = l->generation_clean + 1;
         /* Orphans may have either generation, also if the log has no entry of it. */

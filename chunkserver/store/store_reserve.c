@@ -42,6 +42,7 @@ static int set_map(struct store *s, struct chunk *c, const struct block_map *map
 {
     struct stored_map stored = {*map, {0}};
     bool is_empty = block_map_is_empty(map);
+    intent_assert_covered(s, c);
     put_u32(stored.crc, checksum_crc32(0, map, sizeof *map));
     int error = is_empty ? 0 : io_write(c->fd, &stored, sizeof stored, RESERVED_MAP_AT);
     if (error != 0)
@@ -87,8 +88,10 @@ static uint32_t find_homeless(const struct chunk *c, const struct block_map *map
 
 static void punch_all(const struct chunk *c, const struct block_map *map)
 {
-    for (uint32_t first, end = 0; block_map_next_run(map, end, &first, &end);)
+    for (uint32_t first, end = 0; block_map_next_run(map, end, &first, &end);) {
+        CHECK(chunk_crc(c, first) == 0 && chunk_crc(c, end - 1) == 0);
         blocks_punch(c, first, end - 1);
+    }
 }
 
 /* Reservations must not fill the disk, so twice the reserve must stay free. A small one is probably

@@ -32,6 +32,7 @@ static struct flush_goal goal_of(struct store *s, struct chunk *c)
 static void reached(struct store *s, struct chunk *c, const struct flush_goal *goal)
 {
     lock_mutex(&s->cache.lock);
+    CHECK(goal->write_count <= c->write_count);
     if (goal->write_count > c->synced_count) {
         c->synced_count = goal->write_count;
         c->dirty_index = goal->log_index;
@@ -220,6 +221,8 @@ int store_checkpoint(struct store *s)
     if (status != 0)
         return status;
     lock_mutex(&s->label_lock);
+    /* The log has two areas, and new entries already go to the other one. */
+    CHECK(old == s->label.generation_clean + 1 && old + 1 == atomic_load(&s->intents.generation));
     s->label.generation_clean = old;
     s->label.index_good = index_good;
     s->label.index_commit = commit;

@@ -117,8 +117,10 @@ static int sweep_file(void *context, const struct store_entry *file)
     status = chunk_acquire(sweep->store, &file->id, CHUNK_WRITE, &c);
     if (status != 0)
         return status;
-    if (c->state == CHUNK_ABSENT)
+    if (c->state == CHUNK_ABSENT) {
+        CHECK(c->entry_known && !c->entry_present && c->fd < 0);
         status = put_away_orphan(sweep, file);
+    }
     chunk_let_go(sweep->store, c, false);
     return status;
 }
