@@ -2,6 +2,7 @@
  * history wrote, so no number of it may be given out again. */
 #include "metaserver/fs/restore/restore.h"
 
+#include "common/base/check.h"
 #include "common/ring/ring.h"
 #include "metaserver/fs/audit.h"
 #include "metaserver/fs/chunks/footprint.h"
@@ -47,6 +48,9 @@ static void replace_table(struct op *o, struct shard_table *take_newest)
     struct fs *fs = o->fs;
     struct shard_table *t = &fs->table;
     shard_table_restore(take_newest, t, o->index, epoch_min(fs->state.applied_term));
+    CHECK(take_newest->version == fs->state.applied_index);  /* the new history has begun */
+    for (unsigned i = 0; i < take_newest->target_count; i++) /* each shard starts cold */
+        CHECK(take_newest->targets[i].state != TARGET_UP);
     remove_rows(fs, t);
     for (unsigned i = 0; i < t->target_count; i++)
         if (!shard_table_target(take_newest, t->targets[i].id))
@@ -137,7 +141,10 @@ static int raise_generations(struct fs *fs, uint32_t generation, uint64_t *next,
             *changed_ns = i.ctime_ns;
         if (!S_ISREG(i.mode))
             continue;
-        i.chunk_generation = raised(i.chunk_generation, generation);
+        uint32_t old = i.chunk_generation;
+        i.chunk_generation = raised(old, generation);
+        CHECK(i.chunk_generation > generation && i.chunk_generation >= old);
+        CHECK((i.chunk_generation - old) % FS_MOVE_STEP == 0 || i.chunk_generation == UINT32_MAX);
         i.moving_layout = 0;
         if (i.chunk_total > 0) {
             i.history.frozen_below = i.chunk_generation;
@@ -168,6 +175,7 @@ static int renew_files(struct fs *fs, uint32_t generation, int64_t *changed_ns)
 /* The chunks of a move are compared with the inode's count, which must be of slots alone. */
 static int sweep_all(struct op *o)
 {
+    CHECK(fs_config(o->fs, CONFIG_hold_deletes)); /* a newer backup may need what it gives up */
     for (bool has_more = true; has_more;) {
         int status = fs_begin_batch(o->fs);
         if (status != 0)
@@ -226,9 +234,12 @@ static int follow_cold(struct op *o, const struct fs_found_cold *found, size_t c
                 continue;
             struct sealed old;
             bool is_sealed = fs_sealed(o->view, &found[at].id, &old);
-            if (!is_sealed || (found[at].cold.layout != 0 && old.packed.bundle == 0))
-                sealed_put(o->fs,
-                           &(struct sealed){found[at].id, found[at].cold, .garbage = old.garbage});
+            if (is_sealed && (found[at].cold.layout == 0 || old.packed.bundle != 0))
+                continue;
+            /* The new row must not take the only place of the chunk's bytes away. */
+            CHECK(old.packed.bundle == 0 && (old.cold.layout == 0 || found[at].cold.layout != 0));
+            sealed_put(o->fs,
+                       &(struct sealed){found[at].id, found[at].cold, .garbage = old.garbage});
         }
         status = fs_commit_batch(o->fs);
     }

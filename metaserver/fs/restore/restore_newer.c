@@ -3,6 +3,7 @@
  * with newer chunks"). */
 #include <stdlib.h>
 
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "metaserver/fs/restore/restore.h"
 #include "metaserver/fs/restore/restore_newer.h"
@@ -46,6 +47,7 @@ static int by_chunk(const void *left, const void *right)
 static size_t run_length(const struct fs_found *first, size_t count,
                          int (*compare)(const void *, const void *))
 {
+    CHECK(count > 0);
     size_t n = 1;
     while (n < count && compare(first, first + n) == 0)
         n++;
@@ -126,6 +128,8 @@ static int sift_slot(struct fs_view *v, const struct fs_found *chunks, size_t co
             chunks[n].id.generation > whole)
             whole = chunks[n].id.generation;
     }
+    CHECK(by_slot(chunks, chunks + count - 1) == 0);
+    CHECK(kept + *kept_count <= chunks); /* no chunk is overwritten before it is read */
     for (size_t n = 0; status == 0 && n < count; n++) {
         struct fs_found one = chunks[n];
         one.has_old = has_old;
@@ -206,6 +210,11 @@ static bool follow_move(struct op *o, struct inode *i, const struct fs_found *ch
         n = run_length(first, count - at, by_move);
         if (first->is_in_backup || !may_be_moved(first, i) || !replaces(i, first, n))
             continue;
+        CHECK(n == i->chunk_total && first->id.inode == i->number); /* one for each slot */
+        CHECK(first->id.generation < FORGED_FROM &&
+              first->id.generation + 1 >= i->chunk_generation);
+        for (size_t k = 0; k < n; k++)
+            CHECK(first[k].is_in_backup || !first[k].is_draft); /* F7 */
         chunks_replace(o, i, first->id.generation, false);
         inode_set_layout(o->fs, i, first->layout);
         i->chunk_generation = first->id.generation + 1;
@@ -295,6 +304,8 @@ static bool follow_cow(struct op *o, struct inode *i, const struct fs_found *chu
         if (!is_copy || is_abandoned || chunk_get(o->view, i, chunk->id.index, &slot) != 0 ||
             (slot.origin == 0 && slot.generation >= chunk->id.generation))
             continue;
+        CHECK(chunk->id.inode == i->number && !chunk->is_trace && !chunk->is_origin);
+        CHECK(chunk->is_in_backup || (!chunk->is_draft && chunk->id.generation < FORGED_FROM));
         slot_replace(o, i, &slot, chunk->id.generation);
         highest = slot.generation > highest ? slot.generation : highest;
     }
@@ -361,6 +372,9 @@ size_t restore_follow_file(struct op *o, struct fs_found *chunks, size_t count,
     restored->written_count += is_written;
     restored->moved_count += has_moved && !is_written;
     restored->reverted_count += is_reverted;
+    CHECK(i.size == before.size && i.chunk_total == before.chunk_total); /* those of the backup */
+    CHECK(!is_reverted ||
+          (i.layout == before.layout && i.chunk_generation == before.chunk_generation));
     inode_put(o->fs, &i);
     return used;
 }
