@@ -21,6 +21,7 @@
 
 #include <stdlib.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "metaserver/fs/bundles/bundles.h"
@@ -153,6 +154,7 @@ static int is_dead_row(struct metaserver *m, uint32_t target, const struct rec_c
     }
     struct cold cold = s.cold;
     if (cold.layout == 0 && is_abandoned_part(m, &id, row)) {
+        CHECK(layout_is_cold(row->layout)); /* the replicas are all that a warm chunk has */
         *ret_dead = true;
         return 0;
     }
@@ -167,6 +169,9 @@ static int is_dead_row(struct metaserver *m, uint32_t target, const struct rec_c
                                                                          cold.layout, row->shard),
                                                        cold.layout)
                                  : are_copies_good(m, cold.layout, row->shard));
+    CHECK(!*ret_dead ||
+          shard_cold_is_whole(shard_table_shard(fs_shard_table(m->fs), cold.layout, row->shard),
+                              cold.layout));
     return 0;
 }
 
@@ -177,6 +182,7 @@ static int find_dead(struct metaserver *m, const struct msg_inventory_check *ask
     struct slice at = ask->chunks.raw;
     uint32_t count = 0;
     int status = 0;
+    CHECK(!fs_config(m->fs, CONFIG_hold_deletes));
     while (status == 0 && rec_chunk_ref_next(&at, &row)) {
         bool is_dead = false;
         status = is_dead_row(m, ask->target, &row, &is_dead);

@@ -115,6 +115,8 @@ static void add_row(struct garbage *c, const struct fs_garbage *g, uint32_t shar
                     const struct shard *s)
 {
     struct rec_chunk_ref chunk = {.id = g->id, .layout = g->layout, .shard = shard};
+    CHECK(c->row_count < WINDOW_ROWS && !c->proposing);
+    CHECK(!s || layout_is_cold(g->layout) || !s->move.incoming); /* the slots are all members */
     for (unsigned slot = 0; s && slot < layout_copies(g->layout); slot++)
         add_chunk(c, s->slot[slot].target, &chunk);
     c->rows[c->row_count] = (struct rec_garbage_ref){.seq = g->seq};
@@ -130,6 +132,7 @@ static void open_window(struct metaserver *m, struct garbage *c)
     struct fs_garbage g = {.seq = c->scanned};
     unsigned looked_at = 0;
     CHECK(c->row_count == 0 && c->parts.count == 0 && !c->proposing);
+    CHECK(!fs_config(m->fs, CONFIG_hold_deletes));
     while (c->row_count < WINDOW_ROWS && looked_at < SCAN_ROWS &&
            fs_next_garbage(meta_view(m), g.seq, &g) == 0) {
         looked_at++;
@@ -193,7 +196,8 @@ void garbage_tick(struct metaserver *m)
         open_window(m, c);
     if (c->row_count == 0 || !is_window_done(m, c))
         return;
-    CHECK(c->term == m->leader_term);
+    CHECK(c->term == m->leader_term && !is_held);
+    CHECK(!is_void(m, c)); /* the rows go, so no member may have missed its deletes */
     c->proposing = true;
     changes_propose(m, MESSAGE(garbage_done, .rows = {.count = c->row_count, .items = c->rows}),
                     on_done, NULL);

@@ -202,6 +202,7 @@ static struct cut *add_to_cut(struct metaserver *m, struct cut *c,
     c->files[c->count].size = attr.size;
     c->files[c->count].data_version = attr.data_version;
     c->ends[c->count++] = *end;
+    CHECK(block_of_inode(c->ends->inode) == block_of_inode(end->inode));
     (void)map_put(&m->unflushed.cutting, end->inode, c);
     return c;
 }
@@ -221,6 +222,8 @@ static void on_flushed(struct metaserver *m, void *arg, int status)
 
 static void propose_flushed(struct metaserver *m, const struct msg_unflushed_clear *flushed)
 {
+    CHECK(!m->unflushed.is_proposing);
+    CHECK(flushed->snapshot == 0 || m->unflushed.last.inode == 0); /* F20: the round is over */
     m->unflushed.is_proposing = true;
     changes_propose(m, MESSAGE_OF(unflushed_clear, flushed), on_flushed, NULL);
 }
@@ -270,6 +273,7 @@ void unflushed_tails_start(struct metaserver *m)
  */
 static void begin_round_if_due(struct metaserver *m)
 {
+    CHECK(!m->unflushed.is_proposing && m->unflushed.last.inode == 0); /* the last round is done */
     uint64_t snapshot = fs_unflushed_snapshot(m->fs);
     m->unflushed.snapshot = are_snapshots_clean(m, snapshot) ? snapshot : 0;
     if (m->unflushed.snapshot == 0 && loop_now_ms() < m->unflushed.round_at_ms)

@@ -192,6 +192,8 @@ static void make_part(struct co *co, struct pass *p, const struct rec_cold_chunk
                         may_keep_losses(f->dt, own_shard(f->dt, f->layout, f->shard), f->layout),
         .bucket = &all->bucket};
     struct made made;
+    CHECK(shard_cold_slot(own_shard(f->dt, f->layout, f->shard), f->layout, f->dt->target) ==
+          (int)p->slot);
     CHECK(all->part_builds < PART_BUILDS_MAX);
     all->part_builds++;
     int status = part_build(co, &order, &made);
@@ -243,6 +245,8 @@ static void run_pass(struct co *co, void *arg)
         MAP_EACH(e, &p->hopeless)
             (void)map_put_bytes(&f->hopeless, slice_of(e->bytes, e->key), f);
     }
+    CHECK(f->pass == p && f->dt->parts->passes > 0);
+    CHECK(p->has_failed || (p->is_last && p->has_seen_files)); /* E2, E23 */
     if (p->has_failed)
         f->is_due = true;
     else
@@ -266,7 +270,7 @@ static void run_pass(struct co *co, void *arg)
 
 static void pass_start(struct backfill *f, const struct shard *s)
 {
-    CHECK(!f->pass);
+    CHECK(!f->pass && f->dt->parts->passes < PASSES_MAX);
     f->pass = xmalloc(sizeof *f->pass);
     *f->pass = (struct pass){.backfill = f,
                              .epoch = s->epoch,
@@ -295,6 +299,7 @@ static void report(struct backfill *f)
 {
     struct disk_target *dt = f->dt;
     struct store_size size = store_shard_size(dt->store, f->layout, f->shard);
+    CHECK(!f->pass && f->backfilled_epoch != 0); /* E2: a pass has ended without a failure */
     f->report_ms = loop_now_ms() + REPORT_EVERY_MS;
     report_send(dt, &(struct rec_shard_report){.layout = f->layout,
                                                .shard = f->shard,
@@ -314,6 +319,7 @@ static void backfill_tick(struct backfill *f, uint64_t now_ms)
     if (f->pass)
         return;
     if (!s || (!is_new && !f->is_due && now_ms >= f->due_ms + PAUSE_MAX_MS)) {
+        CHECK(!s || f->unverified.count == 0); /* no suspected part is forgotten */
         backfill_free(f);
     } else if (is_new && f->backfilled_epoch == s->epoch) {
         if (now_ms >= f->report_ms)
@@ -402,6 +408,7 @@ int backfills_judge_offer(struct disk_target *dt, const struct msg_stray_offer *
         return -ERR_NOT_SYNCED;
     if (has_lost && m->repairs)
         backfill_get(dt, m->layout, m->shard)->is_due = true;
+    CHECK(has_lost || (!has_missed && (!f || f->unverified.count == 0)));
     *ret_is_needed = has_lost;
     return 0;
 }

@@ -10,6 +10,7 @@
 
 #include "chunkserver/target/cold/cold.h"
 #include "chunkserver/target/repair/repair.h"
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
@@ -59,7 +60,8 @@ static struct slice id_key(const struct chunk_id *id)
 
 static void first_verdict_drop(struct dead_chunks *v, struct first_verdict *d)
 {
-    (void)map_remove_bytes(&v->first_verdicts, id_key(&d->id));
+    const struct first_verdict *removed = map_remove_bytes(&v->first_verdicts, id_key(&d->id));
+    CHECK(removed == d);
     free(d);
 }
 
@@ -80,6 +82,9 @@ static void delete_chunk(struct disk_target *dt, const struct rec_chunk_ref *row
 {
     struct chain_event e = {.kind = CHAIN_EVENT_DELETE,
                             .u.delete = {row->id, row->layout, row->shard, true}};
+    const struct shard *s = shard_table_shard(&dt->table, row->layout, row->shard);
+    /* D14: no resync may bring the chunk back. */
+    CHECK(s && shard_has_in_sync(s, row->layout, dt->target) && s->move.incoming == 0);
     if (layout_is_cold(row->layout))
         deletes_dead_part(dt, row, on_part_deleted);
     else
@@ -163,6 +168,7 @@ static void take_answer(const struct batch *b, const struct msg_inventory_check_
     struct slice at = r->dead.raw;
     bool more = rec_chunk_ref_next(&at, &dead);
     uint32_t said = 0, deleted = 0;
+    CHECK(r->term == dt->heartbeat.term); /* D4 */
     for (uint32_t i = 0; i < b->asked_count; i++) {
         const struct rec_chunk_ref *row = &b->asked[i];
         struct first_verdict *d = map_get_bytes(&v->first_verdicts, id_key(&row->id));
@@ -225,6 +231,7 @@ static void round_end(struct disk_target *dt)
         if (d->round != v->round)
             first_verdict_drop(v, d);
     }
+    CHECK(v->is_running); /* so no other batch has the cursor on a worker */
     v->cursor = (struct store_cursor){.started = false};
     v->round++;
 }

@@ -113,6 +113,7 @@ static void run_load(struct co *co, void *arg)
     (void)co_work(co, co->dt->behind, read_file, &f);
     for (struct wire_in in = wire_in_of(bytes_slice(&f.contents)); decode_next(&in, &d);)
         put_entry(all, d);
+    CHECK(all->is_file_busy); /* so no save has replaced the file with a shorter list */
     bytes_release(&f.contents);
     all->is_file_busy = false;
 }
@@ -128,6 +129,7 @@ static void save(struct co *co)
     all->is_file_busy = true;
     encode(all, &f.contents);
     all->is_unsaved = co_work(co, co->dt->behind, write_file, &f) != 0;
+    CHECK(all->is_file_busy);
     all->is_file_busy = false;
     bytes_release(&f.contents);
 }
@@ -311,6 +313,7 @@ enum likeness differences_check(struct co *co, const struct scrubbed_piece *piec
          tries++)
         likeness = compare_at(co, &at, &own);
     at.version = own.version;
+    CHECK(likeness != LIKENESS_DIFFERENT || at.version.epoch != 0); /* or no write would clear it */
     if (likeness == LIKENESS_DIFFERENT)
         (void)record(co, &at);
     return likeness;
@@ -379,6 +382,8 @@ static int compare_piece(struct co *co, struct comparison *a, uint32_t offset, u
                                    .length = length,
                                    .piece_length = length};
     struct hashes first = {.chunk_length = 0}, its;
+    CHECK(offset % BLOCK_SIZE == 0 && length > 0 &&
+          offset % HASHED_BYTES_MAX + length <= HASHED_BYTES_MAX);
     a->bad_count = 0;
     for (unsigned i = 0; i < a->chain.reader_count; i++) {
         int status = co_hashes(co, a->chain.reader[i], &ask, &its);
@@ -490,6 +495,7 @@ static bool is_settled(struct co *co, struct difference *d)
     }
     if (chain.epoch != d->shard_epoch)
         return false;
+    CHECK(likeness == LIKENESS_EQUAL); /* of the known MiB, which the loop leaves out */
     for (d->offset = 0; d->offset < own.chunk_length; d->offset += HASHED_BYTES_MAX)
         if (d->offset != known && compare_at(co, d, &own) != LIKENESS_EQUAL)
             return false;
@@ -502,11 +508,13 @@ static void run_review(struct co *co, void *arg)
     struct differences *all = arg;
     struct bytes listed = {0};
     struct difference d;
+    CHECK(all->review_due_ms == UINT64_MAX); /* the only review, so nothing else removes entries */
     encode(all, &listed);
     for (struct wire_in in = wire_in_of(bytes_slice(&listed));
          decode_next(&in, &d) && co_sleep_ms(co, REVIEW_REST_MS) == 0;) {
         d = *(const struct difference *)map_get_bytes(&all->by_chunk, key_of(&d.id));
         if (is_settled(co, &d)) {
+            CHECK(differences_has(co->dt, &d.id));
             free(map_remove_bytes(&all->by_chunk, key_of(&d.id)));
             all->is_unsaved = true;
         } else {

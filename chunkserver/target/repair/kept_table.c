@@ -38,6 +38,7 @@ static void write_done(struct work *work)
     struct kept_table *k = &dt->repair->kept_table;
     bytes_release(&k->encoded);
     CHECK(k->version_writing > k->version);
+    CHECK(k->version_writing <= dt->table.version);
     if (work->status == 0)
         k->version = k->version_writing;
     else
@@ -57,6 +58,7 @@ void kept_table_tick(struct disk_target *dt)
     if (k->version_writing != 0 || dt->table.version <= k->version || loop_now_ms() < k->due_ms ||
         !target_has_lease(dt))
         return;
+    CHECK(k->encoded.size == 0); /* no worker still writes the last table */
     shard_table_encode(&dt->table, 0, &k->encoded);
     k->version_writing = dt->table.version;
     k->work = (struct work){.run = write_run, .done = write_done};

@@ -72,6 +72,7 @@ static void holder_note(struct disk_target *dt, const struct msg_stray_offer *m)
 
 static void stays_lost(struct loss_walk *w, const struct store_entry *e)
 {
+    CHECK(!w->has_more || w->lost_count == TOLD_MAX); /* a list that was cut short stays so */
     w->has_more = w->lost_count == TOLD_MAX;
     if (w->has_more)
         return;
@@ -145,6 +146,8 @@ static int walk(struct co *co, struct loss_walk *w)
 
 static struct loss_walk *walk_create(struct disk_target *dt, uint8_t layout, uint32_t shard)
 {
+    LIST_EACH_OF(const struct loss_walk, other, &dt->repair->losses.walks, node) /* must_wait */
+        CHECK(!layout_is_cold(layout) || other->layout != layout || other->shard != shard);
     struct loss_walk *w = xcalloc(1, sizeof *w);
     w->dt = dt;
     w->layout = layout;
@@ -166,6 +169,9 @@ static void run_walk(struct co *co, void *arg)
 {
     struct loss_walk *w = arg;
     int status = walk(co, w);
+    /* D31: the holder deletes its strays on the strength of this list. */
+    CHECK(status != 0 || w->row_count == 0);
+    CHECK((w->lost_count == 0) == (w->lost.size == 0));
     struct msg_resync_inventory_r r = {
         .chunks = {.count = w->lost_count, .raw = bytes_slice(&w->lost)}, .end = !w->has_more};
     if (w->offer)

@@ -9,6 +9,7 @@
 
 #include "chunkserver/store/store_orphans.h"
 #include "chunkserver/target/repair/repair.h"
+#include "common/base/check.h"
 #include "common/base/banned.h"
 
 enum { FIRST_DELAY_MS = 10000, REST_TIMES = 4, RETRY_MS = 10000 };
@@ -45,6 +46,7 @@ static int sweep_dir(void *arg)
 static int end_sweep(void *arg)
 {
     const struct sweep *s = arg;
+    CHECK(s->next == s->dir_count); /* no later start looks for these orphans again */
     return store_end_sweep(s->store);
 }
 
@@ -73,8 +75,8 @@ static void look_for_missing(struct co *co)
     for (struct store_shard at = {.layout = 0}; store_next_shard(co->dt->store, &at);)
         bytes_append(&list, &at, sizeof at);
     struct store_shard *shards = (void *)list.data;
-    for (size_t count = list.size / sizeof *shards, left; count > 0 && co_status(co) == 0;
-         count = left) {
+    size_t count = list.size / sizeof *shards;
+    for (size_t left; count > 0 && co_status(co) == 0; count = left) {
         left = 0;
         for (size_t i = 0; i < count && co_status(co) == 0; i++) {
             uint64_t begun_ms = loop_now_ms();
@@ -87,6 +89,7 @@ static void look_for_missing(struct co *co)
             (void)co_sleep_ms(co, RETRY_MS);
     }
     bytes_release(&list);
+    CHECK(count == 0 || co_status(co) != 0);
     if (co_status(co) == 0) /* after a failure, the next start searches again */
         (void)co_work(co, co->dt->behind, note_searched, co->dt);
 }

@@ -61,6 +61,7 @@ struct repair {
 static void repair_free(struct driver_action *take_action)
 {
     struct repair *r = CONTAINER_OF(take_action, struct repair, action);
+    CHECK(r->kind != REPAIR_SUSPECT || r->dt->repair->repair_count > 0);
     r->dt->repair->repair_count -= r->kind == REPAIR_SUSPECT;
     free(r);
 }
@@ -98,6 +99,7 @@ static void repair_log(const struct repair *r, int status)
 
 static int finish_resolve(struct repair *r)
 {
+    CHECK(r->kind == REPAIR_RESOLVE && r->end == CHUNK_SIZE && !r->found);
     int status = store_set_version(r->dt->store, &r->id, r->version);
     if (status == 0)
         status = store_sync(r->dt->store, &r->id);
@@ -170,6 +172,7 @@ static int scan(void *arg)
         return -ERR_CORRUPT;
     uint32_t length = (e.length + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
     status = scan_blocks(r, r->end < length ? r->end : length);
+    CHECK(status != 0 || r->found || r->at >= r->end || r->at >= length);
     if (status == 0 && !r->found && r->kind == REPAIR_RESOLVE)
         status = finish_resolve(r);
     else if (status == 0 && !r->found && r->repaired > 0)
@@ -261,6 +264,7 @@ static int nobody_has_it(struct repair *r)
 {
     uint32_t new_count = 0;
     int status = -ERR_REFUSED;
+    CHECK(r->found && r->target_next == r->target_count); /* each peer has had its turn */
     if (r->lacks_reply && r->has_witnesses && !r->known)
         return -ERR_UNAVAILABLE;
     if (r->kind == REPAIR_RESOLVE)
@@ -270,6 +274,7 @@ static int nobody_has_it(struct repair *r)
         return status;
     if (r->lacks_reply && r->kind != REPAIR_RESOLVE)
         return -ERR_UNREACHABLE;
+    CHECK(!r->lacks_reply || (r->kind == REPAIR_RESOLVE && (!r->has_witnesses || r->known)));
     status = store_lose_blocks(r->dt->store, &r->id, r->block, 1, NULL, &new_count);
     r->lost += status == 0;
     r->is_new = r->is_new || new_count > 0;
@@ -279,6 +284,12 @@ static int nobody_has_it(struct repair *r)
 static int take_over(struct repair *r, const struct own *own)
 {
     const struct store_seen seen = {own->version, &own->crc};
+    if (r->crc != own->crc) { /* other bytes than were here, so only a version can prove them */
+        CHECK(r->peer_version.epoch != 0);
+        CHECK(own->lost || chunk_version_compare(&r->peer_version, &own->version) >= 0);
+        CHECK(own->lost || own->crc == (uint32_t)CRC_LOST ||
+              (r->kind == REPAIR_RESOLVE && !r->is_stray));
+    }
     return store_repair_blocks(r->dt->store, &r->id, r->block, 1, r->data->data, &r->crc, &seen);
 }
 
@@ -353,6 +364,7 @@ static void take_block(struct repair *r, struct rpc_reply *reply)
  * left. */
 static void ask_next_peer(struct co *co, struct repair *r)
 {
+    CHECK(!r->data); /* or one peer's block would be judged by another's version */
     while (co_status(co) == 0 && r->target_next < r->target_count) {
         uint32_t target = r->targets[r->target_next++];
         const struct shard *s = shard_table_shard(&r->dt->table, r->shard.layout, r->shard.shard);
@@ -403,6 +415,7 @@ static int repair_blocks(struct co *co, struct repair *r)
         if (status == 0)
             status = co_work_on_chunk(co, &r->id, scan, r);
     }
+    CHECK(r->accepted == 0 || r->kind == REPAIR_RESOLVE); /* rot is never declared good */
     if (status == 0 && r->lost > 0 && r->kind != REPAIR_RESOLVE)
         status = -ERR_CORRUPT;
     if (co_status(co) == 0)

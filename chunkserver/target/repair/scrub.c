@@ -80,6 +80,7 @@ static void next_chunk(struct walk *w)
 /* Holes cost nothing, and a header costs a block: the unit is that of the figure chunk_bytes. */
 static void next_piece(struct walk *w, uint32_t length)
 {
+    CHECK(w->row_next < w->row_count && w->at % PIECE_SIZE == 0);
     uint64_t all = (uint64_t)w->rows[w->row_next].blocks * BLOCK_SIZE;
     w->at += PIECE_SIZE;
     uint64_t share = w->at < length ? all * w->at / length : all;
@@ -107,6 +108,7 @@ static int list_more(struct store *store, struct walk *w)
     struct store_cursor cursor = w->place.cursor;
     struct store_shard at = {.layout = cursor.layout, .shard = cursor.shard};
     int status = 0;
+    CHECK(w->row_next == w->row_count && w->at == 0); /* no listed chunk is skipped */
     w->row_count = w->row_next = 0;
     w->has_peeked = false;
     if (cursor.started)
@@ -135,6 +137,7 @@ static void note_piece(struct walk *w, const struct store_entry *e, const struct
 {
     if (layout_is_cold(e->layout) || layout_copies(e->layout) == 1)
         return;
+    CHECK(w->piece_count < PIECES_MAX);
     w->pieces[w->piece_count++] = (struct scrubbed_piece){
         .id = e->id,
         .layout = e->layout,
@@ -183,6 +186,7 @@ static int read_step(void *arg)
     w->is_at_end = w->is_at_end && w->piece_count == 0;
     if (!w->is_at_end)
         return status;
+    CHECK(status == 0 && !w->is_faulty && w->row_count == 0); /* the round has left nothing out */
     w->place.ended_s = w->now_s;
     begin_round(w, false);
     return store_set_scrub(store, &w->place);
@@ -202,6 +206,7 @@ static void compare_pieces(struct co *co, struct scrub *s)
 
 static const struct store_entry *faulty(const struct scrub *s)
 {
+    CHECK(s->walk.is_faulty && s->walk.row_next < s->walk.row_count);
     return &s->walk.rows[s->walk.row_next];
 }
 

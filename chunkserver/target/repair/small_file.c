@@ -3,10 +3,12 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "chunkserver/target/repair/repair.h"
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/wire/prim.h"
 #include "common/base/banned.h"
@@ -18,6 +20,7 @@ int small_file_write(int dir, const struct small_file *file, struct slice conten
     uint8_t header[HEADER_SIZE];
     store_u64(header, file->magic);
     store_u32(header + 8, checksum_crc32(0, contents.data, contents.size));
+    CHECK(strcmp(file->fresh_name, file->name) != 0); /* it is truncated, and may be removed */
     int fd = openat(dir, file->fresh_name, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0)
         return err_from_errno(errno);

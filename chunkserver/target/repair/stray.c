@@ -150,6 +150,7 @@ static void batch_done(struct work *work)
 {
     struct stray *l = CONTAINER_OF(work, struct stray, work);
     struct disk_target *dt = server_of(l);
+    CHECK(l->running && l->count <= l->count_max);
     l->running = false;
     if (dt->closing)
         return;
@@ -172,7 +173,16 @@ static void batch_done(struct work *work)
 static void batch_start(struct disk_target *dt, const struct stray_shard *ls)
 {
     struct stray *l = &dt->repair->stray;
+    const struct shard *s = shard_table_shard(&dt->table, ls->layout, ls->shard);
     CHECK(!l->running && dt->may_delete && stray_is(dt, ls->layout, ls->shard));
+    CHECK(l->heard.term == dt->heartbeat.term && dt->table.version >= l->heard_table); /* D4 */
+    if (s) {
+        CHECK(dt->repair->kept_table.version >= s->changed_version);     /* for a restore */
+        CHECK(ls->worth == STRAYS_SPARE && ls->offer_epoch == s->epoch); /* D31 */
+        CHECK(s->move.incoming == 0);
+        for (unsigned i = 0; i < layout_copies(ls->layout); i++)
+            CHECK(s->slot[i].state == SLOT_INSYNC);
+    }
     if (ls->removed == 0)
         log_debug("shard.remove", "shard=%u-%x chunks=%llu", ls->layout, ls->shard,
                   (unsigned long long)store_shard_size(dt->store, ls->layout, ls->shard).chunks);

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "chunkserver/target/repair/repair.h"
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
@@ -39,6 +40,7 @@ static void note_result(const struct offer *o, int status)
         map_get(&o->dt->repair->stray.shards, shard_key(o->ask.layout, o->ask.shard));
     if (!ls || ls->offer != o)
         return;
+    CHECK((o->ask.repairs != 0) == (ls->rounds < REPAIR_ROUNDS)); /* no new epoch has reset it */
     ls->offer = NULL;
     ls->rounds += status == 0 && ls->rounds < REPAIR_ROUNDS;
     ls->spare_ms = status == 0 && !o->is_needed ? loop_now_ms() : 0;
@@ -104,6 +106,7 @@ static void run_offer(struct co *co, void *arg)
     if (status == 0 && o->lost.size > 0)
         status = co_work(co, o->dt->behind, compare_with_strays, o);
     note_result(o, status);
+    CHECK(co->dt->repair->stray.offer_count > 0);
     co->dt->repair->stray.offer_count--;
     bytes_release(&o->lost);
     free(o);
@@ -113,6 +116,9 @@ static void run_offer(struct co *co, void *arg)
 
 static void offer_start(struct disk_target *dt, struct stray_shard *ls)
 {
+    CHECK(!ls->offer && dt->repair->stray.offer_count < OFFERS_MAX);
+    /* The replies will count for offer_epoch, so they must come from its members. */
+    CHECK(ls->offer_epoch == shard_table_shard(&dt->table, ls->layout, ls->shard)->epoch);
     struct offer *o = ls->offer = xcalloc(1, sizeof *o);
     dt->repair->stray.offer_count++;
     o->dt = dt;

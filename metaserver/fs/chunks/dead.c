@@ -1,4 +1,5 @@
 /* Which chunks are part of a file, and which can never be again. */
+#include "common/base/check.h"
 #include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/fs/snapshots/shared.h"
 
@@ -56,6 +57,7 @@ int fs_chunk_is_dead(struct fs_view *v, const struct chunk_id *id, uint64_t sess
     status = chunk_get(v, &i, id->index, &slot);
     if (status != 0 && status != -ERR_NO_ENTRY)
         return status;
+    CHECK(id->generation < i.chunk_generation); /* no commit can add it any more */
     *ret_dead = status != 0 || slot.origin != 0 || slot.generation != id->generation;
     return 0;
 }
@@ -79,6 +81,7 @@ int op_file_renew(struct op *o, const struct msg_file_renew *m)
     struct inode i;
     if (!o->check_only && inode_get(o->view, m->inode, &i) == 0 &&
         is_within_reach(&i, m->generation)) {
+        CHECK(m->generation >= i.chunk_generation); /* or a dead chunk could be committed */
         i.chunk_generation = m->generation;
         inode_renew(o, &i);
         inode_put(o->fs, &i);

@@ -1,6 +1,7 @@
 /* Makes, ends and cuts unflushed tails; unflushed.h says what they are. */
 #include "metaserver/fs/chunks/unflushed.h"
 
+#include "common/base/check.h"
 #include "metaserver/fs/leftover.h"
 
 #include "common/base/banned.h"
@@ -155,6 +156,7 @@ int unflushed_check_commit(struct op *o, const struct inode *i, const struct msg
 static int drop(struct op *o, uint64_t inode, uint64_t chunk, uint64_t last_chunk, uint64_t index)
 {
     struct fs_unflushed y;
+    CHECK(!o->check_only && chunk <= last_chunk);
     while (o->view->failure == 0 && find_oldest(o->view, inode, chunk, &y) &&
            y.ref.chunk <= last_chunk) {
         if (!leftover_spend(o, LEFTOVER_COMMIT_ROWS))
@@ -173,6 +175,7 @@ static void add(struct op *o, const struct inode *i, uint64_t size,
     struct rec_chunk_slot old = {0};
     bool is_hole = chunk_get(o->view, i, slot->index, &old) != 0;
     uint32_t synced = g ? g->synced_length : slot->length;
+    CHECK(!g || g->index == slot->index);
     if (synced > old.length)
         (void)drop(o, i->number, slot->index, slot->index, UINT64_MAX);
     if (!g || slot->index >= FILE_CHUNKS_MAX || synced > CHUNK_SIZE)
@@ -269,6 +272,7 @@ static bool cut_chunk(struct op *o, struct inode *i, const struct fs_unflushed *
     if (chunk_get(o->view, i, y->ref.chunk, &slot) != 0 ||
         (slot.length <= y->length && !y->was_hole))
         return false;
+    CHECK(y->was_hole || y->length < slot.length); /* a cut never exposes bytes */
     bool is_last = y->extends && slot.blocks <= blocks_of(slot.length);
     if (y->was_hole)
         slot_remove(o, i, &slot);
@@ -287,12 +291,14 @@ static bool cut(struct op *o, struct inode *i, const struct fs_unflushed *y)
     uint64_t start = (uint64_t)y->ref.chunk * CHUNK_SIZE;
     uint64_t size = start + y->length > y->size ? start + y->length : y->size;
     bool shrinks = y->extends && i->size > size;
+    CHECK(y->ref.inode == i->number && !o->check_only);
     if (!cut_chunk(o, i, y) && !shrinks)
         return false;
     if (shrinks && i->size > start + CHUNK_SIZE)
         file_resize(o, i, size);
     else if (shrinks)
         inode_set_size(o, i, size);
+    CHECK(!shrinks || i->size == size);
     inode_renew(o, i);
     inode_changed(o, i);
     i->cut_generation = i->chunk_generation;
