@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/base/check.h"
 #include "tools/copy/copy.h"
 
 #include "common/base/banned.h"
@@ -106,6 +107,7 @@ int copy_attributes(struct bulk_copy *c, const struct node *from, struct node *t
     struct xattrs want = {0}, have = {0};
     unsigned what = entry_differences(like, &to->entry, to->dir->side->who);
     bool acl_went = false;
+    CHECK(copy_may_change(c));
     int status = what ? ops->set(to, like, what) : 0;
     copy_tell_owner(c, like, &to->entry);
     if (status == 0 && like->may_have_xattrs)

@@ -3,6 +3,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "tools/cluster/path.h"
 #include "tools/copy/cluster.h"
@@ -128,6 +129,7 @@ int cluster_put(struct dir *d, const char *name, const struct entry *old, const 
 {
     const struct side *side = d->side;
     struct answer dir = answer_new(side), a = answer_new(side);
+    CHECK(like->size <= PUT_BYTES_MAX && (!data || data->capacity >= like->size));
     client_getattr(side->client, side->who, d->inode, answer_on_attr,
                    &dir); /* mostly from the cache */
     int status = answer_wait(side, &dir);

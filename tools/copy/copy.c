@@ -46,6 +46,8 @@ void copy_init(struct bulk_copy *c, struct tasks *tasks, const struct copy_optio
 
 void copy_release(struct bulk_copy *c)
 {
+    CHECK(c->running == 0 && c->finished_count == 0 && !c->is_settling);
+    CHECK(c->window.flying == 0);
     links_release(c);
     over_quota_release(c);
     map_release(&c->met);
@@ -163,6 +165,7 @@ static int begin_top(struct bulk_copy *c, const struct copy_top *top, struct pai
         j->mark = xstrdup(top->mark);
     }
     if (!top->from) {
+        CHECK(!c->options.mirrors); /* only `rm` removes without the safeguards of remove_all */
         job_add(c, j);
         return 0;
     }
@@ -188,6 +191,7 @@ void copy_full_again(struct bulk_copy *c)
         jobs[count++] = CONTAINER_OF(c->full.next, struct copy_job, node);
         list_remove(&jobs[count - 1]->node);
     }
+    CHECK(count == c->full_count);
     c->full_count = 0;
     if (count > 1)
         qsort(jobs, count, sizeof *jobs, compare_sizes);
@@ -280,7 +284,8 @@ static int copy_all(struct bulk_copy *c, const struct copy_top *tops, size_t cou
     c->counts.removed += c->replaced;
     if (!c->source_failed)
         tell_missing(c, tops);
-    int worse = settle_end(c); /* makes the last files and names durable */
+    CHECK(c->finished_count == 0 && !c->is_settling); /* no file gets its name later */
+    int worse = settle_end(c);                        /* makes the last files and names durable */
     if (worse != 0 && count > 0)
         copy_fail(c, tops[0].to, NULL, worse);
     for (size_t i = 0; i < count; i++)
@@ -292,6 +297,8 @@ static int copy_all(struct bulk_copy *c, const struct copy_top *tops, size_t cou
 int copy_run(struct bulk_copy *c, const struct copy_top *tops, size_t count)
 {
     int status = 0;
+    CHECK(c->options.mirrors ? count == 1 : !c->options.deletes); /* the survey judges one top */
+    CHECK(c->options.deletes || !c->options.delete_excluded);
     c->main = task_self(c->tasks);
     if (c->options.mirrors)
         survey(c, tops);

@@ -174,6 +174,12 @@ struct bulk_copy {
     bool has_told_owners, has_told_xattrs;
 };
 
+/* True if the run may change the target at all. Each step that does so asserts it. */
+static inline bool copy_may_change(const struct bulk_copy *c)
+{
+    return !c->options.dry_run && !c->is_surveying && c->refusal.kind == REFUSAL_NONE;
+}
+
 /* ---- copy.c ---- */
 /* The tasks are borrowed. The copy keeps to `shares`, whatever the options ask for. */
 void copy_init(struct bulk_copy *c, struct tasks *tasks, const struct copy_options *options,

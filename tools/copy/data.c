@@ -52,6 +52,7 @@ static bool is_zero(const uint8_t *data, size_t size)
 
 int copy_read_piece(struct side_file *from, uint64_t at, size_t size, struct buf **ret_block)
 {
+    CHECK(size > 0 && size <= SIDE_PIECE);
     struct buf *block = buf_create(size);
     size_t got = 0;
     int status = from->side->ops->read(from, at, size, block, &got);
@@ -80,6 +81,7 @@ int copy_check_unchanged(const struct node *from)
 static int copy_piece(struct span *s, uint64_t at, size_t size)
 {
     struct buf *block = NULL;
+    CHECK(at < s->size && size <= s->size - at);
     int status = copy_read_piece(s->from, at, size, &block);
     if (status == 0 && s->c->over)
         status = s->c->over;
@@ -165,6 +167,7 @@ static int clone_data(struct bulk_copy *c, struct side_file *from, struct side_f
 int copy_data(struct bulk_copy *c, struct side_file *from, struct side_file *to,
               const struct entry *entry)
 {
+    CHECK(to->end == 0); /* zeros are not written, so old bytes would stay */
     int status = clone_data(c, from, to, entry->size);
     uint64_t cloned = to->end;
     if (status == 0 && to->side->ops->reserve)
@@ -185,6 +188,7 @@ int copy_data(struct bulk_copy *c, struct side_file *from, struct side_file *to,
     copy_stretches(&s);
     while (s.running > 0)
         task_wait(c->tasks);
+    CHECK(s.status != 0 || s.next >= s.size);
     return s.status;
 }
 

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <time.h>
 
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "tools/copy/copy.h"
 
@@ -23,6 +24,7 @@ static int make_marked(struct bulk_copy *c, const struct copy_job *j, struct ent
     struct entry like = {.mode = S_IFLNK}, mark;
     struct dir *to = j->in->to, *made = NULL;
     const struct side_ops *ops = to->side->ops;
+    CHECK(temporary_is_mark(j->mark));
     copy_temporary(c, temporary);
     int status = ops->make(to, temporary, &j->from, slice_of(NULL, 0), ret_made);
     if (status == 0)
@@ -59,6 +61,7 @@ static int make_dir(struct bulk_copy *c, struct copy_job *j, bool *ret_new)
 {
     struct dir *to = j->in->to;
     const struct side_ops *ops = to->side->ops;
+    CHECK(copy_may_change(c));
     int status = -ERR_IO;
     for (unsigned tries = 0; tries < 2 && status == -ERR_IO; tries++) {
         status = j->mark ? make_marked(c, j, &j->to)
@@ -86,6 +89,8 @@ static int open_target(struct bulk_copy *c, struct copy_job *j, struct pair *p)
     }
     if (S_ISDIR(j->from.mode) && !S_ISDIR(j->to.mode)) {
         if (j->to.mode != 0) { /* --delete; not before the source could be opened */
+            CHECK(c->options.deletes && !c->is_surveying);
+            CHECK(p->from != NULL);
             copy_tell_name(c, "remove", to, j->target);
             status = c->options.dry_run ? 0 : ops->remove(to, j->target, false);
             c->replaced += status == 0;
@@ -276,6 +281,7 @@ static void take_temporaries_off(struct bulk_copy *c, struct pair *p, const stru
         bool is_left = (c->options.mirrors && temporary_is_mark(one->name)) ||
                        temporary_is_left(one->name, &c->run, temporary_is_running,
                                          one->entry.ctime_ns, now_ns);
+        CHECK(!is_left || c->options.mirrors || !temporary_is_mark(one->name));
         if (sources && !c->options.dry_run && is_left && !resume_note(p, one, sources) &&
             d->side->ops->remove(d, one->name, S_ISDIR(one->entry.mode)) == 0)
             p->is_changed = true;
@@ -299,6 +305,7 @@ static void compare(struct bulk_copy *c, struct pair *p, const struct names *fro
 {
     static const struct entry nothing;
     size_t there = 0;
+    CHECK(names_are_sorted(from) && names_are_sorted(to)); /* else shared names become victims */
     for (size_t i = 0; i < from->count && !c->over; i++) {
         const struct listed *one = &from->items[i];
         int order = 1;
@@ -322,6 +329,7 @@ static void compare(struct bulk_copy *c, struct pair *p, const struct names *fro
 static void remove_what_is_in(struct bulk_copy *c, struct pair *p, const struct names *to)
 {
     static const struct entry nothing;
+    CHECK(p->like.mode == 0 && !p->is_top); /* the source has no such directory */
     for (size_t i = 0; i < to->count && !c->over; i++) {
         const struct listed *one = &to->items[i];
         if (!c->options.delete_excluded && !temporary_is(one->name) && !takes(c, p, one)) {
@@ -405,7 +413,10 @@ void copy_dir_end(struct bulk_copy *c, struct pair *p)
     int status = 0;
     if (c->options.dry_run || c->over)
         return;
+    CHECK(copy_may_change(c));
+    CHECK(p->pending == 0); /* without its mark, the directory counts as complete */
     if (p->mark && !p->has_failed) {
+        CHECK(temporary_is_mark(p->mark));
         status = p->to->side->ops->remove(p->to, p->mark, false);
         status = status == -ERR_NO_ENTRY ? 0 : status;
         p->is_changed = true;

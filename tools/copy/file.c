@@ -2,6 +2,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/base/check.h"
 #include "tools/copy/copy.h"
 
 #include "common/base/banned.h"
@@ -133,6 +134,8 @@ static int keep_old(struct bulk_copy *c, const struct copy_job *j, struct slice 
         return status;
     struct node from_node = {.dir = j->in->from, .name = j->name, .entry = j->from};
     struct node to_node = {.dir = to, .name = j->target, .entry = j->to};
+    CHECK((j->from.mode & S_IFMT) == (j->to.mode & S_IFMT));
+    CHECK(!S_ISREG(j->from.mode) || j->from.size == j->to.size);
     *ret_kept = true;
     return copy_attributes(c, &from_node, &to_node);
 }
@@ -145,6 +148,7 @@ static int fill(struct bulk_copy *c, struct side_file *from, struct node *from_n
 {
     const struct entry *now = &from_node->entry;
     const struct side_ops *ops = to->file->side->ops;
+    CHECK(!*to->name || temporary_is(to->name)); /* no file is written under its final name */
     int status = (is_resumed ? resume_fill : copy_data)(c, from, to->file, now);
     if (status == 0)
         status = copy_check_unchanged(from_node);
@@ -171,6 +175,7 @@ int new_file_begin(struct bulk_copy *c, struct dir *to, const struct entry *old,
                    struct new_file *n)
 {
     bool is_nameless = to->side->client && old->mode == 0 && size > NAMED_MAX;
+    CHECK(copy_may_change(c));
     *n = (struct new_file){.to = to, .replaces = !c->options.ignore_existing};
     if (!is_nameless)
         copy_temporary(c, n->temporary);
@@ -179,6 +184,7 @@ int new_file_begin(struct bulk_copy *c, struct dir *to, const struct entry *old,
 
 static int begin_resumable(struct bulk_copy *c, struct copy_job *j, struct new_file *n)
 {
+    CHECK(copy_may_change(c));
     *n = (struct new_file){
         .to = j->in->to, .replaces = !c->options.ignore_existing, .is_resumable = true};
     copy_temporary(c, n->temporary);
@@ -190,6 +196,8 @@ static int begin_resumable(struct bulk_copy *c, struct copy_job *j, struct new_f
 int new_file_end(struct new_file *n, const char *name, int status)
 {
     const struct side_ops *ops = n->to->side->ops;
+    CHECK(*n->temporary ? temporary_is(n->temporary) : n->to->side->client != NULL);
+    CHECK(status != 0 || !n->to->side->is_settling); /* there, only settle.c syncs the data */
     if (status == 0 && *n->temporary)
         status = ops->rename(n->to, n->temporary, name, n->replaces);
     else if (status == 0)
@@ -264,6 +272,7 @@ static int make_special(struct bulk_copy *c, const struct copy_job *j, struct sl
         copy_temporary(c, temporary);
         to_node.name = temporary;
     }
+    CHECK(j->to.mode == 0 || temporary_is(to_node.name)); /* an error removes this name */
     int status = ops->make(to, to_node.name, &j->from, text, &to_node.entry);
     if (status == -ERR_IO) /* a lost session: the name may exist */
         copy_discard(to, to_node.name, status);
@@ -314,6 +323,16 @@ static void say_dry(struct bulk_copy *c, struct copy_job *j)
     job_end(c, j, has_vanished(c, j, status) ? 0 : status);
 }
 
+/* What copy_meet has established before the job may replace a name. */
+static void replacement_assert(const struct copy_options *o, const struct copy_job *j)
+{
+    bool is_same_type = (j->from.mode & S_IFMT) == (j->to.mode & S_IFMT);
+    CHECK(!S_ISDIR(j->from.mode) && !S_ISDIR(j->to.mode));
+    CHECK(!o->ignore_existing);
+    CHECK(!o->update || j->to.mtime_ns <= j->from.mtime_ns);
+    CHECK(o->deletes || is_same_type || S_ISREG(j->to.mode) || S_ISLNK(j->to.mode));
+}
+
 void copy_name(struct bulk_copy *c, struct copy_job *take_job)
 {
     struct copy_job *j = take_job;
@@ -329,6 +348,9 @@ void copy_name(struct bulk_copy *c, struct copy_job *take_job)
         say_dry(c, j);
         return;
     }
+    CHECK(copy_may_change(c));
+    if (j->to.mode != 0)
+        replacement_assert(&c->options, j);
     enum link_answer links = j->from.nlink > 1 ? links_begin(c, j) : LINK_COPY;
     if (links == LINK_DONE)
         job_end(c, j, 0);

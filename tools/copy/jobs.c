@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "tools/copy/copy.h"
 
@@ -85,7 +86,8 @@ static void work(void *arg)
 
 void job_add(struct bulk_copy *c, struct copy_job *take_job)
 {
-    if (is_dir(take_job)) { /* depth first, so that few directories are open at once */
+    CHECK(list_empty(&take_job->node)); /* it waits in no other queue */
+    if (is_dir(take_job)) {             /* depth first, so that few directories are open at once */
         list_prepend(&c->dirs, &take_job->node);
     } else {
         list_append(&c->files, &take_job->node);
@@ -109,6 +111,8 @@ void jobs_wait(struct bulk_copy *c)
         settle_resume(c);
         task_wait(c->tasks);
     }
+    CHECK(list_empty(&c->dirs) && c->dirs_running == 0);
+    CHECK(list_empty(&c->files) && c->files_waiting == 0);
 }
 
 /* ---- ending ---- */
@@ -154,6 +158,8 @@ void job_end(struct bulk_copy *c, struct copy_job *take_job, int status)
 {
     struct pair *in = take_job->in;
     bool is_source = take_job->from.mode != 0;
+    CHECK(list_empty(&take_job->node) && in->pending > 0);
+    CHECK(!is_source || !take_job->successor);
     job_follow(c, take_job->successor, status);
     if (is_source && !is_dir(take_job))
         c->counts.files_done++;

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "tools/copy/copy.h"
 
@@ -71,6 +72,7 @@ static int make_link(struct bulk_copy *c, struct copy_job *j, struct link_group 
     char temporary[TEMPORARY_SIZE];
     struct dir *to = j->in->to;
     const struct side_ops *ops = to->side->ops;
+    CHECK(!g->is_copying); /* the first copy is complete */
     if (j->to.mode == 0)
         return ops->link(to, j->target, g->dir, g->name, &g->made);
     copy_temporary(c, temporary);
@@ -114,6 +116,7 @@ enum link_answer links_begin(struct bulk_copy *c, struct copy_job *j)
 void links_end(struct bulk_copy *c, const struct copy_job *j, const struct entry *made, int status)
 {
     struct link_group *g = find_or_add_group(c, &j->from);
+    CHECK(g->is_copying && !g->dir);
     g->is_copying = false;
     if (status == 0 && j->in->to) {
         g->dir = dir_hold(j->in->to);
@@ -144,6 +147,8 @@ bool links_is_taken(struct bulk_copy *c, const struct copy_job *j)
 void links_release(struct bulk_copy *c)
 {
     MAP_EACH(e, &c->groups) {
+        const struct link_group *g = e->value;
+        CHECK(!g->is_copying && list_empty(&g->waiting)); /* no name was forgotten */
         forget_first_copy(e->value);
         free(e->value);
     }

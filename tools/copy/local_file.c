@@ -206,6 +206,7 @@ int local_resize(struct side_file *f, uint64_t size)
 
 int local_punch(struct side_file *f, uint64_t offset, size_t size)
 {
+    CHECK(offset < f->end);
     if (fallocate(f->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)offset, (off_t)size) ==
         0)
         return 0;

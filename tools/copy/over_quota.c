@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "tools/copy/copy.h"
 
@@ -35,6 +36,7 @@ bool over_quota_add(struct bulk_copy *c, struct copy_job *j)
 {
     if (j->is_last_try || c->over)
         return false;
+    CHECK(j->from.mode != 0 && list_empty(&j->node)); /* a copy, and in no other queue */
     list_append(&c->over_quota, &j->node);
     return true;
 }
@@ -253,6 +255,7 @@ static void retry_one_by_one(struct bulk_copy *c)
         bool is_new = (*j)->to.mode == 0;
         struct quota_budget *budget = (*j)->in->budget ? (*j)->in->budget : &unknown;
         list_remove(&(*j)->node);
+        CHECK(!(*j)->is_last_try); /* else over_quota_again would not end */
         (*j)->is_last_try = true;
         if (budget->failures == FAILURES_MAX) {
             job_end(c, *j, -ERR_QUOTA);

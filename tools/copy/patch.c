@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "tools/copy/copy.h"
 
@@ -46,6 +47,7 @@ static void window_leave(struct bulk_copy *c, size_t size)
 {
     struct window *w = &c->window;
     uint64_t now_ms = loop_now_ms();
+    CHECK(w->flying >= size);
     w->flying -= size;
     w->moved += size;
     if (now_ms >= w->since_ms + WINDOW_MS) {
@@ -118,6 +120,7 @@ static int run_step(struct chunk_work *w, int (*step)(struct chunk_work *w, unsi
     take_spans(w);
     while (w->running > 0)
         task_wait(w->p->c->tasks);
+    CHECK(w->status != 0 || w->taken == w->count); /* no span was left out */
     return w->status;
 }
 
@@ -195,6 +198,7 @@ static int send_run(struct patch *p, enum block_work work, uint64_t at, size_t w
     struct buf *block;
     if (work == BLOCK_STAYS)
         return 0;
+    CHECK(at < p->size && at % BLOCK_SIZE == 0);
     if (p->only_compares)
         return check_run(p, at, size);
     if (work == BLOCK_IS_PUNCHED)
@@ -238,6 +242,9 @@ int patch_range(struct patch *p, uint64_t at, uint64_t end)
 {
     struct chunk_work *w = xmalloc(sizeof *w);
     int status = 0;
+    CHECK(at % CHUNK_SIZE == 0);
+    CHECK(p->from != p->to);
+    CHECK(p->only_compares || p->to->end == p->size);
     end = smaller(end, p->size);
     p->synced_ms = p->synced_ms ? p->synced_ms : loop_now_ms();
     for (p->reached = at; status == 0 && p->reached < end;) {
@@ -247,6 +254,7 @@ int patch_range(struct patch *p, uint64_t at, uint64_t end)
                                  .count =
                                      (unsigned)((stop - p->reached + SPAN_BYTES - 1) / SPAN_BYTES),
                                  .owner = task_self(p->c->tasks)};
+        CHECK(w->count > 0 && w->count <= SPANS);
         status = run_step(w, compare_span);
         if (status == 0)
             status = run_step(w, send_span);

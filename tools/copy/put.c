@@ -1,6 +1,7 @@
 /* Copies a small, plain file into a cluster in one step, without a temporary name. */
 #include <sys/stat.h>
 
+#include "common/base/check.h"
 #include "tools/copy/copy.h"
 
 #include "common/base/banned.h"
@@ -40,6 +41,8 @@ int copy_put(struct bulk_copy *c, const struct copy_job *j, const struct node *f
         status = c->over;
     }
     if (status == 0) {
+        CHECK(copy_may_change(c));
+        CHECK(!c->options.ignore_existing && !c->options.verify);
         status = to->side->ops->put(to, j->target, &j->to, now, data, ret_made);
         /* Each refusal leaves a dead chunk, and a full quota would refuse all files. */
         c->avoids_put |= status != 0 && status != -ERR_NOT_SUPPORTED && !copy_may_pass(status);

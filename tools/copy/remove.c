@@ -23,10 +23,19 @@
 
 #include "common/base/banned.h"
 
+/* Only `rm`, whose pairs have no source, and `sync --delete` remove names. */
+static bool may_remove_in(const struct bulk_copy *c, const struct pair *in)
+{
+    return copy_may_change(c) && (c->options.deletes || !in->from);
+}
+
 void remove_later(struct bulk_copy *c, struct pair *in, const struct listed *name,
                   struct copy_job *take_successor)
 {
     static const struct entry nothing;
+    CHECK(c->options.mirrors && c->options.deletes);
+    CHECK(!take_successor || (S_ISDIR(name->entry.mode) && take_successor->to.mode == 0));
+    CHECK(!take_successor || strcmp(take_successor->target, name->name) == 0);
     struct copy_job *j = job_new(in, name->name, name->name, &nothing, &name->entry);
     j->successor = take_successor;
     list_append(&c->victims, &j->node);
@@ -42,6 +51,8 @@ void remove_name(struct bulk_copy *c, struct copy_job *take_job)
     if (!c->is_counting || c->options.dry_run)
         copy_tell(c, "remove", j);
     if (!c->is_counting) {
+        CHECK(may_remove_in(c, j->in));
+        CHECK(!S_ISDIR(j->to.mode));
         status = to->side->ops->remove(to, j->target, false);
         j->in->is_changed = true;
     }
@@ -68,6 +79,8 @@ void remove_dir_end(struct bulk_copy *c, struct pair *p)
     if (status == 0 && (!c->is_counting || c->options.dry_run))
         copy_tell_name(c, "remove", p->to, NULL);
     if (!c->is_counting && status == 0) {
+        CHECK(may_remove_in(c, p->parent));
+        CHECK(p->pending == 0 && p->to->parent == parent);
         status = parent->side->ops->remove(parent, p->to->name, true);
         p->parent->is_changed = true;
         if (status == -ERR_NOT_EMPTY && has_snapshots(p->to))
@@ -90,6 +103,8 @@ static uint64_t count_removals(struct bulk_copy *c, uint64_t *ret_names)
 {
     static const struct entry nothing;
     uint64_t victim_count = 0;
+    CHECK(c->running == 0); /* is_counting changes what each removal job does */
+    CHECK(c->counts.removed == 0);
     c->is_counting = true;
     LIST_EACH_OF(struct copy_job, j, &c->victims, node) {
         job_add(c, job_new(j->in, j->name, j->name, &nothing, &j->to));
@@ -121,6 +136,7 @@ static int cancel_removals(void)
  * The counts are those of count_removals. */
 static int check_removals(struct bulk_copy *c, uint64_t count, uint64_t names)
 {
+    CHECK(c->harmless_failures <= c->counts.failed); /* else they would hide a harmful one */
     if (c->over)
         return c->over;
     if (c->source_failed) {
@@ -146,6 +162,8 @@ static int check_removals(struct bulk_copy *c, uint64_t count, uint64_t names)
 static void remove_victims(struct bulk_copy *c, bool with_successor, int status)
 {
     struct list *next;
+    /* Each copy that has begun has a result: none is under way, unsynced, or waiting for space. */
+    CHECK(c->running == 0 && c->finished_count == 0 && list_empty(&c->full));
     for (struct list *node = c->victims.next; node != &c->victims; node = next) {
         struct copy_job *j = CONTAINER_OF(node, struct copy_job, node);
         next = node->next;
@@ -153,6 +171,9 @@ static void remove_victims(struct bulk_copy *c, bool with_successor, int status)
             continue;
         list_remove(node);
         if (status == 0 && !c->options.dry_run) {
+            CHECK(copy_may_change(c));
+            CHECK(c->counts.failed <= c->harmless_failures);
+            CHECK(!c->source_failed || c->over); /* a stopped run ends the job without a removal */
             job_add(c, j);
             continue;
         }
@@ -186,6 +207,7 @@ int remove_all(struct bulk_copy *c)
     if (!must_remove_first)
         over_quota_again(c, false);
     /* 3. Decide whether anything may be removed. */
+    CHECK(must_remove_first || list_empty(&c->over_quota));
     int status = check_removals(c, count, names);
     if (!c->options.dry_run)
         c->counts.removed = 0;
@@ -197,5 +219,6 @@ int remove_all(struct bulk_copy *c)
     if (status == 0 && c->counts.failed > c->harmless_failures && !list_empty(&c->victims))
         status = cancel_removals();
     remove_victims(c, false, status);
+    CHECK(list_empty(&c->victims));
     return status == -ERR_LIMIT ? -ERR_CANCELLED : 0;
 }

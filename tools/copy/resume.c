@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <time.h>
 
+#include "common/base/check.h"
 #include "tools/copy/copy.h"
 
 #include "common/base/banned.h"
@@ -58,6 +59,7 @@ bool resume_take(struct copy_job *j, struct new_file *n)
         return false;
     char name[TEMPORARY_SIZE];
     struct entry left = all->items[at].entry;
+    CHECK(strlen(all->items[at].name) < sizeof name);
     memcpy(name, all->items[at].name, strlen(all->items[at].name) + 1);
     *all->items[at].name = '\0';
     if (ops->rename(n->to, name, n->temporary, false) != 0)
@@ -91,7 +93,8 @@ bool resume_keep(struct copy_job *j, struct new_file *n, int status)
                    (status == -ERR_IO && !j->is_unread);
     if (status != -ERR_INTERRUPTED && !is_link)
         return false;
-    if (status == -ERR_INTERRUPTED || j->is_unread) /* else it would only wait once more */
+    CHECK(temporary_is_for(n->temporary, j->target)); /* resume_end may remove this name */
+    if (status == -ERR_INTERRUPTED || j->is_unread)   /* else it would only wait once more */
         (void)n->to->side->ops->finish(n->file, 0);
     n->to->side->ops->close(n->file);
     names_add(&j->in->leftovers, n->temporary, strlen(n->temporary), &n->made);
@@ -100,6 +103,8 @@ bool resume_keep(struct copy_job *j, struct new_file *n, int status)
 
 void resume_end(struct bulk_copy *c, struct pair *p)
 {
+    CHECK(p->leftovers.count == 0 || copy_may_change(c));
+    CHECK(p->pending == 0); /* no job can still take a leftover */
     for (size_t i = 0; i < p->leftovers.count && !c->over && !p->has_failed; i++)
         if (*p->leftovers.items[i].name &&
             p->to->side->ops->remove(p->to, p->leftovers.items[i].name, false) == 0)

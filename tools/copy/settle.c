@@ -43,6 +43,8 @@ static void give_name(struct bulk_copy *c, struct finished *f, int status, bool 
 {
     struct dir *to = f->job->in->to;
     const struct side_ops *ops = to->side->ops;
+    CHECK(copy_may_change(c));
+    CHECK(c->is_settling); /* jobs_wait must not return before the file has its name */
     if (status == 0)
         status = ops->rename(to, f->temporary, f->job->target, !c->options.ignore_existing);
     if (status != 0)
@@ -72,6 +74,7 @@ static void settle(void *arg)
             list_append(&batch, &f->node);
             files[count++] = f->file;
         }
+        CHECK(count == c->finished_count);
         c->finished_count = 0;
         task_line_call(&c->settled);
         CHECK(files[0] != NULL);
@@ -105,6 +108,8 @@ void settle_add(struct bulk_copy *c, struct copy_job *take_job, struct side_file
                 const char *temporary, const struct entry *made)
 {
     struct finished *f = xcalloc(1, sizeof *f);
+    CHECK(temporary_is(temporary));
+    CHECK(take_file->side == take_job->in->to->side && take_file->side->is_settling);
     *f = (struct finished){.job = take_job, .file = take_file, .made = *made};
     memcpy(f->temporary, temporary, TEMPORARY_SIZE);
     while (c->finished_count >= c->finished_max) { /* each has a descriptor */

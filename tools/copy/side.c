@@ -30,6 +30,14 @@ void names_sort(struct names *n)
         qsort(n->items, n->count, sizeof *n->items, compare_names);
 }
 
+bool names_are_sorted(const struct names *n)
+{
+    for (size_t i = 1; i < n->count; i++)
+        if (strcmp(n->items[i - 1].name, n->items[i].name) > 0)
+            return false;
+    return true;
+}
+
 void names_release(struct names *n)
 {
     for (size_t i = 0; i < n->count; i++)
@@ -52,6 +60,7 @@ struct dir *dir_new(struct side *side, struct dir *parent, const char *name)
 
 struct dir *dir_hold(struct dir *d)
 {
+    CHECK(d->references > 0);
     d->references++;
     return d;
 }

@@ -56,6 +56,7 @@ struct names {
 };
 void names_add(struct names *n, const char *name, size_t size, const struct entry *entry);
 void names_sort(struct names *n);
+bool names_are_sorted(const struct names *n);
 void names_release(struct names *n);
 
 /* An open file. */

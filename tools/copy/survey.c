@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/base/check.h"
 #include "tools/copy/copy.h"
 
 #include "common/base/banned.h"
@@ -79,6 +80,7 @@ void survey_top(struct bulk_copy *c, const struct pair *p, const struct names *f
                 const struct names *to)
 {
     size_t shared = 0, staying = 0, foreign = 0, at = 0;
+    CHECK(names_are_sorted(from) && names_are_sorted(to));
     c->has_judged_top = true;
     for (const struct listed *one = to->items; one < to->items + to->count; one++) {
         while (at < from->count && strcmp(from->items[at].name, one->name) < 0)
@@ -107,6 +109,8 @@ void survey_begin(struct bulk_copy *c)
 
 void survey_end(struct bulk_copy *c, const struct copy_options *options)
 {
+    CHECK(c->running == 0 && list_empty(&c->victims)); /* no job outlives the dry run */
+    CHECK(c->serial == 0 && c->counts.copied == 0 && c->replaced == 0);
     c->is_surveying = false;
     c->options = *options;
     c->counts = (struct copy_counts){.failed = c->failure_count};
