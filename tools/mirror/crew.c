@@ -3,6 +3,7 @@
 
 #include <unistd.h>
 
+#include "common/base/check.h"
 #include "tools/cli/text.h"
 #include "tools/copy/run.h"
 
@@ -40,8 +41,10 @@ void crew_add(struct crew *c, struct crew_job *take_job)
 
 int crew_wait(struct crew *c)
 {
+    CHECK(task_self(c->copy.tasks) == c->copy.main); /* a job would wait for itself */
     while (c->running > 0)
         task_wait(c->copy.tasks);
+    CHECK(list_empty(&c->jobs));
     return c->copy.over;
 }
 
@@ -114,6 +117,7 @@ static void first_task(void *arg)
     c->copy.over = side_cluster_connect(&c->from, &c->to, &options, &c->why);
     if (c->copy.over == 0)
         c->main(c);
+    CHECK(c->running == 0); /* no job changes the tree after crew_run has returned */
     side_cluster_disconnect(&c->from);
     loop_post(client_loop(c->to.client), end, c);
 }

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/base/check.h"
 #include "tools/cli/confirm.h"
 #include "tools/copy/run.h"
 #include "tools/mirror/roles.h"
@@ -44,7 +45,8 @@ unsigned print_sessions(struct site *own, bool all)
 int roll_back(struct site *own, struct rollback *r, struct err_text *why)
 {
     char path[PATH_MAX];
-    struct rec_snapshot_info kept;
+    struct rec_snapshot_info kept = {.token = 0};
+    CHECK(r->token != 0 && !token_is_mirrors(r->token)); /* no schedule or round removes it */
     (void)site_path_of(own, r->dir, path);
     const struct put_back like = {.admin = own->admin,
                                   .snapshot = r->snapshot,
@@ -63,6 +65,7 @@ int roll_back(struct site *own, struct rollback *r, struct err_text *why)
                             (int)kept.name.size, (const char *)kept.name.data);
     }
     if (status == 0) { /* also for the times of directories, which do not count as differences */
+        CHECK(r->differing == 0 || (kept.dir == r->dir && kept.token == r->token));
         p = like;
         p.changes = true;
         status = put_back_run(&p);
@@ -113,6 +116,7 @@ int mirror_switchover(struct site *own, const char *name)
     if (role.role == SITE_RELEASED && !is_same_id(&role.successor, &next.client))
         return complain_text(EXIT_REFUSED, "a switchover to another standby has begun\n"
                                            "  to cancel it: cairn mirror switchover --undo");
+    CHECK(next.complete_ns != 0); /* the successor has a complete copy */
     role.successor = next.client;
     role.has_yielded = 0;
     role.role = SITE_RELEASED;
@@ -155,6 +159,8 @@ int mirror_undo_switchover(struct site *own, bool is_forced, bool is_confirmed)
     int status = is_done ? 0 : site_end_sessions(own, &why);
     if (status == 0 && !is_done) {
         command_note_change();
+        CHECK(own->role.role == SITE_RELEASED);
+        CHECK(!own->role.has_yielded || is_forced);
         status = site_set(own, role, (struct msg_site_set){.voids_pairs = 0}, &why);
     }
     if (status != 0)
@@ -182,6 +188,8 @@ static int run_own_round(struct mirror *m, struct err_text *why)
  * The second one follows the yield, after which the source cannot change. */
 static int take_over(struct mirror *m, const struct failover_order *order, struct err_text *why)
 {
+    CHECK(!order->is_dry && !order->snapshot);
+    CHECK(m->source.role.role == SITE_RELEASED && is_same_id(&m->source.role.successor, &m->key));
     int status = m->source.role.has_yielded ? 0 : run_own_round(m, why);
     if (status == 0 && m->failed != 0 && !order->is_forced)
         return err_set(
@@ -244,6 +252,7 @@ static int roll_trees_back(struct site *own, uint64_t until_number, bool acts, u
                              .snapshot = has_one ? s.number : 0,
                              .prefix = "before-failover-",
                              .token = SNAPSHOT_UNDO};
+        CHECK(!has_one || s.dir == t.dir);
         *incomplete += !has_one || (s.number == t.local_base && t.failed != 0);
         if (!has_one)
             text_print_line(stdout, "%s: it has no complete copy, and stays as it is",
@@ -388,6 +397,9 @@ int mirror_failover(struct site *own, const struct failover_order *order)
     if (code == EXIT_GOOD &&
         (own->role.role != SITE_PROMOTING || until_number != own->role.back_to))
         code = prepare(own, &m, order, until_number, &is_planned);
+    /* A promotion needs the yield of the source, or --force, unless it is only resumed. */
+    CHECK(code != EXIT_GOOD || order->is_dry || is_planned || order->is_forced ||
+          (own->role.role == SITE_PROMOTING && own->role.back_to == until_number));
     if (code == EXIT_GOOD && order->is_dry)
         code = settings_apply(own, false) == 0 ? EXIT_GOOD : EXIT_PARTIAL;
     else if (code == EXIT_GOOD)

@@ -3,6 +3,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/base/check.h"
 #include "tools/mirror/receive_private.h"
 
 #include "common/base/banned.h"
@@ -15,6 +16,7 @@ int inode_set_attributes(struct receiver *x, struct side *from, const struct ent
 {
     struct node source = {.dir = DIR_AT(from, 0), .name = "", .entry = *wanted};
     struct node copy = {.dir = DIR_AT(x->to, 0), .name = "", .file = file};
+    CHECK(!file || file->side == x->to);
     int status = crew_stat(x->to, local, &copy.entry);
     if (copy.entry.mtime_ns != wanted->mtime_ns) /* no rounded time counts as equal */
         copy.entry.mtime_ns = wanted->mtime_ns == INT64_MIN ? 0 : INT64_MIN;
@@ -40,6 +42,7 @@ static int patch_file(struct receiver *x, struct side_file *from, struct side_fi
                       .is_dense = wanted->stored >= wanted->size,
                       .is_empty = to->end == 0,
                       .minds_holes = true};
+    CHECK(!chunks || chunks->size % sizeof(uint32_t) == 0);
     int status = to->end != p.size ? x->to->ops->resize(to, p.size) : 0;
     if (status == 0 && !chunks)
         status = patch_range(&p, 0, p.size);
@@ -58,6 +61,8 @@ static int patch_file(struct receiver *x, struct side_file *from, struct side_fi
 static int fill(struct receiver *x, struct side_file *from, struct side_file *to,
                 const struct bytes *chunks)
 {
+    CHECK(to->side == x->to && to != from);
+    CHECK(!chunks || x->r->tree.method == ROUND_CHANGES); /* else any chunk may differ */
     int status = patch_file(x, from, to, chunks);
     if (is_damage(status) && !from->is_unread) {
         (void)x->to->ops->finish(to, 0); /* which reports the error once */
@@ -127,6 +132,7 @@ static int put(struct receiver *x, struct dir *in, const char *name, const struc
     struct side_file *from = NULL;
     struct buf *data = NULL;
     struct entry made;
+    CHECK(!wanted->may_have_xattrs); /* a put sets none, and the pair says "complete" */
     int status =
         wanted->size ? x->from->ops->open(DIR_AT(x->from, 0), "", wanted, &from, &made) : 0;
     if (from) {
@@ -168,6 +174,7 @@ static void start_as_clone(struct receiver *x, uint64_t model, struct side_file 
 {
     struct side_file *from;
     struct entry e = {.inode = model};
+    CHECK(to->side == x->to && to->end == 0);
     if (model == 0 || x->to->ops->open(DIR_AT(x->to, 0), "", &e, &from, &e) != 0)
         return;
     while (e.size >= CLONE_BYTES_MIN && to->end < e.size &&
@@ -210,6 +217,7 @@ int file_make(struct receiver *x, uint64_t dir, const char *name, const struct e
 {
     struct side_file *from;
     struct entry now;
+    CHECK(name_is_safe(name) && S_ISREG(wanted->mode));
     int status = may_put(x, wanted) ? put(x, DIR_AT(x->to, dir), name, wanted) : NOT_PUT;
     if (status == NOT_PUT &&
         (status = x->from->ops->open(DIR_AT(x->from, 0), "", wanted, &from, &now)) == 0) {

@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/base/check.h"
 #include "common/base/dir.h"
 #include "common/base/level.h"
 #include "tools/cli/confirm.h"
@@ -269,6 +270,8 @@ static int fail_back(struct following *f, const struct rec_mirror_tree *theirs)
                          .prefix = KEPT_NAME,
                          .token = random_u64() | 1,
                          .lists = true};
+    CHECK(f->is_failback && theirs->epoch == f->source.role.epoch);
+    CHECK(slice_equal(bytes_slice(&f->paths), f->source.role.paths));
     int status = roll_back(f->own, &r, &f->why);
     if (status == 0 && r.differing > 0)
         (void)printf("The changes above have never reached the other cluster.\n");
@@ -367,6 +370,8 @@ static int demote(struct following *f)
 {
     struct site *own = f->own;
     struct msg_site_set anew = {.voids_pairs = 1, .forgets_trees = 1};
+    CHECK(f->source.role.role == SITE_PRIMARY);
+    CHECK(!is_same_id(&f->line.key.cluster, &own->state.cluster));
     int status = site_set(own, next_role(f, SITE_DEMOTING), anew, &f->why);
     if (status == 0)
         status = site_end_sessions(own, &f->why);
@@ -379,6 +384,8 @@ static int demote(struct following *f)
 
 static int become_standby(struct following *f, bool is_unchanged)
 {
+    /* Without demote, no snapshot keeps the present files. */
+    CHECK(!is_unchanged || (f->own->role.role == SITE_STANDBY && follows_already(f)));
     int status = admin_do(f->source.admin,
                           MESSAGE(standby_report, .cluster = f->own->state.cluster,
                                   .every_s = next_role(f, SITE_STANDBY).every_s,

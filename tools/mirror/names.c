@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "tools/mirror/receive_private.h"
 
@@ -48,6 +49,7 @@ int name_park(struct receiver *x, uint64_t dir, const char *name, const struct e
 {
     char parked[WORK_NAME_SIZE];
     struct bytes key = {0};
+    CHECK(name_is_safe(name) && entry->mode != 0);
     int status = work_dir_make(x);
     if (status == 0)
         status = side_cluster_move(DIR_AT(x->to, dir), name, DIR_AT(x->to, x->work_dir),
@@ -89,6 +91,7 @@ static int attach(struct receiver *x, const struct placing *p, const struct entr
 {
     char parked[WORK_NAME_SIZE];
     struct dir *in = DIR_AT(x->to, p->in->local);
+    CHECK(name_is_safe(p->name) && known->mode != 0);
     if (!S_ISDIR(known->mode))
         return x->to->ops->link(in, p->name, NULL, NULL, known);
     if (known->inode == x->r->tree.dir)
@@ -119,6 +122,7 @@ struct open_dir *open_dir_new(struct open_dir *parent, const char *name, uint64_
 static bool finish(struct receiver *x, const struct open_dir *f)
 {
     uint64_t source = source_of(x, f->like.inode);
+    CHECK(f->pending == 0); /* a later run skips all below a complete directory */
     int status = x->crew->copy.over;
     if (status == 0)
         status = inode_set_attributes(x, x->from, &f->like, f->local, NULL);
@@ -150,6 +154,7 @@ static void merge(struct receiver *x, struct open_dir *f, const struct names *wa
                   const struct names *had)
 {
     static const struct entry nothing;
+    CHECK(names_are_sorted(wanted) && names_are_sorted(had)); /* else wanted names are parked */
     for (size_t w = wanted->count, h = had->count; w > 0 || h > 0;) { /* the crew has a stack */
         const struct listed *want = w ? &wanted->items[w - 1] : NULL,
                             *have = h ? &had->items[h - 1] : NULL;
@@ -169,6 +174,7 @@ void open_dir_walk(struct receiver *x, struct open_dir *take_dir, bool is_empty)
     struct open_dir *f = take_dir;
     struct names wanted = {0}, had = {0};
     uint64_t source = source_of(x, f->like.inode);
+    CHECK(!f->is_walked && f->pending == 1);
     f->is_walked = true;
     (void)map_put(&x->busy, source, f);
     int status = x->from->ops->list(DIR_AT(x->from, f->like.inode), &wanted);
@@ -196,6 +202,7 @@ static bool find_tree(const struct receiver *x, uint64_t source_dir, uint64_t di
 
 static int add_tree(struct receiver *x, struct placing *p)
 {
+    CHECK(export_of(p->in->local) == 0 && !inode_is_snapped(p->wanted.inode));
     struct rec_mirror_tree t = {.version = 1, .source_dir = p->wanted.inode};
     int status =
         side_cluster_call(x->to,
@@ -250,6 +257,7 @@ static int adopt(struct receiver *x, const struct placing *p, struct pairing *pa
     if (!is_same_type(&p->had, &p->wanted) || is_export(p) || p->had.inode == x->work_dir ||
         !(is_equal || S_ISREG(p->had.mode) || S_ISDIR(p->had.mode)))
         return 0;
+    CHECK(pair->entry.mode == 0); /* the new pair would replace the old one */
     uint64_t as_of = is_equal ? x->r->tree.pending : 0;
     int status = pair_store(x, source_of(x, p->wanted.inode), p->had.inode, as_of);
     if (status == 0)
@@ -306,6 +314,8 @@ static int place_inode(struct receiver *x, struct placing *p, uint64_t *retry)
     struct copy_counts *n = &x->crew->copy.counts;
     struct pairing pair = {.as_of = 0};
     bool takes_changes = x->r->tree.method == ROUND_CHANGES;
+    CHECK(export_of(p->wanted.inode) == x->r->prefix); /* it is in the pending snapshot */
+    CHECK(map_get(&x->busy, source_of(x, p->wanted.inode)) == x);
     int status = find_pair(x, p, &pair);
     bool is_new = pair.entry.mode == 0;
     if (status == 0 && (takes_changes ? pair.as_of != 0 : pair.as_of == x->r->tree.pending)) {
@@ -330,6 +340,7 @@ static int place_inode(struct receiver *x, struct placing *p, uint64_t *retry)
     n->files_done++;
     if (status != -ERR_NO_DATA)
         return status;
+    CHECK(name_is_safe(p->name));
     status = x->to->ops->remove(DIR_AT(x->to, p->in->local), p->name, false);
     return status == 0 || status == -ERR_NO_ENTRY ? -ERR_NO_DATA : status;
 }
@@ -386,6 +397,7 @@ void open_dir_place(struct receiver *x, struct open_dir *in, const char *name,
     if (had)
         p->had = *had;
     memcpy(p->name, name, strlen(name) + 1);
+    CHECK(in->pending > 0); /* it has not been recorded as complete */
     in->pending++;
     crew_add(x->crew, &p->job);
 }

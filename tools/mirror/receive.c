@@ -16,6 +16,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/base/check.h"
 #include "common/base/escape.h"
 #include "common/base/xalloc.h"
 #include "tools/copy/cluster.h"
@@ -39,6 +40,7 @@ int pair_find(struct receiver *x, uint64_t source, struct pairing *ret)
 
 int pair_store(struct receiver *x, uint64_t source, uint64_t local, uint64_t as_of)
 {
+    CHECK(as_of == 0 || as_of == x->r->tree.pending);
     return side_cluster_call(x->to,
                              MESSAGE(mirror_pair, .session = x->r->session, .epoch = x->r->epoch,
                                      .tree = x->r->tree.dir, .source = source, .inode = local,
@@ -250,6 +252,7 @@ static void find_place(struct crew *c, struct crew_job *job)
 
 static void place_names(struct receiver *x, struct changed_inode *dir)
 {
+    CHECK(dir->is_in_tree && has_names(dir));
     struct open_dir *f =
         open_dir_new(NULL, "...", dir->local, &(struct entry){.inode = snapped(x, dir->source)});
     for (const struct listed *one = dir->names.items; one < dir->names.items + dir->names.count;
@@ -316,6 +319,7 @@ static int update_inode(struct receiver *x, struct changed_inode *one)
 {
     struct pairing pair;
     uint64_t pending = x->r->tree.pending;
+    CHECK(x->work_dir == 0); /* what has left the tree has lost its pair in step 3 */
     int status = pair_find(x, one->source, &pair);
     if (status != 0 || pair.entry.mode == 0 || (pair.as_of == pending && !S_ISDIR(pair.entry.mode)))
         return status;
@@ -345,6 +349,7 @@ static void receive_changes(struct receiver *x)
 {
     struct map all;
     map_init(&all, random_u64());
+    CHECK(x->r->tree.retries.size < MIRROR_RETRIES_MAX * sizeof(uint64_t)); /* none was dropped */
     gather(x, &all);
     x->crew->copy.counts.is_listing = true;
     int status = run_for_each(x, &all, has_names, park_names);
@@ -395,12 +400,15 @@ static void receive(struct crew *c)
         (x.r->tree.method == ROUND_CHANGES ? receive_changes : receive_whole)(&x);
     if (crew_wait(c) == 0)
         (void)receiver_judge(&x, finish_top(&x), top, NULL, NULL);
+    CHECK(x.busy.count == 0); /* each directory that was walked has been finished */
+    CHECK((x.r->failed == 0) == (x.r->retries.size == 0)); /* the next round sees a failure */
     map_release(&x.busy);
     map_release(&x.replaced);
 }
 
 int receive_tree(struct receipt *r, struct blocking_client *receiver)
 {
+    CHECK(r->prefix >= PREFIX_SNAPSHOTS && r->prefix < PREFIX_SNAP_DIRS); /* no live source */
     r->crew.main = receive;
     return crew_run(&r->crew, receiver);
 }

@@ -17,6 +17,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "tools/copy/run.h"
 #include "tools/mirror/receive.h"
@@ -238,9 +239,10 @@ static int release_snapshots(struct round *r)
         for (struct slice trees = m->standby.state.trees.raw;
              !is_needed && rec_mirror_tree_next(&trees, &t);)
             is_needed = s.number == t.base || (s.number == t.pending && may_resume(m, &t));
-        if (!is_needed)
-            status =
-                admin_do(m->source.admin, MESSAGE(snapshot_remove, .number = s.number), r->why);
+        if (is_needed)
+            continue;
+        CHECK(token_is_mirrors(s.token)); /* never one of a user, or of a schedule */
+        status = admin_do(m->source.admin, MESSAGE(snapshot_remove, .number = s.number), r->why);
     }
     return AT_SOURCE(status, r->why);
 }
@@ -301,6 +303,9 @@ static int receive(struct round *r, struct rec_mirror_tree *t, struct receipt *r
     struct mirror *m = r->m;
     struct rec_snapshot_info pending, base;
     struct bytes changes = {0};
+    CHECK(m->source.role.role == SITE_PRIMARY || m->source.role.role == SITE_RELEASED);
+    CHECK(t->epoch == m->standby.role.epoch);
+    CHECK(t->method != ROUND_CHANGES || may_take_changes(m, t));
     if (!site_find_snapshot(&m->source, t->source_dir, t->pending, &pending) ||
         pending.prefix < PREFIX_SNAPSHOTS || pending.prefix >= PREFIX_SNAP_DIRS)
         return err_set(ERR_PROTOCOL, r->why, "the source has named an invalid snapshot");
@@ -345,6 +350,8 @@ static int finish(struct round *r, struct rec_mirror_tree *t)
                                           receipt->failed ? "incomplete-" : "auto-", 0, &s, r->why),
                        r->why);
     if (status == 0) {
+        CHECK(receipt->crew.copy.over == 0 && receipt->tree.pending == t->pending);
+        CHECK(t->method == ROUND_PAIR ? s.number == t->local_base : s.dir == t->dir);
         t->base = t->pending;
         t->base_ns = t->pending_ns;
         t->local_base = s.number;

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/dir.h"
 #include "common/base/xalloc.h"
 #include "tools/cluster/path.h"
@@ -193,6 +194,7 @@ static int add_client(struct applying *a, const struct rec_client_info *c, uint6
     char path[PATH_MAX] = "", dir[PATH_MAX];
     const char *name = "";
     struct wire_attr parent = {.inode = 0}, attr;
+    CHECK(a->applies && !(c->rights & CLIENT_MIRROR));
     if (root != 0 &&
         (place_split(site_path_of(a->site, root, path), dir, &name) != 0 ||
          blocking_resolve(a->files, caller_self(), path, &attr) != 0 || attr.inode != root ||

@@ -6,6 +6,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/base/check.h"
 #include "tools/report/snapshots.h"
 
 #include "common/base/banned.h"
@@ -85,6 +86,10 @@ int site_time(struct site *s, int64_t *ret_ns, struct err_text *why)
 
 int site_set(struct site *s, struct rec_site role, struct msg_site_set like, struct err_text *why)
 {
+    CHECK(role.role < SITE_RESTORED); /* only a restore of the metadata sets that */
+    CHECK(role.role != SITE_PRIMARY || !role.has_yielded);
+    CHECK(role.role != SITE_DEMOTING || (like.voids_pairs && like.forgets_trees));
+    CHECK(!like.forgets_trees || role.role == SITE_DEMOTING || role.role == SITE_PROMOTING);
     role.role_index = s->role.role_index;
     role.change = random_u64() | 1;
     like.site = (struct wire_list){.count = 1, .items = &role};

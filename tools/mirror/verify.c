@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "tools/mirror/receive.h"
 
@@ -99,6 +100,7 @@ static int check_contents(struct verifier *v, struct check *k)
     struct patch p = {
         .c = &v->crew.copy, .size = k->wanted.size, .only_compares = true, .reached = k->reached};
     struct entry now;
+    CHECK(S_ISREG(k->had.mode) && k->had.size == p.size); /* else a longer copy would pass */
     int status = from->ops->open(DIR_AT(from, 0), "", &k->wanted, &p.from, &now);
     if (status != 0)
         return status;
@@ -165,6 +167,7 @@ static int check_names(struct verifier *v, const struct check *k)
     int status = from->ops->list(DIR_AT(from, k->wanted.inode), &wanted);
     if (status == 0)
         status = to->ops->list(DIR_AT(to, k->had.inode), &had);
+    CHECK(names_are_sorted(&wanted) && names_are_sorted(&had));
     for (size_t w = 0, h = 0; status == 0 && (w < wanted.count || h < had.count);) {
         int order = w == wanted.count ? 1
                     : h == had.count  ? -1

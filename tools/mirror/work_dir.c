@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "tools/mirror/receive_private.h"
 
@@ -90,6 +91,9 @@ static int end_tree(struct receiver *x, const struct removal *r)
 
 static int remove_or_keep(struct receiver *x, const struct removal *r)
 {
+    /* Nothing is removed but the work directory, and what is below it. */
+    CHECK(r->parent ? r->dir == r->parent->entry.inode : r->entry.inode == x->work_dir);
+    CHECK(r->pending == 0); /* else keep would take it for a directory with snapshots */
     if (export_of(r->entry.inode) != export_of(r->dir))
         return end_tree(x, r);
     int status = x->to->ops->remove(DIR_AT(x->to, r->dir), r->name, S_ISDIR(r->entry.mode));
@@ -120,6 +124,9 @@ static void run(struct crew *c, struct crew_job *take_job);
 static void add(struct receiver *x, struct removal *parent, const char *name,
                 const struct entry *entry)
 {
+    /* The files of another export belong to another tree. */
+    CHECK(!parent || export_of(parent->entry.inode) == export_of(parent->dir));
+    CHECK(!parent || parent->pending > 0);
     struct removal *r = xmalloc(sizeof *r + strlen(name) + 1);
     *r = (struct removal){.job.run = run,
                           .x = x,
@@ -148,6 +155,9 @@ static void run(struct crew *c, struct crew_job *take_job)
 int work_dir_remove(struct receiver *x)
 {
     char name[WORK_NAME_SIZE];
+    /* All names are placed. Before that, a parked inode may still be needed. */
+    CHECK(x->crew->copy.over == 0 && x->crew->running == 0);
+    CHECK(x->busy.count == 0 && !x->makes_work_dir);
     if (x->work_dir != 0)
         add(x, NULL, work_name(x, name), &(struct entry){.mode = S_IFDIR, .inode = x->work_dir});
     int status = crew_wait(x->crew);
