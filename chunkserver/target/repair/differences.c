@@ -220,12 +220,18 @@ static int tell(struct co *co, uint32_t target, const struct difference *d)
 static void list(struct co *co, const struct difference *d)
 {
     struct differences *all = &co->dt->repair->differences;
-    if (differences_has(co->dt, &d->id) || all->by_chunk.count >= LISTED_MAX)
+    size_t room = d->version.epoch != 0 ? LISTED_MAX : 2 * LISTED_MAX; /* no scrub finds it again */
+    if (differences_has(co->dt, &d->id) || all->by_chunk.count >= room)
         return;
     struct difference entry = *d;
     entry.shard_epoch = chain_of(co->dt, d->layout, &d->id).epoch;
     put_entry(all, entry);
     save(co);
+}
+
+static bool is_on_disk(const struct disk_target *dt, const struct chunk_id *id)
+{
+    return differences_has(dt, id) && !dt->repair->differences.is_unsaved;
 }
 
 /* True if at least one member has the entry on its disk. */
@@ -244,7 +250,7 @@ static bool record(struct co *co, const struct difference *d)
     for (unsigned i = 0; i < chain.insync_count; i++) {
         if (chain.member[i] == co->dt->target) {
             list(co, d);
-            is_kept = is_kept || !co->dt->repair->differences.is_unsaved;
+            is_kept = is_kept || is_on_disk(co->dt, &d->id);
         } else if (tell(co, chain.member[i], d) == 0) {
             is_kept = true;
         }
@@ -330,7 +336,7 @@ static void run_told(struct co *co, void *arg)
     if (status == 0)
         list(co,
              &(struct difference){m.id, m.layout, m.offset, {m.version_epoch, m.version_seq}, 0});
-    if (status == 0 && co->dt->repair->differences.is_unsaved)
+    if (status == 0 && !is_on_disk(co->dt, &m.id))
         status = -ERR_BUSY;
     co_reply(co, request, status, MESSAGE(done_r));
 }
@@ -453,7 +459,7 @@ int differences_pass_on(struct co *co, const struct chunk_id *old_id, const stru
         .id = *new_id, .layout = layout, .offset = chunk_id_is_bundle(old_id) ? 0 : old->offset};
     if (compare_at(co, &d, &own) == LIKENESS_DIFFERENT) /* each member has cloned its own */
         d.version = own.version;
-    return co_result(co, record(co, &d) ? 0 : -ERR_UNAVAILABLE);
+    return co_result(co, record(co, &d) || d.version.epoch != 0 ? 0 : -ERR_UNAVAILABLE);
 }
 
 /* ---- the review of the list ---- */
