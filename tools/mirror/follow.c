@@ -275,7 +275,7 @@ static int fail_back(struct following *f, const struct rec_mirror_tree *theirs)
     int status = roll_back(f->own, &r, &f->why);
     if (status == 0 && r.differing > 0)
         (void)printf("The changes above have never reached the other cluster.\n");
-    if (status != 0 || r.failed + theirs->failed > 0)
+    if (status != 0 || r.failed > 0 || theirs->failed > 0)
         return status;
     struct rec_mirror_tree t = {.dir = theirs->source_dir,
                                 .version = 1,

@@ -345,6 +345,17 @@ static void update(struct crew *c, struct crew_job *job)
 
 /* ---- the round ---- */
 
+/* For a step that the whole tree needs. A retry would not make up for the changes that it skips, so
+ * any error ends the round. */
+static bool require(struct receiver *x, int status)
+{
+    if (status != 0 && !x->crew->copy.over) {
+        describe(NULL, NULL, x->r->tree.source_dir, status, &x->crew->why);
+        copy_stop(&x->crew->copy, status);
+    }
+    return status == 0;
+}
+
 static void receive_changes(struct receiver *x)
 {
     struct map all;
@@ -375,8 +386,7 @@ static void receive_whole(struct receiver *x)
     struct client_usage total = side_cluster_usage(x->from, t->source_dir);
     x->crew->copy.counts.bytes_found = total.bytes;
     x->crew->copy.counts.files_found = total.files;
-    if (receiver_judge(x, pair_store(x, t->source_dir, t->dir, 0), t->source_dir, NULL, NULL) &&
-        walk(x, t->source_dir, t->dir) == 0)
+    if (require(x, pair_store(x, t->source_dir, t->dir, 0)) && walk(x, t->source_dir, t->dir) == 0)
         (void)work_dir_remove(x);
 }
 
@@ -396,7 +406,7 @@ static void receive(struct crew *c)
     map_init(&x.busy, random_u64());
     map_init(&x.replaced, random_u64());
     task_line_init(&x.line);
-    if (receiver_judge(&x, work_dir_find(&x), top, NULL, NULL))
+    if (require(&x, work_dir_find(&x)))
         (x.r->tree.method == ROUND_CHANGES ? receive_changes : receive_whole)(&x);
     if (crew_wait(c) == 0)
         (void)receiver_judge(&x, finish_top(&x), top, NULL, NULL);
