@@ -56,6 +56,7 @@ static void enter(struct bundling *b, enum step step)
 static void forget_number(struct metaserver *m, struct bundling *b)
 {
     copy_tasks_drop(&m->layout_jobs->tasks, b->number);
+    CHECK(map_get(&m->layout_jobs->bundlings, b->number) == b);
     (void)map_remove(&m->layout_jobs->bundlings, b->number);
     b->number = 0;
 }
@@ -73,6 +74,7 @@ static void abort_try(struct metaserver *m, struct bundling *b)
 
 static void release(struct bundling *take_b)
 {
+    CHECK(take_b->pending == 0 && take_b->number == 0);
     bytes_release(&take_b->plan);
     free(take_b);
 }
@@ -84,6 +86,7 @@ static void drop(struct metaserver *m, struct bundling *b)
     if (set->run)
         layout_job_less_left(set->run, &(struct layout_job_left){b->count, b->count,
                                                                  (uint64_t)b->blocks * BLOCK_SIZE});
+    CHECK(set->closed_count > 0 || b->step == STEP_GATHERING);
     set->closed_count -= b->step != STEP_GATHERING;
     list_remove(&b->node);
     b->set = NULL;
@@ -137,6 +140,7 @@ static void finish(struct metaserver *m, struct bundling *b)
 /* May free `b`. */
 static void try_failed(struct metaserver *m, struct bundling *b, int status)
 {
+    CHECK(b->pending == 0); /* or the abort could overtake a commit */
     log_info("bundle.failed", "bundle=%llu error=%s: its files stay as they are",
              (unsigned long long)b->number, err_name(status));
     abort_try(m, b);
@@ -202,6 +206,7 @@ void bundlings_add(struct metaserver *m, struct bundlings *set, struct bundle_fo
                    const struct chunk_id *id, uint64_t inode, uint32_t length)
 {
     struct bundling *b = find_open(m, set, form, export_of(id->inode));
+    CHECK(b->step == STEP_GATHERING && b->count < BUNDLE_MEMBERS_MAX);
     b->members[b->count++] =
         (struct member){.of = b, .rec = {.id = *id, .length = length, .inode = inode}};
     b->blocks += member_blocks(length);
@@ -216,6 +221,7 @@ void bundlings_add(struct metaserver *m, struct bundlings *set, struct bundle_fo
 static void on_sealed(struct metaserver *m, void *arg, int status)
 {
     struct member *x = arg;
+    CHECK(x->state == MEMBER_SEALING && x->of->step == STEP_SEALING);
     if (x->is_pinned && layout_job_is_of_this_term(m, x->of->term))
         delegs_unpin(m, x->rec.inode);
     x->is_pinned = false;
@@ -299,6 +305,7 @@ static void on_begun(struct metaserver *m, void *arg, int status)
         try_failed(m, b, status);
         return;
     }
+    CHECK(b->step == STEP_BEGINNING && b->number == 0);
     b->number = r.bundle;
     (void)map_put(&m->layout_jobs->bundlings, b->number, b);
     enter(b, STEP_READY);
@@ -330,8 +337,10 @@ static uint32_t make_plan(struct metaserver *m, struct bundling *b)
 {
     uint32_t blocks = 0;
     struct sealed s;
+    CHECK(copy_tasks_count(&m->layout_jobs->tasks, b->number) == 0); /* a task borrows the plan */
     bytes_clear(&b->plan);
     for (struct member *x = b->members; x < b->members + b->count; x++) {
+        CHECK(x->state != MEMBER_SEALING && !x->is_pinned);
         bool has_place = x->state == MEMBER_SEALED && fs_stored(meta_view(m), &x->rec.id, &s) &&
                          (s.cold.layout == 0 || s.packed.bundle != 0);
         /* The packer leaves a chunk that a job has given a code meanwhile. */
@@ -407,6 +416,7 @@ static void encode(struct metaserver *m, struct bundling *b)
     b->epoch = shard_table_shard(t, b->form.code, ring_shard_of_chunk(b->number, 0, t->shard_count))
                    ->epoch;
     b->tasks_left = layout_copies(b->form.code);
+    CHECK(copy_tasks_count(&m->layout_jobs->tasks, b->number) == b->tasks_left);
     b->part_bytes = 0;
     enter(b, STEP_ENCODING);
 }
@@ -432,6 +442,7 @@ static void on_committed(struct metaserver *m, void *arg, int status)
         try_failed(m, b, status);
         return;
     }
+    CHECK(b->step == STEP_COMMITTING && b->pending == 0);
     log_debug("bundle.made", "bundle=%llu chunks=%u", (unsigned long long)b->number, b->count);
     forget_number(m, b);
     b->set->made_ms = loop_now_ms();
@@ -486,6 +497,8 @@ static void commit(struct metaserver *m, struct bundling *b)
         c.epoch = b->epoch;
         c.stored_blocks = (uint32_t)(b->part_bytes / BLOCK_SIZE);
     }
+    CHECK(b->step == (b->form.code != 0 ? STEP_ENCODING : STEP_WRITTEN) && b->cold.length > 0);
+    CHECK(b->number != 0 && copy_tasks_count(&m->layout_jobs->tasks, b->number) == 0);
     enter(b, STEP_COMMITTING);
     propose(m, b, MESSAGE_OF(bundle_commit, &c), on_committed, b);
     bytes_release(&list);

@@ -24,6 +24,7 @@
 #include "common/base/xalloc.h"
 #include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/jobs/bundling.h"
+#include "metaserver/jobs/conversion_state.h"
 #include "metaserver/jobs/job_rates.h"
 #include "metaserver/jobs/readiness.h"
 #include "metaserver/jobs/reconciler.h"
@@ -43,28 +44,6 @@ enum {
 
 /* Tasks name a conversion where they name a moving file. No live inode has this bit. */
 #define CONVERSION_KEY (UINT64_C(1) << 63)
-
-enum step { STEP_FOUND, STEP_PREPARING, STEP_READY, STEP_TRYING, STEP_COMMITTING };
-
-struct conversion {
-    struct list node;
-    struct conversions *of; /* NULL: it is dropped, and its command's callback frees it */
-    uint64_t key, term;
-    enum step step;
-    struct verdict plan;  /* as of step 2; from step 4 on as of that */
-    struct chunk_id copy; /* that POLICY_COPY makes */
-    bool is_pinned;
-    bool has_output;   /* tasks may have written something that nothing names */
-    uint8_t reason;    /* enum job_reason: why it is blocked; 0 = none */
-    uint64_t moved_ms; /* when it last was not blocked */
-    uint64_t found_ms, due_ms, pause_ms;
-    unsigned tries, lost_tries;
-    /* Of the present try. */
-    uint64_t epoch; /* of its cold shard */
-    unsigned tasks_left;
-    uint64_t bytes;
-    struct cold cold; /* as the first task has reported it */
-};
 
 /* ---- conversions in hand ---- */
 
@@ -90,6 +69,7 @@ static void set_step(struct metaserver *m, struct conversion *c, enum step step)
 static void discard_output(struct metaserver *m, struct conversion *c)
 {
     bool may_propose = c->has_output && meta_is_ready(m) && layout_job_is_of_this_term(m, c->term);
+    CHECK(c->step == STEP_FOUND && !c->is_pinned);
     c->has_output = false;
     if (may_propose && copies(c))
         changes_propose(m, MESSAGE(chunk_copy_abort, .copy = c->copy, .layout = c->plan.layout),
@@ -130,6 +110,7 @@ static uint64_t doubled(uint64_t pause_ms)
 static void put_off(struct metaserver *m, struct conversion *c, enum step step,
                     enum job_reason reason)
 {
+    CHECK(!is_proposed(c));
     set_step(m, c, step);
     c->reason = (uint8_t)reason;
     c->due_ms = loop_now_ms() + c->pause_ms;
@@ -141,6 +122,8 @@ static void put_off(struct metaserver *m, struct conversion *c, enum step step,
 static void propose(struct metaserver *m, struct conversion *c, enum step step,
                     struct wire_message command, meta_command_fn *done)
 {
+    CHECK(c->step == (step == STEP_PREPARING ? STEP_FOUND : STEP_TRYING));
+    CHECK(!copies(c) || delegs_is_pin_in_use(m, c->plan.inode));
     set_step(m, c, step);
     c->reason = 0;
     c->term = m->leader_term;
@@ -388,6 +371,7 @@ static void begin_try(struct metaserver *m, struct conversion *c, uint64_t rate)
         c->due_ms = loop_now_ms() + PAUSE_FIRST_MS;
         return;
     }
+    CHECK(c->tasks_left > 0 && copy_tasks_count(&m->layout_jobs->tasks, c->key) == c->tasks_left);
     set_step(m, c, STEP_TRYING);
     c->has_output = true;
     c->bytes = 0;
@@ -493,6 +477,8 @@ static void commit(struct metaserver *m, struct conversion *c)
         put_off(m, c, STEP_FOUND, JOB_FILE_OPEN);
         return;
     }
+    CHECK(c->has_output && copy_tasks_count(&m->layout_jobs->tasks, c->key) == 0);
+    CHECK(copies(c) || c->cold.layout == plan->rule.layout); /* `fits` has accepted the parts */
     c->is_pinned = copies(c);
     struct msg_chunk_copy_end end = {.job = c->of->run->job,
                                      .copy = c->copy,

@@ -187,6 +187,7 @@ static void free_empty(struct copy_tasks *t, struct copier *c)
 {
     if (c->count > 0)
         return;
+    CHECK(c->bytes == 0);
     (void)map_remove(&t->copiers, c->target);
     free(c);
 }
@@ -215,6 +216,17 @@ void copy_tasks_drop(struct copy_tasks *t, uint64_t file)
                 remove_at(t, c, i - 1);
         free_empty(t, c);
     }
+}
+
+unsigned copy_tasks_count(const struct copy_tasks *t, uint64_t file)
+{
+    unsigned count = 0;
+    MAP_EACH(e, &t->copiers) {
+        const struct copier *c = e->value;
+        for (unsigned i = 0; i < c->count; i++)
+            count += c->tasks[i].file == file;
+    }
+    return count;
 }
 
 uint64_t copy_tasks_find_lost(const struct copy_tasks *t, const struct shard_table *table)

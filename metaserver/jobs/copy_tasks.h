@@ -57,6 +57,8 @@ bool copy_tasks_take(struct copy_tasks *t, uint32_t target, uint64_t incarnation
                      struct copy_task *ret_task);
 /* Removes all tasks of one file. */
 void copy_tasks_drop(struct copy_tasks *t, uint64_t file);
+/* The unfinished tasks of one file. It looks at all tasks, as copy_tasks_drop does. */
+unsigned copy_tasks_count(const struct copy_tasks *t, uint64_t file);
 /* A file with a task on a target that is no longer up, or has restarted; 0 = none. */
 uint64_t copy_tasks_find_lost(const struct copy_tasks *t, const struct shard_table *table);
 /* The tasks of this process of the target; NULL = none. */

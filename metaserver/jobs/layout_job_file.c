@@ -235,6 +235,7 @@ void moving_put_off(struct metaserver *m, struct moving *f, int status)
  * is now freed. */
 static bool is_answered(struct metaserver *m, struct moving *f)
 {
+    CHECK(f->is_proposed);
     f->is_proposed = false;
     if (layout_job_is_of_this_term(m, f->term))
         delegs_unpin(m, f->inode);
@@ -248,6 +249,8 @@ static bool is_answered(struct metaserver *m, struct moving *f)
 static void propose_for(struct metaserver *m, struct moving *f, enum moving_state state,
                         struct wire_message message, meta_command_fn *done)
 {
+    CHECK(!f->is_proposed && delegs_is_pin_in_use(m, f->inode));
+    CHECK(copy_tasks_count(&m->layout_jobs->tasks, f->inode) == 0); /* D12 */
     set_state(m->layout_jobs, f, state);
     f->is_proposed = true;
     f->term = m->leader_term;
@@ -263,6 +266,7 @@ static void on_begun(struct metaserver *m, void *arg, int status)
         moving_put_off(m, f, status);
         return;
     }
+    CHECK(f->state == MOVING_BEGINNING && f->given == 0);
     m->plan_at_ms = 0; /* its table may have to be formed */
     set_state(m->layout_jobs, f, MOVING_COPYING);
     layout_job_hurry(m->layout_jobs);
@@ -296,6 +300,7 @@ static void on_ended(struct metaserver *m, void *arg, int status)
         moving_put_off(m, f, status);
         return;
     }
+    CHECK(f->state == MOVING_ENDING && f->given + f->cold_count == f->item.chunk_total);
     struct layout_job_left done = {1, f->item.chunk_total,
                                    fs_copied_bytes(f->item.attr.size, f->item.chunk_total)};
     layout_job_less_left(run, &done);
@@ -306,6 +311,7 @@ static void on_ended(struct metaserver *m, void *arg, int status)
 void moving_end(struct metaserver *m, struct moving *f)
 {
     CHECK(f->state == MOVING_COPYING && f->copied == f->given);
+    CHECK(delegs_is_pin_kept(m, f->inode)); /* no client has written since the begin */
     if (layout_job_would_warm(meta_view(m), &m->layout_jobs->runs[f->run].walk.wanted, f->inode)) {
         moving_drop(m, f); /* it has cooled meanwhile */
         return;
@@ -353,6 +359,7 @@ static void give_chunks(struct metaserver *m, struct moving *f)
     struct chunk_id id;
     int status = 0;
     bool keeps_cold = run->walk.wanted.goal == GOAL_LAYOUT && fs_level(m->fs) >= LEVEL_POLICIES;
+    CHECK(f->state == MOVING_COPYING && !f->is_proposed);
     for (unsigned looks = LOOKS_MAX; job && status == 0 && looks > 0 && !is_all_given(f); looks--) {
         status = fs_next_chunk(meta_view(m), f->inode, f->next_index, &id);
         if (status != 0)

@@ -9,6 +9,7 @@
 
 #include <stdlib.h>
 
+#include "common/base/check.h"
 #include "common/base/wall.h"
 #include "common/base/xalloc.h"
 #include "metaserver/fs/bundles/bundles.h"
@@ -100,6 +101,8 @@ static void drop_all(struct metaserver *m, struct packer *p)
     bundlings_drop(m, &p->files.hand);
     conversions_drop(m, &p->tails.hand);
     bundlings_drop(m, &p->bundles.hand);
+    CHECK(p->files.hand.closed_count == 0 && p->tails.hand.count == 0 &&
+          p->bundles.hand.closed_count == 0);
     bytes_release(&p->bundles.sparse);
     map_release_and_free(&p->bundles.tried);
     map_release(&p->bundles.found.dead_bytes);
@@ -273,6 +276,7 @@ static void scan_bundles(struct metaserver *m, struct packer *p)
     if (p->bundles.found.swept == 0)
         p->bundles.sweep_index = 0;
     p->bundles.looked_ms = loop_now_ms();
+    CHECK(list_empty(&p->bundles.hand.all)); /* so no member is in two compactions */
     p->bundles.phase = SCAN_COMPACTING;
     p->bundles.at = 0;
     MAP_EACH(e, &p->bundles.tried) {

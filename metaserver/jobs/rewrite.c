@@ -105,6 +105,7 @@ static int plan_comparison(const struct metaserver *m, struct rec_copy_task *ask
 int rewrite_give(struct metaserver *m, struct copy_task *task, uint64_t rate)
 {
     int status = rewrite_check(m, task);
+    CHECK((task->ask.members.size > 0) == (task->ask.contents_layout != 0));
     if (task->ask.members.size > 0)
         task->ask.compares_all = task->absent_max == 0;
     else if (status == 0)
@@ -116,6 +117,7 @@ int rewrite_give(struct metaserver *m, struct copy_task *task, uint64_t rate)
 /* copy_tasks_give_parts and the commit both demand a whole cold shard (E2). */
 int rewrite_give_parts(struct metaserver *m, struct copy_task *task, unsigned turn, uint64_t rate)
 {
+    CHECK(task->ask.members.size == 0 && task->ask.packed_length == 0); /* of a whole chunk */
     int status = plan_comparison(m, &task->ask);
     return status != 0 ? status
                        : copy_tasks_give_parts(&m->layout_jobs->tasks, fs_shard_table(m->fs), task,

@@ -107,6 +107,7 @@ static bool fits_table(const struct part_build *k, uint32_t row, const uint8_t *
 static int prepare_head(struct part_build *k, const struct part_blocks *b)
 {
     const struct cold *cold = &k->ask.cold;
+    CHECK(!k->import && b->count <= HEAD_BLOCKS_MAX);
     memcpy(k->table, b->data, (size_t)b->count * BLOCK_SIZE);
     memcpy(k->table_good, b->good, b->count);
     blocks_seal(b);
@@ -148,6 +149,7 @@ static int store_window(void *arg)
         states[i] = b.good[i] ? STORE_BLOCK_GOOD : STORE_BLOCK_BAD;
         k->bytes += b.good[i] && crcs[i] != 0 ? BLOCK_SIZE : 0;
     }
+    CHECK(b.first + b.count <= part_blocks(k));
     k->at += b.count;
     return store_import_put(k->import,
                             &(struct store_blocks){b.first, b.count, b.data, crcs, states});
@@ -157,6 +159,7 @@ static int end_import(void *arg)
 {
     struct part_build *k = arg;
     CHECK(k->at == part_blocks(k));
+    CHECK(!k->is_old_good && (k->lost == 0 || k->ask.keeps_losses));
     int status = store_import_end(k->import);
     k->import = NULL;
     return status;
@@ -328,6 +331,8 @@ static int write_part(struct part_build *k)
         k->dt->heartbeat.lacks_space = true;
         return -ERR_NO_SPACE;
     }
+    CHECK(k->at == 0 &&
+          map_get_bytes(&k->dt->parts->making, slice_of(&k->part, sizeof k->part)) == k);
     k->dt->parts->making_bytes += bytes;
     while (status == 0 && k->at < part_blocks(k))
         status = copy_window(k);
@@ -336,6 +341,7 @@ static int write_part(struct part_build *k)
     if (k->import)
         k->bytes = 0;
     co_abort_import(k->co, k->dt->behind, k->import);
+    CHECK(k->dt->parts->making_bytes >= bytes);
     k->dt->parts->making_bytes -= bytes;
     struct store_space *space = &k->dt->housekeeping.space; /* until it is measured again */
     if (k->old.layout == 0) {
@@ -375,6 +381,9 @@ int part_build(struct co *co, const struct part_build_order *order, struct made 
     if (status == 0 && !k.is_old_good)
         status = write_part(&k);
 
+    /* The leader deletes the source if such a build succeeds. */
+    CHECK(status != 0 || order->replica == 0 || (k.at == part_blocks(&k) && k.gained > 0));
+    CHECK(k.ask.cold.length >= order->cold.length); /* D8 */
     free(k.table);
     (void)map_remove_bytes(&dt->parts->making, key);
     *made = (struct made){k.ask.cold, k.lost > 0, k.bytes, k.gained, k.lost};

@@ -68,6 +68,7 @@ static int append(struct output *o, struct slice data)
     int status = 0;
     for (size_t at = 0; status == 0 && at < data.size; at += BLOCK_SIZE) {
         size_t size = data.size - at < BLOCK_SIZE ? data.size - at : BLOCK_SIZE;
+        CHECK(o->filled < PIECE_BLOCKS && o->written + o->filled < CHUNK_BLOCK_COUNT);
         o->piece = o->piece ? o->piece : buf_create(MEMBER_BYTES_MAX);
         uint8_t *block = o->piece->data + (size_t)o->filled * BLOCK_SIZE;
         memcpy(block, data.data + at, size);
@@ -81,6 +82,7 @@ static int append(struct output *o, struct slice data)
 static int finish(struct output *o)
 {
     int status = send_piece(o);
+    CHECK(status != 0 || o->draft.bytes == (uint64_t)o->written * BLOCK_SIZE);
     if (status == 0)
         status = draft_sync(&o->draft);
     if (status == 0)
@@ -223,6 +225,7 @@ static int copy_member(struct bundler *b, struct rec_member *m)
         b->out.written + b->out.filled + member_blocks(m->length) > CHUNK_BLOCK_COUNT)
         m->length = 0;
     CHECK(m->length == 0 || s.got.data != NULL);
+    CHECK(m->length <= s.got.read.size && m->length <= MEMBER_BYTES_MAX);
     status = m->length != 0 ? append(&b->out, slice_of(s.got.data->data, m->length)) : 0;
     co_read_release(&s.got);
     return co_result(b->co, status);
@@ -278,12 +281,14 @@ int bundler_run(struct co *co, const struct rec_copy_task *ask, struct bucket *b
                 struct bytes *ret_contents, uint64_t *ret_bytes)
 {
     struct bundler *b = xcalloc(1, sizeof *b);
+    CHECK(bundler_is_valid(ask) && ret_contents->size == 0);
     b->co = co;
     b->compares_all = ask->compares_all != 0;
     b->out.draft = (struct draft){.co = co, .id = ask->id, .layout = ask->new_layout};
     b->retries.patience_ms = READ_PATIENCE_MS;
     int status = write_members(b, ask->members, bucket, ret_contents);
     *ret_bytes = b->out.draft.bytes;
+    CHECK(status != 0 || *ret_bytes == 0 || b->out.draft.is_synced); /* before its contents */
     buf_unref(b->out.piece);
     b->out = (struct output){.draft = {.co = co,
                                        .id = bundle_contents_id(ask->id.inode),

@@ -59,6 +59,7 @@ static int send_piece(const struct cloner *c, struct chunk_clone *piece)
 {
     const struct rpc_reply *reply = &c->co->reply;
     struct msg_chunk_write_r m;
+    CHECK(piece->is_commit ? piece->offset == piece->end : piece->offset < piece->end);
     if (c->co->dt->life != LIFE_SERVING)
         return -ERR_UNAVAILABLE;
     int status =
@@ -80,6 +81,7 @@ static int clone_pieces(const struct cloner *c, const struct copier_order *order
     if (status != 0 || old.read.length == 0 || old.read.length < order->known_length)
         return CLONE_DECLINED; /* the copier deals with all damage, and with a lost end (D8) */
     uint32_t length = old.read.length < order->length ? old.read.length : order->length;
+    CHECK(length > 0 && length >= order->known_length); /* D8 */
     struct chunk_clone piece = {.version = old.read.version, .generation = order->id.generation};
     while (status == 0 && !piece.is_commit) { /* the commit follows the last piece */
         piece.offset = piece.end;

@@ -84,6 +84,7 @@ static int prove_lost(const struct copier *c, const struct piece *p)
 {
     struct wire_shardref shard = old_shard(c);
     struct repaired r;
+    CHECK(c->ask->keeps_damage && p->lost_count > 0);
     if (is_cold(c)) /* its read has asked all parts */
         return are_all_present(c) ? 0 : -ERR_UNAVAILABLE;
     int status = repair_range(c->co, &c->ask->id, &shard, c->ask->base + p->at, block_end(p->size),
@@ -244,6 +245,8 @@ static int write_piece(struct copier *c, const struct piece *p)
 {
     const uint32_t *crcs = p->got.crcs, count = block_end(p->size) / BLOCK_SIZE;
     int status = 0;
+    CHECK(p->size == 0 || p->at + p->size <= c->own_length); /* D8 */
+    CHECK(p->at + p->size <= c->ask->length);
     for (uint32_t first = 0, end; status == 0 && first < count; first = end + 1) {
         for (end = first; end < count && crcs[end] != 0;)
             end++;
@@ -269,6 +272,7 @@ static int copy_piece(struct copier *c, struct piece *p)
     uint32_t end = c->ask->packed_length != 0 && c->ask->packed_length < c->ask->length
                        ? c->ask->packed_length
                        : c->ask->length;
+    CHECK(p->at < end);
     uint32_t left = end - p->at;
     uint32_t size = left < PIECE_SIZE ? block_end(left) : PIECE_SIZE;
     uint64_t bytes_before = c->to.bytes;
@@ -299,6 +303,8 @@ static int make_draft(struct copier *c)
         if (status == 0 && c->is_short)
             status = prove_longest(c);
     }
+    CHECK(status != 0 || c->ask->keeps_damage || (!c->is_short && block_map_is_empty(&c->lost)));
+    CHECK(c->hole_end <= c->ask->length);
     if (status == 0 && (c->to.epoch == 0 || !block_map_is_empty(&c->reserved)))
         status = send_reservation(c);
     if (status == 0 && c->hole_end != 0)

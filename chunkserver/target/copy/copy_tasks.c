@@ -131,6 +131,8 @@ static void run_task(struct co *co, void *arg)
 {
     struct taken_task *c = arg;
     struct bucket *bucket = &c->dt->copying->tasks.bucket;
+    CHECK(c->co == co && !c->has_ended && c->bytes == 0); /* D12: a task runs once */
+    CHECK(c->ask.task <= c->dt->copying->tasks.last);
     int status = c->ask.members.size > 0 ? bundler_run(co, &c->ask, bucket, &c->contents, &c->bytes)
                  : c->ask.replica != 0   ? make_part(co, c)
                                          : make_copy(co, c);

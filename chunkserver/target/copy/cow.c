@@ -97,6 +97,7 @@ static void run_cow(struct co *co, void *arg)
         .is_cow = true};
     char chunk[CHUNK_ID_TEXT_SIZE];
     uint64_t bytes = 0;
+    CHECK(!chunk_id_equal(&order.new_id, &order.id) && !chunk_id_is_bundle(&order.new_id));
     int status = clone_chunk(co, &order);
     bool is_copy = status == CLONE_DECLINED;
     if (is_copy)
@@ -118,6 +119,7 @@ static void start_next(struct disk_target *dt)
         return;
     list_remove(&t->node);
     list_append(&dt->copying->cow_queue.running, &t->node);
+    CHECK(!t->co);
     t->co = co_start(dt, run_cow, t);
 }
 

@@ -64,6 +64,8 @@ int draft_write(struct draft *d, struct msg_chunk_write m, const struct net_slic
 {
     struct retries retries = {.patience_ms = PATIENCE_MS};
     int status = TRY_AGAIN;
+    CHECK(m.length == (data ? data->size : 0) && m.offset + (uint64_t)m.length <= CHUNK_SIZE);
+    d->is_synced = d->is_synced && (m.flags & CHUNK_WRITE_SYNC);
     m.id = d->id;
     m.flags |= d->unpacks ? CHUNK_WRITE_UNPACKS : 0u;
     m.session =
@@ -91,8 +93,7 @@ int draft_begin(struct draft *d)
     return status;
 }
 
-int draft_change(const struct draft *d, enum chunk_change_kind kind, uint32_t offset,
-                 uint32_t length)
+int draft_change(struct draft *d, enum chunk_change_kind kind, uint32_t offset, uint32_t length)
 {
     struct retries retries = {.patience_ms = PATIENCE_MS};
     struct msg_chunk_change m = {.id = d->id,
@@ -102,6 +103,8 @@ int draft_change(const struct draft *d, enum chunk_change_kind kind, uint32_t of
                                  .offset = offset,
                                  .length = length};
     int status = draft_may_be_lost(d) ? START_OVER : TRY_AGAIN;
+    CHECK(offset + (uint64_t)length <= CHUNK_SIZE);
+    d->is_synced = false;
     while (status == TRY_AGAIN) {
         m.shard = shard_of(d);
         status = send(d, MESSAGE_OF(chunk_change, &m), NULL, false, &retries);
@@ -111,7 +114,7 @@ int draft_change(const struct draft *d, enum chunk_change_kind kind, uint32_t of
 
 /* A sync counts only in the epoch of the first write. It changes no content, so it may be repeated
  * even if it got no reply. */
-int draft_sync(const struct draft *d)
+int draft_sync(struct draft *d)
 {
     struct retries retries = {.patience_ms = PATIENCE_MS};
     int status = TRY_AGAIN;
@@ -122,6 +125,7 @@ int draft_sync(const struct draft *d)
                               .session = ALLOWLIST_DRAFTS | d->co->dt->target,
                               .op = ++d->co->dt->copying->last_op, .kind = CHANGE_SYNC),
                       NULL, true, &retries);
+    d->is_synced = status == 0;
     return status == TRY_AGAIN ? START_OVER : status;
 }
 
@@ -129,5 +133,6 @@ int draft_sync(const struct draft *d)
  * write the header before the blocks. */
 int draft_seal(struct draft *d)
 {
+    CHECK(d->is_synced); /* F7: a restore trusts a sealed chunk */
     return draft_write(d, (struct msg_chunk_write){.flags = CHUNK_WRITE_SYNC}, NULL);
 }

@@ -16,6 +16,7 @@ struct draft {
     uint8_t layout;
     bool is_cow;    /* a client gets the error, and must not blame the old chunk */
     bool unpacks;   /* its writes have CHUNK_WRITE_UNPACKS */
+    bool is_synced; /* a sync has covered all its changes, so it may be sealed */
     uint64_t epoch; /* of its shard, at its first acknowledged write; 0 = none yet */
     uint64_t bytes; /* written */
 };
@@ -36,9 +37,8 @@ int draft_begin(struct draft *d);
  */
 int draft_write(struct draft *d, struct msg_chunk_write m, const struct net_slice *data);
 /* These two may also return START_OVER. */
-int draft_change(const struct draft *d, enum chunk_change_kind kind, uint32_t offset,
-                 uint32_t length);
-int draft_sync(const struct draft *d);
+int draft_change(struct draft *d, enum chunk_change_kind kind, uint32_t offset, uint32_t length);
+int draft_sync(struct draft *d);
 /* After draft_sync: gives the chunk an ordinary version. */
 int draft_seal(struct draft *d);
 

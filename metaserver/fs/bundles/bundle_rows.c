@@ -269,7 +269,7 @@ void bundle_put(struct fs *fs, const struct bundle *b)
 void bundle_discard(struct fs *fs, const struct bundle *b)
 {
     struct bundle old;
-    CHECK(b->members == 0);
+    CHECK(b->members == 0 && chunk_id_is_bundle(&b->id));
     if (fs_bundle(&fs->writer, &b->id, &old))
         count_dead(fs, &fs->writer, &old, -1);
     row_remove(fs, key_of_bundle(&b->id));

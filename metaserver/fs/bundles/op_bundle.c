@@ -5,6 +5,7 @@
  * bytes in the bundle. The bundle's row has existed since before its first write, so no inventory
  * has called it dead. And its number is used once, so no delete of an earlier try can meet it. */
 #include "metaserver/fs/bundles/bundles.h"
+#include "common/base/check.h"
 #include "metaserver/fs/chunks/footprint.h"
 #include "metaserver/fs/chunks/unflushed.h"
 #include "metaserver/fs/snapshots/shared.h"
@@ -94,6 +95,8 @@ static void take_member(struct op *o, struct bundle *b, const struct rec_member 
     if (m->length == 0 || m->is_left_out || !fs_sealed(o->view, &m->id, &old) ||
         old.cold.layout != 0 || old.packed.bundle != m->bundle)
         return;
+    CHECK(!o->check_only && m->length <= MEMBER_BYTES_MAX &&
+          export_of(m->id.inode) == export_of(b->id.inode));
     member_add(o->fs, b,
                &(struct sealed){.id = m->id,
                                 .packed = {b->id.inode, BUNDLE_OF_SERVER, block, m->length},
@@ -120,7 +123,9 @@ int op_bundle_commit(struct op *o, const struct msg_bundle_commit *m)
         status = commit_check(o, m, &b);
     if (status != 0 || o->check_only)
         return status;
+    CHECK(b.members == 0 && b.code == m->cold.layout);
     if (b.code != 0) {
+        CHECK(cold_is_valid(&m->cold) && cold_blocks(&m->cold) == b.blocks);
         sealed_put(o->fs, &(struct sealed){.id = b.id,
                                            .cold = m->cold,
                                            .compresses = m->compresses != 0,

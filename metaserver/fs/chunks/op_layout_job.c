@@ -7,6 +7,7 @@
  * The leader proposes these commands (metaserver/jobs/layout_job.c). The file may change
  * before they are applied, so each checks its conditions again. */
 #include "metaserver/fs/chunks/layout_job_walk.h"
+#include "common/base/check.h"
 #include "metaserver/fs/leftover.h"
 
 #include "common/base/banned.h"
@@ -176,6 +177,7 @@ int op_layout_job_change(struct op *o, const struct msg_layout_job_change *m)
 static void forget_made(struct op *o, const struct inode *i, uint32_t end, uint8_t layout,
                         uint32_t generation)
 {
+    CHECK(!o->check_only && generation != i->chunk_generation); /* that one is the writers' */
     if (layout_set_has(fs_layouts_wanted(o->fs), layout))
         chunks_forget(o, i, end, layout, generation);
 }
@@ -210,6 +212,7 @@ int op_layout_job_begin(struct op *o, const struct msg_layout_job_begin *m)
     /* Writers use the new generation, and the move uses the one below it. So they never create the
      * same chunk id. */
     generation_raise(&i, FS_MOVE_STEP);
+    CHECK(i.chunk_generation - m->generation == FS_MOVE_STEP); /* it has not saturated */
     i.moving_layout = layout_request_apply(j->of_copies.request, i.layout);
     if (!layout_set_has(fs_layouts_wanted(o->fs),
                         i.moving_layout)) /* the tree has several layouts */
@@ -269,6 +272,7 @@ int op_layout_job_end(struct op *o, const struct msg_layout_job_end *m)
     inode_set_layout(o->fs, &i, layout_request_apply(j->of_copies.request, i.layout));
     generation_raise(&i, FS_MOVE_STEP - 1); /* inode_relocated adds the last one */
     inode_relocated(o, &i);
+    CHECK(i.moving_layout == 0 && i.moved_generation == i.chunk_generation); /* D12 */
     inode_put(o->fs, &i);
     j->slots_done++;
     j->chunks_done += i.chunk_total - cold.count;

@@ -5,6 +5,7 @@
  * make a chunk with this id: the slot is frozen, so a writer would raise the generation again
  * (F1). For the same reason an unchanged generation proves that the slot is unchanged. */
 #include "metaserver/fs/cold/cold.h"
+#include "common/base/check.h"
 #include "metaserver/fs/snapshots/shared.h"
 
 #include "common/base/banned.h"
@@ -40,6 +41,7 @@ int op_chunk_copy_begin(struct op *o, const struct msg_chunk_copy_begin *m)
         return 0;
     inode_note_copy(o, &i);
     inode_renew(o, &i);
+    CHECK(i.chunk_generation == m->generation && i.moving_layout == 0);
     inode_put(o->fs, &i);
     return reply_done(o);
 }
@@ -58,6 +60,7 @@ int op_chunk_copy_end(struct op *o, const struct msg_chunk_copy_end *m)
         return 0;
     slot_relocate(o, &i, &slot, m->copy.generation);
     inode_relocated(o, &i);
+    CHECK(i.moved_generation >= m->copy.generation && i.data_version == o->index);
     inode_put(o->fs, &i);
     /* Under a code the copy is only a step, and the chunk counts when it is encoded. */
     if (m->job != 0 && fs_cold_rule_at(o->view, fs_job(o->fs, m->job)->of_copies.inode).layout == 0)

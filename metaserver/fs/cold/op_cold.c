@@ -3,6 +3,7 @@
  * new ones. The leader proposes them (metaserver/jobs/conversion.c), and each checks its conditions
  * again. */
 #include "metaserver/fs/chunks/footprint.h"
+#include "common/base/check.h"
 #include "metaserver/fs/chunks/unflushed.h"
 #include "metaserver/fs/cold/cold.h"
 #include "metaserver/fs/snapshots/shared.h"
@@ -85,6 +86,7 @@ int op_cold_seal(struct op *o, const struct msg_cold_seal *m)
 /* Queues the chunk's parts in this table for deletion, and notes that in *s (E25). */
 static void discard_parts(struct fs *fs, struct sealed *s, uint8_t layout)
 {
+    CHECK(layout_is_cold(layout) && layout != s->cold.layout && s->packed.bundle == 0);
     s->garbage = fs->state.garbage_next + 1;
     garbage_put(fs, s->id, layout);
 }
@@ -122,6 +124,8 @@ int op_cold_commit(struct op *o, const struct msg_cold_commit *m)
     int status = commit_check(o, m, &old);
     if (status != 0 || o->check_only)
         return status;
+    CHECK(cold_is_valid(&m->cold) && old.packed.bundle == 0);
+    CHECK(old.garbage == m->garbage); /* E25: no delete has met the new parts */
     struct sealed row = {.id = m->id,
                          .cold = m->cold,
                          .compresses = m->compresses != 0,
