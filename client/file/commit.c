@@ -7,6 +7,7 @@
 #include "client/core/meta_op.h"
 #include "client/core/queue.h"
 #include "client/file/data.h"
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
@@ -44,6 +45,7 @@ struct commit_slots commit_slots_take(struct file_data *fd, unsigned wanted)
     CHUNK_STATES_EACH(state, fd->chunks)
         if (state->blocks_new && (wanted & SLOTS_TOUCHED))
             add_slot(fd->f, state, wanted, &slots);
+    CHECK(slots.count <= fd->chunks->count && slots.unsynced_count <= slots.count);
     return slots;
 }
 

@@ -8,6 +8,7 @@
 #include "client/core/clock.h"
 #include "client/file/deleg_driver.h"
 #include "client/file/resize.h"
+#include "common/base/check.h"
 
 #include "common/base/banned.h"
 
@@ -21,6 +22,7 @@ void slots_request(struct resize *r, struct wire_message message, meta_finish_fn
     op->inode = r->f->inode;
     op->file = file_hold(r->f);
     op->call.ends_with_session = true;
+    CHECK(!r->at_leader && list_empty(&r->changes)); /* no copy is under way */
     r->at_leader = true;
     message_encode(&op->call.body, message);
     meta_op_start(op, META_CHANGE, message.code);
@@ -52,6 +54,7 @@ static meta_finish_fn on_reply;
 
 static void ask_leader(struct resize *r, bool is_copied)
 {
+    CHECK(!is_copied || (r->cow.tries > 0 && r->status == 0));
     if (resize_has_lost_deleg(r))
         resize_finish(r, -ERR_ASK_AGAIN, NULL);
     else
@@ -110,6 +113,7 @@ static void copy(struct resize *r, struct chunk_place place)
 {
     uint64_t start = (uint64_t)r->cow.index * CHUNK_SIZE;
     struct chunk_io *io = &chunk_change_new(r, place, on_copied)->io;
+    CHECK(place.exists && !r->cow.is_in_place && r->cow.damaged <= r->cow.tries);
     io->kind = CHUNK_IO_COW;
     io->length = (uint32_t)(offset_clamp(r->f->attr.size, start, start + CHUNK_SIZE) - start);
     io->new_generation = r->cow.generation = file_map(r->f)->updated_generation;
@@ -155,6 +159,7 @@ static void on_reply(struct meta_op *op, int status, struct rpc_reply *reply)
 
 void cow_begin(struct resize *r)
 {
+    CHECK(r->kind == RESIZE_COW && !r->f->dirty && r->fd->request_count == 0);
     r->deadline_ms = r->cow.deadline_ms != 0 ? r->cow.deadline_ms : client_deadline(r->f->c);
     loop_timer_init(&r->timer, r->f->c->loop, on_rested, r);
     ask_leader(r, false);

@@ -17,6 +17,7 @@
 #include "client/core/meta_op.h"
 #include "client/core/tail.h"
 #include "client/file/map_load.h"
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
@@ -81,6 +82,7 @@ static void drop_cached(struct client *c, struct client_inode *owner)
 void file_deleg_destroy(struct file_deleg *t)
 {
     struct client_inode *owner = client_inode_find(t->c, t->inode);
+    CHECK(t->c->closing || (t->deleg.phase == DELEG_STEADY && !t->is_busy && !t->is_writing));
     loop_timer_stop(&t->timer);
     list_remove(&t->node);
     list_remove(&t->queued);
@@ -166,6 +168,8 @@ static void on_map_loaded(void *arg, int status)
 static void ask(struct file_deleg *t, uint8_t mode, enum meta_call_kind kind,
                 meta_finish_fn *finish)
 {
+    /* The request returns whatever the mount holds of the file. */
+    CHECK(t->deleg.phase == DELEG_REQUESTING && t->deleg.mode == DELEG_MODE_NONE);
     struct meta_op *op = meta_op_new(t->c, finish, t);
     op->flags = file_find(t->c, t->inode) != NULL;
     t->is_closing = op->flags == 0;
@@ -256,6 +260,7 @@ static void claim(struct file_deleg *t)
     struct client *c = t->c;
     struct client_file *f = file_find(c, t->inode);
     uint8_t mode = t->deleg.mode_requested;
+    CHECK(!t->is_writing); /* its commit would name the chunks that are forgotten here */
     drop_cached(c, client_inode_find(c, t->inode));
     if (f) {
         file_data_forget_read(f);
@@ -277,6 +282,7 @@ static void claim(struct file_deleg *t)
 static void on_written(void *arg, int status)
 {
     struct file_deleg *t = arg;
+    CHECK(t->is_writing && t->deleg.phase == DELEG_WRITING);
     t->late = status != 0 && err_retry(status) == RETRY_LATER ? status : 0; /* others: file_fail */
     if (status == -ERR_NO_SPACE) /* L44: repeated, too. Calls with time left may still succeed */
         t->late = -ERR_TIMEOUT;
@@ -296,6 +302,7 @@ static void fail_late_calls(struct file_deleg *t)
 
 static void write_out(struct file_deleg *t)
 {
+    CHECK(t->deleg.phase == DELEG_WRITING && !t->deleg.has_ended);
     fail_late_calls(t);
     struct client_file *f = file_find(t->c, t->inode);
     struct file_data *fd = f ? f->data : NULL;

@@ -14,6 +14,7 @@
 #include "client/file/attr.h"
 #include "client/file/deleg_driver.h"
 #include "client/file/flush.h"
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
@@ -31,6 +32,7 @@ static void flush_free(struct flush *flush)
 {
     struct client_file *f = flush->f;
     loop_timer_stop(&flush->timer);
+    CHECK(list_empty(&flush->node) && list_empty(&flush->syncs));
     free(flush->todo);
     commit_slots_release(&flush->slots);
     free(flush);
@@ -94,6 +96,9 @@ static void finish(struct flush *flush)
     struct file_data *fd = flush->fd;
     bool is_last = !flush->late && !flush->stays_dirty && fd->write_count == flush->write_count &&
                    fd->piece_count == 0 && flush->f->dirty;
+    CHECK(fd->flushes.next == &flush->node && flush->sync_count == 0);
+    CHECK(flush->late || flush->todo_next == flush->todo_count);
+    CHECK(!is_fsync(flush->kind) || flush->todo); /* it has passed the stage SYNC */
     if (is_last && !flush->has_renewed && delegs_is_unclean(flush->f->c, flush->f->inode) &&
         !has_made(fd)) {
         renew(flush);
@@ -102,6 +107,8 @@ static void finish(struct flush *flush)
     struct client_file *f = file_hold(flush->f);
     bool failed = f->error_count != flush->errors_before;
     uint64_t abandons = fd->abandons;
+    CHECK(!is_last || fd->committed_count == fd->write_count);
+    CHECK(!is_last || (fd->request_count == 0 && fd->buffered_bytes == 0));
     if (is_last)
         file_data_clean(fd);
     else if (!f->dirty)
@@ -116,6 +123,7 @@ static void finish(struct flush *flush)
 
 static void leader_knows_sync(const struct flush *flush)
 {
+    CHECK(is_fsync(flush->kind) && flush->sync_count == 0 && flush->todo_next == flush->todo_count);
     if (file_map(flush->f)->unflushed_news == flush->unflushed_news)
         file_map(flush->f)->unflushed_news = 0;
 }
@@ -128,6 +136,7 @@ static void on_committed(void *arg, int status)
         flush_free(flush);
         return;
     }
+    CHECK(flush->stage == FLUSH_COMMIT && !flush->has_committed);
     if (is_put_off(status)) {
         flush->late = status;
     } else if (status != 0) {
@@ -204,6 +213,7 @@ static void finish_uncommitted(struct flush *flush)
         return;
     }
     flush->stage = FLUSH_COMMIT;
+    CHECK(list_empty(&flush->syncs) && flush->todo_next == flush->todo_count);
     unflushed_tell_synced(flush->f, flush->version, flush->generation, leader_deadline(flush),
                           on_told_synced, flush);
 }
@@ -243,6 +253,9 @@ static bool must_not_commit(const struct flush *flush)
 static void commit(struct flush *flush)
 {
     struct file_data *fd = flush->fd;
+    CHECK(fd->flushes.next == &flush->node && !flush->has_committed);
+    CHECK(flush->stage == FLUSH_QUEUED || flush->stage == FLUSH_SYNC);
+    CHECK(flush->sync_count == 0 || (flush->kind == FLUSH_FSYNC && !has_made(fd))); /* P1 */
     loop_timer_stop(&flush->timer);
     fd->is_sync_late = must_not_commit(flush);
     flush->stays_dirty = fd->is_sync_late || needs_no_commit(flush);
@@ -262,6 +275,7 @@ static void commit(struct flush *flush)
         return;
     }
     flush->slots.is_synced = has_synced_all(flush);
+    CHECK(!flush->slots.is_synced || flush->todo_next == flush->todo_count);
     if (flush->f->place)
         fd->queued_count = flush->write_count;
     file_commit(flush->f, flush->size, flush->mtime_ns, &flush->slots, leader_deadline(flush),
@@ -349,6 +363,7 @@ void flush_resume(struct file_data *fd)
     if (fd->piece_count != 0 || fd->flushes_of_data == 0)
         return;
     fd->flushes_of_data = 0;
+    CHECK(fd->request_count == 0 && fd->flying_bytes == 0 && list_empty(&fd->windows_unsent));
     /* Nothing behind a write that failed is said to be there. What is written from now on is. */
     if (fd->fail_floor < fd->f->dirty_end) {
         if (fd->f->dirty_end > fd->f->attr.size)
@@ -390,6 +405,7 @@ static void on_late(void *arg)
         on_sync_slow(flush);
         return;
     }
+    CHECK(flush->stage == FLUSH_QUEUED || (flush->stage == FLUSH_DATA && fd->flushes_of_data > 0));
     bool is_data = flush->stage == FLUSH_DATA;
     uint64_t deadline_ms = flush_deadline(fd, flush->deadline_ms);
     if (is_data && deadline_ms > flush->deadline_ms) {

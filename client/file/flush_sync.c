@@ -3,6 +3,7 @@
 
 #include "client/file/flush.h"
 #include "client/file/map_load.h"
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
@@ -52,6 +53,7 @@ static void sync_end(struct chunk_sync *sync, int status)
 {
     struct chunk_io *io = &sync->io;
     struct flush *flush = sync->flush;
+    CHECK(flush->stage >= FLUSH_SYNC && flush->sync_count > 0);
     /* A deleted chunk was truncated away, or copied to other servers and is stable there. But a
      * copy does not know what its source had lost (D42). */
     if (status == 0 || status == -ERR_STALE_HANDLE)
@@ -99,6 +101,7 @@ void flush_sync_chunk(struct flush *flush, uint32_t index)
     struct client_file *f = flush->f;
     struct chunk_state *state = chunk_state_get(flush->fd->chunks, index);
     struct chunk_place place = file_locate(f, (uint64_t)index * CHUNK_SIZE);
+    CHECK(flush->stage >= FLUSH_SYNC && flush->fd->flushes.next == &flush->node);
     state->unsynced = false;
     if (!place.exists && unsynced_is_forgotten(f->c, f->inode, state))
         file_fail(f, -ERR_FORGOTTEN); /* the leader has cut it off */
@@ -142,4 +145,5 @@ void flush_cancel_syncs(struct flush *flush)
         if (!sync->is_refreshing)
             free(sync);
     }
+    CHECK(flush->sync_count == 0);
 }

@@ -6,6 +6,7 @@
 #include "client/file/resize.h"
 #include "client/core/loss_bits.h"
 #include "client/file/deleg_driver.h"
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 
 #include "client/core/clock.h"
@@ -57,6 +58,7 @@ void resize_finish(struct resize *r, int status, const struct wire_attr *attr)
     struct file_data *fd = r->fd;
     struct client_file *f = r->f;
     uint64_t abandons = fd->abandons;
+    CHECK(list_empty(&r->changes) && !r->at_leader && !r->abandoned);
     list_remove(&r->node);
     read_ahead_drop(fd, 0, UINT64_MAX);
     keep_inode(f->c, f->inode); /* zeros await a sync, too */
@@ -92,6 +94,7 @@ struct chunk_change *chunk_change_new(struct resize *r, struct chunk_place place
 void chunk_change_free(struct chunk_change *change)
 {
     list_remove(&change->node);
+    CHECK(change->resize->change_count > 0);
     change->resize->change_count--;
     free(change);
 }
@@ -156,6 +159,7 @@ static void on_committed(void *arg, int status)
 void resize_tell_leader(struct resize *r)
 {
     struct client_file *f = r->f;
+    CHECK(list_empty(&r->changes) && !r->at_leader); /* D46: the zeros come first */
     if (r->status != 0 || resize_has_lost_deleg(r)) {
         resize_finish(r, r->status != 0 ? r->status : -ERR_ASK_AGAIN, NULL);
     } else if (r->kind == RESIZE_TRUNCATE) {
@@ -209,6 +213,7 @@ static void on_version_known(struct chunk_io *io, int status)
         on_trimmed(io, status);
         return;
     }
+    CHECK(r->kind == RESIZE_TRUNCATE && end >= r->size % CHUNK_SIZE && end > 0 && end < CHUNK_SIZE);
     struct chunk_change *trim = chunk_change_new(r, file_locate(r->f, r->size), on_trimmed);
     trim->io.id = io->id; /* the version is of this chunk, even if the map has changed */
     trim->io.kind = CHUNK_IO_CHANGE;
@@ -313,6 +318,9 @@ static void zero_chunk(struct resize *r, uint64_t start)
         r->status = -ERR_ASK_AGAIN;
         return;
     }
+    /* Only what the program has asked for, or what lies between the old and the new end. */
+    CHECK(from >= r->gap_from || (from >= r->zero_from && from < r->zero_end));
+    CHECK(end <= r->zero_end || (r->gap_from != UINT64_MAX && end <= r->size));
     struct chunk_change *zero = chunk_change_new(r, place, on_zeroed);
     zero->io.kind = CHUNK_IO_CHANGE;
     zero->io.change = CHANGE_ZERO;
@@ -369,6 +377,7 @@ static void on_map_loaded(void *arg, int status);
 static void zero_begin(struct resize *r)
 {
     uint64_t old = file_size(r->f), from = r->zero_from, end = r->zero_end;
+    CHECK(r->fd->request_count == 0 && r->fd->buffered_bytes == 0); /* B14 */
     r->gap_from = UINT64_MAX;
     if (r->kind == RESIZE_MAP) {
         r->at_leader = true;
@@ -376,6 +385,7 @@ static void zero_begin(struct resize *r)
         return;
     }
     if (r->kind != RESIZE_ZERO && resize_meets_old_bytes(r->f, r->size)) {
+        CHECK(r->zero_end == 0 || r->zero_end == r->size); /* so no data lies between the two */
         r->gap_from = old;
         from = end <= from || old < from ? old : from;
         end = r->size;
@@ -437,6 +447,7 @@ static enum flush_kind flush_before(const struct resize *r)
 
 void resize_start(struct resize *r, uint64_t deadline_ms)
 {
+    CHECK(r->fd->gate_closed); /* D9 */
     r->deadline_ms = deadline_ms;
     r->f = file_hold(r->fd->f);
     r->abandons = r->fd->abandons;

@@ -10,6 +10,7 @@
 #include "client/file/data.h"
 #include "client/file/deleg_driver.h"
 #include "client/file/flush.h"
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
@@ -57,6 +58,7 @@ static void on_synced(void *arg, int status)
                                  all->c->data->flush_round.number);
     file_drop(f);
     free(sync);
+    CHECK(all->running > 0);
     all->running--;
     note_status(all, status);
     start_more(all);
@@ -99,6 +101,7 @@ static void start_more(struct sync_all *all)
     all->is_starting = false;
     if (all->running > 0)
         return;
+    CHECK(all->inodes.size == 0);
     all->done(all->arg, all->status);
     bytes_release(&all->inodes);
     free(all);

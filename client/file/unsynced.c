@@ -7,6 +7,7 @@
 #include "client/core/loss_bits.h"
 #include "client/core/table.h"
 #include "client/file/data.h"
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/ring/ring.h"
 #include "common/ring/shard_table.h"
@@ -22,6 +23,7 @@ static void stop_aging(struct client *c, struct inode_writes *w)
 static void start_aging(struct client *c, struct inode_writes *w)
 {
     stop_aging(c, w);
+    CHECK(w->chunks.count > 0);
     w->round = c->data->flush_round.number;
     list_append(&c->inodes.aging, &w->node);
     c->inodes.aging_count++;
@@ -34,6 +36,7 @@ static struct inode_writes *oldest(const struct client *c)
 
 static void forget(struct client *c, struct inode_writes *w)
 {
+    CHECK(w->owner->writes == w && (w->chunks.count == 0 || !list_empty(&w->node)));
     stop_aging(c, w);
     chunk_states_release(&w->chunks);
     w->owner->writes = NULL;
@@ -173,6 +176,7 @@ static bool is_flushed(const struct client *c, const struct msg_session_alive_r 
 
 static void end_round(struct client *c, struct flush_round *round)
 {
+    CHECK(c->table.heard <= c->table.version); /* an older table could hide a power cut */
     while (c->inodes.aging_count != 0 && oldest(c)->round < round->number) {
         if (!may_be_cut(c, oldest(c)) &&
             has_outlived(client_shard_table(c), oldest(c), round->table_version))
@@ -226,6 +230,7 @@ static void evict(struct client *c, struct inode_writes *w)
             loss_bits_lose(c, inode);
         else
             loss_bits_set_maybe_lost(c, inode, state->unsynced_layout, c->data->flush_round.number);
+    CHECK(loss_bits_is_lost(c, inode) || loss_bits_is_maybe_lost(c, inode));
     forget(c, w);
 }
 

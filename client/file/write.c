@@ -7,6 +7,7 @@
 #include "client/file/deleg_driver.h"
 
 #include "client/core/clock.h"
+#include "common/base/check.h"
 
 #include "common/base/banned.h"
 
@@ -115,6 +116,8 @@ void write_run(struct data_call *call)
     struct file_data *fd = file_data_get(f);
     struct client_data *data = f->c->data;
     struct client_handle writer = {.uid = call->uid, .gid = call->gid};
+    CHECK(!fd->gate_closed && fd->flushes_of_data == 0);
+    CHECK(!delegs_was_lost(f->c, f->inode)); /* L16: it could overwrite newer data */
     int status = call->append ? place_append(call) : 0;
     if (status != 0 || (call->is_writeback && !clip_writeback(call))) {
         buf_unref(call->buf);
@@ -122,6 +125,8 @@ void write_run(struct data_call *call)
         return;
     }
     uint64_t end = call->offset + call->size;
+    CHECK(call->offset < end && end <= CLIENT_FILE_SIZE_MAX);
+    CHECK(!call->is_writeback || end <= file_size(f));
     tail_write(f, file_size(f), call->offset, slice_of(call->buf->data + call->at, call->size));
     write_buf_put(fd, call->offset, call->buf, call->at, call->size);
     buf_unref(call->buf);

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "client/file/data.h"
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
@@ -27,6 +28,7 @@ static struct piece *piece_new(struct file_data *fd, uint64_t offset, uint32_t s
 
 static void piece_free(struct file_data *fd, struct piece *piece)
 {
+    CHECK(fd->piece_count > 0 && fd->buffered_bytes >= piece->size);
     count_bytes(fd, -(int64_t)piece->size);
     fd->f->c->data->piece_count--;
     fd->piece_count--;
@@ -37,6 +39,7 @@ static void piece_free(struct file_data *fd, struct piece *piece)
 
 static void piece_cut_size(struct file_data *fd, struct piece *piece, uint32_t size)
 {
+    CHECK(size > 0 && size < piece->size);
     count_bytes(fd, (int64_t)size - piece->size);
     piece->size = size;
     piece->room = 0;
@@ -69,6 +72,7 @@ void window_tidy(struct window *w)
         list_remove(&fd->dirty_node);
     if (!list_empty(&w->pieces) || !list_empty(&w->requests))
         return;
+    CHECK(!memchr(w->is_flying, 1, sizeof w->is_flying));
     map_remove(&fd->windows, w->index);
     free(w);
 }
@@ -105,6 +109,7 @@ static struct list *cut(struct window *w, uint64_t from, uint64_t end)
             p->at += cut_size;
             place = node;
         } else {
+            CHECK(from <= p->offset && p_end <= end); /* the new data replaces all of it */
             piece_free(fd, p);
         }
         node = previous;
@@ -123,6 +128,7 @@ static bool append_copy(struct file_data *fd, struct piece *last, uint64_t offse
 {
     if (!last || last->offset + last->size != offset || last->room < size)
         return false;
+    CHECK(last->at + last->size + size <= last->buf->capacity);
     memcpy(last->buf->data + last->at + last->size, buf->data + at, size);
     last->size += size;
     last->room -= size;
@@ -149,6 +155,8 @@ static void put_in_window(struct file_data *fd, uint64_t offset, struct buf *buf
     struct piece *before = NULL, *piece;
     if (place->previous != &w->pieces)
         before = CONTAINER_OF(place->previous, struct piece, node);
+    CHECK(!before || before->offset + before->size <= offset);
+    CHECK(place == &w->pieces || CONTAINER_OF(place, struct piece, node)->offset >= offset + size);
     bool small = is_small(buf, size);
     if (!small || !append_copy(fd, before, offset, buf, at, size)) {
         bool continues = before && before->offset + before->size == offset;
@@ -231,6 +239,8 @@ static struct blocks blocks_of(const struct piece *first, const struct piece *la
 {
     size_t from = first->offset % WINDOW_SIZE / BLOCK_SIZE;
     size_t to = (last->offset + last->size - 1) % WINDOW_SIZE / BLOCK_SIZE;
+    CHECK(first->offset / WINDOW_SIZE == (last->offset + last->size - 1) / WINDOW_SIZE &&
+          from <= to);
     return (struct blocks){from, to - from + 1};
 }
 
@@ -305,6 +315,7 @@ void write_buf_end_run(struct window *w, struct list *pieces)
 {
     struct blocks blocks = blocks_of(CONTAINER_OF(pieces->next, struct piece, node),
                                      CONTAINER_OF(pieces->previous, struct piece, node));
+    CHECK(!memchr(w->is_flying + blocks.first, 0, blocks.count));
     memset(w->is_flying + blocks.first, 0, blocks.count);
     LIST_EACH(node, pieces)
         piece_free(w->fd, CONTAINER_OF(node, struct piece, node));

@@ -3,6 +3,7 @@
 
 #include "client/core/queue.h"
 #include "client/file/data.h"
+#include "common/base/check.h"
 #include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
@@ -113,6 +114,7 @@ void write_send_others(struct client_data *data)
 
 static void free_request(struct write_request *r)
 {
+    CHECK(r->io.state == CHUNK_IO_ENDED && r->window->fd->request_count > 0);
     write_buf_end_run(r->window, &r->pieces);
     list_remove(&r->node);
     r->window->fd->request_count--;
@@ -131,6 +133,7 @@ static void account(struct write_request *r, bool begins)
         state->flying++;
         state->creating += (r->io.flags & CHUNK_WRITE_CREATE) != 0;
     } else {
+        CHECK(state->flying > 0 && fd->flying_bytes >= bytes && data->flying_bytes >= bytes);
         fd->flying_bytes -= bytes;
         data->flying_bytes -= bytes;
         state->flying--;
@@ -226,8 +229,11 @@ static void on_progress(struct chunk_io *io)
 
 static void fill_slices(struct write_request *r)
 {
+    uint64_t offset = file_offset(r);
     r->io.slice_count = 0;
     LIST_EACH_OF(const struct piece, p, &r->pieces, node) {
+        CHECK(p->offset == offset && r->io.slice_count < NET_SLICES_MAX);
+        offset += p->size;
         r->io.slices[r->io.slice_count++] = (struct net_slice){
             .buf = p->buf,
             .offset = (uint32_t)p->at,
@@ -261,6 +267,7 @@ static void start_request(struct write_request *r)
         .progress = on_progress,
     };
     r->io.flags = place.exists ? 0 : CHUNK_WRITE_CREATE;
+    CHECK(!fd->sync_next || fd->request_count == 1);
     if (fd->sync_next)
         r->io.flags |= CHUNK_WRITE_SYNC;
     fill_slices(r);
@@ -343,6 +350,8 @@ void write_send_abandon(struct file_data *fd, int status)
         map_remove(&fd->windows, w->index);
         free(w);
     }
+    CHECK(fd->piece_count == 0 && fd->buffered_bytes == 0 && fd->request_count == 0 &&
+          fd->flying_bytes == 0);
     list_remove(&fd->sender_node);
     list_remove(&fd->dirty_node);
     LIST_EACH_OF(struct room_waiter, waiter, &data->room_waiters, node) {
