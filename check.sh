@@ -6,6 +6,7 @@
 #   ./check.sh release  all clusters and files; each seed that has ever failed; packages, upgrades, fuzzers
 #   ./check.sh ports    other systems, compilers and programs: Debian 11 and 13, rpm, clang, arm64, gateways
 #   ./check.sh soak     for hours: new seeds, many rounds, and all plants. It resumes where it stopped; MINUTES= limits it
+#   ./check.sh mutants  for hours: whether the tests catch 200 one-line changes of the code that guards data; SEED=, COUNT=
 #   ./check.sh commits  each commit that is not yet pushed builds; BASE= names another start
 #   ./check.sh coverage which lines the unit tests and the simulators run, by directory
 # Words behind that choose parts (lint, unit, sim, integration, plants, analysis, fuzz), subjects (the directories of
@@ -17,7 +18,7 @@ set -u
 shopt -s extglob
 cd "$(dirname "$0")" || exit 1
 check=quick
-case ${1:-} in full | kernels | release | ports | soak | commits | coverage) check=$1; shift ;; esac
+case ${1:-} in full | kernels | release | ports | soak | mutants | commits | coverage) check=$1; shift ;; esac
 words=("$@")
 out=${CAIRN_BUILD_DIR:-${CAIRN_BUILD:-$PWD/build}}
 mkdir -p "$out" || exit 1
@@ -38,6 +39,7 @@ kernels) parts="kernels" ;;
 release) parts="lint kernels integration unit analysis fuzz sim" ;;
 ports) parts="integration" ;;
 soak) parts="soak integration analysis fuzz plants" ;;
+mutants) parts="mutants" ;;
 commits) parts="commits" ;;
 coverage) parts="sim unit coverage"; export AGAIN=1 ;;
 esac
@@ -47,7 +49,7 @@ esac
 [[ -z ${CAIRN_BUILD:-} || $check = @(quick|kernels|ports|coverage) ]] || echo "# CAIRN_BUILD: TSan and the fuzzers need builds of their own, and are left out"
 if [ -z "${CAIRN_BUILD:-}" ]; then
     parts="build $parts"
-    case $check in quick | commits | coverage) packages=check ;; kernels | ports) packages=$check ;; *) packages=full ;; esac
+    case $check in quick | commits | coverage) packages=check ;; kernels | mutants | ports) packages=$check ;; *) packages=full ;; esac
     sh packaging/install-packages.sh $packages || exit 1
     [ -x configure ] && [ configure -nt configure.ac ] && [ configure -nt Makefile.am ] || ./autogen.sh > "$log" 2>&1 || { tail -20 "$log"; exit 1; }
 fi
@@ -114,6 +116,6 @@ subject_of() { # PROGRAM or SCRIPT
     *) echo data ;;
     esac
 }
-[[ $check = @(quick|commits|coverage) ]] || parts="linux $parts"
+[[ $check = @(quick|mutants|commits|coverage) ]] || parts="linux $parts"
 jobs=$(for part in $parts; do . "tests/parts/$part.sh" || exit; done) || exit 1
 exec tests/lib/pool.py "$out" tests/parts/budgets.txt $check "${words[@]}" <<< "$jobs"

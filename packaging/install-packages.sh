@@ -1,8 +1,8 @@
 #!/bin/sh
 # Installs the packages that are missing, by apt, dnf or pacman. Only that needs root or sudo.
-#   install-packages.sh build|deb|site|release|check|kernels|full|ports
+#   install-packages.sh build|deb|site|release|check|kernels|mutants|full|ports
 # deb: also what builds the packages; site: only what builds the documentation site; release: all that makes the files of a release;
-# check, kernels, full, ports: what the checks run. The last six need Debian 12.
+# check, kernels, mutants, full, ports: what the checks run. The last seven need Debian 12.
 set -eu
 purpose=${1:-build}
 has() { command -v "$1" > /dev/null; }
@@ -46,10 +46,11 @@ site) wanted=$site ;;
 release) wanted="$wanted $csi $site $repository autoconf automake build-essential debhelper debootstrap git patchelf xz-utils" ;;
 check) wanted="$wanted $check" ;;
 kernels) wanted="$wanted $check $kernels" ;;
+mutants) wanted="$wanted $check bubblewrap rsync" ;;
 full | ports) wanted="$wanted $check $kernels $site $repository bc clang-14 libclang-rt-14-dev clang-tidy-14 cppcheck debhelper debootstrap patchelf rpm rsync sqlite3 openssl
     ansible-core openssh-client python3-grpcio
     mariadb-server postgresql chromium chromium-driver curl openapi-specification prometheus python3-jsonschema python3-selenium" ;;
-*) echo "usage: install-packages.sh build|deb|site|release|check|kernels|full|ports" >&2; exit 2 ;;
+*) echo "usage: install-packages.sh build|deb|site|release|check|kernels|mutants|full|ports" >&2; exit 2 ;;
 esac
 [ "$purpose" != ports ] || wanted="$wanted samba smbclient" # only here, because Debian starts smbd on all addresses
 missing=

@@ -438,6 +438,12 @@ unsigned story_drill_count(const char *name)
     return count;
 }
 
+void story_list_drills(void)
+{
+    for (unsigned i = 0; find_drill("all", i); i++)
+        (void)puts(find_drill("all", i)->name);
+}
+
 void story_drill(void *arg)
 {
     struct story *story = arg;

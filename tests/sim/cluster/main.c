@@ -133,7 +133,10 @@ int main(int argc, char **argv)
 {
     uint64_t first = setting("SEED", 1, 0), count = setting("SEEDS", getenv("SEED") ? 1 : SEEDS, 1);
     unsigned failures = 0, stride = (unsigned)setting("AIM", 0, 0);
-    (void)argc;
+    if (argc == 2 && strcmp(argv[1], "--drills") == 0) {
+        story_list_drills();
+        return 0;
+    }
     program = argv[0];
     story = (struct story){.seed = first,
                            .length_us = setting("LENGTH", LENGTH_S, 1) * SECOND,

@@ -27,6 +27,8 @@ void story_fill(void *story);
 void story_drill(void *story);
 /* How many drills this name chooses. It may be "all", or a shell pattern. */
 unsigned story_drill_count(const char *name);
+/* Prints the name of each drill. */
+void story_list_drills(void);
 
 /* Of main.c: forks. The child gets false, and runs to the end of its story. The parent gets true
  * when the child has succeeded; else it ends, too. */
