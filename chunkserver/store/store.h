@@ -276,7 +276,7 @@ int store_commit_clone(struct store *s, const struct chunk_id *id, struct chunk_
 
 /* Gives the chunk another version and leaves its content alone (end of a resync). The content is
  * flushed first: after a power cut the version must not lie over old blocks, for it may win (H2).
- */
+ * The version is durable on return. */
 int store_set_version(struct store *s, const struct chunk_id *id, struct chunk_version version);
 
 /* Removes the chunk, also on a full disk and with a lost header. `quarantine`: keeps the file under

@@ -210,7 +210,8 @@ int store_set_version(struct store *s, const struct chunk_id *id, struct chunk_v
     if (status != 0)
         return status;
     c->header.version = version;
-    return edit_end(s, c, chunk_write_header(s, c, (struct block_range){0, 0}));
+    status = edit_end(s, c, chunk_write_header(s, c, (struct block_range){0, 0}));
+    return status == 0 ? store_sync(s, id) : status;
 }
 
 /* The last block may have bytes of an append whose length a power cut has taken. They would appear

@@ -101,8 +101,6 @@ static int finish_resolve(struct repair *r)
 {
     CHECK(r->kind == REPAIR_RESOLVE && r->end == CHUNK_SIZE && !r->found);
     int status = store_set_version(r->dt->store, &r->id, r->version);
-    if (status == 0)
-        status = store_sync(r->dt->store, &r->id);
     return status == 0 ? store_clear_suspect(r->dt->store, &r->id) : status;
 }
 

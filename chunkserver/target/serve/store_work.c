@@ -340,8 +340,6 @@ static int finish_copy(struct store_action *a, uint32_t length)
     if (status == 0)
         status = store_set_version(a->dt->store, &w->chunk, w->version);
     if (status == 0)
-        status = store_sync(a->dt->store, &w->chunk);
-    if (status == 0)
         status = store_clear_suspect(a->dt->store, &w->chunk);
     return status;
 }

@@ -204,6 +204,8 @@ static void listings(void)
     CU_ASSERT_EQUAL(space.chunk_count, 101);
     struct chunk_id id = id_of(50);
     CU_ASSERT_EQUAL(store_set_version(f.store, &id, (struct chunk_version){2, 1}), 0);
+    uint64_t flushes = store_counters(f.store).flushes; /* the version is durable already */
+    CU_ASSERT(store_sync(f.store, &id) == 0 && store_counters(f.store).flushes == flushes);
     CU_ASSERT_EQUAL(store_list_all(f.store, &(struct store_cursor){0}, e, 1, &count), 0);
     cursor =
         (struct store_cursor){.last = id_of(49), .shard = SHARD, .layout = COPIES, .started = true};
