@@ -27,7 +27,7 @@ mirror() { # NAME BUILD SETTING...: two clusters
 mirror mirror-asan asan SEED=2 LENGTH=60
 case $check in
 full) mirror mirror-scenes release SEED=1 SCENE=all ;;
-release) mirror mirror-scenes release SEED=1 SEEDS=4 SCENE=all ;;
+release) mirror mirror-scenes release SEED=1 SEEDS=4 SCENE=all && mirror mirror-roles release SEED=5 SEEDS=16 SCENE=roles ;;
 esac
 case $check in
 coverage) cluster cluster-drills asan SEED=0 ROUNDS=1 DRILL=all ;;

@@ -122,13 +122,13 @@ static int sift_slot(struct fs_view *v, const struct fs_found *chunks, size_t co
     bool has_old = false, has_successor = false;
     uint32_t whole = 0; /* the newest successor that can be read */
     for (size_t n = 0; n < count; n++) {
+        CHECK(by_slot(chunks, &chunks[n]) == 0);
         has_old |= is_slot_chunk(&chunks[n], &i, &slot) && !chunks[n].is_partial; /* E11 */
         has_successor |= !chunks[n].is_after_restore && is_successor(&chunks[n], &i, &slot);
         if (!chunks[n].is_partial && is_successor(&chunks[n], &i, &slot) &&
             chunks[n].id.generation > whole)
             whole = chunks[n].id.generation;
     }
-    CHECK(by_slot(chunks, chunks + count - 1) == 0);
     CHECK(kept + *kept_count <= chunks); /* no chunk is overwritten before it is read */
     for (size_t n = 0; status == 0 && n < count; n++) {
         struct fs_found one = chunks[n];

@@ -225,13 +225,35 @@ static void find_newest(char ret_path[TEXT_MAX])
                    now.is_whole ? "/in" : "");
 }
 
+static void run_round(void *is_running)
+{
+    (void)cairn_at(now.standby, HOUR, "mirror run --once");
+    *(bool *)is_running = false;
+}
+
+/* Starts a round that a slow link keeps busy, and returns when it has changed the standby. */
+static void begin_slow_round(bool *is_running)
+{
+    char before[DIGEST_SIZE], after[DIGEST_SIZE];
+    digest(now.standby, "/in", before);
+    (void)drive(now.primary, "churn", 40, now.keeps_holes);
+    (void)drive(now.primary, "fill", 40, 100000 + world_below(100000));
+    now.standby->admin.host->link_mbit = 2;
+    *is_running = true;
+    world_spawn(run_round, is_running);
+    do {
+        world_sleep_us(world_below(2 * SECOND));
+        digest(now.standby, "/in", after);
+    } while (*is_running && strcmp(before, after) == 0);
+}
+
 /* In the middle of a round, while the former primary goes on. */
 static void fail_over(void)
 {
     char path[TEXT_MAX], wanted[DIGEST_SIZE], got[DIGEST_SIZE];
+    bool has_round;
     insist_at(now.standby, "mirror run --once");
-    (void)drive(now.primary, "churn", 40, now.keeps_holes);
-    (void)cairn_at(now.standby, world_below(3 * SECOND), "mirror run --once");
+    begin_slow_round(&has_round);
     EXPECT(cairn_at(now.standby, HOUR, "mirror failover --yes") != EXIT_GOOD);
     EXPECT(has_role(now.standby, "standby"));
     insist_at(now.standby, "mirror failover --dry-run");
@@ -250,6 +272,9 @@ static void fail_over(void)
         is_partial |= status == EXIT_PARTIAL || strstr(said, "export");
         EXPECT(tries < 100);
     }
+    now.standby->admin.host->link_mbit = 0;
+    while (has_round)
+        world_sleep_us(SECOND);
     digest(now.standby, "/in", got);
     if (!is_partial && strcmp(wanted, got) != 0)
         world_fail("after a failover, the files are not those of %s", path);
@@ -289,6 +314,14 @@ static void storm(void)
     expect_equal_and_sound();
 }
 
+static void expect_limit(const char *listing, uint64_t tib)
+{
+    char limit[32];
+    (void)snprintf(limit, sizeof limit, ": %" PRIu64, tib << 40);
+    insist_at(now.primary, "%s -o json", listing);
+    EXPECT(strstr(said, limit));
+}
+
 /* Without faults, so that the commands are killed at more of their steps. */
 static void roles(void)
 {
@@ -297,7 +330,11 @@ static void roles(void)
     EXPECT(drive(now.primary, "fill", 1, 20 * MIB) == 0);
     for (unsigned i = 0; i < 3; i++) {
         (void)drive(now.primary, "churn", 60, 0);
+        insist_at(now.primary, "quota set cairn:/in --size %uT", 11 + i);
+        insist_at(now.primary, "quota set --user 1501 --size %uT", 21 + i);
         (i % 2 ? fail_over : switch_over)();
+        expect_limit("quota ls", 11 + i);
+        expect_limit("quota ls --users", 21 + i);
         uint64_t before = now.standby->admin.host->received_bytes;
         insist_at(now.standby, "mirror run --once");
         EXPECT(now.standby->admin.host->received_bytes - before <

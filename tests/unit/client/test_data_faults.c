@@ -1,6 +1,7 @@
 /* The data path with servers that fail: who is asked again, and what becomes an error. */
 #include "client/core/table.h"
 #include "client/file/data.h"
+#include "client/file/flush.h"
 #include "client/file/file.h"
 #include "tests/unit/client/data_fixture.h"
 
@@ -376,24 +377,66 @@ static void lost_session_fails_a_read(void)
     client_release(df.handle);
 }
 
-#define TESTS(T)                    \
-    T(bad_block_is_read_elsewhere)  \
-    T(late_map_drops_no_chunk)      \
-    T(lost_chunk_is_an_error)       \
-    T(dropped_growth_is_no_zeros)   \
-    T(full_store_is_told_once)      \
-    T(write_follows_the_new_head)   \
-    T(write_leaves_a_dead_head)     \
-    T(sync_has_one_deadline)        \
-    T(next_sync_waits_for_the_rest) \
-    T(silent_replica_is_left)       \
-    T(deadline_is_kept)             \
-    T(release_during_a_flush)       \
-    T(close_leaves_the_error)       \
-    T(lost_session_drops_data)      \
-    T(lost_session_fails_a_read)    \
-    T(commit_waits_for_room)        \
-    T(chunk_of_a_failed_commit)     \
+/* The file is given up while a chunkserver is zeroing a hole. */
+static void an_abandoned_hole_fails(void)
+{
+    write_one();
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    for (unsigned i = 0; i < FAKE_TARGETS; i++)
+        df.cluster->target[i].fail_count = 100000; /* no answer */
+    data_begin();
+    client_fallocate(df.handle, &(struct client_caller){0}, CLIENT_PUNCH_HOLE, 0, 4096,
+                     data_on_done, NULL);
+    data_sleep_ms(50);
+    CU_ASSERT_EQUAL(df.pending, 1);
+    file_data_abandon(df.handle->file, -ERR_IO);
+    CU_ASSERT_EQUAL(data_wait(), -ERR_IO);
+    for (unsigned i = 0; i < FAKE_TARGETS; i++)
+        df.cluster->target[i].fail_count = 0;
+    client_release(df.handle);
+}
+
+/* P6: progress extends the deadline of a sync, but the sync still has one. */
+static void sync_ends_after_its_last_progress(void)
+{
+    data_teardown();
+    data_setup_with(0, 1500);
+    write_one();
+    df.cluster->hold = true;
+    CU_ASSERT_EQUAL(data_write(0, 4096, 9), 0);
+    data_begin();
+    client_fsync(df.handle, data_on_done, NULL);
+    struct file_data *fd = df.handle->file->data;
+    struct flush *flush = CONTAINER_OF(fd->flushes.next, struct flush, node);
+    fd->moved_ms = loop_now_ms() + 1000;
+    loop_timer_start_ms(&flush->timer, 0); /* its first deadline */
+    data_sleep_ms(50);
+    CU_ASSERT(df.pending == 1 && loop_timer_is_running(&flush->timer));
+    CU_ASSERT_NOT_EQUAL(data_wait(), 0);
+    df.cluster->hold = false;
+    client_release(df.handle);
+}
+
+#define TESTS(T)                         \
+    T(bad_block_is_read_elsewhere)       \
+    T(late_map_drops_no_chunk)           \
+    T(lost_chunk_is_an_error)            \
+    T(dropped_growth_is_no_zeros)        \
+    T(full_store_is_told_once)           \
+    T(write_follows_the_new_head)        \
+    T(write_leaves_a_dead_head)          \
+    T(sync_has_one_deadline)             \
+    T(next_sync_waits_for_the_rest)      \
+    T(silent_replica_is_left)            \
+    T(an_abandoned_hole_fails)           \
+    T(sync_ends_after_its_last_progress) \
+    T(deadline_is_kept)                  \
+    T(release_during_a_flush)            \
+    T(close_leaves_the_error)            \
+    T(lost_session_drops_data)           \
+    T(lost_session_fails_a_read)         \
+    T(commit_waits_for_room)             \
+    T(chunk_of_a_failed_commit)          \
     T(chunk_of_a_lost_session)
 
 CU_TestInfo tests_data_faults[] = {

@@ -287,6 +287,25 @@ static void the_trash_counts_parts_from_level_6(void)
     }
 }
 
+static bool is_new_to_a_restore(uint64_t bundle)
+{
+    return fs_bundle_is_new(m.view, &(struct fs_found){.id = {.inode = bundle}});
+}
+
+/* A bundle that a backup has as a draft may have been committed since. An aborted one has not. */
+static void only_a_draft_may_become_a_bundle(void)
+{
+    struct msg_bundle_begin_r begun = {0};
+    begin();
+    CU_ASSERT_EQUAL(APPLY(&m, bundle_begin, .layout = 1), 0);
+    CU_ASSERT_EQUAL_FATAL(decode_bundle_begin_r(m.result.body, &begun), 0);
+    CU_ASSERT(is_new_to_a_restore(begun.bundle) && is_new_to_a_restore(begun.bundle + 100000));
+    uint64_t garbage = garbage_count();
+    CU_ASSERT_EQUAL(APPLY(&m, bundle_abort, begun.bundle), 0);
+    CU_ASSERT(!is_new_to_a_restore(begun.bundle) && garbage_count() > garbage);
+    end();
+}
+
 #define TESTS(T)                                 \
     T(only_unchanged_bytes_are_sealed)           \
     T(a_commit_needs_the_part_builders_in_sync)  \
@@ -298,6 +317,7 @@ static void the_trash_counts_parts_from_level_6(void)
     T(nothing_cools_while_deletes_are_held)      \
     T(a_cold_chunk_keeps_its_table)              \
     T(the_trash_counts_parts_from_level_6)       \
+    T(only_a_draft_may_become_a_bundle)          \
     T(clients_name_no_part)                      \
     T(a_leftover_part_is_no_successor)
 CU_TestInfo cold_tests[] = {

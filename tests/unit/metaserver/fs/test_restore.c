@@ -32,6 +32,8 @@ static void restore(struct shard_table *take_table, const struct fs_seen *seen)
     fs_get_status(m.fs, &status);
     CU_ASSERT_TRUE(status.applied_index > seen->index && status.applied_term > seen->term);
     CU_ASSERT_EQUAL(status.session_count, 0);
+    struct rec_note note = {0}; /* by it, disks and standbys tell the two histories apart */
+    CU_ASSERT(fs_get_note(m.view, NOTE_RESTORED, &note) == 0 && note.count > seen->index);
     m.index = status.applied_index;
     m.term = status.applied_term;
     machine_check_restored(&m);
@@ -329,7 +331,29 @@ static void files_of_silent_shards_are_listed(void)
     }
 }
 
+/* A file that is large enough may have cooled into a silent shard since the backup. */
+static void files_of_silent_cold_shards_are_listed(void)
+{
+    for (uint32_t size = COLD_BYTES_MIN - 1; size <= COLD_BYTES_MIN; size++) {
+        struct rec_chunk_slot slot = {.generation = 1, .blocks = 1, .length = size};
+        machine_start(&m, kv_mem_create());
+        form(COPIES);
+        uint64_t file = machine_make(&m, ROOT, ROOT_INODE, "f", S_IFREG | 0644);
+        CU_ASSERT_EQUAL(
+            APPLY(&m, meta_commit, ROOT, file, size, INT64_MIN, {.count = 1, .items = &slot}), 0);
+        struct shard_table table = kept_table();
+        struct layout_set *silent = xcalloc(table.shard_count, sizeof *silent);
+        layout_set_add(&silent[ring_shard_of_chunk(file, 0, table.shard_count)],
+                       layout_of_code(CLASS_DEFAULT, 2, 2));
+        restore(&table, &(struct fs_seen){.silent = silent});
+        free(silent);
+        CU_ASSERT_EQUAL(restored.maybe_old_count, size == COLD_BYTES_MIN);
+        machine_stop(&m);
+    }
+}
+
 CU_TestInfo restore_tests[] = {
+    {"files_of_silent_cold_shards_are_listed", files_of_silent_cold_shards_are_listed},
     {"files_of_silent_shards_are_listed", files_of_silent_shards_are_listed},
     {"newer_bytes_show_in_the_times", newer_bytes_show_in_the_times},
     {"changed_snapshots_are_told", changed_snapshots_are_told},
