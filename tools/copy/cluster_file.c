@@ -67,6 +67,7 @@ int cluster_edit(struct dir *d, const char *name, const struct entry *entry,
     *ret_file = file_new(d, &opened);
     *ret_now = (*ret_file)->opened;
     (*ret_file)->end = ret_now->size;
+    (*ret_file)->is_unclean = true;
     return 0;
 }
 
@@ -270,12 +271,24 @@ int cluster_punch(struct side_file *f, uint64_t offset, size_t size)
     return answer_wait(f->side, &a);
 }
 
-int cluster_resize(struct side_file *f, uint64_t size)
+static int truncate_to(struct side_file *f, uint64_t size)
 {
     struct answer a = answer_new(f->side);
     client_truncate(f->handle, f->side->who, size, answer_on_attr, &a);
     int status = answer_wait(f->side, &a);
     f->end = status == 0 ? size : f->end;
+    return status;
+}
+
+/* D9: a killed writer may have left a chunk that has no slot. It looks like a hole, but our first
+ * write there would bring its bytes back. A tool has no delegation, and so does not wait for that
+ * writer's session to expire. A truncate that does not grow the file raises the generation. */
+int cluster_resize(struct side_file *f, uint64_t size)
+{
+    int status = f->is_unclean && size > f->end ? truncate_to(f, f->end) : 0;
+    if (status == 0)
+        status = truncate_to(f, size);
+    f->is_unclean = f->is_unclean && status != 0;
     return status;
 }
 

@@ -143,6 +143,7 @@ static int compare_span(struct chunk_work *w, unsigned span)
     uint64_t at = w->at + (uint64_t)span * SPAN_BYTES, left = p->size - at;
     uint64_t wanted_next = at + SPAN_BYTES, had_next = UINT64_MAX;
     struct span_hashes wanted, had = hole;
+    CHECK(!p->to->is_unclean); /* or a hole may hide bytes */
     int status = p->is_empty ? 0 : fetch_hashes(p, p->to, at, &had, &had_next);
     span_set_unknown(&wanted);
     bool needs_all = left < PIECE_BYTES || memcmp(&had, &hole, sizeof had) == 0;

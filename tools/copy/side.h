@@ -67,6 +67,7 @@ struct side_file {
     uint64_t device;
     struct client_handle *handle; /* a cluster */
     bool has_quota;
+    bool is_unclean; /* see `resize` */
     struct entry opened;
     unsigned reads; /* of one piece each */
     bool is_unread; /* one of them failed */
@@ -148,6 +149,8 @@ struct side_ops {
     /* As client_hashes. */
     int (*hashes)(struct side_file *f, uint64_t offset, struct span_hashes *ret_hashes,
                   uint64_t *ret_next);
+    /* After `edit`, call this before `hashes` or a write, even if the size stays. It shuts out what
+     * a killed writer has left uncommitted (D9). */
     int (*resize)(struct side_file *f, uint64_t size);
     /* Zeroes a range, if possible by a hole. */
     int (*punch)(struct side_file *f, uint64_t offset, size_t size);

@@ -43,7 +43,7 @@ static int patch_file(struct receiver *x, struct side_file *from, struct side_fi
                       .is_empty = to->end == 0,
                       .minds_holes = true};
     CHECK(!chunks || chunks->size % sizeof(uint32_t) == 0);
-    int status = to->end != p.size ? x->to->ops->resize(to, p.size) : 0;
+    int status = to->end != p.size || to->is_unclean ? x->to->ops->resize(to, p.size) : 0;
     if (status == 0 && !chunks)
         status = patch_range(&p, 0, p.size);
     for (size_t i = 0; status == 0 && chunks && i < chunks->size; i += sizeof(uint32_t)) {

@@ -224,6 +224,16 @@ check "a copy under way is passed over by ls" test -z "$("$cairn" ls cairn:/brok
 kill -9 $killed; wait $killed 2> /dev/null
 check "sync finishes a killed copy" "$cairn" sync --delete "$L/1000" cairn:/broken
 check "with nothing left over" diff -r "$L/1000" "$M/broken"
+
+# D9: the killed run has written a chunk that it never committed.
+mkdir "$L/image" && head -c 2M /dev/urandom > "$L/image/disk" && truncate -s 64M "$L/image/disk"
+chunk_files() { find "$D"/c?/data/[0-9]*-* -type f -newer "$L/image/disk" -size +200k | grep -q .; }
+"$cairn" sync --bwlimit 500K "$L/image" cairn:/image 2> /dev/null & killed=$!
+check "a large file is under way" wait_for 30 chunk_files
+kill -9 $killed; wait $killed 2> /dev/null
+dd if=/dev/zero of="$L/image/disk" bs=16K count=1 conv=notrunc status=none
+check "sync resumes it" "$cairn" sync "$L/image" cairn:/image
+check "and keeps no bytes where the source has got zeros" cmp "$L/image/disk" "$M/image/disk"
 check "cluster stops" cluster_down
 
 check "daemons with 64 descriptors" "${limited[@]}" 64 timeout 60 "$cairn" dev up --dir "$D" --mount "$M"
