@@ -118,20 +118,23 @@ static void run_load(struct co *co, void *arg)
     all->is_file_busy = false;
 }
 
-/* After a failure the next review tries again. */
-static void save(struct co *co)
+/* True if the present entries are on the disk. After a failure the next review tries again. */
+static bool save(struct co *co)
 {
     struct differences *all = &co->dt->repair->differences;
     struct filing f = {.dir = co->dt->data_fd};
     while (all->is_file_busy)
         if (co_sleep_ms(co, LOCK_POLL_MS) != 0)
-            return;
+            return false;
     all->is_file_busy = true;
+    all->is_unsaved = false; /* a change that comes meanwhile sets it again */
     encode(all, &f.contents);
-    all->is_unsaved = co_work(co, co->dt->behind, write_file, &f) != 0;
+    bool is_saved = co_work(co, co->dt->behind, write_file, &f) == 0;
+    all->is_unsaved = all->is_unsaved || !is_saved;
     CHECK(all->is_file_busy);
     all->is_file_busy = false;
     bytes_release(&f.contents);
+    return is_saved;
 }
 
 /* ---- comparing ---- */
@@ -217,21 +220,20 @@ static int tell(struct co *co, uint32_t target, const struct difference *d)
                            .version_epoch = d->version.epoch, .version_seq = d->version.seq));
 }
 
-static void list(struct co *co, const struct difference *d)
+/* True if the entry is on this disk. */
+static bool list(struct co *co, const struct difference *d)
 {
     struct differences *all = &co->dt->repair->differences;
     size_t room = d->version.epoch != 0 ? LISTED_MAX : 2 * LISTED_MAX; /* no scrub finds it again */
-    if (differences_has(co->dt, &d->id) || all->by_chunk.count >= room)
-        return;
-    struct difference entry = *d;
-    entry.shard_epoch = chain_of(co->dt, d->layout, &d->id).epoch;
-    put_entry(all, entry);
-    save(co);
-}
-
-static bool is_on_disk(const struct disk_target *dt, const struct chunk_id *id)
-{
-    return differences_has(dt, id) && !dt->repair->differences.is_unsaved;
+    if (!differences_has(co->dt, &d->id)) {
+        if (all->by_chunk.count >= room)
+            return false;
+        struct difference entry = *d;
+        entry.shard_epoch = chain_of(co->dt, d->layout, &d->id).epoch;
+        put_entry(all, entry);
+        all->is_unsaved = true;
+    }
+    return (!all->is_unsaved && !all->is_file_busy) || save(co);
 }
 
 /* True if at least one member has the entry on its disk. */
@@ -248,12 +250,8 @@ static bool record(struct co *co, const struct difference *d)
     /* A member that misses this is told again by the next scrub. */
     struct chain_view chain = chain_of(co->dt, d->layout, &d->id);
     for (unsigned i = 0; i < chain.insync_count; i++) {
-        if (chain.member[i] == co->dt->target) {
-            list(co, d);
-            is_kept = is_kept || is_on_disk(co->dt, &d->id);
-        } else if (tell(co, chain.member[i], d) == 0) {
-            is_kept = true;
-        }
+        bool is_own = chain.member[i] == co->dt->target;
+        is_kept |= is_own ? list(co, d) : tell(co, chain.member[i], d) == 0;
     }
     return is_kept;
 }
@@ -333,10 +331,9 @@ static void run_told(struct co *co, void *arg)
     if (status == 0 &&
         (!layout_is_valid(m.layout) || m.offset >= CHUNK_SIZE || m.offset % HASHED_BYTES_MAX != 0))
         status = -ERR_INVALID;
-    if (status == 0)
-        list(co,
-             &(struct difference){m.id, m.layout, m.offset, {m.version_epoch, m.version_seq}, 0});
-    if (status == 0 && !is_on_disk(co->dt, &m.id))
+    if (status == 0 &&
+        !list(co,
+              &(struct difference){m.id, m.layout, m.offset, {m.version_epoch, m.version_seq}, 0}))
         status = -ERR_BUSY;
     co_reply(co, request, status, MESSAGE(done_r));
 }
@@ -529,7 +526,7 @@ static void run_review(struct co *co, void *arg)
     }
     bytes_release(&listed);
     if (all->is_unsaved)
-        save(co);
+        (void)save(co);
     all->review_due_ms = loop_now_ms() + REVIEW_EVERY_MS;
 }
 
