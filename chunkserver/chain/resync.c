@@ -45,7 +45,8 @@ bool resync_covers(const struct resync *job, const struct chunk_id *id)
 
 static void redo_drop(struct resync *job, struct redo *r)
 {
-    (void)map_remove_bytes(&job->redo_map, chunk_key(&r->id));
+    const struct redo *removed = map_remove_bytes(&job->redo_map, chunk_key(&r->id));
+    CHECK(removed == r);
     list_remove(&r->node);
     free(r);
 }

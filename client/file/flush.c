@@ -153,6 +153,7 @@ static void on_committed(void *arg, int status)
         /* After any other error the next commit tells of the chunk again: what is written to it
          * from now on must not be lost with what was (P1). */
         struct chunk_state *state = chunk_state_get(fd->chunks, slot->index);
+        CHECK(!is_void || !state->made); /* or the next write would go to a refused chunk */
         if (status == 0 && state->generation == slot->generation)
             state->made = false;
         else if (status != 0 && !is_void)

@@ -205,10 +205,26 @@ static void a_new_mount_finds_missing_files(void)
     sample_check(&s);
 }
 
+/* ---- chunks are deleted after a scrub has listed them ---- */
+
+static void a_scrub_passes_deleted_chunks(void)
+{
+    enum { FILES = 96 };
+    char path[NAME_SIZE];
+    insist(GOOD, "trash off cairn:/d");
+    for (unsigned i = 0; i < FILES; i++) {
+        (void)snprintf(path, sizeof path, "d/%u", i);
+        (void)sample_put(path, MIB / 4);
+    }
+    insist(GOOD, "config set scrub_every 10m");
+    world_sleep_us(13 * MINUTE);
+    insist(GOOD, "rm -r cairn:/d");
+    AWAIT(replicas_of(0).count == 0);
+    EXPECT(run_on(site.admin, 10 * MINUTE, "cairn scrub --wait").status == EXIT_GOOD);
+}
+
 const struct drill store_drills[] = {
-    DRILL(scan_outlasts_down_out, 3, 1, 2),
-    DRILL(power_cuts_in_a_directory_move, 2, 1, 1),
-    DRILL(kill_in_a_syncfs, 2, 1, 1),
-    DRILL(a_new_mount_finds_missing_files, 2, 1, 2),
-    {NULL, NULL, {0}},
+    DRILL(a_scrub_passes_deleted_chunks, 2, 1, 2),   DRILL(scan_outlasts_down_out, 3, 1, 2),
+    DRILL(power_cuts_in_a_directory_move, 2, 1, 1),  DRILL(kill_in_a_syncfs, 2, 1, 1),
+    DRILL(a_new_mount_finds_missing_files, 2, 1, 2), {NULL, NULL, {0}},
 };

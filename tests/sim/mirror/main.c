@@ -314,12 +314,18 @@ static void storm(void)
     expect_equal_and_sound();
 }
 
-static void expect_limit(const char *listing, uint64_t tib)
+static bool has_limit(struct cluster *site, const char *listing, uint64_t tib)
 {
     char limit[32];
     (void)snprintf(limit, sizeof limit, ": %" PRIu64, tib << 40);
-    insist_at(now.primary, "%s -o json", listing);
-    EXPECT(strstr(said, limit));
+    insist_at(site, "%s -o json", listing);
+    return strstr(said, limit) != NULL;
+}
+
+/* A limit must not stop the rounds of the new standby. */
+static void expect_limit(const char *listing, uint64_t tib)
+{
+    EXPECT(has_limit(now.primary, listing, tib) && !has_limit(now.standby, listing, tib));
 }
 
 /* Without faults, so that the commands are killed at more of their steps. */

@@ -177,7 +177,7 @@ static void sync_has_one_deadline(void)
 /* B14: what is under way when the time of a sync is over stays dirty, and the next one waits for
  * it. Here 8 of 12 MiB were sent first, and are given up; the rest has just begun. It must not
  * stay behind a hole (P11). */
-static void next_sync_waits_for_the_rest(void)
+static void check_the_rest(int (*first_call)(void))
 {
     data_teardown();
     data_setup_with(0, 1500);
@@ -186,17 +186,23 @@ static void next_sync_waits_for_the_rest(void)
     for (unsigned i = 0; i < 12; i++)
         CU_ASSERT_EQUAL(data_write((uint64_t)i << 20, 1 << 20, i), 0);
     uint64_t begin = loop_now_ms();
-    CU_ASSERT_NOT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_NOT_EQUAL(first_call(), 0);
     CU_ASSERT(loop_now_ms() - begin < 2800);
     CU_ASSERT(client_handle_dirty(df.handle));
     df.cluster->hold = false;
-    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_EQUAL(data_fsync() == 0, first_call == data_fsync); /* a close leaves the error */
     CU_ASSERT_EQUAL(df.cluster->files[2].size, 0);
     CU_ASSERT_EQUAL(data_write(0, 1 << 20, 11), 0);
     CU_ASSERT_EQUAL(data_fsync(), 0);
     CU_ASSERT_EQUAL(data_read(0, 1 << 20), 0);
     CU_ASSERT(data_is_pattern(0, 1 << 20, 11));
     client_release(df.handle);
+}
+
+static void next_sync_waits_for_the_rest(void)
+{
+    check_the_rest(data_fsync);
+    check_the_rest(data_flush);
 }
 
 /* A replica that does not answer is left for another one, once. */
@@ -319,17 +325,27 @@ static void commit_waits_for_room(void)
 
 /* P1: the metadata was full, or did not answer, when a new chunk was committed. What is written to
  * that chunk afterwards and flushed without an error is there, for others, too. */
-static void chunk_of_a_failed_commit(void)
+static void check_failed_commit(int error)
 {
     write_one();
-    df.cluster->commit_fails = -ERR_NO_SPACE;
+    df.cluster->commit_fails = error;
     CU_ASSERT_EQUAL(data_write(CHUNK_SIZE, 8192, 3), 0);
-    CU_ASSERT_EQUAL(data_fsync(), -ERR_NO_SPACE);
+    CU_ASSERT_EQUAL(data_fsync(), error);
     df.cluster->commit_fails = 0;
     CU_ASSERT_EQUAL(data_write(CHUNK_SIZE, 8192, 4), 0);
     CU_ASSERT_EQUAL(data_flush(), 0); /* as a close does */
     expect_kept(CHUNK_SIZE, 4);
     client_release(df.handle);
+}
+
+static void chunk_of_a_failed_commit(void)
+{
+    check_failed_commit(-ERR_NO_SPACE);
+}
+
+static void chunk_of_a_void_commit(void)
+{
+    check_failed_commit(-ERR_STALE_HANDLE);
 }
 
 /* P1, D28: the same with a session that was lost before the commit. */
@@ -436,6 +452,7 @@ static void sync_ends_after_its_last_progress(void)
     T(lost_session_drops_data)           \
     T(lost_session_fails_a_read)         \
     T(commit_waits_for_room)             \
+    T(chunk_of_a_void_commit)            \
     T(chunk_of_a_failed_commit)          \
     T(chunk_of_a_lost_session)
 

@@ -271,6 +271,7 @@ static void fail_side(struct side *side)
     ops = *real;
     ops.list = failing.list ? failing.list : ops.list;
     ops.enter = failing.enter ? failing.enter : ops.enter;
+    ops.xattrs = failing.xattrs ? failing.xattrs : ops.xattrs;
     side->ops = &ops;
 }
 
@@ -296,6 +297,23 @@ static void unread_sources_are_judged(void)
     CU_ASSERT_TRUE(is_refused_twice(&mirror));
     failing = (struct side_ops){.enter = enter_nothing};
     CU_ASSERT_TRUE(is_refused_twice(&mirror));
+    bench_end();
+}
+
+static int read_no_xattrs(const struct node *n, struct xattrs *ret_xattrs)
+{
+    return n->name && strcmp(n->name, "f") == 0 ? -ERR_ACCESS : real->xattrs(n, ret_xattrs);
+}
+
+/* A copy without the ACL of its source may let in more users. */
+static void unread_attributes_fail(void)
+{
+    int status;
+    bench_begin();
+    write_file("from/f", "text");
+    bench_prepare = fail_side;
+    failing = (struct side_ops){.xattrs = read_no_xattrs};
+    CU_ASSERT_EQUAL(copy_with(&plain, 0, &status).failed, 1);
     bench_end();
 }
 
@@ -465,6 +483,7 @@ static void acls_of_nfs4_are_counted(void)
     T(updates_delete_nothing)            \
     T(late_victims_stay)                 \
     T(unread_sources_are_judged)         \
+    T(unread_attributes_fail)            \
     T(sources_without_mode_fail)         \
     T(own_directories_are_foreign)       \
     T(filters_lock_nobody_out)           \

@@ -10,6 +10,7 @@
 static struct fs_restored restored;
 static struct wire_attr before, after; /* of the file of generation_after() */
 static bool has_snapshot;              /* the same */
+static bool has_cooled;                /* its first chunk, since the backup */
 
 /* As a target has it. */
 static struct shard_table kept_table(void)
@@ -141,6 +142,14 @@ static uint32_t generation_after(const struct fs_found *on_disks, size_t count)
                     0);
     if (has_snapshot)
         CU_ASSERT_EQUAL(APPLY(&m, snapshot_take, ROOT_INODE, S("s"), S("/"), 1, 1, m.session), 0);
+    uint8_t code = layout_of_code(CLASS_DEFAULT, 2, 2);
+    if (has_cooled) {
+        CU_ASSERT_EQUAL(APPLY(&m, job_start, .kind = JOB_COPIES, .goal = GOAL_COOL,
+                              .inode = ROOT_INODE, .recursive = 1, .cold_layout = code,
+                              .by = S("root"), .path = S("/")),
+                        0);
+        CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = code), 0);
+    }
     for (size_t i = 0; i < count; i++) {
         chunks[i] = on_disks[i];
         chunks[i].id.inode = file;
@@ -149,7 +158,12 @@ static uint32_t generation_after(const struct fs_found *on_disks, size_t count)
     struct shard_table table = kept_table();
     CU_ASSERT_EQUAL(fs_get_attr(m.view, file, &before), 0);
     m.now_ns = before.ctime_ns + 1000;
-    restore(&table, &(struct fs_seen){.newer = chunks, .newer_count = count, .generation = 9999});
+    struct fs_found_cold cold = {{file, 0, 1}, {code, 1, 4096, 77, 5}};
+    restore(&table, &(struct fs_seen){.newer = chunks,
+                                      .newer_count = count,
+                                      .cold = &cold,
+                                      .cold_count = has_cooled,
+                                      .generation = 9999});
     CU_ASSERT_EQUAL(fs_get_attr(m.view, file, &after), 0);
     CU_ASSERT_EQUAL(fs_next_chunk(m.view, file, 1, &id), 0);
     machine_stop(&m);
@@ -178,6 +192,10 @@ static void moved_files_are_found(void)
     CU_ASSERT_EQUAL(
         AFTER(NEW(0, FIRST, 4096), NEW(1, FIRST, 10), NEW(0, SECOND, 4096), NEW(1, SECOND, 10)),
         SECOND);
+    /* A move does not copy a cold chunk. */
+    has_cooled = true;
+    CU_ASSERT_EQUAL(AFTER(NEW(1, FIRST, 10)), FIRST);
+    has_cooled = false;
 }
 
 static void other_chunks_are_not_taken(void)
@@ -198,7 +216,7 @@ static void cow_chunks_are_found(void)
     CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), OLD(1, 10), COPIED(1, 3, 10)), 1);
     CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), COPIED(1, 3, 9)), 1);
     /* Forged. */
-    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), COPIED(1, UINT32_MAX, 10)), 1);
+    CU_ASSERT_EQUAL(AFTER(OLD(0, 4096), COPIED(1, UINT32_MAX / 8 * 7, 10)), 1);
     CU_ASSERT_EQUAL(AFTER(NEW(0, UINT32_MAX, 4096), NEW(1, UINT32_MAX, 10)), 1);
     /* It was moved, and then copied on write. The chunks of one slot make no move. */
     CU_ASSERT_EQUAL(AFTER(NEW(0, FIRST, 4096), NEW(1, FIRST + 3, 10)), FIRST + 3);
