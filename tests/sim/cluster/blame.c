@@ -325,12 +325,16 @@ static enum count reason_to_time_out(const struct machine *client, const struct 
         shards |= unavailable_seconds(uses_of_file(call->source.inode));
     if (needs_other_files(call))
         shards |= unavailable_seconds(uses_of_writer(client));
-    /* A new leader grants no file until each mount has sent its data (coherence.md, rule 13). */
-    for (unsigned i = 0; watch.elected_us + MINUTE > world_now_us() && i < site.client_count; i++)
-        shards |= unavailable_seconds(uses_of_writer(site.clients[i]));
-    if (__builtin_popcountll(host | quorum | shards) < TIMEOUT_S_MIN)
-        return NO_DOUBT;
-    return host ? EXCUSE_faulty_client : quorum ? EXCUSE_no_quorum : EXCUSE_unavailable_shard;
+    if (__builtin_popcountll(host | quorum | shards) >= TIMEOUT_S_MIN)
+        return host ? EXCUSE_faulty_client : quorum ? EXCUSE_no_quorum : EXCUSE_unavailable_shard;
+    /* coherence.md, rule 13: a mount gets no file until it has sent its data. After an election,
+     * nor does any other. */
+    for (unsigned i = 0; i < site.client_count; i++)
+        if (watch.elected_us + MINUTE > world_now_us() ||
+            (site.clients[i] == client && call->was_returning))
+            shards |= unavailable_seconds(uses_of_writer(site.clients[i]));
+    return __builtin_popcountll(host | quorum | shards) >= TIMEOUT_S_MIN ? KNOWN_unsent_data_blocks
+                                                                         : NO_DOUBT;
 }
 
 static enum count reason_to_fail(const struct machine *client, uint64_t since_us,

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "client/core/state.h"
 #include "client/api/page_cache.h"
 #include "client/api/succession.h"
 #include "client/chunk/chunk_io.h"
@@ -32,8 +33,10 @@ static struct map inherited; /* number -> struct client_handle */
 static void on_done(void *arg, int status)
 {
     ((struct call *)arg)->was_local = arg == starting;
-    if (!is_ending)
+    if (!is_ending) {
+        ((struct call *)arg)->was_returning = client->session.is_returning;
         probe_session(client_session(client));
+    }
     probe_call_done(arg, status);
 }
 
