@@ -69,7 +69,8 @@ static void sync_end(struct chunk_sync *sync, int status)
     flush_sync_more(flush);
 }
 
-/* E5: only a chunk that was flushed becomes cold. Then its replicas go, like those of a move. */
+/* The servers do not know the chunk, and remember a delete only for a while. It is no loss if the
+ * file has got another one in its place, or if it is sealed: only a flushed chunk is (E5). */
 static void on_refreshed(void *arg, int status)
 {
     struct chunk_sync *sync = arg;
@@ -80,7 +81,8 @@ static void on_refreshed(void *arg, int status)
     const struct client_file *f = sync->flush->f;
     if (status == 0) {
         struct chunk_place place = file_locate(f, (uint64_t)sync->io.id.index * CHUNK_SIZE);
-        status = chunk_place_is_sealed(&place) ? -ERR_STALE_HANDLE : -ERR_LOST_CHUNK;
+        bool is_replaced = place.exists && !chunk_id_equal(&place.id, &sync->io.id);
+        status = is_replaced || chunk_place_is_sealed(&place) ? -ERR_STALE_HANDLE : -ERR_LOST_CHUNK;
     }
     sync_end(sync, status);
 }

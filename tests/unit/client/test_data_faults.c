@@ -433,6 +433,17 @@ static void sync_ends_after_its_last_progress(void)
     client_release(df.handle);
 }
 
+/* A reader holds no lease that a move would recall. The old servers have forgotten the chunk. */
+static void sync_follows_a_move(void)
+{
+    write_one();
+    client_release(df.handle);
+    data_open_for(2, OPEN_READ);
+    fake_cluster_move(df.cluster, 2, 1);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    client_release(df.handle);
+}
+
 #define TESTS(T)                         \
     T(bad_block_is_read_elsewhere)       \
     T(late_map_drops_no_chunk)           \
@@ -446,6 +457,7 @@ static void sync_ends_after_its_last_progress(void)
     T(silent_replica_is_left)            \
     T(an_abandoned_hole_fails)           \
     T(sync_ends_after_its_last_progress) \
+    T(sync_follows_a_move)               \
     T(deadline_is_kept)                  \
     T(release_during_a_flush)            \
     T(close_leaves_the_error)            \
