@@ -145,6 +145,7 @@ static int trim(struct store_action *a)
         return -ERR_BUSY;
     w->chunk_length = a->read.length;
     w->length = (a->read.length + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
+    CHECK(w->length == a->read.size); /* or the copy would end in zeros */
     return 0;
 }
 

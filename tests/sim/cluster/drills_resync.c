@@ -79,6 +79,27 @@ static void resync_sends_what_differs(void)
     sample_check(&s);
 }
 
+/* A short chunk goes in one piece, but may have grown since the resync has listed it. */
+static void short_chunks_grow_in_a_resync(void)
+{
+    enum { FILES = 64, SIZE = 7 * BLOCK_SIZE };
+    struct sample all[FILES];
+    char path[NAME_SIZE];
+    server_leaves(site.servers[1]);
+    for (unsigned i = 0; i < FILES; i++) {
+        (void)snprintf(path, sizeof path, "d/f%u", i);
+        all[i] = sample_create(path, SIZE);
+    }
+    insist(GOOD, "config set background_bandwidth 256KiB");
+    server_returns(site.servers[1]);
+    for (unsigned i = 0; i < 4 * FILES; i++, world_sleep_us(20 * MS))
+        sample_store(&all[i % FILES], all[i % FILES].size, BLOCK_SIZE);
+    AWAIT(watch_can_spare(site.servers[0], NULL));
+    server_leaves(site.servers[0]);
+    for (unsigned i = 0; i < FILES; i++)
+        sample_check(&all[i]);
+}
+
 /* A drain keeps one or both versions. Health must know which, without another scrub. */
 static void differing_replicas_meet_a_drain(void)
 {
@@ -144,6 +165,7 @@ const struct drill resync_drills[] = {
     DRILL(rot_after_a_resync, 2, 1, 2),
     DRILL(resync_of_a_record, 2, 1, 2),
     DRILL(resync_sends_what_differs, 2, 1, 2),
+    DRILL(short_chunks_grow_in_a_resync, 2, 1, 2),
     DRILL(differing_replicas_meet_a_drain, 3, 1, 2),
     DRILL(differing_replicas_meet_a_dead_server, 2, 1, 2),
     DRILL(a_scrub_meets_a_restart, 3, 2, 2),
