@@ -93,33 +93,6 @@ static void fsync_after_cooling(void)
         sample_check(&cut);
 }
 
-static uint64_t size_seen_by(struct machine *client, uint64_t inode)
-{
-    struct call *getattr = CALL(getattr, .inode = inode);
-    EXPECT(mount_call(client, getattr) == 0);
-    return getattr->attr.size;
-}
-
-/* P11: the writer still has the file open, and holds its delegation. */
-static void a_cut_reaches_the_writer(void)
-{
-    struct sample s;
-    unsigned holder = 0; /* the first server has the metaserver */
-    for (char path[] = "d/a"; holder == 0; path[2]++) {
-        s = sample_put(path, MIB);
-        holder = server_in_chain(&s, 0);
-    }
-    struct handle handle = sample_open(&s, OPEN_WRITE | OPEN_READ);
-    EXPECT(sample_write(&s, handle, MIB, MIB) == 0);
-    must_call(CALL(flush, .handle = handle));
-    world_sleep_us(SECOND / 5);
-    machine_cut_power(site.servers[holder]);
-    machine_return_power(site.servers[holder]);
-    world_sleep_us(20 * SECOND);
-    uint64_t size = size_seen_by(site.clients[0], s.inode);
-    EXPECT(size == MIB && size == size_seen_by(site.clients[1], s.inode));
-}
-
 /* ---- F3 ---- */
 
 /* Another mount has overwritten the source, and closed it without a sync. */
@@ -587,7 +560,6 @@ static void three_disks_are_forgotten(void)
 const struct drill loss_drills[] = {
     DRILL(cow_beside_commit, 3, 2, 2),
     DRILL(fsync_after_cooling, 3, 2, 2),
-    DRILL(a_cut_reaches_the_writer, 3, 2, 1),
     DRILL(clone_of_unsynced_writes, 3, 2, 2),
     DRILL(rot_in_all_parts, 3, 2, 2),
     DRILL(rot_in_zeros, 3, 2, 2),

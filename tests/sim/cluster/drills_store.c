@@ -223,8 +223,41 @@ static void a_scrub_passes_deleted_chunks(void)
     EXPECT(run_on(site.admin, 10 * MINUTE, "cairn scrub --wait").status == EXIT_GOOD);
 }
 
+/* ---- a power cut takes the end of an open file ---- */
+
+static uint64_t size_seen_by(struct machine *client, uint64_t inode)
+{
+    struct call *getattr = CALL(getattr, .inode = inode);
+    EXPECT(mount_call(client, getattr) == 0);
+    return getattr->attr.size;
+}
+
+/* P11: the writer still has the file open, and holds its delegation. */
+static void a_cut_reaches_the_writer(void)
+{
+    struct sample s;
+    unsigned holder = 0; /* the first server has the metaserver */
+    for (char path[] = "d/a"; holder == 0; path[2]++) {
+        s = sample_put(path, MIB);
+        holder = server_in_chain(&s, 0);
+    }
+    struct handle handle = sample_open(&s, OPEN_WRITE | OPEN_READ);
+    EXPECT(sample_write(&s, handle, MIB, MIB) == 0);
+    must_call(CALL(flush, .handle = handle));
+    world_sleep_us(SECOND / 5);
+    machine_cut_power(site.servers[holder]);
+    machine_return_power(site.servers[holder]);
+    world_sleep_us(20 * SECOND);
+    uint64_t size = size_seen_by(site.clients[0], s.inode);
+    EXPECT(size == MIB && size == size_seen_by(site.clients[1], s.inode));
+}
+
 const struct drill store_drills[] = {
-    DRILL(a_scrub_passes_deleted_chunks, 2, 1, 2),   DRILL(scan_outlasts_down_out, 3, 1, 2),
-    DRILL(power_cuts_in_a_directory_move, 2, 1, 1),  DRILL(kill_in_a_syncfs, 2, 1, 1),
-    DRILL(a_new_mount_finds_missing_files, 2, 1, 2), {NULL, NULL, {0}},
+    DRILL(a_cut_reaches_the_writer, 3, 2, 1),
+    DRILL(a_scrub_passes_deleted_chunks, 2, 1, 2),
+    DRILL(scan_outlasts_down_out, 3, 1, 2),
+    DRILL(power_cuts_in_a_directory_move, 2, 1, 1),
+    DRILL(kill_in_a_syncfs, 2, 1, 1),
+    DRILL(a_new_mount_finds_missing_files, 2, 1, 2),
+    {NULL, NULL, {0}},
 };

@@ -544,31 +544,6 @@ static void an_open_overtakes_no_close(void)
     client_release(df.handle);
 }
 
-/* The mount has capacity for only one more request. */
-static void queued_claims_get_their_turn(void)
-{
-    struct client_handle *handles[3];
-    data_be_mount();
-    for (unsigned i = 0; i < 3; i++) {
-        data_create((char[]){(char)('a' + i), '\0'});
-        handles[i] = df.handle;
-    }
-    session_lost(df.client, df.client->session.id);
-    df.client->calls.count[META_DELEG] += CLIENT_DELEGS_MAX - 1;
-    df.cluster->refuses_claims = true;
-    for (unsigned i = 0; i < 3; i++) {
-        data_begin();
-        client_write(handles[i], 0, data_pattern(4096, i), 0, 4096, data_on_done, NULL);
-    }
-    data_sleep_ms(500);
-    CU_ASSERT_FALSE(list_empty(&df.client->delegs.queued));
-    df.cluster->refuses_claims = false;
-    CU_ASSERT(data_wait() == 0 && df.worst == 0);
-    df.client->calls.count[META_DELEG] -= CLIENT_DELEGS_MAX - 1;
-    for (unsigned i = 0; i < 3; i++)
-        client_release(handles[i]);
-}
-
 #define TESTS(T)                               \
     T(a_tail_is_read_here_once)                \
     T(a_tail_is_never_stale)                   \
@@ -593,7 +568,6 @@ static void queued_claims_get_their_turn(void)
     T(a_call_outwaits_no_full_leader)          \
     T(a_waiting_read_ends_in_time)             \
     T(each_call_has_its_own_time)              \
-    T(queued_claims_get_their_turn)            \
     T(a_new_number_gives_all_back)
 
 CU_TestInfo tests_data_delegs[] = {

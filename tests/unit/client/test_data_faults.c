@@ -444,6 +444,31 @@ static void sync_follows_a_move(void)
     client_release(df.handle);
 }
 
+/* The mount has capacity for only one more request. */
+static void queued_claims_get_their_turn(void)
+{
+    struct client_handle *handles[3];
+    data_be_mount();
+    for (unsigned i = 0; i < 3; i++) {
+        data_create((char[]){(char)('a' + i), '\0'});
+        handles[i] = df.handle;
+    }
+    session_lost(df.client, df.client->session.id);
+    df.client->calls.count[META_DELEG] += CLIENT_DELEGS_MAX - 1;
+    df.cluster->refuses_claims = true;
+    for (unsigned i = 0; i < 3; i++) {
+        data_begin();
+        client_write(handles[i], 0, data_pattern(4096, i), 0, 4096, data_on_done, NULL);
+    }
+    data_sleep_ms(500);
+    CU_ASSERT_FALSE(list_empty(&df.client->delegs.queued));
+    df.cluster->refuses_claims = false;
+    CU_ASSERT(data_wait() == 0 && df.worst == 0);
+    df.client->calls.count[META_DELEG] -= CLIENT_DELEGS_MAX - 1;
+    for (unsigned i = 0; i < 3; i++)
+        client_release(handles[i]);
+}
+
 #define TESTS(T)                         \
     T(bad_block_is_read_elsewhere)       \
     T(late_map_drops_no_chunk)           \
@@ -458,6 +483,7 @@ static void sync_follows_a_move(void)
     T(an_abandoned_hole_fails)           \
     T(sync_ends_after_its_last_progress) \
     T(sync_follows_a_move)               \
+    T(queued_claims_get_their_turn)      \
     T(deadline_is_kept)                  \
     T(release_during_a_flush)            \
     T(close_leaves_the_error)            \

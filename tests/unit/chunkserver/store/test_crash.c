@@ -412,21 +412,6 @@ static void unused_crc_sector_is_repaired(void)
     CU_ASSERT_EQUAL(check_faults(true), 0);
 }
 
-/* A power cut has kept only the first sector of a new CRC page. The others are no damage. */
-static void torn_crc_page_is_settled(void)
-{
-    static const uint8_t zeros[4096 - 512];
-    enum { FIRST_IN_TAIL = 889 * BLOCK_SIZE };
-    struct store_read r;
-    fill(data, BLOCK_SIZE, 3);
-    CU_ASSERT_EQUAL(put(1, FIRST_IN_TAIL, data, BLOCK_SIZE, 1), 0);
-    overwrite(1, HEADER + (uint64_t)CHUNK_SIZE + 512, zeros, sizeof zeros);
-    reopen_after_cut();
-    CU_ASSERT_EQUAL(get(1, FIRST_IN_TAIL, BLOCK_SIZE, back, &r, NULL), 0);
-    CU_ASSERT(memcmp(back, data, BLOCK_SIZE) == 0);
-    CU_ASSERT_EQUAL(check_faults(true), 0);
-}
-
 /* A CRC sector overwritten by zeros does not turn its blocks into holes. */
 static void zeroed_crc_sector_is_not_a_hole(void)
 {
@@ -598,7 +583,6 @@ static void killed_suspect_keeps_its_version(void)
     T(rot_is_no_torn_write)               \
     T(suspects_are_few)                   \
     T(damage_of_header_bytes)             \
-    T(torn_crc_page_is_settled)           \
     T(zeroed_crc_sector_is_not_a_hole)    \
     T(unused_crc_sector_is_repaired)      \
     T(bit_flips_in_data)                  \

@@ -359,8 +359,25 @@ static void idle_chunks_give_up_their_descriptors(void)
     CU_ASSERT_EQUAL(second_try, 0);
 }
 
+/* A power cut has kept only the first sector of a new CRC page. The others are no damage. */
+static void torn_crc_page_is_settled(void)
+{
+    static const uint8_t zeros[4096 - 512];
+    enum { FIRST_IN_TAIL = 889 * BLOCK_SIZE, TAIL_AT = 4096 + CHUNK_SIZE };
+    uint8_t block[BLOCK_SIZE], again[BLOCK_SIZE];
+    struct store_read r;
+    fill(block, BLOCK_SIZE, 3);
+    CU_ASSERT_EQUAL(put(1, FIRST_IN_TAIL, block, BLOCK_SIZE, 1), 0);
+    overwrite(1, TAIL_AT + 512, zeros, sizeof zeros);
+    reopen_after_cut();
+    CU_ASSERT_EQUAL(get(1, FIRST_IN_TAIL, BLOCK_SIZE, again, &r, NULL), 0);
+    CU_ASSERT(memcmp(again, block, BLOCK_SIZE) == 0);
+    CU_ASSERT_EQUAL(check_faults(true), 0);
+}
+
 #define TESTS(T)                             \
     T(idle_chunks_give_up_their_descriptors) \
+    T(torn_crc_page_is_settled)              \
     T(no_descriptor_is_no_fault)             \
     T(marks_are_flushed_by_the_next_start)   \
     T(failed_flush_is_judged_by_the_disk)    \
