@@ -24,6 +24,7 @@ The exit status is 0 if all has passed, 3 if nothing has failed but jobs have no
 """
 import collections
 import os
+import pathlib
 import re
 import shlex
 import signal
@@ -32,7 +33,7 @@ import time
 
 sys.dont_write_bytecode = True
 from pool_budget import Budgets, Turn
-from pool_inputs import VERDICT, Inputs
+from pool_inputs import VERDICT, Inputs, test_settings
 from pool_job import CORES, LANES, Job, terminate
 from pool_record import Record
 
@@ -215,11 +216,17 @@ class Pool:
 
     def record_verdict(self, sources):
         """`sources` is their hash from the start of the run."""
-        if self.is_one_green_run() and sources == Inputs().of_sources():
+        settings = test_settings()
+        if self.is_one_green_run() and sources == Inputs().of_sources() and not settings:
             self.write_times(VERDICT, [], sources)
             self.say(f'These sources can be released: {VERDICT} records it')
-        else:
-            self.say('This run does not count for a release: each job must run and pass, and the sources must not change. Use AGAIN=1')
+            return
+        self.say('This run does not count for a release: ' +
+                 (f'the tests read {", ".join(settings)} from the environment' if settings else
+                  'each job must run (AGAIN=1) and pass, none may be FLAKY, and the sources must not change'))
+        if not all(job.is_good for job in self.jobs.values() if job.has_run) and os.path.exists(VERDICT):
+            verdict = pathlib.Path(VERDICT)
+            verdict.write_text(verdict.read_text().replace(f'# sources {sources}\n', '# A later run of these sources has failed.\n'))
 
     def report(self, has_budget):
         """Returns the exit status."""

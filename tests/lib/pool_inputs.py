@@ -20,11 +20,19 @@ import subprocess
 
 # Each variable of the environment counts, but for those of the terminal and the login, and the runner's own.
 IGNORED_VARIABLES = re.compile(r'_|PWD|OLDPWD|SHLVL|COLUMNS|LINES|WINDOWID|DISPLAY|STY|(SSH|TMUX|XDG_SESSION|DBUS).*|MINUTES|AGAIN')
+NO_SETTINGS = re.compile(r'CAIRN_.*|.*SAN_OPTIONS|AGAIN|HOME|PATH|PWD|TMPDIR|LANG|TERM|USER')
 # The installed packages stand for all programs, libraries and headers of the system.
 COMMON_FILES = ['/var/lib/dpkg/status', os.path.join(os.path.dirname(os.path.abspath(__file__)), 'pool_job.py')]
 VERDICT = 'tests/parts/release-times.txt'
 # What a release adds after its check.
 NOT_SOURCES = [VERDICT, 'tests/golden/releases/*.tar.xz', 'tests/golden/released-levels.txt']
+
+
+def test_settings():
+    """The variables of the environment that a test reads, such as SEEDS or ONLY. They can make it weaker."""
+    reads = r"""(?:setting\("|is_listed\("|getenv\("|environ\.get\('|\$\{)\K[A-Z][A-Z_]*(?=["']|:-)"""
+    found = subprocess.run(['git', 'grep', '-ohP', reads, '--', 'tests'], stdout=subprocess.PIPE, text=True).stdout.split()
+    return sorted(name for name in set(found) & set(os.environ) if not NO_SETTINGS.fullmatch(name))
 
 
 def digest(value):

@@ -107,7 +107,12 @@ def only_one_green_run_counts_for_a_release(t):
     t.change('b')
     assert t.run(check='release') == 'b' and t.is_green and not is_recorded()
     assert t.run('t/a', check='release', AGAIN='1') == 'a' and t.run(AGAIN='1') == 'ab' and not is_recorded()
+    (t.top / 'tests/reader').write_text('${SEEDS:-9}')
+    subprocess.run(['git', 'add', 'tests/reader'], cwd=t.top, check=True)
+    assert t.run(check='release', AGAIN='1', SEEDS='1') == 'ab' and not is_recorded()
     assert t.run(check='release', AGAIN='1') == 'ab' and is_recorded()
+    t.job('c', '', 'echo not ok it')
+    assert t.run(check='release') == 'c' and not is_recorded()
     t.change('lib')
     assert not is_recorded()
 
