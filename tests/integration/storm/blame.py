@@ -1,11 +1,12 @@
 """Which hosts have had a fault, and so which calls and commands may fail. P5 promises that none does while one server is affected.
 
 All is read from the journal, so any process may ask. Times are those of time.time()."""
-import math, re
+import errno, math, re
 
 import journal
 
 AFTERMATH_S = 20  # a fault that has ended so long ago may still have effects
+NEVER_BY_A_FAULT = (errno.EACCES, errno.EPERM, errno.EINVAL, errno.EISDIR, errno.ENOTDIR, errno.EROFS, errno.EXDEV)
 MISSES_COPIES = re.compile('NO_LEADER|UNDER_REPLICATED|UNAVAILABLE|WAITING|_DOWN')  # codes of health
 
 
@@ -35,17 +36,21 @@ def has_event(pattern, since):
     return any(ended + AFTERMATH_S >= since for _, ended in journal.events(pattern))
 
 
-def for_call(hosts, since):
-    """The excuse for a call on one of these hosts that has failed since then, or None."""
+def for_call(hosts, since, error=None):
+    """The excuse for a call on one of these hosts that has failed since then, or None. `error` is its errno, if it has one."""
+    if error == errno.ENOSPC:
+        return 'no_space' if has_event('fill/', since) else None
+    if error in NEVER_BY_A_FAULT:
+        return None
     names = faulty(since)
     servers = set(filter(is_server, names))
     if names & set(map(str, hosts)):
         return 'faulty_client'
     if len(servers) > 1:
         return 'two_servers'
-    if has_event('fill/', since):
+    if error is None and has_event('fill/', since):
         return 'no_space'
-    return 'rot_while_alone' if servers and journal.events('rot/') else None
+    return 'rot_while_alone' if servers and error in (None, errno.EIO) and journal.events('rot/') else None
 
 
 def for_command(host, since, needs_all_hosts):

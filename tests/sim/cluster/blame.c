@@ -348,7 +348,9 @@ static enum count reason_to_fail(const struct machine *client, uint64_t since_us
         return EXCUSE_no_space;
     if (mount_has_lost_since(client, since_us) || ended_us[client->host->index] >= since_us)
         return EXCUSE_session_ended;
-    return reason_to_time_out(client, call);
+    bool tells_loss = call->status == -ERR_CORRUPT || call->status == -ERR_LOST_CHUNK ||
+                      call->status == -ERR_FORGOTTEN;
+    return tells_loss ? NO_DOUBT : reason_to_time_out(client, call);
 }
 
 enum count blame_for(const struct machine *client, uint64_t since_us, const struct call *call)
@@ -378,6 +380,9 @@ enum count blame_for_command(uint64_t since_us, unsigned needs, const char *outp
         return EXCUSE_faulty_client;
     if (is_recent(no_quorum_us, since_us))
         return EXCUSE_no_quorum;
+    if (strstr(output, "is not responding") && watch.leader &&
+        bad_paths[watch.leader->host->index] > 0) /* it keeps its quorum over a bad link */
+        return EXCUSE_command_needs_server;
     if ((needs & (NEEDS_SHARDS | NEEDS_MOUNTS)) && is_recent(any_unavailable_us, since_us))
         return EXCUSE_unavailable_shard;
     if ((needs & NEEDS_MOUNTS) && faulty_count('u', since_us) > 0)

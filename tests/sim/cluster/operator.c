@@ -11,8 +11,9 @@
 #include "tests/sim/cluster/workload.h"
 #include "tests/world/files.h"
 
-#define PATIENCE_US (30 * MINUTE)
-#define COMMAND_US  (3 * MINUTE)
+#define PATIENCE_US      (30 * MINUTE)
+#define NEVER_BY_A_FAULT (EXITS(EXIT_USAGE) | EXITS(EXIT_NOT_ALLOWED) | EXITS(EXIT_MISMATCH))
+#define COMMAND_US       (3 * MINUTE)
 enum { REASON_SIZE = 1500 };
 
 #define FORMAT(text, format)                              \
@@ -46,7 +47,9 @@ struct command_start command_begin(void)
 
 void command_judge(struct command_start start, unsigned needs, const char *words, struct outcome o)
 {
-    bool may_fail = !start.is_calm && o.status != EXIT_USAGE;
+    /* P6: only a command that was told to wait may have to be killed. */
+    bool has_hung = o.status > EXIT_NOTHING && !strstr(words, "--wait");
+    bool may_fail = !start.is_calm && !has_hung && !is_among(o.status, NEVER_BY_A_FAULT);
     excuse(may_fail ? blame_for_command(start.at_us, needs, o.text) : NO_DOUBT,
            "cairn %s ends with %d: %s", words, o.status, o.text);
 }

@@ -97,6 +97,9 @@ static enum count reason_for_error(const struct step *step, const struct call *c
         (call->kind == CALL_sync ||
          (call->kind == CALL_rename && watch.forgot_us >= step->begun_us)))
         return EXCUSE_old_error;
+    if (status == -ERR_LOST_CHUNK && call->kind != CALL_read && watch.forgot_us != 0 &&
+        mount_dropped_us(step->client, file) >= watch.forgot_us)
+        return EXCUSE_old_error; /* a power cut has taken a chunk that was not yet committed */
     if (call->kind == CALL_sync && mount_last_dropped_us(step->client) >= step->begun_us)
         return EXCUSE_old_error;
     if (status == -ERR_IO && call->kind != CALL_read &&

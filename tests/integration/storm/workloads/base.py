@@ -65,7 +65,8 @@ class Workload(multiprocessing.get_context('fork').Process):
     # ---- the process ----
 
     def judge_failure(self, error, begun):
-        reason = blame.for_call([self.client] if self.client else self.site.clients, begun)
+        named = [client for client in self.site.clients if str(getattr(error, 'filename', '')).startswith(f'{client.mount}/')]
+        reason = blame.for_call([self.client] if self.client else named or self.site.clients, begun, getattr(error, 'errno', None))
         excuses.demand(reason or ('old_error' if self.has_just_failed else None), f'{self.name}:', self.doing, error, since=begun)
         self.has_just_failed = bool(reason)
 
