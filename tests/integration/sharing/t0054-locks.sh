@@ -25,8 +25,8 @@ kill_leaders() {
 kill_leaders > "$work/kill.out" 2>&1 & killer=$!
 check "a counter is right after $CYCLES cycles and $LEADERS dead leaders" locks counts "$CYCLES" "$work/killed"
 wait $killer
-check "SQLite with a rollback journal" locks sqlite delete 50
-check "SQLite with a write-ahead log" locks sqlite wal 50
+check "SQLite with a rollback journal" locks sqlite delete "${TRANSACTIONS:-50}"
+check "SQLite with a write-ahead log" locks sqlite wal "${TRANSACTIONS:-50}"
 check "what a mount had locked that stands still is free soon, and it does not go on" locks gone "$(mount_pid)" 19
 unsupervise "$second"
 check "the same of a killed one" locks gone "$(mount_pid)" 9
