@@ -264,13 +264,14 @@ void succession_restore(struct mount *m)
     struct handover *h = m->handover;
     if (h->estate->served < 0) /* a crash: the records of a handover may be old by now */
         void_handover(m->ledger);
+    /* First, because what an open file needs depends on the kernel's traits. */
+    CHECK(ledger_get(m->ledger, KEPT_INIT, 0, m->device, sizeof m->device));
+    ledger_each(m->ledger, KEPT_INIT, replay, m);
     client_restore(m->client, restore_file, m);
     ledger_each(m->ledger, KEPT_DIRECTORY, restore_directory, m);
     ledger_each(m->ledger, KEPT_NAME, restore_name, m);
     restore_hints(m);
     finish_close(m);
-    CHECK(ledger_get(m->ledger, KEPT_INIT, 0, m->device, sizeof m->device));
-    ledger_each(m->ledger, KEPT_INIT, replay, m);
     h->is_restoring = true;
     ledger_each(m->ledger, KEPT_REQUEST, replay, m);
     h->is_restoring = false;
