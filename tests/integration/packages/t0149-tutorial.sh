@@ -104,7 +104,7 @@ check "the copy is equal" is_equal /mnt/cairn/projects
 on old sh -c 'cd /srv/projects && echo Chapter > bob/thesis.tex && echo hi > ann/new && rm ann/notes.txt'
 type_until "--dry-run -v /srv/projects cairn:/projects"
 check "the dry run has changed nothing" on web1 grep notes /mnt/cairn/projects/ann/notes.txt
-type_until "sync /srv/projects cairn:/projects"
+type_until "sync --delete /srv/projects cairn:/projects"
 check "it has caught up" is_equal /mnt/cairn/projects
 on old sh -c 'cd /srv/projects/ann && touch -r new /tmp/time && echo ho > new && touch -r /tmp/time new'
 type_until "--checksum /srv/projects cairn:/projects"
