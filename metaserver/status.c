@@ -245,8 +245,9 @@ static struct room compute_room(struct metaserver *m, const struct fs_status *co
                                         fs_freed(m->fs)->dead[disk_class],
                                     counts->trash_files};
     struct absence absence = last_figures_look(m, layout, &look);
-    struct room room =
-        absence.is_unknown ? (struct room){.is_unknown = true} : room_of(&look.view, layout, trash);
+    struct room room = {.is_unknown = true};
+    if (!absence.is_unknown)
+        room = room_of(&look.view, layout, trash);
     room.lacks_figures = absence.lacks_figures;
     targets_look_end(&look);
     if (!absence.is_any && targets_suffice(m, layout, NULL) != 0) /* its table cannot be formed */

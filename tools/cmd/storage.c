@@ -384,7 +384,7 @@ int storage_check_warming(struct blocking_client *b, const char *path, const str
 {
     struct bytes out = {0};
     struct err_text why = {""};
-    struct client_usage usage;
+    struct client_usage usage = {0};
     struct msg_status_r s;
     char a[TEXT_SIZE], c[TEXT_SIZE];
     uint64_t room = 0, cold = 0;
