@@ -12,7 +12,7 @@ build=${CAIRN_BUILD:-${CAIRN_ASAN:-$top/build/release}}
 cairn=$build/tools/cairn
 [ -z "${CAIRN_DEFAULT_SEED:-}" ] || export SEED=${SEED:-$CAIRN_DEFAULT_SEED}
 failed_steps=0
-slowness=${CAIRN_SLOWNESS:-1} # the factor of all deadlines: of wait_for, of timeout, and of deadline.py
+export slowness=${CAIRN_SLOWNESS:-1} # the factor of all deadlines: of wait_for, of timeout, and of deadline.py
 [ "$slowness" = 1 ] || PATH=$lib/slow:$PATH
 # What no log may say. A test that puts metadata back takes other_history out of it.
 broken='check failed|meta\.diverged|other_history|ERROR: (Address|Undefined|Leak)|runtime error|mount\.crashed.* signal=[0-8]'
