@@ -324,6 +324,7 @@ static bool finish(const struct past *past)
         insist(GOOD, "quota rm --user %u", FIRST_USER + i);
     if (site.has_had_quota)
         insist(GOOD, "quota rm --user default");
+    insist(GOOD | EXITS(EXIT_NOT_FOUND), "client remove limited"); /* and an export's limit */
     return true;
 }
 

@@ -43,6 +43,7 @@ static bool may_stay(const char *line, enum phase phase, bool is_code_too_wide)
         {"DELETES_HELD", is_restored},
         {"SNAPSHOT_LATE", is_restored},
         {"QUOTA", is_restored},
+        {"EXPORT_FULL", is_restored},
         {"TOO_NEAR", is_restored && site.codes[0] != 0}, /* E13 */
         {"ROTTING", site.has_rotted},                    /* until the operator accepts the disk */
         {"DISK_LACKED", site.has_lost_headers},          /* the same */
