@@ -488,16 +488,15 @@ static bool is_settled(struct co *co, struct difference *d)
     if (d->version.epoch == 0)
         return false;
     enum likeness likeness = compare_at(co, d, &own);
-    if (likeness == LIKENESS_DIFFERENT)
-        d->version = own.version;
-    else if (likeness != LIKENESS_EQUAL)
+    if (likeness != LIKENESS_DIFFERENT && likeness != LIKENESS_EQUAL)
         return false;
-    if (chunk_version_compare(&own.version, &d->version) == 0) {
+    /* In another epoch, a resync may have made the version. So only a later write counts. */
+    if (likeness == LIKENESS_DIFFERENT || chain.epoch != d->shard_epoch ||
+        chunk_version_compare(&own.version, &d->version) == 0) {
+        d->version = own.version;
         d->shard_epoch = chain.epoch;
         return false;
     }
-    if (chain.epoch != d->shard_epoch)
-        return false;
     CHECK(likeness == LIKENESS_EQUAL); /* of the known MiB, which the loop leaves out */
     for (d->offset = 0; d->offset < own.chunk_length; d->offset += HASHED_BYTES_MAX)
         if (d->offset != known && compare_at(co, d, &own) != LIKENESS_EQUAL)
