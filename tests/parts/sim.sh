@@ -45,7 +45,7 @@ release) # only fixed seeds, so that a red run means a regression. `soak` has th
         program=tests/sim/sim-$name
         [ "$setting" != - ] || setting=
         for seed in $seeds; do
-            job "sim/$(subject_of "$program")/$name-failed-$seed" computes 3000 build/release-tests "$(unit_inputs "$release" "$program")" \
+            job "sim/$(subject_of "$program")/$name-failed-$seed${setting:+-${setting#*=}}" computes 3000 build/release-tests "$(unit_inputs "$release" "$program")" \
                 env "SEED=$seed" SEEDS=1 $setting tests/world/run.sh "$release" "$program"
         done
     done < <(grep -v '^#' tests/sim/failed-seeds.txt) ;;

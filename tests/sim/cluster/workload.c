@@ -93,9 +93,10 @@ static enum count reason_for_error(const struct step *step, const struct call *c
         return fault;
     /* A sync reports the losses of all files that the mount has written, and a rename those of its
      * file. */
-    if (status == -ERR_FORGOTTEN && watch.forgot_us != 0 &&
-        (call->kind == CALL_sync ||
-         (call->kind == CALL_rename && watch.forgot_us >= step->begun_us)))
+    if (status == -ERR_FORGOTTEN && watch.forgot_us != 0 && call->kind == CALL_sync)
+        return EXCUSE_old_error;
+    if ((status == -ERR_FORGOTTEN || status == -ERR_LOST_CHUNK) && call->kind == CALL_rename &&
+        watch.forgot_us >= step->begun_us)
         return EXCUSE_old_error;
     if (status == -ERR_LOST_CHUNK && call->kind != CALL_read && watch.forgot_us != 0 &&
         mount_dropped_us(step->client, file) >= watch.forgot_us)
