@@ -79,7 +79,7 @@ check "P11: the logs go on" wait_for 30 logs_go_on before
 check "no file is damaged" "$new" damage ls --cluster "$D"
 check "D59: an old source resyncs records to a new server" resyncs_records "$old" "$new"
 check "D59: and a new source to an old server" resyncs_records "$new" "$old"
-[ "$old_level" != "$level" ] || exit # nothing is left to finish
+[ "$old_level" = "$level" ] && exit # nothing is left to finish
 check "the last old server is upgraded" roll "$new" c3
 check "status says that a step is left" says "level $old_level .*not finished" "$new" status
 check "upgrade names the workstation" says '^  studio7 ' "$new" upgrade
