@@ -6,16 +6,16 @@ import collections, math
 import journal
 
 CEILING_S = 600
-SEMANTICS, PLACEMENT = 'docs/guide/semantics.md', 'docs/internals/placement.md'
+FAILURES, SEMANTICS, PLACEMENT = 'docs/guide/failures.md', 'docs/guide/semantics.md', 'docs/internals/placement.md'
 
 # ceiling: the most uses in CEILING_S of a storm, or in a shorter one. quotation: the sentence of the document that promises no more.
 # is_gentle: it also holds with one short fault at a time. Otherwise its use there is a finding.
 Excuse = collections.namedtuple('Excuse', 'ceiling text document quotation is_gentle', defaults=[False])
 EXCUSES = {
     'faulty_client': Excuse(600, 'a call or a command has failed while its own host had a fault',
-                            SEMANTICS, 'A call ends within `timeout`'),
+                            FAILURES, 'If a client is cut off from the servers, or is stalled'),
     'two_servers': Excuse(200, 'a call or a command has failed while two servers had faults',
-                          'docs/guide/failures.md', 'the failure of any two servers makes some files unavailable'),
+                          FAILURES, 'the failure of any two servers makes some files unavailable'),
     'no_space': Excuse(50, 'a call or a command has failed while a disk was filled',
                        SEMANTICS, 'ENOSPC can be reported as late as `fsync` or `close`'),
     'rot_while_alone': Excuse(20, 'a call has failed after bit rot, while a server had a fault',
@@ -23,7 +23,7 @@ EXCUSES = {
     'old_error': Excuse(50, 'a step has failed, because its files had to report the failure of the step before',
                         SEMANTICS, 'The mount drops data that it cannot write, and only fsync clears the error'),
     'command_needs_host': Excuse(30, 'a command that needs each server or mount has failed while one had a fault',
-                                 SEMANTICS, 'That work is late meanwhile', True),
+                                 FAILURES, 'A command that involves the failed server, or that would add to the risk, is refused', True),
     'command_refused': Excuse(30, 'a command was refused beside another action, or beside the job of one',
                               'docs/reference/man/cairn.1', 'Commands check what they can before they change anything', True),
     'trash_evicted': Excuse(500, 'a removed file has lost its data: a chunkserver\'s disk was filled meanwhile, and the leader logged trash.short',
@@ -39,7 +39,7 @@ EXCUSES = {
     'unmount_failed': Excuse(2, 'an unmount reports lost data, and calls had failed or the mount had logged changes.lost',
                              SEMANTICS, 'it is reported by the fsync of a directory that is opened later, or otherwise by the unmount'),
     'health_warns': Excuse(30, 'a line of health stays by design; verdict.staying_lines has the conditions',
-                           'docs/guide/health.md', 'Each line of `cairn health`, and each alert, begins with a code and says what to do', True),
+                           'docs/guide/health.md', 'stays until you change the layout. A warning about a past event, such as ROTTING or TRASH_SHORT, stays until it expires', True),
     'uncommitted_chunk': Excuse(10, 'the copies of a chunk beyond the end of its file are not whole or equal',
                                 PLACEMENT, 'uncommitted chunk of a live file stays until the file is removed or truncated'),
     'garbage_revived': Excuse(500, 'a chunk stays that was garbage before, and a power cut may have undone its delete',

@@ -7,6 +7,7 @@
 #include "tests/sim/cluster/uses.h"
 #include "tests/sim/cluster/watch.h"
 #include "tests/sim/cluster/workload.h"
+#include "tools/cli/command.h"
 
 #define LOOK_US       (500 * MS)
 #define RECOVERY_US   (15 * SECOND) /* connections return, and a metaserver catches up */
@@ -337,6 +338,14 @@ static enum count reason_to_time_out(const struct machine *client, const struct 
                                                                          : NO_DOUBT;
 }
 
+/* With ERR_ASK_AGAIN the kernel repeats the call. */
+static bool may_follow_session(int status)
+{
+    return status == -ERR_IO || status == -ERR_FORGOTTEN || status == -ERR_STALE_HANDLE ||
+           status == -ERR_NO_SESSION || status == -ERR_ASK_AGAIN || status == -ERR_TIMEOUT ||
+           status == -ERR_UNAVAILABLE;
+}
+
 static enum count reason_to_fail(const struct machine *client, uint64_t since_us,
                                  const struct call *call)
 {
@@ -346,8 +355,13 @@ static enum count reason_to_fail(const struct machine *client, uint64_t since_us
         return had_quota(call, since_us) ? EXCUSE_quota_border : NO_DOUBT;
     if (call->status == -ERR_NO_SPACE && is_within(site.short_us, SPACE_US, since_us))
         return EXCUSE_no_space;
-    if (mount_has_lost_since(client, since_us) || ended_us[client->host->index] >= since_us)
-        return EXCUSE_session_ended;
+    bool has_ended = ended_us[client->host->index] >= since_us;
+    if (has_ended || mount_has_lost_since(client, since_us)) {
+        if (call->status == -ERR_CANCELLED)
+            return EXCUSE_mount_killed;
+        if (may_follow_session(call->status))
+            return EXCUSE_session_ended;
+    }
     bool tells_loss = call->status == -ERR_CORRUPT || call->status == -ERR_LOST_CHUNK ||
                       call->status == -ERR_FORGOTTEN;
     return tells_loss ? NO_DOUBT : reason_to_time_out(client, call);
@@ -367,8 +381,9 @@ enum count blame_for_quota(uint64_t directory, uint64_t since_us)
     return NO_DOUBT;
 }
 
-enum count blame_for_command(uint64_t since_us, unsigned needs, const char *output)
+enum count blame_for_command(uint64_t since_us, unsigned needs, struct outcome o)
 {
+    const char *output = o.text;
     struct call put = {.kind = CALL_create, .inode = shelf_inode(&workload_copies), .name = ""};
     look();
     put.is_roots = true;
@@ -382,12 +397,14 @@ enum count blame_for_command(uint64_t since_us, unsigned needs, const char *outp
         return EXCUSE_no_quorum;
     if (strstr(output, "is not responding") && watch.leader &&
         bad_paths[watch.leader->host->index] > 0) /* it keeps its quorum over a bad link */
-        return EXCUSE_command_needs_server;
+        return EXCUSE_faulty_client;
     if ((needs & (NEEDS_SHARDS | NEEDS_MOUNTS)) && is_recent(any_unavailable_us, since_us))
         return EXCUSE_unavailable_shard;
     if ((needs & NEEDS_MOUNTS) && faulty_count('u', since_us) > 0)
         return EXCUSE_command_needs_mount;
-    if ((needs & NEEDS_SERVERS) && faulty_count('s', since_us) > 0)
+    bool is_honest = o.status == EXIT_REFUSED || o.status == EXIT_PARTIAL;
+    bool is_waiting = o.status > EXIT_NOTHING;
+    if ((needs & NEEDS_SERVERS) && (is_honest || is_waiting) && faulty_count('s', since_us) > 0)
         return EXCUSE_command_needs_server;
     return NO_DOUBT;
 }

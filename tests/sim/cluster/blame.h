@@ -42,6 +42,6 @@ enum count blame_for(const struct machine *client, uint64_t since_us, const stru
 /* The same for a command that has met a quota with some user's file in this directory. */
 enum count blame_for_quota(uint64_t directory, uint64_t since_us);
 /* The same for a command on the operator's host. `needs` is a set of enum needs. */
-enum count blame_for_command(uint64_t since_us, unsigned needs, const char *output);
+enum count blame_for_command(uint64_t since_us, unsigned needs, struct outcome o);
 
 #endif

@@ -50,7 +50,7 @@ void command_judge(struct command_start start, unsigned needs, const char *words
     /* P6: only a command that was told to wait may have to be killed. */
     bool has_hung = o.status > EXIT_NOTHING && !strstr(words, "--wait");
     bool may_fail = !start.is_calm && !has_hung && !is_among(o.status, NEVER_BY_A_FAULT);
-    excuse(may_fail ? blame_for_command(start.at_us, needs, o.text) : NO_DOUBT,
+    excuse(may_fail ? blame_for_command(start.at_us, needs, o) : NO_DOUBT,
            "cairn %s ends with %d: %s", words, o.status, o.text);
 }
 
@@ -155,7 +155,7 @@ bool take_backup(void)
     struct outcome o = run_on(site.admin, COMMAND_US, "cairn meta backup /var/lib/cairn/backups");
     const char *path = strstr(o.text, "/var/lib/cairn/backups/");
     if (o.status != EXIT_GOOD) {
-        command_judge(start, NEEDS_SERVERS, "meta backup", o);
+        command_judge(start, 0, "meta backup", o);
         return false;
     }
     struct backup *b = xmalloc(sizeof *b);
