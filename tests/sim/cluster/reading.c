@@ -200,10 +200,11 @@ uint64_t find_in_snapshot(struct step *step, const struct snapshot *snapshot,
 bool read_snapshot(struct step *step, const struct snapshot *snapshot)
 {
     bool is_read = true;
-    for (struct shelf *shelf = era.shelves; is_read && shelf < era.shelves + era.shelf_count;
-         shelf++) {
+    for (struct shelf *shelf = era.shelves; shelf < era.shelves + era.shelf_count; shelf++) {
         uint64_t dir = find_in_snapshot(step, snapshot, shelf);
-        is_read = dir != 0 && read_shelf(step, shelf, dir, &snapshot->view);
+        is_read &= dir != 0 && read_shelf(step, shelf, dir, &snapshot->view);
+        if (!is_read && !site.is_calm)
+            break; /* each further call might wait for a minute */
     }
     return is_read;
 }
