@@ -242,13 +242,17 @@ static bool is_recalled(const struct file_data *fd)
     return false;
 }
 
+static bool has_leader(const struct flush *flush)
+{
+    return client_lease_ms() < flush->f->c->cache.until_ms;
+}
+
 /* D36: the chunkservers are silent, perhaps without power. Only a close or a recall cannot wait for
  * them. If the leader is silent, too, a commit would help neither, and could arrive at any time. */
 static bool must_not_commit(const struct flush *flush)
 {
     bool is_awaited = flush->kind == FLUSH_CLOSE || is_recalled(flush->fd);
-    bool has_leader = client_lease_ms() < flush->f->c->cache.until_ms;
-    return flush->late && !(is_awaited && has_leader) && growth_bytes(flush->fd) > 0;
+    return flush->late && !(is_awaited && has_leader(flush)) && growth_bytes(flush->fd) > 0;
 }
 
 static void commit(struct flush *flush)
@@ -313,15 +317,18 @@ void flush_sync_more(struct flush *flush)
         commit(flush);
 }
 
-/* To hold up a recall any longer would cost the session, with all its locks and unsent data. */
+/* To hold up a recall any longer would cost the session, with all its locks and unsent data.
+ * Without a leader, nothing could be committed. A close promises no sync, so it has not failed. */
 static void on_sync_slow(struct flush *flush)
 {
-    if (!is_recalled(flush->fd)) {
+    if (!is_recalled(flush->fd) || !has_leader(flush)) {
         loop_timer_start_ms(&flush->timer, RECALL_MS);
         return;
     }
     flush_cancel_syncs(flush);
-    flush->late = -ERR_TIMEOUT;
+    flush->todo_next = flush->todo_count;
+    if (flush->kind != FLUSH_CLOSE)
+        flush->late = -ERR_TIMEOUT;
     commit(flush);
 }
 

@@ -259,6 +259,7 @@ int main(int argc, char **argv)
         {"client/data", NULL, NULL, data_setup, data_teardown, tests_data},
         {"client/copies", NULL, NULL, data_setup, data_teardown, tests_copies},
         {"client/data_faults", NULL, NULL, data_setup, data_teardown, tests_data_faults},
+        {"client/data_outage", NULL, NULL, data_setup, data_teardown, tests_data_outage},
         {"client/data_power", NULL, NULL, data_setup, data_teardown, tests_data_power},
         {"client/data_saves", NULL, NULL, data_setup, data_teardown, tests_data_saves},
         {"client/data_others", NULL, NULL, data_setup, data_teardown, tests_data_others},

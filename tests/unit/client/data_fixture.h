@@ -19,9 +19,9 @@ struct data_fixture {
 };
 
 extern struct data_fixture df;
-extern CU_TestInfo tests_copies[], tests_data[], tests_data_faults[], tests_data_power[],
-    tests_data_model[], tests_data_others[], tests_data_write_behind[], tests_data_space[],
-    tests_data_delegs[], tests_data_locks[], tests_data_saves[];
+extern CU_TestInfo tests_copies[], tests_data[], tests_data_faults[], tests_data_outage[],
+    tests_data_power[], tests_data_model[], tests_data_others[], tests_data_write_behind[],
+    tests_data_space[], tests_data_delegs[], tests_data_locks[], tests_data_saves[];
 
 void data_setup(void);
 int data_close(void); /* the client; before the teardown */

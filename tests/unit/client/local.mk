@@ -34,6 +34,7 @@ EXTRA_PROGRAMS += %D%/test-client-data.img
     %D%/test_copies.c \
     %D%/test_data.c \
     %D%/test_data_faults.c \
+    %D%/test_data_outage.c \
     %D%/test_data_power.c \
     %D%/test_data_saves.c \
     %D%/test_data_locks.c \
