@@ -194,12 +194,12 @@ static unsigned count_months(void)
     return found;
 }
 
-/* A power cut may take the newest snapshot. */
+/* A power cut may take the newest snapshot. The command asks if it would delete snapshots. */
 bool months(void)
 {
     unsigned most = 0;
-    if (!attempt(GOOD, "snapshot schedule cairn:/%s --hourly 1 --daily 2 --monthly %d", era.name,
-                 MONTHS_KEPT))
+    if (!attempt(GOOD | MAY_REFUSE, "snapshot schedule cairn:/%s --hourly 1 --daily 2 --monthly %d",
+                 era.name, MONTHS_KEPT))
         return true;
     for (unsigned step = 0; step < 8 && rows_are_storming(); step++) {
         int64_t jump_us = (int64_t)world_between(10 * DAY, 30 * DAY);

@@ -98,6 +98,8 @@ static enum count reason_for_error(const struct step *step, const struct call *c
     if ((status == -ERR_FORGOTTEN || status == -ERR_LOST_CHUNK) && call->kind == CALL_rename &&
         watch.forgot_us >= step->begun_us)
         return EXCUSE_old_error;
+    if (status == -ERR_FORGOTTEN && call->kind == CALL_fsync && watch.forgot_us >= step->begun_us)
+        return EXCUSE_lost_with_power;
     if (status == -ERR_LOST_CHUNK && call->kind != CALL_read && watch.forgot_us != 0 &&
         mount_dropped_us(step->client, file) >= watch.forgot_us)
         return EXCUSE_old_error; /* a power cut has taken a chunk that was not yet committed */
