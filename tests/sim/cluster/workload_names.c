@@ -95,9 +95,8 @@ static void run_client(void *arg)
             continue;
         op.return_ns = history_is_definite(op.status) ? (int64_t)world_now_us() * 1000 : INT64_MAX;
         if (history_unknown(&op))
-            excuse(step_blame(&step, CALL(mknod, .inode = r->directories[0], .name = "",
-                                          .is_roots = true, .status = op.status)),
-                   "%s fails with %s", history_kind_name(op.kind), err_name(op.status));
+            step_judge(&step, CALL(mknod, .inode = r->directories[0], .is_roots = true,
+                                   .name = history_kind_name(op.kind), .status = op.status));
         r->has_unknown |= history_unknown(&op) && world_one_in(2);
         history_learn(&r->plan, &r->chance, &op);
         history_add(&r->history, &op);
