@@ -32,8 +32,18 @@ static bool drain_and_cancel(void)
     return true;
 }
 
+static bool is_alone_in_rack(const struct machine *server)
+{
+    for (unsigned i = 0; i < site.server_count; i++)
+        if (site.servers[i] != server && site.servers[i]->rack == server->rack)
+            return false;
+    return true;
+}
+
 static unsigned refusal_to_drain(const struct machine *server, const struct drive *drive)
 {
+    if (!drive && is_alone_in_rack(server))
+        return MAY_REFUSE;
     return watch_has_places_without(server, drive) ? 0 : MAY_REFUSE;
 }
 
