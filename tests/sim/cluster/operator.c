@@ -14,6 +14,7 @@
 #define PATIENCE_US      (30 * MINUTE)
 #define NEVER_BY_A_FAULT (EXITS(EXIT_USAGE) | EXITS(EXIT_NOT_ALLOWED) | EXITS(EXIT_MISMATCH))
 #define COMMAND_US       (3 * MINUTE)
+#define HUNG_US          (6 * MINUTE) /* each of two tries of a copy may wait for several calls */
 enum { REASON_SIZE = 1500 };
 
 #define FORMAT(text, format)                              \
@@ -59,7 +60,8 @@ bool attempt(unsigned good, const char *format, ...)
     char words[TEXT_SIZE];
     struct command_start start = command_begin();
     FORMAT(words, format);
-    struct outcome o = run_on(site.admin, COMMAND_US, "cairn %s", words);
+    uint64_t limit_us = strstr(words, "--wait") ? COMMAND_US : HUNG_US;
+    struct outcome o = run_on(site.admin, limit_us, "cairn %s", words);
     if (!is_among(o.status, good) && !(o.status == EXIT_REFUSED && (good & MAY_REFUSE)))
         command_judge(start, good, words, o);
     return is_among(o.status, good);
