@@ -297,5 +297,9 @@ bool attack_unconfined(uint64_t count)
                            actor_create("all-reader", CLIENT_READ_ONLY, ""),
                            actor_create("admin", CLIENT_ADMIN, "")};
     /* First without the admin, who may ruin the cluster before the others have got anywhere. */
-    return run(all, 3, NULL, count / 2) && run(all, 4, all[3], count);
+    (void)run(all, 3, NULL, count / 2);
+    (void)run(all, 4, all[3], count);
+    /* They can lock each other out of the whole tree, so the rarer requests may never succeed. */
+    return counts[MSG_meta_create].served > 0 && counts[MSG_meta_commit].served > 0 &&
+           counts[MSG_chunk_write].served > 0;
 }
