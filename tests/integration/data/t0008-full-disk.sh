@@ -63,6 +63,7 @@ head -c 40M /dev/urandom > "$work/random"
 check "what was reserved can be written" dd if="$work/random" of="$M/reserved" bs=1M conv=notrunc,fsync
 check "and read" cmp "$work/random" "$M/reserved"
 rm -f "$directory"?/somebody-elses "$M/reserved" "$M/again"
+sync -f "$directory"? # ext4 frees the blocks at its next commit
 check "there is room again" wait_for 60 writes
 # Every file has its first chunk on two of the four.
 write_files() { # NAME BYTE: 60 files of 40,000 bytes
