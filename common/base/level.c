@@ -5,7 +5,7 @@
 
 #include "common/base/banned.h"
 
-const struct program_info this_program = {PACKAGE_VERSION, .level_min = 5, .level_max = 7};
+const struct program_info this_program = {PACKAGE_VERSION, .level_min = 5, .level_max = 8};
 
 /* The releases that bring a cluster from one level to another. */
 static const char *releases_between(unsigned from, unsigned to)
