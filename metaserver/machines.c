@@ -32,7 +32,7 @@ void machines_fill(struct metaserver *m, unsigned place, struct rec_meta_status 
     struct fs_machine *row = &m->machines.rows[place];
     if (!find_row(m, meta, row))
         return;
-    meta->in_maintenance |= row->maintenance_end_ns > wall_now_ns();
+    meta->in_maintenance |= row->maintenance_end_ns > wall_cluster_ns();
     if (meta->machine.size > 0)
         return; /* its own report is newer */
     meta->machine = slice_str(row->name);

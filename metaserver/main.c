@@ -24,6 +24,7 @@
 #include "metaserver/jobs/layout_job.h"
 #include "metaserver/node/fsck.h"
 #include "metaserver/node/metaserver.h"
+#include "metaserver/node/clocks.h"
 #include "metaserver/node/start.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/sessions/auditing.h"
@@ -131,6 +132,7 @@ static void on_tick(void *arg)
     excuse_silence(m);
     if (!m->driver)
         return;
+    clocks_tick(m);
     checkpointer_tick(m);
     space_tick(m);
     meta_apply_tick(m);
@@ -305,6 +307,7 @@ static int start(struct metaserver *m, struct err_text *why)
     m->checkpointer = checkpointer_create(m);
     m->fsck = fsck_create(m);
     m->space = space_create(m);
+    m->clocks = clocks_create();
     m->writeback = writeback_create(m);
     m->dumper = dumper_create(m);
     m->garbage = garbage_create();
@@ -354,6 +357,7 @@ static void stop(struct metaserver *m, bool is_clean)
     status_stop(m);
     if (m->server)
         rpc_server_destroy(m->server);
+    clocks_destroy(m->clocks);
     garbage_destroy(m->garbage);
     expiry_destroy(m->expiry);
     free(m->schedules);

@@ -5,7 +5,6 @@
 #include <time.h>
 
 #include "common/base/log.h"
-#include "common/base/wall.h"
 #include "common/base/xalloc.h"
 #include "metaserver/cluster/summary.h"
 #include "metaserver/daemon.h"
@@ -23,7 +22,6 @@ enum {
     BUSY_TRIES = 30,         /* before -ERR_BUSY counts as one */
     FORCE_AFTER_MS = 240000, /* then the clients in the way lose their sessions (F24), */
     FORCE_EVERY_MS = 30000,  /* but not more often */
-    STANDSTILL_MS = 1800000, /* the time of log entries waits for a clock that was set back (R25) */
 };
 
 struct schedules {
@@ -209,10 +207,6 @@ static void look(struct metaserver *m, unsigned lane, struct fs_lane *l)
         changes_propose(m, MESSAGE(snapshot_remove, .number = surplus), on_removed, NULL);
     } else if (!lane_has_schedule(l) || fs_site(meta_view(m)).role != SITE_PRIMARY) {
         *state = (struct lane_state){.look_ms = state->look_ms};
-    } else if (wall_skew_ms(meta_time_ns(m)) > STANDSTILL_MS) {
-        (void)err_set(ERR_REFUSED, &state->failure,
-                      "the leader's clock was set back, so cluster time is not advancing; restart "
-                      "that metaserver");
     } else if (has_stuck_snapshot(m)) {
         (void)err_set(
             ERR_REFUSED, &state->failure,

@@ -17,6 +17,7 @@
 #include "metaserver/chunkservers/chunkservers.h"
 #include "metaserver/daemon.h"
 #include "metaserver/fs/servers/job.h"
+#include "metaserver/node/clocks.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/sessions/visits.h"
@@ -99,6 +100,7 @@ static void on_leader_ready(void *arg, int status)
     m->is_ready_asked = false;
     if (status != 0 || !m->is_leader || meta_is_ready(m))
         return; /* meta_leader_tick reads again if this node leads and is not ready */
+    clocks_tick(m);
     m->leader_ready_ms = loop_now_ms();
     m->leader_ready_index = meta_applied(m);
     m->allowlist_index = meta_applied(m);

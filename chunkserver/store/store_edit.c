@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
+#include "common/base/wall.h"
 #include "chunkserver/store/store_blocks.h"
 #include "chunkserver/store/store_private.h"
 #include "common/base/xalloc.h"
@@ -367,7 +367,7 @@ void store_trash_name(const char *prefix, const char *name, char ret_name[TRASH_
     char dir[DIR_NAME_SIZE];
     const char *file = store_split_name(name, dir);
     (void)snprintf(ret_name, TRASH_NAME_SIZE, "%.8s%llu.%s.%s", prefix,
-                   (unsigned long long)time(NULL), dir, file);
+                   (unsigned long long)(wall_cluster_ns() / 1000000000), dir, file);
 }
 
 int store_move_to_trash(struct store *s, const char *prefix, const char *name)

@@ -272,6 +272,7 @@ static void answered(struct disk_target *dt, const struct beat *b, const struct 
     permits_hear(&dt->permit_requests.permits,
                  m->permits_from);                       /* before clean_index can rise (F21) */
     if (m->lease_ms != 0 && m->index >= h->index_told) { /* answers may overtake each other */
+        wall_follow(m->time_ns);
         label_hear(dt, m);
         housekeeping_hear(dt, m);
     }

@@ -5,9 +5,9 @@
 
 #include "client/core/state.h"
 
-/* The time for file timestamps, by the leader's clock: its last reported time plus the time elapsed
- * since. It lags by the travel time of one reply. It never precedes a change that this client has
- * seen or made. */
+/* The time for file timestamps, which is the cluster time: that of the leader's last reply plus the
+ * time elapsed since. It lags by the travel time of one reply. It follows each change that this
+ * client has seen or made, unless the cluster time has gone back by more than WALL_STEP_NS. */
 int64_t client_time_ns(struct client *c);
 void client_heard_time(struct client *c, int64_t leader_ns);
 /* Records that the leader has made a change at that time. */

@@ -5,6 +5,7 @@
 #include "client/core/kept.h"
 #include "client/core/queue.h"
 #include "client/core/tail.h"
+#include "common/base/wall.h"
 #include "common/base/xalloc.h"
 
 #include "client/core/clock.h"
@@ -149,7 +150,7 @@ void file_overlay(struct client *c, struct wire_attr *attr)
     if (f->dirty_end > attr->size)
         attr->size = f->dirty_end;
     attr->mtime_ns = f->dirty_mtime_ns; /* also when it had been set to the future */
-    if (f->dirty_mtime_ns > attr->ctime_ns)
+    if (f->dirty_mtime_ns > attr->ctime_ns || attr->ctime_ns - WALL_STEP_NS > c->newest_ns)
         attr->ctime_ns = f->dirty_mtime_ns;
     /* Rather too much than too little: 0 would mean to some programs that there is no data. */
     uint64_t blocks = attr->blocks + f->blocks_written - f->blocks_told;

@@ -31,6 +31,7 @@ enum {
     LEVEL_FORGOTTEN = 7,   /* the names of forgotten targets are kept */
     LEVEL_RETIRES = 7,     /* a retired disk returns only if an operator wants that */
     LEVEL_HASH_MARKS = 7,  /* the metaservers compare their states between two checkpoints */
+    LEVEL_STAMPS = 8,      /* each change alters a ctime, also one that lies in the future */
 };
 
 /* The client level that turns on all that a cluster's level has brought. */

@@ -11,8 +11,8 @@
  * trash, nor end their writers' waiting. The default class's rounds also limit the names.
  *
  * An eviction names its entries by row number, and numbers are not reused. So it cannot hit another
- * file if a user has restored the entry meanwhile. Age is judged by the clocks of a majority of the
- * metaservers (T13). A new leader drops all rounds, and starts from the present figures.
+ * file if a user has restored the entry meanwhile. Age is judged by the cluster time (T13).
+ * A new leader drops all rounds, and starts from the present figures.
  *
  * Invariants: at most one command is pending. A walk ends at the row that was the last when it
  * began, so steady removals cannot keep it going. */
@@ -29,6 +29,7 @@
 #include "metaserver/fs/cold/cold.h"
 #include "metaserver/fs/servers/job.h"
 #include "metaserver/jobs/packer.h"
+#include "metaserver/node/clocks.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/targets/targets.h"
 
@@ -168,9 +169,11 @@ static struct trash_sight look(struct metaserver *m, const struct fs_status *cou
 static int64_t old_before_ns(struct metaserver *m)
 {
     uint64_t keep_ms = fs_trash_keep_ms(m->fs);
-    int64_t now_ns = space_agreed_time_ns(m); /* T13: one wrong clock must not empty the trash */
+    int64_t now_ns = meta_time_ns(m);
     if (keep_ms == 0)
         return INT64_MAX;
+    if (!clocks_agree(m))
+        return INT64_MIN;
     return keep_ms < (uint64_t)now_ns / 1000000 ? now_ns - (int64_t)keep_ms * 1000000 : INT64_MIN;
 }
 

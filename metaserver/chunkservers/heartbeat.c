@@ -28,6 +28,7 @@
 #include "metaserver/jobs/jobs.h"
 #include "metaserver/jobs/layout_job.h"
 #include "metaserver/jobs/packer.h"
+#include "metaserver/node/clocks.h"
 #include "metaserver/targets/exports.h"
 #include "metaserver/targets/last_figures.h"
 #include "metaserver/targets/targets.h"
@@ -164,6 +165,7 @@ void chunkservers_on_heartbeat(struct metaserver *m, struct rpc_request *take_re
     const struct target *target = shard_table_target(t, ask.target);
     allowlist_fill(m, &ask, &r);
     r.term = m->leader_term;
+    r.time_ns = meta_time_ns(m);
     r.index = meta_applied(m);
     r.index_term = raft_driver_term_at(m->driver, r.index);
     r.table_version = t->version;
@@ -175,6 +177,7 @@ void chunkservers_on_heartbeat(struct metaserver *m, struct rpc_request *take_re
     r.holds_deletes = r.keeps_index || fs_suspects_loss(meta_view(m)) || ask.differing_chunks > 0;
     if (target && target->incarnation == ask.incarnation) {
         struct target_report *h = targets_report_to_fill(m, ask.target);
+        clocks_hear_target(m, target, ask.wall_ns);
         /* A lower flushed_index means that the machine was rolled back with its process. It gets no
          * lease, so it must register again, and is then treated as a returning target (H8). */
         if (target->state == TARGET_UP && !ask.failed && !planning_takes_offline(m, ask.target) &&

@@ -247,8 +247,8 @@ void inode_relocated(struct op *o, struct inode *i);
 uint64_t inode_contents_version(const struct inode *i);
 /* Notes that this entry raises data_version only for such a copy. Call it before that. */
 void inode_note_copy(struct op *o, struct inode *i);
-/* The time for a change: the leader's, but never before the inode's ctime, because the wall clock
- * can be set back (R25). */
+/* The time for a change: the leader's, but after the inode's ctime, because the wall clock can be
+ * set back (R25). A ctime that is over WALL_STEP_NS ahead is wrong, and does not count. */
 int64_t inode_stamp(const struct op *o, const struct inode *i);
 void inode_changed(struct op *o, struct inode *i); /* updates ctime and version */
 /* Also updates mtime and data_version, cancels a move, and drops the file's capabilities. */

@@ -285,7 +285,7 @@ void jobs_on_remove(struct metaserver *m, struct rpc_request *take_request)
 static void fill_job(const struct metaserver *m, const struct cluster_view *view,
                      const struct job *j, struct bytes *targets, struct rec_job_info *ret)
 {
-    int64_t end_ns = j->ended_ns ? j->ended_ns : wall_now_ns();
+    int64_t end_ns = j->ended_ns ? j->ended_ns : wall_cluster_ns();
     size_t at = targets->size;
     for (unsigned i = 0; i < j->target_count; i++)
         put_u32(targets, j->targets[i]);

@@ -176,7 +176,7 @@ static void tend_files(struct metaserver *m, struct packer *p)
     uint64_t rest_ms = after_ms > REST_MS       ? REST_MS
                        : after_ms < REST_MIN_MS ? REST_MIN_MS
                                                 : after_ms;
-    int64_t now_ns = wall_now_ns();
+    int64_t now_ns = wall_cluster_ns();
     bool packs = after_ms <= (uint64_t)now_ns / 1000000;
     if (!packs)
         bundlings_drop(m, &p->files.hand);
@@ -367,7 +367,7 @@ static void look_at_calendar(struct metaserver *m, struct packer *p)
     struct rec_note founded;
     if (fs_get_note(meta_view(m), NOTE_FOUNDED, &founded) != 0)
         return;
-    int64_t age_ns = space_agreed_time_ns(m) - founded.time_ns, sweep = age_ns / SWEEP_EVERY_NS;
+    int64_t age_ns = wall_cluster_ns() - founded.time_ns, sweep = age_ns / SWEEP_EVERY_NS;
     if (sweep > 0 && sweep != p->bundles.sweep &&
         (p->bundles.sweep >= 0 || age_ns % SWEEP_EVERY_NS < SWEEP_WITHIN_NS))
         p->bundles.sweep_index = meta_applied(m) + 1;

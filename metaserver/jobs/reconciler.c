@@ -182,7 +182,7 @@ struct policy_context reconciler_context(struct metaserver *m, int64_t looks)
 {
     struct policy_context c = {.fs = m->fs,
                                .view = meta_view(m),
-                               .now_ns = wall_now_ns(),
+                               .now_ns = wall_cluster_ns(),
                                .votes = &m->layout_jobs->reconciler->found.votes,
                                .overlong = &m->layout_jobs->overlong,
                                .is_less_safe = is_less_safe,
@@ -221,7 +221,7 @@ static bool has_rested(const struct job *last, bool is_short)
     int64_t rest_ms = !is_short || last->state == JOB_CANCELLED ? REST_MS / 2
                       : has_failed                              ? REST_FAILED_MS
                                                                 : 0;
-    int64_t rested_ms = (wall_now_ns() - last->ended_ns) / 1000000;
+    int64_t rested_ms = (wall_cluster_ns() - last->ended_ns) / 1000000;
     return rested_ms >= rest_ms || rested_ms < -REST_MS; /* the clock was set back */
 }
 

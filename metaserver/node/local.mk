@@ -5,6 +5,7 @@ noinst_LIBRARIES += %D%/libnode.a
     %D%/checkpoint.c \
     %D%/checkpoint_members.c \
     %D%/checkpoint_due.h \
+    %D%/clocks.c %D%/clocks.h \
     %D%/database_fault.c \
     %D%/database_mark.c \
     %D%/database_writeback.c \

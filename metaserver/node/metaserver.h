@@ -37,6 +37,7 @@ enum {
 };
 
 struct census;
+struct clocks;
 struct tolerances;
 struct plan;
 struct planner;
@@ -182,6 +183,7 @@ struct metaserver {
     struct checkpointer *checkpointer;
     struct fsck *fsck;
     struct space *space;
+    struct clocks *clocks;
     struct writeback *writeback;
     struct dumper *dumper;
 };
@@ -287,8 +289,8 @@ void meta_walk_end(struct metaserver *m, struct meta_walk *walk); /* harmless if
 bool meta_walk_is_too_costly(const struct metaserver *m, const struct meta_walk *walk);
 
 /* ---- propose.c ---- */
-/* Wall-clock time for log entries and files. Each result is above the last, also when the clock is
- * set back (R25). */
+/* The cluster time, for log entries and files. Each result is above the last, unless that time has
+ * gone back by more than WALL_STEP_NS (R25). */
 int64_t meta_time_ns(struct metaserver *m);
 /* Hands a command to Raft. It recalls no lease, so only metaserver/sessions/changes.c calls it. */
 void meta_propose(struct metaserver *m, struct fs_command command, raft_proposal_fn *done,
@@ -373,8 +375,7 @@ bool space_has_slack(struct metaserver *m);
 /* The free bytes that a metaserver's disk needs to take new files. 0 unless the cluster refuses
  * them for lack of these. */
 uint64_t space_wanted_bytes(const struct metaserver *m);
-/* The latest time that the wall clocks of this node and of a majority have reached; 0 = too few
- * have reported theirs. */
-int64_t space_agreed_time_ns(struct metaserver *m);
+/* The host name of this metaserver, without its domain. */
+const char *space_machine(const struct metaserver *m);
 
 #endif

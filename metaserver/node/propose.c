@@ -7,9 +7,9 @@
  * because the driver calls all callbacks of a batch before it applies the next. */
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "common/base/check.h"
+#include "common/base/wall.h"
 #include "common/base/xalloc.h"
 #include "metaserver/node/metaserver.h"
 
@@ -92,10 +92,8 @@ uint64_t meta_cost_us(const struct metaserver *m, uint64_t index)
 
 int64_t meta_time_ns(struct metaserver *m)
 {
-    struct timespec now;
-    CHECK(clock_gettime(CLOCK_REALTIME, &now) == 0);
-    int64_t ns = (int64_t)now.tv_sec * 1000000000 + now.tv_nsec;
-    if (ns <= m->last_time_ns)
+    int64_t ns = wall_cluster_ns();
+    if (ns <= m->last_time_ns && m->last_time_ns - ns <= WALL_STEP_NS)
         ns = m->last_time_ns + 1;
     m->last_time_ns = ns;
     return ns;

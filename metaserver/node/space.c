@@ -20,7 +20,7 @@
 #include "common/base/xalloc.h"
 #include "common/base/zone.h"
 #include "common/net/work.h"
-#include "metaserver/node/metaserver.h"
+#include "metaserver/node/clocks.h"
 
 enum {
     LOOK_MS = 500,
@@ -43,8 +43,7 @@ struct space_peer {
     bool is_metadata_only;
     struct program_info program;
     uint64_t heard_ms;
-    int64_t skew_ms; /* its wall clock minus ours */
-    int64_t wall_ns; /* its wall clock in its last report */
+    int64_t skew_ms; /* its wall clock minus the cluster time */
 };
 
 struct space {
@@ -266,10 +265,10 @@ void space_on_report(struct metaserver *m, struct rpc_request *take_request)
                                     .program = take_request->remote->program,
                                     .heard_ms = loop_now_ms(),
                                     .skew_ms = wall_skew_ms(report.wall_ns),
-                                    .wall_ns = report.wall_ns,
                                     .is_metadata_only = report.metadata_only != 0};
         (void)escape_text(report.machine, peer->machine, sizeof peer->machine);
         (void)escape_text(report.zone, peer->zone, sizeof peer->zone);
+        clocks_hear_metaserver(m, report.node, peer->machine, report.wall_ns);
         size_t size = report.place.size < PLACE_SIZE ? report.place.size : PLACE_SIZE - 1;
         memcpy(peer->place, report.place.data, size);
     }
@@ -349,6 +348,7 @@ void space_fill(const struct metaserver *m, uint32_t id, struct rec_meta_status 
         ret->space_level = (uint8_t)s->level;
         ret->space_free = s->left;
         ret->space_place = slice_str(s->place);
+        ret->skew_ms = wall_skew_ms(wall_now_ns());
     } else if (id != m->options.id && peer) {
         ret->space_level = (uint8_t)peer->level;
         ret->space_free = peer->bytes_free;
@@ -455,29 +455,9 @@ uint64_t space_wanted_bytes(const struct metaserver *m)
     return is_low ? m->options.reserve + m->options.reserve / 4 + LOG_BALLAST_SIZE_DEFAULT : 0;
 }
 
-/* ---- clocks, which the same message reports ---- */
-
-static bool is_past_for_most(const struct metaserver *m, int64_t time_ns)
+const char *space_machine(const struct metaserver *m)
 {
-    const struct raft_config *config = raft_driver_config(m->driver);
-    unsigned count = 0;
-    for (unsigned i = 0; i < config->count; i++) {
-        const struct space_peer *peer = find_peer(m->space, config->servers[i].id);
-        count += config->servers[i].voter &&
-                 (config->servers[i].id == m->options.id || (peer && peer->wall_ns >= time_ns));
-    }
-    return count > raft_config_voters(config) / 2;
-}
-
-int64_t space_agreed_time_ns(struct metaserver *m)
-{
-    int64_t own_ns = meta_time_ns(m), agreed_ns = is_past_for_most(m, own_ns) ? own_ns : 0;
-    for (unsigned i = 0; i < RAFT_MEMBERS_MAX; i++) {
-        int64_t its_ns = m->space->peers[i].wall_ns;
-        if (its_ns > agreed_ns && its_ns < own_ns && is_past_for_most(m, its_ns))
-            agreed_ns = its_ns;
-    }
-    return agreed_ns;
+    return m->space->machine;
 }
 
 /* ---- life ---- */

@@ -69,7 +69,7 @@ void visits_note(struct metaserver *m, const struct rpc_remote *remote, bool is_
         is_refused || (v->is_refused && v->program.level_max == remote->program.level_max &&
                        remote->identity.role != ROLE_CLIENT);
     v->program = remote->program;
-    v->time_ns = wall_now_ns();
+    v->time_ns = wall_cluster_ns();
 }
 
 static bool is_news(const struct visit *v, const struct fs_client *c)
@@ -131,7 +131,7 @@ void visits_update(const struct metaserver *m, struct fs_client *c)
 
 void visits_report(const struct metaserver *m, struct msg_status_r *r)
 {
-    int64_t last_ns = 0, since_ns = wall_now_ns() - REFUSAL_NS;
+    int64_t last_ns = 0, since_ns = wall_cluster_ns() - REFUSAL_NS;
     MAP_EACH(e, &m->visits.by_client) {
         const struct visit *v = e->value;
         if (!v->is_refused || v->time_ns < since_ns)

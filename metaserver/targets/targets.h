@@ -18,7 +18,7 @@ struct target_report {
     uint64_t deleted_batch;
     struct wire_figures figures;
     struct wire_latency disk_latency;
-    int64_t skew_ms; /* its wall clock minus ours */
+    int64_t skew_ms; /* its wall clock minus the cluster time */
     struct program_info program;
     uint64_t table_version; /* of the shard table that the figures refer to */
     uint64_t index_seen;    /* its allowlist is as of this entry */

@@ -1,4 +1,4 @@
-/* How far the wall clocks of hosts are from the leader's. */
+/* How far the wall clocks of hosts are from the cluster time. */
 #include "tools/report/clocks.h"
 
 #include <string.h>
@@ -59,8 +59,8 @@ void health_judge_clocks(const struct msg_status_r *s, struct health_report *r)
     if (!clocks_find_skewed(s, &clock))
         return;
     (void)snprintf(text, sizeof text,
-                   "CLOCK_SKEW  the clock of %s differs by %s from the clock of the leader m%u; "
-                   "run NTP on both hosts",
-                   clock.who, skew_text(clock.skew_ms, skew), s->leader);
+                   "CLOCK_SKEW  the clock of %s differs by %s from the cluster time; "
+                   "run NTP on that host",
+                   clock.who, skew_text(clock.skew_ms, skew));
     health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
 }

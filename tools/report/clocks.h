@@ -1,4 +1,4 @@
-/* How far the wall clocks of hosts are from the leader's. Pure. */
+/* How far the wall clocks of hosts are from the cluster time. Pure. */
 #ifndef CAIRN_TOOLS_REPORT_CLOCKS_H
 #define CAIRN_TOOLS_REPORT_CLOCKS_H
 
@@ -6,7 +6,7 @@
 #include "tools/cli/text.h"
 #include "tools/report/health.h"
 
-/* No lease or timeout goes by the wall clock. But join lines, trash/ and logs do. */
+/* No lease or timeout goes by the wall clock. But join lines and logs do. */
 enum { SKEW_WARN_MS = 60000 };
 
 /* "0.0 s", "+0.3 s", "-4m12s" */

@@ -11,11 +11,11 @@
  *     restart repeats some work, but skips none.
  *   - A fault that cannot be repaired is logged and counted, and does not stop the round. */
 #include <stdlib.h>
-#include <time.h>
 
 #include "chunkserver/target/cold/cold.h"
 #include "chunkserver/target/repair/repair.h"
 #include "common/base/check.h"
+#include "common/base/wall.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
@@ -63,7 +63,7 @@ struct scrub {
 
 static uint64_t wall_s(void)
 {
-    return (uint64_t)time(NULL);
+    return (uint64_t)(wall_cluster_ns() / 1000000000);
 }
 
 /* ---- the walk ---- */

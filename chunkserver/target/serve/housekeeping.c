@@ -2,8 +2,8 @@
  * trash/, frees pooled memory, and logs totals. Each kind of disk work has at most one request
  * on a worker, so a hung disk causes no backlog. trash/ is purged only while the target has a
  * lease and the leader allows deletes. */
-#include <time.h>
 
+#include "common/base/wall.h"
 #include "chunkserver/target/serve/co.h"
 #include "common/wire/load.h"
 #include "common/base/banned.h"
@@ -34,7 +34,7 @@ bool housekeeping_is_crowded(const struct disk_target *dt)
 static int purge(struct disk_target *dt)
 {
     uint64_t kept_s = dt->housekeeping.crowded ? TRASH_KEPT_CROWDED_S : TRASH_KEPT_S;
-    uint64_t now_s = (uint64_t)time(NULL);
+    uint64_t now_s = (uint64_t)(wall_cluster_ns() / 1000000000);
     uint32_t count = 0;
     int status = store_trash_purge(dt->store, now_s > kept_s ? now_s - kept_s : 0, &count);
     dt->housekeeping.purge_more = count == STORE_PURGE_MAX;

@@ -3,6 +3,7 @@
 #include "metaserver/fs/state.h"
 
 #include "common/base/check.h"
+#include "common/base/wall.h"
 #include "common/ring/ring.h"
 #include "metaserver/fs/chunks/footprint.h"
 #include "metaserver/fs/mirror/mirror.h"
@@ -162,7 +163,14 @@ struct inode inode_make(struct op *o, const struct inode *parent, uint32_t mode,
 
 int64_t inode_stamp(const struct op *o, const struct inode *i)
 {
-    return o->now_ns > i->ctime_ns ? o->now_ns : i->ctime_ns;
+    if (o->now_ns >= i->ctime_ns)
+        return o->now_ns;
+    if (o->fs->state.level < LEVEL_STAMPS)
+        return i->ctime_ns;
+    int64_t leader_ns = o->block != 0 ? o->batch_ns : o->now_ns;
+    if (i->ctime_ns - WALL_STEP_NS > leader_ns)
+        return o->now_ns;
+    return i->ctime_ns + (i->version != o->index);
 }
 
 void inode_changed(struct op *o, struct inode *i)

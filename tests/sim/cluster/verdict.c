@@ -128,9 +128,6 @@ static void await_health(enum phase phase)
             forget_gone_targets();
         if (has_code(problem, "CHECK_DUE")) /* as cairn-check.timer does each hour */
             (void)CAIRN("damage ls --if-due");
-        if (has_code(problem, "SNAPSHOT_LATE") && strstr(problem, "clock was set back") &&
-            site.wall_jump_us != 0) /* as the line says */
-            process_signal(watch.leader->daemons[METASERVER].process, SIGKILL);
     }
 }
 

@@ -1,4 +1,5 @@
 /* Each operation's success and errno. */
+#include "common/base/wall.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 
 static struct machine m;
@@ -214,11 +215,16 @@ static void setattr_rules(void)
     CU_ASSERT_EQUAL(
         SET(USER, .valid = SETATTR_MTIME | SETATTR_ATIME, .mtime_ns = -5, .atime_ns = 7), 0);
     CU_ASSERT(entry().mtime_ns == -5 && entry().atime_ns == 7);
-    /* R25: the leader's clock goes back, the change time does not */
-    int64_t before = entry().ctime_ns;
-    m.now_ns = 5;
+    /* R25: the change time advances although the clock steps back, and follows a large step */
+    m.now_ns += 4 * WALL_STEP_NS;
     CU_ASSERT_EQUAL(SET(USER, .valid = SETATTR_MODE, .mode = 0600), 0);
-    CU_ASSERT(entry().ctime_ns >= before);
+    int64_t before = entry().ctime_ns;
+    m.now_ns = before - WALL_STEP_NS / 2;
+    CU_ASSERT_EQUAL(SET(USER, .valid = SETATTR_MODE, .mode = 0600), 0);
+    CU_ASSERT(entry().ctime_ns > before);
+    m.now_ns = before - 3 * WALL_STEP_NS;
+    CU_ASSERT_EQUAL(SET(USER, .valid = SETATTR_MODE, .mode = 0600), 0);
+    CU_ASSERT(entry().ctime_ns < before - 2 * WALL_STEP_NS);
     CU_ASSERT_EQUAL(SET(USER, .valid = 1u << 30), -ERR_INVALID);
     f = ROOT_INODE;
     CU_ASSERT_EQUAL(SET(ROOT, .valid = SETATTR_SIZE), -ERR_IS_DIR);

@@ -1,0 +1,200 @@
+/* The cluster time is the median of the clocks of the machines. While more than half of the clocks
+ * that are heard are right, a right one lies at or on each side of the median, so it is right, too.
+ *
+ * A machine has one vote, although it may run a metaserver and many targets. A clock is kept as its
+ * distance from this host's uptime, so it stays valid between two reports, whatever happens to this
+ * host's own wall clock. */
+#include "metaserver/node/clocks.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/checksum.h"
+#include "common/base/wall.h"
+#include "common/base/xalloc.h"
+
+#include "common/base/banned.h"
+
+#define KEPT_NS     INT64_C(60000000000) /* a silent machine keeps its vote so long */
+#define LOOK_NS     INT64_C(1000000000)  /* between two counts of the machines */
+#define TIME_MAX_NS (INT64_MAX - INT64_C(1000000000000000000)) /* in 2230; leaves room to add */
+
+struct clock {
+    int64_t booted_ns; /* what it showed when this host booted */
+    int64_t heard_ns;  /* this host's uptime */
+    uint64_t machine;
+};
+
+struct clocks {
+    struct map metaservers; /* node -> struct clock */
+    struct map hosts;       /* machine of targets -> struct clock */
+    struct bytes votes;     /* of the last tick: booted_ns of each machine, ascending */
+    int64_t median_ns;      /* one of them */
+    int64_t agreed_ns;      /* the last median with which most machines agreed; 0 = none */
+    int64_t looked_ns;      /* the uptime at which is_agreed was set */
+    bool is_agreed;
+};
+
+struct clocks *clocks_create(void)
+{
+    struct clocks *c = xcalloc(1, sizeof *c);
+    map_init(&c->metaservers, 0);
+    map_init(&c->hosts, 0);
+    return c;
+}
+
+void clocks_destroy(struct clocks *c)
+{
+    if (!c)
+        return;
+    map_release_and_free(&c->metaservers);
+    map_release_and_free(&c->hosts);
+    bytes_release(&c->votes);
+    free(c);
+}
+
+/* ---- hearing ---- */
+
+/* `name` may have a zone and a rack before it, and a domain behind it. Never 0. */
+static uint64_t machine_of(const char *name)
+{
+    const char *slash = strrchr(name, '/'), *host = slash ? slash + 1 : name;
+    bool is_address = host[strspn(host, "0123456789.")] == '\0';
+    return UINT64_C(1) << 32 |
+           checksum_crc32(0, host, is_address ? strlen(host) : strcspn(host, "."));
+}
+
+static void hear(struct map *all, uint64_t key, uint64_t machine, int64_t wall_ns)
+{
+    if (wall_ns <= 0 || wall_ns > TIME_MAX_NS)
+        return;
+    struct clock *clock = map_get(all, key);
+    if (!clock) {
+        clock = xmalloc(sizeof *clock);
+        (void)map_put(all, key, clock);
+    }
+    int64_t uptime_ns = wall_uptime_ns();
+    *clock = (struct clock){wall_ns - uptime_ns, uptime_ns, machine};
+}
+
+void clocks_hear_metaserver(struct metaserver *m, uint32_t node, const char *machine,
+                            int64_t wall_ns)
+{
+    hear(&m->clocks->metaservers, node, machine_of(machine), wall_ns);
+}
+
+void clocks_hear_target(struct metaserver *m, const struct target *t, int64_t wall_ns)
+{
+    hear(&m->clocks->hosts, machine_of(t->host), machine_of(t->host), wall_ns);
+}
+
+/* One in each tick is enough. */
+static void forget_one_silent(struct map *all)
+{
+    int64_t since_ns = wall_uptime_ns() - KEPT_NS;
+    MAP_EACH(e, all) {
+        if (((const struct clock *)e->value)->heard_ns < since_ns) {
+            free(map_remove(all, e->key));
+            return;
+        }
+    }
+}
+
+/* ---- voting ---- */
+
+static bool has_metaserver(const struct clocks *c, uint64_t machine)
+{
+    MAP_EACH(e, &c->metaservers)
+        if (((const struct clock *)e->value)->machine == machine)
+            return true;
+    return false;
+}
+
+static void vote(struct clocks *c, const struct clock *clock, int64_t uptime_ns)
+{
+    if (clock->heard_ns >= uptime_ns - KEPT_NS)
+        bytes_append(&c->votes, &clock->booted_ns, sizeof clock->booted_ns);
+}
+
+static int compare_times(const void *a, const void *b)
+{
+    int64_t x = *(const int64_t *)a, y = *(const int64_t *)b;
+    return (x > y) - (x < y);
+}
+
+static uint64_t distance_ns(int64_t a_ns, int64_t b_ns)
+{
+    return a_ns > b_ns ? (uint64_t)a_ns - (uint64_t)b_ns : (uint64_t)b_ns - (uint64_t)a_ns;
+}
+
+/* An even number of clocks has two in the middle. The one counts that is nearer to the time that
+ * was last agreed on. After a start that time lies in the past, so the earlier clock wins, unless
+ * it is far behind. */
+static int64_t break_tie(struct metaserver *m, int64_t early_ns, int64_t late_ns, int64_t uptime_ns)
+{
+    int64_t known_ns = m->clocks->agreed_ns;
+    struct rec_note note;
+    if (distance_ns(early_ns, late_ns) <= WALL_NEAR_NS)
+        return early_ns;
+    if (known_ns == 0 && fs_get_note(meta_view(m), NOTE_FOUNDED, &note) == 0)
+        known_ns = note.time_ns - uptime_ns;
+    return distance_ns(early_ns, known_ns) <= distance_ns(late_ns, known_ns) ? early_ns : late_ns;
+}
+
+/* Too many while a machine with both daemons is silent, which only makes the test stricter. */
+static size_t count_machines(const struct metaserver *m)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    struct map hosts;
+    map_init(&hosts, 0);
+    for (const struct target *t = table->targets; t < table->targets + table->target_count; t++)
+        if (t->state != TARGET_OUT && !has_metaserver(m->clocks, machine_of(t->host)))
+            (void)map_put(&hosts, machine_of(t->host), &hosts);
+    size_t count = hosts.count + raft_driver_config(m->driver)->count;
+    map_release(&hosts);
+    return count;
+}
+
+static bool do_most_agree(const struct metaserver *m)
+{
+    const struct clocks *c = m->clocks;
+    const int64_t *votes = (const void *)c->votes.data;
+    size_t agreeing = 0;
+    for (size_t i = 0; i < c->votes.size / sizeof *votes; i++)
+        agreeing += distance_ns(votes[i], c->median_ns) <= CLOCKS_AGREE_NS;
+    return agreeing > count_machines(m) / 2;
+}
+
+void clocks_tick(struct metaserver *m)
+{
+    struct clocks *c = m->clocks;
+    clocks_hear_metaserver(m, (uint32_t)m->options.id, space_machine(m), wall_now_ns());
+    forget_one_silent(&c->metaservers);
+    forget_one_silent(&c->hosts);
+    int64_t uptime_ns = wall_uptime_ns(), before_ns = c->median_ns;
+    bytes_clear(&c->votes);
+    MAP_EACH(e, &c->metaservers)
+        vote(c, e->value, uptime_ns);
+    MAP_EACH(e, &c->hosts)
+        if (!has_metaserver(c, e->key))
+            vote(c, e->value, uptime_ns);
+    int64_t *votes = (void *)c->votes.data;
+    size_t count = c->votes.size / sizeof *votes;
+    if (count == 0)
+        return; /* the own clock shows 1970 or before */
+
+    qsort(votes, count, sizeof *votes, compare_times);
+    c->median_ns = break_tie(m, votes[(count - 1) / 2], votes[count / 2], uptime_ns);
+    wall_follow(c->median_ns + uptime_ns);
+    if (distance_ns(before_ns, c->median_ns) <= WALL_NEAR_NS && uptime_ns < c->looked_ns + LOOK_NS)
+        return;
+    c->looked_ns = uptime_ns;
+    c->is_agreed = do_most_agree(m);
+    if (c->is_agreed)
+        c->agreed_ns = c->median_ns;
+}
+
+bool clocks_agree(const struct metaserver *m)
+{
+    return m->clocks->is_agreed;
+}
