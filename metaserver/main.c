@@ -16,6 +16,7 @@
 #include "common/net/tls.h"
 #include "metaserver/background/expiry.h"
 #include "metaserver/background/garbage.h"
+#include "metaserver/background/time_jumps.h"
 #include "metaserver/backup/backup.h"
 #include "metaserver/chunkservers/chunkservers.h"
 #include "metaserver/cluster/tolerances.h"
@@ -144,6 +145,7 @@ static void on_tick(void *arg)
     (void)buf_trim(loop_now_ms());
     if (!meta_is_ready(m))
         return;
+    time_jumps_tick(m);
     sessions_tick(m);
     visits_tick(m);
     sweep_tick(m);

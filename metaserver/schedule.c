@@ -6,11 +6,13 @@
 
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
+#include "metaserver/background/time_jumps.h"
 #include "metaserver/cluster/summary.h"
 #include "metaserver/daemon.h"
 #include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/fs/servers/job.h"
 #include "metaserver/fs/chunks/unflushed.h"
+#include "metaserver/node/clocks.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/freezing.h"
 #include "metaserver/sessions/obstacles.h"
@@ -163,6 +165,20 @@ struct kept {
     bool is_restoring; /* one is less than a day old: its restore may still need its source */
 };
 
+/* By time, so that a snapshot from a clock that was behind displaces no newer one. */
+static void add_kept(struct kept *k, const struct fs_snapshot *s)
+{
+    unsigned at = k->count++;
+    for (; at > 0 && k->times_ns[at - 1] < s->time_ns; at--) {
+        k->times_ns[at] = k->times_ns[at - 1];
+        k->numbers[at] = k->numbers[at - 1];
+    }
+    k->times_ns[at] = s->time_ns;
+    k->numbers[at] = s->number;
+}
+
+/* A snapshot from the future stays, and displaces none: either its clock was wrong, or today's is.
+ */
 static void list_kept(struct metaserver *m, unsigned lane, struct kept *k)
 {
     const int64_t day_ns = INT64_C(86400) * 1000000000, now_ns = meta_time_ns(m);
@@ -171,12 +187,11 @@ static void list_kept(struct metaserver *m, unsigned lane, struct kept *k)
     k->old_undo = 0;
     k->is_restoring = false;
     while (k->count < SNAPSHOTS_MAX && fs_lane_older(meta_view(m), lane, s.number, &s) == 0) {
-        k->times_ns[k->count] = s.time_ns;
-        k->numbers[k->count] = s.number;
-        k->count += s.token == 0 && !fs_mirror_needs(meta_view(m), &s);
+        if (s.token == 0 && !fs_mirror_needs(meta_view(m), &s) && s.time_ns - day_ns < now_ns)
+            add_kept(k, &s);
         k->is_restoring |= s.token == SNAPSHOT_UNDO && now_ns - s.time_ns < day_ns;
-        if ((s.token == SNAPSHOT_UNDO && now_ns - s.time_ns > UNDO_KEPT_DAYS * day_ns) ||
-            fs_mirror_has_left(meta_view(m), &s))
+        bool is_old = s.token == SNAPSHOT_UNDO && now_ns - s.time_ns > UNDO_KEPT_DAYS * day_ns;
+        if ((is_old && time_may_expire(m)) || fs_mirror_has_left(meta_view(m), &s))
             k->old_undo = s.number;
     }
 }
@@ -186,7 +201,7 @@ static void list_kept(struct metaserver *m, unsigned lane, struct kept *k)
 static uint64_t surplus_of(struct metaserver *m, const struct fs_lane *l, const struct kept *k)
 {
     unsigned at = retention_surplus(RETENTION_OF(*l), k->times_ns, k->count);
-    uint64_t number = at < k->count ? k->numbers[at] : k->old_undo;
+    uint64_t number = at < k->count && time_may_expire(m) ? k->numbers[at] : k->old_undo;
     bool must_keep = number == 0 || l->is_held || k->is_restoring ||
                      fs_unflushed_snapshot(m->fs) != 0 ||
                      (lane_has_schedule(l) && fs_lane_has_moved(meta_view(m), l));
@@ -207,6 +222,8 @@ static void look(struct metaserver *m, unsigned lane, struct fs_lane *l)
         changes_propose(m, MESSAGE(snapshot_remove, .number = surplus), on_removed, NULL);
     } else if (!lane_has_schedule(l) || fs_site(meta_view(m)).role != SITE_PRIMARY) {
         *state = (struct lane_state){.look_ms = state->look_ms};
+    } else if (!clocks_agree(m) && loop_now_ms() < m->leader_ready_ms + AGAIN_MS) {
+        return; /* the clocks that are still to be heard may change the date */
     } else if (has_stuck_snapshot(m)) {
         (void)err_set(
             ERR_REFUSED, &state->failure,

@@ -14,6 +14,7 @@
 #include "common/base/log.h"
 
 #include <stdio.h>
+#include "metaserver/background/time_jumps.h"
 #include "metaserver/chunkservers/chunkservers.h"
 #include "metaserver/daemon.h"
 #include "metaserver/fs/servers/job.h"
@@ -107,6 +108,7 @@ static void on_leader_ready(void *arg, int status)
     char down_out[CONFIG_TEXT_MAX];
     format_down_out(m, down_out);
     fs_config_show_first(m->fs, down_out);
+    time_jumps_start(m);
     sessions_start(m);
     visits_start(m);
     chunkservers_start(m);

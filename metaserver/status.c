@@ -3,6 +3,7 @@
 
 #include "common/base/xalloc.h"
 #include "common/net/tls.h"
+#include "metaserver/background/time_jumps.h"
 #include "metaserver/cluster/maintenance.h"
 #include "metaserver/cluster/room.h"
 #include "metaserver/cluster/summary.h"
@@ -168,7 +169,7 @@ static struct wire_list list_notes(struct metaserver *m, bool with_gateways, str
 {
     struct rec_note note;
     uint32_t count = 0;
-    enum note_kind end = with_gateways ? NOTE_KINDS_END : NOTE_GATEWAY;
+    enum note_kind end = with_gateways ? NOTE_CLOCK : NOTE_GATEWAY;
     for (enum note_kind kind = NOTE_FOUNDED; kind < end; kind++)
         if (fs_get_note(meta_view(m), kind, &note) == 0) {
             put_rec_note(rows, &note);
@@ -403,6 +404,7 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
         .notes = list_notes(m, tells_paths, &notes),
         .time_ns = meta_time_ns(m),
         .holds_deletes = (uint8_t)fs_config(m->fs, CONFIG_hold_deletes),
+        .expiry_held_ms = time_held_ms(m),
         .is_rolled_back = m->is_rolled_back,
         .trash_names = counts.trash_names,
         .trash_bytes = counts.trash_bytes,

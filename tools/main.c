@@ -76,6 +76,7 @@ static const struct command *const snapshot_commands[] = {
 
 static const struct command *const cluster_commands[] = {
     &command_cluster_init,
+    &command_cluster_accept_time,
     NULL,
 };
 
@@ -140,7 +141,7 @@ static const struct command dev_group = {
 
 static const struct command cluster_group = {
     .name = "cluster",
-    .summary = "create a cluster on several machines",
+    .summary = "create and manage a cluster on several machines",
     .subcommands = cluster_commands,
 };
 

@@ -32,6 +32,7 @@ enum {
     LEVEL_RETIRES = 7,     /* a retired disk returns only if an operator wants that */
     LEVEL_HASH_MARKS = 7,  /* the metaservers compare their states between two checkpoints */
     LEVEL_STAMPS = 8,      /* each change alters a ctime, also one that lies in the future */
+    LEVEL_TIME_JUMPS = 8,  /* a jump of the cluster time holds all expiry */
 };
 
 /* The client level that turns on all that a cluster's level has brought. */

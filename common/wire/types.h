@@ -436,7 +436,8 @@ enum note_kind {
     NOTE_ALERT_SENT,
     NOTE_SENDER,
     NOTE_GATEWAY = NOTE_SENDER + SENDERS_MAX,
-    NOTE_KINDS_END = NOTE_GATEWAY + GATEWAYS_MAX
+    NOTE_CLOCK = NOTE_GATEWAY + GATEWAYS_MAX, /* `count`: no expiry before this Unix time */
+    NOTE_KINDS_END
 };
 
 /* RESERVE: the write has no bytes, and a struct block_map in place of its CRCs. The targets

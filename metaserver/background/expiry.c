@@ -24,12 +24,12 @@
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "common/ring/ring.h"
+#include "metaserver/background/time_jumps.h"
 #include "metaserver/cluster/trash_plan.h"
 #include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/fs/cold/cold.h"
 #include "metaserver/fs/servers/job.h"
 #include "metaserver/jobs/packer.h"
-#include "metaserver/node/clocks.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/targets/targets.h"
 
@@ -172,7 +172,7 @@ static int64_t old_before_ns(struct metaserver *m)
     int64_t now_ns = meta_time_ns(m);
     if (keep_ms == 0)
         return INT64_MAX;
-    if (!clocks_agree(m))
+    if (!time_may_expire(m))
         return INT64_MIN;
     return keep_ms < (uint64_t)now_ns / 1000000 ? now_ns - (int64_t)keep_ms * 1000000 : INT64_MIN;
 }

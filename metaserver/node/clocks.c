@@ -136,7 +136,8 @@ static int64_t break_tie(struct metaserver *m, int64_t early_ns, int64_t late_ns
     struct rec_note note;
     if (distance_ns(early_ns, late_ns) <= WALL_NEAR_NS)
         return early_ns;
-    if (known_ns == 0 && fs_get_note(meta_view(m), NOTE_FOUNDED, &note) == 0)
+    if (known_ns == 0 && (fs_get_note(meta_view(m), NOTE_CLOCK, &note) == 0 ||
+                          fs_get_note(meta_view(m), NOTE_FOUNDED, &note) == 0))
         known_ns = note.time_ns - uptime_ns;
     return distance_ns(early_ns, known_ns) <= distance_ns(late_ns, known_ns) ? early_ns : late_ns;
 }

@@ -158,6 +158,11 @@ struct metaserver {
         uint64_t log_at_ms;
         bool is_logging;
     } visits;
+    struct time_watch { /* leader: of time_jumps.c */
+        bool is_watching, is_logging;
+        int64_t time_s, uptime_s;  /* at one moment of the last hour */
+        uint64_t unlogged_until_s; /* the end of a hold that the note lacks; 0 = none */
+    } time_watch;
     struct kept_room *kept_rooms; /* status.c: by layout; NULL until one has taken long */
     struct last_figures *last_figures;
     struct {

@@ -52,10 +52,24 @@ bool clocks_find_skewed(const struct msg_status_r *s, struct skewed_clock *ret_c
     return worst.skew_ms != SKEW_WARN_MS;
 }
 
+static void judge_jump(const struct msg_status_r *s, struct health_report *r)
+{
+    char left[TEXT_SIZE], text[HEALTH_LINE_MAX];
+    if (s->expiry_held_ms == 0)
+        return;
+    (void)snprintf(text, sizeof text,
+                   "CLOCK_JUMPED  the cluster time has jumped, or the cluster was off for over a "
+                   "week, so the trash and old snapshots are kept for %s more; check the date on "
+                   "the servers, and then run: cairn cluster accept-time",
+                   text_duration(s->expiry_held_ms, left));
+    health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
+}
+
 void health_judge_clocks(const struct msg_status_r *s, struct health_report *r)
 {
     struct skewed_clock clock;
     char skew[TEXT_SIZE], text[HEALTH_LINE_MAX];
+    judge_jump(s, r);
     if (!clocks_find_skewed(s, &clock))
         return;
     (void)snprintf(text, sizeof text,

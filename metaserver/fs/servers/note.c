@@ -36,8 +36,10 @@ bool fs_suspects_loss(struct fs_view *view)
 }
 
 /* The notes about alerts need a machine, and so the level of that field. */
-static bool may_be_set(const struct msg_note_set *m)
+static bool may_be_set(const struct op *o, const struct msg_note_set *m)
 {
+    if (m->kind == NOTE_CLOCK)
+        return o->fs->state.level >= LEVEL_TIME_JUMPS;
     if (m->kind >= NOTE_ALERT_SENT && m->kind < NOTE_GATEWAY)
         return m->machine.size > 0;
     return m->kind == NOTE_FILES_CHECKED || m->kind == NOTE_BACKUP || m->kind == NOTE_OFFSITE;
@@ -45,7 +47,7 @@ static bool may_be_set(const struct msg_note_set *m)
 
 int op_note_set(struct op *o, const struct msg_note_set *m)
 {
-    if (!may_be_set(m))
+    if (!may_be_set(o, m))
         return -ERR_INVALID;
     if (m->machine.size >= FS_MACHINE_SIZE)
         return -ERR_NAME_TOO_LONG;

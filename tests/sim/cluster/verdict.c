@@ -126,6 +126,8 @@ static void await_health(enum phase phase)
         accept_if_blamed(problem);
         if (phase == PHASE_RESTORED)
             forget_gone_targets();
+        if (has_code(problem, "CLOCK_JUMPED") && site.wall_jump_us != 0)
+            (void)CAIRN("cluster accept-time --yes");
         if (has_code(problem, "CHECK_DUE")) /* as cairn-check.timer does each hour */
             (void)CAIRN("damage ls --if-due");
     }

@@ -1,0 +1,111 @@
+/* The median cannot outvote a bad NTP source that all servers share. So the leader compares the
+ * cluster time with its own uptime, which nobody can set.
+ *
+ * A new leader has nothing to compare with but the note NOTE_CLOCK, which each leader renews daily.
+ * It cannot tell a jump from an outage, so it accepts a week.
+ *
+ * The note also has the end of the hold. Until it is logged, this leader holds by itself; if the
+ * leader fails before, its successor sees the same jump against the older note. */
+#include "metaserver/background/time_jumps.h"
+
+#include <stdlib.h>
+
+#include "common/base/log.h"
+#include "common/base/wall.h"
+#include "metaserver/node/clocks.h"
+#include "metaserver/sessions/changes.h"
+
+#include "common/base/banned.h"
+
+enum {
+    HOUR_S = 3600,
+    DAY_S = 24 * HOUR_S,
+    JUMP_S = HOUR_S, /* within an hour of uptime, so drift never adds up to it */
+    OUTAGE_S = 7 * DAY_S,
+    HOLD_S = 7 * DAY_S,
+};
+
+static int64_t seconds(int64_t time_ns)
+{
+    return time_ns / 1000000000;
+}
+
+/* All zero if there is none. */
+static struct rec_note last_note(struct metaserver *m)
+{
+    struct rec_note note = {.kind = 0};
+    (void)fs_get_note(meta_view(m), NOTE_CLOCK, &note);
+    return note;
+}
+
+void time_jumps_start(struct metaserver *m)
+{
+    m->time_watch = (struct time_watch){.is_watching = false};
+}
+
+/* By how much the cluster time has jumped; 0 = not by enough to count. */
+static int64_t find_jump_s(struct metaserver *m, int64_t now_s, int64_t uptime_s)
+{
+    const struct time_watch *w = &m->time_watch;
+    if (w->is_watching) {
+        int64_t jump_s = (now_s - w->time_s) - (uptime_s - w->uptime_s);
+        return llabs(jump_s) > JUMP_S ? jump_s : 0;
+    }
+    struct rec_note note = last_note(m);
+    int64_t gap_s = now_s - seconds(note.time_ns);
+    return note.kind != 0 && (gap_s > OUTAGE_S || gap_s < -JUMP_S) ? gap_s : 0;
+}
+
+static void on_logged(struct metaserver *m, void *arg, int status)
+{
+    (void)arg, (void)status; /* the next tick sees what the note lacks */
+    m->time_watch.is_logging = false;
+}
+
+static void renew_note(struct metaserver *m, int64_t now_s)
+{
+    struct time_watch *w = &m->time_watch;
+    struct rec_note note = last_note(m);
+    if (w->unlogged_until_s == note.count)
+        w->unlogged_until_s = 0;
+    bool is_due = w->unlogged_until_s != 0 || now_s - seconds(note.time_ns) > DAY_S;
+    if (!is_due || w->is_logging || space_of_cluster(m) == SPACE_NONE)
+        return;
+    w->is_logging = true;
+    uint64_t until_s = w->unlogged_until_s != 0 ? w->unlogged_until_s : note.count;
+    changes_propose(m, MESSAGE(note_set, .kind = NOTE_CLOCK, .count = until_s), on_logged, NULL);
+}
+
+void time_jumps_tick(struct metaserver *m)
+{
+    struct time_watch *w = &m->time_watch;
+    if (!clocks_agree(m) || fs_level(m->fs) < LEVEL_TIME_JUMPS)
+        return;
+    int64_t now_s = seconds(wall_cluster_ns()), uptime_s = seconds(wall_uptime_ns());
+    int64_t jump_s = find_jump_s(m, now_s, uptime_s);
+    if (jump_s != 0) {
+        log_warn("time.jumped", "by_s=%lld: the trash and old snapshots are kept for a week",
+                 (long long)jump_s);
+        w->unlogged_until_s = (uint64_t)now_s + HOLD_S;
+    }
+    if (jump_s != 0 || !w->is_watching || uptime_s >= w->uptime_s + HOUR_S) {
+        w->is_watching = true;
+        w->time_s = now_s;
+        w->uptime_s = uptime_s;
+    }
+    renew_note(m, now_s);
+}
+
+uint64_t time_held_ms(struct metaserver *m)
+{
+    uint64_t until_s = m->time_watch.unlogged_until_s, now_s = (uint64_t)seconds(wall_cluster_ns());
+    if (until_s == 0)
+        until_s = last_note(m).count;
+    return until_s > now_s ? (until_s - now_s) * 1000 : 0;
+}
+
+bool time_may_expire(struct metaserver *m)
+{
+    bool has_looked = m->time_watch.is_watching || fs_level(m->fs) < LEVEL_TIME_JUMPS;
+    return clocks_agree(m) && has_looked && time_held_ms(m) == 0;
+}

@@ -1,0 +1,17 @@
+/* Notices when all clocks have jumped together, and then holds all that deletes by age
+ * (docs/internals/time.md). Only on a ready leader, on the loop. */
+#ifndef CAIRN_METASERVER_BACKGROUND_TIME_JUMPS_H
+#define CAIRN_METASERVER_BACKGROUND_TIME_JUMPS_H
+
+#include "metaserver/node/metaserver.h"
+
+/* Call it when the term begins. */
+void time_jumps_start(struct metaserver *m);
+/* Call it after each clocks_tick, before anything is deleted. */
+void time_jumps_tick(struct metaserver *m);
+/* True if the trash and old snapshots may be deleted for their age. */
+bool time_may_expire(struct metaserver *m);
+/* For how much longer a jump holds that back; 0 = none does. */
+uint64_t time_held_ms(struct metaserver *m);
+
+#endif
