@@ -276,7 +276,7 @@ static void on_advance(void *arg)
         LIST_EACH(node, &leader->calls)
             is_asked = is_asked || CONTAINER_OF(node, struct leader_call, node)->server == to;
     LIST_EACH_OF(struct leader_call, call, &leader->calls, node) {
-        if (call->try_id || (is_asked && call->code != MSG_session_alive))
+        if (call->try_id || !leader_may_send(call) || (is_asked && call->code != MSG_session_alive))
             continue;
         leader_send_try(call, to);
         is_asked = !leader->found;

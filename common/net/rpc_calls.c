@@ -316,14 +316,29 @@ static bool send_kept(struct rpc_peer *peer, uint32_t index)
     return true;
 }
 
+static bool may_send(const struct rpc_peer *peer, const struct call_slot *slot)
+{
+    return peer->state == PEER_UP && (peer->is_admitted || !slot->needs_admission);
+}
+
 void calls_send_waiting(struct rpc_peer *peer)
 {
-    while (peer->waiting.first != NO_SLOT) {
-        if (must_hold(peer, &peer->slots[peer->waiting.first]))
-            move_to(peer, peer->waiting.first, CALL_HELD);
-        else if (!send_kept(peer, peer->waiting.first))
+    for (uint32_t index = peer->waiting.first, next; index != NO_SLOT; index = next) {
+        next = peer->slots[index].next;
+        if (!may_send(peer, &peer->slots[index]))
+            continue;
+        if (must_hold(peer, &peer->slots[index]))
+            move_to(peer, index, CALL_HELD);
+        else if (!send_kept(peer, index))
             return;
     }
+}
+
+void rpc_peer_admit(struct rpc_peer *peer)
+{
+    CHECK_OBJ(peer, RPC_PEER_MAGIC);
+    peer->is_admitted = true;
+    calls_send_waiting(peer);
 }
 
 static void on_release(void *arg)
@@ -364,17 +379,17 @@ uint64_t rpc_call(struct rpc_peer *peer, const struct rpc_call_options *options,
     slot->deadline_ms = options->deadline_ms;
     slot->patience_ms = rpc_call_patience_ms(options, slot->called_ms);
     slot->bulk_bytes = options->bulk_bytes >= BULK_MIN ? options->bulk_bytes : 0;
+    slot->needs_admission = options->needs_admission;
     uint64_t id = id_of(peer, index);
     if (peer->sent.count + peer->held.count + peer->waiting.count >= peer->options.calls_max ||
         is_full(peer, options)) {
         slot->state = CALL_REFUSED;
         loop_defer_schedule(&peer->refuse);
-    } else if (peer->state == PEER_UP && must_hold(peer, slot)) {
+    } else if (may_send(peer, slot) && must_hold(peer, slot)) {
         slot->state = CALL_HELD;
         slot->frame = frame_keep(peer, options);
-    } else if (peer->state == PEER_UP &&
-               peer_send_frame(peer, id, options->code, options->body, options->payload,
-                               options->payload_count)) {
+    } else if (may_send(peer, slot) && peer_send_frame(peer, id, options->code, options->body,
+                                                       options->payload, options->payload_count)) {
         slot->state = CALL_SENT;
         flow_on_sent(peer, slot);
     } else {

@@ -170,6 +170,7 @@ static void on_up(struct rpc_peer *peer, const struct msg_hello_r *hello)
     if (peer->options.identity->tls)
         tls_hear_mark(peer->options.identity->tls, &hello->only_key);
     peer->generation++;
+    peer->is_admitted = false;
     set_problem(peer, "");
     loop_timer_stop(&peer->connect_timer);
     conn_settle(peer->conn, hello->in_clear);

@@ -145,6 +145,7 @@ struct rpc_call_options {
     /* The data that the request or its reply carries, if other calls may overtake this one; else 0.
      * From 64 KiB on that makes it a bulk call (B20). */
     uint32_t bulk_bytes;
+    bool needs_admission; /* it waits for rpc_peer_admit, and other calls overtake it meanwhile */
 };
 
 /* The time that progress gives a call that is made now; 0 = none. */
@@ -152,6 +153,8 @@ uint64_t rpc_call_patience_ms(const struct rpc_call_options *options, uint64_t n
 /* Returns the call's id, never 0. Every failure, -ERR_LIMIT too, comes through the callback. */
 uint64_t rpc_call(struct rpc_peer *peer, const struct rpc_call_options *options, rpc_reply_fn *fn,
                   void *arg);
+/* Lets the calls that need admission use the present connection. Each new one begins without. */
+void rpc_peer_admit(struct rpc_peer *peer);
 /* The callback of the call will not come any more. The request may have been or may still be sent;
  * its answer is ignored. False when there is no such call (answered, unknown). */
 bool rpc_cancel(struct rpc_peer *peer, uint64_t call_id);

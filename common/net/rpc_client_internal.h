@@ -13,7 +13,7 @@ enum { RPC_PEER_MAGIC = 0x72707072, NO_SLOT = UINT32_MAX };
 
 enum call_state {
     CALL_FREE,
-    CALL_WAITING, /* for a connection; its frame is kept here */
+    CALL_WAITING, /* for a connection, or for its admission; its frame is kept here */
     CALL_HELD,    /* a bulk call that waits for room in the window; its frame is kept, too */
     CALL_SENT,
     CALL_REFUSED, /* over a limit; its callback comes at the end of the iteration */
@@ -37,6 +37,7 @@ struct call_slot {
     uint64_t called_ms, deadline_ms;
     uint64_t patience_ms; /* the time that progress gives it; 0 = none */
     uint32_t bulk_bytes;  /* 0: it is no bulk call */
+    bool needs_admission;
     /* When it was sent: the time, conn_total_bytes with its frame, and flow.completed_bytes. */
     uint64_t sent_ms, end_bytes, completed_bytes;
     rpc_reply_fn *fn;
@@ -83,6 +84,7 @@ struct rpc_peer {
     struct rpc_identity remote;
     uint64_t caller, connections; /* for hello: this peer's random id, and its count of hellos */
     uint64_t generation;
+    bool is_admitted; /* the connection of that generation */
 
     struct call_slot *slots;
     uint32_t slot_count, free_slot;

@@ -145,6 +145,19 @@ static void on_try_progress(void *arg)
         call->deadline_ms = loop_now_ms() + call->patience_ms;
 }
 
+bool leader_may_send(const struct leader_call *call)
+{
+    return call->leader->only_code == 0 || call->leader->only_code == call->code;
+}
+
+void rpc_leader_send_only(struct rpc_leader *leader, uint16_t code)
+{
+    CHECK_OBJ(leader, LEADER_MAGIC);
+    if (leader->only_code != code && !leader->is_doomed)
+        loop_defer_schedule(&leader->advance);
+    leader->only_code = code;
+}
+
 void leader_send_try(struct leader_call *call, struct leader_server *server)
 {
     CHECK(call->try_id == 0);
@@ -254,7 +267,7 @@ uint64_t rpc_leader_call(struct rpc_leader *leader, const struct rpc_call_option
     leader->bytes += options->body.size;
     bool others_wait = leader->waiting_count > 1;
     list_append(&leader->calls, &call->node);
-    if (leader->found && !others_wait)
+    if (leader->found && !others_wait && leader_may_send(call))
         leader_send_try(call, leader->found);
     else
         loop_defer_schedule(&leader->advance);

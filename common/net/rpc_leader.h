@@ -63,6 +63,9 @@ uint64_t rpc_leader_call(struct rpc_leader *leader, const struct rpc_call_option
                          rpc_reply_fn *fn, void *arg);
 /* As rpc_cancel. */
 bool rpc_leader_cancel(struct rpc_leader *leader, uint64_t call_id);
+/* From now on only calls with this code are sent, and the others wait for their deadlines. The code
+ * 0 ends that. It may be called from `changed`. */
+void rpc_leader_send_only(struct rpc_leader *leader, uint16_t code);
 
 /* The address of the leader, NULL while none is known. Valid until the next iteration. */
 const char *rpc_leader_address(const struct rpc_leader *leader);

@@ -66,6 +66,7 @@ struct rpc_leader {
         struct err_text why;
     } list;
 
+    uint16_t only_code; /* see rpc_leader_send_only */
     uint64_t call_last;
     unsigned call_count, waiting_count; /* waiting: without a try under way */
     uint64_t bytes;
@@ -80,6 +81,7 @@ void leader_enter(struct rpc_leader *leader);
 bool leader_leave(struct rpc_leader *leader); /* false if destroyed; the outermost call frees it */
 
 /* ---- rpc_leader.c ---- */
+bool leader_may_send(const struct leader_call *call);
 void leader_send_try(struct leader_call *call, struct leader_server *server);
 /* Takes back all tries at this server that may be repeated. */
 void leader_drop_tries(struct rpc_leader *leader, struct leader_server *server);
