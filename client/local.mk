@@ -7,6 +7,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/blocking_meta.c \
     %D%/blocking_private.h \
     %D%/client.c \
+    %D%/revert.c %D%/revert.h \
     %D%/session.c %D%/session.h \
     %D%/succession.c \
     %D%/api/blocking.h \
@@ -18,7 +19,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/api/trash_ioctl.h \
     %D%/api/write_out_ioctl.h \
     %D%/chunk/chunk_crc.c \
-    %D%/chunk/chunk_io.c %D%/chunk/chunk_io.h \
+    %D%/chunk/chunk_io.c %D%/chunk/chunk_io.h %D%/chunk/chunk_shard.h \
     %D%/chunk/chunk_packed.c \
     %D%/chunk/chunk_peer.c \
     %D%/core/clock.c %D%/core/clock.h \

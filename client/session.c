@@ -17,6 +17,7 @@
 #include "client/core/clock.h"
 #include "client/file/file.h"
 #include "client/ops/ops.h"
+#include "client/revert.h"
 #include "client/session.h"
 
 #include "common/base/banned.h"
@@ -122,6 +123,7 @@ static void finish_open(struct meta_op *op, int status, struct rpc_reply *reply)
     s->reclaim_wanted = c->inodes.file_count != 0 || s->term_seen != 0;
     loop_timer_start_ms(&s->timer, 0); /* also a tool: a pause may wait for its vote */
     meta_calls_session_up(c);
+    revert_session_up(c);
     client_progress(c);
 }
 
@@ -144,7 +146,7 @@ static void open_session(struct client *c)
     meta_op_start(op, META_PLAIN, MSG_session_open);
 }
 
-/* ---- a predecessor's session ---- */
+/* ---- the session of a predecessor, or of a reverted machine ---- */
 
 static void finish_abandon(struct meta_op *op, int status, struct rpc_reply *reply)
 {
@@ -157,6 +159,8 @@ static void finish_abandon(struct meta_op *op, int status, struct rpc_reply *rep
         session_end_for_good(c, status, OTHER_HISTORY);
     else if (reply && reply->is_remote)
         s->abandoned = 0;
+    if (s->abandoned == 0)
+        rpc_leader_send_only(c->leader, 0);
     loop_timer_start_ms(&s->timer, s->abandoned != 0 ? REOPEN_MS : 0);
 }
 
@@ -181,6 +185,7 @@ void session_start(struct client *c)
     c->session.client = uuid_make();
     c->session.files_max = FILES_MAX;
     loop_timer_init(&c->session.timer, c->loop, on_timer, c);
+    revert_start(c);
     if (c->ledger)
         loop_timer_start_ms(&c->session.timer, 0); /* after client_restore */
     else
@@ -192,6 +197,7 @@ void session_stop(struct client *c)
     c->session.state = SESSION_CLOSED;
     c->session.id = 0;
     loop_timer_stop(&c->session.timer);
+    revert_stop(c);
 }
 
 /* ---- keep-alive and reclaim ---- */
@@ -401,6 +407,8 @@ void session_leader_changed(struct client *c, bool is_up)
     /* Messages on the earlier connection may be lost, so the client reports everything again. */
     if (is_up)
         session_want_reclaim(c);
+    else
+        revert_leader_lost(c);
 }
 
 /* ---- lost ---- */
@@ -453,6 +461,9 @@ void session_lost(struct client *c, uint64_t session)
     queue_abandon(c, -ERR_IO); /* when no file goes on with a commit that was in it */
     if (s->state == SESSION_NONE && !s->over) {
         s->client = uuid_make();
-        open_session(c);
+        if (s->abandoned != 0)
+            abandon(c);
+        else
+            open_session(c);
     }
 }

@@ -249,6 +249,10 @@ static void on_news(void *arg, const struct client_news *news)
     case CLIENT_NO_SOCKET:
         tell_no_socket(arg, news->address);
         return;
+    case CLIENT_REVERTED:
+        log_warn("session.reverted", "this machine was reverted to a snapshot, or is a running "
+                                     "copy of another; its session ends");
+        return;
     case CLIENT_SESSION_LOST:
         log_warn("session.lost", "the metaservers ended the session, or it timed out");
         return;

@@ -226,6 +226,8 @@ void meta_dispatch(void *arg, struct rpc_request *take_request)
             "this metaserver is waiting for the other initial metaservers of its cluster", "");
         return;
     }
+    if (meta_is_ready(m))
+        sessions_note_change(m, take_request);
     if (take_request->remote->has_client_key) {
         struct request_needs needs = row->needs(take_request->body);
         if (!clients_admit(m, take_request, &needs))

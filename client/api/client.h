@@ -143,6 +143,7 @@ enum client_event {
     CLIENT_RELAYED,       /* the server at `address` is unreachable; another one relays */
     CLIENT_DIRECT,        /* the route to `address` is direct again */
     CLIENT_NO_SOCKET,     /* no descriptor is left for a connection to `address` */
+    CLIENT_REVERTED,      /* this machine has gone back in time; CLIENT_SESSION_LOST follows */
     CLIENT_SESSION_LOST,
     CLIENT_CHANGES_LOST, /* `count` acknowledged changes were lost with the session */
     CLIENT_DATA_DROPPED, /* data of `inode` could not be written; `status` says why */

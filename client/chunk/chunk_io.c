@@ -373,7 +373,8 @@ static void call(struct chunk_io *io, struct chunk_peer *peer, struct wire_shard
     struct rpc_call_options options = {.deadline_ms = deadline_of_try(io),
                                        .is_patient = true,
                                        .progress = on_progress,
-                                       .bulk_bytes = (uint32_t)load_bytes(io)};
+                                       .bulk_bytes = (uint32_t)load_bytes(io),
+                                       .needs_admission = io->kind != CHUNK_IO_READ};
     const struct client_file *f = file_find(io->c, io->inode);
     /* Read again for each try: more may have been acknowledged, and lost, since the last one. */
     io->known_length = f ? chunk_map_length(file_map(f), io->id.index, io->id.generation) : 0;
@@ -437,6 +438,10 @@ static void attempt(struct chunk_io *io)
             end(io, -ERR_UNAVAILABLE);
         else
             pause_io(io, -ERR_UNAVAILABLE);
+        return;
+    }
+    if (io->session == c->session.reverted) {
+        end(io, -ERR_IO);
         return;
     }
     if (c->closing || loop_now_ms() >= io->deadline_ms) {
@@ -565,6 +570,16 @@ static bool is_elsewhere(const struct chunk_io *io, uint64_t target)
 void chunk_io_silent(struct client *c, uint32_t target)
 {
     look_through(c, is_elsewhere, target);
+}
+
+static bool is_of_other_session(const struct chunk_io *io, uint64_t session)
+{
+    return io->session != session;
+}
+
+void chunk_io_drop_reverted(struct client *c)
+{
+    look_through(c, is_of_other_session, c->session.reverted);
 }
 
 /* What arrives late at the former server is of an older epoch, and is refused there. */

@@ -98,6 +98,8 @@ void chunk_io_cancel(struct chunk_io *io);
 
 /* The target gives no sign of life: reads go to others. */
 void chunk_io_silent(struct client *c, uint32_t target);
+/* Ends the changes of the session `reverted` with -ERR_IO, before they are sent. */
+void chunk_io_drop_reverted(struct client *c);
 /* Timer of chunk_peers; arg = the client. */
 void chunk_io_look(void *arg);
 
@@ -120,6 +122,7 @@ struct chunk_peer {
     struct rpc_peer *rpc;
     uint64_t flying_bytes;   /* of requests under way: its load */
     uint64_t avoid_until_ms; /* it failed a moment ago */
+    uint64_t check;          /* that admits changes to its present connection (client/revert.c) */
 };
 
 struct chunk_peers {
@@ -132,6 +135,8 @@ struct chunk_peers {
 
 void chunk_peers_create(struct client *c); /* sets c->peers */
 void chunk_peers_destroy(struct client *c);
+/* Admits changes to the connections that came up before this check was sent. */
+void chunk_peers_admit(struct client *c, uint64_t check);
 /* NULL when the table does not know the target. */
 struct chunk_peer *chunk_peer_get(struct client *c, uint32_t target);
 /* NULL when there is no connection object for it. */

@@ -10,6 +10,7 @@
 #include "common/ring/shard_table.h"
 
 #include "client/core/table.h"
+#include "client/core/upcalls.h"
 
 #include "common/base/banned.h"
 
@@ -22,8 +23,19 @@ static void on_state(void *arg, struct rpc_peer *rpc, bool is_up, const char *wh
 {
     (void)rpc, (void)why;
     struct chunk_peer *peer = arg;
-    if (is_up)
-        peer->avoid_until_ms = 0;
+    if (!is_up)
+        return;
+    peer->avoid_until_ms = 0;
+    peer->check = revert_want_check(peer->c);
+}
+
+void chunk_peers_admit(struct client *c, uint64_t check)
+{
+    MAP_EACH(e, &c->peers->map) {
+        struct chunk_peer *peer = e->value;
+        if (peer->check <= check)
+            rpc_peer_admit(peer->rpc);
+    }
 }
 
 static unsigned helpers(void *arg, struct rpc_peer *rpc,

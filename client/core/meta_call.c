@@ -63,6 +63,7 @@ static const struct request_row {
     {MSG_meta_lock_return, NEEDS_NO_LOCK | STANDS_ALONE | PASSES_QUEUE, CLIENT_RETURNS_MAX, 0},
     {MSG_meta_credit, NEEDS_NO_LOCK, 0, 0},
     {MSG_meta_numbers, NEEDS_NO_LOCK, 0, 0},
+    {MSG_session_progress, 0, INT_MAX, 0},
     {MSG_meta_statfs, 0, 0, CLIENT_PLAIN_MAX / 4},
 };
 
@@ -106,7 +107,7 @@ static struct op_event event_of(const struct meta_call *call, enum op_event_kind
 }
 
 /* Calls of an older session do not count: no window waits for them. */
-static uint64_t lowest_unanswered(const struct client *c)
+uint64_t meta_calls_lowest_unanswered(const struct client *c)
 {
     LIST_EACH_OF(const struct meta_call, call, &c->calls.started[META_CHANGE], node) {
         if (call->session == c->session.id && call->sequence != 0)
@@ -130,7 +131,7 @@ static void number(struct meta_call *call)
     call->session = c->session.id;
     store_u64(call->body.data + AT_SESSION, call->session);
     store_u64(call->body.data + AT_SEQUENCE, call->sequence);
-    store_u64(call->body.data + AT_LOWEST, lowest_unanswered(c));
+    store_u64(call->body.data + AT_LOWEST, meta_calls_lowest_unanswered(c));
 }
 
 /* ---- the root of a client that is bound to one directory ---- */

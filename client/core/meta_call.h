@@ -51,6 +51,8 @@ void meta_calls_go_on(struct client *c);
  * depend on them. */
 void meta_calls_stop_behind(struct client *c);
 void meta_calls_session_up(struct client *c);
+/* The lowest sequence of this session whose reply is awaited, or else the next one. */
+uint64_t meta_calls_lowest_unanswered(const struct client *c);
 /* False when their callbacks have started others. */
 bool meta_calls_cancel_all(struct client *c);
 

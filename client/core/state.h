@@ -77,6 +77,11 @@ struct client_session {
      * meanwhile. */
     unsigned nameless;
     struct loop_timer timer; /* keep-alive, and the next try to open */
+    /* Of revert.c. Checks are numbered from 1. */
+    uint64_t checks_sent, check_wanted, check_passed;
+    bool is_checking;
+    struct loop_timer check_timer;
+    uint64_t reverted; /* the last session that has gone back in time; 0 = none */
 };
 
 /* ---- core/inode.c ---- */

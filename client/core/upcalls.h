@@ -5,7 +5,7 @@
 
 #include "client/core/state.h"
 
-/* ---- to client.c and session.c ---- */
+/* ---- to client.c, session.c and revert.c ---- */
 
 /* Session or table came up during client_create. */
 void client_progress(struct client *c);
@@ -13,6 +13,8 @@ void client_progress(struct client *c);
 void session_lost(struct client *c, uint64_t session);
 /* See client_on_over. */
 void session_end_for_good(struct client *c, int status, const char *why);
+/* A connection to a chunkserver has come up. Returns the number of the check that admits it. */
+uint64_t revert_want_check(struct client *c);
 
 /* ---- to ops/ ---- */
 

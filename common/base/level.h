@@ -33,6 +33,7 @@ enum {
     LEVEL_HASH_MARKS = 7,  /* the metaservers compare their states between two checkpoints */
     LEVEL_STAMPS = 8,      /* each change alters a ctime, also one that lies in the future */
     LEVEL_TIME_JUMPS = 8,  /* a jump of the cluster time holds all expiry */
+    LEVEL_REVERTS = 8,     /* the leader answers session_progress */
 };
 
 /* The client level that turns on all that a cluster's level has brought. */

@@ -194,7 +194,7 @@ bool rpc_turns_admit(struct rpc_session *session, const struct frame_header *hea
         charge(&key->turns, FRAME_US + size / REQUEST_BYTES_PER_US);
     }
     if (session->remote.identity.role == ROLE_CLIENT && header->code != MSG_session_alive &&
-        header->code != MSG_ping)
+        header->code != MSG_session_progress && header->code != MSG_ping)
         note_work(server, key, now_us);
     return true;
 }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/checksum.h"
 #include "common/base/err.h"
 
 /* ---- pass 1: one encoder and one decoder per record, with the type erased for lists ---- */
@@ -378,6 +379,13 @@ bool msg_has_caller(uint16_t code)
 {
     const struct row *row = row_of(code);
     return row && row->session == NAMES_caller;
+}
+
+uint32_t msg_change_crc(struct slice body)
+{
+    enum { NUMBERS_SIZE = 3 * sizeof(uint64_t) }; /* session, sequence and lowest_unanswered */
+    CHECK(body.size >= NUMBERS_SIZE);
+    return checksum_crc32(0, body.data + NUMBERS_SIZE, body.size - NUMBERS_SIZE);
 }
 
 void message_encode(struct bytes *out, struct wire_message message)

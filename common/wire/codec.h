@@ -96,6 +96,8 @@ bool msg_may_send(uint16_t code, unsigned role);
  * body begins with the session's number. The leader checks that the sender owns it (S9). */
 bool msg_names_session(uint16_t code);
 bool msg_has_caller(uint16_t code); /* the first field is a caller */
+/* For the body of such a message: the CRC of all that stays the same when it is sent again. */
+uint32_t msg_change_crc(struct slice body);
 /* The level that a program needs to understand all of the message: 1 or more. WIRE_LEVEL_UNKNOWN
  * when it has fields that this program does not know. -ERR_PROTOCOL when it cannot be decoded,
  * -ERR_NOT_SUPPORTED for an unknown code. */

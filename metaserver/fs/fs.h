@@ -282,6 +282,9 @@ struct fs_session {
 };
 /* The first session with id > after; -ERR_NO_ENTRY. */
 int fs_next_session(struct fs_view *view, uint64_t after, struct fs_session *ret);
+/* Sets `sequence` and `lowest` by the changes that the session has logged, and the rest to 0.
+ * -ERR_NO_ENTRY: there is no such session. */
+int fs_session_progress(struct fs_view *view, uint64_t session, struct msg_session_progress_r *ret);
 uint64_t fs_sessions_end(const struct fs *fs); /* above every number that was given */
 /* What a pause is for. A quota also counts the exports below its directory; a snapshot does not. */
 struct fs_scope {

@@ -16,6 +16,7 @@ noinst_LIBRARIES += %D%/libsessions.a
     %D%/quotas.c %D%/quotas.h \
     %D%/session_figures.c %D%/session_figures.h \
     %D%/session_files.c \
+    %D%/session_progress.c \
     %D%/sessions.c %D%/sessions.h \
     %D%/state.h \
     %D%/sweep.c %D%/sweep.h \

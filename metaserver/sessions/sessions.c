@@ -210,7 +210,7 @@ uint64_t session_silent_ms(const struct metaserver *m, const struct session_stat
     return listened_ms > s->heard_ms ? listened_ms - s->heard_ms : 0;
 }
 
-static void note_alive(struct metaserver *m, uint64_t session)
+void session_note_alive(struct metaserver *m, uint64_t session)
 {
     struct session_state *s = session_find(m, session);
     if (!s)
@@ -460,7 +460,7 @@ static void excuse_held(struct metaserver *m)
     rpc_server_each_held(m->server, note_held, &held);
     MAP_EACH(e, &m->sessions->by_id) {
         if (map_get(&held, ((struct session_state *)e->value)->connection))
-            note_alive(m, e->key);
+            session_note_alive(m, e->key);
     }
     map_release(&held);
 }
@@ -531,6 +531,8 @@ static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request
         return;
     }
     session_figures_take(&s->figures, &ask, &m->sessions->client_load);
+    if (ask.index_seen > s->index_seen)
+        s->index_seen = ask.index_seen;
     s->key = ask.key;
     s->program = take_request->remote->program;
     (void)snprintf(s->address, sizeof s->address, "%s", take_request->remote->address);
@@ -558,7 +560,7 @@ static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request
 void sessions_on_alive(struct metaserver *m, struct rpc_request *take_request)
 {
     if (take_request->body.size >= sizeof(uint64_t)) /* also when there is no majority */
-        note_alive(m, load_u64(take_request->body.data));
+        session_note_alive(m, load_u64(take_request->body.data));
     if (raft_driver_may_read(m->driver))
         on_alive_sure(m, take_request);
     else

@@ -47,9 +47,13 @@ void sessions_describe(const struct metaserver *m, struct rec_session_info *info
 /* Fills in the client whose clock is farthest from ours, and the one that others have waited for
  * longest. */
 void sessions_report_worst(const struct metaserver *m, struct msg_status_r *status);
-/* These handle session_open and session_close. */
+/* These handle session_open, session_close and session_progress. */
 void sessions_on_open(struct metaserver *m, struct rpc_request *take_request);
 void sessions_on_close(struct metaserver *m, struct rpc_request *take_request);
+void sessions_on_progress(struct metaserver *m, struct rpc_request *take_request);
+/* Remembers the newest change of each session. Call it for each request, before anything alters its
+ * body. */
+void sessions_note_change(struct metaserver *m, const struct rpc_request *request);
 /* The rights and export root of the session that the request names. False: no such session. */
 bool sessions_rights(const struct metaserver *m, const struct rpc_request *request,
                      uint8_t *ret_rights, uint64_t *ret_root);

@@ -48,6 +48,9 @@ struct session_state {
     struct program_info program;  /* of its last keep-alive */
     char address[SOCK_TEXT_SIZE]; /* the same */
     uint32_t files_allowed;       /* below this count, skip the check of the client's limit */
+    uint64_t top_sequence; /* session_progress.c: of its changes that this leader has received */
+    uint32_t top_crc;
+    uint64_t index_seen; /* the highest in its keep-alives */
     struct private_block privates;
     struct session_figures figures;
 };
@@ -200,6 +203,8 @@ bool sessions_is_tool(const struct metaserver *m, uint64_t session);
 void session_expire(struct metaserver *m, struct session_state *s, const char *cause);
 /* How long the leader has listened without hearing the session. */
 uint64_t session_silent_ms(const struct metaserver *m, const struct session_state *s);
+/* Notes that the session was heard just now. Harmless if there is none. */
+void session_note_alive(struct metaserver *m, uint64_t session);
 
 /* Some clients, for an error text. All zero is empty. */
 enum { SESSIONS_NAMED = 3, SESSION_NAME_SIZE = 140 };

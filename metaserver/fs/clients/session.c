@@ -323,6 +323,22 @@ uint64_t fs_sessions_end(const struct fs *fs)
     return fs->state.session_next;
 }
 
+int fs_session_progress(struct fs_view *v, uint64_t session, struct msg_session_progress_r *ret)
+{
+    struct session_window w;
+    struct slice key, value;
+    int status = window_get(v, session, &w);
+    if (status)
+        return status;
+    *ret = (struct msg_session_progress_r){.sequence = w.batch, .lowest = w.lowest};
+    while (row_seek_of(v, TABLE_ANSWERS, session, ret->sequence + 1, &key, &value) == 0) {
+        ret->sequence = key_u64(key, 9);
+        if (ret->sequence == UINT64_MAX)
+            break;
+    }
+    return 0;
+}
+
 static void cut_text(char *ret, size_t capacity, struct slice text)
 {
     size_t size = text.size < capacity - 1 ? text.size : capacity - 1;

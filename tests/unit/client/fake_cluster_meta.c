@@ -387,6 +387,9 @@ static void dispatch(void *arg, struct rpc_request *req)
         k->vote = (struct pause_word){r.pause, r.vote};
         k->told = r.reclaim ? r.leased : k->told;
         loop_timer_start_ms(&k->alive_timer, r.leased != 0 && !r.reclaim ? ALIVE_MS : 0);
+    } else if (req->code == MSG_session_progress) {
+        encode_session_progress_r(&body, &(struct msg_session_progress_r){0});
+        reply(req, MSG_session_progress_r, &body);
     } else if (req->code == MSG_shard_table) {
         shard_table_encode(&k->table, 0, &body);
         reply(req, MSG_shard_table_r, &body);

@@ -137,6 +137,7 @@ static void opens_again_without_asking(void)
     write_one();
     uint64_t inode = client_handle_inode(df.handle);
     unsigned waits = 0;
+    CU_ASSERT_EQUAL(data_read(0, 4096), 0); /* L76: a new connection costs one request */
     for (unsigned round = 0; round < 3; round++) {
         client_release(df.handle);
         uint64_t calls = df.client->counters.metadata_calls;

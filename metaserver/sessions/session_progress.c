@@ -1,0 +1,52 @@
+/* Tells a client how far its session has come, so that it notices a revert of its machine (L76).
+ * The client judges, because only it knows what it has sent since it asked. So a late or repeated
+ * message cannot end a sound session. */
+#include "metaserver/sessions/sessions.h"
+#include "metaserver/sessions/state.h"
+
+#include "common/base/banned.h"
+
+void sessions_note_change(struct metaserver *m, const struct rpc_request *request)
+{
+    struct wire_in in = wire_in_of(request->body);
+    struct wire_caller caller;
+    if (!fs_has_caller(request->code) || !get_caller(&in, &caller))
+        return;
+    struct session_state *s = session_find(m, caller.session);
+    if (!s || caller.sequence <= s->top_sequence || !sessions_may_use(m, request))
+        return;
+    s->top_sequence = caller.sequence;
+    s->top_crc = msg_change_crc(request->body);
+}
+
+/* A deposed leader may not know the newest changes. */
+static void on_progress_sure(struct metaserver *m, struct rpc_request *take_request)
+{
+    struct msg_session_progress ask;
+    struct msg_session_progress_r r;
+    int status = decode_session_progress(take_request->body, &ask);
+    const struct session_state *s = status == 0 ? session_find(m, ask.session) : NULL;
+    if (status == 0 && (!s || fs_session_progress(meta_view(m), s->id, &r) != 0))
+        status = -ERR_NO_SESSION;
+    if (status != 0) {
+        rpc_reply_error(take_request, status, NULL, NULL);
+        return;
+    }
+    if (s->top_sequence >= r.sequence) {
+        r.sequence = s->top_sequence;
+        r.crc = s->top_crc;
+    }
+    r.index_seen = s->index_seen;
+    r.write_bytes = s->figures.load.write_bytes;
+    rpc_answer(take_request, MESSAGE_OF(session_progress_r, &r));
+}
+
+void sessions_on_progress(struct metaserver *m, struct rpc_request *take_request)
+{
+    if (take_request->body.size >= sizeof(uint64_t)) /* its keep-alive waits behind this */
+        session_note_alive(m, load_u64(take_request->body.data));
+    if (raft_driver_may_read(m->driver))
+        on_progress_sure(m, take_request);
+    else
+        meta_await_sure(m, take_request, on_progress_sure);
+}
