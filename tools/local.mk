@@ -129,6 +129,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/report/mirrors.c %D%/report/mirrors.h \
     %D%/report/health.c %D%/report/health.h \
     %D%/report/health/absence.c \
+    %D%/report/health/disks.c \
     %D%/report/health/lines.c \
     %D%/report/health/note.c \
     %D%/report/health/metas.c \

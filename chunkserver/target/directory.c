@@ -141,6 +141,7 @@ int directory_open_store(struct disk_target *dt, struct err_text *why)
     struct stat st;
     dt->may_rejoin = fstatat(dt->data_fd, REJOIN_FILE, &st, 0) == 0 &&
                      unlinkat(dt->data_fd, REJOIN_FILE, 0) == 0;
+    dt->is_copy = fstatat(dt->data_fd, COPY_FILE, &st, 0) == 0;
     status = store_suspects(dt->store, &cursor, &entry, 1, &count);
     dt->has_suspects = count > 0;
     char target[UUID_TEXT_SIZE];

@@ -10,13 +10,16 @@
  *     Deletes and copy tasks are obeyed only once their term is durable. So a leader with old
  *     metadata, for example after a restore, cannot delete newer data (D4).
  *   - A target whose disk hangs sends no heartbeats, so that the leader replaces it (D22). */
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "chunkserver/target/cold/cold.h"
 #include "chunkserver/target/private.h"
 #include "common/base/check.h"
+#include "common/base/dir.h"
 #include "common/base/wall.h"
 #include "common/base/xalloc.h"
 #include "common/net/sock.h"
@@ -143,6 +146,36 @@ static void registered(struct disk_target *dt, const struct msg_target_register_
     heartbeat_now(dt);
 }
 
+static void mark_run(struct work *work)
+{
+    struct disk_target *dt = CONTAINER_OF(work, struct disk_target, heartbeat.copy_work);
+    int fd = openat(dt->data_fd, COPY_FILE, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+    work->status = fd >= 0 && fsync(dt->data_fd) == 0 ? 0 : err_from_errno(errno);
+    if (fd >= 0)
+        (void)close(fd);
+}
+
+static void mark_done(struct work *work)
+{
+    if (work->status != 0)
+        log_error("target.copy", "error=%s: cannot mark this disk as a copy",
+                  err_name(work->status));
+}
+
+/* H10. The target goes on asking, so that health can name it. */
+static void mark_as_copy(struct disk_target *dt)
+{
+    if (dt->heartbeat.copy_work.run)
+        return;
+    dt->is_copy = true;
+    log_error("target.copy",
+              "name=%s: another running server has this disk, so this one is a copy, and stays "
+              "out. To use it in place of the other, stop both, and remove %s/" COPY_FILE,
+              dt->config.name, dt->config.data);
+    dt->heartbeat.copy_work = (struct work){.run = mark_run, .done = mark_done};
+    (void)work_submit(dt->pool, &dt->heartbeat.copy_work);
+}
+
 /* Each other refusal of a registration gives a reason. */
 static bool says_removed(const struct rpc_reply *reply)
 {
@@ -173,6 +206,8 @@ static void on_register(void *arg, struct rpc_reply *reply)
                   "Restore the metadata, or empty this directory to discard its chunks permanently",
                   dt->config.name, dt->config.data);
         disk_target_end(dt, DISK_TARGET_REFUSED);
+    } else if (status == -ERR_EXISTS && reply->is_remote) {
+        mark_as_copy(dt);
     } else if (says_removed(reply)) {
         log_warn("target.removed",
                  "name=%s data=%s: this disk was removed from the cluster and is stopping. If it "
@@ -209,7 +244,8 @@ static void register_send(struct disk_target *dt)
                                     .flushed_index = store_flushed_index(dt->store),
                                     .target = space->chunk_count > 0 ? number : 0,
                                     .disk_class = dt->info.disk_class,
-                                    .is_rejoining = dt->asks_to_rejoin};
+                                    .is_rejoining = dt->asks_to_rejoin,
+                                    .is_copy = dt->is_copy};
     bytes_clear(&dt->body);
     encode_target_register(&dt->body, &m);
     struct rpc_call_options options = {.code = MSG_target_register,

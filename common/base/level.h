@@ -34,6 +34,7 @@ enum {
     LEVEL_STAMPS = 8,      /* each change alters a ctime, also one that lies in the future */
     LEVEL_TIME_JUMPS = 8,  /* a jump of the cluster time holds all expiry */
     LEVEL_REVERTS = 8,     /* the leader answers session_progress */
+    LEVEL_COPIES = 8,      /* a copy of a disk is marked, and stays out */
 };
 
 /* The client level that turns on all that a cluster's level has brought. */

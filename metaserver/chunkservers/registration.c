@@ -6,11 +6,15 @@
  * - The target may still hold a lease at another address. Two processes must not serve it at once.
  * - The target has restarted, and this leader does not know yet which other targets are alive.
  *
+ * If the first reason lasts, two live processes have this disk, so the second has a copy (H10). It
+ * is told so, and marks its disk. Else it would take over at the next reboot of the original.
+ *
  * A new leader has not seen the leases of its predecessor, so it measures both waits from the
  * moment when it became ready.
  *
  * Invariant: once a new process has registered, its report has no figures (has_figures) until its
  * first heartbeat. */
+#include "common/base/escape.h"
 #include "common/base/log.h"
 #include "metaserver/background/file_check.h"
 #include "metaserver/chunkservers/chunkservers.h"
@@ -24,12 +28,18 @@ enum {
     START_STALL_MS = 3600000, /* 1 % of a scan takes a full hard disk 15 minutes */
 };
 
+static bool is_heard(const struct metaserver *m, uint32_t target)
+{
+    const struct target_report *h = targets_report(m, target);
+    return h && h->heard_ms != 0;
+}
+
 static bool all_others_are_known(const struct metaserver *m, uint32_t target)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
     for (unsigned i = 0; i < t->target_count; i++)
         if (t->targets[i].id != target && t->targets[i].state == TARGET_UP &&
-            !targets_report(m, t->targets[i].id))
+            !is_heard(m, t->targets[i].id))
             return false;
     return true;
 }
@@ -47,6 +57,37 @@ static bool is_served_elsewhere(const struct metaserver *m, const struct target 
     return loop_now_ms() < since_ms + m->options.lease + LEASE_MARGIN_MS;
 }
 
+/* True if the registered process has outlived the first try of this one by a whole lease. Of
+ * several rivals one is watched at a time. */
+static bool is_proven_copy(struct metaserver *m, const struct target *known,
+                           const struct msg_target_register *ask)
+{
+    struct target_report *h = targets_report_to_fill(m, known->id);
+    uint64_t now_ms = loop_now_ms();
+    if (ask->incarnation == known->incarnation || fs_level(m->fs) < LEVEL_COPIES)
+        return false;
+    if (h->rival_incarnation == 0 || now_ms > h->rival_ms + TARGETS_RETRY_MS) {
+        h->rival_incarnation = ask->incarnation;
+        h->rival_since_ms = now_ms;
+    }
+    if (h->rival_incarnation != ask->incarnation)
+        return false;
+    h->rival_ms = now_ms;
+    return h->has_figures && h->heard_ms > h->rival_since_ms + m->options.lease;
+}
+
+static void refuse_copy(struct metaserver *m, struct rpc_request *take_request,
+                        const struct target *known, const struct msg_target_register *ask)
+{
+    if (known) {
+        struct target_report *h = targets_report_to_fill(m, known->id);
+        (void)escape_text(ask->address, h->copy_address, sizeof h->copy_address);
+        h->copy_ms = loop_now_ms();
+    }
+    rpc_reply_error(take_request, -ERR_EXISTS, "this disk is a copy of another server's disk",
+                    NULL);
+}
+
 /* A restarted target loses its in-sync state to members that are up. A new leader does not know yet
  * which are, and could prefer one that died in the same power cut. So the registration waits for
  * one lease, unless the leader has heard all other targets. */
@@ -61,7 +102,12 @@ static bool may_register(struct metaserver *m, struct rpc_request *request)
         return false;
     }
     const struct target *known = shard_table_target_by_uuid(fs_shard_table(m->fs), &ask.uuid);
-    if (is_served_elsewhere(m, known, &ask)) {
+    bool is_taken = is_served_elsewhere(m, known, &ask);
+    if (ask.is_copy || (is_taken && is_proven_copy(m, known, &ask))) {
+        refuse_copy(m, request, known, &ask);
+        return false;
+    }
+    if (is_taken) {
         rpc_reply_error(request, -ERR_BUSY,
                         "another server already serves this disk; check whether one disk is a "
                         "clone of the other",
@@ -81,7 +127,7 @@ static bool may_register(struct metaserver *m, struct rpc_request *request)
      * If it cannot, this time limit does. */
     bool is_overdue = loop_now_ms() >= m->leader_ready_ms + m->options.lease + LEASE_MARGIN_MS +
                                            REGISTER_PATIENCE_MS;
-    bool offline_pending = known && known->state == TARGET_UP && !targets_report(m, known->id);
+    bool offline_pending = known && known->state == TARGET_UP && !is_heard(m, known->id);
     if (is_new_process && offline_pending && !is_overdue && !all_others_are_known(m, known->id)) {
         rpc_reply_error(
             request, -ERR_BUSY,

@@ -10,6 +10,8 @@
 enum { TARGETS_MOVING_MS = 2000 };
 /* A writer that waits for space is refused again within this time. */
 enum { TARGETS_REFUSAL_MS = 5000 };
+/* A process that cannot register tries again within this time. */
+enum { TARGETS_RETRY_MS = 5000 };
 
 /* What a target has reported in this term. targets_report returns NULL if nothing. */
 struct target_report {
@@ -51,6 +53,10 @@ struct target_report {
     uint8_t start_phase, scan_percent;
     unsigned start_reached; /* the furthest phase and percentage, and when */
     uint64_t start_reached_ms;
+    /* The process that wants this target at another address, since when, and its last try. */
+    uint64_t rival_incarnation, rival_since_ms, rival_ms;
+    char copy_address[TARGET_TEXT_MAX]; /* of one that was found to have a copy, and its last try */
+    uint64_t copy_ms;
     /* For returns.h. */
     uint64_t flushed_index; /* of its label */
     uint64_t

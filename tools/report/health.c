@@ -190,6 +190,7 @@ static void judge_targets(const struct msg_status_r *s, const struct msg_job_lis
         (void)snprintf(name, sizeof name, "%.*s", (int)t.name.size, (const char *)t.name.data);
         health_judge_absence(s, jobs, &t, r);
         judge_faults(s, &t, r);
+        health_judge_disk(s, &t, r);
         if (t.state != TARGET_UP)
             continue; /* its figures are old */
         judge_routes(s, &t, r);

@@ -39,6 +39,9 @@ void health_judge_with_jobs(const struct msg_status_r *s, const struct msg_job_l
 void health_judge_metas(const struct msg_status_r *s, struct health_report *report);
 void health_judge_quotas(const struct msg_status_r *s, struct health_report *report);
 void health_judge_snapshots(const struct msg_status_r *s, struct health_report *report);
+/* The part about a disk that works, but needs attention. */
+void health_judge_disk(const struct msg_status_r *s, const struct rec_target_status *t,
+                       struct health_report *report);
 /* The part about a target that is down, failed, hung or slow. */
 void health_judge_absence(const struct msg_status_r *s, const struct msg_job_list_r *jobs,
                           const struct rec_target_status *t, struct health_report *report);

@@ -175,7 +175,7 @@ struct heartbeat {
     bool is_disk_right; /* a table since first_version has no went-back mark for this target */
     uint64_t beat_ms;   /* when the last heartbeat was sent */
     bool seeing, failing;
-    struct work see_work, number_work;
+    struct work see_work, number_work, copy_work;
     bool lacks_space; /* these three: for the next heartbeat */
     uint32_t refused_export, limited_export;
     bool frees_space;                     /* of the last reply */
@@ -266,6 +266,7 @@ struct disk_target {
     struct store_progress progress; /* of its opening; any thread */
     struct store_info info;
     bool has_suspects;
+    bool is_copy;        /* it has a COPY_FILE, or is writing one */
     bool may_rejoin;     /* it has found a REJOIN_FILE, and has not registered since */
     bool asks_to_rejoin; /* in its next registration, because the last was refused */
     int data_fd;
