@@ -206,7 +206,8 @@ int main(int argc, char **argv)
         (void)printf("cairn-chunkserver %s\n", PACKAGE_VERSION);
     else if (status != 0) {
         (void)complain(why.text);
-        exit_status = EXIT_USAGE;
+        bool may_come = status == -ERR_UNAVAILABLE && !command.check_only; /* its disk */
+        exit_status = may_come ? EXIT_STARTUP : EXIT_USAGE;
     } else if (!command.check_only)
         exit_status = run(&p);
     options_free(p.options);

@@ -410,8 +410,9 @@ static int check(struct metaserver *m, enum log_level *ret_level, struct key *re
     if (o->data[0] == '\0')
         return err_set(ERR_CONFIG, why,
                        "data is not set: set data in [node] to the metadata directory");
-    if (dir_check_place("data", o->data, why) != 0)
-        return -ERR_CONFIG;
+    status = dir_check_place("data", o->data, why);
+    if (status != 0)
+        return status;
     if (!dir_has_place(o->log_file))
         return err_set(ERR_CONFIG, why, "log_file = %.160s: the directory does not exist",
                        o->log_file);
@@ -447,7 +448,10 @@ static int configure(struct metaserver *m, int argc, char **argv, bool *ret_run)
     }
     if (command.first_argument < argc)
         return complain("unexpected argument: only options are accepted; try --help") + 1;
-    if (kernel_check(&why) != 0 || check(m, &level, &key, &why) != 0)
+    int status = kernel_check(&why) != 0 ? -ERR_CONFIG : check(m, &level, &key, &why);
+    if (status == -ERR_UNAVAILABLE && !command.check_only)
+        return complain(why.text); /* its disk may come later, so systemd starts it again */
+    if (status != 0)
         return complain(why.text) + 1;
     if (command.check_only)
         return 0;

@@ -183,6 +183,6 @@ int dir_check_place(const char *key, const char *path, struct err_text *why)
         getenv("INVOCATION_ID") ? dir_hidden_by(path) : NULL; /* systemd sets it */
     if (dir_has_place(path))
         return 0;
-    return err_set(ERR_CONFIG, why, "%s = %.130s: the parent directory is missing%s%s", key, path,
-                   setting ? ", or is hidden by the unit's " : "", setting ? setting : "");
+    return err_set(ERR_UNAVAILABLE, why, "%s = %.130s: the parent directory is missing%s%s", key,
+                   path, setting ? ", or is hidden by the unit's " : "", setting ? setting : "");
 }

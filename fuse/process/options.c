@@ -337,8 +337,10 @@ int options_check_mount_point(const struct mount_args *o, char ret_path[OPTIONS_
         return err_set(ERR_CONFIG, why, "%s: %s", path, strerror(errno));
     if (!S_ISDIR(st.st_mode))
         return err_set(ERR_NOT_DIR, why, "%s is not a directory", path);
-    /* First, because the listing makes an automounter mount the directory. */
-    bool hides_files = !o->nonempty && !dir_has_cairn(path) && !dir_is_empty(path);
+    /* A listing would make an automounter mount the directory, with its own options. */
+    char type[32];
+    bool is_automount = dir_mount_type(path, type, sizeof type) && strcmp(type, "autofs") == 0;
+    bool hides_files = !o->nonempty && !is_automount && !dir_has_cairn(path) && !dir_is_empty(path);
     if (dir_has_cairn(path))
         return err_set(ERR_BUSY, why, "%s is already a Cairn mount", path);
     if (hides_files)

@@ -95,7 +95,7 @@ static int run_umount(const struct arguments *a)
     const char *dir = a->words[0];
     char type[32];
     int flags = option_given(a, "force") ? MNT_DETACH | UMOUNT_NOFOLLOW : UMOUNT_NOFOLLOW;
-    if (!dir_mount_type(dir, type, sizeof type))
+    if (!dir_mount_type(dir, type, sizeof type) || strcmp(type, "autofs") == 0)
         return complain_text(EXIT_NOTHING, "%s is not mounted", dir);
     if (!dir_has_cairn(dir))
         return complain_text(EXIT_REFUSED,

@@ -1,8 +1,11 @@
 /* This machine as a client: its mount, now and at each boot. */
+#include <fcntl.h>
+#include <linux/fs.h>
 #include <mntent.h>
 #include <spawn.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -10,8 +13,9 @@
 #include "common/base/dir.h"
 #include "tools/host/host.h"
 
-#define TABLE   "/etc/fstab"
-#define OPTIONS "_netdev,nofail,retry=80"
+#define TABLE "/etc/fstab"
+/* The automount makes each access try again, and keeps programs out of the bare mount point. */
+#define OPTIONS "_netdev,nofail,retry=80,x-systemd.automount"
 /* At a shutdown the mount then writes its last changes before this machine's daemons stop. */
 #define SERVER_OPTIONS \
     OPTIONS ",x-systemd.after=cairn-metaserver.service,x-systemd.after=cairn-chunkserver.service"
@@ -68,11 +72,29 @@ static bool is_at_boot(const char *dir)
     return endmntent(table) == 1 && is_good;
 }
 
+/* Then not even root can write into the directory while the cluster is not mounted there. Some file
+ * systems lack this flag. */
+static void make_immutable(int fd)
+{
+    int flags;
+    if (ioctl(fd, FS_IOC_GETFLAGS, &flags) != 0)
+        return;
+    flags |= FS_IMMUTABLE_FL;
+    (void)ioctl(fd, FS_IOC_SETFLAGS, &flags);
+}
+
 int host_mount(const char *dir, bool *ret_at_boot, struct err_text *why)
 {
     if (mkdir(dir, 0755) != 0 && errno != EEXIST)
         return err_set(ERR_IO, why, "cannot create the directory %.180s: %s", dir, strerror(errno));
+    char type[32];
+    int bare =
+        dir_mount_type(dir, type, sizeof type) ? -1 : open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int status = dir_has_cairn(dir) ? 0 : run_mount(dir, why);
     *ret_at_boot = status == 0 && is_at_boot(dir);
+    if (bare >= 0 && *ret_at_boot)
+        make_immutable(bare);
+    if (bare >= 0)
+        (void)close(bare);
     return status;
 }

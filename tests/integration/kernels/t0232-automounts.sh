@@ -19,7 +19,7 @@ automounts() {
     check "and the whole cluster" reads hello /shared/all/projects/plan
     check "when they are idle, no process is left" wait_for 60 no_mount_runs
 
-    from_guide mounting '/etc/cairn .*x-systemd.automount.*' > /etc/fstab
+    from_guide mounting '/etc/cairn  /mnt/cairn .*x-systemd.automount.*' > /etc/fstab
     check "systemd takes the line of fstab" eval 'systemctl daemon-reload && systemctl start mnt-cairn.automount'
     check "and mounts on the first access" reads hello /mnt/cairn/projects/plan
     check "that mount survives a kill" eval 'pkill -9 -f "^/usr/sbin/cairn-mount " && wait_for 30 reads hello /mnt/cairn/projects/plan'

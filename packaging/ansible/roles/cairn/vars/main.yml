@@ -33,7 +33,7 @@ cairn_server_options: >-
 
 # The same options that `cairn join` writes. On a server, the mount must stop before the daemons do.
 cairn_fstab_options: >-
-  {{ ['_netdev', 'nofail', 'retry=80']
+  {{ ['_netdev', 'nofail', 'retry=80', 'x-systemd.automount']
      + (['x-systemd.after=cairn-metaserver.service', 'x-systemd.after=cairn-chunkserver.service']
         if cairn_is_server else [])
      + cairn_mount_options }}
