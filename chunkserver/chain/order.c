@@ -185,22 +185,6 @@ struct chunk_version chunk_next_version(const struct chain_chunk *k, uint64_t se
     return (struct chunk_version){k->shard->epoch, (seq > floor ? seq : floor) + 1};
 }
 
-/* The only in-sync member has a suspect or damaged copy. Has it repaired as far as possible. The
- * result gets a new version, so that equal versions still mean equal content (D5). */
-static void resolve(struct chain *c, struct chain_chunk *k)
-{
-    struct chain_shard *s = k->shard;
-    CHECK(shard_is_insync(s) && s->insync_count == 1 && !s->proof.waits);
-    CHECK(k->exists && !k->reload);
-    k->load = CHUNK_RESOLVING;
-    /* A chunk of unknown version may have been finished, so it must not become a draft (F7). */
-    k->latest = chunk_next_version(k, version_is_zero(k->latest) ? chunk_seq_at(1) : 0);
-    struct chain_action *a = action_create(c, ACTION_RESOLVE, s, k);
-    struct chain_work *w = work_action(c, CHAIN_WORK_STORE_RESOLVE, s, a);
-    w->version = k->latest;
-    w->target = s->member_count > 1 ? s->members[1].target : 0;
-}
-
 static void load_failed(struct chain *c, struct chain_chunk *k, int status)
 {
     k->load = CHUNK_UNKNOWN;
@@ -208,6 +192,27 @@ static void load_failed(struct chain *c, struct chain_chunk *k, int status)
     LIST_EACH(node, &k->copies) {
         copy_abandon(c, CONTAINER_OF(node, struct chunk_copy, node), 1000);
     }
+}
+
+/* The only in-sync member has a suspect or damaged copy. Has it repaired as far as possible. The
+ * result gets a new version, so that equal versions still mean equal content (D5). */
+static void resolve(struct chain *c, struct chain_chunk *k)
+{
+    struct chain_shard *s = k->shard;
+    CHECK(shard_is_insync(s) && s->insync_count == 1 && !s->proof.waits);
+    CHECK(k->exists && !k->reload);
+    /* H11: a member that became the authority later would replace its good copy by this one. */
+    if (s->proof.has_heir && s->proof.present + s->proof.away == 0 && proof_holds_acks(c, s)) {
+        load_failed(c, k, -ERR_UNAVAILABLE);
+        return;
+    }
+    k->load = CHUNK_RESOLVING;
+    /* A chunk of unknown version may have been finished, so it must not become a draft (F7). */
+    k->latest = chunk_next_version(k, version_is_zero(k->latest) ? chunk_seq_at(1) : 0);
+    struct chain_action *a = action_create(c, ACTION_RESOLVE, s, k);
+    struct chain_work *w = work_action(c, CHAIN_WORK_STORE_RESOLVE, s, a);
+    w->version = k->latest;
+    w->target = s->member_count > 1 ? s->members[1].target : 0;
 }
 
 static bool is_being_copied(const struct chain_chunk *k, const struct resync *job)

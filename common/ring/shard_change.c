@@ -27,6 +27,7 @@ void slot_set(const struct shard *s, struct slot *slot, enum slot_state to)
         slot->held_epoch = slot->left_epoch = 0;
         slot->marks = 0;
     }
+    slot->is_intact = false;
     slot->state = to;
 }
 
@@ -201,12 +202,31 @@ static bool become_authority(const struct shard_table *t, struct shard *s, unsig
                              const struct comeback *c)
 {
     bool changed = others_go_offline(s, layout, c->target);
+    for (unsigned i = 0; i < layout_copies(layout); i++) { /* the proof may give new versions */
+        changed = changed || s->slot[i].is_intact;
+        s->slot[i].is_intact = false;
+    }
     /* Unsynced writes may have gone with the page cache. A client's later fsync must learn that
      * (P1). */
     if (c->has_forgotten)
         s->forgot_epoch = s->epoch + 1;
     changed = shard_settle(t, s, layout) || changed;
     return (c->was_away && proof_begin(t, s, layout, c)) || changed;
+}
+
+/* H11: true if the returning target has all that the in-sync targets have, and these are all down.
+ * It is complete, so nothing was acknowledged without it. It has lost nothing, because it stopped
+ * cleanly, and no resync has touched its copy. */
+static bool is_as_good(const struct shard_table *t, const struct shard *s, unsigned layout,
+                       const struct slot *slot, const struct comeback *c)
+{
+    if (!slot || !slot->is_intact || slot->marks != SLOT_COMPLETE || c->went_back ||
+        c->has_forgotten)
+        return false;
+    CHECK(slot->state == SLOT_OFFLINE && slot->instead_of == 0);
+    struct shard_proof proof = shard_proof(s);
+    return shard_best_other(t, s, layout, c->target) == RANK_DOWN && !s->move.incoming &&
+           !proof.went_back && proof.present + proof.away == 0;
 }
 
 /* Updates one shard for a target that has come up. A new process raises the epoch even if no slot
@@ -222,6 +242,10 @@ static bool shard_register(struct shard_table *t, struct shard *s, unsigned layo
         return cold_register(t, s, layout, c);
     if (!slot && s->move.incoming != id)
         return marks_register(s, layout, c);
+    if (c->is_new_process && is_as_good(t, s, layout, slot, c)) {
+        slot_set(s, slot, SLOT_SYNCING);
+        slot_set(s, slot, SLOT_INSYNC);
+    }
     if (shard_has_in_sync(s, layout, id) && shard_best_other(t, s, layout, id) == RANK_DOWN) {
         changed = become_authority(t, s, layout, c) || changed;
     } else if (!slot) { /* on its way into the shard */
@@ -342,6 +366,22 @@ bool shard_table_offline(struct shard_table *t, uint64_t version, const uint32_t
         any = true;
     }
     return any && apply_offline(t, version);
+}
+
+bool shard_table_goodbye(struct shard_table *t, uint64_t version, uint32_t target,
+                         uint64_t incarnation)
+{
+    if (!shard_table_offline(t, version, &target, &incarnation, 1))
+        return false;
+    LAYOUT_EACH(layout)
+        for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++) {
+            struct shard *s = &t->shards[layout][i];
+            struct slot *slot = shard_slot_of(s, layout, target);
+            if (slot && s->changed_version == version && slot->state == SLOT_OFFLINE &&
+                slot->held_epoch + 1 == s->epoch && slot->held_epoch != 0)
+                slot->is_intact = true;
+        }
+    return true;
 }
 
 bool shard_table_failed(struct shard_table *t, uint64_t version, uint32_t id)

@@ -9,6 +9,8 @@
 #include "common/wire/prim.h"
 #include "common/base/banned.h"
 
+enum { ROW_INTACT = 0x80 }; /* the highest bit of the epoch in the past of a slot */
+
 /* The whole table must fit into one reply. These are the largest sizes of its records in
  * messages.tbl. */
 enum {
@@ -107,6 +109,7 @@ size_t shard_pack_row(const struct shard *s, unsigned layout, uint8_t ret_bytes[
         const struct slot *slot = &s->slot[i];
         store_u32(at, slot->instead_of);
         store_u64(at + 4, slot->instead_of ? slot->left_epoch : slot->held_epoch);
+        at[SLOT_PAST_SIZE - 1] |= slot->is_intact ? ROW_INTACT : 0;
         any = any || slot->instead_of || slot->held_epoch;
     }
     return any ? size + past_size(layout) : size;
@@ -133,7 +136,8 @@ int shard_unpack_row(struct slice bytes, unsigned layout, struct shard *ret_shar
     for (unsigned i = 0; has_past && i < layout_copies(layout); i++, at += SLOT_PAST_SIZE) {
         struct slot *slot = &s.slot[i];
         slot->instead_of = load_u32(at);
-        *(slot->instead_of ? &slot->left_epoch : &slot->held_epoch) = load_u64(at + 4);
+        *(slot->instead_of ? &slot->left_epoch : &slot->held_epoch) = load_u64(at + 4) & INT64_MAX;
+        slot->is_intact = (at[SLOT_PAST_SIZE - 1] & ROW_INTACT) != 0;
     }
     *ret_shard = s;
     return 0;

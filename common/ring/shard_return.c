@@ -19,6 +19,8 @@ struct shard_proof shard_proof(const struct shard *s)
         proof.is_early = proof.is_early || (slot->marks & SLOT_EARLY);
         proof.went_back = proof.went_back || (slot->marks & SLOT_WENT_BACK);
         proof.has_complete = proof.has_complete || (slot->marks & SLOT_COMPLETE);
+        proof.has_heir =
+            proof.has_heir || (slot->marks == SLOT_COMPLETE && slot->state == SLOT_OFFLINE);
     }
     proof.waits = (proof.is_early && proof.away > 0) || (proof.went_back && proof.present == 0);
     return proof;

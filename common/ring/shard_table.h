@@ -87,6 +87,7 @@ struct slot {
     enum slot_state state;
     uint8_t marks; /* enum slot_marks */
     /* 0 while the slot is in sync. Only the state machine knows them. */
+    bool is_intact; /* its target stopped cleanly while in sync, and no resync has begun since */
     uint32_t instead_of; /* the slot's former target, until the new one is filled */
     uint64_t left_epoch; /* held_epoch of `instead_of`, which keeps its copy until then */
     uint64_t held_epoch; /* of the shard when this target was last in sync; 0 = never */
@@ -274,6 +275,10 @@ bool shard_table_accept(struct shard_table *t, uint64_t version, uint32_t target
  * sync, and the first to return is the authority. */
 bool shard_table_offline(struct shard_table *t, uint64_t version, const uint32_t *targets,
                          const uint64_t *incarnations, unsigned count);
+/* The same for a target that stops cleanly. If nothing is written without it, it can become the
+ * authority when it returns, although others stayed in sync for longer. */
+bool shard_table_goodbye(struct shard_table *t, uint64_t version, uint32_t target,
+                         uint64_t incarnation);
 /* The target's disk has failed: as offline, and it gets no new slots until it registers again. */
 bool shard_table_failed(struct shard_table *t, uint64_t version, uint32_t target);
 /* Puts slow targets aside, or takes them back. Such a target counts as down only where another copy

@@ -88,7 +88,7 @@ static void refuse_copy(struct metaserver *m, struct rpc_request *take_request,
                     NULL);
 }
 
-/* A restarted target loses its in-sync state to members that are up. A new leader does not know yet
+/* A restarted target gives way to in-sync members that are up. A new leader does not know yet
  * which are, and could prefer one that died in the same power cut. So the registration waits for
  * one lease, unless the leader has heard all other targets. */
 static bool may_register(struct metaserver *m, struct rpc_request *request)
@@ -127,8 +127,8 @@ static bool may_register(struct metaserver *m, struct rpc_request *request)
      * If it cannot, this time limit does. */
     bool is_overdue = loop_now_ms() >= m->leader_ready_ms + m->options.lease + LEASE_MARGIN_MS +
                                            REGISTER_PATIENCE_MS;
-    bool offline_pending = known && known->state == TARGET_UP && !is_heard(m, known->id);
-    if (is_new_process && offline_pending && !is_overdue && !all_others_are_known(m, known->id)) {
+    if (is_new_process && !is_heard(m, known->id) && !is_overdue &&
+        !all_others_are_known(m, known->id)) {
         rpc_reply_error(
             request, -ERR_BUSY,
             "a newly elected leader waits one lease period before it accepts a restarted disk",

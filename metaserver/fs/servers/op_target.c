@@ -282,8 +282,10 @@ int op_target_goodbye(struct op *o, const struct msg_target_goodbye *m)
 {
     if (o->check_only)
         return 0;
-    return table_done(o,
-                      shard_table_offline(&o->fs->table, o->index, &m->target, &m->incarnation, 1));
+    struct shard_table *t = &o->fs->table;
+    if (o->fs->state.level < LEVEL_GOODBYES)
+        return table_done(o, shard_table_offline(t, o->index, &m->target, &m->incarnation, 1));
+    return table_done(o, shard_table_goodbye(t, o->index, m->target, m->incarnation));
 }
 
 int op_target_offline(struct op *o, const struct msg_target_offline *m)
