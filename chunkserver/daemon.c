@@ -59,6 +59,7 @@ struct daemon {
     unsigned learnt_count;
     bool settled; /* at least one of the directories was a target, or they have been made */
     bool stopping, has_ended;
+    bool is_shut_down; /* by cairn cluster stop */
     struct loop_timer retry, close_limit, end;
 };
 
@@ -97,8 +98,8 @@ static enum daemon_exit exit_of(const struct daemon *d)
             worst = DAEMON_STARTUP;
         has_retired |= u->retired;
     }
-    /* After a failure systemd would start it again, and so undo the removal. */
-    return has_retired ? DAEMON_GOOD : worst;
+    /* After a failure systemd would start it again, and so undo the removal or the stop. */
+    return has_retired || d->is_shut_down ? DAEMON_GOOD : worst;
 }
 
 static void end(struct daemon *d, bool hangs)
@@ -346,6 +347,10 @@ static void on_ended(void *arg, enum disk_target_end how)
     u->refused = how == DISK_TARGET_REFUSED;
     u->retired = how == DISK_TARGET_REMOVED;
     unit_close_soon(u);
+    if (how == DISK_TARGET_SHUT_DOWN) {
+        u->d->is_shut_down = true;
+        daemon_stop(u->d);
+    }
     if (u->failed)
         (void)err_set(ERR_TARGET_FAILED, &u->why, "the disk of %.150s has failed", u->target.data);
     else if (u->refused)

@@ -3,6 +3,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/base/log.h"
 #include "metaserver/background/dead_chunks.h"
 #include "metaserver/backup/backup.h"
 #include "metaserver/chunkservers/chunkservers.h"
@@ -121,6 +122,13 @@ static void on_raft_message(struct metaserver *m, struct rpc_request *take_reque
 static void on_snapshot_fetch(struct metaserver *m, struct rpc_request *take_request)
 {
     raft_driver_on_snapshot_fetch(m->driver, take_request);
+}
+
+static void on_stop(struct metaserver *m, struct rpc_request *take_request)
+{
+    log_info("meta.stop", "from=%s: the whole cluster stops", take_request->remote->address);
+    rpc_answer(take_request, MESSAGE(done_r, .is_strained = 0));
+    loop_stop(m->loop);
 }
 
 /* ---- the table ---- */

@@ -36,6 +36,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/bench.c \
     %D%/cmd/client.c \
     %D%/cmd/cluster.c \
+    %D%/cmd/cluster_stop.c \
     %D%/cmd/cluster_time.c \
     %D%/cmd/commands.h \
     %D%/cmd/config.c \

@@ -76,6 +76,7 @@ static const struct command *const snapshot_commands[] = {
 
 static const struct command *const cluster_commands[] = {
     &command_cluster_init,
+    &command_cluster_stop,
     &command_cluster_accept_time,
     NULL,
 };

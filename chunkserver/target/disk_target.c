@@ -46,6 +46,8 @@ void disk_target_end(struct disk_target *dt, enum disk_target_end end)
         return;
     dt->life = LIFE_ENDED;
     heartbeat_stop(dt);
+    if (end == DISK_TARGET_STOPPED && dt->stops_daemon)
+        end = DISK_TARGET_SHUT_DOWN;
     if (dt->passage->ended)
         dt->passage->ended(dt->passage->arg, end);
 }

@@ -6,6 +6,7 @@
 #include "chunkserver/target/private.h"
 #include "chunkserver/target/serve/hashes.h"
 #include "common/base/check.h"
+#include "common/base/log.h"
 #include "common/base/banned.h"
 
 /* ---- requests for the core ---- */
@@ -62,6 +63,14 @@ static struct pending *begin(struct disk_target *dt, struct rpc_request *take_re
     struct pending *p = pending_create(dt, take_request);
     p->reply = reply;
     return p;
+}
+
+static void on_stop(struct disk_target *dt, struct rpc_request *take_request)
+{
+    log_info("stop.asked", "from=%s: the whole cluster stops", take_request->remote->address);
+    rpc_answer(take_request, MESSAGE(done_r, .is_strained = 0));
+    dt->stops_daemon = true;
+    disk_target_stop(dt);
 }
 
 /* ---- the table ---- */

@@ -36,6 +36,7 @@ enum {
     LEVEL_REVERTS = 8,     /* the leader answers session_progress */
     LEVEL_COPIES = 8,      /* a copy of a disk is marked, and stays out */
     LEVEL_GOODBYES = 8,    /* a replica that stopped cleanly can become the authority */
+    LEVEL_STOPS = 8,       /* each daemon stops on request */
 };
 
 /* The client level that turns on all that a cluster's level has brought. */

@@ -130,6 +130,18 @@ int server_take_keys(const struct key *key, const char *address, uint8_t role, c
     return q.status;
 }
 
+int server_stop(const struct key *key, const char *address, uint8_t role, struct err_text *why)
+{
+    struct bytes out = {0};
+    struct question q = {.wanted_code = MSG_done_r, .out = &out, .why = why};
+    struct rpc_call_options call = {.code = role == ROLE_META ? MSG_metaserver_stop
+                                                              : MSG_chunkserver_stop,
+                                    .deadline_ms = loop_now_ms() + MEMBER_ASK_MS};
+    ask(&q, key, address, role, &call);
+    bytes_release(&out);
+    return q.status;
+}
+
 int member_fetch(const struct key *key, const char *address, struct bytes *bytes,
                  struct msg_meta_member_r *ret, struct err_text *why)
 {

@@ -30,6 +30,10 @@ int server_reaches(const struct key *key, const char *address, uint8_t role, uin
 int server_take_keys(const struct key *key, const char *address, uint8_t role, const char *text,
                      bool is_first, struct err_text *why);
 
+/* Asks the server of this role (enum wire_role) at `address` to stop. -ERR_UNREACHABLE: nothing
+ * listens there, or the host cannot be reached. */
+int server_stop(const struct key *key, const char *address, uint8_t role, struct err_text *why);
+
 /* Fetches a metaserver's report on itself. `ret` points into `bytes`. */
 int member_fetch(const struct key *key, const char *address, struct bytes *bytes,
                  struct msg_meta_member_r *ret, struct err_text *why);

@@ -9,7 +9,7 @@ extern const struct command command_alert_set, command_alert_test, command_alert
 extern const struct command command_client_add, command_client_ls, command_client_rm,
     command_client_evict;
 extern const struct command command_cluster_init, command_token, command_join;
-extern const struct command command_cluster_accept_time;
+extern const struct command command_cluster_stop, command_cluster_accept_time;
 extern const struct command command_config_show, command_config_get, command_config_set,
     command_config_script;
 extern const struct command command_cp, command_sync;
