@@ -1,6 +1,6 @@
 /* Machines that keep only metadata, such as a small third one beside two servers. No target stands
  * for them, so a row has their name and their maintenance. They are slow, so they vote, but lead
- * only while no other can. */
+ * only while no other can. So does a metaserver whose disk has become slow. */
 #include "common/base/log.h"
 #include "common/base/wall.h"
 #include "metaserver/daemon.h"
@@ -48,13 +48,13 @@ uint32_t machines_successor(struct metaserver *m)
     for (const struct rec_meta_status *one = metas; one < metas + count; one++)
         if (one->node != m->options.id && one->voter && one->up && !one->joining &&
             !one->metadata_only && !one->in_maintenance && one->space_level == SPACE_OK &&
-            one->match_index + LAG_MAX > commit_index &&
+            one->slow_flush_ms == 0 && one->match_index + LAG_MAX > commit_index &&
             (!best || one->match_index > best->match_index))
             best = one;
     return best ? best->node : 0;
 }
 
-static void yield(struct metaserver *m)
+static void yield(struct metaserver *m, const char *why)
 {
     uint64_t now_ms = loop_now_ms(), yielded_ms = m->machines.yielded_ms;
     if (yielded_ms == 0 || now_ms > yielded_ms + CALM_MS)
@@ -65,7 +65,7 @@ static void yield(struct metaserver *m)
         return;
     m->machines.yielded_ms = now_ms;
     m->machines.pause_ms *= m->machines.pause_ms < PAUSE_MAX_MS ? 2 : 1;
-    log_info("leader.yield", "to=m%u: this server is metadata-only", to);
+    log_info("leader.yield", "to=m%u: %s", to, why);
     (void)raft_driver_transfer_to(m->driver, to);
 }
 
@@ -101,6 +101,10 @@ void machines_tick(struct metaserver *m)
     m->machines.look_at_ms = loop_now_ms() + LOOK_EVERY_MS;
     if (!m->machines.is_logging && fs_level(m->fs) != 0 && space_of_cluster(m) != SPACE_NONE)
         log_news(m);
-    if (m->options.metadata_only && meta_is_ready(m))
-        yield(m);
+    if (!meta_is_ready(m))
+        return;
+    if (m->options.metadata_only)
+        yield(m, "this server is metadata-only");
+    else if (space_slow_flush_ms(m, (uint32_t)m->options.id) != 0)
+        yield(m, "the disk of this server is slow");
 }

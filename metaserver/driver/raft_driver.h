@@ -95,6 +95,10 @@ void raft_driver_take_back(struct raft_driver *d, uint64_t index);
 bool raft_driver_is_behind_answers(const struct raft_driver *d);
 /* True while committed entries wait for free space in the database. */
 bool raft_driver_is_stalled(const struct raft_driver *d);
+enum { RAFT_SLOW_FLUSH_MS = 100 }; /* several times what a hard disk needs */
+/* The median time of the last flushes of the log, rounded up. 0 = too few are known, or they have
+ * been slow for less than 10 s. */
+uint32_t raft_driver_flush_ms(const struct raft_driver *d);
 
 /* A linearizable read: `done` with 0 once the state machine holds everything that was committed
  * when the read came; or -ERR_NOT_LEADER, -ERR_BUSY. At once when the lease is valid. */

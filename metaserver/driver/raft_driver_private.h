@@ -69,6 +69,8 @@ struct served_checkpoint {
     uint64_t asked_ms;
 };
 
+enum { FLUSHES_KEPT = 9, SLOW_FOR_MS = 10000 };
+
 struct raft_driver {
     struct raft_driver_options options;
     struct raft *raft;
@@ -84,6 +86,11 @@ struct raft_driver {
     struct work write_work;
     int write_status;
     bool is_writing, is_resetting, is_stopping;
+    struct flush_times { /* of the log; see raft_driver_flush_ms */
+        uint64_t begun_ms, slow_since_ms;
+        uint32_t count, recent_ms[FLUSHES_KEPT];
+        bool has_lasted; /* they have been slow for SLOW_FOR_MS */
+    } flushes;
     bool is_write_running;         /* write_work was submitted and is not done */
     bool is_waiting_for_room;      /* `writing` could not be written and is tried again */
     struct loop_timer space_timer; /* retries that write, or the spare segment */

@@ -119,6 +119,7 @@ static void write_submit(struct raft_driver *d)
 {
     CHECK(!d->is_write_running);
     d->is_write_running = true;
+    d->flushes.begun_ms = loop_now_ms();
     CHECK(work_submit(d->writer, &d->write_work) == 0);
 }
 
@@ -155,6 +156,38 @@ static void on_space_timer(void *arg)
         write_submit(d);
 }
 
+/* Of the last flushes; 0 while they are too few. */
+static uint32_t median_ms(const struct flush_times *f)
+{
+    for (unsigned i = 0; i < FLUSHES_KEPT; i++) {
+        unsigned below = 0, above = 0;
+        for (unsigned k = 0; k < FLUSHES_KEPT; k++) {
+            below += f->recent_ms[k] < f->recent_ms[i];
+            above += f->recent_ms[k] > f->recent_ms[i];
+        }
+        if (below <= FLUSHES_KEPT / 2 && above <= FLUSHES_KEPT / 2)
+            return f->recent_ms[i];
+    }
+    UNREACHABLE("an odd number of values has a median");
+}
+
+static void note_flush(struct flush_times *f)
+{
+    uint64_t now_ms = loop_now_ms();
+    f->recent_ms[f->count++ % FLUSHES_KEPT] = (uint32_t)(now_ms - f->begun_ms) + 1;
+    if (median_ms(f) < RAFT_SLOW_FLUSH_MS)
+        f->slow_since_ms = 0;
+    else if (f->slow_since_ms == 0)
+        f->slow_since_ms = now_ms;
+    f->has_lasted = f->slow_since_ms != 0 && now_ms >= f->slow_since_ms + SLOW_FOR_MS;
+}
+
+uint32_t raft_driver_flush_ms(const struct raft_driver *d)
+{
+    uint32_t ms = median_ms(&d->flushes);
+    return ms < RAFT_SLOW_FLUSH_MS || d->flushes.has_lasted ? ms : 0;
+}
+
 static void write_done(struct work *work)
 {
     struct raft_driver *d = CONTAINER_OF(work, struct raft_driver, write_work);
@@ -174,6 +207,7 @@ static void write_done(struct work *work)
     if (d->is_waiting_for_room)
         log_info("meta.log_room", "log writes have resumed");
     d->is_waiting_for_room = false;
+    note_flush(&d->flushes);
     event.persisted.term = d->writing.items[d->writing.count - 1].term;
     event.persisted.index = d->writing.items[d->writing.count - 1].index_last;
     batch_clear(&d->writing);

@@ -363,6 +363,9 @@ enum space_level space_of_cluster(const struct metaserver *m);
 /* Fills in the free space, release, machine and clock skew of metaserver `id`. The texts are
  * borrowed until the caller returns to the loop. */
 void space_fill(const struct metaserver *m, uint32_t id, struct rec_meta_status *ret);
+/* How long the recent flushes of metaserver `id` took, if that is slow, and at least half of the
+ * other voters are far quicker. Else 0. */
+uint32_t space_slow_flush_ms(const struct metaserver *m, uint32_t id);
 /* True if this node's database has space for a batch of ordinary size. */
 bool space_is_ample(const struct metaserver *m);
 /* The bytes by which this node's database can still grow; UINT64_MAX before the first check. */

@@ -30,6 +30,7 @@ enum {
     PLACE_SIZE = 256,         /* of a directory's name, for people */
     QUEUED_BYTES = 8 << 20,   /* what one write-behind queue takes in log and database */
     TIGHT_RESERVES = 4,       /* so the trash yields well before new files are refused */
+    SLOW_FACTOR = 4,
 };
 
 static const char *const level_names[SPACE_UNHEARD] = {"ok", "low", "short", "none"};
@@ -43,6 +44,7 @@ struct space_peer {
     bool is_metadata_only;
     struct program_info program;
     uint64_t heard_ms;
+    uint32_t flush_ms;
     int64_t skew_ms; /* its wall clock minus the cluster time */
 };
 
@@ -146,6 +148,7 @@ static void send_report(struct space *s)
                                     .bytes_free = s->left,
                                     .place = slice_str(s->place),
                                     .wall_ns = wall_now_ns(),
+                                    .flush_ms = raft_driver_flush_ms(s->m->driver),
                                     .machine = slice_str(s->machine),
                                     .zone = slice_str(s->zone),
                                     .metadata_only = s->m->options.metadata_only != 0};
@@ -264,6 +267,7 @@ void space_on_report(struct metaserver *m, struct rpc_request *take_request)
                                     .bytes_free = report.bytes_free,
                                     .program = take_request->remote->program,
                                     .heard_ms = loop_now_ms(),
+                                    .flush_ms = report.flush_ms,
                                     .skew_ms = wall_skew_ms(report.wall_ns),
                                     .is_metadata_only = report.metadata_only != 0};
         (void)escape_text(report.machine, peer->machine, sizeof peer->machine);
@@ -330,6 +334,26 @@ static const char *zone_of(const struct space *s, uint32_t id)
     return id == s->m->options.id ? s->zone : "";
 }
 
+static uint32_t flush_ms_of(const struct metaserver *m, uint32_t id)
+{
+    const struct space_peer *peer = find_peer(m->space, id);
+    if (id == m->options.id)
+        return raft_driver_flush_ms(m->driver);
+    return peer ? peer->flush_ms : 0;
+}
+
+uint32_t space_slow_flush_ms(const struct metaserver *m, uint32_t id)
+{
+    const struct raft_config *config = raft_driver_config(m->driver);
+    uint32_t own_ms = flush_ms_of(m, id);
+    unsigned quicker = 0;
+    for (unsigned i = 0; own_ms >= RAFT_SLOW_FLUSH_MS && i < config->count; i++) {
+        uint32_t other_ms = flush_ms_of(m, config->servers[i].id);
+        quicker += config->servers[i].voter && other_ms != 0 && other_ms <= own_ms / SLOW_FACTOR;
+    }
+    return quicker > 0 && quicker >= raft_config_voters(config) / 2 ? own_ms : 0;
+}
+
 void space_fill(const struct metaserver *m, uint32_t id, struct rec_meta_status *ret)
 {
     const struct space *s = m->space;
@@ -343,6 +367,7 @@ void space_fill(const struct metaserver *m, uint32_t id, struct rec_meta_status 
     ret->metadata_only =
         id == m->options.id ? m->options.metadata_only != 0 : peer && peer->is_metadata_only;
     ret->zone = slice_str(zone_of(s, id));
+    ret->slow_flush_ms = space_slow_flush_ms(m, id);
     ret->space_level = SPACE_UNHEARD;
     if (id == m->options.id && s->is_known) {
         ret->space_level = (uint8_t)s->level;

@@ -119,6 +119,12 @@ void health_judge_metas(const struct msg_status_r *s, struct health_report *r)
         if (!m.up && !health_names_meta(s, &m) && !health_zone_names_meta(s, &m))
             judge_absence(s, &m, r);
         judge_space(s, &m, r);
+        if (m.slow_flush_ms != 0)
+            add_meta(
+                r, m.node, HEALTH_WARN,
+                "META_DISK_SLOW  each flush on m%u takes at least %u ms, far longer than on "
+                "the others, so it does not stay the leader; check or replace the disk of %.*s",
+                m.node, m.slow_flush_ms, (int)m.space_place.size, (const char *)m.space_place.data);
     }
     if (r->metas < 3 && has_three_machines(s))
         add_meta(r, s->leader, HEALTH_WARN,
