@@ -1,9 +1,13 @@
-/* Daemon logging: one write(2) per line, so lines of several threads never mix. */
+/* Daemon logging: one write(2) per line, so lines of several threads never mix. A line that
+ * would block is dropped, so a log collector that stalls cannot stop the daemon. */
 #include "common/base/log.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <stdarg.h>
+#include <stdatomic.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -11,6 +15,9 @@
 
 #include "common/base/err.h"
 
+enum { BURST_WAIT_MS = 20 }; /* for a reader that is merely behind */
+
+static atomic_uint dropped; /* lines since the last one that was written */
 static int sink = STDERR_FILENO;
 static enum log_level threshold = LOG_INFO;
 static const char *const level_names[] = {"error", "warn", "info", "debug"};
@@ -48,6 +55,35 @@ static size_t stamp(char *line, size_t size)
     return at + (size_t)more;
 }
 
+/* A pipe or socket that is writable takes a whole line. */
+static bool has_room(void)
+{
+    struct pollfd out = {.fd = sink, .events = POLLOUT};
+    return poll(&out, 1, atomic_load(&dropped) == 0 ? BURST_WAIT_MS : 0) != 0;
+}
+
+static void put_line(const char *line, size_t size)
+{
+    if (!has_room()) {
+        (void)atomic_fetch_add(&dropped, 1);
+        return;
+    }
+    ssize_t written = write(sink, line, size);
+    (void)written; /* there is nowhere to report that the log itself cannot be written */
+}
+
+static void report_dropped(void)
+{
+    char line[160];
+    if (atomic_load(&dropped) == 0 || !has_room())
+        return;
+    size_t at = stamp(line, sizeof line);
+    at += (size_t)snprintf(line + at, sizeof line - at,
+                           "warn  log.dropped count=%u: the reader of this log was too slow\n",
+                           atomic_exchange(&dropped, 0));
+    put_line(line, at);
+}
+
 void log_event(enum log_level level, const char *event, const char *format, ...)
 {
     char line[1024];
@@ -66,6 +102,6 @@ void log_event(enum log_level level, const char *event, const char *format, ...)
         if ((unsigned char)line[i] < ' ')
             line[i] = '?'; /* text of a peer cannot forge a line */
     line[at++] = '\n';
-    ssize_t written = write(sink, line, at);
-    (void)written; /* there is nowhere to report that the log itself cannot be written */
+    report_dropped();
+    put_line(line, at);
 }

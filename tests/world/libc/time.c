@@ -66,7 +66,10 @@ int sys_nanosleep(const struct timespec *duration, struct timespec *ret_left)
 SYS(poll);
 int sys_poll(struct pollfd *fds, nfds_t count, int limit_ms)
 {
-    (void)fds;
+    if (count == 1 && fds->events == POLLOUT) { /* the log, which always has room */
+        fds->revents = POLLOUT;
+        return 1;
+    }
     if (count > 0)
         image_lacks("poll of descriptors");
     world_sleep_us((uint64_t)limit_ms * MS);
