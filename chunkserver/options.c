@@ -213,6 +213,7 @@ static int check(struct options *o, struct err_text *why)
     o->config.listen = v->listen;
     c->host = v->host[0] ? v->host : v->name;
     c->reserve_per_mille = (uint32_t)v->reserve_per_mille;
+    c->any_file_system = v->any_file_system != 0;
     c->worker_count = (unsigned)v->workers;
     c->stray_grace_ms = (uint32_t)v->stray_grace;
     c->inventory_ms = (uint32_t)v->inventory_every;

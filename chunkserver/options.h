@@ -28,6 +28,7 @@
     X(net, metaservers, TEXT, "", 0, 0,                                                            \
       "comma-separated metaserver addresses, or a file that lists them")                           \
     X(store, reserve_per_mille, NUMBER, "50", 0, 500, "thousandths of each disk to keep free")     \
+    X(store, any_file_system, SWITCH, "no", 0, 1, "accept btrfs and ZFS; only for tests")          \
     X(store, workers, NUMBER, "16", 1, 256, "I/O threads per disk")                                \
     X(store, stray_grace, TIME, "60s", 1, 86400000,                                                \
       "how long to keep a shard's chunks after it has moved away")                                 \

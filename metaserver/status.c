@@ -104,6 +104,7 @@ static void fill_target(struct metaserver *m, const struct target *t,
     ret->figures = h->figures;
     ret->disk_latency = h->disk_latency;
     ret->skew_ms = h->skew_ms;
+    ret->is_unfit = h->is_unfit;
     if (h->copy_ms != 0 && loop_now_ms() < h->copy_ms + TARGETS_RETRY_MS)
         ret->copy_address = slice_str(h->copy_address);
     ret->index_unlocked_bytes = h->index_unlocked_bytes;

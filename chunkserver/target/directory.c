@@ -12,6 +12,7 @@
 
 #include "chunkserver/target/private.h"
 #include "common/base/dir.h"
+#include "common/base/kernel.h"
 #include "common/base/banned.h"
 
 enum { BOOT_ID_SIZE = 64, USER_NAME_SIZE = 33 };
@@ -100,6 +101,12 @@ static int owner_check(const char *data, const char *below, struct err_text *why
         user_name(st.st_uid, owner), user_name(geteuid(), self));
 }
 
+/* D69: the store relies on an overwrite needing no space. NULL if the file system is fit. */
+static const char *unfit_file_system(const struct disk_target_config *config)
+{
+    return config->any_file_system ? NULL : kernel_copy_on_write_name(config->data);
+}
+
 static int dir_open(const struct disk_target_config *config, struct store_progress *progress,
                     struct store **ret_store, struct store_info *ret_info, struct err_text *why)
 {
@@ -112,6 +119,12 @@ static int dir_open(const struct disk_target_config *config, struct store_progre
         status = dir_prepare(config->data, config->keep_out, &init, why);
     if (status != 0)
         return status;
+    const char *unfit = init ? unfit_file_system(config) : NULL;
+    if (unfit)
+        return err_set(ERR_CONFIG, why,
+                       "data directory %.80s is on %s, where overwrites need space, so a full disk "
+                       "would count as failed; format the disk with XFS",
+                       config->data, unfit);
     boot_id_read(boot_id);
     struct store_options options = {.cluster = config->cluster,
                                     .init = init,
@@ -141,6 +154,7 @@ int directory_open_store(struct disk_target *dt, struct err_text *why)
     struct stat st;
     dt->may_rejoin = fstatat(dt->data_fd, REJOIN_FILE, &st, 0) == 0 &&
                      unlinkat(dt->data_fd, REJOIN_FILE, 0) == 0;
+    dt->is_unfit = unfit_file_system(&dt->config) != NULL;
     dt->is_copy = fstatat(dt->data_fd, COPY_FILE, &st, 0) == 0;
     status = store_suspects(dt->store, &cursor, &entry, 1, &count);
     dt->has_suspects = count > 0;

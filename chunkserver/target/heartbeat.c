@@ -443,6 +443,7 @@ static void beat_send(struct disk_target *dt, bool failed)
                               .lacks_space = h->lacks_space,
                               .refused_export = h->refused_export,
                               .knows_unpacks = 1,
+                              .is_unfit = dt->is_unfit,
                               .limited_export = h->limited_export,
                               .stray_worth = (uint8_t)held.worth,
                               .tables = {.count = held.table_count, .items = held.tables},

@@ -62,6 +62,23 @@ bool kernel_syncfs_reports_errors(int fd)
            has_type(fd, BTRFS_SUPER_MAGIC);
 }
 
+const char *kernel_copy_on_write_name(const char *path)
+{
+    const uint32_t zfs_magic = 0x2fc12fc1, bcachefs_magic = 0xca451a4e;
+    const char *name = NULL;
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        return NULL;
+    if (has_type(fd, BTRFS_SUPER_MAGIC))
+        name = "btrfs";
+    else if (has_type(fd, zfs_magic))
+        name = "ZFS";
+    else if (has_type(fd, bcachefs_magic))
+        name = "bcachefs";
+    (void)close(fd);
+    return name;
+}
+
 /* A new time needs a commit of the journal. That flushes the disk's cache, and reports failure. */
 static int commit_journal(int fd)
 {

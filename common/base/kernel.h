@@ -16,6 +16,9 @@ int kernel_check(struct err_text *why);
 /* True for ext4, XFS and btrfs. On others, such as overlayfs, syncfs may not report a failed write,
  * so only the fsync of a file proves that it is on the disk. */
 bool kernel_syncfs_reports_errors(int fd);
+/* "btrfs", "ZFS" or "bcachefs" if the directory is on one of these, which write each change to a
+ * new place. Else NULL. */
+const char *kernel_copy_on_write_name(const char *path);
 /* Like fdatasync, but it also reports a failed flush of the disk's cache on every kernel. It may
  * update the file's times. 0, or -1 with errno. */
 int kernel_fdatasync(int fd);

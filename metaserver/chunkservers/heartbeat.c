@@ -114,6 +114,7 @@ static void take_figures(struct metaserver *m, struct target_report *h,
     h->deleted_batch = ask->deleted_batch;
     h->disk_ms = ask->disk_ms;
     h->knows_unpacks = ask->knows_unpacks != 0;
+    h->is_unfit = ask->is_unfit != 0;
     h->silent_ms = ask->silent_ms;
     h->index_unlocked_bytes = ask->index_unlocked_bytes;
     h->differing_chunks = ask->differing_chunks;

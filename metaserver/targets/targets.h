@@ -45,6 +45,7 @@ struct target_report {
     /* When a heartbeat last had lacks_space, a refused_export and a limited_export; 0 = never. */
     uint64_t lacked_space_ms, refused_ms, limited_ms;
     uint16_t refused_export, limited_export;
+    bool is_unfit;           /* of its last heartbeat */
     bool knows_unpacks;      /* of its last heartbeat */
     bool has_trash;          /* at its last heartbeat, a purge could free space in its class */
     uint64_t lacks_since_ms; /* the first of its latest series of refusals */

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "common/base/dir.h"
+#include "common/base/kernel.h"
 #include "common/net/loop.h"
 #include "tools/cluster/connect.h"
 #include "tools/cluster/member.h"
@@ -48,6 +49,13 @@ static int find_host(const struct arguments *a, const char *toward, struct disks
     if (ret_host->choice.is_named && a->repeated_count == 0)
         return complain_text(EXIT_USAGE,
                              "--class applies only to disks that you specify with --disk");
+    const char *unfit = a->repeated_count == 0 ? kernel_copy_on_write_name(HOST_DATA) : NULL;
+    if (unfit && !host_has_cluster() && !option_given(a, "metadata-only"))
+        return complain_text(EXIT_REFUSED,
+                             "refused: " HOST_DATA
+                             " has %s, where overwrites need space, so a full disk would count as "
+                             "failed\n  name a disk with XFS: --disk DIR",
+                             unfit);
     for (unsigned i = 0; i < a->repeated_count; i++) {
         const char *word = a->repeated[i].value;
         struct host_place *place = &disks->places[i];

@@ -17,6 +17,7 @@
 
 #include "common/base/conf.h"
 #include "common/base/dir.h"
+#include "common/base/kernel.h"
 #include "common/net/key.h"
 
 #define DEV_OPTIONS(X)                                                            \
@@ -314,9 +315,10 @@ static int write_chunkserver(const struct dev_cluster *c, unsigned index, struct
             "; made by `cairn dev up`; see cairn-chunkserver --help\n[node]\nname = c%u\n"
             "key_file = %s/key\n; every dev chunkserver counts as a host of its own\nhost = c%u\n"
             "%s[net]\n%slisten = 127.0.0.1:%u\nmetaservers = %s\n"
-            "[store]\nreserve_per_mille = 10\n",
+            "[store]\nreserve_per_mille = 10\n%s",
             number, c->dir, number, targets, wanted_encrypt(DEV_CHUNK, encrypt),
-            c->chunks[index].port, metas);
+            c->chunks[index].port, metas,
+            kernel_copy_on_write_name(path) ? "any_file_system = yes\n" : "");
         path_in(c, path, dir, "chunkserver.conf");
         status = write_text(path, text, why);
     }

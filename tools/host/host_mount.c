@@ -10,6 +10,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#undef BLOCK_SIZE /* of linux/fs.h */
+
 #include "common/base/dir.h"
 #include "tools/host/host.h"
 

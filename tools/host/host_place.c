@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "common/base/dir.h"
+#include "common/base/kernel.h"
 #include "tools/cli/command.h"
 
 #include "common/base/banned.h"
@@ -106,6 +107,13 @@ int host_place_check(const struct host *h, const char *word, struct host_place *
                              "refused: no disk is mounted at %s%s\n"
                              "  mount the disk, and add it to /etc/fstab",
                              word, is_on("/", p.device) ? ", which is on the system disk" : "");
+    const char *unfit = is_target ? NULL : kernel_copy_on_write_name(real);
+    if (unfit)
+        return complain_text(
+            EXIT_REFUSED,
+            "refused: %s has %s, where overwrites need space, so a full disk would "
+            "count as failed\n  format the disk with XFS",
+            word, unfit);
     int code = is_target ? EXIT_GOOD : check_reach(h, word, real);
     if (code != EXIT_GOOD)
         return code;

@@ -22,6 +22,7 @@ struct disk_target_config {
     unsigned metaserver_count;
     const char *metaserver_file; /* is kept up to date with what the leader says; NULL = none */
     uint32_t reserve_per_mille;
+    bool any_file_system;
     uint8_t disk_class;         /* of a target that is made now */
     unsigned worker_count;      /* 0 = 16 */
     bool keep_out;              /* a directory without a label is not made a target */

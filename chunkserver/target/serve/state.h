@@ -266,6 +266,7 @@ struct disk_target {
     struct store_progress progress; /* of its opening; any thread */
     struct store_info info;
     bool has_suspects;
+    bool is_unfit;       /* as in the heartbeat */
     bool stops_daemon;   /* it ends with DISK_TARGET_SHUT_DOWN */
     bool is_copy;        /* it has a COPY_FILE, or is writing one */
     bool may_rejoin;     /* it has found a REJOIN_FILE, and has not registered since */

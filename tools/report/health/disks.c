@@ -18,4 +18,12 @@ void health_judge_disk(const struct msg_status_r *s, const struct rec_target_sta
                        (int)t->copy_address.size, (const char *)t->copy_address.data);
         health_insert(r, r->line_count, name, HEALTH_WARN, text);
     }
+    if (t->is_unfit && t->state == TARGET_UP) {
+        (void)snprintf(text, sizeof text,
+                       "DISK_UNFIT  %s has btrfs or ZFS, where overwrites need space, so it counts "
+                       "as failed when it is full; replace it with a disk that has XFS: sudo cairn "
+                       "disk replace %s DIRECTORY",
+                       name, name);
+        health_insert(r, r->line_count, name, HEALTH_WARN, text);
+    }
 }
