@@ -125,7 +125,7 @@ static void restore_session(struct client *c)
     c->identity.client = kept.owner;
     c->pause.epoch = kept.quota_epoch;
     /* Until the leader says otherwise: needless credit does no harm. */
-    c->quotas.limits_owners = kept.level >= LEVEL_OWNERS && kept.quota_epoch != 0;
+    c->quotas.limits_owners = kept.quota_epoch != 0;
     c->pause.snapshot_epoch = kept.snapshot_epoch;
     c->queue.losses = kept.losses;
     c->queue.losses_told = kept.losses_told;

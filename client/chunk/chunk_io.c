@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/chunk/chunk_shard.h"
 #include "client/core/load.h"
 #include "common/base/span.h"
 #include "common/ring/ring.h"
@@ -30,24 +31,6 @@ struct table_wait {
 };
 
 static void attempt(struct chunk_io *io);
-
-static uint32_t shard_of(const struct chunk_io *io)
-{
-    struct chunk_id id = chunk_io_stored(io);
-    return ring_shard_of_chunk(id.inode, id.index, client_shard_table(io->c)->shard_count);
-}
-
-static uint8_t table_of(const struct chunk_io *io)
-{
-    return io->cold.layout != 0 ? io->cold.layout : io->layout;
-}
-
-static struct chain_view chain_of(const struct chunk_io *io)
-{
-    return io->cold.layout != 0
-               ? chunk_peer_cold_readers(io, shard_of(io))
-               : shard_table_chain(client_shard_table(io->c), io->layout, shard_of(io));
-}
 
 static bool goes_to_reader(const struct chunk_io *io)
 {
@@ -414,7 +397,7 @@ static bool may_have_cooled(const struct chunk_io *io, const struct chain_view *
     if (chain->reader_count > 0 && shard_table_target(t, chain->reader[0])->state == TARGET_UP &&
         !shard_proof(shard_table_shard(t, io->layout, shard_of(io))).waits)
         return false;
-    if (io->id.index == 0 && io->c->session.level >= LEVEL_BUNDLES)
+    if (io->id.index == 0)
         return true;
     TABLE_EACH(layout)
         if (layout_is_cold(layout) && t->shards[layout])

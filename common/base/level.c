@@ -5,14 +5,16 @@
 
 #include "common/base/banned.h"
 
-const struct program_info this_program = {PACKAGE_VERSION, .level_min = 5, .level_max = 8};
+const struct program_info this_program = {PACKAGE_VERSION, .level_min = 7, .level_max = 8};
 
 /* The releases that bring a cluster from one level to another. */
 static const char *releases_between(unsigned from, unsigned to)
 {
-    if (to != 5)
+    if (to != 7)
         return "an older release";
-    return from >= 3 ? "Cairn 0.6.1" : "Cairn 0.4.0 and then 0.6.1";
+    if (from >= 5)
+        return "Cairn 0.8.1";
+    return from >= 3 ? "Cairn 0.6.1 and then 0.8.1" : "Cairn 0.4.0, 0.6.1 and then 0.8.1";
 }
 
 struct program_info program_of(struct slice release, uint16_t level_min, uint16_t level_max)

@@ -16,38 +16,22 @@ enum { RELEASE_SIZE = 32 };
 enum {
     /* The last level that has brought something that each mount and tool must know. */
     LEVEL_OF_CLIENTS = 7,
-    LEVEL_COMPARES = 6,    /* the scrub compares the replicas with each other */
-    LEVEL_PROGRESS = 6,    /* a caller knows the message progress_r */
-    LEVEL_JOB_RATE = 6,    /* a repeated job_start sets the rate of the running job */
-    LEVEL_EPOCHS = 6,      /* a new table begins above the losses of all others */
-    LEVEL_POLICIES = 6,    /* chunks follow the policy of their file (docs/internals/cold.md) */
-    LEVEL_OWNERS = 7,      /* usage and quotas of users and groups. Clients must pay with credit */
-    LEVEL_AUDIT = 7,       /* the audit log */
-    LEVEL_BUNDLES = 7,     /* small chunks are packed. Clients must read them there */
-    LEVEL_LOCK_LEASES = 7, /* each leader recalls the leases on a file's locks before a new lock */
-    LEVEL_MIRRORS = 7,     /* the roles of a cluster, and the query for changes */
-    LEVEL_VOLUMES = 7,     /* keys that make volumes and their snapshots */
-    LEVEL_INHERITS = 7,    /* the job that removes a cold rule applies the rule above it */
-    LEVEL_FORGOTTEN = 7,   /* the names of forgotten targets are kept */
-    LEVEL_RETIRES = 7,     /* a retired disk returns only if an operator wants that */
-    LEVEL_HASH_MARKS = 7,  /* the metaservers compare their states between two checkpoints */
-    LEVEL_STAMPS = 8,      /* each change alters a ctime, also one that lies in the future */
-    LEVEL_TIME_JUMPS = 8,  /* a jump of the cluster time holds all expiry */
-    LEVEL_REVERTS = 8,     /* the leader answers session_progress */
-    LEVEL_COPIES = 8,      /* a copy of a disk is marked, and stays out */
-    LEVEL_GOODBYES = 8,    /* a replica that stopped cleanly can become the authority */
-    LEVEL_STOPS = 8,       /* each daemon stops on request */
+    LEVEL_STAMPS = 8,     /* each change alters a ctime, also one that lies in the future */
+    LEVEL_TIME_JUMPS = 8, /* a jump of the cluster time holds all expiry */
+    LEVEL_REVERTS = 8,    /* the leader answers session_progress */
+    LEVEL_COPIES = 8,     /* a copy of a disk is marked, and stays out */
+    LEVEL_GOODBYES = 8,   /* a replica that stopped cleanly can become the authority */
+    LEVEL_STOPS = 8,      /* each daemon stops on request */
 };
 
 /* The client level that turns on all that a cluster's level has brought. */
 static inline unsigned level_for_clients(unsigned level)
 {
-    /* Level 6 has asked nothing new of clients. */
-    return level < LEVEL_OF_CLIENTS ? (level < 5 ? level : 5) : LEVEL_OF_CLIENTS;
+    return level < LEVEL_OF_CLIENTS ? level : LEVEL_OF_CLIENTS;
 }
 
 struct program_info {
-    char release[RELEASE_SIZE];    /* "0.6.1"; "" = not known */
+    char release[RELEASE_SIZE];    /* "0.8.1"; "" = not known */
     uint16_t level_min, level_max; /* 0 = not known */
 };
 

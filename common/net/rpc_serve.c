@@ -454,8 +454,7 @@ void rpc_request_progress(struct rpc_request *request)
     struct rpc_session *session = memory->session;
     struct frame_header header = {.code = MSG_progress_r, .request_id = memory->request_id};
     uint64_t now_ms = loop_tick_ms(session->server->loop);
-    if (!session->conn || request->is_oneway || now_ms < memory->told_ms + PROGRESS_MS ||
-        session->remote.program.level_max < LEVEL_PROGRESS)
+    if (!session->conn || request->is_oneway || now_ms < memory->told_ms + PROGRESS_MS)
         return;
     memory->told_ms = now_ms;
     send_frame(session, header, slice_of(NULL, 0), NULL, 0);

@@ -333,7 +333,6 @@ enum cold_state {
     COLD_SAFER,    /* the code would make it less durable, and is not forced */
     COLD_SHARED,   /* many files share it, and have different policies */
     COLD_NO_SPACE, /* it needs a copy, and its class is short of space */
-    COLD_OLD_LEVEL,
     COLD_STATES_END
 };
 enum job_state { JOB_RUNNING = 1, JOB_PAUSED, JOB_DONE, JOB_CANCELLED };

@@ -340,8 +340,6 @@ void slot_shorten(struct op *o, struct inode *i, struct rec_chunk_slot *slot, ui
                   uint32_t blocks_max);
 /* True if a clone or a snapshot may have some of the file's chunks. Looks at the first ones. */
 bool chunks_may_be_shared(struct fs_view *v, const struct history_state *h, const struct inode *i);
-/* The same, or some are cold: so its removal may free less than its replicas. */
-bool chunks_may_free_less(struct fs_view *v, const struct history_state *h, const struct inode *i);
 /* Records the length and block count that a writer reports for a chunk. Adds a missing slot only
  * with `may_add`. Ignores a chunk of another generation. */
 void chunk_commit_slot(struct op *o, struct inode *i, const struct rec_chunk_slot *slot,

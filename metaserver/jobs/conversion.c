@@ -74,7 +74,7 @@ static void discard_output(struct metaserver *m, struct conversion *c)
     if (may_propose && copies(c))
         changes_propose(m, MESSAGE(chunk_copy_abort, .copy = c->copy, .layout = c->plan.layout),
                         NULL, NULL);
-    else if (may_propose && fs_level(m->fs) >= LEVEL_POLICIES)
+    else if (may_propose)
         changes_propose(m,
                         MESSAGE(cold_abort, .id = c->plan.chunk.id, .layout = c->plan.rule.layout),
                         NULL, NULL);
@@ -484,19 +484,17 @@ static void commit(struct metaserver *m, struct conversion *c)
                                      .copy = c->copy,
                                      .inode = plan->inode,
                                      .data_version = plan->data_version};
-    struct msg_cold_commit cold = {.job = c->of->run->job,
-                                   .id = plan->chunk.id,
-                                   .cold = c->cold,
-                                   .compresses = plan->rule.compresses,
-                                   .epoch = c->epoch};
-    if (fs_level(m->fs) >= LEVEL_POLICIES) {
-        cold.garbage = plan->chunk.garbage;
-        cold.slots = now.slots;
-        cold.data_blocks = plan->chunk.data_blocks != 0 ? plan->chunk.data_blocks : plan->blocks;
-        cold.stored_blocks = (uint32_t)(c->bytes / BLOCK_SIZE);
-    }
-    if (fs_level(m->fs) >= LEVEL_OWNERS)
-        cold.inode = plan->inode;
+    struct msg_cold_commit cold = {
+        .job = c->of->run->job,
+        .id = plan->chunk.id,
+        .cold = c->cold,
+        .compresses = plan->rule.compresses,
+        .epoch = c->epoch,
+        .garbage = plan->chunk.garbage,
+        .slots = now.slots,
+        .data_blocks = plan->chunk.data_blocks != 0 ? plan->chunk.data_blocks : plan->blocks,
+        .stored_blocks = (uint32_t)(c->bytes / BLOCK_SIZE),
+        .inode = plan->inode};
     propose(m, c, STEP_COMMITTING,
             copies(c) ? MESSAGE_OF(chunk_copy_end, &end) : MESSAGE_OF(cold_commit, &cold),
             on_committed);

@@ -358,7 +358,7 @@ static void give_chunks(struct metaserver *m, struct moving *f)
     const struct job *job = fs_job(m->fs, run->job);
     struct chunk_id id;
     int status = 0;
-    bool keeps_cold = run->walk.wanted.goal == GOAL_LAYOUT && fs_level(m->fs) >= LEVEL_POLICIES;
+    bool keeps_cold = run->walk.wanted.goal == GOAL_LAYOUT;
     CHECK(f->state == MOVING_COPYING && !f->is_proposed);
     for (unsigned looks = LOOKS_MAX; job && status == 0 && looks > 0 && !is_all_given(f); looks--) {
         status = fs_next_chunk(meta_view(m), f->inode, f->next_index, &id);

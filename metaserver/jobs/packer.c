@@ -418,7 +418,7 @@ void packer_tend(struct metaserver *m)
 
 void packer_tick(struct metaserver *m)
 {
-    if (fs_client_level(m->fs) < LEVEL_BUNDLES || targets_first_unheard(m))
+    if (fs_level(m->fs) == 0 || targets_first_unheard(m))
         return;
     tend_bundles(m, m->layout_jobs->packer);
     if (bundles_are_allowed(m))

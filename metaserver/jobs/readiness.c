@@ -59,7 +59,7 @@ bool any_class_is_short(const struct metaserver *m)
 
 bool bundles_are_allowed(const struct metaserver *m)
 {
-    return fs_client_level(m->fs) >= LEVEL_BUNDLES && !fs_config(m->fs, CONFIG_hold_deletes);
+    return !fs_config(m->fs, CONFIG_hold_deletes);
 }
 
 enum job_reason bundle_obstacle(struct metaserver *m, const struct copy_task *task, uint8_t code)

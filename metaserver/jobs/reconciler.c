@@ -322,8 +322,7 @@ static bool continue_pass(struct metaserver *m, struct reconciler *r)
     int status = fs_next_cold_rule(c.view, 0, &(struct fs_cold_rule){0});
     struct rec_inode_ref stale[MEASURED_FILES_MAX];
     uint32_t stale_count = 0;
-    bool measures = fs_level(m->fs) >= LEVEL_OWNERS;
-    if (status == -ERR_NO_ENTRY && measures && fs_cold_totals(c.view).chunks > 0)
+    if (status == -ERR_NO_ENTRY && fs_cold_totals(c.view).chunks > 0)
         status = 0; /* their rule is gone */
     while (status >= 0 && c.looks > 0 && stale_count < MEASURED_FILES_MAX) {
         if (!r->is_in_file) {
@@ -332,7 +331,7 @@ static bool continue_pass(struct metaserver *m, struct reconciler *r)
             r->index = 0;
             r->has_foreign_parts = false;
         } else if (policy_visit(&c, r->inode, &r->index, note, r)) {
-            if (measures && r->has_foreign_parts && fs_footprint_is_stale(c.view, r->inode))
+            if (r->has_foreign_parts && fs_footprint_is_stale(c.view, r->inode))
                 stale[stale_count++] = (struct rec_inode_ref){.inode = r->inode};
             r->is_in_file = false;
             r->inode++;

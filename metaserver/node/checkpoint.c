@@ -300,7 +300,7 @@ static bool awaits_comparison(struct checkpointer *c, bool is_urgent)
 {
     struct metaserver *m = c->m;
     if (m->checkpoint.index == 0 || m->checkpoint.index < m->hash_agreed || c->is_forced ||
-        m->lacks_checkpoint || fs_level(m->fs) < LEVEL_HASH_MARKS ||
+        m->lacks_checkpoint || fs_level(m->fs) == 0 ||
         raft_config_voters(raft_driver_config(m->driver)) < 2)
         return false;
     if (c->held_ms == 0)

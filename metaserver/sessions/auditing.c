@@ -39,8 +39,7 @@ void auditing_note(struct metaserver *m, const struct rpc_request *request)
     struct wire_in in = wire_in_of(request->body);
     struct wire_caller caller;
     char uid[16] = "";
-    if (fs_level(m->fs) < LEVEL_AUDIT || !(fs_audit(m->fs).is_on || sets_audit_size(request)) ||
-        !is_new_command(m, request))
+    if (!(fs_audit(m->fs).is_on || sets_audit_size(request)) || !is_new_command(m, request))
         return;
     if (remote->has_client_key)
         (void)fs_find_client(meta_view(m), &remote->identity.client, &client);

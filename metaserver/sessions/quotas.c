@@ -95,11 +95,6 @@ static int check(struct metaserver *m, struct slice request, uint64_t *ret_dir,
     int status = decode_quota_set(request, &ask);
     if (status != 0)
         return status;
-    if ((ask.owner != 0 || ask.sets_mail || ask.mail.size > 0) &&
-        fs_client_level(m->fs) < LEVEL_OWNERS)
-        return err_set(ERR_REFUSED, why,
-                       "this needs release 0.8.0 on all servers and clients; upgrade them, and "
-                       "then run: cairn upgrade finish");
     struct msg_quota_change change = change_of(m, request, false);
     encode_quota_change(&body, &change);
     (void)fs_check_request(m->fs, meta_view(m), MSG_quota_change, bytes_slice(&body), &result);

@@ -227,9 +227,9 @@ static void send_alert(struct sender *s)
 }
 
 /* Only the first sender does this. One that takes over may repeat its mails. */
-static void warn_of_quotas(struct sender *s, const struct msg_status_r *status)
+static void warn_of_quotas(struct sender *s)
 {
-    if (status->level < LEVEL_OWNERS || s->problems.rank != 0 || loop_now_ms() < s->quotas_ms)
+    if (s->problems.rank != 0 || loop_now_ms() < s->quotas_ms)
         return;
     quota_mail_send_due(s->probe.client, &s->warned_quotas);
     s->quotas_ms = loop_now_ms() + 2 * s->settings.after_ms;
@@ -245,7 +245,7 @@ uint64_t sender_step(struct sender *s)
         send_alert(s);
     if (has_status) {
         write_notes(s, &survey.status);
-        warn_of_quotas(s, &survey.status);
+        warn_of_quotas(s);
     }
     save(s);
     survey_release(&survey);

@@ -44,8 +44,6 @@ static int ask_forgotten(struct change *c)
     struct bytes out = {0};
     struct err_text why = {""};
     struct msg_forgotten_disks_r r = {.highest = 0};
-    if (c->status.level < LEVEL_FORGOTTEN)
-        return EXIT_GOOD;
     int status =
         admin_ask(c->client, MESSAGE(forgotten_disks, .server = slice_str(c->disks.server)),
                   MSG_forgotten_disks_r, &out, &why);

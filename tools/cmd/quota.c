@@ -67,23 +67,6 @@ static void say_owner(struct blocking_client *b, const char *subject, uint64_t o
     bytes_release(&out);
 }
 
-/* An older leader would ignore these fields. */
-static int check_level(struct blocking_client *b, const struct msg_quota_set *set,
-                       struct err_text *why)
-{
-    struct bytes out = {0};
-    struct msg_status_r s;
-    if (set->owner == 0 && !set->sets_mail)
-        return 0;
-    int status = status_fetch(b, &out, &s, why);
-    if (status == 0 && s.client_level < LEVEL_OWNERS)
-        status = err_set(ERR_REFUSED, why,
-                         "--user, --group and --mail need release 0.8.0 on all "
-                         "servers and clients; upgrade them, and then run: cairn upgrade finish");
-    bytes_release(&out);
-    return status;
-}
-
 /* `subject`: the path, or "user bob". */
 static int send_change(const char *cluster, const char *subject, const struct msg_quota_set *set)
 {
@@ -93,9 +76,7 @@ static int send_change(const char *cluster, const char *subject, const struct ms
     int code = connect_admin(cluster, &b);
     if (code != EXIT_GOOD)
         return code;
-    int status = check_level(b, set, &why);
-    if (status == 0)
-        status = admin_ask_paused(b, MESSAGE_OF(quota_set, set), MSG_done_r, &out, &why);
+    int status = admin_ask_paused(b, MESSAGE_OF(quota_set, set), MSG_done_r, &out, &why);
     bytes_release(&out);
     if (status == 0)
         command_note_change();

@@ -264,11 +264,8 @@ static int say_safe(const struct retirement *r)
             "safe to power off, but the daemons on this machine could not be stopped: %s",
             why.text);
     if (!r->is_leaving || r->a->word_count > 1)
-        (void)printf("%s, run this on it:\n"
-                     "  sudo systemctl disable --now cairn-chunkserver cairn-metaserver\n",
-                     r->status.level >= LEVEL_RETIRES
-                         ? "Before you use a retired machine for something else"
-                         : "A retired machine rejoins the cluster when it boots. To prevent that");
+        (void)printf("Before you use a retired machine for something else, run this on it:\n"
+                     "  sudo systemctl disable --now cairn-chunkserver cairn-metaserver\n");
     print_duties(r); /* again: the drain may have taken days */
     (void)printf("%s: SAFE TO POWER OFF\n", r->first.text);
     return EXIT_GOOD;
@@ -294,7 +291,7 @@ static int carry_out(struct retirement *r)
     if (code == EXIT_GOOD)
         code = check_moved(r);
     if (code == EXIT_GOOD)
-        code = take_out_end(r->client, &r->set, r->status.level >= LEVEL_RETIRES);
+        code = take_out_end(r->client, &r->set, true);
     return code == EXIT_GOOD ? say_safe(r) : code;
 }
 

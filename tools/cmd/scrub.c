@@ -25,7 +25,6 @@ struct rounds {
     struct round *items;
     unsigned count;
     bool is_partial; /* some disk was not read to its end, or not repaired */
-    bool compares;   /* the cluster's level allows the comparison of replicas */
 };
 
 static int choose(struct disks *d, const struct arguments *a, struct rounds *ret)
@@ -37,7 +36,6 @@ static int choose(struct disks *d, const struct arguments *a, struct rounds *ret
     int status = status_fetch(d->admin, &bytes, &s, &d->why);
     if (status == 0 && a->word_count > 0)
         status = targets_choose(&s, a->words, a->word_count, false, &set, &d->why);
-    ret->compares = status == 0 && s.level >= LEVEL_COMPARES;
     if (status == 0)
         ret->items = xcalloc(s.targets.count + 1, sizeof *ret->items);
     while (status == 0 && rec_target_status_next(&s.targets.raw, &t)) {
@@ -166,11 +164,8 @@ static int scrub(struct disks *d, const struct arguments *a, struct rounds *all)
     }
     if (running < 0)
         return complain_text((enum exit_code)exit_of(running), "the scrub failed: %s", d->why.text);
-    if (waits && !all->compares) /* a chunkserver of 0.6 does not say so */
-        (void)printf(
-            "Replicas are compared with each other only after you run: cairn upgrade finish\n");
     if (waits)
-        return check_files(d, all->is_partial || !all->compares);
+        return check_files(d, all->is_partial);
     (void)printf(option_given(a, "slow")
                      ? "The scrub continues at its normal rate.\n"
                      : "The scrub is running at full speed. To watch its progress: cairn status\n");

@@ -278,17 +278,6 @@ int cold_check_rule(struct blocking_client *b, const struct storage_change *c, c
     return check_rule(b, c, path, attr, true, &rule);
 }
 
-/* True if the job that removes a rule does not apply the inherited one yet. */
-static bool is_before_upgrade(struct blocking_client *b)
-{
-    struct bytes out = {0};
-    struct msg_status_r s;
-    bool is_before =
-        status_fetch(b, &out, &s, &(struct err_text){""}) == 0 && s.level < LEVEL_INHERITS;
-    bytes_release(&out);
-    return is_before;
-}
-
 static int await_inherited(struct blocking_client *b, const struct storage_change *c,
                            const char *path, const struct msg_cold_rule_r *rule, uint32_t job)
 {
@@ -297,11 +286,6 @@ static int await_inherited(struct blocking_client *b, const struct storage_chang
                     cold_rule_text(rule, text));
     if (rule->layout == 0 && !rule->warms)
         return EXIT_GOOD;
-    if (is_before_upgrade(b))
-        return complain_text(c->is_waiting ? EXIT_PARTIAL : EXIT_GOOD,
-                             "%s: until cairn upgrade finish, existing files take up to two hours "
-                             "to follow an inherited rule, and --wait cannot wait for them",
-                             path);
     return storage_await_job(b, c, path, job, GOAL_COOL);
 }
 

@@ -36,7 +36,6 @@ static const struct {
                                "rule, or copy them with cp --reflink=never"},
     [COLD_NO_SPACE] = {"no space",
                        "they need a new copy, and a disk of their class is over 85 % full"},
-    [COLD_OLD_LEVEL] = {"needs upgrade", "they are converted after: sudo cairn upgrade finish"},
 };
 
 /* ---- totals ---- */

@@ -127,7 +127,7 @@ static const char *oldest_running(const struct survey *s, unsigned level)
  * the table, and NULL for one that is older. */
 static const char *oldest_admitted(const struct survey *s, unsigned client_level)
 {
-    static const char *const first[] = {[4] = "0.5.0", [5] = "0.6.0", [7] = "0.8.0"};
+    static const char *const first[] = {[5] = "0.6.0", [7] = "0.8.0"};
     return client_level < sizeof first / sizeof *first ? first[client_level]
                                                        : oldest_running(s, client_level);
 }

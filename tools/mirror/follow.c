@@ -225,7 +225,7 @@ static int check_own(struct following *f)
     bytes_release(&bytes);
     if (status != 0)
         return complain_and_repeat(status, "nothing was changed", &f->why);
-    if (s.level < LEVEL_MIRRORS || s.client_level < LEVEL_MIRRORS)
+    if (s.client_level < level_for_clients(this_program.level_min))
         return complain_text(EXIT_REFUSED,
                              "this cluster's upgrade is not finished\n  see: cairn upgrade");
     if (s.file_count == 0)

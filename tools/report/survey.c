@@ -75,8 +75,7 @@ int survey_fetch(struct blocking_client *client, const char *cluster, struct sur
         s->jobs = (struct msg_job_list_r){.jobs = {.count = 0}};
     health_judge_with_jobs(&s->status, &s->jobs, &s->report);
     judge_members(cluster, &s->status, &s->report);
-    if (s->status.level >= LEVEL_OWNERS)
-        name_largest_users(client, &s->report);
+    name_largest_users(client, &s->report);
     return 0;
 }
 

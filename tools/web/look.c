@@ -14,8 +14,6 @@
 
 static void fetch_owners(struct blocking_client *client, struct look *l)
 {
-    if (l->survey.status.level < LEVEL_OWNERS)
-        return;
     if (owners_fetch(client, OWNERS_WATCHED_MAX, &l->owners, &(struct err_text){""}) != 0 ||
         !l->owners.is_complete)
         owners_release(&l->owners);

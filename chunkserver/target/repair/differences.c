@@ -270,12 +270,11 @@ static void await_resync(struct co *co, const struct scrubbed_piece *piece)
     }
 }
 
-/* True if the piece may be compared in a moment. The level is 0 just after this target's start. */
+/* True if the piece may be compared in a moment. */
 static bool is_worth_a_retry(struct co *co, const struct scrubbed_piece *piece)
 {
     const struct disk_target *dt = co->dt;
-    if (loop_now_ms() < dt->repair->differences.patient_from_ms ||
-        (dt->heartbeat.level != 0 && dt->heartbeat.level < LEVEL_COMPARES))
+    if (loop_now_ms() < dt->repair->differences.patient_from_ms)
         return false;
     await_resync(co, piece);
     return chain_of(dt, piece->layout, &piece->id).insync_count >= layout_copies(piece->layout);
@@ -287,9 +286,7 @@ static enum likeness compare_patiently(struct co *co, const struct scrubbed_piec
                                        const struct msg_chunk_hashes *ask, const struct hashes *own)
 {
     for (uint64_t end_ms = loop_now_ms() + ASK_WAIT_MS;;) {
-        enum likeness likeness = co->dt->heartbeat.level < LEVEL_COMPARES
-                                     ? LIKENESS_UNASKED
-                                     : compare_with_peers(co, ask, own);
+        enum likeness likeness = compare_with_peers(co, ask, own);
         if (likeness != LIKENESS_UNASKED || !is_worth_a_retry(co, piece))
             return likeness;
         if (loop_now_ms() >= end_ms) /* after one last try */

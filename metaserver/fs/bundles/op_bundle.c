@@ -15,8 +15,7 @@
 /* E13: after a restore, a newer backup may still be restored over this one. */
 static int packing_check(const struct op *o)
 {
-    bool may = fs_client_level(o->fs) >= LEVEL_BUNDLES && !fs_config(o->fs, CONFIG_hold_deletes);
-    return may ? 0 : -ERR_REFUSED;
+    return fs_config(o->fs, CONFIG_hold_deletes) ? -ERR_REFUSED : 0;
 }
 
 /* -ERR_FILE_OPEN: the file has changed since the leader found all its writes flushed. */

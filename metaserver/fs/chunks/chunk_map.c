@@ -199,34 +199,18 @@ void slot_replace(struct op *o, struct inode *i, struct rec_chunk_slot *slot, ui
     chunk_put(o, i, slot);
 }
 
-static bool may_be_kept(struct fs_view *v, const struct history_state *h, const struct inode *i,
-                        bool counts_cold)
+bool chunks_may_be_shared(struct fs_view *v, const struct history_state *h, const struct inode *i)
 {
-
     struct slot_walk walk = {.view = v, .inode = i};
     struct rec_chunk_slot slot;
     struct shared z;
     if (i->chunk_total == 0)
         return false;
-    for (unsigned n = 0; n < FS_OPEN_CHUNKS_MAX && slot_walk_next(&walk, &slot) == 0; n++) {
-        if (counts_cold)
-            slot_find_cold(v, i, &slot);
-        if ((counts_cold && slot.cold.layout != 0) ||
-            (slot_is_frozen(i, &slot) && shared_get(v, slot_chunk(i->number, &slot), &z) &&
-             z.slots + z.saved > 1))
+    for (unsigned n = 0; n < FS_OPEN_CHUNKS_MAX && slot_walk_next(&walk, &slot) == 0; n++)
+        if (slot_is_frozen(i, &slot) && shared_get(v, slot_chunk(i->number, &slot), &z) &&
+            z.slots + z.saved > 1)
             return true;
-    }
     return cover_reader(v, h, cover_of(v, h, i)) != 0;
-}
-
-bool chunks_may_be_shared(struct fs_view *v, const struct history_state *h, const struct inode *i)
-{
-    return may_be_kept(v, h, i, false);
-}
-
-bool chunks_may_free_less(struct fs_view *v, const struct history_state *h, const struct inode *i)
-{
-    return may_be_kept(v, h, i, true);
 }
 
 void slot_discard(struct op *o, const struct inode *i, const struct rec_chunk_slot *slot)

@@ -53,7 +53,7 @@ static bool note(struct inode *i, struct footprint f)
 
 bool footprint_renew(struct fs *fs, struct inode *i)
 {
-    return fs->state.level >= LEVEL_OWNERS && S_ISREG(i->mode) && note(i, footprint_measure(fs, i));
+    return S_ISREG(i->mode) && note(i, footprint_measure(fs, i));
 }
 
 void footprint_renew_file(struct fs *fs, uint64_t number)

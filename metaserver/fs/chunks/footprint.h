@@ -14,7 +14,7 @@ struct footprint {
 
 /* S35: of a large file it reads only FS_OPEN_CHUNKS_MAX slots, spread evenly. Moves the cursor. */
 struct footprint footprint_measure(struct fs *fs, const struct inode *i);
-/* Notes in i->cold what footprint_measure finds, from LEVEL_OWNERS on. True if that is a change;
+/* Notes in i->cold what footprint_measure finds. True if that is a change;
  * the caller puts the inode. Call it when the file has got or lost cold chunks. */
 bool footprint_renew(struct fs *fs, struct inode *i);
 /* The same for a file that may be gone. It puts the inode. */

@@ -30,8 +30,7 @@ static int check_goal(const struct msg_job_start *m)
 static struct fs_cold_rule inherited_rule(struct op *o, const struct msg_job_start *m,
                                           const struct inode *dir)
 {
-    if (!m->removes_rule || m->goal != GOAL_COOL || o->fs->state.level < LEVEL_INHERITS ||
-        dir->number == ROOT_INODE || dir->nlink == 0)
+    if (!m->removes_rule || m->goal != GOAL_COOL || dir->number == ROOT_INODE || dir->nlink == 0)
         return (struct fs_cold_rule){0};
     return fs_cold_rule_of(o->view, dir->parent);
 }
@@ -77,7 +76,6 @@ void job_set_rule(struct op *o, const struct msg_job_start *m)
     if (m->kind != JOB_COPIES || (m->goal != GOAL_COOL && m->goal != GOAL_WARM) ||
         inode_get(o->view, m->inode, &i) != 0 || !S_ISDIR(i.mode))
         return;
-    bool has_policies = o->fs->state.level >= LEVEL_POLICIES;
     if (m->removes_rule) {
         struct fs_cold_rule above = inherited_rule(o, m, &i);
         cold_rule_remove(o->fs, m->inode);
@@ -90,9 +88,9 @@ void job_set_rule(struct op *o, const struct msg_job_start *m)
                                                 .layout = m->cold_layout,
                                                 .compresses = m->compresses != 0,
                                                 .is_forced = m->force != 0,
-                                                .warms = has_policies && m->cold_layout == 0,
+                                                .warms = m->cold_layout == 0,
                                                 .after_s = m->after_s,
-                                                .rate_max = has_policies ? m->rate_max : 0,
+                                                .rate_max = m->rate_max,
                                                 .set_ns = o->now_ns});
 }
 

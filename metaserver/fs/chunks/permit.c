@@ -80,8 +80,7 @@ bool fs_export_has_class(struct fs_view *v, uint16_t export_id, unsigned disk_cl
 static bool is_foreign_class(const struct judge *j)
 {
     struct fs_session s;
-    if (export_of(j->request.id.inode) == 0 || j->state.level < LEVEL_OWNERS ||
-        j->state.counted_below != OWNERS_COUNTED ||
+    if (export_of(j->request.id.inode) == 0 || j->state.counted_below != OWNERS_COUNTED ||
         session_get(j->view, j->request.session, &s) != 0 || s.root == 0)
         return false;
     return !fs_export_has_class(j->view, export_of(s.root), layout_class(j->request.layout));

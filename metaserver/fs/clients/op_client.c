@@ -185,9 +185,7 @@ int op_client_add(struct op *o, const struct msg_client_add *m)
     struct fs_client c = {.id = {{0}}};
     unsigned count = 0;
     int status;
-    if (!is_name(m->name) || !uuid_is_custom(&m->client) || !are_rights(m) ||
-        ((m->rights & CLIENT_MIRROR) && fs_level(o->fs) < LEVEL_MIRRORS) ||
-        ((m->rights & CLIENT_VOLUMES) && fs_level(o->fs) < LEVEL_VOLUMES))
+    if (!is_name(m->name) || !uuid_is_custom(&m->client) || !are_rights(m))
         return -ERR_INVALID;
     while ((status = fs_next_client(o->view, count ? &c.id : NULL, &c)) == 0) {
         if (slice_equal(slice_str(c.name), m->name))

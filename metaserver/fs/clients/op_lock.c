@@ -110,9 +110,7 @@ int query_meta_lock_find(struct query *q, const struct msg_meta_lock_find *m)
         other.lock.owner = other.lock.pid = 0;
     struct msg_meta_lock_r reply = {.locks = {.count = status == 0, .items = &other.lock},
                                     .all.items = all};
-    /* L64: below that level, the next leader may be one that grants locks without a recall. */
-    reply.has_all =
-        m->wants_lease && m->type != LOCK_NONE && q->fs->state.level >= LEVEL_LOCK_LEASES;
+    reply.has_all = m->wants_lease && m->type != LOCK_NONE;
     status = reply.has_all ? list_locks(q->view, &wanted, all, &reply.all.count) : 0;
     if (status == 0)
         encode_meta_lock_r(q->out, &reply);

@@ -89,15 +89,13 @@ void cold_rule_put(struct fs *fs, const struct fs_cold_rule *rule);
 void cold_rule_remove(struct fs *fs, uint64_t dir); /* if there is one */
 /* True if both ask for the same, or both are absent. */
 bool cold_rules_agree(const struct fs_cold_rule *a, const struct fs_cold_rule *b);
-/* Gives the directory the rule that another one has or had; none if that is all zero. Does nothing
- * below LEVEL_POLICIES. */
+/* Gives the directory the rule that another one has or had; none if that is all zero. */
 void cold_rule_copy(struct op *o, uint64_t dir, struct fs_cold_rule rule);
 
 /* ---- cooling (op_cold.c) ---- */
 
-/* False for a chunk without bytes, and for a forged one. Below LEVEL_POLICIES also for one that is
- * small, or mostly holes. */
-bool slot_may_cool(const struct rec_chunk_slot *slot, unsigned level);
+/* False for a chunk without bytes, and for a forged one. */
+bool slot_may_cool(const struct rec_chunk_slot *slot);
 /* Freezes the file, and seals the slot's chunk, unless o->check_only. -ERR_FILE_OPEN: the file has
  * another data_version, or unflushed tails. -ERR_INVALID: its generations are used up. */
 int slot_seal(struct op *o, struct inode *i, const struct rec_chunk_slot *slot,

@@ -78,7 +78,7 @@ bool cold_rules_agree(const struct fs_cold_rule *a, const struct fs_cold_rule *b
 void cold_rule_copy(struct op *o, uint64_t dir, struct fs_cold_rule rule)
 {
     struct fs_cold_rule present = fs_cold_rule_at(o->view, dir);
-    if (o->fs->state.level < LEVEL_POLICIES || cold_rules_agree(&present, &rule))
+    if (cold_rules_agree(&present, &rule))
         return;
     if (rule.dir == 0) {
         cold_rule_remove(o->fs, dir);

@@ -13,10 +13,11 @@
 static int get_slot(struct op *o, uint32_t job, const struct chunk_id *copy, struct inode *ret_file,
                     struct rec_chunk_slot *ret)
 {
-    bool is_packer = job == 0 && fs_client_level(o->fs) >= LEVEL_BUNDLES;
-    int status = !is_packer                              ? cooling_job_check(o, job)
-                 : fs_config(o->fs, CONFIG_hold_deletes) ? -ERR_REFUSED /* E13 */
-                                                         : 0;
+    int status = 0;
+    if (job != 0)
+        status = cooling_job_check(o, job);
+    else if (fs_config(o->fs, CONFIG_hold_deletes)) /* E13, for the packer */
+        status = -ERR_REFUSED;
     if (status == 0)
         status = inode_get(o->view, copy->inode, ret_file);
     if (status != 0)

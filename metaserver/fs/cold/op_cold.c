@@ -9,12 +9,9 @@
 #include "metaserver/fs/snapshots/shared.h"
 #include "metaserver/fs/state.h"
 
-bool slot_may_cool(const struct rec_chunk_slot *slot, unsigned level)
+bool slot_may_cool(const struct rec_chunk_slot *slot)
 {
-    if (slot->index >= FILE_CHUNKS_MAX || slot->length == 0)
-        return false;
-    return level >= LEVEL_POLICIES || (slot->length >= COLD_BYTES_MIN &&
-                                       2 * (uint64_t)slot->blocks >= blocks_of(slot->length));
+    return slot->index < FILE_CHUNKS_MAX && slot->length > 0;
 }
 
 /* E13: after a restore, a newer backup may still be restored over this one. */
@@ -68,12 +65,12 @@ int op_cold_seal(struct op *o, const struct msg_cold_seal *m)
     if (status != 0)
         return status;
     struct chunk_id id = slot_chunk(i.number, &slot);
-    if (o->fs->state.level >= LEVEL_POLICIES && fs_chunk_cold(o->view, &id).layout != 0) {
+    if (fs_chunk_cold(o->view, &id).layout != 0) {
         if (!o->check_only)
             layout_use(o->fs, m->layout);
         return reply_done(o);
     }
-    status = slot_may_cool(&slot, o->fs->state.level) || i.data_version != m->data_version ||
+    status = slot_may_cool(&slot) || i.data_version != m->data_version ||
                      unflushed_state_of(o->view, i.number) != UNFLUSHED_NONE
                  ? slot_seal(o, &i, &slot, m->data_version)
                  : -ERR_INVALID;
@@ -108,7 +105,7 @@ static int commit_check(struct op *o, const struct msg_cold_commit *m, struct se
     struct cold same_bytes = ret_old->cold;
     same_bytes.layout = m->cold.layout;
     if (ret_old->cold.layout != 0 &&
-        (o->fs->state.level < LEVEL_POLICIES || !cold_equal(&same_bytes, &m->cold) ||
+        (!cold_equal(&same_bytes, &m->cold) ||
          (ret_old->cold.layout == m->cold.layout && ret_old->compresses == (m->compresses != 0))))
         return -ERR_NO_ENTRY;
     if (!shard_cold_is_whole(s, m->cold.layout) || s->epoch != m->epoch)

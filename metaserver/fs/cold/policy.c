@@ -160,10 +160,6 @@ static bool needs_trim(const struct trial *t)
 
 static enum cold_state act(const struct trial *t, enum policy_action action)
 {
-    unsigned level = fs_level(t->c->fs);
-    if (level < LEVEL_POLICIES &&
-        (action == POLICY_COPY || is_cold(t) || !slot_may_cool(&t->slot, level)))
-        return COLD_OLD_LEVEL;
     t->v->action = action;
     return COLD_DUE;
 }
@@ -247,7 +243,7 @@ bool policy_is_overlong(const struct policy_context *c, const struct chunk_id *i
 static enum cold_state judge_small(const struct trial *t, bool is_refused)
 {
     const struct verdict *v = t->v;
-    if (fs_client_level(t->c->fs) < LEVEL_BUNDLES || v->length == 0 || v->slots > 1)
+    if (v->length == 0 || v->slots > 1)
         return COLD_TOO_SMALL;
     if (!slot_may_pack(&t->slot))
         return COLD_TOO_SPARSE;
@@ -413,21 +409,6 @@ bool policy_visit(struct policy_context *c, uint64_t inode, uint32_t *index, pol
     return true;
 }
 
-/* A small file can be cold after a truncate, and its only chunk is then frozen. */
-static bool may_matter(struct policy_context *c, const struct inode *i)
-{
-    if (!S_ISREG(i->mode) || i->chunk_total == 0)
-        return false;
-    if (i->size >= COLD_BYTES_MIN || i->first.origin != 0 ||
-        fs_client_level(c->fs) >= LEVEL_BUNDLES)
-        return true;
-    if (!slot_is_frozen(i, &i->first))
-        return false;
-    struct chunk_id id = slot_chunk(i->number, &i->first);
-    c->looks -= 2;
-    return chunk_is_sealed(c->view, &id);
-}
-
 int policy_next_file(struct policy_context *c, uint64_t *inode)
 {
     struct row_key from = key_of_u64(TABLE_INODES, *inode);
@@ -438,7 +419,7 @@ int policy_next_file(struct policy_context *c, uint64_t *inode)
         *inode = key_u64(key, 1);
         if (c->looks-- <= 0)
             return 0;
-        if (inode_unpack(*inode, value, &i) == 0 && may_matter(c, &i))
+        if (inode_unpack(*inode, value, &i) == 0 && S_ISREG(i.mode) && i.chunk_total > 0)
             return 1;
     }
     return status;

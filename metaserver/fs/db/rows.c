@@ -310,13 +310,16 @@ static void put_history(struct bytes *out, const struct fs_state *s)
     put_u8(out, s->history.is_guarded);
 }
 
+/* A row of a lower level is short. It is read before the founding, and to refuse an old state. */
+enum { OWNERS_SINCE = 7 };
+
 static bool get_owners_and_audit(struct wire_in *in, struct fs_state *s)
 {
     struct audit_state *a = &s->audit;
-    for (unsigned i = 0; s->level >= LEVEL_OWNERS && i < CLASS_COUNT; i++)
+    for (unsigned i = 0; s->level >= OWNERS_SINCE && i < CLASS_COUNT; i++)
         if (!get_u64(in, &s->one_replica_dirs[i]))
             return false;
-    return s->level < LEVEL_OWNERS ||
+    return s->level < OWNERS_SINCE ||
            (get_u64(in, &s->counted_below) && get_u32(in, &s->owner_limit_count) &&
             get_u64(in, &a->first) && get_u64(in, &a->next) && get_u64(in, &a->bytes) &&
             get_u64(in, &a->cap));
@@ -324,7 +327,7 @@ static bool get_owners_and_audit(struct wire_in *in, struct fs_state *s)
 
 static void put_owners_and_audit(struct bytes *out, const struct fs_state *s)
 {
-    if (s->level < LEVEL_OWNERS)
+    if (s->level < OWNERS_SINCE)
         return;
     for (unsigned i = 0; i < CLASS_COUNT; i++)
         put_u64(out, s->one_replica_dirs[i]);

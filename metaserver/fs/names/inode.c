@@ -187,7 +187,7 @@ uint64_t inode_contents_version(const struct inode *i)
 void inode_note_copy(struct op *o, struct inode *i)
 {
     const struct fs_state *s = &o->fs->state;
-    if (s->level < LEVEL_POLICIES || s->history.snapshot_count == 0)
+    if (s->history.snapshot_count == 0)
         return;
     i->history.written_at = inode_contents_version(i);
     i->history.copied_at = o->index;

@@ -88,8 +88,7 @@ int op_meta_numbers(struct op *o, const struct msg_meta_numbers *m)
     memset(w.skipped, 0, sizeof w.skipped);
     window_put(o->fs, m->caller.session, &w);
     s->inode_next = (o->result->block + 1) << NUMBERS_SHIFT;
-    bool takes_bundles = fs_client_level(o->fs) >= LEVEL_BUNDLES &&
-                         fs_config(o->fs, CONFIG_pack_after) != UINT64_MAX;
+    bool takes_bundles = fs_config(o->fs, CONFIG_pack_after) != UINT64_MAX;
     encode_meta_numbers_r(o->reply, &(struct msg_meta_numbers_r){.first = w.number + 1,
                                                                  .count = (1u << NUMBERS_SHIFT) - 1,
                                                                  .generation = w.generation,

@@ -71,9 +71,9 @@ static int bundle_check(struct op *o, const struct msg_meta_put *m, struct bundl
     uint32_t blocks = member_blocks(m->size);
     uint64_t session = o->result->session;
     struct sealed next;
-    if (fs_client_level(o->fs) < LEVEL_BUNDLES || !packed_is_valid(&place) || m->epoch == 0 ||
-        m->bundle_blocks > PUT_BUNDLE_BLOCKS || m->bundle_block + blocks > m->bundle_blocks ||
-        m->bundle <= m->number || m->bundle - m->number >= PUT_WINDOW ||
+    if (!packed_is_valid(&place) || m->epoch == 0 || m->bundle_blocks > PUT_BUNDLE_BLOCKS ||
+        m->bundle_block + blocks > m->bundle_blocks || m->bundle <= m->number ||
+        m->bundle - m->number >= PUT_WINDOW ||
         block_of_inode(m->bundle) != block_of_inode(m->number))
         return -ERR_INVALID;
     if (block_of_inode(m->number) != fs_block_of(o->view, session) ||

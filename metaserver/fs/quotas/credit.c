@@ -153,7 +153,7 @@ static int judge_request(struct op *o, uint64_t inode, struct payer payer, struc
                          struct quota_amount *ret_left)
 {
     struct inode i;
-    if (o->fs->state.level >= LEVEL_OWNERS && inode_get(o->view, inode, &i) == 0)
+    if (inode_get(o->view, inode, &i) == 0)
         need.bytes += quota_uncharged_bytes(o, &i);
     return quota_judge(o, payer, need, ret_left);
 }

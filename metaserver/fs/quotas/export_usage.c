@@ -1,7 +1,7 @@
 /* What each export takes of the metadata (export_usage.h).
  *
  * Each change of a row passes row_put or row_remove, which count the difference in size. So no
- * operation can grow an export unnoticed. Rows from before LEVEL_OWNERS were never counted, so the
+ * operation can grow an export unnoticed. Rows from before level 7 were never counted, so the
  * sum stops at zero when they are removed.
  *
  * All metaservers write the same rows, because the pending change is empty between log entries. */
@@ -123,7 +123,7 @@ struct export_change export_usage_of_row(struct fs *fs, const struct row_key *ke
 {
     struct export_change change = {.export_id = 0};
     struct slice old = {NULL, 0};
-    if (fs->state.level < LEVEL_OWNERS || fs->state.export_next <= 1)
+    if (fs->state.export_next <= 1)
         return change;
     uint16_t export_id = export_of_row(key_slice(key), value ? *value : old);
     if (export_id == 0 && (value || key->bytes[0] != TABLE_TRASH))

@@ -7,7 +7,7 @@
 
 /* An EXPORTS row, or a change of one in modular arithmetic. Without a row all is zero. */
 struct export_usage {
-    uint64_t row_bytes;           /* by which its rows have grown since LEVEL_OWNERS */
+    uint64_t row_bytes;           /* by which its rows have grown since level 7 */
     uint64_t inodes[CLASS_COUNT]; /* those that owners.h has counted, by disk class */
 };
 

@@ -155,7 +155,7 @@ void owners_follow(struct fs *fs, uint64_t number, const struct inode *i)
 
 bool fs_is_counting(const struct fs *fs)
 {
-    return fs->state.level >= LEVEL_OWNERS && fs->state.counted_below != OWNERS_COUNTED;
+    return fs->state.level != 0 && fs->state.counted_below != OWNERS_COUNTED;
 }
 
 /* Gives the row the parts that older levels have left out. Returns the cost in rows. */

@@ -236,8 +236,7 @@ int quota_admit(struct op *o, uint64_t dir, struct owners owners, struct quota_a
 uint64_t quota_uncharged_bytes(struct op *o, const struct inode *i)
 {
     bool is_orphan = S_ISREG(i->mode) && i->nlink == 0 && i->counted_in != 0;
-    return o->fs->state.level >= LEVEL_OWNERS && is_orphan && !sums_is_charged(o->view, i) ? i->size
-                                                                                           : 0;
+    return is_orphan && !sums_is_charged(o->view, i) ? i->size : 0;
 }
 
 int quota_admit_growth(struct op *o, const struct inode *i, uint64_t bytes)
@@ -307,8 +306,7 @@ bool quota_has_room_for_volume(struct fs_view *v)
 int quota_check_restored(struct op *o, uint64_t dir)
 {
     struct slice value;
-    return fs_level(o->fs) >= LEVEL_VOLUMES && export_of(dir) != 0 &&
-                   !quota_has_room_for_volume(o->view) &&
+    return export_of(dir) != 0 && !quota_has_room_for_volume(o->view) &&
                    row_get(o->view, key_of_u64(TABLE_TRASHED_QUOTAS, dir), &value) == 0
                ? -ERR_QUOTA
                : 0;

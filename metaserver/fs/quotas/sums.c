@@ -321,7 +321,7 @@ void sums_resized(struct op *o, const struct inode *i, uint64_t old_size)
 uint64_t sums_place_of_orphan(struct op *o, uint64_t dir)
 {
     uint64_t quota = quota_at(o->view, dir);
-    return quota == 0 && o->fs->state.level >= LEVEL_OWNERS ? ROOT_INODE : quota;
+    return quota == 0 ? ROOT_INODE : quota;
 }
 
 /* 0 = none. */
@@ -359,7 +359,7 @@ void sums_charge(struct op *o, struct inode *i, uint64_t session)
     if (!sums_is_charged(o->view, i))
         change(o, (struct sums_change){.dir = i->counted_in, .by = totals_of_orphan(i)});
     row_put(o->fs, key_of_pair(TABLE_CHARGES, i->number, session), slice_of(NULL, 0));
-    i->is_charged = o->fs->state.level >= LEVEL_OWNERS;
+    i->is_charged = true;
 }
 
 void sums_discharge(struct op *o, struct inode *i, uint64_t session)

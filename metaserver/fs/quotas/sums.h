@@ -94,7 +94,7 @@ void sums_stored(struct fs *fs, uint64_t dir, uint64_t by);
 /* Q10: an inode that loses its last name keeps the directory of its quota as counted_in, and the
  * root if it has none. It is *charged* there, and to its owners, while a session is known to have
  * it open. A hold alone does not say that: a sleeping mount gets one for each file that it may have
- * open. Below LEVEL_OWNERS an orphan without a quota is never charged. */
+ * open. An orphan from before level 7 may have no such directory. */
 uint64_t sums_place_of_orphan(struct op *o, uint64_t dir);
 bool sums_is_charged(struct fs_view *v, const struct inode *i);
 /* True if the session holds this orphan, and sums_charge would note that. */

@@ -103,14 +103,11 @@ static void skip_numbers(struct fs_state *s, const struct fs_seen *seen)
     s->export_next = (uint32_t)larger(s->export_next, smaller(export_id, PREFIX_SNAPSHOTS));
 }
 
-/* R29: the cluster may have been upgraded since the backup. A client that knows no bundles would
- * take a packed file for empty, and its first write would destroy it. */
-static void raise_levels(struct op *o, const struct fs_seen *seen)
+/* R29: the cluster may have been upgraded since the backup. */
+static void raise_level(struct op *o, const struct fs_seen *seen)
 {
-    uint16_t needed = seen->bundle_count > 0 ? LEVEL_BUNDLES : 0;
-    uint16_t level = (uint16_t)larger(larger(seen->level, needed), o->fs->state.level);
+    uint16_t level = (uint16_t)larger(seen->level, o->fs->state.level);
     (void)op_level_raise(o, &(struct msg_level_raise){.level = level});
-    (void)op_level_raise(o, &(struct msg_level_raise){.level = level, .client_level = needed});
 }
 
 /* Raises a generation above `least` by a multiple of FS_MOVE_STEP, so that the same backup can be
@@ -370,7 +367,7 @@ int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_s
     end_sessions(&o);
     sums_flush(&o); /* their orphans leave the quotas */
     skip_numbers(&fs->state, seen);
-    raise_levels(&o, seen);
+    raise_level(&o, seen);
     (void)op_config_set(
         &o, &(struct msg_config_set){.name = slice_str("hold_deletes"), .value = slice_str("1")});
     audit_restored(&o);

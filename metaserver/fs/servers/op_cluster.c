@@ -17,7 +17,7 @@ int op_cluster_init(struct op *o, const struct msg_cluster_init *m)
         return 0;
     s->level = m->level ? m->level : 1; /* fs_apply refuses an old one */
     s->history.client_level = (uint16_t)level_for_clients(s->level);
-    s->counted_below = s->level >= LEVEL_OWNERS ? OWNERS_COUNTED : 0;
+    s->counted_below = OWNERS_COUNTED;
     s->cluster = m->cluster;
     s->layout = m->copies;
     s->shard_count = m->shard_count;
@@ -51,7 +51,7 @@ int op_state_hash(struct op *o, const struct msg_state_hash *m)
     if (o->check_only)
         return 0;
     /* A mark. At the start of an interval the hash has been kept already. */
-    if (m->index == 0 && s->level >= LEVEL_HASH_MARKS && o->index % FS_HASH_INTERVAL != 0)
+    if (m->index == 0 && o->index % FS_HASH_INTERVAL != 0)
         s->hashes[s->hash_count++ % FS_HASHES_KEPT] = (struct fs_hash){o->index, s->hash};
     for (unsigned i = 0; i < FS_HASHES_KEPT; i++) {
         if (s->hashes[i].index != m->index || m->index == 0)

@@ -136,7 +136,7 @@ static int start_again(struct op *o, uint32_t number, uint64_t rate_max)
 {
     struct job *j = job_of(o->fs, number);
     bool is_named = rate_max != 0 || job_cools(j); /* a rule comes with all its options */
-    if (o->fs->state.level >= LEVEL_JOB_RATE && is_named && rate_max != j->rate_max) {
+    if (is_named && rate_max != j->rate_max) {
         j->rate_max = rate_max;
         job_put(o->fs, j);
     }

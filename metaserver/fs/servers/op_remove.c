@@ -55,7 +55,7 @@ static void remember(struct op *o, const struct target *t, const struct msg_targ
     CHECK(t != NULL);
     store_u32(row, t->id);
     store_u64(row + 4, m->retires ? RETIRED : t->incarnation > now_us ? t->incarnation : now_us);
-    size_t name_size = m->data_loss && o->fs->state.level >= LEVEL_FORGOTTEN ? strlen(t->name) : 0;
+    size_t name_size = m->data_loss ? strlen(t->name) : 0;
     memcpy(row + REMOVED_ROW_SIZE, t->name, name_size);
     row_put(o->fs, key_of_uuid(TABLE_REMOVED, &t->uuid),
             slice_of(row, REMOVED_ROW_SIZE + name_size));

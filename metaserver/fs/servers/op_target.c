@@ -398,7 +398,7 @@ int op_shards_form(struct op *o, const struct msg_shards_form *m)
     if (o->check_only)
         return 0;
     int status = shard_table_form(&o->fs->table, o->index, m->layout);
-    if (status == 0 && o->fs->state.level >= LEVEL_EPOCHS && !layout_is_cold(m->layout))
+    if (status == 0 && !layout_is_cold(m->layout))
         shard_table_raise_above_losses(&o->fs->table, m->layout);
     return status ? status : table_done(o, true);
 }

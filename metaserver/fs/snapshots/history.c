@@ -152,8 +152,6 @@ void history_keep(struct fs *fs, const struct row_key *key)
 {
     if (fs->state.history.snapshot_count == 0 || !table_info(key->bytes[0])->is_saved)
         return;
-    if (key->bytes[0] == TABLE_COLD_RULES && fs->state.level < LEVEL_POLICIES)
-        return;
     struct fs_view v = view_beside(&fs->writer);
     struct saved old, head = saved_header_of(fs, &v, key_u64(key_slice(key), 1));
     bool is_needed =

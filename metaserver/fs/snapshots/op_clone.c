@@ -160,8 +160,6 @@ static bool is_unflushed(struct op *o, uint64_t source, uint64_t snapshot)
  * the leader asks fs_clone_takes_foreign_bundle. */
 static bool has_foreign_code(struct op *o, const struct inode *i, const struct clone *c)
 {
-    if (o->fs->state.level < LEVEL_POLICIES)
-        return false;
     uint8_t code = 0;
     for (const struct rec_chunk_slot *slot = c->slots; slot < c->slots + c->count; slot++) {
         struct chunk_id id = slot_chunk(i->number, slot);

@@ -197,10 +197,9 @@ int op_snapshot_take(struct op *o, const struct msg_snapshot_take *m)
     if (m->token == 0 && !lane_has_schedule(&c.row))
         return -ERR_NO_ENTRY; /* the schedule has ended during the pause */
     if (o->fs->state.history.snapshot_count >= SNAPSHOTS_MAX ||
-        (m->token == SNAPSHOT_VOLUME && fs_level(o->fs) >= LEVEL_VOLUMES &&
-         !has_room_for_volume(&o->fs->state.history, c.lane)))
+        (m->token == SNAPSHOT_VOLUME && !has_room_for_volume(&o->fs->state.history, c.lane)))
         return -ERR_RANGE;
-    if (token_is_mirrors(m->token) && fs_level(o->fs) >= LEVEL_MIRRORS &&
+    if (token_is_mirrors(m->token) &&
         count_of_standby(o->view, c.lane, m->token) >= MIRROR_SNAPSHOTS_MAX)
         return -ERR_EXISTS;
     if (!m->is_paused || session_is_newer(o, m->session_last, (struct fs_scope){.dir = m->dir}))

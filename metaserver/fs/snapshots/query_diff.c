@@ -22,7 +22,6 @@ struct diff {
     struct fs_snapshot snapshot;
     const struct msg_snapshot_diff *m;
     bool has_same_names; /* the live directory is the old one, and has not changed */
-    bool has_rules;      /* the cluster's level gives cold rules a history */
     bool is_stale;       /* an inode is missing: the snapshot does not have that directory */
     struct msg_snapshot_diff_r reply;
     struct bytes list;
@@ -99,7 +98,7 @@ static bool has_same_rule(struct diff *d, const struct inode *old, const struct 
 {
     struct fs_cold_rule then = fs_cold_rule_at(d->old, old->number),
                         now = fs_cold_rule_at(&d->live, live->number);
-    return !d->has_rules || cold_rules_agree(&then, &now);
+    return cold_rules_agree(&then, &now);
 }
 
 static void compare(struct diff *d, const struct inode *old, const struct inode *live,
@@ -201,7 +200,6 @@ static int open_directories(struct diff *d)
 {
     const struct msg_snapshot_diff *m = d->m;
     struct inode dir = {0};
-    struct fs_state state;
     if (snapshot_get(d->old, m->snapshot, &d->snapshot) != 0)
         return -ERR_STALE_HANDLE;
     if (m->name.size > NAME_LENGTH_MAX)
@@ -211,7 +209,6 @@ static int open_directories(struct diff *d)
         status = -ERR_CROSS_DEVICE;
     if (status == 0 && m->live)
         status = directory_get(&d->live, m->live, &dir);
-    d->has_rules = state_read(&d->live, &state) == 0 && state.level >= LEVEL_POLICIES;
     d->has_same_names = m->old == m->live && dir.version <= m->snapshot;
     return status;
 }

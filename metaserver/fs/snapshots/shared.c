@@ -105,7 +105,7 @@ bool shared_any_of(struct fs_view *v, uint64_t inode)
 static void follow_cold(struct fs *fs, struct chunk_id id, struct shared *z)
 {
     struct sealed s;
-    if (fs->state.level < LEVEL_POLICIES || !fs_sealed(&fs->writer, &id, &s) || s.cold.layout == 0)
+    if (!fs_sealed(&fs->writer, &id, &s) || s.cold.layout == 0)
         return;
     z->layout = s.cold.layout;
     z->blocks = (uint32_t)blocks_of(sealed_part_bytes(&s));
@@ -114,7 +114,7 @@ static void follow_cold(struct fs *fs, struct chunk_id id, struct shared *z)
 void shared_follow_cold(struct fs *fs, struct chunk_id id)
 {
     struct shared z;
-    if (fs->state.level < LEVEL_POLICIES || !get_and_uncount(fs, id, &z))
+    if (!get_and_uncount(fs, id, &z))
         return;
     follow_cold(fs, id, &z);
     put_and_count(fs, id, &z);

@@ -12,7 +12,7 @@ struct shared {
     uint64_t since;  /* a log index after its last write */
     uint64_t holder; /* the newest snapshot that reads one of the saved rows */
     uint32_t blocks; /* of one replica; with a cold layout, of all parts */
-    uint8_t layout;  /* of a cold chunk its code, unless the row is from before LEVEL_POLICIES */
+    uint8_t layout;  /* of a cold chunk its code, unless the row is from before level 6 */
 };
 
 int shared_unpack(struct slice value, struct shared *ret); /* -ERR_CORRUPT */

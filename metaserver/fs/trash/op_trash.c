@@ -105,8 +105,6 @@ static void keep_cold_rules(struct op *o, struct inode from, struct inode to)
     uint64_t old[REMADE_DEPTH_MAX], remade[REMADE_DEPTH_MAX], named;
     struct trash_row row;
     unsigned count = 0;
-    if (o->fs->state.level < LEVEL_POLICIES)
-        return;
     for (; from.number != to.number; count++) {
         if (count == REMADE_DEPTH_MAX || from.nlink > 0 || from.uid != to.uid ||
             trash_get(o->view, from.trash.row, &row) != 0 ||

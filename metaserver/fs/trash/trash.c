@@ -183,17 +183,11 @@ void trash_detach(struct fs *fs, struct inode *i)
     i->trash.row = 0;
 }
 
-/* E18: a cold chunk counts with its parts, in their class. Below LEVEL_POLICIES its file counts as
- * shared instead. */
+/* E18: a cold chunk counts with its parts, in their class. */
 static void set_share(struct fs *fs, struct inode *i)
 {
     struct fs_view *v = &fs->writer;
     const struct history_state *h = &fs->state.history;
-    if (fs->state.level < LEVEL_POLICIES) {
-        i->trash.bytes = i->blocks * BLOCK_SIZE * layout_copies(i->layout);
-        i->trash.is_shared = chunks_may_free_less(v, h, i);
-        return;
-    }
     struct footprint f = footprint_measure(fs, i);
     i->trash.bytes = (f.warm_blocks + f.cold_blocks) * BLOCK_SIZE;
     i->trash.is_shared = f.is_unsure || chunks_may_be_shared(v, h, i);

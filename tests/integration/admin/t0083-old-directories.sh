@@ -1,6 +1,6 @@
 #!/bin/bash
 # The data directories and the backup of each release (tests/golden/releases) start and read right.
-# Those below level 5 are refused with advice, and stay as they are. Rows of older levels are still read: the archives
+# Those below level 7 are refused with advice, and stay as they are. Rows of older levels are still read: the archives
 # tests/golden/*-raised-by-* are of old clusters in which the named release has only run `cairn upgrade finish`.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0083-old-directories
@@ -17,7 +17,7 @@ make_cluster_for() { # ARCHIVE: with its chunkservers, whose names are then in $
 . "$lib/wrong_clock.sh"
 # The servers start at the archive's time. A day later its trash would expire.
 up_as_then() { skewed $(($(stat -c %Y "$D/listing") + 60 - EPOCHSECONDS)) dev up --dir "$D" --mount "$M"; }
-advice='too new for level 4; use Cairn 0.6.1 until .cairn upgrade finish'
+advice='too new for level 6; use Cairn 0.8.1 until .cairn upgrade finish'
 is_refused() { : > "$D/$1/log"; ! "$cairn" dev start "$1" && grep "$advice" "$D/$1/log"; }
 # A metaserver's database is derived, and each release rebuilds it.
 contents() { find "$D"/[cm][0-9]/data -name 'database*' -prune -o -type f -print0 | sort -z | xargs -0 cksum; }
@@ -26,7 +26,7 @@ cool_old_files() {
         timeout 60 "$cairn" storage set "$M/kept" --cold 2+1 --after 0 --force --wait && sleep 2 &&
         "$cairn" config set pack_after 1s && wait_for 30 eval '"$cairn" status | grep ^packed'
 }
-is_upgraded() { "$cairn" upgrade -o json | tee /dev/stderr | python3 -c 'import json, sys; u = json.load(sys.stdin); assert u["level"] == u["client_level"] == 7'; }
+is_upgraded() { "$cairn" upgrade -o json | tee /dev/stderr | python3 -c 'import json, sys; u = json.load(sys.stdin); assert (u["level"], u["client_level"]) == (8, 7)'; }
 expect_refusals() {
     contents > "$work/before"
     for server in m1 c1; do check "$release: $server is refused" is_refused $server; done
@@ -52,11 +52,11 @@ expect_users_and_audit() {
     check "$release: and its keys for volumes and a standby" eval '"$cairn" client ls | grep "k8s.*volumes" && "$cairn" client ls | grep site-b'
 }
 
-for archive in "$top"/tests/golden/releases/*.tar.xz "$top"/tests/golden/0.4.0-raised-by-0.6.1.tar.xz; do
+for archive in "$top"/tests/golden/releases/*.tar.xz "$top"/tests/golden/0.[4-7].*-raised-by-*.tar.xz; do
     release=$(basename "$archive" .tar.xz)
     make_cluster_for "$archive"
     unpack "$archive"
-    if [ "$release" = 0.5.0 ]; then expect_refusals; continue; fi
+    if [ "$release" = 0.7.0 ]; then expect_refusals; continue; fi
     rm -r "$D"/m3/data/database* # it replays its log; the members compare their hashes
     check "$release: it starts" up_as_then
     check "$release: all files are as they were" is_as_listed
@@ -99,8 +99,8 @@ for archive in "$top"/tests/golden/releases/*.tar.xz "$top"/tests/golden/0.4.0-r
     check "$release: R29: and at the levels that the disks have reached" is_upgraded
 done
 
-# These were raised by 0.4.0, and then by 0.6.1. That has left rows of level 1 in the database, and older checkpoints beside it.
-archive=$top/tests/golden/0.2.0-raised-by-0.6.1.tar.xz
+# These were raised by 0.4.0, 0.6.1 and 0.8.1. That has left rows of level 1 in the database, and older checkpoints beside it.
+archive=$top/tests/golden/0.2.0-raised-by-0.8.1.tar.xz
 make_cluster_for "$archive"
 unpack "$archive"
 truncate -s 0 "$D"/m?/log

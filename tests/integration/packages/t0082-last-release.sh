@@ -1,7 +1,7 @@
 #!/bin/bash
 # A cluster of the last release, built from the repository's history, is upgraded to this tree under load from an old and a new mount:
 # daemons in random order, forth and back. ROUNDS= of forth and back, SEED= of the order, RELEASE= for another one.
-# All machines lose power before the finish, and after it. The old mount works at the new level until it is unmounted.
+# All machines lose power before the finish, and after it. The old mount works at the new level.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0082-last-release
 last=${CAIRN_LAST:-$work/last}
@@ -82,19 +82,18 @@ check "D59: and a new source to an old server" resyncs_records "$new" "$old"
 [ "$old_level" = "$level" ] && exit # nothing is left to finish
 check "the last old server is upgraded" roll "$new" c3
 check "status says that a step is left" says "level $old_level .*not finished" "$new" status
-check "upgrade names the workstation" says '^  studio7 ' "$new" upgrade
 
+check "a snapshot, and history, at the old level" eval '"$new" snapshot create "$second/resting" old && touch "$second/resting/1"'
 start_load finished
-refuse "finish names the old mount" 6 "^Not upgraded yet: .*:$M " "$new" upgrade finish --yes --cluster "$D"
-check "but it has raised the level" says "level $level .*clients not finished" "$new" status
-check "Q13: the users are counted under load" wait_for 60 "$new" du --users --cluster "$D"
-refuse "but the old mount would ignore their limits" 7 "upgrade finish" "$new" quota set --user 1501 --size 1M --cluster "$D"
+check "the upgrade is finished beside the old mount" "$new" upgrade finish --yes --cluster "$D"
+check "status has the new level" says "level $level" "$new" status
 mkdir "$M/old" && echo kept > "$M/old/file" && rm -r "$M/old" && sync "$M"
 check "what the old mount removes is restored" "$new" trash restore "$second/old"
 check "and it sees that" grep kept "$M/old/file"
 stop_load
 check "an old tool still works" "$old" status --cluster "$D"
 
+check "that snapshot is removed" "$new" snapshot rm "$second/resting" old --yes
 check "du equals a walk" python3 "$lib/quota.py" sums "$new" "$second" "$second"
 mkdir "$second/limited"
 check "a quota is set while the old mount works" "$new" quota set "$second/limited" --size 1M
@@ -107,9 +106,6 @@ check "the power is cut after the finish, and the old release mounts again" lose
 check "P11: these logs go on" wait_for 30 logs_go_on after
 check "the workstation is switched on, and works" studio7 "$old"
 "$old" umount "$M"
-check "without the old mount the upgrade is finished" wait_for 90 "$new" upgrade finish --yes --cluster "$D"
-refuse "an old mount is then refused, with advice" 0 'too old' sh -c "! '$old' mount '$D' '$M'"
-check "and a user gets a limit" "$new" quota set --user 1501 --size 1M --cluster "$D"
 stop c2
 check "an old chunkserver is refused" bash -c "! '$old' dev start --dir '$D' c2 && grep 'too old for level $level; install' '$D/c2/log'"
 check "the new one starts again" eval '"$new" dev start --dir "$D" c2 && wait_for 60 is_whole'

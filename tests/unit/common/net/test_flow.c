@@ -119,30 +119,12 @@ static void a_report_is_progress_of_its_call(void)
     rpc_peer_destroy(peer);
 }
 
-/* A caller of level 5 would take the report for the reply. */
-static void an_old_caller_gets_no_report(void)
-{
-    struct outcome old = {0};
-    fixture_serve(NULL);
-    struct rpc_peer *peer = fixture_peer();
-    (void)bulk_call(peer, CODE_HOLD, 2000, &old);
-    CU_ASSERT_FATAL(wait_for(&f.held_count, 1));
-    ((struct rpc_remote *)(uintptr_t)f.held[0]->remote)->program.level_max = LEVEL_PROGRESS - 1;
-    for (unsigned i = 0; i < 25; i++) {
-        run_for_ms(100);
-        rpc_request_progress(f.held[0]);
-    }
-    CU_ASSERT_EQUAL(old.status, -ERR_TIMEOUT);
-    rpc_peer_destroy(peer);
-}
-
 #define TESTS(T)                          \
     T(slow_link_has_few_calls_in_flight)  \
     T(stuck_calls_do_not_block_others)    \
     T(held_calls_end_with_the_connection) \
     T(later_replies_are_no_progress)      \
-    T(a_report_is_progress_of_its_call)   \
-    T(an_old_caller_gets_no_report)
+    T(a_report_is_progress_of_its_call)
 
 static CU_TestInfo tests[] = {
 #define T(name) {#name, name},

@@ -254,37 +254,28 @@ static void clients_name_no_part(void)
                               .by = S("root"), .path = S("/")),
                         0);
     struct rec_chunk_slot slot = {.generation = 1, .length = LENGTH, .blocks = LENGTH / BLOCK_SIZE};
-    CU_ASSERT_TRUE(slot_may_cool(&slot, LEVEL_POLICIES));
+    CU_ASSERT_TRUE(slot_may_cool(&slot));
     slot.index = part_id(&(struct chunk_id){file, 0, 1}, CODE, 1).index;
-    CU_ASSERT_FALSE(slot_may_cool(&slot, LEVEL_POLICIES));
+    CU_ASSERT_FALSE(slot_may_cool(&slot));
     end();
 }
 
-static void set_level(uint16_t level)
+/* E18 */
+static void the_trash_counts_parts(void)
 {
-    m.fs->state.level = m.fs->committed.level = level;
-}
-
-/* E18: a file that was removed before the upgrade leaves the counters as it came. */
-static void the_trash_counts_parts_from_level_6(void)
-{
-    for (uint16_t level = LEVEL_POLICIES - 1; level <= LEVEL_POLICIES; level++) {
-        struct fs_status status;
-        begin_cold();
-        set_level(level);
-        CU_ASSERT_EQUAL(APPLY(&m, config_set, S("trash_keep"), S("1d")), 0);
-        CU_ASSERT_EQUAL(APPLY(&m, meta_unlink, ROOT, ROOT_INODE, S("f")), 0);
-        CU_ASSERT_EQUAL(APPLY(&m, level_raise, this_program.level_max), 0);
-        fs_get_status(m.fs, &status);
-        uint64_t parts = fs_cold_totals(m.view).part_bytes;
-        CU_ASSERT_EQUAL(status.trash_bytes, level < LEVEL_POLICIES ? LENGTH : parts);
-        CU_ASSERT_EQUAL(status.trash_freeable[CLASS_DEFAULT], level < LEVEL_POLICIES ? 0 : parts);
-        machine_check(&m);
-        CU_ASSERT_EQUAL(APPLY(&m, trash_expire, .before_ns = INT64_MAX), 0);
-        fs_get_status(m.fs, &status);
-        CU_ASSERT(status.trash_bytes == 0 && status.trash_freeable[CLASS_DEFAULT] == 0);
-        end();
-    }
+    struct fs_status status;
+    begin_cold();
+    CU_ASSERT_EQUAL(APPLY(&m, config_set, S("trash_keep"), S("1d")), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_unlink, ROOT, ROOT_INODE, S("f")), 0);
+    fs_get_status(m.fs, &status);
+    uint64_t parts = fs_cold_totals(m.view).part_bytes;
+    CU_ASSERT_EQUAL(status.trash_bytes, parts);
+    CU_ASSERT_EQUAL(status.trash_freeable[CLASS_DEFAULT], parts);
+    machine_check(&m);
+    CU_ASSERT_EQUAL(APPLY(&m, trash_expire, .before_ns = INT64_MAX), 0);
+    fs_get_status(m.fs, &status);
+    CU_ASSERT(status.trash_bytes == 0 && status.trash_freeable[CLASS_DEFAULT] == 0);
+    end();
 }
 
 static bool is_new_to_a_restore(uint64_t bundle)
@@ -316,7 +307,7 @@ static void only_a_draft_may_become_a_bundle(void)
     T(a_writer_voids_the_leaders_copy)           \
     T(nothing_cools_while_deletes_are_held)      \
     T(a_cold_chunk_keeps_its_table)              \
-    T(the_trash_counts_parts_from_level_6)       \
+    T(the_trash_counts_parts)                    \
     T(only_a_draft_may_become_a_bundle)          \
     T(clients_name_no_part)                      \
     T(a_leftover_part_is_no_successor)

@@ -52,7 +52,6 @@ static uint64_t drain_at(uint64_t rate_max)
     return fs_job(m.fs, 1)->rate_max;
 }
 
-/* R28: below the level, a metaserver of the last release would keep the old rate. */
 static void a_repeated_start_sets_the_rate(void)
 {
     start(0);
@@ -60,9 +59,6 @@ static void a_repeated_start_sets_the_rate(void)
     CU_ASSERT_EQUAL(drain_at(2000), 2000);
     CU_ASSERT_EQUAL(drain_at(0), 2000);
     machine_check(&m);
-    m.fs->state.level = LEVEL_JOB_RATE - 1;
-    CU_ASSERT_EQUAL(drain_at(3000), 2000);
-    CU_ASSERT_EQUAL(APPLY(&m, level_raise, this_program.level_max), 0);
     stop();
 }
 

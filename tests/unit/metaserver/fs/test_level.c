@@ -72,12 +72,14 @@ static void old_states_are_refused(void)
 {
     begin();
     CHECK(fs_begin_batch(m.fs) == 0);
-    m.fs->state.history.client_level = 4;
-    expect_refusal("client level 4; use Cairn 0.6.1 until `cairn upgrade finish`");
+    m.fs->state.history.client_level = 5;
+    expect_refusal("client level 5; use Cairn 0.8.1 until `cairn upgrade finish`");
+    m.fs->state.level = 6;
+    expect_refusal("for level 6; use Cairn 0.8.1 until `cairn upgrade finish`");
     m.fs->state.level = 4;
-    expect_refusal("for level 4; use Cairn 0.6.1 until `cairn upgrade finish`");
+    expect_refusal("for level 4; use Cairn 0.6.1 and then 0.8.1 until `cairn upgrade finish`");
     m.fs->state.level = 2;
-    expect_refusal("for level 2; use Cairn 0.4.0 and then 0.6.1 until `cairn upgrade finish`");
+    expect_refusal("for level 2; use Cairn 0.4.0, 0.6.1 and then 0.8.1 until");
     machine_stop(&m);
 }
 

@@ -255,10 +255,6 @@ static void listed_for_a_lease(void)
                         at > 0 && at <= END);
     }
     CU_ASSERT_FALSE(ask_for_all(0, LOCK_SHARED).has_all || ask_for_all(1, LOCK_NONE).has_all);
-    uint16_t level = m.fs->state.level;
-    m.fs->state.level = LEVEL_LOCK_LEASES - 1;
-    CU_ASSERT_FALSE(ask_for_all(1, LOCK_SHARED).has_all);
-    m.fs->state.level = level;
     end();
 }
 

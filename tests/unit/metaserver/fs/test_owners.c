@@ -197,6 +197,16 @@ static struct wire_caller forgetful(uint32_t uid)
     return caller;
 }
 
+/* The state that the release before leaves if it has only just reached level 7. */
+static void forget_the_count(void)
+{
+    CHECK(fs_begin_batch(m.fs) == 0);
+    row_remove(m.fs, key_of_u64(TABLE_OWNERS, USER(0)));
+    row_remove(m.fs, key_of_u64(TABLE_OWNERS, GROUP(0)));
+    m.fs->state.counted_below = 0;
+    CHECK(fs_commit_batch(m.fs) == 0);
+}
+
 /* Q13: files on both sides of the cursor change between the steps. */
 static void an_upgrade_counts_while_files_change(void)
 {
@@ -207,7 +217,8 @@ static void an_upgrade_counts_while_files_change(void)
     uint8_t holder[8];
     prng_init(&prng, 1);
     machine_start(&m, kv_mem_create());
-    CU_ASSERT_EQUAL(APPLY(&m, cluster_init, .copies = 2, .shard_count = 8, .level = 6), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, cluster_init, .copies = 2, .shard_count = 8, .level = 7), 0);
+    forget_the_count();
     CU_ASSERT_EQUAL(APPLY(&m, session_open, .client = {{1}}), 0);
     m.session = load_u64(m.result.body.data);
     dir = machine_make(&m, ROOT, ROOT_INODE, "dir", S_IFDIR | 0777);
@@ -219,9 +230,8 @@ static void an_upgrade_counts_while_files_change(void)
     }
     store_u64(holder, m.session);
     m.holders = slice_of(holder, sizeof holder);
-    CU_ASSERT_EQUAL(APPLY(&m, meta_unlink, ROOT, dir, S("0")), 0); /* an orphan of the old level */
+    CU_ASSERT_EQUAL(APPLY(&m, meta_unlink, ROOT, dir, S("0")), 0);
     CU_ASSERT_EQUAL(used(USER(ANN)).files, 0);
-    CU_ASSERT_EQUAL(APPLY(&m, level_raise, LEVEL_OWNERS), 0);
     CU_ASSERT_EQUAL(set_limit(USER(ANN), 1000, 0, true), -ERR_UNAVAILABLE);
     unsigned steps = 0;
     for (; fs_is_counting(m.fs); steps++) {
