@@ -21,6 +21,7 @@ enum {
     LEVEL_REVERTS = 8,    /* the leader answers session_progress */
     LEVEL_COPIES = 8,     /* a copy of a disk is marked, and stays out */
     LEVEL_GOODBYES = 8,   /* a replica that stopped cleanly can become the authority */
+    LEVEL_READERS = 8,    /* the saved rows are listed by snapshot */
     LEVEL_STOPS = 8,      /* each daemon stops on request */
 };
 

@@ -40,16 +40,33 @@ int check_shared(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
+/* A saved row and its entry in READERS have the same mark. */
+static uint64_t mark_of_listing(uint64_t reader, struct slice live_key)
+{
+    return mark_of(mark_of(reader) ^ checksum_crc32(0, live_key.data, live_key.size));
+}
+
 int check_saved(struct walk *w, struct slice key, struct slice value)
 {
     struct rec_chunk_slot slot;
     struct saved s;
     w->counts->saved_rows++;
-    if (saved_unpack(key, value, &s) != 0 ||
-        (cover_reader(w->view, &w->state.history, s.cover) == 0 && !history_is_sweeping(w->view)))
+    bool is_readable = saved_unpack(key, value, &s) == 0;
+    uint64_t reader = is_readable ? cover_reader(w->view, &w->state.history, s.cover) : 0;
+    if (!is_readable || (reader == 0 && !history_is_sweeping(w->view)))
         return WRONG(w, "saved row of %llu: unreadable, or of no snapshot",
                      (unsigned long long)saved_inode(key));
+    if (w->state.level >= LEVEL_READERS)
+        w->listing_marks += mark_of_listing(reader, slice_of(key.data + 1, key.size - 9));
     return saved_slot(key, &s, &slot) ? walk_reference(w, saved_inode(key), &slot, true) : 0;
+}
+
+int check_reader(struct walk *w, struct slice key, struct slice value)
+{
+    if (key.size <= 9 || value.size != 0)
+        return WRONG(w, "the list of a snapshot's saved rows: unreadable");
+    w->listing_marks -= mark_of_listing(key_u64(key, 1), slice_of(key.data + 9, key.size - 9));
+    return 0;
 }
 
 int check_snapshot(struct walk *w, struct slice key, struct slice value)
@@ -119,6 +136,8 @@ int walk_history(struct walk *w)
     int status = walk_pass(w, PASS_HISTORY);
     if (status == 0 && w->reference_marks != 0)
         status = WRONG(w, "shared chunks: their counts differ from the slots and saved rows");
+    if (status == 0 && w->listing_marks != 0 && !history_is_sweeping(w->view))
+        status = WRONG(w, "snapshots: their lists differ from the saved rows");
     if (status == 0 &&
         (said->lanes != seen->lanes || said->snapshot_count != seen->snapshot_count ||
          said->held_bytes != seen->held_bytes || w->held_marks != 0))

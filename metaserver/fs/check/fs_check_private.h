@@ -48,6 +48,7 @@ struct walk {
     struct trash_state trash;
     struct history_state history;
     uint64_t reference_marks;  /* of slots and saved rows, less those that the SHARED rows count */
+    uint64_t listing_marks;    /* of the saved rows, less the lists of their readers */
     uint64_t held_marks;       /* of the SHARED rows, less the held bytes of the snapshots */
     uint64_t removal_marks;    /* of all TRASH rows, less those that the REMOVALS rows count */
     uint64_t trash_file_bytes; /* sizes of the files that are only there */

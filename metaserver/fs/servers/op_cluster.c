@@ -72,6 +72,8 @@ int op_level_raise(struct op *o, const struct msg_level_raise *m)
         return -ERR_INVALID;
     if (o->check_only)
         return 0;
+    if (s->level < LEVEL_READERS && m->level >= LEVEL_READERS)
+        history_make_lists(o->fs);
     s->level = m->level;
     if (m->client_level > s->history.client_level)
         s->history.client_level = m->client_level;

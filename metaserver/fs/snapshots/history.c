@@ -8,10 +8,18 @@
  * above n, which is the value before the first later change. If there is none, the row has not
  * changed, and the snapshot reads the live row.
  *
- * Removing a snapshot starts a *sweep*, which visits all saved rows over several log entries, and
- * deletes those that no remaining snapshot reads. */
+ * The *reader* of a saved row is the newest snapshot of its cover that still exists. The row is
+ * needed if its reader reads it, because otherwise all older snapshots read an earlier version,
+ * too. That can only change when the reader is removed. So TABLE_READERS lists the rows of each
+ * reader, and a removal starts a *sweep* of that list alone, over several log entries. Each row is
+ * deleted, or listed for its next reader.
+ *
+ * Below LEVEL_READERS there are no lists, and a sweep visits all saved rows. The raise of the level
+ * starts one last such pass, which makes the lists. */
+#include "common/base/check.h"
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/snapshots/shared.h"
+#include "metaserver/fs/snapshots/snapshots.h"
 
 #include "common/base/banned.h"
 
@@ -94,6 +102,37 @@ static uint64_t find_saved(struct fs_view *v, struct slice key, uint64_t snapsho
     return status == 0 ? index_of(found) : 0;
 }
 
+/* ---- the lists of the readers ---- */
+
+/* A snapshot reads one version of a row, so the key needs no index. */
+static struct row_key key_of_listed(uint64_t reader, struct slice key)
+{
+    struct row_key k = key_of_u64(TABLE_READERS, reader);
+    key_add(&k, key);
+    return k;
+}
+
+static struct slice listed_key(struct slice key)
+{
+    return slice_of(key.data + 1 + INDEX_SIZE, key.size - 1 - INDEX_SIZE);
+}
+
+static void list_for(struct fs *fs, uint64_t reader, struct slice key)
+{
+    CHECK(reader != 0);
+    if (fs->state.level >= LEVEL_READERS)
+        row_put(fs, key_of_listed(reader, key), slice_of(NULL, 0));
+}
+
+/* True if `reader` reads the saved row with this key, and has it on its list. */
+static bool saved_is_listed(struct fs_view *v, struct slice key, uint64_t reader)
+{
+    struct slice value;
+    struct saved s;
+    return find_saved(v, live_key(key), reader, &s) == index_of(key) &&
+           row_get(v, key_of_listed(reader, live_key(key)), &value) == 0;
+}
+
 /* ---- saving ---- */
 
 /* A freed file has no inode row, but may have other rows that await deletion. They belong to the
@@ -143,6 +182,7 @@ static void save(struct fs *fs, const struct row_key *key, struct saved s)
     bytes_append(&row, s.value.data, s.value.size);
     row_put(fs, saved_key, bytes_slice(&row));
     bytes_release(&row);
+    list_for(fs, s.cover.newest, key_slice(key));
     if (has_slot)
         shared_add(fs, slot_chunk(key_u64(key_slice(key), 1), &slot), s.layout, slot.blocks,
                    s.cover.newest);
@@ -165,12 +205,19 @@ void history_keep(struct fs *fs, const struct row_key *key)
 static void forget_absence(struct fs *fs, struct slice key)
 {
     struct fs_view v = view_beside(&fs->writer);
-    struct saved s;
-    uint64_t reader = saved_header_of(fs, &v, key_u64(key, 1)).cover.newest;
-    uint64_t index = reader != 0 ? find_saved(&v, key, reader, &s) : 0;
-    bool is_needless = index != 0 && s.value.size == 0 && find_saved(&v, key, index, &s) == 0;
-    if (view_rejoin(&fs->writer, &v) == 0 && is_needless)
-        row_remove(fs, key_of_saved(key, index));
+    struct saved s, other;
+    uint64_t newest = saved_header_of(fs, &v, key_u64(key, 1)).cover.newest;
+    uint64_t index = newest != 0 ? find_saved(&v, key, newest, &s) : 0;
+    struct row_key row = key_of_saved(key, index);
+    bool is_needless = index != 0 && s.value.size == 0 && find_saved(&v, key, index, &other) == 0;
+    /* If the row is on the list of a removed snapshot, the sweep drops that entry. */
+    uint64_t reader = is_needless ? cover_reader(&v, &fs->state.history, s.cover) : 0;
+    bool is_listed = reader != 0 && saved_is_listed(&v, key_slice(&row), reader);
+    if (view_rejoin(&fs->writer, &v) != 0 || !is_needless)
+        return;
+    row_remove(fs, row);
+    if (is_listed)
+        row_remove(fs, key_of_listed(reader, key));
 }
 
 void history_changed(struct fs *fs, const struct row_key *key, bool is_removed)
@@ -218,8 +265,8 @@ int history_seek(struct fs_view *v, const struct row_key *key, size_t prefix_siz
 
 /* The position of the sweep, as stored in TABLE_SWEEP. */
 struct sweep {
-    bool is_again; /* another pass must follow this one */
-    struct row_key next;
+    bool is_again;       /* another pass must follow this one */
+    struct row_key next; /* in TABLE_READERS; in TABLE_SAVED for a pass over all rows */
 };
 
 static bool sweep_get(struct fs_view *v, struct sweep *ret)
@@ -227,7 +274,8 @@ static bool sweep_get(struct fs_view *v, struct sweep *ret)
     struct slice value;
     if (row_get(v, key_of_table(TABLE_SWEEP), &value) != 0)
         return false;
-    if (value.size < 2 || value.size > ROW_KEY_MAX || value.data[1] != TABLE_SAVED) {
+    if (value.size < 2 || value.size > 1 + ROW_KEY_MAX ||
+        (value.data[1] != TABLE_SAVED && value.data[1] != TABLE_READERS)) {
         view_fail(v, -ERR_CORRUPT);
         return false;
     }
@@ -251,46 +299,103 @@ bool history_is_sweeping(struct fs_view *v)
 
 /* A running sweep finishes its pass and then makes another. If each removal restarted it, it might
  * never reach the last rows. */
-void history_begin_sweep(struct fs *fs)
+static void begin_pass(struct fs *fs, uint8_t table)
 {
-    struct sweep s = {.next = key_of_table(TABLE_SAVED)};
-    s.is_again = sweep_get(&fs->writer, &s) && s.next.size > 1;
+    struct sweep s = {.next = key_of_table(table)};
+    bool is_running = sweep_get(&fs->writer, &s);
+    if (s.next.bytes[0] != table) {
+        CHECK(table == TABLE_READERS);
+        return; /* such a pass follows each pass over all rows */
+    }
+    s.is_again = is_running && s.next.size > 1;
     sweep_put(fs, &s);
 }
 
-/* Deletes a saved row unless a snapshot reads it. It is enough to test the newest existing snapshot
- * of its cover: if that snapshot reads an earlier version, so do all older snapshots. */
+void history_begin_sweep(struct fs *fs)
+{
+    begin_pass(fs, fs->state.level >= LEVEL_READERS ? TABLE_READERS : TABLE_SAVED);
+}
+
+void history_make_lists(struct fs *fs)
+{
+    if (fs->state.history.snapshot_count > 0)
+        begin_pass(fs, TABLE_SAVED);
+}
+
+/* Deletes a saved row, unless its reader reads it. */
 static void sweep_row(struct fs *fs, struct row_key row, const struct saved *s)
 {
     struct slice key = key_slice(&row);
-    struct rec_chunk_slot slot;
-    struct saved other;
+    struct rec_chunk_slot slot, shown;
+    struct saved version;
     bool has_slot = saved_slot(key, s, &slot);
     struct chunk_id id = slot_chunk(saved_inode(key), &slot);
     uint64_t reader = cover_reader(&fs->writer, &fs->state.history, s->cover);
-    bool is_read =
-        reader != 0 && find_saved(&fs->writer, live_key(key), reader, &other) == index_of(key);
-    if (!is_read)
+    uint64_t index = reader != 0 ? find_saved(&fs->writer, live_key(key), reader, &version) : 0;
+    bool shows_chunk = has_slot && index != 0 && saved_slot(key, &version, &shown) &&
+                       shown.origin == slot.origin && shown.generation == slot.generation;
+    if (index == index_of(key)) {
+        list_for(fs, reader, live_key(key));
+    } else {
         row_remove(fs, row);
-    if (has_slot && is_read)
+        if (has_slot)
+            shared_drop(fs, id, s->layout, slot.blocks, 0);
+    }
+    if (shows_chunk && (index == index_of(key) || fs->state.level >= LEVEL_READERS))
         shared_pass_on(fs, id, reader);
-    else if (has_slot)
-        shared_drop(fs, id, s->layout, slot.blocks, 0);
+}
+
+/* These two take one step, and return false at the end of their pass. */
+static bool step_through_all(struct op *o, struct row_key *next)
+{
+    struct slice key;
+    struct saved s;
+    if (saved_seek(o->view, *next, 1, &key, &s) != 0)
+        return false;
+    *next = key_of_saved(live_key(key), index_of(key) + 1);
+    sweep_row(o->fs, key_of_slice(key), &s);
+    return true;
+}
+
+static bool step_through_lists(struct op *o, struct row_key *next)
+{
+    struct slice key, value;
+    struct fs_snapshot snapshot;
+    struct saved s;
+    if (row_seek(o->view, *next, 1, &key, &value) != 0)
+        return false;
+    if (key.size <= 1 + INDEX_SIZE) {
+        view_fail(o->view, -ERR_CORRUPT);
+        return false;
+    }
+    *next = key_of_slice(key);
+    uint64_t reader = key_u64(key, 1);
+    if (snapshot_get(o->view, reader, &snapshot) == 0) {
+        *next = key_of_u64(TABLE_READERS, reader + 1);
+        return true;
+    }
+    struct slice live = listed_key(key_slice(next));
+    row_remove(o->fs, *next);
+    uint64_t index = find_saved(o->view, live, reader, &s);
+    if (index != 0)
+        sweep_row(o->fs, key_of_saved(live, index), &s);
+    return true;
 }
 
 void history_sweep(struct op *o)
 {
     struct sweep sweep;
-    struct slice key;
-    struct saved s;
     if (!sweep_get(o->view, &sweep))
         return;
     while (leftover_spend(o, LEFTOVER_ROWS)) {
-        if (saved_seek(o->view, sweep.next, 1, &key, &s) == 0) {
-            sweep.next = key_of_saved(live_key(key), index_of(key) + 1);
-            sweep_row(o->fs, key_of_slice(key), &s);
-        } else if (sweep.is_again) {
-            sweep = (struct sweep){.next = key_of_table(TABLE_SAVED)};
+        uint8_t table = sweep.next.bytes[0];
+        if (table == TABLE_SAVED ? step_through_all(o, &sweep.next)
+                                 : step_through_lists(o, &sweep.next))
+            continue;
+        if (sweep.is_again) {
+            sweep = (struct sweep){.next = key_of_table(table)};
+        } else if (table == TABLE_SAVED && o->fs->state.level >= LEVEL_READERS) {
+            sweep.next = key_of_table(TABLE_READERS);
         } else {
             row_remove(o->fs, key_of_table(TABLE_SWEEP));
             return;

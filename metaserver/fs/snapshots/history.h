@@ -93,8 +93,10 @@ int saved_unpack(struct slice key, struct slice value, struct saved *ret); /* -E
 uint64_t saved_inode(struct slice key);
 bool saved_slot(struct slice key, const struct saved *s, struct rec_chunk_slot *ret);
 
-/* A snapshot is gone, so each saved row must be looked at again. */
+/* A snapshot is gone, so its saved rows must be looked at again. */
 void history_begin_sweep(struct fs *fs);
+/* Call it when the level rises to LEVEL_READERS. */
+void history_make_lists(struct fs *fs);
 bool history_is_sweeping(struct fs_view *v);
 /* Looks at as many rows as the entry has time for. Moves the cursor. */
 void history_sweep(struct op *o);

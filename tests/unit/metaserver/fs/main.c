@@ -18,6 +18,7 @@ int main(int argc, char **argv)
                              {"fs/unflushed", NULL, NULL, NULL, NULL, unflushed_tests},
                              {"fs/snap_dir", NULL, NULL, NULL, NULL, snap_dir_tests},
                              {"fs/snapshots", NULL, NULL, NULL, NULL, snapshot_tests},
+                             {"fs/sweep", NULL, NULL, NULL, NULL, sweep_tests},
                              {"fs/operations", NULL, NULL, NULL, NULL, operation_tests},
                              {"fs/space", NULL, NULL, NULL, NULL, space_tests},
                              {"fs/state", NULL, NULL, NULL, NULL, state_tests},

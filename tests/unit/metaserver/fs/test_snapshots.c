@@ -228,9 +228,9 @@ static void expect_nothing_left(void)
     struct slice key, value;
     settle();
     CU_ASSERT_EQUAL(contents.count, 0);
-    static const enum table empty[] = {TABLE_SNAPSHOTS, TABLE_LANES,  TABLE_ORDER,
-                                       TABLE_PREFIXES,  TABLE_SAVED,  TABLE_SWEEP,
-                                       TABLE_SHARED,    TABLE_CHUNKS, TABLE_CUTOFFS};
+    static const enum table empty[] = {TABLE_SNAPSHOTS, TABLE_LANES,  TABLE_ORDER,   TABLE_PREFIXES,
+                                       TABLE_SAVED,     TABLE_SWEEP,  TABLE_READERS, TABLE_SHARED,
+                                       TABLE_CHUNKS,    TABLE_CUTOFFS};
     for (unsigned i = 0; i < sizeof empty / sizeof empty[0]; i++)
         CU_ASSERT_EQUAL(row_seek(m.view, key_of_table(empty[i]), 1, &key, &value), -ERR_NO_ENTRY);
 }
