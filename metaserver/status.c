@@ -407,6 +407,8 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
         .notes = list_notes(m, tells_paths, &notes),
         .time_ns = meta_time_ns(m),
         .holds_deletes = (uint8_t)fs_config(m->fs, CONFIG_hold_deletes),
+        .inode_numbers = counts.inode_numbers,
+        .exports_made = counts.exports_made,
         .expiry_held_ms = time_held_ms(m),
         .is_rolled_back = m->is_rolled_back,
         .trash_names = counts.trash_names,

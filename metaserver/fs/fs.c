@@ -280,6 +280,8 @@ void fs_get_status(const struct fs *fs, struct fs_status *ret)
         .file_bytes = s->file_bytes,
         .garbage_count = s->garbage_count,
         .orphan_count = s->orphan_count,
+        .inode_numbers = s->inode_next - 1,
+        .exports_made = s->export_next - 1,
         .garbage_made = s->garbage_next - 1,
         .trash_names = s->trash.names,
         .trash_last_row = s->trash.last_row,

@@ -71,6 +71,8 @@ struct fs_status {
     uint64_t directory_count; /* both without those that are only in the trash */
     uint64_t file_bytes;      /* sum of the sizes of regular files */
     uint64_t garbage_count, orphan_count;
+    uint64_t inode_numbers; /* that were ever given out */
+    uint32_t exports_made;
     uint64_t garbage_made; /* rows since the cluster began */
     uint64_t trash_names;
     uint64_t trash_last_row;           /* the number of the newest entry that it ever had */

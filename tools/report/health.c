@@ -566,6 +566,7 @@ void health_judge_with_jobs(const struct msg_status_r *s, const struct msg_job_l
     health_judge_gateways(s, r);
     judge_clients(s, r);
     health_judge_clocks(s, r);
+    health_judge_counters(s, r);
     health_judge_quotas(s, r);
     health_judge_snapshots(s, r);
     judge_targets(s, jobs, r);

@@ -9,6 +9,8 @@
 
 #include "common/base/banned.h"
 
+enum { COUNTER_WARN_PERCENT = 80 };
+
 static void __attribute__((format(printf, 4, 5)))
 add_meta(struct health_report *r, unsigned node, enum health health, const char *format, ...)
 {
@@ -122,7 +124,7 @@ void health_judge_metas(const struct msg_status_r *s, struct health_report *r)
         if (m.slow_flush_ms != 0)
             add_meta(
                 r, m.node, HEALTH_WARN,
-                "META_DISK_SLOW  each flush on m%u takes at least %u ms, far longer than on "
+                "META_DISK_SLOW  a flush on m%u takes about %u ms, far longer than on "
                 "the others, so it does not stay the leader; check or replace the disk of %.*s",
                 m.node, m.slow_flush_ms, (int)m.space_place.size, (const char *)m.space_place.data);
     }
@@ -163,4 +165,24 @@ void health_judge_member(const struct msg_meta_member_r *said, bool is_judged_le
                  "growing; run: cairn meta checkpoint --node m%u",
                  said->node, (unsigned long long)(said->checkpoint_age_ms / 60000),
                  text_plural(said->checkpoint_age_ms / 60000, "minute", "minutes"), said->node);
+}
+
+static void judge_counter(struct health_report *r, uint64_t used, uint64_t limit, const char *what,
+                          const char *advice)
+{
+    char text[HEALTH_LINE_MAX];
+    if (used < limit / 100 * COUNTER_WARN_PERCENT)
+        return;
+    (void)snprintf(text, sizeof text, "COUNTER_LIMIT  %llu of %llu %s are used; %s",
+                   (unsigned long long)used, (unsigned long long)limit, what, advice);
+    health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
+}
+
+void health_judge_counters(const struct msg_status_r *s, struct health_report *report)
+{
+    judge_counter(report, s->exports_made, EXPORTS_END - 1, "export numbers",
+                  "they are not reused, so give new clients a directory that is an export already");
+    judge_counter(report, s->inode_numbers, UINT64_C(1) << ENTRANCE_SHIFT, "inode numbers",
+                  "each mount and each copy command takes a block of them, so start fewer; see "
+                  "\"Counters\" in limits.md");
 }
