@@ -11,6 +11,7 @@
 #include "metaserver/jobs/job_requests.h"
 #include "metaserver/jobs/layout_job_set.h"
 #include "metaserver/jobs/reconciler.h"
+#include "metaserver/node/clocks.h"
 #include "metaserver/node/fsck.h"
 #include "metaserver/sessions/answers.h"
 #include "metaserver/sessions/auditing.h"
@@ -206,6 +207,10 @@ static void dispatch_at_leader(struct metaserver *m, const struct request_row *r
                                struct rpc_request *take_request)
 {
     struct err_text why = {""};
+    if (take_request->remote->identity.role == ROLE_CLIENT && clocks_are_awaited(m)) {
+        meta_refuse(m, take_request);
+        return;
+    }
     int status = sessions_may_use(m, take_request) ? 0 : -ERR_NO_SESSION;
     if (status == 0)
         status = check_frozen(m, row, take_request, &why);

@@ -161,6 +161,7 @@ struct kept {
     int64_t times_ns[SNAPSHOTS_MAX]; /* of the scheduled snapshots, the newest first */
     uint64_t numbers[SNAPSHOTS_MAX];
     unsigned count;
+    unsigned latest;   /* the place of the one that was taken last */
     uint64_t old_undo; /* a snapshot of a restore or a mirror whose time is over; 0 = none */
     bool is_restoring; /* one is less than a day old: its restore may still need its source */
 };
@@ -173,6 +174,7 @@ static void add_kept(struct kept *k, const struct fs_snapshot *s)
         k->times_ns[at] = k->times_ns[at - 1];
         k->numbers[at] = k->numbers[at - 1];
     }
+    k->latest = k->count == 1 ? 0 : k->latest + (at <= k->latest);
     k->times_ns[at] = s->time_ns;
     k->numbers[at] = s->number;
 }
@@ -183,11 +185,12 @@ static void list_kept(struct metaserver *m, unsigned lane, struct kept *k)
 {
     const int64_t day_ns = INT64_C(86400) * 1000000000, now_ns = meta_time_ns(m);
     struct fs_snapshot s = {.number = UINT64_MAX};
-    k->count = 0;
+    k->count = k->latest = 0;
     k->old_undo = 0;
     k->is_restoring = false;
     while (k->count < SNAPSHOTS_MAX && fs_lane_older(meta_view(m), lane, s.number, &s) == 0) {
-        if (s.token == 0 && !fs_mirror_needs(meta_view(m), &s) && s.time_ns - day_ns < now_ns)
+        if (s.token == 0 && !fs_mirror_needs(meta_view(m), &s) &&
+            s.time_ns - CLOCKS_AGREE_NS < now_ns)
             add_kept(k, &s);
         k->is_restoring |= s.token == SNAPSHOT_UNDO && now_ns - s.time_ns < day_ns;
         bool is_old = s.token == SNAPSHOT_UNDO && now_ns - s.time_ns > UNDO_KEPT_DAYS * day_ns;
@@ -201,7 +204,9 @@ static void list_kept(struct metaserver *m, unsigned lane, struct kept *k)
 static uint64_t surplus_of(struct metaserver *m, const struct fs_lane *l, const struct kept *k)
 {
     unsigned at = retention_surplus(RETENTION_OF(*l), k->times_ns, k->count);
-    uint64_t number = at < k->count && time_may_expire(m) ? k->numbers[at] : k->old_undo;
+    /* The latest is surplus if one from a wrong clock has its period. It has newer contents. */
+    bool is_surplus = at < k->count && at != k->latest && time_may_expire(m);
+    uint64_t number = is_surplus ? k->numbers[at] : k->old_undo;
     bool must_keep = number == 0 || l->is_held || k->is_restoring ||
                      fs_unflushed_snapshot(m->fs) != 0 ||
                      (lane_has_schedule(l) && fs_lane_has_moved(meta_view(m), l));
@@ -228,7 +233,8 @@ static void look(struct metaserver *m, unsigned lane, struct fs_lane *l)
         (void)err_set(
             ERR_REFUSED, &state->failure,
             "the previous snapshot has not been flushed to disk, because servers are down or slow");
-    } else if (retention_is_due(RETENTION_OF(*l), kept.times_ns, kept.count, meta_time_ns(m))) {
+    } else if (retention_is_due(RETENTION_OF(*l), kept.times_ns + kept.latest, kept.count > 0,
+                                meta_time_ns(m))) {
         force_if_late(m, l, state);
         take(m, l, state);
     } else if (fs_unflushed_snapshot(m->fs) == 0) {

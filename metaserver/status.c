@@ -13,6 +13,7 @@
 #include "metaserver/jobs/jobs.h"
 #include "metaserver/jobs/packer.h"
 #include "metaserver/jobs/reconciler.h"
+#include "metaserver/node/clocks.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/sessions/visits.h"
@@ -363,6 +364,15 @@ static struct cluster_summary summarize(struct metaserver *m, const struct shard
     return summary;
 }
 
+static void fill_age(struct metaserver *m, const struct fs_status *counts, struct msg_status_r *r)
+{
+    r->time_ns = meta_time_ns(m);
+    r->clocks_unsure_ms = clocks_unsure_ms(m);
+    r->expiry_held_ms = time_held_ms(m);
+    r->inode_numbers = counts->inode_numbers;
+    r->exports_made = counts->exports_made;
+}
+
 void status_answer(struct metaserver *m, struct rpc_request *take_request)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
@@ -405,11 +415,7 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
         .clients_behind = sessions_behind(m),
         .vanished = m->plan->storm ? m->plan->vanished : 0,
         .notes = list_notes(m, tells_paths, &notes),
-        .time_ns = meta_time_ns(m),
         .holds_deletes = (uint8_t)fs_config(m->fs, CONFIG_hold_deletes),
-        .inode_numbers = counts.inode_numbers,
-        .exports_made = counts.exports_made,
-        .expiry_held_ms = time_held_ms(m),
         .is_rolled_back = m->is_rolled_back,
         .trash_names = counts.trash_names,
         .trash_bytes = counts.trash_bytes,
@@ -420,6 +426,7 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
         .snapshot_bytes = counts.snapshot_bytes,
     };
     struct class_rooms classes;
+    fill_age(m, &counts, &r);
     fill_room(m, &counts, &r);
     fill_classes(m, &counts, &classes, &r);
     weights_report(m, &r);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/wall.h"
 #include "common/base/xalloc.h"
 #include "common/wire/lock_row.h"
 
@@ -231,7 +232,7 @@ void attr_cache_touch_dir(struct attr_cache *cache, uint64_t parent,
     if (!attr_entry_is_leased(cache, e) || !is_known(e) || e->attr.version >= changed->version)
         return;
     e->attr.version = changed->version;
-    if (changed->ctime_ns > e->attr.ctime_ns)
+    if (changed->ctime_ns > e->attr.ctime_ns || changed->ctime_ns < e->attr.ctime_ns - WALL_STEP_NS)
         e->attr.ctime_ns = changed->ctime_ns;
     e->attr.mtime_ns = e->attr.ctime_ns; /* the old mtime may be in the future */
     e->attr.nlink = (uint32_t)((int64_t)e->attr.nlink + nlink_delta);

@@ -436,6 +436,7 @@ enum note_kind {
     NOTE_SENDER,
     NOTE_GATEWAY = NOTE_SENDER + SENDERS_MAX,
     NOTE_CLOCK = NOTE_GATEWAY + GATEWAYS_MAX, /* `count`: no expiry before this Unix time */
+    NOTE_TRASH_DATED, /* the rows of the trash up to `count` existed at its time */
     NOTE_KINDS_END
 };
 
@@ -487,10 +488,7 @@ enum {
     DIR_DELEG_INODES_MAX = 4096, /* inodes in one meta_dir_deleg */
     DIR_DELEG_HELD_MAX = 16384,  /* inodes that a session has taken */
     READ_TIMES_MAX = 1024,       /* files in one meta_read_times */
-};
-
-enum {
-    NUMBERS_SHIFT = 17, /* log2 of the inode numbers that a client gets at a time */
+    NUMBERS_SHIFT = 17,          /* log2 of the inode numbers that a client gets at a time */
     PUT_WINDOW = 1024, /* puts may use their numbers so far out of order; a copy runs 256 at once */
     SMALL_FILE_BYTES = 256 << 10, /* to fetch such a file again costs little more than a message */
     PUT_BYTES_MAX = 256 << 10,    /* of a put. A larger file spends most of its time on its data */

@@ -30,6 +30,7 @@
 #include "metaserver/fs/cold/cold.h"
 #include "metaserver/fs/servers/job.h"
 #include "metaserver/jobs/packer.h"
+#include "metaserver/node/clocks.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/targets/targets.h"
 
@@ -203,7 +204,11 @@ static bool expire(struct metaserver *m, const struct fs_status *counts)
     int64_t oldest_ns;
     if (fs_trash_oldest(meta_view(m), &oldest_ns) != 0)
         return false;
-    if (oldest_ns >= command.before_ns && counts->trash_names <= command.names_max)
+    /* A row from a clock that was ahead would hold back all later ones. */
+    command.dates_rows = fs_level(m->fs) >= LEVEL_TIME_JUMPS && time_may_expire(m) &&
+                         oldest_ns > meta_time_ns(m) + CLOCKS_AGREE_NS;
+    if (oldest_ns >= command.before_ns && counts->trash_names <= command.names_max &&
+        !command.dates_rows)
         return false;
     propose(m, MESSAGE_OF(trash_expire, &command));
     return true;

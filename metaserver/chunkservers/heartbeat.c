@@ -166,7 +166,7 @@ void chunkservers_on_heartbeat(struct metaserver *m, struct rpc_request *take_re
     const struct target *target = shard_table_target(t, ask.target);
     allowlist_fill(m, &ask, &r);
     r.term = m->leader_term;
-    r.time_ns = meta_time_ns(m);
+    r.time_ns = clocks_agree(m) ? meta_time_ns(m) : 0;
     r.index = meta_applied(m);
     r.index_term = raft_driver_term_at(m->driver, r.index);
     r.table_version = t->version;

@@ -15,9 +15,12 @@
 
 #include "common/base/banned.h"
 
-#define KEPT_NS     INT64_C(60000000000) /* a silent machine keeps its vote so long */
-#define LOOK_NS     INT64_C(1000000000)  /* between two counts of the machines */
+#define KEPT_NS     INT64_C(60000000000)   /* a silent machine keeps its vote so long */
+#define NOTE_AGE_NS (25 * CLOCKS_AGREE_NS) /* NOTE_CLOCK is renewed daily */
+#define LOOK_NS     INT64_C(1000000000)    /* between two counts of the machines */
 #define TIME_MAX_NS (INT64_MAX - INT64_C(1000000000000000000)) /* in 2230; leaves room to add */
+
+enum { AWAITED_LEASES = 4 }; /* after a power cut, a disk waits one lease to register */
 
 struct clock {
     int64_t booted_ns; /* what it showed when this host booted */
@@ -32,6 +35,7 @@ struct clocks {
     int64_t median_ns;      /* one of them */
     int64_t agreed_ns;      /* the last median with which most machines agreed; 0 = none */
     int64_t looked_ns;      /* the uptime at which is_agreed was set */
+    uint64_t agreed_ms;     /* when they last agreed */
     bool is_agreed;
 };
 
@@ -142,16 +146,43 @@ static int64_t break_tie(struct metaserver *m, int64_t early_ns, int64_t late_ns
     return distance_ns(early_ns, known_ns) <= distance_ns(late_ns, known_ns) ? early_ns : late_ns;
 }
 
-/* Too many while a machine with both daemons is silent, which only makes the test stricter. */
+/* The length of "HOST:" in HOST:PORT. */
+static size_t host_size(struct slice address)
+{
+    size_t size = address.size;
+    while (size > 0 && address.data[size - 1] != ':')
+        size--;
+    return size;
+}
+
+/* By its address, because a metaserver that is down has not told its name. */
+static bool is_beside_member(const struct raft_config *config, const struct target *t)
+{
+    struct slice host = slice_of(t->address, host_size(slice_str(t->address)));
+    for (const struct raft_server *s = config->servers; s < config->servers + config->count; s++) {
+        size_t size = host_size(slice_of(s->address, s->address_size));
+        if (slice_equal(host, slice_of(s->address, size)))
+            return true;
+    }
+    return false;
+}
+
+/* A silent machine counts twice if its daemons have different addresses. That makes the test
+ * stricter. */
 static size_t count_machines(const struct metaserver *m)
 {
     const struct shard_table *table = fs_shard_table(m->fs);
+    const struct raft_config *config = raft_driver_config(m->driver);
     struct map hosts;
     map_init(&hosts, 0);
-    for (const struct target *t = table->targets; t < table->targets + table->target_count; t++)
-        if (t->state != TARGET_OUT && !has_metaserver(m->clocks, machine_of(t->host)))
-            (void)map_put(&hosts, machine_of(t->host), &hosts);
-    size_t count = hosts.count + raft_driver_config(m->driver)->count;
+    for (const struct target *t = table->targets; t < table->targets + table->target_count; t++) {
+        uint64_t machine = machine_of(t->host);
+        bool votes = map_get(&m->clocks->hosts, machine) != NULL;
+        if (t->state != TARGET_OUT && !has_metaserver(m->clocks, machine) &&
+            (votes || !is_beside_member(config, t)))
+            (void)map_put(&hosts, machine, &hosts);
+    }
+    size_t count = hosts.count + config->count;
     map_release(&hosts);
     return count;
 }
@@ -191,11 +222,31 @@ void clocks_tick(struct metaserver *m)
         return;
     c->looked_ns = uptime_ns;
     c->is_agreed = do_most_agree(m);
-    if (c->is_agreed)
+    if (c->is_agreed) {
         c->agreed_ns = c->median_ns;
+        c->agreed_ms = loop_now_ms();
+    }
 }
 
 bool clocks_agree(const struct metaserver *m)
 {
     return m->clocks->is_agreed;
+}
+
+uint64_t clocks_unsure_ms(const struct metaserver *m)
+{
+    const struct clocks *c = m->clocks;
+    uint64_t since_ms = c->agreed_ms > m->leader_ready_ms ? c->agreed_ms : m->leader_ready_ms;
+    return c->is_agreed ? 0 : loop_now_ms() - since_ms;
+}
+
+bool clocks_are_awaited(struct metaserver *m)
+{
+    struct rec_note note;
+    if (m->clocks->is_agreed ||
+        loop_now_ms() >= m->leader_ready_ms + AWAITED_LEASES * m->options.lease ||
+        fs_get_note(meta_view(m), NOTE_CLOCK, &note) != 0)
+        return false;
+    int64_t age_ns = wall_cluster_ns() - note.time_ns;
+    return age_ns < 0 || age_ns > NOTE_AGE_NS;
 }

@@ -22,5 +22,10 @@ void clocks_tick(struct metaserver *m);
 /* True if the clocks of most machines, counting those that are silent, are within CLOCKS_AGREE_NS
  * of the cluster time. Nothing may be deleted for its age unless they are. */
 bool clocks_agree(const struct metaserver *m);
+/* On a ready leader: for how long they have not agreed in this term; 0 = they do. */
+uint64_t clocks_unsure_ms(const struct metaserver *m);
+/* True in the first seconds of a term, if too few clocks are heard and the date does not fit the
+ * log. Clients must wait then, or their changes might get a wrong date. */
+bool clocks_are_awaited(struct metaserver *m);
 
 #endif

@@ -65,11 +65,21 @@ static void judge_jump(const struct msg_status_r *s, struct health_report *r)
     health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
 }
 
+static void judge_agreement(const struct msg_status_r *s, struct health_report *r)
+{
+    enum { UNSURE_WARN_MS = 3600000 };
+    if (s->clocks_unsure_ms >= UNSURE_WARN_MS)
+        health_insert(r, r->cluster_lines++, "", HEALTH_WARN,
+                      "CLOCK_UNKNOWN  half of the servers are down or have a wrong clock, so the "
+                      "trash and old snapshots do not expire; start the servers, and run NTP");
+}
+
 void health_judge_clocks(const struct msg_status_r *s, struct health_report *r)
 {
     struct skewed_clock clock;
     char skew[TEXT_SIZE], text[HEALTH_LINE_MAX];
     judge_jump(s, r);
+    judge_agreement(s, r);
     if (!clocks_find_skewed(s, &clock))
         return;
     (void)snprintf(text, sizeof text,

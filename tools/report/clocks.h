@@ -19,7 +19,7 @@ struct skewed_clock {
 /* The farthest clock among the servers that are up and the clients. False if it is within
  * SKEW_WARN_MS. */
 bool clocks_find_skewed(const struct msg_status_r *s, struct skewed_clock *ret_clock);
-/* Adds the line CLOCK_SKEW for that clock, and CLOCK_JUMPED. */
+/* Adds the line CLOCK_SKEW for that clock, CLOCK_JUMPED and CLOCK_UNKNOWN. */
 void health_judge_clocks(const struct msg_status_r *s, struct health_report *r);
 
 #endif

@@ -169,8 +169,9 @@ void housekeeping_tick(struct disk_target *dt)
     struct housekeeping *k = &dt->housekeeping;
     uint64_t now_ms = loop_now_ms();
     if (!k->sync_running && now_ms >= k->sync_due_ms) {
-        k->purge = now_ms >= k->purge_due_ms && dt->may_delete && target_has_lease(dt);
         k->crowded = housekeeping_is_crowded(dt);
+        k->purge = now_ms >= k->purge_due_ms && dt->may_delete && target_has_lease(dt) &&
+                   (k->crowded || !k->lacks_time);
         if (k->purge)
             k->purge_due_ms = now_ms + PURGE_EVERY_MS;
         k->sync_due_ms = now_ms + SYNC_EVERY_MS;
@@ -195,6 +196,7 @@ void housekeeping_tick(struct disk_target *dt)
 
 void housekeeping_hear(struct disk_target *dt, const struct msg_heartbeat_r *m)
 {
+    dt->housekeeping.lacks_time = m->level >= LEVEL_TIME_JUMPS && m->time_ns == 0;
     store_follow_log(dt->store, m->index, m->clean_wanted);
     if (m->clean_wanted <= store_clean_index(dt->store))
         return;

@@ -220,8 +220,11 @@ int op_trash_expire(struct op *o, const struct msg_trash_expire *m)
     struct trash_state *t = &o->fs->state.trash;
     struct trash_row row;
     uint64_t work = 0;
+    if (m->dates_rows && !o->check_only)
+        note_put(o->fs, &(struct rec_note){
+                            .kind = NOTE_TRASH_DATED, .time_ns = o->now_ns, .count = t->last_row});
     while (!o->check_only && work < WORK_MAX && trash_next(o->view, 0, &row) == 0) {
-        bool is_old = row.time_ns < m->before_ns;
+        bool is_old = trash_removed_ns(o->view, &row) < m->before_ns;
         if (!is_old && t->names <= m->names_max && t->bytes <= m->bytes_max)
             break;
         int status = purge(o, &row, &work);
