@@ -153,10 +153,24 @@ static bool is_superseded(const struct backup *b, const char *name)
     return strcmp(end, ENDING) == 0 && index <= b->checkpoint.index;
 }
 
+static uint64_t index_in(const char *name)
+{
+    return strlen(name) > PREFIX_SIZE + DATE_SIZE
+               ? strtoull(name + PREFIX_SIZE + DATE_SIZE, NULL, 10)
+               : 0;
+}
+
+/* Not by date: a backup from a clock that was ahead would displace newer ones for ever. */
+static int by_index(const struct dirent **a, const struct dirent **b)
+{
+    uint64_t x = index_in((*a)->d_name), y = index_in((*b)->d_name);
+    return x != y ? (x > y) - (x < y) : versionsort(a, b);
+}
+
 static int remove_older(const struct backup *b, unsigned keep, struct err_text *why)
 {
     struct dirent **names;
-    int count = scandir(b->dir, &names, NULL, versionsort), status = 0;
+    int count = scandir(b->dir, &names, NULL, by_index), status = 0;
     unsigned kept = 1;
     if (count < 0)
         return failed(b, "list the backups", why);
