@@ -169,8 +169,8 @@ static void mark_as_copy(struct disk_target *dt)
         return;
     dt->is_copy = true;
     log_error("target.copy",
-              "name=%s: another running server has this disk, so this one is a copy, and stays "
-              "out. To use it in place of the other, stop both, and remove %s/" COPY_FILE,
+              "name=%s: another server has this disk, so this one is a copy, and stays out. To use "
+              "it in place of the other, stop both, and rename %s/" COPY_FILE " to " REJOIN_FILE,
               dt->config.name, dt->config.data);
     dt->heartbeat.copy_work = (struct work){.run = mark_run, .done = mark_done};
     (void)work_submit(dt->pool, &dt->heartbeat.copy_work);
@@ -191,7 +191,9 @@ static void on_register(void *arg, struct rpc_reply *reply)
     if (dt->closing || dt->life >= LIFE_LEAVING)
         return;
     /* Only after a refusal, because a cluster at a lower level does not take that field. */
-    dt->asks_to_rejoin = dt->may_rejoin && !dt->asks_to_rejoin && says_removed(reply);
+    bool says_copy = reply->status == -ERR_EXISTS && reply->is_remote;
+    dt->asks_to_rejoin =
+        dt->may_rejoin && !dt->asks_to_rejoin && (says_removed(reply) || says_copy);
     if (dt->asks_to_rejoin)
         return;
     int status = reply->status;
@@ -206,7 +208,7 @@ static void on_register(void *arg, struct rpc_reply *reply)
                   "Restore the metadata, or empty this directory to discard its chunks permanently",
                   dt->config.name, dt->config.data);
         disk_target_end(dt, DISK_TARGET_REFUSED);
-    } else if (status == -ERR_EXISTS && reply->is_remote) {
+    } else if (says_copy) {
         mark_as_copy(dt);
     } else if (says_removed(reply)) {
         log_warn("target.removed",
@@ -422,6 +424,7 @@ static void beat_send(struct disk_target *dt, bool failed)
     struct rec_copy_result copied[COPY_TASKS_LISTED_MAX];
     char relays[RELAYS_MAX];
     rpc_server_relays(dt->server, relays, sizeof relays);
+    const char *address = own_address(dt);
     struct msg_heartbeat m = {.target = dt->target,
                               .incarnation = dt->info.incarnation,
                               .table_version = dt->table.version,
@@ -444,6 +447,7 @@ static void beat_send(struct disk_target *dt, bool failed)
                               .refused_export = h->refused_export,
                               .knows_unpacks = 1,
                               .is_unfit = dt->is_unfit,
+                              .address = slice_str(address ? address : ""),
                               .limited_export = h->limited_export,
                               .stray_worth = (uint8_t)held.worth,
                               .tables = {.count = held.table_count, .items = held.tables},

@@ -47,8 +47,8 @@ bool dir_is_in_cairn(int fd, uid_t *ret_owner);
  * it, and lead the command to a false cluster (S40). */
 bool dir_is_meant(const char *word);
 
-/* A file of this name in a data directory lets a retired disk rejoin. The chunkserver removes the
- * file when it opens the disk. */
+/* A file of this name in a data directory lets a retired disk, or a copy, rejoin. The chunkserver
+ * removes the file when it opens the disk. */
 #define REJOIN_FILE "rejoin"
 /* In a data directory: it is a copy of a disk that another server serves, and stays out. */
 #define COPY_FILE "is-a-copy"

@@ -176,7 +176,9 @@ void chunkservers_on_heartbeat(struct metaserver *m, struct rpc_request *take_re
     r.permits_from = permits_from(m);
     r.keeps_index = fs_config(m->fs, CONFIG_hold_deletes) != 0;
     r.holds_deletes = r.keeps_index || fs_suspects_loss(meta_view(m)) || ask.differing_chunks > 0;
-    if (target && target->incarnation == ask.incarnation) {
+    /* H10: a clone that was made with its memory has the same incarnation. */
+    if (target && target->incarnation == ask.incarnation &&
+        (ask.address.size == 0 || slice_equal(ask.address, slice_str(target->address)))) {
         struct target_report *h = targets_report_to_fill(m, ask.target);
         clocks_hear_target(m, target, ask.wall_ns);
         /* A lower flushed_index means that the machine was rolled back with its process. It gets no

@@ -64,8 +64,6 @@ static bool is_proven_copy(struct metaserver *m, const struct target *known,
 {
     struct target_report *h = targets_report_to_fill(m, known->id);
     uint64_t now_ms = loop_now_ms();
-    if (ask->incarnation == known->incarnation || fs_level(m->fs) < LEVEL_COPIES)
-        return false;
     if (h->rival_incarnation == 0 || now_ms > h->rival_ms + TARGETS_RETRY_MS) {
         h->rival_incarnation = ask->incarnation;
         h->rival_since_ms = now_ms;
@@ -76,19 +74,29 @@ static bool is_proven_copy(struct metaserver *m, const struct target *known,
     return h->has_figures && h->heard_ms > h->rival_since_ms + m->options.lease;
 }
 
-static void refuse_copy(struct metaserver *m, struct rpc_request *take_request,
-                        const struct target *known, const struct msg_target_register *ask)
+/* A disk that has moved is as new as it was. One that is older is a copy, also while the original
+ * is off, unless the operator wants it. */
+static bool is_copy(struct metaserver *m, const struct target *known,
+                    const struct msg_target_register *ask)
 {
-    if (known) {
-        struct target_report *h = targets_report_to_fill(m, known->id);
-        (void)escape_text(ask->address, h->copy_address, sizeof h->copy_address);
-        h->copy_ms = loop_now_ms();
-    }
-    rpc_reply_error(take_request, -ERR_EXISTS, "this disk is a copy of another server's disk",
-                    NULL);
+    if (ask->is_copy || !known || fs_level(m->fs) < LEVEL_COPIES)
+        return ask->is_copy;
+    if (is_served_elsewhere(m, known, ask))
+        return is_proven_copy(m, known, ask);
+    return !slice_equal(slice_str(known->address), ask->address) &&
+           ask->flushed_index < known->flushed_index && !ask->is_rejoining;
 }
 
-/* A restarted target gives way to in-sync members that are up. A new leader does not know yet
+/* For health. */
+static void note_copy(struct metaserver *m, const struct target *known,
+                      const struct msg_target_register *ask)
+{
+    struct target_report *h = targets_report_to_fill(m, known->id);
+    (void)escape_text(ask->address, h->copy_address, sizeof h->copy_address);
+    h->copy_ms = loop_now_ms();
+}
+
+/* A restarted target yields to in-sync members that are up. A new leader does not know yet
  * which are, and could prefer one that died in the same power cut. So the registration waits for
  * one lease, unless the leader has heard all other targets. */
 static bool may_register(struct metaserver *m, struct rpc_request *request)
@@ -102,12 +110,17 @@ static bool may_register(struct metaserver *m, struct rpc_request *request)
         return false;
     }
     const struct target *known = shard_table_target_by_uuid(fs_shard_table(m->fs), &ask.uuid);
-    bool is_taken = is_served_elsewhere(m, known, &ask);
-    if (ask.is_copy || (is_taken && is_proven_copy(m, known, &ask))) {
-        refuse_copy(m, request, known, &ask);
+    if (is_copy(m, known, &ask)) {
+        if (known)
+            note_copy(m, known, &ask);
+        rpc_reply_error(request, -ERR_EXISTS, "this disk is a copy of another server's disk", NULL);
         return false;
     }
-    if (is_taken) {
+    /* A replaced process still runs, so two servers claim one address. Either may be the copy. */
+    if (known && ask.incarnation < known->incarnation &&
+        slice_equal(slice_str(known->address), ask.address) && is_proven_copy(m, known, &ask))
+        note_copy(m, known, &ask);
+    if (is_served_elsewhere(m, known, &ask)) {
         rpc_reply_error(request, -ERR_BUSY,
                         "another server already serves this disk; check whether one disk is a "
                         "clone of the other",
