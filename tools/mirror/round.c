@@ -226,6 +226,31 @@ static bool may_resume(const struct mirror *m, const struct rec_mirror_tree *t)
            (t->method != ROUND_CHANGES || may_take_changes(m, t));
 }
 
+static int refuse_reverted(struct err_text *why)
+{
+    return err_set(ERR_OTHER_HISTORY, why,
+                   "the source has gone back in time, so this cluster may have newer files; run "
+                   "here: cairn mirror follow, or: cairn mirror failover --force");
+}
+
+/* A source whose machines were reverted lacks a base, but still has an earlier one. */
+static int check_bases(struct round *r)
+{
+    const struct mirror *m = r->m;
+    struct rec_snapshot_info s;
+    struct rec_mirror_tree t;
+    for (struct slice trees = m->standby.state.trees.raw; rec_mirror_tree_next(&trees, &t);) {
+        if (t.epoch != m->standby.role.epoch ||
+            site_find_snapshot(&m->source, t.source_dir, t.base, &s))
+            continue;
+        for (struct slice all = m->source.snapshots.snapshots.raw;
+             rec_snapshot_info_next(&all, &s);)
+            if (s.dir == t.source_dir && s.number < t.base && token_is_of(s.token, &m->key))
+                return refuse_reverted(r->why);
+    }
+    return 0;
+}
+
 /* Removes the standby's snapshots at the source that no tree needs. */
 static int release_snapshots(struct round *r)
 {
@@ -291,6 +316,8 @@ static int begin(struct round *r, struct rec_mirror_tree *t)
             ERR_STALE_HANDLE, r->why,
             "the source has moved %.*s; move it back, or run: cairn mirror follow --adopt",
             (int)(t->path.size < 100 ? t->path.size : 100), (const char *)t->path.data);
+    if (t->pending == 0 && t->epoch == m->standby.role.epoch && s.number <= t->base)
+        return refuse_reverted(r->why); /* its number is a log index */
     t->method = t->pending == 0 && may_take_changes(m, t) ? ROUND_CHANGES : ROUND_COMPARE;
     t->pending = s.number;
     t->epoch = m->standby.role.epoch;
@@ -392,8 +419,8 @@ static int run_trees(struct round *r)
     struct map done;
     int status, worst = 0;
     map_init(&done, random_u64());
-    while ((status = refresh(r)) == 0 && (status = release_snapshots(r)) == 0 &&
-           next_tree(m, &done, &t)) {
+    while ((status = refresh(r)) == 0 && (status = check_bases(r)) == 0 &&
+           (status = release_snapshots(r)) == 0 && next_tree(m, &done, &t)) {
         bool resumes = may_resume(m, &t);
         status = resumes ? 0 : begin(r, &t);
         status = status ? status : finish(r, &t);
