@@ -29,11 +29,12 @@ void *heap_add(struct heap *h, void *block, size_t size)
     return block;
 }
 
-void heap_remove(struct heap *h, void *block)
+size_t heap_remove(struct heap *h, void *block)
 {
     size_t value = block ? (size_t)map_remove(&h->blocks, (uintptr_t)block) : 0;
-    if (value > 0)
-        h->bytes -= value - 1;
+    size_t size = value > 0 ? value - 1 : 0;
+    h->bytes -= size;
+    return size;
 }
 
 /* ---- leaks ---- */

@@ -16,6 +16,7 @@ enum { PROC_BYTES = 1 << 20 };
 
 static struct host *hosts[HOSTS_MAX];
 static unsigned host_count;
+static uint64_t passed_us; /* without the time of the world */
 
 struct host *host_create(const char *name, uint64_t system_bytes)
 {
@@ -86,12 +87,32 @@ void host_power_on(struct host *h)
     CHECK(!h->is_on);
     h->is_on = true;
     h->boot_us = world_now_us();
+    h->skipped_us = h->suspended_us = 0;
     (void)snprintf(boot_id, sizeof boot_id, "%08x-0000-4000-8000-%012" PRIx64 "\n", h->index,
                    world_below(1ull << 48));
     files_write(h, "/proc/sys/kernel/random/boot_id", slice_str(boot_id));
 }
 
+void hosts_skip(uint64_t duration_us)
+{
+    passed_us += duration_us;
+    for (unsigned i = 0; i < host_count; i++)
+        hosts[i]->skipped_us += duration_us;
+}
+
+void hosts_suspend(uint64_t duration_us)
+{
+    passed_us += duration_us;
+    for (unsigned i = 0; i < host_count; i++)
+        hosts[i]->suspended_us += duration_us;
+}
+
+int64_t hosts_true_us(void)
+{
+    return WALL_AT_START_US + (int64_t)(world_now_us() + passed_us);
+}
+
 int64_t host_wall_us(const struct host *h)
 {
-    return WALL_AT_START_US + (int64_t)world_now_us() + h->wall_offset_us;
+    return hosts_true_us() + h->wall_offset_us;
 }

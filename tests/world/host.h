@@ -18,7 +18,7 @@ struct host {
     uint64_t sent_bytes, received_bytes; /* that its link has carried */
 
     /* A test may change these at any time. */
-    int64_t wall_offset_us; /* of the wall clock, which shows 2027-01-15 when the world begins */
+    int64_t wall_offset_us; /* by which its wall clock is wrong */
     unsigned loss_percent;  /* of the packets from and to other hosts */
     uint64_t delay_us;      /* added to each of them */
     /* Of its link, in each direction, and shared by its connections; 0 = no limit. */
@@ -26,6 +26,7 @@ struct host {
 
     /* The world's. */
     uint64_t boot_us;
+    uint64_t skipped_us, suspended_us; /* since then: by hosts_skip, and by hosts_suspend */
     uint64_t sends_until_us, receives_until_us; /* the link is taken until then */
     uint16_t last_port;
     struct disk *disks[HOST_DISKS_MAX];
@@ -47,6 +48,13 @@ void host_unmount(struct host *h, struct disk *d);
 void host_power_off(struct host *h);
 /* Boots with a new boot id, and starts no process. */
 void host_power_on(struct host *h);
+
+/* The true time passes at once, and each clock sees it. With `hosts_suspend` the monotonic clocks
+ * stand still, so no timer fires early. The time of the world does not move. */
+void hosts_skip(uint64_t duration_us);
+void hosts_suspend(uint64_t duration_us);
+/* Microseconds since 1970. It is 2027-01-15 when the world begins. */
+int64_t hosts_true_us(void);
 
 /* Microseconds since 1970 by this host's wall clock. */
 int64_t host_wall_us(const struct host *h);

@@ -9,6 +9,7 @@ check_LIBRARIES += %D%/libworld.a
     %D%/host.c %D%/host.h \
     %D%/image.c %D%/image.h \
     %D%/inode.c %D%/inode.h \
+    %D%/memento.c \
     %D%/net.c %D%/net.h \
     %D%/path.c %D%/path.h \
     %D%/process.c %D%/process.h %D%/process_private.h \

@@ -77,8 +77,12 @@ static ssize_t console_read(struct description *d, const struct iovec *parts, in
 static ssize_t console_write(struct description *d, const struct iovec *parts, int count)
 {
     (void)d;
+    struct process *p = process_self();
+    CHECK(p != NULL);
+    while (p->is_output_blocked)
+        world_sleep_us(SECOND);
     for (int i = 0; i < count; i++)
-        print(process_self(), parts[i].iov_base, parts[i].iov_len);
+        print(p, parts[i].iov_base, parts[i].iov_len);
     return (ssize_t)parts_size(parts, count);
 }
 
@@ -101,6 +105,16 @@ static void open_console(struct process *p)
 const char *process_output(const struct process *p)
 {
     return p->output.data ? (const char *)p->output.data : "";
+}
+
+void process_block_output(struct process *p, bool is_blocked)
+{
+    p->is_output_blocked = is_blocked;
+}
+
+size_t process_heap_bytes(const struct process *p)
+{
+    return p->heap.bytes;
 }
 
 /* ---- arguments and environment ---- */
@@ -205,6 +219,7 @@ static void unload(struct process *p)
             description_unref(p->descriptors[fd]);
         p->descriptors[fd] = NULL;
     }
+    process_drop_memento(p);
     heap_release(&p->heap);
     p->image->is_taken = false;
 }

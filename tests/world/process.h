@@ -37,7 +37,16 @@ int process_wait(struct process *p, uint64_t limit_us);
 
 /* The last 512 KiB, or more, of what the process has printed. Borrowed until it prints again. */
 const char *process_output(const struct process *p);
+/* While it is blocked, a write to standard output or error waits, as to a full pipe. */
+void process_block_output(struct process *p, bool is_blocked);
 unsigned process_descriptor_count(const struct process *p);
+size_t process_heap_bytes(const struct process *p);
+
+/* A snapshot of a virtual machine, and the return to it. Stacks are not saved, so each thread must
+ * be idle at both times. The revert breaks all connections. It fails the test if the process has
+ * closed a descriptor or an event that it had at the snapshot. */
+void process_save(struct process *p);
+void process_revert(struct process *p);
 /* The process of the calling thread; NULL in a thread of the test. */
 struct process *process_self(void);
 struct host *process_host(const struct process *p);

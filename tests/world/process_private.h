@@ -21,7 +21,8 @@ struct process {
     struct process_options options; /* without argv and env */
     char **argv, **env;
     int pid, status;
-    bool is_stopped;
+    bool is_stopped, is_output_blocked;
+    struct memento *memento; /* or NULL */
     /* Set by a thread that halts; the world then ends the process. */
     bool is_exiting, has_returned, executes;
     int exit_status;
@@ -41,6 +42,10 @@ struct process {
 void process_end(struct process *p);
 /* Ends the process of the calling thread. */
 __attribute__((noreturn)) void process_exit(int status);
+
+/* Of memento.c: true if the block must stay allocated, because process_revert needs it. */
+bool process_has_saved(const struct process *p, const void *block);
+void process_drop_memento(struct process *p);
 
 /* Gives the description the lowest free descriptor, and returns that. */
 int process_install(struct process *p, struct description *take_d);

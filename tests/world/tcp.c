@@ -81,6 +81,13 @@ void tcp_lose_power(struct host *h)
         destroy(s);
 }
 
+void tcp_reset_all(struct host *h)
+{
+    LIST_EACH_OF(struct tcp, s, &h->sockets, node)
+        if (s->state == TCP_IS_OPEN)
+            fail(s, ECONNRESET);
+}
+
 /* ---- transmission ---- */
 
 static void retry(struct tcp *s, uint64_t first_wait_us)

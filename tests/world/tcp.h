@@ -44,5 +44,7 @@ void tcp_connect(struct tcp *s, struct sockaddr_in address);
 struct tcp *tcp_accept(struct tcp *listener);
 /* Drops the host's sockets, after their processes have ended. Their peers hear nothing. */
 void tcp_lose_power(struct host *h);
+/* Each open connection of the host fails with ECONNRESET. The peers hear nothing. */
+void tcp_reset_all(struct host *h);
 
 #endif

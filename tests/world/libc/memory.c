@@ -27,7 +27,10 @@ void *sys_calloc(size_t count, size_t size)
 SYS(realloc);
 void *sys_realloc(void *block, size_t size)
 {
-    heap_remove(&sys_process()->heap, block);
+    struct process *p = sys_process();
+    size_t old_size = heap_remove(&p->heap, block);
+    if (process_has_saved(p, block))
+        return keep(memcpy(malloc(size), block, size < old_size ? size : old_size), size);
     return keep(realloc(block, size), size);
 }
 
@@ -52,8 +55,9 @@ char *sys_strdup(const char *text)
 SYS(free);
 void sys_free(void *block)
 {
-    heap_remove(&sys_process()->heap, block);
-    free(block);
+    (void)heap_remove(&sys_process()->heap, block);
+    if (!process_has_saved(sys_process(), block))
+        free(block);
 }
 
 SYS_DOES_NOTHING(malloc_trim)

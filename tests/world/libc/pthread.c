@@ -206,7 +206,8 @@ int sys_sem_clockwait(sem_t *semaphore, clockid_t clock, const struct timespec *
     struct semaphore *s = (struct semaphore *)semaphore;
     CHECK(clock == CLOCK_MONOTONIC);
     uint64_t until_us = sys_process()->host->boot_us + (uint64_t)until->tv_sec * SECOND +
-                        (uint64_t)until->tv_nsec / 1000 - SYS_BOOT_US;
+                        (uint64_t)until->tv_nsec / 1000 - SYS_BOOT_US -
+                        sys_process()->host->skipped_us;
     while (s->count == 0)
         if (!world_wait(&s->waiters, until_us))
             return sys_status(-ETIMEDOUT);

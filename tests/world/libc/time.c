@@ -17,7 +17,9 @@ int sys_clock_gettime(clockid_t clock, struct timespec *ret)
     if (clock == CLOCK_REALTIME)
         us = (uint64_t)host_wall_us(h);
     else if (clock == CLOCK_MONOTONIC || clock == CLOCK_BOOTTIME)
-        us = SYS_BOOT_US + world_now_us() - h->boot_us;
+        us = SYS_BOOT_US + world_now_us() - h->boot_us + h->skipped_us;
+    if (clock == CLOCK_BOOTTIME)
+        us += h->suspended_us;
     *ret = (struct timespec){(time_t)(us / SECOND), (long)(us % SECOND * 1000)};
     return 0;
 }
@@ -66,9 +68,9 @@ int sys_nanosleep(const struct timespec *duration, struct timespec *ret_left)
 SYS(poll);
 int sys_poll(struct pollfd *fds, nfds_t count, int limit_ms)
 {
-    if (count == 1 && fds->events == POLLOUT) { /* the log, which always has room */
-        fds->revents = POLLOUT;
-        return 1;
+    if (count == 1) { /* the log */
+        fds->revents = sys_process()->is_output_blocked ? 0 : POLLOUT;
+        return fds->revents != 0;
     }
     if (count > 0)
         image_lacks("poll of descriptors");
