@@ -8,6 +8,7 @@
 #include "tests/sim/cluster/operator.h"
 #include "tests/sim/cluster/reading.h"
 #include "tests/sim/cluster/rows.h"
+#include "tests/sim/cluster/times.h"
 
 /* ---- put_back ---- */
 
@@ -175,19 +176,22 @@ bool forge(void)
 
 enum { MONTHS_KEPT = 3 };
 
+/* A wrong clock may have dated some, so they are in no order. */
 static unsigned count_months(void)
 {
-    char last[sizeof "2027-01"] = "";
+    char seen[TEXT_SIZE] = "", month[sizeof "2027-01,"];
     unsigned found = 0;
     size_t i;
     json_t *listed = ask("snapshot ls"), *entry;
     json_array_foreach(json_object_get(listed, "snapshots"), i, entry)
     {
-        const char *time = json_string_value(json_object_get(entry, "time"));
-        if (!json_is_true(json_object_get(entry, "scheduled")) ||
-            strncmp(time, last, sizeof last - 1) <= 0)
+        (void)snprintf(month, sizeof month, "%.7s,",
+                       json_string_value(json_object_get(entry, "time")));
+        size_t at = found * strlen(month);
+        if (!json_is_true(json_object_get(entry, "scheduled")) || strstr(seen, month) ||
+            at + sizeof month > sizeof seen)
             continue;
-        memcpy(last, time, sizeof last - 1);
+        memcpy(seen + at, month, sizeof month);
         found++;
     }
     json_decref(listed);
@@ -202,10 +206,7 @@ bool months(void)
                  era.name, MONTHS_KEPT))
         return true;
     for (unsigned step = 0; step < 8 && rows_are_storming(); step++) {
-        int64_t jump_us = (int64_t)world_between(10 * DAY, 30 * DAY);
-        for (unsigned i = 0; host_at(i); i++)
-            host_at(i)->wall_offset_us += jump_us;
-        site.wall_jump_us = site.wall_jump_us > world_now_us() ? site.wall_jump_us : world_now_us();
+        times_pass(world_between(10 * DAY, 30 * DAY));
         world_sleep_us(30 * SECOND);
         unsigned now = count_months();
         if (now < MONTHS_KEPT && now + 1 < most)

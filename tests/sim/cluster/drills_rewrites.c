@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "tests/sim/cluster/drills_bundles.h"
+#include "tests/sim/cluster/times.h"
 #include "tests/sim/cluster/verdict.h"
 #include "tests/sim/cluster/watch.h"
 #include "tests/world/files.h"
@@ -264,9 +265,7 @@ static void removed_bytes_go_within_30_days(void)
     remove_each(f, 1, 1);
     for (unsigned days = 0; replicas_of(first).count > 0; days += 6) {
         EXPECT(days < 30);
-        for (unsigned i = 0; host_at(i); i++)
-            host_at(i)->wall_offset_us += 6 * 24 * (int64_t)HOUR;
-        site.wall_jump_us = world_now_us();
+        times_pass(6 * DAY);
         world_sleep_us(90 * SECOND);
         EXPECT(days >= 24 || replicas_of(first).count > 0);
     }

@@ -6,6 +6,7 @@
 
 #include "tests/sim/cluster/drill.h"
 #include "tests/sim/cluster/mount.h"
+#include "tests/sim/cluster/times.h"
 #include "tests/sim/cluster/watch.h"
 #include "tests/world/files.h"
 
@@ -131,9 +132,7 @@ static void freed_space_stays_free_after_an_outage(void)
         for (unsigned i = 0; i < 600; i++, world_sleep_us(SECOND / 4))
             expect_about("the free bytes", df().free, before, 5);
     }
-    for (unsigned i = 0; host_at(i); i++) /* the disks empty their trash/ */
-        host_at(i)->wall_offset_us += 2 * (int64_t)HOUR;
-    site.wall_jump_us = world_now_us();
+    times_pass(2 * HOUR); /* the disks empty their trash/ */
     world_sleep_us(2 * MINUTE);
     crowd(CLASS_DEFAULT, 40 * MIB);
     world_sleep_us(15 * SECOND);

@@ -10,6 +10,7 @@
 #include "tests/sim/cluster/operator.h"
 #include "tests/sim/cluster/rot.h"
 #include "tests/sim/cluster/rows.h"
+#include "tests/sim/cluster/times.h"
 #include "tests/sim/cluster/watch.h"
 #include "tests/world/net.h"
 
@@ -435,29 +436,6 @@ static bool server_dies(void)
     return true;
 }
 
-/* ---- clocks ---- */
-
-static bool days_pass(void)
-{
-    int64_t jump_us =
-        (int64_t)(world_one_in(2) ? world_between(HOUR, DAY) : world_between(DAY, 40 * DAY));
-    for (unsigned i = 0; host_at(i); i++)
-        host_at(i)->wall_offset_us += jump_us;
-    site.wall_jump_us = world_now_us();
-    return true;
-}
-
-static bool wrong_clock(void)
-{
-    struct host *h = any_daemon()->machine->host;
-    int64_t error_us = (int64_t)world_below(6 * DAY) - (int64_t)(3 * DAY);
-    h->wall_offset_us += error_us;
-    site.wall_jump_us = world_now_us() + ROWS_HOLD_US_MAX; /* for as long as it may last */
-    rows_hold();
-    h->wall_offset_us -= error_us;
-    return true;
-}
-
 const struct row faults[] = {
     ROW(crash, 4, 0),
     ROW(stall, 4, 0),
@@ -485,6 +463,7 @@ const struct row faults[] = {
     ROW(disk_dies, 1, CLAIM_REDUNDANCY | CLAIM_LAYOUT),
     ROW(server_dies, 1, CLAIM_REDUNDANCY | CLAIM_LAYOUT | CLAIM_MEMBERS),
     ROW(days_pass, 1, 0),
-    ROW(wrong_clock, 1, 0),
+    ROW(wrong_clock, 1, CLAIM_CLOCKS),
+    ROW(clocks_jump, 1, CLAIM_CLOCKS),
     {NULL, NULL, 0, 0},
 };

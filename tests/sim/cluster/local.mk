@@ -80,6 +80,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/rows.c %D%/rows.h \
     %D%/site.c %D%/site.h \
     %D%/story.c %D%/story.h \
+    %D%/times.c %D%/times.h \
     %D%/tree.c %D%/tree.h \
     %D%/uses.c %D%/uses.h \
     %D%/verdict.c %D%/verdict.h \

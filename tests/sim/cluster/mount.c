@@ -9,6 +9,7 @@
 #include "metaserver/leases/leases.h"
 #include "tests/sim/cluster/blame.h"
 #include "tests/sim/cluster/probe.h"
+#include "tests/sim/cluster/times.h"
 #include "tests/sim/cluster/uses.h"
 #include "tests/sim/cluster/watch.h"
 #include "tests/sim/cluster/workload.h"
@@ -63,6 +64,7 @@ int mount_call(struct machine *client, struct call *call)
 {
     struct mount *m = mount_of(client->host);
     uint64_t begun_us = world_now_us();
+    int64_t true_us = hosts_true_us();
     if (!m->is_up || (call->handle.of_client && call->handle.life != m->life) ||
         (call->source.of_client && call->source.life != m->life))
         return call->status = -ERR_CANCELLED;
@@ -83,8 +85,10 @@ int mount_call(struct machine *client, struct call *call)
                call->kind == CALL_append ? call->append.offset : call->offset, call->size,
                call->flags, call->status ? err_name(call->status) : "ok", call->attr.inode,
                world_now_us() - begun_us);
-    if (call->status == 0)
+    if (call->status == 0) {
         uses_on_call(call);
+        times_judge(call, true_us);
+    }
     if (call->kind == CALL_open || call->kind == CALL_create)
         call->handle.inode = call->kind == CALL_open ? call->inode : call->attr.inode;
     if (call->kind == CALL_fsync && call->status != 0 && call->status != -ERR_TIMEOUT &&

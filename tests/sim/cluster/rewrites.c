@@ -7,6 +7,7 @@
 #include "common/base/map.h"
 #include "tests/sim/cluster/chunk_file.h"
 #include "tests/sim/cluster/probe.h"
+#include "tests/sim/cluster/times.h"
 #include "tests/sim/cluster/watch.h"
 
 #define REFUSAL_US (2 * MINUTE) /* a compaction that a refusal has begun ends within this time */
@@ -99,14 +100,15 @@ void probe_rewrite(const struct rewrite *r)
 /* ---- the cost ---- */
 
 /* The guide promises to free any dead block for a refused writer, after damage, and within 30 days.
- * Only a jump of the clocks brings a storm that far. */
+ * Only days that pass, or a jump of the clocks, bring a storm that far. */
 static bool may_cost_anything(uint64_t bundle)
 {
     bool is_short = site.short_us != 0 &&
                     (site.short_us == NEVER || world_now_us() < site.short_us + REFUSAL_US);
     return is_short || is_recent(&refused_us, bundle) || is_recent(&limited_us, bundle) ||
            (export_of(bundle) != 0 && site.has_full_export) || site.has_rotted ||
-           site.has_lost_disks || site.has_gone_back || site.wall_jump_us != 0;
+           site.has_lost_disks || site.has_gone_back || times_passed_us() != 0 ||
+           times_may_have_jumped();
 }
 
 /* A bundle that takes several commits is judged as it was at the first. */

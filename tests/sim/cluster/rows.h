@@ -18,6 +18,7 @@ enum claim {
     CLAIM_BACKUP = 16,
     CLAIM_QUOTA = 32,
     CLAIM_EXPORT = 64,
+    CLAIM_CLOCKS = 128,
 };
 
 /* A fault, an action of the operator, or a disaster. `play` does its harm and undoes it. It returns

@@ -100,7 +100,6 @@ extern struct site {
     bool has_gone_back;      /* the metadata was lost, and an older state came back */
     bool is_calm;            /* the faults are over and the cluster has healed: nothing may fail */
     uint64_t short_us;       /* when a disk was last nearly full; NEVER while one is */
-    uint64_t wall_jump_us;   /* when a wall clock last jumped */
     unsigned bad_path_count; /* faults of the network that last */
     /* Hears of each call to a server's disk, before it has an effect; or NULL. It may sleep. */
     void (*on_disk_call)(struct drive *drive, const struct disk_call *call);

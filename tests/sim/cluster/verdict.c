@@ -14,6 +14,7 @@
 #include "tests/sim/cluster/operator.h"
 #include "tests/sim/cluster/reading.h"
 #include "tests/sim/cluster/rot.h"
+#include "tests/sim/cluster/times.h"
 #include "tests/sim/cluster/watch.h"
 #include "tests/world/files.h"
 
@@ -49,7 +50,7 @@ static bool may_stay(const char *line, enum phase phase, bool is_code_too_wide)
         {"DISK_LACKED", site.has_lost_headers},          /* the same */
         {"TRASH_SHORT", site.short_us != 0},             /* for an hour */
         {"BROKEN_PATH", !is_final},                      /* for ten minutes */
-        {"BACKUP_OLD", site.wall_jump_us != 0},
+        {"BACKUP_OLD", times_passed_us() != 0 || times_may_have_jumped()},
         {"POLICY_UNMET", site.codes[0] != 0}, /* policies.c judges that */
         {"LOW_TOLERANCE", is_final ? is_code_too_wide : site.codes[0] != 0},
         {"FEW_SHARDS", true},
@@ -126,7 +127,7 @@ static void await_health(enum phase phase)
         accept_if_blamed(problem);
         if (phase == PHASE_RESTORED)
             forget_gone_targets();
-        if (has_code(problem, "CLOCK_JUMPED") && site.wall_jump_us != 0)
+        if (has_code(problem, "CLOCK_JUMPED") && times_may_have_jumped())
             (void)CAIRN("cluster accept-time --yes");
         if (has_code(problem, "CHECK_DUE")) /* as cairn-check.timer does each hour */
             (void)CAIRN("damage ls --if-due");

@@ -6,6 +6,7 @@
 #include "common/base/xalloc.h"
 #include "tests/sim/cluster/operator.h"
 #include "tests/sim/cluster/reading.h"
+#include "tests/sim/cluster/times.h"
 
 #define RECALL_WAIT_US (10 * SECOND) /* then a mount commits without the sync */
 enum { APPEND_BYTES_MAX = 6000 };
@@ -336,8 +337,6 @@ bool file_link(struct step *step, const struct file *from, struct shelf *to_shel
 /* Why a name that was removed then may have left the trash; NO_DOUBT if it may not. */
 static enum count reason_to_be_gone(uint64_t removed_us)
 {
-    if (site.wall_jump_us >= removed_us)
-        return EXCUSE_trash_expired;
     return site.short_us == NEVER || site.short_us + MINUTE >= removed_us ? EXCUSE_trash_gave_way
                                                                           : NO_DOUBT;
 }
@@ -350,9 +349,13 @@ void file_restore(struct shelf *shelf, struct file *f)
     struct outcome o = run_on(site.admin, 3 * MINUTE, "cairn trash restore cairn:/%s/%s/%s",
                               era.name, shelf->workload->name, f->name);
     deed_end(&naming->deed, o.status == 0);
+    bool is_gone =
+        o.status == EXIT_NOT_FOUND || o.status == EXIT_NOTHING || strstr(o.text, "given way");
     if (o.status == 0)
         count(EVENT_back_from_trash);
-    else if (o.status == EXIT_NOT_FOUND || o.status == EXIT_NOTHING || strstr(o.text, "given way"))
+    else if (is_gone && !times_trash_keeps(removed_us))
+        world_note("%s has expired", f->name);
+    else if (is_gone)
         excuse(reason_to_be_gone(removed_us), "%s is not in the trash: %s", f->name, o.text);
     else if (strstr(o.text, "exceed the quota"))
         excuse(blame_for_quota(shelf->inode, start.at_us), "%s", o.text);
