@@ -13,7 +13,7 @@
 #include "tests/world/world.h"
 
 enum kind { IS_EVENT = 1, IS_EXCUSE, IS_KNOWN };
-enum { ROWS_MAX = 256, LINE_COLUMNS = 110 };
+enum { ROWS_MAX = 512, LINE_COLUMNS = 110 };
 
 static const struct {
     enum kind kind;

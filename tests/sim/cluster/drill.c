@@ -182,6 +182,24 @@ void sample_store(struct sample *s, uint64_t offset, uint64_t size)
         world_fail("%s cannot be written: %s", s->path, err_name(status));
 }
 
+bool is_true_time(int64_t time_ns)
+{
+    return llabs(time_ns / 1000 - hosts_true_us()) < (int64_t)(10 * SECOND);
+}
+
+bool sample_touch(struct sample *s)
+{
+    struct call *before = CALL(getattr, .inode = s->inode),
+                *after = CALL(getattr, .inode = s->inode);
+    EXPECT(mount_call(site.clients[1], before) == 0);
+    sample_store(s, 0, 1);
+    EXPECT(mount_call(site.clients[1], after) == 0);
+    if (after->attr.mtime_ns == before->attr.mtime_ns ||
+        after->attr.ctime_ns == before->attr.ctime_ns)
+        world_fail("a write leaves the times of %s unchanged", s->path);
+    return is_true_time(after->attr.mtime_ns) && is_true_time(after->attr.ctime_ns);
+}
+
 static int read_on(struct machine *client, const struct sample *s, struct handle handle,
                    uint64_t offset, uint64_t size)
 {
@@ -418,7 +436,7 @@ static const struct drill *const tables[] = {
     metaserver_drills, replica_drills,  target_drills, authority_drills, restore_drills,
     history_drills,    path_drills,     zone_drills,   figure_drills,    cache_drills,
     owner_drills,      small_drills,    bundle_drills, rewrite_drills,   space_drills,
-    silence_drills,    rollback_drills, NULL};
+    silence_drills,    rollback_drills, time_drills,   machine_drills,   NULL};
 
 /* Returns the nth drill that `name` chooses, counted from 0; NULL if there are fewer. */
 static const struct drill *find_drill(const char *name, uint64_t n)

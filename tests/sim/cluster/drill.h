@@ -26,7 +26,7 @@ extern const struct drill cold_drills[], policy_drills[], loss_drills[], link_dr
     succession_drills[], metaserver_drills[], replica_drills[], target_drills[], authority_drills[],
     restore_drills[], history_drills[], path_drills[], zone_drills[], figure_drills[],
     cache_drills[], owner_drills[], small_drills[], bundle_drills[], rewrite_drills[],
-    space_drills[], silence_drills[], rollback_drills[];
+    space_drills[], silence_drills[], rollback_drills[], time_drills[], machine_drills[];
 
 #define EXPECT(condition)                                                    \
     do {                                                                     \
@@ -70,6 +70,10 @@ int sample_sync(struct handle handle);
 /* Opens it, writes new bytes, syncs, and closes it. The first form returns the first error. */
 int sample_try_store(struct sample *s, uint64_t offset, uint64_t size);
 void sample_store(struct sample *s, uint64_t offset, uint64_t size);
+/* Overwrites one byte. That must change the mtime and the ctime, as the second client sees them.
+ * Returns whether these are now the true time. */
+bool sample_touch(struct sample *s);
+bool is_true_time(int64_t time_ns);
 /* Returns the status of the read. A wrong byte fails the seed. */
 int sample_read(const struct sample *s, struct handle handle, uint64_t offset, uint64_t size);
 /* Opens it, and reads all of it without an error. */

@@ -64,6 +64,8 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/drills_store.c \
     %D%/drills_succession.c \
     %D%/drills_targets.c \
+    %D%/drills_time.c \
+    %D%/drills_machines.c \
     %D%/drills_zones.c \
     %D%/faults.c %D%/faults.h \
     %D%/fill.c \

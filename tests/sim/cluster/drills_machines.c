@@ -1,0 +1,257 @@
+/* Drills in which machines go back in time, are cloned, are shut down, or are slow. */
+#include "config.h"
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "tests/sim/cluster/batch.h"
+#include "tests/sim/cluster/watch.h"
+#include "tests/world/files.h"
+
+/* ---- reverts (L76) ---- */
+
+/* The process must keep its connections until the revert. */
+static struct process *save_mount(void)
+{
+    struct process *p = site.clients[0]->daemons[MOUNT].process;
+    world_sleep_us(100 * MS);
+    process_save(p);
+    return p;
+}
+
+static void revert_mount(struct process *p)
+{
+    world_sleep_us(world_between(1100 * MS, 2 * SECOND));
+    (void)mount_on_eviction(site.clients[0]);
+    process_revert(p);
+}
+
+static void try_to_create(uint64_t dir, const char *name)
+{
+    uint8_t data[3000] = {1};
+    struct call *create =
+        CALL(create, .inode = dir, .name = name, .flags = OPEN_WRITE | OPEN_EXCLUSIVE);
+    if (mount_call(site.clients[0], create) != 0)
+        return;
+    (void)mount_call(site.clients[0],
+                     CALL(write, .handle = create->handle, .size = sizeof data, .data = data));
+    (void)sample_sync(create->handle);
+    (void)mount_call(site.clients[0], CALL(release, .handle = create->handle));
+}
+
+static void a_reverted_mount_reuses_no_inode(void)
+{
+    struct call *mkdir = CALL(mkdir, .inode = ROOT_INODE, .name = "private");
+    (void)batch_create();
+    must_call(mkdir);
+    (void)sample_write_new("private/first", 3000);
+    struct process *p = save_mount();
+    struct sample synced = sample_write_new("private/synced", 3000);
+    must_call(CALL(sync, .inode = ROOT_INODE));
+    revert_mount(p);
+    try_to_create(mkdir->attr.inode, "other");
+    world_sleep_us(10 * SECOND);
+    EXPECT(sample_try(site.clients[1], &synced) == 0);
+    struct sample later = sample_create("private/later", 3000);
+    EXPECT(sample_try(site.clients[1], &later) == 0 && check_metadata());
+}
+
+/* The mount itself changes nothing between the snapshot and the revert. */
+static void a_reverted_mount_has_no_delegation(void)
+{
+    uint8_t data[100] = {1};
+    struct sample log = sample_create("d/log", 1000);
+    struct handle handle = sample_open(&log, OPEN_WRITE);
+    EXPECT(sample_write(&log, handle, 1000, 100) == 0 && sample_sync(handle) == 0);
+    world_sleep_us(3 * SECOND);
+    struct process *p = save_mount();
+    struct machine *first = site.clients[0];
+    site.clients[0] = site.clients[1];
+    sample_store(&log, 1100, 100);
+    site.clients[0] = first;
+    revert_mount(p);
+    if (mount_call(first, CALL(append, .handle = handle, .size = sizeof data, .data = data)) == 0)
+        (void)sample_sync(handle);
+    world_sleep_us(10 * SECOND);
+    EXPECT(sample_try(site.clients[1], &log) == 0);
+}
+
+/* ---- clones (H10) ---- */
+
+static struct host *clone_first_server(void)
+{
+    char text[2 * TEXT_SIZE];
+    struct host *from = site.servers[0]->host, *h = host_create("clone", 16 * GIB);
+    files_copy(from, "/etc/cairn", h, "/etc/cairn");
+    host_mount(h, "/mnt/d1", disk_create(4 * GIB));
+    files_copy(from, TARGET_DIRECTORY, h, TARGET_DIRECTORY);
+    (void)snprintf(text, sizeof text,
+                   "[node]\nname = s1\nhost = s1\n[net]\nlisten = %s:7101\n"
+                   "metaservers = /etc/cairn/metaservers\n[targets]\n1 = " TARGET_DIRECTORY "\n",
+                   h->address);
+    files_write(h, CHUNKSERVER_CONF, slice_str(text));
+    return h;
+}
+
+static struct process *boot(struct host *h)
+{
+    static const char *const argv[] = {"chunkserver", "--config", CHUNKSERVER_CONF, NULL};
+    return process_start(h, &(struct process_options){.argv = argv});
+}
+
+static void expect_copy_stays_out(struct process *clone, const struct batch *b)
+{
+    world_sleep_us(20 * SECOND);
+    EXPECT(!strstr(process_output(clone), " register.done ") && health_says("DISK_COPIED"));
+    chunkservers_start(0, 1);
+    expect_healing();
+    process_destroy(clone);
+    batch_check(b);
+    AWAIT(!health_says("DISK_COPIED"));
+}
+
+static void a_clone_stays_out(void)
+{
+    struct batch b = batch_create();
+    struct process *clone = boot(clone_first_server());
+    world_sleep_us(20 * SECOND);
+    chunkservers_stop(0, 1);
+    expect_copy_stays_out(clone, &b);
+}
+
+static void an_old_clone_boots_first(void)
+{
+    struct batch b = batch_create();
+    struct host *h = clone_first_server();
+    for (unsigned i = 0; i < 3; i++) {
+        batch_rewrite(&b);
+        world_sleep_us(MINUTE);
+    }
+    chunkservers_stop(0, 1);
+    struct process *clone = boot(h);
+    expect_copy_stays_out(clone, &b);
+
+    chunkservers_stop(0, 1); /* the original is lost, and the operator wants the copy */
+    files_remove(h, TARGET_DIRECTORY "/is-a-copy");
+    files_write(h, TARGET_DIRECTORY "/rejoin", slice_str(""));
+    clone = boot(h);
+    world_sleep_us(20 * SECOND);
+    EXPECT(strstr(process_output(clone), " register.done "));
+    batch_check(&b);
+}
+
+/* ---- shutdowns (H11) ---- */
+
+/* Each server but one boots. */
+static void boot_without(unsigned missing)
+{
+    for (unsigned i = 0; i < site.server_count; i++)
+        machine_cut_power(site.servers[i]);
+    for (unsigned i = 0; i < site.server_count; i++)
+        if (i != missing) {
+            machine_return_power(site.servers[i]);
+            daemon_start(metaserver(i));
+            daemon_start(chunkserver(i));
+        }
+    world_sleep_us(MINUTE);
+}
+
+static void servers_stop_in_turn(void)
+{
+    struct batch b = batch_create_of(BATCH_FILES_MAX, 0);
+    world_sleep_us(10 * SECOND);
+    for (unsigned i = 0; i < site.server_count; i++) {
+        daemon_stop(chunkserver(i));
+        daemon_stop(metaserver(i));
+        world_sleep_us(5 * SECOND);
+    }
+    boot_without(2);
+    batch_check(&b);
+}
+
+/* The last replica gives up a chunk while the other is off. */
+static void an_heir_keeps_its_good_copy(void)
+{
+    struct sample s = sample_create("d/file", 100000);
+    world_sleep_us(10 * SECOND);
+    chunkservers_stop(0, 1);
+    struct places all = replicas_of(s.inode);
+    chunkservers_stop(1, 2);
+    chunkservers_start(1, 2);
+    files_remove(all.at[1].drive->machine->host, all.at[1].path);
+    site.has_rotted = site.has_lost_headers = true;
+    (void)CAIRN("scrub --wait");
+    chunkservers_stop(1, 2);
+    chunkservers_start(0, 1);
+    world_sleep_us(10 * SECOND);
+    chunkservers_start(1, 2);
+    AWAIT(sample_try(site.clients[0], &s) == 0);
+}
+
+static void the_cluster_is_stopped(void)
+{
+    struct batch b = batch_create_of(BATCH_FILES_MAX, 0);
+    for (unsigned i = 0; i < site.server_count; i++)
+        metaserver(i)->is_wanted = chunkserver(i)->is_wanted = false;
+    EXPECT(CAIRN("cluster stop --wait 2s --yes") == EXIT_GOOD);
+    world_sleep_us(SECOND);
+    for (unsigned i = 0; i < site.server_count; i++)
+        EXPECT(!daemon_runs(metaserver(i)) && !daemon_runs(chunkserver(i)));
+    boot_without((unsigned)world_below(site.server_count));
+    batch_check(&b);
+}
+
+/* ---- slow, not dead ---- */
+
+static uint64_t time_a_mkdir(void)
+{
+    static unsigned number;
+    char name[NAME_SIZE];
+    uint64_t begun_us = world_now_us();
+    (void)snprintf(name, sizeof name, "n%u", number++);
+    make_directory(name);
+    return world_now_us() - begun_us;
+}
+
+static void a_slow_leader_hands_over(void)
+{
+    struct machine *slow = watch.leader;
+    slow->system.trouble = (struct trouble){.is_active = true, .slow_us = 500 * MS};
+    for (uint64_t end_us = world_now_us() + 40 * SECOND; world_now_us() < end_us;
+         world_sleep_us(200 * MS))
+        (void)time_a_mkdir();
+    EXPECT(watch.leader != slow && time_a_mkdir() < 200 * MS && health_says("META_DISK_SLOW"));
+    slow->system.trouble = (struct trouble){.is_active = false};
+    for (unsigned i = 0; i < 20; i++, world_sleep_us(100 * MS))
+        (void)time_a_mkdir();
+    EXPECT(!health_says("META_DISK_SLOW"));
+}
+
+static void a_blocked_log_stops_nothing(void)
+{
+    for (unsigned i = 0; i < site.server_count; i++) {
+        process_block_output(metaserver(i)->process, true);
+        process_block_output(chunkserver(i)->process, i > 0);
+    }
+    chunkservers_stop(0, 1); /* which each daemon logs */
+    chunkservers_start(0, 1);
+    expect_healing();
+    struct batch b = batch_create();
+    batch_check(&b);
+    process_block_output(metaserver(0)->process, false);
+    daemon_stop(metaserver(0));
+    EXPECT(daemon_has_logged(metaserver(0), " log.dropped "));
+}
+
+const struct drill machine_drills[] = {
+    DRILL(a_reverted_mount_reuses_no_inode, 2, 1, 2),
+    DRILL(a_reverted_mount_has_no_delegation, 2, 1, 2),
+    DRILL(a_clone_stays_out, 3, 1, 2),
+    DRILL(an_old_clone_boots_first, 3, 1, 2),
+    DRILL(servers_stop_in_turn, 3, 1, 2, .metaservers = 3),
+    DRILL(an_heir_keeps_its_good_copy, 2, 1, 2),
+    DRILL(the_cluster_is_stopped, 3, 2, 2, .metaservers = 3),
+    DRILL(a_slow_leader_hands_over, 3, 1, 2, .metaservers = 3),
+    DRILL(a_blocked_log_stops_nothing, 3, 1, 2, .metaservers = 3),
+    {NULL, NULL, {0}},
+};

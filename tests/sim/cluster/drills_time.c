@@ -1,0 +1,163 @@
+/* Drills with wrong clocks (docs/internals/time.md). */
+#include "config.h"
+#include <inttypes.h>
+#include <string.h>
+
+#include "tests/sim/cluster/drill.h"
+#include "tests/sim/cluster/times.h"
+#include "tests/sim/cluster/watch.h"
+
+#define DECADES_US ((int64_t)(30 * YEAR))
+
+static void remove_file(const char *name)
+{
+    must_call(CALL(unlink, .inode = inode_of("d"), .name = name));
+    must_call(CALL(sync, .inode = ROOT_INODE));
+}
+
+static bool is_in_trash(const char *name)
+{
+    return strstr(run_on(site.admin, MINUTE, "cairn trash ls cairn:/d/%s", name).text, " ago ") !=
+           NULL;
+}
+
+static void the_leader_has_a_wrong_clock(void)
+{
+    struct sample s = sample_create("d/file", 100);
+    (void)sample_create("d/early", 100);
+    remove_file("early");
+    for (int64_t error_us = -DECADES_US; error_us <= DECADES_US; error_us += 2 * DECADES_US) {
+        struct host *h = watch.leader->host;
+        times_set(h, error_us);
+        world_sleep_us(5 * SECOND);
+        EXPECT(sample_touch(&s));
+        (void)sample_create("d/meanwhile", 100);
+        remove_file("meanwhile");
+        EXPECT(health_says("CLOCK_SKEW"));
+        times_set(h, -error_us);
+        world_sleep_us(MINUTE);
+        EXPECT(sample_touch(&s) && is_in_trash("early") && is_in_trash("meanwhile"));
+    }
+    EXPECT(!health_says("CLOCK_"));
+}
+
+static void start_others_late(void *arg)
+{
+    (void)arg;
+    await_line(metaserver(0), " leader.ready ");
+    world_sleep_us(1500 * MS);
+    chunkservers_start(1, site.server_count);
+}
+
+/* A change reaches the only metaserver before the other clocks do. */
+static void a_boot_with_a_wrong_clock(void)
+{
+    struct machine *server = site.servers[0];
+    (void)sample_create("d/early", 100);
+    remove_file("early");
+    world_sleep_us(5 * SECOND);
+    machine_cut_power(server);
+    chunkservers_kill(1, site.server_count);
+    times_set(server->host, world_one_in(2) ? DECADES_US : -DECADES_US);
+    world_sleep_us(10 * SECOND);
+    machine_return_power(server);
+    world_spawn(start_others_late, NULL);
+    struct call *mkdir = CALL(mkdir, .inode = ROOT_INODE, .name = "new");
+    must_call(mkdir);
+    EXPECT(is_true_time(mkdir->attr.ctime_ns));
+    world_sleep_us(MINUTE);
+    EXPECT(is_in_trash("early") && !health_says("CLOCK_JUMPED"));
+}
+
+/* Returns how many of its snapshots are from the true past. */
+static unsigned count_past_snapshots(void)
+{
+    unsigned count = 0;
+    size_t i;
+    json_t *listed = ask("snapshot ls"), *entry;
+    json_array_foreach(json_object_get(listed, "snapshots"), i, entry) count +=
+        strncmp(json_string_value(json_object_get(entry, "time")), "2027-", 5) == 0;
+    json_decref(listed);
+    return count;
+}
+
+static void all_clocks_jump(void)
+{
+    struct sample s = sample_create("d/file", 100);
+    insist(GOOD, "snapshot schedule cairn:/d --monthly 3");
+    for (unsigned days = 0; days < 4 * 30; days += 5) {
+        times_pass(5 * DAY);
+        world_sleep_us(10 * SECOND);
+    }
+    (void)sample_create("d/early", 100);
+    remove_file("early");
+    EXPECT(count_past_snapshots() == 3 && !health_says("CLOCK_"));
+    for (unsigned jump = 0; jump < 3; jump++) {
+        times_set(NULL, (int64_t)YEAR);
+        world_sleep_us(20 * SECOND);
+        make_leader(site.servers[jump]);
+        EXPECT(!sample_touch(&s) && health_says("CLOCK_JUMPED"));
+    }
+    (void)sample_create("d/future", 100);
+    remove_file("future");
+    times_set(NULL, -3 * (int64_t)YEAR);
+    world_sleep_us(20 * SECOND);
+    (void)sample_create("d/late", 100);
+    remove_file("late");
+    EXPECT(sample_touch(&s));
+
+    insist(GOOD, "cluster accept-time --yes");
+    world_sleep_us(20 * SECOND);
+    EXPECT(count_past_snapshots() == 3 && !health_says("CLOCK_"));
+    EXPECT(is_in_trash("early") && is_in_trash("future") && is_in_trash("late"));
+    for (unsigned day = 0; day < 2; day++) {
+        times_pass(DAY + HOUR);
+        world_sleep_us(20 * SECOND);
+    }
+    EXPECT(!is_in_trash("future") && !is_in_trash("late"));
+}
+
+/* The true time reaches the snapshots that a wrong clock has dated. */
+static void a_snapshot_from_the_future_replaces_none(void)
+{
+    insist(GOOD, "snapshot schedule cairn:/d --hourly 2");
+    times_set(NULL, 4 * (int64_t)HOUR);
+    for (unsigned hour = 0; hour < 3; hour++) {
+        world_sleep_us(20 * SECOND);
+        times_pass(HOUR);
+    }
+    times_set(NULL, -4 * (int64_t)HOUR);
+    world_sleep_us(20 * SECOND);
+    insist(GOOD, "cluster accept-time --yes");
+    for (unsigned hour = 0; hour < 6; hour++) {
+        uint64_t index = watch.index;
+        struct call *mkdir =
+            CALL(mkdir, .inode = inode_of("d"), .name = (char[]){(char)('a' + hour), 0});
+        must_call(mkdir);
+        times_pass(HOUR);
+        world_sleep_us(MINUTE);
+        EXPECT(watch.index < index + 40);
+        struct outcome o = run_on(site.admin, MINUTE, "cairn snapshot ls cairn:/d/%s", mkdir->name);
+        EXPECT(strstr(o.text, "auto-"));
+    }
+}
+
+static void the_trash_expires_without_one_server(void)
+{
+    (void)sample_create("d/early", 100);
+    remove_file("early");
+    machine_cut_power(site.servers[2]);
+    world_sleep_us(2 * MINUTE);
+    times_pass(2 * DAY);
+    world_sleep_us(20 * SECOND);
+    EXPECT(!is_in_trash("early"));
+}
+
+const struct drill time_drills[] = {
+    DRILL(the_leader_has_a_wrong_clock, 3, 1, 2, .metaservers = 3),
+    DRILL(a_boot_with_a_wrong_clock, 3, 1, 2),
+    DRILL(all_clocks_jump, 3, 1, 2, .metaservers = 3),
+    DRILL(a_snapshot_from_the_future_replaces_none, 3, 1, 2),
+    DRILL(the_trash_expires_without_one_server, 3, 1, 2, .metaservers = 3),
+    {NULL, NULL, {0}},
+};
