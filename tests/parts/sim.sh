@@ -41,6 +41,7 @@ release) # only fixed seeds, so that a red run means a regression. `soak` has th
     cluster cluster-aimed release SEED=101 SEEDS=1 AIM=1
     cluster cluster-drills release SEED=101 ROUNDS=2 DRILL=all
     cluster cluster-fill release SEED=101 SEEDS=12 FILL=1
+    cluster cluster-years release SEED=101 SEEDS=2 YEARS=5
     while read -r name setting seeds; do
         program=tests/sim/sim-$name
         [ "$setting" != - ] || setting=

@@ -8,6 +8,24 @@ __typeof__(rpc_reply_error) __real_rpc_reply_error, __wrap_rpc_reply_error;
 __typeof__(survey_read_stray) __real_survey_read_stray, __wrap_survey_read_stray;
 __typeof__(pending_reply) __real_pending_reply, __wrap_pending_reply;
 __typeof__(heartbeat_tick) __real_heartbeat_tick, __wrap_heartbeat_tick;
+__typeof__(chain_options_defaults) __real_chain_options_defaults, __wrap_chain_options_defaults;
+__typeof__(store_open) __real_store_open, __wrap_store_open;
+
+int __wrap_store_open(const char *path, const struct store_options *options,
+                      struct store **ret_store, struct store_info *ret_info, struct err_text *why)
+{
+    struct store_options own = *options;
+    if (probe_cached_chunks() != 0)
+        own.open_chunks_max = probe_cached_chunks();
+    return __real_store_open(path, &own, ret_store, ret_info, why);
+}
+
+void __wrap_chain_options_defaults(struct chain_options *ret_options)
+{
+    __real_chain_options_defaults(ret_options);
+    if (probe_cached_chunks() != 0)
+        ret_options->chunks_max = probe_cached_chunks();
+}
 
 void __wrap_heartbeat_tick(struct disk_target *dt)
 {

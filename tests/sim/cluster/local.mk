@@ -10,7 +10,8 @@ EXTRA_PROGRAMS += %D%/chunkserver.img
 %C%_chunkserver_img_SOURCES = $(chunkserver_cairn_chunkserver_SOURCES) %D%/chunkserver_probe.c %D%/net_probe.c %D%/store_probe.c
 %C%_chunkserver_img_LDADD = $(chunkserver_cairn_chunkserver_LDADD)
 %C%_chunkserver_img_LINK = $(IMAGE_LINK) --wrap=rpc_reply_error --wrap=survey_read_stray --wrap=pending_reply \
-    --wrap=store_give_up --wrap=store_read --wrap=store_clone --wrap=heartbeat_tick --wrap=rpc_server_create
+    --wrap=store_give_up --wrap=store_read --wrap=store_clone --wrap=heartbeat_tick --wrap=rpc_server_create \
+    --wrap=chain_options_defaults --wrap=store_open
 EXTRA_%C%_chunkserver_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
 EXTRA_PROGRAMS += %D%/cairn.img
@@ -95,7 +96,8 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/workload_names.c \
     %D%/workload_saves.c \
     %D%/workload_trees.c \
-    %D%/writing.c %D%/writing.h
+    %D%/writing.c %D%/writing.h \
+    %D%/years.c
 # Each image once for each process that may run at a time.
 three_metaservers = %D%/metaserver.img %D%/metaserver.img %D%/metaserver.img
 three_chunkservers = %D%/chunkserver.img %D%/chunkserver.img %D%/chunkserver.img

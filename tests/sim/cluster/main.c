@@ -37,8 +37,8 @@ static double cpu_s(int whose)
 
 static void print_failure(const char *why)
 {
-    static const char *const variables[] = {"LENGTH", "AIM",  "ONLY", "OFF",
-                                            "STRICT", "FILL", "DRILL"};
+    static const char *const variables[] = {"LENGTH", "AIM",  "ONLY",  "OFF",
+                                            "STRICT", "FILL", "DRILL", "YEARS"};
     (void)printf("not ok sim/cluster seed=%" PRIu64 ": ", story.seed);
     if (!has_crashed)
         (void)printf("at %.3f s: ", (double)world_now_us() / SECOND);
@@ -88,6 +88,7 @@ static void run_seed(void)
     bool was_cut = story.cut != 0;
     world_run(story.seed,
               getenv("FILL")     ? story_fill
+              : story.years > 0  ? story_years
               : story.drill      ? story_drill
               : story.stride > 0 ? story_aim
                                  : story_storm,
@@ -142,6 +143,7 @@ int main(int argc, char **argv)
                            .length_us = setting("LENGTH", LENGTH_S, 1) * SECOND,
                            .cut = (unsigned)setting("CUT", 0, 0),
                            .stride = stride,
+                           .years = (unsigned)setting("YEARS", 0, 0),
                            .drill = getenv("DRILL")};
     if (!story.drill && (stride > SCENE_CALLS || story.cut > (stride > 0 ? SCENE_CALLS : 0))) {
         (void)fprintf(stderr, "AIM and CUT are at most %d, and CUT needs AIM\n", SCENE_CALLS);

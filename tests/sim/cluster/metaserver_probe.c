@@ -5,6 +5,7 @@
 #include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/fs/fs.h"
 #include "metaserver/fs/servers/job.h"
+#include "metaserver/fs/state.h"
 #include "metaserver/jobs/layout_job.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/sessions.h"
@@ -41,8 +42,32 @@ static struct cold cold_of(void *m, const struct chunk_id *id)
     return fs_chunk_cold(meta_view(m), id);
 }
 
+static void count_rows(struct fs_view *v)
+{
+    struct slice key, value;
+    for (uint8_t table = 1; table < 128; table++) {
+        uint64_t count = 0;
+        struct row_key first = key_of_slice(slice_of(&table, 1));
+        for (int status = row_seek(v, first, 1, &key, &value); status == 0;
+             status = row_next(v, first, 1, &key, &value))
+            count++;
+        probe_rows(table, count);
+    }
+}
+
+static void set_counters(struct fs_state *s, const struct probe_counters *c)
+{
+    s->inode_next = c->inode;
+    s->session_next = c->session;
+    s->garbage_next = c->garbage;
+    s->trash.last_row = c->trash_row;
+    s->history.prefixes = c->prefix;
+}
+
 void __wrap_chunkservers_tick(struct metaserver *m)
 {
+    if (probe_wants_rows())
+        count_rows(meta_view(m));
     probe_leader_tick(meta_applied(m), &(struct chunk_lookup){m, is_live, cold_of});
     probe_clean_index(m->unflushed.clean_index);
     sessions_assert(m);
@@ -55,8 +80,11 @@ int __wrap_fs_apply(struct fs *fs, uint64_t index, uint64_t term, struct slice e
 {
     struct fs_command command;
     int status = __real_fs_apply(fs, index, term, envelope, ret);
-    if (status == 0 && fs_command_decode(envelope, &command) == 0)
-        probe_applied(index, term, &command, ret, fs_shard_table(fs));
+    if (status != 0 || fs_command_decode(envelope, &command) != 0)
+        return status;
+    if (command.code == MSG_cluster_init && ret->status == 0 && probe_first_counters())
+        set_counters(&fs->state, probe_first_counters());
+    probe_applied(index, term, &command, ret, fs_shard_table(fs));
     return status;
 }
 

@@ -66,6 +66,18 @@ struct chunk_lookup {
 /* The leader has applied the log up to `index`. `lookup` is borrowed. */
 void probe_leader_tick(uint64_t index, const struct chunk_lookup *lookup);
 
+/* ---- from metaserver_probe.c and chunkserver_probe.c to years.c ---- */
+
+struct probe_counters {
+    uint64_t inode, session, garbage, trash_row, prefix;
+};
+/* Where the counters of a new cluster begin; NULL = as usual. */
+const struct probe_counters *probe_first_counters(void);
+unsigned probe_cached_chunks(void); /* of a target; 0 = the default */
+/* If this returns true, the leader calls probe_rows for each of its tables. */
+bool probe_wants_rows(void);
+void probe_rows(uint8_t table, uint64_t count);
+
 /* ---- from mount_probe.c to uses.c ---- */
 
 /* A mount begins an operation on a chunk of this file. `layout` is that of the chunk's table. */

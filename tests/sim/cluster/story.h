@@ -10,6 +10,7 @@ enum { SCENE_CALLS = 150 }; /* of story_aim, to the disks of all servers */
 struct story {
     uint64_t seed;
     uint64_t length_us; /* of the faults of story_storm */
+    unsigned years;     /* of story_years */
     const char *drill;  /* for story_drill: a name, or "all" */
     /* For story_aim, which numbers the calls to the disks from 1; and likewise for points.h. */
     unsigned cut;    /* the one call at which the power is cut; 0 = see `stride` */
@@ -22,6 +23,8 @@ void story_storm(void *story);
 void story_aim(void *story);
 /* Fills a cluster of small, unequal disks, and compares what fits with what df has promised. */
 void story_fill(void *story);
+/* Years of work, snapshots and replaced hardware, in which nothing may grow. */
+void story_years(void *story);
 
 /* Stages one hazard (drill.h). With "all", consecutive seeds play the drills in turn. */
 void story_drill(void *story);

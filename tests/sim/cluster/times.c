@@ -32,13 +32,24 @@ static bool are_most_right(void)
     return 2 * wrong < site.server_count;
 }
 
-void times_pass(uint64_t duration_us)
+static void note_pause(uint64_t duration_us)
 {
     struct pause *p = xmalloc(sizeof *p);
     *p = (struct pause){world_now_us(), duration_us, times.pauses};
     times.pauses = p;
     times.passed_us += duration_us;
+}
+
+void times_pass(uint64_t duration_us)
+{
+    note_pause(duration_us);
     hosts_suspend(duration_us);
+}
+
+void times_skip(uint64_t duration_us)
+{
+    note_pause(duration_us);
+    hosts_skip(duration_us);
 }
 
 uint64_t times_passed_us(void)

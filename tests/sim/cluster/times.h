@@ -9,6 +9,8 @@
 
 /* The whole site is suspended for so long. */
 void times_pass(uint64_t duration_us);
+/* The same, but each timer sees the time, too. So leases and time limits end at once. */
+void times_skip(uint64_t duration_us);
 /* By how much the true time has run ahead of the world's, in all. */
 uint64_t times_passed_us(void);
 /* Sets the clock of this host forward, or back. NULL: of all hosts. */
