@@ -80,7 +80,7 @@ for script in $(in_order | awk '!seen[$0]++'); do
         directory=$release needs=build/release-tests programs=$(script_programs_of "$release")
     fi
     case $name in
-    t0043-* | t0050-* | t0091-* | t0093-* | t014[1-9]-* | t0150-* | t020[34]-* | t022[0-35]-* | t0236-*) # they download, and have networks for what they install
+    t0043-* | t0050-* | t0091-* | t0093-* | t014[1-9]-* | t0150-* | t020[34]-* | t022[0-35]-* | t023[69]-*) # they download, and have networks for what they install
         [ "$check" != soak ] || continue
         needs="build/release build/packages build/tree" isolate=(unshare --mount --propagation slave)
         settings=("CAIRN_DEBS=${CAIRN_DEBS:-$out/packages}" "DEBIAN_TREE=${DEBIAN_TREE:-$out/tree}")

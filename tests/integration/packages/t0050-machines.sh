@@ -118,8 +118,7 @@ check "it is the same server, without a word from anybody" wait_for 60 is_at n4 
 check "one with metadata does, too" move n3 53
 check "its disks are served again" wait_for 60 is_at n3 10.0.0.53
 check "the work goes on" goes_on
-has_given_up() { on n3 systemctl is-failed --quiet cairn-metaserver; }
-check "its metaserver has no address: systemd gives up" wait_for 60 has_given_up
+check "its metaserver has no address, and keeps trying" wait_for 60 eval '[ "$(on n3 systemctl show -P NRestarts cairn-metaserver)" -gt 1 ]'
 check "the join command brings it back" join n3 "$line"
 votes() { on n1 cairn meta ls -o json | python3 -c 'import json, sys; sys.exit(sum(m["up"] and m["voter"] for m in json.load(sys.stdin)["members"]) != 3)'; }
 check "three metaservers vote" wait_for 60 votes
