@@ -27,6 +27,7 @@ if [ "$check" = release ]; then # what does not fit into the 15 minutes of `kern
     on_kernel 6.1 t0233 ROUNDS=2
     on_kernel 6.1 t0234
     on_kernel 5.10 t0238
+    on_kernel 6.1 t0240
     return
 fi
 # All of share.py but the cases that mostly load the mount.
