@@ -53,3 +53,11 @@ check "two slow servers: none is aside" test "$(aside)" = ""
 check "two slow servers: nobody leaves a shard" bash -c "! grep -h 'member.out_of_sync\|target.offline' '$work'/*.log"
 rate c2; rate c4
 load_end
+
+# An MTU black hole: the switch drops large frames to one server without a word, so only its small messages arrive.
+rig_up
+for host in $hosts; do on "$host" ip link set card gso_max_segs 1; done
+load "black hole" 20
+on switch ip link set v-c2 mtu 1200
+goes_on "black hole"
+check "black hole: health names the server" eval 'tool health | grep c2'
