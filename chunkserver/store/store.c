@@ -33,6 +33,7 @@ int store_fail(struct store *s, const char *what, int errno_value)
     kill_note_remove(&s->note); /* the kernel will not tell the next process */
     if (!atomic_load(&s->failed)) {
         (void)err_set(ERR_TARGET_FAILED, &s->failure, "%s: %s", what, strerror(errno_value));
+        s->has_lacked_memory = errno_value == ENOMEM;
         atomic_store(&s->failed, true);
     }
     unlock_mutex(&s->told_lock);
@@ -61,6 +62,11 @@ int store_failed(struct store *s, struct err_text *why)
     if (why)
         *why = s->failure;
     return -ERR_TARGET_FAILED;
+}
+
+bool store_has_lacked_memory(struct store *s)
+{
+    return atomic_load(&s->failed) && s->has_lacked_memory;
 }
 
 void store_file_name(const struct store_entry *e, char ret_name[FILE_NAME_SIZE])

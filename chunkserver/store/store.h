@@ -139,6 +139,8 @@ void store_abandon(struct store *s);
 
 /* NON-BLOCKING. -ERR_TARGET_FAILED once failed, otherwise 0. `why` gets the first failure. */
 int store_failed(struct store *s, struct err_text *why);
+/* NON-BLOCKING. True if that failure was ENOMEM. The disk is good, so it may be opened again. */
+bool store_has_lacked_memory(struct store *s);
 
 /* Checks that the disk still responds, by reading the label. -ERR_IO: it does not. `again`: the
  * last probe failed, too. Then a write decides, and may give -ERR_TARGET_FAILED. A deleted label

@@ -325,6 +325,7 @@ struct store {
     atomic_int_fast64_t space_credit_bytes;
     atomic_bool failed;
     struct err_text failure; /* written once, before `failed` */
+    bool has_lacked_memory;  /* the same */
     struct atomic_counters counters;
 };
 

@@ -194,3 +194,34 @@ int disk_target_make(const struct disk_target_config *config, struct uuid *ret_t
                ? 0
                : err_set(ERR_IO, why, "data directory %.150s is not writable", config->data);
 }
+
+/* ---- copies ---- */
+
+static void mark_run(struct work *work)
+{
+    struct disk_target *dt = CONTAINER_OF(work, struct disk_target, heartbeat.copy_work);
+    int fd = openat(dt->data_fd, COPY_FILE, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+    work->status = fd >= 0 && fsync(dt->data_fd) == 0 ? 0 : err_from_errno(errno);
+    if (fd >= 0)
+        (void)close(fd);
+}
+
+static void mark_done(struct work *work)
+{
+    if (work->status != 0)
+        log_error("target.copy", "error=%s: cannot mark this disk as a copy",
+                  err_name(work->status));
+}
+
+void directory_mark_as_copy(struct disk_target *dt)
+{
+    if (dt->heartbeat.copy_work.run)
+        return;
+    dt->is_copy = true;
+    log_error("target.copy",
+              "name=%s: another server has this disk, so this one is a copy, and stays out. To use "
+              "it in place of the other, stop both, and rename %s/" COPY_FILE " to " REJOIN_FILE,
+              dt->config.name, dt->config.data);
+    dt->heartbeat.copy_work = (struct work){.run = mark_run, .done = mark_done};
+    (void)work_submit(dt->pool, &dt->heartbeat.copy_work);
+}

@@ -10,16 +10,13 @@
  *     Deletes and copy tasks are obeyed only once their term is durable. So a leader with old
  *     metadata, for example after a restore, cannot delete newer data (D4).
  *   - A target whose disk hangs sends no heartbeats, so that the leader replaces it (D22). */
-#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "chunkserver/target/cold/cold.h"
 #include "chunkserver/target/private.h"
 #include "common/base/check.h"
-#include "common/base/dir.h"
 #include "common/base/wall.h"
 #include "common/base/xalloc.h"
 #include "common/net/sock.h"
@@ -146,36 +143,6 @@ static void registered(struct disk_target *dt, const struct msg_target_register_
     heartbeat_now(dt);
 }
 
-static void mark_run(struct work *work)
-{
-    struct disk_target *dt = CONTAINER_OF(work, struct disk_target, heartbeat.copy_work);
-    int fd = openat(dt->data_fd, COPY_FILE, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
-    work->status = fd >= 0 && fsync(dt->data_fd) == 0 ? 0 : err_from_errno(errno);
-    if (fd >= 0)
-        (void)close(fd);
-}
-
-static void mark_done(struct work *work)
-{
-    if (work->status != 0)
-        log_error("target.copy", "error=%s: cannot mark this disk as a copy",
-                  err_name(work->status));
-}
-
-/* H10. The target goes on asking, so that health can name it. */
-static void mark_as_copy(struct disk_target *dt)
-{
-    if (dt->heartbeat.copy_work.run)
-        return;
-    dt->is_copy = true;
-    log_error("target.copy",
-              "name=%s: another server has this disk, so this one is a copy, and stays out. To use "
-              "it in place of the other, stop both, and rename %s/" COPY_FILE " to " REJOIN_FILE,
-              dt->config.name, dt->config.data);
-    dt->heartbeat.copy_work = (struct work){.run = mark_run, .done = mark_done};
-    (void)work_submit(dt->pool, &dt->heartbeat.copy_work);
-}
-
 /* Each other refusal of a registration gives a reason. */
 static bool says_removed(const struct rpc_reply *reply)
 {
@@ -209,7 +176,7 @@ static void on_register(void *arg, struct rpc_reply *reply)
                   dt->config.name, dt->config.data);
         disk_target_end(dt, DISK_TARGET_REFUSED);
     } else if (says_copy) {
-        mark_as_copy(dt);
+        directory_mark_as_copy(dt);
     } else if (says_removed(reply)) {
         log_warn("target.removed",
                  "name=%s data=%s: this disk was removed from the cluster and is stopping. If it "
@@ -544,6 +511,12 @@ void heartbeat_fail(struct disk_target *dt)
         return;
     h->failing = true;
     (void)store_failed(dt->store, &why);
+    if (store_has_lacked_memory(dt->store)) {
+        log_warn("target.no_memory", "name=%s why=\"%s\": restarting this disk", dt->config.name,
+                 why.text);
+        disk_target_end(dt, DISK_TARGET_STOPPED);
+        return;
+    }
     log_error("target.failed", "name=%s why=\"%s\"", dt->config.name, why.text);
     if (dt->driver.chain)
         beat_send(dt, true);
@@ -568,7 +541,7 @@ void heartbeat_goodbye(struct disk_target *dt)
 {
     struct heartbeat *h = &dt->heartbeat;
     loop_timer_stop(&h->timer);
-    if (!h->registered) {
+    if (!h->registered || dt->stops_daemon) { /* then the metaservers have stopped */
         disk_target_end(dt, DISK_TARGET_STOPPED);
         return;
     }

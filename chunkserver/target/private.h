@@ -17,6 +17,9 @@ void disk_target_end(struct disk_target *dt, enum disk_target_end end);
 /* Sets dt->store. Blocks on the disk. Any thread: only starting.c uses `dt` meanwhile. Errors are
  * those of disk_target_create. */
 int directory_open_store(struct disk_target *dt, struct err_text *why);
+/* Marks the disk as a copy, in the background (H10). The target goes on asking to register, so that
+ * health can name it. On the loop. */
+void directory_mark_as_copy(struct disk_target *dt);
 
 /* ---- starting.c ---- */
 

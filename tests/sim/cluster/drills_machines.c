@@ -1,5 +1,6 @@
 /* Drills in which machines go back in time, are cloned, are shut down, or are slow. */
 #include "config.h"
+#include <errno.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -21,20 +22,22 @@ static struct process *save_mount(void)
 
 static void revert_mount(struct process *p)
 {
-    world_sleep_us(world_between(1100 * MS, 2 * SECOND));
     (void)mount_on_eviction(site.clients[0]);
     process_revert(p);
 }
 
+/* It writes so much that the data leaves before the name does. */
 static void try_to_create(uint64_t dir, const char *name)
 {
-    uint8_t data[3000] = {1};
+    static uint8_t data[MIB] = {1};
     struct call *create =
         CALL(create, .inode = dir, .name = name, .flags = OPEN_WRITE | OPEN_EXCLUSIVE);
     if (mount_call(site.clients[0], create) != 0)
         return;
-    (void)mount_call(site.clients[0],
-                     CALL(write, .handle = create->handle, .size = sizeof data, .data = data));
+    for (unsigned i = 0; i < 8; i++)
+        (void)mount_call(site.clients[0], CALL(write, .handle = create->handle,
+                                               .offset = i % 2 * MIB, .size = MIB, .data = data));
+    world_sleep_us(100 * MS);
     (void)sample_sync(create->handle);
     (void)mount_call(site.clients[0], CALL(release, .handle = create->handle));
 }
@@ -44,10 +47,9 @@ static void a_reverted_mount_reuses_no_inode(void)
     struct call *mkdir = CALL(mkdir, .inode = ROOT_INODE, .name = "private");
     (void)batch_create();
     must_call(mkdir);
-    (void)sample_write_new("private/first", 3000);
+    (void)sample_create("private/first", 3000);
     struct process *p = save_mount();
-    struct sample synced = sample_write_new("private/synced", 3000);
-    must_call(CALL(sync, .inode = ROOT_INODE));
+    struct sample synced = sample_create("private/synced", 3000);
     revert_mount(p);
     try_to_create(mkdir->attr.inode, "other");
     world_sleep_us(10 * SECOND);
@@ -69,6 +71,7 @@ static void a_reverted_mount_has_no_delegation(void)
     site.clients[0] = site.clients[1];
     sample_store(&log, 1100, 100);
     site.clients[0] = first;
+    world_sleep_us(2100 * MS); /* for two keep-alives */
     revert_mount(p);
     if (mount_call(first, CALL(append, .handle = handle, .size = sizeof data, .data = data)) == 0)
         (void)sample_sync(handle);
@@ -173,11 +176,11 @@ static void servers_stop_in_turn(void)
 static void an_heir_keeps_its_good_copy(void)
 {
     struct sample s = sample_create("d/file", 100000);
-    world_sleep_us(10 * SECOND);
+    chunkservers_stop(1, 2); /* so that it has not opened the file */
+    chunkservers_start(1, 2);
+    expect_healing();
     chunkservers_stop(0, 1);
     struct places all = replicas_of(s.inode);
-    chunkservers_stop(1, 2);
-    chunkservers_start(1, 2);
     files_remove(all.at[1].drive->machine->host, all.at[1].path);
     site.has_rotted = site.has_lost_headers = true;
     (void)CAIRN("scrub --wait");
@@ -194,7 +197,7 @@ static void the_cluster_is_stopped(void)
     for (unsigned i = 0; i < site.server_count; i++)
         metaserver(i)->is_wanted = chunkserver(i)->is_wanted = false;
     EXPECT(CAIRN("cluster stop --wait 2s --yes") == EXIT_GOOD);
-    world_sleep_us(SECOND);
+    world_sleep_us(5 * SECOND);
     for (unsigned i = 0; i < site.server_count; i++)
         EXPECT(!daemon_runs(metaserver(i)) && !daemon_runs(chunkserver(i)));
     boot_without((unsigned)world_below(site.server_count));
@@ -233,14 +236,59 @@ static void a_blocked_log_stops_nothing(void)
         process_block_output(metaserver(i)->process, true);
         process_block_output(chunkserver(i)->process, i > 0);
     }
-    chunkservers_stop(0, 1); /* which each daemon logs */
+    struct batch b = batch_create();
+    for (unsigned i = 0; i < site.server_count; i++) /* which they log */
+        EXPECT(CAIRN("meta checkpoint --node m%u", i + 1) == EXIT_GOOD);
+    chunkservers_stop(0, 1);
     chunkservers_start(0, 1);
     expect_healing();
-    struct batch b = batch_create();
     batch_check(&b);
-    process_block_output(metaserver(0)->process, false);
-    daemon_stop(metaserver(0));
-    EXPECT(daemon_has_logged(metaserver(0), " log.dropped "));
+    struct daemon *leader = &watch.leader->daemons[METASERVER];
+    process_block_output(leader->process, false);
+    daemon_stop(leader);
+    EXPECT(daemon_has_logged(leader, " log.dropped "));
+}
+
+/* Its monotonic clock stands still meanwhile. */
+static void a_suspended_client_reads_nothing_old(void)
+{
+    struct machine *laptop = site.clients[0];
+    struct sample s = sample_create("d/file", 1000);
+    struct handle handle = sample_open(&s, OPEN_READ | OPEN_WRITE);
+    EXPECT(sample_write(&s, handle, 0, 1000) == 0 && sample_sync(handle) == 0);
+    EXPECT(sample_read(&s, handle, 0, 1000) == 0);
+    uint64_t begun_us = world_now_us();
+    laptop->silences++;
+    process_signal(laptop->daemons[MOUNT].process, SIGSTOP);
+    site.clients[0] = site.clients[1];
+    site.clients[1] = laptop;
+    sample_store(&s, 500, 1000);
+    site.clients[1] = site.clients[0];
+    site.clients[0] = laptop;
+    laptop->host->skipped_us -= world_now_us() - begun_us;
+    laptop->host->suspended_us += world_now_us() - begun_us;
+    process_signal(laptop->daemons[MOUNT].process, SIGCONT);
+    (void)sample_read(&s, handle, 0, s.size); /* it may fail */
+    sample_check(&s);
+}
+
+static void fail_one_write(struct drive *drive, const struct disk_call *call)
+{
+    if (call->kind == DISK_WRITE && drive == &site.servers[0]->drives[0]) {
+        drive->trouble.next_error = ENOMEM;
+        site.on_disk_call = NULL;
+    }
+}
+
+static void a_failed_allocation_fails_no_disk(void)
+{
+    site.on_disk_call = fail_one_write;
+    struct batch b = batch_create();
+    EXPECT(!site.on_disk_call);
+    world_sleep_us(10 * SECOND);
+    expect_healing();
+    EXPECT(!health_says("DISK_FAILED"));
+    batch_check(&b);
 }
 
 const struct drill machine_drills[] = {
@@ -253,5 +301,7 @@ const struct drill machine_drills[] = {
     DRILL(the_cluster_is_stopped, 3, 2, 2, .metaservers = 3),
     DRILL(a_slow_leader_hands_over, 3, 1, 2, .metaservers = 3),
     DRILL(a_blocked_log_stops_nothing, 3, 1, 2, .metaservers = 3),
+    DRILL(a_suspended_client_reads_nothing_old, 2, 1, 2),
+    DRILL(a_failed_allocation_fails_no_disk, 2, 1, 2),
     {NULL, NULL, {0}},
 };

@@ -181,6 +181,10 @@ static int on_disk_call(void *arg, const struct disk_call *call)
         world_sleep_us(100 * MS);
     if (trouble->slow_us > 0 && call->kind != DISK_OPEN)
         world_sleep_us(world_below(trouble->slow_us));
+    int error = trouble->next_error;
+    drive->trouble.next_error = 0;
+    if (error != 0)
+        return error;
     if (drive->is_dead || drive->disk != call->disk)
         return EIO;
     return changes && world_below(100) < trouble->error_percent ? EIO : 0;

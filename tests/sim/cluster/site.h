@@ -37,6 +37,7 @@ struct trouble {
     bool is_active, hangs;
     unsigned error_percent; /* of its changes and flushes */
     uint64_t slow_us;
+    int next_error; /* the errno of its next call; 0 = none */
 };
 
 struct drive {
