@@ -569,6 +569,7 @@ void chunk_io_drop_reverted(struct client *c)
 void chunk_io_table_changed(struct client *c)
 {
     look_through(c, may_answer, 0);
+    chunk_peers_drop_removed(c);
 }
 
 /* Reports late requests to the leader. A client that waits for a dead server would not hear of a

@@ -135,6 +135,8 @@ struct chunk_peers {
 
 void chunk_peers_create(struct client *c); /* sets c->peers */
 void chunk_peers_destroy(struct client *c);
+/* Frees the idle connections to targets that have left the table. */
+void chunk_peers_drop_removed(struct client *c);
 /* Admits changes to the connections that came up before this check was sent. */
 void chunk_peers_admit(struct client *c, uint64_t check);
 /* NULL when the table does not know the target. */

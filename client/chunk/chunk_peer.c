@@ -92,19 +92,46 @@ void chunk_peers_create(struct client *c)
     loop_timer_init(&peers->timer, c->loop, chunk_io_look, c);
 }
 
+static void destroy_peer(struct chunk_peer *peer)
+{
+    rpc_peer_destroy(peer->rpc);
+    free(peer->address);
+    free(peer);
+}
+
 void chunk_peers_destroy(struct client *c)
 {
     struct chunk_peers *peers = c->peers;
     loop_timer_stop(&peers->timer);
-    MAP_EACH(e, &peers->map) {
-        struct chunk_peer *peer = e->value;
-        rpc_peer_destroy(peer->rpc);
-        free(peer->address);
-        free(peer);
-    }
+    MAP_EACH(e, &peers->map)
+        destroy_peer(e->value);
     map_release(&peers->map);
     free(peers);
     c->peers = NULL;
+}
+
+static bool is_called(const struct client *c, uint32_t target)
+{
+    LIST_EACH_OF(const struct chunk_io, io, &c->peers->calling, node)
+        if (io->target == target)
+            return true;
+    return false;
+}
+
+/* 0 = none. */
+static uint32_t first_removed(const struct client *c)
+{
+    MAP_EACH(e, &c->peers->map)
+        if (!shard_table_target(client_shard_table(c), (uint32_t)e->key) &&
+            !is_called(c, (uint32_t)e->key))
+            return (uint32_t)e->key;
+    return 0;
+}
+
+void chunk_peers_drop_removed(struct client *c)
+{
+    for (uint32_t target; (target = first_removed(c)) != 0;)
+        destroy_peer(map_remove(&c->peers->map, target));
 }
 
 struct chunk_peer *chunk_peer_find(struct client *c, uint32_t target)
