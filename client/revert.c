@@ -7,6 +7,8 @@
  * memory of its session. The leader cannot know more than a sound client has sent, so a check never
  * fails without a revert.
  *
+ * The check does not depend on the level, because the client's memory of that is reverted, too.
+ *
  * A client may also have merely returned a delegation, and another may have changed that file. Its
  * keep-alives have then named a log index that it has forgotten.
  *
@@ -44,14 +46,16 @@ static void end_session(struct client *c)
     rpc_leader_send_only(c->leader, MSG_session_alive);
     client_tell(c, &(struct client_news){.event = CLIENT_REVERTED, .address = ""});
     session_lost(c, s->id);
-    chunk_io_drop_reverted(c);
+    if (c->data)
+        chunk_io_drop_reverted(c);
 }
 
 static void pass(struct client *c, uint64_t check)
 {
     c->session.check_passed = check;
     rpc_leader_send_only(c->leader, 0);
-    chunk_peers_admit(c, check);
+    if (c->data) /* from its first open file on */
+        chunk_peers_admit(c, check);
 }
 
 static void finish_check(struct meta_op *op, int status, struct rpc_reply *reply)
@@ -71,7 +75,7 @@ static void finish_check(struct meta_op *op, int status, struct rpc_reply *reply
         /* That session has ended meanwhile. */
     } else if (status == 0 && has_gone_back(c, &r)) {
         end_session(c);
-    } else if (status == 0 || status == -ERR_NOT_SUPPORTED) {
+    } else if (status == 0 || status == -ERR_NOT_SUPPORTED) { /* from release 0.8 */
         pass(c, s->checks_sent);
     } else if (status == -ERR_NO_SESSION) {
         rpc_leader_send_only(c->leader, 0); /* the keep-alive learns what has become of it */
@@ -96,10 +100,6 @@ static void send_check(struct client *c)
         return;
     }
     s->checks_sent++;
-    if (s->level < LEVEL_REVERTS) {
-        pass(c, s->checks_sent);
-        return;
-    }
     struct meta_op *op = meta_op_new(c, finish_check, NULL);
     op->inode = s->id;
     s->is_checking = true;
@@ -123,7 +123,7 @@ uint64_t revert_want_check(struct client *c)
 
 void revert_leader_lost(struct client *c)
 {
-    if (c->session.state != SESSION_UP || c->session.level < LEVEL_REVERTS || c->closing)
+    if (c->session.state != SESSION_UP || c->closing)
         return;
     rpc_leader_send_only(c->leader, MSG_session_progress);
     if (!c->session.is_checking) /* else it is sent again, and its reply proves as much */

@@ -338,7 +338,10 @@ static int finish(struct blocking_client *client, const struct survey *s, bool i
             oldest_running(s, level));
     else
         (void)printf("The servers already use the formats of %s.\n", oldest_running(s, level));
-    return admits_old_clients(s, level) ? raise_client_level(client, s, level) : EXIT_GOOD;
+    if (admits_old_clients(s, level))
+        return raise_client_level(client, s, level);
+    print_behind(s, level); /* they keep working, but lack the fixes of this release */
+    return EXIT_GOOD;
 }
 
 static int run_upgrade(const struct arguments *a)

@@ -245,7 +245,7 @@ static void plain(struct fake_meta *m, struct rpc_request *req)
 static bool misbehave(struct fake_meta *m, struct rpc_request *req)
 {
     bool is_session = (req->code >= MSG_session_open && req->code <= MSG_session_close) ||
-                      req->code == MSG_meta_member;
+                      req->code == MSG_session_progress || req->code == MSG_meta_member;
     if (m->mute) {
         rpc_request_drop(req);
         return true;
@@ -265,6 +265,8 @@ static void dispatch(void *arg, struct rpc_request *req)
         return;
     if (req->code == MSG_session_alive)
         on_alive(m, req);
+    else if (req->code == MSG_session_progress)
+        rpc_answer(req, MESSAGE(session_progress_r, .sequence = 0));
     else if (req->code == MSG_meta_claim)
         on_claim(m, req);
     else if (req->code == MSG_session_open || req->code == MSG_session_close ||
