@@ -97,6 +97,8 @@ static uint16_t export_of_row(struct slice key, struct slice value)
     switch (key.data[0]) {
     case TABLE_SAVED:
         return export_of(key_u64(key, 2));
+    case TABLE_READERS:
+        return export_of(key_u64(key, 10));
     case TABLE_TRASH:
         return trash_unpack(key, value, &trashed) == 0 ? export_of(trashed.dir) : 0;
     case TABLE_OWNERS:
