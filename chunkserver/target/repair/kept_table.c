@@ -154,7 +154,8 @@ static void survey_done(struct work *work)
 void kept_table_on_survey(struct disk_target *dt, struct rpc_request *take_request)
 {
     struct msg_restore_survey ask;
-    int status = decode_restore_survey(take_request->body, &ask);
+    /* H10: a restore must list the chunks of the original. */
+    int status = dt->is_copy ? -ERR_REFUSED : decode_restore_survey(take_request->body, &ask);
     if (status != 0) {
         rpc_reply_error(take_request, status, NULL, NULL);
         return;
