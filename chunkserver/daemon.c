@@ -59,6 +59,7 @@ struct daemon {
     unsigned learnt_count;
     bool settled; /* at least one of the directories was a target, or they have been made */
     bool stopping, has_ended;
+    bool is_misfit;    /* its release does not fit the cluster */
     bool is_shut_down; /* by cairn cluster stop */
     struct loop_timer retry, close_limit, end;
 };
@@ -99,7 +100,9 @@ static enum daemon_exit exit_of(const struct daemon *d)
         has_retired |= u->retired;
     }
     /* After a failure systemd would start it again, and so undo the removal or the stop. */
-    return has_retired || d->is_shut_down ? DAEMON_GOOD : worst;
+    if (has_retired || (d->is_shut_down && worst != DAEMON_UNCLEAN))
+        return DAEMON_GOOD;
+    return d->is_misfit ? DAEMON_MISFIT : worst;
 }
 
 static void end(struct daemon *d, bool hangs)
@@ -344,7 +347,8 @@ static void on_ended(void *arg, enum disk_target_end how)
     struct unit *u = arg;
     learn_metaservers(u);
     u->failed = how == DISK_TARGET_FAILED;
-    u->refused = how == DISK_TARGET_REFUSED;
+    u->refused = how == DISK_TARGET_REFUSED || how == DISK_TARGET_MISFIT;
+    u->d->is_misfit |= how == DISK_TARGET_MISFIT;
     u->retired = how == DISK_TARGET_REMOVED;
     unit_close_soon(u);
     if (how == DISK_TARGET_SHUT_DOWN) {

@@ -33,6 +33,7 @@ struct daemon_config {
 enum daemon_exit {
     DAEMON_GOOD = 0,
     DAEMON_STARTUP = 1, /* a target could not be opened, or the cluster refused it */
+    DAEMON_MISFIT = 2,  /* this release cannot run in the cluster; a restart would not help */
     DAEMON_TARGET_FAILED = 3,
     DAEMON_UNCLEAN = 4, /* a target could not be closed in order */
 };

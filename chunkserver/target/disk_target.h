@@ -17,6 +17,7 @@ enum disk_target_end {
     DISK_TARGET_STOPPED,   /* after disk_target_stop, or to restart: another may be created */
     DISK_TARGET_FAILED,    /* the disk has failed, and the leader was told if it could be reached */
     DISK_TARGET_REFUSED,   /* the metadata knows this disk under another number, or not at all */
+    DISK_TARGET_MISFIT,    /* this release cannot run at the level of the cluster */
     DISK_TARGET_REMOVED,   /* the operator has removed it from the cluster */
     DISK_TARGET_SHUT_DOWN, /* the operator stops the whole cluster, so the process must stop */
 };

@@ -269,7 +269,7 @@ static void answered(struct disk_target *dt, const struct beat *b, const struct 
         (m->level != 0 &&
          program_runs_at_client_level(&this_program, m->client_level, &why) != 0)) {
         log_error("register.refused", "name=%s: %s", dt->config.name, why.text);
-        disk_target_end(dt, DISK_TARGET_REFUSED);
+        disk_target_end(dt, DISK_TARGET_MISFIT);
         return;
     }
     if (!term_take(dt, m->term, m->index, m->level))

@@ -18,7 +18,7 @@
 
 enum {
     POLL_MS = 200,
-    EXIT_WAIT_MS = 60000, /* a chunkserver flushes its disks before it exits */
+    EXIT_WAIT_MS = 60000, /* until a daemon has stopped listening */
 };
 
 static unsigned count_mounts(struct slice sessions)
@@ -93,8 +93,8 @@ static int stop_one(const struct key *key, const char *address, uint8_t role, st
 }
 
 /* Asks again until nothing listens there. */
-static int await_exit(const struct key *key, const char *address, uint8_t role,
-                      struct err_text *why)
+static int await_silence(const struct key *key, const char *address, uint8_t role,
+                         struct err_text *why)
 {
     for (uint64_t end_ms = loop_now_ms() + EXIT_WAIT_MS; loop_now_ms() < end_ms;) {
         if (server_stop(key, address, role, why) == -ERR_UNREACHABLE)
@@ -112,7 +112,7 @@ static unsigned stop_metaservers(const struct members *all)
         const struct member *one = &all->items[(all->leader - all->items + turn) % all->count];
         struct err_text why = {""};
         if (stop_one(&all->key, one->address, ROLE_META, &why) == 0 &&
-            await_exit(&all->key, one->address, ROLE_META, &why) == 0) {
+            await_silence(&all->key, one->address, ROLE_META, &why) == 0) {
             command_note_change();
         } else if (one->is_up) {
             (void)complain_text(EXIT_PARTIAL, "m%u was not stopped: %s", one->node, why.text);
@@ -152,7 +152,7 @@ static unsigned stop_chunkservers(const struct key *key, const struct msg_status
             put_str(&stopped, t.host);
     for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);) {
         int status = has_host(&stopped, t.host)
-                         ? await_exit(key, address_of(&t, address), ROLE_CHUNK, &why)
+                         ? await_silence(key, address_of(&t, address), ROLE_CHUNK, &why)
                          : err_set(ERR_UNREACHABLE, &why, "it does not answer");
         if (status != 0 && t.state == TARGET_UP) {
             (void)complain_text(EXIT_PARTIAL, "%s was not stopped: %s",
@@ -178,7 +178,8 @@ static int stop_all(const struct members *all, const struct msg_status_r *s)
         return complain_text(EXIT_PARTIAL, "the cluster has stopped serving, but some daemons may "
                                            "still run; you can shut their machines down in any "
                                            "order");
-    (void)puts("The cluster has stopped. You can shut the machines down in any order.\n"
+    (void)puts("The cluster has stopped serving. Shut the machines down in any order. Do not just "
+               "cut their power, because they may still be flushing.\n"
                "The daemons start at the next boot, or with: systemctl start cairn-metaserver "
                "cairn-chunkserver");
     return EXIT_GOOD;
