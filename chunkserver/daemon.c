@@ -43,6 +43,7 @@ struct unit {
     bool failed, refused;    /* ended by itself; no retry */
     bool retired;            /* removed from the cluster; opening it would make it join again */
     bool unclean;
+    uint64_t incarnation_above;
     bool removed; /* not in the configuration any more */
 };
 
@@ -226,6 +227,7 @@ static void add_learnt(struct daemon *d, struct disk_target_config *c)
 static void unit_open(struct unit *u, bool make)
 {
     struct disk_target_config config = config_of(u->d->config, &u->target);
+    config.incarnation_above = u->incarnation_above;
     add_learnt(u->d, &config);
     config.keep_out = !make;
     u->state = UNIT_OPENING;
@@ -346,6 +348,7 @@ static void on_ended(void *arg, enum disk_target_end how)
 {
     struct unit *u = arg;
     learn_metaservers(u);
+    u->incarnation_above = disk_target_incarnation_above(u->dt);
     u->failed = how == DISK_TARGET_FAILED;
     u->refused = how == DISK_TARGET_REFUSED || how == DISK_TARGET_MISFIT;
     u->d->is_misfit |= how == DISK_TARGET_MISFIT;

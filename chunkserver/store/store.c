@@ -325,8 +325,10 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
     if (is_new)
         *ret_start = STORE_START_NEW;
     memcpy(s->label.instance, instance, INSTANCE_SIZE);
-    s->label.incarnation = next_incarnation(s->label.incarnation);
-    if (is_new || !kept_all)
+    bool is_behind = o->incarnation_above > s->label.incarnation;
+    s->label.incarnation =
+        next_incarnation(is_behind ? o->incarnation_above : s->label.incarnation);
+    if (is_new || !kept_all || is_behind)
         s->label.memory_since = s->label.incarnation;
     s->label.clean = false;
     s->label.index_good = s->label.index_is_durable = true;

@@ -63,6 +63,7 @@ struct store_options {
     uint8_t disk_class; /* for the label of a new target */
     uint32_t reserve_per_mille; /* kept free: writes that allocate are refused below; default 50 */
     const char *boot_id;        /* text that changes with each boot of the machine */
+    uint64_t incarnation_above; /* the cluster knows this one, whose writes the disk may lack */
     uint32_t open_chunks_max;   /* bound of cached headers and open files; 0 = 1024 */
     uint64_t index_memory_max;  /* so many bytes of the index are locked in memory */
     struct store_progress *progress; /* may be NULL */

@@ -133,6 +133,7 @@ static int dir_open(const struct disk_target_config *config, struct store_progre
                                     .boot_id = boot_id,
                                     .open_chunks_max = config->open_chunks_max,
                                     .index_memory_max = config->index_memory_max,
+                                    .incarnation_above = config->incarnation_above,
                                     .progress = progress};
     status = store_open(config->data, &options, ret_store, ret_info, why);
     return status == 0 ? 0 : store_refused(config, status, why);

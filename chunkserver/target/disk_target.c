@@ -464,3 +464,8 @@ uint64_t disk_target_device(const struct disk_target *dt)
     struct stat st;
     return fstat(dt->data_fd, &st) == 0 ? (uint64_t)st.st_dev : 0;
 }
+
+uint64_t disk_target_incarnation_above(const struct disk_target *dt)
+{
+    return dt->incarnation_above;
+}

@@ -75,6 +75,8 @@ struct store *disk_target_store(struct disk_target *dt);
 const struct uuid *disk_target_uuid(const struct disk_target *dt); /* of the target */
 /* The device number of the directory's file system. */
 uint64_t disk_target_device(const struct disk_target *dt);
+/* After it has ended: for the configuration of its next opening. */
+uint64_t disk_target_incarnation_above(const struct disk_target *dt);
 
 /* Makes the directory config->data, missing or empty, a new target of the cluster. Blocks.
  * -ERR_NOT_EMPTY_STATE when it is something else, a target for example. */

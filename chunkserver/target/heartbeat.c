@@ -166,7 +166,13 @@ static void on_register(void *arg, struct rpc_reply *reply)
     int status = reply->status;
     if (status == 0)
         status = decode_target_register_r(reply->body, &m);
-    if (status == 0 && term_take(dt, m.term, 0, 0)) {
+    if (status == 0 && m.incarnation_above != 0) {
+        log_warn("register.behind",
+                 "name=%s: the cluster knows a later start of this disk; restarting it",
+                 dt->config.name);
+        dt->incarnation_above = m.incarnation_above;
+        disk_target_end(dt, DISK_TARGET_STOPPED);
+    } else if (status == 0 && term_take(dt, m.term, 0, 0)) {
         registered(dt, &m);
     } else if (status == -ERR_OTHER_HISTORY) {
         log_error("register.refused",

@@ -127,6 +127,12 @@ static bool may_register(struct metaserver *m, struct rpc_request *request)
                         NULL);
         return false;
     }
+    /* The disk has gone back, and a clock is or was wrong. No newer process of it is alive. */
+    if (known && ask.incarnation < known->incarnation && known->state != TARGET_UP &&
+        fs_level(m->fs) >= LEVEL_COPIES) {
+        rpc_answer(request, MESSAGE(target_register_r, .incarnation_above = known->incarnation));
+        return false;
+    }
     if (known && ask.flushed_index > meta_applied(m) && raft_driver_may_read(m->driver))
         file_check_on_other_history(m, known->id, ask.flushed_index);
     if (known && ask.flushed_index < known->flushed_index)

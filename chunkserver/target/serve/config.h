@@ -27,6 +27,7 @@ struct disk_target_config {
     unsigned worker_count;      /* 0 = 16 */
     bool keep_out;              /* a directory without a label is not made a target */
     uint64_t request_bytes_max; /* of requests in flight; 0 = the default of rpc_server.h */
+    uint64_t incarnation_above; /* store_options */
     uint32_t open_chunks_max;   /* store_options; 0 = its default */
     uint64_t index_memory_max;  /* store_options */
     uint32_t stray_grace_ms;    /* strays are kept at least this long; 0 = 60 s */

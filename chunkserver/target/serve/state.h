@@ -266,6 +266,7 @@ struct disk_target {
     struct store *store;
     struct store_progress progress; /* of its opening; any thread */
     struct store_info info;
+    uint64_t incarnation_above; /* for its next opening */
     bool has_suspects;
     bool is_unfit;       /* as in the heartbeat */
     bool stops_daemon;   /* it ends with DISK_TARGET_SHUT_DOWN */

@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "tests/sim/cluster/drill.h"
+#include "tests/sim/cluster/batch.h"
 #include "tests/sim/cluster/times.h"
 #include "tests/sim/cluster/watch.h"
 
@@ -142,6 +142,38 @@ static void a_snapshot_from_the_future_replaces_none(void)
     }
 }
 
+static void a_disk_goes_back_to_before_a_wrong_clock(void)
+{
+    struct batch b = batch_create();
+    chunkservers_stop(0, 1);
+    directory_save(0, TARGET_DIRECTORY);
+    times_set(site.servers[0]->host, DECADES_US);
+    chunkservers_start(0, 1);
+    expect_healing();
+    batch_rewrite(&b);
+    chunkservers_stop(0, 1);
+    times_set(site.servers[0]->host, -DECADES_US);
+    directory_put_back(0, TARGET_DIRECTORY);
+    chunkservers_start(0, 1);
+    expect_healing();
+    chunkservers_stop(1, 2);
+    batch_check(&b);
+}
+
+/* The administrator confirms the right date. */
+static void the_trash_outlives_a_clock_that_was_behind(void)
+{
+    times_set(NULL, -DECADES_US);
+    world_sleep_us(20 * SECOND);
+    (void)sample_create("d/meanwhile", 100);
+    remove_file("meanwhile");
+    times_set(NULL, DECADES_US);
+    world_sleep_us(20 * SECOND);
+    insist(GOOD, "cluster accept-time --yes");
+    world_sleep_us(20 * SECOND);
+    EXPECT(is_in_trash("meanwhile"));
+}
+
 static void the_trash_expires_without_one_server(void)
 {
     (void)sample_create("d/early", 100);
@@ -158,6 +190,8 @@ const struct drill time_drills[] = {
     DRILL(a_boot_with_a_wrong_clock, 3, 1, 2),
     DRILL(all_clocks_jump, 3, 1, 2, .metaservers = 3),
     DRILL(a_snapshot_from_the_future_replaces_none, 3, 1, 2),
+    DRILL(a_disk_goes_back_to_before_a_wrong_clock, 3, 1, 2, .metaservers = 3),
+    DRILL(the_trash_outlives_a_clock_that_was_behind, 3, 1, 2),
     DRILL(the_trash_expires_without_one_server, 3, 1, 2, .metaservers = 3),
     {NULL, NULL, {0}},
 };
