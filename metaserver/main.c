@@ -134,6 +134,8 @@ static void on_tick(void *arg)
     if (!m->driver)
         return;
     clocks_tick(m);
+    if (meta_is_ready(m) && clocks_are_awaited(m))
+        sessions_excuse(m, META_TICK_MS); /* their keep-alives are refused */
     checkpointer_tick(m);
     space_tick(m);
     meta_apply_tick(m);

@@ -436,7 +436,7 @@ enum note_kind {
     NOTE_SENDER,
     NOTE_GATEWAY = NOTE_SENDER + SENDERS_MAX,
     NOTE_CLOCK = NOTE_GATEWAY + GATEWAYS_MAX, /* `count`: no expiry before this Unix time */
-    NOTE_TRASH_DATED, /* the rows of the trash up to `count` existed at its time */
+    NOTE_TRASH_DATED, /* the rows of the trash up to `count` age from its time */
     NOTE_KINDS_END
 };
 

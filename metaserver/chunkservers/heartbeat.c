@@ -21,6 +21,7 @@
 #include "metaserver/background/garbage.h"
 #include "metaserver/background/planning.h"
 #include "metaserver/background/returns.h"
+#include "metaserver/background/time_jumps.h"
 #include "metaserver/chunkservers/allowlist.h"
 #include "metaserver/chunkservers/chunkservers.h"
 #include "metaserver/fs/chunks/unflushed.h"
@@ -166,7 +167,7 @@ void chunkservers_on_heartbeat(struct metaserver *m, struct rpc_request *take_re
     const struct target *target = shard_table_target(t, ask.target);
     allowlist_fill(m, &ask, &r);
     r.term = m->leader_term;
-    r.time_ns = clocks_agree(m) ? meta_time_ns(m) : 0;
+    r.time_ns = time_may_expire(m) ? meta_time_ns(m) : 0;
     r.index = meta_applied(m);
     r.index_term = raft_driver_term_at(m->driver, r.index);
     r.table_version = t->version;

@@ -18,8 +18,8 @@ static int accept_time(struct blocking_client *client, const struct msg_status_r
     (void)strftime(date, sizeof date, "%Y-%m-%d %H:%M UTC", gmtime_r(&now, &calendar));
     if (s->expiry_held_ms == 0)
         return complain_text(EXIT_NOTHING, "the cluster time is %s, and has not jumped", date);
-    (void)printf("The cluster time is %s. Removed files and snapshots that are too old by this "
-                 "date will be deleted permanently.\n",
+    (void)printf("The cluster time is %s. Scheduled snapshots that are too old by this "
+                 "date will be deleted permanently, also those that a wrong clock has dated.\n",
                  date);
     int code = confirm_or_refuse(is_sure, "Is this date right?");
     if (code != EXIT_GOOD)

@@ -222,7 +222,7 @@ struct rot {
 };
 
 struct housekeeping {
-    bool lacks_time; /* the leader has heard too few clocks, so nothing goes for its age */
+    bool lacks_time; /* the leader is not sure of the time, so nothing goes for its age */
     struct work sync_work, space_work;
     bool sync_running, space_running, is_awaited; /* the last: by a snapshot */
     uint64_t sync_due_ms, space_due_ms, purge_due_ms, log_due_ms;

@@ -1,5 +1,6 @@
 /* Notes: when a periodic duty was last done, and with what result. One NOTES row for each kind. */
 #include "metaserver/fs/state.h"
+#include "metaserver/fs/trash/trash.h"
 
 #include "common/base/banned.h"
 
@@ -53,6 +54,10 @@ int op_note_set(struct op *o, const struct msg_note_set *m)
         return -ERR_NAME_TOO_LONG;
     if (o->check_only)
         return 0;
+    struct rec_note old;
+    if (m->kind == NOTE_CLOCK && fs_get_note(o->view, NOTE_CLOCK, &old) == 0 &&
+        old.count != m->count)
+        trash_date_all(o); /* the time has jumped, or the operator has accepted it */
     note_put(o->fs, &(struct rec_note){.kind = m->kind,
                                        .time_ns = o->now_ns,
                                        .count = m->count,

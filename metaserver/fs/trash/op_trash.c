@@ -221,8 +221,7 @@ int op_trash_expire(struct op *o, const struct msg_trash_expire *m)
     struct trash_row row;
     uint64_t work = 0;
     if (m->dates_rows && !o->check_only)
-        note_put(o->fs, &(struct rec_note){
-                            .kind = NOTE_TRASH_DATED, .time_ns = o->now_ns, .count = t->last_row});
+        trash_date_all(o);
     while (!o->check_only && work < WORK_MAX && trash_next(o->view, 0, &row) == 0) {
         bool is_old = trash_removed_ns(o->view, &row) < m->before_ns;
         if (!is_old && t->names <= m->names_max && t->bytes <= m->bytes_max)

@@ -82,11 +82,18 @@ int trash_next(struct fs_view *v, uint64_t after, struct trash_row *ret)
     return status ? status : trash_unpack(key, value, ret);
 }
 
+void trash_date_all(struct op *o)
+{
+    note_put(o->fs, &(struct rec_note){.kind = NOTE_TRASH_DATED,
+                                       .time_ns = o->now_ns,
+                                       .count = o->fs->state.trash.last_row});
+}
+
 int64_t trash_removed_ns(struct fs_view *v, const struct trash_row *row)
 {
     struct rec_note note;
     bool is_dated = fs_get_note(v, NOTE_TRASH_DATED, &note) == 0 && row->number <= note.count;
-    return is_dated && note.time_ns < row->time_ns ? note.time_ns : row->time_ns;
+    return is_dated ? note.time_ns : row->time_ns;
 }
 
 int fs_trash_oldest(struct fs_view *v, int64_t *ret_time_ns)

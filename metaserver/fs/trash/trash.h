@@ -22,7 +22,9 @@ struct trash_row {
 int trash_unpack(struct slice key, struct slice value, struct trash_row *ret); /* -ERR_CORRUPT */
 int trash_get(struct fs_view *v, uint64_t number, struct trash_row *ret);      /* -ERR_NO_ENTRY */
 void trash_put(struct fs *fs, const struct trash_row *row);
-/* The time from which the row ages. It is earlier than its date if that was in the future. */
+/* Their dates may be from a wrong clock, so all present rows age from now on. */
+void trash_date_all(struct op *o);
+/* The time from which the row ages. */
 int64_t trash_removed_ns(struct fs_view *v, const struct trash_row *row);
 /* The first with a number above `after`; -ERR_NO_ENTRY. */
 int trash_next(struct fs_view *v, uint64_t after, struct trash_row *ret);
