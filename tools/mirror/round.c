@@ -230,7 +230,7 @@ static int refuse_reverted(struct err_text *why)
 {
     return err_set(ERR_OTHER_HISTORY, why,
                    "the source has gone back in time, so this cluster may have newer files; run "
-                   "here: cairn mirror follow, or: cairn mirror failover --force");
+                   "here: cairn mirror follow --adopt, or: cairn mirror failover --force");
 }
 
 /* A source whose machines were reverted lacks a base, but still has an earlier one. */
@@ -477,7 +477,7 @@ static int run(struct round *r)
         return status;
     struct err_text later = {""}; /* a tree that fails must not hold back the settings */
     status = run_trees(r);
-    if (status == -ERR_INTERRUPTED || may_come_back(status))
+    if (status == -ERR_INTERRUPTED || status == -ERR_OTHER_HISTORY || may_come_back(status))
         return status;
     struct err_text *why = status ? &later : r->why;
     int last = AT_SOURCE(settings_save(&m->source, m->cluster, why), why);

@@ -488,6 +488,23 @@ static void kept_directory(void)
     EXPECT(strstr(said, ".cairn-removed-") && !strstr(said, ".cairn-removed-7\n"));
 }
 
+/* The source's only server goes back to an image of its disks. */
+static void reverted_source(void)
+{
+    found(1, 1, 4096 * MIB);
+    insist_at(now.standby, "mirror run --once");
+    node_save(&now.primary->nodes[0]);
+    insist_at(now.primary, "mkdir cairn:/in/newer");
+    insist_at(now.standby, "mirror run --once");
+    node_revert(&now.primary->nodes[0]);
+    insist_at(now.primary, "ls cairn:/in");
+    EXPECT(cairn_at(now.standby, HOUR, "mirror run --once") != 0 &&
+           strstr(said, "gone back in time"));
+    insist_at(now.standby, "ls cairn:/in/newer");
+    insist_at(now.standby, "mirror follow --adopt --yes");
+    expect_equal_and_sound();
+}
+
 /* ---- all seeds ---- */
 
 static const struct scene {
@@ -500,6 +517,7 @@ static const struct scene {
               {"damaged_source", damaged_source},
               {"full_standby", full_standby},
               {"kept_directory", kept_directory},
+              {"reverted_source", reverted_source},
               {NULL, NULL}};
 static const struct scene *scene;
 

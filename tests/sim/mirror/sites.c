@@ -286,6 +286,28 @@ static void cut_power_of_site(struct cluster *site)
     }
 }
 
+static void copy_disks(struct server *node, bool reverts)
+{
+    static const char *const paths[][2] = {{"/var/lib/cairn/m", "/tmp/m"},
+                                           {"/mnt/d1/cairn", "/tmp/c"}};
+    set_power(node, false);
+    for (unsigned i = 0; i < 2; i++) {
+        files_remove(node->host, paths[i][!reverts]);
+        files_copy(node->host, paths[i][reverts], node->host, paths[i][!reverts]);
+    }
+    set_power(node, true);
+}
+
+void node_save(struct server *node)
+{
+    copy_disks(node, false);
+}
+
+void node_revert(struct server *node)
+{
+    copy_disks(node, true);
+}
+
 void link_set(bool is_cut)
 {
     for (unsigned i = 0; host_at(i); i++)

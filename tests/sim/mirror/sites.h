@@ -41,6 +41,9 @@ void link_set(bool is_cut);
 /* Starts and ends the lottery of faults, at both sites and on the link. */
 void faults_begin(void);
 void faults_end(void);
+/* Cuts the power of this server, copies its disks to its /tmp or back from there, and boots it. */
+void node_save(struct server *node);
+void node_revert(struct server *node);
 /* Spoils a byte in each chunk file of this server that is at least so long. */
 void node_rot(struct server *node, int64_t bytes_min);
 
