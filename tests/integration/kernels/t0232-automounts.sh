@@ -43,6 +43,9 @@ encrypts_a_disk() {
     from_guide disks 'd4  UUID=.*' | sed "s/…/$(cryptsetup luksUUID /dev/vdb)/" > /etc/crypttab
     from_guide disks '/dev/mapper/d4 .*' > /etc/fstab
     check "systemd unlocks and mounts the disk" eval 'systemctl daemon-reload && timeout 100 systemctl start cryptsetup.target mnt-d4.mount && mountpoint /mnt/d4'
+    systemctl stop mnt-d4.mount systemd-cryptsetup@d4.service
+    sed -i "s/nofail/&,$(from_guide shutdown 'x-systemd.wanted-by.*')/" /etc/fstab
+    check "a disk that comes late asks for its mount" eval 'systemctl daemon-reload && systemctl start systemd-cryptsetup@d4.service && wait_for 60 mountpoint /mnt/d4'
 }
 both() { automounts; encrypts_a_disk; }
 
