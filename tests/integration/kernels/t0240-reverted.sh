@@ -66,4 +66,4 @@ done
 check "its sessions have ended" test "$(grep -c 'session.expired.*cause=crashed' "$D/m1/log")" -ge "${ROUNDS:-20}"
 check "the metadata is sound" "$cairn" fsck --cluster "$D"
 kill -9 $qemu
-wait $qemu 2> /dev/null
+wait $qemu 2> /dev/null || true
