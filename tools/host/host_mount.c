@@ -17,10 +17,12 @@
 
 #define TABLE "/etc/fstab"
 /* The automount makes each access try again, and keeps programs out of the bare mount point. */
-#define OPTIONS "_netdev,nofail,retry=80,x-systemd.automount"
+#define WITH_AUTOFS "_netdev,nofail,retry=80,x-systemd.automount"
+/* As in a container. With that option, systemd would then mount nothing. */
+#define WITHOUT_AUTOFS "_netdev,nofail,retry=99999999,x-systemd.mount-timeout=infinity"
 /* At a shutdown the mount then writes its last changes before this machine's daemons stop. */
-#define SERVER_OPTIONS \
-    OPTIONS ",x-systemd.after=cairn-metaserver.service,x-systemd.after=cairn-chunkserver.service"
+#define ON_SERVER \
+    ",x-systemd.after=cairn-metaserver.service,x-systemd.after=cairn-chunkserver.service"
 
 extern char **environ;
 
@@ -49,10 +51,14 @@ static bool is_at_boot(const char *dir)
 {
     struct key key;
     bool is_server = host_key(&key, NULL) == 0 && key_is_server(&key);
+    char options[sizeof WITHOUT_AUTOFS ON_SERVER];
+    (void)snprintf(options, sizeof options, "%s%s",
+                   access("/dev/autofs", F_OK) == 0 ? WITH_AUTOFS : WITHOUT_AUTOFS,
+                   is_server ? ON_SERVER : "");
     struct mntent own = {.mnt_fsname = (char *)(uintptr_t)CLIENT_DIR_DEFAULT,
                          .mnt_dir = (char *)(uintptr_t)dir,
                          .mnt_type = (char *)(uintptr_t) "cairn",
-                         .mnt_opts = (char *)(uintptr_t)(is_server ? SERVER_OPTIONS : OPTIONS)};
+                         .mnt_opts = options};
     const struct mntent *line;
     bool is_there = false, is_good = true;
     if (access("/sbin/mount.cairn", X_OK) != 0 && access("/usr/sbin/mount.cairn", X_OK) != 0)

@@ -1,6 +1,7 @@
 #!/bin/bash
 # docs/guide/shutdown.md, on four machines with Debian 12 and its systemd: they boot in any order, and an address or a disk comes late.
 # It prints the time from the last event of each order to the first read. LATE= seconds.
+# These machines have no autofs; t0232 has the automount.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0239-boots
 hosts="n1 n2 n3 web1"
@@ -47,7 +48,6 @@ power_on $hosts
 first_read "all at once"
 
 power_off $hosts
-sed -i 's/retry=80/retry=3/' "$work/web1/upper/etc/fstab"
 power_on web1
 for _ in 1 2 3; do check "without the cluster, a write fails" eval '! on web1 touch /mnt/cairn/early'; done
 check "and nothing is in the bare mount point" is_bare

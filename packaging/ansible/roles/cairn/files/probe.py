@@ -129,6 +129,7 @@ def main():
         'is_joined': is_joined,
         'is_founder': 'join = no' in meta,
         'metadata_only': wanted['metadata_only'],
+        'has_autofs': os.path.exists('/dev/autofs'),
         'has_leader': key_kind == 'server' and has_leader(),
         'has_data': any(map(has_data, wanted['disks'])) or bool(
             glob.glob('/var/lib/cairn/m[0-9]*') or glob.glob('/var/lib/cairn/*/label')),

@@ -33,7 +33,9 @@ cairn_server_options: >-
 
 # The same options that `cairn join` writes. On a server, the mount must stop before the daemons do.
 cairn_fstab_options: >-
-  {{ ['_netdev', 'nofail', 'retry=80', 'x-systemd.automount']
+  {{ ['_netdev', 'nofail']
+     + (['retry=80', 'x-systemd.automount'] if cairn_state.has_autofs
+        else ['retry=99999999', 'x-systemd.mount-timeout=infinity'])
      + (['x-systemd.after=cairn-metaserver.service', 'x-systemd.after=cairn-chunkserver.service']
         if cairn_is_server else [])
      + cairn_mount_options }}
