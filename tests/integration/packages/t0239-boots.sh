@@ -71,7 +71,8 @@ first_read "the disks last"
 check "all is well again" wait_for 120 is_whole
 
 is_down() { [ "$(on n3 systemctl is-active cairn-chunkserver)" = inactive ]; }
-for _ in $(seq 10); do wait_for 20 on n3 pkill -KILL -x cairn-chunkserv > /dev/null; sleep 0.5; done
+crash() { on n3 sh -c 'systemctl is-active --quiet cairn-chunkserver && systemctl kill --signal KILL --kill-who main cairn-chunkserver'; }
+for _ in $(seq 10); do wait_for 20 crash > /dev/null; sleep 0.5; done
 check "a chunkserver that keeps crashing stays down" wait_for 20 is_down
 check "until it is started" eval 'on n3 systemctl start cairn-chunkserver && wait_for 60 is_whole'
 
