@@ -84,6 +84,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/web.c \
     %D%/copy/attributes.c \
     %D%/copy/cluster.c %D%/copy/cluster.h %D%/copy/cluster_file.c \
+    %D%/copy/cluster_side.c %D%/copy/inodes.h \
     %D%/copy/copy.c %D%/copy/copy.h \
     %D%/copy/data.c \
     %D%/copy/directory.c \

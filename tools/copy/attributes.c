@@ -130,3 +130,16 @@ int copy_attributes(struct bulk_copy *c, const struct node *from, struct node *t
     xattrs_release(&have);
     return status;
 }
+
+int copy_inode_attributes(struct bulk_copy *c, struct side *from, const struct entry *wanted,
+                          struct side *to, const struct entry *had, struct side_file *file)
+{
+    struct node source = {.dir = side_cluster_top(from, "", wanted->inode), .entry = *wanted};
+    struct node copy = {.dir = side_cluster_top(to, "", had->inode), .file = file, .entry = *had};
+    if (had->mtime_ns != wanted->mtime_ns) /* no rounded time counts as equal */
+        copy.entry.mtime_ns = wanted->mtime_ns == INT64_MIN ? 0 : INT64_MIN;
+    int status = copy_attributes(c, &source, &copy);
+    dir_drop(source.dir);
+    dir_drop(copy.dir);
+    return status;
+}

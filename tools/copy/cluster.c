@@ -1,12 +1,13 @@
-/* The cluster as a side of a copy (side.h). Each operation calls client/api/client.h, and its task
- * waits for the reply. Files and directories are addressed by inode, so the length and depth of a
- * path do not matter. */
+/* The names and attributes of a cluster (inodes.h). Each operation calls client/api/client.h, and
+ * its task waits for the reply. Files and directories are addressed by inode, so the length and
+ * depth of a path do not matter. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
 #include "tools/copy/cluster.h"
+#include "tools/copy/inodes.h"
 
 #include "common/base/banned.h"
 
@@ -92,16 +93,16 @@ static void on_entries(void *arg, int status, const struct client_dirent *entrie
     answer_give(a, status);
 }
 
-static int cluster_list(struct dir *d, struct names *ret_names)
+int inodes_list(struct side *side, uint64_t dir, struct names *ret_names)
 {
     uint64_t cookie = 0;
     int status = 0;
     for (bool is_end = false; status == 0 && !is_end;) {
-        struct answer a = answer_new(d->side);
+        struct answer a = answer_new(side);
         a.names = ret_names;
         a.cookie = cookie;
-        client_readdir(d->side->client, d->side->who, d->inode, cookie, LIST_BYTES, on_entries, &a);
-        status = answer_wait(d->side, &a);
+        client_readdir(side->client, side->who, dir, cookie, LIST_BYTES, on_entries, &a);
+        status = answer_wait(side, &a);
         cookie = a.cookie;
         is_end = a.is_end;
     }
@@ -109,67 +110,55 @@ static int cluster_list(struct dir *d, struct names *ret_names)
     return status;
 }
 
-static int cluster_look(struct dir *d, const char *name, struct entry *ret_entry)
+int inodes_look(struct side *side, uint64_t dir, const char *name, struct entry *ret_entry)
 {
-    struct answer a = answer_new(d->side);
-    client_lookup(d->side->client, d->side->who, d->inode, slice_str(name), answer_on_attr, &a);
-    return answer_wait_for_entry(d->side, &a, ret_entry);
+    struct answer a = answer_new(side);
+    client_lookup(side->client, side->who, dir, slice_str(name), answer_on_attr, &a);
+    return answer_wait_for_entry(side, &a, ret_entry);
 }
 
-static int cluster_enter(struct dir *d, const char *name, struct entry *entry, struct dir **ret_dir)
+int inodes_stat(struct side *side, uint64_t inode, struct entry *ret_entry)
 {
-    if (!S_ISDIR(entry->mode))
-        return -ERR_NOT_DIR;
-    *ret_dir = dir_new(d->side, d, name);
-    (*ret_dir)->inode = entry->inode;
-    return 0;
+    int status = inodes_look(side, inode, ".", ret_entry);
+    return status == -ERR_STALE_HANDLE ? -ERR_NO_ENTRY : status;
 }
 
-static void cluster_leave(struct dir *d)
+int inodes_make(struct side *side, uint64_t dir, const char *name, const struct entry *like,
+                struct slice text, struct entry *ret_made)
 {
-    (void)d;
-}
-
-static int cluster_make(struct dir *d, const char *name, const struct entry *like,
-                        struct slice text, struct entry *ret_made)
-{
-    const struct side *side = d->side;
     struct answer a = answer_new(side);
     if (S_ISDIR(like->mode))
-        client_mkdir(side->client, side->who, d->inode, slice_str(name), 0700, answer_on_attr, &a);
+        client_mkdir(side->client, side->who, dir, slice_str(name), 0700, answer_on_attr, &a);
     else if (S_ISLNK(like->mode))
-        client_symlink(side->client, side->who, d->inode, slice_str(name), text, answer_on_attr,
-                       &a);
+        client_symlink(side->client, side->who, dir, slice_str(name), text, answer_on_attr, &a);
     else
-        client_mknod(side->client, side->who, d->inode, slice_str(name),
-                     (like->mode & S_IFMT) | 0600, like->rdev, answer_on_attr, &a);
+        client_mknod(side->client, side->who, dir, slice_str(name), (like->mode & S_IFMT) | 0600,
+                     like->rdev, answer_on_attr, &a);
     return answer_wait_for_entry(side, &a, ret_made);
 }
 
-static int cluster_link(struct dir *d, const char *name, struct dir *of_dir, const char *of_name,
-                        const struct entry *of)
+int inodes_link(struct side *side, uint64_t dir, const char *name, uint64_t inode)
 {
-    (void)of_dir, (void)of_name;
-    struct answer a = answer_new(d->side);
-    client_link(d->side->client, d->side->who, of->inode, d->inode, slice_str(name), answer_on_attr,
-                &a);
-    return answer_wait(d->side, &a);
+    struct answer a = answer_new(side);
+    client_link(side->client, side->who, inode, dir, slice_str(name), answer_on_attr, &a);
+    return answer_wait(side, &a);
 }
 
-static int cluster_rename(struct dir *d, const char *name, const char *new_name, bool replaces)
+int inodes_rename(struct side *side, uint64_t dir, const char *name, uint64_t new_dir,
+                  const char *new_name, uint32_t flags)
 {
-    struct answer a = answer_new(d->side);
-    client_rename(d->side->client, d->side->who, d->inode, slice_str(name), d->inode,
-                  slice_str(new_name), replaces ? 0 : RENAME_FLAG_NOREPLACE, answer_on_attr, &a);
-    return answer_wait(d->side, &a);
+    struct answer a = answer_new(side);
+    client_rename(side->client, side->who, dir, slice_str(name), new_dir, slice_str(new_name),
+                  flags, answer_on_attr, &a);
+    return answer_wait(side, &a);
 }
 
-static int cluster_remove(struct dir *d, const char *name, bool is_dir)
+int inodes_remove(struct side *side, uint64_t dir, const char *name, bool is_dir)
 {
-    struct answer a = answer_new(d->side);
-    (is_dir ? client_rmdir : client_unlink)(d->side->client, d->side->who, d->inode,
-                                            slice_str(name), answer_on_attr, &a);
-    return answer_wait(d->side, &a);
+    struct answer a = answer_new(side);
+    (is_dir ? client_rmdir : client_unlink)(side->client, side->who, dir, slice_str(name),
+                                            answer_on_attr, &a);
+    return answer_wait(side, &a);
 }
 
 static void on_link_target(void *arg, int status, struct slice link_target)
@@ -180,29 +169,22 @@ static void on_link_target(void *arg, int status, struct slice link_target)
     answer_give(a, status);
 }
 
-static int cluster_read_link(struct dir *d, const char *name, const struct entry *entry,
-                             struct bytes *text)
+int inodes_read_link(struct side *side, uint64_t inode, struct bytes *text)
 {
-    (void)name;
-    struct answer a = answer_new(d->side);
+    struct answer a = answer_new(side);
     a.text = text;
-    client_readlink(d->side->client, d->side->who, entry->inode, on_link_target, &a);
-    return answer_wait(d->side, &a);
+    client_readlink(side->client, side->who, inode, on_link_target, &a);
+    return answer_wait(side, &a);
 }
 
 /* ---- attributes ---- */
 
-static uint64_t inode_of(const struct node *node)
+int inodes_set(struct side *side, uint64_t inode, struct entry *entry, const struct entry *as,
+               unsigned what)
 {
-    return node->file ? node->file->inode : node->name ? node->entry.inode : node->dir->inode;
-}
-
-static int cluster_set(struct node *node, const struct entry *as, unsigned what)
-{
-    const struct side *side = node->dir->side;
-    uint32_t uid = node->entry.uid, gid = node->entry.gid;
+    uint32_t uid = entry->uid, gid = entry->gid;
     if (what & ENTRY_OWNER)
-        entry_owner(as, &node->entry, side->who, &uid, &gid);
+        entry_owner(as, entry, side->who, &uid, &gid);
     struct client_setattr set = {
         .valid = (what & ENTRY_OWNER ? SETATTR_UID | SETATTR_GID : 0) |
                  ((what & ENTRY_MODE) && !S_ISLNK(as->mode) ? SETATTR_MODE : 0) |
@@ -214,8 +196,8 @@ static int cluster_set(struct node *node, const struct entry *as, unsigned what)
         .mtime_ns = as->mtime_ns,
     };
     struct answer a = answer_new(side);
-    client_setattr(side->client, side->who, inode_of(node), NULL, &set, answer_on_attr, &a);
-    return answer_wait_for_entry(side, &a, &node->entry);
+    client_setattr(side->client, side->who, inode, NULL, &set, answer_on_attr, &a);
+    return answer_wait_for_entry(side, &a, entry);
 }
 
 static void on_xattrs(void *arg, int status, const struct client_xattr *list, unsigned count)
@@ -230,66 +212,25 @@ static void on_xattrs(void *arg, int status, const struct client_xattr *list, un
     answer_give(a, status);
 }
 
-static int cluster_xattrs(const struct node *node, struct xattrs *ret_xattrs)
+int inodes_xattrs(struct side *side, uint64_t inode, struct xattrs *ret_xattrs)
 {
-    const struct side *side = node->dir->side;
     struct answer a = answer_new(side);
     a.xattrs = ret_xattrs;
     a.is_root = side->is_root;
-    client_xattrs(side->client, side->who, inode_of(node), on_xattrs, &a);
+    client_xattrs(side->client, side->who, inode, on_xattrs, &a);
     return answer_wait(side, &a);
 }
 
-static int cluster_set_xattr(const struct node *node, const char *name, struct slice value)
+int inodes_set_xattr(struct side *side, uint64_t inode, const char *name, struct slice value)
 {
-    const struct side *side = node->dir->side;
     struct answer a = answer_new(side);
-    client_set_xattr(side->client, side->who, inode_of(node), slice_str(name), value,
+    client_set_xattr(side->client, side->who, inode, slice_str(name), value,
                      value.data ? 0 : XATTR_REMOVE, answer_on_done, &a);
     int status = answer_wait(side, &a);
     return status == -ERR_NO_DATA && !value.data ? 0 : status;
 }
 
-/* ---- */
-
-static const struct side_ops ops = {
-    .list = cluster_list,
-    .look = cluster_look,
-    .enter = cluster_enter,
-    .leave = cluster_leave,
-    .make = cluster_make,
-    .link = cluster_link,
-    .rename = cluster_rename,
-    .remove = cluster_remove,
-    .read_link = cluster_read_link,
-    .set = cluster_set,
-    .xattrs = cluster_xattrs,
-    .set_xattr = cluster_set_xattr,
-    .open = cluster_open,
-    .edit = cluster_edit,
-    .create = cluster_create,
-    .put = cluster_put,
-    .look_again = cluster_look_again,
-    .read = cluster_read,
-    .write = cluster_write,
-    .clone = cluster_clone,
-    .next_data = cluster_next_data,
-    .hashes = cluster_hashes,
-    .resize = cluster_resize,
-    .punch = cluster_punch,
-    .reserve = cluster_reserve,
-    .room = cluster_room,
-    .finish = cluster_finish,
-    .close = cluster_close,
-};
-
-void side_cluster_init(struct side *side, struct tasks *tasks, struct client *client,
-                       const struct client_caller *who)
-{
-    *side = (struct side){
-        .ops = &ops, .tasks = tasks, .is_root = who->uid == 0, .client = client, .who = who};
-    list_init(&side->open_dirs);
-}
+/* ---- the connection ---- */
 
 static void on_ready(void *arg, int status, struct client *client, const char *why)
 {
@@ -325,14 +266,6 @@ struct dir *side_cluster_top(struct side *side, const char *path, uint64_t inode
     struct dir *d = dir_new(side, NULL, path);
     d->inode = inode;
     return d;
-}
-
-int side_cluster_move(struct dir *d, const char *name, struct dir *to, const char *new_name)
-{
-    struct answer a = answer_new(d->side);
-    client_rename(d->side->client, d->side->who, d->inode, slice_str(name), to->inode,
-                  slice_str(new_name), RENAME_FLAG_NOREPLACE, answer_on_attr, &a);
-    return answer_wait(d->side, &a);
 }
 
 static void on_reply(void *arg, int status, uint16_t code, struct slice body, const char *detail)

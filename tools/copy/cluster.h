@@ -1,5 +1,5 @@
-/* Shared by the two files of the cluster's side (side.h): cluster.c has names and attributes,
- * cluster_file.c has file contents. */
+/* Shared by the files of the cluster's side: cluster.c has names and attributes, cluster_file.c has
+ * file contents, and cluster_side.c makes a side (side.h) of them. */
 #ifndef CAIRN_TOOLS_COPY_CLUSTER_H
 #define CAIRN_TOOLS_COPY_CLUSTER_H
 
@@ -38,18 +38,10 @@ void answer_on_attr(void *arg, int status, const struct wire_attr *attr);
 void cluster_entry(const struct wire_attr *attr, struct entry *ret_entry);
 
 /* ---- cluster_file.c: members of struct side_ops ---- */
-int cluster_open(struct dir *d, const char *name, const struct entry *entry,
-                 struct side_file **ret_file, struct entry *ret_now);
-int cluster_edit(struct dir *d, const char *name, const struct entry *entry,
-                 struct side_file **ret_file, struct entry *ret_now);
 int cluster_hashes(struct side_file *f, uint64_t offset, struct span_hashes *ret_hashes,
                    uint64_t *ret_next);
 int cluster_resize(struct side_file *f, uint64_t size);
 int cluster_punch(struct side_file *f, uint64_t offset, size_t size);
-int cluster_create(struct dir *d, const char *name, uint8_t layout, struct side_file **ret_file,
-                   struct entry *ret_made);
-int cluster_put(struct dir *d, const char *name, const struct entry *old, const struct entry *like,
-                struct buf *data, struct entry *ret_made);
 int cluster_look_again(struct side_file *f, struct entry *ret_now);
 int cluster_read(struct side_file *f, uint64_t offset, size_t size, struct buf *into,
                  size_t *ret_size);
@@ -58,7 +50,6 @@ int cluster_clone(struct side_file *from, struct side_file *to, uint64_t size);
 int cluster_next_data(struct side_file *f, uint64_t offset, uint64_t size, uint64_t *ret_begin,
                       uint64_t *ret_end);
 int cluster_reserve(struct side_file *f, uint64_t size);
-int cluster_room(struct dir *d, struct side_room *ret_room);
 int cluster_finish(struct side_file *f, uint64_t size);
 void cluster_close(struct side_file *f);
 

@@ -1,4 +1,4 @@
-/* The cluster as a side of a copy (side.h): file contents. */
+/* The file contents of a cluster (inodes.h, side.h). */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -7,6 +7,7 @@
 #include "common/base/xalloc.h"
 #include "tools/cluster/path.h"
 #include "tools/copy/cluster.h"
+#include "tools/copy/inodes.h"
 
 #include "common/base/banned.h"
 
@@ -31,10 +32,10 @@ static int open_inode(const struct side *side, uint64_t inode, uint32_t flags,
     return status;
 }
 
-static struct side_file *file_new(struct dir *d, const struct client_opened *opened)
+static struct side_file *file_new(struct side *side, const struct client_opened *opened)
 {
     struct side_file *f = xcalloc(1, sizeof *f);
-    *f = (struct side_file){.side = d->side,
+    *f = (struct side_file){.side = side,
                             .fd = -1,
                             .inode = opened->attr.inode,
                             .handle = opened->handle,
@@ -43,30 +44,23 @@ static struct side_file *file_new(struct dir *d, const struct client_opened *ope
     return f;
 }
 
-int cluster_open(struct dir *d, const char *name, const struct entry *entry,
-                 struct side_file **ret_file, struct entry *ret_now)
+int inodes_open(struct side *side, uint64_t inode, struct side_file **ret_file)
 {
-    (void)name;
     struct client_opened opened;
-    int status = open_inode(d->side, entry->inode, OPEN_READ, &opened);
-    if (status != 0)
-        return status;
-    *ret_file = file_new(d, &opened);
-    *ret_now = (*ret_file)->opened;
-    return 0;
+    int status = open_inode(side, inode, OPEN_READ, &opened);
+    if (status == 0)
+        *ret_file = file_new(side, &opened);
+    return status;
 }
 
-int cluster_edit(struct dir *d, const char *name, const struct entry *entry,
-                 struct side_file **ret_file, struct entry *ret_now)
+int inodes_edit(struct side *side, uint64_t inode, struct side_file **ret_file)
 {
-    (void)name;
     struct client_opened opened;
-    int status = open_inode(d->side, entry->inode, OPEN_READ | OPEN_WRITE, &opened);
+    int status = open_inode(side, inode, OPEN_READ | OPEN_WRITE, &opened);
     if (status != 0)
         return status;
-    *ret_file = file_new(d, &opened);
-    *ret_now = (*ret_file)->opened;
-    (*ret_file)->end = ret_now->size;
+    *ret_file = file_new(side, &opened);
+    (*ret_file)->end = (*ret_file)->opened.size;
     (*ret_file)->is_unclean = true;
     return 0;
 }
@@ -87,9 +81,8 @@ static int request_layout(const struct side *side, uint64_t inode, struct layout
 /* Sets the layout of a new file. That takes effect at once only on an empty file that is not
  * open, so this closes and reopens it. A caller that may not choose a class gets the directory's.
  */
-static int set_layout(struct dir *d, uint8_t layout, struct client_opened *opened)
+static int set_layout(const struct side *side, uint8_t layout, struct client_opened *opened)
 {
-    const struct side *side = d->side;
     struct layout_request request = {.copies = layout_copies(layout)};
     bool has_other_class = layout_class(layout) != layout_class(opened->attr.layout);
     client_release(opened->handle);
@@ -104,48 +97,45 @@ static int set_layout(struct dir *d, uint8_t layout, struct client_opened *opene
                        : status;
 }
 
-int cluster_create(struct dir *d, const char *name, uint8_t layout, struct side_file **ret_file,
-                   struct entry *ret_made)
+int inodes_create(struct side *side, uint64_t dir, const char *name, uint8_t layout,
+                  struct side_file **ret_file)
 {
-    const struct side *side = d->side;
     struct answer a = answer_new(side);
-    client_create_file(side->client, side->who, d->inode, slice_str(name), 0600,
+    client_create_file(side->client, side->who, dir, slice_str(name), 0600,
                        OPEN_READ | OPEN_WRITE | (*name ? OPEN_EXCLUSIVE : OPEN_NAMELESS), on_opened,
                        &a);
     int status = answer_wait(side, &a);
     if (status != 0)
         return status;
     if (layout != 0 && layout != a.opened.attr.layout &&
-        (status = set_layout(d, layout, &a.opened)) != 0) {
-        (void)side->ops->remove(d, name, false);
+        (status = set_layout(side, layout, &a.opened)) != 0) {
+        (void)inodes_remove(side, dir, name, false);
         return status;
     }
-    *ret_file = file_new(d, &a.opened);
-    *ret_made = (*ret_file)->opened;
+    *ret_file = file_new(side, &a.opened);
     return 0;
 }
 
-int cluster_put(struct dir *d, const char *name, const struct entry *old, const struct entry *like,
-                struct buf *data, struct entry *ret_made)
+int inodes_put(struct side *side, uint64_t dir, const char *name, uint8_t layout,
+               const struct entry *like, struct buf *data, struct entry *ret_made)
 {
-    const struct side *side = d->side;
-    struct answer dir = answer_new(side), a = answer_new(side);
+    struct answer parent = answer_new(side), a = answer_new(side);
     CHECK(like->size <= PUT_BYTES_MAX && (!data || data->capacity >= like->size));
-    client_getattr(side->client, side->who, d->inode, answer_on_attr,
-                   &dir); /* mostly from the cache */
-    int status = answer_wait(side, &dir);
+    client_getattr(side->client, side->who, dir, answer_on_attr,
+                   &parent); /* mostly from the cache */
+    int status = answer_wait(side, &parent);
     if (status != 0)
         return status;
-    if (S_ISREG(old->mode) && old->layout != dir.attr.layout)
+    if (layout != 0 && layout != parent.attr.layout)
         return -ERR_NOT_SUPPORTED;
     struct entry created = {.uid = side->who->uid,
-                            .gid = dir.attr.mode & S_ISGID ? dir.attr.gid : side->who->gid};
+                            .gid = parent.attr.mode & S_ISGID ? parent.attr.gid : side->who->gid};
     struct client_put file = {.who = side->who,
-                              .parent = d->inode,
+                              .parent = dir,
                               .name = slice_str(name),
                               .atime_ns = like->atime_ns,
                               .mtime_ns = like->mtime_ns,
-                              .layout = dir.attr.layout,
+                              .layout = parent.attr.layout,
                               .size = (uint32_t)like->size,
                               .data = data};
     entry_owner(like, &created, side->who, &file.uid, &file.gid);
@@ -220,6 +210,15 @@ int cluster_clone(struct side_file *from, struct side_file *to, uint64_t size)
         to->end += a.offset;
     }
     return status;
+}
+
+void inodes_clone(struct side_file *from, struct side_file *to)
+{
+    uint64_t size = from->opened.size;
+    CHECK(from->side == to->side && to->end == 0);
+    while (size >= CLONE_BYTES_MIN && to->end < size &&
+           cluster_clone(from, to, size - to->end) == 0)
+        ;
 }
 
 static int seek(struct side_file *f, uint64_t from, enum client_seek what, uint64_t *ret_offset)
@@ -307,13 +306,13 @@ static void on_statfs(void *arg, int status, const struct client_statfs *statfs)
     answer_give(a, status);
 }
 
-int cluster_room(struct dir *d, struct side_room *ret_room)
+int inodes_room(struct side *side, uint64_t dir, struct side_room *ret_room)
 {
-    struct answer place = answer_new(d->side), figures = answer_new(d->side);
+    struct answer place = answer_new(side), figures = answer_new(side);
     /* No cache answers this. The attributes of a listing lack the quota. */
-    client_lookup(d->side->client, d->side->who, d->inode, slice_str("."), answer_on_attr, &place);
-    client_statfs(d->side->client, caller_self(), d->inode, on_statfs, &figures);
-    int status = answer_wait(d->side, &place), other = answer_wait(d->side, &figures);
+    client_lookup(side->client, side->who, dir, slice_str("."), answer_on_attr, &place);
+    client_statfs(side->client, caller_self(), dir, on_statfs, &figures);
+    int status = answer_wait(side, &place), other = answer_wait(side, &figures);
     *ret_room =
         (struct side_room){place.attr.quota, figures.statfs.bytes_free, figures.statfs.files_free};
     return status ? status : other;

@@ -343,6 +343,10 @@ void copy_tell_class(struct bulk_copy *c, const struct new_file *n, const char *
 /* Gives `to` the attributes of `from`, also the extended ones. -ERR_STALE_HANDLE: that cannot be
  * done to this file, and a new copy must take its place. */
 int copy_attributes(struct bulk_copy *c, const struct node *from, struct node *to);
+/* The same between two inodes of clusters, with exact times. `file`: that of `had`, if it is open.
+ */
+int copy_inode_attributes(struct bulk_copy *c, struct side *from, const struct entry *wanted,
+                          struct side *to, const struct entry *had, struct side_file *file);
 
 /* ---- settle.c ---- */
 /* Queues a complete file, to be synced and then renamed. Waits while the queue has finished_max

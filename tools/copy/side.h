@@ -195,8 +195,6 @@ int side_cluster_connect(struct side *side, const struct side *like,
                          const struct client_options *options, struct err_text *why);
 void side_cluster_disconnect(struct side *side);
 struct dir *side_cluster_top(struct side *side, const char *path, uint64_t inode);
-/* Only in a cluster: renames from one directory into another, and never replaces. */
-int side_cluster_move(struct dir *d, const char *name, struct dir *to, const char *new_name);
 /* Only in a cluster: sends a request to the leader, and appends the reply's body to `out`, which
  * may be NULL. */
 int side_cluster_call(struct side *side, struct wire_message message, struct bytes *out);

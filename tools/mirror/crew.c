@@ -48,12 +48,6 @@ int crew_wait(struct crew *c)
     return c->copy.over;
 }
 
-int crew_stat(struct side *side, uint64_t inode, struct entry *ret_entry)
-{
-    int status = side->ops->look(DIR_AT(side, inode), ".", ret_entry);
-    return status == -ERR_STALE_HANDLE ? -ERR_NO_ENTRY : status;
-}
-
 /* ---- progress ---- */
 
 static void on_reported(void *arg, int status, uint16_t code, struct slice body, const char *detail)

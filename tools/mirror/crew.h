@@ -4,6 +4,7 @@
 #define CAIRN_TOOLS_MIRROR_CREW_H
 
 #include "client/api/blocking.h"
+#include "tools/copy/inodes.h"
 #include "tools/copy/report.h"
 
 struct crew;
@@ -42,9 +43,5 @@ int crew_run(struct crew *c, struct blocking_client *standby);
 void crew_add(struct crew *c, struct crew_job *take_job);
 /* Only in c->main: waits until all jobs have ended. Returns copy.over. */
 int crew_wait(struct crew *c);
-/* The attributes of any inode. -ERR_NO_ENTRY if it is gone. */
-int crew_stat(struct side *side, uint64_t inode, struct entry *ret_entry);
-/* For the side_ops, which address a cluster's files by inode. */
-#define DIR_AT(side_, inode_) (&(struct dir){.side = (side_), .inode = (inode_), .references = 1})
 
 #endif

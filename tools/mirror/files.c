@@ -14,13 +14,10 @@ enum { PUT_FROM = 16, NOT_PUT = 1 };
 int inode_set_attributes(struct receiver *x, struct side *from, const struct entry *wanted,
                          uint64_t local, struct side_file *file)
 {
-    struct node source = {.dir = DIR_AT(from, 0), .name = "", .entry = *wanted};
-    struct node copy = {.dir = DIR_AT(x->to, 0), .name = "", .file = file};
+    struct entry had;
     CHECK(!file || file->side == x->to);
-    int status = crew_stat(x->to, local, &copy.entry);
-    if (copy.entry.mtime_ns != wanted->mtime_ns) /* no rounded time counts as equal */
-        copy.entry.mtime_ns = wanted->mtime_ns == INT64_MIN ? 0 : INT64_MIN;
-    return status ? status : copy_attributes(&x->crew->copy, &source, &copy);
+    int status = inodes_stat(x->to, local, &had);
+    return status ? status : copy_inode_attributes(&x->crew->copy, from, wanted, x->to, &had, file);
 }
 
 /* ---- contents ---- */
@@ -77,10 +74,9 @@ static int fill(struct receiver *x, struct side_file *from, struct side_file *to
 /* No snapshot may show a mix of two versions. */
 static int go_back(struct receiver *x, struct side_file *to)
 {
-    struct entry old = {.inode = inode_with_prefix(to->inode, x->r->local_prefix)};
     struct side_file *from;
-    int status = x->r->local_prefix ? x->to->ops->open(DIR_AT(x->to, 0), "", &old, &from, &old)
-                                    : -ERR_NO_ENTRY;
+    uint64_t old = inode_with_prefix(to->inode, x->r->local_prefix);
+    int status = x->r->local_prefix ? inodes_open(x->to, old, &from) : -ERR_NO_ENTRY;
     if (status == -ERR_NO_ENTRY || status == -ERR_STALE_HANDLE)
         return -ERR_NO_DATA;
     if (status != 0)
@@ -102,15 +98,14 @@ int file_update(struct receiver *x, const struct entry *wanted, const struct ent
                 const struct bytes *chunks)
 {
     struct side_file *from = NULL, *to;
-    struct entry now;
     if (!S_ISREG(wanted->mode))
         return inode_set_attributes(x, x->from, wanted, had->inode, NULL);
-    int status = x->to->ops->edit(DIR_AT(x->to, 0), "", had, &to, &now);
+    int status = inodes_edit(x->to, had->inode, &to);
     if (status != 0)
         return status;
-    if (chunks && chunks->size == 0 && now.size == wanted->size)
+    if (chunks && chunks->size == 0 && to->opened.size == wanted->size)
         status = inode_set_attributes(x, x->from, wanted, had->inode, to);
-    else if ((status = x->from->ops->open(DIR_AT(x->from, 0), "", wanted, &from, &now)) == 0)
+    else if ((status = inodes_open(x->from, wanted->inode, &from)) == 0)
         status = fill_or_go_back(x, from, to, chunks);
     if (from)
         x->from->ops->close(from);
@@ -127,14 +122,13 @@ static bool may_put(struct receiver *x, const struct entry *wanted)
 }
 
 /* Returns NOT_PUT if the file may have a hole after all. */
-static int put(struct receiver *x, struct dir *in, const char *name, const struct entry *wanted)
+static int put(struct receiver *x, uint64_t dir, const char *name, const struct entry *wanted)
 {
     struct side_file *from = NULL;
     struct buf *data = NULL;
     struct entry made;
     CHECK(!wanted->may_have_xattrs); /* a put sets none, and the pair says "complete" */
-    int status =
-        wanted->size ? x->from->ops->open(DIR_AT(x->from, 0), "", wanted, &from, &made) : 0;
+    int status = wanted->size ? inodes_open(x->from, wanted->inode, &from) : 0;
     if (from) {
         status = patch_read(&x->crew->copy, from, 0, (size_t)wanted->size, &data);
         x->from->ops->close(from);
@@ -144,7 +138,7 @@ static int put(struct receiver *x, struct dir *in, const char *name, const struc
         return NOT_PUT;
     }
     if (status == 0)
-        status = x->to->ops->put(in, name, &(struct entry){.mode = 0}, wanted, data, &made);
+        status = inodes_put(x->to, dir, name, 0, wanted, data, &made);
     buf_unref(data);
     x->crew->copy.counts.bytes_done += wanted->size;
     return status ? status
@@ -173,56 +167,49 @@ static uint64_t find_model(struct receiver *x, uint64_t dir, const char *name,
 static void start_as_clone(struct receiver *x, uint64_t model, struct side_file *to)
 {
     struct side_file *from;
-    struct entry e = {.inode = model};
-    CHECK(to->side == x->to && to->end == 0);
-    if (model == 0 || x->to->ops->open(DIR_AT(x->to, 0), "", &e, &from, &e) != 0)
+    if (model == 0 || inodes_open(x->to, model, &from) != 0)
         return;
-    while (e.size >= CLONE_BYTES_MIN && to->end < e.size &&
-           x->to->ops->clone(from, to, e.size - to->end) == 0)
-        ;
+    inodes_clone(from, to);
     x->to->ops->close(from);
 }
 
 /* M6: one file that cannot fit must not stop all others. */
-static int check_room(struct receiver *x, struct dir *in, const struct entry *wanted)
+static int check_room(struct receiver *x, uint64_t dir, const struct entry *wanted)
 {
     struct side_room room;
-    int status = x->to->ops->room(in, &room);
+    int status = inodes_room(x->to, dir, &room);
     return status == 0 && room.bytes < wanted->stored && room.bytes < wanted->size
                ? -ERR_FILE_TOO_BIG
                : status;
 }
 
-static int create(struct receiver *x, struct dir *in, const char *name, struct side_file *from)
+static int create(struct receiver *x, uint64_t dir, const char *name, struct side_file *from)
 {
     struct side_file *to;
-    struct entry made;
     uint64_t source = source_of(x, from->inode);
     bool is_large = from->opened.size >= CLONE_BYTES_MIN;
-    uint64_t model = is_large ? find_model(x, in->inode, name, from) : 0;
-    int status = is_large && model == 0 ? check_room(x, in, &from->opened) : 0;
-    if (status != 0 || (status = x->to->ops->create(in, name, 0, &to, &made)) != 0)
+    uint64_t model = is_large ? find_model(x, dir, name, from) : 0;
+    int status = is_large && model == 0 ? check_room(x, dir, &from->opened) : 0;
+    if (status != 0 || (status = inodes_create(x->to, dir, name, 0, &to)) != 0)
         return status;
     if (is_large) {
         start_as_clone(x, model, to);
-        status = pair_store(x, source, made.inode, 0); /* so that a later run finds it */
+        status = pair_store(x, source, to->inode, 0); /* so that a later run finds it */
     }
     if (status == 0)
         status = fill(x, from, to, NULL);
+    uint64_t local = to->inode;
     x->to->ops->close(to);
-    return status ? status : pair_store(x, source, made.inode, x->r->tree.pending);
+    return status ? status : pair_store(x, source, local, x->r->tree.pending);
 }
 
 int file_make(struct receiver *x, uint64_t dir, const char *name, const struct entry *wanted)
 {
     struct side_file *from;
-    struct entry now;
     CHECK(name_is_safe(name) && S_ISREG(wanted->mode));
-    int status = may_put(x, wanted) ? put(x, DIR_AT(x->to, dir), name, wanted) : NOT_PUT;
-    if (status == NOT_PUT &&
-        (status = x->from->ops->open(DIR_AT(x->from, 0), "", wanted, &from, &now)) == 0) {
-        status =
-            now.inode == wanted->inode ? create(x, DIR_AT(x->to, dir), name, from) : -ERR_INVALID;
+    int status = may_put(x, wanted) ? put(x, dir, name, wanted) : NOT_PUT;
+    if (status == NOT_PUT && (status = inodes_open(x->from, wanted->inode, &from)) == 0) {
+        status = from->inode == wanted->inode ? create(x, dir, name, from) : -ERR_INVALID;
         x->from->ops->close(from);
     }
     return is_damage(status) ? -ERR_NO_DATA : status;

@@ -33,7 +33,7 @@ bool name_is_safe(const char *name)
 
 int name_look(struct receiver *x, uint64_t dir, const char *name, struct entry *ret_entry)
 {
-    int status = x->to->ops->look(DIR_AT(x->to, dir), name, ret_entry);
+    int status = inodes_look(x->to, dir, name, ret_entry);
     if (status == -ERR_NO_ENTRY || (status == 0 && inode_is_snapped(ret_entry->inode)))
         *ret_entry = (struct entry){.mode = 0};
     return status == -ERR_NO_ENTRY ? 0 : status;
@@ -52,10 +52,10 @@ int name_park(struct receiver *x, uint64_t dir, const char *name, const struct e
     CHECK(name_is_safe(name) && entry->mode != 0);
     int status = work_dir_make(x);
     if (status == 0)
-        status = side_cluster_move(DIR_AT(x->to, dir), name, DIR_AT(x->to, x->work_dir),
-                                   parked_name(entry->inode, parked));
+        status = inodes_rename(x->to, dir, name, x->work_dir, parked_name(entry->inode, parked),
+                               RENAME_FLAG_NOREPLACE);
     if (status == -ERR_EXISTS && !S_ISDIR(entry->mode)) /* another of its names is parked */
-        status = x->to->ops->remove(DIR_AT(x->to, dir), name, false);
+        status = inodes_remove(x->to, dir, name, false);
     if (status == -ERR_NO_ENTRY && S_ISDIR(entry->mode)) /* another task has moved it */
         return 0;
     if (status == 0 && entry->size >= CLONE_FROM_BYTES) {
@@ -72,17 +72,16 @@ static int move_from_parent(struct receiver *x, uint64_t dir, const struct placi
 {
     struct entry parent;
     struct names all = {0};
-    int status = x->to->ops->look(DIR_AT(x->to, dir), "..", &parent);
+    int status = inodes_look(x->to, dir, "..", &parent);
     if (status == 0)
-        status = x->to->ops->list(DIR_AT(x->to, parent.inode), &all);
+        status = inodes_list(x->to, parent.inode, &all);
     size_t at = 0;
     while (at < all.count && all.items[at].entry.inode != dir)
         at++;
     if (status == 0)
-        status = at == all.count
-                     ? -ERR_NO_ENTRY
-                     : side_cluster_move(DIR_AT(x->to, parent.inode), all.items[at].name,
-                                         DIR_AT(x->to, p->in->local), p->name);
+        status = at == all.count ? -ERR_NO_ENTRY
+                                 : inodes_rename(x->to, parent.inode, all.items[at].name,
+                                                 p->in->local, p->name, RENAME_FLAG_NOREPLACE);
     names_release(&all);
     return status;
 }
@@ -90,17 +89,16 @@ static int move_from_parent(struct receiver *x, uint64_t dir, const struct placi
 static int attach(struct receiver *x, const struct placing *p, const struct entry *known)
 {
     char parked[WORK_NAME_SIZE];
-    struct dir *in = DIR_AT(x->to, p->in->local);
     CHECK(name_is_safe(p->name) && known->mode != 0);
     if (!S_ISDIR(known->mode))
-        return x->to->ops->link(in, p->name, NULL, NULL, known);
+        return inodes_link(x->to, p->in->local, p->name, known->inode);
     if (known->inode == x->r->tree.dir)
         return -ERR_LOOP;
     int status = -ERR_NO_ENTRY;
     for (unsigned tries = 0; status == -ERR_NO_ENTRY && tries < MOVE_TRIES; tries++)
         status = x->work_dir != 0 && tries % 2 == 0
-                     ? side_cluster_move(DIR_AT(x->to, x->work_dir),
-                                         parked_name(known->inode, parked), in, p->name)
+                     ? inodes_rename(x->to, x->work_dir, parked_name(known->inode, parked),
+                                     p->in->local, p->name, RENAME_FLAG_NOREPLACE)
                      : move_from_parent(x, known->inode, p);
     return status;
 }
@@ -177,9 +175,9 @@ void open_dir_walk(struct receiver *x, struct open_dir *take_dir, bool is_empty)
     CHECK(!f->is_walked && f->pending == 1);
     f->is_walked = true;
     (void)map_put(&x->busy, source, f);
-    int status = x->from->ops->list(DIR_AT(x->from, f->like.inode), &wanted);
+    int status = inodes_list(x->from, f->like.inode, &wanted);
     if (status == 0 && !is_empty)
-        status = x->to->ops->list(DIR_AT(x->to, f->local), &had);
+        status = inodes_list(x->to, f->local, &had);
     if (receiver_judge(x, status, source, NULL, NULL))
         merge(x, f, &wanted, &had);
     else
@@ -269,12 +267,10 @@ static int adopt(struct receiver *x, const struct placing *p, struct pairing *pa
 static int make(struct receiver *x, const struct placing *p, struct pairing *ret_pair)
 {
     struct bytes text = {0};
-    int status = S_ISLNK(p->wanted.mode)
-                     ? x->from->ops->read_link(DIR_AT(x->from, 0), "", &p->wanted, &text)
-                     : 0;
+    int status = S_ISLNK(p->wanted.mode) ? inodes_read_link(x->from, p->wanted.inode, &text) : 0;
     if (status == 0)
-        status = x->to->ops->make(DIR_AT(x->to, p->in->local), p->name, &p->wanted,
-                                  bytes_slice(&text), &ret_pair->entry);
+        status = inodes_make(x->to, p->in->local, p->name, &p->wanted, bytes_slice(&text),
+                             &ret_pair->entry);
     bytes_release(&text);
     return status ? status : pair_store(x, source_of(x, p->wanted.inode), ret_pair->entry.inode, 0);
 }
@@ -341,7 +337,7 @@ static int place_inode(struct receiver *x, struct placing *p, uint64_t *retry)
     if (status != -ERR_NO_DATA)
         return status;
     CHECK(name_is_safe(p->name));
-    status = x->to->ops->remove(DIR_AT(x->to, p->in->local), p->name, false);
+    status = inodes_remove(x->to, p->in->local, p->name, false);
     return status == 0 || status == -ERR_NO_ENTRY ? -ERR_NO_DATA : status;
 }
 

@@ -231,7 +231,7 @@ static int is_in_tree(struct receiver *x, uint64_t dir, bool *ret_is)
     int status = 0;
     while (status == 0 && at.inode != x->r->tree.dir && at.inode != x->work_dir &&
            at.inode != ROOT_INODE)
-        status = x->to->ops->look(DIR_AT(x->to, at.inode), "..", &at);
+        status = inodes_look(x->to, at.inode, "..", &at);
     *ret_is = status == 0 && at.inode == x->r->tree.dir;
     return status;
 }
@@ -285,7 +285,7 @@ static int place_all(struct receiver *x, struct map *all)
 static int walk(struct receiver *x, uint64_t source, uint64_t local)
 {
     struct entry like;
-    if (receiver_judge(x, crew_stat(x->from, snapped(x, source), &like), source, NULL, NULL))
+    if (receiver_judge(x, inodes_stat(x->from, snapped(x, source), &like), source, NULL, NULL))
         open_dir_walk(x, open_dir_new(NULL, local == x->r->tree.dir ? "" : "...", local, &like),
                       false);
     return crew_wait(x->crew);
@@ -324,7 +324,7 @@ static int update_inode(struct receiver *x, struct changed_inode *one)
     if (status != 0 || pair.entry.mode == 0 || (pair.as_of == pending && !S_ISDIR(pair.entry.mode)))
         return status;
     if (one->entry.mode == 0)
-        status = crew_stat(x->from, snapped(x, one->source), &one->entry);
+        status = inodes_stat(x->from, snapped(x, one->source), &one->entry);
     if (status != 0 || (one->entry.mode & S_IFMT) != (pair.entry.mode & S_IFMT))
         return status ? status : -ERR_INVALID;
     bool is_whole = one->is_whole || pair.as_of == 0;
@@ -394,7 +394,7 @@ static void receive_whole(struct receiver *x)
 static int finish_top(struct receiver *x)
 {
     struct entry like;
-    int status = crew_stat(x->from, snapped(x, x->r->tree.source_dir), &like);
+    int status = inodes_stat(x->from, snapped(x, x->r->tree.source_dir), &like);
     return status ? status : inode_set_attributes(x, x->from, &like, x->r->tree.dir, NULL);
 }
 

@@ -62,12 +62,9 @@ static int check_xattrs(struct verifier *v, const struct check *k)
 {
     struct side *from = &v->crew.from, *to = &v->crew.to;
     struct xattrs wanted = {0}, had = {0};
-    int status =
-        k->wanted.may_have_xattrs
-            ? from->ops->xattrs(&(struct node){.dir = DIR_AT(from, k->wanted.inode)}, &wanted)
-            : 0;
+    int status = k->wanted.may_have_xattrs ? inodes_xattrs(from, k->wanted.inode, &wanted) : 0;
     if (status == 0 && k->had.may_have_xattrs)
-        status = to->ops->xattrs(&(struct node){.dir = DIR_AT(to, k->had.inode)}, &had);
+        status = inodes_xattrs(to, k->had.inode, &had);
     bool is_equal = wanted.count == had.count;
     for (unsigned i = 0; is_equal && i < wanted.count; i++) {
         const struct xattr *same = xattrs_find(&had, wanted.items[i].name);
@@ -84,9 +81,9 @@ static int check_link_target(struct verifier *v, const struct check *k)
 {
     struct side *from = &v->crew.from, *to = &v->crew.to;
     struct bytes wanted = {0}, had = {0};
-    int status = from->ops->read_link(DIR_AT(from, 0), "", &k->wanted, &wanted);
+    int status = inodes_read_link(from, k->wanted.inode, &wanted);
     if (status == 0)
-        status = to->ops->read_link(DIR_AT(to, 0), "", &k->had, &had);
+        status = inodes_read_link(to, k->had.inode, &had);
     if (status == 0 && !slice_equal(bytes_slice(&wanted), bytes_slice(&had)))
         differs(v, k, "the target of the link");
     bytes_release(&wanted);
@@ -99,12 +96,11 @@ static int check_contents(struct verifier *v, struct check *k)
     struct side *from = &v->crew.from, *to = &v->crew.to;
     struct patch p = {
         .c = &v->crew.copy, .size = k->wanted.size, .only_compares = true, .reached = k->reached};
-    struct entry now;
     CHECK(S_ISREG(k->had.mode) && k->had.size == p.size); /* else a longer copy would pass */
-    int status = from->ops->open(DIR_AT(from, 0), "", &k->wanted, &p.from, &now);
+    int status = inodes_open(from, k->wanted.inode, &p.from);
     if (status != 0)
         return status;
-    status = to->ops->open(DIR_AT(to, 0), "", &k->had, &p.to, &now);
+    status = inodes_open(to, k->had.inode, &p.to);
     if (status == 0) {
         status = patch_range(&p, k->reached, p.size);
         to->ops->close(p.to);
@@ -164,9 +160,9 @@ static int check_names(struct verifier *v, const struct check *k)
 {
     struct side *from = &v->crew.from, *to = &v->crew.to;
     struct names wanted = {0}, had = {0};
-    int status = from->ops->list(DIR_AT(from, k->wanted.inode), &wanted);
+    int status = inodes_list(from, k->wanted.inode, &wanted);
     if (status == 0)
-        status = to->ops->list(DIR_AT(to, k->had.inode), &had);
+        status = inodes_list(to, k->had.inode, &had);
     CHECK(names_are_sorted(&wanted) && names_are_sorted(&had));
     for (size_t w = 0, h = 0; status == 0 && (w < wanted.count || h < had.count);) {
         int order = w == wanted.count ? 1
@@ -190,13 +186,13 @@ static int follow_base(struct verifier *v, struct check *k)
     struct entry had, wanted;
     if (k->base == v->tree.base)
         return 0;
-    int status = crew_stat(&v->crew.to, inode_with_prefix(k->had.inode, v->local_prefix), &had);
+    int status = inodes_stat(&v->crew.to, inode_with_prefix(k->had.inode, v->local_prefix), &had);
     if (status == -ERR_NO_ENTRY &&
-        crew_stat(&v->crew.to, inode_with_prefix(v->tree.dir, v->local_prefix), &had) == 0)
+        inodes_stat(&v->crew.to, inode_with_prefix(v->tree.dir, v->local_prefix), &had) == 0)
         return 1;
     if (status == 0)
-        status =
-            crew_stat(&v->crew.from, inode_with_prefix(k->wanted.inode, v->source_prefix), &wanted);
+        status = inodes_stat(&v->crew.from, inode_with_prefix(k->wanted.inode, v->source_prefix),
+                             &wanted);
     if (status == 0) {
         k->wanted = wanted;
         k->had = had;

@@ -37,8 +37,8 @@ int work_dir_make(struct receiver *x)
     if (x->work_dir != 0)
         return 0;
     x->makes_work_dir = true;
-    int status = x->to->ops->make(DIR_AT(x->to, x->r->tree.dir), work_name(x, name),
-                                  &(struct entry){.mode = S_IFDIR}, slice_of(NULL, 0), &made);
+    int status = inodes_make(x->to, x->r->tree.dir, work_name(x, name),
+                             &(struct entry){.mode = S_IFDIR}, slice_of(NULL, 0), &made);
     x->work_dir = status == 0 ? made.inode : 0;
     x->makes_work_dir = false;
     task_line_call(&x->line);
@@ -75,8 +75,8 @@ static int keep(struct receiver *x, const struct removal *r)
     char name[WORK_NAME_SIZE];
     int status = pair_store(x, 0, r->entry.inode, 0);
     return status ? status
-                  : side_cluster_move(DIR_AT(x->to, r->dir), r->name, DIR_AT(x->to, x->r->tree.dir),
-                                      kept_name(r->entry.inode, name));
+                  : inodes_rename(x->to, r->dir, r->name, x->r->tree.dir,
+                                  kept_name(r->entry.inode, name), RENAME_FLAG_NOREPLACE);
 }
 
 static int end_tree(struct receiver *x, const struct removal *r)
@@ -96,7 +96,7 @@ static int remove_or_keep(struct receiver *x, const struct removal *r)
     CHECK(r->pending == 0); /* else keep would take it for a directory with snapshots */
     if (export_of(r->entry.inode) != export_of(r->dir))
         return end_tree(x, r);
-    int status = x->to->ops->remove(DIR_AT(x->to, r->dir), r->name, S_ISDIR(r->entry.mode));
+    int status = inodes_remove(x->to, r->dir, r->name, S_ISDIR(r->entry.mode));
     return status == -ERR_NOT_EMPTY ? keep(x, r) : status; /* it has snapshots */
 }
 
@@ -145,7 +145,7 @@ static void run(struct crew *c, struct crew_job *take_job)
     struct removal *r = CONTAINER_OF(take_job, struct removal, job);
     struct names all = {0};
     if (!c->copy.over && S_ISDIR(r->entry.mode) && export_of(r->entry.inode) == export_of(r->dir))
-        judge(r->x, c->to.ops->list(DIR_AT(&c->to, r->entry.inode), &all));
+        judge(r->x, inodes_list(&c->to, r->entry.inode, &all));
     for (const struct listed *one = all.items; one < all.items + all.count; one++)
         add(r->x, r, one->name, &one->entry);
     names_release(&all);

@@ -28,11 +28,11 @@ static uint64_t below(uint64_t limit)
 static struct spot draw_spot(struct side *side)
 {
     struct spot s = {.side = side};
-    (void)side->ops->look(DIR_OF(side, ROOT_INODE), below(5) ? "in" : "out", &s.entry);
+    (void)inodes_look(side, ROOT_INODE, below(5) ? "in" : "out", &s.entry);
     do {
         s.dir = s.entry.inode;
         (void)snprintf(s.name, sizeof s.name, "n%u", (unsigned)below(NAMES));
-        if (side->ops->look(DIR_OF(side, s.dir), s.name, &s.entry) != 0)
+        if (inodes_look(side, s.dir, s.name, &s.entry) != 0)
             s.entry = (struct entry){.mode = 0};
     } while (S_ISDIR(s.entry.mode) && ++s.depth < 2 * DEPTH_MAX && below(5) != 0);
     return s;
@@ -116,15 +116,12 @@ static void rewrite(struct side *side)
 {
     struct spot s = draw_file(side);
     struct side_file *f;
-    struct entry now;
-    if (!S_ISREG(s.entry.mode) ||
-        side->ops->edit(DIR_OF(side, s.dir), s.name, &s.entry, &f, &now) != 0)
+    if (!S_ISREG(s.entry.mode) || inodes_edit(side, s.entry.inode, &f) != 0)
         return;
     for (uint64_t count = 1 + below(3); count > 0; count--)
         change_once(f);
     if (below(2) && side->ops->finish(f, 0) == 0)
-        (void)side->ops->set(&(struct node){.dir = DIR_OF(side, s.dir), .file = f}, &s.entry,
-                             ENTRY_TIMES);
+        (void)inodes_set(side, f->inode, &f->opened, &s.entry, ENTRY_TIMES);
     side->ops->close(f);
 }
 
@@ -132,11 +129,9 @@ static void start_as_clone(struct side_file *to)
 {
     struct spot s = draw_file(to->side);
     struct side_file *from;
-    if (!S_ISREG(s.entry.mode) ||
-        to->side->ops->open(DIR_OF(to->side, s.dir), s.name, &s.entry, &from, &s.entry) != 0)
+    if (!S_ISREG(s.entry.mode) || inodes_open(to->side, s.entry.inode, &from) != 0)
         return;
-    while (to->end < s.entry.size && to->side->ops->clone(from, to, s.entry.size - to->end) == 0)
-        ;
+    inodes_clone(from, to);
     to->side->ops->close(from);
 }
 
@@ -145,9 +140,8 @@ static void save(struct side *side)
 {
     struct spot s = draw_spot(side);
     struct side_file *f;
-    struct entry made;
-    if (side->ops->create(DIR_OF(side, s.dir), "new", 0, &f, &made) != 0) {
-        (void)side->ops->remove(DIR_OF(side, s.dir), "new", false);
+    if (inodes_create(side, s.dir, "new", 0, &f) != 0) {
+        (void)inodes_remove(side, s.dir, "new", false);
         return;
     }
     if (below(5) == 0)
@@ -155,7 +149,7 @@ static void save(struct side *side)
     (void)write_bytes(f, below(6) ? 0 : draw_offset(),
                       below(50) ? below(50000) : SPAN_BYTES + below(90000));
     side->ops->close(f);
-    (void)side->ops->rename(DIR_OF(side, s.dir), "new", s.name, true);
+    (void)inodes_rename(side, s.dir, "new", s.dir, s.name, 0);
 }
 
 /* ---- names ---- */
@@ -167,25 +161,25 @@ static void make(struct side *side)
     struct entry like = {.mode = modes[below(sizeof modes / sizeof *modes)],
                          .rdev = (uint32_t)below(9)};
     if (s.depth < DEPTH_MAX)
-        (void)side->ops->make(DIR_OF(side, s.dir), s.name, &like, slice_str(target.name), &s.entry);
+        (void)inodes_make(side, s.dir, s.name, &like, slice_str(target.name), &s.entry);
 }
 
 static void link_again(struct side *side)
 {
     struct spot from = below(4) ? draw_file(side) : draw_spot(side), to = draw_spot(side);
     if (from.entry.mode != 0)
-        (void)side->ops->link(DIR_OF(side, to.dir), to.name, NULL, NULL, &from.entry);
+        (void)inodes_link(side, to.dir, to.name, from.entry.inode);
 }
 
 static void remove_tree(struct side *side, uint64_t dir, const char *name, const struct entry *e)
 {
     struct names all = {0};
     if (S_ISDIR(e->mode))
-        (void)side->ops->list(DIR_OF(side, e->inode), &all);
+        (void)inodes_list(side, e->inode, &all);
     for (size_t i = 0; i < all.count; i++)
         remove_tree(side, e->inode, all.items[i].name, &all.items[i].entry);
     names_release(&all);
-    (void)side->ops->remove(DIR_OF(side, dir), name, S_ISDIR(e->mode));
+    (void)inodes_remove(side, dir, name, S_ISDIR(e->mode));
 }
 
 static void remove_one(struct side *side)
@@ -198,11 +192,8 @@ static void remove_one(struct side *side)
 static void move(struct side *side)
 {
     struct spot from = draw_spot(side), to = draw_spot(side);
-    struct answer a = answer_new(side);
-    client_rename(side->client, side->who, from.dir, slice_str(from.name), to.dir,
-                  slice_str(to.name), to.entry.mode != 0 && below(2) ? RENAME_FLAG_EXCHANGE : 0,
-                  answer_on_attr, &a);
-    (void)answer_wait(side, &a);
+    (void)inodes_rename(side, from.dir, from.name, to.dir, to.name,
+                        to.entry.mode != 0 && below(2) ? RENAME_FLAG_EXCHANGE : 0);
 }
 
 /* ---- attributes ---- */
@@ -216,9 +207,7 @@ static void set_attributes(struct side *side)
                        .gid = (uint32_t)below(3),
                        .mtime_ns = (int64_t)below(4) * 500000000};
     if (s.entry.mode != 0)
-        (void)side->ops->set(
-            &(struct node){.dir = DIR_OF(side, s.dir), .name = s.name, .entry = s.entry}, &as,
-            kinds[below(3)]);
+        (void)inodes_set(side, s.entry.inode, &s.entry, &as, kinds[below(3)]);
 }
 
 static void set_xattr(struct side *side)
@@ -233,9 +222,8 @@ static void set_xattr(struct side *side)
         255, 255, 255, 255, 32, 0, 0, 0, 255, 255, 255, 255};
     struct spot s = draw_spot(side);
     if (s.entry.mode != 0)
-        (void)side->ops->set_xattr(
-            &(struct node){.dir = DIR_OF(side, s.dir), .name = s.name, .entry = s.entry},
-            names[below(5)], below(3) ? slice_of(acl, sizeof acl) : slice_of(NULL, 0));
+        (void)inodes_set_xattr(side, s.entry.inode, names[below(5)],
+                               below(3) ? slice_of(acl, sizeof acl) : slice_of(NULL, 0));
 }
 
 void churn(struct side *side, unsigned count, bool must_keep_holes)
@@ -254,12 +242,12 @@ void churn(struct side *side, unsigned count, bool must_keep_holes)
 int fill(struct side *side, unsigned count, uint64_t bytes_max)
 {
     char name[NAME_SIZE];
-    struct entry in, made;
+    struct entry in;
     struct side_file *f;
-    int status = side->ops->look(DIR_OF(side, ROOT_INODE), "in", &in);
+    int status = inodes_look(side, ROOT_INODE, "in", &in);
     for (unsigned i = 0; status == 0 && i < count; i++) {
         (void)snprintf(name, sizeof name, "f%llu-%u", (unsigned long long)bytes_max, i);
-        status = side->ops->create(DIR_OF(side, in.inode), name, 0, &f, &made);
+        status = inodes_create(side, in.inode, name, 0, &f);
         if (status != 0)
             break;
         status = write_bytes(f, 0, i == 0 ? bytes_max : below(bytes_max));

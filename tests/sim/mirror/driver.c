@@ -87,9 +87,8 @@ static int describe_holes(struct description *d, struct side_file *f, uint64_t s
 static int describe_contents(struct description *d, const struct entry *e)
 {
     struct side_file *f;
-    struct entry now;
     struct bytes blocks = {0};
-    int status = d->side->ops->open(DIR_OF(d->side, 0), "", e, &f, &now);
+    int status = inodes_open(d->side, e->inode, &f);
     if (status != 0)
         return status;
     for (uint64_t begin, end = 0; status == 0 && end < e->size;) {
@@ -111,11 +110,11 @@ static int describe_inode(struct description *d, const char *path, const struct 
     unsigned long long sum = 0;
     if (!map_get(&d->groups, e->inode))
         (void)map_put(&d->groups, e->inode, (void *)(uintptr_t)(d->groups.count + 1));
-    int status = d->side->ops->xattrs(&(struct node){.dir = DIR_OF(d->side, e->inode)}, &all);
+    int status = inodes_xattrs(d->side, e->inode, &all);
     for (unsigned i = 0; i < all.count; i++)
         sum += hash_of(slice_str(all.items[i].name)) * (hash_of(all.items[i].value) | 1);
     if (status == 0 && S_ISLNK(e->mode))
-        status = d->side->ops->read_link(DIR_OF(d->side, 0), "", e, &target);
+        status = inodes_read_link(d->side, e->inode, &target);
     say(d,
         "%.200s file=%u mode=%o owner=%u:%u rdev=%u size=%llu mtime=%lld xattrs=%llx target=%.*s",
         path, (unsigned)(uintptr_t)map_get(&d->groups, e->inode), e->mode, e->uid, e->gid, e->rdev,
@@ -135,7 +134,7 @@ static int describe_tree(struct description *d, const char *path, const struct e
     struct names all = {0};
     int status = describe_inode(d, path, top);
     if (status == 0 && S_ISDIR(top->mode))
-        status = d->side->ops->list(DIR_OF(d->side, top->inode), &all);
+        status = inodes_list(d->side, top->inode, &all);
     for (const struct listed *one = all.items; status == 0 && one < all.items + all.count; one++) {
         (void)snprintf(below, sizeof below, "%.400s/%.50s", path, one->name);
         if (export_of(one->entry.inode) == export_of(top->inode) &&
@@ -168,7 +167,7 @@ static void run(void *arg)
 {
     struct work *w = arg;
     struct entry top;
-    if (w->top != 0 && (w->status = w->side.ops->look(DIR_OF(&w->side, w->top), ".", &top)) == 0)
+    if (w->top != 0 && (w->status = inodes_look(&w->side, w->top, ".", &top)) == 0)
         w->status = describe_tree(&w->description, "", &top);
     else if (w->top == 0 && strcmp(w->words[1], "churn") == 0)
         churn(&w->side, (unsigned)strtoul(w->words[3], NULL, 10), *w->words[4] == '1');

@@ -10,11 +10,9 @@
 #ifndef CAIRN_TESTS_SIM_MIRROR_DRIVER_H
 #define CAIRN_TESTS_SIM_MIRROR_DRIVER_H
 
-#include "tools/copy/side.h"
+#include "tools/copy/inodes.h"
 
 enum driver_exit { DRIVER_GOOD, DRIVER_DIFFERS, DRIVER_FAILED, DRIVER_NO_BASE };
-
-#define DIR_OF(side_, inode_) (&(struct dir){.side = (side_), .inode = (inode_), .references = 1})
 
 /* churn.c; in a task. Errors of single changes are ignored. */
 void churn(struct side *side, unsigned count, bool keeps_holes);
