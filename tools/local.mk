@@ -161,6 +161,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/mirror/files.c %D%/mirror/names.c %D%/mirror/work_dir.c \
     %D%/mirror/receive.c %D%/mirror/receive.h %D%/mirror/receive_private.h \
     %D%/mirror/round.c %D%/mirror/round.h \
+    %D%/mirror/connection.c %D%/mirror/trees.c %D%/mirror/round_private.h \
     %D%/mirror/settings.c %D%/mirror/settings.h \
     %D%/mirror/site.c %D%/mirror/site.h \
     %D%/mirror/verify.c %D%/mirror/verify.h \

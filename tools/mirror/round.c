@@ -9,13 +9,11 @@
  * After an interruption, the pending snapshot is finished first. If it is gone, nobody knows what
  * the tree has, so all of it is compared. The round holds the receiver's only session from start to
  * end, and never opens another. So no two rounds overlap. */
-#include "tools/mirror/round.h"
+#include "tools/mirror/round_private.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
@@ -27,184 +25,6 @@
 
 /* Some ten million changes. With more, the tree is compared. */
 #define CHANGES_BYTES_MAX ((size_t)2 << 30)
-
-static const struct client_caller root = {.uid = 0};
-
-struct round {
-    struct mirror *m;
-    struct blocking_client *receiver;
-    uint64_t session;
-    struct err_text *why;
-};
-
-/* ---- connections ---- */
-
-/* Says which cluster an error is of. */
-static int at(const char *where, int status, struct err_text *why)
-{
-    struct err_text inner = *why;
-    return status ? err_set((enum err) - status, why, "%s: %.200s", where, inner.text) : 0;
-}
-#define AT_SOURCE(call, why)  at("the source", call, why)
-#define AT_STANDBY(call, why) at("this cluster", call, why)
-
-int mirror_open(struct mirror *m, struct err_text *why)
-{
-    char path[PATH_MAX];
-    if (access(mirror_path(m->cluster, MIRROR_RECEIVER "/key", path), F_OK) != 0)
-        return err_set(ERR_NO_ENTRY, why,
-                       "this host has no keys of a mirror; run this as root on the host where "
-                       "cairn mirror follow was run");
-    return AT_STANDBY(site_open(&m->standby, mirror_path(m->cluster, MIRROR_RECEIVER, path), why),
-                      why);
-}
-
-int mirror_open_source(struct mirror *m, struct err_text *why)
-{
-    char path[PATH_MAX];
-    struct client_cluster source;
-    int status = client_cluster_parse(mirror_path(m->cluster, MIRROR_SOURCE, path), &source, why);
-    if (status == 0)
-        status = site_open(&m->source, path, why);
-    if (status == -ERR_REFUSED || status == -ERR_WRONG_CLUSTER)
-        (void)err_set((enum err) - status, why,
-                      "it does not accept the key; run there: cairn client add NAME --mirror, and "
-                      "here the command that it prints");
-    if (status == 0 && !is_same_id(&m->source.state.cluster, &m->standby.role.source))
-        status = err_set(ERR_WRONG_CLUSTER, why, "it is not the cluster that this one follows");
-    if (status == 0)
-        m->key = source.key.client;
-    return AT_SOURCE(status, why);
-}
-
-void mirror_close(struct mirror *m)
-{
-    site_close(&m->standby);
-    site_close(&m->source);
-}
-
-/* ---- reports ---- */
-
-void mirror_tell_error(struct mirror *m, const struct err_text *error)
-{
-    struct err_text why;
-    if (m->standby.admin)
-        (void)admin_do(m->standby.admin, MESSAGE(mirror_progress, .error = slice_str(error->text)),
-                       &why);
-}
-
-int mirror_report(struct mirror *m, struct err_text *why)
-{
-    int64_t now_ns = 0;
-    int status = site_fetch(&m->standby, why);
-    if (AT_STANDBY(status ? status : site_time(&m->standby, &now_ns, why), why) != 0)
-        return status ? status : -ERR_UNAVAILABLE;
-    const struct rec_site *own = &m->standby.role;
-    uint64_t age_ms =
-        now_ns > own->complete_ns ? (uint64_t)(now_ns - own->complete_ns) / 1000000 : 0;
-    status =
-        admin_do(m->source.admin,
-                 MESSAGE(standby_report, .cluster = m->standby.state.cluster,
-                         .every_s = own->every_s, .age_ms = own->complete_ns ? age_ms : UINT64_MAX,
-                         .failed = own->failed, .is_primary = own->role == SITE_PRIMARY),
-                 why);
-    return AT_SOURCE(status, why);
-}
-
-/* ---- the records of the trees ---- */
-
-static int store_tree(struct round *r, struct rec_mirror_tree *t)
-{
-    t->version++;
-    int status =
-        admin_do(r->m->standby.admin,
-                 MESSAGE(mirror_tree, .session = r->session, .epoch = r->m->standby.role.epoch,
-                         .tree = {.count = 1, .items = t}),
-                 r->why);
-    if (status == -ERR_RANGE)
-        (void)err_set(ERR_RANGE, r->why, "at most %d directories can have snapshots",
-                      SNAPSHOT_LANES);
-    return AT_STANDBY(status, r->why);
-}
-
-/* Gives a new parent of a named path the owner and mode that it has at the source. */
-static int make_parent(struct round *r, uint64_t parent, const char *name,
-                       const struct wire_attr *like)
-{
-    struct wire_attr made;
-    struct client_setattr set = {.valid = SETATTR_UID | SETATTR_GID | SETATTR_MODE,
-                                 .uid = like->uid,
-                                 .gid = like->gid,
-                                 .mode = like->mode & 07777};
-    int status = blocking_mkdir(r->receiver, &root, parent, slice_str(name), 0700, &made);
-    return status ? status : blocking_setattr(r->receiver, &root, made.inode, NULL, &set, &made);
-}
-
-/* Walks a named path at both sites, and makes its directories here. The last one is an export if
- * the source's is. Sets the two directories of `t`. */
-static int make_path(struct round *r, struct blocking_client *source, char *path,
-                     struct rec_mirror_tree *t)
-{
-    struct wire_attr theirs = {.inode = ROOT_INODE}, ours = {.inode = ROOT_INODE, .mode = S_IFDIR};
-    char *state, *name = strtok_r(path, "/", &state);
-    int status = 0;
-    for (char *next; status == 0 && name; name = next) {
-        uint64_t parent = ours.inode, their_parent = theirs.inode;
-        next = strtok_r(NULL, "/", &state);
-        status = blocking_lookup(source, &root, their_parent, slice_str(name), &theirs);
-        if (status != 0 || inode_is_snapped(theirs.inode))
-            return status ? status : -ERR_INVALID;
-        if (!next && export_of(theirs.inode) != export_of(their_parent))
-            status = admin_do(r->m->standby.admin,
-                              MESSAGE(mirror_export, .session = r->session,
-                                      .epoch = r->m->standby.role.epoch, .parent = parent,
-                                      .name = slice_str(name)),
-                              r->why);
-        else
-            status = make_parent(r, parent, name, &theirs);
-        if (status == 0 || status == -ERR_EXISTS)
-            status = blocking_lookup(r->receiver, &root, parent, slice_str(name), &ours);
-    }
-    t->source_dir = theirs.inode;
-    t->dir = ours.inode;
-    return status == 0 && !S_ISDIR(ours.mode) ? -ERR_NOT_DIR : status;
-}
-
-static int add_named_tree(struct round *r, struct slice named)
-{
-    char path[PATH_MAX];
-    struct rec_mirror_tree t;
-    struct blocking_client *source;
-    struct client_options options = {.no_cache = true};
-    for (struct slice all = r->m->standby.state.trees.raw; rec_mirror_tree_next(&all, &t);)
-        if (slice_equal(t.path, named))
-            return 0;
-    t = (struct rec_mirror_tree){.path = named};
-    (void)snprintf(path, sizeof path, "%.*s", (int)named.size, (const char *)named.data);
-    int status = AT_SOURCE(site_start_session(&r->m->source, options, &source, r->why), r->why);
-    if (status != 0)
-        return status;
-    status = make_path(r, source, path, &t);
-    (void)blocking_stop(source);
-    if (status != 0)
-        return err_set((enum err) - status, r->why, "cannot mirror the directory %.*s: %s",
-                       (int)(named.size < 100 ? named.size : 100), (const char *)named.data,
-                       err_text(status));
-    return store_tree(r, &t);
-}
-
-static int add_named_trees(struct round *r)
-{
-    struct slice paths = r->m->standby.role.paths;
-    int status = 0;
-    for (const uint8_t *end;
-         status == 0 && paths.size > 0 && (end = memchr(paths.data, '\n', paths.size));) {
-        size_t size = (size_t)(end - paths.data);
-        status = add_named_tree(r, slice_of(paths.data, size));
-        paths = slice_of(end + 1, paths.size - size - 1);
-    }
-    return status;
-}
 
 /* ---- one tree ---- */
 
@@ -321,7 +141,7 @@ static int begin(struct round *r, struct rec_mirror_tree *t)
     t->method = t->pending == 0 && may_take_changes(m, t) ? ROUND_CHANGES : ROUND_COMPARE;
     t->pending = s.number;
     t->epoch = m->standby.role.epoch;
-    return store_tree(r, t);
+    return tree_store(r, t);
 }
 
 /* Step 3. */
@@ -339,7 +159,7 @@ static int receive(struct round *r, struct rec_mirror_tree *t, struct receipt *r
     int status = t->method == ROUND_CHANGES ? fetch_changes(r, t, &changes) : 0;
     if (status == -ERR_RANGE) {
         t->method = ROUND_COMPARE;
-        status = store_tree(r, t);
+        status = tree_store(r, t);
     }
     *receipt = (struct receipt){
         .crew = {.source = m->source.cluster,
@@ -385,7 +205,7 @@ static int finish(struct round *r, struct rec_mirror_tree *t)
         t->pending = 0;
         t->failed = receipt->failed;
         t->retries = bytes_slice(&receipt->retries);
-        status = store_tree(r, t);
+        status = tree_store(r, t);
     }
     if (receipt->failed != 0)
         m->failure = receipt->failure;
@@ -472,7 +292,7 @@ static int run(struct round *r)
     if (status == 0)
         status = check_source(m, r->why);
     if (status == 0)
-        status = add_named_trees(r);
+        status = trees_add_named(r);
     if (status != 0)
         return status;
     struct err_text later = {""}; /* a tree that fails must not hold back the settings */
