@@ -1,5 +1,9 @@
-/* P10 for the keys that take snapshots without being an admin's: those of a mirror, and those that
- * make volumes. Such a key marks its snapshots with its own token, and removes no others. */
+/* P10 for the keys that take snapshots without being an admin's. Such a key marks its snapshots
+ * with its own token, and removes no others.
+ *
+ * A *tenant* is one of these keys at a primary, where a snapshot costs the other clients a pause
+ * and a copy-on-write. It also has a prefix for its names that nobody else may use. Otherwise its
+ * snapshot of a directory could hide one with the same name further up. */
 #include <string.h>
 
 #include "common/wire/volumes.h"
@@ -10,51 +14,159 @@
 
 #include "common/base/banned.h"
 
-/* The receiver of a standby takes the snapshots of the schedule. */
-static bool may_take(struct metaserver *m, const struct fs_client *key,
-                     const struct msg_snapshot_create *ask)
+/* ---- the tenants ---- */
+
+static bool is_standbys(uint64_t token, const struct fs_client *key)
 {
-    bool is_primary = fs_site(meta_view(m)).role == SITE_PRIMARY;
-    size_t size = strlen(VOLUME_SNAPSHOT_PREFIX); /* so that it takes no name of the schedule */
-    switch (key->rights) {
-    case RIGHTS_OF_STANDBY:
-        return token_is_of(ask->token, &key->id);
-    case RIGHTS_OF_RECEIVER:
-        return ask->token == 0 && fs_site(meta_view(m)).role == SITE_STANDBY;
-    case CLIENT_VOLUMES:
-        return ask->token == SNAPSHOT_VOLUME && is_primary && ask->name.size > size &&
-               memcmp(ask->name.data, VOLUME_SNAPSHOT_PREFIX, size) == 0;
-    default:
-        return !token_is_mirrors(ask->token) && ask->token != SNAPSHOT_VOLUME;
+    return key ? token_is_of(token, &key->id) : token_is_mirrors(token);
+}
+
+static bool is_volumes(uint64_t token, const struct fs_client *key)
+{
+    (void)key;
+    return token == SNAPSHOT_VOLUME;
+}
+
+/* A token bucket for each lane. A directory without a lane would get the first free one. */
+static bool keeps_pace(struct metaserver *m, uint64_t dir)
+{
+    enum { BURST = 6, EVERY_MS = MIRROR_EVERY_MIN_S * 1000 };
+    uint64_t *full_ms = &m->mirror_pace_ms[fs_lane_for(meta_view(m), dir)], now_ms = loop_now_ms();
+    if (*full_ms > now_ms + (BURST - 1) * (uint64_t)EVERY_MS)
+        return false;
+    *full_ms = (*full_ms > now_ms ? *full_ms : now_ms) + EVERY_MS;
+    return true;
+}
+
+static int limit_standby(struct metaserver *m, const struct fs_client *key, uint64_t dir,
+                         struct err_text *why)
+{
+    if (fs_site(meta_view(m)).role == SITE_PRIMARY && !keeps_pace(m, dir))
+        return err_set(ERR_BUSY, why, "a standby gets one snapshot of a directory in %d s",
+                       MIRROR_EVERY_MIN_S);
+    if (fs_mirror_may_add(meta_view(m), &key->id, dir))
+        return 0;
+    return err_set(
+        ERR_RANGE, why,
+        "a mirror gets no further directory: %d have snapshots, or it has %d that are no exports",
+        MIRROR_LANES_MAX, MIRROR_NAMED_MAX);
+}
+
+/* The state machine limits the number of these snapshots. */
+static int limit_volumes(struct metaserver *m, const struct fs_client *key, uint64_t dir,
+                         struct err_text *why)
+{
+    (void)key, (void)dir;
+    return fs_site(meta_view(m)).role == SITE_PRIMARY
+               ? 0
+               : err_set(ERR_REFUSED, why, "this cluster is not a primary");
+}
+
+static const struct tenant {
+    uint8_t rights;
+    bool is_preferred; /* so that a key in an export cannot stop the mirror */
+    const char *prefix;
+    bool (*has_token)(uint64_t token, const struct fs_client *key); /* NULL: any key of this kind */
+    int (*limit)(struct metaserver *m, const struct fs_client *key, uint64_t dir,
+                 struct err_text *why);
+} tenants[] = {
+    {RIGHTS_OF_STANDBY, true, MIRROR_SNAPSHOT_PREFIX, is_standbys, limit_standby},
+    {CLIENT_VOLUMES, false, VOLUME_SNAPSHOT_PREFIX, is_volumes, limit_volumes},
+    {.prefix = NULL},
+};
+
+/* NULL if the key is no tenant. */
+static const struct tenant *tenant_of(const struct fs_client *key)
+{
+    for (const struct tenant *t = tenants; t->prefix; t++)
+        if (t->rights == key->rights)
+            return t;
+    return NULL;
+}
+
+/* ---- taking one ---- */
+
+static int check_marks(const struct fs_client *key, const struct msg_snapshot_create *ask,
+                       struct err_text *why)
+{
+    for (const struct tenant *t = tenants; t->prefix; t++) {
+        size_t size = strlen(t->prefix);
+        bool has_prefix = ask->name.size >= size && memcmp(ask->name.data, t->prefix, size) == 0;
+        bool is_own = t->rights == key->rights;
+        if (has_prefix && !is_own)
+            return err_set(ERR_REFUSED, why,
+                           "names that begin with %s are reserved; choose another", t->prefix);
+        if (is_own ? !has_prefix || !t->has_token(ask->token, key) : t->has_token(ask->token, NULL))
+            return err_set(ERR_REFUSED, why, "this key cannot take such a snapshot");
     }
+    return 0;
+}
+
+/* M2: at a standby only the receiver takes snapshots. */
+static int check_role(struct metaserver *m, const struct fs_client *key, uint64_t token,
+                      struct err_text *why)
+{
+    bool is_standby = fs_site(meta_view(m)).role == SITE_STANDBY;
+    bool is_receiver = key->rights == RIGHTS_OF_RECEIVER;
+    if (is_standby && !is_receiver)
+        return err_set(ERR_REFUSED, why,
+                       "this cluster is a standby, and a new snapshot could show half a round; "
+                       "use one of its snapshots, or take one at the primary");
+    if (is_receiver && (!is_standby || token != 0))
+        return err_set(ERR_REFUSED, why, "this key cannot take such a snapshot");
+    return 0;
+}
+
+/* A client repeats its request until the snapshot is on the disks. No limit counts that. */
+static int admit_tenant(struct metaserver *m, const struct fs_client *key,
+                        const struct msg_snapshot_create *ask, struct err_text *why)
+{
+    const struct tenant *t = tenant_of(key);
+    struct fs_snapshot same;
+    if (!t)
+        return 0;
+    if (!pausing_has_turn(m, t->is_preferred))
+        return err_set(ERR_BUSY, why, "other snapshots and quotas come first");
+    unsigned lane = fs_lane_for(meta_view(m), ask->dir);
+    bool is_repeat =
+        snapshot_by_name(meta_view(m), lane, ask->name, &same) == 0 && same.dir == ask->dir;
+    int status = is_repeat ? 0 : t->limit(m, key, ask->dir, why);
+    if (status == 0)
+        pausing_charge_tenant(m);
+    return status;
 }
 
 void own_snapshots_on_create(struct metaserver *m, struct rpc_request *take_request)
 {
     struct fs_client key = clients_key_of(m, take_request);
     struct msg_snapshot_create ask;
-    if (decode_snapshot_create(take_request->body, &ask) == 0 && !may_take(m, &key, &ask))
-        rpc_reply_error(take_request, -ERR_REFUSED, "this key cannot take such a snapshot", NULL);
-    else if (key.rights != RIGHTS_OF_RECEIVER && fs_site(meta_view(m)).role == SITE_STANDBY)
-        rpc_reply_error(take_request, -ERR_REFUSED, /* M2 */
-                        "this cluster is a standby, and a new snapshot could show half a round; "
-                        "use one of its snapshots, or take one at the primary",
-                        NULL);
-    else if (key.rights == CLIENT_VOLUMES && !pausing_admit_tenant(m))
-        rpc_reply_error(take_request, -ERR_BUSY, "other snapshots and quotas come first", NULL);
-    else
+    struct err_text why = {""};
+    int status = decode_snapshot_create(take_request->body, &ask);
+    if (status == 0)
+        status = check_marks(&key, &ask, &why);
+    if (status == 0)
+        status = check_role(m, &key, ask.token, &why);
+    if (status == 0)
+        status = admit_tenant(m, &key, &ask, &why);
+    if (status == 0)
         freezing_on_snapshot(m, take_request);
+    else
+        rpc_reply_error(take_request, status, why.text, NULL);
 }
 
+/* ---- removing one ---- */
+
+/* A hold does not bind a standby, whose rounds would stop. */
 static bool may_remove(struct metaserver *m, const struct fs_client *key,
                        const struct fs_snapshot *s)
 {
+    const struct tenant *t = tenant_of(key);
     struct fs_lane l;
-    if (key->rights == RIGHTS_OF_STANDBY)
-        return token_is_of(s->token, &key->id);
-    return key->rights == CLIENT_VOLUMES && s->token == SNAPSHOT_VOLUME &&
-           export_of(s->dir) == export_of(key->root) &&
-           fs_get_lane(meta_view(m), s->lane, &l) == 0 && !l.is_held;
+    if (!t || !t->has_token(s->token, key))
+        return false;
+    return key->rights == RIGHTS_OF_STANDBY ||
+           (export_of(s->dir) == export_of(key->root) &&
+            fs_get_lane(meta_view(m), s->lane, &l) == 0 && !l.is_held);
 }
 
 void own_snapshots_on_remove(struct metaserver *m, struct rpc_request *take_request)
@@ -64,11 +176,12 @@ void own_snapshots_on_remove(struct metaserver *m, struct rpc_request *take_requ
     struct fs_snapshot s;
     (void)decode_snapshot_remove(take_request->body, &ask);
     bool is_server = !take_request->remote->has_client_key;
-    if (!is_server && snapshot_get(meta_view(m), ask.number, &s) != 0) /* it may be taken later */
+    bool exists = snapshot_get(meta_view(m), ask.number, &s) == 0;
+    if (!is_server && !exists) /* it may be taken later */
         rpc_answer(take_request, MESSAGE(done_r));
-    else if (is_server || may_remove(m, &key, &s))
-        changes_on_request(m, take_request);
-    else
+    else if (!is_server && !may_remove(m, &key, &s))
         rpc_reply_error(take_request, -ERR_REFUSED,
                         "this key cannot remove that snapshot: it is another's, or on hold", NULL);
+    else
+        changes_on_request(m, take_request);
 }

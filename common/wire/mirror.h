@@ -29,7 +29,13 @@ enum {
     MIRROR_PATHS_MAX = 4096,   /* bytes */
     MIRROR_RETRIES_MAX = 1024, /* inodes of one tree */
     MIRROR_SNAPSHOTS_MAX = 2,  /* that one standby has of one directory of its source */
+    /* A standby's key gets no new lane beyond these, so that the operator keeps some. */
+    MIRROR_LANES_MAX = SNAPSHOT_LANES - 8,
+    MIRROR_NAMED_MAX = 8,    /* of its trees that are neither the root nor an export */
+    MIRROR_EVERY_MIN_S = 10, /* between two rounds */
 };
+
+#define MIRROR_SNAPSHOT_PREFIX "mirror-" /* of the names that a standby gives at its source */
 
 /* A key with CLIENT_MIRROR has one of two uses. */
 enum {

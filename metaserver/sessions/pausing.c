@@ -138,13 +138,19 @@ static void keep_tenants_off(struct pausing *p, uint64_t ms)
         p->tenants_wait_ms = loop_now_ms() + ms;
 }
 
-bool pausing_admit_tenant(struct metaserver *m)
+bool pausing_has_turn(struct metaserver *m, bool is_preferred)
 {
     struct pausing *p = &m->sessions->pausing;
-    if (p->done || loop_now_ms() < p->tenants_wait_ms)
-        return false;
-    p->is_of_tenant = true;
-    return true;
+    uint64_t now_ms = loop_now_ms();
+    bool is_free = !p->done && now_ms >= p->tenants_wait_ms;
+    if (is_preferred)
+        p->others_wait_ms = is_free ? 0 : now_ms + YIELD_MS;
+    return is_free && now_ms >= p->others_wait_ms;
+}
+
+void pausing_charge_tenant(struct metaserver *m)
+{
+    m->sessions->pausing.is_of_tenant = true;
 }
 
 static void end(struct metaserver *m, int status, const char *why)

@@ -43,16 +43,20 @@ struct pausing {
     uint64_t prepared_ms;
     struct map unsent; /* session -> the inodes that its vote has left out */
     bool is_of_tenant, is_for_silence, is_for_spared;
-    uint64_t tenants_wait_ms; /* until then, pausing_admit_tenant says no */
+    uint64_t tenants_wait_ms; /* until then, pausing_has_turn says no */
+    uint64_t others_wait_ms;  /* the same for tenants that are not preferred */
 };
 
 /* Calls `done` when the command is applied or refused, perhaps at once. `command` must stay valid,
  * and `body` is copied. */
 void pausing_run(struct metaserver *m, const struct paused_command *command, struct slice body,
                  paused_fn *done, void *arg);
-/* P8: true if a key in an export may call pausing_run now, which it then must. Such keys yield to
- * each other request, and together hold the writers for at most a quarter of the time. */
-bool pausing_admit_tenant(struct metaserver *m);
+/* P8: true if a tenant (own_snapshots.c) may call pausing_run now. Tenants yield to each other
+ * request, and to a preferred tenant that waits. Together they hold the writers for at most a
+ * quarter of the time. */
+bool pausing_has_turn(struct metaserver *m, bool is_preferred);
+/* The pausing_run that follows at once is a tenant's. */
+void pausing_charge_tenant(struct metaserver *m);
 /* A `done` that takes a struct rpc_request, and replies done_r. */
 paused_fn pausing_reply;
 /* Proposes the request's log entry. The pause ends with its result. */

@@ -21,7 +21,6 @@
     }
 
 enum {
-    EVERY_MIN_MS = 10000,
     EVERY_MAX_S = 31 * 86400,
     LOOK_MS = 10000,       /* the service reads its settings so often */
     RETRY_FIRST_MS = 2000, /* after a failed round; it doubles */
@@ -107,8 +106,8 @@ static int follow(const struct arguments *a, struct site *own)
     struct bytes paths = {0};
     struct err_text why;
     uint64_t every_ms = 0;
-    if (every && (conf_parse_time(every, &every_ms, &why) != 0 || every_ms < EVERY_MIN_MS ||
-                  every_ms / 1000 > EVERY_MAX_S))
+    if (every && (conf_parse_time(every, &every_ms, &why) != 0 ||
+                  every_ms / 1000 < MIRROR_EVERY_MIN_S || every_ms / 1000 > EVERY_MAX_S))
         return complain_text(EXIT_USAGE, "--every takes a time from 10s to 31d, such as 15m");
     if (rate && rate_parse(rate, &o.rate_max, &why) != 0)
         return complain_text(EXIT_USAGE, "--bwlimit: %s", why.text);

@@ -125,7 +125,7 @@ static int begin(struct round *r, struct rec_mirror_tree *t)
     struct rec_snapshot_info s;
     int status = AT_STANDBY(site_time(&m->standby, &t->pending_ns, r->why), r->why);
     if (status == 0)
-        status = AT_SOURCE(site_take_snapshot(&m->source, t->source_dir, "mirror-",
+        status = AT_SOURCE(site_take_snapshot(&m->source, t->source_dir, MIRROR_SNAPSHOT_PREFIX,
                                               mirror_token(&m->key, random_u64()), &s, r->why),
                            r->why);
     if (status != 0)

@@ -20,6 +20,8 @@ uint8_t site_session_rights(struct fs_view *v, uint8_t key_rights);
 bool fs_mirror_needs(struct fs_view *v, const struct fs_snapshot *s);
 /* True for a snapshot that a standby has taken here, and that nobody will use again. */
 bool fs_mirror_has_left(struct fs_view *v, const struct fs_snapshot *s);
+/* True if the standby with this key has a snapshot of the directory, or may take a first one. */
+bool fs_mirror_may_add(struct fs_view *v, const struct uuid *client, uint64_t dir);
 /* Appends the records site and standby, as a status shows them. Returns the number of the latter.
  */
 uint32_t fs_mirror_describe(struct fs_view *v, struct bytes *site, struct bytes *standbys);

@@ -111,6 +111,30 @@ bool fs_mirror_has_left(struct fs_view *v, const struct fs_snapshot *s)
     return !has_owner && fs_site(v).role == SITE_PRIMARY && v->failure == 0;
 }
 
+static bool is_top(struct fs_view *v, uint64_t dir)
+{
+    struct inode i;
+    return dir == ROOT_INODE ||
+           (inode_get(v, dir, &i) == 0 && export_of(i.parent) != export_of(dir));
+}
+
+bool fs_mirror_may_add(struct fs_view *v, const struct uuid *client, uint64_t dir)
+{
+    uint64_t used = 0, named = 0; /* a bit for each lane */
+    struct fs_lane l;
+    for (unsigned lane = 0; lane < SNAPSHOT_LANES; lane++)
+        used |= (uint64_t)(fs_get_lane(v, lane, &l) == 0) << lane;
+    for (struct fs_snapshot s = {0}; fs_next_snapshot(v, s.number, &s) == 0;) {
+        if (!token_is_of(s.token, client))
+            continue;
+        if (s.dir == dir)
+            return true;
+        named |= (uint64_t)!is_top(v, s.dir) << s.lane;
+    }
+    return (lane_of(v, dir) >= 0 || __builtin_popcountll(used) < MIRROR_LANES_MAX) &&
+           (is_top(v, dir) || __builtin_popcountll(named) < MIRROR_NAMED_MAX);
+}
+
 void mirror_restored(struct op *o)
 {
     struct slice key, value;

@@ -66,6 +66,16 @@ int lane_of(struct fs_view *v, uint64_t dir)
     return -1;
 }
 
+unsigned fs_lane_for(struct fs_view *v, uint64_t dir)
+{
+    struct fs_lane l;
+    int own = lane_of(v, dir);
+    unsigned lane = 0;
+    while (own < 0 && lane < SNAPSHOT_LANES - 1 && fs_get_lane(v, lane, &l) == 0)
+        lane++;
+    return own < 0 ? lane : (unsigned)own;
+}
+
 void fs_lane_find_path(struct fs_view *v, struct fs_lane *l)
 {
     struct fs_quota q = {.dir = l->dir};

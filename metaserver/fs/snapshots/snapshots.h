@@ -39,6 +39,8 @@ static inline bool lane_has_schedule(const struct fs_lane *l)
 /* ---- snapshots.c ---- */
 
 int fs_get_lane(struct fs_view *v, unsigned lane, struct fs_lane *ret);
+/* The lane that the directory has, or would get. If none is free, the last one. */
+unsigned fs_lane_for(struct fs_view *v, uint64_t dir);
 /* Brings l->path up to date, as fs_quota_find_path does. */
 void fs_lane_find_path(struct fs_view *v, struct fs_lane *l);
 /* True if l->path has led to the directory, and does so no more. */
