@@ -182,6 +182,11 @@ void own_snapshots_on_remove(struct metaserver *m, struct rpc_request *take_requ
     else if (!is_server && !may_remove(m, &key, &s))
         rpc_reply_error(take_request, -ERR_REFUSED,
                         "this key cannot remove that snapshot: it is another's, or on hold", NULL);
+    else if (exists && fs_mirror_is_base(meta_view(m), &s))
+        rpc_reply_error(take_request, -ERR_REFUSED,
+                        "this is the newest copy of the source, which a failover needs; remove "
+                        "older snapshots instead",
+                        NULL);
     else
         changes_on_request(m, take_request);
 }

@@ -253,7 +253,7 @@ static int roll_trees_back(struct site *own, uint64_t until_number, bool acts, u
                              .prefix = "before-failover-",
                              .token = SNAPSHOT_UNDO};
         CHECK(!has_one || s.dir == t.dir);
-        *incomplete += !has_one || (s.number == t.local_base && t.failed != 0);
+        *incomplete += !has_one || (s.number == t.local_base ? t.failed != 0 : until_number == 0);
         if (!has_one)
             text_print_line(stdout, "%s: it has no complete copy, and stays as it is",
                             site_path_of(own, t.dir, path));

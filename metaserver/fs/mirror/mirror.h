@@ -18,6 +18,8 @@ struct rec_site fs_site(struct fs_view *v);
 uint8_t site_session_rights(struct fs_view *v, uint8_t key_rights);
 /* True if the leader must not remove the snapshot, because a round may start from it. */
 bool fs_mirror_needs(struct fs_view *v, const struct fs_snapshot *s);
+/* True if not even an operator may remove it, because a failover would go back to it. */
+bool fs_mirror_is_base(struct fs_view *v, const struct fs_snapshot *s);
 /* True for a snapshot that a standby has taken here, and that nobody will use again. */
 bool fs_mirror_has_left(struct fs_view *v, const struct fs_snapshot *s);
 /* True if the standby with this key has a snapshot of the directory, or may take a first one. */

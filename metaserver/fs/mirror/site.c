@@ -95,6 +95,13 @@ bool fs_mirror_needs(struct fs_view *v, const struct fs_snapshot *s)
     return s->number == base || (s->number > base && fs_site(v).role == SITE_STANDBY);
 }
 
+bool fs_mirror_is_base(struct fs_view *v, const struct fs_snapshot *s)
+{
+    enum site_role role = fs_site(v).role;
+    return (role == SITE_STANDBY || role == SITE_PROMOTING || role == SITE_RESTORED) &&
+           fs_mirror_needs(v, s);
+}
+
 bool fs_mirror_has_left(struct fs_view *v, const struct fs_snapshot *s)
 {
     if (!token_is_mirrors(s->token) || fs_mirror_needs(v, s))
