@@ -9,6 +9,7 @@
 #include "common/wire/volumes.h"
 #include "metaserver/daemon.h"
 #include "metaserver/fs/mirror/mirror.h"
+#include "metaserver/sessions/auditing.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/freezing.h"
 
@@ -169,6 +170,19 @@ static bool may_remove(struct metaserver *m, const struct fs_client *key,
             fs_get_lane(meta_view(m), s->lane, &l) == 0 && !l.is_held);
 }
 
+/* The snapshot of a volume is a backup, so the audit log records its end. The key has been checked,
+ * so `s` exists for it. */
+static void remove_snapshot(struct metaserver *m, struct rpc_request *take_request,
+                            const struct fs_client *key, const struct fs_snapshot *s)
+{
+    if (key->rights == CLIENT_VOLUMES)
+        auditing_note_tenant(m, take_request, key->name, s->name);
+    if (meta_is_ready(m)) /* a proposal can end the term */
+        changes_on_request(m, take_request);
+    else
+        meta_refuse(m, take_request);
+}
+
 void own_snapshots_on_remove(struct metaserver *m, struct rpc_request *take_request)
 {
     struct fs_client key = clients_key_of(m, take_request);
@@ -188,5 +202,5 @@ void own_snapshots_on_remove(struct metaserver *m, struct rpc_request *take_requ
                         "older snapshots instead",
                         NULL);
     else
-        changes_on_request(m, take_request);
+        remove_snapshot(m, take_request, &key, &s);
 }

@@ -32,13 +32,34 @@ static bool is_new_command(const struct metaserver *m, const struct rpc_request 
            (remote->command[0] == '\0' && request->code != MSG_snapshot_put_back);
 }
 
+static void propose(struct metaserver *m, const struct rpc_request *request, const char *key,
+                    const char *command)
+{
+    const struct rpc_remote *remote = request->remote;
+    struct wire_in in = wire_in_of(request->body);
+    struct wire_caller caller;
+    char uid[16] = "";
+    if (msg_has_caller(request->code) && get_caller(&in, &caller))
+        (void)snprintf(uid, sizeof uid, "%u", caller.uid);
+    changes_propose(m,
+                    MESSAGE(audit_note, .user = slice_str(remote->user[0] ? remote->user : uid),
+                            .host = slice_str(remote->address), .key = slice_str(key),
+                            .command = slice_str(command),
+                            .request = slice_str(msg_name(request->code))),
+                    NULL, NULL);
+}
+
+void auditing_note_tenant(struct metaserver *m, const struct rpc_request *request, const char *key,
+                          const char *subject)
+{
+    if (fs_audit(m->fs).is_on)
+        propose(m, request, key, subject);
+}
+
 void auditing_note(struct metaserver *m, const struct rpc_request *request)
 {
     const struct rpc_remote *remote = request->remote;
     struct fs_client client = {.name = ""};
-    struct wire_in in = wire_in_of(request->body);
-    struct wire_caller caller;
-    char uid[16] = "";
     if (!(fs_audit(m->fs).is_on || sets_audit_size(request)) || !is_new_command(m, request))
         return;
     if (remote->has_client_key)
@@ -46,14 +67,7 @@ void auditing_note(struct metaserver *m, const struct rpc_request *request)
     if (remote->has_client_key && !(client.rights & CLIENT_ADMIN))
         return; /* no operator; and nothing would limit the entries that it causes */
     rpc_remote_set_audited(remote, m->leader_term, request->code);
-    if (msg_has_caller(request->code) && get_caller(&in, &caller))
-        (void)snprintf(uid, sizeof uid, "%u", caller.uid);
-    changes_propose(m,
-                    MESSAGE(audit_note, .user = slice_str(remote->user[0] ? remote->user : uid),
-                            .host = slice_str(remote->address), .key = slice_str(client.name),
-                            .command = slice_str(remote->command),
-                            .request = slice_str(msg_name(request->code))),
-                    NULL, NULL);
+    propose(m, request, client.name, remote->command);
 }
 
 static void on_capped(struct metaserver *m, void *arg, int status)
