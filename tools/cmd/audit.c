@@ -16,6 +16,7 @@
 #include "tools/cmd/commands.h"
 #include "tools/report/audit_log.h"
 #include "tools/report/owners.h"
+#include "tools/report/snapshots.h"
 
 #define NS_PER_S 1000000000
 
@@ -113,6 +114,20 @@ static void print_json(struct printer *p, const struct audit_entry *entry)
     json_print_line(line);
 }
 
+/* The client chooses its user and host. With a space they could imitate the fields behind them. */
+static const char *escape_word(struct slice text, char *ret_text, size_t size)
+{
+    char plain[2 * AUDIT_TEXT_MAX];
+    size_t used = 0;
+    for (const char *c = escape_text(text, plain, sizeof plain); *c && used + 5 <= size; c++)
+        if (*c == ' ' || (unsigned char)*c > '~') /* Unicode has more spaces */
+            used += (size_t)snprintf(ret_text + used, 5, "\\x%02x", (unsigned char)*c);
+        else
+            ret_text[used++] = *c;
+    ret_text[used] = '\0';
+    return ret_text;
+}
+
 static void print_text(struct printer *p, const struct audit_entry *entry)
 {
     const struct rec_audit_event *e = &entry->event;
@@ -131,9 +146,9 @@ static void print_text(struct printer *p, const struct audit_entry *entry)
         (void)snprintf(detail, sizeof detail, " (%s)", escape_text(e->name, key, sizeof key));
     else if (*text)
         (void)snprintf(detail, sizeof detail, " (%s)", text);
-    (void)escape_text(user_of(p, e), user, sizeof user);
+    (void)escape_word(user_of(p, e), user, sizeof user);
     (void)printf("%s  %s on %s%s%s%s  %s  ", when, *user ? user : "?",
-                 e->host.size ? escape_text(e->host, host, sizeof host) : "a server",
+                 e->host.size ? escape_word(e->host, host, sizeof host) : "a server",
                  e->key.size ? " (key " : "", escape_text(e->key, key, sizeof key),
                  e->key.size ? ")" : "", kind_name(e));
     (void)text_print_name(stdout, entry->path ? entry->path : text);
@@ -279,6 +294,25 @@ static int read_log(const struct arguments *a, struct blocking_client *b, struct
     }
 }
 
+/* Any user can push old events out of the log, so their absence proves nothing. */
+static int tell_start(struct blocking_client *b, const struct audit_filter *f,
+                      const struct printer *p)
+{
+    char when[TEXT_SIZE];
+    struct err_text why = {""};
+    int64_t start_ns;
+    int status = audit_log_find_start(b, &start_ns, &why);
+    if (status != 0)
+        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
+    if (start_ns == 0 || start_ns <= f->since_ns)
+        return EXIT_GOOD;
+    bool is_missed = f->since_ns != 0 || p->count == 0;
+    return complain_text(is_missed ? EXIT_PARTIAL : EXIT_GOOD,
+                         "the audit log begins at %s, because older events were removed\n  to keep "
+                         "more: cairn config set audit_size SIZE",
+                         snapshots_time_text(start_ns, when));
+}
+
 static int run_audit(const struct arguments *a)
 {
     char cluster[CLUSTER_TEXT_MAX] = "", path[PATH_MAX];
@@ -294,6 +328,9 @@ static int run_audit(const struct arguments *a)
         code = connect_admin(cluster, &b);
     if (code == EXIT_GOOD) {
         code = read_log(a, b, &filter, &p);
+        (void)fflush(stdout);
+        if (code == EXIT_GOOD && !option_given(a, "from") && !option_given(a, "follow"))
+            code = tell_start(b, &filter, &p);
         (void)blocking_stop(b);
     }
     map_release(&above);

@@ -9,6 +9,7 @@
  * inode without a later move in that log was in the same place from the event until the listing. */
 #include "tools/report/audit_log.h"
 
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,7 +21,10 @@
 
 #include "common/base/banned.h"
 
-enum { DEPTH_MAX = 16384 }; /* after a gap in the log, the places may form a cycle */
+enum {
+    DEPTH_MAX = 16384, /* after a gap in the log, the places may form a cycle */
+    PATHS_KEPT = 4096,
+};
 
 /* ---- events ---- */
 
@@ -163,15 +167,64 @@ static struct place place_at(struct audit_log *l, size_t index, uint64_t inode, 
     return last.kind == AUDIT_REMOVE ? given : (struct place){dir, slice_of(NULL, 0)};
 }
 
-/* Appends the name and a slash, backwards. */
-static void push_name(struct bytes *reversed, uint64_t inode, struct slice name)
+static void append_name(struct bytes *path, uint64_t inode, struct slice name)
 {
     char number[40];
     (void)snprintf(number, sizeof number, "(inode %llu)", (unsigned long long)inode);
     name = name.size > 0 ? name : slice_str(number);
-    for (size_t i = name.size; i-- > 0;)
-        bytes_append(reversed, name.data + i, 1);
-    bytes_append(reversed, "/", 1);
+    bytes_append(path, "/", 1);
+    bytes_append(path, name.data, name.size);
+}
+
+/* The path of a directory, while no directory moves. */
+struct known_path {
+    bool meets;  /* it or a directory above it is the filter's inode */
+    size_t size; /* above PATH_MAX: the rest is missing */
+    char text[];
+};
+
+static void forget_paths(struct audit_log *l)
+{
+    map_release_and_free(&l->paths);
+    map_init(&l->paths, l->moves.seed);
+}
+
+struct step {
+    uint64_t dir;
+    struct slice name;
+};
+
+/* Walks up to a directory whose path is known. The result is valid until the next call. */
+static const struct known_path *path_of_dir(struct audit_log *l, size_t index, uint64_t dir,
+                                            uint64_t wanted)
+{
+    struct known_path *known = map_get(&l->paths, dir);
+    struct bytes steps = {0}, path = {0};
+    bool meets = false;
+    if (known)
+        return known;
+    for (uint64_t at = dir; at != 0 && at != ROOT_INODE && !(known = map_get(&l->paths, at)) &&
+                            steps.size < DEPTH_MAX * sizeof(struct step);) {
+        struct place place = place_at(l, index, at, 0);
+        bytes_append(&steps, &(struct step){at, place.name}, sizeof(struct step));
+        meets |= at == wanted;
+        at = place.dir;
+    }
+    if (known)
+        bytes_append(&path, known->text, known->size);
+    const struct step *first = (const struct step *)(const void *)steps.data;
+    for (size_t i = steps.size / sizeof *first; i-- > 0 && path.size <= PATH_MAX;)
+        append_name(&path, first[i].dir, first[i].name);
+    struct known_path *made = xmalloc(sizeof *made + path.size);
+    *made = (struct known_path){meets || (known && known->meets), path.size};
+    if (path.size > 0)
+        memcpy(made->text, path.data, path.size);
+    if (l->paths.count >= PATHS_KEPT)
+        forget_paths(l);
+    (void)map_put(&l->paths, dir, made);
+    bytes_release(&steps);
+    bytes_release(&path);
+    return made;
 }
 
 /* The path of an inode at this place, which the caller frees. Sets `*meets` if the inode or a
@@ -179,20 +232,18 @@ static void push_name(struct bytes *reversed, uint64_t inode, struct slice name)
 static char *path_at(struct audit_log *l, size_t index, uint64_t inode, struct place place,
                      uint64_t wanted, bool *meets)
 {
-    struct bytes reversed = {0};
-    for (unsigned depth = 0; inode != 0 && inode != ROOT_INODE && depth < DEPTH_MAX; depth++) {
-        if (depth > 0)
-            place = place_at(l, index, inode, 0);
-        *meets |= inode == wanted;
-        push_name(&reversed, inode, place.name);
-        inode = place.dir;
-    }
-    char *path = xcalloc(reversed.size + 2, 1);
-    path[0] = '/';
-    for (size_t i = 0; i < reversed.size; i++)
-        path[i] = (char)reversed.data[reversed.size - 1 - i];
-    bytes_release(&reversed);
-    return path;
+    struct bytes path = {0};
+    if (inode == 0 || inode == ROOT_INODE)
+        return xstrdup("/");
+    const struct known_path *dir = path_of_dir(l, index, place.dir, wanted);
+    *meets |= dir->meets || inode == wanted;
+    bytes_append(&path, dir->text, dir->size);
+    if (dir->size > PATH_MAX)
+        bytes_append(&path, "/...", 4);
+    append_name(&path, inode, place.name);
+    char *text = memcpy(xcalloc(path.size + 1, 1), path.data, path.size);
+    bytes_release(&path);
+    return text;
 }
 
 static bool is_within(const char *path, const char *top)
@@ -222,6 +273,9 @@ static bool resolve(struct audit_log *l, const struct audit_filter *f, size_t in
     struct place place = {e.dir, e.name};
     bool meets = false;
     *ret = (struct audit_entry){.number = l->first + index, .event = e};
+    if (S_ISDIR(e.mode) && e.name.size > 0 &&
+        (e.kind != AUDIT_CREATE || map_get(&l->paths, e.inode)))
+        forget_paths(l);
     if (e.time_ns < f->since_ns)
         return false;
     if (e.kind == AUDIT_ADMIN)
@@ -245,6 +299,7 @@ static bool resolve(struct audit_log *l, const struct audit_filter *f, size_t in
 static void resolve_all(struct audit_log *l, const struct audit_filter *f, audit_entry_fn *each,
                         void *arg)
 {
+    forget_paths(l);
     for (size_t i = 0; l->status == 0 && i < l->read_count; i++) {
         struct audit_entry entry;
         if (resolve(l, f, i, &entry) && each)
@@ -262,6 +317,7 @@ static void release(struct audit_log *l)
         map_release_and_free(&((struct directory *)e->value)->names);
     map_release_and_free(&l->moves);
     map_release_and_free(&l->directories);
+    map_release_and_free(&l->paths);
     bytes_release(&l->rows);
     bytes_release(&l->offsets);
 }
@@ -285,4 +341,16 @@ int audit_log_read(struct blocking_client *client, const struct audit_filter *fi
     release(l);
     *why = l->why;
     return l->status;
+}
+
+int audit_log_find_start(struct blocking_client *client, int64_t *ret_ns, struct err_text *why)
+{
+    struct bytes out = {0};
+    struct msg_audit_list_r r = {.first = 0};
+    struct rec_audit_event oldest;
+    int status = admin_ask(client, MESSAGE(audit_list), MSG_audit_list_r, &out, why);
+    status = status ? status : decode_audit_list_r(bytes_slice(&out), &r);
+    *ret_ns = r.first > 0 && rec_audit_event_next(&r.events.raw, &oldest) ? oldest.time_ns : 0;
+    bytes_release(&out);
+    return status;
 }

@@ -17,13 +17,14 @@ struct audit_log {
     uint64_t end;          /* the same */
     /* private */
     struct bytes rows, offsets;
-    struct map moves, directories;
+    struct map moves, directories, paths;
     bool has_asked;
     int status;
     struct err_text why;
 };
 
-/* One event with its paths. A name that is no longer known appears as "(inode 12)". */
+/* One event with its paths. A name that is no longer known appears as "(inode 12)". Beyond PATH_MAX
+ * bytes, "..." stands for the further directories. */
 struct audit_entry {
     uint64_t number;
     struct rec_audit_event event;
@@ -47,5 +48,7 @@ typedef void audit_entry_fn(void *arg, const struct audit_entry *entry);
 int audit_log_read(struct blocking_client *client, const struct audit_filter *filter,
                    audit_entry_fn *each, void *arg, struct audit_log *ret_log,
                    struct err_text *why);
+/* The time of the oldest event, if older ones have been removed; else 0. */
+int audit_log_find_start(struct blocking_client *client, int64_t *ret_ns, struct err_text *why);
 
 #endif
