@@ -21,7 +21,9 @@ enum {
     LEVEL_COPIES = 8,     /* a copy of a disk is marked, and stays out */
     LEVEL_GOODBYES = 8,   /* a replica that stopped cleanly can become the authority */
     LEVEL_READERS = 8,    /* the saved rows are listed by snapshot */
-    LEVEL_STOPS = 8,      /* each daemon stops on request */
+    LEVEL_FAILOVERS = 8,  /* a failover stops the old primary; received snapshots have a token */
+    LEVEL_GATEWAY_EXPORTS = 8, /* the note of a gateway names its export */
+    LEVEL_STOPS = 8,           /* each daemon stops on request */
 };
 
 /* The client level that turns on all that a cluster's level has brought. */

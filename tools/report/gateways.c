@@ -7,9 +7,11 @@
 
 #include "common/base/banned.h"
 
+/* Gateways of different exports cannot serve the same files, whatever they claim. */
 static bool are_partners(const struct gateway *one, const struct gateway *other)
 {
-    return strcmp(one->address, other->address) == 0;
+    return strcmp(one->address, other->address) == 0 &&
+           (one->scope == other->scope || one->scope == 0 || other->scope == 0);
 }
 
 /* A gateway that dies cannot take its report back. */
@@ -32,6 +34,7 @@ void gateways_of(const struct msg_status_r *s, struct gateways *ret_all)
             continue;
         struct gateway *one = &ret_all->items[ret_all->count++];
         *one = (struct gateway){.state = (enum gateway_state)note.count,
+                                .scope = note.scope,
                                 .age_ms = health_note(s, (enum note_kind)note.kind).age_ms};
         (void)escape_text(note.machine, one->name, sizeof one->name);
         (void)escape_text(note.address, one->address, sizeof one->address);

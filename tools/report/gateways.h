@@ -11,6 +11,7 @@ struct gateway {
     char name[TABLE_CELL_MAX], address[TABLE_CELL_MAX]; /* safe to print */
     enum gateway_state state;
     uint64_t age_ms; /* of its report */
+    uint32_t scope;  /* as in its note */
     bool is_silent;  /* the report is old, or another gateway has taken the address since */
 };
 struct gateways {

@@ -41,7 +41,7 @@ static int find_kind(struct fs_view *view, struct slice name, uint8_t *ret_kind,
 
 int op_gateway_set(struct op *o, const struct msg_gateway_set *m)
 {
-    struct fs_client client;
+    struct fs_client client = {.root = 0};
     struct slice name = m->name;
     uint8_t kind = 0;
     bool exists, removes = m->state == GATEWAY_REMOVED;
@@ -65,7 +65,10 @@ int op_gateway_set(struct op *o, const struct msg_gateway_set *m)
                                            .time_ns = o->now_ns,
                                            .count = m->state,
                                            .machine = name,
-                                           .address = m->address});
+                                           .address = m->address,
+                                           .scope = o->fs->state.level >= LEVEL_GATEWAY_EXPORTS
+                                                        ? 1u + export_of(client.root)
+                                                        : 0});
     else if (exists)
         row_remove(o->fs, key_of_u64(TABLE_NOTES, kind));
     return reply_done(o);
