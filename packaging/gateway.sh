@@ -81,6 +81,19 @@ check_home() {
     [ "$found" = "0 700 directory" ] ||
         fail "$home must be a directory that belongs to root and has mode 700, because it holds password hashes" \
             "correct its owner and mode; this host's key must not have --squash-root or --as"
+    check_no_links
+}
+# Root on any other host of the export can put a link there, and so lead this host's root to its local files.
+check_no_links() {
+    local found
+    found=$(find "$home" -ignore_readdir_race ! -type f ! -type d -print -quit)
+    [ ! -L "$mount/shared" ] || fail "$mount/shared is a link" "find out who has made it (see: cairn audit), and remove it"
+    [ -z "$found" ] || fail "$home has a link or a special file: ${found@Q}" "find out who has made it (see: cairn audit), and remove it"
+}
+read_shared() { dd if="$home/$1" iflag=nofollow,nonblock status=none; } # NAME
+write_shared() { # NAME, with the text on standard input
+    local new=$home/$1.new.$HOSTNAME
+    rm -f "$new" && (umask 077 && dd of="$new" conv=excl,fsync status=none) && mv -fT "$new" "$home/$1"
 }
 
 # ---- the service: the holder, which does all that can block on the mount ----
@@ -94,7 +107,7 @@ check_ready() {
     is_synchronous ||
         fail "$mount is mounted without dirsync, so a failover could lose saved files" "run again: sudo cairn-gateway setup $arguments"
     check_home
-    shared=$(cat "$home/settings") || fail "cannot read $home/settings" "check the cluster with cairn health, or run setup again"
+    shared=$(read_shared settings) || fail "cannot read $home/settings" "check the cluster with cairn health, or run setup again"
     [ "$shared" = "$arguments" ] || fail "another gateway has changed the settings" "run on this host: sudo cairn-gateway setup $shared"
     find_device
     has_link || fail "the link of $device is down" "check the cable and the switch"
@@ -154,12 +167,12 @@ for pause in 0.2, 1, 1, 3, 5, 10:
 # Resets the connections of the former gateway, and keeps a list of this gateway's for the next one.
 track_connections() {
     local noted now
-    noted=$(cat "$home/connections")
+    noted=$(read_shared connections)
     [ -z "$noted" ] || send_tickle_acks <<< "$noted" &
     while sleep 1; do
         now=$(ss -Htn state established "( sport = :445 or sport = :2049 ) and src $ip" | awk '{ print $3, $4 }' |
             sed 's/\[::ffff://g; s/\]//g' | sort)
-        [ "$now" = "$noted" ] || { echo "$now" > "$home/connections" && noted=$now; }
+        [ "$now" = "$noted" ] || { write_shared connections <<< "$now" && noted=$now; }
     done
 }
 
@@ -177,10 +190,12 @@ hold() {
         check_ready
     done
     echo starting
+    check_home
     for daemon in $daemons; do start_daemon "$daemon"; done
     began_at=$SECONDS linked_at=$SECONDS
     while flock -n 9; do # fails once the lock is lost
         [ /dev/fd/9 -ef "$home/lock" ] || fail "$home/lock was removed or replaced, so another host could serve, too" "if it is missing, run setup again"
+        [ ! -L "$mount/shared" ] && [ ! -L "$home" ] && [ ! -L "$home/passdb.tdb" ] && [ ! -L "$home/secrets.tdb" ] && [ ! -L "$home/nfs" ] || check_home
         restart_ended_daemons
         if ((round == 0)) && ! are_daemons_listening; then
             ((SECONDS - began_at < start_s)) || fail "the daemons have not opened their ports within $start_s s" "see the lines above"
@@ -297,11 +312,13 @@ prepare_home() {
     said=$(umask 077 && mkdir -p "$home/nfs" 2>&1) ||
         fail "cannot create $home: ${said##*: }" "the mount must be writable, and this host's key must not have --read-only, --squash-root or --as"
     check_home
-    for file in lock settings connections; do (umask 077 && : >> "$home/$file") || fail "cannot create $home/$file" "see: cairn health"; done
-    if flock -n "$home/lock" true; then
+    for file in lock settings connections; do
+        (umask 077 && dd if=/dev/null of="$home/$file" oflag=nofollow conv=notrunc status=none) || fail "cannot create $home/$file" "see: cairn health"
+    done
+    if flock -n 9 9< "$home/lock"; then
         arping -q -D -c 2 -I "$device" "$ip" || fail "another machine is already using $ip" "choose an unused address"
-        echo "$arguments" > "$home/settings" && mkdir -p "$mount/shared" && sync "$mount" || fail "cannot write to $mount" "see: cairn health"
-    elif said=$(cat "$home/settings"); [ "$said" != "$arguments" ]; then
+        write_shared settings <<< "$arguments" && mkdir -p "$mount/shared" && sync "$mount" || fail "cannot write to $mount" "see: cairn health"
+    elif said=$(read_shared settings); [ "$said" != "$arguments" ]; then
         fail "a gateway is already serving this directory with other settings" "to add a standby, run: sudo cairn-gateway setup $said" \
             "to change the settings, first run on each gateway: sudo systemctl stop cairn-gateway"
     fi
