@@ -117,7 +117,6 @@ def main():
         problems.append('the role needs Debian with systemd.')
     status = {package: package_status(package) for package in PACKAGES}
     print(json.dumps({
-        'host': wanted['host'],
         'name': name[1] if name else socket.gethostname().split('.')[0],
         'problems': [f'{wanted["host"]}: {problem}' for problem in problems],
         'installed': [package for package in PACKAGES if status[package] == 'installed'],
@@ -125,7 +124,6 @@ def main():
         'present': [package for package in PACKAGES if status[package] not in ('', 'not-installed', 'config-files')],
         'key': key_kind,
         'cluster': cluster,
-        'is_server': wanted['is_server'],
         'is_joined': is_joined,
         'is_founder': 'join = no' in meta,
         'metadata_only': wanted['metadata_only'],

@@ -41,6 +41,9 @@
   changed_when: false
   check_mode: false
 
+# A host could lie about its name and its role, and so become the source of join lines.
 - name: Record the state of the host
   ansible.builtin.set_fact:
-    cairn_state: "{{ cairn_probe.stdout_lines | select('match', '{') | last | from_json }}"
+    cairn_state: >-
+      {{ cairn_probe.stdout_lines | select('match', '{') | last | from_json
+         | combine({'host': inventory_hostname, 'is_server': cairn_is_server}) }}
