@@ -9,9 +9,11 @@
 #define DRIVER_NAME "cairn.csi"
 
 struct driver {
-    const char *cluster; /* the directory with the node's key */
-    const char *mount;   /* of that key's export */
-    const char *socket;
+    const char *cluster;     /* the directory with the node's key */
+    const char *mount;       /* of that key's export */
+    const char *kubelet;     /* its root directory */
+    const char *socket;      /* for the sidecars */
+    const char *node_socket; /* for the kubelet alone */
 };
 
 struct call {

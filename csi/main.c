@@ -22,10 +22,10 @@ static const char usage[] =
     "  --mount DIRECTORY    where the node has mounted its export (default /mnt/cairn)\n"
     "  --kubelet DIRECTORY  the kubelet's root directory (default /var/lib/kubelet)\n"
     "  --cluster DIRECTORY  the node's key and metaservers (default " CLIENT_DIR_DEFAULT ")\n"
-    "  --socket PATH        of the CSI services (default /run/cairn-csi/csi.sock)\n"
+    "  --socket PATH        for the sidecars (default /run/cairn-csi/csi.sock)\n"
     "  --help, --version\n";
 
-static void parse(int argc, char **argv, struct driver *d, const char **kubelet)
+static void parse(int argc, char **argv, struct driver *d)
 {
     static const struct option options[] = {{"mount", required_argument, NULL, 'm'},
                                             {"kubelet", required_argument, NULL, 'k'},
@@ -45,7 +45,7 @@ static void parse(int argc, char **argv, struct driver *d, const char **kubelet)
             exit(EXIT_USAGE);
         }
         *(letter == 'm'   ? &d->mount
-          : letter == 'k' ? kubelet
+          : letter == 'k' ? &d->kubelet
           : letter == 'c' ? &d->cluster
                           : &d->socket) = optarg;
     }
@@ -59,19 +59,19 @@ static void on_signal(void *loop, int signal_number)
 
 int main(int argc, char **argv)
 {
-    static struct driver driver = {CLIENT_DIR_DEFAULT, "/mnt/cairn", "/run/cairn-csi/csi.sock"};
-    const char *kubelet = "/var/lib/kubelet";
-    char registration[PATH_MAX];
+    static char node_socket[PATH_MAX];
+    static struct driver driver = {CLIENT_DIR_DEFAULT, "/mnt/cairn", "/var/lib/kubelet",
+                                   "/run/cairn-csi/csi.sock", node_socket};
     struct service service = {0};
     struct err_text why;
-    parse(argc, argv, &driver, &kubelet);
-    (void)snprintf(registration, sizeof registration,
-                   "%s/plugins_registry/" DRIVER_NAME "-reg.sock", kubelet);
+    parse(argc, argv, &driver);
+    (void)snprintf(node_socket, sizeof node_socket, "%s/plugins_registry/" DRIVER_NAME "-reg.sock",
+                   driver.kubelet);
     (void)log_open(NULL, LOG_INFO);
     struct loop *loop = loop_create();
     loop_watch_signals(loop, on_signal, loop);
-    if (server_listen(loop, &driver, driver.socket, &why) != 0 ||
-        server_listen(loop, &driver, registration, &why) != 0) {
+    if (server_listen(loop, &driver, false, &why) != 0 ||
+        server_listen(loop, &driver, true, &why) != 0) {
         log_error("csi.start", "why=\"%s\": see cairn-csi(8)", why.text);
         _exit(EXIT_FAILURE);
     }
@@ -79,6 +79,6 @@ int main(int argc, char **argv)
              driver.socket);
     service_ready(&service, loop);
     loop_run(loop);
-    (void)unlink(registration);
+    (void)unlink(node_socket);
     _exit(server_has_failed() ? EXIT_FAILURE : EXIT_SUCCESS); /* calls may still be running */
 }

@@ -99,7 +99,7 @@ static void tell_registration(struct call *c, const void *request)
     (void)request;
     reply.type = TEXT("CSIPlugin");
     reply.name = TEXT(DRIVER_NAME);
-    reply.endpoint = TEXT(c->driver->socket);
+    reply.endpoint = TEXT(c->driver->node_socket);
     reply.versions = versions;
     reply.n_versions = 1;
     call_reply(c, &reply.base);
@@ -142,8 +142,18 @@ static const struct method methods[] = {
      note_registration, false},
 };
 
-const struct method *method_find(const char *path)
+/* K10: the sidecars get no method that mounts, or that stops the driver. */
+static bool is_for_sidecars(const char *path)
 {
+    static const char identity[] = "/csi.v1.Identity/", controller[] = "/csi.v1.Controller/";
+    return strncmp(path, identity, sizeof identity - 1) == 0 ||
+           strncmp(path, controller, sizeof controller - 1) == 0;
+}
+
+const struct method *method_find(const char *path, bool is_for_kubelet)
+{
+    if (!is_for_kubelet && !is_for_sidecars(path))
+        return NULL;
     for (size_t i = 0; i < sizeof methods / sizeof *methods; i++)
         if (strcmp(methods[i].path, path) == 0)
             return &methods[i];

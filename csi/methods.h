@@ -14,8 +14,8 @@ struct method {
     bool blocks; /* it waits for the cluster or the mount, and is logged */
 };
 
-/* NULL if the driver does not serve this path. */
-const struct method *method_find(const char *path);
+/* NULL if the driver does not serve this path on that socket. */
+const struct method *method_find(const char *path, bool is_for_kubelet);
 /* Unpacks the request, runs the method, and releases the call's lock. */
 void method_run(const struct method *m, struct call *c, struct slice request);
 

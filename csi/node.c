@@ -7,6 +7,8 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/mount.h>
+#include <linux/openat2.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
@@ -28,7 +30,8 @@ enum { WAIT_MS = 30000, UNIT_BYTES = 1, UNIT_INODES = 2 };
 
 /* What a child gets, and returns. */
 struct step {
-    const char *mount, *volume, *target;
+    const char *mount, *volume, *kubelet;
+    const char *target; /* an absolute path, until enter_parent */
     uint64_t attributes;
     enum grpc_code code;
     const char *failed; /* a constant */
@@ -45,28 +48,93 @@ static void fail(struct step *s, enum grpc_code code, const char *what)
 
 static bool run_step(struct call *c, void (*fn)(void *), struct step *s)
 {
-    if (!child_call(fn, s, sizeof *s, WAIT_MS))
+    const char *target = s->target;
+    bool has_ended = child_call(fn, s, sizeof *s, WAIT_MS);
+    s->target = target;
+    if (!has_ended)
         return call_fail(c, GRPC_UNAVAILABLE, "the mount at %s does not respond; see: cairn health",
                          s->mount);
     return s->code == GRPC_OK || call_fail(c, s->code, "%s%s%s", s->failed, s->error ? ": " : "",
                                            s->error ? strerror(s->error) : "");
 }
 
+/* ---- the target (K10) ---- */
+
+/* The rest of the path; NULL if it is not strictly below the directory. */
+static const char *below(const char *path, const char *dir)
+{
+    size_t size = strlen(dir);
+    while (size > 0 && dir[size - 1] == '/')
+        size--;
+    return strncmp(path, dir, size) == 0 && path[size] == '/' && path[size + 1] ? path + size + 1
+                                                                                : NULL;
+}
+
+static bool request_target(struct call *c, ProtobufCBinaryData field, char ret_path[PATH_MAX])
+{
+    if (!request_path(c, field, ret_path))
+        return false;
+    const char *name = strrchr(ret_path, '/') + 1;
+    bool is_plain = *name && strcmp(name, ".") != 0 && strcmp(name, "..") != 0 &&
+                    !strstr(ret_path, "/../") && !strstr(ret_path, "/./") &&
+                    !strstr(ret_path, "//");
+    return (is_plain && below(ret_path, c->driver->kubelet) &&
+            !dir_is_within(ret_path, c->driver->mount)) ||
+           call_fail(c, GRPC_INVALID_ARGUMENT,
+                     "the target must be a plain path below %s; see the option --kubelet",
+                     c->driver->kubelet);
+}
+
+/* In a child: enters the target's directory without following a link, and leaves only the last name
+ * in s->target. False with the step's error. */
+static bool enter_parent(struct step *s)
+{
+    char parent[PATH_MAX];
+    struct open_how how = {.flags = O_PATH | O_DIRECTORY,
+                           .resolve = RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS};
+    const char *path = below(s->target, s->kubelet), *name = strrchr(s->target, '/') + 1;
+    (void)snprintf(parent, sizeof parent, "%.*s.", (int)(name - path), path);
+    int top = open(s->kubelet, O_PATH | O_DIRECTORY);
+    long dir = top < 0 ? -1 : syscall(SYS_openat2, top, parent, &how, sizeof how);
+    if (dir < 0 || fchdir((int)dir) != 0)
+        return fail(s, errno == ELOOP ? GRPC_INVALID_ARGUMENT : GRPC_INTERNAL,
+                    "cannot open the target's directory without following links"),
+               false;
+    s->target = name;
+    return true;
+}
+
 /* ---- unpublish ---- */
 
 static void write_out(void *arg)
 {
-    int fd = open(((struct step *)arg)->target, O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
+    struct step *s = arg;
+    int fd = enter_parent(s) ? open(s->target, O_RDONLY | O_DIRECTORY | O_NOFOLLOW) : -1;
     if (fd >= 0)
         (void)ioctl(fd, WRITE_OUT_IOCTL);
 }
 
-static void unmount(void *arg)
+static void unmount(struct step *s)
 {
-    struct step *s = arg;
     if (syscall(SYS_umount2, s->target, UNMOUNT_NOFOLLOW) != 0 &&
         (errno != EBUSY || syscall(SYS_umount2, s->target, UNMOUNT_NOFOLLOW | UNMOUNT_DETACH) != 0))
         fail(s, GRPC_INTERNAL, "cannot unmount the target");
+}
+
+static void unmount_target(void *arg)
+{
+    if (enter_parent(arg))
+        unmount(arg);
+}
+
+/* It removes no file, whatever is there. */
+static void remove_target(void *arg)
+{
+    struct step *s = arg;
+    if (enter_parent(s) && rmdir(s->target) != 0)
+        fail(s, GRPC_INTERNAL, "cannot remove the target");
+    if (s->error == ENOENT)
+        s->code = GRPC_OK;
 }
 
 /* It needs neither the volume nor the cluster. K2: the next pod may start on another node. */
@@ -74,17 +142,16 @@ void unpublish_volume(struct call *c, const void *request)
 {
     const Csi__Published *r = request;
     char target[PATH_MAX];
-    struct step s = {.mount = c->driver->mount, .target = target};
-    if (!request_has(c, r->id, "volume id") || !request_path(c, r->target, target) ||
+    struct step s = {.mount = c->driver->mount, .kubelet = c->driver->kubelet, .target = target};
+    if (!request_has(c, r->id, "volume id") || !request_target(c, r->target, target) ||
         !call_lock(c, "target", target))
         return;
     if (dir_has_cairn(target))
-        (void)child_call(write_out, &s, sizeof s, WAIT_MS);
+        (void)child_call(write_out, (struct step[]){s}, sizeof s, WAIT_MS);
     while (dir_has_cairn(target))
-        if (!run_step(c, unmount, &s))
+        if (!run_step(c, unmount_target, &s))
             return;
-    if (rmdir(target) != 0 && errno != ENOENT) /* which removes no file, whatever is there */
-        (void)call_fail(c, GRPC_INTERNAL, "cannot remove the target: %s", strerror(errno));
+    (void)run_step(c, remove_target, &s);
 }
 
 /* ---- publish ---- */
@@ -144,14 +211,14 @@ static void attach(struct step *s, int volume)
 static void publish(void *arg)
 {
     int volume = open_volume(arg);
-    if (volume >= 0)
+    if (volume >= 0 && enter_parent(arg))
         attach(arg, volume);
 }
 
 static void publish_again(void *arg)
 {
     int volume = open_volume(arg);
-    if (volume >= 0 && check_target(arg, volume))
+    if (volume >= 0 && enter_parent(arg) && check_target(arg, volume))
         attach(arg, volume);
 }
 
@@ -160,8 +227,11 @@ void publish_volume(struct call *c, const void *request)
     const Csi__Publish *r = request;
     char target[PATH_MAX];
     struct id id;
-    struct step s = {.mount = c->driver->mount, .volume = id.volume, .target = target};
-    if (!request_has(c, r->id, "volume id") || !request_path(c, r->target, target) ||
+    struct step s = {.mount = c->driver->mount,
+                     .kubelet = c->driver->kubelet,
+                     .volume = id.volume,
+                     .target = target};
+    if (!request_has(c, r->id, "volume id") || !request_target(c, r->target, target) ||
         !request_access(c, r->access, &s.attributes))
         return;
     s.attributes |= r->read_only ? MOUNT_ATTR_RDONLY : 0;
@@ -178,7 +248,7 @@ void publish_volume(struct call *c, const void *request)
 static void measure(void *arg)
 {
     struct step *s = arg;
-    if (statfs(s->target, &s->usage) != 0)
+    if (enter_parent(s) && statfs(s->target, &s->usage) != 0)
         fail(s, GRPC_UNAVAILABLE, "cannot examine the volume");
 }
 
@@ -196,10 +266,10 @@ void measure_volume(struct call *c, const void *request)
 {
     const Csi__Published *r = request;
     char target[PATH_MAX];
-    struct step s = {.mount = c->driver->mount, .target = target};
+    struct step s = {.mount = c->driver->mount, .kubelet = c->driver->kubelet, .target = target};
     if (!request_has(c, r->id, "volume id") || !request_has(c, r->target, "volume path"))
         return;
-    if (!request_path(c, r->target, target) || !dir_has_cairn(target)) {
+    if (!request_target(c, r->target, target) || !dir_has_cairn(target)) {
         (void)call_fail(c, GRPC_NOT_FOUND, "no volume is published at that path");
         return;
     }

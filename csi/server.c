@@ -21,6 +21,7 @@ enum { CONNECTIONS_MAX = 256, CALLS_MAX = 512, STACK_SIZE = 512 << 10 };
 struct listener {
     struct loop_watch watch;
     const struct driver *driver;
+    bool is_for_kubelet;
 };
 
 struct connection {
@@ -139,10 +140,12 @@ static void on_call(void *arg, int32_t stream, const char *path, struct slice me
 {
     struct connection *c = arg;
     struct running *r = xmalloc(sizeof *r);
-    *r = (struct running){c, stream, method_find(path), .call.driver = c->listener->driver};
+    *r = (struct running){c, stream, method_find(path, c->listener->is_for_kubelet),
+                          .call.driver = c->listener->driver};
     bytes_append(&r->request, message.data, message.size);
     if (!r->method) {
-        (void)call_fail(&r->call, GRPC_UNIMPLEMENTED, "the driver has no such method");
+        (void)call_fail(&r->call, GRPC_UNIMPLEMENTED,
+                        "the driver has no such method on this socket");
     } else if (!r->method->blocks) {
         method_run(r->method, &r->call, message);
     } else if (!start_thread(r)) {
@@ -173,9 +176,10 @@ static void on_connect(void *arg)
     send_output(c);
 }
 
-int server_listen(struct loop *loop, const struct driver *driver, const char *path,
+int server_listen(struct loop *loop, const struct driver *driver, bool is_for_kubelet,
                   struct err_text *why)
 {
+    const char *path = is_for_kubelet ? driver->node_socket : driver->socket;
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     struct stat old;
     if (strlen(path) >= sizeof address.sun_path)
@@ -200,6 +204,7 @@ int server_listen(struct loop *loop, const struct driver *driver, const char *pa
     }
     struct listener *l = xmalloc(sizeof *l);
     l->driver = driver;
+    l->is_for_kubelet = is_for_kubelet;
     loop_watch_init(&l->watch, loop, fd, on_connect, NULL, l);
     loop_watch_read(&l->watch, true);
     return 0;

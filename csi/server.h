@@ -9,7 +9,7 @@
 
 /* Only the owner can connect. It replaces a dead socket, but not one that another process serves.
  * `driver` and the socket live as long as the process. */
-int server_listen(struct loop *loop, const struct driver *driver, const char *path,
+int server_listen(struct loop *loop, const struct driver *driver, bool is_for_kubelet,
                   struct err_text *why);
 /* True if a call has stopped the loop, because the driver must start anew. */
 bool server_has_failed(void);

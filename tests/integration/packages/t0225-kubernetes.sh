@@ -48,7 +48,7 @@ open_page kubernetes.md
 type_until "--now cairn-csi"
 
 target=/var/lib/kubelet/pods/volume
-csi() { /usr/bin/python3 "$here/../volumes/csi.py" "$(seen "$1" /run/cairn-csi/csi.sock)" "${@:2}"; } # HOST CALL ARGUMENTS...
+csi() { /usr/bin/python3 "$here/../volumes/csi.py" "$(seen "$1" /var/lib/kubelet/plugins_registry/cairn.csi-reg.sock)" "${@:2}"; } # HOST CALL ARGUMENTS...
 check "one node makes a volume" csi web2 create v
 for host in web1 web2; do
     check "$host publishes it" csi $host publish v $target

@@ -1,8 +1,9 @@
 """A client of the CSI driver. It shares nothing with csi/csi.proto: the field numbers are those of the specification, 1.12.
 
 As a program:  csi.py SOCKET create|publish|unpublish|expand VOLUME [TARGET|BYTES]"""
-import grpc, sys, time
+import grpc, os, sys, time
 
+sys.path.append(os.path.join(os.path.dirname(__file__), "../../lib"))
 import deadline
 
 Code = grpc.StatusCode

@@ -35,6 +35,11 @@ class Node(Client):
         self.mount_anew()
         self.start()
 
+    def call(self, method, *more):
+        """As the kubelet, or else as a sidecar."""
+        is_for_sidecars = method.startswith(('Identity/', 'Controller/'))
+        return Client(self.path if is_for_sidecars else f'{self.dir}/plugins_registry/cairn.csi-reg.sock').call(method, *more)
+
     def mount_anew(self):
         subprocess.run([f'{BUILD}/fuse/cairn-mount', self.dir, self.mount], check=True, stdout=subprocess.DEVNULL, stderr=self.log())
 
@@ -46,7 +51,7 @@ class Node(Client):
         self.process = subprocess.Popen(
             [f'{BUILD}/csi/cairn-csi', '--cluster', self.dir, '--mount', self.mount, '--kubelet', self.dir, '--socket', self.path],
             env={**os.environ, 'PATH': f'{self.dir}/bin:{BUILD}/tools:' + os.environ['PATH']}, stderr=self.log())
-        wait_for(lambda: code_of(self.call, 'Identity/Probe') == Code.OK)
+        wait_for(lambda: code_of(self.call, 'Node/NodeGetInfo') == Code.OK)
 
     def kill(self):
         self.process.kill()

@@ -56,9 +56,10 @@ def stand_in(node, script):
 
 
 def registers():
-    kubelet = Client(f'{a.dir}/plugins_registry/cairn.csi-reg.sock')
+    path = f'{a.dir}/plugins_registry/cairn.csi-reg.sock'
+    kubelet = Client(path)
     assert kubelet.call('/pluginregistration.Registration/GetInfo') == {
-        1: [b'CSIPlugin'], 2: a.call('Identity/GetPluginInfo')[1], 3: [a.path.encode()], 4: [b'1.0.0']}
+        1: [b'CSIPlugin'], 2: a.call('Identity/GetPluginInfo')[1], 3: [path.encode()], 4: [b'1.0.0']}
     kubelet.call('/pluginregistration.Registration/NotifyRegistrationStatus', {1: 1})
     assert sorted(unpack(unpack(c)[1][0])[1][0] for c in a.call('Controller/ControllerGetCapabilities')[1]) == [1, 5, 7, 9]
     assert os.stat(a.path).st_mode & 0o77 == 0
@@ -312,6 +313,21 @@ def k8_hostile_requests_are_refused():
     assert b'a-secret' not in read(f'{a.dir}/log')
 
 
+def k10_only_the_kubelet_mounts_and_only_in_its_directory():
+    a.create('v')
+    sidecar, outside = Client(a.path), f'{os.path.dirname(a.dir)}/outside'
+    os.mkdir(outside)
+    os.symlink(outside, a.target('link'))
+    assert code_of(sidecar.publish, 'v', a.target('x')) == code_of(sidecar.unpublish, 'v', a.mount) == Code.UNIMPLEMENTED
+    assert code_of(sidecar.call, '/pluginregistration.Registration/NotifyRegistrationStatus') == Code.UNIMPLEMENTED
+    for target in outside, a.target('link/x'), a.target('../../outside'), a.mount, f'{a.mount}/v/data', a.dir:
+        assert code_of(a.publish, 'v', target) == code_of(a.unpublish, 'v', target) == Code.INVALID_ARGUMENT, target
+    assert code_of(a.publish, 'v', a.target('link')) != Code.OK
+    assert os.listdir(outside) == [] and not os.path.ismount(outside) and os.path.ismount(a.mount)
+    os.remove(a.target('link'))
+    a.delete('v')
+
+
 def k9_a_full_volume_fits_and_a_lost_source_leaves_nothing():
     files = filled('full', size := 2 * MIB + 29 * 3000)
     a.snapshot('full', 's')
@@ -342,10 +358,10 @@ def the_key_is_confined():
         return 'key' in cairn(*words, cluster=a.dir, check=False)
     a.create('v')
     a.snapshot('v', 'own')
-    cairn('snapshot', 'create', 'cairn:/k8s/v', 'csi-operator')
+    assert 'reserved' in cairn('snapshot', 'create', 'cairn:/k8s/v', 'csi-operator', check=False)
+    cairn('snapshot', 'create', 'cairn:/k8s/v', 'operator')
     a.delete_snapshot('v@operator')
-    assert code_of(a.snapshot, 'v', 'operator') == Code.ALREADY_EXISTS
-    assert refused('snapshot', 'rm', 'cairn:/v', 'csi-operator', '--yes') and refused('quota', 'set', 'cairn:/', '--size', '1T')
+    assert refused('snapshot', 'rm', 'cairn:/v', 'operator', '--yes') and refused('quota', 'set', 'cairn:/', '--size', '1T')
     cairn('snapshot', 'hold', 'cairn:/k8s/v')
     assert code_of(a.delete_snapshot, 'v@own') == Code.PERMISSION_DENIED
     a.create('clone', volume='v')
@@ -357,8 +373,8 @@ def the_key_is_confined():
     plain.end()
     a.delete_snapshot('v@own')
     a.delete('v')
-    assert os.listdir(f'{EXPORT}/v/.snap') == ['csi-operator']
-    cairn('snapshot', 'rm', 'cairn:/k8s/v', 'csi-operator', '--yes')
+    assert os.listdir(f'{EXPORT}/v/.snap') == ['operator']
+    cairn('snapshot', 'rm', 'cairn:/k8s/v', 'operator', '--yes')
     a.delete('v')
 
 
