@@ -157,6 +157,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/report/duties.c %D%/report/duties.h \
     %D%/report/take_out.c %D%/report/take_out.h \
     %D%/mirror/crew.c %D%/mirror/crew.h \
+    %D%/mirror/home.c %D%/mirror/home.h \
     %D%/mirror/failover.c %D%/mirror/follow.c %D%/mirror/roles.h \
     %D%/mirror/files.c %D%/mirror/names.c %D%/mirror/work_dir.c \
     %D%/mirror/receive.c %D%/mirror/receive.h %D%/mirror/receive_private.h \

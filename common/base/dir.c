@@ -40,13 +40,31 @@ bool dir_has_place(const char *path)
     return access(path, F_OK) == 0 || access(above, F_OK) == 0;
 }
 
+static const char *parent_of(const char *path, char ret_dir[PATH_MAX])
+{
+    const char *slash = strrchr(path, '/');
+    (void)snprintf(ret_dir, PATH_MAX, "%.*s", slash ? (int)(slash - path) + 1 : 1,
+                   slash ? path : ".");
+    return ret_dir;
+}
+
+bool dir_is_foreign(const char *path)
+{
+    char dir[PATH_MAX];
+    struct stat st;
+    return stat(parent_of(path, dir), &st) == 0 && st.st_uid != 0 && st.st_uid != geteuid();
+}
+
+int dir_open_file(const char *path, int flags)
+{
+    return open(path, O_RDONLY | O_CLOEXEC | flags |
+                          (dir_is_foreign(path) ? O_NOFOLLOW | O_NONBLOCK : 0));
+}
+
 bool dir_sync_name(const char *path)
 {
     char dir[PATH_MAX];
-    const char *slash = strrchr(path, '/');
-    (void)snprintf(dir, sizeof dir, "%.*s", slash ? (int)(slash - path) + 1 : 1,
-                   slash ? path : ".");
-    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = open(parent_of(path, dir), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     bool is_good = fd >= 0 && fsync(fd) == 0;
     int error = errno;
     if (fd >= 0)

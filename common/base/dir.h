@@ -24,6 +24,11 @@ bool dir_is_within(const char *path, const char *top);
 /* The line of the daemons' units that hides this path from them, or makes it read-only; or NULL. */
 const char *dir_hidden_by(const char *path);
 
+/* True if the file's directory belongs to neither root nor the caller. */
+bool dir_is_foreign(const char *path);
+/* Opens a file for reading, with these further flags. In such a directory it follows no link in the
+ * last name, and waits for no pipe. -1 with errno. */
+int dir_open_file(const char *path, int flags);
 /* Flushes the file's directory, so that a new name survives a power cut. False with errno. */
 bool dir_sync_name(const char *path);
 /* Creates or replaces a file with mode 0644. This is atomic, and durable on return. -ERR_IO with a

@@ -1,4 +1,5 @@
 /* Parses a list of metaserver addresses (address_list.h). */
+#include "common/base/dir.h"
 #include "common/net/address_list.h"
 
 #include <ctype.h>
@@ -59,7 +60,7 @@ int address_list_parse(const char *text, struct address_list *ret_list, struct e
 int address_list_read(const char *path, struct address_list *ret_list, struct err_text *why)
 {
     char text[FILE_SIZE_MAX + 1];
-    int fd = open(path, O_RDONLY | O_CLOEXEC); /* exit waits for a FILE whose read blocks */
+    int fd = dir_open_file(path, 0); /* exit waits for a FILE whose read blocks */
     if (fd < 0)
         return err_set(ERR_IO, why, "%s: %s", path, strerror(errno));
     size_t size = 0;

@@ -256,7 +256,7 @@ int keys_read(const char *path, struct keys *ret_keys, struct err_text *why)
     char text[KEYS_TEXT_SIZE];
     struct stat st;
     struct err_text problem = {""};
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    int fd = dir_open_file(path, O_NONBLOCK);
     if (fd < 0 && errno == ENOENT)
         return err_set(ERR_NO_ENTRY, why, "there is no key in %.150s", path);
     ssize_t size = fd < 0 || fstat(fd, &st) != 0 ? -1 : read(fd, text, sizeof text - 1);
@@ -343,6 +343,8 @@ int key_write(const char *path, const struct key *key, struct err_text *why)
 int keys_replace(const char *path, const struct keys *keys, struct err_text *why)
 {
     char real[PATH_MAX];
+    if (dir_is_foreign(path)) /* whose owner could lead root elsewhere with a link */
+        return write_keys(path, keys, rename, why);
     if (!realpath(path, real))
         return err_set(ERR_IO, why, "cannot write the key %.150s: %s", path, strerror(errno));
     return write_keys(real, keys, rename, why);

@@ -20,8 +20,11 @@ int mirror_open(struct mirror *m, struct err_text *why)
         return err_set(ERR_NO_ENTRY, why,
                        "this host has no keys of a mirror; run this as root on the host where "
                        "cairn mirror follow was run");
-    return AT_STANDBY(site_open(&m->standby, mirror_path(m->cluster, MIRROR_RECEIVER, path), why),
-                      why);
+    int status = mirror_home_prepare(m->cluster, why);
+    return status ? status
+                  : AT_STANDBY(
+                        site_open(&m->standby, mirror_path(m->cluster, MIRROR_RECEIVER, path), why),
+                        why);
 }
 
 int mirror_open_source(struct mirror *m, struct err_text *why)

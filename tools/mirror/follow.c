@@ -3,11 +3,9 @@
  * No file is deleted without a snapshot: the rounds change only the mirrored directories and the
  * exports in them. Each of these is empty, equals the common snapshot, or gets a snapshot here,
  * after all writers are gone and before the role allows a round. */
-#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "common/base/check.h"
 #include "common/base/dir.h"
@@ -26,7 +24,6 @@
 #include "common/base/banned.h"
 
 #define RECEIVER_NAME "mirror-receiver"
-#define NEW_SOURCE    "new-source" /* until the source has been checked */
 #define KEPT_NAME     "before-follow-"
 enum { EVERY_S = 900 };
 
@@ -42,39 +39,6 @@ struct following {
 };
 
 /* ---- the keys ---- */
-
-/* The service may run as another user, who then owns the directory `mirror`. */
-static int put_file(struct following *f, const char *dir, const char *name, const char *text)
-{
-    char path[PATH_MAX], file[PATH_MAX];
-    struct stat top;
-    struct err_text *why = &f->why;
-    (void)mkdir(mirror_path(f->own->cluster, "", path), 0700);
-    int status = stat(path, &top) == 0 ? 0 : err_from_errno(errno);
-    (void)mkdir(mirror_path(f->own->cluster, dir, path), 0700);
-    if (status != 0 || (status = place_join(path, name, file)) != 0)
-        return err_set(ERR_IO, why, "cannot write to %.150s: %s", path, err_text(status));
-    status = dir_put_secret(file, text, why);
-    if (status == 0 && top.st_uid != geteuid() &&
-        (lchown(path, top.st_uid, top.st_gid) != 0 || lchown(file, top.st_uid, top.st_gid) != 0))
-        return err_set(ERR_IO, why, "cannot change the owner of %.150s: %s", file, strerror(errno));
-    return status;
-}
-
-static int put_cluster(struct following *f, const char *dir, const struct client_cluster *cluster)
-{
-    char key[KEYS_TEXT_SIZE];
-    struct bytes list = {0};
-    for (unsigned i = 0; i < cluster->count; i++) {
-        bytes_append(&list, cluster->address[i], strlen(cluster->address[i]));
-        put_u8(&list, '\n');
-    }
-    put_u8(&list, 0);
-    keys_format(&(struct keys){.first = cluster->key}, key);
-    int status = put_file(f, dir, "metaservers", (const char *)list.data);
-    bytes_release(&list);
-    return status ? status : put_file(f, dir, "key", key);
-}
 
 static int add_receiver(struct following *f)
 {
@@ -93,8 +57,8 @@ static int add_receiver(struct following *f)
     if (status != 0 || (status = client_cluster_parse(f->own->cluster, &own, &f->why)) != 0)
         return status;
     own.key = key_of_client(&own.key, &r.client);
-    status = put_cluster(f, MIRROR_RECEIVER, &own);
-    return status ? status : put_cluster(f, MIRROR_SOURCE, &f->line);
+    status = mirror_home_put(f->own->cluster, MIRROR_RECEIVER, &own, &f->why);
+    return status ? status : mirror_home_put(f->own->cluster, MIRROR_SOURCE, &f->line, &f->why);
 }
 
 /* ---- checks; none changes a cluster ---- */
@@ -143,9 +107,10 @@ static int open_source(struct following *f)
     if (is_same_id(&f->line.key.cluster, &f->own->state.cluster))
         return complain_text(
             EXIT_USAGE, "that join line is of this cluster; run the command at the second site");
-    int status = put_cluster(f, NEW_SOURCE, &f->line);
+    int status = mirror_home_put(f->own->cluster, MIRROR_NEW_SOURCE, &f->line, &f->why);
     if (status == 0)
-        status = site_open(&f->source, mirror_path(f->own->cluster, NEW_SOURCE, path), &f->why);
+        status =
+            site_open(&f->source, mirror_path(f->own->cluster, MIRROR_NEW_SOURCE, path), &f->why);
     if (status != 0 && status != -ERR_REFUSED)
         return complain_text((enum exit_code)exit_of(status), "cannot follow %s: %s",
                              f->source_name, f->why.text);
@@ -429,20 +394,14 @@ static int start_service(struct following *f)
     return EXIT_GOOD;
 }
 
-static void forget_new_source(const struct following *f)
-{
-    char path[PATH_MAX];
-    (void)unlink(mirror_path(f->own->cluster, NEW_SOURCE "/key", path));
-    (void)unlink(mirror_path(f->own->cluster, NEW_SOURCE "/metaservers", path));
-    (void)rmdir(mirror_path(f->own->cluster, NEW_SOURCE, path));
-}
-
 int mirror_follow(struct site *own, const struct follow_order *order)
 {
     struct following f = {.order = order, .own = own};
     if (!dir_is_meant(own->cluster))
         return complain_text(EXIT_USAGE,
                              "run this on a server of the standby, or with --cluster DIRECTORY");
+    if (mirror_home_prepare(own->cluster, &f.why) != 0)
+        return complain_text(EXIT_ERROR, "%s", f.why.text);
     int code = open_source(&f);
     if (code == EXIT_GOOD)
         code = choose_paths(&f);
@@ -455,7 +414,7 @@ int mirror_follow(struct site *own, const struct follow_order *order)
     if (code == EXIT_GOOD)
         code = become_standby(&f, is_unchanged);
     site_close(&f.source);
-    forget_new_source(&f);
+    mirror_home_remove(own->cluster, MIRROR_NEW_SOURCE);
     bytes_release(&f.paths);
     return code == EXIT_GOOD ? start_service(&f) : code;
 }

@@ -25,7 +25,7 @@ static int write_file(const char *cluster, const struct bytes *all, struct err_t
     char path[PATH_MAX], *text = xmalloc(2 * all->size + 1);
     for (size_t i = 0; i < all->size; i++)
         (void)snprintf(text + 2 * i, 3, "%02x", all->data[i]);
-    int status = dir_put_secret(mirror_path(cluster, MIRROR_SETTINGS, path), text, why);
+    int status = dir_put_secret(mirror_path(cluster, MIRROR_SETTINGS "/0", path), text, why);
     free(text);
     return status;
 }
@@ -33,7 +33,7 @@ static int write_file(const char *cluster, const struct bytes *all, struct err_t
 static bool read_file(const char *cluster, struct bytes *all, struct slice ret_parts[PARTS])
 {
     char path[PATH_MAX], digits[3];
-    FILE *file = fopen(mirror_path(cluster, MIRROR_SETTINGS, path), "re");
+    FILE *file = fopen(mirror_path(cluster, MIRROR_SETTINGS "/0", path), "re");
     while (file && fgets(digits, sizeof digits, file))
         put_u8(all, (uint8_t)strtoul(digits, NULL, 16));
     if (file)

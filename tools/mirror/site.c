@@ -13,13 +13,6 @@
 
 enum { DEADLINE_MS = 60000 }; /* of a request, which may cross a slow link */
 
-const char *mirror_path(const char *cluster, const char *name, char ret_path[PATH_MAX])
-{
-    (void)snprintf(ret_path, PATH_MAX, "%.*s/mirror%s%s", PATH_MAX - 64, cluster, *name ? "/" : "",
-                   name);
-    return ret_path;
-}
-
 /* ---- connections ---- */
 
 int site_start_session(const struct site *s, struct client_options options,

@@ -8,14 +8,7 @@
 
 #include "common/wire/mirror.h"
 #include "tools/cluster/admin.h"
-
-/* What a standby's host keeps in the directory `mirror` of its cluster directory. The first two are
- * cluster directories themselves, each with the key of the mirror for that cluster. */
-#define MIRROR_SOURCE   "source"
-#define MIRROR_RECEIVER "receiver"
-#define MIRROR_SETTINGS "settings"
-/* Writes the path of one of them; "" is the directory itself. Returns `ret_path`. */
-const char *mirror_path(const char *cluster, const char *name, char ret_path[PATH_MAX]);
+#include "tools/mirror/home.h"
 
 /* All zero at first. The lists and texts are valid until their next fetch. */
 struct site {
