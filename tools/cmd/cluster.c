@@ -225,19 +225,14 @@ const struct command command_token = {
 
 /* ---- join ---- */
 
-/* The word is blanked, because `ps` shows it to all users (S14). */
 static int read_line(const char *word, struct client_cluster *ret_cluster, struct uuid *ret_client)
 {
-    char line[JOIN_LINE_SIZE] = "";
+    char line[JOIN_LINE_SIZE];
     struct err_text why = {""};
-    bool is_input = strcmp(word, "-") == 0;
-    if (is_input && !fgets(line, sizeof line, stdin))
-        return complain_text(EXIT_USAGE, "expected a join line on standard input, but got none");
-    int status = join_line_read(is_input ? line : word, ret_cluster, ret_client, &why);
+    int code = join_line_take(word, line);
+    int status = code == EXIT_GOOD ? join_line_read(line, ret_cluster, ret_client, &why) : 0;
     OPENSSL_cleanse(line, sizeof line);
-    if (!is_input)
-        OPENSSL_cleanse((char *)(uintptr_t)word, strlen(word));
-    return status ? complain_text((enum exit_code)exit_of(status), "%s", why.text) : EXIT_GOOD;
+    return status ? complain_text((enum exit_code)exit_of(status), "%s", why.text) : code;
 }
 
 static int own_has_files(const struct host *h, bool *ret_has_files)

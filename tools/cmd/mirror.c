@@ -9,6 +9,7 @@
 #include "common/net/service.h"
 #include "tools/cmd/commands.h"
 #include "tools/copy/run.h"
+#include "tools/host/join_line.h"
 #include "tools/mirror/roles.h"
 #include "tools/mirror/verify.h"
 #include "tools/report/mirrors.h"
@@ -30,15 +31,20 @@ enum {
 
 typedef int site_command_fn(const struct arguments *a, struct site *own);
 
-static int with_site(const struct arguments *a, site_command_fn *then)
+static int open_own(const struct arguments *a, struct site *own)
 {
     char cluster[CLUSTER_TEXT_MAX];
-    struct site own = {.admin = NULL};
     struct err_text why = {""};
     int code = cluster_of(a, cluster);
-    int status = code == EXIT_GOOD ? site_open(&own, cluster, &why) : 0;
-    if (status != 0)
-        code = complain_text((enum exit_code)exit_of(status), "%s: %s", cluster, why.text);
+    int status = code == EXIT_GOOD ? site_open(own, cluster, &why) : 0;
+    return status ? complain_text((enum exit_code)exit_of(status), "%s: %s", cluster, why.text)
+                  : code;
+}
+
+static int with_site(const struct arguments *a, site_command_fn *then)
+{
+    struct site own = {.admin = NULL};
+    int code = open_own(a, &own);
     if (code == EXIT_GOOD)
         code = then(a, &own);
     site_close(&own);
@@ -96,44 +102,53 @@ static int parse_retention(const struct arguments *a, struct follow_order *o)
                : EXIT_GOOD;
 }
 
-static int follow(const struct arguments *a, struct site *own)
+static int parse_follow(const struct arguments *a, struct follow_order *o, struct bytes *paths)
 {
     const char *every = option_text(a, "every"), *rate = option_text(a, "bwlimit");
-    struct follow_order o = {.line = a->word_count ? a->words[0] : NULL,
-                             .has_rate = rate != NULL,
-                             .adopts = option_given(a, "adopt"),
-                             .is_confirmed = option_given(a, "yes")};
-    struct bytes paths = {0};
+    o->has_rate = rate != NULL;
+    o->adopts = option_given(a, "adopt");
+    o->is_confirmed = option_given(a, "yes");
     struct err_text why;
     uint64_t every_ms = 0;
     if (every && (conf_parse_time(every, &every_ms, &why) != 0 ||
                   every_ms / 1000 < MIRROR_EVERY_MIN_S || every_ms / 1000 > EVERY_MAX_S))
         return complain_text(EXIT_USAGE, "--every takes a time from 10s to 31d, such as 15m");
-    if (rate && rate_parse(rate, &o.rate_max, &why) != 0)
+    if (rate && rate_parse(rate, &o->rate_max, &why) != 0)
         return complain_text(EXIT_USAGE, "--bwlimit: %s", why.text);
-    o.every_s = (uint32_t)(every_ms / 1000);
-    int code = parse_retention(a, &o);
+    o->every_s = (uint32_t)(every_ms / 1000);
+    int code = parse_retention(a, o);
     if (code == EXIT_GOOD)
-        code = parse_paths(a, &paths);
-    o.paths = bytes_slice(&paths);
-    if (code == EXIT_GOOD)
-        code = mirror_follow(own, &o);
-    bytes_release(&paths);
+        code = parse_paths(a, paths);
+    o->paths = bytes_slice(paths);
     return code;
 }
 
 static int run_follow(const struct arguments *a)
 {
-    return with_site(a, follow);
+    char line[JOIN_LINE_SIZE];
+    struct follow_order o = {.line = a->word_count ? line : NULL};
+    struct site own = {.admin = NULL};
+    struct bytes paths = {0};
+    int code = o.line ? join_line_take(a->words[0], line) : EXIT_GOOD; /* before any wait */
+    if (code == EXIT_GOOD)
+        code = parse_follow(a, &o, &paths);
+    if (code == EXIT_GOOD)
+        code = open_own(a, &own);
+    if (code == EXIT_GOOD)
+        code = mirror_follow(&own, &o);
+    site_close(&own);
+    bytes_release(&paths);
+    return code;
 }
 
 const struct command command_mirror_follow = {
     .name = "follow",
     .alias = "failback",
     .run = run_follow,
-    .usage = "[LINE] [--every TIME] [--hourly N] [--daily N] [--monthly N] [--only DIRECTORY]...",
+    .usage = "[LINE|-] [--every TIME] [--hourly N] [--daily N] [--monthly N] [--only DIRECTORY]...",
     .summary = "make this cluster a standby of another; the first step of a failback, too",
-    .examples = "sudo cairn mirror follow 'LINE'     # from: cairn client add NAME --mirror\n"
+    .examples = "sudo cairn mirror follow -     # then paste the line from: cairn client add NAME "
+                "--mirror\n"
                 "sudo cairn mirror follow --every 5m --bwlimit 20M\n",
     .words_max = 1,
     .options = {OPTION_CLUSTER,

@@ -3,6 +3,7 @@
 
 #include <openssl/crypto.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "tools/cli/command.h"
 #include "tools/cluster/member.h"
@@ -35,4 +36,17 @@ int join_key_ask(const struct client_cluster *line, struct key *ret_key,
                              "cannot join the cluster through %s: %s\n"
                              "  check that a metaserver is running there and that its port is open",
                              ret_from, why.text);
+}
+
+int join_line_take(const char *word, char ret_line[JOIN_LINE_SIZE])
+{
+    if (strcmp(word, "-") == 0)
+        return fgets(ret_line, JOIN_LINE_SIZE, stdin)
+                   ? EXIT_GOOD
+                   : complain_text(EXIT_USAGE,
+                                   "expected a join line on standard input, but got none");
+    int size = snprintf(ret_line, JOIN_LINE_SIZE, "%s", word);
+    OPENSSL_cleanse((char *)(uintptr_t)word, strlen(word));
+    return size < JOIN_LINE_SIZE ? EXIT_GOOD
+                                 : complain_text(EXIT_USAGE, "invalid join line: it is too long");
 }

@@ -1,6 +1,7 @@
 /* Join lines: printing and reading. */
 #include "tools/host/join_line.h"
 
+#include <openssl/crypto.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
