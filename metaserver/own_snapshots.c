@@ -42,15 +42,15 @@ static bool keeps_pace(struct metaserver *m, uint64_t dir)
 static int limit_standby(struct metaserver *m, const struct fs_client *key, uint64_t dir,
                          struct err_text *why)
 {
+    if (!fs_mirror_may_add(meta_view(m), &key->id, dir))
+        return err_set(ERR_RANGE, why,
+                       "a mirror gets no further directory: %d have snapshots, or it has %d that "
+                       "are no exports",
+                       MIRROR_LANES_MAX, MIRROR_NAMED_MAX);
     if (fs_site(meta_view(m)).role == SITE_PRIMARY && !keeps_pace(m, dir))
         return err_set(ERR_BUSY, why, "a standby gets one snapshot of a directory in %d s",
                        MIRROR_EVERY_MIN_S);
-    if (fs_mirror_may_add(meta_view(m), &key->id, dir))
-        return 0;
-    return err_set(
-        ERR_RANGE, why,
-        "a mirror gets no further directory: %d have snapshots, or it has %d that are no exports",
-        MIRROR_LANES_MAX, MIRROR_NAMED_MAX);
+    return 0;
 }
 
 /* The state machine limits the number of these snapshots. */
@@ -113,7 +113,8 @@ static int check_role(struct metaserver *m, const struct fs_client *key, uint64_
         return err_set(ERR_REFUSED, why,
                        "this cluster is a standby, and a new snapshot could show half a round; "
                        "use one of its snapshots, or take one at the primary");
-    if (is_receiver && (!is_standby || token != 0))
+    uint64_t own = fs_level(m->fs) >= LEVEL_FAILOVERS ? SNAPSHOT_RECEIVED : 0;
+    if (is_receiver ? !is_standby || token != own : token == SNAPSHOT_RECEIVED)
         return err_set(ERR_REFUSED, why, "this key cannot take such a snapshot");
     return 0;
 }

@@ -158,7 +158,7 @@ static void look_for_gaps(struct metaserver *m, struct gaps *g, uint64_t dir)
 /* ---- one look at a lane ---- */
 
 struct kept {
-    int64_t times_ns[SNAPSHOTS_MAX]; /* of the scheduled snapshots, the newest first */
+    int64_t times_ns[SNAPSHOTS_MAX]; /* of the snapshots with one token, the newest first */
     uint64_t numbers[SNAPSHOTS_MAX];
     unsigned count;
     unsigned latest;   /* the place of the one that was taken last */
@@ -181,7 +181,7 @@ static void add_kept(struct kept *k, const struct fs_snapshot *s)
 
 /* A snapshot from the future stays, and displaces none: either its clock was wrong, or today's is.
  */
-static void list_kept(struct metaserver *m, unsigned lane, struct kept *k)
+static void list_kept(struct metaserver *m, unsigned lane, uint64_t token, struct kept *k)
 {
     const int64_t day_ns = INT64_C(86400) * 1000000000, now_ns = meta_time_ns(m);
     struct fs_snapshot s = {.number = UINT64_MAX};
@@ -189,7 +189,7 @@ static void list_kept(struct metaserver *m, unsigned lane, struct kept *k)
     k->old_undo = 0;
     k->is_restoring = false;
     while (k->count < SNAPSHOTS_MAX && fs_lane_older(meta_view(m), lane, s.number, &s) == 0) {
-        if (s.token == 0 && !fs_mirror_needs(meta_view(m), &s) &&
+        if (s.token == token && !fs_mirror_needs(meta_view(m), &s) &&
             s.time_ns - CLOCKS_AGREE_NS < now_ns)
             add_kept(k, &s);
         k->is_restoring |= s.token == SNAPSHOT_UNDO && now_ns - s.time_ns < day_ns;
@@ -199,14 +199,39 @@ static void list_kept(struct metaserver *m, unsigned lane, struct kept *k)
     }
 }
 
+/* 0 = none. The latest is surplus if one from a wrong clock has its period. It has newer contents.
+ */
+static uint64_t beyond(struct retention r, const struct kept *k)
+{
+    unsigned at = retention_surplus(r, k->times_ns, k->count);
+    return at < k->count && at != k->latest ? k->numbers[at] : 0;
+}
+
+/* A primary receives no more snapshots, so those that it has inherited expire with time. */
+static uint64_t received_beyond(struct metaserver *m, unsigned lane, const struct fs_lane *l)
+{
+    struct rec_site site = fs_site(meta_view(m));
+    int64_t elapsed_s = (meta_time_ns(m) - site.role_ns) / 1000000000;
+    struct kept k;
+    if (site.work == 0) /* it has never been a standby */
+        return 0;
+    struct retention r = fs_mirror_retention(meta_view(m), l);
+    list_kept(m, lane, SNAPSHOT_RECEIVED, &k);
+    if (site.role == SITE_PRIMARY && elapsed_s > 0)
+        r = retention_after(r, (uint64_t)elapsed_s);
+    return retention_total(r) == 0 && k.count > 0 ? k.numbers[k.count - 1] : beyond(r, &k);
+}
+
 /* The snapshot to remove now; 0 = none. A power cut would remove an unflushed one, and a directory
  * that has moved may be an empty shell: neither replaces an older snapshot. */
-static uint64_t surplus_of(struct metaserver *m, const struct fs_lane *l, const struct kept *k)
+static uint64_t surplus_of(struct metaserver *m, unsigned lane, const struct fs_lane *l,
+                           const struct kept *k)
 {
-    unsigned at = retention_surplus(RETENTION_OF(*l), k->times_ns, k->count);
-    /* The latest is surplus if one from a wrong clock has its period. It has newer contents. */
-    bool is_surplus = at < k->count && at != k->latest && time_may_expire(m);
-    uint64_t number = is_surplus ? k->numbers[at] : k->old_undo;
+    uint64_t number = beyond(RETENTION_OF(*l), k);
+    if (number == 0)
+        number = received_beyond(m, lane, l);
+    if (number == 0 || !time_may_expire(m))
+        number = k->old_undo;
     bool must_keep = number == 0 || l->is_held || k->is_restoring ||
                      fs_unflushed_snapshot(m->fs) != 0 ||
                      (lane_has_schedule(l) && fs_lane_has_moved(meta_view(m), l));
@@ -217,8 +242,8 @@ static void look(struct metaserver *m, unsigned lane, struct fs_lane *l)
 {
     struct lane_state *state = &m->schedules->lanes[lane];
     struct kept kept;
-    list_kept(m, lane, &kept);
-    uint64_t surplus = surplus_of(m, l, &kept);
+    list_kept(m, lane, 0, &kept);
+    uint64_t surplus = surplus_of(m, lane, l, &kept);
     state->look_ms = loop_now_ms() + LOOK_MS;
     if (lane_has_schedule(l))
         look_for_gaps(m, &m->schedules->gaps[lane], l->dir);

@@ -33,6 +33,29 @@ static bool has_period(const int64_t *times_ns, unsigned count, int64_t time_ns,
     return false;
 }
 
+static uint16_t larger(uint16_t a, uint16_t b)
+{
+    return a > b ? a : b;
+}
+
+struct retention retention_of_both(struct retention a, struct retention b)
+{
+    return (struct retention){larger(a.hourly, b.hourly), larger(a.daily, b.daily),
+                              larger(a.weekly, b.weekly), larger(a.monthly, b.monthly)};
+}
+
+static uint16_t less(uint16_t count, uint64_t periods)
+{
+    return count > periods ? (uint16_t)(count - periods) : 0;
+}
+
+struct retention retention_after(struct retention r, uint64_t elapsed_s)
+{
+    uint64_t hours = elapsed_s / 3600, days = hours / 24;
+    return (struct retention){less(r.hourly, hours), less(r.daily, days), less(r.weekly, days / 7),
+                              less(r.monthly, days / 31)};
+}
+
 bool retention_is_due(struct retention r, const int64_t *times_ns, unsigned count, int64_t now_ns)
 {
     enum period_kind kind = r.hourly ? HOURS : r.daily ? DAYS : r.weekly ? WEEKS : MONTHS;

@@ -21,6 +21,11 @@ static inline unsigned retention_total(struct retention r)
     return (unsigned)r.hourly + r.daily + r.weekly + r.monthly;
 }
 
+/* The larger of both counts, for each kind. */
+struct retention retention_of_both(struct retention a, struct retention b);
+/* The counts that are left when so much time has passed without a new snapshot. */
+struct retention retention_after(struct retention r, uint64_t elapsed_s);
+
 /* `times_ns`: of the scheduled snapshots, the last one taken first. True if the present period of
  * the shortest kind has none. */
 bool retention_is_due(struct retention r, const int64_t *times_ns, unsigned count, int64_t now_ns);

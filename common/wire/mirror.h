@@ -35,6 +35,7 @@ enum {
     MIRROR_EVERY_MIN_S = 10, /* between two rounds */
 };
 
+enum { SNAPSHOT_RECEIVED = 10 }; /* the token of a round's snapshot at the standby. Level 7 has 0 */
 #define MIRROR_SNAPSHOT_PREFIX "mirror-" /* of the names that a standby gives at its source */
 
 /* A key with CLIENT_MIRROR has one of two uses. */

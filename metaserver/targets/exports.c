@@ -10,6 +10,8 @@
 #include <stdlib.h>
 
 #include "common/base/xalloc.h"
+#include "metaserver/fs/mirror/mirror.h"
+#include "metaserver/fs/snapshots/snapshots.h"
 #include "metaserver/targets/targets.h"
 
 #include "common/base/banned.h"
@@ -117,6 +119,17 @@ static void add_limit(struct metaserver *m, const struct fs_client *c, uint64_t 
     memcpy(e->client, c->name, sizeof e->client);
 }
 
+/* A standby's history is its own, so it does not count towards a limit that the source has set. */
+static void add_inherited(struct metaserver *m)
+{
+    for (struct fs_snapshot s = {0}; fs_next_snapshot(meta_view(m), s.number, &s) == 0;) {
+        struct export *e = map_get(&m->exports->by_id, export_of(s.dir));
+        if (e && e->limit != 0 && !e->is_unexplained && s.token == SNAPSHOT_RECEIVED &&
+            e->limit < UINT64_MAX - s.held_bytes)
+            e->limit += s.held_bytes;
+    }
+}
+
 /* Only for the report: sessions/export_ceiling.c enforces it. */
 static void note_rows(struct metaserver *m, const struct fs_client *c, uint64_t ceiling)
 {
@@ -140,6 +153,8 @@ static void sum_up(struct metaserver *m)
             add_limit(m, &c, up.bytes_free);
             note_rows(m, &c, ceiling);
         }
+    if (fs_site(meta_view(m)).work != 0)
+        add_inherited(m);
     bytes_clear(&all->rooms);
     all->room_count = 0;
     MAP_EACH(entry, &all->by_id) {

@@ -92,14 +92,9 @@ static int parse_retention(const struct arguments *a, struct follow_order *o)
     for (unsigned i = 0, count; i < sizeof names / sizeof *names; i++) {
         if (option_number(a, names[i], 0, 0, SCHEDULE_KEPT_MAX, &count, &why) != 0)
             return complain_text(EXIT_USAGE, "%s", why.text);
-        *counts[i] = (uint16_t)count;
-        o->has_retention |= option_given(a, names[i]);
+        *counts[i] = option_given(a, names[i]) ? (uint16_t)count : COUNT_NOT_GIVEN;
     }
-    unsigned total = retention_total(o->retention);
-    return o->has_retention && (total == 0 || total > SCHEDULE_KEPT_MAX)
-               ? complain_text(EXIT_USAGE, "a standby keeps 1 to %d snapshots of each directory",
-                               SCHEDULE_KEPT_MAX)
-               : EXIT_GOOD;
+    return EXIT_GOOD;
 }
 
 static int parse_follow(const struct arguments *a, struct follow_order *o, struct bytes *paths)

@@ -230,8 +230,8 @@ static bool choose(const struct site *own, const struct rec_mirror_tree *t,
     for (struct slice at = own->snapshots.snapshots.raw; rec_snapshot_info_next(&at, &s);)
         if (s.dir == t->dir &&
             (until ? s.number == until->number ||
-                         (s.token == 0 && (s.number < until->number || !is_found))
-                   : s.token == 0)) {
+                         (s.is_scheduled && (s.number < until->number || !is_found))
+                   : s.is_scheduled)) {
             *ret = s;
             is_found = true;
         }

@@ -20,6 +20,7 @@
 #include "tools/mirror/receive.h"
 #include "tools/mirror/roles.h"
 #include "tools/mirror/settings.h"
+#include "tools/report/snapshots.h"
 
 #include "common/base/banned.h"
 
@@ -33,6 +34,7 @@ struct following {
     struct client_cluster line; /* the source's addresses and key */
     char source_name[MIRROR_TEXT_MAX];
     struct bytes paths;
+    struct retention retention;
     bool is_failback; /* the source has failed over from this cluster, and knows the common
                          snapshots */
     struct err_text why;
@@ -182,6 +184,41 @@ static int choose_paths(struct following *f)
                   : EXIT_GOOD;
 }
 
+static uint16_t count_or(uint16_t given, uint16_t otherwise)
+{
+    return given != COUNT_NOT_GIVEN ? given : otherwise;
+}
+
+static int choose_retention(struct following *f)
+{
+    char question[200];
+    struct retention old = RETENTION_OF(f->own->role), given = f->order->retention;
+    struct rec_snapshot_dir d;
+    unsigned lost = 0;
+    if (retention_total(old) == 0)
+        old = (struct retention){24, 30, 0, 12};
+    f->retention = (struct retention){
+        count_or(given.hourly, old.hourly), count_or(given.daily, old.daily),
+        count_or(given.weekly, old.weekly), count_or(given.monthly, old.monthly)};
+    if (retention_total(f->retention) == 0 || retention_total(f->retention) > SCHEDULE_KEPT_MAX)
+        return complain_text(EXIT_USAGE, "a standby keeps 1 to %d snapshots of each directory",
+                             SCHEDULE_KEPT_MAX);
+    int status = site_fetch_snapshots(f->own, &f->why);
+    if (status != 0)
+        return complain_and_repeat(status, "nothing was changed", &f->why);
+    const struct msg_snapshot_list_r *list = &f->own->snapshots;
+    for (struct slice at = list->dirs.raw; rec_snapshot_dir_next(&at, &d);) {
+        unsigned then = snapshots_beyond(list, d.dir, SNAPSHOT_RECEIVED,
+                                         retention_of_both(f->retention, RETENTION_OF(d)));
+        unsigned now = snapshots_beyond(list, d.dir, SNAPSHOT_RECEIVED,
+                                        retention_of_both(old, RETENTION_OF(d)));
+        lost += then > now ? then - now : 0;
+    }
+    (void)snprintf(question, sizeof question, "This retention removes %u %s. Continue?", lost,
+                   text_plural(lost, "snapshot", "snapshots"));
+    return lost == 0 ? EXIT_GOOD : confirm_or_refuse(f->order->is_confirmed, question);
+}
+
 static int check_own(struct following *f)
 {
     struct bytes bytes = {0};
@@ -301,10 +338,7 @@ static struct rec_site next_role(const struct following *f, enum site_role role)
 {
     const struct follow_order *o = f->order;
     struct rec_site old = f->own->role;
-    struct retention keep = o->has_retention ? o->retention
-                            : retention_total(RETENTION_OF(old)) > 0
-                                ? RETENTION_OF(old)
-                                : (struct retention){24, 30, 0, 12};
+    struct retention keep = f->retention;
     return (struct rec_site){.role = (uint8_t)role,
                              .source = f->source.state.cluster,
                              .source_name = slice_str(f->source_name),
@@ -405,6 +439,8 @@ int mirror_follow(struct site *own, const struct follow_order *order)
     int code = open_source(&f);
     if (code == EXIT_GOOD)
         code = choose_paths(&f);
+    if (code == EXIT_GOOD)
+        code = choose_retention(&f);
     bool is_unchanged = code == EXIT_GOOD && own->role.role == SITE_STANDBY &&
                         follows_already(&f) && !order->adopts &&
                         slice_equal(own->role.paths, bytes_slice(&f.paths)) &&

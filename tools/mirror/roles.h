@@ -7,13 +7,15 @@
 #include "common/base/retention.h"
 #include "tools/mirror/round.h"
 
+enum { COUNT_NOT_GIVEN = UINT16_MAX };
+
 struct follow_order {
     const char *line;   /* NULL: the source that this host has the key of */
     struct slice paths; /* as in the record site; empty = not given */
     uint32_t every_s;   /* 0 = not given */
-    bool has_rate, has_retention;
+    bool has_rate;
     uint64_t rate_max;
-    struct retention retention;
+    struct retention retention; /* COUNT_NOT_GIVEN, where it is not */
     bool adopts, is_confirmed;
 };
 /* `own` is open with a server's key, in each of these. */

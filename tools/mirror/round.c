@@ -192,10 +192,10 @@ static int finish(struct round *r, struct rec_mirror_tree *t)
     struct rec_snapshot_info s = {.number = t->local_base};
     int status = receive(r, t, receipt);
     if (status == 0 && t->method != ROUND_PAIR)
-        status =
-            AT_STANDBY(site_take_snapshot(&m->standby, t->dir,
-                                          receipt->failed ? "incomplete-" : "auto-", 0, &s, r->why),
-                       r->why);
+        status = AT_STANDBY(site_take_snapshot(&m->standby, t->dir,
+                                               receipt->failed ? "incomplete-" : "auto-",
+                                               site_received_token(&m->standby), &s, r->why),
+                            r->why);
     if (status == 0) {
         CHECK(receipt->crew.copy.over == 0 && receipt->tree.pending == t->pending);
         CHECK(t->method == ROUND_PAIR ? s.number == t->local_base : s.dir == t->dir);

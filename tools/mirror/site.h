@@ -6,6 +6,7 @@
 
 #include <limits.h>
 
+#include "common/base/level.h"
 #include "common/wire/mirror.h"
 #include "tools/cluster/admin.h"
 #include "tools/mirror/home.h"
@@ -49,6 +50,17 @@ const char *site_path_of(const struct site *s, uint64_t dir, char ret_path[PATH_
  * and fetches the list. `ret` may be NULL. */
 int site_take_snapshot(struct site *s, uint64_t dir, const char *prefix, uint64_t token,
                        struct rec_snapshot_info *ret, struct err_text *why);
+
+/* True if the cluster takes the fields of LEVEL_FAILOVERS in its commands. */
+static inline bool site_is_upgraded(const struct site *s)
+{
+    return s->state.level >= LEVEL_FAILOVERS;
+}
+
+static inline uint64_t site_received_token(const struct site *s)
+{
+    return site_is_upgraded(s) ? SNAPSHOT_RECEIVED : 0;
+}
 
 static inline bool is_same_id(const struct uuid *a, const struct uuid *b)
 {

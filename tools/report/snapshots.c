@@ -67,14 +67,15 @@ struct retention snapshots_schedule_of(const struct msg_snapshot_list_r *list, u
     return next_dir(&at, dir, &d) ? RETENTION_OF(d) : (struct retention){0};
 }
 
-unsigned snapshots_beyond(const struct msg_snapshot_list_r *list, uint64_t dir, struct retention r)
+unsigned snapshots_beyond(const struct msg_snapshot_list_r *list, uint64_t dir, uint64_t token,
+                          struct retention r)
 {
     int64_t times_ns[SNAPSHOTS_MAX], *first = times_ns + SNAPSHOTS_MAX;
     struct rec_snapshot_info s;
     unsigned count = 0, beyond = 0;
     for (struct slice at = list->snapshots.raw;
          count < SNAPSHOTS_MAX && next_snapshot(&at, dir, &s);)
-        if (s.is_scheduled) {
+        if (s.is_scheduled && s.token == token) {
             *--first = s.time_ns;
             count++;
         }
@@ -102,6 +103,10 @@ static uint64_t print_dir(FILE *out, const struct rec_snapshot_dir *d, struct sl
     (void)fputs(escape_text(d->path, path, sizeof path), out);
     if (has_schedule(d))
         (void)fprintf(out, "   keeps %s", schedule_text(RETENTION_OF(*d), kept));
+    struct retention received = {d->received_hourly, d->received_daily, d->received_weekly,
+                                 d->received_monthly};
+    if (retention_total(received) > 0)
+        (void)fprintf(out, "   of the mirror: keeps %s", schedule_text(received, kept));
     if (d->is_held)
         (void)fputs("   held: none expires", out);
     (void)fprintf(out, "\n  %-20s  %10s  %10s  %s\n", "TAKEN", "HOLDS", "WITH OLDER", "NAME");

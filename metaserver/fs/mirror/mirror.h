@@ -5,9 +5,11 @@
 #define CAIRN_METASERVER_FS_MIRROR_MIRROR_H
 
 #include "common/wire/mirror.h"
+#include "common/base/retention.h"
 #include "metaserver/fs/fs.h"
 
 struct op;
+struct fs_lane;
 struct fs_snapshot;
 
 /* ---- site.c ---- */
@@ -16,6 +18,9 @@ struct fs_snapshot;
 struct rec_site fs_site(struct fs_view *v);
 /* The rights of a session that opens now with a key that has these. */
 uint8_t site_session_rights(struct fs_view *v, uint8_t key_rights);
+/* The retention of the received snapshots of a lane: the site's, or more if its schedule says so.
+ */
+struct retention fs_mirror_retention(struct fs_view *v, const struct fs_lane *l);
 /* True if the leader must not remove the snapshot, because a round may start from it. */
 bool fs_mirror_needs(struct fs_view *v, const struct fs_snapshot *s);
 /* True if not even an operator may remove it, because a failover would go back to it. */
@@ -35,7 +40,11 @@ void mirror_restored(struct op *o);
 
 /* The first tree whose directory has a number above `after`. False if there is none. */
 bool fs_next_mirror_tree(struct fs_view *v, uint64_t after, struct rec_mirror_tree *ret);
+/* The same, but also a tree that the source has removed. */
+bool fs_next_tree_record(struct fs_view *v, uint64_t after, struct rec_mirror_tree *ret);
 void mirror_forget_trees(struct op *o);
+/* A step of the raise to LEVEL_FAILOVERS: a standby's snapshots get their token. */
+void mirror_mark_received(struct op *o);
 /* The inode is being freed. */
 void mirror_forget_pair(struct op *o, uint64_t inode);
 

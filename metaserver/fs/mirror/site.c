@@ -85,6 +85,12 @@ uint8_t site_session_rights(struct fs_view *v, uint8_t key_rights)
     return fs_site(v).role == writes_in ? key_rights : key_rights | CLIENT_READ_ONLY;
 }
 
+struct retention fs_mirror_retention(struct fs_view *v, const struct fs_lane *l)
+{
+    struct rec_site site = fs_site(v);
+    return retention_of_both(RETENTION_OF(site), RETENTION_OF(*l));
+}
+
 /* A standby takes its next base before it records it. */
 bool fs_mirror_needs(struct fs_view *v, const struct fs_snapshot *s)
 {
@@ -308,16 +314,18 @@ uint32_t fs_mirror_describe(struct fs_view *v, struct bytes *site, struct bytes 
 
 int query_site_get(struct query *q, const struct msg_site_get *m)
 {
-    struct bytes site = {0}, standbys = {0}, trees = {0};
+    struct bytes site = {0}, standbys = {0}, trees = {0}, removed = {0};
     struct rec_note restored = {.count = 0};
-    struct msg_site_get_r r = {.cluster = q->fs->state.cluster};
+    struct msg_site_get_r r = {.cluster = q->fs->state.cluster, .level = q->fs->state.level};
     (void)m;
     (void)fs_get_note(q->view, NOTE_RESTORED, &restored);
     r.restored_index = restored.count;
     r.standbys.count = fs_mirror_describe(q->view, &site, &standbys);
-    for (struct rec_mirror_tree t = {.dir = 0}; fs_next_mirror_tree(q->view, t.dir, &t);
-         r.trees.count++)
-        put_rec_mirror_tree(&trees, &t);
+    for (struct rec_mirror_tree t = {.dir = 0}; fs_next_tree_record(q->view, t.dir, &t);) {
+        put_rec_mirror_tree(t.removed_index ? &removed : &trees, &t);
+        (t.removed_index ? &r.removed_trees : &r.trees)->count++;
+    }
+    r.removed_trees.raw = bytes_slice(&removed);
     r.site = (struct wire_list){.count = 1, .raw = bytes_slice(&site)};
     r.standbys.raw = bytes_slice(&standbys);
     r.trees.raw = bytes_slice(&trees);
@@ -325,5 +333,6 @@ int query_site_get(struct query *q, const struct msg_site_get *m)
     bytes_release(&site);
     bytes_release(&standbys);
     bytes_release(&trees);
+    bytes_release(&removed);
     return q->view->failure;
 }

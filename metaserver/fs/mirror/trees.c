@@ -27,7 +27,7 @@ static int writer_check(struct op *o, uint64_t session, uint64_t epoch)
 
 /* ---- trees ---- */
 
-bool fs_next_mirror_tree(struct fs_view *v, uint64_t after, struct rec_mirror_tree *ret)
+bool fs_next_tree_record(struct fs_view *v, uint64_t after, struct rec_mirror_tree *ret)
 {
     struct slice key, value;
     return row_seek(v, key_of_u64(TABLE_TREES, after + 1), 1, &key, &value) == 0 &&
@@ -36,32 +36,102 @@ bool fs_next_mirror_tree(struct fs_view *v, uint64_t after, struct rec_mirror_tr
                             : -ERR_CORRUPT) == 0;
 }
 
+bool fs_next_mirror_tree(struct fs_view *v, uint64_t after, struct rec_mirror_tree *ret)
+{
+    for (; fs_next_tree_record(v, after, ret); after = ret->dir)
+        if (ret->removed_index == 0)
+            return true;
+    return false;
+}
+
+static bool tree_get(struct fs_view *v, uint64_t dir, struct rec_mirror_tree *ret)
+{
+    return fs_next_tree_record(v, dir - 1, ret) && ret->dir == dir;
+}
+
+static bool has_snapshots(struct fs_view *v, uint64_t dir)
+{
+    int lane = lane_of(v, dir);
+    return lane >= 0 && fs_lane_newest(v, (unsigned)lane, UINT64_MAX) != 0;
+}
+
 void mirror_forget_trees(struct op *o)
 {
-    for (struct rec_mirror_tree t = {.dir = 0}; fs_next_mirror_tree(o->view, t.dir, &t);)
+    for (struct rec_mirror_tree t = {.dir = 0}; fs_next_tree_record(o->view, t.dir, &t);)
         row_remove(o->fs, key_of_u64(TABLE_TREES, t.dir));
 }
 
-static uint16_t larger(uint16_t a, uint16_t b)
+/* A schedule that equals the site's retention is the one that keep_history has written. */
+void mirror_mark_received(struct op *o)
 {
-    return a > b ? a : b;
+    struct rec_site site = fs_site(o->view);
+    struct retention of_site = RETENTION_OF(site);
+    struct rec_mirror_tree t;
+    struct fs_lane l;
+    if (site.role == SITE_PRIMARY || site.role == SITE_RELEASED)
+        return;
+    for (struct fs_snapshot s = {0}; fs_next_snapshot(o->view, s.number, &s) == 0;) {
+        if (s.token != 0 || !tree_get(o->view, s.dir, &t) || fs_get_lane(o->view, s.lane, &l) != 0)
+            continue;
+        s.token = SNAPSHOT_RECEIVED;
+        snapshot_put(o->fs, &s);
+        if (memcmp(&RETENTION_OF(l), &of_site, sizeof of_site) == 0) {
+            l.hourly = l.daily = l.weekly = l.monthly = 0;
+            lane_put(o->fs, s.lane, &l);
+        }
+    }
 }
 
-/* P10: the directory's schedule never keeps less than before. */
+/* Below LEVEL_FAILOVERS, the directory's schedule keeps what it receives. */
 static int keep_history(struct op *o, uint64_t dir)
 {
     struct fs_lane l = {.dir = dir};
     int lane = lane_of(o->view, dir);
     if (lane >= 0)
         (void)fs_get_lane(o->view, (unsigned)lane, &l);
-    struct rec_site site = fs_site(o->view);
-    return op_snapshot_schedule(
-        o, &(struct msg_snapshot_schedule){.dir = dir,
-                                           .path = slice_str(""),
-                                           .hourly = larger(l.hourly, site.hourly),
-                                           .daily = larger(l.daily, site.daily),
-                                           .weekly = larger(l.weekly, site.weekly),
-                                           .monthly = larger(l.monthly, site.monthly)});
+    struct retention r = fs_mirror_retention(o->view, &l);
+    return op_snapshot_schedule(o, &(struct msg_snapshot_schedule){.dir = dir,
+                                                                   .path = slice_str(""),
+                                                                   .hourly = r.hourly,
+                                                                   .daily = r.daily,
+                                                                   .weekly = r.weekly,
+                                                                   .monthly = r.monthly});
+}
+
+static void tree_put(struct fs *fs, const struct rec_mirror_tree *t)
+{
+    struct bytes row = {0};
+    put_rec_mirror_tree(&row, t);
+    row_put(fs, key_of_u64(TABLE_TREES, t->dir), bytes_slice(&row));
+    bytes_release(&row);
+}
+
+/* The record of a removed tree stays while the tree has snapshots, because a failover may go back
+ * to one. If it has never had any, the record stays until the next `follow --adopt`. So a hostile
+ * source or receiver cannot use up the numbers of exports. */
+static void end_tree(struct op *o, uint64_t dir, uint64_t source_dir)
+{
+    tree_put(o->fs, &(struct rec_mirror_tree){.dir = dir,
+                                              .source_dir = source_dir,
+                                              .local_base = has_snapshots(o->view, dir),
+                                              .removed_index = o->index});
+}
+
+static bool has_ended(struct fs_view *v, const struct rec_mirror_tree *t)
+{
+    return t->removed_index != 0 && t->local_base != 0 && !has_snapshots(v, t->dir);
+}
+
+/* Each tree needs a lane. */
+static bool has_room_for_tree(struct op *o)
+{
+    unsigned count = 0;
+    for (struct rec_mirror_tree t = {.dir = 0}; fs_next_tree_record(o->view, t.dir, &t);)
+        if (!has_ended(o->view, &t))
+            count++;
+        else if (!o->check_only)
+            row_remove(o->fs, key_of_u64(TABLE_TREES, t.dir));
+    return count < SNAPSHOT_LANES;
 }
 
 /* There is one writer, so a version that is not newer is that of a repeated request. */
@@ -69,37 +139,52 @@ int op_mirror_tree(struct op *o, const struct msg_mirror_tree *m)
 {
     struct rec_mirror_tree t, old;
     struct slice at = m->tree.raw;
+    bool has_schedule = o->fs->state.level < LEVEL_FAILOVERS;
     if (!rec_mirror_tree_next(&at, &t) || t.dir == 0 || t.path.size > MIRROR_PATHS_MAX ||
-        t.retries.size > MIRROR_RETRIES_MAX * sizeof(uint64_t))
+        t.retries.size > MIRROR_RETRIES_MAX * sizeof(uint64_t) || t.removed_index != 0)
         return -ERR_INVALID;
     int status = writer_check(o, m->session, m->epoch);
     if (status != 0)
         return status;
-    bool exists = fs_next_mirror_tree(o->view, t.dir - 1, &old) && old.dir == t.dir;
+    bool has_record = tree_get(o->view, t.dir, &old);
+    bool exists = has_record && old.removed_index == 0;
     if (exists ? t.version <= old.version : t.source_dir == 0)
         return reply_done(o);
     if (t.source_dir == 0) {
-        if (!o->check_only)
+        if (!o->check_only && has_schedule)
             row_remove(o->fs, key_of_u64(TABLE_TREES, t.dir));
+        else if (!o->check_only)
+            end_tree(o, t.dir, old.source_dir);
         return reply_done(o);
     }
-    status = keep_history(o, t.dir); /* which makes the reply */
+    if (!has_schedule && !has_record && !has_room_for_tree(o))
+        return -ERR_RANGE;
+    status = has_schedule ? keep_history(o, t.dir) : reply_done(o);
     if (status == 0 && !o->check_only)
         row_put(o->fs, key_of_u64(TABLE_TREES, t.dir),
                 slice_of(m->tree.raw.data, m->tree.raw.size - at.size));
     return status;
 }
 
-/* Each export needs a lane, so a hostile source cannot use up the numbers of exports. */
+/* The export counts as a removed tree until it gets its record. */
 int op_mirror_export(struct op *o, const struct msg_mirror_export *m)
 {
+    struct rec_mirror_tree t;
     uint64_t root = 0;
+    bool has_schedule = o->fs->state.level < LEVEL_FAILOVERS;
     int status = m->session != 0 ? writer_check(o, m->session, m->epoch) : -ERR_NO_SESSION;
-    if (status == 0 && o->fs->state.history.lanes == UINT64_MAX)
+    if (status == 0 &&
+        (has_schedule ? o->fs->state.history.lanes == UINT64_MAX : !has_room_for_tree(o)))
         status = -ERR_RANGE;
     if (status == 0)
         status = export_get(o, m->parent, m->name, &root);
-    return status != 0 || o->check_only ? status : keep_history(o, root);
+    if (status != 0 || o->check_only)
+        return status;
+    if (has_schedule)
+        return keep_history(o, root);
+    if (!tree_get(o->view, root, &t))
+        end_tree(o, root, 0);
+    return reply_done(o);
 }
 
 /* ---- pairs ---- */

@@ -1,5 +1,6 @@
 /* Commands on the whole cluster: founding it, raising its level, and comparing state hashes to find
  * a metaserver that has diverged (R28). */
+#include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/fs/state.h"
 
 #include "common/base/banned.h"
@@ -74,6 +75,8 @@ int op_level_raise(struct op *o, const struct msg_level_raise *m)
         return 0;
     if (s->level < LEVEL_READERS && m->level >= LEVEL_READERS)
         history_make_lists(o->fs);
+    if (s->level < LEVEL_FAILOVERS && m->level >= LEVEL_FAILOVERS)
+        mirror_mark_received(o);
     s->level = m->level;
     if (m->client_level > s->history.client_level)
         s->history.client_level = m->client_level;

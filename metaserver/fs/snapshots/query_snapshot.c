@@ -1,4 +1,5 @@
 /* Snapshots as clients see them: their inode numbers, and their list. */
+#include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/fs/snapshots/snapshots.h"
 #include "metaserver/fs/state.h"
 
@@ -69,6 +70,12 @@ struct wire_attr attr_of_export(uint64_t root)
 
 /* ---- cairn snapshot ls ---- */
 
+static bool receives(struct fs_view *v, uint64_t dir)
+{
+    struct rec_mirror_tree t;
+    return fs_site(v).role == SITE_STANDBY && fs_next_mirror_tree(v, dir - 1, &t) && t.dir == dir;
+}
+
 int query_snapshot_list(struct query *q, const struct msg_snapshot_list *m)
 {
     struct msg_snapshot_list_r r = {.is_sweeping = history_is_sweeping(q->view)};
@@ -79,28 +86,37 @@ int query_snapshot_list(struct query *q, const struct msg_snapshot_list *m)
             (m->dir != 0 && export_of(l.dir) != export_of(m->dir)))
             continue;
         fs_lane_find_path(q->view, &l);
-        put_rec_snapshot_dir(&dirs, &(struct rec_snapshot_dir){.dir = l.dir,
-                                                               .path = slice_str(l.path),
-                                                               .hourly = l.hourly,
-                                                               .daily = l.daily,
-                                                               .weekly = l.weekly,
-                                                               .monthly = l.monthly,
-                                                               .is_held = l.is_held});
+        struct retention received =
+            receives(q->view, l.dir) ? fs_mirror_retention(q->view, &l) : (struct retention){0};
+        put_rec_snapshot_dir(&dirs,
+                             &(struct rec_snapshot_dir){.dir = l.dir,
+                                                        .path = slice_str(l.path),
+                                                        .hourly = l.hourly,
+                                                        .daily = l.daily,
+                                                        .weekly = l.weekly,
+                                                        .monthly = l.monthly,
+                                                        .is_held = l.is_held,
+                                                        .received_hourly = received.hourly,
+                                                        .received_daily = received.daily,
+                                                        .received_weekly = received.weekly,
+                                                        .received_monthly = received.monthly});
         r.dirs.count++;
     }
     for (struct fs_snapshot s = {0}; fs_next_snapshot(q->view, s.number, &s) == 0;) {
         if (m->dir != 0 && export_of(s.dir) != export_of(m->dir))
             continue;
         r.snapshots.count++;
-        put_rec_snapshot_info(&snapshots, &(struct rec_snapshot_info){.number = s.number,
-                                                                      .dir = s.dir,
-                                                                      .name = slice_str(s.name),
-                                                                      .time_ns = s.time_ns,
-                                                                      .prefix = s.prefix,
-                                                                      .lane = s.lane,
-                                                                      .is_scheduled = s.token == 0,
-                                                                      .held_bytes = s.held_bytes,
-                                                                      .token = s.token});
+        put_rec_snapshot_info(&snapshots,
+                              &(struct rec_snapshot_info){
+                                  .number = s.number,
+                                  .dir = s.dir,
+                                  .name = slice_str(s.name),
+                                  .time_ns = s.time_ns,
+                                  .prefix = s.prefix,
+                                  .lane = s.lane,
+                                  .is_scheduled = s.token == 0 || s.token == SNAPSHOT_RECEIVED,
+                                  .held_bytes = s.held_bytes,
+                                  .token = s.token});
     }
     r.dirs.raw = bytes_slice(&dirs);
     r.snapshots.raw = bytes_slice(&snapshots);
