@@ -433,7 +433,8 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
     sessions_report_worst(m, &r);
     (void)fs_trash_oldest(meta_view(m), &r.trash_oldest_ns);
     struct snapshot_texts texts = {.flaws = {0}};
-    fill_quotas(m, tells_paths, &fullest, &r);
+    if (fs_site(meta_view(m)).role != SITE_STANDBY) /* where they do not apply */
+        fill_quotas(m, tells_paths, &fullest, &r);
     schedules_report(m, tells_paths ? &texts : NULL, &r);
     if (tells_paths) {
         report_work(m, &r);

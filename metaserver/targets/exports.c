@@ -147,13 +147,14 @@ static void sum_up(struct metaserver *m)
         *(struct export *)e->value = (struct export){0};
     struct disks up = add_reports(m);
     uint64_t ceiling = space_export_ceiling(m);
+    struct rec_site site = fs_site(meta_view(m));
     for (bool is_first = true; fs_next_client(meta_view(m), is_first ? NULL : &c.id, &c) == 0;
          is_first = false)
-        if (c.root != 0) {
+        if (c.root != 0 && site.role != SITE_STANDBY) { /* no limit binds the receiver */
             add_limit(m, &c, up.bytes_free);
             note_rows(m, &c, ceiling);
         }
-    if (fs_site(meta_view(m)).work != 0)
+    if (site.work != 0)
         add_inherited(m);
     bytes_clear(&all->rooms);
     all->room_count = 0;

@@ -227,7 +227,7 @@ static int check_own(struct following *f)
     bytes_release(&bytes);
     if (status != 0)
         return complain_and_repeat(status, "nothing was changed", &f->why);
-    if (s.client_level < level_for_clients(this_program.level_min))
+    if (!site_is_upgraded(f->own))
         return complain_text(EXIT_REFUSED,
                              "this cluster's upgrade is not finished\n  see: cairn upgrade");
     if (s.file_count == 0)
@@ -378,7 +378,7 @@ static int demote(struct following *f)
         status = site_fetch_snapshots(&f->source, &f->why);
     if (status == 0 && (f->is_failback || !is_empty(f)))
         status = each_path(f, keep_path, own);
-    return status ? status : settings_lift_quotas(own, &f->why);
+    return status;
 }
 
 static int become_standby(struct following *f, bool is_unchanged)

@@ -245,31 +245,3 @@ unsigned settings_apply(struct site *standby, bool applies)
     bytes_release(&all);
     return a.failed;
 }
-
-/* ---- a standby has no quotas ---- */
-
-int settings_lift_quotas(struct site *s, struct err_text *why)
-{
-    char name[OWNER_TEXT_SIZE];
-    struct owner_list owners = {.count = 0};
-    struct bytes quotas = {0};
-    struct rec_quota_info q;
-    int status = quotas_fetch(s->admin, &quotas, why);
-    for (struct slice at = bytes_slice(&quotas); status == 0 && rec_quota_info_next(&at, &q);) {
-        status = set_quota(s, &(struct msg_quota_set){.dir = q.dir, .path = q.path}, why);
-        text_print_line(stdout, "Removed the quota of %.*s", (int)q.path.size,
-                        (const char *)q.path.data);
-    }
-    if (status == 0)
-        status = owners_fetch(s->admin, SIZE_MAX, &owners, why);
-    for (const struct rec_owner_info *o = owners.items;
-         status == 0 && o < owners.items + owners.count; o++) {
-        if (!owner_has_own_quota(o))
-            continue;
-        status = set_quota(s, &(struct msg_quota_set){.owner = o->owner, .sets_mail = 1}, why);
-        text_print_line(stdout, "Removed the quota of %s", owner_text(&owners, o->owner, name));
-    }
-    owners_release(&owners);
-    bytes_release(&quotas);
-    return status;
-}

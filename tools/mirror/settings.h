@@ -10,7 +10,5 @@ int settings_save(struct site *source, const char *cluster, struct err_text *why
 /* Prints each setting of the file, and with `applies` sets it. A schedule never keeps less than
  * before. Returns how many have failed; a missing file counts as one. */
 unsigned settings_apply(struct site *standby, bool applies);
-/* Removes all quotas, which would stop a standby. Prints each. */
-int settings_lift_quotas(struct site *s, struct err_text *why);
 
 #endif

@@ -67,6 +67,21 @@ static struct sums_state state_of(struct fs_view *v)
 
 /* ---- which quota ---- */
 
+/* A standby must take whatever its source has, also when a failover undoes a round. It keeps its
+ * quotas, but they are in no way. */
+static bool are_suspended(struct fs_view *v)
+{
+    struct fs_state s;
+    enum site_role role = fs_site(v).role;
+    return (role == SITE_STANDBY || role == SITE_PROMOTING) && state_read(v, &s) == 0 &&
+           s.level >= LEVEL_FAILOVERS;
+}
+
+static bool has_quotas(struct fs_view *v)
+{
+    return state_of(v).quota_count != 0 && !are_suspended(v);
+}
+
 static uint64_t nearest(struct fs_view *v, uint64_t dir)
 {
     for (struct sums s; dir != 0 && !(s = sums_get(v, dir)).has_quota;)
@@ -76,7 +91,7 @@ static uint64_t nearest(struct fs_view *v, uint64_t dir)
 
 uint64_t quota_at(struct fs_view *v, uint64_t dir)
 {
-    return state_of(v).quota_count == 0 ? 0 : nearest(v, dir);
+    return has_quotas(v) ? nearest(v, dir) : 0;
 }
 
 uint64_t quota_above(struct fs_view *v, uint64_t quota)
@@ -87,7 +102,7 @@ uint64_t quota_above(struct fs_view *v, uint64_t quota)
 uint64_t quota_to_pay(struct op *o, uint64_t dir)
 {
     uint64_t at = dir;
-    if (state_of(o->view).quota_count == 0)
+    if (!has_quotas(o->view))
         return 0;
     for (struct sums s; at != 0 && at != o->paid_dir && !(s = sums_get(o->view, at)).has_quota;)
         at = s.parent;
@@ -106,7 +121,10 @@ struct wire_attr quota_attr(struct fs_view *v, const struct inode *i)
     struct wire_attr attr = view_attr(v, i);
     struct sums_state state = state_of(v);
     attr.quota_epoch = state.quota_epoch;
-    attr.quota = state.quota_count == 0 || inode_is_snapped(attr.inode) ? 0 : nearest(v, dir_of(i));
+    if (state.quota_count != 0 && !inode_is_snapped(attr.inode) && !are_suspended(v))
+        attr.quota = nearest(v, dir_of(i));
+    else
+        attr.quota = 0;
     return attr;
 }
 
@@ -206,7 +224,8 @@ int quota_judge(struct op *o, struct payer payer, struct quota_amount need,
         if (status != 0)
             held_quota = quota; /* the outermost one has the credit of all */
     }
-    for (enum owner_kind kind = 0; fs_limits_owners(o->fs) && kind < OWNER_KINDS; kind++) {
+    bool has_owners = fs_limits_owners(o->fs) && !are_suspended(o->view);
+    for (enum owner_kind kind = 0; has_owners && kind < OWNER_KINDS; kind++) {
         uint64_t owner = owners_get(payer.owners, kind);
         struct owner_usage u = owner_usage_get(o->view, owner);
         int status = judge_both(owner_limit_in_force(o->view, owner).limit, u.total, u.reserved,
@@ -382,7 +401,7 @@ int quota_take_change(const struct msg_quota_change *m, struct quota_amount *lim
 int op_quota_change(struct op *o, const struct msg_quota_change *m)
 {
     struct inode dir;
-    if (fs_site(o->view).role == SITE_STANDBY) /* a limit would stop the mirror */
+    if (fs_site(o->view).role == SITE_STANDBY) /* a failover sets those of the source */
         return -ERR_READ_ONLY;
     if (m->owner != 0)
         return owner_limit_change(o, m);
@@ -458,7 +477,7 @@ void fs_quota_statfs(struct fs_view *v, uint64_t inode, uint64_t ownership,
         narrow(q.limit.bytes, q.used.bytes, &left.bytes, &used.bytes);
         narrow(q.limit.files, q.used.files, &left.files, &used.files);
     }
-    bool has_owners = ownership != 0 && inode_get(v, inode, &i) == 0;
+    bool has_owners = ownership != 0 && !are_suspended(v) && inode_get(v, inode, &i) == 0;
     for (enum owner_kind kind = 0; has_owners && kind < OWNER_KINDS; kind++) {
         uint64_t owner = owners_get(owners_of_new(&i, &c), kind);
         struct quota_amount limit = owner_limit_in_force(v, owner).limit;
