@@ -159,6 +159,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/mirror/crew.c %D%/mirror/crew.h \
     %D%/mirror/home.c %D%/mirror/home.h \
     %D%/mirror/failover.c %D%/mirror/follow.c %D%/mirror/roles.h \
+    %D%/mirror/service.c %D%/mirror/service.h %D%/mirror/switchover.c \
     %D%/mirror/files.c %D%/mirror/names.c %D%/mirror/work_dir.c \
     %D%/mirror/receive.c %D%/mirror/receive.h %D%/mirror/receive_private.h \
     %D%/mirror/round.c %D%/mirror/round.h \

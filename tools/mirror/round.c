@@ -322,3 +322,13 @@ int mirror_round(struct mirror *m, struct err_text *why)
     mirror_tell_error(m, status ? why : &m->failure);
     return status;
 }
+
+int mirror_try_round(struct mirror *m, struct err_text *why)
+{
+    if (m->standby.role.role != SITE_STANDBY)
+        return err_set(ERR_REFUSED, why, "this cluster is no standby; see: cairn mirror status");
+    int status = mirror_open_source(m, why);
+    if (status != 0)
+        mirror_tell_error(m, why);
+    return status ? status : mirror_round(m, why);
+}

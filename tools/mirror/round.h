@@ -27,6 +27,8 @@ void mirror_close(struct mirror *m);
 /* Brings each tree up to a new snapshot of the source, after the round that was interrupted. Tells
  * both clusters the result. -ERR_LOCKED: another process is in a round. */
 int mirror_round(struct mirror *m, struct err_text *why);
+/* The same after mirror_open alone: it checks the role, and connects to the source. */
+int mirror_try_round(struct mirror *m, struct err_text *why);
 /* Records an error of the service at the standby, for `cairn mirror status` and health. */
 void mirror_tell_error(struct mirror *m, const struct err_text *error);
 /* Tells the source how old the standby's copy is, or that it has become primary. */

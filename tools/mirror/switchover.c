@@ -1,0 +1,102 @@
+/* The switchover at a primary, and its undoing (roles.h). */
+#include <stdio.h>
+
+#include "common/base/check.h"
+#include "tools/cli/confirm.h"
+#include "tools/mirror/roles.h"
+
+#include "common/base/banned.h"
+
+#define NEXT_AT_STANDBY "Now run on the standby: sudo cairn mirror failover\n"
+
+static int find_standby(const struct site *own, const char *name, struct rec_standby *ret)
+{
+    struct rec_standby one;
+    unsigned count = 0;
+    for (struct slice at = own->state.standbys.raw; rec_standby_next(&at, &one);)
+        if (!name || slice_equal(one.name, slice_str(name))) {
+            *ret = one;
+            count++;
+        }
+    if (count == 0)
+        return complain_text(EXIT_NOT_FOUND,
+                             "no standby%s%s follows this cluster\n  see: cairn mirror status",
+                             name ? " named " : "", name ? name : "");
+    if (count > 1)
+        return complain_text(
+            EXIT_USAGE,
+            "several standbys follow this cluster; name one\n  see: cairn mirror status");
+    if (ret->complete_ns == 0)
+        return complain_text(
+            EXIT_REFUSED,
+            "the standby has not finished its first copy\n  see there: cairn mirror status");
+    return EXIT_GOOD;
+}
+
+int mirror_switchover(struct site *own, const char *name)
+{
+    struct rec_standby next = {.since_ns = 0};
+    struct rec_site role = own->role;
+    struct err_text why = {""};
+    if (role.role != SITE_PRIMARY && role.role != SITE_RELEASED)
+        return complain_text(EXIT_REFUSED,
+                             "a switchover begins at the primary, and this cluster is none\n"
+                             "  see: cairn mirror status");
+    int code = find_standby(own, name, &next);
+    if (code != EXIT_GOOD)
+        return code;
+    if (role.role == SITE_RELEASED && !is_same_id(&role.successor, &next.client))
+        return complain_text(EXIT_REFUSED, "a switchover to another standby has begun\n"
+                                           "  to cancel it: cairn mirror switchover --undo");
+    CHECK(next.complete_ns != 0); /* the successor has a complete copy */
+    role.successor = next.client;
+    role.has_yielded = 0;
+    role.role = SITE_RELEASED;
+    int status = own->role.role == SITE_RELEASED
+                     ? 0
+                     : site_set(own, role, (struct msg_site_set){.voids_pairs = 0}, &why);
+    if (status == -ERR_FILE_OPEN) {
+        (void)complain_text(EXIT_REFUSED, "nothing was changed, because clients can still write; "
+                                          "unmount or stop these, then run the command again:");
+        (void)print_sessions(own, true);
+        return EXIT_REFUSED;
+    }
+    if (status != 0)
+        return complain_and_repeat(status, "the switchover has not begun", &why);
+    (void)printf("This cluster is read-only now.\n" NEXT_AT_STANDBY);
+    return EXIT_GOOD;
+}
+
+int mirror_undo_switchover(struct site *own, bool is_forced, bool is_confirmed)
+{
+    struct rec_site role = own->role;
+    struct err_text why = {""};
+    if (role.role != SITE_RELEASED && role.role != SITE_PRIMARY)
+        return complain_text(EXIT_REFUSED,
+                             "no switchover has begun here\n  see: cairn mirror status");
+    if (role.has_yielded && !is_forced)
+        return complain_text(
+            EXIT_REFUSED, "the standby has begun its failover, and may be primary already\n"
+                          "  finish it there with cairn mirror failover; only if that cluster is "
+                          "destroyed, add --force");
+    int code = role.has_yielded
+                   ? confirm_or_refuse(is_confirmed, "If the standby is primary, too, the two "
+                                                     "clusters diverge. Make this one primary?")
+                   : EXIT_GOOD;
+    if (code != EXIT_GOOD)
+        return code;
+    bool is_done = role.role == SITE_PRIMARY;
+    role.role = SITE_PRIMARY;
+    role.has_yielded = 0;
+    int status = is_done ? 0 : site_end_sessions(own, &why);
+    if (status == 0 && !is_done) {
+        command_note_change();
+        CHECK(own->role.role == SITE_RELEASED);
+        CHECK(!own->role.has_yielded || is_forced);
+        status = site_set(own, role, (struct msg_site_set){.voids_pairs = 0}, &why);
+    }
+    if (status != 0)
+        return complain_and_repeat(status, "the switchover was not undone", &why);
+    (void)printf("This cluster is primary. Mount it again where it was mounted read-only.\n");
+    return EXIT_GOOD;
+}
