@@ -130,9 +130,11 @@ struct fs_client clients_key_of(struct metaserver *m, const struct rpc_request *
 static bool is_excepted(struct metaserver *m, const struct rpc_request *request,
                         const struct request_needs *needs)
 {
-    if (!(needs->rights & (RIGHT_OR_MIRROR | RIGHT_OR_VOLUMES)))
+    if (!(needs->rights & (RIGHT_OR_MIRROR | RIGHT_OR_VOLUMES | RIGHT_OR_RECEIVER)))
         return false;
     struct fs_client key = clients_key_of(m, request);
+    if (key.rights == RIGHTS_OF_RECEIVER && (needs->rights & RIGHT_OR_RECEIVER))
+        return fs_site(meta_view(m)).role == SITE_STANDBY;
     if (key.rights & CLIENT_MIRROR)
         return (needs->rights & RIGHT_OR_MIRROR) &&
                !((key.rights & CLIENT_READ_ONLY) && (needs->rights & RIGHT_WRITE));

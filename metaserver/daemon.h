@@ -24,11 +24,12 @@ enum request_right {
     RIGHT_OR_WATCH = 1 << 2, /* also a --watch key, which gets no session and so no chunk (S27) */
     RIGHT_JOIN = 1 << 3,     /* a join line, which may do nothing else */
     RIGHT_SERVER = 1 << 4,   /* no client's key at all */
-    RIGHT_ALL_EXPORTS = 1 << 5, /* not a key that is bound to an export */
-    RIGHT_ROOT = 1 << 6,        /* not a key with --squash-root */
-    RIGHT_NAMES = 1 << 7,       /* a --watch key only with --names */
-    RIGHT_OR_MIRROR = 1 << 8,   /* also a key of a mirror, despite RIGHT_ADMIN or RIGHT_SERVER */
-    RIGHT_OR_VOLUMES = 1 << 9,  /* the same for a --volumes key, within its export */
+    RIGHT_ALL_EXPORTS = 1 << 5,  /* not a key that is bound to an export */
+    RIGHT_ROOT = 1 << 6,         /* not a key with --squash-root */
+    RIGHT_NAMES = 1 << 7,        /* a --watch key only with --names */
+    RIGHT_OR_MIRROR = 1 << 8,    /* also a key of a mirror, despite RIGHT_ADMIN or RIGHT_SERVER */
+    RIGHT_OR_VOLUMES = 1 << 9,   /* the same for a --volumes key, within its export */
+    RIGHT_OR_RECEIVER = 1 << 10, /* the same for the key of this standby's own service */
 };
 struct request_needs {
     unsigned rights;     /* enum request_right */

@@ -205,6 +205,7 @@ static void fill_mirror(struct metaserver *m, struct bytes rows[2], struct msg_s
     r->standbys.count = fs_mirror_describe(meta_view(m), &rows[0], &rows[1]);
     r->site = (struct wire_list){.count = 1, .raw = bytes_slice(&rows[0])};
     r->standbys.raw = bytes_slice(&rows[1]);
+    r->loss_stamp = m->leader_term << 32 | m->losses_found;
 }
 
 static void fill_quotas(struct metaserver *m, bool tells_path, struct fs_quota *ret_fullest,

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/xalloc.h"
+#include "common/wire/mirror.h"
 
 #include "common/base/banned.h"
 
@@ -48,6 +49,16 @@ bool allowlist_has_client(const struct allowlist *g, const struct uuid *client)
     MAP_EACH(e, &g->by_session)
         if (memcmp(&((const struct rec_allowed *)e->value)->owner, client, sizeof *client) == 0)
             return true;
+    return false;
+}
+
+bool allowlist_has_receiver(const struct allowlist *g, const struct uuid *client)
+{
+    MAP_EACH(e, &g->by_session) {
+        const struct rec_allowed *one = e->value;
+        if (one->rights == RIGHTS_OF_RECEIVER && memcmp(&one->owner, client, sizeof *client) == 0)
+            return true;
+    }
     return false;
 }
 

@@ -77,7 +77,7 @@ static void on_stop(struct disk_target *dt, struct rpc_request *take_request)
 
 struct request_row {
     enum { STATE_ANY, STATE_OPEN, STATE_REGISTERED } state;
-    enum { KEY_ANY, KEY_SERVER } key;
+    enum { KEY_ANY, KEY_CHECKER, KEY_SERVER } key;
     void (*handler)(struct disk_target *dt, struct rpc_request *take_request);
 };
 
@@ -135,6 +135,14 @@ static bool admit(struct disk_target *dt, const struct request_row *row, struct 
     return strangers_admit(dt, q) && permit_requests_admit(dt, q);
 }
 
+static bool has_key(const struct disk_target *dt, const struct request_row *row,
+                    const struct rpc_remote *remote)
+{
+    return row->key == KEY_ANY || !remote->has_client_key ||
+           (row->key == KEY_CHECKER &&
+            allowlist_has_receiver(&dt->allowlist, &remote->identity.client));
+}
+
 void requests_dispatch(void *arg, struct rpc_request *take_request)
 {
     struct disk_target *dt = arg;
@@ -143,7 +151,7 @@ void requests_dispatch(void *arg, struct rpc_request *take_request)
     CHECK_OBJ(dt, DISK_TARGET_MAGIC);
     if (!row)
         rpc_reply_error(q, -ERR_NOT_SUPPORTED, "not a request for a chunkserver", NULL);
-    else if (row->key == KEY_SERVER && q->remote->has_client_key)
+    else if (!has_key(dt, row, q->remote))
         rpc_reply_error(q, -ERR_REFUSED, "this command needs the cluster key; run it on a server",
                         NULL);
     else if (admit(dt, row, q))

@@ -2,6 +2,8 @@
 #ifndef CAIRN_WIRE_MIRROR_H
 #define CAIRN_WIRE_MIRROR_H
 
+#include <string.h>
+
 #include "common/wire/prim.h"
 #include "common/wire/types.h"
 
@@ -33,16 +35,39 @@ enum {
     MIRROR_LANES_MAX = SNAPSHOT_LANES - 8,
     MIRROR_NAMED_MAX = 8,    /* of its trees that are neither the root nor an export */
     MIRROR_EVERY_MIN_S = 10, /* between two rounds */
+    MIRROR_SHARE_ALL = 1000000,
 };
 
 enum { SNAPSHOT_RECEIVED = 10 }; /* the token of a round's snapshot at the standby. Level 7 has 0 */
-#define MIRROR_SNAPSHOT_PREFIX "mirror-" /* of the names that a standby gives at its source */
+#define MIRROR_UNCHECKED       UINT64_MAX /* no damage stamp has this value */
+#define MIRROR_SNAPSHOT_PREFIX "mirror-"  /* of the names that a standby gives at its source */
 
 /* A key with CLIENT_MIRROR has one of two uses. */
 enum {
     RIGHTS_OF_STANDBY = CLIENT_MIRROR | CLIENT_READ_ONLY, /* another cluster pulls with it */
     RIGHTS_OF_RECEIVER = CLIENT_MIRROR,                   /* this cluster's service writes */
 };
+
+/* Takes the next path from the field `paths` of a site. False at the end. */
+static inline bool mirror_next_path(struct slice *at, struct slice *ret_path)
+{
+    const uint8_t *end = at->size > 0 ? memchr(at->data, '\n', at->size) : NULL;
+    if (!end)
+        return false;
+    *ret_path = slice_of(at->data, (size_t)(end - at->data));
+    *at = slice_of(end + 1, at->size - ret_path->size - 1);
+    return true;
+}
+
+/* True if the path is one of `paths`, or lies below one. It compares the texts. */
+static inline bool mirror_paths_have(struct slice paths, struct slice path)
+{
+    for (struct slice top; mirror_next_path(&paths, &top);)
+        if (top.size == 1 || (path.size >= top.size && memcmp(path.data, top.data, top.size) == 0 &&
+                              (path.size == top.size || path.data[top.size] == '/')))
+            return true;
+    return false;
+}
 
 /* The token of a snapshot that a standby takes at its source. It names the standby's key. */
 static inline uint64_t mirror_token(const struct uuid *client, uint64_t random)

@@ -104,6 +104,10 @@ static void take_figures(struct metaserver *m, struct target_report *h,
         pace_sent(m->pace, h->target, ask->figures.resync_bytes - h->figures.resync_bytes);
         m->moving_until_ms = loop_now_ms() + TARGETS_MOVING_MS;
     }
+    /* A second bad block of a bundle hits another file, but the same chunk. */
+    m->losses_found +=
+        ask->figures.lost_chunks > h->figures.lost_chunks ||
+        (ask->figures.lost_chunks > 0 && ask->figures.crc_errors != h->figures.crc_errors);
     if (!h->has_figures)
         m->returns.news_at_ms = 0; /* its place may be news */
     h->has_figures = true;

@@ -181,7 +181,7 @@ int damage_find(struct disks *d, struct damage *found)
         status = examine_all(d, &suspect_files, found);
     if (status == 0 && found->files.count > 0)
         status = spool_paths(&spool, &found->files, add_name, found, &d->why);
-    if (status == 0 && suspect_files.count > 0)
+    if (status == 0 && suspect_files.count > 0 && !d->is_of_receiver) /* it repairs no snapshot */
         status = snapped_examine(d, &spool, &suspect_files, add_snapped, found);
     if (found->name_count > 0)
         qsort(found->names, found->name_count, sizeof *found->names, compare_names);

@@ -38,25 +38,30 @@ int disks_refresh(struct disks *d)
     return status;
 }
 
-int disks_open(const char *cluster, struct disks *d)
+int disks_borrow(const char *cluster, struct blocking_client *admin, struct blocking_client *files,
+                 struct disks *d)
 {
     struct client_cluster named;
-    *d = (struct disks){.identity = {.role = ROLE_ADMIN}};
+    *d = (struct disks){.admin = admin, .files = files, .identity = {.role = ROLE_ADMIN}};
     (void)snprintf(d->cluster, sizeof d->cluster, "%s", cluster);
-    int code = connect_admin(cluster, &d->admin);
-    if (code != EXIT_GOOD)
-        return code;
     d->loop = loop_create();
     map_init(&d->peers, 0);
     shard_table_init(&d->table, 0);
     int status = client_cluster_parse(cluster, &named, &d->why);
-    if (status == 0) {
-        d->identity.tls = tls_create(&named.key);
-        OPENSSL_cleanse(&named.key, sizeof named.key);
-        status = disks_refresh(d);
-    }
+    if (status != 0)
+        return status;
+    d->identity.tls = tls_create(&named.key);
+    OPENSSL_cleanse(&named.key, sizeof named.key);
+    return disks_refresh(d);
+}
+
+int disks_open(const char *cluster, struct disks *d)
+{
+    struct blocking_client *admin;
+    int code = connect_admin(cluster, &admin);
+    int status = code == EXIT_GOOD ? disks_borrow(cluster, admin, NULL, d) : 0;
     if (status == 0)
-        return EXIT_GOOD;
+        return code;
     disks_close(d);
     return complain(status, "cannot get the shard table from %s (%s)", cluster, d->why.text);
 }
@@ -67,7 +72,7 @@ static void peer_destroy(struct peer *p)
     free(p);
 }
 
-void disks_close(struct disks *d)
+void disks_release(struct disks *d)
 {
     MAP_EACH(e, &d->peers)
         peer_destroy(e->value);
@@ -75,6 +80,11 @@ void disks_close(struct disks *d)
     tls_destroy(d->identity.tls);
     loop_destroy(d->loop);
     shard_table_release(&d->table);
+}
+
+void disks_close(struct disks *d)
+{
+    disks_release(d);
     if (d->files)
         (void)blocking_stop(d->files);
     (void)blocking_stop(d->admin);
@@ -116,7 +126,7 @@ struct call {
 static void on_reply(void *arg, struct rpc_reply *reply)
 {
     struct call *c = arg;
-    bool is_refused = reply->is_remote && reply->status == -ERR_REFUSED;
+    bool is_refused = reply->is_remote && reply->status == -ERR_REFUSED && !c->d->is_of_receiver;
     c->peer->is_silent = reply->status != 0 && !reply->is_remote;
     if (reply->status == 0)
         bytes_append(c->out, reply->body.data, reply->body.size);

@@ -14,6 +14,7 @@ struct disks {
     struct blocking_client *files; /* with a session; NULL until disks_files */
     struct shard_table table;
     struct err_text why; /* of the last error */
+    bool is_of_receiver; /* a target refuses its key until it has heard of the session */
     /* private */
     struct loop *loop;
     struct rpc_identity identity;
@@ -25,6 +26,10 @@ struct disks {
  * EXIT_GOOD the caller calls disks_close. */
 int disks_open(const char *cluster, struct disks *d);
 void disks_close(struct disks *d);
+/* The same with the caller's clients, and with an err in d->why. Call disks_release in any case. */
+int disks_borrow(const char *cluster, struct blocking_client *admin, struct blocking_client *files,
+                 struct disks *d);
+void disks_release(struct disks *d);
 /* Fills in d->files. -ERR_NO_SESSION, after it has printed why. */
 int disks_files(struct disks *d);
 int disks_refresh(struct disks *d); /* the table */

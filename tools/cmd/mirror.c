@@ -12,6 +12,7 @@
 #include "tools/mirror/service.h"
 #include "tools/mirror/verify.h"
 #include "tools/report/mirrors.h"
+#include "tools/report/snapshots.h"
 
 #include "common/base/banned.h"
 
@@ -193,9 +194,22 @@ const struct command command_mirror_status = {
 
 /* ---- run ---- */
 
+static int tell_round(const struct mirror *m, uint64_t took_ms)
+{
+    char bytes[TEXT_SIZE], took[TEXT_SIZE], text[MIRRORS_TEXT_SIZE];
+    struct rec_standby copy = mirrors_own_copy(&m->standby.status);
+    if (!mirrors_is_complete(&copy))
+        return complain_text(EXIT_PARTIAL, "the standby is up to date, %s: %s",
+                             mirrors_gaps_text(&copy, text),
+                             *m->failure.text ? m->failure.text : "see: cairn health");
+    (void)printf("The standby is up to date: %s compared or copied in %s; %s\n",
+                 text_bytes(m->bytes, bytes), text_duration(took_ms, took),
+                 mirrors_scope_text(&copy, text));
+    return EXIT_GOOD;
+}
+
 static int run_once(const char *cluster)
 {
-    char bytes[TEXT_SIZE], took[TEXT_SIZE];
     struct mirror m = {.cluster = cluster, .shows_progress = true};
     struct err_text why = {""};
     uint64_t begun_ms = loop_now_ms();
@@ -206,17 +220,12 @@ static int run_once(const char *cluster)
         (void)sleep(1);
         status = mirror_round(&m, &why);
     }
-    mirror_close(&m);
     if (m.bytes > 0)
         command_note_change();
-    if (status != 0)
-        return complain_and_repeat(status, "the round has not finished", &why);
-    if (m.failed != 0)
-        return complain_text(EXIT_PARTIAL, "%llu %s not copied: %s", (unsigned long long)m.failed,
-                             text_plural(m.failed, "file was", "files were"), m.failure.text);
-    (void)printf("The standby is up to date: %s compared or copied in %s\n",
-                 text_bytes(m.bytes, bytes), text_duration(loop_now_ms() - begun_ms, took));
-    return EXIT_GOOD;
+    int code = status ? complain_and_repeat(status, "the round has not finished", &why)
+                      : tell_round(&m, loop_now_ms() - begun_ms);
+    mirror_close(&m);
+    return code;
 }
 
 static int run_run(const struct arguments *a)
@@ -243,7 +252,7 @@ const struct command command_mirror_run = {
 
 static int verify(const struct arguments *a, struct site *own)
 {
-    char files[TEXT_SIZE], bytes[TEXT_SIZE];
+    char files[TEXT_SIZE], bytes[TEXT_SIZE], when[TEXT_SIZE], scope[MIRRORS_TEXT_SIZE];
     struct mirror m = {.cluster = own->cluster, .shows_progress = true};
     struct verdict_of_mirror v = {.files = 0};
     struct err_text why = {""};
@@ -271,8 +280,16 @@ static int verify(const struct arguments *a, struct site *own)
         return complain_text(
             EXIT_PARTIAL, "%s %s not be read\n  run at both sites: cairn damage ls",
             text_count(v.unread, files), text_plural(v.unread, "file could", "files could"));
-    (void)printf("The standby equals its source: %s %s, %s\n", text_count(v.files, files),
-                 text_plural(v.files, "file", "files"), text_bytes(v.bytes, bytes));
+    struct rec_standby copy = {
+        .paths = own->role.paths, .share = own->role.share, .missing = own->role.missing};
+    if (copy.missing != 0)
+        return complain_text(EXIT_PARTIAL,
+                             "the standby equals its source, %s\n  see: cairn mirror status",
+                             mirrors_gaps_text(&copy, scope));
+    (void)printf("The standby equals its source as of %s: %s %s, %s; %s\n",
+                 snapshots_time_text(v.oldest_ns, when), text_count(v.files, files),
+                 text_plural(v.files, "file", "files"), text_bytes(v.bytes, bytes),
+                 mirrors_scope_text(&copy, scope));
     return EXIT_GOOD;
 }
 

@@ -304,6 +304,7 @@ struct patch {
     bool is_dense;      /* the source seems to have no holes */
     bool is_empty;      /* `to` is one hole */
     bool minds_holes;   /* holes and written zeros count as different */
+    bool repairs;       /* a span that `to` cannot read is sent whole */
     bool only_compares; /* nothing is written; COPY_DIFFERS if the bytes differ */
     uint64_t reached;   /* result: the range is done up to here */
     uint64_t synced_ms;

@@ -145,6 +145,11 @@ static int compare_span(struct chunk_work *w, unsigned span)
     struct span_hashes wanted, had = hole;
     CHECK(!p->to->is_unclean); /* or a hole may hide bytes */
     int status = p->is_empty ? 0 : fetch_hashes(p, p->to, at, &had, &had_next);
+    if (p->repairs && (status == -ERR_CORRUPT || status == -ERR_LOST_CHUNK)) {
+        span_set_unknown(&had);
+        had_next = at + SPAN_BYTES;
+        status = 0;
+    }
     span_set_unknown(&wanted);
     bool needs_all = left < PIECE_BYTES || memcmp(&had, &hole, sizeof had) == 0;
     w->is_guessed[span] = needs_all && p->is_dense && !p->only_compares;

@@ -2,6 +2,7 @@
 #include <unistd.h>
 
 #include "tools/mirror/round_private.h"
+#include "tools/report/mirrors.h"
 
 #include "common/base/banned.h"
 
@@ -42,6 +43,8 @@ int mirror_open_source(struct mirror *m, struct err_text *why)
         status = err_set(ERR_WRONG_CLUSTER, why, "it is not the cluster that this one follows");
     if (status == 0)
         m->key = source.key.client;
+    else
+        site_close(&m->source);
     return AT_SOURCE(status, why);
 }
 
@@ -61,20 +64,37 @@ void mirror_tell_error(struct mirror *m, const struct err_text *error)
                        &why);
 }
 
+struct msg_standby_report mirror_make_report(const struct site *standby, const struct site *source)
+{
+    struct rec_standby own = mirrors_own_copy(&standby->status);
+    struct msg_standby_report r = {.cluster = standby->state.cluster,
+                                   .every_s = own.every_s,
+                                   .age_ms = mirrors_age_ms(&standby->status, own.complete_ns),
+                                   .failed = own.failed,
+                                   .is_primary = standby->role.role == SITE_PRIMARY};
+    if (!site_is_upgraded(source)) {
+        r.failed += own.missing + own.is_suspect;
+        return r;
+    }
+    r.paths = own.paths;
+    r.share = own.share;
+    r.missing = own.missing;
+    r.is_suspect = own.is_suspect;
+    r.error = own.error;
+    return r;
+}
+
+int mirror_fetch(struct mirror *m, struct err_text *why)
+{
+    int status = site_fetch(&m->standby, why);
+    return AT_STANDBY(status ? status : site_fetch_status(&m->standby, why), why);
+}
+
 int mirror_report(struct mirror *m, struct err_text *why)
 {
-    int64_t now_ns = 0;
-    int status = site_fetch(&m->standby, why);
-    if (AT_STANDBY(status ? status : site_time(&m->standby, &now_ns, why), why) != 0)
-        return status ? status : -ERR_UNAVAILABLE;
-    const struct rec_site *own = &m->standby.role;
-    uint64_t age_ms =
-        now_ns > own->complete_ns ? (uint64_t)(now_ns - own->complete_ns) / 1000000 : 0;
-    status =
-        admin_do(m->source.admin,
-                 MESSAGE(standby_report, .cluster = m->standby.state.cluster,
-                         .every_s = own->every_s, .age_ms = own->complete_ns ? age_ms : UINT64_MAX,
-                         .failed = own->failed, .is_primary = own->role == SITE_PRIMARY),
-                 why);
-    return AT_SOURCE(status, why);
+    int status = mirror_fetch(m, why);
+    if (status != 0)
+        return status;
+    struct msg_standby_report r = mirror_make_report(&m->standby, &m->source);
+    return AT_SOURCE(admin_do(m->source.admin, MESSAGE_OF(standby_report, &r), why), why);
 }

@@ -9,6 +9,7 @@
 #include "tools/copy/run.h"
 #include "tools/mirror/roles.h"
 #include "tools/mirror/settings.h"
+#include "tools/report/mirrors.h"
 #include "tools/report/sessions.h"
 #include "tools/report/snapshots.h"
 #include "tools/snapshot/put_back.h"
@@ -95,15 +96,23 @@ static int take_over(struct mirror *m, const struct failover_order *order, struc
     CHECK(!order->is_dry && !order->snapshot);
     CHECK(m->source.role.role == SITE_RELEASED && is_same_id(&m->source.role.successor, &m->key));
     int status = m->source.role.has_yielded ? 0 : run_own_round(m, why);
-    if (status == 0 && m->failed != 0 && !order->is_forced)
-        return err_set(
-            ERR_REFUSED, why,
-            "%llu files cannot be copied, such as %.150s; to go on without them, add --force",
-            (unsigned long long)m->failed, m->failure.text);
+    struct rec_standby copy = mirrors_own_copy(&m->standby.status);
+    if (status == 0 && !m->source.role.has_yielded && !mirrors_is_complete(&copy) &&
+        !order->is_forced)
+        return err_set(ERR_REFUSED, why,
+                       "it has a copy, %.90s: %.100s; to go on without them, add --force",
+                       mirrors_gaps_text(&copy, (char[MIRRORS_TEXT_SIZE]){""}), m->failure.text);
     if (status == 0)
         status = admin_do(m->source.admin, MESSAGE(site_yield, .cluster = m->standby.state.cluster),
                           why);
-    return status ? status : run_own_round(m, why);
+    status = status ? status : site_fetch(&m->source, why);
+    status = status ? status : run_own_round(m, why);
+    struct rec_mirror_tree t;
+    for (struct slice at = m->standby.state.trees.raw;
+         status == 0 && rec_mirror_tree_next(&at, &t);)
+        if (t.base <= m->source.role.role_index) /* both are indexes of the source's log */
+            status = err_set(ERR_BUSY, why, "a directory has not had its last round");
+    return status;
 }
 
 /* True if the source has stopped its writers for this standby. Else `why` says what it does. */
@@ -142,6 +151,12 @@ static bool choose(const struct site *own, const struct rec_mirror_tree *t,
     return is_found;
 }
 
+static bool is_incomplete(const struct rec_snapshot_info *s)
+{
+    size_t size = strlen(INCOMPLETE_PREFIX);
+    return s->name.size > size && memcmp(s->name.data, INCOMPLETE_PREFIX, size) == 0;
+}
+
 /* Prints what each tree goes back to, and with `acts` does that. Counts what stays incomplete. */
 static int roll_trees_back(struct site *own, uint64_t until_number, bool acts, uint64_t *incomplete,
                            struct err_text *why)
@@ -157,7 +172,8 @@ static int roll_trees_back(struct site *own, uint64_t until_number, bool acts, u
                              .prefix = "before-failover-",
                              .token = SNAPSHOT_UNDO};
         CHECK(!has_one || s.dir == t.dir);
-        *incomplete += !has_one || (s.number == t.local_base ? t.failed != 0 : until_number == 0);
+        *incomplete +=
+            !has_one || is_incomplete(&s) || (s.number != t.local_base && until_number == 0);
         if (!has_one)
             text_print_line(stdout, "%s: it has no complete copy, and stays as it is",
                             site_path_of(own, t.dir, path));
@@ -178,6 +194,9 @@ static int promote(struct site *own, uint64_t until_number, bool is_lossless)
     struct err_text why = {""};
     uint64_t incomplete = 0;
     bool forgets_trees = role.role == SITE_DEMOTING;
+    bool is_whole = site_fetch_status(own, &why) == 0 &&
+                    (own->state.trees.count == 0 ||
+                     (!mirrors_own_copy(&own->status).is_suspect && own->role.missing == 0));
     role.role = SITE_PROMOTING;
     role.back_to = until_number;
     int status = site_set(own, role, (struct msg_site_set){.forgets_trees = forgets_trees}, &why);
@@ -189,6 +208,7 @@ static int promote(struct site *own, uint64_t until_number, bool is_lossless)
         status = roll_trees_back(own, until_number, true, &incomplete, &why);
     if (status != 0)
         return complain_and_repeat(status, "the failover is not finished", &why);
+    incomplete += !is_whole;
     incomplete += own->state.trees.count > 0 ? settings_apply(own, true) : 0;
     role = own->role;
     role.role = SITE_PRIMARY;
@@ -198,10 +218,13 @@ static int promote(struct site *own, uint64_t until_number, bool is_lossless)
     if (status != 0 ||
         (status = site_set(own, role, (struct msg_site_set){.voids_pairs = 0}, &why)) != 0)
         return complain_and_repeat(status, "the failover is not finished", &why);
-    (void)printf("This cluster is primary%s.\n"
+    (void)printf("This cluster is primary%s%s.\n"
                  "For the join line of each client, run: sudo cairn client add NAME\n"
                  "To mirror it to the former primary, run: sudo cairn client add NAME --mirror\n",
-                 is_lossless && incomplete == 0 ? "; nothing was lost" : "");
+                 is_lossless && incomplete == 0 ? "; nothing was lost" : "",
+                 is_lossless && incomplete == 0 && !slice_equal(own->role.paths, slice_str("/\n"))
+                     ? " in the mirrored directories"
+                     : "");
     return incomplete == 0
                ? EXIT_GOOD
                : complain_text(EXIT_PARTIAL, "some files or settings are missing; see above");
@@ -228,19 +251,37 @@ static int find_until(struct site *own, const char *name, uint64_t *ret_number)
                : EXIT_GOOD;
 }
 
+/* Prints what the copy lacks besides the newest changes. Returns false if it lacks something. */
+static bool tell_gaps(struct site *own)
+{
+    char text[MIRRORS_TEXT_SIZE];
+    struct err_text why;
+    if (site_fetch_status(own, &why) != 0)
+        return false;
+    struct rec_standby copy = mirrors_own_copy(&own->status);
+    if (own->state.trees.count == 0)
+        return own->role.role != SITE_STANDBY;
+    (void)printf("The mirror has %s%s", mirrors_scope_text(&copy, text),
+                 mirrors_is_complete(&copy) ? "" : ", ");
+    (void)printf("%s.\n", mirrors_gaps_text(&copy, text));
+    if (copy.is_suspect)
+        (void)printf("To list the damaged files, run: cairn damage ls\n");
+    return mirrors_is_complete(&copy);
+}
+
 /* Returns false if files are missing besides the newest changes. */
 static bool tell_loss(struct site *own, uint64_t until_number)
 {
     char age[TEXT_SIZE];
     struct err_text why;
-    uint64_t incomplete = 0;
-    int64_t now_ns = 0;
-    if (own->role.complete_ns != 0 && until_number == 0 && site_time(own, &now_ns, &why) == 0)
+    uint64_t incomplete = !tell_gaps(own);
+    if (own->role.complete_ns != 0 && until_number == 0)
         (void)printf("The source's changes of the last %s will be missing.\n",
-                     text_duration(now_ns > own->role.complete_ns
-                                       ? (uint64_t)(now_ns - own->role.complete_ns) / 1000000
-                                       : 0,
-                                   age));
+                     text_duration(mirrors_age_ms(&own->status, own->role.complete_ns), age));
+    /* The rounds repair only the live files. */
+    if (until_number != 0 && mirrors_damage_stamp(&own->status) != 0 && incomplete++ == 0)
+        (void)printf(
+            "Older snapshots may have damaged files; to list them, run: cairn damage ls\n");
     (void)roll_trees_back(own, until_number, false, &incomplete, &why);
     (void)fflush(stdout);
     return incomplete == 0;
@@ -254,10 +295,12 @@ static int prepare(struct site *own, struct mirror *m, const struct failover_ord
     *ret_is_planned = own->role.role == SITE_STANDBY && !order->snapshot && is_released(m, &why);
     if (order->snapshot)
         (void)err_set(ERR_REFUSED, &why, "--snapshot discards the changes since then");
-    if (*ret_is_planned && order->is_dry)
-        (void)printf("The source is read-only, so nothing will be lost.\n");
+    if (*ret_is_planned && order->is_dry) {
+        (void)printf("The source is read-only, so no change will be lost.\n");
+        return tell_gaps(own) ? EXIT_GOOD : complain_text(EXIT_PARTIAL, "the copy is incomplete");
+    }
     if (*ret_is_planned) {
-        int status = order->is_dry ? 0 : take_over(m, order, &why);
+        int status = take_over(m, order, &why);
         status = status ? status : site_fetch(own, &why);
         if (status == 0 || !order->is_forced)
             return status ? complain_and_repeat(status, "this cluster is still a standby", &why)

@@ -38,7 +38,8 @@ static int patch_file(struct receiver *x, struct side_file *from, struct side_fi
                       .size = wanted->size,
                       .is_dense = wanted->stored >= wanted->size,
                       .is_empty = to->end == 0,
-                      .minds_holes = true};
+                      .minds_holes = true,
+                      .repairs = true};
     CHECK(!chunks || chunks->size % sizeof(uint32_t) == 0);
     int status = to->end != p.size || to->is_unclean ? x->to->ops->resize(to, p.size) : 0;
     if (status == 0 && !chunks)
@@ -54,16 +55,37 @@ static int patch_file(struct receiver *x, struct side_file *from, struct side_fi
     return status ? status : sync_status;
 }
 
-/* A copy that is damaged itself is written anew. */
+/* Reads all of the file on its servers. */
+static int check_readable(struct side_file *f, uint64_t size)
+{
+    struct span_hashes hashes;
+    int status = 0;
+    for (uint64_t at = 0; status == 0 && at < size;)
+        status = f->side->ops->hashes(f, at, &hashes, &at);
+    f->is_unread |= status != 0;
+    return status;
+}
+
+static int empty_file(struct side_file *to)
+{
+    (void)to->side->ops->finish(to, 0); /* which reports an earlier error once */
+    return to->side->ops->resize(to, 0);
+}
+
+/* A copy that a patch cannot repair is written anew, but only from a source that is whole. */
 static int fill(struct receiver *x, struct side_file *from, struct side_file *to,
                 const struct bytes *chunks)
 {
+    const struct damaged_copy *damage =
+        from->side == x->from ? map_get(&x->damaged, source_of(x, from->inode)) : NULL;
     CHECK(to->side == x->to && to != from);
     CHECK(!chunks || x->r->tree.method == ROUND_CHANGES); /* else any chunk may differ */
-    int status = patch_file(x, from, to, chunks);
-    if (is_damage(status) && !from->is_unread) {
-        (void)x->to->ops->finish(to, 0); /* which reports the error once */
-        status = x->to->ops->resize(to, 0);
+    int status = damage && damage->differs ? -ERR_CORRUPT : patch_file(x, from, to, chunks);
+    if (status == 0 && damage)
+        status = check_readable(to, from->opened.size);
+    if (is_damage(status) && !from->is_unread &&
+        (status = check_readable(from, from->opened.size)) == 0) {
+        status = empty_file(to);
         status = status ? status : patch_file(x, from, to, NULL);
     }
     if (is_damage(status) && !from->is_unread)
@@ -71,7 +93,9 @@ static int fill(struct receiver *x, struct side_file *from, struct side_file *to
     return status ? status : inode_set_attributes(x, from->side, &from->opened, to->inode, to);
 }
 
-/* No snapshot may show a mix of two versions. */
+/* No snapshot may show a mix of two versions. If the base is damaged, too, a clone gets its good
+ * and its lost bytes. A file that is too small for that has one span, so no patch has changed it.
+ */
 static int go_back(struct receiver *x, struct side_file *to)
 {
     struct side_file *from;
@@ -82,8 +106,15 @@ static int go_back(struct receiver *x, struct side_file *to)
     if (status != 0)
         return status;
     status = fill(x, from, to, NULL);
+    if (is_damage(status) && from->opened.size >= CLONE_BYTES_MIN &&
+        (status = empty_file(to)) == 0) {
+        inodes_clone(from, to);
+        status = to->end == from->opened.size
+                     ? inode_set_attributes(x, x->to, &from->opened, to->inode, to)
+                     : -ERR_IO;
+    }
     x->to->ops->close(from);
-    return is_damage(status) ? -ERR_IO : status;
+    return status;
 }
 
 static int fill_or_go_back(struct receiver *x, struct side_file *from, struct side_file *to,

@@ -378,6 +378,8 @@ static void place(struct crew *c, struct crew_job *take_job)
     struct placing *p = CONTAINER_OF(take_job, struct placing, job);
     uint64_t retry = source_of(p->x, p->in->like.inode);
     int status = c->copy.over ? c->copy.over : place_name(p->x, p, &retry);
+    if (status != 0 && S_ISDIR(p->wanted.mode) && !inode_is_snapped(p->wanted.inode))
+        receiver_miss_export(p->x, status, p->in, p->name);
     if (!receiver_judge(p->x, status, retry, p->in, p->name))
         p->in->has_failed = true;
     open_dir_leave(p->x, p->in);

@@ -9,6 +9,7 @@
  *   3. What is still parked has left the tree, and is removed. Its pairs go with it.
  *   4. The inodes that remain get their changed chunks and attributes.
  * A pair says "as of this snapshot" only when the copy is synced, so a later run may skip it. */
+#include "tools/cluster/admin.h"
 #include "tools/mirror/receive_private.h"
 
 #include <stdio.h>
@@ -22,6 +23,8 @@
 #include "tools/copy/cluster.h"
 
 #include "common/base/banned.h"
+
+enum { PATH_SHOWN_MAX = 16 }; /* names */
 
 /* ---- pairs and errors ---- */
 
@@ -74,17 +77,45 @@ static const char *reason_of(int status)
     }
 }
 
-static void describe(const struct open_dir *in, const char *name, uint64_t source, int status,
-                     struct err_text *ret)
+/* Appends the path of a local directory. That lists each parent, so it is only for an error. */
+static void append_path(struct receiver *x, uint64_t dir, unsigned depth, struct bytes *path)
 {
-    char dir[64], file[80];
+    struct entry parent;
+    struct names all = {0};
+    if (dir == ROOT_INODE || depth == PATH_SHOWN_MAX || inodes_look(x->to, dir, "..", &parent) != 0)
+        return;
+    append_path(x, parent.inode, depth + 1, path);
+    (void)inodes_list(x->to, parent.inode, &all);
+    for (const struct listed *one = all.items; one < all.items + all.count; one++)
+        if (one->entry.inode == dir) {
+            bytes_append(path, "/", 1);
+            bytes_append(path, one->name, strlen(one->name));
+        }
+    names_release(&all);
+}
+
+static void describe(struct receiver *x, const struct open_dir *in, const char *name,
+                     uint64_t source, int status, struct err_text *ret)
+{
+    char dir[80], file[64];
+    struct bytes path = {0};
     const char *what = reason_of(status);
+    if (name && !may_come_back(status))
+        append_path(x, in->local, 0, &path);
     if (name)
-        (void)err_set(ERR_IO, ret, "%s/%s: %s", escape_text(slice_str(in->name), dir, sizeof dir),
+        (void)err_set(ERR_IO, ret, "%s/%s: %s", escape_text(bytes_slice(&path), dir, sizeof dir),
                       escape_text(slice_str(name), file, sizeof file), what);
     else
         (void)err_set(ERR_IO, ret, "inode %llu of the source: %s", (unsigned long long)source,
                       what);
+    bytes_release(&path);
+}
+
+void receiver_miss_export(struct receiver *x, int status, const struct open_dir *in,
+                          const char *name)
+{
+    if (concerns_one_name(status) && x->r->missing++ == 0)
+        describe(x, in, name, 0, status, &x->r->failure);
 }
 
 bool receiver_judge(struct receiver *x, int status, uint64_t retry, const struct open_dir *in,
@@ -94,12 +125,12 @@ bool receiver_judge(struct receiver *x, int status, uint64_t retry, const struct
     if (status == 0 || x->crew->copy.over)
         return status == 0;
     if (!concerns_one_name(status)) {
-        describe(in, name, retry, status, &x->crew->why);
         copy_stop(&x->crew->copy, status);
+        describe(x, in, name, retry, status, &x->crew->why);
         return false;
     }
-    if (r->failed++ == 0)
-        describe(in, name, retry, status, &r->failure);
+    if (r->failed++ == 0 && r->missing == 0)
+        describe(x, in, name, retry, status, &r->failure);
     x->crew->copy.counts.failed++;
     bool is_known = false;
     for (size_t at = 0; at < r->retries.size && !is_known; at += sizeof retry)
@@ -164,6 +195,8 @@ static void gather(struct receiver *x, struct map *all)
     }
     for (size_t at = 0; at + sizeof(uint64_t) <= x->r->tree.retries.size; at += sizeof(uint64_t))
         changed_get(x, all, load_u64(x->r->tree.retries.data + at))->is_whole = true;
+    MAP_EACH(e, &x->damaged)
+        changed_get(x, all, e->key)->is_whole = true;
     MAP_EACH(e, all)
         drop_repeats(&((struct changed_inode *)e->value)->names);
 }
@@ -254,7 +287,7 @@ static void place_names(struct receiver *x, struct changed_inode *dir)
 {
     CHECK(dir->is_in_tree && has_names(dir));
     struct open_dir *f =
-        open_dir_new(NULL, "...", dir->local, &(struct entry){.inode = snapped(x, dir->source)});
+        open_dir_new(NULL, "", dir->local, &(struct entry){.inode = snapped(x, dir->source)});
     for (const struct listed *one = dir->names.items; one < dir->names.items + dir->names.count;
          one++)
         if (one->entry.mode != 0)
@@ -286,8 +319,7 @@ static int walk(struct receiver *x, uint64_t source, uint64_t local)
 {
     struct entry like;
     if (receiver_judge(x, inodes_stat(x->from, snapped(x, source), &like), source, NULL, NULL))
-        open_dir_walk(x, open_dir_new(NULL, local == x->r->tree.dir ? "" : "...", local, &like),
-                      false);
+        open_dir_walk(x, open_dir_new(NULL, "", local, &like), false);
     return crew_wait(x->crew);
 }
 
@@ -350,7 +382,7 @@ static void update(struct crew *c, struct crew_job *job)
 static bool require(struct receiver *x, int status)
 {
     if (status != 0 && !x->crew->copy.over) {
-        describe(NULL, NULL, x->r->tree.source_dir, status, &x->crew->why);
+        describe(x, NULL, NULL, x->r->tree.source_dir, status, &x->crew->why);
         copy_stop(&x->crew->copy, status);
     }
     return status == 0;
@@ -405,6 +437,11 @@ static void receive(struct crew *c)
     uint64_t top = x.r->tree.source_dir;
     map_init(&x.busy, random_u64());
     map_init(&x.replaced, random_u64());
+    map_init(&x.damaged, random_u64());
+    for (size_t at = 0; at < x.r->damaged.size; at += sizeof(struct damaged_copy)) {
+        struct damaged_copy *one = (void *)(uintptr_t)(x.r->damaged.data + at);
+        (void)map_put(&x.damaged, one->source, one);
+    }
     task_line_init(&x.line);
     if (require(&x, work_dir_find(&x)))
         (x.r->tree.method == ROUND_CHANGES ? receive_changes : receive_whole)(&x);
@@ -414,6 +451,7 @@ static void receive(struct crew *c)
     CHECK((x.r->failed == 0) == (x.r->retries.size == 0)); /* the next round sees a failure */
     map_release(&x.busy);
     map_release(&x.replaced);
+    map_release(&x.damaged);
 }
 
 int receive_tree(struct receipt *r, struct blocking_client *receiver)

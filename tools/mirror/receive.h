@@ -13,6 +13,12 @@ enum round_method {
     ROUND_PAIR,    /* walks a tree that is known to be equal, and only makes the pairs */
 };
 
+/* A file of the standby that has lost bytes, or whose replicas differ. */
+struct damaged_copy {
+    uint64_t source;
+    bool differs;
+};
+
 struct receipt {
     struct crew crew; /* with the caller's fields, but for `main` */
     uint64_t session, epoch, work;
@@ -21,9 +27,11 @@ struct receipt {
     uint16_t prefix;             /* of the pending snapshot */
     uint16_t local_prefix;       /* of the local base; 0 = there is none */
     struct slice changes;        /* records changed; for ROUND_CHANGES */
+    struct slice damaged;        /* struct damaged_copy */
 
     /* Results. The caller releases `retries`. */
     uint64_t failed;
+    uint32_t missing; /* exports among them */
     struct bytes retries;
     struct err_text failure; /* the first name, and its error */
 };

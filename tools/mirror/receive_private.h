@@ -16,6 +16,7 @@ struct receiver {
     struct map busy;       /* the sources that a task is placing */
     struct task_line line; /* waits for one of them, or for the work directory */
     struct map replaced;   /* local directory and name -> the large file that had the name */
+    struct map damaged;    /* source -> struct damaged_copy */
     unsigned files_made;
 };
 
@@ -55,6 +56,9 @@ int pair_store(struct receiver *x, uint64_t source, uint64_t local, uint64_t as_
  * `retry`. Other errors end the round. Returns true if `status` is 0. */
 bool receiver_judge(struct receiver *x, int status, uint64_t retry, const struct open_dir *in,
                     const char *name);
+/* Call it first, if the name is that of an export. */
+void receiver_miss_export(struct receiver *x, int status, const struct open_dir *in,
+                          const char *name);
 
 /* ---- names.c ---- */
 

@@ -117,25 +117,32 @@ static int fetch_changes(struct round *r, const struct rec_mirror_tree *t, struc
     return status == -ERR_RANGE ? status : AT_SOURCE(status, r->why);
 }
 
+/* The source knows the path of a directory that has snapshots. */
+static int check_path(struct round *r, const struct rec_mirror_tree *t)
+{
+    char path[PATH_MAX];
+    if (t->path.size == 0 || t->path.size >= QUOTA_PATH_MAX ||
+        !*site_path_of(&r->m->source, t->source_dir, path) || slice_equal(t->path, slice_str(path)))
+        return 0;
+    return err_set(ERR_STALE_HANDLE, r->why,
+                   "the source has moved it; move it back, or run: cairn mirror follow --adopt");
+}
+
 /* Steps 1 and 2. */
 static int begin(struct round *r, struct rec_mirror_tree *t)
 {
-    char path[PATH_MAX];
     struct mirror *m = r->m;
     struct rec_snapshot_info s;
-    int status = AT_STANDBY(site_time(&m->standby, &t->pending_ns, r->why), r->why);
+    int status = check_path(r, t); /* a snapshot would cost the source's writers for nothing */
+    if (status == 0)
+        status = AT_STANDBY(site_fetch_status(&m->standby, r->why), r->why);
+    t->pending_ns = m->standby.status.time_ns;
     if (status == 0)
         status = AT_SOURCE(site_take_snapshot(&m->source, t->source_dir, MIRROR_SNAPSHOT_PREFIX,
                                               mirror_token(&m->key, random_u64()), &s, r->why),
                            r->why);
-    if (status != 0)
+    if (status != 0 || (status = check_path(r, t)) != 0)
         return status;
-    if (t->path.size > 0 && t->path.size < QUOTA_PATH_MAX &&
-        !slice_equal(t->path, slice_str(site_path_of(&m->source, t->source_dir, path))))
-        return err_set(
-            ERR_STALE_HANDLE, r->why,
-            "the source has moved %.*s; move it back, or run: cairn mirror follow --adopt",
-            (int)(t->path.size < 100 ? t->path.size : 100), (const char *)t->path.data);
     if (t->pending == 0 && t->epoch == m->standby.role.epoch && s.number <= t->base)
         return refuse_reverted(r->why); /* its number is a log index */
     t->method = t->pending == 0 && may_take_changes(m, t) ? ROUND_CHANGES : ROUND_COMPARE;
@@ -174,8 +181,11 @@ static int receive(struct round *r, struct rec_mirror_tree *t, struct receipt *r
         .prefix = pending.prefix,
         .local_prefix =
             site_find_snapshot(&m->standby, t->dir, t->local_base, &base) ? base.prefix : 0,
+        .damaged = own_damage_of(r, t->dir),
         .changes = bytes_slice(&changes)};
-    if (status == 0 && (t->method != ROUND_CHANGES || changes.size + t->retries.size > 0) &&
+    if (status == 0 &&
+        (t->method != ROUND_CHANGES ||
+         changes.size + t->retries.size + receipt->damaged.size > 0) &&
         (status = receive_tree(receipt, r->receiver)) != 0)
         (void)err_set((enum err) - status, r->why, "%s",
                       *receipt->crew.why.text ? receipt->crew.why.text : err_text(status));
@@ -193,7 +203,7 @@ static int finish(struct round *r, struct rec_mirror_tree *t)
     int status = receive(r, t, receipt);
     if (status == 0 && t->method != ROUND_PAIR)
         status = AT_STANDBY(site_take_snapshot(&m->standby, t->dir,
-                                               receipt->failed ? "incomplete-" : "auto-",
+                                               receipt->failed ? INCOMPLETE_PREFIX : "auto-",
                                                site_received_token(&m->standby), &s, r->why),
                             r->why);
     if (status == 0) {
@@ -204,9 +214,12 @@ static int finish(struct round *r, struct rec_mirror_tree *t)
         t->local_base = s.number;
         t->pending = 0;
         t->failed = receipt->failed;
+        t->missing = site_is_upgraded(&m->standby) ? receipt->missing : 0;
         t->retries = bytes_slice(&receipt->retries);
         status = tree_store(r, t);
     }
+    if (status == 0)
+        own_damage_settle(r, t->dir);
     if (receipt->failed != 0)
         m->failure = receipt->failure;
     bytes_release(&receipt->retries);
@@ -214,47 +227,73 @@ static int finish(struct round *r, struct rec_mirror_tree *t)
     return status;
 }
 
+/* ---- all trees ---- */
+
+/* Fetches the state of both clusters, and frees what the source need not keep. */
 static int refresh(struct round *r)
 {
     int status = site_fetch(&r->m->standby, r->why);
     status = AT_STANDBY(status ? status : site_fetch_snapshots(&r->m->standby, r->why), r->why);
-    return status ? status : AT_SOURCE(site_fetch_snapshots(&r->m->source, r->why), r->why);
+    if (status == 0)
+        status = AT_SOURCE(site_fetch_snapshots(&r->m->source, r->why), r->why);
+    if (status == 0)
+        status = check_bases(r);
+    return status ? status : release_snapshots(r);
 }
 
-/* False if each tree has had its turn. The exports that a round finds come behind their parents. */
-static bool next_tree(const struct mirror *m, const struct map *done, struct rec_mirror_tree *ret)
+/* Keeps the first error, and returns 0 if the other trees can still get their turn. If a whole
+ * cluster is away, the next refresh ends the round. */
+static int go_on(struct round *r, int status)
 {
-    for (struct slice all = m->standby.state.trees.raw; rec_mirror_tree_next(&all, ret);)
-        if (!map_get(done, ret->dir))
+    if (status == -ERR_INTERRUPTED || status == -ERR_NO_SESSION || status == -ERR_OTHER_HISTORY)
+        return status;
+    if (r->worst == 0 && (r->worst = status) != 0)
+        r->worst_why = *r->why;
+    return 0;
+}
+
+static bool is_interrupted(const struct round *r, const struct rec_mirror_tree *t)
+{
+    return may_resume(r->m, t);
+}
+
+static bool is_due(const struct round *r, const struct rec_mirror_tree *t)
+{
+    const struct mirror *m = r->m;
+    bool is_fresh = m->fresh_from_ns != 0 && t->base_ns >= m->fresh_from_ns && t->pending == 0 &&
+                    t->epoch == m->standby.role.epoch && own_damage_of(r, t->dir).size == 0;
+    return !is_fresh && !may_resume(m, t); /* which has just failed */
+}
+
+typedef bool tree_choice_fn(const struct round *r, const struct rec_mirror_tree *t);
+
+/* False if each tree has had its turn. The exports that a round finds come behind their parents. */
+static bool next_tree(const struct round *r, tree_choice_fn *is_chosen, const struct map *done,
+                      struct rec_mirror_tree *ret)
+{
+    for (struct slice all = r->m->standby.state.trees.raw; rec_mirror_tree_next(&all, ret);)
+        if (!map_get(done, ret->dir) && is_chosen(r, ret))
             return true;
     return false;
 }
 
-/* The first error is kept, and the other trees still get their turn. */
-static int run_trees(struct round *r)
+static int run_trees(struct round *r, tree_choice_fn *is_chosen)
 {
-    struct mirror *m = r->m;
-    struct err_text first = {""};
     struct rec_mirror_tree t;
     struct map done;
-    int status, worst = 0;
+    int status = 0;
     map_init(&done, random_u64());
-    while ((status = refresh(r)) == 0 && (status = check_bases(r)) == 0 &&
-           (status = release_snapshots(r)) == 0 && next_tree(m, &done, &t)) {
-        bool resumes = may_resume(m, &t);
-        status = resumes ? 0 : begin(r, &t);
+    while (status == 0 && next_tree(r, is_chosen, &done, &t)) {
+        (void)map_put(&done, t.dir, r);
+        status = may_resume(r->m, &t) ? 0 : begin(r, &t);
         status = status ? status : finish(r, &t);
-        if (!resumes || status != 0)
-            (void)map_put(&done, t.dir, r);
-        if (status == -ERR_INTERRUPTED || status == -ERR_NO_SESSION || may_come_back(status))
-            break;
-        if (worst == 0 && (worst = status) != 0)
-            first = *r->why;
+        if (status != 0)
+            tree_name_error(r, &t);
+        status = go_on(r, status);
+        status = status ? status : refresh(r);
     }
     map_release(&done);
-    if (status == 0 && worst != 0)
-        *r->why = first;
-    return status ? status : worst;
+    return status;
 }
 
 /* ---- all of it ---- */
@@ -283,32 +322,65 @@ static void ask_session(struct blocking_call *call, struct client *c, void *ret_
     blocking_done(call, client_is_read_only(c) ? -ERR_READ_ONLY : 0);
 }
 
-static int run(struct round *r)
+static int prepare(struct round *r)
 {
     struct mirror *m = r->m;
+    struct slice path;
     if (blocking_run(r->receiver, ask_session, &r->session) != 0)
         return err_set(ERR_READ_ONLY, r->why, "this cluster is no standby any more");
     int status = AT_STANDBY(site_fetch(&m->standby, r->why), r->why);
     if (status == 0)
         status = check_source(m, r->why);
+    for (struct slice at = m->standby.role.paths; status == 0 && mirror_next_path(&at, &path);)
+        status = go_on(r, tree_add_named(r, path));
+    return status ? status : refresh(r);
+}
+
+/* The settings are as old as the snapshots that come next, and no interrupted tree gets them. The
+ * search for damage also comes here, because an interrupted tree would skip its finished files. */
+static int run(struct round *r)
+{
+    struct mirror *m = r->m;
+    int status = prepare(r);
     if (status == 0)
-        status = trees_add_named(r);
+        status = run_trees(r, is_interrupted);
+    if (status == 0)
+        status = go_on(r, AT_SOURCE(settings_save(&m->source, m->cluster, r->why), r->why));
+    if (status == 0)
+        status = go_on(r, own_damage_find(r));
+    return status ? status : run_trees(r, is_due);
+}
+
+/* `epoch`: in which the round has begun. */
+static int tell_result(struct round *r, uint64_t epoch, int status)
+{
+    struct mirror *m = r->m;
+    struct msg_mirror_progress result = {.error = slice_str(m->failure.text)};
+    struct err_text later = {""};
+    uint64_t checked = own_damage_end(r);
+    bool has_ended = status == 0;
+    if (has_ended && site_is_upgraded(&m->standby)) {
+        result.epoch = epoch;
+        result.checked = checked;
+        result.share = trees_share(r);
+    }
+    if (has_ended && (status = r->worst) != 0)
+        *r->why = r->worst_why;
     if (status != 0)
-        return status;
-    struct err_text later = {""}; /* a tree that fails must not hold back the settings */
-    status = run_trees(r);
-    if (status == -ERR_INTERRUPTED || status == -ERR_OTHER_HISTORY || may_come_back(status))
-        return status;
+        result.error = slice_str(r->why->text);
     struct err_text *why = status ? &later : r->why;
-    int last = AT_SOURCE(settings_save(&m->source, m->cluster, why), why);
-    last = last ? last : mirror_report(m, why);
+    int last =
+        AT_STANDBY(admin_do(m->standby.admin, MESSAGE_OF(mirror_progress, &result), why), why);
+    if (last == 0 && has_ended)
+        last = mirror_report(m, why);
     return status ? status : last;
 }
 
 int mirror_round(struct mirror *m, struct err_text *why)
 {
-    struct round r = {.m = m, .why = why};
+    struct round r = {.m = m, .why = why, .stamp = MIRROR_UNCHECKED};
     struct client_options options = {.name = "mirror", .has_one_session = true};
+    uint64_t epoch = m->standby.role.epoch;
     m->bytes = 0;
     m->failure.text[0] = '\0';
     int status = site_start_session(&m->standby, options, &r.receiver, why);
@@ -316,18 +388,18 @@ int mirror_round(struct mirror *m, struct err_text *why)
         return err_set(ERR_LOCKED, why, "another round is running; see: cairn mirror status");
     if (status != 0)
         return AT_STANDBY(status, why);
+    map_init(&r.damaged, random_u64());
     status = run(&r);
     (void)blocking_stop(r.receiver);
-    m->failed = m->standby.role.failed;
-    mirror_tell_error(m, status ? why : &m->failure);
-    return status;
+    return tell_result(&r, epoch, status);
 }
 
 int mirror_try_round(struct mirror *m, struct err_text *why)
 {
     if (m->standby.role.role != SITE_STANDBY)
         return err_set(ERR_REFUSED, why, "this cluster is no standby; see: cairn mirror status");
-    int status = mirror_open_source(m, why);
+    int status =
+        m->source.admin ? AT_SOURCE(site_fetch(&m->source, why), why) : mirror_open_source(m, why);
     if (status != 0)
         mirror_tell_error(m, why);
     return status ? status : mirror_round(m, why);

@@ -2,6 +2,7 @@
 #ifndef CAIRN_TOOLS_MIRROR_ROUND_PRIVATE_H
 #define CAIRN_TOOLS_MIRROR_ROUND_PRIVATE_H
 
+#include "common/base/map.h"
 #include "tools/mirror/round.h"
 
 struct round {
@@ -9,6 +10,12 @@ struct round {
     struct blocking_client *receiver;
     uint64_t session;
     struct err_text *why;
+    /* The first error that has not ended the round. */
+    int worst;
+    struct err_text worst_why;
+    /* Of own_damage.c. */
+    struct map damaged; /* a tree's directory -> struct bytes of struct damaged_copy */
+    uint64_t stamp;     /* after which it has looked at all files */
 };
 
 /* ---- connection.c ---- */
@@ -22,7 +29,22 @@ int round_error_at(const char *where, int status, struct err_text *why);
 
 /* Writes the next version of the record. */
 int tree_store(struct round *r, struct rec_mirror_tree *t);
-/* Makes the directory and the record of each named path that has none. */
-int trees_add_named(struct round *r);
+/* Makes the directory and the record of a named path, if it has none. */
+int tree_add_named(struct round *r, struct slice named);
+/* Puts the tree's path in front of the text of an error. */
+void tree_name_error(struct round *r, const struct rec_mirror_tree *t);
+/* As in the record site. */
+uint32_t trees_share(struct round *r);
+
+/* ---- own_damage.c ---- */
+
+/* Looks for files that the standby cannot read, if it has found a loss since the last search. */
+int own_damage_find(struct round *r);
+/* Those of one tree. The slice is valid until own_damage_end. */
+struct slice own_damage_of(const struct round *r, uint64_t tree);
+/* The tree has been copied, so each of them is repaired or counts as failed. */
+void own_damage_settle(struct round *r, uint64_t tree);
+/* Returns the next value of site.checked. */
+uint64_t own_damage_end(struct round *r);
 
 #endif

@@ -45,6 +45,7 @@ void site_close(struct site *s)
         (void)blocking_stop(s->admin);
     bytes_release(&s->state_bytes);
     bytes_release(&s->snapshot_bytes);
+    bytes_release(&s->status_bytes);
     *s = (struct site){.admin = NULL};
 }
 
@@ -65,13 +66,25 @@ int site_fetch(struct site *s, struct err_text *why)
                : err_set(ERR_PROTOCOL, why, "its role is not known to this release");
 }
 
-int site_time(struct site *s, int64_t *ret_ns, struct err_text *why)
+int site_fetch_status(struct site *s, struct err_text *why)
 {
-    struct bytes bytes = {0};
-    struct msg_status_r status_r = {.time_ns = 0};
-    int status = status_fetch(s->admin, &bytes, &status_r, why);
-    *ret_ns = status_r.time_ns;
-    bytes_release(&bytes);
+    s->status = (struct msg_status_r){.time_ns = 0};
+    return status_fetch(s->admin, &s->status_bytes, &s->status, why);
+}
+
+int site_list_exports(struct site *s, uint64_t dir, struct bytes *out, struct err_text *why)
+{
+    struct msg_export_find_r r = {.next = 0};
+    struct bytes reply = {0};
+    int status;
+    do {
+        status = admin_ask(s->admin, MESSAGE(export_find, .dir = dir, .from = r.next),
+                           MSG_export_find_r, &reply, why);
+        status = status ? status : decode_export_find_r(bytes_slice(&reply), &r);
+        if (status == 0 && r.path.size > 0)
+            put_rec_snapshot_dir(out, &(struct rec_snapshot_dir){.dir = r.dir, .path = r.path});
+    } while (status == 0 && r.next != 0 && out->size < EXPORTS_END * (size_t)PATH_MAX);
+    bytes_release(&reply);
     return status;
 }
 
@@ -83,6 +96,7 @@ int site_set(struct site *s, struct rec_site role, struct msg_site_set like, str
     CHECK(role.role != SITE_PRIMARY || !role.has_yielded);
     CHECK(role.role != SITE_DEMOTING || (like.voids_pairs && like.forgets_trees));
     CHECK(!like.forgets_trees || role.role == SITE_DEMOTING || role.role == SITE_PROMOTING);
+    role.checked = role.share = role.missing = 0; /* the leader's; level 7 would refuse them */
     role.role_index = s->role.role_index;
     role.change = random_u64() | 1;
     like.site = (struct wire_list){.count = 1, .items = &role};
@@ -148,8 +162,8 @@ static int make_name(struct site *s, uint64_t dir, const char *prefix, uint64_t 
     struct rec_snapshot_info same;
     int64_t now_ns = (int64_t)time(NULL) * 1000000000;
     int status = site_fetch_snapshots(s, why);
-    if (status == 0 && !token_is_mirrors(token)) /* a source's status would cross the link */
-        status = site_time(s, &now_ns, why);
+    if (status == 0 && !token_is_mirrors(token) && (status = site_fetch_status(s, why)) == 0)
+        now_ns = s->status.time_ns;
     for (time_t now = (time_t)(now_ns / 1000000000); status == 0; now++) {
         struct tm tm;
         size_t size = (size_t)snprintf(ret_name, SNAPSHOT_NAME_MAX, "%s", prefix);

@@ -18,7 +18,8 @@ struct site {
     struct msg_site_get_r state;
     struct rec_site role;
     struct msg_snapshot_list_r snapshots;
-    struct bytes state_bytes, snapshot_bytes;
+    struct msg_status_r status;
+    struct bytes state_bytes, snapshot_bytes, status_bytes;
 };
 
 /* Connects, and fetches the state. -ERR_VERSION: the cluster knows no mirrors. Call site_close also
@@ -27,6 +28,10 @@ int site_open(struct site *s, const char *cluster, struct err_text *why);
 void site_close(struct site *s);
 int site_fetch(struct site *s, struct err_text *why);
 int site_fetch_snapshots(struct site *s, struct err_text *why);
+/* It also has the leader's clock. It is large, so a round does not fetch the source's. */
+int site_fetch_status(struct site *s, struct err_text *why);
+/* Appends a record snapshot_dir, with only `dir` and `path`, for each export below `dir`. */
+int site_list_exports(struct site *s, uint64_t dir, struct bytes *out, struct err_text *why);
 /* Starts a client with a session, for the same cluster. The caller stops it. */
 int site_start_session(const struct site *s, struct client_options options,
                        struct blocking_client **ret_client, struct err_text *why);
@@ -36,8 +41,6 @@ int site_start_session(const struct site *s, struct client_options options,
 int site_set(struct site *s, struct rec_site role, struct msg_site_set like, struct err_text *why);
 /* Ends all sessions. Each mount then opens another, with the rights of the present role. */
 int site_end_sessions(struct site *s, struct err_text *why);
-/* The leader's clock. */
-int site_time(struct site *s, int64_t *ret_ns, struct err_text *why);
 
 /* These search s->snapshots, among those of `dir`. */
 bool site_find_snapshot(const struct site *s, uint64_t dir, uint64_t number,

@@ -26,7 +26,7 @@ static int find_standby(const struct site *own, const char *name, struct rec_sta
         return complain_text(
             EXIT_USAGE,
             "several standbys follow this cluster; name one\n  see: cairn mirror status");
-    if (ret->complete_ns == 0)
+    if (ret->complete_ns == 0 || ret->missing != 0)
         return complain_text(
             EXIT_REFUSED,
             "the standby has not finished its first copy\n  see there: cairn mirror status");

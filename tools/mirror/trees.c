@@ -3,6 +3,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/base/escape.h"
 #include "tools/mirror/round_private.h"
 
 #include "common/base/banned.h"
@@ -66,7 +67,7 @@ static int make_path(struct round *r, struct blocking_client *source, char *path
     return status == 0 && !S_ISDIR(ours.mode) ? -ERR_NOT_DIR : status;
 }
 
-static int add_named_tree(struct round *r, struct slice named)
+int tree_add_named(struct round *r, struct slice named)
 {
     char path[PATH_MAX];
     struct rec_mirror_tree t;
@@ -89,15 +90,42 @@ static int add_named_tree(struct round *r, struct slice named)
     return tree_store(r, &t);
 }
 
-int trees_add_named(struct round *r)
+void tree_name_error(struct round *r, const struct rec_mirror_tree *t)
 {
-    struct slice paths = r->m->standby.role.paths;
-    int status = 0;
-    for (const uint8_t *end;
-         status == 0 && paths.size > 0 && (end = memchr(paths.data, '\n', paths.size));) {
-        size_t size = (size_t)(end - paths.data);
-        status = add_named_tree(r, slice_of(paths.data, size));
-        paths = slice_of(end + 1, paths.size - size - 1);
-    }
-    return status;
+    char text[100];
+    struct bytes exports = {0};
+    struct rec_snapshot_dir d;
+    struct slice path = t->path;
+    struct err_text inner = *r->why;
+    if (path.size == 0)
+        (void)site_list_exports(&r->m->standby, ROOT_INODE, &exports, r->why);
+    for (struct slice at = bytes_slice(&exports); rec_snapshot_dir_next(&at, &d);)
+        path = d.dir == t->dir ? d.path : path;
+    (void)err_set(ERR_IO, r->why, "%s: %.200s",
+                  path.size ? escape_text(path, text, sizeof text) : "an export", inner.text);
+    bytes_release(&exports);
+}
+
+uint32_t trees_share(struct round *r)
+{
+    struct blocking_client *source;
+    struct client_usage all, one;
+    struct rec_mirror_tree t;
+    double bytes = 0;
+    if (slice_equal(r->m->standby.role.paths, slice_str("/\n")))
+        return MIRROR_SHARE_ALL;
+    if (site_start_session(&r->m->source, (struct client_options){.no_cache = true}, &source,
+                           &(struct err_text){""}) != 0)
+        return r->m->standby.role.share;
+    int status = blocking_usage(source, &root, ROOT_INODE, &all);
+    for (struct slice at = r->m->standby.state.trees.raw; rec_mirror_tree_next(&at, &t);)
+        if (status == 0 && t.path.size > 0 &&
+            blocking_usage(source, &root, t.source_dir, &one) == 0)
+            bytes += (double)one.bytes;
+    (void)blocking_stop(source);
+    if (status != 0)
+        return r->m->standby.role.share;
+    return bytes >= (double)all.bytes
+               ? MIRROR_SHARE_ALL
+               : 1 + (uint32_t)(bytes / (double)all.bytes * (MIRROR_SHARE_ALL - 1));
 }

@@ -96,6 +96,7 @@ static int check_contents(struct verifier *v, struct check *k)
     struct side *from = &v->crew.from, *to = &v->crew.to;
     struct patch p = {
         .c = &v->crew.copy, .size = k->wanted.size, .only_compares = true, .reached = k->reached};
+    bool is_damaged = false; /* twice, because a round may have removed the snapshot */
     CHECK(S_ISREG(k->had.mode) && k->had.size == p.size); /* else a longer copy would pass */
     int status = inodes_open(from, k->wanted.inode, &p.from);
     if (status != 0)
@@ -103,13 +104,16 @@ static int check_contents(struct verifier *v, struct check *k)
     status = inodes_open(to, k->had.inode, &p.to);
     if (status == 0) {
         status = patch_range(&p, k->reached, p.size);
+        is_damaged = (status == -ERR_CORRUPT || status == -ERR_LOST_CHUNK) && !p.from->is_unread &&
+                     k->failed_in == v->tree.base;
         to->ops->close(p.to);
     }
     from->ops->close(p.from);
     k->reached = p.reached / CHUNK_SIZE * CHUNK_SIZE;
-    if (status == COPY_DIFFERS)
-        differs(v, k, "contents");
-    return status == COPY_DIFFERS ? 0 : status;
+    if (status != COPY_DIFFERS && !is_damaged)
+        return status;
+    differs(v, k, is_damaged ? "damaged here" : "contents");
+    return 0;
 }
 
 /* The link counts may differ: the source counts names outside the tree, too. */
@@ -289,6 +293,8 @@ static int find_bases(struct verifier *v, struct mirror *m, uint64_t dir, struct
         return err_set(ERR_NO_ENTRY, why,
                        "the clusters have no common snapshot yet; see: cairn mirror status");
     v->trees = m->standby.state.trees.raw;
+    if (v->verdict->oldest_ns == 0 || v->tree.base_ns < v->verdict->oldest_ns)
+        v->verdict->oldest_ns = v->tree.base_ns;
     v->source_prefix = theirs.prefix;
     v->local_prefix = ours.prefix;
     return 0;
@@ -342,8 +348,12 @@ int mirror_verify(struct mirror *m, struct site *own, struct verdict_of_mirror *
     if (own->state.trees.count == 0)
         status =
             err_set(ERR_NO_ENTRY, why, "the first round has not begun; see: cairn mirror status");
-    while (status == 0 && find_tree(own, t.dir + 1, &t))
-        status = verify_tree(v, m, files, &t, why);
+    while (status != -ERR_INTERRUPTED && find_tree(own, t.dir + 1, &t)) {
+        struct err_text its = {""};
+        int result = verify_tree(v, m, files, &t, &its);
+        if (result != 0 && (status == 0 || result == -ERR_INTERRUPTED))
+            status = err_set((enum err) - result, why, "%s", its.text);
+    }
     (void)blocking_stop(files);
     map_release(&v->copies);
     map_release(&v->originals);

@@ -7,6 +7,7 @@
 #include "tools/mirror/round.h"
 
 struct verdict_of_mirror {
+    int64_t oldest_ns; /* of the snapshots that were compared */
     uint64_t files, bytes;
     uint64_t differing, unread; /* names; each was printed */
 };

@@ -175,22 +175,51 @@ static void write_watch(struct exposition *e, const struct watch *w)
 
 /* ---- by the leader ---- */
 
+/* A negative value is left out. */
+static double age_of_copy(const struct msg_status_r *s, const struct rec_standby *copy)
+{
+    return copy->complete_ns != 0 ? (double)mirrors_age_ms(s, copy->complete_ns) / 1000 : -1;
+}
+
+static double completeness_of_copy(const struct msg_status_r *s, const struct rec_standby *copy)
+{
+    (void)s;
+    return mirrors_is_complete(copy);
+}
+
+static double share_of_copy(const struct msg_status_r *s, const struct rec_standby *copy)
+{
+    (void)s;
+    return mirrors_share(copy);
+}
+
+static void write_copies(struct exposition *e, const struct msg_status_r *s,
+                         double (*value)(const struct msg_status_r *, const struct rec_standby *))
+{
+    char name[TABLE_CELL_MAX];
+    struct rec_standby one = mirrors_own_copy(s);
+    if (mirrors_site(s).role == SITE_STANDBY && value(s, &one) >= 0)
+        labelled(e, "standby", "", value(s, &one));
+    for (struct slice at = s->standbys.raw; rec_standby_next(&at, &one);)
+        if (value(s, &one) >= 0)
+            labelled(e, "standby", escape_text(one.name, name, sizeof name), value(s, &one));
+}
+
 static void write_mirrors(struct exposition *e, const struct msg_status_r *s)
 {
     struct rec_site site = mirrors_site(s);
-    struct rec_standby one;
-    char name[TABLE_CELL_MAX];
     if (site.role == SITE_PRIMARY && s->standbys.count == 0)
         return;
     single(e, "mirror_primary", "gauge", "1 if this cluster accepts writes, 0 if it does not.",
            site.role == SITE_PRIMARY);
-    expose_family(e, "mirror_age_seconds", "gauge", "Age of a standby's newest complete copy.");
-    if (site.role == SITE_STANDBY && site.complete_ns != 0)
-        labelled(e, "standby", "", (double)mirrors_age_ms(s, site.complete_ns) / 1000);
-    for (struct slice at = s->standbys.raw; rec_standby_next(&at, &one);)
-        if (one.complete_ns != 0)
-            labelled(e, "standby", escape_text(one.name, name, sizeof name),
-                     (double)mirrors_age_ms(s, one.complete_ns) / 1000);
+    expose_family(e, "mirror_age_seconds", "gauge", "Age of a standby's newest copy.");
+    write_copies(e, s, age_of_copy);
+    expose_family(e, "mirror_complete", "gauge",
+                  "1 if each mirrored file can be read in that copy.");
+    write_copies(e, s, completeness_of_copy);
+    expose_family(e, "mirror_share_ratio", "gauge",
+                  "Share of the primary's data that is mirrored.");
+    write_copies(e, s, share_of_copy);
 }
 
 static void write_cluster(struct exposition *e, const struct msg_status_r *s)

@@ -488,6 +488,12 @@ function duty(ageMs, code, never = 'Not yet') {
   return [isDue ? 'warn' : ageMs == null ? '' : 'good', ageMs == null ? never : ago(ageMs)];
 }
 
+function mirror(copy) {
+  const [state, age] = duty(copy.age_ms, 'MIRROR_LATE', 'None');
+  if (copy.age_ms == null) return [state, age];
+  return [copy.is_complete ? state : 'warn', age, `${copy.is_complete ? '' : ', incomplete'}; ${copy.scope}`];
+}
+
 function damage({checked, replicas}) {
   if (checked.damaged_files) return ['bad', `${plural(checked.damaged_files, 'file')} damaged`];
   if (replicas.lost_chunks) return ['bad', `${plural(replicas.lost_chunks, 'chunk')} lost`];
@@ -542,7 +548,7 @@ function safety({status, servers, snapshots: dirs, redundancy: degraded}) {
     row('Newest snapshot', ...duty(ages.length ? Math.min(...ages) : null, 'SNAPSHOT_LATE', 'None')),
     row('Off-site backup', ...duty(status.backups.offsite_age_ms, 'OFFSITE_OLD', 'None')),
     row(status.mirror.role == 'primary' ? 'Standby site' : `Mirror (${status.mirror.role})`,
-        ...duty(status.mirror.age_ms, 'MIRROR_LATE', 'None')),
+        ...mirror(status.mirror)),
     row('Alerts', ...alerts(status)),
     row('Release', '', [...releases].filter(Boolean).join(', '))));
 }

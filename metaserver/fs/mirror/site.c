@@ -218,6 +218,10 @@ int op_site_set(struct op *o, const struct msg_site_set *m)
     site.role_index = o->index;
     site.role_ns = site.role == old.role ? old.role_ns : o->now_ns;
     site.epoch = m->voids_pairs ? o->index : old.epoch;
+    site.checked = m->forgets_trees ? 0 : old.checked;
+    site.share = slice_equal(site.paths, fs_site(o->view).paths) ? old.share : 0;
+    if (m->voids_pairs && !m->forgets_trees && o->fs->state.level >= LEVEL_FAILOVERS)
+        site.checked = MIRROR_UNCHECKED;
     site_put(o->fs, &site);
     if (m->forgets_trees)
         mirror_forget_trees(o);
@@ -253,13 +257,22 @@ int op_standby_report(struct op *o, const struct msg_standby_report *m)
     struct rec_standby s = {.client = m->client, .cluster = m->cluster, .since_ns = o->now_ns};
     struct fs_client key;
     struct bytes row = {0};
+    if (m->paths.size > MIRROR_PATHS_MAX || m->error.size > MIRROR_TEXT_MAX)
+        return -ERR_INVALID;
     if (fs_find_client(o->view, &m->client, &key) != 0 || key.rights != RIGHTS_OF_STANDBY)
         return -ERR_REFUSED;
     if (standby_get(o->view, &m->client, &s) && !is_same(&s.cluster, &m->cluster))
         return -ERR_EXISTS;
     if (o->check_only || fs_site(o->view).role == SITE_STANDBY)
         return reply_done(o);
+    if (m->age_ms == UINT64_MAX && m->paths.size > 0)
+        s.complete_ns = 0; /* it has begun anew, perhaps with other directories */
     s.name = slice_str(key.name);
+    s.paths = m->paths;
+    s.share = m->share;
+    s.missing = m->missing;
+    s.is_suspect = m->is_suspect;
+    s.error = m->error;
     s.every_s = m->every_s;
     s.failed = m->failed;
     s.is_primary = m->is_primary != 0;
@@ -286,25 +299,42 @@ int op_mirror_progress(struct op *o, const struct msg_mirror_progress *m)
     site.bytes_found = m->bytes_found;
     site.bytes_per_s = m->bytes_per_s;
     site.error = m->error;
+    if (m->epoch != 0 && m->epoch == site.epoch) {
+        site.checked = m->checked;
+        site.share = m->share;
+    }
     site_put(o->fs, &site);
     return reply_done(o);
 }
 
 /* ---- queries ---- */
 
+/* Fills in the fields that only replies have. */
+static void sum_up_trees(struct fs_view *v, struct rec_site *ret)
+{
+    uint32_t named = 0;
+    *ret = fs_site(v);
+    ret->complete_ns = 0;
+    ret->failed = ret->missing = 0;
+    for (size_t i = 0; i < ret->paths.size; i++)
+        named += ret->paths.data[i] == '\n';
+    for (struct rec_mirror_tree t = {.dir = 0}; fs_next_mirror_tree(v, t.dir, &t);) {
+        uint32_t exports = t.missing < t.failed ? t.missing : (uint32_t)t.failed;
+        if (t.base_ns != 0 && (ret->complete_ns == 0 || t.base_ns < ret->complete_ns))
+            ret->complete_ns = t.base_ns;
+        ret->failed += t.failed - exports;
+        ret->missing += exports + (t.base_ns == 0);
+        named -= named > 0 && t.path.size > 0;
+    }
+    ret->missing += named;
+}
+
 uint32_t fs_mirror_describe(struct fs_view *v, struct bytes *site, struct bytes *standbys)
 {
-    int64_t complete_ns = INT64_MAX;
-    uint64_t failed = 0;
     uint32_t count = 0;
     struct rec_standby s;
-    for (struct rec_mirror_tree t = {.dir = 0}; fs_next_mirror_tree(v, t.dir, &t);) {
-        complete_ns = t.base_ns < complete_ns ? t.base_ns : complete_ns;
-        failed += t.failed;
-    }
-    struct rec_site own = fs_site(v);
-    own.complete_ns = complete_ns == INT64_MAX ? 0 : complete_ns;
-    own.failed = failed;
+    struct rec_site own;
+    sum_up_trees(v, &own);
     put_rec_site(site, &own);
     standbys_list(v, standbys);
     for (struct slice at = bytes_slice(standbys); rec_standby_next(&at, &s);)

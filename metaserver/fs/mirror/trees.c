@@ -263,9 +263,12 @@ int query_mirror_find(struct query *q, const struct msg_mirror_find *m)
     struct msg_mirror_find_r r = {.as_of = 0};
     struct pair p;
     struct inode i;
-    if (pair_get(q->view, m->tree, m->source, &p) && p.epoch == fs_site(q->view).epoch &&
+    uint64_t tree = m->tree, source = m->source;
+    if ((m->inode == 0 || origin_get(q->view, m->inode, &tree, &source)) &&
+        pair_get(q->view, tree, source, &p) && p.epoch == fs_site(q->view).epoch &&
         inode_get(q->view, p.local, &i) == 0 && i.nlink > 0)
-        r = (struct msg_mirror_find_r){.attr = inode_attr(&i), .as_of = p.as_of};
+        r = (struct msg_mirror_find_r){
+            .attr = inode_attr(&i), .as_of = p.as_of, .tree = tree, .source = source};
     encode_mirror_find_r(q->out, &r);
     return q->view->failure;
 }
