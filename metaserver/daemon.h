@@ -139,6 +139,11 @@ void schedules_report(struct metaserver *m, struct snapshot_texts *texts, struct
 /* Refuses what the cluster's role forbids to the request's session. */
 int mirrors_check_session(struct metaserver *m, const struct rpc_request *request,
                           const struct request_needs *needs, struct err_text *why);
+/* For a leader that has just become ready, and for each of its ticks. */
+void mirrors_start(struct metaserver *m);
+void mirrors_tick(struct metaserver *m);
+/* True while the leader holds back writers after a long outage. */
+bool mirrors_await_report(struct metaserver *m);
 meta_request_fn mirrors_on_standby, mirrors_on_progress;
 
 /* ---- own_snapshots.c ---- */

@@ -147,7 +147,8 @@ static void on_tick(void *arg)
     (void)buf_trim(loop_now_ms());
     if (!meta_is_ready(m))
         return;
-    time_jumps_tick(m);
+    time_jumps_tick(m, mirrors_await_report(m));
+    mirrors_tick(m);
     sessions_tick(m);
     visits_tick(m);
     sweep_tick(m);

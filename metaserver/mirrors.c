@@ -1,11 +1,64 @@
 /* The leader's checks for mirrors (docs/internals/mirror.md): what the cluster's role forbids, and
  * which kind of mirror key may report what. */
+#include <stdlib.h>
+
 #include "metaserver/daemon.h"
 #include "metaserver/fs/mirror/mirror.h"
+#include "metaserver/sessions/auditing.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/sessions.h"
 
 #include "common/base/banned.h"
+
+/* ---- after a long outage (M10) ----
+ * The operator may have failed over meanwhile. The standby's service asks every few seconds, so a
+ * working link brings that news before the first write. The wait ends, because the standby may be
+ * gone instead. */
+
+enum {
+    OUTAGE_S = 300,
+    OLD_SESSIONS_WAIT_MS =
+        15000, /* their calls have a timeout, and other clients may need their delegations */
+    NEW_SESSIONS_WAIT_MS = 120000,
+};
+
+/* While there are standbys, each leader renews NOTE_CLOCK every minute, unless it waits here. */
+void mirrors_start(struct metaserver *m)
+{
+    struct rec_note note;
+    m->follows_outage = fs_level(m->fs) >= LEVEL_FAILOVERS &&
+                        fs_get_note(meta_view(m), NOTE_CLOCK, &note) == 0 &&
+                        llabs((meta_time_ns(m) - note.time_ns) / 1000000000) > OUTAGE_S;
+}
+
+bool mirrors_await_report(struct metaserver *m)
+{
+    m->follows_outage = m->follows_outage &&
+                        loop_now_ms() < m->leader_ready_ms + NEW_SESSIONS_WAIT_MS &&
+                        fs_site(meta_view(m)).role == SITE_PRIMARY &&
+                        fs_mirror_lacks_report(meta_view(m), m->leader_ready_index);
+    return m->follows_outage;
+}
+
+static bool holds_old_sessions(struct metaserver *m)
+{
+    return mirrors_await_report(m) && loop_now_ms() < m->leader_ready_ms + OLD_SESSIONS_WAIT_MS;
+}
+
+/* A mount that may not commit cannot return its delegations. */
+void mirrors_tick(struct metaserver *m)
+{
+    if (holds_old_sessions(m))
+        sessions_excuse(m, OLD_SESSIONS_WAIT_MS);
+}
+
+static bool must_wait(struct metaserver *m, const struct rpc_request *request,
+                      const struct request_needs *needs)
+{
+    if (request->code == MSG_session_open)
+        return mirrors_await_report(m) && !(clients_key_of(m, request).rights & CLIENT_READ_ONLY);
+    return (needs->rights & RIGHT_WRITE) && holds_old_sessions(m);
+}
 
 /* ---- the role ---- */
 
@@ -27,6 +80,10 @@ int mirrors_check_session(struct metaserver *m, const struct rpc_request *reques
 {
     uint8_t rights;
     uint64_t root;
+    if (must_wait(m, request, needs))
+        return err_set(ERR_BUSY, why,
+                       "after its outage, this cluster waits up to 2 minutes to hear whether its "
+                       "standby has failed over");
     if (!msg_names_session(request->code) || !sessions_rights(m, request, &rights, &root) ||
         !(rights & CLIENT_READ_ONLY))
         return 0;
@@ -41,15 +98,26 @@ int mirrors_check_session(struct metaserver *m, const struct rpc_request *reques
 /* The field is the first one, and the request owns its body. */
 void mirrors_on_standby(struct metaserver *m, struct rpc_request *take_request)
 {
-    if (clients_key_of(m, take_request).rights != RIGHTS_OF_STANDBY ||
-        take_request->body.size < UUID_SIZE) {
+    struct fs_client key = clients_key_of(m, take_request);
+    if (key.rights != RIGHTS_OF_STANDBY || take_request->body.size < UUID_SIZE) {
         rpc_reply_error(take_request, -ERR_REFUSED,
                         "this needs a key from: cairn client add NAME --mirror", NULL);
         return;
     }
-    memcpy((void *)(uintptr_t)take_request->body.data, take_request->remote->identity.client.bytes,
-           UUID_SIZE);
-    changes_on_request(m, take_request);
+    memcpy((void *)(uintptr_t)take_request->body.data, key.id.bytes, UUID_SIZE);
+    struct msg_standby_report report = {.is_repeat = 0};
+    bool stops_writers = take_request->code == MSG_standby_report &&
+                         decode_standby_report(take_request->body, &report) == 0 &&
+                         fs_level(m->fs) >= LEVEL_FAILOVERS &&
+                         fs_mirror_would_obey(meta_view(m), &report);
+    if (stops_writers)
+        auditing_note_tenant(m, take_request, key.name, "");
+    if (report.is_repeat && !stops_writers && !mirrors_await_report(m))
+        rpc_answer(take_request, MESSAGE(done_r));
+    else if (meta_is_ready(m)) /* a proposal can end the term */
+        changes_on_request(m, take_request);
+    else
+        meta_refuse(m, take_request);
 }
 
 void mirrors_on_progress(struct metaserver *m, struct rpc_request *take_request)

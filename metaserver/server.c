@@ -109,6 +109,7 @@ static void on_leader_ready(void *arg, int status)
     format_down_out(m, down_out);
     fs_config_show_first(m->fs, down_out);
     time_jumps_start(m);
+    mirrors_start(m);
     sessions_start(m);
     visits_start(m);
     chunkservers_start(m);

@@ -107,13 +107,10 @@ static const struct command *const trash_commands[] = {
 };
 
 static const struct command *const mirror_commands[] = {
-    &command_mirror_follow,
-    &command_mirror_status,
-    &command_mirror_verify,
-    &command_mirror_switchover,
-    &command_mirror_failover,
-    &command_mirror_run,
-    NULL,
+    &command_mirror_follow,   &command_mirror_status,
+    &command_mirror_verify,   &command_mirror_switchover,
+    &command_mirror_failover, &command_mirror_end,
+    &command_mirror_run,      NULL,
 };
 
 static const struct command *const offsite_commands[] = {

@@ -1,8 +1,9 @@
 /* The median cannot outvote a bad NTP source that all servers share. So the leader compares the
  * cluster time with its own uptime, which nobody can set.
  *
- * A new leader has nothing to compare with but the note NOTE_CLOCK, which each leader renews daily.
- * It cannot tell a jump from an outage, so it accepts a week.
+ * A new leader has nothing to compare with but the note NOTE_CLOCK, which each leader renews daily
+ * (each minute if there are standbys; see mirrors.c). It cannot tell a jump from an outage, so it
+ * accepts a week.
  *
  * The note also has the end of the hold. Until it is logged, this leader holds by itself; if the
  * leader fails before, its successor sees the same jump against the older note. */
@@ -12,12 +13,14 @@
 
 #include "common/base/log.h"
 #include "common/base/wall.h"
+#include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/node/clocks.h"
 #include "metaserver/sessions/changes.h"
 
 #include "common/base/banned.h"
 
 enum {
+    MINUTE_S = 60,
     HOUR_S = 3600,
     DAY_S = 24 * HOUR_S,
     JUMP_S = HOUR_S, /* within an hour of uptime, so drift never adds up to it */
@@ -62,21 +65,23 @@ static void on_logged(struct metaserver *m, void *arg, int status)
     m->time_watch.is_logging = false;
 }
 
-static void renew_note(struct metaserver *m, int64_t now_s)
+static void renew_note(struct metaserver *m, int64_t now_s, bool keeps_note)
 {
     struct time_watch *w = &m->time_watch;
     struct rec_note note = last_note(m);
     if (w->unlogged_until_s == note.count)
         w->unlogged_until_s = 0;
-    bool is_due = w->unlogged_until_s != 0 || now_s - seconds(note.time_ns) > DAY_S;
-    if (!is_due || w->is_logging || space_of_cluster(m) == SPACE_NONE)
+    int64_t age_s = now_s - seconds(note.time_ns);
+    bool is_due = w->unlogged_until_s != 0 || age_s > DAY_S ||
+                  (age_s > MINUTE_S && fs_mirror_lacks_report(meta_view(m), UINT64_MAX));
+    if (!is_due || keeps_note || w->is_logging || space_of_cluster(m) == SPACE_NONE)
         return;
     w->is_logging = true;
     uint64_t until_s = w->unlogged_until_s != 0 ? w->unlogged_until_s : note.count;
     changes_propose(m, MESSAGE(note_set, .kind = NOTE_CLOCK, .count = until_s), on_logged, NULL);
 }
 
-void time_jumps_tick(struct metaserver *m)
+void time_jumps_tick(struct metaserver *m, bool keeps_note)
 {
     struct time_watch *w = &m->time_watch;
     if (!clocks_agree(m) || fs_level(m->fs) < LEVEL_TIME_JUMPS)
@@ -93,7 +98,7 @@ void time_jumps_tick(struct metaserver *m)
         w->time_s = now_s;
         w->uptime_s = uptime_s;
     }
-    renew_note(m, now_s);
+    renew_note(m, now_s, keeps_note);
 }
 
 uint64_t time_held_ms(struct metaserver *m)

@@ -8,7 +8,8 @@
 /* Call it when the term begins. */
 void time_jumps_start(struct metaserver *m);
 /* Call it after each clocks_tick, before anything is deleted. */
-void time_jumps_tick(struct metaserver *m);
+/* `keeps_note`: the next leader must see the same outage, so NOTE_CLOCK stays as it is. */
+void time_jumps_tick(struct metaserver *m, bool keeps_note);
 /* True if the trash and old snapshots may be deleted for their age. */
 bool time_may_expire(struct metaserver *m);
 /* For how much longer a jump holds that back; 0 = none does. */

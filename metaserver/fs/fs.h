@@ -150,14 +150,14 @@ struct fs_result {
     bool reuses_prefixes;    /* all mounts must drop their caches (F18) */
     uint16_t refused_level;  /* with -ERR_VERSION: the entry would go to this level; 0 = to none */
     uint32_t freed_count;
-    uint64_t freed_inode;     /* the last one that was freed, or trashed with no holder; 0 = none */
-    uint64_t orphan_inode;    /* the inode that became an orphan, 0 = none */
-    uint64_t unlocked_inode;  /* locks on it may have been released; 0 = none */
-    uint64_t session_ended;   /* session closed or expired by this entry, 0 = none */
-    uint64_t block;           /* the new block of inode numbers of `session`; 0 = unchanged */
-    bool sessions_changed;    /* some began or ended */
-    bool session_lost;        /* a session ended without closing: its writes may be in flight */
-    struct uuid client_ended; /* this client was removed, with its sessions; all zero = none */
+    uint64_t freed_inode;    /* the last one that was freed, or trashed with no holder; 0 = none */
+    uint64_t orphan_inode;   /* the inode that became an orphan, 0 = none */
+    uint64_t unlocked_inode; /* locks on it may have been released; 0 = none */
+    uint64_t session_ended;  /* session closed or expired by this entry, 0 = none */
+    uint64_t block;          /* the new block of inode numbers of `session`; 0 = unchanged */
+    bool sessions_changed;   /* some began or ended */
+    struct slice taken_away; /* u64s: the lost sessions of an entry that can end many */
+    bool session_lost;       /* a session ended without closing: its writes may be in flight */
 };
 
 /* A batch is one write transaction of the store. Between begin and commit: fs_apply and fs_skip

@@ -108,6 +108,7 @@ struct fs {
     struct config_values config;
     char first_down_out[CONFIG_TEXT_MAX];         /* not replicated: fs_config_show_first */
     struct bytes reply;                           /* of the last fs_apply or fs_check_request */
+    struct bytes taken_away;                      /* of the last fs_apply */
     struct sums_change pending[SUMS_PENDING_MAX]; /* of the entry that is being applied */
     unsigned pending_count;
     struct export_change export_change; /* the same */
@@ -482,6 +483,7 @@ void window_put(struct fs *fs, uint64_t session, const struct session_window *w)
 void answer_drop(struct op *o, uint64_t session, uint64_t sequence);
 /* Ends a session, and releases its holds, locks, credit and replies. Some may become leftovers. */
 void session_end(struct op *o, uint64_t session);
+void session_take_away(struct op *o, uint64_t session); /* as lost, and as one of many */
 /* Takes back one hold; frees the inode when it was the last, and the trash does not have it. */
 void hold_drop(struct op *o, uint64_t session, uint64_t inode);
 /* Adds a hold, by which a session keeps an orphan alive. `may_link`: the file was created without a

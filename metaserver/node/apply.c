@@ -152,6 +152,7 @@ static void after_apply(struct metaserver *m, uint64_t index, const struct fs_re
         m->allowlist_index = index;
     if (m->on_applied)
         m->on_applied(m, result);
+    CHECK(m->uncommitted > 0); /* the batch is still open */
     if (result->table_changed)
         m->plan_at_ms = 0;
     if (result->has_lost_ends)

@@ -163,6 +163,7 @@ struct metaserver {
         int64_t time_s, uptime_s;  /* at one moment of the last hour */
         uint64_t unlogged_until_s; /* the end of a hold that the note lacks; 0 = none */
     } time_watch;
+    bool follows_outage;   /* leader: of mirrors.c */
     uint32_t losses_found; /* counts the heartbeats that have reported a new one */
     uint64_t mirror_pace_ms[SNAPSHOT_LANES]; /* own_snapshots.c: when each token bucket is full */
     struct kept_room *kept_rooms; /* status.c: by layout; NULL until one has taken long */

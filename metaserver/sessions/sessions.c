@@ -191,19 +191,6 @@ void sessions_ended(struct metaserver *m, uint64_t session, bool is_lost)
     free(s);
 }
 
-void sessions_client_ended(struct metaserver *m, const struct uuid *client)
-{
-    uint64_t ended[FS_CLIENT_SESSIONS_MAX];
-    unsigned count = 0;
-    size_t cursor = 0;
-    struct map_entry *e;
-    while (count < FS_CLIENT_SESSIONS_MAX && (e = map_next(&m->sessions->by_id, &cursor)))
-        if (memcmp(&((struct session_state *)e->value)->owner, client, sizeof *client) == 0)
-            ended[count++] = e->key;
-    while (count > 0)
-        sessions_ended(m, ended[--count], true);
-}
-
 uint64_t session_silent_ms(const struct metaserver *m, const struct session_state *s)
 {
     uint64_t listened_ms = meta_listened_ms(m, loop_now_ms());

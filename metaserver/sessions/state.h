@@ -189,8 +189,6 @@ bool sessions_is_unknown(const struct metaserver *m, uint64_t session);
 /* True of a mount that has been silent for longer than its leases last, and whose delegations this
  * leader knows. */
 bool sessions_is_asleep(const struct metaserver *m, uint64_t session);
-/* The operator has removed a client. Ends all its sessions as lost. */
-void sessions_client_ended(struct metaserver *m, const struct uuid *client);
 /* True if the session has echoed its lease number on this connection, and holds no delegation under
  * an older one. */
 bool sessions_take_delegs(const struct metaserver *m, uint64_t session, uint64_t connection);

@@ -16,14 +16,14 @@
 
 #include "common/base/banned.h"
 
-/* The entry's batch may still be open. */
+/* The entry's batch is still open, so nothing here may call meta_view. */
 static void on_applied(struct metaserver *m, const struct fs_result *result)
 {
     if (result->block)
         private_given(m, result->session, result->block, result->block << NUMBERS_SHIFT);
-    if (uuid_is_custom(&result->client_ended))
-        sessions_client_ended(m, &result->client_ended);
-    else if (result->session_ended)
+    for (size_t at = 0; at < result->taken_away.size; at += sizeof(uint64_t))
+        sessions_ended(m, load_u64(result->taken_away.data + at), true);
+    if (result->session_ended && result->taken_away.size == 0)
         sessions_ended(m, result->session_ended, result->session_lost);
     if (result->is_too_deep && sessions_exists(m, result->session))
         private_recall(m, result->session);

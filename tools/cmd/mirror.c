@@ -7,6 +7,7 @@
 #include "common/base/conf.h"
 #include "tools/cmd/commands.h"
 #include "tools/copy/run.h"
+#include "tools/host/join_key.h"
 #include "tools/host/join_line.h"
 #include "tools/mirror/roles.h"
 #include "tools/mirror/service.h"
@@ -364,4 +365,24 @@ const struct command command_mirror_failover = {
                  "go back to this older snapshot, as after ransomware"},
                 {"dry-run", 'n', OPTION_SWITCH, NULL, "only show what would be done"},
                 OPTION_YES},
+};
+
+static int end(const struct arguments *a, struct site *own)
+{
+    (void)a;
+    return mirror_end(own);
+}
+
+static int run_end(const struct arguments *a)
+{
+    return with_site(a, end);
+}
+
+const struct command command_mirror_end = {
+    .name = "end",
+    .run = run_end,
+    .usage = "[--cluster X]",
+    .summary = "after a failover: go on without a standby, and end the warning about it",
+    .examples = "sudo cairn mirror end\n",
+    .options = {OPTION_CLUSTER},
 };

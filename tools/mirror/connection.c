@@ -71,11 +71,13 @@ struct msg_standby_report mirror_make_report(const struct site *standby, const s
                                    .every_s = own.every_s,
                                    .age_ms = mirrors_age_ms(&standby->status, own.complete_ns),
                                    .failed = own.failed,
-                                   .is_primary = standby->role.role == SITE_PRIMARY};
+                                   .is_primary = standby->role.role == SITE_PRIMARY ||
+                                                 standby->role.role == SITE_PROMOTING};
     if (!site_is_upgraded(source)) {
         r.failed += own.missing + own.is_suspect;
         return r;
     }
+    r.promotion = r.is_primary ? standby->role.promotion : 0;
     r.paths = own.paths;
     r.share = own.share;
     r.missing = own.missing;
@@ -90,11 +92,22 @@ int mirror_fetch(struct mirror *m, struct err_text *why)
     return AT_STANDBY(status ? status : site_fetch_status(&m->standby, why), why);
 }
 
-int mirror_report(struct mirror *m, struct err_text *why)
+static int send_report(struct mirror *m, bool is_repeat, struct err_text *why)
 {
     int status = mirror_fetch(m, why);
     if (status != 0)
         return status;
     struct msg_standby_report r = mirror_make_report(&m->standby, &m->source);
+    r.is_repeat = is_repeat;
     return AT_SOURCE(admin_do(m->source.admin, MESSAGE_OF(standby_report, &r), why), why);
+}
+
+int mirror_report(struct mirror *m, struct err_text *why)
+{
+    return send_report(m, false, why);
+}
+
+int mirror_greet(struct mirror *m, struct err_text *why)
+{
+    return send_report(m, true, why);
 }

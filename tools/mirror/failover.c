@@ -116,19 +116,34 @@ static int take_over(struct mirror *m, const struct failover_order *order, struc
 }
 
 /* True if the source has stopped its writers for this standby. Else `why` says what it does. */
-static bool is_released(struct mirror *m, struct err_text *why)
+static bool is_released(const struct mirror *m, struct err_text *why)
 {
-    if (mirror_open(m, why) != 0 || mirror_open_source(m, why) != 0)
-        return false;
-    bool is_ours =
-        m->source.role.role == SITE_RELEASED && is_same_id(&m->source.role.successor, &m->key);
-    if (!is_ours)
-        (void)err_set(ERR_REFUSED, why, "%s",
-                      m->source.role.role == SITE_PRIMARY
-                          ? "the source is still primary; for a failover without loss, run there: "
-                            "sudo cairn mirror switchover"
-                          : "the source has not named this cluster as its successor");
-    return is_ours;
+    const struct rec_site *source = &m->source.role;
+    if (source->role == SITE_RELEASED && is_same_id(&source->successor, &m->key))
+        return true;
+    (void)err_set(ERR_REFUSED, why, "%s",
+                  source->role == SITE_PRIMARY
+                      ? "the source is still primary; for a failover without loss, run there: "
+                        "sudo cairn mirror switchover"
+                      : "the source has not named this cluster as its successor");
+    return false;
+}
+
+static bool finds_primary(const struct mirror *m)
+{
+    return m->source.admin && m->source.role.role == SITE_PRIMARY;
+}
+
+/* The service repeats it until the source has heard it. */
+static void tell_source(struct mirror *m)
+{
+    struct err_text why;
+    if (!m->source.admin)
+        return;
+    bool was_primary = finds_primary(m);
+    if (mirror_report(m, &why) == 0 && site_fetch(&m->source, &why) == 0 && !finds_primary(m) &&
+        was_primary)
+        (void)printf("The source is read-only now.\n");
 }
 
 /* The snapshot to which a tree goes back: its base, or the newest that is not behind `until`. A
@@ -188,7 +203,7 @@ static int roll_trees_back(struct site *own, uint64_t until_number, bool acts, u
 }
 
 /* A repeat must go back to the same snapshots, so the choice is in the record. */
-static int promote(struct site *own, uint64_t until_number, bool is_lossless)
+static int promote(struct site *own, struct mirror *m, uint64_t until_number, bool is_lossless)
 {
     struct rec_site role = own->role;
     struct err_text why = {""};
@@ -202,6 +217,7 @@ static int promote(struct site *own, uint64_t until_number, bool is_lossless)
     int status = site_set(own, role, (struct msg_site_set){.forgets_trees = forgets_trees}, &why);
     if (status == 0) {
         command_note_change();
+        tell_source(m);
         status = site_end_sessions(own, &why);
     }
     if (status == 0)
@@ -220,7 +236,8 @@ static int promote(struct site *own, uint64_t until_number, bool is_lossless)
         return complain_and_repeat(status, "the failover is not finished", &why);
     (void)printf("This cluster is primary%s%s.\n"
                  "For the join line of each client, run: sudo cairn client add NAME\n"
-                 "To mirror it to the former primary, run: sudo cairn client add NAME --mirror\n",
+                 "To mirror it to the former primary, run: sudo cairn client add NAME --mirror\n"
+                 "Clients of NFS gateways must mount again.\n",
                  is_lossless && incomplete == 0 ? "; nothing was lost" : "",
                  is_lossless && incomplete == 0 && !slice_equal(own->role.paths, slice_str("/\n"))
                      ? " in the mirrored directories"
@@ -287,12 +304,15 @@ static bool tell_loss(struct site *own, uint64_t until_number)
     return incomplete == 0;
 }
 
-/* Returns EXIT_GOOD if the promotion may follow. */
+/* Returns EXIT_GOOD if the promotion may follow. `absence`: why m->source is not open. */
 static int prepare(struct site *own, struct mirror *m, const struct failover_order *order,
-                   uint64_t until_number, bool *ret_is_planned)
+                   uint64_t until_number, const struct err_text *absence, bool *ret_is_planned)
 {
-    struct err_text why = {"this cluster does not follow a source"};
-    *ret_is_planned = own->role.role == SITE_STANDBY && !order->snapshot && is_released(m, &why);
+    struct err_text why = *absence;
+    *ret_is_planned = own->role.role == SITE_STANDBY && m->source.admin && is_released(m, &why) &&
+                      !order->snapshot;
+    if (own->role.role == SITE_PROMOTING && finds_primary(m))
+        (void)err_set(ERR_REFUSED, &why, "the source is primary");
     if (order->snapshot)
         (void)err_set(ERR_REFUSED, &why, "--snapshot discards the changes since then");
     if (*ret_is_planned && order->is_dry) {
@@ -318,17 +338,17 @@ static int prepare(struct site *own, struct mirror *m, const struct failover_ord
     text_print_line(stdout, "This failover needs --force: %s", why.text);
     if (!tell_loss(own, until_number) && order->is_dry)
         return complain_text(EXIT_PARTIAL, "the copy is incomplete\n  see: cairn mirror status");
-    return order->is_dry
-               ? EXIT_GOOD
-               : confirm_or_refuse(
-                     order->is_confirmed,
-                     "Nothing stops the clients of the other cluster. Make this one primary?");
+    const char *question = "Nothing stops the clients of the other cluster. Make this one primary?";
+    if (finds_primary(m) && site_is_upgraded(&m->source))
+        question = "The source is running. All of it becomes read-only, and its clients lose what "
+                   "they have not synced. Make this cluster primary?";
+    return order->is_dry ? EXIT_GOOD : confirm_or_refuse(order->is_confirmed, question);
 }
 
 int mirror_failover(struct site *own, const struct failover_order *order)
 {
     struct mirror m = {.cluster = own->cluster, .shows_progress = true};
-    struct err_text why;
+    struct err_text absence = {"this cluster does not follow a source"};
     uint64_t until_number;
     bool is_planned = false;
     if (own->role.role == SITE_PRIMARY) {
@@ -341,18 +361,19 @@ int mirror_failover(struct site *own, const struct failover_order *order)
             "this cluster has begun a switchover, so run this command on its standby\n"
             "  to cancel the switchover: cairn mirror switchover --undo");
     int code = find_until(own, order->snapshot, &until_number);
-    if (code == EXIT_GOOD &&
-        (own->role.role != SITE_PROMOTING || until_number != own->role.back_to))
-        code = prepare(own, &m, order, until_number, &is_planned);
+    bool has_source = own->role.role == SITE_STANDBY || own->state.trees.count > 0;
+    if (code == EXIT_GOOD && has_source && mirror_open(&m, &absence) == 0)
+        (void)mirror_open_source(&m, &absence);
+    bool is_resumed =
+        own->role.role == SITE_PROMOTING && until_number == own->role.back_to && !finds_primary(&m);
+    if (code == EXIT_GOOD && !is_resumed)
+        code = prepare(own, &m, order, until_number, &absence, &is_planned);
     /* A promotion needs the yield of the source, or --force, unless it is only resumed. */
-    CHECK(code != EXIT_GOOD || order->is_dry || is_planned || order->is_forced ||
-          (own->role.role == SITE_PROMOTING && own->role.back_to == until_number));
+    CHECK(code != EXIT_GOOD || order->is_dry || is_planned || order->is_forced || is_resumed);
     if (code == EXIT_GOOD && order->is_dry)
         code = settings_apply(own, false) == 0 ? EXIT_GOOD : EXIT_PARTIAL;
     else if (code == EXIT_GOOD)
-        code = promote(own, until_number, is_planned);
-    if (m.source.admin && own->role.role == SITE_PRIMARY && m.source.state.site.count > 0)
-        (void)mirror_report(&m, &why); /* the service repeats it */
+        code = promote(own, &m, until_number, is_planned);
     mirror_close(&m);
     /* A late refusal would become EXIT_PARTIAL, which says here that the cluster is primary. */
     return code == EXIT_REFUSED && command_has_changed() ? EXIT_ERROR : code;

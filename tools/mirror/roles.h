@@ -24,6 +24,8 @@ int mirror_follow(struct site *own, const struct follow_order *order);
 /* `name`: of the standby's key; NULL if there is only one. */
 int mirror_switchover(struct site *own, const char *name);
 int mirror_undo_switchover(struct site *own, bool is_forced, bool is_confirmed);
+/* After a failover: the former primary will not come back as a standby. */
+int mirror_end(struct site *own);
 
 struct failover_order {
     const char *snapshot; /* NULL = the newest */

@@ -331,6 +331,8 @@ static int prepare(struct round *r)
     int status = AT_STANDBY(site_fetch(&m->standby, r->why), r->why);
     if (status == 0)
         status = check_source(m, r->why);
+    if (status == 0 && site_is_upgraded(&m->source)) /* its writers may be waiting (M10) */
+        status = mirror_greet(m, r->why);
     for (struct slice at = m->standby.role.paths; status == 0 && mirror_next_path(&at, &path);)
         status = go_on(r, tree_add_named(r, path));
     return status ? status : refresh(r);

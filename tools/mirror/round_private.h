@@ -14,8 +14,9 @@ struct round {
     int worst;
     struct err_text worst_why;
     /* Of own_damage.c. */
-    struct map damaged; /* a tree's directory -> struct bytes of struct damaged_copy */
-    uint64_t stamp;     /* after which it has looked at all files */
+    struct map damaged;   /* a tree's directory -> struct bytes of struct damaged_copy */
+    struct bytes retries; /* of the tree that has its turn */
+    uint64_t stamp;       /* after which it has looked at all files */
 };
 
 /* ---- connection.c ---- */
@@ -24,6 +25,8 @@ struct round {
 int round_error_at(const char *where, int status, struct err_text *why);
 #define AT_SOURCE(call, why)  round_error_at("the source", call, why)
 #define AT_STANDBY(call, why) round_error_at("this cluster", call, why)
+/* As mirror_report, but the source logs it only if it waits for one. It must be upgraded. */
+int mirror_greet(struct mirror *m, struct err_text *why);
 
 /* ---- trees.c ---- */
 
@@ -44,6 +47,9 @@ int own_damage_find(struct round *r);
 struct slice own_damage_of(const struct round *r, uint64_t tree);
 /* The tree has been copied, so each of them is repaired or counts as failed. */
 void own_damage_settle(struct round *r, uint64_t tree);
+/* Adds the damaged files to t->retries. A repair may empty a file, so a resumed round must see it.
+ */
+void own_damage_note(struct round *r, struct rec_mirror_tree *t);
 /* Returns the next value of site.checked. */
 uint64_t own_damage_end(struct round *r);
 

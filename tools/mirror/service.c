@@ -50,6 +50,8 @@ static void run_round(struct service_state *s)
         s->begun_ns = s->m.standby.status.time_ns;
     }
     int status = mirror_try_round(&s->m, &why);
+    if (status != 0) /* the source may have restarted with another level */
+        site_close(&s->m.source);
     if (status == 0) {
         s->begun_ns = 0;
         s->retry_ms = RETRY_FIRST_MS;
@@ -66,7 +68,8 @@ static void run_round(struct service_state *s)
     s->retry_ms = 2 * s->retry_ms < RETRY_MAX_MS ? 2 * s->retry_ms : RETRY_MAX_MS;
 }
 
-/* Reports a change at once. */
+/* Reports a change at once. A source that is back from an outage waits for any report (M10), and
+ * one that has gone back in time must hear of the failover again. */
 static int keep_in_touch(struct service_state *s, struct err_text *why)
 {
     struct bytes news = {0};
@@ -77,8 +80,8 @@ static int keep_in_touch(struct service_state *s, struct err_text *why)
                               plain = report;
     plain.age_ms = report.age_ms == UINT64_MAX;
     encode_standby_report(&news, &plain);
-    bool is_news = !slice_equal(bytes_slice(&news), bytes_slice(&s->told));
-    if (is_news)
+    report.is_repeat = slice_equal(bytes_slice(&news), bytes_slice(&s->told));
+    if (!report.is_repeat || site_is_upgraded(&s->m.source))
         status = admin_do(s->m.source.admin, MESSAGE_OF(standby_report, &report), why);
     bytes_release(&s->told);
     s->told = news;

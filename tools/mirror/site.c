@@ -95,8 +95,9 @@ int site_set(struct site *s, struct rec_site role, struct msg_site_set like, str
     CHECK(role.role < SITE_RESTORED); /* only a restore of the metadata sets that */
     CHECK(role.role != SITE_PRIMARY || !role.has_yielded);
     CHECK(role.role != SITE_DEMOTING || (like.voids_pairs && like.forgets_trees));
-    CHECK(!like.forgets_trees || role.role == SITE_DEMOTING || role.role == SITE_PROMOTING);
-    role.checked = role.share = role.missing = 0; /* the leader's; level 7 would refuse them */
+    CHECK(!like.forgets_trees || role.role != SITE_STANDBY);
+    role.checked = role.share = role.missing = role.promotion = role.wants_standby =
+        0; /* the leader's; level 7 would refuse them */
     role.role_index = s->role.role_index;
     role.change = random_u64() | 1;
     like.site = (struct wire_list){.count = 1, .items = &role};

@@ -1,4 +1,4 @@
-/* The switchover at a primary, and its undoing (roles.h). */
+/* The commands at a primary: the switchover, its undoing, and the end of a mirror (roles.h). */
 #include <stdio.h>
 
 #include "common/base/check.h"
@@ -75,10 +75,10 @@ int mirror_undo_switchover(struct site *own, bool is_forced, bool is_confirmed)
         return complain_text(EXIT_REFUSED,
                              "no switchover has begun here\n  see: cairn mirror status");
     if (role.has_yielded && !is_forced)
-        return complain_text(
-            EXIT_REFUSED, "the standby has begun its failover, and may be primary already\n"
-                          "  finish it there with cairn mirror failover; only if that cluster is "
-                          "destroyed, add --force");
+        return complain_text(EXIT_REFUSED,
+                             "the standby has begun its failover, and may be primary already\n"
+                             "  finish it there with cairn mirror failover; only if nobody will "
+                             "use that cluster, run cairn client rm for its key, and add --force");
     int code = role.has_yielded
                    ? confirm_or_refuse(is_confirmed, "If the standby is primary, too, the two "
                                                      "clusters diverge. Make this one primary?")
@@ -98,5 +98,26 @@ int mirror_undo_switchover(struct site *own, bool is_forced, bool is_confirmed)
     if (status != 0)
         return complain_and_repeat(status, "the switchover was not undone", &why);
     (void)printf("This cluster is primary. Mount it again where it was mounted read-only.\n");
+    return EXIT_GOOD;
+}
+
+int mirror_end(struct site *own)
+{
+    struct err_text why = {""};
+    if (own->role.role != SITE_PRIMARY)
+        return complain_text(
+            EXIT_REFUSED,
+            "this cluster is not a primary\n  to make it one, see: cairn mirror failover --help");
+    if (own->state.standbys.count > 0)
+        return complain_text(
+            EXIT_REFUSED,
+            "a standby follows this cluster\n  to end that mirror: cairn client rm NAME");
+    bool has_remains =
+        site_is_upgraded(own) && (own->role.wants_standby || own->state.trees.count > 0);
+    int status =
+        has_remains ? site_set(own, own->role, (struct msg_site_set){.forgets_trees = 1}, &why) : 0;
+    if (status != 0)
+        return complain_and_repeat(status, "nothing was changed", &why);
+    (void)printf("This cluster expects no standby.\n");
     return EXIT_GOOD;
 }

@@ -194,7 +194,8 @@ static const char *advice(const struct rec_site *site)
     switch (site->role) {
     case SITE_RELEASED:
         return site->has_yielded ? "its standby has taken over; run there: cairn client add NAME "
-                                   "--mirror, and here the command that it prints"
+                                   "--mirror, and here the command that it prints; if that "
+                                   "failover was a mistake, see: cairn mirror switchover --undo"
                                  : "a switchover has begun; run on the standby: cairn mirror "
                                    "failover, or here: cairn mirror switchover --undo";
     case SITE_DEMOTING:
@@ -345,6 +346,11 @@ static void judge_own_copy(const struct msg_status_r *s, const struct rec_site *
     else if (has_gaps(&own))
         add(r, "", HEALTH_WARN, "MIRROR_INCOMPLETE  this standby has a copy, %s: %s",
             mirrors_gaps_text(&own, text), remedy);
+    if (site->removed > 0)
+        add(r, "", HEALTH_WARN,
+            "MIRROR_REMOVED  the source has removed %u %s, whose snapshots never expire here; "
+            "restore what you need, and remove them; see: cairn snapshot ls",
+            site->removed, text_plural(site->removed, "export", "exports"));
 }
 
 void health_judge_mirrors(const struct msg_status_r *s, struct health_report *r)
@@ -356,6 +362,10 @@ void health_judge_mirrors(const struct msg_status_r *s, struct health_report *r)
     else if (site.role != SITE_PRIMARY)
         add(r, "", HEALTH_WARN, "MIRROR_READ_ONLY  this cluster is neither primary nor standby: %s",
             advice(&site));
+    else if (site.wants_standby && s->standbys.count == 0)
+        add(r, "", HEALTH_WARN,
+            "MIRROR_NONE  this cluster has failed over, and has no standby; to add one: cairn "
+            "client add NAME --mirror; to go on without one: cairn mirror end");
     for (struct slice at = s->standbys.raw;
          site.role == SITE_PRIMARY && rec_standby_next(&at, &one);)
         judge_standby(s, &one, r);

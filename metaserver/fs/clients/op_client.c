@@ -227,14 +227,12 @@ int op_client_remove(struct op *o, const struct msg_client_remove *m)
         return 0;
     while (status == 0 && c.sessions > 0 && fs_next_session(o->view, s.id, &s) == 0)
         if (memcmp(&s.owner, &m->client, sizeof s.owner) == 0) {
-            o->result->session_lost = true;
-            session_end(o, s.id);
+            session_take_away(o, s.id);
             c.sessions--;
         }
     if (status == 0)
         row_remove(o->fs, key_of_uuid(TABLE_HOSTS, &m->client));
     mirror_forget_standby(o, &m->client);
-    o->result->client_ended = m->client;
     return reply_done(o);
 }
 

@@ -123,7 +123,8 @@ static int answer_open(struct op *o, uint64_t session)
                                        .quota_epoch = fs_quota_epoch(o->view),
                                        .snapshot_epoch = s->history.epoch,
                                        .level = s->level,
-                                       .limits_owners = fs_limits_owners(o->fs)};
+                                       .limits_owners = fs_limits_owners(o->fs),
+                                       .promotion = fs_site(o->view).promotion};
     encode_session_open_r(o->reply, &reply);
     return 0;
 }

@@ -29,6 +29,8 @@ bool fs_mirror_is_base(struct fs_view *v, const struct fs_snapshot *s);
 bool fs_mirror_has_left(struct fs_view *v, const struct fs_snapshot *s);
 /* True if the standby with this key has a snapshot of the directory, or may take a first one. */
 bool fs_mirror_may_add(struct fs_view *v, const struct uuid *client, uint64_t dir);
+/* True if a standby that has not failed over has no report after this log index. */
+bool fs_mirror_lacks_report(struct fs_view *v, uint64_t index);
 /* Appends the records site and standby, as a status shows them. Returns the number of the latter.
  */
 uint32_t fs_mirror_describe(struct fs_view *v, struct bytes *site, struct bytes *standbys);

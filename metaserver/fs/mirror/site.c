@@ -7,7 +7,12 @@
  *
  * Why there is one primary: a standby becomes primary without force only after its source has
  * logged that it yields to this very cluster. The source does so once, and only while it is
- * released. After that it becomes primary again only by force, or as a standby in its turn. */
+ * released. After that it becomes primary again only by force, or as a standby in its turn.
+ *
+ * A forced failover cannot ask. But when the standby reports it, the source takes the state of one
+ * that has yielded, and ends its writers in the same entry. It obeys each promotion once, so that
+ * the operator can overrule it. And it obeys only a cluster that it knows as its standby: a former
+ * primary that returns has no row here, and so cannot stop its successor. */
 #include "metaserver/fs/mirror/mirror.h"
 
 #include "metaserver/fs/snapshots/snapshots.h"
@@ -176,6 +181,18 @@ static bool has_writer(struct fs_view *v)
     return status != -ERR_NO_ENTRY;
 }
 
+/* A mount then opens another session, with the rights of the present role. */
+static void end_sessions(struct op *o, bool only_writers)
+{
+    for (struct fs_session s = {.id = 0}; fs_next_session(o->view, s.id, &s) == 0;) {
+        if (only_writers && (s.rights & CLIENT_READ_ONLY))
+            continue;
+        session_end(o, s.id);
+        o->fs->state.expired_index = o->index;
+        o->result->session_lost = o->result->many_ended = true;
+    }
+}
+
 static bool may_follow(enum site_role from, enum site_role to)
 {
     switch (to) {
@@ -199,16 +216,32 @@ static bool is_in_bounds(const struct rec_site *s)
            retention_total(RETENTION_OF(*s)) <= SCHEDULE_KEPT_MAX;
 }
 
+/* The fields of LEVEL_FAILOVERS, which no request sets. */
+static void carry_over(struct op *o, const struct msg_site_set *m, struct rec_site *site)
+{
+    struct rec_site old = fs_site(o->view);
+    site->checked = old.checked;
+    if (m->voids_pairs)
+        site->checked = m->forgets_trees ? 0 : MIRROR_UNCHECKED;
+    site->share = slice_equal(site->paths, old.paths) ? old.share : 0;
+    site->promotion =
+        site->role == SITE_PROMOTING ? (uint32_t)(site->change >> 32) | 1u << 31 : old.promotion;
+    site->wants_standby = old.role == SITE_PROMOTING && site->role == SITE_PRIMARY;
+}
+
 /* Compare-and-set by role_index, so the tool's reasons for the change still hold. */
 int op_site_set(struct op *o, const struct msg_site_set *m)
 {
     struct rec_site old = fs_site(o->view), site;
     struct slice at = m->site.raw;
+    bool is_upgraded = o->fs->state.level >= LEVEL_FAILOVERS;
     if (!rec_site_next(&at, &site) || !is_in_bounds(&site))
         return -ERR_INVALID;
     if (site.role_index != old.role_index)
         return site.change == old.change ? reply_done(o) : -ERR_STALE_HANDLE;
-    if (!may_follow(old.role, site.role))
+    bool ends_mirror =
+        is_upgraded && m->forgets_trees && site.role == SITE_PRIMARY && old.role == SITE_PRIMARY;
+    if (!may_follow(old.role, site.role) && !ends_mirror)
         return -ERR_INVALID;
     bool is_transition = site.role == SITE_DEMOTING || site.role == SITE_PROMOTING;
     if (!is_transition && site.role != old.role && has_writer(o->view))
@@ -218,15 +251,15 @@ int op_site_set(struct op *o, const struct msg_site_set *m)
     site.role_index = o->index;
     site.role_ns = site.role == old.role ? old.role_ns : o->now_ns;
     site.epoch = m->voids_pairs ? o->index : old.epoch;
-    site.checked = m->forgets_trees ? 0 : old.checked;
-    site.share = slice_equal(site.paths, fs_site(o->view).paths) ? old.share : 0;
-    if (m->voids_pairs && !m->forgets_trees && o->fs->state.level >= LEVEL_FAILOVERS)
-        site.checked = MIRROR_UNCHECKED;
+    if (is_upgraded)
+        carry_over(o, m, &site);
     site_put(o->fs, &site);
     if (m->forgets_trees)
         mirror_forget_trees(o);
     if (site.role == SITE_STANDBY)
         forget_standbys_in(o, &site.source);
+    if (is_upgraded && site.role == SITE_PRIMARY && old.role != SITE_PRIMARY)
+        end_sessions(o, false); /* which would stay read-only */
     return reply_done(o);
 }
 
@@ -251,6 +284,38 @@ int op_site_yield(struct op *o, const struct msg_site_yield *m)
 
 /* ---- reports ---- */
 
+/* False if the role is one in which nobody writes anyway, and which may still end as primary. */
+static bool obey_failover(struct op *o, const struct uuid *successor)
+{
+    struct rec_site site = fs_site(o->view);
+    if (site.role != SITE_PRIMARY && site.role != SITE_RELEASED)
+        return false;
+    if (site.role == SITE_RELEASED && site.has_yielded)
+        return true;
+    site.role_ns = site.role == SITE_RELEASED ? site.role_ns : o->now_ns;
+    site.role = SITE_RELEASED;
+    site.successor = *successor;
+    site.has_yielded = 1;
+    site.role_index = o->index;
+    site.change = 0;
+    site_put(o->fs, &site);
+    end_sessions(o, true);
+    return true;
+}
+
+/* Changes the role as the report demands, and records that in the standby's row. */
+static void heed_report(struct op *o, const struct msg_standby_report *m, struct rec_standby *s)
+{
+    struct rec_site site = fs_site(o->view);
+    s->reported_index = o->index;
+    if (m->is_primary && (!s->is_primary || s->promotion != m->promotion))
+        s->promotion = obey_failover(o, &m->client) ? m->promotion : ~m->promotion;
+    if (!m->is_primary && site.wants_standby) {
+        site.wants_standby = 0;
+        site_put(o->fs, &site);
+    }
+}
+
 /* A key serves the first cluster that reports with it. */
 int op_standby_report(struct op *o, const struct msg_standby_report *m)
 {
@@ -261,10 +326,15 @@ int op_standby_report(struct op *o, const struct msg_standby_report *m)
         return -ERR_INVALID;
     if (fs_find_client(o->view, &m->client, &key) != 0 || key.rights != RIGHTS_OF_STANDBY)
         return -ERR_REFUSED;
-    if (standby_get(o->view, &m->client, &s) && !is_same(&s.cluster, &m->cluster))
+    bool is_known = standby_get(o->view, &m->client, &s);
+    bool is_upgraded = o->fs->state.level >= LEVEL_FAILOVERS;
+    if (is_known && !is_same(&s.cluster, &m->cluster))
         return -ERR_EXISTS;
-    if (o->check_only || fs_site(o->view).role == SITE_STANDBY)
+    if (o->check_only || fs_site(o->view).role == SITE_STANDBY ||
+        (is_upgraded && m->is_primary && !is_known))
         return reply_done(o);
+    if (is_upgraded)
+        heed_report(o, m, &s);
     if (m->age_ms == UINT64_MAX && m->paths.size > 0)
         s.complete_ns = 0; /* it has begun anew, perhaps with other directories */
     s.name = slice_str(key.name);
@@ -327,6 +397,18 @@ static void sum_up_trees(struct fs_view *v, struct rec_site *ret)
         named -= named > 0 && t.path.size > 0;
     }
     ret->missing += named;
+}
+
+bool fs_mirror_lacks_report(struct fs_view *v, uint64_t index)
+{
+    struct bytes all = {0};
+    struct rec_standby s;
+    bool lacks = false;
+    standbys_list(v, &all);
+    for (struct slice at = bytes_slice(&all); rec_standby_next(&at, &s);)
+        lacks = lacks || (!s.is_primary && s.reported_index <= index);
+    bytes_release(&all);
+    return lacks;
 }
 
 uint32_t fs_mirror_describe(struct fs_view *v, struct bytes *site, struct bytes *standbys)

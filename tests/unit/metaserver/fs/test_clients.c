@@ -80,7 +80,7 @@ static void sessions_go_with_their_client(void)
     CU_ASSERT(c.sessions == 2 && c.seen_ns > c.added_ns);
     machine_check(&m);
     CU_ASSERT_EQUAL(APPLY(&m, client_remove, web1), 0);
-    CU_ASSERT(m.result.sessions_changed && memcmp(&m.result.client_ended, &web1, 16) == 0);
+    CU_ASSERT(m.result.sessions_changed && m.result.taken_away.size > 0);
     CU_ASSERT_EQUAL(APPLY(&m, client_remove, web1), 0);
     fs_get_status(m.fs, &counts);
     CU_ASSERT_EQUAL(counts.session_count, 2); /* the test's own, and web2's */
