@@ -110,6 +110,7 @@ static void finish_open(struct meta_op *op, int status, struct rpc_reply *reply)
     s->timeout_ms = r.timeout_ms;
     s->rights = r.rights;
     s->root = r.root;
+    s->promotion = r.promotion;
     s->level = r.level;
     client_load_begin(c);
     client_heard_time(c, r.time_ns);

@@ -118,6 +118,7 @@ static void restore_session(struct client *c)
     s->term_seen = kept.term_seen;
     s->index_seen = kept.index_seen;
     s->root = kept.root;
+    s->promotion = (uint32_t)kept.promotion;
     s->timeout_ms = kept.timeout_ms;
     s->level = (uint16_t)kept.level;
     s->rights = (uint8_t)kept.rights;

@@ -122,6 +122,9 @@ uint64_t client_session(const struct client *c);
 /* The number of copies of a new file, as the leader reported it when the session opened. */
 uint8_t client_copies(const struct client *c);
 
+/* Differs between the sites of a mirror, whose inode numbers mean different files. 0 if the cluster
+ * has never failed over. */
+uint32_t client_promotion(const struct client *c);
 /* True if this host's key allows only reading. */
 bool client_is_read_only(const struct client *c);
 /* True if the client's key is bound to an export. Its top is ROOT_INODE then. */

@@ -31,7 +31,8 @@ void keep_session(const struct client *c)
                                       .level = s->level,
                                       .rights = s->rights,
                                       .copies = c->copies,
-                                      .snapshot_epoch = c->pause.snapshot_epoch};
+                                      .snapshot_epoch = c->pause.snapshot_epoch,
+                                      .promotion = s->promotion};
     if (c->ledger)
         LEDGER_PUT(c->ledger, KEPT_SESSION, 0, &kept);
 }

@@ -18,6 +18,7 @@ struct kept_session {
     uint32_t level;
     uint16_t rights, copies;
     uint64_t snapshot_epoch;
+    uint64_t promotion;
 };
 
 /* Key: the inode. Tail: struct kept_chunk for each unsynced chunk. */
@@ -79,7 +80,7 @@ struct kept_deleg {
     uint8_t mode, is_unclean, was_lost;
 };
 
-_Static_assert(sizeof(struct kept_session) == 104 && sizeof(struct kept_inode) == 64 &&
+_Static_assert(sizeof(struct kept_session) == 112 && sizeof(struct kept_inode) == 64 &&
                    sizeof(struct kept_chunk) == 16 && sizeof(struct kept_handle) == 32 &&
                    sizeof(struct kept_locker) == 32 && sizeof(struct kept_handover) == 2088,
                "only append, and leave no padding: see SUCCESSION_FORMAT");

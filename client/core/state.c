@@ -15,6 +15,11 @@ bool client_is_bound(const struct client *c)
     return c->session.root != 0;
 }
 
+uint32_t client_promotion(const struct client *c)
+{
+    return c->session.promotion;
+}
+
 bool client_is_read_only(const struct client *c)
 {
     return (c->session.rights & CLIENT_READ_ONLY) != 0;

@@ -81,7 +81,8 @@ struct client_session {
     uint64_t checks_sent, check_wanted, check_passed;
     bool is_checking;
     struct loop_timer check_timer;
-    uint64_t reverted; /* the last session that has gone back in time; 0 = none */
+    uint64_t reverted;  /* the last session that has gone back in time; 0 = none */
+    uint32_t promotion; /* as in session_open_r */
 };
 
 /* ---- core/inode.c ---- */

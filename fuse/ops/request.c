@@ -237,6 +237,7 @@ struct fuse_entry_param request_entry(const struct mount *m, const struct wire_a
                                       unsigned valid_ms)
 {
     struct fuse_entry_param entry = convert_entry(attr, valid_ms);
+    entry.generation += client_promotion(m->client); /* M11 */
     entry.attr = request_stat(m, attr);
     client_attr_replaced(m->client, attr->inode);
     if ((attr->extras & ATTR_HAS_ACL) || ledger_find(m->ledger, KEPT_ACL, attr->inode, NULL))
