@@ -129,6 +129,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/report/dump_json.c %D%/report/dump_json.h \
     %D%/report/gateways.c %D%/report/gateways.h \
     %D%/report/mirrors.c %D%/report/mirrors.h \
+    %D%/report/clients.c %D%/report/clients.h \
     %D%/report/health.c %D%/report/health.h \
     %D%/report/health/absence.c \
     %D%/report/health/disks.c \
@@ -165,7 +166,8 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/mirror/receive.c %D%/mirror/receive.h %D%/mirror/receive_private.h \
     %D%/mirror/round.c %D%/mirror/round.h \
     %D%/mirror/connection.c %D%/mirror/trees.c %D%/mirror/round_private.h \
-    %D%/mirror/settings.c %D%/mirror/settings.h \
+    %D%/mirror/settings.h %D%/mirror/settings_private.h %D%/mirror/settings_file.c \
+    %D%/mirror/settings_apply.c %D%/mirror/settings_clients.c %D%/mirror/settings_places.c \
     %D%/mirror/site.c %D%/mirror/site.h \
     %D%/mirror/verify.c %D%/mirror/verify.h \
     %D%/snapshot/put_back.c %D%/snapshot/put_back.h \

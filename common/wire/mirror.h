@@ -39,8 +39,9 @@ enum {
 };
 
 enum { SNAPSHOT_RECEIVED = 10 }; /* the token of a round's snapshot at the standby. Level 7 has 0 */
-#define MIRROR_UNCHECKED       UINT64_MAX /* no damage stamp has this value */
-#define MIRROR_SNAPSHOT_PREFIX "mirror-"  /* of the names that a standby gives at its source */
+#define MIRROR_UNCHECKED       UINT64_MAX   /* no damage stamp has this value */
+#define MIRROR_FAILOVER_NAME   "(failover)" /* of the session in which that command may write */
+#define MIRROR_SNAPSHOT_PREFIX "mirror-"    /* of the names that a standby gives at its source */
 
 /* A key with CLIENT_MIRROR has one of two uses. */
 enum {

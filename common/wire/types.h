@@ -519,6 +519,7 @@ enum {
     SNAPSHOT_LANES = 64,  /* directories with snapshots or a schedule */
     SNAPSHOTS_MAX = 4096, /* in the cluster */
     SNAPSHOT_NAME_MAX = 64,
+    SNAP_DIR_OPEN = 0555, /* the mode of a SNAP_DIR, unless root restricts it */
     SCHEDULE_KEPT_MAX = 1000,
     SNAPSHOT_UNDO = 2, /* the token of the snapshot that a restore takes first; a user's is odd */
     UNDO_KEPT_DAYS = 7,

@@ -21,6 +21,7 @@
 #include "tools/cluster/path.h"
 #include "tools/cmd/commands.h"
 #include "tools/host/join_line.h"
+#include "tools/report/clients.h"
 #include "tools/report/sessions.h"
 #include "tools/report/snapshots.h"
 
@@ -71,25 +72,6 @@ static bool find(const struct clients *c, const char *name, struct rec_client_in
         if (slice_equal(ret->name, slice_str(name)))
             return true;
     return false;
-}
-
-static const char *rights_text(uint8_t rights, uint32_t uid, uint32_t gid,
-                               char ret_text[TABLE_CELL_MAX])
-{
-    char as[sizeof " as 4294967295:4294967295"];
-    (void)snprintf(as, sizeof as, " as %u:%u", uid, gid);
-    (void)snprintf(ret_text, TABLE_CELL_MAX, "%s%s%s%s",
-                   rights & CLIENT_MIRROR    ? "mirror"
-                   : rights & CLIENT_VOLUMES ? "files, volumes"
-                   : rights & CLIENT_NAMES   ? "status, names"
-                   : rights & CLIENT_WATCH   ? "status only"
-                                             : "files",
-                   rights & CLIENT_READ_ONLY ? ", read-only" : "",
-                   rights & CLIENT_ADMIN ? ", admin" : "",
-                   rights & CLIENT_AS            ? as
-                   : rights & CLIENT_SQUASH_ROOT ? ", root squashed"
-                                                 : "");
-    return ret_text;
 }
 
 /* ---- add ---- */
@@ -238,7 +220,7 @@ static int check_same_rights(const struct msg_client_add *ask, const struct rec_
     return complain_text(EXIT_REFUSED,
                          "client %s already exists with different rights: %s%s%.*s\n"
                          "  to change the rights, run cairn client rm %s, then repeat this command",
-                         name, rights_text(has->rights, has->as_uid, has->as_gid, texts),
+                         name, client_rights_text(has->rights, has->as_uid, has->as_gid, texts),
                          has->path.size ? " in " : "", (int)has->path.size,
                          has->path.size ? (const char *)has->path.data : "", name);
 }
@@ -281,7 +263,7 @@ static int add(const struct arguments *a, struct clients *c)
         return complain_add(status, name, only, &why);
     if (code != EXIT_GOOD)
         return code;
-    (void)rights_text(r.rights, r.as_uid, r.as_gid, texts);
+    (void)client_rights_text(r.rights, r.as_uid, r.as_gid, texts);
     if (is_known)
         (void)fprintf(stderr, "Client %s already exists and keeps its rights: %s%s\n", name, texts,
                       ask.space ? "; its --space limit was updated" : "");
@@ -437,7 +419,7 @@ static void print_table(const struct clients *c)
         (void)snprintf(release, sizeof release, "%s%s", runs.release[0] ? runs.release : "-",
                        one.is_refused ? ", refused" : "");
         const char *row[] = {name,
-                             rights_text(one.rights, one.as_uid, one.as_gid, rights),
+                             client_rights_text(one.rights, one.as_uid, one.as_gid, rights),
                              one.path.size               ? path
                              : one.rights & CLIENT_WATCH ? "none"
                                                          : "all",

@@ -225,7 +225,7 @@ static int schedule(struct order *o)
     struct retention r = snapshots_schedule_of(&list, dir);
     code = parse_schedule(o->a, &r);
     if (code == EXIT_GOOD)
-        code = confirm_loss(o, snapshots_beyond(&list, dir, 0, r));
+        code = confirm_loss(o, snapshots_beyond(&list, dir, r));
     if (code != EXIT_GOOD)
         return code;
     int status =
@@ -278,7 +278,7 @@ static int hold(struct order *o)
     bool is_off = option_given(o->a, "off");
     int code = find_listed(o, &list, &dir);
     if (code == EXIT_GOOD && is_off)
-        code = confirm_loss(o, snapshots_beyond(&list, dir, 0, snapshots_schedule_of(&list, dir)));
+        code = confirm_loss(o, snapshots_beyond(&list, dir, snapshots_schedule_of(&list, dir)));
     if (code != EXIT_GOOD)
         return code;
     int status =

@@ -172,34 +172,56 @@ static bool is_incomplete(const struct rec_snapshot_info *s)
     return s->name.size > size && memcmp(s->name.data, INCOMPLETE_PREFIX, size) == 0;
 }
 
-/* Prints what each tree goes back to, and with `acts` does that. Counts what stays incomplete. */
-static int roll_trees_back(struct site *own, uint64_t until_number, bool acts, uint64_t *incomplete,
-                           struct err_text *why)
+/* Prints what the tree goes back to, or with `acts` does that. Counts what stays incomplete. */
+static int roll_tree_back(struct site *own, const struct rec_mirror_tree *t, uint64_t until_number,
+                          bool acts, uint64_t *incomplete, struct err_text *why)
 {
     char path[PATH_MAX];
     struct rec_snapshot_info until = {.number = until_number}, s;
+    if (!choose(own, t, until_number ? &until : NULL, &s)) {
+        text_print_line(stdout, "%s: it has no complete copy, and stays as it is",
+                        *site_path_of(own, t->dir, path) ? path : "a directory");
+        ++*incomplete;
+        return 0;
+    }
+    struct rollback r = {
+        .dir = t->dir, .snapshot = s.number, .prefix = "before-failover-", .token = SNAPSHOT_UNDO};
+    CHECK(s.dir == t->dir);
+    *incomplete += is_incomplete(&s) || (s.number != t->local_base && until_number == 0);
+    if (!acts)
+        text_print_line(stdout, "%s: as in its snapshot %.*s", site_path_of(own, t->dir, path),
+                        (int)s.name.size, (const char *)s.name.data);
+    int status = acts ? roll_back(own, &r, why) : 0;
+    *incomplete += r.failed;
+    return status;
+}
+
+/* Also the exports that the source has removed since `until_number`. */
+static int roll_trees_back(struct site *own, uint64_t until_number, bool acts, uint64_t *incomplete,
+                           struct err_text *why)
+{
     struct rec_mirror_tree t;
     int status = site_fetch_snapshots(own, why);
-    for (struct slice at = own->state.trees.raw; status == 0 && rec_mirror_tree_next(&at, &t);) {
-        bool has_one = choose(own, &t, until_number ? &until : NULL, &s);
-        struct rollback r = {.dir = t.dir,
-                             .snapshot = has_one ? s.number : 0,
-                             .prefix = "before-failover-",
-                             .token = SNAPSHOT_UNDO};
-        CHECK(!has_one || s.dir == t.dir);
-        *incomplete +=
-            !has_one || is_incomplete(&s) || (s.number != t.local_base && until_number == 0);
-        if (!has_one)
-            text_print_line(stdout, "%s: it has no complete copy, and stays as it is",
-                            site_path_of(own, t.dir, path));
-        else if (!acts)
-            text_print_line(stdout, "%s: as in its snapshot %.*s", site_path_of(own, t.dir, path),
-                            (int)s.name.size, (const char *)s.name.data);
-        else
-            status = roll_back(own, &r, why);
-        *incomplete += r.failed;
-    }
+    for (struct slice at = own->state.trees.raw; status == 0 && rec_mirror_tree_next(&at, &t);)
+        status = roll_tree_back(own, &t, until_number, acts, incomplete, why);
+    for (struct slice at = own->state.removed_trees.raw;
+         status == 0 && rec_mirror_tree_next(&at, &t);)
+        if (until_number != 0 && until_number < t.removed_index && t.local_base != 0)
+            status = roll_tree_back(own, &t, until_number, acts, incomplete, why);
     return status;
+}
+
+static void tell_inherited(const struct site *own)
+{
+    char held[TEXT_SIZE];
+    struct rec_snapshot_info s;
+    uint64_t bytes = 0;
+    for (struct slice at = own->snapshots.snapshots.raw; rec_snapshot_info_next(&at, &s);)
+        bytes += s.token == SNAPSHOT_RECEIVED ? s.held_bytes : 0;
+    if (bytes > 0)
+        (void)printf(
+            "The snapshots of the mirror hold %s until they expire; see: cairn snapshot ls\n",
+            text_bytes(bytes, held));
 }
 
 /* A repeat must go back to the same snapshots, so the choice is in the record. */
@@ -222,10 +244,12 @@ static int promote(struct site *own, struct mirror *m, uint64_t until_number, bo
     }
     if (status == 0)
         status = roll_trees_back(own, until_number, true, &incomplete, &why);
+    if (status == 0 && own->state.trees.count > 0)
+        status = settings_apply(own, until_number, true, &incomplete, &why);
     if (status != 0)
         return complain_and_repeat(status, "the failover is not finished", &why);
     incomplete += !is_whole;
-    incomplete += own->state.trees.count > 0 ? settings_apply(own, true) : 0;
+    tell_inherited(own);
     role = own->role;
     role.role = SITE_PRIMARY;
     role.has_yielded = 0;
@@ -249,15 +273,16 @@ static int promote(struct site *own, struct mirror *m, uint64_t until_number, bo
 
 static int find_until(struct site *own, const char *name, uint64_t *ret_number)
 {
+    struct slice lists[] = {own->state.trees.raw, own->state.removed_trees.raw};
     struct rec_snapshot_info s;
     struct rec_mirror_tree t;
     struct err_text why = {""};
     int status = site_fetch_snapshots(own, &why);
     *ret_number = name ? 0 : own->role.back_to;
-    for (struct slice at = own->state.trees.raw;
-         name && status == 0 && rec_mirror_tree_next(&at, &t);)
-        if (site_find_named(own, t.dir, slice_str(name), &s) && s.number > *ret_number)
-            *ret_number = s.number;
+    for (unsigned i = 0; name && status == 0 && i < 2; i++)
+        while (rec_mirror_tree_next(&lists[i], &t))
+            if (site_find_named(own, t.dir, slice_str(name), &s) && s.number > *ret_number)
+                *ret_number = s.number;
     if (status != 0)
         return complain_and_repeat(status, "nothing was changed", &why);
     return name && *ret_number == 0
@@ -338,11 +363,23 @@ static int prepare(struct site *own, struct mirror *m, const struct failover_ord
     text_print_line(stdout, "This failover needs --force: %s", why.text);
     if (!tell_loss(own, until_number) && order->is_dry)
         return complain_text(EXIT_PARTIAL, "the copy is incomplete\n  see: cairn mirror status");
-    const char *question = "Nothing stops the clients of the other cluster. Make this one primary?";
+    const char *question =
+        "The other cluster's clients can write until it hears of the failover. Then "
+        "all of it becomes read-only, so this is no test. Make this cluster primary?";
     if (finds_primary(m) && site_is_upgraded(&m->source))
         question = "The source is running. All of it becomes read-only, and its clients lose what "
                    "they have not synced. Make this cluster primary?";
     return order->is_dry ? EXIT_GOOD : confirm_or_refuse(order->is_confirmed, question);
+}
+
+static int show_settings(struct site *own, uint64_t until_number)
+{
+    struct err_text why = {""};
+    uint64_t failed = 0;
+    int status = settings_apply(own, until_number, false, &failed, &why);
+    if (status != 0)
+        return complain_and_repeat(status, "the settings were not compared", &why);
+    return failed == 0 ? EXIT_GOOD : EXIT_PARTIAL;
 }
 
 int mirror_failover(struct site *own, const struct failover_order *order)
@@ -371,7 +408,7 @@ int mirror_failover(struct site *own, const struct failover_order *order)
     /* A promotion needs the yield of the source, or --force, unless it is only resumed. */
     CHECK(code != EXIT_GOOD || order->is_dry || is_planned || order->is_forced || is_resumed);
     if (code == EXIT_GOOD && order->is_dry)
-        code = settings_apply(own, false) == 0 ? EXIT_GOOD : EXIT_PARTIAL;
+        code = show_settings(own, until_number);
     else if (code == EXIT_GOOD)
         code = promote(own, &m, until_number, is_planned);
     mirror_close(&m);

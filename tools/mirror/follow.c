@@ -87,14 +87,12 @@ static int read_line(struct following *f)
 
 static bool is_standby_key(struct following *f)
 {
-    struct msg_client_list_r list;
-    struct rec_client_info c;
     struct bytes reply = {0};
+    struct slice all = {NULL, 0};
     bool is = false;
-    if (admin_ask(f->source.admin, MESSAGE(client_list), MSG_client_list_r, &reply, &f->why) == 0 &&
-        decode_client_list_r(bytes_slice(&reply), &list) == 0)
-        while (rec_client_info_next(&list.clients.raw, &c))
-            is |= is_same_id(&c.client, &f->line.key.client) && c.rights == RIGHTS_OF_STANDBY;
+    (void)site_list_clients(&f->source, &reply, &all, &f->why);
+    for (struct rec_client_info c; rec_client_info_next(&all, &c);)
+        is |= is_same_id(&c.client, &f->line.key.client) && c.rights == RIGHTS_OF_STANDBY;
     bytes_release(&reply);
     return is;
 }
@@ -249,7 +247,8 @@ static int check_own(struct following *f)
     return confirm_or_refuse(
         f->order->is_confirmed || is_resumed,
         "This cluster becomes read-only, and its files become those of the source. What it "
-        "has now is kept in a snapshot. Follow the source?");
+        "has now is kept in a snapshot. If it was primary, the keys of its clients are revoked. "
+        "Follow the source?");
 }
 
 /* ---- what is here already ---- */
@@ -371,14 +370,18 @@ static int demote(struct following *f)
     struct msg_site_set anew = {.voids_pairs = 1, .forgets_trees = 1};
     CHECK(f->source.role.role == SITE_PRIMARY);
     CHECK(!is_same_id(&f->line.key.cluster, &own->state.cluster));
+    bool was_standby = own->role.role == SITE_STANDBY;
+    if (!follows_already(f))
+        settings_forget_all(own->cluster);
     int status = site_set(own, next_role(f, SITE_DEMOTING), anew, &f->why);
     if (status == 0)
         status = site_end_sessions(own, &f->why);
     if (status == 0 && (status = site_fetch_snapshots(own, &f->why)) == 0)
         status = site_fetch_snapshots(&f->source, &f->why);
-    if (status == 0 && (f->is_failback || !is_empty(f)))
+    bool has_past = status == 0 && (f->is_failback || !is_empty(f));
+    if (has_past)
         status = each_path(f, keep_path, own);
-    return status;
+    return status == 0 && has_past && !was_standby ? settings_revoke_keys(own, &f->why) : status;
 }
 
 static int become_standby(struct following *f, bool is_unchanged)
@@ -401,6 +404,8 @@ static int become_standby(struct following *f, bool is_unchanged)
     }
     if (status == 0)
         status = add_receiver(f);
+    if (status == 0 && !is_unchanged) /* a failback has its bases before its first round */
+        status = settings_save(&f->source, f->own, f->own->cluster, &f->why);
     if (status == 0)
         status = site_set(f->own, next_role(f, SITE_STANDBY),
                           (struct msg_site_set){.voids_pairs = 0}, &f->why);

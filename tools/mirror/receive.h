@@ -39,8 +39,10 @@ struct receipt {
 /* Blocks. Returns 0 also if single names have failed, because the source cannot read them or they
  * are not valid here. Any other error ends the round, with a text in r->crew.why. */
 int receive_tree(struct receipt *r, struct blocking_client *receiver);
-/* True if a round has given the live directory `dir` this name, at the top of its tree. The source
- * has removed such a directory, but it still has snapshots here. */
+enum { KEPT_NAME_SIZE = 48 };
+/* The name that a live directory gets at the top of its tree, if the source has removed it but it
+ * still has snapshots here. Returns `ret_name`. */
+const char *receive_kept_name(uint64_t dir, char ret_name[KEPT_NAME_SIZE]);
 bool receive_has_kept(const char *name, uint64_t dir);
 
 #endif

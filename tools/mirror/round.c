@@ -347,7 +347,8 @@ static int run(struct round *r)
     if (status == 0)
         status = run_trees(r, is_interrupted);
     if (status == 0)
-        status = go_on(r, AT_SOURCE(settings_save(&m->source, m->cluster, r->why), r->why));
+        status =
+            go_on(r, AT_SOURCE(settings_save(&m->source, &m->standby, m->cluster, r->why), r->why));
     if (status == 0)
         status = go_on(r, own_damage_find(r));
     return status ? status : run_trees(r, is_due);

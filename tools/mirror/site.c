@@ -69,7 +69,18 @@ int site_fetch(struct site *s, struct err_text *why)
 int site_fetch_status(struct site *s, struct err_text *why)
 {
     s->status = (struct msg_status_r){.time_ns = 0};
+    bytes_clear(&s->status_bytes);
     return status_fetch(s->admin, &s->status_bytes, &s->status, why);
+}
+
+int site_list_clients(struct site *s, struct bytes *reply, struct slice *ret_clients,
+                      struct err_text *why)
+{
+    struct msg_client_list_r list = {.targets = 0};
+    int status = admin_ask(s->admin, MESSAGE(client_list), MSG_client_list_r, reply, why);
+    status = status ? status : decode_client_list_r(bytes_slice(reply), &list);
+    *ret_clients = list.clients.raw;
+    return status;
 }
 
 int site_list_exports(struct site *s, uint64_t dir, struct bytes *out, struct err_text *why)
@@ -96,8 +107,9 @@ int site_set(struct site *s, struct rec_site role, struct msg_site_set like, str
     CHECK(role.role != SITE_PRIMARY || !role.has_yielded);
     CHECK(role.role != SITE_DEMOTING || (like.voids_pairs && like.forgets_trees));
     CHECK(!like.forgets_trees || role.role != SITE_STANDBY);
-    role.checked = role.share = role.missing = role.promotion = role.wants_standby =
-        0; /* the leader's; level 7 would refuse them */
+    /* These are the leader's, and level 7 would refuse them. */
+    role.checked = role.share = role.missing = role.removed = 0;
+    role.promotion = role.wants_standby = 0;
     role.role_index = s->role.role_index;
     role.change = random_u64() | 1;
     like.site = (struct wire_list){.count = 1, .items = &role};

@@ -30,6 +30,9 @@ int site_fetch(struct site *s, struct err_text *why);
 int site_fetch_snapshots(struct site *s, struct err_text *why);
 /* It also has the leader's clock. It is large, so a round does not fetch the source's. */
 int site_fetch_status(struct site *s, struct err_text *why);
+/* The records client_info point into `reply`. */
+int site_list_clients(struct site *s, struct bytes *reply, struct slice *ret_clients,
+                      struct err_text *why);
 /* Appends a record snapshot_dir, with only `dir` and `path`, for each export below `dir`. */
 int site_list_exports(struct site *s, uint64_t dir, struct bytes *out, struct err_text *why);
 /* Starts a client with a session, for the same cluster. The caller stops it. */

@@ -57,26 +57,31 @@ struct removal {
     char name[];
 };
 
-static const char *kept_name(uint64_t dir, char ret_name[WORK_NAME_SIZE])
+const char *receive_kept_name(uint64_t dir, char ret_name[KEPT_NAME_SIZE])
 {
-    (void)snprintf(ret_name, WORK_NAME_SIZE, ".cairn-removed-%llu", (unsigned long long)dir);
+    (void)snprintf(ret_name, KEPT_NAME_SIZE, ".cairn-removed-%llu", (unsigned long long)dir);
     return ret_name;
 }
 
 bool receive_has_kept(const char *name, uint64_t dir)
 {
-    char kept[WORK_NAME_SIZE];
-    return strcmp(name, kept_name(dir, kept)) == 0;
+    char kept[KEPT_NAME_SIZE];
+    return strcmp(name, receive_kept_name(dir, kept)) == 0;
 }
 
-/* The history of a directory outlives it. It loses its pair, because it is empty now. */
+/* The history of a directory outlives it. It loses its pair, because it is empty now. Its former
+ * parents no longer guard it, so only root may enter. */
 static int keep(struct receiver *x, const struct removal *r)
 {
-    char name[WORK_NAME_SIZE];
+    char name[KEPT_NAME_SIZE];
+    struct entry now = r->entry;
     int status = pair_store(x, 0, r->entry.inode, 0);
+    if (status == 0)
+        status = inodes_set(x->to, r->entry.inode, &now, &(struct entry){.mode = S_IFDIR | 0700},
+                            ENTRY_OWNER | ENTRY_MODE);
     return status ? status
                   : inodes_rename(x->to, r->dir, r->name, x->r->tree.dir,
-                                  kept_name(r->entry.inode, name), RENAME_FLAG_NOREPLACE);
+                                  receive_kept_name(r->entry.inode, name), RENAME_FLAG_NOREPLACE);
 }
 
 static int end_tree(struct receiver *x, const struct removal *r)

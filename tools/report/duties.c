@@ -8,12 +8,11 @@
 #include "common/base/escape.h"
 #include "tools/cli/text.h"
 #include "tools/cluster/succession.h"
+#include "tools/report/clients.h"
 #include "tools/report/senders.h"
 #include "tools/report/sessions.h"
 
 #include "common/base/banned.h"
-
-#define PAGE_KEY "web-" /* cairn-web.service appends the host name */
 
 static void __attribute__((format(printf, 2, 3))) add(struct bytes *text, const char *format, ...)
 {
@@ -85,8 +84,7 @@ static void add_pages(const struct msg_status_r *s, const struct target_set *set
     char name[TABLE_CELL_MAX];
     size_t size = strlen(PAGE_KEY);
     while (rec_client_info_next(&clients, &c))
-        if ((c.rights & CLIENT_WATCH) && c.name.size > size &&
-            memcmp(c.name.data, PAGE_KEY, size) == 0 &&
+        if (client_is_page(&c) &&
             has_name(s, set, slice_of(c.name.data + size, c.name.size - size)))
             add(text,
                 "  the dashboard and the metrics: enable cairn-web on another server; then: cairn "

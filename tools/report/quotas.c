@@ -3,6 +3,8 @@
 
 #include "common/base/banned.h"
 
+enum { ROWS_BYTES_MAX = 1 << 28 }; /* the source of a mirror may be hostile */
+
 int quotas_fetch(struct blocking_client *b, struct bytes *rows, struct err_text *why)
 {
     struct bytes out = {0};
@@ -16,6 +18,8 @@ int quotas_fetch(struct blocking_client *b, struct bytes *rows, struct err_text 
             status = decode_quota_list_r(bytes_slice(&out), &page);
         for (; status == 0 && rec_quota_info_next(&page.quotas.raw, &q); after = q.dir)
             put_rec_quota_info(rows, &q);
+        if (status == 0 && rows->size > ROWS_BYTES_MAX)
+            status = err_set(ERR_RANGE, why, "the list of quotas is too long");
     }
     bytes_release(&out);
     return status;

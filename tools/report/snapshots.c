@@ -4,6 +4,7 @@
 #include <time.h>
 
 #include "common/base/escape.h"
+#include "common/wire/mirror.h"
 #include "tools/cli/text.h"
 
 #include "common/base/banned.h"
@@ -67,8 +68,9 @@ struct retention snapshots_schedule_of(const struct msg_snapshot_list_r *list, u
     return next_dir(&at, dir, &d) ? RETENTION_OF(d) : (struct retention){0};
 }
 
-unsigned snapshots_beyond(const struct msg_snapshot_list_r *list, uint64_t dir, uint64_t token,
-                          struct retention r)
+/* The scheduled ones with this token, if only `r` were kept. */
+static unsigned count_beyond(const struct msg_snapshot_list_r *list, uint64_t dir, uint64_t token,
+                             struct retention r)
 {
     int64_t times_ns[SNAPSHOTS_MAX], *first = times_ns + SNAPSHOTS_MAX;
     struct rec_snapshot_info s;
@@ -79,9 +81,42 @@ unsigned snapshots_beyond(const struct msg_snapshot_list_r *list, uint64_t dir, 
             *--first = s.time_ns;
             count++;
         }
+    if (token == SNAPSHOT_RECEIVED && retention_total(r) == 0)
+        return count;
     for (unsigned at; (at = retention_surplus(r, first, count)) < count; beyond++)
         memmove(first + at, first + at + 1, (--count - at) * sizeof *first);
     return beyond;
+}
+
+static struct retention site_retention(const struct rec_snapshot_dir *d)
+{
+    return (struct retention){d->received_hourly, d->received_daily, d->received_weekly,
+                              d->received_monthly};
+}
+
+static struct retention received_retention(const struct rec_snapshot_dir *d,
+                                           struct retention schedule)
+{
+    int64_t primary_s = d->primary_ns != 0 ? time(NULL) - d->primary_ns / 1000000000 : 0;
+    return retention_after(retention_of_both(site_retention(d), schedule),
+                           primary_s > 0 ? (uint64_t)primary_s : 0);
+}
+
+unsigned snapshots_beyond(const struct msg_snapshot_list_r *list, uint64_t dir,
+                          struct retention schedule)
+{
+    struct rec_snapshot_dir d;
+    unsigned count = count_beyond(list, dir, 0, schedule);
+    for (struct slice at = list->dirs.raw; rec_snapshot_dir_next(&at, &d);)
+        if (d.dir == dir)
+            count += count_beyond(list, dir, SNAPSHOT_RECEIVED, received_retention(&d, schedule));
+    return count;
+}
+
+unsigned snapshots_received_beyond(const struct msg_snapshot_list_r *list,
+                                   const struct rec_snapshot_dir *d, struct retention site)
+{
+    return count_beyond(list, d->dir, SNAPSHOT_RECEIVED, retention_of_both(site, RETENTION_OF(*d)));
 }
 
 const char *snapshots_time_text(int64_t time_ns, char ret_text[TEXT_SIZE])
@@ -103,9 +138,8 @@ static uint64_t print_dir(FILE *out, const struct rec_snapshot_dir *d, struct sl
     (void)fputs(escape_text(d->path, path, sizeof path), out);
     if (has_schedule(d))
         (void)fprintf(out, "   keeps %s", schedule_text(RETENTION_OF(*d), kept));
-    struct retention received = {d->received_hourly, d->received_daily, d->received_weekly,
-                                 d->received_monthly};
-    if (retention_total(received) > 0)
+    struct retention received = received_retention(d, RETENTION_OF(*d));
+    if (retention_total(site_retention(d)) > 0 && retention_total(received) > 0)
         (void)fprintf(out, "   of the mirror: keeps %s", schedule_text(received, kept));
     if (d->is_held)
         (void)fputs("   held: none expires", out);

@@ -20,10 +20,12 @@ uint64_t snapshots_find_dir(const struct msg_snapshot_list_r *list, const char *
 
 /* All zero if the directory has no schedule. */
 struct retention snapshots_schedule_of(const struct msg_snapshot_list_r *list, uint64_t dir);
-/* How many of the directory's snapshots that retention would remove now. `token`: 0 for those of
- * the schedule, or SNAPSHOT_RECEIVED. */
-unsigned snapshots_beyond(const struct msg_snapshot_list_r *list, uint64_t dir, uint64_t token,
-                          struct retention r);
+/* How many of the directory's snapshots would expire now with this schedule. */
+unsigned snapshots_beyond(const struct msg_snapshot_list_r *list, uint64_t dir,
+                          struct retention schedule);
+/* How many of those that it has received would expire at a standby with this retention. */
+unsigned snapshots_received_beyond(const struct msg_snapshot_list_r *list,
+                                   const struct rec_snapshot_dir *d, struct retention site);
 /* In UTC, like the names of scheduled snapshots. */
 const char *snapshots_time_text(int64_t time_ns, char ret_text[TEXT_SIZE]);
 enum { SCHEDULE_TEXT_SIZE = 64 };

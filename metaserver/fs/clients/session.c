@@ -157,7 +157,7 @@ int op_session_open(struct op *o, const struct msg_session_open *m)
     put_uuid(&row, m->owner);
     put_str(&row, m->name);
     put_str(&row, m->mount);
-    put_u8(&row, site_session_rights(o->view, client.rights));
+    put_u8(&row, site_admits_failover(o, m) ? 0 : site_session_rights(o->view, client.rights));
     put_u8(&row, m->keeps);
     put_u64(&row, client.root);
     store_u64(id, session);
@@ -169,6 +169,14 @@ int op_session_open(struct op *o, const struct msg_session_open *m)
     client_count(o, &m->owner, 1);
     o->result->sessions_changed = true;
     return answer_open(o, session);
+}
+
+void session_take_away(struct op *o, uint64_t session)
+{
+    session_end(o, session);
+    put_u64(&o->fs->taken_away, session);
+    o->result->taken_away = bytes_slice(&o->fs->taken_away);
+    o->result->session_lost = true;
 }
 
 void hold_put(struct fs *fs, uint64_t session, uint64_t inode, bool may_link)

@@ -18,6 +18,8 @@ struct fs_snapshot;
 struct rec_site fs_site(struct fs_view *v);
 /* The rights of a session that opens now with a key that has these. */
 uint8_t site_session_rights(struct fs_view *v, uint8_t key_rights);
+/* True for the session in which `cairn mirror failover` moves exports and restricts SNAP_DIRs. */
+bool site_admits_failover(struct op *o, const struct msg_session_open *m);
 /* The retention of the received snapshots of a lane: the site's, or more if its schedule says so.
  */
 struct retention fs_mirror_retention(struct fs_view *v, const struct fs_lane *l);
@@ -29,6 +31,8 @@ bool fs_mirror_is_base(struct fs_view *v, const struct fs_snapshot *s);
 bool fs_mirror_has_left(struct fs_view *v, const struct fs_snapshot *s);
 /* True if the standby with this key has a snapshot of the directory, or may take a first one. */
 bool fs_mirror_may_add(struct fs_view *v, const struct uuid *client, uint64_t dir);
+/* True if the report tells of a failover that this cluster has still to obey. */
+bool fs_mirror_would_obey(struct fs_view *v, const struct msg_standby_report *m);
 /* True if a standby that has not failed over has no report after this log index. */
 bool fs_mirror_lacks_report(struct fs_view *v, uint64_t index);
 /* Appends the records site and standby, as a status shows them. Returns the number of the latter.

@@ -2,8 +2,8 @@
  *
  * Why only a primary changes: a session gets its rights when it opens, and keeps them. One that
  * opens in another role is read-only, and the chunkservers know that, too. A role that promises a
- * still tree is entered only while no session may write. The receiver is the one exception, and has
- * at most one session.
+ * still tree is entered only while no session may write. The exceptions are the receiver, which has
+ * at most one session, and the command that promotes.
  *
  * Why there is one primary: a standby becomes primary without force only after its source has
  * logged that it yields to this very cluster. The source does so once, and only while it is
@@ -90,6 +90,13 @@ uint8_t site_session_rights(struct fs_view *v, uint8_t key_rights)
     return fs_site(v).role == writes_in ? key_rights : key_rights | CLIENT_READ_ONLY;
 }
 
+bool site_admits_failover(struct op *o, const struct msg_session_open *m)
+{
+    return o->fs->state.level >= LEVEL_FAILOVERS && !uuid_is_custom(&m->owner) &&
+           slice_equal(m->name, slice_str(MIRROR_FAILOVER_NAME)) &&
+           fs_site(o->view).role == SITE_PROMOTING;
+}
+
 struct retention fs_mirror_retention(struct fs_view *v, const struct fs_lane *l)
 {
     struct rec_site site = fs_site(v);
@@ -108,9 +115,12 @@ bool fs_mirror_needs(struct fs_view *v, const struct fs_snapshot *s)
 
 bool fs_mirror_is_base(struct fs_view *v, const struct fs_snapshot *s)
 {
+    struct rec_mirror_tree t;
     enum site_role role = fs_site(v).role;
-    return (role == SITE_STANDBY || role == SITE_PROMOTING || role == SITE_RESTORED) &&
-           fs_mirror_needs(v, s);
+    if ((role != SITE_STANDBY && role != SITE_PROMOTING && role != SITE_RESTORED) ||
+        !fs_mirror_needs(v, s) || !fs_next_mirror_tree(v, s->dir - 1, &t))
+        return false;
+    return s->number == t.local_base || (t.local_base != 0 && s->token == SNAPSHOT_RECEIVED);
 }
 
 bool fs_mirror_has_left(struct fs_view *v, const struct fs_snapshot *s)
@@ -132,7 +142,8 @@ bool fs_mirror_has_left(struct fs_view *v, const struct fs_snapshot *s)
 static bool is_top(struct fs_view *v, uint64_t dir)
 {
     struct inode i;
-    return dir == ROOT_INODE ||
+    struct rec_mirror_tree t; /* a mirror of 0.8 had no limit, and must be able to fail back */
+    return dir == ROOT_INODE || (fs_next_mirror_tree(v, dir - 1, &t) && t.dir == dir) ||
            (inode_get(v, dir, &i) == 0 && export_of(i.parent) != export_of(dir));
 }
 
@@ -221,6 +232,7 @@ static void carry_over(struct op *o, const struct msg_site_set *m, struct rec_si
 {
     struct rec_site old = fs_site(o->view);
     site->checked = old.checked;
+    site->removed = 0;
     if (m->voids_pairs)
         site->checked = m->forgets_trees ? 0 : MIRROR_UNCHECKED;
     site->share = slice_equal(site->paths, old.paths) ? old.share : 0;
@@ -303,12 +315,27 @@ static bool obey_failover(struct op *o, const struct uuid *successor)
     return true;
 }
 
+/* Release 0.8 sends no promotion. */
+static bool is_new_failover(const struct rec_standby *s, const struct msg_standby_report *m)
+{
+    return m->is_primary && (s->promotion != m->promotion || (m->promotion == 0 && !s->is_primary));
+}
+
+bool fs_mirror_would_obey(struct fs_view *v, const struct msg_standby_report *m)
+{
+    struct rec_site site = fs_site(v);
+    struct rec_standby s;
+    return (site.role == SITE_PRIMARY || (site.role == SITE_RELEASED && !site.has_yielded)) &&
+           standby_get(v, &m->client, &s) && is_same(&s.cluster, &m->cluster) &&
+           is_new_failover(&s, m);
+}
+
 /* Changes the role as the report demands, and records that in the standby's row. */
 static void heed_report(struct op *o, const struct msg_standby_report *m, struct rec_standby *s)
 {
     struct rec_site site = fs_site(o->view);
     s->reported_index = o->index;
-    if (m->is_primary && (!s->is_primary || s->promotion != m->promotion))
+    if (is_new_failover(s, m))
         s->promotion = obey_failover(o, &m->client) ? m->promotion : ~m->promotion;
     if (!m->is_primary && site.wants_standby) {
         site.wants_standby = 0;
@@ -397,6 +424,9 @@ static void sum_up_trees(struct fs_view *v, struct rec_site *ret)
         named -= named > 0 && t.path.size > 0;
     }
     ret->missing += named;
+    ret->removed = 0;
+    for (struct rec_mirror_tree t = {.dir = 0}; fs_next_tree_record(v, t.dir, &t);)
+        ret->removed += t.removed_index != 0 && lane_of(v, t.dir) >= 0;
 }
 
 bool fs_mirror_lacks_report(struct fs_view *v, uint64_t index)

@@ -9,6 +9,7 @@
  * chunks. That is enough, because a chunk in a snapshot never changes.
  *
  * Link counts are not compared. The tool finds the names that were joined or parted. */
+#include "common/wire/mirror.h"
 #include "metaserver/fs/snapshots/snapshots.h"
 #include "metaserver/fs/state.h"
 
@@ -115,6 +116,8 @@ static void compare(struct diff *d, const struct inode *old, const struct inode 
     } else if (old->mode != live->mode || !is_same_file(d, old, live)) {
         ret->what |= DIFFERS_INODE | (is_only_copied(d, old, live) ? DIFFERS_STORAGE : 0);
     }
+    if (d->snapshot.token == SNAPSHOT_RECEIVED) /* it does not have the source's quotas */
+        had = has;
     ret->what |= had.bytes != has.bytes || had.files != has.files ? DIFFERS_QUOTA : 0;
     ret->what |= S_ISDIR(live->mode) && lane_of(&d->live, live->number) >= 0 ? DIFFERS_HAS_LANE : 0;
     ret->quota_bytes = had.bytes;

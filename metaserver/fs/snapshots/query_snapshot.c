@@ -70,10 +70,12 @@ struct wire_attr attr_of_export(uint64_t root)
 
 /* ---- cairn snapshot ls ---- */
 
-static bool receives(struct fs_view *v, uint64_t dir)
+static bool has_received(struct fs_view *v, unsigned lane)
 {
-    struct rec_mirror_tree t;
-    return fs_site(v).role == SITE_STANDBY && fs_next_mirror_tree(v, dir - 1, &t) && t.dir == dir;
+    for (struct fs_snapshot s = {.number = UINT64_MAX}; fs_lane_older(v, lane, s.number, &s) == 0;)
+        if (s.token == SNAPSHOT_RECEIVED)
+            return true;
+    return false;
 }
 
 int query_snapshot_list(struct query *q, const struct msg_snapshot_list *m)
@@ -86,20 +88,26 @@ int query_snapshot_list(struct query *q, const struct msg_snapshot_list *m)
             (m->dir != 0 && export_of(l.dir) != export_of(m->dir)))
             continue;
         fs_lane_find_path(q->view, &l);
-        struct retention received =
-            receives(q->view, l.dir) ? fs_mirror_retention(q->view, &l) : (struct retention){0};
-        put_rec_snapshot_dir(&dirs,
-                             &(struct rec_snapshot_dir){.dir = l.dir,
-                                                        .path = slice_str(l.path),
-                                                        .hourly = l.hourly,
-                                                        .daily = l.daily,
-                                                        .weekly = l.weekly,
-                                                        .monthly = l.monthly,
-                                                        .is_held = l.is_held,
-                                                        .received_hourly = received.hourly,
-                                                        .received_daily = received.daily,
-                                                        .received_weekly = received.weekly,
-                                                        .received_monthly = received.monthly});
+        struct rec_site site =
+            has_received(q->view, lane) ? fs_site(q->view) : (struct rec_site){0};
+        struct inode dir = {.number = 0};
+        (void)inode_get(q->view, l.dir, &dir);
+        put_rec_snapshot_dir(
+            &dirs,
+            &(struct rec_snapshot_dir){.dir = l.dir,
+                                       .path = slice_str(l.path),
+                                       .hourly = l.hourly,
+                                       .daily = l.daily,
+                                       .weekly = l.weekly,
+                                       .monthly = l.monthly,
+                                       .is_held = l.is_held,
+                                       .received_hourly = site.hourly,
+                                       .received_daily = site.daily,
+                                       .received_weekly = site.weekly,
+                                       .received_monthly = site.monthly,
+                                       .primary_ns = site.role == SITE_PRIMARY ? site.role_ns : 0,
+                                       .snap_mode = S_IFDIR | (SNAP_DIR_OPEN & ~dir.history.closed),
+                                       .snap_gid = dir.history.closed_gid});
         r.dirs.count++;
     }
     for (struct fs_snapshot s = {0}; fs_next_snapshot(q->view, s.number, &s) == 0;) {

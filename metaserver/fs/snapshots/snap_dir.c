@@ -14,7 +14,7 @@
 
 #include "common/base/banned.h"
 
-enum { OPEN_MODE = 0555, LISTED_MAX = 128 };
+enum { LISTED_MAX = 128 };
 #define COOKIE_TOP (UINT64_C(1) << 62)
 
 /* A live directory, its ancestors, and their lanes. The nearest come first. */
@@ -84,7 +84,7 @@ static int make_snap_dir_inode(struct fs_view *v, uint64_t dir, struct inode *re
         return status;
     *ret =
         (struct inode){.number = inode_with_prefix(dir, (uint16_t)(PREFIX_SNAP_DIRS + w.lanes[0])),
-                       .mode = S_IFDIR | (OPEN_MODE & ~w.nearest.history.closed),
+                       .mode = S_IFDIR | (SNAP_DIR_OPEN & ~w.nearest.history.closed),
                        .gid = w.nearest.history.closed_gid,
                        .size = w.nearest.number == dir,
                        .layout = s.layout,
@@ -107,7 +107,7 @@ int snap_dir_get(struct fs_view *v, uint64_t number, struct inode *ret)
     int status = fs_get_lane(v, (unsigned)(export_of(number) - PREFIX_SNAP_DIRS), &l);
     if (status == 0)
         status = make_snap_dir_inode(v, inode_with_prefix(number, export_of(l.dir)), ret);
-    if (status == 0 && ret->number != number && ret->mode != (S_IFDIR | OPEN_MODE))
+    if (status == 0 && ret->number != number && ret->mode != (S_IFDIR | SNAP_DIR_OPEN))
         return -ERR_NO_ENTRY;
     ret->number = number;
     return status;
@@ -265,11 +265,11 @@ int snap_dir_setattr(struct op *o, const struct msg_meta_setattr *m)
     if (status || o->check_only)
         return status;
     if (m->valid & SETATTR_MODE)
-        dir.history.closed = (uint16_t)(OPEN_MODE & ~m->mode);
+        dir.history.closed = (uint16_t)(SNAP_DIR_OPEN & ~m->mode);
     if (m->valid & SETATTR_GID)
         dir.history.closed_gid = m->gid;
     inode_put_unsaved(o->fs, &dir);
-    i.mode = S_IFDIR | (OPEN_MODE & ~dir.history.closed);
+    i.mode = S_IFDIR | (SNAP_DIR_OPEN & ~dir.history.closed);
     i.gid = dir.history.closed_gid;
     i.version = o->index;
     return reply_entry(o, &i);
