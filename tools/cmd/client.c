@@ -21,6 +21,7 @@
 #include "tools/cluster/path.h"
 #include "tools/cmd/commands.h"
 #include "tools/host/join_line.h"
+#include "tools/mirror/roles.h"
 #include "tools/report/clients.h"
 #include "tools/report/sessions.h"
 #include "tools/report/snapshots.h"
@@ -241,6 +242,10 @@ static int add(const struct arguments *a, struct clients *c)
     /* Before the request, which would change the --space of that client. */
     if (is_known && (code = check_same_rights(&ask, &known, name)) != EXIT_GOOD)
         return code;
+    if (only && !is_known &&
+        (code = exports_check_mirrors(c->client, c->list.clients.raw, ask.path,
+                                      option_given(a, "yes"))) != EXIT_GOOD)
+        return code;
     int status = admin_ask(c->client, MESSAGE_OF(client_add, &ask), MSG_client_add_r, &out, &why);
     if (status == 0)
         status = decode_client_add_r(bytes_slice(&out), &r);
@@ -311,7 +316,9 @@ const struct command command_client_add = {
                 {"volumes", 0, OPTION_SWITCH, NULL,
                  "with --only: the client can make volumes and their snapshots, for cairn-csi"},
                 {"print-key", 0, OPTION_SWITCH, NULL,
-                 "print only the key, for CAIRN_KEY (e.g. in a container)"}},
+                 "print only the key, for CAIRN_KEY (e.g. in a container)"},
+                {"yes", 'y', OPTION_SWITCH, NULL,
+                 "make an export also if the mirror cannot copy it"}},
 };
 
 /* ---- rm ---- */

@@ -34,6 +34,9 @@ struct following {
     struct client_cluster line; /* the source's addresses and key */
     char source_name[MIRROR_TEXT_MAX];
     struct bytes paths;
+    bool drops; /* a directory that is mirrored now */
+    unsigned trees, named,
+        new_lanes; /* that they need; those that are no exports; those without a lane */
     struct retention retention;
     bool is_failback; /* the source has failed over from this cluster, and knows the common
                          snapshots */
@@ -133,29 +136,67 @@ static int each_path(struct following *f,
                                  const char *path),
                      struct site *site)
 {
-    char path[PATH_MAX];
+    char text[PATH_MAX];
     struct blocking_client *files;
+    struct slice path;
     int status =
         site_start_session(site, (struct client_options){.no_cache = true}, &files, &f->why);
     if (status != 0)
         return status;
-    for (size_t at = 0, size; status == 0 && at < f->paths.size; at += size + 1) {
-        for (size = 0; at + size < f->paths.size && f->paths.data[at + size] != '\n';)
-            size++;
-        (void)snprintf(path, sizeof path, "%.*s", (int)size, (const char *)f->paths.data + at);
-        status = each(f, files, path);
+    for (struct slice at = bytes_slice(&f->paths); status == 0 && mirror_next_path(&at, &path);) {
+        (void)snprintf(text, sizeof text, "%.*s", (int)path.size, (const char *)path.data);
+        status = each(f, files, text);
     }
     (void)blocking_stop(files);
     return status;
 }
 
+/* Counts a tree that needs a new lane at the source. */
+static void count_tree(struct following *f, uint64_t dir)
+{
+    char path[PATH_MAX];
+    f->trees++;
+    f->new_lanes += !*site_path_of(&f->source, dir, path);
+}
+
 static int check_path(struct following *f, struct blocking_client *files, const char *path)
 {
-    struct wire_attr attr;
+    struct wire_attr attr, parent;
+    struct bytes exports = {0};
+    struct rec_snapshot_dir d;
     int status = blocking_resolve(files, caller_self(), path, &attr);
-    status = status == 0 && (!S_ISDIR(attr.mode) || inode_is_snapped(attr.inode)) ? -ERR_NOT_DIR
-                                                                                  : status;
-    return status ? err_set((enum err) - status, &f->why, "%.150s: %s", path, err_text(status)) : 0;
+    if (status == 0 && (!S_ISDIR(attr.mode) || inode_is_snapped(attr.inode)))
+        status = -ERR_NOT_DIR;
+    if (status == 0)
+        status = blocking_lookup(files, caller_self(), attr.inode, slice_str(".."), &parent);
+    if (status != 0)
+        return err_set((enum err) - status, &f->why, "%.150s: %s", path, err_text(status));
+    f->named += attr.inode != ROOT_INODE && export_of(parent.inode) == export_of(attr.inode);
+    count_tree(f, attr.inode);
+    if (f->source.state.level != 0) /* an older release does not tell a standby */
+        status = site_list_exports(&f->source, attr.inode, &exports, &f->why);
+    for (struct slice at = bytes_slice(&exports); rec_snapshot_dir_next(&at, &d);)
+        if (d.dir != attr.inode)
+            count_tree(f, d.dir);
+    bytes_release(&exports);
+    return status;
+}
+
+static int check_limits(const struct following *f)
+{
+    unsigned lanes = f->source.snapshots.dirs.count + f->new_lanes;
+    if (f->named > MIRROR_NAMED_MAX && !f->is_failback)
+        return complain_text(EXIT_REFUSED,
+                             "a mirror can have %d directories that are no exports, not %u\n  name "
+                             "a directory above them",
+                             MIRROR_NAMED_MAX, f->named);
+    if (f->new_lanes > 0 && lanes > MIRROR_LANES_MAX)
+        return complain_text(EXIT_REFUSED,
+                             "this mirror needs snapshots of %u directories and exports. The "
+                             "source would then have %u directories with snapshots, and allows a "
+                             "mirror %d; nothing was changed\n  choose fewer with --only",
+                             f->trees, lanes, MIRROR_LANES_MAX);
+    return EXIT_GOOD;
 }
 
 static bool follows_already(const struct following *f)
@@ -164,20 +205,37 @@ static bool follows_already(const struct following *f)
            f->own->role.role != SITE_PRIMARY && f->own->role.role != SITE_RELEASED;
 }
 
+/* Returns how many directories would no longer be mirrored. */
+static unsigned tell_dropped(struct slice before, struct slice paths)
+{
+    unsigned count = 0;
+    for (struct slice path; mirror_next_path(&before, &path);)
+        if (!mirror_paths_have(paths, path) && ++count)
+            text_print_line(stderr,
+                            "%.*s would no longer be mirrored as a whole, and its files here would "
+                            "grow old. To keep it, also give --only %.*s",
+                            (int)path.size, (const char *)path.data, (int)path.size,
+                            (const char *)path.data);
+    return count;
+}
+
 static int choose_paths(struct following *f)
 {
-    struct slice before = follows_already(f) ? f->own->role.paths
-                          : f->is_failback   ? f->source.role.paths
-                                             : slice_str("/\n");
+    struct slice before = {NULL, 0};
+    if (follows_already(f) || f->is_failback)
+        before = follows_already(f) ? f->own->role.paths : f->source.role.paths;
     struct slice paths = f->order->paths.size > 0 ? f->order->paths : before;
+    paths = paths.size > 0 ? paths : slice_str("/\n");
     bytes_append(&f->paths, paths.data, paths.size);
+    f->drops = tell_dropped(before, paths) > 0;
     if (f->own->role.role == SITE_STANDBY && follows_already(f) && !slice_equal(paths, before) &&
         !f->order->adopts)
         return complain_text(EXIT_REFUSED,
-                             "this standby mirrors other directories\n"
+                             "--only replaces the directories that this standby mirrors\n"
                              "  to change them, add --adopt; all files are then compared");
     f->is_failback = f->is_failback && slice_equal(paths, f->source.role.paths);
-    int status = each_path(f, check_path, &f->source);
+    int status = site_fetch_snapshots(&f->source, &f->why);
+    status = status ? status : each_path(f, check_path, &f->source);
     return status ? complain_text((enum exit_code)exit_of(status), "at the source: %s", f->why.text)
                   : EXIT_GOOD;
 }
@@ -206,10 +264,8 @@ static int choose_retention(struct following *f)
         return complain_and_repeat(status, "nothing was changed", &f->why);
     const struct msg_snapshot_list_r *list = &f->own->snapshots;
     for (struct slice at = list->dirs.raw; rec_snapshot_dir_next(&at, &d);) {
-        unsigned then = snapshots_beyond(list, d.dir, SNAPSHOT_RECEIVED,
-                                         retention_of_both(f->retention, RETENTION_OF(d)));
-        unsigned now = snapshots_beyond(list, d.dir, SNAPSHOT_RECEIVED,
-                                        retention_of_both(old, RETENTION_OF(d)));
+        unsigned then = snapshots_received_beyond(list, &d, f->retention);
+        unsigned now = snapshots_received_beyond(list, &d, old);
         lost += then > now ? then - now : 0;
     }
     (void)snprintf(question, sizeof question, "This retention removes %u %s. Continue?", lost,
@@ -228,7 +284,7 @@ static int check_own(struct following *f)
     if (!site_is_upgraded(f->own))
         return complain_text(EXIT_REFUSED,
                              "this cluster's upgrade is not finished\n  see: cairn upgrade");
-    if (s.file_count == 0)
+    if (s.file_count == 0 && !f->drops)
         return EXIT_GOOD;
     if (!f->is_failback && !follows_already(f) && !f->order->adopts)
         return complain_text(EXIT_REFUSED,
@@ -310,24 +366,20 @@ static int keep_dir(struct following *f, uint64_t dir, const char *path)
 static int keep_path(struct following *f, struct blocking_client *files, const char *path)
 {
     char below[PATH_MAX];
-    struct msg_export_find_r r = {.next = 0};
+    struct rec_snapshot_dir d;
     struct wire_attr top;
-    struct bytes reply = {0};
+    struct bytes exports = {0};
     int status = blocking_resolve(files, caller_self(), path, &top);
     if (status != 0)
         return status == -ERR_NO_ENTRY
                    ? 0
                    : err_set((enum err) - status, &f->why, "%s", err_text(status));
-    do {
-        status = admin_ask(f->own->admin, MESSAGE(export_find, .dir = top.inode, .from = r.next),
-                           MSG_export_find_r, &reply, &f->why);
-        status = status ? status : decode_export_find_r(bytes_slice(&reply), &r);
-        if (status != 0 || r.path.size == 0)
-            continue;
-        (void)snprintf(below, sizeof below, "%.*s", (int)r.path.size, (const char *)r.path.data);
-        status = keep_dir(f, r.dir, below);
-    } while (status == 0 && r.next != 0);
-    bytes_release(&reply);
+    status = site_list_exports(f->own, top.inode, &exports, &f->why);
+    for (struct slice at = bytes_slice(&exports); status == 0 && rec_snapshot_dir_next(&at, &d);) {
+        (void)snprintf(below, sizeof below, "%.*s", (int)d.path.size, (const char *)d.path.data);
+        status = keep_dir(f, d.dir, below);
+    }
+    bytes_release(&exports);
     return status ? status : keep_dir(f, top.inode, path);
 }
 
@@ -384,15 +436,24 @@ static int demote(struct following *f)
     return status == 0 && has_past && !was_standby ? settings_revoke_keys(own, &f->why) : status;
 }
 
+/* The source learns of this standby, or that its copy begins anew. */
+static int introduce(struct following *f, bool is_unchanged)
+{
+    struct msg_standby_report r = {.cluster = f->own->state.cluster, .age_ms = UINT64_MAX};
+    int status = is_unchanged ? site_fetch_status(f->own, &f->why) : 0;
+    if (is_unchanged)
+        r = mirror_make_report(f->own, &f->source);
+    else if (site_is_upgraded(&f->source))
+        r.paths = bytes_slice(&f->paths);
+    r.every_s = next_role(f, SITE_STANDBY).every_s;
+    return status ? status : admin_do(f->source.admin, MESSAGE_OF(standby_report, &r), &f->why);
+}
+
 static int become_standby(struct following *f, bool is_unchanged)
 {
     /* Without demote, no snapshot keeps the present files. */
     CHECK(!is_unchanged || (f->own->role.role == SITE_STANDBY && follows_already(f)));
-    int status = admin_do(f->source.admin,
-                          MESSAGE(standby_report, .cluster = f->own->state.cluster,
-                                  .every_s = next_role(f, SITE_STANDBY).every_s,
-                                  .age_ms = UINT64_MAX, .failed = f->own->role.failed),
-                          &f->why);
+    int status = introduce(f, is_unchanged);
     if (status == -ERR_EXISTS)
         return complain_text(
             EXIT_REFUSED,
@@ -450,6 +511,8 @@ int mirror_follow(struct site *own, const struct follow_order *order)
                         follows_already(&f) && !order->adopts &&
                         slice_equal(own->role.paths, bytes_slice(&f.paths)) &&
                         own->role.source_restored == f.source.state.restored_index;
+    if (code == EXIT_GOOD && !is_unchanged)
+        code = check_limits(&f);
     if (code == EXIT_GOOD && !is_unchanged)
         code = check_own(&f);
     if (code == EXIT_GOOD)

@@ -71,7 +71,7 @@ static const char *reason_of(int status)
     case ERR_FILE_TOO_BIG:
         return "too large for the free space of this cluster; add disks, or remove snapshots";
     case ERR_RANGE:
-        return "over a limit; an export needs one of the 64 directories with snapshots";
+        return "over a limit; an export needs one of the few directories with snapshots";
     default:
         return err_text(status);
     }

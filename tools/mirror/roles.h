@@ -26,6 +26,10 @@ int mirror_switchover(struct site *own, const char *name);
 int mirror_undo_switchover(struct site *own, bool is_forced, bool is_confirmed);
 /* After a failover: the former primary will not come back as a standby. */
 int mirror_end(struct site *own);
+/* For `cairn client add`: asks first if a standby could not copy a new export at this path.
+ * `clients`: the records client_info. */
+int exports_check_mirrors(struct blocking_client *admin, struct slice clients, struct slice path,
+                          bool is_confirmed);
 
 struct failover_order {
     const char *snapshot; /* NULL = the newest */

@@ -1,7 +1,9 @@
-/* The commands at a primary: the switchover, its undoing, and the end of a mirror (roles.h). */
+/* The commands at a primary: the switchover, its undoing, the end of a mirror, and new exports
+ * (roles.h). */
 #include <stdio.h>
 
 #include "common/base/check.h"
+#include "common/base/map.h"
 #include "tools/cli/confirm.h"
 #include "tools/mirror/roles.h"
 
@@ -26,7 +28,12 @@ static int find_standby(const struct site *own, const char *name, struct rec_sta
         return complain_text(
             EXIT_USAGE,
             "several standbys follow this cluster; name one\n  see: cairn mirror status");
-    if (ret->complete_ns == 0 || ret->missing != 0)
+    if (ret->complete_ns != 0 && ret->missing != 0)
+        return complain_text(EXIT_REFUSED,
+                             "the standby lacks whole directories; see there: cairn mirror status\n"
+                             "  to go on without them, stop all clients, and run there: cairn "
+                             "mirror run --once; cairn mirror failover --force");
+    if (ret->complete_ns == 0)
         return complain_text(
             EXIT_REFUSED,
             "the standby has not finished its first copy\n  see there: cairn mirror status");
@@ -120,4 +127,41 @@ int mirror_end(struct site *own)
         return complain_and_repeat(status, "nothing was changed", &why);
     (void)printf("This cluster expects no standby.\n");
     return EXIT_GOOD;
+}
+
+static bool is_mirrored(const struct site *own, struct slice path)
+{
+    struct rec_standby one;
+    for (struct slice at = own->state.standbys.raw; rec_standby_next(&at, &one);)
+        if (one.paths.size == 0 || mirror_paths_have(one.paths, path))
+            return true;
+    return false;
+}
+
+/* An export gets its lane only in the next round. */
+int exports_check_mirrors(struct blocking_client *admin, struct slice clients, struct slice path,
+                          bool is_confirmed)
+{
+    char lane_path[PATH_MAX];
+    struct site own = {.admin = admin};
+    struct err_text why;
+    struct map waiting;
+    bool is_new = site_fetch(&own, &why) == 0 && is_mirrored(&own, path) &&
+                  site_fetch_snapshots(&own, &why) == 0;
+    map_init(&waiting, random_u64());
+    for (struct rec_client_info c; is_new && rec_client_info_next(&clients, &c);) {
+        is_new = !slice_equal(c.path, path);
+        if (c.root != 0 && is_mirrored(&own, c.path) && !*site_path_of(&own, c.root, lane_path))
+            (void)map_put(&waiting, c.root, &own);
+    }
+    bool fits = !is_new || own.snapshots.dirs.count + waiting.count < MIRROR_LANES_MAX;
+    map_release(&waiting);
+    own.admin = NULL;
+    site_close(&own);
+    if (!fits)
+        (void)fprintf(stderr,
+                      "cairn: the mirror cannot copy another export, because it stops at %d "
+                      "directories with snapshots\n",
+                      MIRROR_LANES_MAX);
+    return fits ? EXIT_GOOD : confirm_or_refuse(is_confirmed, "Make the export without a copy?");
 }

@@ -63,6 +63,16 @@ int dentry_find(struct fs_view *v, uint64_t parent, struct slice name, struct de
     return search(v, parent, name, ret, &unused);
 }
 
+/* A tenant could otherwise keep its export out of all snapshots, and out of the mirror. */
+static bool needs_snap_dir(struct fs_view *v, uint64_t dir)
+{
+    struct fs_state s;
+    struct inode i;
+    return lane_of(v, dir) >= 0 ||
+           (inode_get(v, dir, &i) == 0 && export_of(i.parent) != export_of(dir) &&
+            state_read(v, &s) == 0 && s.level >= LEVEL_FAILOVERS);
+}
+
 int dentry_place(struct fs_view *v, uint64_t parent, struct slice name, uint64_t *ret_cookie)
 {
     struct dentry d;
@@ -70,7 +80,7 @@ int dentry_place(struct fs_view *v, uint64_t parent, struct slice name, uint64_t
     int status = search(v, parent, name, &d, &place);
     if (status != -ERR_NO_ENTRY)
         return status ? status : -ERR_EXISTS;
-    if (slice_equal(name, slice_str(SNAP_DIR)) && lane_of(v, parent) >= 0)
+    if (slice_equal(name, slice_str(SNAP_DIR)) && needs_snap_dir(v, parent))
         return -ERR_PERMISSION;
     if (place >= cookie_first(name) + COOKIE_COLLISIONS_MAX)
         return -ERR_NO_SPACE;
