@@ -160,6 +160,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/mirror/crew.c %D%/mirror/crew.h \
     %D%/mirror/home.c %D%/mirror/home.h \
     %D%/mirror/own_damage.c \
+    %D%/mirror/models.c \
     %D%/mirror/failover.c %D%/mirror/follow.c %D%/mirror/roles.h \
     %D%/mirror/service.c %D%/mirror/service.h %D%/mirror/switchover.c \
     %D%/mirror/files.c %D%/mirror/names.c %D%/mirror/work_dir.c \

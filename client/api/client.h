@@ -447,8 +447,7 @@ typedef void client_hashes_fn(void *arg, int status, const struct span_hashes *h
 /* Has a chunkserver hash the span at `offset`, a multiple of SPAN_BYTES below the file's size. The
  * piece with the end of the file may include bytes behind it. Earlier writes are flushed first. */
 void client_hashes(struct client_handle *h, uint64_t offset, client_hashes_fn *done, void *arg);
-/* The live inode number in the id of the file's first chunk; 0 if that is a hole. For a clone, it
- * is the file with which it shares the chunk. */
+/* For a clone: the live number of the file from which one of its first chunks comes. Else 0. */
 uint64_t client_chunk_origin(const struct client_handle *h);
 
 /* ---- locks (docs/internals/coherence.md, "Locks") ----

@@ -232,8 +232,14 @@ void client_hashes(struct client_handle *h, uint64_t offset, client_hashes_fn *d
 
 uint64_t client_chunk_origin(const struct client_handle *h)
 {
-    struct chunk_place place = file_locate(h->file, 0);
-    return place.exists ? place.id.inode : 0;
+    enum { LOOKED_AT = 64 };
+    for (uint64_t at = 0; at < h->file->attr.size && at < LOOKED_AT * (uint64_t)CHUNK_SIZE;
+         at += CHUNK_SIZE) {
+        struct chunk_place place = file_locate(h->file, at);
+        if (place.exists && place.has_origin)
+            return place.id.inode;
+    }
+    return 0;
 }
 
 void seek_abandon(struct file_data *fd, int status)

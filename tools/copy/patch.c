@@ -3,7 +3,8 @@
  *
  * Each chunk takes two steps: the hashes of all its spans are compared, and then the blocks that
  * differ are sent. A piece is skipped only if both hashes are known and equal, and if it ends
- * within the file: a chunk may have old bytes behind the end. */
+ * within the file: a chunk may have old bytes behind the end. So the last piece is always fetched,
+ * but written only if it differs. A write would make a clone copy its whole chunk. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -82,7 +83,7 @@ int patch_read(struct bulk_copy *c, struct side_file *from, uint64_t at, size_t 
 
 /* ---- the spans of one chunk, several at a time ---- */
 
-enum block_work { BLOCK_STAYS, BLOCK_IS_SENT, BLOCK_IS_PUNCHED };
+enum block_work { BLOCK_STAYS, BLOCK_IS_SENT, BLOCK_IS_FETCHED, BLOCK_IS_PUNCHED };
 
 struct chunk_work {
     struct patch *p;
@@ -160,12 +161,15 @@ static int compare_span(struct chunk_work *w, unsigned span)
         return status;
     for (uint32_t block = 0; block < SPAN_BLOCKS && (uint64_t)block * BLOCK_SIZE < left; block++) {
         uint32_t piece = block / SPAN_PIECE_BLOCKS;
-        if ((piece + 1ul) * PIECE_BYTES <= left &&
+        bool is_last = (piece + 1ul) * PIECE_BYTES > left;
+        if (!is_last &&
             span_pieces_match(&wanted.pieces[piece], &had.pieces[piece], p->minds_holes))
             continue;
-        w->blocks[span][block] = span_has_data(&wanted, block) ? BLOCK_IS_SENT
-                                 : span_has_data(&had, block)  ? BLOCK_IS_PUNCHED
-                                                               : BLOCK_STAYS;
+        bool may_be_equal = is_last && span_has_data(&had, block) && !had.pieces[piece].is_unknown;
+        if (span_has_data(&wanted, block))
+            w->blocks[span][block] = may_be_equal ? BLOCK_IS_FETCHED : BLOCK_IS_SENT;
+        else if (span_has_data(&had, block))
+            w->blocks[span][block] = BLOCK_IS_PUNCHED;
     }
     if (span + 1 == w->count)
         w->next = smaller(wanted_next, had_next);
@@ -196,6 +200,16 @@ bool patch_has_zeros(const uint8_t *data, size_t size)
     return false;
 }
 
+static bool has_bytes(struct side_file *f, uint64_t at, const struct buf *wanted, size_t size)
+{
+    struct buf *had = buf_create(size);
+    size_t got = 0;
+    bool has = f->side->ops->read(f, at, size, had, &got) == 0 && got == size &&
+               memcmp(had->data, wanted->data, size) == 0;
+    buf_unref(had);
+    return has;
+}
+
 /* Returns MAY_BE_HOLE if the run is guessed, and has a block of zeros. */
 static int send_run(struct patch *p, enum block_work work, uint64_t at, size_t whole_size,
                     bool is_guessed)
@@ -213,6 +227,10 @@ static int send_run(struct patch *p, enum block_work work, uint64_t at, size_t w
     if (status == 0 && is_guessed && p->minds_holes && patch_has_zeros(block->data, size)) {
         buf_unref(block);
         return MAY_BE_HOLE;
+    }
+    if (status == 0 && work == BLOCK_IS_FETCHED && has_bytes(p->to, at, block, size)) {
+        buf_unref(block);
+        return 0;
     }
     return status != 0 ? status : p->to->side->ops->write(p->to, at, block, size);
 }

@@ -1,6 +1,5 @@
 /* The contents and attributes of the standby's files (receive_private.h). Files change in place,
  * because readers see only snapshots. */
-#include <string.h>
 #include <sys/stat.h>
 
 #include "common/base/check.h"
@@ -55,15 +54,35 @@ static int patch_file(struct receiver *x, struct side_file *from, struct side_fi
     return status ? status : sync_status;
 }
 
-/* Reads all of the file on its servers. */
-static int check_readable(struct side_file *f, uint64_t size)
+static bool has_unknown(const struct span_hashes *hashes)
+{
+    for (size_t i = 0; i < sizeof hashes->pieces / sizeof *hashes->pieces; i++)
+        if (hashes->pieces[i].is_unknown)
+            return true;
+    return false;
+}
+
+/* Reads all of the file on its servers. Where one has a bad block, a read tries the others. */
+static int check_readable(struct receiver *x, struct side_file *f, uint64_t size)
 {
     struct span_hashes hashes;
     int status = 0;
-    for (uint64_t at = 0; status == 0 && at < size;)
-        status = f->side->ops->hashes(f, at, &hashes, &at);
+    for (uint64_t at = 0, next = 0; status == 0 && at < size; at = next) {
+        struct buf *data = NULL;
+        status = f->side->ops->hashes(f, at, &hashes, &next);
+        if (status == 0 && has_unknown(&hashes))
+            status = patch_read(&x->crew->copy, f, at,
+                                size - at < SPAN_BYTES ? (size_t)(size - at) : SPAN_BYTES, &data);
+        buf_unref(data);
+    }
     f->is_unread |= status != 0;
     return status;
+}
+
+/* Until its next pair_store, each run compares all of this file. */
+static int distrust(struct receiver *x, const struct side_file *from, const struct side_file *to)
+{
+    return from->side == x->from ? pair_store(x, source_of(x, from->inode), to->inode, 0) : 0;
 }
 
 static int empty_file(struct side_file *to)
@@ -80,12 +99,15 @@ static int fill(struct receiver *x, struct side_file *from, struct side_file *to
         from->side == x->from ? map_get(&x->damaged, source_of(x, from->inode)) : NULL;
     CHECK(to->side == x->to && to != from);
     CHECK(!chunks || x->r->tree.method == ROUND_CHANGES); /* else any chunk may differ */
-    int status = damage && damage->differs ? -ERR_CORRUPT : patch_file(x, from, to, chunks);
+    int status = damage ? distrust(x, from, to) : 0;
+    if (status == 0)
+        status = damage && damage->differs ? -ERR_CORRUPT : patch_file(x, from, to, chunks);
     if (status == 0 && damage)
-        status = check_readable(to, from->opened.size);
+        status = check_readable(x, to, from->opened.size);
     if (is_damage(status) && !from->is_unread &&
-        (status = check_readable(from, from->opened.size)) == 0) {
-        status = empty_file(to);
+        (status = check_readable(x, from, from->opened.size)) == 0) {
+        status = distrust(x, from, to);
+        status = status ? status : empty_file(to);
         status = status ? status : patch_file(x, from, to, NULL);
     }
     if (is_damage(status) && !from->is_unread)
@@ -176,34 +198,6 @@ static int put(struct receiver *x, uint64_t dir, const char *name, const struct 
                   : pair_store(x, source_of(x, wanted->inode), made.inode, x->r->tree.pending);
 }
 
-/* The local file that most likely has the same bytes: the copy of the file from which the source
- * was cloned, or else the file that has had the name. 0 = none. */
-static uint64_t find_model(struct receiver *x, uint64_t dir, const char *name,
-                           const struct side_file *from)
-{
-    struct pairing pair = {.as_of = 0};
-    struct bytes key = {0};
-    uint64_t origin = client_chunk_origin(from->handle);
-    if (origin != 0 && origin != source_of(x, from->inode) && pair_find(x, origin, &pair) == 0 &&
-        pair.as_of != 0)
-        return pair.entry.inode;
-    put_u64(&key, dir);
-    bytes_append(&key, name, strlen(name));
-    uint64_t model = (uintptr_t)map_get_bytes(&x->replaced, bytes_slice(&key));
-    bytes_release(&key);
-    return model;
-}
-
-/* It only saves work: the hashes decide what stays. */
-static void start_as_clone(struct receiver *x, uint64_t model, struct side_file *to)
-{
-    struct side_file *from;
-    if (model == 0 || inodes_open(x->to, model, &from) != 0)
-        return;
-    inodes_clone(from, to);
-    x->to->ops->close(from);
-}
-
 /* M6: one file that cannot fit must not stop all others. */
 static int check_room(struct receiver *x, uint64_t dir, const struct entry *wanted)
 {
@@ -214,34 +208,52 @@ static int check_room(struct receiver *x, uint64_t dir, const struct entry *want
                : status;
 }
 
-static int create(struct receiver *x, uint64_t dir, const char *name, struct side_file *from)
+/* Sets *ret_local only if the file is complete. */
+static int create(struct receiver *x, uint64_t dir, const char *name, struct side_file *from,
+                  uint64_t model, uint64_t *ret_local)
 {
     struct side_file *to;
     uint64_t source = source_of(x, from->inode);
     bool is_large = from->opened.size >= CLONE_BYTES_MIN;
-    uint64_t model = is_large ? find_model(x, dir, name, from) : 0;
     int status = is_large && model == 0 ? check_room(x, dir, &from->opened) : 0;
     if (status != 0 || (status = inodes_create(x->to, dir, name, 0, &to)) != 0)
         return status;
-    if (is_large) {
-        start_as_clone(x, model, to);
-        status = pair_store(x, source, to->inode, 0); /* so that a later run finds it */
-    }
+    uint64_t local = to->inode;
+    status = model_use(x, model, to);
+    if (status == 0 && is_large)
+        status = pair_store(x, source, local, 0); /* so that a later run finds it */
     if (status == 0)
         status = fill(x, from, to, NULL);
-    uint64_t local = to->inode;
     x->to->ops->close(to);
-    return status ? status : pair_store(x, source, local, x->r->tree.pending);
+    if (status == 0 && (status = pair_store(x, source, local, x->r->tree.pending)) == 0)
+        *ret_local = local;
+    return status;
 }
 
-int file_make(struct receiver *x, uint64_t dir, const char *name, const struct entry *wanted)
+static int open_and_create(struct receiver *x, uint64_t dir, const char *name,
+                           const struct entry *wanted, uint64_t model)
 {
     struct side_file *from;
+    uint64_t local = 0, claim = 0;
+    int status = inodes_open(x->from, wanted->inode, &from);
+    if (status != 0)
+        return status;
+    if (model == 0 && from->opened.size >= CLONE_BYTES_MIN)
+        model = model_among_live(x, dir, name, from, &claim);
+    status =
+        from->inode == wanted->inode ? create(x, dir, name, from, model, &local) : -ERR_INVALID;
+    if (claim != 0)
+        model_offer(x, claim, local);
+    x->from->ops->close(from);
+    return status;
+}
+
+int file_make(struct receiver *x, struct open_dir *in, const char *name, const struct entry *wanted)
+{
     CHECK(name_is_safe(name) && S_ISREG(wanted->mode));
-    int status = may_put(x, wanted) ? put(x, dir, name, wanted) : NOT_PUT;
-    if (status == NOT_PUT && (status = inodes_open(x->from, wanted->inode, &from)) == 0) {
-        status = from->inode == wanted->inode ? create(x, dir, name, from) : -ERR_INVALID;
-        x->from->ops->close(from);
-    }
+    uint64_t model = model_in_history(x, in, name, wanted);
+    int status = model == 0 && may_put(x, wanted) ? put(x, in->local, name, wanted) : NOT_PUT;
+    if (status == NOT_PUT)
+        status = open_and_create(x, in->local, name, wanted, model);
     return is_damage(status) ? -ERR_NO_DATA : status;
 }

@@ -137,6 +137,7 @@ void open_dir_leave(struct receiver *x, struct open_dir *take_dir)
         bool is_good = (!f->is_walked || finish(x, f)) && !f->has_failed;
         if (parent && !is_good)
             parent->has_failed = true;
+        free(f->past);
         free(f);
     }
 }
@@ -174,6 +175,7 @@ void open_dir_walk(struct receiver *x, struct open_dir *take_dir, bool is_empty)
     uint64_t source = source_of(x, f->like.inode);
     CHECK(!f->is_walked && f->pending == 1);
     f->is_walked = true;
+    f->is_new = is_empty;
     (void)map_put(&x->busy, source, f);
     int status = inodes_list(x->from, f->like.inode, &wanted);
     if (status == 0 && !is_empty)
@@ -321,8 +323,8 @@ static int place_inode(struct receiver *x, struct placing *p, uint64_t *retry)
     n->bytes_found += takes_changes ? p->wanted.size : 0;
     n->files_found += takes_changes && !S_ISDIR(p->wanted.mode);
     if (status == 0 && is_new)
-        status = S_ISREG(p->wanted.mode) ? file_make(x, p->in->local, p->name, &p->wanted)
-                                         : make(x, p, &pair);
+        status =
+            S_ISREG(p->wanted.mode) ? file_make(x, p->in, p->name, &p->wanted) : make(x, p, &pair);
     if (status == 0 && S_ISDIR(p->wanted.mode)) {
         open_dir_walk(x, open_dir_new(p->in, p->name, pair.entry.inode, &p->wanted), is_new);
         return 0;

@@ -443,6 +443,7 @@ static void receive(struct crew *c)
         (void)map_put(&x.damaged, one->source, one);
     }
     task_line_init(&x.line);
+    models_begin(&x);
     if (require(&x, work_dir_find(&x)))
         (x.r->tree.method == ROUND_CHANGES ? receive_changes : receive_whole)(&x);
     if (crew_wait(c) == 0)
@@ -452,6 +453,7 @@ static void receive(struct crew *c)
     map_release(&x.busy);
     map_release(&x.replaced);
     map_release(&x.damaged);
+    models_end(&x);
 }
 
 int receive_tree(struct receipt *r, struct blocking_client *receiver)

@@ -24,6 +24,7 @@ struct receipt {
     uint64_t session, epoch, work;
     struct rec_mirror_tree tree; /* with the pending snapshot and the method */
     struct slice trees;          /* the records of all */
+    struct slice snapshots;      /* the standby's records snapshot_info */
     uint16_t prefix;             /* of the pending snapshot */
     uint16_t local_prefix;       /* of the local base; 0 = there is none */
     struct slice changes;        /* records changed; for ROUND_CHANGES */

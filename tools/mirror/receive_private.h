@@ -17,6 +17,13 @@ struct receiver {
     struct task_line line; /* waits for one of them, or for the work directory */
     struct map replaced;   /* local directory and name -> the large file that had the name */
     struct map damaged;    /* source -> struct damaged_copy */
+    struct map
+        origins; /* of the source's chunks -> the first copy; or the receiver, while it is made */
+    struct past {
+        int64_t time_ns;
+        uint16_t prefix;
+    } * history; /* the tree's snapshots here, the oldest first */
+    size_t history_count;
     unsigned files_made;
 };
 
@@ -34,7 +41,9 @@ struct open_dir {
     size_t pending;
     bool is_walked; /* all its names are compared, so it is complete in the end */
     bool has_failed;
-    char name[]; /* for people */
+    bool is_new;    /* so no snapshot has its inode */
+    uint64_t *past; /* of models.c */
+    char name[];    /* in its parent; "" without one */
 };
 
 static inline uint64_t source_of(const struct receiver *x, uint64_t snapped)
@@ -86,10 +95,25 @@ int work_dir_make(struct receiver *x);
 /* Only in the crew's main task: removes it with all that is in it. */
 int work_dir_remove(struct receiver *x);
 
+/* ---- models.c; a model is a local inode, or 0 ---- */
+
+void models_begin(struct receiver *x);
+void models_end(struct receiver *x);
+uint64_t model_in_history(struct receiver *x, struct open_dir *in, const char *name,
+                          const struct entry *wanted);
+/* Files with the same origin wait for the first. That one gets a claim other than 0, and must call
+ * model_offer, with `local` 0 if it fails. */
+uint64_t model_among_live(struct receiver *x, uint64_t dir, const char *name,
+                          const struct side_file *from, uint64_t *ret_claim);
+void model_offer(struct receiver *x, uint64_t claim, uint64_t local);
+/* Gives the empty file as much of the model as is cheap. */
+int model_use(struct receiver *x, uint64_t model, struct side_file *to);
+
 /* ---- files.c ---- */
 
 /* Makes a regular file, and pairs it. */
-int file_make(struct receiver *x, uint64_t dir, const char *name, const struct entry *wanted);
+int file_make(struct receiver *x, struct open_dir *in, const char *name,
+              const struct entry *wanted);
 /* Updates the chunks in `chunks` (u32 indexes; NULL = all) and the attributes of a paired inode of
  * any type. If the source is damaged, the file goes back to what the base has. -ERR_NO_DATA: the
  * base does not have it, so it must go. */

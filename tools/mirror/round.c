@@ -145,6 +145,7 @@ static int begin(struct round *r, struct rec_mirror_tree *t)
         return status;
     if (t->pending == 0 && t->epoch == m->standby.role.epoch && s.number <= t->base)
         return refuse_reverted(r->why); /* its number is a log index */
+    own_damage_note(r, t);
     t->method = t->pending == 0 && may_take_changes(m, t) ? ROUND_CHANGES : ROUND_COMPARE;
     t->pending = s.number;
     t->epoch = m->standby.role.epoch;
@@ -178,6 +179,7 @@ static int receive(struct round *r, struct rec_mirror_tree *t, struct receipt *r
         .work = m->standby.role.work,
         .tree = *t,
         .trees = m->standby.state.trees.raw,
+        .snapshots = m->standby.snapshots.snapshots.raw,
         .prefix = pending.prefix,
         .local_prefix =
             site_find_snapshot(&m->standby, t->dir, t->local_base, &base) ? base.prefix : 0,
