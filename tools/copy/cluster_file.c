@@ -257,6 +257,7 @@ int cluster_hashes(struct side_file *f, uint64_t offset, struct span_hashes *ret
 {
     struct answer a = answer_new(f->side);
     a.hashes = ret_hashes;
+    f->reads++;
     client_hashes(f->handle, offset, on_hashes, &a);
     int status = answer_wait(f->side, &a);
     *ret_next = a.offset;

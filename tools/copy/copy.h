@@ -81,6 +81,7 @@ struct copy_job {
     bool is_last_try;           /* if a quota refuses it again, it fails */
     bool has_arrived;           /* the target has its contents already */
     bool has_grown;             /* it is being written, and begins with the target's contents */
+    bool had_old_start;         /* an attempt has begun as a clone of the target */
     bool is_unread;             /* it failed because of the source */
     char *target;               /* the name at the target; usually equal to `name` */
     char name[];
@@ -178,6 +179,11 @@ struct bulk_copy {
 static inline bool copy_may_change(const struct bulk_copy *c)
 {
     return !c->options.dry_run && !c->is_surveying && c->refusal.kind == REFUSAL_NONE;
+}
+
+static inline bool copy_is_between_clusters(const struct side *one, const struct side *other)
+{
+    return one->client && other->client && one->client != other->client;
 }
 
 /* ---- copy.c ---- */
@@ -289,7 +295,8 @@ int copy_check_unchanged(const struct node *from);
 int copy_data(struct bulk_copy *c, struct side_file *from, struct side_file *to,
               const struct entry *entry);
 /* Compares the first `size` bytes. It skips what is a hole in both files; a hole equals zeros.
- * COPY_DIFFERS when they differ or one is shorter, else the error of a read. */
+ * COPY_DIFFERS when they differ or one is shorter, else the error of a read. Between two clusters,
+ * the servers hash the data. */
 int copy_compare(struct bulk_copy *c, struct side_file *one, struct side_file *other,
                  uint64_t size);
 /* Counts `bytes` against the rate limit, and sleeps as long as the limit requires. */

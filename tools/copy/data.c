@@ -231,8 +231,25 @@ static int compare_piece(struct compared both[2], uint64_t at, size_t size)
     return memcmp(both[0].block->data, both[1].block->data, size) == 0 ? 0 : COPY_DIFFERS;
 }
 
+static bool has_size(const struct side_file *f, uint64_t size)
+{
+    return f->opened.size >= size || f->end >= size;
+}
+
+static int compare_hashes(struct bulk_copy *c, struct side_file *one, struct side_file *other,
+                          uint64_t size)
+{
+    struct patch p = {.c = c, .from = one, .to = other, .size = size, .only_compares = true};
+    int status = patch_range(&p, 0, size);
+    c->counts.bytes_done -= p.reached < c->counts.bytes_done ? p.reached : 0; /* none was copied */
+    return status == COPY_CHANGED ? COPY_DIFFERS : status;
+}
+
 int copy_compare(struct bulk_copy *c, struct side_file *one, struct side_file *other, uint64_t size)
 {
+    if (copy_is_between_clusters(one->side, other->side) && has_size(one, size) &&
+        has_size(other, size))
+        return compare_hashes(c, one, other, size);
     struct compared both[2] = {{.file = one, .block = buf_create(SIDE_PIECE)},
                                {.file = other, .block = buf_create(SIDE_PIECE)}};
     int status = 0;

@@ -4,6 +4,7 @@
 
 #include "common/base/check.h"
 #include "tools/copy/copy.h"
+#include "tools/copy/inodes.h"
 
 #include "common/base/banned.h"
 
@@ -144,12 +145,12 @@ static int keep_old(struct bulk_copy *c, const struct copy_job *j, struct slice 
 
 /* From an open file to a complete one under a temporary name. */
 static int fill(struct bulk_copy *c, struct side_file *from, struct node *from_node,
-                struct node *to, bool is_resumed)
+                struct node *to, bool has_contents)
 {
     const struct entry *now = &from_node->entry;
     const struct side_ops *ops = to->file->side->ops;
     CHECK(!*to->name || temporary_is(to->name)); /* no file is written under its final name */
-    int status = (is_resumed ? resume_fill : copy_data)(c, from, to->file, now);
+    int status = (has_contents ? resume_fill : copy_data)(c, from, to->file, now);
     if (status == 0)
         status = copy_check_unchanged(from_node);
     if (status == 0)
@@ -210,6 +211,22 @@ int new_file_end(struct new_file *n, const char *name, int status)
     return status;
 }
 
+/* Between two clusters, a changed file starts as a clone of its old copy, so that only the pieces
+ * that differ cross the link. Only the first attempt does that, because the old copy may be
+ * damaged. */
+static bool start_from_old(struct copy_job *j, const struct side_file *from, struct new_file *n)
+{
+    struct side *side = n->to->side;
+    struct side_file *old;
+    if (j->had_old_start || !copy_is_between_clusters(from->side, side) || !S_ISREG(j->to.mode) ||
+        j->to.size < CLONE_BYTES_MIN || from->opened.size < CLONE_BYTES_MIN ||
+        inodes_open(side, j->to.inode, &old) != 0)
+        return false;
+    inodes_clone(old, n->file);
+    side->ops->close(old);
+    return j->had_old_start = n->file->end > 0;
+}
+
 static void close_source(struct copy_job *j, struct side_file *from, int status)
 {
     j->is_unread = from->is_unread || (status == COPY_CHANGED && j->to.mode == 0);
@@ -242,7 +259,7 @@ static int copy_once(struct bulk_copy *c, struct copy_job *j, struct entry *ret_
         return status;
     }
     struct node to_node = {.dir = to, .name = n.temporary, .file = n.file, .entry = n.made};
-    status = fill(c, from, &from_node, &to_node, n.is_resumed);
+    status = fill(c, from, &from_node, &to_node, n.is_resumed || start_from_old(j, from, &n));
     close_source(j, from, status);
     *ret_made = to_node.entry;
     if (n.is_resumable && resume_keep(j, &n, status))
@@ -302,7 +319,8 @@ static int copy_new(struct bulk_copy *c, struct copy_job *j, struct slice text,
     bool is_file = S_ISREG(j->from.mode);
     int status =
         is_file ? copy_once(c, j, ret_made, ret_taken) : make_special(c, j, text, ret_made);
-    if (!copy_may_pass(status) || c->over)
+    bool is_of_old = j->had_old_start && !j->is_unread && status == -ERR_CORRUPT;
+    if (!(copy_may_pass(status) || is_of_old) || c->over)
         return status;
     c->counts.bytes_found += j->from.size;
     return is_file ? copy_once(c, j, ret_made, ret_taken) : make_special(c, j, text, ret_made);
