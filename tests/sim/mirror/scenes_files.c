@@ -1,0 +1,242 @@
+/* The storm of sim-mirror, and its scenes about files. */
+#include "config.h"
+#include "tests/sim/mirror/steps.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "tests/lib/setting.h"
+
+enum { LENGTH_S = 600 };
+
+static void storm(void)
+{
+    now.keeps_holes = world_one_in(2);
+    now.is_whole = world_one_in(2);
+    found(2 + world_one_in(3), 2 + world_one_in(3), 4096 * MIB);
+    for (unsigned i = 0; i < 2 && !now.keeps_holes; i++)
+        insist_at(&sites[i], "config set pack_after 5s");
+    (void)drive(now.primary, "churn", 150, now.keeps_holes);
+    uint64_t begun_us = world_now_us(), length_us = setting("LENGTH", LENGTH_S, 1) * SECOND;
+    faults_begin();
+    changes_begin();
+    while (world_now_us() < begun_us + length_us) {
+        bool is_broken = cairn_at(now.standby, world_one_in(5) ? world_below(4 * SECOND) : HOUR,
+                                  "mirror run --once") != 0;
+        counts->rounds += !is_broken;
+        counts->broken_rounds += is_broken;
+        (void)compare_bases();
+        world_sleep_us(world_below(20 * SECOND));
+        if (!world_one_in(20))
+            continue;
+        changes_end();
+        (world_one_in(2) ? switch_over : fail_over)();
+        changes_begin();
+    }
+    counts->storm_us += world_now_us() - begun_us;
+    faults_end();
+    changes_end();
+    expect_equal_and_sound();
+}
+
+static bool has_limit(struct cluster *site, const char *listing, uint64_t tib)
+{
+    char limit[32];
+    (void)snprintf(limit, sizeof limit, ": %" PRIu64, tib << 40);
+    insist_at(site, "%s -o json", listing);
+    return strstr(said, limit) != NULL;
+}
+
+/* A limit must not stop the rounds of the new standby. */
+static void expect_limit(const char *listing, uint64_t tib)
+{
+    EXPECT(has_limit(now.primary, listing, tib) && !has_limit(now.standby, listing, tib));
+}
+
+/* Without faults, so that the commands are killed at more of their steps. */
+static void roles(void)
+{
+    now.is_whole = world_one_in(2);
+    found(1, 1, 4096 * MIB);
+    EXPECT(drive(now.primary, "fill", 1, 20 * MIB) == 0);
+    for (unsigned i = 0; i < 3; i++) {
+        (void)drive(now.primary, "churn", 60, 0);
+        insist_at(now.primary, "quota set cairn:/in --size %uT", 11 + i);
+        insist_at(now.primary, "quota set --user 1501 --size %uT", 21 + i);
+        (i % 2 ? fail_over : switch_over)();
+        expect_limit("quota ls", 11 + i);
+        expect_limit("quota ls --users", 21 + i);
+        uint64_t before = now.standby->admin.host->received_bytes;
+        insist_at(now.standby, "mirror run --once");
+        EXPECT(now.standby->admin.host->received_bytes - before <
+               4 * MIB); /* only what has changed */
+        EXPECT(cairn_at(now.standby, MINUTE, "snapshot create cairn:/ mine") == EXIT_REFUSED &&
+               strstr(said, "half a round"));
+    }
+    expect_equal_and_sound();
+}
+
+static void run_cuts(void *is_on)
+{
+    for (unsigned minute = 0; *(bool *)is_on; minute++) {
+        uint64_t cut_us = (minute % 3 == 2 ? 45 : 5) * SECOND; /* the long ones end the session */
+        world_sleep_us(MINUTE - cut_us);
+        link_set(true);
+        world_sleep_us(cut_us);
+        link_set(false);
+    }
+}
+
+/* 10 Mbit/s and 100 ms, cut every minute. */
+static void slow_link(void)
+{
+    static bool is_on = true;
+    found(1, 1, 4096 * MIB);
+    struct host *source = now.primary->nodes[0].host;
+    uint64_t before = source->received_bytes;
+    EXPECT(drive(now.primary, "fill", 1, setting("MIB", 150, 1) * MIB) == 0 &&
+           drive(now.primary, "fill", 300, 200000) == 0);
+    uint64_t bytes = source->received_bytes - before, begun_us = world_now_us();
+    source->link_mbit = 10;
+    source->delay_us = 50 * MS;
+    before = source->sent_bytes + source->received_bytes;
+    world_spawn(run_cuts, &is_on);
+    insist_at(now.standby, "mirror run --once");
+    is_on = false;
+    double share = (double)(source->sent_bytes + source->received_bytes - before) / (double)bytes;
+    (void)printf("# %" PRIu64 " MiB in %" PRIu64 " s; the link carried %.3f times that\n",
+                 bytes / MIB, (world_now_us() - begun_us) / SECOND, share);
+    EXPECT(share <= 1.2);
+    world_sleep_us(2 * MINUTE);
+    source->link_mbit = 0;
+    expect_equal_and_sound();
+}
+
+/* The source lies. The standby's snapshots stay, and so does all outside the mirror. */
+static void forged_source(void)
+{
+    char path[TEXT_MAX], kept[DIGEST_SIZE], outside[DIGEST_SIZE], again[DIGEST_SIZE];
+    now.primary = &sites[0];
+    now.standby = &sites[1];
+    site_found(now.primary, 1, 4096 * MIB);
+    site_found(now.standby, 1, 4096 * MIB);
+    insist_at(now.standby, "mkdir -p cairn:/out/n0/n1");
+    follow(" --only /in");
+    (void)drive(now.primary, "churn", 200, 0);
+    insist_at(now.standby, "mirror run --once");
+    find_newest(path);
+    digest(now.standby, path, kept);
+    digest(now.standby, "/out", outside);
+    for (unsigned i = 0; i < 25; i++) {
+        (void)drive(now.primary, "churn", 15, 0);
+        now.primary->forges = true;
+        counts->broken_rounds += cairn_at(now.standby, HOUR, "mirror run --once") != 0;
+        EXPECT(cairn_at(now.standby, HOUR, "mirror verify") < PROCESS_SIGNALED);
+        now.primary->forges = false;
+    }
+    digest(now.standby, path, again);
+    EXPECT(strcmp(kept, again) == 0);
+    digest(now.standby, "/out", again);
+    EXPECT(strcmp(outside, again) == 0);
+    insist_at(now.standby, "ls cairn:/");
+    EXPECT(strlen(said) <= strlen("in/\nout/\n"));
+    (void)cairn_at(now.standby, HOUR, "mirror run --once");
+    (void)cairn_at(now.standby, HOUR, "mirror verify"); /* which has all compared again */
+    expect_equal_and_sound();
+}
+
+/* A new file that the source cannot read is left out and named, and the others arrive. */
+static void damaged_source(void)
+{
+    found(1, 1, 4096 * MIB);
+    insist_at(now.standby, "mirror run --once");
+    EXPECT(drive(now.primary, "fill", 1, 3 * MIB) == 0 && drive(now.primary, "fill", 5, 9000) == 0);
+    node_rot(&now.primary->nodes[0], 2 * MIB);
+    for (unsigned i = 0; i < 2; i++) {
+        EXPECT(cairn_at(now.standby, HOUR, "mirror run --once") == EXIT_PARTIAL &&
+               strstr(said, "f3145728-0"));
+        for (unsigned site = 0; site < 2; site++)
+            EXPECT(cairn_at(&sites[site], MINUTE, "health") != 0 &&
+                   strstr(said, "MIRROR_INCOMPLETE"));
+    }
+    insist_at(now.standby, "ls cairn:/in");
+    EXPECT(strstr(said, "f9000-4") && !strstr(said, "f3145728"));
+    insist_at(now.primary, "mirror switchover");
+    EXPECT(cairn_at(now.standby, HOUR, "mirror failover") == EXIT_ERROR &&
+           strstr(said, "still a standby"));
+    insist_at(now.primary, "mirror switchover --undo");
+    insist_at(now.primary, "rm cairn:/in/f3145728-0");
+    expect_equal_and_sound();
+}
+
+/* A full standby skips what cannot fit, keeps its history, and goes on when it has space. */
+static void full_standby(void)
+{
+    char path[TEXT_MAX], kept[DIGEST_SIZE], again[DIGEST_SIZE];
+    found(1, 1, 200 * MIB);
+    EXPECT(drive(now.primary, "fill", 5, 90000) == 0);
+    insist_at(now.standby, "mirror follow --every 1m");
+    insist_at(now.standby, "mirror run --once");
+    find_newest(path);
+    digest(now.standby, path, kept);
+    struct disk *disk = now.standby->nodes[0].disk;
+    EXPECT(drive(now.primary, "fill", 1, 201 * MIB) == 0 && drive(now.primary, "fill", 1, 99) == 0);
+    EXPECT(cairn_at(now.standby, HOUR, "mirror run --once") == EXIT_PARTIAL &&
+           strstr(said, "too large"));
+    insist_at(now.standby, "ls cairn:/in/f99-0");
+    insist_at(now.primary, "rm cairn:/in/f%" PRIu64 "-0", 201 * MIB);
+    disk->foreign_bytes = disk_free_bytes(disk) - 10 * MIB;
+    EXPECT(drive(now.primary, "fill", 60, 900000) == 0);
+    EXPECT(cairn_at(now.standby, HOUR, "mirror run --once") != 0 &&
+           strstr(said, "this cluster is full"));
+    world_sleep_us(4 * MINUTE);
+    for (unsigned site = 0; site < 2; site++)
+        EXPECT(cairn_at(&sites[site], MINUTE, "health") != 0 && strstr(said, "MIRROR_LATE"));
+    digest(now.standby, path, again);
+    EXPECT(strcmp(kept, again) == 0);
+    disk->foreign_bytes = 0;
+    expect_equal_and_sound();
+}
+
+/* The standby keeps a removed directory that has snapshots, but none that only has such a name. */
+static void kept_directory(void)
+{
+    found(1, 1, 4096 * MIB);
+    insist_at(now.primary, "mkdir -p cairn:/in/p/q cairn:/in/.cairn-removed-7");
+    insist_at(now.primary, "snapshot create cairn:/in/p/q s");
+    switch_over();
+    insist_at(now.standby, "mirror run --once");
+    insist_at(now.primary, "rm -r cairn:/in/p cairn:/in/.cairn-removed-7");
+    insist_at(now.standby, "mirror follow --adopt --yes"); /* so that the round compares */
+    expect_equal_and_sound();
+    insist_at(now.standby, "ls cairn:/in");
+    EXPECT(strstr(said, ".cairn-removed-") && !strstr(said, ".cairn-removed-7\n"));
+}
+
+/* The source's only server goes back to an image of its disks. */
+static void reverted_source(void)
+{
+    found(1, 1, 4096 * MIB);
+    insist_at(now.standby, "mirror run --once");
+    node_save(&now.primary->nodes[0]);
+    insist_at(now.primary, "mkdir cairn:/in/newer");
+    insist_at(now.standby, "mirror run --once");
+    node_revert(&now.primary->nodes[0]);
+    insist_at(now.primary, "ls cairn:/in");
+    EXPECT(cairn_at(now.standby, HOUR, "mirror run --once") != 0 &&
+           strstr(said, "gone back in time"));
+    insist_at(now.standby, "ls cairn:/in/newer");
+    insist_at(now.standby, "mirror follow --adopt --yes");
+    expect_equal_and_sound();
+}
+
+const struct scene scenes_of_files[] = {{"storm", storm},
+                                        {"roles", roles},
+                                        {"slow_link", slow_link},
+                                        {"forged_source", forged_source},
+                                        {"damaged_source", damaged_source},
+                                        {"full_standby", full_standby},
+                                        {"kept_directory", kept_directory},
+                                        {"reverted_source", reverted_source},
+                                        {NULL, NULL}};

@@ -1,0 +1,259 @@
+/* The steps of sim-mirror (steps.h). */
+#include "config.h"
+#include "tests/sim/mirror/steps.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+struct counts *counts;
+struct now now;
+
+/* ---- steps ---- */
+
+void follow(const char *options)
+{
+    char line[TEXT_MAX];
+    insist_at(now.primary, "client add site-%s --mirror", now.standby->name);
+    const char *quote = strchr(said, '\'');
+    EXPECT(quote != NULL);
+    (void)snprintf(line, sizeof line, "%.*s", (int)strcspn(quote + 1, "'"), quote + 1);
+    if (world_one_in(2))
+        counts->killed_commands +=
+            cairn_at(now.standby, world_below(8 * SECOND), "mirror follow %s --yes%s", line,
+                     options) >= PROCESS_SIGNALED;
+    insist_at(now.standby, "mirror follow %s --yes%s", line, options);
+}
+
+void found(unsigned primary_nodes, unsigned standby_nodes, uint64_t standby_bytes)
+{
+    now.primary = &sites[0];
+    now.standby = &sites[1];
+    site_found(now.primary, primary_nodes, 4096 * MIB);
+    site_found(now.standby, standby_nodes, standby_bytes);
+    follow(now.is_whole ? "" : " --only /in");
+}
+
+int drive(struct cluster *site, const char *command, uint64_t a, uint64_t b)
+{
+    return run_on(site->user, HOUR, "driver %s %s %" PRIu64 " %" PRIu64, command, site->cluster, a,
+                  b);
+}
+
+int compare_bases(void)
+{
+    int status = DRIVER_FAILED;
+    for (unsigned tries = 0; tries < 20 && status == DRIVER_FAILED; tries++) {
+        world_sleep_us(tries ? SECOND : 0);
+        status = run_on(now.standby->user, HOUR, "driver compare %s %s %d", now.primary->cluster,
+                        now.standby->cluster, now.keeps_holes);
+    }
+    if (status == DRIVER_DIFFERS)
+        world_fail("a received snapshot differs from its source:\n%s", said);
+    counts->compared += status == DRIVER_GOOD;
+    return status;
+}
+
+void digest(struct cluster *site, const char *path, char ret[DIGEST_SIZE])
+{
+    for (unsigned tries = 0;
+         run_on(site->user, HOUR, "driver digest %s %s", site->cluster, path) != 0; tries++) {
+        EXPECT(tries < 100);
+        world_sleep_us(3 * SECOND);
+    }
+    (void)snprintf(ret, DIGEST_SIZE, "%.16s", said);
+}
+
+bool has_role(struct cluster *site, const char *role)
+{
+    char field[64];
+    (void)snprintf(field, sizeof field, "\"role\": \"%s\"", role);
+    insist_at(site, "mirror status -o json");
+    return strstr(said, field) != NULL;
+}
+
+void expect_equal_and_sound(void)
+{
+    insist_at(now.standby, "mirror run --once");
+    EXPECT(compare_bases() == DRIVER_GOOD);
+    insist_at(now.standby, "mirror status");
+    EXPECT(cairn_at(now.standby, HOUR, "mirror verify") == EXIT_GOOD);
+    for (unsigned i = 0; i < 2; i++)
+        EXPECT(cairn_at(&sites[i], HOUR, "fsck") == EXIT_GOOD);
+}
+
+/* ---- changes of the primary ---- */
+
+static void run_user(void *arg)
+{
+    (void)arg;
+    while (now.churns) {
+        (void)drive(now.primary, "churn", 30, now.keeps_holes);
+        world_sleep_us(world_below(SECOND));
+    }
+    now.changers--;
+}
+
+static void act(unsigned lot, unsigned number)
+{
+    struct cluster *site = now.primary;
+    const char *dir = (const char *[]){"/", "/in", "/in/n2", "/in"}[number];
+    if (lot < 3)
+        (void)cairn_at(site, MINUTE, "snapshot create cairn:%s s%u", dir, number);
+    else if (lot < 5)
+        (void)cairn_at(site, MINUTE, "snapshot rm cairn:%s s%u --yes", dir, number);
+    else if (lot < 6)
+        (void)cairn_at(site, MINUTE, "snapshot restore cairn:/in/n%u s%u", (unsigned)world_below(7),
+                       number);
+    else if (lot < 7)
+        (void)cairn_at(site, MINUTE, "client add e%u --only /in/n%u/n%u", number, number,
+                       (unsigned)world_below(7));
+    else if (lot < 8)
+        (void)cairn_at(site, MINUTE, "quota set cairn:/in/n%u --size 1T", number);
+    else if (lot < 9 && site->node_count == 3)
+        (void)cairn_at(site, 20 * SECOND, "replicas set %u cairn:/in/n%u -r", 2 + number % 2,
+                       number);
+    else if (!now.keeps_holes && sites[number % 2].node_count == 3)
+        (void)cairn_at(&sites[number % 2], 20 * SECOND,
+                       "storage set cairn:/in --cold 2+1 --after 5s --yes");
+}
+
+static void run_operator(void *arg)
+{
+    (void)arg;
+    while (world_sleep_us(world_below(20 * SECOND)), now.churns)
+        act((unsigned)world_below(10), (unsigned)world_below(4));
+    now.changers--;
+}
+
+void changes_begin(void)
+{
+    now.churns = true;
+    now.changers = 2;
+    world_spawn(run_user, NULL);
+    world_spawn(run_operator, NULL);
+}
+
+void changes_end(void)
+{
+    for (now.churns = false; now.changers > 0;)
+        world_sleep_us(SECOND);
+}
+
+/* ---- changes of the roles ---- */
+
+void exchange_roles(void)
+{
+    struct cluster *former = now.primary;
+    now.primary = now.standby;
+    now.standby = former;
+    insist_at(now.primary, "mkdir -p cairn:/out");
+    follow("");
+}
+
+static void run_undo(void *is_running)
+{
+    world_sleep_us(world_below(6 * SECOND));
+    (void)cairn_at(now.primary, world_one_in(2) ? MINUTE : world_below(200 * MS),
+                   "mirror switchover --undo");
+    *(bool *)is_running = false;
+}
+
+/* Each command is killed at any point, and the undo races with the failover. */
+void switch_over(void)
+{
+    char before[DIGEST_SIZE], after[DIGEST_SIZE];
+    insist_at(now.standby, "mirror run --once");
+    digest(now.primary, "/in", before);
+    for (unsigned tries = 0; !has_role(now.standby, "primary"); tries++) {
+        bool is_gentle = tries >= 6, undoes = !is_gentle && world_one_in(2);
+        EXPECT(tries < 100);
+        counts->killed_commands +=
+            cairn_at(now.primary, is_gentle || world_one_in(2) ? MINUTE : world_below(30 * MS),
+                     "mirror switchover") >= PROCESS_SIGNALED;
+        if (undoes)
+            world_spawn(run_undo, &undoes);
+        counts->killed_commands +=
+            cairn_at(now.standby, is_gentle ? HOUR : world_below(10 * SECOND), "mirror failover") >=
+            PROCESS_SIGNALED;
+        do
+            world_sleep_us(3 * SECOND);
+        while (undoes);
+        EXPECT(!has_role(now.standby, "primary") || !has_role(now.primary, "primary"));
+    }
+    EXPECT(cairn_at(now.primary, MINUTE, "mirror switchover --undo") != EXIT_GOOD);
+    EXPECT(!has_role(now.primary, "primary"));
+    digest(now.standby, "/in", after);
+    if (strcmp(before, after) != 0)
+        world_fail("a switchover has changed the files");
+    counts->switchovers++;
+    exchange_roles();
+}
+
+void find_newest(char ret_path[TEXT_MAX])
+{
+    const char *top = now.is_whole ? "" : "/in", *name = NULL;
+    insist_at(now.standby, "ls cairn:%s/.snap", top);
+    for (const char *at = said; (at = strstr(at, "auto-")) != NULL; at++)
+        name = at;
+    EXPECT(name != NULL);
+    (void)snprintf(ret_path, TEXT_MAX, "%s/.snap/%.*s%s", top, (int)strcspn(name, "\n/"), name,
+                   now.is_whole ? "/in" : "");
+}
+
+static void run_round(void *is_running)
+{
+    (void)cairn_at(now.standby, HOUR, "mirror run --once");
+    *(bool *)is_running = false;
+}
+
+/* Starts a round that a slow link keeps busy, and returns when it has changed the standby. */
+static void begin_slow_round(bool *is_running)
+{
+    char before[DIGEST_SIZE], after[DIGEST_SIZE];
+    digest(now.standby, "/in", before);
+    (void)drive(now.primary, "churn", 40, now.keeps_holes);
+    (void)drive(now.primary, "fill", 40, 100000 + world_below(100000));
+    now.standby->admin.host->link_mbit = 2;
+    *is_running = true;
+    world_spawn(run_round, is_running);
+    do {
+        world_sleep_us(world_below(2 * SECOND));
+        digest(now.standby, "/in", after);
+    } while (*is_running && strcmp(before, after) == 0);
+}
+
+/* In the middle of a round, while the former primary goes on. */
+void fail_over(void)
+{
+    char path[TEXT_MAX], wanted[DIGEST_SIZE], got[DIGEST_SIZE];
+    bool has_round;
+    insist_at(now.standby, "mirror run --once");
+    begin_slow_round(&has_round);
+    EXPECT(cairn_at(now.standby, HOUR, "mirror failover --yes") != EXIT_GOOD);
+    EXPECT(has_role(now.standby, "standby"));
+    insist_at(now.standby, "mirror failover --dry-run");
+    const char *line =
+        strstr(said, now.is_whole ? "\n/: as in its snapshot " : "\n/in: as in its snapshot ");
+    EXPECT(line != NULL);
+    line = strstr(line, "snapshot ") + strlen("snapshot ");
+    (void)snprintf(path, sizeof path, "%s/.snap/%.*s%s", now.is_whole ? "" : "/in",
+                   (int)strcspn(line, "\n"), line, now.is_whole ? "/in" : "");
+    digest(now.standby, path, wanted);
+    bool is_partial = false;
+    for (unsigned tries = 0; !has_role(now.standby, "primary"); tries++) {
+        int status = cairn_at(now.standby, tries < 3 ? world_below(10 * SECOND) : HOUR,
+                              "mirror failover --force --yes");
+        counts->killed_commands += status >= PROCESS_SIGNALED;
+        is_partial |= status == EXIT_PARTIAL || strstr(said, "export");
+        EXPECT(tries < 100);
+    }
+    now.standby->admin.host->link_mbit = 0;
+    while (has_round)
+        world_sleep_us(SECOND);
+    digest(now.standby, "/in", got);
+    if (!is_partial && strcmp(wanted, got) != 0)
+        world_fail("after a failover, the files are not those of %s", path);
+    counts->failovers++;
+    exchange_roles();
+}
