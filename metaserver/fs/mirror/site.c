@@ -198,9 +198,8 @@ static void end_sessions(struct op *o, bool only_writers)
     for (struct fs_session s = {.id = 0}; fs_next_session(o->view, s.id, &s) == 0;) {
         if (only_writers && (s.rights & CLIENT_READ_ONLY))
             continue;
-        session_end(o, s.id);
+        session_take_away(o, s.id);
         o->fs->state.expired_index = o->index;
-        o->result->session_lost = o->result->many_ended = true;
     }
 }
 
@@ -287,7 +286,7 @@ int op_site_yield(struct op *o, const struct msg_site_yield *m)
     if (o->check_only || has_yielded)
         return reply_done(o);
     site = fs_site(o->view);
-    site.has_yielded = 1;
+    site.has_yielded = 1; /* for good */
     site.role_index = o->index;
     site.change = 0;
     site_put(o->fs, &site);

@@ -163,6 +163,12 @@ static void end(void *arg)
     blocking_done(w->call, w->status);
 }
 
+static int write_later(struct work *w)
+{
+    task_sleep_ms(w->side.tasks, 1000 * strtoull(w->words[3], NULL, 10));
+    return fill(&w->side, 1, 1 + random_u64() % 100000);
+}
+
 static void run(void *arg)
 {
     struct work *w = arg;
@@ -171,6 +177,8 @@ static void run(void *arg)
         w->status = describe_tree(&w->description, "", &top);
     else if (w->top == 0 && strcmp(w->words[1], "churn") == 0)
         churn(&w->side, (unsigned)strtoul(w->words[3], NULL, 10), *w->words[4] == '1');
+    else if (w->top == 0 && strcmp(w->words[1], "write") == 0)
+        w->status = write_later(w);
     else if (w->top == 0)
         w->status = fill(&w->side, (unsigned)strtoul(w->words[3], NULL, 10),
                          strtoull(w->words[4], NULL, 10));
@@ -231,7 +239,11 @@ static enum driver_exit compare_tree(const struct site *source, const struct sit
     struct work b = {.top = inode_with_prefix(t->dir, ours.prefix),
                      .description.with_holes = with_holes};
     enum driver_exit result = DRIVER_FAILED;
-    if (run_in(source->cluster, NULL, &a) == 0 && run_in(standby->cluster, NULL, &b) == 0)
+    int status =
+        run_in(source->cluster, NULL, &a) == 0 ? run_in(standby->cluster, NULL, &b) : -ERR_IO;
+    if (status == -ERR_CORRUPT || status == -ERR_LOST_CHUNK)
+        result = DRIVER_DAMAGED;
+    if (status == 0)
         result = slice_equal(bytes_slice(&a.description.text), bytes_slice(&b.description.text))
                      ? DRIVER_GOOD
                      : DRIVER_DIFFERS;
@@ -253,8 +265,9 @@ static enum driver_exit compare(char **words)
     enum driver_exit worst = !is_open                    ? DRIVER_FAILED
                              : standby.state.trees.count ? DRIVER_GOOD
                                                          : DRIVER_NO_BASE;
-    for (struct slice at = standby.state.trees.raw;
-         is_open && worst != DRIVER_DIFFERS && rec_mirror_tree_next(&at, &t);) {
+    for (struct slice at = standby.state.trees.raw; is_open && worst != DRIVER_DIFFERS &&
+                                                    worst != DRIVER_DAMAGED &&
+                                                    rec_mirror_tree_next(&at, &t);) {
         enum driver_exit result = compare_tree(&source, &standby, &t, *words[4] == '1');
         worst = result == DRIVER_GOOD || (worst == DRIVER_FAILED && result == DRIVER_NO_BASE)
                     ? worst
@@ -270,6 +283,10 @@ int main(int argc, char **argv)
     struct work w = {.words = argv};
     if (argc == 5 && strcmp(argv[1], "compare") == 0)
         return (int)compare(argv);
+    if (strcmp(argv[1], "settings") == 0)
+        return print_settings(argv[2]);
+    if (strcmp(argv[1], "restrict") == 0)
+        return restrict_snapshots(argv[2], argv[3], (uint32_t)strtoul(argv[4], NULL, 8));
     int status = run_in(argv[2], argc == 4 ? argv[3] : NULL, &w);
     if (status == 0 && argc == 4)
         (void)printf("%016llx\n", hash_of(bytes_slice(&w.description.text)));

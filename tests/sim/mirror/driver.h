@@ -5,6 +5,9 @@
  *   driver fill CLUSTER COUNT BYTES     so many files of up to so many bytes in /in
  *   driver digest CLUSTER PATH          prints one hash of the tree, without exports below it
  *   driver compare SOURCE STANDBY HOLES the two bases of each tree
+ *   driver settings CLUSTER             prints the clients, quotas and schedules, one in each line
+ *   driver restrict CLUSTER PATH MODE   sets the mode of a directory's .snap
+ *   driver write CLUSTER SECONDS 0      mounts, waits, and then makes a file with fsync
  *
  * HOLES is 1 if both clusters must have the same holes: nothing packs files or reserves space. */
 #ifndef CAIRN_TESTS_SIM_MIRROR_DRIVER_H
@@ -12,10 +15,20 @@
 
 #include "tools/copy/inodes.h"
 
-enum driver_exit { DRIVER_GOOD, DRIVER_DIFFERS, DRIVER_FAILED, DRIVER_NO_BASE };
+enum driver_exit {
+    DRIVER_GOOD,
+    DRIVER_DIFFERS,
+    DRIVER_FAILED,
+    DRIVER_NO_BASE,
+    DRIVER_DAMAGED /* the standby */
+};
 
 /* churn.c; in a task. Errors of single changes are ignored. */
 void churn(struct side *side, unsigned count, bool keeps_holes);
 int fill(struct side *side, unsigned count, uint64_t bytes_max);
+
+/* settings.c; they block, and return an enum driver_exit. */
+int print_settings(const char *cluster);
+int restrict_snapshots(const char *cluster, const char *path, uint32_t mode);
 
 #endif

@@ -55,15 +55,20 @@ int main(void)
     counts = mmap(NULL, sizeof *counts, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     CHECK(counts != MAP_FAILED && setvbuf(stdout, NULL, _IOLBF, 0) == 0);
     world_on_failure(print_failure);
-    for (scene = scenes_of_files; scene->name; scene++)
-        for (now.seed = first; now.seed < first + count && failures < setting("FAILURES", 5, 1) &&
-                               (strcmp(name, scene->name) == 0 || strcmp(name, "all") == 0);
-             now.seed++, played++)
-            failures += !play_in_child();
+    const struct scene *const lists[] = {scenes_of_files, scenes_of_failovers};
+    for (size_t i = 0; i < sizeof lists / sizeof *lists; i++)
+        for (scene = lists[i]; scene->name; scene++)
+            for (now.seed = first;
+                 now.seed < first + count && failures < setting("FAILURES", 5, 1) &&
+                 (strcmp(name, scene->name) == 0 || strcmp(name, "all") == 0);
+                 now.seed++, played++)
+                failures += !play_in_child();
     (void)printf("# rounds=%" PRIu64 " broken_rounds=%" PRIu64 " compared=%" PRIu64
-                 " switchovers=%" PRIu64 " failovers=%" PRIu64 " killed_commands=%" PRIu64 "\n",
+                 " switchovers=%" PRIu64 " failovers=%" PRIu64 " killed_commands=%" PRIu64
+                 " repairs=%" PRIu64 " settings_compared=%" PRIu64 " late_returns=%" PRIu64 "\n",
                  counts->rounds, counts->broken_rounds, counts->compared, counts->switchovers,
-                 counts->failovers, counts->killed_commands);
+                 counts->failovers, counts->killed_commands, counts->repairs,
+                 counts->settings_compared, counts->late_returns);
     if (failures == 0)
         (void)printf("%s sim/mirror: %u seeds of %s from %" PRIu64 ", %.2f hours of faults\n",
                      played ? "ok" : "not ok", played, name, first,

@@ -28,10 +28,19 @@ static void storm(void)
         counts->broken_rounds += is_broken;
         (void)compare_bases();
         world_sleep_us(world_below(20 * SECOND));
-        if (!world_one_in(20))
+        if (!world_one_in(12))
             continue;
         changes_end();
-        (world_one_in(2) ? switch_over : fail_over)();
+        uint64_t lot = world_below(6);
+        if (lot < 5) {
+            (lot < 2 ? switch_over : lot < 4 ? fail_over : damage_standby)();
+        } else { /* with faults, the link may not work when the primary returns */
+            faults_end();
+            uint64_t calm_from_us = world_now_us();
+            fail_over_in_outage();
+            begun_us += world_now_us() - calm_from_us;
+            faults_begin();
+        }
         changes_begin();
     }
     counts->storm_us += world_now_us() - begun_us;
@@ -48,12 +57,6 @@ static bool has_limit(struct cluster *site, const char *listing, uint64_t tib)
     return strstr(said, limit) != NULL;
 }
 
-/* A limit must not stop the rounds of the new standby. */
-static void expect_limit(const char *listing, uint64_t tib)
-{
-    EXPECT(has_limit(now.primary, listing, tib) && !has_limit(now.standby, listing, tib));
-}
-
 /* Without faults, so that the commands are killed at more of their steps. */
 static void roles(void)
 {
@@ -65,8 +68,8 @@ static void roles(void)
         insist_at(now.primary, "quota set cairn:/in --size %uT", 11 + i);
         insist_at(now.primary, "quota set --user 1501 --size %uT", 21 + i);
         (i % 2 ? fail_over : switch_over)();
-        expect_limit("quota ls", 11 + i);
-        expect_limit("quota ls --users", 21 + i);
+        EXPECT(has_limit(now.primary, "quota ls", 11 + i));
+        EXPECT(has_limit(now.primary, "quota ls --users", 21 + i));
         uint64_t before = now.standby->admin.host->received_bytes;
         insist_at(now.standby, "mirror run --once");
         EXPECT(now.standby->admin.host->received_bytes - before <
@@ -152,7 +155,7 @@ static void damaged_source(void)
     found(1, 1, 4096 * MIB);
     insist_at(now.standby, "mirror run --once");
     EXPECT(drive(now.primary, "fill", 1, 3 * MIB) == 0 && drive(now.primary, "fill", 5, 9000) == 0);
-    node_rot(&now.primary->nodes[0], 2 * MIB);
+    node_rot(&now.primary->nodes[0], 3 * MIB);
     for (unsigned i = 0; i < 2; i++) {
         EXPECT(cairn_at(now.standby, HOUR, "mirror run --once") == EXIT_PARTIAL &&
                strstr(said, "f3145728-0"));
@@ -231,6 +234,111 @@ static void reverted_source(void)
     expect_equal_and_sound();
 }
 
+/* The standby repairs a block without fetching the file, and says so meanwhile. A file that is
+ * damaged at both sites does not stop the others. */
+static void damaged_standby(void)
+{
+    found(1, 1, 4096 * MIB);
+    damage_standby();
+    EXPECT(counts->repairs > 0 && says_complete(now.standby) && says_complete(now.primary));
+    node_rot(&now.primary->nodes[0], 3 * MIB);
+    EXPECT(drive(now.primary, "fill", 1, 5 * MIB) == 0);
+    insist_at(now.standby, "mirror run --once");
+    node_rot(&now.standby->nodes[0], 5 * MIB);
+    (void)cairn_at(now.standby, HOUR, "scrub --wait");
+    uint64_t before = now.primary->nodes[0].host->sent_bytes;
+    insist_at(now.standby, "mirror run --once");
+    EXPECT(now.primary->nodes[0].host->sent_bytes - before < 2 * MIB);
+    node_rot(&now.standby->nodes[0], 3 * MIB);
+    (void)cairn_at(now.standby, HOUR, "scrub --wait");
+    insist_at(now.primary, "mkdir cairn:/in/newer");
+    EXPECT(cairn_at(now.standby, HOUR, "mirror run --once") == EXIT_PARTIAL &&
+           strstr(said, "damaged at the source"));
+    EXPECT(!says_complete(now.standby) && !says_complete(now.primary));
+    insist_at(now.standby, "ls cairn:/in/newer");
+}
+
+/* A repair that is killed has emptied the file, and holes are readable. */
+static void killed_repair(void)
+{
+    found(1, 1, 4096 * MIB);
+    EXPECT(drive(now.primary, "fill", 1, 20 * MIB) == 0);
+    insist_at(now.standby, "mirror run --once");
+    node_ruin(&now.standby->nodes[0], CHUNK_SIZE); /* its table of CRCs is at the end */
+    site_set_power(now.standby, false);
+    site_set_power(now.standby, true);
+    insist_at(now.standby, "ls cairn:/in");
+    (void)cairn_at(now.standby, HOUR, "scrub --wait");
+    (void)cairn_at(now.standby, HOUR, "damage ls");
+    EXPECT(!says_complete(now.standby));
+    now.standby->admin.host->link_mbit = 8;
+    EXPECT(cairn_at(now.standby, world_between(8, 16) * SECOND, "mirror run --once") >=
+           PROCESS_SIGNALED);
+    now.standby->admin.host->link_mbit = 0;
+    expect_equal_and_sound();
+}
+
+static uint64_t bytes_of_round(void)
+{
+    uint64_t before = now.primary->nodes[0].host->sent_bytes;
+    insist_at(now.standby, "mirror run --once");
+    return now.primary->nodes[0].host->sent_bytes - before;
+}
+
+/* Neither clones nor restored files cross the link. The original of the clones is gone. */
+static void known_files(void)
+{
+    found(1, 1, 4096 * MIB);
+    EXPECT(drive(now.primary, "fill", 20, 200000) == 0 &&
+           drive(now.primary, "fill", 1, 8 * MIB + 5) == 0);
+    insist_at(now.primary, "mkdir -p cairn:/in/p/vms");
+    for (unsigned i = 0; i < 5; i++)
+        insist_at(now.primary, "cp cairn:/in/f8388613-0 cairn:/in/p/vms/%u", i);
+    for (unsigned i = 0; i < 20; i++)
+        insist_at(now.primary, "mv cairn:/in/f200000-%u cairn:/in/p", i);
+    insist_at(now.primary, "rm cairn:/in/f8388613-0");
+    uint64_t room = disk_free_bytes(now.standby->nodes[0].disk);
+    EXPECT(bytes_of_round() < 14 * MIB &&
+           room - disk_free_bytes(now.standby->nodes[0].disk) < 20 * MIB);
+    insist_at(now.primary, "snapshot create cairn:/in s");
+    for (unsigned i = 0; i < 2; i++) {
+        insist_at(now.primary, "rm -r cairn:/in/p");
+        (void)bytes_of_round();
+        insist_at(now.primary,
+                  i ? "snapshot restore cairn:/in/p s --yes" : "trash restore cairn:/in/p");
+        uint64_t sent = bytes_of_round();
+        if (sent >= 3 * MIB / 2) /* the last piece of each file travels */
+            world_fail("restored files have cost %llu bytes", (unsigned long long)sent);
+    }
+    expect_equal_and_sound();
+}
+
+/* One tree fails in each attempt. The other has its rounds, and no more. */
+static void failing_tree(void)
+{
+    char name[TEXT_MAX] = "", newest[TEXT_MAX];
+    unsigned rounds = 0;
+    found(1, 1, 4096 * MIB);
+    EXPECT(cairn_at(now.standby, HOUR, "mirror follow --only /out --adopt") == EXIT_REFUSED &&
+           strstr(said, "/in would no longer"));
+    insist_at(now.standby, "mirror follow --only /in --only /out --adopt --yes --every 2m");
+    insist_at(now.standby, "mirror run --once");
+    insist_at(now.primary, "mirror status");
+    EXPECT(strstr(said, "only /in, /out ("));
+    insist_at(now.primary, "mv cairn:/out cairn:/moved");
+    service_start(now.standby);
+    for (uint64_t end_us = world_now_us() + 9 * MINUTE; world_now_us() < end_us;
+         world_sleep_us(2 * SECOND)) {
+        find_newest(newest);
+        rounds += strcmp(name, newest) != 0;
+        memcpy(name, newest, sizeof name);
+    }
+    service_stop(now.standby);
+    EXPECT(rounds >= 5 && rounds <= 6);
+    insist_at(now.standby, "mirror status");
+    EXPECT(strstr(said, "/out: the source has moved it"));
+}
+
 const struct scene scenes_of_files[] = {{"storm", storm},
                                         {"roles", roles},
                                         {"slow_link", slow_link},
@@ -239,4 +347,8 @@ const struct scene scenes_of_files[] = {{"storm", storm},
                                         {"full_standby", full_standby},
                                         {"kept_directory", kept_directory},
                                         {"reverted_source", reverted_source},
+                                        {"damaged_standby", damaged_standby},
+                                        {"killed_repair", killed_repair},
+                                        {"known_files", known_files},
+                                        {"failing_tree", failing_tree},
                                         {NULL, NULL}};

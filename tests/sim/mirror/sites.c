@@ -162,6 +162,36 @@ static void write_cluster(struct host *h, const char *dir, const struct cluster 
                site->name, site->name);
 }
 
+void site_steal_key(struct cluster *site, const char *text)
+{
+    char key[TEXT_MAX];
+    const char *first = strstr(text, "/cairn1-") + 1;
+    (void)snprintf(key, sizeof key, "%.*s", (int)strcspn(first, "\n"), first);
+    while (!site->admin.host->is_on)
+        world_sleep_us(SECOND);
+    write_cluster(site->admin.host, STOLEN_DIR, site);
+    write_file(site->admin.host, STOLEN_DIR "/key", "%s\n", key);
+}
+
+void service_start(struct cluster *site)
+{
+    const char *argv[] = {"cairn", "mirror", "run", "--cluster", site->cluster, NULL};
+    while (!site->admin.host->is_on)
+        world_sleep_us(SECOND);
+    site->service = process_start(site->admin.host, &(struct process_options){.argv = argv});
+}
+
+void service_stop(struct cluster *site)
+{
+    process_signal(site->service, SIGTERM);
+    int status = process_wait(site->service, 10 * MINUTE);
+    if (status != 0 && status != KILLED && status != PROCESS_SIGNALED + SIGTERM)
+        world_fail("the service has ended with status %d: %s", status,
+                   process_output(site->service));
+    process_destroy(site->service);
+    site->service = NULL;
+}
+
 static void configure(struct cluster *site, struct server *n, const char *peers)
 {
     unsigned id = (unsigned)(n - site->nodes) + 1;
@@ -276,12 +306,17 @@ static void cut_power(struct cluster *site)
     set_power(n, true);
 }
 
+void site_set_power(struct cluster *site, bool is_on)
+{
+    set_power(&site->admin, is_on);
+    for (unsigned i = 0; i < site->node_count; i++)
+        set_power(&site->nodes[i], is_on);
+}
+
 static void cut_power_of_site(struct cluster *site)
 {
     for (unsigned is_on = 0; is_on < 2; is_on++) {
-        set_power(&site->admin, is_on);
-        for (unsigned i = 0; i < site->node_count; i++)
-            set_power(&site->nodes[i], is_on);
+        site_set_power(site, is_on);
         hold();
     }
 }
@@ -377,20 +412,30 @@ static void jump_clock(struct cluster *site)
 
 struct rotting {
     struct host *host;
-    int64_t bytes_min;
+    int64_t bytes;
+    bool empties;
 };
 
 static void rot_file(void *arg, const char *path)
 {
     const struct rotting *r = arg;
     int64_t size = files_size(r->host, path);
-    if (size >= r->bytes_min)
+    if (size < r->bytes || size >= r->bytes + r->bytes / 8)
+        return;
+    if (r->empties)
+        files_overwrite(r->host, path, 0, slice_of((char[4096]){0}, 4096));
+    else
         (void)files_flip(r->host, path, (uint64_t)size / 2, 1);
 }
 
-void node_rot(struct server *node, int64_t bytes_min)
+void node_rot(struct server *node, int64_t bytes)
 {
-    files_walk(node->host, "/mnt/d1/cairn", rot_file, &(struct rotting){node->host, bytes_min});
+    files_walk(node->host, "/mnt/d1/cairn", rot_file, &(struct rotting){node->host, bytes, false});
+}
+
+void node_ruin(struct server *node, int64_t bytes)
+{
+    files_walk(node->host, "/mnt/d1/cairn", rot_file, &(struct rotting){node->host, bytes, true});
 }
 
 static void run_lane(void *arg)

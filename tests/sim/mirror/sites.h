@@ -29,6 +29,7 @@ struct cluster {
     unsigned node_count;
     struct server admin; /* runs the commands and the rounds */
     struct host *user;   /* runs the driver; no fault stops it */
+    struct process *service;
     bool forges;
 };
 extern struct cluster sites[2];
@@ -44,8 +45,18 @@ void faults_end(void);
 /* Cuts the power of this server, copies its disks to its /tmp or back from there, and boots it. */
 void node_save(struct server *node);
 void node_revert(struct server *node);
-/* Spoils a byte in each chunk file of this server that is at least so long. */
-void node_rot(struct server *node, int64_t bytes_min);
+/* Spoils a byte in each chunk file of this server that has about so many bytes. */
+void node_rot(struct server *node, int64_t bytes);
+/* The same, but wipes the start of each, so that no patch can repair it. */
+void node_ruin(struct server *node, int64_t bytes);
+/* For all hosts of the site, but the user's. */
+void site_set_power(struct cluster *site, bool is_on);
+/* Starts and stops `cairn mirror run`. */
+void service_start(struct cluster *site);
+void service_stop(struct cluster *site);
+/* Makes a cluster directory on the admin's host with the key in this output of --print-key. */
+#define STOLEN_DIR "/etc/stolen"
+void site_steal_key(struct cluster *site, const char *text);
 
 /* The output of the last command; valid until the thread next waits. */
 extern char said[TEXT_MAX];

@@ -64,6 +64,60 @@ void digest(struct cluster *site, const char *path, char ret[DIGEST_SIZE])
     (void)snprintf(ret, DIGEST_SIZE, "%.16s", said);
 }
 
+void read_settings(struct cluster *site, char ret[TEXT_MAX])
+{
+    for (unsigned tries = 0; run_on(site->user, HOUR, "driver settings %s", site->cluster) != 0;
+         tries++) {
+        EXPECT(tries < 100);
+        world_sleep_us(3 * SECOND);
+    }
+    *ret = '\0';
+    for (const char *line = said; (line = strstr(line, "= ")) != NULL; line++) {
+        int size = (int)strcspn(line, "\n");
+        const char *outside = strstr(line, " /out");
+        if (now.is_whole || now.minds_outside || !outside || outside > line + size)
+            (void)snprintf(ret + strlen(ret), TEXT_MAX - strlen(ret), "%.*s\n", size, line);
+    }
+}
+
+void expect_settings(struct cluster *site, const char *wanted)
+{
+    char got[TEXT_MAX];
+    read_settings(site, got);
+    if (strcmp(got, wanted) != 0)
+        world_fail("the settings have changed from\n%sto\n%s", wanted, got);
+    counts->settings_compared++;
+}
+
+bool says_complete(struct cluster *site)
+{
+    insist_at(site, "mirror status");
+    return strstr(said, "   complete up to") != NULL;
+}
+
+void damage_standby(void)
+{
+    (void)drive(now.primary, "fill", 1, 3 * MIB);
+    insist_at(now.standby, "mirror run --once");
+    for (unsigned i = 0; i < now.standby->node_count; i++)
+        node_rot(&now.standby->nodes[i], 3 * MIB);
+    if (compare_bases() != DRIVER_DAMAGED)
+        return; /* it is cold, or a fault has kept it from being written */
+    for (unsigned tries = 0; says_complete(now.standby); tries++) {
+        if (tries == 60)
+            world_fail("a standby that cannot read a file calls its copy complete");
+        (void)compare_bases();
+        world_sleep_us(3 * SECOND);
+    }
+    for (unsigned tries = 0;
+         insist_at(now.standby, "mirror run --once"), compare_bases() == DRIVER_DAMAGED; tries++) {
+        if (tries == 10) /* a restart can make a disk forget what it has found */
+            world_fail("the rounds do not repair the standby");
+        world_sleep_us(10 * SECOND);
+    }
+    counts->repairs++;
+}
+
 bool has_role(struct cluster *site, const char *role)
 {
     char field[64];
@@ -118,11 +172,43 @@ static void act(unsigned lot, unsigned number)
                        "storage set cairn:/in --cold 2+1 --after 5s --yes");
 }
 
+static void change_setting(unsigned lot, unsigned number)
+{
+    static const char *const rights[] = {"", " --read-only", " --squash-root", " --admin",
+                                         " --watch --names"};
+    struct cluster *site = now.primary;
+    const char *dir = now.is_whole && number == 0 ? "/" : "/in";
+    unsigned size = 1 + (unsigned)world_below(9);
+    if (lot < 2)
+        (void)cairn_at(site, MINUTE, "client add c%u%s", number, rights[world_below(5)]);
+    else if (lot < 3)
+        (void)cairn_at(site, MINUTE, "client rm %c%u", "ce"[world_below(2)], number);
+    else if (lot < 4)
+        (void)cairn_at(site, MINUTE, "client add e%u --only /in/n%u/n%u --space %uT --as 7:%u",
+                       number, number, (unsigned)world_below(7), size, size);
+    else if (lot < 5)
+        (void)cairn_at(site, MINUTE, "quota rm cairn:/in/n%u", number);
+    else if (lot < 7)
+        (void)cairn_at(site, MINUTE, "quota set --user %u --size %uT", number + 1, size);
+    else if (lot < 8)
+        (void)cairn_at(site, MINUTE, "quota rm --user %u", number + 1);
+    else if (lot < 9)
+        (void)cairn_at(site, MINUTE, "snapshot schedule cairn:%s --off", dir);
+    else if (lot < 10)
+        (void)cairn_at(site, MINUTE, "snapshot schedule cairn:%s --daily %u --yes", dir, size);
+    else
+        (void)run_on(site->user, MINUTE, "driver restrict %s %s %s", site->cluster, dir,
+                     size % 2 ? "500" : "555");
+}
+
 static void run_operator(void *arg)
 {
     (void)arg;
-    while (world_sleep_us(world_below(20 * SECOND)), now.churns)
-        act((unsigned)world_below(10), (unsigned)world_below(4));
+    while (world_sleep_us(world_below(12 * SECOND)), now.churns)
+        if (world_one_in(2))
+            act((unsigned)world_below(10), (unsigned)world_below(4));
+        else
+            change_setting((unsigned)world_below(11), (unsigned)world_below(4));
     now.changers--;
 }
 
@@ -142,6 +228,13 @@ void changes_end(void)
 
 /* ---- changes of the roles ---- */
 
+/* Before each change of roles, a host gets a key of the primary. */
+static void issue_key(void)
+{
+    insist_at(now.primary, "client add laptop --print-key");
+    site_steal_key(now.primary, said);
+}
+
 void exchange_roles(void)
 {
     struct cluster *former = now.primary;
@@ -149,6 +242,9 @@ void exchange_roles(void)
     now.standby = former;
     insist_at(now.primary, "mkdir -p cairn:/out");
     follow("");
+    if (former->admin.host->is_on &&
+        run_on(former->admin.host, MINUTE, "cairn ls cairn:/ --cluster " STOLEN_DIR) == 0)
+        world_fail("a former primary still accepts the key of a client");
 }
 
 static void run_undo(void *is_running)
@@ -162,8 +258,10 @@ static void run_undo(void *is_running)
 /* Each command is killed at any point, and the undo races with the failover. */
 void switch_over(void)
 {
-    char before[DIGEST_SIZE], after[DIGEST_SIZE];
+    char before[DIGEST_SIZE], after[DIGEST_SIZE], settings[TEXT_MAX];
     insist_at(now.standby, "mirror run --once");
+    issue_key();
+    read_settings(now.primary, settings);
     digest(now.primary, "/in", before);
     for (unsigned tries = 0; !has_role(now.standby, "primary"); tries++) {
         bool is_gentle = tries >= 6, undoes = !is_gentle && world_one_in(2);
@@ -186,6 +284,7 @@ void switch_over(void)
     digest(now.standby, "/in", after);
     if (strcmp(before, after) != 0)
         world_fail("a switchover has changed the files");
+    expect_settings(now.standby, settings);
     counts->switchovers++;
     exchange_roles();
 }
@@ -223,16 +322,37 @@ static void begin_slow_round(bool *is_running)
     } while (*is_running && strcmp(before, after) == 0);
 }
 
+/* Changes with each snapshot that the standby receives. */
+static uint64_t newest_time(void)
+{
+    insist_at(now.standby, "snapshot ls");
+    uint64_t newest = 0;
+    for (const char *at = said; (at = strstr(at, "auto-")) != NULL; at++) {
+        uint64_t time = 0;
+        for (const char *c = at; *c && *c != '\n'; c++)
+            time = *c >= '0' && *c <= '9' ? time * 10 + (uint64_t)(*c - '0') : time;
+        newest = time > newest ? time : newest;
+    }
+    return newest;
+}
+
 /* In the middle of a round, while the former primary goes on. */
 void fail_over(void)
 {
-    char path[TEXT_MAX], wanted[DIGEST_SIZE], got[DIGEST_SIZE];
+    char path[TEXT_MAX], wanted[DIGEST_SIZE], got[DIGEST_SIZE], settings[TEXT_MAX];
     bool has_round;
+    unsigned dry_runs = 0;
+    issue_key();
     insist_at(now.standby, "mirror run --once");
+    read_settings(now.primary, settings);
+    uint64_t base_time = newest_time();
+    change_setting((unsigned)world_below(11), (unsigned)world_below(4));
     begin_slow_round(&has_round);
     EXPECT(cairn_at(now.standby, HOUR, "mirror failover --yes") != EXIT_GOOD);
     EXPECT(has_role(now.standby, "standby"));
-    insist_at(now.standby, "mirror failover --dry-run");
+    while (cairn_at(now.standby, HOUR, "mirror failover --dry-run") != 0 &&
+           !strstr(said, "whole director") && !strstr(said, "may be damaged"))
+        EXPECT(++dry_runs < 200), world_sleep_us(3 * SECOND);
     const char *line =
         strstr(said, now.is_whole ? "\n/: as in its snapshot " : "\n/in: as in its snapshot ");
     EXPECT(line != NULL);
@@ -254,6 +374,44 @@ void fail_over(void)
     digest(now.standby, "/in", got);
     if (!is_partial && strcmp(wanted, got) != 0)
         world_fail("after a failover, the files are not those of %s", path);
+    if (!is_partial && newest_time() == base_time) /* else the slow round has finished a tree */
+        expect_settings(now.standby, settings);
     counts->failovers++;
+    exchange_roles();
+}
+
+static void run_old_client(void *is_running)
+{
+    if (drive(now.primary, "write", 60, 0) == DRIVER_GOOD)
+        world_fail("the old primary has confirmed a write of an old session");
+    *(bool *)is_running = false;
+}
+
+void fail_over_in_outage(void)
+{
+    char settings[TEXT_MAX];
+    bool has_client = world_one_in(2);
+    issue_key();
+    insist_at(now.standby, "mirror run --once");
+    read_settings(now.primary, settings);
+    if (has_client)
+        world_spawn(run_old_client, &has_client);
+    world_sleep_us(20 * SECOND);
+    site_set_power(now.primary, false);
+    uint64_t return_us = world_now_us() + world_between(6 * MINUTE, 12 * MINUTE);
+    insist_at(now.standby, "mirror failover --force --yes");
+    expect_settings(now.standby, settings);
+    EXPECT(cairn_at(now.standby, MINUTE, "health") != 0 && strstr(said, "MIRROR_NONE"));
+    service_start(now.standby);
+    while (world_now_us() < return_us)
+        world_sleep_us(SECOND);
+    site_set_power(now.primary, true);
+    for (uint64_t end_us = world_now_us() + 3 * MINUTE; world_now_us() < end_us || has_client;
+         world_sleep_us(world_below(3 * SECOND)))
+        if (drive(now.primary, "write", 0, 0) == DRIVER_GOOD)
+            world_fail("the old primary has confirmed a write after the failover");
+    EXPECT(has_role(now.primary, "switchover"));
+    service_stop(now.standby);
+    counts->late_returns++;
     exchange_roles();
 }

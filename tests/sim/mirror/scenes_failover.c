@@ -1,0 +1,173 @@
+/* The scenes of sim-mirror about what a failover keeps besides the files. */
+#include "config.h"
+#include "tests/sim/mirror/steps.h"
+
+#include <stdio.h>
+#include <string.h>
+
+static void old_primary(void)
+{
+    now.is_whole = world_one_in(2);
+    found(world_one_in(2) ? 3 : 1, 1, 4096 * MIB);
+    for (unsigned i = 0; i < 2; i++)
+        fail_over_in_outage();
+    expect_equal_and_sound();
+}
+
+/* The standby is gone, so the primary waits for it only for a while. The operator can also overrule
+ * a failover. */
+static void no_failover(void)
+{
+    found(1, 1, 4096 * MIB);
+    insist_at(now.standby, "mirror run --once");
+    world_sleep_us(2 * MINUTE);
+    site_set_power(now.primary, false);
+    world_sleep_us(10 * MINUTE);
+    site_set_power(now.primary, true);
+    uint64_t back_us = world_now_us();
+    while (drive(now.primary, "write", 0, 0) != DRIVER_GOOD)
+        EXPECT(world_now_us() < back_us + 150 * SECOND);
+    EXPECT(world_now_us() > back_us + 100 * SECOND);
+    insist_at(now.standby, "mirror failover --force --yes");
+    EXPECT(has_role(now.primary, "switchover") && drive(now.primary, "write", 0, 0) != DRIVER_GOOD);
+    insist_at(now.primary, "mirror switchover --undo --force --yes");
+    service_start(now.standby);
+    world_sleep_us(MINUTE);
+    service_stop(now.standby);
+    EXPECT(cairn_at(now.primary, MINUTE, "health") != 0 && strstr(said, "MIRROR_SPLIT"));
+    insist_at(now.standby, "mirror end");
+    insist_at(now.standby, "health");
+}
+
+static void make_settings(void)
+{
+    struct cluster *site = now.primary;
+    insist_at(site, "mkdir -p cairn:/in/home cairn:/in/db");
+    insist_at(site, "client add ann --only /in/home/ann --as 1501:100 --space 1G");
+    insist_at(site, "client add bob --only /in/home/bob --read-only");
+    insist_at(site, "client add lab --squash-root");
+    insist_at(site, "mkdir cairn:/in/home/ann/thesis cairn:/in/home/bob/notes");
+    insist_at(site, "quota set cairn:/in/home --size 5G");
+    insist_at(site, "quota set cairn:/in/home/ann/thesis --files 50");
+    insist_at(site, "quota set --user 1501 --size 3G");
+    insist_at(site, "quota set --user 1501 --export cairn:/in/home/ann --size 2G");
+    insist_at(site, "snapshot schedule cairn:/in/db --weekly 3");
+    EXPECT(run_on(site->user, MINUTE, "driver restrict %s /in/db 500", site->cluster) == 0);
+}
+
+/* An attacker changes files, exports and settings, and rounds copy that. */
+static void ransomware(void)
+{
+    char settings[TEXT_MAX], good[TEXT_MAX], base[TEXT_MAX], ann[DIGEST_SIZE], bob[DIGEST_SIZE],
+        again[DIGEST_SIZE];
+    found(1, 1, 4096 * MIB);
+    make_settings();
+    insist_at(now.standby, "mirror run --once");
+    read_settings(now.primary, settings);
+    digest(now.primary, "/in/home/ann", ann);
+    digest(now.primary, "/in/home/bob", bob);
+    world_sleep_us(2 * SECOND);
+    insist_at(now.standby, "mirror run --once");
+    find_newest(good);
+    insist_at(now.standby, "snapshot hold cairn:/in");
+    insist_at(now.primary, "client rm ann");
+    insist_at(now.primary, "client add ann");
+    insist_at(now.primary, "client add thief --admin");
+    insist_at(now.primary, "quota rm cairn:/in/home");
+    insist_at(now.primary, "mv cairn:/in/home/ann cairn:/out");
+    insist_at(now.primary, "mv cairn:/in/home/bob cairn:/in/home/ann");
+    insist_at(now.primary, "rm -r cairn:/in/home/ann/notes");
+    insist_at(now.primary, "quota set cairn:/in --files 1");
+    insist_at(now.primary, "snapshot schedule cairn:/in/db --off");
+    for (unsigned i = 0; i < 2; i++)
+        insist_at(now.standby, "mirror run --once");
+    find_newest(base);
+    EXPECT(cairn_at(now.standby, MINUTE, "snapshot rm cairn:/in %s --yes",
+                    strrchr(base, '/') + 1) == EXIT_REFUSED);
+    for (unsigned tries = 0; !has_role(now.standby, "primary"); tries++) {
+        (void)cairn_at(now.standby, tries < 4 ? world_below(2 * SECOND) : HOUR,
+                       "mirror failover --force --yes --snapshot %s", strrchr(good, '/') + 1);
+        EXPECT(tries < 10);
+    }
+    expect_settings(now.standby, settings);
+    digest(now.standby, "/in/home/ann", again);
+    EXPECT(strcmp(ann, again) == 0);
+    digest(now.standby, "/in/home/bob", again);
+    EXPECT(strcmp(bob, again) == 0);
+}
+
+/* The first site gets its own settings back, also those outside the mirror. Its limits do not stop
+ * its rounds, and the history that it has received expires. */
+static void round_trip(void)
+{
+    char settings[TEXT_MAX];
+    found(1, 1, 4096 * MIB);
+    make_settings();
+    insist_at(now.primary, "quota set cairn:/out --size 7G");
+    insist_at(now.primary, "client add other --only /out/other");
+    insist_at(now.primary, "quota set cairn:/in --size 1M");
+    insist_at(now.primary, "quota set --user default --size 1M");
+    insist_at(now.primary, "client add laptop");
+    now.minds_outside = true;
+    read_settings(now.primary, settings);
+    insist_at(now.standby, "mirror run --once");
+    insist_at(now.primary, "mirror switchover");
+    insist_at(now.standby, "mirror failover");
+    exchange_roles();
+    insist_at(now.standby, "mirror follow --hourly 1 --daily 0 --monthly 0 --yes");
+    insist_at(now.primary, "quota rm cairn:/in");
+    insist_at(now.primary, "quota rm --user default");
+    EXPECT(drive(now.primary, "fill", 30, 900000) == 0);
+    expect_equal_and_sound();
+    insist_at(now.primary, "quota set cairn:/in --size 1M");
+    insist_at(now.primary, "quota set --user default --size 1M");
+    insist_at(now.primary, "mirror switchover");
+    insist_at(now.standby, "mirror failover");
+    exchange_roles();
+    expect_settings(now.primary, settings);
+    insist_at(now.standby, "mirror run --once");
+    world_sleep_us(HOUR + 2 * MINUTE);
+    insist_at(now.primary, "ls cairn:/in/.snap");
+    EXPECT(!strstr(said, "auto-"));
+}
+
+/* No failover widens the rights of a name, or gives it the files of another. It keeps the history
+ * that the standby's own schedule has kept. The old primary obeys again after it has gone back. */
+static void leftovers(void)
+{
+    found(1, 1, 4096 * MIB);
+    insist_at(now.primary, "client add old --only /in/x");
+    insist_at(now.primary, "mv cairn:/in/x cairn:/out");
+    insist_at(now.primary, "client add new --only /in/x");
+    insist_at(now.primary, "client add web-names --watch --names");
+    insist_at(now.primary, "snapshot schedule cairn:/ --weekly 1");
+    EXPECT(run_on(now.primary->user, MINUTE, "driver restrict %s / 500", now.primary->cluster) ==
+           0);
+    insist_at(now.standby, "mirror follow --hourly 1 --daily 0 --monthly 0 --yes");
+    insist_at(now.standby, "mirror run --once");
+    EXPECT(says_complete(now.primary) && strstr(said, "only /in ("));
+    EXPECT(cairn_at(now.standby, MINUTE, "mirror follow --only /out --adopt") == EXIT_REFUSED &&
+           strstr(said, "/in would no longer be mirrored"));
+    insist_at(now.standby, "snapshot schedule cairn:/in --hourly 9");
+    for (unsigned i = 0; i < 2; i++) {
+        world_sleep_us(HOUR);
+        insist_at(now.standby, "mirror run --once");
+    }
+    EXPECT(cairn_at(now.standby, MINUTE, "snapshot schedule cairn:/in --off") == EXIT_REFUSED);
+    node_save(&now.primary->nodes[0]);
+    insist_at(now.standby, "mirror failover --force --yes");
+    EXPECT(strstr(said, "/in (none), on hold") && strstr(said, "0500 of .snap in /in, as in /"));
+    EXPECT(strstr(said, "old (status only)") && strstr(said, "new (files in /in/x)") &&
+           strstr(said, "web-names (status, names)"));
+    EXPECT(cairn_at(now.standby, MINUTE, "snapshot hold cairn:/in --off") == EXIT_REFUSED);
+    service_start(now.standby);
+    world_sleep_us(MINUTE);
+    node_revert(&now.primary->nodes[0]);
+    world_sleep_us(MINUTE);
+    EXPECT(has_role(now.primary, "switchover"));
+    service_stop(now.standby);
+}
+
+const struct scene scenes_of_failovers[] = {
+    {"leftovers", leftovers},   {"old_primary", old_primary}, {"no_failover", no_failover},
+    {"ransomware", ransomware}, {"round_trip", round_trip},   {NULL, NULL}};
