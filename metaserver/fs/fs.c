@@ -260,6 +260,7 @@ void fs_close(struct fs *fs)
     shard_table_release(&fs->table);
     table_drop_replies(fs);
     bytes_release(&fs->reply);
+    bytes_release(&fs->taken_away);
     fs->magic = 0;
     free(fs);
 }
@@ -318,7 +319,7 @@ int fs_begin_batch(struct fs *fs)
 {
     CHECK_OBJ(fs, FS_MAGIC);
     CHECK(!fs->in_batch);
-    fs->writer = (struct fs_view){0};
+    fs->writer = (struct fs_view){.state = &fs->state};
     fs->batch_weight = 0;
     int status = fs->kv->ops->begin(fs->kv, &fs->writer.kv);
     fs->in_batch = status == 0;
@@ -482,6 +483,7 @@ int fs_apply(struct fs *fs, uint64_t index, uint64_t term, struct slice envelope
     move_to(fs, index, term);
     *ret = (struct fs_result){0};
     bytes_clear(&fs->reply);
+    bytes_clear(&fs->taken_away);
     if (fs_command_decode(envelope, &c) != 0 || !fs_understands(c.code, c.body)) {
         fs_abort_batch(fs);
         return -ERR_VERSION;

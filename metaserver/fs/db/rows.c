@@ -137,7 +137,7 @@ int view_fail(struct fs_view *v, int status)
 
 struct fs_view view_beside(const struct fs_view *v)
 {
-    return (struct fs_view){.kv = v->kv};
+    return (struct fs_view){.kv = v->kv, .state = v->state};
 }
 
 int view_rejoin(struct fs_view *v, struct fs_view *beside)
@@ -426,6 +426,10 @@ void fs_explain_version(struct kv *kv, struct err_text *why)
 int state_read(struct fs_view *v, struct fs_state *ret)
 {
     struct slice value;
+    if (v->state) {
+        *ret = *v->state;
+        return 0;
+    }
     int status = row_get(v, key_of_table(TABLE_COUNTERS), &value);
     if (status == 0)
         status = state_unpack(value, ret);

@@ -59,6 +59,9 @@ struct fs_view {
     uint16_t prefix;          /* of that snapshot */
     uint8_t entrance;  /* the depth of the directory by whose SNAP_DIR the client has come in */
     struct row_key at; /* the key that a seek in it has found last */
+    /* In a batch: the counters. Their row is as old as the batch, and replicas batch differently.
+     */
+    const struct fs_state *state;
 };
 
 /* The live rows of the same transaction, with a cursor of their own. view_rejoin ends it, and

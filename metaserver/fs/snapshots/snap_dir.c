@@ -272,5 +272,6 @@ int snap_dir_setattr(struct op *o, const struct msg_meta_setattr *m)
     i.mode = S_IFDIR | (SNAP_DIR_OPEN & ~dir.history.closed);
     i.gid = dir.history.closed_gid;
     i.version = o->index;
+    i.data_version = o->index - 1; /* the reply is in the state hash, and 0.8 computes this */
     return reply_entry(o, &i);
 }

@@ -180,7 +180,34 @@ static void only_a_lone_file_is_unfrozen_in_place(void)
     end();
 }
 
+/* R28: the reply is in the state hash. */
+static void chmod_is_equal_in_any_batch(void)
+{
+    struct bytes alone = {0};
+    for (unsigned is_batched = 0; is_batched < 2; is_batched++) {
+        begin();
+        take(top, "s");
+        uint64_t snap_dir = find(top, SNAP_DIR).inode;
+        struct fs_command c = {.code = MSG_meta_setattr, .time_ns = m.now_ns};
+        bytes_clear(&m.body);
+        encode_meta_setattr(&m.body, &(struct msg_meta_setattr){ROOT, snap_dir, SETATTR_MODE});
+        c.body = bytes_slice(&m.body);
+        bytes_clear(&m.envelope);
+        fs_command_encode(&c, &m.envelope);
+        CU_ASSERT(fs_begin_batch(m.fs) == 0 && fs_skip(m.fs, ++m.index, m.term) == 0);
+        CU_ASSERT(is_batched || (fs_commit_batch(m.fs) == 0 && fs_begin_batch(m.fs) == 0));
+        CU_ASSERT_EQUAL(fs_apply(m.fs, ++m.index, m.term, bytes_slice(&m.envelope), &m.result), 0);
+        CU_ASSERT(m.result.status == 0 && fs_commit_batch(m.fs) == 0);
+        if (!is_batched)
+            bytes_append(&alone, m.result.body.data, m.result.body.size);
+        CU_ASSERT(slice_equal(m.result.body, bytes_slice(&alone)));
+        end();
+    }
+    bytes_release(&alone);
+}
+
 CU_TestInfo snap_dir_tests[] = {
+    {"chmod_is_equal_in_any_batch", chmod_is_equal_in_any_batch},
     {"each_directory_has_an_entrance", each_directory_has_an_entrance},
     {"an_entrance_opens_nothing", an_entrance_opens_nothing},
     {"root_closes_it_for_good", root_closes_it_for_good},
