@@ -286,7 +286,7 @@ int op_site_yield(struct op *o, const struct msg_site_yield *m)
     if (o->check_only || has_yielded)
         return reply_done(o);
     site = fs_site(o->view);
-    site.has_yielded = 1; /* for good */
+    site.has_yielded = 1; /* only --force undoes it */
     site.role_index = o->index;
     site.change = 0;
     site_put(o->fs, &site);

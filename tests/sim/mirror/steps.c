@@ -247,11 +247,13 @@ void exchange_roles(void)
         world_fail("a former primary still accepts the key of a client");
 }
 
+static bool was_undone;
+
 static void run_undo(void *is_running)
 {
     world_sleep_us(world_below(6 * SECOND));
-    (void)cairn_at(now.primary, world_one_in(2) ? MINUTE : world_below(200 * MS),
-                   "mirror switchover --undo");
+    was_undone = cairn_at(now.primary, world_one_in(2) ? MINUTE : world_below(200 * MS),
+                          "mirror switchover --undo") == EXIT_GOOD;
     *(bool *)is_running = false;
 }
 
@@ -269,6 +271,7 @@ void switch_over(void)
         counts->killed_commands +=
             cairn_at(now.primary, is_gentle || world_one_in(2) ? MINUTE : world_below(30 * MS),
                      "mirror switchover") >= PROCESS_SIGNALED;
+        was_undone = false;
         if (undoes)
             world_spawn(run_undo, &undoes);
         counts->killed_commands +=
@@ -277,7 +280,8 @@ void switch_over(void)
         do
             world_sleep_us(3 * SECOND);
         while (undoes);
-        EXPECT(!has_role(now.standby, "primary") || !has_role(now.primary, "primary"));
+        EXPECT(!has_role(now.standby, "primary") ||
+               (!was_undone && !has_role(now.primary, "primary")));
     }
     EXPECT(cairn_at(now.primary, MINUTE, "mirror switchover --undo") != EXIT_GOOD);
     EXPECT(!has_role(now.primary, "primary"));
