@@ -10,6 +10,14 @@ timeout 120 "$build/tests/integration/security/who-may" "$D" "$chunkserver" > "$
 check "each kind of message was tried with each kind of key" test $? = 0
 sed 's/^/# /' "$work/table"
 check "as it should be" diff "$golden" "$work/table"
+served() { # "REQUEST KEY, KEY" for each request. "foreign" is a client that names another's session
+    awk '$1 == "line" { split("- " $0, key) ; next } 1 in key {
+        keys = ""; for (i = 2; i <= NF; i++) if ($i == "y" && key[i] != "foreign") keys = keys ", " key[i]
+        print $1, keys ? substr(keys, 3) : "none" }' "$work/table"
+}
+sed -n 's/^| [^|]* | `\([a-z_]*\)` | \([a-z, -]*\) |$/\1 \2/p' "$top/docs/guide/security.md" > "$work/promised"
+check "each example in security.md is served as it says" eval '! grep -vxFf <(served) "$work/promised"'
+check "and each request is in one of its groups" diff <(cut -d' ' -f2- "$work/promised" | sort -u) <(served | cut -d' ' -f2- | sort -u)
 
 echo secret > "$M/secret" && sync "$M/secret"
 as=$work/as # NAME WORDS...: a command of Cairn with the key of this client

@@ -287,6 +287,18 @@ static void print_volumes(const struct key *key)
     print_snapshot("with a schedule's token", key, own, "csi-a", 0);
 }
 
+/* M14: the snapshots that the keys of a mirror ask for at a primary. */
+static void print_mirror(const struct key *standby, const struct key *receiver)
+{
+    uint64_t own = mirror_token(&standby->client, 1);
+    print_snapshot("standby: schedule's name", standby, ROOT_INODE, "auto-a", own);
+    print_snapshot("standby: volume's name", standby, ROOT_INODE, "csi-a", own);
+    print_snapshot("standby: token 0", standby, ROOT_INODE, "mirror-a", 0);
+    print_snapshot("standby: another's token", standby, ROOT_INODE, "mirror-a",
+                   mirror_token(&receiver->client, 1));
+    print_snapshot("receiver at a primary", receiver, ROOT_INODE, "auto-a", SNAPSHOT_RECEIVED);
+}
+
 int main(int argc, char **argv)
 {
     struct err_text why = {""};
@@ -296,29 +308,33 @@ int main(int argc, char **argv)
     chunkserver = argv[2];
     uint64_t now_s = (uint64_t)time(NULL);
     struct uuid line = key_joiner(NULL, now_s + LINE_S);
-    struct who all[] = {{.name = "line", .key = key_of_client(&cluster.key, &line)},
-                        {.name = "gone", .key = add_client("gone", CLIENT_ADMIN, "")},
-                        {.name = "foreign", .key = add_client("foreign", 0, "")},
-                        {.name = "export", .key = add_client("export", 0, "one")},
-                        {.name = "read-only", .key = add_client("read-only", CLIENT_READ_ONLY, "")},
-                        {.name = "client", .key = add_client("client", 0, "")},
-                        {.name = "admin", .key = add_client("admin", CLIENT_ADMIN, "")},
-                        {.name = "watch", .key = add_client("watch", CLIENT_WATCH, "")},
-                        {.name = "standby", .key = add_client("standby", RIGHTS_OF_STANDBY, "")},
-                        {.name = "volumes", .key = add_client("volumes", CLIENT_VOLUMES, "k8s")}};
+    struct who all[] = {
+        {.name = "line", .key = key_of_client(&cluster.key, &line)},
+        {.name = "gone", .key = add_client("gone", CLIENT_ADMIN, "")},
+        {.name = "foreign", .key = add_client("foreign", 0, "")},
+        {.name = "export", .key = add_client("export", 0, "one")},
+        {.name = "read-only", .key = add_client("read-only", CLIENT_READ_ONLY, "")},
+        {.name = "client", .key = add_client("client", 0, "")},
+        {.name = "admin", .key = add_client("admin", CLIENT_ADMIN, "")},
+        {.name = "watch", .key = add_client("watch", CLIENT_WATCH, "")},
+        {.name = "standby", .key = add_client("standby", RIGHTS_OF_STANDBY, "")},
+        {.name = "volumes", .key = add_client("volumes", CLIENT_VOLUMES, "k8s")},
+        {.name = "names", .key = add_client("names", CLIENT_WATCH | CLIENT_NAMES, "")},
+        {.name = "receiver", .key = add_client("receiver", RIGHTS_OF_RECEIVER, "")}};
     for (unsigned i = 1; i < sizeof all / sizeof *all; i++) {
-        if (i == 7) /* "watch" gets no session */
+        if (i == 7 || i == 10) /* "watch" and "names" get no session */
             continue;
         all[i].session = open_session(&all[i].key);
         all[i].is_own = i > 2; /* not "foreign" */
     }
     all[0].session = all[2].session = all[5].session; /* another's */
-    all[7].session = all[6].session;
+    all[7].session = all[10].session = all[6].session;
     DO(&a, &cluster.key, ROLE_ADMIN, client_remove, .client = all[1].key.client);
     bytes_release(&a.body);
     print_strangers();
     print_hidden(&all[3]);
     print_volumes(&all[9].key);
+    print_mirror(&all[8].key, &all[11].key);
     print_table(all, sizeof all / sizeof all[0]);
     return 0;
 }
