@@ -249,13 +249,25 @@ static bool is_same_type(const struct entry *a, const struct entry *b)
     return (a->mode & S_IFMT) == (b->mode & S_IFMT);
 }
 
+/* M15: a copy must go when its last name in the tree does, because the source reports no further
+ * changes. No hard link leaves an export. And in a failback, the source's snapshot is one that it
+ * has received, so it counts only the names in the tree. */
+static bool may_have_outside_name(const struct receiver *x, const struct placing *p)
+{
+    const struct rec_mirror_tree *t = &x->r->tree;
+    bool is_whole_export = t->dir == ROOT_INODE || t->path.size == 0;
+    if (S_ISDIR(p->had.mode) || p->had.nlink == 1 || is_whole_export)
+        return false;
+    return t->method != ROUND_PAIR || p->had.nlink != p->wanted.nlink;
+}
+
 /* What has the name may be from an interrupted run, or from a copy that came on a disk. */
 static int adopt(struct receiver *x, const struct placing *p, struct pairing *pair)
 {
     bool is_equal = x->r->tree.method == ROUND_PAIR && !S_ISDIR(p->had.mode) &&
                     p->had.size == p->wanted.size && p->had.mtime_ns == p->wanted.mtime_ns;
     if (!is_same_type(&p->had, &p->wanted) || is_export(p) || p->had.inode == x->work_dir ||
-        !(is_equal || S_ISREG(p->had.mode) || S_ISDIR(p->had.mode)))
+        !(is_equal || S_ISREG(p->had.mode) || S_ISDIR(p->had.mode)) || may_have_outside_name(x, p))
         return 0;
     CHECK(pair->entry.mode == 0); /* the new pair would replace the old one */
     uint64_t as_of = is_equal ? x->r->tree.pending : 0;

@@ -256,3 +256,30 @@ int fill(struct side *side, unsigned count, uint64_t bytes_max)
     }
     return status;
 }
+
+static int find_kept(struct side *side, struct entry *ret_out, struct entry *ret_file)
+{
+    int status = inodes_look(side, ROOT_INODE, "out", ret_out);
+    return status ? status : inodes_look(side, ret_out->inode, "kept", ret_file);
+}
+
+int link_kept(struct side *side)
+{
+    struct entry in, out, file;
+    int status = find_kept(side, &out, &file);
+    status = status ? status : inodes_look(side, ROOT_INODE, "in", &in);
+    return status ? status : inodes_link(side, in.inode, "kept", file.inode);
+}
+
+int overwrite_kept(struct side *side)
+{
+    struct entry out, file;
+    struct side_file *f;
+    int status = find_kept(side, &out, &file);
+    if (status != 0 || (status = inodes_edit(side, file.inode, &f)) != 0)
+        return status;
+    status = write_bytes(f, 0, file.size);
+    status = status ? status : side->ops->finish(f, 0);
+    side->ops->close(f);
+    return status;
+}

@@ -179,6 +179,10 @@ static void run(void *arg)
         churn(&w->side, (unsigned)strtoul(w->words[3], NULL, 10), *w->words[4] == '1');
     else if (w->top == 0 && strcmp(w->words[1], "write") == 0)
         w->status = write_later(w);
+    else if (w->top == 0 && strcmp(w->words[1], "link") == 0)
+        w->status = link_kept(&w->side);
+    else if (w->top == 0 && strcmp(w->words[1], "overwrite") == 0)
+        w->status = overwrite_kept(&w->side);
     else if (w->top == 0)
         w->status = fill(&w->side, (unsigned)strtoul(w->words[3], NULL, 10),
                          strtoull(w->words[4], NULL, 10));

@@ -3,6 +3,8 @@
  *
  *   driver churn CLUSTER COUNT HOLES    random changes below /in and /out
  *   driver fill CLUSTER COUNT BYTES     so many files of up to so many bytes in /in
+ *   driver link CLUSTER 0 0             gives /out/kept the second name /in/kept
+ *   driver overwrite CLUSTER 0 0        overwrites /out/kept in place
  *   driver digest CLUSTER PATH          prints one hash of the tree, without exports below it
  *   driver compare SOURCE STANDBY HOLES the two bases of each tree
  *   driver settings CLUSTER             prints the clients, quotas and schedules, one in each line
@@ -26,6 +28,8 @@ enum driver_exit {
 /* churn.c; in a task. Errors of single changes are ignored. */
 void churn(struct side *side, unsigned count, bool keeps_holes);
 int fill(struct side *side, unsigned count, uint64_t bytes_max);
+int link_kept(struct side *side);
+int overwrite_kept(struct side *side);
 
 /* settings.c; they block, and return an enum driver_exit. */
 int print_settings(const char *cluster);

@@ -339,6 +339,26 @@ static void failing_tree(void)
     EXPECT(strstr(said, "/out: the source has moved it"));
 }
 
+/* M15: a file leaves the tree, changes, and returns. Its copy has a name outside the tree. */
+static void link_out_of_the_tree(void)
+{
+    found(1, 1, 4096 * MIB);
+    EXPECT(drive(now.primary, "fill", 1, 200000) == 0);
+    insist_at(now.primary, "mv cairn:/in/f200000-0 cairn:/out/kept");
+    EXPECT(drive(now.primary, "link", 0, 0) == 0);
+    switch_over();
+    insist_at(now.standby, "mirror run --once");
+    insist_at(now.primary, "mkdir -p cairn:/out");
+    insist_at(now.primary, "mv cairn:/in/kept cairn:/out/kept");
+    for (unsigned round = 0; round < 2; round++) {
+        insist_at(now.standby, "mirror run --once");
+        EXPECT(drive(now.primary, "overwrite", 0, 0) == 0);
+    }
+    insist_at(now.primary, "mv cairn:/out/kept cairn:/in/kept");
+    insist_at(now.standby, "mirror run --once");
+    EXPECT(compare_bases() == DRIVER_GOOD);
+}
+
 const struct scene scenes_of_files[] = {{"storm", storm},
                                         {"roles", roles},
                                         {"slow_link", slow_link},
@@ -351,4 +371,5 @@ const struct scene scenes_of_files[] = {{"storm", storm},
                                         {"killed_repair", killed_repair},
                                         {"known_files", known_files},
                                         {"failing_tree", failing_tree},
+                                        {"link_out_of_the_tree", link_out_of_the_tree},
                                         {NULL, NULL}};
