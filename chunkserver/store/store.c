@@ -130,7 +130,7 @@ static int measure(struct store *s, struct store_space *ret_space)
 int store_take_space_for(struct store *s, const struct store_write *w, uint64_t bytes)
 {
     struct store_space space = {0};
-    bool is_new_bundle = chunk_id_is_servers(&w->id) && chunk_seq_is_draft(w->version.seq);
+    bool is_new_bundle = chunk_id_compacts(&w->id) && chunk_seq_is_draft(w->version.seq);
     /* Sixteenths of the reserve. A burst of copies must leave room for their compaction. */
     unsigned kept = is_new_bundle ? 1 : 6;
     if ((is_new_bundle || (w->flags & STORE_WRITE_USES_RESERVE)) && measure(s, &space) == 0 &&

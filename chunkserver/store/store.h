@@ -449,6 +449,7 @@ struct store_copy {
     uint32_t shard;
     uint8_t layout;
     bool damaged, suspect, has_lost; /* enum store_entry_flags */
+    struct chunk_id label; /* of a part of a single bundle: its member. Only an import reads it */
 };
 
 /* `count` blocks, with a CRC and an enum store_block for each. */
@@ -503,6 +504,8 @@ int store_give_up(struct store *s, const struct chunk_id *id, bool *ret_given_up
 
 /* Whether a block that fails its check is known to be lost. */
 int store_lost_block(struct store *s, const struct chunk_id *id, uint32_t block, bool *ret_lost);
+/* -ERR_LOST_CHUNK: the part is not here, or has no header. */
+int store_label(struct store *s, const struct chunk_id *part, struct chunk_id *ret_label);
 /* The version whose bytes belong into the lost blocks. Zero when that is not known, or nothing is
  * lost. */
 int store_lost_version(struct store *s, const struct chunk_id *id,

@@ -16,8 +16,9 @@ enum {
     LOST_VERSION_AT = LOST_AT + LOST_MAP_SIZE,
     RESERVED_AT = LOST_VERSION_AT + 16,
     TORN_AT = RESERVED_AT + 4,
-    FIELDS_END = TORN_AT + 16
+    LABEL_AT = TORN_AT + 16,
 };
+_Static_assert(LABEL_AT + 16 == (int)SECTOR_CRC_AT, "the first sector is full");
 
 /* Seeded with the chunk's id and the sector's number, so that a misplaced sector fails. */
 static uint32_t sector_crc(const struct chunk_id *id, unsigned sector, const uint8_t *data)
@@ -58,6 +59,9 @@ void header_pack(const struct chunk_header *h, uint8_t *page)
         put_u32(page + TORN_AT + 8, h->torn.first);
         put_u32(page + TORN_AT + 12, h->torn.last);
     }
+    put_u64(page + LABEL_AT, h->label.inode);
+    put_u32(page + LABEL_AT + 8, h->label.index);
+    put_u32(page + LABEL_AT + 12, h->label.generation);
     put_u32(page + SECTOR_CRC_AT, sector_crc(&h->id, 0, page));
 }
 
@@ -81,6 +85,8 @@ int header_unpack(const uint8_t page[HEADER_SIZE], struct chunk_header *ret_head
         .has_reserved = get_u32(page + RESERVED_AT) != 0,
         .torn = {get_u32(page + TORN_AT) != 0, get_u32(page + TORN_AT + 4) != 0,
                  get_u32(page + TORN_AT + 8), get_u32(page + TORN_AT + 12)},
+        .label = {get_u64(page + LABEL_AT), get_u32(page + LABEL_AT + 8),
+                  get_u32(page + LABEL_AT + 12)},
     };
     if (get_u64(page) != HEADER_MAGIC ||
         get_u32(page + SECTOR_CRC_AT) != sector_crc(&h.id, 0, page))
@@ -90,9 +96,6 @@ int header_unpack(const uint8_t page[HEADER_SIZE], struct chunk_header *ret_head
     if (get_u32(page + 36) > UINT8_MAX || h.length > CHUNK_SIZE ||
         h.tail_pages >= 1u << TAIL_PAGE_COUNT || (h.flags & ~(uint32_t)HEADER_SUSPECT) != 0)
         return -ERR_CORRUPT;
-    for (unsigned i = FIELDS_END; i < SECTOR_CRC_AT; i++)
-        if (page[i] != 0)
-            return -ERR_CORRUPT;
     for (unsigned i = 0; i < TAIL_PAGE_COUNT; i++)
         h.tail_generation[i] = get_u64(page + TAIL_GENERATIONS_AT + (size_t)i * 8);
     memcpy(h.lost, page + LOST_AT, sizeof h.lost);

@@ -60,6 +60,7 @@ struct chunk_header {
         bool may_lack_blocks; /* any block of zeros, */
         uint32_t first, last; /* and these blocks; first > last: none */
     } torn;
+    struct chunk_id label; /* as in struct store_copy */
 };
 
 static inline bool header_is_lost(const struct chunk_header *h, uint32_t block)

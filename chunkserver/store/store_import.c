@@ -98,7 +98,8 @@ int store_import_begin(struct store *s, const struct chunk_id *id, const struct 
                                       .shard = copy->shard,
                                       .layout = copy->layout,
                                       .flags = copy->suspect ? HEADER_SUSPECT : 0u,
-                                      .length = copy->length};
+                                      .length = copy->length,
+                                      .label = copy->label};
     if (!copy->suspect && !copy->has_lost)
         c->header.lost_version = copy->version;
     header_seal(id, c->page, NULL, 0, HEADER_CRC_COUNT - 1);

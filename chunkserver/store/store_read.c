@@ -139,7 +139,8 @@ int store_read(struct store *s, const struct chunk_id *id, uint32_t offset, uint
     status = chunk_usable(c, ret_fault);
     if (status == 0 && (flags & STORE_READ_AHEAD))
         read_ahead(c, offset, size);
-    if (status == 0 && into && chunk_id_is_bundle(id) && !(flags & STORE_READ_NOWAIT))
+    if (status == 0 && into && chunk_id_is_bundle(id) && !chunk_id_is_single(id) &&
+        !(flags & STORE_READ_NOWAIT))
         read_neighbours(c, offset);
     if (status == 0)
         status = read_locked(s, c, offset, size, flags, into, ret_crcs, ret_read, ret_fault);
@@ -221,6 +222,18 @@ bool store_has_place(struct store *s, const struct chunk_id *id, uint32_t offset
         has_place = chunk_check_shared(s, c, range, RESERVE_HALF) == 0;
     chunk_let_go(s, c, false);
     return has_place;
+}
+
+int store_label(struct store *s, const struct chunk_id *part, struct chunk_id *ret_label)
+{
+    struct chunk *c;
+    int status = chunk_acquire(s, part, CHUNK_READ, &c);
+    if (status != 0)
+        return status;
+    status = c->state == CHUNK_PRESENT ? 0 : -ERR_LOST_CHUNK;
+    *ret_label = c->header.label;
+    chunk_let_go(s, c, false);
+    return status;
 }
 
 int store_stat(struct store *s, const struct chunk_id *id, struct store_entry *ret_entry)

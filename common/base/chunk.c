@@ -44,11 +44,16 @@ static uint32_t id_seed(const struct chunk_id *id)
     return checksum_crc32(0, name, sizeof name);
 }
 
-static uint32_t block_crc(uint32_t seed, uint32_t block, const void *data)
+static uint32_t plain_crc(uint32_t seed, uint32_t block, const void *data)
 {
     uint8_t number[4];
     put_little_endian(number, block, 4);
-    uint32_t crc = checksum_crc32(checksum_crc32(seed, number, sizeof number), data, BLOCK_SIZE);
+    return checksum_crc32(checksum_crc32(seed, number, sizeof number), data, BLOCK_SIZE);
+}
+
+static uint32_t block_crc(uint32_t seed, uint32_t block, const void *data)
+{
+    uint32_t crc = plain_crc(seed, block, data);
     return crc == 0 ? 1 : crc;
 }
 
@@ -74,6 +79,19 @@ void chunk_block_crcs(const struct chunk_id *id, uint32_t first_block, const voi
     for (uint32_t i = 0; i < count; i++)
         ret_crcs[i] =
             block_crc(seed, first_block + i, (const uint8_t *)data + (size_t)i * BLOCK_SIZE);
+}
+
+/* A CRC is affine in its seed. So two seeds change each CRC by the same bits. */
+void chunk_convert_crcs(const struct chunk_id *from, const struct chunk_id *to, uint32_t *crcs,
+                        uint32_t count)
+{
+    static const uint8_t zeros[BLOCK_SIZE];
+    uint32_t change = plain_crc(id_seed(from), 0, zeros) ^ plain_crc(id_seed(to), 0, zeros);
+    for (uint32_t i = 0; i < count; i++) {
+        CHECK(crcs[i] != CRC_AMBIGUOUS);
+        if (crcs[i] != 0)
+            crcs[i] = crcs[i] == change ? 1 : crcs[i] ^ change;
+    }
 }
 
 uint32_t chunk_block_crc_of_loss(const struct chunk_id *id, uint32_t block, uint32_t crc)

@@ -64,6 +64,13 @@ uint32_t chunk_block_crc_padded(const struct chunk_id *id, uint32_t block, const
 void chunk_block_crcs(const struct chunk_id *id, uint32_t first_block, const void *data,
                       uint32_t count, uint32_t *ret_crcs);
 
+/* This CRC also stands for 0, which marks a hole. Only the block's bytes tell which it was. */
+enum { CRC_AMBIGUOUS = 1 };
+/* Turns CRCs of blocks of `from` into those of the same blocks of `to`. Holes stay holes. None may
+ * be CRC_AMBIGUOUS. */
+void chunk_convert_crcs(const struct chunk_id *from, const struct chunk_id *to, uint32_t *crcs,
+                        uint32_t count);
+
 /* The CRC to keep with a block whose bytes are gone, and that reads as zeros: `crc`, unless zeros
  * match that. Other bytes can have the CRC of zeros, and a reader must not accept those (D59). */
 uint32_t chunk_block_crc_of_loss(const struct chunk_id *id, uint32_t block, uint32_t crc);

@@ -15,7 +15,7 @@ enum { RELEASE_SIZE = 32 };
 /* What the code compares a level with. A feature of the highest level gets its constant here. */
 enum {
     /* The last level that has brought something that each mount and tool must know. */
-    LEVEL_OF_CLIENTS = 7,
+    LEVEL_OF_CLIENTS = 8,
     LEVEL_STAMPS = 8,     /* each change alters a ctime, also one that lies in the future */
     LEVEL_TIME_JUMPS = 8, /* a jump of the cluster time holds all expiry */
     LEVEL_COPIES = 8,     /* a copy of a disk is marked, and stays out */
@@ -23,7 +23,8 @@ enum {
     LEVEL_READERS = 8,    /* the saved rows are listed by snapshot */
     LEVEL_FAILOVERS = 8,  /* a failover stops the old primary; received snapshots have a token */
     LEVEL_GATEWAY_EXPORTS = 8, /* the note of a gateway names its export */
-    LEVEL_STOPS = 8,           /* each daemon stops on request */
+    LEVEL_SINGLES = 8, /* a large chunk moves into a bundle of its own; clients must know it, too */
+    LEVEL_STOPS = 8,   /* each daemon stops on request */
 };
 
 /* The client level that turns on all that a cluster's level has brought. */

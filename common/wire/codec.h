@@ -130,7 +130,23 @@ static inline struct chunk_id slot_chunk(uint64_t inode, const struct rec_chunk_
 static inline struct packed slot_packed(const struct rec_chunk_slot *slot)
 {
     return (struct packed){slot->bundle, slot->bundle_index, slot->bundle_block,
-                           slot->packed_length};
+                           slot->packed_length, slot->bundle_layout};
+}
+
+static inline bool copy_task_makes_single(const struct rec_copy_task *t)
+{
+    return t->member.generation != 0;
+}
+
+/* The chunk that the task writes, or of which it makes a part. */
+static inline struct chunk_id copy_task_new_id(const struct rec_copy_task *t)
+{
+    if (copy_task_makes_single(t))
+        return (struct chunk_id){t->new_inode, BUNDLE_SINGLE, 0};
+    if (t->contents_layout != 0 || layout_is_cold(t->new_layout))
+        return t->id;
+    return (struct chunk_id){t->new_inode != 0 ? t->new_inode : t->id.inode,
+                             t->packed_length != 0 ? t->new_index : t->id.index, t->new_generation};
 }
 
 #endif

@@ -331,8 +331,8 @@ enum cold_state {
     COLD_TOO_NEW,
     COLD_DUE,      /* a job can convert it. In this state and those below, the policy is not met */
     COLD_SAFER,    /* the code would make it less durable, and is not forced */
-    COLD_SHARED,   /* many files share it, and have different policies */
-    COLD_NO_SPACE, /* it needs a copy, and its class is short of space */
+    COLD_SHARED,   /* other files or snapshots share it, and need it as it is */
+    COLD_NO_SPACE, /* it needs replicas, and their class is short of space */
     COLD_STATES_END
 };
 enum job_state { JOB_RUNNING = 1, JOB_PAUSED, JOB_DONE, JOB_CANCELLED };
@@ -353,6 +353,7 @@ enum job_reason {
     JOB_OTHER_JOB,
     JOB_NO_REPLY,
     JOB_HELD,
+    JOB_UPGRADE,
     JOB_REASONS_END
 };
 /* The checks before a job, with the meaning of `need` and `have`. SPACE: bytes to move, bytes free

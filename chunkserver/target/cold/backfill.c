@@ -186,6 +186,7 @@ static void make_part(struct co *co, struct pass *p, const struct rec_cold_chunk
     struct part_build_order order = {
         .id = row->id,
         .cold = row->cold,
+        .member = row->member,
         .part = stripe_part_at(&row->id, f->layout, p->slot),
         .compresses = row->compresses != 0,
         .keeps_losses = was_hopeless &&

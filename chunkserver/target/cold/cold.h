@@ -61,7 +61,9 @@ struct fetch_order {
     /* Not 0: the only source is the replica on this target, in this version. Not for the head. */
     uint32_t replica;
     struct chunk_version version;
-    struct cold source; /* with `replica`: the chunk has these parts in place of replicas */
+    struct chunk_id
+        source_id;      /* with `replica`: the chunk that has the bytes, at the same offsets */
+    struct cold source; /* with `replica`: that has these parts in place of replicas */
     bool avoids_holder; /* the part's own member is asked last */
     bool needs_all;     /* of a repair: also a silent disk that is no member sets has_silent */
     bool is_repair;     /* background work; after the members it asks all disks, for strays (E8) */
@@ -110,6 +112,10 @@ struct part_build_order {
     /* With `replica`: the chunk is cold, and is read from these parts instead. `replica` is then a
      * member to ask for those that are down. */
     struct cold source;
+    struct chunk_id source_id; /* with `replica`: as in fetch_order */
+    uint32_t packed_length;    /* not 0: the source is a single, of which so many bytes are kept */
+    uint64_t member_seq;       /* with that: as in rec_member */
+    struct chunk_id member;    /* the label, if `id` is a single */
     bool compresses;
     uint8_t may_use_reserve; /* as in rec_copy_task */
     bool keeps_losses;       /* blocks that no disk has are stored as lost */

@@ -51,7 +51,7 @@ struct ask {
     int status;
     struct work work;
     struct buf *data;
-    struct part_blocks blocks; /* of a replica they have the chunk's id, and may be fewer */
+    struct part_blocks blocks; /* of a replica they have the source's id, and may be fewer */
     uint32_t crcs[WINDOW_BLOCKS];
     bool good[WINDOW_BLOCKS];
 };
@@ -319,14 +319,14 @@ static bool call_member(struct fetch *f, struct ask *a)
 static bool call_old_parts(struct fetch *f, struct ask *a)
 {
     const struct fetch_order *o = &f->order;
-    struct msg_cold_read m = {.id = o->id,
-                              .shard = table_shard_of_chunk(f->dt, &o->id, o->source.layout),
+    struct msg_cold_read m = {.id = o->source_id,
+                              .shard = table_shard_of_chunk(f->dt, &o->source_id, o->source.layout),
                               .cold = o->source,
                               .offset = a->blocks.first * BLOCK_SIZE,
                               .length = a->blocks.count * BLOCK_SIZE};
     const struct shard *s = shard_table_shard(&f->dt->table, o->source.layout, m.shard.shard);
     unsigned part = a->blocks.first / cold_piece_blocks(&o->source);
-    uint32_t holder = s ? s->slot[stripe_slot_of(&o->id, o->source.layout, part)].target : 0;
+    uint32_t holder = s ? s->slot[stripe_slot_of(&o->source_id, o->source.layout, part)].target : 0;
     const struct target *t = shard_table_target(&f->dt->table, holder);
     if (t && t->state == TARGET_UP && !t->aside)
         a->source.target = holder;
@@ -343,7 +343,7 @@ static bool call_replica(struct fetch *f, struct ask *a)
     uint32_t first =
         a->source.part * cold_piece_blocks(&o->cold) + o->first - cold_head_blocks(&o->cold);
     uint32_t left = first < blocks ? blocks - first : 0;
-    a->blocks.id = o->id;
+    a->blocks.id = o->source_id;
     a->blocks.first = first;
     a->blocks.count = left < o->count ? left : o->count;
     memset(a->good, true, sizeof a->good);
@@ -355,8 +355,9 @@ static bool call_replica(struct fetch *f, struct ask *a)
     }
     if (o->source.layout != 0)
         return call_old_parts(f, a);
-    struct msg_chunk_read m = {.id = o->id,
-                               .shard = table_shard_of_chunk(f->dt, &o->id, o->cold.warm_layout),
+    struct msg_chunk_read m = {.id = o->source_id,
+                               .shard =
+                                   table_shard_of_chunk(f->dt, &o->source_id, o->cold.warm_layout),
                                .offset = first * BLOCK_SIZE,
                                .length = a->blocks.count * BLOCK_SIZE};
     bytes_clear(&f->dt->body);

@@ -116,7 +116,9 @@ static int prepare_head(struct part_build *k, const struct part_blocks *b)
     struct store_copy copy = {.version = cold_version(cold),
                               .length = cold_part_bytes(cold),
                               .shard = k->shard,
-                              .layout = cold->layout};
+                              .layout = cold->layout,
+                              .label = k->ask.member};
+    CHECK(chunk_id_is_single(&k->part) == (copy.label.generation != 0)); /* a restore needs it */
     return store_import_begin(k->dt->store, &k->part, &copy, &k->import);
 }
 
@@ -165,25 +167,33 @@ static int end_import(void *arg)
     return status;
 }
 
-/* ---- the replica, when a chunk cools ---- */
+/* ---- the source, when a chunk moves ---- */
 
-/* Reads the CRCs of the first `length` bytes of a replica. The result borrows from co->reply. */
-static int read_crcs(const struct part_build *k, uint32_t target, uint32_t length,
-                     struct msg_chunk_read_r *r)
+static struct wire_shardref source_shard(const struct part_build *k)
 {
-    const struct cold *source = &k->ask.source;
-    struct wire_shardref shard = table_shard_of_chunk(
-        k->dt, &k->ask.id, source->layout != 0 ? source->layout : k->ask.cold.warm_layout);
-    struct msg_chunk_read warm = {
-        .id = k->ask.id, .shard = shard, .length = length, .flags = CHUNK_READ_CRCS};
-    struct msg_cold_read cold = {.id = k->ask.id,
-                                 .shard = shard,
-                                 .cold = *source,
+    uint8_t code = k->ask.source.layout;
+    return table_shard_of_chunk(k->dt, &k->ask.source_id,
+                                code != 0 ? code : k->ask.cold.warm_layout);
+}
+
+/* `flags` as in chunk_read. The result borrows from co->reply. */
+static int read_source(const struct part_build *k, uint32_t target, uint32_t offset,
+                       uint32_t length, uint8_t flags, struct msg_chunk_read_r *r)
+{
+    struct msg_chunk_read warm = {.id = k->ask.source_id,
+                                  .shard = source_shard(k),
+                                  .offset = offset,
+                                  .length = length,
+                                  .flags = flags};
+    struct msg_cold_read cold = {.id = warm.id,
+                                 .shard = warm.shard,
+                                 .cold = k->ask.source,
+                                 .offset = offset,
                                  .length = length,
-                                 .flags = CHUNK_READ_CRCS};
-    int status =
-        co_call(k->co, target,
-                source->layout != 0 ? MESSAGE_OF(cold_read, &cold) : MESSAGE_OF(chunk_read, &warm));
+                                 .flags = flags};
+    int status = co_call(k->co, target,
+                         k->ask.source.layout != 0 ? MESSAGE_OF(cold_read, &cold)
+                                                   : MESSAGE_OF(chunk_read, &warm));
     return status != 0 ? status : decode_chunk_read_r(k->co->reply.body, r);
 }
 
@@ -192,14 +202,14 @@ static int read_crcs(const struct part_build *k, uint32_t target, uint32_t lengt
 static int learn_longest(struct part_build *k)
 {
     for (unsigned i = 0;; i++) {
-        struct chain_view chain =
-            shard_table_chain(&k->dt->table, k->ask.cold.warm_layout, k->shard);
+        struct wire_shardref shard = source_shard(k);
+        struct chain_view chain = shard_table_chain(&k->dt->table, shard.layout, shard.shard);
         struct msg_chunk_read_r r = {0};
         if (i >= chain.reader_count)
             return 0;
         if (chain.reader[i] == k->ask.replica)
             continue;
-        int status = read_crcs(k, chain.reader[i], BLOCK_SIZE, &r);
+        int status = read_source(k, chain.reader[i], 0, BLOCK_SIZE, CHUNK_READ_CRCS, &r);
         if (status != 0 && status != -ERR_LOST_CHUNK && status != -ERR_CORRUPT)
             return -ERR_UNAVAILABLE;
         if (r.chunk_length > k->ask.cold.length && r.chunk_length <= CHUNK_SIZE)
@@ -207,28 +217,70 @@ static int learn_longest(struct part_build *k)
     }
 }
 
-/* Reads the replica's CRCs. They are the head, and complete the chunk's struct cold. */
-static int describe_replica(struct part_build *k)
+/* Converts the CRCs of one window from its bytes. */
+static int convert_by_reading(struct part_build *k, uint32_t first, uint32_t count)
+{
+    struct msg_chunk_read_r r;
+    int status = read_source(k, k->ask.replica, first * BLOCK_SIZE, count * BLOCK_SIZE, 0, &r);
+    if (status != 0)
+        return status == -ERR_LOST_CHUNK || status == -ERR_CORRUPT ? status : -ERR_UNAVAILABLE;
+    if (k->co->reply.payload_size != count * BLOCK_SIZE)
+        return -ERR_PROTOCOL;
+    for (uint32_t block = first; block < first + count; block++) {
+        const uint8_t *data = k->co->reply.payload->data + (size_t)(block - first) * BLOCK_SIZE;
+        if (k->table[block] == 0)
+            continue;
+        if (chunk_block_crc(&k->ask.source_id, block, data) != k->table[block])
+            return -ERR_CORRUPT;
+        k->table[block] = chunk_block_crc(&k->ask.id, block, data);
+    }
+    return 0;
+}
+
+/* A block's CRC depends on the id of its chunk. So the writer's CRCs get the bundle's id. */
+static int convert_table(struct part_build *k)
+{
+    uint32_t blocks = cold_blocks(&k->ask.cold);
+    int status = 0;
+    for (uint32_t first = 0, count; status == 0 && first < blocks; first += count) {
+        bool is_ambiguous = false;
+        count = blocks - first < WINDOW_BLOCKS ? blocks - first : WINDOW_BLOCKS;
+        for (uint32_t i = 0; i < count; i++)
+            is_ambiguous |= k->table[first + i] == CRC_AMBIGUOUS;
+        if (is_ambiguous)
+            status = convert_by_reading(k, first, count);
+        else
+            chunk_convert_crcs(&k->ask.source_id, &k->ask.id, k->table + first, count);
+    }
+    return status;
+}
+
+/* Reads the source's CRCs. They become the head, and complete the new struct cold. */
+static int describe_source(struct part_build *k)
 {
     struct cold *cold = &k->ask.cold;
+    const struct cold *source = &k->ask.source;
     struct msg_chunk_read_r r;
-    int status = read_crcs(k, k->ask.replica, CHUNK_SIZE, &r);
+    int status = read_source(k, k->ask.replica, 0, CHUNK_SIZE, CHUNK_READ_CRCS, &r);
     if (status != 0)
-        return status == -ERR_LOST_CHUNK || (status == -ERR_CORRUPT && k->ask.source.layout != 0)
+        return status == -ERR_LOST_CHUNK || (status == -ERR_CORRUPT && source->layout != 0)
                    ? status
                    : -ERR_UNAVAILABLE;
-    if (r.chunk_length > CHUNK_SIZE)
+    if (r.chunk_length > CHUNK_SIZE ||
+        r.crcs.size != (size_t)member_blocks(r.chunk_length) * CRC_SIZE)
         return -ERR_PROTOCOL;
     if (r.chunk_length < cold->length)
         return -ERR_LOST_CHUNK; /* it has lost its end (D8) */
-    cold->length = r.chunk_length;
-    cold->seq = r.version_seq;
-    if (r.crcs.size != (size_t)cold_blocks(cold) * CRC_SIZE)
-        return -ERR_PROTOCOL;
     memcpy(k->table, r.crcs.data, r.crcs.size);
-    cold->digest = cold_digest(k->table, cold->length);
+    if (source->layout != 0 && cold_digest(k->table, r.chunk_length) != source->digest)
+        return -ERR_CORRUPT;
     k->replica_version = (struct chunk_version){r.version_epoch, r.version_seq};
-    return k->ask.source.layout == 0 || cold->digest == k->ask.source.digest ? 0 : -ERR_CORRUPT;
+    cold->length = k->ask.packed_length != 0 ? k->ask.packed_length : r.chunk_length;
+    cold->seq = k->ask.packed_length != 0 ? k->ask.member_seq : r.version_seq;
+    memset(k->table + cold_blocks(cold), 0, r.crcs.size - (size_t)cold_blocks(cold) * CRC_SIZE);
+    status = chunk_id_equal(&k->ask.source_id, &k->ask.id) ? 0 : convert_table(k);
+    cold->digest = cold_digest(k->table, cold->length);
+    return status;
 }
 
 /* ---- the windows ---- */
@@ -252,6 +304,7 @@ static int fetch_window(struct part_build *k, uint32_t count)
                                              .count = count,
                                              .replica = k->ask.replica,
                                              .version = k->replica_version,
+                                             .source_id = k->ask.source_id,
                                              .source = k->ask.source,
                                              .is_repair = true,
                                              .done = on_fetched,
@@ -371,11 +424,11 @@ int part_build(struct co *co, const struct part_build_order *order, struct made 
     (void)map_put_bytes(&dt->parts->making, key, &k);
     k.table = xcalloc(HEAD_BLOCKS_MAX, BLOCK_SIZE);
 
-    if (order->replica != 0 && order->source.layout == 0 &&
+    if (order->replica != 0 && order->source.layout == 0 && order->packed_length == 0 &&
         order->part == 0) /* it is enough that one part asks */
         status = learn_longest(&k);
     if (status == 0 && order->replica != 0)
-        status = describe_replica(&k);
+        status = describe_source(&k);
     if (status == 0)
         status = co_work(co, dt->behind, look_at_old, &k);
     if (status == 0 && !k.is_old_good)

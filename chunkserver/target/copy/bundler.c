@@ -240,8 +240,8 @@ bool bundler_is_valid(const struct rec_copy_task *ask)
     for (unsigned count = 0; at.size > 0; count++) {
         if (count == BUNDLE_MEMBERS_MAX || !rec_member_next(&at, &m) || m.length > MEMBER_BYTES_MAX)
             return false;
-        struct packed p = {m.bundle, m.bundle_index, m.bundle_block, m.length};
-        if ((m.bundle != 0 && !packed_is_valid(&p)) ||
+        struct packed p = {m.bundle, m.bundle_index, m.bundle_block, m.length, 0};
+        if ((m.bundle != 0 && (!packed_is_valid(&p) || packed_is_single(&p))) ||
             (m.cold.layout != 0 && (m.bundle == 0 || !cold_is_valid(&m.cold))))
             return false;
     }
@@ -267,14 +267,20 @@ static int write_members(struct bundler *b, struct slice members, struct bucket 
 }
 
 /* The size of the records stands before them, because the last block is padded. */
-static int write_contents(struct output *o, struct slice contents)
+int bundler_write_contents(struct co *co, uint64_t bundle, uint8_t layout, struct slice contents)
 {
+    struct output *o = xcalloc(1, sizeof *o);
     struct bytes all = {0};
+    o->draft = (struct draft){.co = co, .id = bundle_contents_id(bundle), .layout = layout};
     put_u32(&all, (uint32_t)contents.size);
     bytes_append(&all, contents.data, contents.size);
     int status = append(o, bytes_slice(&all));
+    if (status == 0)
+        status = finish(o);
     bytes_release(&all);
-    return status == 0 ? finish(o) : status;
+    buf_unref(o->piece);
+    free(o);
+    return co_result(co, status);
 }
 
 int bundler_run(struct co *co, const struct rec_copy_task *ask, struct bucket *bucket,
@@ -290,13 +296,10 @@ int bundler_run(struct co *co, const struct rec_copy_task *ask, struct bucket *b
     *ret_bytes = b->out.draft.bytes;
     CHECK(status != 0 || *ret_bytes == 0 || b->out.draft.is_synced); /* before its contents */
     buf_unref(b->out.piece);
-    b->out = (struct output){.draft = {.co = co,
-                                       .id = bundle_contents_id(ask->id.inode),
-                                       .layout = ask->contents_layout}};
-    if (status == 0 && *ret_bytes > 0)
-        status = write_contents(&b->out, bytes_slice(ret_contents));
-    buf_unref(b->out.piece);
     free(b);
+    if (status == 0 && *ret_bytes > 0)
+        status = bundler_write_contents(co, ask->id.inode, ask->contents_layout,
+                                        bytes_slice(ret_contents));
     if (status != 0)
         bytes_release(ret_contents);
     return co_result(co, status);

@@ -222,7 +222,7 @@ static int read_piece(struct copier *c, struct piece *p, uint32_t size, struct r
         return -ERR_LOST_CHUNK;
     uint32_t length = c->own_length < ask->length ? c->own_length : ask->length;
     uint32_t left = length > p->at ? length - p->at : 0, got = p->got.read.size;
-    p->is_last = got < PIECE_SIZE || left <= PIECE_SIZE || ask->packed_length != 0;
+    p->is_last = got < PIECE_SIZE || left <= PIECE_SIZE;
     p->size = got < left ? got : left;
     status = verify_piece(c, p);
     return status == TRY_AGAIN ? retries_pause(c->co, retries, -ERR_CORRUPT) : status;
@@ -305,6 +305,7 @@ static int make_draft(struct copier *c)
     }
     CHECK(status != 0 || c->ask->keeps_damage || (!c->is_short && block_map_is_empty(&c->lost)));
     CHECK(c->hole_end <= c->ask->length);
+    CHECK(status != 0 || p.at >= c->own_length || p.at >= c->ask->length || p.size < PIECE_SIZE);
     if (status == 0 && (c->to.epoch == 0 || !block_map_is_empty(&c->reserved)))
         status = send_reservation(c);
     if (status == 0 && c->hole_end != 0)
@@ -320,7 +321,8 @@ int copy_chunk(struct co *co, const struct copier_order *order, uint64_t *bytes)
                        .id = order->new_id,
                        .layout = order->new_layout,
                        .is_cow = order->is_cow,
-                       .unpacks = order->is_cow && order->packed_length != 0};
+                       .unpacks = order->is_cow && order->packed_length != 0 &&
+                                  !chunk_id_is_single(&order->id)};
     struct copier c = {.co = co, .dt = co->dt, .ask = order, .to = to};
     CHECK(order->length <= CHUNK_SIZE && order->known_length <= order->length);
     int status = c.dt->life == LIFE_SERVING ? START_OVER : -ERR_UNAVAILABLE;

@@ -24,7 +24,7 @@ struct copier_order {
 static inline bool copier_source_is_valid(const struct chunk_id *id, uint32_t base,
                                           uint32_t packed_length)
 {
-    struct packed p = {id->inode, (uint8_t)id->index, base / BLOCK_SIZE, packed_length};
+    struct packed p = {id->inode, (uint8_t)id->index, base / BLOCK_SIZE, packed_length, 0};
     return chunk_id_is_bundle(id)
                ? packed_is_valid(&p) && p.index == id->index && base % BLOCK_SIZE == 0
                : base == 0 && packed_length == 0;

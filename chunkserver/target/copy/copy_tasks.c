@@ -1,6 +1,7 @@
 /* Copy tasks: this target's part in a change of a file's replicas (docs/internals/replicas.md). A
  * task copies one chunk, which is in sync here, into the table of the new number of replicas. Or it
- * makes one part of a chunk that is being encoded, or a bundle.
+ * makes a bundle, or one part of it. For a leader of release 0.8 it also makes a part under the
+ * chunk's own id.
  *
  * Each heartbeat reply lists all of this target's tasks whose result the leader lacks. A process
  * starts a task only once. When a late reply arrives, the file may already use the new chunk, and a
@@ -88,7 +89,11 @@ static int compare_source(struct co *co, const struct rec_copy_task *ask, uint32
 /* A commit needs all parts, so it is enough that one compares. */
 static int make_part(struct co *co, struct taken_task *c)
 {
-    struct part_build_order order = {.id = c->ask.id,
+    struct part_build_order order = {.id = copy_task_new_id(&c->ask),
+                                     .member = c->ask.member,
+                                     .source_id = c->ask.id,
+                                     .packed_length = c->ask.packed_length,
+                                     .member_seq = c->ask.member_seq,
                                      .cold = cold_of(&c->ask),
                                      .part = c->ask.part,
                                      .replica = c->ask.replica,
@@ -113,8 +118,7 @@ static int make_copy(struct co *co, struct taken_task *c)
     bool is_packed = c->ask.packed_length != 0;
     struct copier_order order = {
         .id = c->ask.id,
-        .new_id = {c->ask.new_inode ? c->ask.new_inode : c->ask.id.inode,
-                   is_packed ? 0 : c->ask.id.index, c->ask.new_generation},
+        .new_id = copy_task_new_id(&c->ask),
         .layout = c->ask.layout,
         .new_layout = c->ask.new_layout,
         .cold = c->ask.cold,
@@ -127,15 +131,36 @@ static int make_copy(struct co *co, struct taken_task *c)
     return status == 0 ? copy_chunk(co, &order, &c->bytes) : status;
 }
 
+/* Its source is cold or packed, so the leader knows the member's length and version. */
+static int make_warm_single(struct co *co, struct taken_task *c)
+{
+    struct bytes contents = {0};
+    int status = make_copy(co, c);
+    put_rec_member(&contents, &(struct rec_member){.id = c->ask.member,
+                                                   .length = c->ask.length,
+                                                   .seq = c->ask.member_seq});
+    if (status == 0)
+        status = bundler_write_contents(co, c->ask.new_inode, c->ask.contents_layout,
+                                        bytes_slice(&contents));
+    bytes_release(&contents);
+    return status;
+}
+
+static int do_task(struct co *co, struct taken_task *c)
+{
+    if (c->ask.members.size > 0)
+        return bundler_run(co, &c->ask, &c->dt->copying->tasks.bucket, &c->contents, &c->bytes);
+    if (c->ask.replica != 0)
+        return make_part(co, c);
+    return copy_task_makes_single(&c->ask) ? make_warm_single(co, c) : make_copy(co, c);
+}
+
 static void run_task(struct co *co, void *arg)
 {
     struct taken_task *c = arg;
-    struct bucket *bucket = &c->dt->copying->tasks.bucket;
     CHECK(c->co == co && !c->has_ended && c->bytes == 0); /* D12: a task runs once */
     CHECK(c->ask.task <= c->dt->copying->tasks.last);
-    int status = c->ask.members.size > 0 ? bundler_run(co, &c->ask, bucket, &c->contents, &c->bytes)
-                 : c->ask.replica != 0   ? make_part(co, c)
-                                         : make_copy(co, c);
+    int status = do_task(co, c);
     c->co = NULL;
     c->dt->copying->tasks.running--;
     if (c->is_unasked || c->dt->closing)
@@ -182,7 +207,10 @@ static bool is_valid(const struct rec_copy_task *ask)
     if (ask->members.size > 0)
         return bundler_is_valid(ask);
     if (ask->replica != 0)
-        return cold_is_valid(&cold) && ask->part < layout_copies(cold.layout) && ask->base == 0;
+        return cold_is_valid(&cold) && ask->part < layout_copies(cold.layout) && ask->base == 0 &&
+               (ask->packed_length == 0 || ask->packed_length == ask->length);
+    if (copy_task_makes_single(ask) && !layout_is_valid(ask->contents_layout))
+        return false;
     return ask->length <= CHUNK_SIZE && layout_is_valid(ask->layout) &&
            layout_is_valid(ask->new_layout) &&
            copier_source_is_valid(&ask->id, ask->base, ask->packed_length);

@@ -79,15 +79,21 @@ static struct cow *next_in_turn(const struct cow_queue *all)
 
 static void start_next(struct disk_target *dt);
 
+static uint8_t new_layout_of(const struct msg_chunk_cow *m)
+{
+    return chunk_id_is_single(&m->id) ? m->new_layout : m->shard.layout;
+}
+
 static void run_cow(struct co *co, void *arg)
 {
     struct cow *t = arg;
     const struct msg_chunk_cow *m = &t->ask;
     struct copier_order order = {
         .id = m->id,
-        .new_id = {m->new_inode, m->packed_length != 0 ? 0 : m->id.index, m->new_generation},
+        .new_id = {m->new_inode, m->packed_length != 0 ? m->new_index : m->id.index,
+                   m->new_generation},
         .layout = m->shard.layout,
-        .new_layout = m->shard.layout,
+        .new_layout = new_layout_of(m),
         .cold = m->cold,
         .base = m->base,
         .packed_length = m->packed_length,
@@ -136,7 +142,13 @@ static int check(const struct disk_target *dt, const struct msg_chunk_cow *m,
         inode_is_snapped(m->new_inode) || m->length > CHUNK_SIZE ||
         (m->cold.layout != 0 && !cold_is_valid(&m->cold)))
         return -ERR_INVALID;
-    if (shard_table_chain(&dt->table, m->shard.layout, m->shard.shard).epoch == 0)
+    bool has_place = chunk_id_is_single(&m->id) ? m->new_index < FILE_CHUNKS_MAX &&
+                                                      layout_is_valid(m->new_layout) /* E17 */
+                                                : m->new_index == 0;
+    if (!has_place)
+        return -ERR_INVALID;
+    if (shard_table_chain(&dt->table, m->shard.layout, m->shard.shard).epoch == 0 ||
+        shard_table_chain(&dt->table, new_layout_of(m), m->shard.shard).epoch == 0)
         return -ERR_STALE;
     bool is_full = count_of(&dt->copying->cow_queue.waiting, NULL) >= WAITING_MAX ||
                    count_of(&dt->copying->cow_queue.waiting, client) >= CLIENT_WAITING_MAX;

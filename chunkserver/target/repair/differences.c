@@ -449,8 +449,9 @@ int differences_pass_on(struct co *co, const struct chunk_id *old_id, const stru
     struct hashes own;
     if (!old)
         return 0;
+    bool has_same_offsets = !chunk_id_is_bundle(old_id) || chunk_id_is_single(old_id);
     struct difference d = {
-        .id = *new_id, .layout = layout, .offset = chunk_id_is_bundle(old_id) ? 0 : old->offset};
+        .id = *new_id, .layout = layout, .offset = has_same_offsets ? old->offset : 0};
     if (compare_at(co, &d, &own) == LIKENESS_DIFFERENT) /* each member has cloned its own */
         d.version = own.version;
     return co_result(co, record(co, &d) || d.version.epoch != 0 ? 0 : -ERR_UNAVAILABLE);

@@ -29,7 +29,7 @@ static int search_shard(void *arg)
            count > 0)
         for (const struct store_entry *e = s->rows; e < s->rows + count; e++)
             if ((e->flags & STORE_ENTRY_LOST) && chunk_id_is_bundle(&e->id) &&
-                s->found.count < LOST_BUNDLES_MAX)
+                !chunk_id_is_single(&e->id) && s->found.count < LOST_BUNDLES_MAX)
                 s->found.bundles[s->found.count++].inode = e->id.inode;
     return status;
 }

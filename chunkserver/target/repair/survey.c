@@ -22,7 +22,7 @@ struct survey {
     struct store *store;
     struct msg_chunk_list list;
     struct msg_repair_read read;
-    uint64_t bundle;
+    struct msg_bundle_contents contents;
     uint16_t code;
     struct store_entry *rows; /* of a listing */
     uint32_t row_count;
@@ -137,11 +137,30 @@ static int read_contents(struct store *store, uint64_t bundle, struct bytes *ret
     return status;
 }
 
+/* A cold single has no such chunk. Each part names the member, and its version has the rest. */
+static int read_label(struct store *store, const struct chunk_id *part, struct bytes *ret_members)
+{
+    struct store_entry e;
+    struct rec_member member = {.length = 0};
+    int status = store_stat(store, part, &e);
+    if (status == 0)
+        status = store_label(store, part, &member.id);
+    if (status != 0)
+        return status;
+    struct cold cold = cold_of_version(e.layout, e.version);
+    member.length = cold.length;
+    member.seq = cold.seq;
+    put_rec_member(ret_members, &member);
+    return cold_is_valid(&cold) && member.id.generation != 0 ? 0 : -ERR_CORRUPT;
+}
+
 static void contents_run(struct work *work)
 {
     struct survey *v = CONTAINER_OF(work, struct survey, work);
     struct bytes members = {0};
-    work->status = read_contents(v->store, v->bundle, &members);
+    work->status = v->contents.part.inode != 0
+                       ? read_label(v->store, &v->contents.part, &members)
+                       : read_contents(v->store, v->contents.bundle, &members);
     v->code = MSG_bundle_contents_r;
     encode_bundle_contents_r(&v->answer,
                              &(struct msg_bundle_contents_r){.members = bytes_slice(&members)});
@@ -157,7 +176,7 @@ void survey_on_contents(struct disk_target *dt, struct rpc_request *take_request
         return;
     }
     struct survey *v = xcalloc(1, sizeof *v);
-    v->bundle = m.bundle;
+    v->contents = m;
     survey_submit(v, pending_create(dt, take_request), contents_run);
 }
 

@@ -208,7 +208,7 @@ static bool may_use_reserve(const struct disk_target *dt, const struct wire_shar
 static void check_space(struct pending *p, const struct msg_chunk_write *m)
 {
     bool unpacks = (m->flags & CHUNK_WRITE_UNPACKS) != 0;
-    if (chunk_id_is_servers(&m->id)) {
+    if (chunk_id_compacts(&m->id)) {
         p->lacks_room = exceeds_reserve(p, 8);
         p->over_limit = p->lacks_room ? -ERR_NO_SPACE : 0;
         return;
@@ -231,7 +231,7 @@ void checks_start_write(struct pending *p, struct chain_event *e)
     p->meets_loss = may_meet_loss(p->dt, &m->shard);
     p->counts_inodes = space->inodes_total > 0 && space->inodes_free < INODES_FEW;
     p->may_outrun_mark = p->dt->heartbeat.may_mark_full && (m->flags & CHUNK_WRITE_CREATE) &&
-                         !chunk_id_is_servers(&m->id) && is_past_mark(space, BYTES_FEW, INODES_FEW);
+                         !chunk_id_compacts(&m->id) && is_past_mark(space, BYTES_FEW, INODES_FEW);
     check_space(p, m);
     if (p->payload_size <= CHECK_INLINE_MAX && !p->meets_loss && !p->lacks_room &&
         !p->may_hide_loss && !p->counts_inodes && !p->may_outrun_mark) {
