@@ -146,11 +146,11 @@ static int take_read(struct chunk_io *io, struct rpc_reply *reply)
         struct chunk_peer *peer = chunk_peer_find(io->c, io->target);
         const struct shard_table *table = client_shard_table(io->c);
         uint32_t shard = shard_of(io);
-        struct chain_view chain = shard_table_chain(table, io->layout, shard);
+        struct chain_view chain = shard_table_chain(table, warm_table_of(io), shard);
         encode_chunk_suspect(
             &body, &(struct msg_chunk_suspect){
                        .id = id,
-                       .shard = {.layout = io->layout, .shard = shard, .epoch = chain.epoch},
+                       .shard = {.layout = warm_table_of(io), .shard = shard, .epoch = chain.epoch},
                        .block = bad_block,
                        .session = io->session});
         /* The replica's scrub would find it too: this only hastens the repair. */
@@ -314,6 +314,7 @@ static void encode(struct chunk_io *io, struct wire_shardref shard, struct bytes
         return;
     case CHUNK_IO_COW:
         options->code = MSG_chunk_cow;
+        bool is_single = packed_is_single(&io->packed);
         encode_chunk_cow(body, &(struct msg_chunk_cow){.id = chunk_io_stored(io),
                                                        .shard = shard,
                                                        .session = io->session,
@@ -324,7 +325,9 @@ static void encode(struct chunk_io *io, struct wire_shardref shard, struct bytes
                                                        .keeps_damage = io->keeps_damage,
                                                        .cold = io->cold,
                                                        .base = io->packed.block * BLOCK_SIZE,
-                                                       .packed_length = io->packed.length});
+                                                       .packed_length = io->packed.length,
+                                                       .new_index = is_single ? io->id.index : 0,
+                                                       .new_layout = is_single ? io->layout : 0});
         return;
     }
     UNREACHABLE("chunk io %d", io->kind);
@@ -389,20 +392,14 @@ static bool has_moved_away(const struct chunk_io *io)
 
 /* E4: the replicas or parts are out of reach, and a newer chunk map may name other parts, or a
  * bundle. */
-static bool may_have_cooled(const struct chunk_io *io, const struct chain_view *chain)
+static bool may_have_moved(const struct chunk_io *io, const struct chain_view *chain)
 {
     const struct shard_table *t = client_shard_table(io->c);
     if (!io->map_may_be_stale || io->cold.layout != 0)
         return io->map_may_be_stale && chain->reader_count == 0;
-    if (chain->reader_count > 0 && shard_table_target(t, chain->reader[0])->state == TARGET_UP &&
-        !shard_proof(shard_table_shard(t, io->layout, shard_of(io))).waits)
-        return false;
-    if (io->id.index == 0)
-        return true;
-    TABLE_EACH(layout)
-        if (layout_is_cold(layout) && t->shards[layout])
-            return true;
-    return false;
+    return chain->reader_count == 0 ||
+           shard_table_target(t, chain->reader[0])->state != TARGET_UP ||
+           shard_proof(shard_table_shard(t, warm_table_of(io), shard_of(io))).waits;
 }
 
 static void attempt(struct chunk_io *io)
@@ -432,7 +429,7 @@ static void attempt(struct chunk_io *io)
         return;
     }
     const struct shard_table *table = client_shard_table(c);
-    struct wire_shardref shard = {.layout = io->layout};
+    struct wire_shardref shard = {.layout = warm_table_of(io)};
     struct chain_view chain = {0};
     if (table->version != 0) {
         shard.shard = shard_of(io);
@@ -442,7 +439,7 @@ static void attempt(struct chunk_io *io)
         io->first_epoch = io->first_epoch != 0 ? io->first_epoch : chain.epoch;
     }
     /* Never from chunk_io_start. */
-    if (io->state == CHUNK_IO_WAITING && (has_moved_away(io) || may_have_cooled(io, &chain))) {
+    if (io->state == CHUNK_IO_WAITING && (has_moved_away(io) || may_have_moved(io, &chain))) {
         end(io, -ERR_LOST_CHUNK);
         return;
     }

@@ -13,16 +13,21 @@ static inline uint32_t shard_of(const struct chunk_io *io)
     return ring_shard_of_chunk(id.inode, id.index, client_shard_table(io->c)->shard_count);
 }
 
+static inline uint8_t warm_table_of(const struct chunk_io *io)
+{
+    return io->packed.layout != 0 ? io->packed.layout : io->layout;
+}
+
 static inline uint8_t table_of(const struct chunk_io *io)
 {
-    return io->cold.layout != 0 ? io->cold.layout : io->layout;
+    return io->cold.layout != 0 ? io->cold.layout : warm_table_of(io);
 }
 
 static inline struct chain_view chain_of(const struct chunk_io *io)
 {
     return io->cold.layout != 0
                ? chunk_peer_cold_readers(io, shard_of(io))
-               : shard_table_chain(client_shard_table(io->c), io->layout, shard_of(io));
+               : shard_table_chain(client_shard_table(io->c), warm_table_of(io), shard_of(io));
 }
 
 #endif

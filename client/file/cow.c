@@ -125,7 +125,7 @@ static void copy(struct resize *r, struct chunk_place place)
     io->cold = place.cold;
     io->packed = place.packed;
     io->turn = r->cow.index + r->cow.tries;
-    io->keeps_damage = r->cow.damaged >= layout_copies(place.layout);
+    io->keeps_damage = r->cow.damaged >= layout_copies(chunk_place_table(&place));
     chunk_io_start(io);
 }
 

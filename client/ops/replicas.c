@@ -235,7 +235,7 @@ static unsigned count_chunk(const struct client_file *f, uint32_t index, struct 
     struct chunk_place place = file_locate(f, (uint64_t)index * CHUNK_SIZE);
     struct chunk_id id = chunk_place_stored(&place);
     uint32_t shard = ring_shard_of_chunk(id.inode, id.index, table->shard_count);
-    struct chain_view chain = shard_table_chain(table, place.layout, shard);
+    struct chain_view chain = shard_table_chain(table, chunk_place_table(&place), shard);
     unsigned good = 0;
     for (unsigned i = 0; i < chain.insync_count; i++) {
         const struct target *t = shard_table_target(table, chain.member[i]);

@@ -85,6 +85,11 @@ static inline struct chunk_id chunk_place_stored(const struct chunk_place *place
 {
     return place->packed.bundle != 0 ? packed_bundle(&place->packed) : place->id;
 }
+/* The table of its replicas, if it has any. */
+static inline uint8_t chunk_place_table(const struct chunk_place *place)
+{
+    return place->packed.layout != 0 ? place->packed.layout : place->layout;
+}
 /* Says which chunk to ask for the bytes from `offset` on. The map must be loaded. */
 struct chunk_place chunk_map_locate(const struct chunk_map *map, uint64_t inode, uint64_t offset);
 

@@ -76,7 +76,7 @@ static bool is_final(const struct disks *d, const struct chunk_report *c)
 
 void file_report_add(struct file_report *f, const struct chunk_report *c, bool is_settled)
 {
-    uint64_t begin = chunk_report_offset(c);
+    uint64_t begin = c->offset;
     struct loss loss = loss_of(c);
     f->is_unchecked = f->is_unchecked || c->copy_count == 0;
     f->differs = f->differs || c->differs;
@@ -229,12 +229,13 @@ static int check_member(struct disks *d, struct chunk_check *check, struct map *
         *c = *known;
     else
         status = disks_persist(d, check_chunk, check);
-    if (bundles && !known && status == 0 && c->copy_count > 0 &&
-        bundles->count < KEPT_BUNDLES_MAX) {
+    if (bundles && !known && !packed_is_single(&member.packed) && status == 0 &&
+        c->copy_count > 0 && bundles->count < KEPT_BUNDLES_MAX) {
         struct chunk_report *kept = xmalloc(sizeof *kept);
         *kept = *c;
         (void)map_put(bundles, c->id.inode, kept);
     }
+    c->offset = member.offset;
     c->packed = member.packed;
     c->length = member.length;
     c->part = member.part;
@@ -284,11 +285,13 @@ static int examine_slots(struct disks *d, const struct msg_meta_chunks_r *r, str
         struct chunk_id id =
             slot.bundle != 0 ? packed_bundle(&packed) : slot_chunk(x->report.inode, &slot);
         uint64_t left = x->report.size > begin ? x->report.size - begin : 0;
+        uint8_t warm_layout = packed.layout != 0 ? packed.layout : r->layout;
         struct chunk_check check = {
             .report = {.id = id,
+                       .offset = begin,
                        .packed = packed,
                        .cold = slot.cold,
-                       .layout = slot.cold.layout != 0 ? slot.cold.layout : r->layout,
+                       .layout = slot.cold.layout != 0 ? slot.cold.layout : warm_layout,
                        .shard = ring_shard_of_chunk(id.inode, id.index, d->table.shard_count),
                        .length = slot.length,
                        .part = left < CHUNK_SIZE ? (uint32_t)left : CHUNK_SIZE},

@@ -22,18 +22,13 @@ struct chunk_report {
     const char *parts[SLOTS_MAX]; /* their conditions, by slot */
     uint8_t layout;
     uint32_t shard;
+    uint64_t offset;     /* where it begins in its file */
     uint32_t length;     /* as the metadata has it */
     uint32_t part;       /* bytes of the file in this chunk */
     unsigned copy_count; /* in sync; 0 = not checked, because they do not answer */
     struct copy_report copy[CHAIN_VIEW_MAX];
     bool differs; /* the copies contradict each other, which only a defect can cause */
 };
-
-/* Where the chunk begins in its file. */
-static inline uint64_t chunk_report_offset(const struct chunk_report *c)
-{
-    return c->packed.bundle != 0 ? 0 : (uint64_t)c->id.index * CHUNK_SIZE;
-}
 
 struct file_report {
     uint64_t inode, size;

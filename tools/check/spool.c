@@ -71,7 +71,7 @@ static void add_chunk(struct fetch *f, uint8_t layout, const struct rec_dump_chu
     bool lacks_end = r->bundle.inode != 0 && r->bundle_length < r->length;
     c.length = lacks_end ? UINT32_MAX : r->bundle_base + r->length;
     c.shard = (uint16_t)ring_shard_of_chunk(id.inode, id.index, f->shard_count);
-    c.layout = layout;
+    c.layout = r->bundle_layout != 0 ? r->bundle_layout : layout;
     (void)fwrite(&c, sizeof c, 1, f->chunks);
     f->spool->chunk_count++;
 }
@@ -101,7 +101,8 @@ static int add_inode(struct fetch *f, const struct rec_dump_inode *i)
                                            .origin = i->first_origin,
                                            .bundle = i->first_bundle,
                                            .bundle_base = i->first_bundle_base,
-                                           .bundle_length = i->first_bundle_length});
+                                           .bundle_length = i->first_bundle_length,
+                                           .bundle_layout = i->first_bundle_layout});
     for (; f->next.inode != 0 && f->next.inode <= i->number; read_further(f))
         if (f->next.inode == i->number)
             add_chunk(f, i->layout, &f->next);

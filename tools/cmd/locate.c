@@ -30,13 +30,14 @@ static void add_row(struct listing *l, const struct chunk_report *c, uint32_t ta
                        (unsigned long long)copy->version.seq);
         length = json_integer(copy->length);
     }
-    json_array_append_new(
-        l->rows,
-        json_pack("{s:o s:s s:s s:o s:s? s:o s:s s:o}", "offset",
-                  json_of_number(chunk_report_offset(c)), "chunk", chunk, "shard", shard, "disk",
-                  json_of_text(disks_name(l->disks, target)), "version",
-                  is_present ? version : NULL, "length", length, "state", state, "bundle_offset",
-                  c->packed.bundle != 0 ? json_integer((json_int_t)c->packed.block * BLOCK_SIZE)
+    json_array_append_new(l->rows,
+                          json_pack("{s:o s:s s:s s:o s:s? s:o s:s s:o}", "offset",
+                                    json_of_number(c->offset), "chunk", chunk, "shard", shard,
+                                    "disk", json_of_text(disks_name(l->disks, target)), "version",
+                                    is_present ? version : NULL, "length", length, "state", state,
+                                    "bundle_offset",
+                                    c->packed.bundle != 0 && !packed_is_single(&c->packed)
+                                        ? json_integer((json_int_t)c->packed.block * BLOCK_SIZE)
                                         : json_null()));
 }
 

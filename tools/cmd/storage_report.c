@@ -24,18 +24,17 @@ static const struct {
     [COLD_ENCODED] = {"erasure-coded", NULL},
     [COLD_REPLICATED] = {"replicated", "no cold rule asks for an erasure code"},
     [COLD_UNRULED] = {"cold, no rule", "they stay erasure-coded until a rule applies to them"},
-    [COLD_TOO_SMALL] = {"too small", "files under 1 MiB keep their replicas if they are clones, or "
-                                     "until: cairn upgrade finish"},
+    [COLD_TOO_SMALL] = {"too small", "they have no data"},
     [COLD_TOO_SPARSE] = {"too sparse", "files that are mostly holes keep their replicas"},
     [COLD_TOO_NEW] = {"too new", "they are converted once their mtime is older than --after"},
     [COLD_DUE] = {"due", "a job converts them unless they are being written; see cairn job ls"},
     [COLD_SAFER] = {"more durable now",
                     "the rule would lower their durability; to apply it anyway, set it with "
                     "--force, and also the rules of their other hard links"},
-    [COLD_SHARED] = {"shared", "they are clones of files with another policy; give those the same "
-                               "rule, or copy them with cp --reflink=never"},
+    [COLD_SHARED] = {"shared", "they share their data with clones or snapshots that need another form; "
+                               "give those the same rule, or copy these with cp --reflink=never"},
     [COLD_NO_SPACE] = {"no space",
-                       "they need a new copy, and a disk of their class is over 85 % full"},
+                       "they need replicas, and a disk of their class is over 85 % full"},
 };
 
 /* ---- totals ---- */

@@ -120,6 +120,7 @@ static const struct {
     [JOB_NO_REPLY] = {"no_reply", "their servers are not ready yet",
                       "they continue automatically; if not, see: cairn health"},
     [JOB_HELD] = {"held", "deletes are held after a restore", "for advice, run: cairn health"},
+    [JOB_UPGRADE] = {"upgrade", "the upgrade is not finished", "see: cairn upgrade"},
 };
 
 static unsigned reason_index(uint8_t reason)
