@@ -232,6 +232,8 @@ static struct placed place_of(struct metaserver *m, const struct fs_trashed *fil
     bool is_packed = s.packed.bundle != 0;
     struct placed p = {file->layout, (double)file->blocks / file->chunk_count * BLOCK_SIZE,
                        is_packed ? packed_bundle(&s.packed) : *id};
+    if (s.packed.layout != 0)
+        p.layout = s.packed.layout;
     if (s.cold.layout != 0) {
         p.layout = s.cold.layout;
         p.bytes = (double)sealed_part_bytes(&s) / layout_copies(s.cold.layout);

@@ -10,12 +10,6 @@
 #define ORDER(a, b) (((a) > (b)) - ((a) < (b)))
 enum { READERS = 32, READ_MS = 60000 };
 
-struct holder {
-    uint64_t bundle;
-    struct rpc_peer *peer;
-    uint8_t layout;
-};
-
 struct reading {
     struct bundle_search *search;
     size_t bundle_next, holder_next;
@@ -27,7 +21,7 @@ struct reading {
 struct reader {
     struct reading *reading;
     struct fs_found_bundle *bundle;
-    const struct holder *holder, *holder_end;
+    const struct bundle_holder *holder, *holder_end;
 };
 
 void bundle_search_add(struct bundle_search *s, const struct fs_found_bundle *b)
@@ -35,10 +29,9 @@ void bundle_search_add(struct bundle_search *s, const struct fs_found_bundle *b)
     bytes_append(&s->bundles, b, sizeof *b);
 }
 
-void bundle_search_add_holder(struct bundle_search *s, uint64_t bundle, uint8_t layout,
-                              struct rpc_peer *peer)
+void bundle_search_add_holder(struct bundle_search *s, const struct bundle_holder *holder)
 {
-    bytes_append(&s->holders, &(struct holder){bundle, peer, layout}, sizeof(struct holder));
+    bytes_append(&s->holders, holder, sizeof *holder);
 }
 
 /* ---- reading ---- */
@@ -50,15 +43,28 @@ static void add_members(struct bundle_search *s, const struct fs_found_bundle *b
     uint32_t block = 0;
     for (; rec_member_next(&all, &m); block += member_blocks(m.length)) {
         struct found_member one = {
-            .chunk = {m.id, {b->id.inode, BUNDLE_OF_SERVER, block, m.length}, m.seq},
+            .chunk = {m.id, {b->id.inode, (uint8_t)b->id.index, block, m.length, 0}, m.seq},
             .bundle = b,
             .shard = ring_shard_of_chunk(m.id.inode, m.id.index, s->shard_count)};
-        if (!packed_is_valid(&one.chunk.packed) || m.id.index != 0 || chunk_id_is_bundle(&m.id) ||
-            export_of(m.id.inode) != export_of(b->id.inode))
+        uint32_t index_end = chunk_id_is_single(&b->id) ? FILE_CHUNKS_MAX : 1;
+        if (!packed_is_valid(&one.chunk.packed) || m.id.index >= index_end ||
+            chunk_id_is_bundle(&m.id) || export_of(m.id.inode) != export_of(b->id.inode))
             continue;
         bytes_append(&s->members, &one, sizeof one);
         s->generation = m.id.generation > s->generation ? m.id.generation : s->generation;
     }
+}
+
+/* Skips the holders that speak of another bundle with this number: a restore without some disks may
+ * have given it out again. False: none is left. */
+static bool find_holder(struct reader *r)
+{
+    bool has_labels = chunk_id_is_single(&r->bundle->id) && r->bundle->cold.layout != 0;
+    for (; r->holder < r->holder_end; r->holder++)
+        if (has_labels ? cold_equal(&r->holder->cold, &r->bundle->cold)
+                       : r->holder->part.inode == 0)
+            return true;
+    return false;
 }
 
 /* Goes on to the next new bundle that has a table of contents. One without is that of a try that
@@ -67,7 +73,7 @@ static bool take_bundle(struct reader *r)
 {
     struct reading *all = r->reading;
     struct fs_found_bundle *bundles = (void *)all->search->bundles.data;
-    const struct holder *holders = (void *)all->search->holders.data;
+    const struct bundle_holder *holders = (void *)all->search->holders.data;
     size_t holder_count = all->search->holders.size / sizeof *holders;
     while (all->bundle_next < all->search->bundles.size / sizeof *bundles) {
         r->bundle = &bundles[all->bundle_next++];
@@ -81,6 +87,8 @@ static bool take_bundle(struct reader *r)
             continue;
         r->holder = holders + all->holder_next;
         r->holder_end = holders + end;
+        if (!find_holder(r))
+            continue;
         r->bundle->contents_layout = r->holder->layout;
         return true;
     }
@@ -97,7 +105,8 @@ static void on_contents(void *arg, struct rpc_reply *reply)
     int status = reply->status ? reply->status : decode_bundle_contents_r(reply->body, &contents);
     if (status == 0)
         add_members(all->search, r->bundle, contents.members);
-    bool has_other = status != 0 && ++r->holder < r->holder_end;
+    r->holder++;
+    bool has_other = status != 0 && find_holder(r);
     all->unread_count += status != 0 && !has_other;
     if (has_other || take_bundle(r))
         ask(r);
@@ -108,7 +117,8 @@ static void on_contents(void *arg, struct rpc_reply *reply)
 static void ask(struct reader *r)
 {
     struct bytes body = {0};
-    encode_bundle_contents(&body, &(struct msg_bundle_contents){.bundle = r->holder->bundle});
+    encode_bundle_contents(
+        &body, &(struct msg_bundle_contents){.bundle = r->holder->bundle, .part = r->holder->part});
     struct rpc_call_options call = {.code = MSG_bundle_contents,
                                     .body = bytes_slice(&body),
                                     .deadline_ms = loop_now_ms() + READ_MS};
@@ -121,19 +131,29 @@ static void ask(struct reader *r)
 
 static int by_holder(const void *left, const void *right)
 {
-    return ORDER(((const struct holder *)left)->bundle, ((const struct holder *)right)->bundle);
+    return ORDER(((const struct bundle_holder *)left)->bundle,
+                 ((const struct bundle_holder *)right)->bundle);
 }
 
-/* Of one chunk, the newest bytes come first; then the bundle in the best state; then the newest. */
+/* Of one chunk, the newest bytes come first. Then a readable bundle, the longest member, the bundle
+ * in the best state, and the newest bundle. */
 static int best_first(const void *left, const void *right)
 {
     const struct found_member *a = left, *b = right;
-    int order = a->shard != b->shard ? ORDER(a->shard, b->shard)
-                                     : chunk_id_compare(&a->chunk.id, &b->chunk.id);
-    if (order != 0 || a->chunk.seq != b->chunk.seq)
-        return order != 0 ? order : ORDER(b->chunk.seq, a->chunk.seq);
-    return a->bundle->state != b->bundle->state ? ORDER(b->bundle->state, a->bundle->state)
-                                                : ORDER(b->bundle->id.inode, a->bundle->id.inode);
+    const int orders[] = {
+        ORDER(a->shard, b->shard),
+        chunk_id_compare(&a->chunk.id, &b->chunk.id),
+        ORDER(b->chunk.seq, a->chunk.seq),
+        ORDER(b->bundle->state > BUNDLE_UNREADABLE, a->bundle->state > BUNDLE_UNREADABLE),
+        ORDER(b->bundle->state > BUNDLE_LOST, a->bundle->state > BUNDLE_LOST),
+        ORDER(b->chunk.packed.length, a->chunk.packed.length),
+        ORDER(b->bundle->state, a->bundle->state),
+        ORDER(b->bundle->id.inode, a->bundle->id.inode),
+    };
+    for (size_t i = 0; i < sizeof orders / sizeof *orders; i++)
+        if (orders[i] != 0)
+            return orders[i];
+    return 0;
 }
 
 static void sort(struct bytes *list, size_t size, int (*compare)(const void *, const void *))
@@ -158,7 +178,7 @@ void bundle_search_read(struct bundle_search *s)
     struct reading all = {.search = s};
     struct reader readers[READERS];
     sort(&s->bundles, sizeof(struct fs_found_bundle), fs_found_bundle_compare);
-    sort(&s->holders, sizeof(struct holder), by_holder);
+    sort(&s->holders, sizeof(struct bundle_holder), by_holder);
     for (unsigned i = 0; i < READERS; i++) {
         readers[i] = (struct reader){.reading = &all};
         if (take_bundle(&readers[i]))
@@ -170,7 +190,7 @@ void bundle_search_read(struct bundle_search *s)
         exit(1);
     if (all.unread_count > 0)
         (void)printf("warning: the table of contents of %" PRIu64
-                     " bundles of small files cannot be read. Files that were packed into them "
+                     " bundles cannot be read. Files that were packed or erasure-coded "
                      "after the backup may be unreadable; `cairn damage ls` lists them\n",
                      all.unread_count);
     keep_best(&s->members);

@@ -1,5 +1,5 @@
 /* The bundles that a restore finds on the disks, and the chunks that were packed since the backup
- * (docs/internals/bundles.md, "Restore"). For restore_chunks.c. On the loop. */
+ * (docs/internals/mover.md, "Restore"). For restore_chunks.c. On the loop. */
 #ifndef CAIRN_METASERVER_BACKUP_RESTORE_BUNDLES_H
 #define CAIRN_METASERVER_BACKUP_RESTORE_BUNDLES_H
 
@@ -11,7 +11,7 @@ struct bundle_search {
     struct metaserver *m;
     uint32_t shard_count;
     struct bytes bundles; /* struct fs_found_bundle */
-    struct bytes holders; /* of tables of contents */
+    struct bytes holders; /* struct bundle_holder */
     struct bytes members; /* struct found_member */
     uint32_t generation;  /* the highest of a member */
 };
@@ -23,10 +23,18 @@ struct found_member {
     uint32_t shard; /* of the chunk's own id */
 };
 
-/* These two collect what a listing finds, in any order. `peer` must live until the read is over. */
+/* A disk that can say what a bundle holds. */
+struct bundle_holder {
+    uint64_t bundle;
+    struct rpc_peer *peer; /* it must live until the read is over */
+    uint8_t layout;        /* of the table of contents; or 0, and then it has this part: */
+    struct chunk_id part;
+    struct cold cold;
+};
+
+/* These two collect what a listing finds, in any order. */
 void bundle_search_add(struct bundle_search *s, const struct fs_found_bundle *b);
-void bundle_search_add_holder(struct bundle_search *s, uint64_t bundle, uint8_t layout,
-                              struct rpc_peer *peer);
+void bundle_search_add_holder(struct bundle_search *s, const struct bundle_holder *holder);
 /* Sorts s->bundles, and reads the table of contents of each new one. Runs the loop. Prints a
  * warning if no holder can read one. */
 void bundle_search_read(struct bundle_search *s);

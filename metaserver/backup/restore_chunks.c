@@ -10,7 +10,7 @@
 #include "metaserver/backup/backup.h"
 #include "metaserver/backup/restore_bundles.h"
 #include "metaserver/backup/restore_parts.h"
-#include "metaserver/fs/cold/cold.h"
+#include "metaserver/fs/bundles/bundles.h"
 
 enum { LANES = 32, LIST_MS = 60000 };
 
@@ -18,8 +18,8 @@ enum { LANES = 32, LIST_MS = 60000 };
 struct copy {
     struct fs_found chunk;
     struct chunk_version version;
-    struct cold cold;   /* if chunk.is_cold */
-    bool has_all_parts; /* the same */
+    struct cold cold; /* if chunk.is_cold */
+    unsigned missing; /* the same: parts */
 };
 
 /* One of LANES parallel series of requests. It lists one shard number after the other. */
@@ -105,7 +105,10 @@ static int by_chunk(const struct copy *a, const struct copy *b)
 static int newest_first(const void *left, const void *right)
 {
     const struct copy *a = left, *b = right;
-    return by_chunk(a, b) != 0 ? by_chunk(a, b) : chunk_version_compare(&b->version, &a->version);
+    int order = by_chunk(a, b);
+    if (order == 0)
+        order = chunk_version_compare(&b->version, &a->version);
+    return order != 0 ? order : a->chunk.is_partial - b->chunk.is_partial;
 }
 
 static struct copy copy_of(const struct listing *l, uint8_t layout,
@@ -120,6 +123,7 @@ static int compare_chunks(const void *left, const void *right)
 struct replicas {
     unsigned count;
     uint64_t seq;
+    uint32_t length;
 };
 
 static struct replicas find_replicas(const struct copy *all, size_t count, const struct copy *of)
@@ -127,9 +131,9 @@ static struct replicas find_replicas(const struct copy *all, size_t count, const
     const struct copy *at = count ? bsearch(of, all, count, sizeof *all, compare_chunks) : NULL;
     while (at && at > all && by_chunk(at - 1, of) == 0)
         at--;
-    struct replicas r = {0, at ? at->version.seq : 0};
+    struct replicas r = {0, at ? at->version.seq : 0, at ? at->chunk.length : 0};
     for (; at && at < all + count && by_chunk(at, of) == 0 && at->version.seq == r.seq; at++)
-        r.count++;
+        r.count += !at->chunk.is_partial;
     return r;
 }
 
@@ -177,7 +181,8 @@ static void fold_parts(struct lane *lane)
                                           .version_seq = best.cold.seq,
                                           .length = best.cold.length};
         struct copy one = copy_of(l, best.cold.warm_layout, &row);
-        bool has_cooled = is_cold(l, lane->ask.shard, &best,
+        bool has_cooled = chunk_id_is_single(&row.id) ||
+                          is_cold(l, lane->ask.shard, &best,
                                   find_replicas((void *)lane->found.data, replica_count, &one));
         bool is_news = !l->table->shards[known.layout] ||
                        leaves_code(l, lane->ask.shard, &known, known_count, &best);
@@ -186,7 +191,7 @@ static void fold_parts(struct lane *lane)
         one.chunk.is_cold = true;
         one.chunk.is_partial = !best.is_whole;
         one.cold = best.cold;
-        one.has_all_parts = best.missing == 0;
+        one.missing = best.missing;
         if (has_cooled)
             bytes_append(&lane->found, &one, sizeof one);
         if (is_news && !l->only_bundles)
@@ -195,8 +200,37 @@ static void fold_parts(struct lane *lane)
     bytes_clear(&lane->parts);
 }
 
-/* Adds a copy for each chunk in a new bundle, and decides its place. The bundle takes the place of
- * other copies only if it is complete. Otherwise it may be that of a failed try. */
+/* True if silent disks may have the chunk where the backup expects it. `warm`: its table if it is
+ * loose there. */
+static bool may_be_on_silent(const struct listing *l, const struct sealed *old, uint8_t warm)
+{
+    struct chunk_id id = old->packed.bundle != 0 ? packed_bundle(&old->packed) : old->id;
+    uint8_t layout = old->packed.layout != 0 ? old->packed.layout : warm;
+    if (old->cold.layout != 0)
+        layout = old->cold.layout;
+    return count_silent(l, layout, ring_shard_of_chunk(id.inode, id.index, l->table->shard_count)) >
+           0;
+}
+
+/* True if the chunk is better off in the new bundle than where the backup has it. `r`: the copies
+ * under its own id. A bundle that is not complete may be that of a failed try. */
+static bool prefers_bundle(const struct listing *l, const struct found_member *m, struct replicas r)
+{
+    struct sealed old;
+    (void)fs_stored(l->m->view, &m->chunk.id, &old);
+    bool has_other = (r.count > 0 && r.seq == m->chunk.seq) ||
+                     fs_is_in_found_bundle(l->m->view, l->seen, &m->chunk.id, 0);
+    bool is_trimmed =
+        m->chunk.packed.length < old.packed.length || m->chunk.packed.length < r.length;
+    if (has_other)
+        return m->bundle->state == BUNDLE_COMPLETE && !is_trimmed;
+    if (m->bundle->state > BUNDLE_UNREADABLE || !packed_is_single(&m->chunk.packed))
+        return true;
+    return !may_be_on_silent(l, &old,
+                             m->bundle->layout); /* a try has a label from its first part on */
+}
+
+/* Adds a copy for each chunk in a new bundle, and decides its place. */
 static void add_members(struct lane *lane)
 {
     struct listing *l = lane->listing;
@@ -212,16 +246,19 @@ static void add_members(struct lane *lane)
                                                                 .version_epoch = UINT64_MAX,
                                                                 .version_seq = found.seq,
                                                                 .length = found.packed.length});
-        struct replicas r = find_replicas((void *)lane->found.data, replica_count, &one);
+        struct copy own = one;
+        struct cold cold = fs_chunk_cold(l->m->view, &found.id);
+        own.chunk.layout = cold.layout != 0 ? cold.warm_layout : b->layout;
+        struct replicas r = find_replicas((void *)lane->found.data, replica_count, &own);
         if (r.seq > found.seq) /* written after an earlier restore that has not seen the bundle */
             continue;
-        bool has_other = (r.count > 0 && r.seq == found.seq) ||
-                         fs_is_in_found_bundle(l->m->view, l->seen, &found.id);
-        one.chunk.is_partial = b->state == BUNDLE_UNREADABLE;
-        if (has_other && b->state != BUNDLE_COMPLETE)
-            found.packed = (struct packed){0};
-        else
+        one.chunk.is_member = true;
+        one.chunk.is_cold = packed_is_single(&found.packed);
+        one.chunk.is_partial = b->state <= BUNDLE_UNREADABLE;
+        if (prefers_bundle(l, &all[n], r))
             bytes_append(&lane->found, &one, sizeof one);
+        else
+            found.packed = (struct packed){0};
         bytes_append(&l->packed, &found, sizeof found);
     }
 }
@@ -230,29 +267,40 @@ static void add_members(struct lane *lane)
 static void add_bundle(struct lane *lane, const struct copy *best, const struct copy *end)
 {
     struct listing *l = lane->listing;
-    struct replicas r = find_replicas(best, (size_t)(end - best), best);
-    uint32_t members[SLOTS_MAX + 1];
-    bool has_all = best->chunk.is_cold
-                       ? best->has_all_parts
-                       : r.count >= list_members(l, best->chunk.layout, lane->ask.shard, members);
-    if (!best->chunk.is_draft)
-        bundle_search_add(&l->bundles, &(struct fs_found_bundle){
-                                           .id = best->chunk.id,
-                                           .cold = best->cold,
-                                           .length = best->chunk.length,
-                                           .layout = best->chunk.layout,
-                                           .state = best->chunk.is_partial ? BUNDLE_UNREADABLE
-                                                    : has_all              ? BUNDLE_COMPLETE
-                                                                           : BUNDLE_DEGRADED,
-                                           .is_new = fs_bundle_is_new(l->m->view, &best->chunk)});
+    struct fs_found_bundle b = {.id = best->chunk.id,
+                                .cold = best->cold,
+                                .length = best->chunk.length,
+                                .layout = best->chunk.layout,
+                                .is_new = fs_bundle_is_new(l->m->view, &best->chunk)};
+    uint32_t members[SLOTS_MAX + 1], shard = lane->ask.shard;
+    unsigned replicas = find_replicas(best, (size_t)(end - best), best).count;
+    if (best->chunk.is_partial) {
+        unsigned spare = layout_parity(b.cold.layout) + count_silent(l, b.cold.layout, shard);
+        b.state = best->missing <= spare ? BUNDLE_UNREADABLE : BUNDLE_LOST;
+    } else if (best->chunk.is_cold) {
+        b.state = best->missing == 0 ? BUNDLE_COMPLETE : BUNDLE_DEGRADED;
+    } else {
+        b.state = replicas >= list_members(l, b.layout, shard, members) ? BUNDLE_COMPLETE
+                                                                        : BUNDLE_DEGRADED;
+    }
+    /* A cold single has its member's version, which does not show that its number was given out
+     * again. So one that seems discarded is still a last resort. The queued delete spares it (E25).
+     */
+    if (!b.is_new && chunk_id_is_single(&b.id) && best->chunk.is_cold &&
+        !bundle_exists(l->m->view, &b.id)) {
+        b.is_new = true;
+        b.state = b.state == BUNDLE_COMPLETE ? BUNDLE_DEGRADED : b.state;
+    }
+    if (best->chunk.is_cold || !best->chunk.is_draft) /* no part is ever a draft */
+        bundle_search_add(&l->bundles, &b);
 }
 
 /* The newest copy stands for its chunk. Any one member may have lost its own (F7). */
 static void end_shard(struct lane *lane)
 {
     struct listing *l = lane->listing;
-    add_members(lane);
     fold_parts(lane);
+    add_members(lane);
     struct copy *all = (void *)lane->found.data;
     size_t total = lane->found.size / sizeof *all, count = 0;
     if (total == 0)
@@ -310,8 +358,8 @@ static struct copy copy_of(const struct listing *l, uint8_t layout,
                          .version = {row->version_epoch, row->version_seq}};
 }
 
-/* A part without a header says nothing. Nor does a replica of a chunk that the backup has cold or
- * packed: no reader would ask it, and its delete may be queued (E11). */
+/* A part without a header says nothing. Nor does an older form of a chunk that the backup has cold
+ * or packed: no reader would ask it, and its delete may be queued (E11). */
 static void note_row(struct lane *lane, const struct rec_chunk_inventory *row)
 {
     struct copy one = copy_of(lane->listing, lane->ask.layout, row);
@@ -322,17 +370,26 @@ static void note_row(struct lane *lane, const struct rec_chunk_inventory *row)
     bool is_part = layout_is_cold(lane->ask.layout);
     struct listing *l = lane->listing;
     struct sealed s;
+    struct bundle b;
+    struct bundle_holder holder = {.bundle = row->id.inode, .peer = peer_of(l, lane->target)};
     if (chunk_id_is_bundle(&row->id) != l->only_bundles)
         return;
-    (void)fs_sealed(l->m->view, &row->id, &s);
-    if (!is_part && l->only_bundles && row->id.index == BUNDLE_CONTENTS) {
-        if (!one.chunk.is_draft)
-            bundle_search_add_holder(&l->bundles, row->id.inode, lane->ask.layout,
-                                     peer_of(l, lane->target));
-    } else if (!is_part && s.cold.layout == 0 && s.packed.bundle == 0) {
-        bytes_append(&lane->found, &one, sizeof one);
-    } else if (is_part && cold_is_valid(&part.cold)) {
+    (void)fs_sealed(l->m->view, is_part ? &part.chunk : &row->id, &s);
+    if (s.packed.bundle != 0 || (is_part ? !cold_is_valid(&part.cold) : s.cold.layout != 0))
+        return;
+    if (is_part) {
         bytes_append(&lane->parts, &part, sizeof part);
+        holder.part = row->id;
+        holder.cold = part.cold;
+        if (chunk_id_is_single(&row->id) &&
+            !(fs_bundle(l->m->view, &part.chunk, &b) && b.members > 0))
+            bundle_search_add_holder(&l->bundles, &holder);
+    } else if (l->only_bundles && row->id.index == BUNDLE_CONTENTS) {
+        holder.layout = lane->ask.layout;
+        if (!one.chunk.is_draft)
+            bundle_search_add_holder(&l->bundles, &holder);
+    } else {
+        bytes_append(&lane->found, &one, sizeof one);
     }
 }
 

@@ -35,10 +35,9 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/cold/cold.h \
     %D%/cold/cold_rows.c \
     %D%/cold/cold_rules.c \
-    %D%/cold/op_chunk_copy.c \
     %D%/cold/policy.c %D%/cold/policy.h \
     %D%/cold/votes.c %D%/cold/votes.h \
-    %D%/cold/op_cold.c \
+    %D%/cold/op_level7.c \
     %D%/db/kv.h \
     %D%/db/kv_lmdb.c \
     %D%/db/kv_lmdb_pair.c %D%/db/kv_lmdb_pair.h \

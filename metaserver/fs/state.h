@@ -368,7 +368,7 @@ void chunks_replace(struct op *o, struct inode *i, uint32_t generation, bool kee
 /* The cold slots of a file without a cutoff. Reads all slots. */
 struct slot_count {
     uint32_t count;
-    uint64_t bytes;
+    uint64_t bytes, marks; /* the second: the sum of slot_mark */
 };
 struct slot_count chunks_count_cold(struct fs_view *v, const struct inode *i);
 

@@ -1,47 +1,37 @@
 /* Makes one bundle (bundling.h). The steps:
  *
- * 1. GATHERING: its owner adds members.
+ * 1. GATHERING: its set adds members.
  * 2. SEALING: bundle_seal makes each member unchangeable. Busy files are left out.
  * 3. BEGINNING: bundle_begin reserves a number.
- * 4. READY, WRITING: when its shards are whole, one task writes the bundle.
- * 5. WRITTEN, ENCODING: for a code, a task at each member of the cold shard makes its part.
- * 6. COMMITTING: bundle_commit gives the members their places.
+ * 4. READY: it waits for whole shards, and for its turn.
+ * 5. WRITING, WRITTEN: one task writes its replicas. A cold single has none.
+ * 6. ENCODING: for a code, a task at each member of the cold shard makes its part.
+ * 7. COMMITTING: bundle_commit gives the members their places.
  *
- * The members keep their old copies until step 6 is applied, and that command checks all that the
- * data depends on. So any failure may abort the bundle, and return to step 3. A new leader
- * continues nothing: its packer aborts the drafts, and finds the chunks again.
+ * The members keep their old copies until step 7 is applied, and that command checks all that the
+ * data depends on. So any failure may abort the bundle, and return to step 3. Each try has a new
+ * number, so no delete of an earlier one can meet it. A new leader continues nothing: its packer
+ * aborts the drafts, and its next pass finds the chunks again.
  *
  * Invariants: a bundling is in layout_jobs.bundlings exactly while it has a number, and has tasks
  * only then. One with a pending command is not freed before that command's callback. */
-#include "metaserver/jobs/bundling.h"
-
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
-#include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/jobs/bundling_state.h"
 #include "metaserver/jobs/job_rates.h"
 #include "metaserver/jobs/readiness.h"
 #include "metaserver/jobs/reconciler.h"
-#include "metaserver/jobs/rewrite.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
 
 #include "common/base/banned.h"
 
 enum {
-    CLOSED_MAX = 4,  /* of one set; one while space is short */
     SEALS_MAX = 128, /* pending at a time, of one bundling */
-    TRIES_MAX = 4,
-    PAUSE_MS = 500,
-    FULL_MS = 5000,    /* after a disk has refused a bundle */
-    BUSY_MS = 60000,   /* a job waits so long for a file to be flushed and idle */
-    PACKER_MS = 3000,  /* the packer waits so long for a file, or for a shard */
-    STUCK_MS = 600000, /* a job of the reconciler waits so long for a shard */
-    OVERLONG_MAX = 65536,
+    TRIES_MAX = 4,   /* but a job tries a single until it is stuck */
 };
 
 /* ---- life ---- */
@@ -79,17 +69,10 @@ static void release(struct bundling *take_b)
     free(take_b);
 }
 
-static void drop(struct metaserver *m, struct bundling *b)
+void bundling_drop(struct metaserver *m, struct bundling *b)
 {
-    struct bundlings *set = b->set;
     abort_try(m, b);
-    if (set->run)
-        layout_job_less_left(set->run, &(struct layout_job_left){b->count, b->count,
-                                                                 (uint64_t)b->blocks * BLOCK_SIZE});
-    CHECK(set->closed_count > 0 || b->step == STEP_GATHERING);
-    set->closed_count -= b->step != STEP_GATHERING;
-    list_remove(&b->node);
-    b->set = NULL;
+    bundlings_remove(b);
     if (b->pending == 0)
         release(b);
 }
@@ -114,30 +97,73 @@ static void propose(struct metaserver *m, struct bundling *b, struct wire_messag
     changes_propose(m, command, done, arg);
 }
 
+/* Releases a context that began with 0 looks, and charges the set for those that it has taken. */
+static void end_judging(struct bundling *b, struct policy_context *context)
+{
+    b->set->looks += context->looks;
+    policy_context_release(context);
+}
+
+/* Judges the member's slot. False if that has another chunk now. */
+static bool judge(const struct member *x, struct policy_context *context, struct verdict *ret)
+{
+    return policy_judge(context, x->rec.inode, x->rec.id.index, ret) &&
+           chunk_id_equal(&ret->chunk.id, &x->rec.id);
+}
+
 /* True if the job's rule still asks for this form of the chunk. */
-static bool is_wanted(const struct bundling *b, const struct member *x,
-                      struct policy_context *context)
+static bool is_wanted(const struct member *x, struct policy_context *context, struct verdict *ret)
 {
-    struct verdict v;
-    return policy_judge(context, x->rec.inode, 0, &v) && v.action == POLICY_PACK &&
-           chunk_id_equal(&v.chunk.id, &x->rec.id) && v.rule.dir == b->set->dir &&
-           v.rule.layout == b->form.code && v.rule.compresses == b->form.compresses;
+    const struct bundling *b = x->of;
+    return judge(x, context, ret) && ret->moves && ret->state == COLD_DUE &&
+           ret->rule.dir == b->set->dir && bundle_form_equal(&ret->form, &b->form);
 }
 
-/* Ends it, and counts the chunks that still need a bundle. */
-static void finish(struct metaserver *m, struct bundling *b)
+/* A chunk that has turned out too long for a small member gets a single. One that has moved may
+ * show a tail, which the leader could not know while it was loose. */
+static bool needs_second_move(const struct member *x, const struct verdict *v)
 {
+    const struct bundling *b = x->of;
+    if (!v->moves || v->state != COLD_DUE)
+        return false;
+    if (v->form.is_single && !b->form.is_single)
+        return true;
+    return b->step == STEP_DONE && v->trimmed_length != 0 && x->trimmed_length == 0;
+}
+
+void bundling_finish(struct metaserver *m, struct bundling *b)
+{
+    struct bundlings *set = b->set;
     struct policy_context context = reconciler_context(m, 0);
-    for (const struct member *x = b->members; b->set->run && x < b->members + b->count; x++)
-        if (policy_is_overlong(&context, &x->rec.id))
-            put_u64(&b->set->overlong, x->rec.inode);
+    struct bundling_order *again = xcalloc(b->count, sizeof *again);
+    unsigned again_count = 0;
+    struct verdict v;
+    for (const struct member *x = b->members; set->run && x < b->members + b->count; x++) {
+        if (!judge(x, &context, &v) || v.rule.dir != set->dir || v.state < COLD_DUE)
+            continue;
+        if (needs_second_move(x, &v))
+            again[again_count++] = bundling_order_of(&v);
         else
-            b->set->refused += is_wanted(b, x, &context);
-    policy_context_release(&context);
-    drop(m, b);
+            set->refused++;
+    }
+    end_judging(b, &context);
+    bundling_drop(m, b);
+    for (unsigned i = 0; i < again_count; i++)
+        bundlings_add(m, set, again[i]);
+    free(again);
 }
 
-/* May free `b`. */
+static enum job_reason reason_of_failure(int status)
+{
+    if (status == -ERR_LOST_CHUNK || status == -ERR_CORRUPT)
+        return JOB_LOST;
+    if (status == -ERR_NO_SPACE)
+        return JOB_NO_ROOM;
+    return status == -ERR_NOT_SYNCED || status == -ERR_STALE ? JOB_REPAIR : JOB_NO_SOURCE;
+}
+
+/* Each try of a single reads another replica. So its member is damaged only if all have lost bytes.
+ * May free `b`. */
 static void try_failed(struct metaserver *m, struct bundling *b, int status)
 {
     CHECK(b->pending == 0); /* or the abort could overtake a commit */
@@ -145,78 +171,37 @@ static void try_failed(struct metaserver *m, struct bundling *b, int status)
              (unsigned long long)b->number, err_name(status));
     abort_try(m, b);
     enter(b, STEP_BEGINNING);
-    b->reason = status == -ERR_NO_SPACE ? JOB_NO_ROOM : JOB_NO_SOURCE;
-    b->due_ms = loop_now_ms() + ((uint64_t)PAUSE_MS << b->tries);
-    if (status == -ERR_NO_SPACE)
-        b->set->rest_end_ms = loop_now_ms() + FULL_MS;
-    if (++b->tries == TRIES_MAX)
-        finish(m, b);
+    b->reason = (uint8_t)reason_of_failure(status);
+    uint64_t pause_ms = (uint64_t)PAUSE_FIRST_MS << (b->tries < 8 ? b->tries : 8);
+    b->due_ms = loop_now_ms() + (pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS);
+    b->tries++;
+    b->set->given_bytes = 0; /* or one chunk that keeps failing could take all turns */
+    if (b->form.is_single && b->reason == JOB_LOST && ++b->lost_tries == COPIES_MAX) {
+        b->set->lost++;
+        bundling_drop(m, b);
+    } else if (b->tries == TRIES_MAX && !(b->form.is_single && b->set->run)) {
+        bundling_finish(m, b);
+    }
 }
 
-/* A job of an operator waits for what blocks it. May free `b`. */
+/* The packer waits only briefly for what blocks it. May free `b`. */
 static void wait_for(struct metaserver *m, struct bundling *b, enum job_reason reason)
 {
-    const struct job *job = b->set->run ? fs_job(m->fs, b->set->run->job) : NULL;
-    uint64_t waited_ms = loop_now_ms() - b->since_ms;
     b->reason = (uint8_t)reason;
-    if (job ? job->of_copies.goal == GOAL_RECONCILE && waited_ms >= STUCK_MS
-            : reason != 0 && waited_ms >= PACKER_MS)
-        finish(m, b);
-}
-
-/* ---- 1. gathering ---- */
-
-static void close_one(struct metaserver *m, struct bundling *b)
-{
-    if (b->count < b->set->members_min && b->blocks < BUNDLE_BLOCKS_MIN * b->set->members_min) {
-        drop(m, b);
-        return;
-    }
-    b->set->closed_count++;
-    enter(b, STEP_SEALING);
-    layout_job_hurry(m->layout_jobs);
-}
-
-void bundlings_close(struct metaserver *m, struct bundlings *set)
-{
-    LIST_EACH_OF(struct bundling, b, &set->all, node)
-        if (b->step == STEP_GATHERING)
-            close_one(m, b);
-}
-
-static struct bundling *find_open(struct metaserver *m, struct bundlings *set,
-                                  struct bundle_form form, uint16_t export_id)
-{
-    LIST_EACH_OF(struct bundling, b, &set->all, node) {
-        if (b->step == STEP_GATHERING && b->export_id != export_id)
-            close_one(m, b);
-        else if (b->step == STEP_GATHERING && memcmp(&b->form, &form, sizeof form) == 0)
-            return b;
-    }
-    struct bundling *b = xcalloc(1, sizeof *b);
-    b->set = set;
-    b->form = form;
-    b->export_id = export_id;
-    b->term = m->leader_term;
-    list_append(&set->all, &b->node);
-    return b;
-}
-
-void bundlings_add(struct metaserver *m, struct bundlings *set, struct bundle_form form,
-                   const struct chunk_id *id, uint64_t inode, uint32_t length)
-{
-    struct bundling *b = find_open(m, set, form, export_of(id->inode));
-    CHECK(b->step == STEP_GATHERING && b->count < BUNDLE_MEMBERS_MAX);
-    b->members[b->count++] =
-        (struct member){.of = b, .rec = {.id = *id, .length = length, .inode = inode}};
-    b->blocks += member_blocks(length);
-    if (b->count == BUNDLE_MEMBERS_MAX ||
-        (b->blocks >= BUNDLE_BLOCKS_MIN &&
-         b->blocks >= class_disks_of(m, layout_class(form.layout)).bundle_blocks))
-        close_one(m, b);
+    if (reason == 0)
+        b->since_ms = loop_now_ms();
+    else if (!b->set->run && loop_now_ms() >= b->since_ms + PACKER_MS)
+        bundling_finish(m, b);
+    else
+        b->due_ms = loop_now_ms() + PAUSE_FIRST_MS;
 }
 
 /* ---- 2. sealing ---- */
+
+static bool has_sealed_too_long(const struct bundling *b)
+{
+    return b->set && loop_now_ms() >= b->since_ms + (b->set->run ? BUSY_MS : PACKER_MS);
+}
 
 static void on_sealed(struct metaserver *m, void *arg, int status)
 {
@@ -225,73 +210,80 @@ static void on_sealed(struct metaserver *m, void *arg, int status)
     if (x->is_pinned && layout_job_is_of_this_term(m, x->of->term))
         delegs_unpin(m, x->rec.inode);
     x->is_pinned = false;
-    x->state = status == 0                                         ? MEMBER_SEALED
-               : status == -ERR_NO_ENTRY || status == -ERR_INVALID ? MEMBER_OUT
-                                                                   : MEMBER_LOOSE;
+    if (status == 0) {
+        x->state = MEMBER_SEALED;
+    } else if (status == -ERR_NO_ENTRY || status == -ERR_INVALID || has_sealed_too_long(x->of)) {
+        x->state = MEMBER_OUT;
+    } else {
+        x->state = MEMBER_LOOSE;
+        x->of->due_ms = loop_now_ms() + PAUSE_FIRST_MS;
+    }
     (void)is_answered(m, x->of);
 }
 
-/* As for a code, all writes must be flushed, and a new generation needs a pin. */
-static void seal(struct metaserver *m, struct bundling *b, struct member *x)
+/* A bundle must have bytes that no power cut can take back, so all writes of the file must be
+ * flushed. Freezing it also needs a pin, since the log does not show uncommitted writes. Returns
+ * true if the file is idle, and waits only for that flush. */
+static bool seal(struct metaserver *m, struct bundling *b, struct member *x,
+                 struct policy_context *context)
 {
-    struct small_file f;
     if (chunk_is_sealed(meta_view(m), &x->rec.id)) {
         x->state = MEMBER_SEALED;
-    } else if (!fs_small_file(meta_view(m), x->rec.inode, &f) ||
-               !chunk_id_equal(&f.chunk, &x->rec.id)) {
-        x->state = MEMBER_OUT;
-    } else if (!space_has_slack(m)) { /* E46 */
-        x->state = MEMBER_OUT;
-    } else if (f.data_version <= m->unflushed.clean_index &&
-               !map_get(&m->layout_jobs->by_inode, f.inode) &&
-               (f.is_frozen || delegs_pin(m, f.inode) == 0)) {
-        x->state = MEMBER_SEALING;
-        x->is_pinned = !f.is_frozen;
-        x->rec.length = f.length;
-        propose(m, b, MESSAGE(bundle_seal, .inode = f.inode, .data_version = f.data_version),
-                on_sealed, x);
+        return false;
     }
+    struct verdict v;
+    context->view = meta_view(m);
+    bool is_there = b->set->run ? is_wanted(x, context, &v) : judge(x, context, &v);
+    if (!is_there || v.form.is_single != b->form.is_single ||
+        (!b->form.is_single && !space_has_slack(m))) { /* E46 */
+        x->state = MEMBER_OUT;
+        return false;
+    }
+    bool is_idle = x->data_version == v.data_version;
+    x->data_version = v.data_version;
+    if (v.data_version > m->unflushed.clean_index)
+        return is_idle;
+    if (map_get(&m->layout_jobs->by_inode, v.inode) ||
+        (!v.is_frozen && delegs_pin(m, v.inode) != 0))
+        return false;
+    x->state = MEMBER_SEALING;
+    x->is_pinned = !v.is_frozen;
+    x->rec.length = v.length;
+    propose(m, b,
+            MESSAGE(bundle_seal, .inode = v.inode, .data_version = v.data_version,
+                    .index = x->rec.id.index, .is_single = b->form.is_single),
+            on_sealed, x);
+    return false;
 }
 
+/* A shard that is down holds up all flushes. So a job waits for those without a limit. */
 static void seal_all(struct metaserver *m, struct bundling *b)
 {
-    unsigned loose = 0, sealed = 0;
-    bool is_late = loop_now_ms() >= b->since_ms + (b->set->run ? BUSY_MS : PACKER_MS);
+    unsigned loose = 0, unflushed = 0, sealed = 0;
+    bool is_late = has_sealed_too_long(b);
+    struct policy_context context = reconciler_context(m, 0); /* a seal changes no rule */
     for (struct member *x = b->members; x < b->members + b->count && b->pending < SEALS_MAX; x++) {
         if (x->state == MEMBER_LOOSE)
-            seal(m, b, x);
+            unflushed += seal(m, b, x, &context);
         loose += x->state == MEMBER_LOOSE;
         sealed += x->state == MEMBER_SEALED;
     }
-    b->reason = loose > 0 ? JOB_FILE_OPEN : 0;
-    if (b->pending > 0 || (loose > 0 && !is_late))
+    end_judging(b, &context);
+    if (loose > unflushed)
+        b->reason = JOB_FILE_OPEN;
+    else
+        b->reason = unflushed > 0 && is_late ? JOB_NO_SOURCE : 0;
+    if (b->pending > 0)
         return;
-    if (sealed == 0)
-        finish(m, b);
+    if (loose > 0 && (!is_late || (loose == unflushed && b->set->run)))
+        b->due_ms = loop_now_ms() + PAUSE_FIRST_MS;
+    else if (sealed == 0)
+        bundling_finish(m, b);
     else
         enter(b, STEP_BEGINNING);
 }
 
 /* ---- 3. a number ---- */
-
-static struct copy_task task_of(const struct metaserver *m, const struct bundling *b)
-{
-    return (struct copy_task){
-        .ask = {.id = {.inode = b->number},
-                .layout = b->form.layout,
-                .new_layout = b->form.layout,
-                .contents_layout = bundle_contents_layout(b->form.layout, b->form.code),
-                .length = b->blocks * BLOCK_SIZE},
-        .run = b->set->run ? (unsigned)(b->set->run - m->layout_jobs->runs) : RUN_OF_PACKER,
-        .file = b->number,
-        .absent_max = b->form.absent_max};
-}
-
-static enum job_reason obstacle_of(struct metaserver *m, const struct bundling *b)
-{
-    struct copy_task task = task_of(m, b);
-    return bundle_obstacle(m, &task, b->form.code);
-}
 
 static void on_begun(struct metaserver *m, void *arg, int status)
 {
@@ -308,210 +300,107 @@ static void on_begun(struct metaserver *m, void *arg, int status)
     CHECK(b->step == STEP_BEGINNING && b->number == 0);
     b->number = r.bundle;
     (void)map_put(&m->layout_jobs->bundlings, b->number, b);
-    enter(b, STEP_READY);
-    if (obstacle_of(m, b) == JOB_NO_TARGET) /* a table must be formed */
+    b->step = STEP_READY; /* the reason of an earlier failure stays until it is tried */
+    b->since_ms = loop_now_ms();
+    if (bundling_obstacle(m, b) == JOB_NO_TARGET) /* a table must be formed */
         m->plan_at_ms = 0;
+}
+
+/* Judges the member of a single again, and notes its blocks and what it frees. False: it is not to
+ * move any more, and `b` is freed. */
+static bool confirm(struct metaserver *m, struct bundling *b)
+{
+    struct verdict v;
+    struct rec_copy_task source = {.layout = b->form.layout};
+    if (!b->form.is_single || b->members->rec.inode == 0)
+        return true;
+    struct policy_context context = reconciler_context(m, 0);
+    bool is_there =
+        b->set->run ? is_wanted(b->members, &context, &v) : judge(b->members, &context, &v);
+    end_judging(b, &context);
+    if (!is_there || !bundle_form_equal(&v.form, &b->form)) {
+        bundling_finish(m, b);
+        return false;
+    }
+    fs_find_source(meta_view(m), &v.chunk.id, &source);
+    b->data_blocks = v.blocks;
+    b->frees.layout = source.cold.layout != 0 ? source.cold.layout : source.layout;
+    b->frees.shard =
+        ring_shard_of_chunk(source.id.inode, source.id.index, fs_shard_table(m->fs)->shard_count);
+    if (!policy_frees_space(&v))
+        b->frees.layout = 0;
+    return true;
 }
 
 static void begin(struct metaserver *m, struct bundling *b)
 {
-    if (b->set->run && !code_may_form(m, b->set->dir))
+    if (!confirm(m, b))
+        return;
+    if (b->set->run && b->form.code != 0 && !code_may_form(m, b->set->dir))
         wait_for(m, b, JOB_NO_TARGET);
     else
         propose(m, b,
                 MESSAGE(bundle_begin, .export_id = b->export_id, .layout = b->form.layout,
-                        .code = b->form.code),
+                        .code = b->form.code, .is_single = b->form.is_single),
                 on_begun, b);
 }
 
-/* ---- 4. writing ---- */
+/* ---- 4. to 6. tasks ---- */
 
-static uint64_t rate_of(const struct metaserver *m, const struct bundling *b)
+static enum job_reason reason_of_refusal(const struct bundling *b, int status)
 {
-    const struct job *job = b->set->run ? fs_job(m->fs, b->set->run->job) : NULL;
-    return job ? job->rate_max : fs_config(m->fs, CONFIG_background_bandwidth);
+    if (status == -ERR_BUSY) /* the targets have enough work */
+        return b->tries > 0 && b->set->run ? b->reason : 0;
+    return status == -ERR_NOT_SYNCED ? JOB_REPAIR : JOB_NO_SOURCE;
 }
 
-/* Lists the sealed members with their present places. Returns their blocks. */
-static uint32_t make_plan(struct metaserver *m, struct bundling *b)
+/* Issues the tasks of the step. May free `b`. */
+static void give(struct metaserver *m, struct bundling *b, enum step step)
 {
-    uint32_t blocks = 0;
-    struct sealed s;
-    CHECK(copy_tasks_count(&m->layout_jobs->tasks, b->number) == 0); /* a task borrows the plan */
-    bytes_clear(&b->plan);
-    for (struct member *x = b->members; x < b->members + b->count; x++) {
-        CHECK(x->state != MEMBER_SEALING && !x->is_pinned);
-        bool has_place = x->state == MEMBER_SEALED && fs_stored(meta_view(m), &x->rec.id, &s) &&
-                         (s.cold.layout == 0 || s.packed.bundle != 0);
-        /* The packer leaves a chunk that a job has given a code meanwhile. */
-        if (!has_place || (!b->set->run && s.cold.layout != b->form.code)) {
-            x->state = MEMBER_OUT;
-            continue;
-        }
-        x->rec.bundle = s.packed.bundle;
-        member_put_source(&b->plan, &s, x->rec.length);
-        blocks += member_blocks(x->rec.length);
-    }
-    return blocks;
-}
-
-static void write_bundle(struct metaserver *m, struct bundling *b)
-{
-    enum job_reason reason = obstacle_of(m, b);
-    struct copy_task task = task_of(m, b);
-    if (reason == 0 && make_plan(m, b) == 0) {
-        finish(m, b);
+    struct bundlings *set = b->set;
+    enum job_reason reason = bundling_obstacle(m, b);
+    if (reason == JOB_REPAIR && !set->run && b->step == STEP_READY) {
+        try_failed(m, b, -ERR_NOT_SYNCED); /* the next number has other shards */
         return;
     }
-    task.ask.members = bytes_slice(&b->plan);
-    if (reason == 0 && rewrite_give(m, &task, rate_of(m, b)) == 0)
-        enter(b, STEP_WRITING);
-    else if (reason == JOB_REPAIR && !b->set->run) /* the next number has other shards */
-        try_failed(m, b, -ERR_NOT_SYNCED);
-    else
-        wait_for(m, b, reason);
-}
-
-/* The result lists the members of the plan in order, with what the bundle has of each. */
-static int take_contents(struct metaserver *m, struct bundling *b, struct slice contents)
-{
-    struct map *overlong = &m->layout_jobs->overlong;
-    if (overlong->count > OVERLONG_MAX) {
-        map_release(overlong);
-        map_init(overlong, 0);
-    }
-    struct rec_member got;
-    uint32_t blocks = 0;
-    for (struct member *x = b->members; x < b->members + b->count; x++) {
-        if (x->state != MEMBER_SEALED)
-            continue;
-        if (!rec_member_next(&contents, &got) || !chunk_id_equal(&got.id, &x->rec.id))
-            return -ERR_PROTOCOL;
-        if (got.is_left_out)
-            (void)map_put(overlong, got.id.inode, (void *)(uintptr_t)got.id.generation);
-        x->rec.seq = got.seq;
-        x->rec.length = got.length;
-        x->state = got.length != 0 ? MEMBER_SEALED : MEMBER_OUT;
-        blocks += member_blocks(got.length);
-    }
-    b->cold = (struct cold){.length = blocks * BLOCK_SIZE};
-    return blocks <= CHUNK_BLOCK_COUNT ? 0 : -ERR_PROTOCOL;
-}
-
-/* ---- 5. encoding ---- */
-
-static void encode(struct metaserver *m, struct bundling *b)
-{
-    const struct shard_table *t = fs_shard_table(m->fs);
-    enum job_reason reason = obstacle_of(m, b);
-    struct copy_task task = task_of(m, b);
-    task.ask.new_layout = b->form.code;
-    task.ask.length = b->cold.length;
-    task.ask.compresses = b->form.compresses;
-    task.ask.may_use_reserve = b->set->frees_space ? 2 : 1;
-    if (reason != 0 || rewrite_give_parts(m, &task, b->tries, rate_of(m, b)) != 0) {
-        wait_for(m, b, reason != 0 ? reason : JOB_NO_SOURCE);
-        return;
-    }
-    b->epoch = shard_table_shard(t, b->form.code, ring_shard_of_chunk(b->number, 0, t->shard_count))
-                   ->epoch;
-    b->tasks_left = layout_copies(b->form.code);
-    CHECK(copy_tasks_count(&m->layout_jobs->tasks, b->number) == b->tasks_left);
-    b->part_bytes = 0;
-    enter(b, STEP_ENCODING);
-}
-
-/* E6: all parts must be of the same bytes. */
-static int take_part(struct bundling *b, const struct rec_copy_result *result)
-{
-    if (b->cold.layout == 0 && result->cold.length == b->cold.length)
-        b->cold = result->cold;
-    b->part_bytes += result->bytes;
-    b->tasks_left--;
-    return cold_equal(&b->cold, &result->cold) ? 0 : -ERR_STALE;
-}
-
-/* ---- 6. committing ---- */
-
-static void on_committed(struct metaserver *m, void *arg, int status)
-{
-    struct bundling *b = arg;
-    if (!is_answered(m, b))
-        return;
+    int status = -ERR_BUSY;
+    if (reason == 0)
+        status = step == STEP_WRITING ? bundling_write(m, b) : bundling_encode(m, b);
     if (status != 0) {
-        try_failed(m, b, status);
+        wait_for(m, b, reason != 0 ? reason : reason_of_refusal(b, status));
         return;
     }
-    CHECK(b->step == STEP_COMMITTING && b->pending == 0);
-    log_debug("bundle.made", "bundle=%llu chunks=%u", (unsigned long long)b->number, b->count);
-    forget_number(m, b);
-    b->set->made_ms = loop_now_ms();
-    enter(b, STEP_COMMITTING); /* bundlings_tend finishes it, on a view that has the commit */
-}
-
-/* E44: a job may have given the member another code since the packer took it. */
-static bool may_move(struct metaserver *m, const struct bundling *b, const struct member *x,
-                     struct policy_context *context)
-{
-    struct rec_copy_task source;
-    if (b->set->run)
-        return is_wanted(b, x, context);
-    fs_find_source(meta_view(m), &x->rec.id, &source);
-    return source.cold.layout == b->form.code;
-}
-
-/* The view does not show such a commit yet. */
-static bool is_job_committing(const struct metaserver *m)
-{
-    MAP_EACH(e, &m->layout_jobs->bundlings) {
-        const struct bundling *b = e->value;
-        if (b->step == STEP_COMMITTING && b->set->run)
-            return true;
-    }
-    return false;
-}
-
-static void commit(struct metaserver *m, struct bundling *b)
-{
-    if (!b->set->run && is_job_committing(m))
+    enter(b, step);
+    if (!b->form.is_single)
         return;
-    struct msg_bundle_commit c = {.bundle = b->number, .job = b->set->run ? b->set->run->job : 0};
-    struct bytes list = {0};
-    if (obstacle_of(m, b) != 0) {
-        try_failed(m, b, -ERR_STALE);
+    uint8_t layout = b->form.code != 0 ? b->form.code : b->form.layout;
+    set->writing_count++;
+    set->given_ms = loop_now_ms();
+    set->given_bytes =
+        (uint64_t)b->members->rec.length * layout_copies(layout) / layout_needed(layout);
+}
+
+static void start_try(struct metaserver *m, struct bundling *b)
+{
+    if (b->form.is_single && !bundlings_have_turn(m, b->set)) {
+        b->reason = b->tries > 0 ? b->reason : 0;
+        b->since_ms = loop_now_ms();
         return;
     }
-    struct policy_context context = reconciler_context(m, 0);
-    for (struct member *x = b->members; x < b->members + b->count; x++) {
-        if (x->state != MEMBER_SEALED)
-            continue;
-        x->rec.is_left_out = !may_move(m, b, x, &context);
-        put_rec_member(&list, &x->rec);
-        c.members.count++;
-    }
-    policy_context_release(&context);
-    c.members.raw = bytes_slice(&list);
-    if (b->form.code != 0) {
-        c.cold = b->cold;
-        c.compresses = b->form.compresses;
-        c.epoch = b->epoch;
-        c.stored_blocks = (uint32_t)(b->part_bytes / BLOCK_SIZE);
-    }
-    CHECK(b->step == (b->form.code != 0 ? STEP_ENCODING : STEP_WRITTEN) && b->cold.length > 0);
-    CHECK(b->number != 0 && copy_tasks_count(&m->layout_jobs->tasks, b->number) == 0);
-    enter(b, STEP_COMMITTING);
-    propose(m, b, MESSAGE_OF(bundle_commit, &c), on_committed, b);
-    bytes_release(&list);
+    if (!confirm(m, b))
+        return;
+    if (bundling_plan(m, b) == 0)
+        bundling_finish(m, b);
+    else
+        give(m, b, b->form.is_single && b->form.code != 0 ? STEP_ENCODING : STEP_WRITING);
 }
-
-/* ---- tasks ---- */
 
 bool bundling_is_under_way(const struct metaserver *m, uint64_t bundle)
 {
     return map_get(&m->layout_jobs->bundlings, bundle) != NULL;
 }
 
-bool bundling_on_result(struct metaserver *m, const struct copy_task *task,
+bool bundling_on_result(struct metaserver *m, uint32_t target, const struct copy_task *task,
                         const struct rec_copy_result *result)
 {
     struct bundling *b = map_get(&m->layout_jobs->bundlings, task->file);
@@ -520,14 +409,13 @@ bool bundling_on_result(struct metaserver *m, const struct copy_task *task,
     CHECK(b->step == STEP_WRITING || (b->step == STEP_ENCODING && b->tasks_left > 0));
     if (b->set->run)
         pace_copied(m->pace, b->set->run->job, result->bytes);
-    int status = -(int)result->error;
-    if (status == 0)
-        status =
-            b->step == STEP_WRITING ? take_contents(m, b, result->members) : take_part(b, result);
+    if (result->error == ERR_NO_SPACE)
+        bundlings_note_full(m, b, target);
+    int status = result->error != 0 ? -(int)result->error : bundling_take_result(m, b, result);
     if (status != 0)
         try_failed(m, b, status);
     else if (b->cold.length == 0) /* all were left out */
-        finish(m, b);
+        bundling_finish(m, b);
     else if (b->step == STEP_WRITING)
         enter(b, STEP_WRITTEN);
     return true;
@@ -541,58 +429,86 @@ bool bundling_on_lost_task(struct metaserver *m, uint64_t key)
     return b != NULL;
 }
 
-/* ---- a set ---- */
+/* ---- 7. committing ---- */
 
-void bundlings_init(struct bundlings *set)
+static void on_committed(struct metaserver *m, void *arg, int status)
 {
-    list_init(&set->all);
+    struct bundling *b = arg;
+    if (!is_answered(m, b))
+        return;
+    if (status != 0) {
+        try_failed(m, b, status);
+        return;
+    }
+    CHECK(b->step == STEP_COMMITTING && b->pending == 0);
+    log_debug("bundle.made", "bundle=%llu chunks=%u", (unsigned long long)b->number, b->count);
+    forget_number(m, b);
+    bundlings_note_commit(b->set);
+    enter(b, STEP_DONE); /* bundling_tend finishes it, on a view that has the commit */
 }
 
-bool bundlings_have_room(const struct metaserver *m, const struct bundlings *set)
+/* A job judges each member once more, so a rename, a write or a new clone stops its move. */
+static uint32_t list_members(struct metaserver *m, struct bundling *b, struct bytes *list)
 {
-    return set->closed_count == 0 || (set->closed_count < CLOSED_MAX && !any_class_is_short(m));
-}
-
-/* A proposal may be applied at once, and its callback drops only its own bundling. */
-void bundlings_tend(struct metaserver *m, struct bundlings *set)
-{
-    uint64_t now_ms = loop_now_ms();
-    bool may_begin = bundles_are_allowed(m) && (!set->run || set->run->is_running);
-    LIST_EACH_OF(struct bundling, b, &set->all, node) {
-        bool is_written = b->step == STEP_WRITTEN && b->form.code == 0;
-        if (b->step == STEP_SEALING && may_begin)
-            seal_all(m, b);
-        else if (b->pending > 0 || now_ms < b->due_ms)
+    struct policy_context context = reconciler_context(m, 0);
+    uint32_t count = 0;
+    for (struct member *x = b->members; x < b->members + b->count; x++) {
+        struct verdict v = {.slots = 0};
+        if (x->state != MEMBER_SEALED)
             continue;
-        else if (b->step == STEP_COMMITTING)
-            finish(m, b);
-        else if (is_written || (b->step == STEP_ENCODING && b->tasks_left == 0))
-            commit(m, b);
-        else if (!may_begin)
-            b->since_ms = now_ms;
-        else if (b->step == STEP_BEGINNING && now_ms >= set->rest_end_ms)
-            begin(m, b);
-        else if (b->step == STEP_READY)
-            write_bundle(m, b);
-        else if (b->step == STEP_WRITTEN)
-            encode(m, b);
+        x->rec.is_left_out = b->set->run && !is_wanted(x, &context, &v);
+        x->rec.slots = v.slots;
+        put_rec_member(list, &x->rec);
+        count++;
     }
+    end_judging(b, &context);
+    return count;
 }
 
-void bundlings_drop(struct metaserver *m, struct bundlings *set)
+static void commit(struct metaserver *m, struct bundling *b)
 {
-    LIST_EACH_OF(struct bundling, b, &set->all, node)
-        drop(m, b);
-    bytes_release(&set->overlong);
+    struct msg_bundle_commit c = {.bundle = b->number, .job = b->set->run ? b->set->run->job : 0};
+    struct bytes list = {0};
+    if (bundling_obstacle(m, b) != 0) { /* E42 */
+        try_failed(m, b, -ERR_STALE);
+        return;
+    }
+    c.members.count = list_members(m, b, &list);
+    c.members.raw = bytes_slice(&list);
+    if (b->form.code != 0) {
+        c.cold = b->cold;
+        c.compresses = b->form.compresses;
+        c.epoch = b->epoch;
+        c.stored_blocks = (uint32_t)(b->part_bytes / BLOCK_SIZE);
+        c.data_blocks = b->data_blocks;
+    }
+    CHECK(b->step == (b->form.code != 0 ? STEP_ENCODING : STEP_WRITTEN) && b->cold.length > 0);
+    CHECK(b->number != 0 && copy_tasks_count(&m->layout_jobs->tasks, b->number) == 0);
+    enter(b, STEP_COMMITTING);
+    propose(m, b, MESSAGE_OF(bundle_commit, &c), on_committed, b);
+    bytes_release(&list);
 }
 
-uint32_t bundlings_count(const struct metaserver *m, const struct bundlings *set,
-                         uint32_t blocked[JOB_REASONS_END])
+/* ---- all steps ---- */
+
+void bundling_tend(struct metaserver *m, struct bundling *b, bool may_begin)
 {
-    uint32_t writing = 0;
-    LIST_EACH_OF(const struct bundling, b, &set->all, node) {
-        blocked[fs_config(m->fs, CONFIG_hold_deletes) ? JOB_HELD : b->reason] += b->count;
-        writing += b->step >= STEP_WRITING ? b->count : 0;
-    }
-    return writing;
+    bool is_made = b->form.code == 0 ? b->step == STEP_WRITTEN
+                                     : b->step == STEP_ENCODING && b->tasks_left == 0;
+    if (loop_now_ms() < b->due_ms || (b->pending > 0 && b->step != STEP_SEALING))
+        return;
+    if (b->step == STEP_DONE)
+        bundling_finish(m, b);
+    else if (is_made)
+        commit(m, b);
+    else if (!may_begin)
+        b->since_ms = loop_now_ms();
+    else if (b->step == STEP_SEALING)
+        seal_all(m, b);
+    else if (b->step == STEP_BEGINNING && loop_now_ms() >= b->set->rest_end_ms)
+        begin(m, b);
+    else if (b->step == STEP_READY)
+        start_try(m, b);
+    else if (b->step == STEP_WRITTEN)
+        give(m, b, STEP_ENCODING);
 }

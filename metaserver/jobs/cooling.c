@@ -1,45 +1,38 @@
-/* A job that applies one cold rule (docs/internals/cold.md, "The reconciler"). It gets files from
- * the reconciler's passes in the order of their inodes, and starts a conversion for each chunk that
- * has an action. It visits each file once, so it ends although new files keep coming. It counts
- * what it has to leave, for the command's exit code. */
+/* A job that applies one cold rule (docs/internals/cold.md, "The reconciler"). It waits for a pass
+ * that begins after it, and gives the mover each chunk of that pass's worklist that is still due.
+ * It visits each file once, so it ends although new files keep coming. It counts what it has to
+ * leave, for the command's exit code. */
 #include "metaserver/jobs/cooling.h"
 
 #include <stdlib.h>
 
 #include "common/base/xalloc.h"
 #include "metaserver/jobs/bundling.h"
-#include "metaserver/jobs/conversion.h"
 #include "metaserver/jobs/reconciler.h"
 
 enum { LOOKS_MAX = 4000 }; /* in one tick */
 
 struct cooling {
-    struct conversions hand;
-    struct bundlings small;
-    struct feed feed;
-    size_t feed_at;  /* the byte of the next file in it */
-    uint32_t index;  /* the next chunk of that file */
-    bool is_counted; /* the run has the figures of this feed */
-    int64_t set_ns;  /* of the rule that it applies */
+    struct bundlings hand;
+    enum { COOLING_WAITING, COOLING_SCANNING, COOLING_ENDING } phase;
+    uint64_t pass; /* that it waits for */
+    struct worklist work;
+    int64_t set_ns; /* of the rule that it applies */
 };
 
-static void ask_for_files(struct reconciler *r, struct cooling *c)
+static void start(struct reconciler *r, struct cooling *c, struct layout_job_run *run, uint64_t dir)
 {
-    reconciler_fill(r, &c->feed);
-    c->feed_at = c->index = 0;
-    c->is_counted = false;
+    c->hand = (struct bundlings){.run = run, .dir = dir};
+    bundlings_init(&c->hand);
+    c->phase = COOLING_WAITING;
+    c->pass = reconciler_wake(r);
 }
 
 struct cooling *cooling_create(struct reconciler *r, struct layout_job_run *run,
                                const struct job *job)
 {
     struct cooling *c = xcalloc(1, sizeof *c);
-    conversions_init(&c->hand, run, job->of_copies.inode, &c->small);
-    c->small = (struct bundlings){.run = run, .dir = job->of_copies.inode};
-    bundlings_init(&c->small);
-    c->feed.dir = job->of_copies.inode;
-    list_init(&c->feed.node);
-    ask_for_files(r, c);
+    start(r, c, run, job->of_copies.inode);
     return c;
 }
 
@@ -47,76 +40,60 @@ void cooling_destroy(struct metaserver *m, struct cooling *take_cooling)
 {
     if (!take_cooling)
         return;
-    conversions_drop(m, &take_cooling->hand);
-    bundlings_drop(m, &take_cooling->small);
-    reconciler_leave(&take_cooling->feed);
+    bundlings_drop(m, &take_cooling->hand);
+    worklist_release(&take_cooling->work);
     free(take_cooling);
 }
 
-/* A command that sets the rule again joins the running job, which then starts over. E25: while the
- * rule had another code, the inventory may have called the parts of its tries dead. */
+/* A command that sets the rule again joins the running job, which then starts over. */
 static void follow_rule(struct metaserver *m, struct cooling *c)
 {
-    int64_t set_ns = fs_cold_rule_at(meta_view(m), c->feed.dir).set_ns;
+    int64_t set_ns = fs_cold_rule_at(meta_view(m), c->hand.dir).set_ns;
     if (set_ns == c->set_ns)
         return;
     c->set_ns = set_ns;
-    conversions_drop(m, &c->hand);
-    bundlings_drop(m, &c->small);
-    c->small.refused = 0;
-    conversions_init(&c->hand, c->hand.run, c->feed.dir, &c->small);
-    c->feed.last = 0;
-    ask_for_files(m->layout_jobs->reconciler, c);
+    bundlings_drop(m, &c->hand);
+    start(m->layout_jobs->reconciler, c, c->hand.run, c->hand.dir);
 }
 
 void cooling_tend(struct metaserver *m, struct cooling *c)
 {
     follow_rule(m, c);
-    conversions_tend(m, &c->hand);
-    bundlings_tend(m, &c->small);
+    bundlings_tend(m, &c->hand);
 }
 
 struct intake {
     struct metaserver *m;
-    struct conversions *hand;
+    struct bundlings *hand;
 };
 
 static bool take_chunk(void *arg, const struct verdict *v)
 {
     const struct intake *in = arg;
-    if (v->rule.dir != in->hand->dir)
+    if (v->rule.dir != in->hand->dir || v->state < COLD_DUE)
         return true;
-    if (v->action == POLICY_PACK)
-        bundlings_add_due(in->m, in->hand->small, v);
-    else if (v->action != POLICY_NOTHING)
-        conversions_add(in->m, in->hand, v);
+    if (v->moves && v->state == COLD_DUE)
+        bundlings_add(in->m, in->hand, bundling_order_of(v));
     else
-        in->hand->refused += v->state >= COLD_DUE;
-    return in->hand->count < CONVERSIONS_MAX;
+        in->hand->refused++;
+    return bundlings_have_room(in->m, in->hand);
 }
 
-static void take_files(struct metaserver *m, struct cooling *c)
+static void take_work(struct metaserver *m, struct cooling *c)
+{
+    struct layout_job_run *run = c->hand.run;
+    reconciler_get_work(m->layout_jobs->reconciler, c->hand.dir, &c->work);
+    run->left = (struct layout_job_left){c->work.due.chunks, c->work.due.chunks, c->work.due.bytes};
+    run->is_counted = true;
+    c->phase = COOLING_SCANNING;
+}
+
+static void take_chunks(struct metaserver *m, struct cooling *c)
 {
     struct policy_context context = reconciler_context(m, LOOKS_MAX);
-    struct bytes *overlong = &c->small.overlong;
-    while (overlong->size > 0 && c->hand.count < CONVERSIONS_MAX) {
-        struct verdict v;
-        overlong->size -= sizeof(uint64_t);
-        if (policy_judge(&context, load_u64(overlong->data + overlong->size), 0, &v))
-            (void)take_chunk(&(struct intake){m, &c->hand}, &v);
-    }
-    while (c->feed_at < c->feed.files.size && c->hand.count < CONVERSIONS_MAX &&
-           context.looks > 0 && bundlings_have_room(m, &c->small)) {
-        uint64_t inode;
-        memcpy(&inode, c->feed.files.data + c->feed_at, sizeof inode);
-        if (!policy_visit(&context, inode, &c->index, take_chunk, &(struct intake){m, &c->hand}))
-            continue;
-        c->feed_at += sizeof inode;
-        c->index = 0;
-    }
+    if (worklist_scan(&c->work, &context, take_chunk, &(struct intake){m, &c->hand}))
+        c->phase = COOLING_ENDING;
     policy_context_release(&context);
-    if (c->feed_at == c->feed.files.size)
-        bundlings_close(m, &c->small);
 }
 
 /* True if an operator has started a job for the same rule. */
@@ -126,7 +103,7 @@ static bool is_superseded(const struct metaserver *m, const struct cooling *c)
     const struct job *jobs = fs_jobs(m->fs, &count);
     for (const struct job *j = jobs; j < jobs + count; j++)
         if (job_is_running(j) && j->kind == JOB_COPIES && j->number > c->hand.run->job &&
-            j->of_copies.inode == c->feed.dir && j->of_copies.goal != GOAL_LAYOUT &&
+            j->of_copies.inode == c->hand.dir && j->of_copies.goal != GOAL_LAYOUT &&
             j->of_copies.goal != GOAL_RECONCILE)
             return true;
     return false;
@@ -134,29 +111,21 @@ static bool is_superseded(const struct metaserver *m, const struct cooling *c)
 
 bool cooling_go_on(struct metaserver *m, struct cooling *c, struct msg_job_end *end)
 {
-    struct layout_job_run *run = c->hand.run;
     follow_rule(m, c);
-    if (c->feed.state == FEED_READY && !c->is_counted) {
-        const struct rec_cold_total *due = &c->feed.due;
-        run->left = (struct layout_job_left){due->chunks, due->chunks, due->bytes};
-        run->is_counted = c->is_counted = true;
-    }
-    if (c->feed.state == FEED_READY && run->is_running)
-        take_files(m, c);
-    bool is_used_up = c->feed.state == FEED_READY && c->feed_at == c->feed.files.size &&
-                      c->hand.count == 0 && list_empty(&c->small.all) &&
-                      c->small.overlong.size == 0;
-    if (is_used_up && c->feed.has_more) {
-        ask_for_files(m->layout_jobs->reconciler, c);
-        return false;
-    }
-    end->refused = c->hand.refused + c->small.refused;
+    if (c->phase == COOLING_WAITING && reconciler_passed(m->layout_jobs->reconciler) >= c->pass)
+        take_work(m, c);
+    if (c->phase == COOLING_SCANNING && c->hand.run->is_running && bundlings_have_room(m, &c->hand))
+        take_chunks(m, c);
+    if (c->phase == COOLING_ENDING)
+        bundlings_close(m, &c->hand);
+    end->refused = c->hand.refused;
     end->lost = c->hand.lost;
-    return is_used_up || c->hand.is_stuck || is_superseded(m, c);
+    bool is_done = c->phase == COOLING_ENDING && list_empty(&c->hand.all);
+    return is_done || c->hand.is_stuck || is_superseded(m, c);
 }
 
 uint32_t cooling_count(const struct metaserver *m, const struct cooling *c,
                        uint32_t blocked[JOB_REASONS_END])
 {
-    return conversions_count(m, &c->hand, blocked) + bundlings_count(m, &c->small, blocked);
+    return bundlings_count(m, &c->hand, blocked);
 }

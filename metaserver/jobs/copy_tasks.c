@@ -77,6 +77,8 @@ static int choose(const struct copy_tasks *t, const struct shard_table *table,
     uint32_t readers[SLOTS_MAX];
     unsigned count = list_readers(table, ask, shard, readers);
     uint32_t turn = ask->new_generation / FS_MOVE_STEP + ask->new_generation % FS_MOVE_STEP;
+    if (copy_task_makes_single(ask)) /* each try has another number */
+        turn = (uint32_t)ask->new_inode;
     uint64_t least = UINT64_MAX;
     bool is_any_up = false;
     for (unsigned i = 0; i < count; i++) {
@@ -152,7 +154,10 @@ int copy_tasks_give_parts(struct copy_tasks *t, const struct shard_table *table,
     struct copy_task one = *task;
     const struct rec_copy_task *ask = &task->ask;
     uint32_t shard = ring_shard_of_chunk(ask->id.inode, ask->id.index, table->shard_count);
-    const struct shard *to = shard_table_shard(table, ask->new_layout, shard);
+    struct chunk_id new_id = copy_task_new_id(ask);
+    const struct shard *to =
+        shard_table_shard(table, ask->new_layout,
+                          ring_shard_of_chunk(new_id.inode, new_id.index, table->shard_count));
     if (!shard_cold_is_whole(to, ask->new_layout))
         return -ERR_NOT_SYNCED;
     one.ask.replica = source_of_parts(table, ask, shard, turn);
@@ -165,7 +170,7 @@ int copy_tasks_give_parts(struct copy_tasks *t, const struct shard_table *table,
             return -ERR_BUSY;
     }
     for (unsigned i = 0; i < layout_copies(ask->new_layout); i++) {
-        one.ask.part = (uint8_t)stripe_part_at(&ask->id, ask->new_layout, i);
+        one.ask.part = (uint8_t)stripe_part_at(&new_id, ask->new_layout, i);
         assign(t, shard_table_target(table, to->slot[i].target), &one);
     }
     return 0;

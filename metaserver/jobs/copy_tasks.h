@@ -47,7 +47,7 @@ void copy_tasks_release(struct copy_tasks *t);
  * enough work. -ERR_UNAVAILABLE: none is up. Only rewrite.c calls this function and the next. */
 int copy_tasks_give(struct copy_tasks *t, const struct shard_table *table, struct copy_task *task,
                     uint64_t rate);
-/* Gives each member of the chunk's cold shard the task to make its part. `turn` chooses the replica
+/* Gives each member of the new cold shard the task to make its part. `turn` chooses the replica
  * that they read. Errors as above, and -ERR_NOT_SYNCED: that shard is not whole. */
 int copy_tasks_give_parts(struct copy_tasks *t, const struct shard_table *table,
                           const struct copy_task *task, unsigned turn, uint64_t rate);

@@ -25,7 +25,6 @@
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "metaserver/cluster/summary.h"
-#include "metaserver/jobs/conversion.h"
 #include "metaserver/jobs/cooling.h"
 #include "metaserver/jobs/layout_job_file.h"
 #include "metaserver/jobs/packer.h"
@@ -50,7 +49,6 @@ struct layout_jobs *layout_job_create(struct metaserver *m)
 {
     struct layout_jobs *c = xcalloc(1, sizeof *c);
     map_init(&c->by_inode, random_u64());
-    map_init(&c->conversions, 0);
     c->reconciler = reconciler_create();
     c->packer = packer_create();
     map_init(&c->bundlings, 0);
@@ -182,7 +180,7 @@ static void tend_files(struct metaserver *m)
     struct layout_jobs *c = m->layout_jobs;
     uint64_t now = loop_now_ms(), lost;
     while ((lost = copy_tasks_find_lost(&c->tasks, fs_shard_table(m->fs))) != 0)
-        if (!conversion_on_lost_task(m, lost) && !bundling_on_lost_task(m, lost))
+        if (!bundling_on_lost_task(m, lost))
             moving_put_off(m, map_get(&c->by_inode, lost), -ERR_UNAVAILABLE);
     for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++)
         if (c->runs[i].cooling)
@@ -347,7 +345,7 @@ static void end_run(struct metaserver *m, struct layout_job_run *run)
     if (c->changes.run == run && !c->changes.is_proposed)
         clear(m, &c->changes);
     cooling_destroy(m, run->cooling);
-    reconciler_wake(c->reconciler);
+    (void)reconciler_wake(c->reconciler);
     layout_job_walk_release(&run->walk);
     layout_job_walk_release(&run->count);
     *run = (struct layout_job_run){.job = 0, .is_ending = run->is_ending};
@@ -462,7 +460,6 @@ void layout_job_destroy(struct metaserver *m)
     loop_timer_stop(&c->soon);
     copy_tasks_release(&c->tasks);
     map_release(&c->by_inode);
-    map_release(&c->conversions);
     map_release(&c->bundlings);
     map_release(&c->overlong);
     reconciler_destroy(c->reconciler);
@@ -480,8 +477,7 @@ void layout_job_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *a
     while (rec_copy_result_next(&cursor, &result)) {
         if (!copy_tasks_take(&c->tasks, ask->target, ask->incarnation, result.task, &task))
             continue; /* a repeated result, or the file was put off */
-        if (!conversion_on_result(m, ask->target, &task, &result) &&
-            !bundling_on_result(m, &task, &result))
+        if (!bundling_on_result(m, ask->target, &task, &result))
             moving_on_result(m, &task, &result);
     }
     if (ask->copied.count > 0) {

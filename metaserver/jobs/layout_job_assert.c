@@ -15,8 +15,7 @@ static uint64_t count_tasks_of_files(const struct layout_jobs *c)
         for (unsigned i = 0; i < copier->count; i++) {
             const struct moving *f = map_get(&c->by_inode, copier->tasks[i].file);
             CHECK(f ? f->state == MOVING_COPYING
-                    : map_get(&c->conversions, copier->tasks[i].file) != NULL ||
-                          map_get(&c->bundlings, copier->tasks[i].file) != NULL);
+                    : map_get(&c->bundlings, copier->tasks[i].file) != NULL);
             count += f != NULL;
         }
     }

@@ -281,6 +281,7 @@ void moving_begin(struct metaserver *m, struct moving *f, const struct layout_jo
         layout_request_apply(m->layout_jobs->runs[f->run].walk.wanted.request, item->attr.layout);
     f->generation = item->attr.chunk_generation + FS_MOVE_STEP - 1;
     f->next_index = f->given = f->copied = f->cold_count = 0;
+    f->cold_marks = 0;
     f->begun_ms = f->due_ms = loop_now_ms();
     f->reason = 0;
     propose_for(m, f, MOVING_BEGINNING,
@@ -331,7 +332,8 @@ void moving_end(struct metaserver *m, struct moving *f)
     propose_for(m, f, MOVING_ENDING,
                 MESSAGE(layout_job_end, .job = m->layout_jobs->runs[f->run].job, .inode = f->inode,
                         .generation = f->generation, .chunk_total = f->item.chunk_total,
-                        .data_version = f->item.attr.data_version, .cold_count = f->cold_count),
+                        .data_version = f->item.attr.data_version, .cold_count = f->cold_count,
+                        .cold_marks = fs_level(m->fs) >= LEVEL_SINGLES ? f->cold_marks : 0),
                 on_ended);
 }
 
@@ -372,13 +374,15 @@ static void give_chunks(struct metaserver *m, struct moving *f)
                                  .file = f->inode};
         fs_find_source(meta_view(m), &id, &task.ask);
         task.ask.new_inode = task.ask.id.inode != f->inode ? f->inode : 0;
-        bool stays = keeps_cold && task.ask.cold.layout != 0 && task.ask.packed_length == 0;
+        bool stays = keeps_cold && task.ask.cold.layout != 0 &&
+                     (task.ask.packed_length == 0 || chunk_id_is_single(&task.ask.id));
         if (!stays)
             status = rewrite_give(m, &task, job->rate_max);
         if (status == 0) {
             f->next_index = id.index + 1;
             f->given += !stays;
             f->cold_count += stays;
+            f->cold_marks += stays ? slot_mark(id.index) : 0;
         }
     }
     f->reason = status == -ERR_UNAVAILABLE || status == -ERR_NOT_SYNCED ? reason_of(status) : 0;

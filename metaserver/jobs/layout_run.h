@@ -40,6 +40,7 @@ struct moving {
     uint32_t next_index; /* chunks from this index on have no task yet */
     uint32_t given, copied;
     uint32_t cold_count;      /* chunks below next_index that stay cold, and so have no task */
+    uint64_t cold_marks;      /* the sum of their slot_mark */
     unsigned lost_tries;      /* tries that have failed with -ERR_LOST_CHUNK */
     struct given_up given_up; /* by this run, and by those that had it before */
 };
@@ -90,9 +91,7 @@ struct layout_jobs {
     struct loop_timer soon;
     struct layout_job_run runs[JOBS_RUNNING_MAX];
     struct copy_tasks tasks;
-    struct map by_inode;    /* inode -> struct moving */
-    struct map conversions; /* of conversion.c, by the key that their tasks have as `file` */
-    uint64_t last_conversion;
+    struct map by_inode; /* inode -> struct moving */
     struct reconciler *reconciler;
     struct map bundlings; /* of bundling.c, by the bundle's number: the `file` of their tasks */
     struct map overlong;  /* as in policy_context. Bundlings find them; it is only a hint */

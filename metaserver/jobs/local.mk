@@ -1,9 +1,8 @@
 # metaserver/jobs: drains, changes of layout and cooling at the leader.
 noinst_LIBRARIES += %D%/libjobs.a
 %C%_libjobs_a_SOURCES = \
-    %D%/bundling.c %D%/bundling.h %D%/bundling_state.h \
+    %D%/bundling.c %D%/bundling.h %D%/bundling_state.h %D%/bundling_tasks.c %D%/bundlings.c \
     %D%/compaction_need.c %D%/compaction_need.h \
-    %D%/conversion.c %D%/conversion.h %D%/conversion_state.h \
     %D%/cooling.c %D%/cooling.h \
     %D%/copy_tasks.c %D%/copy_tasks.h \
     %D%/job_rates.c %D%/job_rates.h \

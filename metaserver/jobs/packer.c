@@ -1,10 +1,11 @@
-/* The packer (packer.h). It runs two scans side by side, each over many ticks: one of the inodes,
- * for files at rest and truncated ones, and one of the bundles, for sparse ones. Their results are
- * only hints: each command checks again, and whatever a scan has missed, the next one finds.
+/* The packer (packer.h). It gives the mover three kinds of work, each over many ticks: the chunks
+ * of the reconciler's worklist, those that level 7 has encoded, and the members of sparse bundles.
+ * All are only hints: each command checks again, and whatever a scan has missed, the next one
+ * finds.
  *
- * It cannot loop. A packed file is found again only if it has a tail, which its copy lacks. And a
- * compacted bundle has no dead blocks. A bundle that has outlived its compaction, because a member
- * cannot be read, rests for an hour. */
+ * It cannot loop. A packed file is found again only if it has a tail, which its new place lacks.
+ * And a compacted bundle has no dead blocks. A bundle that has outlived its compaction, because a
+ * member cannot be read, rests for an hour. */
 #include "metaserver/jobs/packer.h"
 
 #include <stdlib.h>
@@ -15,7 +16,6 @@
 #include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/jobs/bundling.h"
 #include "metaserver/jobs/compaction_need.h"
-#include "metaserver/jobs/conversion.h"
 #include "metaserver/jobs/readiness.h"
 #include "metaserver/jobs/reconciler.h"
 #include "metaserver/jobs/rewrite.h"
@@ -27,7 +27,8 @@
 enum {
     LOOKS = 20000, /* rows in one tick: a few ms of the loop */
     FILES_MIN = 16,
-    REST_MS = 3600000, /* between two scans of the inodes, unless pack_after is shorter */
+    OLD_AT_ONCE = 4,   /* chunks of level 7; nobody waits for them */
+    REST_MS = 3600000, /* between two worklists, unless pack_after is shorter */
     REST_MIN_MS = 2000,
     BUNDLES_MS = 60000, /* between two scans of the bundles */
     BUNDLES_SHORT_MS = 300,
@@ -59,15 +60,18 @@ struct totals {
 };
 
 struct packer {
-    struct { /* files at rest */
-        struct bundlings hand;
-        bool is_scanning;
-        uint64_t inode, ended_ms;
+    struct { /* from the reconciler */
+        struct bundlings at_rest, repacked;
+        enum { FILES_RESTING, FILES_WAITING, FILES_SCANNING } phase;
+        uint64_t pass, ended_ms; /* the pass that it waits for */
+        struct worklist work;
     } files;
-    struct { /* truncated files, which are copied out of their bundles */
-        struct conversions hand;
-        struct layout_job_run run;
-    } tails;
+    struct { /* cold chunks of level 7 */
+        struct bundlings hand;
+        struct cold_cursor at;
+        bool has_found; /* in this scan */
+        uint64_t due_ms;
+    } old;
     struct { /* compaction */
         struct bundlings hand;
         enum { SCAN_RESTING, SCAN_LOOKING, SCAN_COMPACTING } phase;
@@ -87,10 +91,11 @@ struct packer {
 struct packer *packer_create(void)
 {
     struct packer *p = xcalloc(1, sizeof *p);
-    p->files.hand.members_min = FILES_MIN;
-    bundlings_init(&p->files.hand);
-    p->tails.run.is_running = true;
-    conversions_init(&p->tails.hand, &p->tails.run, 0, NULL);
+    p->files.at_rest.members_min = FILES_MIN;
+    bundlings_init(&p->files.at_rest);
+    bundlings_init(&p->files.repacked);
+    p->old.hand.window_max = OLD_AT_ONCE;
+    bundlings_init(&p->old.hand);
     bundlings_init(&p->bundles.hand);
     map_init(&p->bundles.tried, 0);
     return p;
@@ -98,11 +103,11 @@ struct packer *packer_create(void)
 
 static void drop_all(struct metaserver *m, struct packer *p)
 {
-    bundlings_drop(m, &p->files.hand);
-    conversions_drop(m, &p->tails.hand);
+    bundlings_drop(m, &p->files.at_rest);
+    bundlings_drop(m, &p->files.repacked);
+    bundlings_drop(m, &p->old.hand);
     bundlings_drop(m, &p->bundles.hand);
-    CHECK(p->files.hand.closed_count == 0 && p->tails.hand.count == 0 &&
-          p->bundles.hand.closed_count == 0);
+    worklist_release(&p->files.work);
     bytes_release(&p->bundles.sparse);
     map_release_and_free(&p->bundles.tried);
     map_release(&p->bundles.found.dead_bytes);
@@ -115,14 +120,17 @@ void packer_destroy(struct metaserver *m, struct packer *take_packer)
     free(take_packer);
 }
 
-/* The first scan of the inodes comes after a minute, so that failovers do not put it off for ever.
- */
+/* The first worklist comes after a minute, so that failovers do not put it off for ever. */
 void packer_start(struct metaserver *m)
 {
     struct packer *p = m->layout_jobs->packer;
     drop_all(m, p);
-    p->files.is_scanning = false;
+    p->files.phase = FILES_RESTING;
+    p->files.pass = 0;
     p->files.ended_ms = loop_now_ms() + BUNDLES_MS - REST_MS; /* may wrap */
+    p->old.at = (struct cold_cursor){.layout = 0};
+    p->old.has_found = false;
+    p->old.due_ms = 0;
     p->bundles.phase = SCAN_RESTING;
     p->bundles.ended_ms = loop_now_ms() - BUNDLES_MS;
     p->bundles.index = meta_applied(m);
@@ -130,69 +138,99 @@ void packer_start(struct metaserver *m)
     p->bundles.sweep_index = 0;
 }
 
-/* ---- files at rest ---- */
+/* ---- files at rest, and packed chunks that need another place ---- */
 
-/* A file that the job of a rule will pack is left to it. One with an absent replica could not be
- * compared, so it is not even sealed. */
-static void take_file(struct metaserver *m, struct packer *p, struct policy_context *c,
-                      const struct small_file *f)
+/* A file with an absent replica could not be compared, so it is not even sealed. */
+static bool take_chunk(void *arg, const struct verdict *v)
 {
-    struct verdict v;
-    c->looks -= 4;
-    if (!policy_judge(c, f->inode, 0, &v) || v.action != POLICY_NOTHING)
-        return;
-    if (v.needs_unpacking)
-        conversions_add(m, &p->tails.hand, &v);
-    if (f->has_tail || policy_is_overlong(c, &f->chunk) || c->is_short[layout_class(f->layout)] ||
-        rewrite_absent_count(m, f->layout, &f->chunk) > 0)
-        return;
-    bundlings_add(m, &p->files.hand, (struct bundle_form){.layout = f->layout}, &f->chunk, f->inode,
-                  f->length);
+    struct metaserver *m = arg;
+    struct packer *p = m->layout_jobs->packer;
+    if (!v->moves || v->state == COLD_DUE)
+        return true;
+    if (v->chunk.packed.bundle != 0)
+        bundlings_add(m, &p->files.repacked, bundling_order_of(v));
+    else if (rewrite_absent_count(m, v->layout, &v->chunk.id) == 0)
+        bundlings_add(m, &p->files.at_rest, bundling_order_of(v));
+    return bundlings_have_room(m, &p->files.at_rest) && bundlings_have_room(m, &p->files.repacked);
 }
 
-static void scan_files(struct metaserver *m, struct packer *p, int64_t before_ns)
+static void scan_files(struct metaserver *m, struct packer *p)
 {
-    struct policy_context c = reconciler_context(m, LOOKS);
-    struct small_file f;
-    int status = 0;
-    while (status >= 0 && c.looks > 0 && bundlings_have_room(m, &p->files.hand) &&
-           p->tails.hand.count < CONVERSIONS_MAX) {
-        status = fs_next_file_to_tend(c.view, &p->files.inode, before_ns, &c.looks, &f);
-        if (status == 1)
-            take_file(m, p, &c, &f);
-    }
-    policy_context_release(&c);
-    if (status >= 0)
+    if (!bundlings_have_room(m, &p->files.at_rest) || !bundlings_have_room(m, &p->files.repacked))
         return;
-    bundlings_close(m, &p->files.hand);
-    p->files.is_scanning = false;
+    struct policy_context c = reconciler_context(m, LOOKS);
+    bool is_over = worklist_scan(&p->files.work, &c, take_chunk, m);
+    policy_context_release(&c);
+    if (!is_over)
+        return;
+    bundlings_close(m, &p->files.at_rest);
+    bundlings_close(m, &p->files.repacked);
+    worklist_release(&p->files.work);
+    p->files.phase = FILES_RESTING;
     p->files.ended_ms = loop_now_ms();
 }
 
 /* While data may be lost, a copy that is kept could be the wrong one. */
 static void tend_files(struct metaserver *m, struct packer *p)
 {
+    struct reconciler *r = m->layout_jobs->reconciler;
     uint64_t after_ms = fs_config(m->fs, CONFIG_pack_after);
-    uint64_t rest_ms = after_ms > REST_MS       ? REST_MS
-                       : after_ms < REST_MIN_MS ? REST_MIN_MS
-                                                : after_ms;
-    int64_t now_ns = wall_cluster_ns();
-    bool packs = after_ms <= (uint64_t)now_ns / 1000000;
-    if (!packs)
-        bundlings_drop(m, &p->files.hand);
-    packs = packs && space_has_slack(m);           /* what is sealed already is still packed */
-    if (!packs && p->bundles.found.bundles == 0) { /* so no file has a tail */
-        bundlings_close(m, &p->files.hand);
-        p->files.is_scanning = false;
-    } else if (p->files.is_scanning) {
-        scan_files(m, p, packs ? now_ns - (int64_t)after_ms * 1000000 : INT64_MIN);
-    } else if (!list_empty(&p->files.hand.all) || p->tails.hand.count > 0) {
+    uint64_t rest_ms = after_ms < REST_MIN_MS ? REST_MIN_MS : after_ms;
+    if (after_ms > (uint64_t)wall_cluster_ns() / 1000000) /* packing is off */
+        bundlings_drop(m, &p->files.at_rest);
+    if (p->files.phase == FILES_SCANNING) {
+        scan_files(m, p);
+    } else if (p->files.phase == FILES_WAITING) {
+        if (reconciler_passed(r) < p->files.pass)
+            return;
+        if (!fs_suspects_loss(meta_view(m)))
+            reconciler_get_work(r, 0, &p->files.work);
+        p->files.phase = FILES_SCANNING;
+    } else if (!list_empty(&p->files.at_rest.all) || !list_empty(&p->files.repacked.all)) {
         p->files.ended_ms = loop_now_ms();
-    } else if (loop_now_ms() - p->files.ended_ms >= rest_ms) {
-        p->files.is_scanning = !fs_suspects_loss(meta_view(m));
-        p->files.inode = 0;
-        p->files.ended_ms = loop_now_ms();
+    } else if (loop_now_ms() - p->files.ended_ms >= (rest_ms < REST_MS ? rest_ms : REST_MS)) {
+        p->files.pass = reconciler_wake(r);
+        p->files.phase = FILES_WAITING;
     }
+}
+
+/* ---- cold chunks of level 7 ---- */
+
+/* In an outage most tries would fail, and each costs entries of the log. */
+static bool may_convert(struct metaserver *m, const struct sealed *s)
+{
+    const struct shard_table *t = fs_shard_table(m->fs);
+    uint32_t number = ring_shard_of_chunk(s->id.inode, s->id.index, t->shard_count);
+    return code_is_wide_enough(m, s->cold.layout) &&
+           shard_cold_is_whole(shard_table_shard(t, s->cold.layout, number), s->cold.layout);
+}
+
+/* Each moves into a single with the same code, also if only a snapshot has it. That frees nothing,
+ * so it waits while space is short. It ends for this term when a scan has found none. */
+static void tend_old(struct metaserver *m, struct packer *p)
+{
+    int64_t looks = LOOKS;
+    int status = 1;
+    struct sealed s;
+    if (loop_now_ms() < p->old.due_ms || !singles_are_allowed(m) || any_class_is_short(m) ||
+        !space_has_slack(m))
+        return;
+    while (status == 1 && bundlings_have_room(m, &p->old.hand)) {
+        status = fs_next_old_cold(meta_view(m), &p->old.at, &looks);
+        if (status != 1 || !fs_stored(meta_view(m), &p->old.at.id, &s))
+            continue;
+        p->old.has_found = true;
+        if (!may_convert(m, &s))
+            continue;
+        bundlings_add(m, &p->old.hand,
+                      (struct bundling_order){
+                          .id = s.id, .form = bundle_form_of(&s, 0), .length = s.cold.length});
+    }
+    if (status != -ERR_NO_ENTRY)
+        return;
+    p->old.due_ms = p->old.has_found ? loop_now_ms() + REST_MS : UINT64_MAX;
+    p->old.at = (struct cold_cursor){.layout = 0};
+    p->old.has_found = false;
 }
 
 /* ---- compaction ---- */
@@ -233,8 +271,10 @@ static void look_at(struct metaserver *m, struct packer *p, const struct compact
                          sizeof(struct sparse));
         return;
     }
-    sum->bundles++;
-    sum->members += b->members;
+    if (!chunk_id_is_single(&b->id)) {
+        sum->bundles++;
+        sum->members += b->members;
+    }
     sum->dead_blocks += bundle_dead_blocks(b);
     struct compaction_need need = compaction_need_of(m, sight, b);
     sum->swept += need.is_swept;
@@ -259,12 +299,13 @@ static void scan_bundles(struct metaserver *m, struct packer *p)
     struct bundle b;
     int status = 0;
     compaction_sight_init(m, &sight, p->bundles.sweep_index);
-    for (unsigned looks = 0; looks < LOOKS / 4 && status == 0; looks++) {
+    for (unsigned looks = 0; looks < LOOKS && status == 0;) {
         status = fs_next_bundle(meta_view(m), p->bundles.next, &b);
         if (status != 0)
             break;
         p->bundles.next = b.id.inode + 1;
         look_at(m, p, &sight, &b);
+        looks += chunk_id_is_single(&b.id) ? 1 : 4; /* a single has no dead blocks */
     }
     compaction_sight_release(&sight);
     keep_emptiest(p);
@@ -304,7 +345,7 @@ static void compact(struct metaserver *m, struct packer *p, const struct compact
                     uint64_t number)
 {
     struct bundle b;
-    struct sealed whole, member;
+    struct sealed member;
     if (fs_next_bundle(meta_view(m), number, &b) != 0 || b.id.inode != number)
         return;
     if (b.members == 0 && !bundling_is_under_way(m, number))
@@ -314,11 +355,14 @@ static void compact(struct metaserver *m, struct packer *p, const struct compact
     struct compaction_need need = compaction_need_of(m, sight, &b);
     if (!need.is_due)
         return;
-    (void)fs_sealed(meta_view(m), &b.id, &whole);
-    struct bundle_form form = {b.layout, whole.cold.layout, whole.compresses, need.absent_max};
     for (uint32_t block = 0; fs_next_member(meta_view(m), number, block, &member) == 0;
-         block = member.packed.block + 1)
-        bundlings_add(m, &p->bundles.hand, form, &member.id, 0, member.packed.length);
+         block = member.packed.block + 1) {
+        struct bundling_order order = {.id = member.id, .length = member.packed.length};
+        (void)fs_stored(meta_view(m), &order.id, &member);
+        order.form = bundle_form_of(&member, b.layout);
+        order.form.absent_max = order.form.is_single ? 0 : need.absent_max;
+        bundlings_add(m, &p->bundles.hand, order);
+    }
     note_try(p, number);
     if (p->bundles.was_short)
         bundlings_close(m, &p->bundles.hand);
@@ -407,13 +451,15 @@ static void tend_bundles(struct metaserver *m, struct packer *p)
         compact_some(m, p);
 }
 
-/* ---- both ---- */
+/* ---- all three ---- */
 
 void packer_tend(struct metaserver *m)
 {
-    bundlings_tend(m, &m->layout_jobs->packer->files.hand);
-    conversions_tend(m, &m->layout_jobs->packer->tails.hand);
-    bundlings_tend(m, &m->layout_jobs->packer->bundles.hand);
+    struct packer *p = m->layout_jobs->packer;
+    bundlings_tend(m, &p->files.at_rest);
+    bundlings_tend(m, &p->files.repacked);
+    bundlings_tend(m, &p->old.hand);
+    bundlings_tend(m, &p->bundles.hand);
 }
 
 void packer_tick(struct metaserver *m)
@@ -421,14 +467,21 @@ void packer_tick(struct metaserver *m)
     if (fs_level(m->fs) == 0 || targets_first_unheard(m))
         return;
     tend_bundles(m, m->layout_jobs->packer);
-    if (bundles_are_allowed(m))
-        tend_files(m, m->layout_jobs->packer);
+    if (!bundles_are_allowed(m))
+        return;
+    tend_files(m, m->layout_jobs->packer);
+    tend_old(m, m->layout_jobs->packer);
 }
 
 bool packer_is_busy(const struct metaserver *m)
 {
     const struct packer *p = m->layout_jobs->packer;
-    return p->files.hand.closed_count + p->tails.hand.count + p->bundles.hand.closed_count > 0;
+    const struct bundlings *sets[] = {&p->files.at_rest, &p->files.repacked, &p->old.hand,
+                                      &p->bundles.hand};
+    for (size_t i = 0; i < sizeof sets / sizeof *sets; i++)
+        if (sets[i]->closed_count + sets[i]->single_count > 0)
+            return true;
+    return false;
 }
 
 bool packer_frees_space(const struct metaserver *m, unsigned disk_class)

@@ -1,5 +1,5 @@
-/* The packer: the leader's loop that packs small files at rest, and compacts bundles
- * (docs/internals/bundles.md). On the loop. */
+/* The packer: the leader's loop that packs small files at rest, trims truncated ones, and compacts
+ * bundles (docs/internals/bundles.md). On the loop. */
 #ifndef CAIRN_METASERVER_JOBS_PACKER_H
 #define CAIRN_METASERVER_JOBS_PACKER_H
 
@@ -14,7 +14,7 @@ void packer_tick(struct metaserver *m);
 /* Advances the bundles in hand. */
 void packer_tend(struct metaserver *m);
 
-/* True if it has a bundle or a copy in hand. */
+/* True if it has a bundle in hand. */
 bool packer_is_busy(const struct metaserver *m);
 /* True if the trash should wait: the class is short of space, no writer is refused, and compaction
  * may soon free what was removed. */

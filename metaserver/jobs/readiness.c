@@ -62,18 +62,24 @@ bool bundles_are_allowed(const struct metaserver *m)
     return !fs_config(m->fs, CONFIG_hold_deletes);
 }
 
+bool singles_are_allowed(const struct metaserver *m)
+{
+    return fs_client_level(m->fs) >= LEVEL_SINGLES;
+}
+
 enum job_reason bundle_obstacle(struct metaserver *m, const struct copy_task *task, uint8_t code)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
-    uint64_t bundle = task->ask.id.inode;
-    if (!t->shards[task->ask.new_layout] || !t->shards[task->ask.contents_layout])
+    struct chunk_id id = copy_task_new_id(&task->ask);
+    bool has_replicas = task->ask.contents_layout != 0;
+    if (has_replicas && (!t->shards[task->ask.new_layout] || !t->shards[task->ask.contents_layout]))
         return JOB_NO_TARGET;
-    if (rewrite_check(m, task) != 0)
+    if (has_replicas && rewrite_check(m, task) != 0)
         return JOB_REPAIR;
     if (code == 0)
         return 0;
     const struct shard *s =
-        shard_table_shard(t, code, ring_shard_of_chunk(bundle, 0, t->shard_count));
+        shard_table_shard(t, code, ring_shard_of_chunk(id.inode, id.index, t->shard_count));
     if (!s)
         return JOB_NO_TARGET;
     return shard_cold_is_whole(s, code) && code_is_wide_enough(m, code) ? 0 : JOB_REPAIR;

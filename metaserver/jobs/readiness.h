@@ -20,8 +20,10 @@ enum { BUNDLE_BLOCKS_MIN = 64 }; /* the least of bundle_blocks */
 struct class_disks class_disks_of(const struct metaserver *m, unsigned disk_class);
 bool any_class_is_short(const struct metaserver *m);
 
-/* False while the cluster's level is too low, or deletes are held. */
+/* False while deletes are held. */
 bool bundles_are_allowed(const struct metaserver *m);
+/* False while a client may be too old to read one. */
+bool singles_are_allowed(const struct metaserver *m);
 /* 0 if chunks would be as safe in the bundle of this task as they are to be; else why not. `code`
  * may be 0. */
 enum job_reason bundle_obstacle(struct metaserver *m, const struct copy_task *task, uint8_t code);

@@ -3,13 +3,12 @@
  * pass has missed, the next one finds. That is also why a new leader needs nothing from the old
  * one.
  *
- * Invariant: `found` is of one complete pass, and a feed is ready only together with the votes of
- * its pass. */
+ * Invariant: `found` is of one complete pass. So a job that gets its work also finds the votes. */
 #include "metaserver/jobs/reconciler.h"
 
 #include <stdlib.h>
+#include <string.h>
 
-#include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/wall.h"
 #include "common/base/xalloc.h"
@@ -23,48 +22,72 @@
 enum {
     PASS_LOOKS = 20000,    /* in one tick: a few ms of the loop */
     EXAMINE_LOOKS = 20000, /* for one request */
-    FEED_FILES_MAX = 65536,
-    JOBS_STARTED_MAX = 4, /* at a time; the operator needs the other places */
-    REST_MS = 3600000,    /* between two passes, and between two jobs of a rule */
-    REST_SHORT_MS = 2000, /* between passes while space is short, plus REST_TIMES the last one */
+    RANGES_MAX = 65536,    /* of one worklist; the last one then grows */
+    GAP_SLOTS = 16,        /* so many without work do not end a range */
+    JOBS_STARTED_MAX = 4,  /* at a time; the operator needs the other places */
+    REST_MS = 3600000,     /* between two passes, and between two jobs of a rule */
+    REST_SHORT_MS = 2000,  /* between passes while space is short, plus REST_TIMES the last one */
     REST_TIMES = 4,
     REST_FAILED_MS = 600000, /* while space is short, after a job that has achieved nothing */
 };
 
+struct inode_range {
+    uint64_t first, last;
+};
+
+struct work_found {
+    struct worklist list;
+    uint64_t last_slot; /* of `slots`, when the last work was found */
+};
+
+struct rule_found {
+    struct policy_totals totals;
+    struct work_found work;
+};
+
 /* The results of one pass. */
 struct findings {
-    struct map totals; /* directory of a rule -> struct policy_totals */
+    struct map rules; /* directory of a rule -> struct rule_found */
+    struct work_found packer;
     struct votes votes;
+    uint64_t slots; /* that it has judged */
 };
 
 struct reconciler {
-    struct list feeds;
     struct findings found, finding; /* of the last complete pass, and of the one under way */
-    bool is_wanted, is_scanning, has_passed;
-    uint64_t inode; /* where the pass continues */
-    uint32_t index; /* not 0: within that file */
-    bool is_in_file;
-    bool has_foreign_parts; /* that file has a cold chunk of another file */
+    bool is_wanted, is_scanning;
+    uint64_t begun, passed; /* numbers of passes */
+    struct policy_cursor at;
     uint64_t begun_ms, ended_ms, took_ms;
     uint64_t last_started; /* the rule of the last job, so that all rules take turns */
 };
 
 static void findings_init(struct findings *f, const struct votes *before)
 {
-    map_init(&f->totals, random_u64());
+    *f = (struct findings){.slots = 0};
+    map_init(&f->rules, random_u64());
     votes_init(&f->votes, random_u64(), before);
 }
 
 static void findings_release(struct findings *f)
 {
-    map_release_and_free(&f->totals);
+    MAP_EACH(e, &f->rules)
+        worklist_release(&((struct rule_found *)e->value)->work.list);
+    map_release_and_free(&f->rules);
+    worklist_release(&f->packer.list);
     votes_release(&f->votes);
+}
+
+/* NULL if the last pass has found no file of that rule. */
+static const struct policy_totals *totals_of(const struct reconciler *r, uint64_t dir)
+{
+    const struct rule_found *found = map_get(&r->found.rules, dir);
+    return found ? &found->totals : NULL;
 }
 
 struct reconciler *reconciler_create(void)
 {
     struct reconciler *r = xcalloc(1, sizeof *r);
-    list_init(&r->feeds);
     findings_init(&r->found, NULL);
     findings_init(&r->finding, NULL);
     return r;
@@ -72,11 +95,11 @@ struct reconciler *reconciler_create(void)
 
 void reconciler_start(struct reconciler *r)
 {
-    CHECK(list_empty(&r->feeds));
     findings_release(&r->found);
     findings_release(&r->finding);
     r->is_wanted = true;
-    r->is_scanning = r->has_passed = false;
+    r->is_scanning = false;
+    r->passed = 0;
 }
 
 void reconciler_destroy(struct reconciler *take_reconciler)
@@ -85,26 +108,61 @@ void reconciler_destroy(struct reconciler *take_reconciler)
     free(take_reconciler);
 }
 
-void reconciler_wake(struct reconciler *r)
+uint64_t reconciler_wake(struct reconciler *r)
 {
     r->is_wanted = true;
+    return r->begun + 1;
 }
 
-void reconciler_fill(struct reconciler *r, struct feed *f)
+uint64_t reconciler_passed(const struct reconciler *r)
 {
-    list_remove(&f->node);
-    list_append(&r->feeds, &f->node);
-    bytes_clear(&f->files);
-    f->state = FEED_WANTED;
-    f->has_more = false;
-    f->due = (struct rec_cold_total){0};
-    r->is_wanted = true;
+    return r->passed;
 }
 
-void reconciler_leave(struct feed *f)
+/* ---- worklists ---- */
+
+static void add_work(struct work_found *w, uint64_t slot, const struct verdict *v)
 {
-    list_remove(&f->node);
-    bytes_release(&f->files);
+    struct bytes *all = &w->list.ranges;
+    struct inode_range *ranges = (void *)all->data;
+    size_t count = all->size / sizeof *ranges;
+    w->list.due.chunks += v->state == COLD_DUE;
+    w->list.due.bytes += v->state == COLD_DUE ? v->length : 0;
+    if (count > 0 && (ranges[count - 1].last == v->inode || slot <= w->last_slot + GAP_SLOTS ||
+                      count == RANGES_MAX))
+        ranges[count - 1].last = v->inode;
+    else
+        bytes_append(all, &(struct inode_range){v->inode, v->inode}, sizeof *ranges);
+    w->last_slot = slot;
+}
+
+void reconciler_get_work(const struct reconciler *r, uint64_t dir, struct worklist *w)
+{
+    const struct rule_found *rule = dir != 0 ? map_get(&r->found.rules, dir) : NULL;
+    const struct worklist *found = rule ? &rule->work.list : &r->found.packer.list;
+    worklist_release(w);
+    if (dir != 0 && !rule)
+        return;
+    bytes_append(&w->ranges, found->ranges.data, found->ranges.size);
+    w->due = found->due;
+}
+
+bool worklist_scan(struct worklist *w, struct policy_context *c, policy_visit_fn *each, void *arg)
+{
+    for (struct inode_range range; w->at < w->ranges.size; w->at += sizeof range) {
+        memcpy(&range, w->ranges.data + w->at, sizeof range);
+        if (w->cursor.inode < range.first)
+            w->cursor = (struct policy_cursor){range.first, 0};
+        if (!policy_scan(c, &w->cursor, range.last, each, arg))
+            return false;
+    }
+    return true;
+}
+
+void worklist_release(struct worklist *w)
+{
+    bytes_release(&w->ranges);
+    *w = (struct worklist){.at = 0};
 }
 
 /* ---- the context ---- */
@@ -125,8 +183,7 @@ void reconciler_find_wanted(struct metaserver *m, struct tolerance ret_wanted[LA
         if (rule.layout == 0 || rule.is_forced || fs_get_attr(meta_view(m), rule.dir, &attr) != 0 ||
             attr.layout == 0 || attr.nlink == 0)
             continue;
-        const struct policy_totals *t =
-            map_get(&m->layout_jobs->reconciler->found.totals, rule.dir);
+        const struct policy_totals *t = totals_of(m->layout_jobs->reconciler, rule.dir);
         struct tolerance *wanted = &ret_wanted[rule.layout];
         *wanted = tolerance_max(*wanted, TOLERANCE_OF_A_SERVER);
         LAYOUT_EACH(layout)
@@ -140,8 +197,8 @@ void reconciler_find_wanted(struct metaserver *m, struct tolerance ret_wanted[LA
 static void add_awaited(struct metaserver *m, struct tolerance wanted[LAYOUT_END])
 {
     const struct shard_table *table = fs_shard_table(m->fs);
-    MAP_EACH(e, &m->layout_jobs->reconciler->found.totals) {
-        const struct policy_totals *t = e->value;
+    MAP_EACH(e, &m->layout_jobs->reconciler->found.rules) {
+        const struct policy_totals *t = totals_of(m->layout_jobs->reconciler, e->key);
         struct fs_cold_rule rule = fs_cold_rule_at(meta_view(m), e->key);
         if (rule.layout == 0 || rule.is_forced)
             continue;
@@ -178,11 +235,22 @@ static bool find_short_classes(const struct metaserver *m, bool ret_is_short[CLA
     return is_any;
 }
 
+/* E46: packing stops well before the metaservers are short of space. */
+static int64_t rested_ns(struct metaserver *m)
+{
+    uint64_t after_ms = fs_config(m->fs, CONFIG_pack_after);
+    int64_t now_ns = wall_cluster_ns();
+    if (after_ms > (uint64_t)now_ns / 1000000 || !space_has_slack(m))
+        return INT64_MIN;
+    return now_ns - (int64_t)after_ms * 1000000;
+}
+
 struct policy_context reconciler_context(struct metaserver *m, int64_t looks)
 {
     struct policy_context c = {.fs = m->fs,
                                .view = meta_view(m),
                                .now_ns = wall_cluster_ns(),
+                               .rested_ns = rested_ns(m),
                                .votes = &m->layout_jobs->reconciler->found.votes,
                                .overlong = &m->layout_jobs->overlong,
                                .is_less_safe = is_less_safe,
@@ -252,7 +320,7 @@ static void start_jobs(struct metaserver *m, struct reconciler *r)
         while (running < JOBS_STARTED_MAX &&
                fs_next_cold_rule(meta_view(m), rule.dir + 1, &rule) == 0 &&
                (half == 0 || rule.dir <= turn)) {
-            const struct policy_totals *t = map_get(&r->found.totals, rule.dir);
+            const struct policy_totals *t = totals_of(r, rule.dir);
             struct jobs_of_rule its = find_jobs(m, rule.dir);
             if (!t || t->by_state[COLD_DUE].chunks == 0 || its.is_running ||
                 !has_rested(its.last, is_short))
@@ -266,82 +334,77 @@ static void start_jobs(struct metaserver *m, struct reconciler *r)
 
 /* ---- a pass ---- */
 
-static void feed_add(struct feed *f, const struct verdict *v)
+/* One tick of a pass. */
+struct stride {
+    struct findings *finding;
+    struct fs_view *view;
+    bool has_rules;
+    uint64_t measured; /* the last inode that was asked for its footprint */
+    struct rec_inode_ref stale[MEASURED_FILES_MAX];
+    uint32_t stale_count;
+};
+
+/* No row leads from a chunk to its clones, so only a pass finds those that a move has made smaller.
+ */
+static void note_footprint(struct stride *s, const struct verdict *v)
 {
-    if (f->state != FEED_FILLING || f->dir != v->rule.dir || v->inode < f->last ||
-        (v->inode == f->last && f->files.size == 0))
+    bool has_moved = v->chunk.cold.layout != 0 || v->chunk.packed.bundle != 0;
+    if (!has_moved || v->chunk.id.inode == v->inode || s->measured == v->inode)
         return;
-    f->due.chunks += v->state == COLD_DUE;
-    f->due.bytes += v->state == COLD_DUE ? v->length : 0;
-    if (v->inode == f->last)
-        return;
-    f->has_more = f->files.size == FEED_FILES_MAX * sizeof v->inode;
-    if (f->has_more)
-        return;
-    bytes_append(&f->files, &v->inode, sizeof v->inode);
-    f->last = v->inode;
+    s->measured = v->inode;
+    if (fs_footprint_is_stale(s->view, v->inode))
+        s->stale[s->stale_count++] = (struct rec_inode_ref){.inode = v->inode};
 }
 
 static bool note(void *arg, const struct verdict *v)
 {
-    struct reconciler *r = arg;
-    r->has_foreign_parts |= v->chunk.cold.layout != 0 && v->chunk.id.inode != v->inode;
-    if (v->has_vote)
-        votes_add(&r->finding.votes, &v->chunk.id, v->slots, v->vote);
-    if (v->rule.dir == 0)
-        return true;
-    struct policy_totals *t = map_get(&r->finding.totals, v->rule.dir);
-    if (!t) {
-        t = xcalloc(1, sizeof *t);
-        (void)map_put(&r->finding.totals, v->rule.dir, t);
-    }
-    policy_totals_add(t, v);
-    if (v->state >= COLD_DUE)
-        LIST_EACH_OF(struct feed, f, &r->feeds, node)
-            feed_add(f, v);
-    return true;
+    struct stride *s = arg;
+    struct findings *f = s->finding;
+    f->slots++;
+    note_footprint(s, v);
+    if (v->slots > 1 && s->has_rules)
+        votes_add(&f->votes, &v->chunk.id, v->slots, v->vote);
+    if (v->moves && v->state != COLD_DUE)
+        add_work(&f->packer, f->slots, v);
+    struct rule_found *rule = v->rule.dir != 0 ? map_get(&f->rules, v->rule.dir) : NULL;
+    if (v->rule.dir != 0 && !rule)
+        (void)map_put(&f->rules, v->rule.dir, rule = xcalloc(1, sizeof *rule));
+    if (rule)
+        policy_totals_add(&rule->totals, v);
+    if (rule && v->state >= COLD_DUE)
+        add_work(&rule->work, f->slots, v);
+    return s->stale_count < MEASURED_FILES_MAX;
 }
 
 static void begin_pass(struct metaserver *m, struct reconciler *r)
 {
     tell_planner(m);
     r->is_scanning = true;
-    r->is_wanted = r->is_in_file = false;
-    r->inode = 0;
+    r->is_wanted = false;
+    r->begun++;
+    r->at = (struct policy_cursor){0, 0};
     r->begun_ms = loop_now_ms();
-    LIST_EACH_OF(struct feed, f, &r->feeds, node)
-        f->state = f->state == FEED_WANTED ? FEED_FILLING : f->state;
 }
 
-/* True if the pass is complete. After an error of the store it tries again in the next tick. No row
- * leads from a chunk to its clones, so only a pass finds those that an encoding has made smaller.
- */
+static bool has_rules(struct fs_view *v)
+{
+    return fs_next_cold_rule(v, 0, &(struct fs_cold_rule){0}) != -ERR_NO_ENTRY;
+}
+
+/* True if the pass is complete. */
 static bool continue_pass(struct metaserver *m, struct reconciler *r)
 {
     struct policy_context c = reconciler_context(m, PASS_LOOKS);
-    int status = fs_next_cold_rule(c.view, 0, &(struct fs_cold_rule){0});
-    struct rec_inode_ref stale[MEASURED_FILES_MAX];
-    uint32_t stale_count = 0;
-    if (status == -ERR_NO_ENTRY && fs_cold_totals(c.view).chunks > 0)
-        status = 0; /* their rule is gone */
-    while (status >= 0 && c.looks > 0 && stale_count < MEASURED_FILES_MAX) {
-        if (!r->is_in_file) {
-            status = policy_next_file(&c, &r->inode);
-            r->is_in_file = status == 1;
-            r->index = 0;
-            r->has_foreign_parts = false;
-        } else if (policy_visit(&c, r->inode, &r->index, note, r)) {
-            if (r->has_foreign_parts && fs_footprint_is_stale(c.view, r->inode))
-                stale[stale_count++] = (struct rec_inode_ref){.inode = r->inode};
-            r->is_in_file = false;
-            r->inode++;
-        }
-    }
+    struct stride s = {.finding = &r->finding, .view = c.view, .has_rules = has_rules(c.view)};
+    bool is_idle = c.rested_ns == INT64_MIN && !s.has_rules && fs_cold_totals(c.view).chunks == 0 &&
+                   fs_next_bundle(c.view, 0, &(struct bundle){.members = 0}) == -ERR_NO_ENTRY;
+    bool is_complete = is_idle || policy_scan(&c, &r->at, UINT64_MAX, note, &s);
     policy_context_release(&c);
-    if (stale_count > 0)
-        changes_propose(m, MESSAGE(files_measure, .files = {.count = stale_count, .items = stale}),
+    if (s.stale_count > 0)
+        changes_propose(m,
+                        MESSAGE(files_measure, .files = {.count = s.stale_count, .items = s.stale}),
                         NULL, NULL);
-    return status == -ERR_NO_ENTRY;
+    return is_complete;
 }
 
 static void end_pass(struct metaserver *m, struct reconciler *r)
@@ -350,24 +413,22 @@ static void end_pass(struct metaserver *m, struct reconciler *r)
     r->found = r->finding;
     findings_init(&r->finding, &r->found.votes);
     r->is_scanning = false;
-    r->has_passed = true;
+    r->passed = r->begun;
     tell_planner(m);
     r->ended_ms = loop_now_ms();
     r->took_ms = r->ended_ms - r->begun_ms;
-    LIST_EACH_OF(struct feed, f, &r->feeds, node)
-        f->state = f->state == FEED_FILLING ? FEED_READY : f->state;
     log_debug("cooling.pass", "ms=%llu rules=%zu", (unsigned long long)r->took_ms,
-              r->found.totals.count);
+              r->found.rules.count);
     if (!fs_config(m->fs, CONFIG_hold_deletes))
         start_jobs(m, r);
 }
 
-static bool is_pass_due(const struct metaserver *m, const struct reconciler *r)
+static bool is_pass_due(struct metaserver *m, const struct reconciler *r)
 {
     uint64_t rested_ms = loop_now_ms() - r->ended_ms;
     return r->is_wanted || rested_ms >= REST_MS ||
            (rested_ms >= REST_SHORT_MS + REST_TIMES * r->took_ms &&
-            find_short_classes(m, (bool[CLASS_COUNT]){false}));
+            find_short_classes(m, (bool[CLASS_COUNT]){false}) && has_rules(meta_view(m)));
 }
 
 void reconciler_tick(struct metaserver *m)
@@ -388,11 +449,10 @@ void reconciler_report(struct metaserver *m, struct msg_status_r *status)
     status->cold_bytes = cold.bytes;
     status->cold_replica_bytes = cold.replica_bytes;
     status->cold_part_bytes = cold.part_bytes;
-    MAP_EACH(e, &m->layout_jobs->reconciler->found.totals) {
-        const struct policy_totals *t = e->value;
+    MAP_EACH(e, &m->layout_jobs->reconciler->found.rules) {
+        const struct policy_totals *t = totals_of(m->layout_jobs->reconciler, e->key);
         status->cold_due_bytes += t->by_state[COLD_DUE].bytes;
-        status->cold_stuck_bytes +=
-            t->by_state[COLD_SHARED].bytes + t->by_state[COLD_NO_SPACE].bytes;
+        status->cold_stuck_bytes += t->by_state[COLD_NO_SPACE].bytes;
         if (t->overdue_bytes > 0 && !find_jobs(m, e->key).is_running)
             status->cold_stuck_bytes += t->overdue_bytes;
     }
@@ -417,9 +477,9 @@ void reconciler_on_report(struct metaserver *m, struct rpc_request *take_request
     if (status != 0)
         rpc_reply_error(take_request, status, NULL, NULL);
     else
-        answer(take_request, map_get(&r->found.totals, ask.dir),
-               &(struct msg_cold_report_r){.age_ms = r->has_passed ? loop_now_ms() - r->ended_ms
-                                                                   : UINT64_MAX});
+        answer(take_request, totals_of(r, ask.dir),
+               &(struct msg_cold_report_r){.age_ms = r->passed != 0 ? loop_now_ms() - r->ended_ms
+                                                                    : UINT64_MAX});
 }
 
 static bool add_to_totals(void *arg, const struct verdict *v)

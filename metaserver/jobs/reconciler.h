@@ -1,5 +1,6 @@
-/* The reconciler: the leader's loop that compares all chunks with their policies, and starts a job
- * for each rule that has work (docs/internals/cold.md, "The reconciler"). On the loop. */
+/* The reconciler: the leader's loop that compares all chunks with their policies, starts a job
+ * for each rule that has work, and finds that of the packer (docs/internals/cold.md, "The
+ * reconciler"). On the loop. */
 #ifndef CAIRN_METASERVER_JOBS_RECONCILER_H
 #define CAIRN_METASERVER_JOBS_RECONCILER_H
 
@@ -9,32 +10,31 @@
 
 enum { CLASS_SHORT_PERCENT = 85 }; /* a class with a disk that is so full is short of space */
 
-/* The files that one pass has found for a job: those of its rule that do not meet their policy. The
- * job owns the struct. */
-struct feed {
-    struct list node;
-    enum { FEED_WANTED, FEED_FILLING, FEED_READY } state;
-    uint64_t dir;       /* of the rule */
-    uint64_t last;      /* the last inode in `files`, or in those of the pass before; 0 = none */
-    struct bytes files; /* u64 inodes, ascending */
-    bool has_more;      /* it was full, so another pass must continue */
-    struct rec_cold_total due; /* from the first of these files on, also beyond the last */
+/* Where one pass has found work for a job or for the packer. Its owner judges these files again, at
+ * its own pace. All zero: none. */
+struct worklist {
+    struct bytes ranges;       /* of inodes, ascending */
+    struct rec_cold_total due; /* in all of them */
+    size_t at;                 /* the byte of the present range */
+    struct policy_cursor cursor;
 };
+/* As policy_scan. True: the list is used up. */
+bool worklist_scan(struct worklist *w, struct policy_context *c, policy_visit_fn *each, void *arg);
+void worklist_release(struct worklist *w); /* leaves it empty */
 
 struct reconciler *reconciler_create(void);
-void reconciler_destroy(struct reconciler *take_reconciler); /* after all feeds have left */
+void reconciler_destroy(struct reconciler *take_reconciler);
 /* Forgets all passes, for a new term. */
 void reconciler_start(struct reconciler *r);
 /* Continues the pass, or begins one if it is due. */
 void reconciler_tick(struct metaserver *m);
 
-/* Has the next pass fill the feed with the files above f->last. It may have joined before. */
-void reconciler_fill(struct reconciler *r, struct feed *f);
-/* Forgets the feed and frees its files. */
-void reconciler_leave(struct feed *f);
-
-/* Asks for another pass soon, because a job has changed files. */
-void reconciler_wake(struct reconciler *r);
+/* Asks for another pass soon, and returns the number that it will have. */
+uint64_t reconciler_wake(struct reconciler *r);
+/* The number of the last complete pass; 0 = none in this term. */
+uint64_t reconciler_passed(const struct reconciler *r);
+/* Replaces *w by the work of that pass for the rule of this directory; for 0, the packer's. */
+void reconciler_get_work(const struct reconciler *r, uint64_t dir, struct worklist *w);
 
 /* The context for verdicts on the present state. Release it before the state changes. */
 struct policy_context reconciler_context(struct metaserver *m, int64_t looks);

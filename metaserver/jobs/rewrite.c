@@ -47,8 +47,7 @@ static int check_chunk(const struct metaserver *m, uint8_t layout, struct chunk_
 int rewrite_check(const struct metaserver *m, const struct copy_task *task)
 {
     const struct rec_copy_task *ask = &task->ask;
-    struct chunk_id id = {.inode = ask->new_inode != 0 ? ask->new_inode : ask->id.inode,
-                          .index = ask->packed_length != 0 ? 0 : ask->id.index};
+    struct chunk_id id = copy_task_new_id(ask);
     bool is_bundle = ask->contents_layout != 0;
     CHECK(!layout_is_cold(ask->new_layout) && (is_bundle || task->absent_max == 0));
     int status = check_chunk(m, ask->new_layout, id, task->absent_max);
@@ -105,7 +104,8 @@ static int plan_comparison(const struct metaserver *m, struct rec_copy_task *ask
 int rewrite_give(struct metaserver *m, struct copy_task *task, uint64_t rate)
 {
     int status = rewrite_check(m, task);
-    CHECK((task->ask.members.size > 0) == (task->ask.contents_layout != 0));
+    CHECK((task->ask.members.size > 0 || copy_task_makes_single(&task->ask)) ==
+          (task->ask.contents_layout != 0));
     if (task->ask.members.size > 0)
         task->ask.compares_all = task->absent_max == 0;
     else if (status == 0)
@@ -117,7 +117,7 @@ int rewrite_give(struct metaserver *m, struct copy_task *task, uint64_t rate)
 /* copy_tasks_give_parts and the commit both demand a whole cold shard (E2). */
 int rewrite_give_parts(struct metaserver *m, struct copy_task *task, unsigned turn, uint64_t rate)
 {
-    CHECK(task->ask.members.size == 0 && task->ask.packed_length == 0); /* of a whole chunk */
+    CHECK(task->ask.members.size == 0 && task->ask.base == 0); /* of a chunk from its start */
     int status = plan_comparison(m, &task->ask);
     return status != 0 ? status
                        : copy_tasks_give_parts(&m->layout_jobs->tasks, fs_shard_table(m->fs), task,

@@ -1,5 +1,5 @@
 /* The leader's rules for each *rewrite*: a copy of untouched data, after which its old replicas are
- * deleted (docs/internals/rewrites.md). The packer, the encoder and the layout job issue their
+ * deleted (docs/internals/rewrites.md). The mover and the layout job issue their
  * tasks only through this file. On the loop of the leader. */
 #ifndef CAIRN_METASERVER_JOBS_REWRITE_H
 #define CAIRN_METASERVER_JOBS_REWRITE_H

@@ -9,7 +9,7 @@
 
 #include "common/base/banned.h"
 
-enum { BUNDLE_SIZE = 24, MEMBER_SIZE = 12 };
+enum { BUNDLE_SIZE = 24, MEMBER_SIZE = 12, INDEXED_MEMBER_SIZE = 16 };
 
 static struct row_key key_of_bundle(const struct chunk_id *id)
 {
@@ -24,12 +24,23 @@ uint8_t bundle_contents_layout(uint8_t layout, uint8_t code)
                : layout_of(layout_class(code), layout_parity(code) + 1u);
 }
 
+struct bundle_form bundle_form_of(const struct sealed *s, uint8_t layout)
+{
+    struct bundle_form form = {layout, s->cold.layout, s->compresses, sealed_is_alone(s), 0};
+    if (form.is_single && s->cold.layout != 0)
+        form.layout = s->cold.warm_layout;
+    else if (s->packed.layout != 0)
+        form.layout = s->packed.layout;
+    return form;
+}
+
 /* ---- reading ---- */
 
 int bundle_unpack(struct slice key, struct slice value, struct bundle *ret)
 {
     const uint8_t *p = value.data;
-    if (key.size != 9 || value.size != BUNDLE_SIZE || !layout_is_valid(p[21]) ||
+    if (key.size != 9 || value.size != BUNDLE_SIZE ||
+        (!layout_is_valid(p[21]) && !(p[21] == 0 && p[20] == BUNDLE_SINGLE)) ||
         (p[23] != 0 && !layout_is_valid(p[23])))
         return -ERR_CORRUPT;
     *ret = (struct bundle){.id = {key_u64(key, 1), p[20], 0},
@@ -50,7 +61,7 @@ bool fs_bundle(struct fs_view *v, const struct chunk_id *id, struct bundle *ret)
     *ret = (struct bundle){.members = 0};
     return chunk_id_is_bundle(id) && row_get(v, key, &value) == 0 &&
            view_fail(v, bundle_unpack(key_slice(&key), value, ret)) == 0 &&
-           ret->id.index == (id->index == BUNDLE_CONTENTS ? BUNDLE_OF_SERVER : id->index);
+           (id->index == BUNDLE_CONTENTS ? ret->contents_layout != 0 : ret->id.index == id->index);
 }
 
 bool bundle_exists(struct fs_view *v, const struct chunk_id *id)
@@ -65,15 +76,31 @@ int fs_next_bundle(struct fs_view *v, uint64_t from, struct bundle *ret)
     return status != 0 ? status : view_fail(v, bundle_unpack(key, value, ret));
 }
 
+static int member_unpack(struct slice value, struct chunk_id *ret)
+{
+    if (value.size != MEMBER_SIZE && value.size != INDEXED_MEMBER_SIZE)
+        return -ERR_CORRUPT;
+    uint32_t index = value.size == MEMBER_SIZE ? 0 : load_u32(value.data + MEMBER_SIZE);
+    *ret = (struct chunk_id){load_u64(value.data), index, load_u32(value.data + 8)};
+    return 0;
+}
+
+int fs_single_member(struct fs_view *v, uint64_t bundle, struct chunk_id *ret)
+{
+    struct slice value;
+    int status = row_get(v, key_of_pair(TABLE_MEMBERS, bundle, 0), &value);
+    return status != 0 ? status : member_unpack(value, ret);
+}
+
 int fs_next_member(struct fs_view *v, uint64_t bundle, uint32_t block, struct sealed *ret)
 {
     struct slice key, value;
+    struct chunk_id id;
     int status = row_seek_of(v, TABLE_MEMBERS, bundle, block, &key, &value);
     if (status != 0)
         return status;
-    if (value.size != MEMBER_SIZE)
+    if (member_unpack(value, &id) != 0)
         return -ERR_CORRUPT;
-    struct chunk_id id = {load_u64(value.data), 0, load_u32(value.data + 8)};
     uint64_t first = key_u64(key, 9);
     return fs_sealed(v, &id, ret) && ret->packed.bundle == bundle && ret->packed.block == first
                ? 0
@@ -85,20 +112,30 @@ uint64_t fs_members_dropped(const struct fs *fs)
     return fs->members_dropped;
 }
 
+/* A member of a bundle with several gets its share of the parts. */
+static void take_code(struct sealed *member, const struct sealed *whole)
+{
+    uint64_t blocks = member_blocks(member->packed.length), all = cold_blocks(&whole->cold);
+    uint64_t share = (blocks_of(sealed_part_bytes(whole)) * blocks + all / 2) / all;
+    bool is_single = packed_is_single(&member->packed);
+    member->cold = whole->cold;
+    member->compresses = whole->compresses;
+    member->data_blocks = is_single ? whole->data_blocks : (uint32_t)blocks;
+    member->stored_blocks = is_single ? whole->stored_blocks : (uint32_t)(share + (share == 0));
+}
+
 bool fs_stored(struct fs_view *v, const struct chunk_id *id, struct sealed *ret)
 {
     struct sealed whole;
+    struct bundle b;
     bool is_sealed = fs_sealed(v, id, ret);
     struct chunk_id bundle = packed_bundle(&ret->packed);
-    if (ret->packed.bundle == 0 || !fs_sealed(v, &bundle, &whole) || whole.cold.layout == 0)
+    if (ret->packed.bundle == 0)
         return is_sealed;
-    uint64_t blocks = member_blocks(ret->packed.length), all = cold_blocks(&whole.cold);
-    ret->cold = whole.cold;
-    ret->compresses = whole.compresses;
-    ret->data_blocks = (uint32_t)blocks;
-    ret->stored_blocks =
-        (uint32_t)((blocks_of(sealed_part_bytes(&whole)) * blocks + all / 2) / all);
-    ret->stored_blocks += ret->stored_blocks == 0;
+    if (fs_sealed(v, &bundle, &whole) && whole.cold.layout != 0)
+        take_code(ret, &whole);
+    else if (packed_is_single(&ret->packed) && fs_bundle(v, &bundle, &b))
+        ret->packed.layout = b.layout;
     return true;
 }
 
@@ -109,7 +146,7 @@ bool fs_is_in_cold_bundle(struct fs_view *v, uint64_t inode)
     if (inode_get(v, inode, &i) != 0 || i.chunk_total != 1 || i.first.generation == 0)
         return false;
     struct chunk_id id = slot_chunk(inode, &i.first);
-    return fs_stored(v, &id, &s) && s.packed.bundle != 0 && s.cold.layout != 0;
+    return fs_stored(v, &id, &s) && !sealed_is_alone(&s) && s.cold.layout != 0;
 }
 
 void slot_find_place(struct fs_view *v, const struct inode *i, struct rec_chunk_slot *slot)
@@ -123,6 +160,7 @@ void slot_find_place(struct fs_view *v, const struct inode *i, struct rec_chunk_
     slot->bundle_index = s.packed.index;
     slot->bundle_block = s.packed.block;
     slot->packed_length = s.packed.length;
+    slot->bundle_layout = s.packed.layout;
 }
 
 void fs_find_source(struct fs_view *v, const struct chunk_id *id, struct rec_copy_task *task)
@@ -133,18 +171,20 @@ void fs_find_source(struct fs_view *v, const struct chunk_id *id, struct rec_cop
     task->cold = s.cold;
     task->base = s.packed.block * BLOCK_SIZE;
     task->packed_length = s.packed.length;
+    task->new_index = s.packed.bundle != 0 ? id->index : 0;
+    if (s.packed.layout != 0)
+        task->layout = s.packed.layout;
 }
 
 void member_put_source(struct bytes *members, const struct sealed *s, uint32_t length)
 {
-    put_rec_member(members,
-                   &(struct rec_member){.id = s->id,
-                                        .length = s->packed.bundle ? s->packed.length : length,
-                                        .seq = s->seq,
-                                        .bundle = s->packed.bundle,
-                                        .bundle_index = s->packed.index,
-                                        .bundle_block = s->packed.block,
-                                        .cold = s->cold});
+    put_rec_member(members, &(struct rec_member){.id = s->id,
+                                                 .length = length,
+                                                 .seq = s->seq,
+                                                 .bundle = s->packed.bundle,
+                                                 .bundle_index = s->packed.index,
+                                                 .bundle_block = s->packed.block,
+                                                 .cold = s->cold});
 }
 
 /* ---- files ---- */
@@ -156,52 +196,20 @@ bool slot_may_pack(const struct rec_chunk_slot *slot)
            slot->blocks <= member_blocks(slot->length); /* more: it has reserved space */
 }
 
-static bool describe(const struct inode *i, struct small_file *ret)
+/* Without a saved row of the inode, each snapshot that has the file shows its present size. */
+uint32_t member_needed_length(struct fs_view *v, const struct inode *i,
+                              const struct rec_chunk_slot *slot, const struct packed *place)
 {
-    *ret = (struct small_file){.inode = i->number,
-                               .data_version = i->data_version,
-                               .chunk = slot_chunk(i->number, &i->first),
-                               .length = i->first.length,
-                               .layout = i->layout,
-                               .is_frozen = slot_is_frozen(i, &i->first)};
-    return S_ISREG(i->mode) && i->size < COLD_BYTES_MIN && slot_may_pack(&i->first);
-}
-
-bool fs_small_file(struct fs_view *v, uint64_t inode, struct small_file *ret)
-{
-    struct inode i;
-    return inode_get(v, inode, &i) == 0 && describe(&i, ret);
-}
-
-static bool needs_packer(struct fs_view *v, const struct inode *i, int64_t before_ns,
-                         struct small_file *ret)
-{
-    struct sealed s;
-    bool is_due = describe(i, ret) && i->ctime_ns < before_ns;
-    if (!fs_sealed(v, &ret->chunk, &s))
-        return is_due;
-    ret->has_tail = member_has_tail(&s.packed, chunk_part(i, 0));
-    return ret->has_tail || (is_due && s.packed.bundle == 0 && s.cold.layout == 0);
-}
-
-int fs_next_file_to_tend(struct fs_view *v, uint64_t *inode, int64_t before_ns, int64_t *looks,
-                         struct small_file *ret)
-{
-    struct row_key from = key_of_u64(TABLE_INODES, *inode);
-    struct slice key, value;
-    struct inode i;
-    int status = row_seek(v, from, 1, &key, &value);
-    for (; status == 0; status = row_next(v, from, 1, &key, &value)) {
-        *inode = key_u64(key, 1) + 1;
-        bool is_small = inode_unpack(*inode - 1, value, &i) == 0 && i.nlink > 0 &&
-                        S_ISREG(i.mode) && i.size < COLD_BYTES_MIN && i.first.generation != 0;
-        *looks -= 1 + is_small;
-        if (is_small && needs_packer(v, &i, before_ns, ret))
-            return 1;
-        if (*looks <= 0)
-            return 0;
-    }
-    return status;
+    struct shared z;
+    uint32_t in_file = chunk_part(i, slot->index);
+    uint32_t blocks = member_blocks(slot->length > in_file ? slot->length : in_file);
+    if (blocks == 0 || blocks >= member_blocks(place->length))
+        return place->length;
+    bool has_others =
+        shared_get(v, slot_chunk(i->number, slot), &z) && (z.slots > 1 || z.saved > 0);
+    if (has_others || history_has_saved(v, key_of_u64(TABLE_INODES, i->number)) || v->failure != 0)
+        return place->length;
+    return blocks * BLOCK_SIZE;
 }
 
 /* ---- dead blocks ---- */
@@ -235,7 +243,8 @@ void bundles_count_dead(struct fs *fs)
 /* F5: a bundle keeps its tables. */
 static void count(struct fs *fs, const struct bundle *b, int by)
 {
-    layout_count_garbage(fs, b->layout, by);
+    if (b->layout != 0)
+        layout_count_garbage(fs, b->layout, by);
     if (b->code != 0)
         layout_count_garbage(fs, b->code, by);
     if (b->contents_layout != 0)
@@ -273,7 +282,8 @@ void bundle_discard(struct fs *fs, const struct bundle *b)
     if (fs_bundle(&fs->writer, &b->id, &old))
         count_dead(fs, &fs->writer, &old, -1);
     row_remove(fs, key_of_bundle(&b->id));
-    garbage_add_removed(fs, b->id, b->layout, b->blocks);
+    if (b->layout != 0 || b->code == 0) /* the draft of a cold single has only parts */
+        garbage_add_removed(fs, b->id, b->layout, b->blocks);
     if (b->code != 0)
         garbage_put(fs, b->id, b->code);
     if (b->contents_layout != 0)
@@ -302,16 +312,17 @@ static void leave_bundle(struct fs *fs, const struct packed *place)
 void member_add(struct fs *fs, struct bundle *b, const struct sealed *member)
 {
     struct sealed old;
-    uint8_t row[MEMBER_SIZE];
-    CHECK(packed_is_valid(&member->packed) && member->packed.bundle == b->id.inode &&
-          member->id.index == 0);
+    uint8_t row[INDEXED_MEMBER_SIZE];
+    CHECK(packed_is_valid(&member->packed) && member->packed.bundle == b->id.inode);
+    CHECK(packed_is_single(&member->packed) ? b->members == 0 : member->id.index == 0);
     (void)fs_sealed(&fs->writer, &member->id, &old);
-    CHECK(old.packed.bundle != b->id.inode && old.cold.layout == 0);
+    CHECK(old.packed.bundle != b->id.inode);
     sealed_put(fs, member);
     store_u64(row, member->id.inode);
     store_u32(row + 8, member->id.generation);
+    store_u32(row + MEMBER_SIZE, member->id.index);
     row_put(fs, key_of_pair(TABLE_MEMBERS, b->id.inode, member->packed.block),
-            slice_of(row, sizeof row));
+            slice_of(row, member->id.index == 0 ? MEMBER_SIZE : INDEXED_MEMBER_SIZE));
     b->members++;
     b->live_blocks += member_blocks(member->packed.length);
     if (old.packed.bundle != 0)

@@ -26,8 +26,8 @@ static int check_member(struct walk *w, const struct sealed *c)
     if (fs_next_member(w->view, id.inode, c->packed.block, &listed) != 0 ||
         !chunk_id_equal(&listed.id, &c->id))
         return WRONG(w, "packed chunk of inode %llu is not listed in its bundle", inode);
-    if (inode_get(w->view, inode, &i) == 0 && i.first.origin == 0 &&
-        i.first.generation == c->id.generation && i.layout != b.layout)
+    if (!packed_is_single(&c->packed) && inode_get(w->view, inode, &i) == 0 &&
+        i.first.origin == 0 && i.first.generation == c->id.generation && i.layout != b.layout)
         return WRONG(w, "packed chunk of inode %llu has another layout than its bundle", inode);
     return 0;
 }
@@ -46,7 +46,10 @@ int check_bundle(struct walk *w, struct slice key, struct slice value)
         return WRONG(w, "bundle %llu: unreadable, or of no number that was given out",
                      (unsigned long long)key_u64(key, 1));
     w->bundle_marks -= mark_bundle(b.id.inode, b.members, b.live_blocks);
-    w->by_layout[b.layout]++;
+    if (b.layout == 0 && b.members > 0 && fs_chunk_cold(w->view, &b.id).layout == 0)
+        return WRONG(w, "bundle %llu has neither replicas nor parts",
+                     (unsigned long long)b.id.inode);
+    w->by_layout[b.layout] += b.layout != 0;
     w->by_layout[b.code] += b.code != 0;
     w->by_layout[b.contents_layout] += b.contents_layout != 0;
     return 0;

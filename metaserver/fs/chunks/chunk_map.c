@@ -3,6 +3,7 @@
  * The slot of chunk 0 is in the inode, so a small file needs no CHUNKS row. chunk_get, chunk_put
  * and slot_walk_next hide that from the operations. */
 #include "metaserver/fs/bundles/bundles.h"
+#include "metaserver/fs/chunks/layout_job_walk.h"
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/snapshots/shared.h"
 
@@ -287,11 +288,14 @@ struct slot_count chunks_count_cold(struct fs_view *v, const struct inode *i)
 {
     struct slot_walk walk = {.view = v, .inode = i};
     struct rec_chunk_slot slot;
-    struct slot_count cold = {0, 0};
+    struct slot_count cold = {.count = 0};
     while (view_fail(v, slot_walk_next(&walk, &slot)) == 0) {
         slot_find_cold(v, i, &slot);
-        cold.count += slot.cold.layout != 0;
-        cold.bytes += slot.cold.layout != 0 ? chunk_part(i, slot.index) : 0;
+        if (slot.cold.layout == 0)
+            continue;
+        cold.count++;
+        cold.bytes += chunk_part(i, slot.index);
+        cold.marks += slot_mark(slot.index);
     }
     return cold;
 }

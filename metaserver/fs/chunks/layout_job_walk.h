@@ -36,6 +36,13 @@ void layout_job_walk_release(struct layout_job_walk *w);
 int layout_job_walk_next(struct layout_job_walk *w, struct fs_view *view, unsigned *looks,
                          struct layout_job_item *ret);
 
+/* Sums of these tell two sets of slots apart. */
+static inline uint64_t slot_mark(uint32_t index)
+{
+    uint64_t mixed = (index + UINT64_C(1)) * 0x9e3779b97f4a7c15u;
+    return (mixed ^ mixed >> 31) * 0xbf58476d1ce4e5b9u;
+}
+
 /* True if the job has to change this inode. For GOAL_WARM that reads all its slots. */
 bool layout_job_is_needed(struct fs_view *view, const struct job_copies *wanted, uint64_t inode,
                           uint8_t layout);

@@ -258,10 +258,11 @@ int op_layout_job_end(struct op *o, const struct msg_layout_job_end *m)
     if (!i.moving_layout || m->generation != i.chunk_generation - 1 ||
         m->data_version != i.data_version || m->chunk_total != i.chunk_total)
         return -ERR_FILE_OPEN;
-    /* A chunk never becomes warm. So an equal count means the same chunks that were skipped. */
+    /* Exactly the skipped chunks must be cold. Meanwhile one may have cooled, and another warmed.
+     */
     struct slot_count cold =
         m->cold_count ? chunks_count_cold(o->view, &i) : (struct slot_count){0};
-    if (cold.count != m->cold_count)
+    if (cold.count != m->cold_count || (m->cold_marks != 0 && cold.marks != m->cold_marks))
         return -ERR_FILE_OPEN;
     if (o->check_only)
         return 0;

@@ -29,6 +29,12 @@ struct sealed {
     uint64_t seq; /* of the version that its replicas had */
 };
 
+/* True if the chunk shares its replicas or parts with no other. */
+static inline bool sealed_is_alone(const struct sealed *s)
+{
+    return s->packed.bundle == 0 || packed_is_single(&s->packed);
+}
+
 /* False, and *ret is zero but for its id, if the chunk is not sealed. Leaves the view's cursor, as
  * the next two do. */
 bool fs_sealed(struct fs_view *v, const struct chunk_id *id, struct sealed *ret);
@@ -38,6 +44,14 @@ struct cold fs_chunk_cold(struct fs_view *v, const struct chunk_id *id);
 bool fs_sealed_has_garbage(struct fs_view *v, const struct sealed *s);
 /* What all parts of a cold chunk take. Without stored_blocks that is an upper bound. */
 uint64_t sealed_part_bytes(const struct sealed *s);
+struct cold_cursor {
+    uint8_t layout;
+    uint32_t shard;
+    struct chunk_id id;
+};
+/* Advances *at, which is zero at first, to the next chunk that level 7 has encoded under its own
+ * id, and returns 1. 0: `*looks`, of which each row takes one, is used up first. -ERR_NO_ENTRY. */
+int fs_next_old_cold(struct fs_view *v, struct cold_cursor *at, int64_t *looks);
 /* True if a slot of the file has a cold chunk. Reads them all. */
 bool fs_has_cold(struct fs_view *v, uint64_t inode);
 
@@ -60,7 +74,7 @@ bool sealed_any_of(struct fs_view *v, uint64_t inode);
 void sealed_put(struct fs *fs, const struct sealed *s);
 /* Removes the chunk's rows. Returns the layout of its parts; 0 = it was warm. */
 uint8_t chunk_forget_cold(struct fs *fs, const struct chunk_id *id);
-/* Sets slot->cold. It is zero for a packed chunk. */
+/* Sets slot->cold. It is zero for a chunk that shares its bundle. */
 void slot_find_cold(struct fs_view *v, const struct inode *i, struct rec_chunk_slot *slot);
 
 /* ---- rules (cold_rules.c) ---- */
@@ -92,7 +106,7 @@ bool cold_rules_agree(const struct fs_cold_rule *a, const struct fs_cold_rule *b
 /* Gives the directory the rule that another one has or had; none if that is all zero. */
 void cold_rule_copy(struct op *o, uint64_t dir, struct fs_cold_rule rule);
 
-/* ---- cooling (op_cold.c) ---- */
+/* ---- sealing (op_bundle.c) ---- */
 
 /* False for a chunk without bytes, and for a forged one. */
 bool slot_may_cool(const struct rec_chunk_slot *slot);

@@ -44,7 +44,7 @@ struct row_key key_of_cold(const struct sealed *c, uint32_t shard_count)
 
 static int packed_unpack(const uint8_t *p, struct sealed *ret)
 {
-    ret->packed = (struct packed){load_u64(p), p[8], load_u32(p + 9), load_u32(p + 13)};
+    ret->packed = (struct packed){load_u64(p), p[8], load_u32(p + 9), load_u32(p + 13), 0};
     ret->seq = load_u64(p + 17);
     ret->recoded_index = load_u64(p + 25);
     return packed_is_valid(&ret->packed) ? 0 : -ERR_CORRUPT;
@@ -126,7 +126,9 @@ bool sealed_any_of(struct fs_view *v, uint64_t inode)
 void slot_find_cold(struct fs_view *v, const struct inode *i, struct rec_chunk_slot *slot)
 {
     struct chunk_id id = slot_chunk(i->number, slot);
-    slot->cold = slot->generation != 0 ? fs_chunk_cold(v, &id) : (struct cold){0};
+    struct sealed s;
+    bool is_alone = slot->generation != 0 && fs_stored(v, &id, &s) && sealed_is_alone(&s);
+    slot->cold = is_alone ? s.cold : (struct cold){0};
 }
 
 bool fs_has_cold(struct fs_view *v, uint64_t inode)
@@ -150,13 +152,16 @@ int query_cold_list(struct query *q, const struct msg_cold_list *m)
     int status = row_seek(q->view, from, SHARD_PREFIX, &key, &value);
     for (; status == 0 && r.end; status = row_next(q->view, from, SHARD_PREFIX, &key, &value)) {
         struct chunk_id id = id_in(key, SHARD_PREFIX);
+        struct chunk_id member = {0};
         struct sealed s;
-        if (!fs_sealed(q->view, &id, &s)) {
+        if (!fs_sealed(q->view, &id, &s) ||
+            (chunk_id_is_single(&id) && fs_single_member(q->view, id.inode, &member) != 0)) {
             status = -ERR_CORRUPT;
             break;
         }
         put_rec_cold_chunk(
-            &list, &(struct rec_cold_chunk){.id = id, .cold = s.cold, .compresses = s.compresses});
+            &list, &(struct rec_cold_chunk){
+                       .id = id, .cold = s.cold, .compresses = s.compresses, .member = member});
         r.end = ++r.chunks.count < COLD_LIST_MAX;
     }
     r.chunks.raw = bytes_slice(&list);
@@ -164,6 +169,23 @@ int query_cold_list(struct query *q, const struct msg_cold_list *m)
     if (status == 0)
         encode_cold_list_r(q->out, &r);
     bytes_release(&list);
+    return status;
+}
+
+int fs_next_old_cold(struct fs_view *v, struct cold_cursor *at, int64_t *looks)
+{
+    struct row_key from = key_in_shard(at->layout, at->shard, &at->id);
+    struct slice key, value;
+    key_add(&from, slice_of("", 1)); /* behind it */
+    int status = row_seek(v, from, 1, &key, &value);
+    for (; status == 0; status = row_next(v, from, 1, &key, &value)) {
+        *at = (struct cold_cursor){key.data[1], (uint32_t)(key_u64(key, 2) >> 32),
+                                   id_in(key, SHARD_PREFIX)};
+        if (!chunk_id_is_bundle(&at->id))
+            return 1;
+        if (--*looks <= 0)
+            return 0;
+    }
     return status;
 }
 

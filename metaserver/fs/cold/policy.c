@@ -1,16 +1,14 @@
 /* Decides what a chunk needs to meet the policy of its file; see policy.h.
  *
- * A verdict can be out of date when it is used, so each step of a conversion asks again, and its
+ * A verdict can be out of date when it is used, so a job asks again before it commits, and that
  * command checks the rest. These rules hold for each verdict:
- * - No action makes a file less durable unless its policy is forced. The exception is the copy of a
- *   chunk that a truncate has cut, which is like any write.
- * - A shared chunk is encoded in place only if all files that have it want that (E26).
- * - Each action ends in a state that needs no other, or in a warm chunk that only this file has. So
+ * - No move makes a file less durable, unless its own policy is forced.
+ * - A shared chunk takes the most durable form that any of its files wants (E26).
+ * - After a move, each of its files has its wish, or yields to a more durable form or to a tie. So
  *   the reconciler cannot loop. */
 #include "metaserver/fs/cold/policy.h"
 
 #include "common/base/xalloc.h"
-#include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/snapshots/shared.h"
 
@@ -20,7 +18,6 @@ enum {
     SLOT_LOOKS = 6,                          /* about so many rows are read for one slot */
     DATA_PER_CHUNK_MIN = COLD_BYTES_MIN / 2, /* on average; encoding reads the holes, too */
     NAME_LOOKS_MAX = 16384, /* further names of a file have no say, and nothing is forced on it */
-    COPIERS_MAX = 3,        /* more files would multiply the chunk's space */
 };
 #define SECOND_NS INT64_C(1000000000)
 #define DAY_NS    (86400 * SECOND_NS)
@@ -123,11 +120,27 @@ static bool is_packed(const struct trial *t)
     return t->v->chunk.packed.bundle != 0;
 }
 
+static uint8_t present_layout(const struct verdict *v)
+{
+    if (v->chunk.cold.layout != 0)
+        return v->chunk.cold.layout;
+    return v->chunk.packed.layout != 0 ? v->chunk.packed.layout : v->layout;
+}
+
+/* The code of the rule, or the replicas of the file. */
+static uint8_t wanted_layout(const struct verdict *v)
+{
+    return v->rule.layout != 0 ? v->rule.layout : v->layout;
+}
+
+static bool is_less_safe(const struct trial *t, uint8_t to, uint8_t from)
+{
+    return t->c->is_less_safe(t->c->arg, to, from);
+}
+
 static bool weakens(const struct trial *t)
 {
-    const struct verdict *v = t->v;
-    return t->c->is_less_safe(t->c->arg, v->rule.layout != 0 ? v->rule.layout : v->layout,
-                              is_cold(t) ? v->chunk.cold.layout : v->layout);
+    return is_less_safe(t, wanted_layout(t->v), present_layout(t->v));
 }
 
 /* When the file is old enough. An mtime can lie in the future, but the contents are at least as old
@@ -145,29 +158,53 @@ static bool is_too_new(const struct trial *t)
     return t->v->rule.after_s != 0 && due_ns(t) > t->c->now_ns;
 }
 
-/* True if a copy would free the bytes that a truncate has left behind the file's end. If it takes
- * more space than the parts do, it waits until it can cool again at once. */
-static bool needs_trim(const struct trial *t)
+/* ---- what the file wants ---- */
+
+static bool is_small(const struct trial *t)
+{
+    return t->file->size < COLD_BYTES_MIN;
+}
+
+static bool is_too_sparse(const struct trial *t)
+{
+    const struct inode *i = t->file;
+    if (is_packed(t)) /* a bundle has taken it before */
+        return false;
+    if (is_small(t))
+        return !slot_may_pack(&t->slot);
+    return i->blocks * BLOCK_SIZE < (uint64_t)i->chunk_total * DATA_PER_CHUNK_MIN;
+}
+
+static enum cold_state judge_without_code(const struct trial *t)
 {
     const struct verdict *v = t->v;
-    const struct history_state *h = &t->c->fs->state.history;
-    if (cold_blocks(&v->chunk.cold) <= blocks_of(v->length_in_file) || t->shared.saved > 0 ||
-        v->slots > 1 || cover_reader(t->c->view, h, cover_of(t->c->view, h, t->file)) != 0)
-        return false;
-    return (uint64_t)v->length_in_file * layout_copies(v->layout) < sealed_part_bytes(&v->chunk) ||
-           !is_too_new(t);
+    if (!is_cold(t))
+        return COLD_REPLICATED;
+    if (!v->rule.warms)
+        return COLD_UNRULED;
+    if (!v->rule.is_forced && weakens(t))
+        return COLD_SAFER;
+    return t->c->is_short[layout_class(v->layout)] ? COLD_NO_SPACE : COLD_DUE;
 }
 
-static enum cold_state act(const struct trial *t, enum policy_action action)
+/* COLD_DUE: the file wants the form of its rule. */
+static enum cold_state judge_alone(const struct trial *t)
 {
-    t->v->action = action;
-    return COLD_DUE;
+    const struct verdict *v = t->v;
+    if (v->rule.layout == 0)
+        return judge_without_code(t);
+    if (v->chunk.cold.layout == v->rule.layout && v->chunk.compresses == v->rule.compresses)
+        return COLD_ENCODED;
+    if (!is_cold(t) && v->length == 0)
+        return COLD_TOO_SMALL;
+    if (!is_cold(t) && is_too_sparse(t))
+        return COLD_TOO_SPARSE;
+    if (!is_cold(t) && is_too_new(t))
+        return COLD_TOO_NEW;
+    return !v->rule.is_forced && weakens(t) ? COLD_SAFER : COLD_DUE;
 }
 
-static enum cold_state copy_if_space(const struct trial *t)
-{
-    return t->c->is_short[layout_class(t->v->layout)] ? COLD_NO_SPACE : act(t, POLICY_COPY);
-}
+/* ---- what the others want ---- */
 
 /* The snapshot epoch of the last move of the file, or of a directory between it and its rule. */
 static uint64_t arrival_epoch(const struct trial *t)
@@ -205,100 +242,133 @@ static bool is_in_earlier_snapshot(const struct trial *t)
     return chunk_id_equal(&id, &t->v->chunk.id);
 }
 
-/* E26. Snapshots follow their own file, and the trash follows any. But only a policy of their own
- * may make them less durable. */
-static enum cold_state encode_or_copy(const struct trial *t)
+static uint16_t present_vote(const struct verdict *v)
+{
+    return vote_for(present_layout(v), v->chunk.compresses);
+}
+
+/* A file that has asked for replicas keeps them, whatever its clones want. */
+static uint16_t vote_of(const struct trial *t, enum cold_state alone)
 {
     const struct verdict *v = t->v;
-    struct vote_result r = {.slots = 1, .in_favour = 1};
+    if (t->file->nlink == 0)
+        return 0;
+    if (alone == COLD_DUE)
+        return vote_for(wanted_layout(v), v->rule.compresses);
+    return alone == COLD_REPLICATED && v->rule.warms ? VOTE_VETO : present_vote(v);
+}
+
+/* True if this file's wish goes before another form. Of two that are equally durable, the present
+ * one stays, and else the higher number wins. */
+static bool wins_over(const struct trial *t, uint16_t other)
+{
+    uint16_t own = t->v->vote;
+    if (other == own || other == 0)
+        return true;
+    if (is_less_safe(t, (uint8_t)own, (uint8_t)other))
+        return false;
+    return is_less_safe(t, (uint8_t)other, (uint8_t)own) ||
+           (other != present_vote(t->v) && own > other);
+}
+
+/* Snapshots follow their own file, and the trash follows any. But only a policy of their own may
+ * make them less durable. */
+static bool harms_bystanders(const struct trial *t, const struct ballot *b)
+{
+    bool has_foreign_snapshot = t->shared.saved > 0 && t->slot.origin != 0;
+    return weakens(t) && (b->abstained > 0 || has_foreign_snapshot || is_in_earlier_snapshot(t));
+}
+
+/* E26: for a chunk that is due. Sets v->moves. */
+static enum cold_state judge_together(const struct trial *t)
+{
+    struct verdict *v = t->v;
+    struct ballot b = {.slots = 1, .cast = 1};
     if (v->slots > 1)
-        r = votes_count(t->c->votes, &v->chunk.id, v->vote);
-    bool harms_bystanders =
-        weakens(t) && (r.abstained > 0 || (t->shared.saved > 0 && t->slot.origin != 0) ||
-                       is_in_earlier_snapshot(t));
-    bool is_unanimous = r.in_favour + r.abstained >= r.slots && !harms_bystanders;
-    if (r.slots == 0 || r.in_favour == 0 || (is_unanimous && r.slots != v->slots))
+        b = votes_count(t->c->votes, &v->chunk.id);
+    if (b.slots != v->slots || b.cast < b.slots)
         return COLD_DUE; /* the next pass decides */
-    if (is_unanimous)
-        return act(t, POLICY_ENCODE);
-    return r.in_favour > COPIERS_MAX ? COLD_SHARED : copy_if_space(t);
+    bool wins = !b.has_veto && !harms_bystanders(t, &b);
+    for (unsigned i = 0; i < VOTE_FORMS_MAX; i++)
+        wins = wins && wins_over(t, b.forms[i]);
+    v->moves = wins;
+    return wins ? COLD_DUE : COLD_SHARED;
 }
 
-static enum cold_state judge_without_code(const struct trial *t)
+/* ---- the verdict ---- */
+
+static bool is_overlong(const struct trial *t)
 {
-    if (!is_cold(t))
-        return COLD_REPLICATED;
-    if (!t->v->rule.warms)
-        return COLD_UNRULED;
-    return !t->v->rule.is_forced && weakens(t) ? COLD_SAFER : copy_if_space(t);
+    const struct chunk_id *id = &t->v->chunk.id;
+    return t->c->overlong && (uintptr_t)map_get(t->c->overlong, id->inode) == id->generation;
 }
 
-bool policy_is_overlong(const struct policy_context *c, const struct chunk_id *id)
+/* A packed chunk keeps its kind of bundle. */
+static bool needs_single(const struct trial *t)
 {
-    return c->overlong && (uintptr_t)map_get(c->overlong, id->inode) == id->generation;
+    if (is_packed(t))
+        return packed_is_single(&t->v->chunk.packed);
+    return is_cold(t) || !is_small(t) || is_overlong(t);
 }
 
-/* A small chunk gets a code only in a bundle. No votes are counted for it, so it must have one
- * file. A packed chunk of a file that has grown gets a chunk of its own first. */
-static enum cold_state judge_small(const struct trial *t, bool is_refused)
+static bool is_at_rest(const struct trial *t)
 {
-    const struct verdict *v = t->v;
-    if (v->length == 0 || v->slots > 1)
-        return COLD_TOO_SMALL;
-    if (!slot_may_pack(&t->slot))
-        return COLD_TOO_SPARSE;
-    if (!is_cold(t) && is_too_new(t))
-        return COLD_TOO_NEW;
-    if (is_refused)
-        return COLD_SAFER;
-    bool harms_snapshots =
-        weakens(t) && ((t->shared.saved > 0 && t->slot.origin != 0) || is_in_earlier_snapshot(t));
-    bool is_overlong = policy_is_overlong(t->c, &v->chunk.id);
-    return harms_snapshots || is_overlong || t->file->size >= COLD_BYTES_MIN ? copy_if_space(t)
-                                                                             : act(t, POLICY_PACK);
+    return !is_packed(t) && !needs_single(t) && slot_may_pack(&t->slot) &&
+           t->file->ctime_ns < t->c->rested_ns && !t->c->is_short[layout_class(t->v->layout)];
 }
 
-/* True if a packed chunk has a tail, and a copy without it can get the rule's code again at once.
- */
-static bool can_repack_shorter(const struct trial *t)
+/* 0 if nothing is to be cut off. */
+static uint32_t trimmed_length(const struct trial *t)
 {
-    const struct verdict *v = t->v;
-    return member_has_tail(&v->chunk.packed, v->length_in_file) && slot_may_pack(&t->slot) &&
-           !is_too_new(t) && !t->c->is_short[layout_class(v->layout)];
+    const struct packed *place = &t->v->chunk.packed;
+    if (!is_packed(t) || t->c->fs->state.history.client_level < LEVEL_SINGLES)
+        return 0;
+    uint32_t needed = member_needed_length(t->c->view, t->file, &t->slot, place);
+    return needed < place->length ? needed : 0;
 }
 
-/* The packer's copy has replicas, and must not be less durable than the bundle. */
-static bool needs_unpacking(const struct trial *t)
+/* True if a warm single is in another table than its file, and loses nothing in that one. A clone
+ * has warmed it, or the file was restored from the trash or a snapshot. */
+static bool is_misplaced(const struct trial *t)
 {
     const struct verdict *v = t->v;
-    return v->action == POLICY_NOTHING && member_has_tail(&v->chunk.packed, v->length_in_file) &&
-           !(is_cold(t) && t->c->is_less_safe(t->c->arg, v->layout, v->chunk.cold.layout));
+    uint8_t table = v->chunk.packed.layout;
+    if (table == 0 || table == v->layout || is_less_safe(t, v->layout, table))
+        return false;
+    return v->slots == 1 || is_less_safe(t, table, v->layout);
 }
 
-/* Sets v->action, and the vote. */
+/* Returns the state, and sets the vote and the move. */
 static enum cold_state judge(const struct trial *t)
 {
     struct verdict *v = t->v;
-    const struct inode *i = t->file;
-    v->has_vote = i->nlink == 0 && v->slots > 1;
-    if (v->rule.layout == 0)
-        return judge_without_code(t);
-    if (is_cold(t) && !is_packed(t) && needs_trim(t))
-        return act(t, POLICY_COPY);
-    if (v->chunk.cold.layout == v->rule.layout && v->chunk.compresses == v->rule.compresses)
-        return can_repack_shorter(t) ? act(t, POLICY_COPY) : COLD_ENCODED;
-    bool is_refused = !v->rule.is_forced && weakens(t);
-    if (is_packed(t) || (!is_cold(t) && i->size < COLD_BYTES_MIN))
-        return judge_small(t, is_refused);
-    v->has_vote = !is_refused && v->slots > 1;
-    v->vote = vote_for(v->rule.layout, v->rule.compresses);
-    if (!is_cold(t) && v->length == 0)
-        return COLD_TOO_SMALL;
-    if (!is_cold(t) && i->blocks * BLOCK_SIZE < (uint64_t)i->chunk_total * DATA_PER_CHUNK_MIN)
-        return COLD_TOO_SPARSE;
-    if (!is_cold(t) && is_too_new(t))
-        return COLD_TOO_NEW;
-    return is_refused ? COLD_SAFER : encode_or_copy(t);
+    enum cold_state state = judge_alone(t);
+    v->vote = vote_of(t, state);
+    v->trimmed_length = trimmed_length(t);
+    v->form = bundle_form_of(&v->chunk, v->layout);
+    v->form.is_single = needs_single(t);
+    if (state == COLD_DUE)
+        state = judge_together(t);
+    if (state == COLD_DUE) {
+        v->form.code = v->rule.layout;
+        v->form.compresses = v->rule.layout != 0 && v->rule.compresses;
+        v->form.layout = v->rule.layout != 0 ? v->form.layout : v->layout;
+        return COLD_DUE;
+    }
+    if (is_misplaced(t))
+        v->form.layout = v->layout;
+    v->moves = t->file->nlink > 0 && (v->trimmed_length != 0 || is_at_rest(t) || is_misplaced(t));
+    return v->moves && state == COLD_ENCODED ? COLD_DUE : state;
+}
+
+static bool is_overdue(const struct trial *t)
+{
+    const struct verdict *v = t->v;
+    int64_t since_ns = t->c->now_ns - DAY_NS;
+    if (v->state == COLD_SHARED)
+        return is_less_safe(t, present_layout(v), wanted_layout(v));
+    return v->state == COLD_DUE && v->rule.set_ns < since_ns && t->file->ctime_ns < since_ns &&
+           (is_cold(t) || due_ns(t) < since_ns);
 }
 
 static void judge_slot(struct policy_context *c, const struct inode *i,
@@ -311,48 +381,27 @@ static void judge_slot(struct policy_context *c, const struct inode *i,
     *ret = (struct verdict){.rule = *rule,
                             .inode = i->number,
                             .data_version = i->data_version,
-                            .generation = i->chunk_generation,
                             .layout = i->layout,
                             .is_frozen = slot_is_frozen(i, slot),
                             .length = slot->length,
                             .blocks = slot->blocks,
-                            .length_in_file = chunk_part(i, slot->index),
                             .slots = t.shared.slots > 1 ? t.shared.slots : 1};
-    ret->is_sealed = fs_stored(c->view, &id, &ret->chunk);
+    (void)fs_stored(c->view, &id, &ret->chunk);
     ret->state = judge(&t);
-    ret->needs_unpacking = needs_unpacking(&t);
-    int64_t since_ns = c->now_ns - DAY_NS;
-    ret->is_overdue = ret->state == COLD_DUE && rule->set_ns < since_ns && i->ctime_ns < since_ns &&
-                      (is_cold(&t) || due_ns(&t) < since_ns);
+    ret->is_overdue = is_overdue(&t);
     c->looks -= SLOT_LOOKS;
-}
-
-/* ---- space ---- */
-
-static uint8_t present_layout(const struct verdict *v)
-{
-    return v->chunk.cold.layout != 0 ? v->chunk.cold.layout : v->layout;
 }
 
 bool policy_frees_space(const struct verdict *v)
 {
-    uint8_t from = present_layout(v), to = v->rule.layout;
-    if (v->action != POLICY_ENCODE || layout_class(from) != layout_class(to))
+    uint8_t from = present_layout(v), to = v->form.code;
+    if (to == 0 || layout_class(from) != layout_class(to))
         return false;
     unsigned before = layout_copies(from) * layout_needed(to),
              after = layout_copies(to) * layout_needed(from);
     if (layout_is_cold(from))
-        return after <= before && v->rule.compresses >= v->chunk.compresses;
+        return after <= before && v->form.compresses >= v->chunk.compresses;
     return after < before;
-}
-
-bool policy_frees_space_on(const struct verdict *v, const struct shard_table *table,
-                           uint32_t target)
-{
-    uint32_t number = ring_shard_of_chunk(v->chunk.id.inode, v->chunk.id.index, table->shard_count);
-    const struct shard *s = shard_table_shard(table, present_layout(v), number);
-    return target != 0 && s && policy_frees_space(v) &&
-           shard_has_in_sync(s, present_layout(v), target);
 }
 
 /* ---- files ---- */
@@ -403,13 +452,17 @@ bool policy_visit(struct policy_context *c, uint64_t inode, uint32_t *index, pol
     while (next_slot(c->view, &i, *index, &slot)) {
         judge_slot(c, &i, &rule, &slot, &v);
         *index = slot.index + 1;
-        if (!each(arg, &v) || c->looks <= 0)
+        if (!each(arg, &v))
+            c->looks = 0;
+        if (c->looks <= 0)
             return !is_in_file(&i, *index);
     }
     return true;
 }
 
-int policy_next_file(struct policy_context *c, uint64_t *inode)
+/* Advances *inode to the first file with chunks from there on, and returns 1. 0: the budget is used
+ * up first. -ERR_NO_ENTRY: there is none up to `last`. Or an error of the store. */
+static int next_file(struct policy_context *c, uint64_t *inode, uint64_t last)
 {
     struct row_key from = key_of_u64(TABLE_INODES, *inode);
     struct slice key, value;
@@ -417,12 +470,27 @@ int policy_next_file(struct policy_context *c, uint64_t *inode)
     int status = row_seek(c->view, from, 1, &key, &value);
     for (; status == 0; status = row_next(c->view, from, 1, &key, &value)) {
         *inode = key_u64(key, 1);
+        if (*inode > last)
+            return -ERR_NO_ENTRY;
         if (c->looks-- <= 0)
             return 0;
         if (inode_unpack(*inode, value, &i) == 0 && S_ISREG(i.mode) && i.chunk_total > 0)
             return 1;
     }
     return status;
+}
+
+bool policy_scan(struct policy_context *c, struct policy_cursor *at, uint64_t last,
+                 policy_visit_fn *each, void *arg)
+{
+    while (c->looks > 0) {
+        int status = at->index == 0 ? next_file(c, &at->inode, last) : 1;
+        if (status != 1)
+            return status == -ERR_NO_ENTRY;
+        if (policy_visit(c, at->inode, &at->index, each, arg))
+            *at = (struct policy_cursor){at->inode + 1, 0};
+    }
+    return false;
 }
 
 /* ---- totals ---- */

@@ -5,14 +5,7 @@
 
 #include "common/base/banned.h"
 
-enum { FORMS_MAX = 3 }; /* votes for further forms count as against all */
 enum { TURNS_MAX = 1024 };
-
-struct ballot {
-    uint64_t slots;
-    uint32_t abstained, counts[FORMS_MAX];
-    uint16_t forms[FORMS_MAX];
-};
 
 void votes_init(struct votes *v, uint64_t seed, const struct votes *before)
 {
@@ -44,24 +37,21 @@ void votes_add(struct votes *v, const struct chunk_id *id, uint64_t slots, uint1
     }
     if (b->slots != slots)
         b->slots = 0;
+    b->cast++;
     b->abstained += form == 0;
-    for (unsigned i = 0; form != 0 && i < FORMS_MAX; i++)
-        if (b->forms[i] == form || b->forms[i] == 0) {
-            b->forms[i] = form;
-            b->counts[i]++;
-            break;
-        }
+    if (form == 0)
+        return;
+    unsigned at = 0;
+    while (at < VOTE_FORMS_MAX && b->forms[at] != form && b->forms[at] != 0)
+        at++;
+    if (form == VOTE_VETO || at == VOTE_FORMS_MAX)
+        b->has_veto = true;
+    else
+        b->forms[at] = form;
 }
 
-struct vote_result votes_count(const struct votes *v, const struct chunk_id *id, uint16_t form)
+struct ballot votes_count(const struct votes *v, const struct chunk_id *id)
 {
     const struct ballot *b = map_get_bytes(&v->ballots, slice_of(id, sizeof *id));
-    struct vote_result r = {0};
-    if (!b)
-        return r;
-    r.slots = b->slots;
-    r.abstained = b->abstained;
-    for (unsigned i = 0; i < FORMS_MAX; i++)
-        r.in_favour += b->forms[i] == form ? b->counts[i] : 0;
-    return r;
+    return b ? *b : (struct ballot){.slots = 0};
 }

@@ -66,7 +66,7 @@ static int chunk_check(const struct op *o, const struct msg_meta_put *m, const s
  * The number is of the session's block, so the bundle is the client's own. */
 static int bundle_check(struct op *o, const struct msg_meta_put *m, struct bundle *ret)
 {
-    struct packed place = {m->bundle, BUNDLE_OF_CLIENT, m->bundle_block, m->size};
+    struct packed place = {m->bundle, BUNDLE_OF_CLIENT, m->bundle_block, m->size, 0};
     struct chunk_id id = packed_bundle(&place);
     uint32_t blocks = member_blocks(m->size);
     uint64_t session = o->result->session;

@@ -1,6 +1,7 @@
 /* The namespace as records, for dumps. */
 #include "metaserver/fs/restore/dump.h"
 
+#include "metaserver/fs/bundles/bundles.h"
 #include "metaserver/fs/cold/cold.h"
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/trash/trash.h"
@@ -92,8 +93,8 @@ static struct packed place_of(const struct fs_dump_rows *rows, uint64_t inode,
 {
     struct chunk_id id = slot_chunk(inode, slot);
     struct sealed s = {.id = id};
-    if (rows->with_trash && rows->view && slot->index == 0 && slot->generation != 0)
-        (void)fs_sealed(rows->view, &id, &s);
+    if (rows->with_trash && rows->view && slot->generation != 0)
+        (void)fs_stored(rows->view, &id, &s);
     return s.packed;
 }
 
@@ -110,7 +111,8 @@ static int add_slot(uint64_t inode, const struct rec_chunk_slot *slot, uint8_t s
                                .saved_layout = saved_layout,
                                .bundle = packed_bundle(&packed),
                                .bundle_base = packed.block * BLOCK_SIZE,
-                               .bundle_length = packed.length};
+                               .bundle_length = packed.length,
+                               .bundle_layout = packed.layout};
     put_rec_dump_chunk(&rows->chunks, &r);
     rows->chunk_count++;
     return 1;
@@ -178,7 +180,8 @@ static int add_inode(struct slice key, struct slice value, struct fs_dump_rows *
                                .trash_setting = i.trash.setting,
                                .first_bundle = packed_bundle(&packed),
                                .first_bundle_base = packed.block * BLOCK_SIZE,
-                               .first_bundle_length = packed.length};
+                               .first_bundle_length = packed.length,
+                               .first_bundle_layout = packed.layout};
     put_rec_dump_inode(&rows->inodes, &r);
     rows->inode_count++;
     return 1;

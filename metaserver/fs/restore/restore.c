@@ -106,8 +106,13 @@ static void skip_numbers(struct fs_state *s, const struct fs_seen *seen)
 /* R29: the cluster may have been upgraded since the backup. */
 static void raise_level(struct op *o, const struct fs_seen *seen)
 {
-    uint16_t level = (uint16_t)larger(seen->level, o->fs->state.level);
-    (void)op_level_raise(o, &(struct msg_level_raise){.level = level});
+    struct msg_level_raise m = {.level = (uint16_t)larger(seen->level, o->fs->state.level)};
+    for (size_t n = 0; n < seen->bundle_count; n++)
+        if (chunk_id_is_single(&seen->bundles[n].id)) /* an older client would call it damaged */
+            m.client_level = LEVEL_SINGLES;
+    m.level = (uint16_t)larger(m.level, m.client_level);
+    (void)op_level_raise(o, &(struct msg_level_raise){.level = m.level}); /* servers go first */
+    (void)op_level_raise(o, &m);
 }
 
 /* Raises a generation above `least` by a multiple of FS_MOVE_STEP, so that the same backup can be
@@ -243,8 +248,10 @@ static int follow_cold(struct op *o, const struct fs_found_cold *found, size_t c
     return status;
 }
 
-/* E34. The replicas and bundles that these chunks leave are left to the inventories. */
-static int follow_packed(struct op *o, const struct fs_seen *seen)
+/* E34. The replicas and bundles that these chunks leave are left to the inventories.
+ * `only_singles`: the files may still drop chunks, and a bundle that loses its last one is
+ * discarded. */
+static int follow_packed(struct op *o, const struct fs_seen *seen, bool only_singles)
 {
     int status = 0;
     for (size_t at = 0; status == 0 && at < seen->packed_count;) {
@@ -252,7 +259,8 @@ static int follow_packed(struct op *o, const struct fs_seen *seen)
         if (status != 0)
             return status;
         for (size_t end = at + BATCH_INODES; at < seen->packed_count && at < end; at++)
-            if (is_named(o->view, &seen->packed[at].id))
+            if ((!only_singles || packed_is_single(&seen->packed[at].packed)) &&
+                is_named(o->view, &seen->packed[at].id))
                 restore_follow_member(o, seen, &seen->packed[at]);
         status = fs_commit_batch(o->fs);
     }
@@ -379,6 +387,8 @@ int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_s
     if (status == 0) /* first, because a move leaves cold chunks; again below, for new ones */
         status = follow_cold(&o, seen->cold, seen->cold_count);
     if (status == 0)
+        status = follow_packed(&o, seen, true);
+    if (status == 0)
         status = follow_files(&o, seen, ret);
     if (status == 0 && seen->silent)
         status = mark_maybe_old(&o, seen->silent, ret);
@@ -386,5 +396,5 @@ int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_s
         status = renew_files(fs, (uint32_t)generation, &ret->changed_ns);
     if (status == 0)
         status = follow_cold(&o, seen->cold, seen->cold_count);
-    return status != 0 ? status : follow_packed(&o, seen);
+    return status != 0 ? status : follow_packed(&o, seen, false);
 }

@@ -17,8 +17,9 @@ struct fs_found {
     bool is_newer : 1;         /* it was written after the backup */
     bool is_after_restore : 1; /* it was written after another restore, since the backup */
     bool is_draft : 1;         /* a copy that was never finished; it may be torn */
-    bool is_cold : 1;          /* `layout` is then only that of the replicas that it had */
+    bool is_cold : 1;          /* or in a single. `layout` then says nothing about its file */
     bool is_partial : 1;       /* it is cold, and fewer than k flawless parts are there */
+    bool is_member : 1;        /* of a bundle, so a trim may have made it shorter */
     /* fs_keep_newer sets the rest. */
     bool is_in_backup : 1;  /* the backup names it */
     bool has_old : 1;       /* the chunk that the backup names in its place is there, too */
@@ -45,7 +46,8 @@ struct fs_found_bundle {
     struct cold cold; /* all zero if its replicas count */
     uint32_t length;
     uint8_t layout, contents_layout;
-    enum { BUNDLE_UNREADABLE, BUNDLE_DEGRADED, BUNDLE_COMPLETE } state;
+    /* UNREADABLE: it has enough parts only together with those that silent disks may have. */
+    enum { BUNDLE_LOST, BUNDLE_UNREADABLE, BUNDLE_DEGRADED, BUNDLE_COMPLETE } state;
     bool is_new; /* see fs_bundle_is_new */
 };
 
@@ -79,9 +81,10 @@ struct fs_seen {
 int fs_found_bundle_compare(const void *left, const void *right); /* for qsort */
 /* NULL if the disks do not hold the bundle of this place. */
 const struct fs_found_bundle *fs_found_bundle(const struct fs_seen *seen, const struct packed *p);
-/* True if the state has the chunk packed, in a bundle that the disks hold and that can be read. */
-bool fs_is_in_found_bundle(struct fs_view *v, const struct fs_seen *seen,
-                           const struct chunk_id *id);
+/* True if the state has the chunk packed, with at least `length` bytes, in a bundle that the disks
+ * hold and that can be read. */
+bool fs_is_in_found_bundle(struct fs_view *v, const struct fs_seen *seen, const struct chunk_id *id,
+                           uint32_t length);
 /* True if a server has made the bundle, and the backup has neither committed nor discarded it. */
 bool fs_bundle_is_new(struct fs_view *v, const struct fs_found *found);
 

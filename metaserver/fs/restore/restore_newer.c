@@ -123,7 +123,9 @@ static int sift_slot(struct fs_view *v, const struct fs_found *chunks, size_t co
     uint32_t whole = 0; /* the newest successor that can be read */
     for (size_t n = 0; n < count; n++) {
         CHECK(by_slot(chunks, &chunks[n]) == 0);
-        has_old |= is_slot_chunk(&chunks[n], &i, &slot) && !chunks[n].is_partial; /* E11 */
+        bool is_trimmed = chunks[n].is_member && chunks[n].length < slot.length;
+        has_old |=
+            is_slot_chunk(&chunks[n], &i, &slot) && !chunks[n].is_partial /* E11 */ && !is_trimmed;
         has_successor |= !chunks[n].is_after_restore && is_successor(&chunks[n], &i, &slot);
         if (!chunks[n].is_partial && is_successor(&chunks[n], &i, &slot) &&
             chunks[n].id.generation > whole)
@@ -187,14 +189,15 @@ size_t restore_sort_newer(struct fs_view *v, const struct fs_seen *seen)
         if (view_fail(v, slot_in_backup(v, &chunks[n].id, &i, &slot)) != 0 || slot.generation == 0)
             continue;
         struct fs_found old = {.id = slot_chunk(i.number, &slot), .layout = i.layout};
-        bool is_packed = fs_is_in_found_bundle(v, seen, &old.id);
+        bool is_packed = fs_is_in_found_bundle(v, seen, &old.id, slot.length);
         chunks[n].has_old |= is_packed;
         if (is_packed || slot.origin == 0)
             continue;
         struct cold cold = fs_chunk_cold(v, &old.id);
         old.layout = cold.layout != 0 ? cold.warm_layout : old.layout;
         const struct fs_found *found = bsearch(&old, chunks, count, sizeof *chunks, by_chunk);
-        chunks[n].has_old = found && !found->is_partial;
+        bool is_trimmed = found && found->is_member && found->length < slot.length;
+        chunks[n].has_old = found && !found->is_partial && !is_trimmed;
     }
     for (size_t n = 0; n < count; n++)
         if (!chunks[n].is_origin)
@@ -225,6 +228,26 @@ static bool follow_move(struct op *o, struct inode *i, const struct fs_found *ch
     return false;
 }
 
+/* True if a move may have skipped the slot: its chunk is cold, or was so and is in a single now. */
+static bool has_own_table(struct fs_view *v, const struct inode *i,
+                          const struct rec_chunk_slot *slot)
+{
+    struct chunk_id id = slot_chunk(i->number, slot);
+    struct sealed s;
+    return slot->generation != 0 && fs_sealed(v, &id, &s) &&
+           (s.cold.layout != 0 || packed_is_single(&s.packed));
+}
+
+static uint32_t count_own_tables(struct fs_view *v, const struct inode *i)
+{
+    struct rec_chunk_slot slot;
+    uint32_t count = 0;
+    for (uint32_t from = 0; from < FILE_CHUNKS_MAX && slot_from(v, i, from, &slot) == 0;
+         from = slot.index + (slot.index < UINT32_MAX))
+        count += has_own_table(v, i, &slot);
+    return count;
+}
+
 /* True if the file can be whole in this table, and some of the backup's chunks are missing. Each
  * slot needs a chunk that fits, or must be cold: a move does not copy those. But if a cold chunk is
  * gone and has successors, one of them must fit. `chunks` are sorted by slot. */
@@ -240,10 +263,9 @@ static bool is_whole_in(struct fs_view *v, const struct inode *i, uint8_t layout
         for (size_t k = at; k < at + n; k++)
             has_fit |= fits_table(&chunks[k], layout);
         (void)chunk_get(v, i, chunks[at].id.index, &slot);
-        slot_find_cold(v, i, &slot);
         if (!has_fit && !chunks[at].has_old)
             return false;
-        slots += has_fit && slot.cold.layout == 0;
+        slots += has_fit && !has_own_table(v, i, &slot);
         is_needed |= has_fit && !chunks[at].has_old;
     }
     return is_needed && slots == i->chunk_total;
@@ -255,7 +277,7 @@ static uint8_t present_table(struct fs_view *v, const struct inode *i,
                              const struct fs_found *chunks, size_t count)
 {
     struct fs_found *sorted = xcalloc(count + 1, sizeof *sorted);
-    uint32_t cold_count = chunks_count_cold(v, i).count;
+    uint32_t cold_count = count_own_tables(v, i);
     bool has_cold = cold_count > 0;
     uint8_t found = i->layout;
     struct layout_set tried = {0};

@@ -102,6 +102,12 @@ static uint64_t find_saved(struct fs_view *v, struct slice key, uint64_t snapsho
     return status == 0 ? index_of(found) : 0;
 }
 
+bool history_has_saved(struct fs_view *v, struct row_key key)
+{
+    struct saved s;
+    return find_saved(v, key_slice(&key), 0, &s) != 0;
+}
+
 /* ---- the lists of the readers ---- */
 
 /* A snapshot reads one version of a row, so the key needs no index. */

@@ -89,6 +89,8 @@ int history_get(struct fs_view *v, const struct row_key *key, struct slice *ret_
 int history_seek(struct fs_view *v, const struct row_key *key, size_t prefix_size,
                  struct slice *ret_key, struct slice *ret_value);
 
+/* True if a former version of the row is saved. Moves the cursor. */
+bool history_has_saved(struct fs_view *v, struct row_key key);
 int saved_unpack(struct slice key, struct slice value, struct saved *ret); /* -ERR_CORRUPT */
 uint64_t saved_inode(struct slice key);
 bool saved_slot(struct slice key, const struct saved *s, struct rec_chunk_slot *ret);

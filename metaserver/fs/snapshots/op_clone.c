@@ -156,14 +156,15 @@ static bool is_unflushed(struct op *o, uint64_t source, uint64_t snapshot)
     return unflushed_state_of(o->view, source) != UNFLUSHED_NONE;
 }
 
-/* E26: true if the clone would get a code that its own rule does not ask for. For packed chunks,
+/* E26: true if the clone would get a code that its own rule does not ask for. For small members,
  * the leader asks fs_clone_takes_foreign_bundle. */
 static bool has_foreign_code(struct op *o, const struct inode *i, const struct clone *c)
 {
     uint8_t code = 0;
     for (const struct rec_chunk_slot *slot = c->slots; slot < c->slots + c->count; slot++) {
-        struct chunk_id id = slot_chunk(i->number, slot);
-        uint8_t its = fs_chunk_cold(o->view, &id).layout;
+        struct rec_chunk_slot found = *slot;
+        slot_find_cold(o->view, i, &found);
+        uint8_t its = found.cold.layout;
         if (its != 0 && code == 0)
             code = fs_cold_rule_of(o->view, i->number).layout;
         if (its != 0 && its != code)

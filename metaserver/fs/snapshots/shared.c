@@ -105,10 +105,15 @@ bool shared_any_of(struct fs_view *v, uint64_t inode)
 static void follow_cold(struct fs *fs, struct chunk_id id, struct shared *z)
 {
     struct sealed s;
-    if (!fs_sealed(&fs->writer, &id, &s) || s.cold.layout == 0)
+    if (!fs_stored(&fs->writer, &id, &s) || !sealed_is_alone(&s))
         return;
-    z->layout = s.cold.layout;
-    z->blocks = (uint32_t)blocks_of(sealed_part_bytes(&s));
+    if (s.cold.layout != 0) {
+        z->layout = s.cold.layout;
+        z->blocks = (uint32_t)blocks_of(sealed_part_bytes(&s));
+    } else if (s.packed.layout != 0) {
+        z->layout = s.packed.layout;
+        z->blocks = member_blocks(s.packed.length);
+    }
 }
 
 void shared_follow_cold(struct fs *fs, struct chunk_id id)

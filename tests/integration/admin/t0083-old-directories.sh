@@ -26,7 +26,7 @@ cool_old_files() {
         timeout 60 "$cairn" storage set "$M/kept" --cold 2+1 --after 0 --force --wait && sleep 2 &&
         "$cairn" config set pack_after 1s && wait_for 30 eval '"$cairn" status | grep ^packed'
 }
-is_upgraded() { "$cairn" upgrade -o json | tee /dev/stderr | python3 -c 'import json, sys; u = json.load(sys.stdin); assert (u["level"], u["client_level"]) == (8, 7)'; }
+is_upgraded() { "$cairn" upgrade -o json | tee /dev/stderr | python3 -c 'import json, sys; u = json.load(sys.stdin); assert (u["level"], u["client_level"]) == (8, 8)'; }
 expect_refusals() {
     contents > "$work/before"
     for server in m1 c1; do check "$release: $server is refused" is_refused $server; done

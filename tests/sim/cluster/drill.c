@@ -251,6 +251,19 @@ struct search {
     struct places found;
 };
 
+/* The inode of a chunk file; for a single that of its member, which a part has in its header. */
+static uint64_t owner_of(struct host *host, const char *path, const struct chunk_id *id)
+{
+    enum { MEMBER_AT = 492 };
+    uint8_t member[8] = {0};
+    if (!chunk_id_is_single(id))
+        return id->inode;
+    if (watch_first_member(id->inode) != 0)
+        return watch_first_member(id->inode);
+    (void)files_read(host, path, MEMBER_AT, member, sizeof member);
+    return load_u64(member);
+}
+
 static void note_place(void *arg, const char *path)
 {
     struct search *s = arg;
@@ -258,7 +271,8 @@ static void note_place(void *arg, const char *path)
     uint8_t layout = watch_layout_of(path);
     if (layout == 0 || layout_is_cold(layout) != s->is_cold ||
         chunk_id_parse(strrchr(path, '/') + 1, &id) != 0 ||
-        (s->inode != 0 && id.inode != s->inode) || s->found.count++ >= PLACES_MAX)
+        (s->inode != 0 && owner_of(s->drive->machine->host, path, &id) != s->inode) ||
+        s->found.count++ >= PLACES_MAX)
         return;
     struct place *p = &s->found.at[s->found.count - 1];
     for (; p > s->found.at && p[-1].part > part_number(&id); p--)

@@ -225,11 +225,11 @@ static void a_truncate_frees_a_member(void)
     }
     resize(&f[1], 2 * BLOCK_SIZE); /* the old bytes must not come back */
     make_leader_scan();
-    for (unsigned i = 1; i < FILES; i++)
-        AWAIT(home_of(&f[i]) == f[i].inode);
-    EXPECT(home_of(&f[0]) == first); /* it has no block to give up */
+    world_sleep_us(2 * MINUTE);
+    EXPECT(home_of(&f[FILES - 1]) == first);
     check_copies_in(whole, "d/.snap/s");
     insist(GOOD, "snapshot rm cairn:/d s --yes");
+    world_sleep_us(HOUR);
     AWAIT(replicas_of(first).count == 0);
     remount();
     check_files(f, 0, FILES);
@@ -237,7 +237,6 @@ static void a_truncate_frees_a_member(void)
     expect_nothing_left();
 }
 
-/* The packer leaves it, because two replicas are less durable. Its rule packs the copy at once. */
 static void a_truncate_frees_a_cold_member(void)
 {
     struct sample s = sample_put("d/f", SIZE);

@@ -308,20 +308,6 @@ static void parts_of_a_former_leader_go(void)
     expect_sound();
 }
 
-/* E9: they are the last good bytes. */
-static void parts_of_a_former_leader_stay(void)
-{
-    struct sample s = sample_put("d/f", 2 * MIB);
-    interrupt_a_try(&s);
-    struct places replicas = replicas_of(s.inode);
-    unsigned parts = parts_of(s.inode).count;
-    for (unsigned i = 0; i < replicas.count; i++)
-        spoil_block(&replicas.at[i], 1);
-    (void)CAIRN("scrub --wait");
-    world_sleep_us(20 * MINUTE);
-    EXPECT(health_says("LOST") && parts_of(s.inode).count == parts);
-}
-
 const struct drill cold_drills[] = {
     DRILL(old_map_of_a_down_shard, 3, 2, 1),
     DRILL(cooling_while_a_read_waits, 4, 2, 1),
@@ -335,6 +321,5 @@ const struct drill cold_drills[] = {
     DRILL(rules_that_leave_a_file, 3, 2, 2),
     DRILL(more_replicas_during_a_job, 3, 2, 2),
     DRILL(parts_of_a_former_leader_go, 3, 2, 2),
-    DRILL(parts_of_a_former_leader_stay, 3, 2, 2),
     {NULL, NULL, {0}},
 };

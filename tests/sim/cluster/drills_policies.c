@@ -7,6 +7,7 @@
 #include "tests/sim/cluster/disasters.h"
 #include "tests/sim/cluster/drill.h"
 #include "tests/sim/cluster/verdict.h"
+#include "tests/world/files.h"
 
 enum { PARTS = 6 };
 
@@ -92,15 +93,16 @@ static void codes_change_in_place(void)
     expect_sound();
 }
 
-/* E26: a clone in the archive gets a copy. Clones within it stay shared. */
+/* E26: a clone in the archive does not cool a source that must keep its replicas. */
 static void a_clone_leaves_its_source(void)
 {
     make_directory("e");
+    EXPECT(set("e", "--cold none") == EXIT_GOOD);
     struct sample source = sample_put("e/f", 2 * MIB), inside = sample_put("d/g", 2 * MIB);
     world_sleep_us(MINUTE);
     struct sample clone = sample_clone(&source, "d/f"), twin = sample_clone(&inside, "d/h");
-    cool_all();
-    EXPECT(has(source.inode, 2, 0) && has(clone.inode, 0, PARTS));
+    EXPECT(set("d", "--cold 4+2 --after 0") == EXIT_PARTIAL && bytes_in("d", "shared") == 2 * MIB);
+    EXPECT(has(source.inode, 2, 0) && has(clone.inode, 0, 0));
     EXPECT(has(inside.inode, 0, PARTS) && has(twin.inode, 0, 0));
 
     struct sample outside = sample_create("e/g", 0);
@@ -108,6 +110,8 @@ static void a_clone_leaves_its_source(void)
     EXPECT(mount_call(site.clients[0],
                       CALL(clone, .handle = to, .source = from, .size = inside.size)) != 0);
     sample_close(to);
+    EXPECT(set("e", "--cold inherit") == EXIT_GOOD && set("d", "--cold 4+2") == EXIT_GOOD);
+    EXPECT(has(source.inode, 0, PARTS)); /* that is more durable than its replicas */
     sample_check(&source);
     sample_check(&clone);
     sample_check(&twin);
@@ -125,14 +129,17 @@ static void a_move_leaves_its_snapshot(void)
     insist(GOOD, "snapshot create cairn:/d s");
     insist(GOOD, "mv cairn:/e/f cairn:/d/f");
     insist(GOOD, "mv cairn:/e/sub cairn:/d/sub");
-    insist(GOOD, "storage set cairn:/d --cold 2+1 --after 0 --force --wait");
-    world_sleep_us(MINUTE);
-    EXPECT(has(moved.inode, 3, 3) && has(below.inode, 3, 3) && has(own.inode, 0, 3));
+    EXPECT(set("d", "--cold 2+1 --after 0 --force") == EXIT_PARTIAL);
+    EXPECT(has(moved.inode, 3, 0) && has(below.inode, 3, 0) && has(own.inode, 0, 3));
+    insist(GOOD, "snapshot rm cairn:/e s --yes");
+    EXPECT(set("d", "--cold 2+1 --force") == EXIT_GOOD);
+    EXPECT(has(moved.inode, 0, 3) && has(below.inode, 0, 3));
 }
 
 static void many_clones_are_reported(void)
 {
     make_directory("e");
+    EXPECT(set("e", "--cold none") == EXIT_GOOD);
     struct sample source = sample_put("e/f", 2 * MIB);
     world_sleep_us(MINUTE);
     for (unsigned i = 0; i < 4; i++) {
@@ -197,7 +204,9 @@ static void a_cut_chunk_is_trimmed(void)
     cool_all();
     cut(&s, MIB / 2);
     cool_all();
-    EXPECT(has(s.inode, 0, 0) && parts_of(0).count == PARTS); /* those of a bundle */
+    struct places parts = parts_of(0);
+    EXPECT(parts.count == PARTS &&
+           files_size(parts.at[0].drive->machine->host, parts.at[0].path) < (int64_t)MIB / 4);
     sample_check(&s);
     expect_sound();
 }
@@ -272,6 +281,23 @@ static void restore_after_a_new_code(void)
     sample_check(&other);
 }
 
+/* A clone with three replicas is in the trash while its source, with two, warms their chunk. */
+static void a_warm_single_follows_its_file(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    EXPECT(set("d", "--cold 2+1 --after 0") == EXIT_GOOD);
+    struct sample clone = sample_clone(&s, "d/g");
+    insist(GOOD, "config set trash_keep 7d");
+    insist(GOOD, "replicas set 3 cairn:/d/g --wait");
+    insist(GOOD, "rm cairn:/d/g");
+    EXPECT(set("d", "--cold none") == EXIT_GOOD && has(s.inode, 2, 0));
+    insist(GOOD, "trash restore cairn:/d/g");
+    world_sleep_us(HOUR + 5 * MINUTE);
+    EXPECT(has(s.inode, 3, 0));
+    sample_check(&clone);
+    expect_sound();
+}
+
 const struct drill policy_drills[] = {
     DRILL(a_small_tail_cools, 3, 2, 2),
     DRILL(codes_change_in_place, 3, 2, 2),
@@ -284,6 +310,7 @@ const struct drill policy_drills[] = {
     DRILL(restore_of_two_layouts, 3, 2, 2),
     DRILL(restore_from_within_a_move, 3, 2, 2),
     DRILL(restore_after_a_new_code, 3, 2, 2),
+    DRILL(a_warm_single_follows_its_file, 3, 2, 2),
     DRILL(inherit_waits, 3, 2, 2),
     {NULL, NULL, {0}},
 };

@@ -93,79 +93,71 @@ int __wrap_fs_apply(struct fs *fs, uint64_t index, uint64_t term, struct slice e
 /* `layout` is that of the chunk's replicas, if it has any. */
 static struct rewrite rewrite_of(struct metaserver *m, const struct chunk_id *id, uint8_t layout)
 {
-    struct rec_copy_task source;
+    struct rec_copy_task source = {.layout = layout};
     fs_find_source(meta_view(m), id, &source);
-    return (struct rewrite){.table = fs_shard_table(m->fs),
-                            .from = source.id,
-                            .from_layout = source.cold.layout != 0 ? source.cold.layout : layout,
-                            .offset = source.base,
-                            .length =
-                                source.packed_length != 0 ? source.packed_length : CHUNK_SIZE};
+    return (struct rewrite){
+        .table = fs_shard_table(m->fs),
+        .from = source.id,
+        .from_layout = source.cold.layout != 0 ? source.cold.layout : source.layout,
+        .offset = source.base,
+        .length = source.packed_length != 0 ? source.packed_length : CHUNK_SIZE};
 }
 
 static void see_bundle(struct metaserver *m, const struct msg_bundle_commit *c)
 {
     struct bundle made, old;
     struct rec_member member;
-    if (!fs_bundle(meta_view(m), &(struct chunk_id){.inode = c->bundle}, &made))
+    bool is_there =
+        fs_next_bundle(meta_view(m), c->bundle, &made) == 0 && made.id.inode == c->bundle;
+    if (!is_there)
         return;
+    uint8_t replicas = made.layout != 0 ? made.layout : c->cold.warm_layout;
     for (struct slice at = c->members.raw; rec_member_next(&at, &member);) {
         if (member.is_left_out || !chunk_is_sealed(meta_view(m), &member.id))
             continue;
-        struct rewrite r = rewrite_of(m, &member.id, made.layout);
+        struct rewrite r = rewrite_of(m, &member.id, replicas);
         r.keeps_code = c->job == 0;
         r.to = made.id;
         r.to_layout = c->cold.layout != 0 ? c->cold.layout : made.layout;
         probe_rewrite(&r);
-        if (c->job == 0 && fs_bundle(meta_view(m), &r.from, &old))
+        if (c->job == 0 && member.inode == 0 && !chunk_id_is_single(&made.id) &&
+            fs_bundle(meta_view(m), &r.from, &old))
             probe_compaction(old.id.inode, old.live_blocks, old.blocks - old.live_blocks);
     }
 }
 
-/* The chunks from index `first` to before `end`. A job of a layout leaves those that are cold. */
-static void see_copies(struct metaserver *m, uint64_t inode, uint32_t first, uint32_t end,
-                       const struct job *job)
+/* A job of a layout leaves the chunks that are cold. */
+static void see_copies(struct metaserver *m, uint64_t inode, const struct job *job)
 {
     struct wire_attr attr;
     struct chunk_id id;
-    bool is_of_layout = job && job->of_copies.goal == GOAL_LAYOUT;
+    struct sealed s;
+    bool is_of_layout = job->of_copies.goal == GOAL_LAYOUT;
     if (fs_get_attr(meta_view(m), inode, &attr) != 0)
         return;
-    for (; fs_next_chunk(meta_view(m), inode, first, &id) == 0 && id.index < end;
-         first = id.index + 1) {
-        if (is_of_layout && fs_chunk_cold(meta_view(m), &id).layout != 0)
+    for (uint32_t index = 0; fs_next_chunk(meta_view(m), inode, index, &id) == 0;
+         index = id.index + 1) {
+        if (is_of_layout && fs_stored(meta_view(m), &id, &s) && s.cold.layout != 0 &&
+            (s.packed.bundle == 0 || packed_is_single(&s.packed)))
             continue;
         struct rewrite r = rewrite_of(m, &id, attr.layout);
         r.keeps_code = is_of_layout && attr.size < COLD_BYTES_MIN;
         r.to = (struct chunk_id){inode, id.index, 0};
-        r.to_layout = job ? layout_request_apply(job->of_copies.request, attr.layout) : attr.layout;
+        r.to_layout = layout_request_apply(job->of_copies.request, attr.layout);
         probe_rewrite(&r);
     }
-}
-
-static void see_parts(struct metaserver *m, const struct msg_cold_commit *c)
-{
-    struct rewrite r = rewrite_of(m, &c->id, c->cold.warm_layout);
-    r.to = c->id;
-    r.to_layout = c->cold.layout;
-    probe_rewrite(&r);
 }
 
 void __wrap_changes_propose(struct metaserver *m, struct wire_message message,
                             meta_command_fn *done, void *arg)
 {
-    const struct msg_chunk_copy_end *copy = message.fields;
     const struct msg_layout_job_end *move = message.fields;
     const struct msg_bundle_seal *seal = message.fields;
     if (message.code == MSG_bundle_commit)
         see_bundle(m, message.fields);
-    else if (message.code == MSG_cold_commit)
-        see_parts(m, message.fields);
-    else if (message.code == MSG_chunk_copy_end)
-        see_copies(m, copy->inode, copy->copy.index, copy->copy.index + 1, NULL);
     else if (message.code == MSG_layout_job_end && fs_job(m->fs, move->job))
-        see_copies(m, move->inode, 0, UINT32_MAX, fs_job(m->fs, move->job));
-    else if (message.code == MSG_bundle_seal)
+        see_copies(m, move->inode, fs_job(m->fs, move->job));
+    else if (message.code == MSG_bundle_seal && !seal->is_single)
         probe_sealing(seal->inode, space_is_tight(m, 0));
     __real_changes_propose(m, message, done, arg);
 }

@@ -127,8 +127,29 @@ static bool meets_policy(const struct names *all, const struct name *n)
     return is_met;
 }
 
-/* Some state of its chunks must give the reason. */
-static void judge_reason(const struct name *n, bool have_jobs_ended)
+/* True if its policy is a code that survives more disks than one of its chunks does. */
+static bool is_less_durable(const struct names *all, const struct name *n)
+{
+    json_t *said = ask("file locate cairn:%s", n->path), *copy;
+    unsigned parity = 0;
+    bool is_less = false;
+    size_t i;
+    for (const struct name *one = all->at; one < all->at + all->count; one++)
+        if (one->inode == n->inode && rank_of(one->rule) > parity)
+            parity = rank_of(one->rule);
+    json_array_foreach(json_object_get(said, "copies"), i, copy)
+    {
+        uint8_t layout = (uint8_t)strtoul(text_of(copy, "shard"), NULL, 10);
+        is_less |= number_of(copy, "offset") < number_of(said, "size") &&
+                   layout_copies(layout) < layout_needed(layout) + parity;
+    }
+    json_decref(said);
+    return is_less && parity <= PARITY_MAX;
+}
+
+/* Some state of its chunks must give the reason. Health reports "shared files that are less
+ * durable than their rule asks". */
+static void judge_reason(const struct names *all, const struct name *n, bool have_jobs_ended)
 {
     json_t *rows = ask("storage get -r cairn:%s", n->path), *one;
     bool has_reason = false;
@@ -137,7 +158,7 @@ static void judge_reason(const struct name *n, bool have_jobs_ended)
     {
         const char *state = text_of(one, "state");
         bool is_stuck = strcmp(state, "shared") == 0 || strcmp(state, "no space") == 0;
-        if (is_stuck)
+        if (is_stuck && (strcmp(state, "shared") != 0 || is_less_durable(all, n)))
             AWAIT(health_says("POLICY_UNMET"));
         has_reason |= is_stuck || strncmp(state, "too ", 4) == 0 ||
                       strcmp(state, "more durable now") == 0 ||
@@ -161,7 +182,7 @@ void verdict_on_policies(void)
         if (meets_policy(&all, n))
             count(EVENT_policy_checked);
         else
-            judge_reason(n, have_jobs_ended);
+            judge_reason(&all, n, have_jobs_ended);
     free(all.at);
     json_decref(rules);
 }

@@ -432,11 +432,25 @@ static void see_table(const struct shard_table *t, bool follows)
             duplicate(t->shards[layout], t->shard_count * sizeof(struct shard));
 }
 
+static struct map first_members; /* bundle -> the inode in the id of its first member */
+
+uint64_t watch_first_member(uint64_t bundle)
+{
+    return (uintptr_t)map_get(&first_members, bundle);
+}
+
 static void count_bundle(struct slice body)
 {
     struct msg_bundle_commit commit;
     struct rec_member member;
     CHECK(decode_bundle_commit(body, &commit) == 0);
+    struct slice first = commit.members.raw;
+    if (rec_member_next(&first, &member))
+        (void)map_put(&first_members, commit.bundle, (void *)(uintptr_t)member.id.inode);
+    if (commit.data_blocks != 0) { /* a cold single */
+        count(EVENT_chunk_cooled);
+        return;
+    }
     while (rec_member_next(&commit.members.raw, &member))
         count(member.bundle != 0 ? EVENT_chunk_repacked : EVENT_chunk_packed);
     if (commit.cold.layout != 0)
@@ -453,8 +467,6 @@ static void see_command(const struct fs_command *command, const struct fs_result
     }
     if (result->status != 0)
         return;
-    if (command->code == MSG_cold_commit)
-        count(EVENT_chunk_cooled);
     if (command->code == MSG_bundle_commit)
         count_bundle(command->body);
     if (command->code == MSG_meta_dir_deleg)

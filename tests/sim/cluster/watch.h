@@ -41,5 +41,7 @@ bool watch_has_places_without(const struct machine *server, const struct drive *
 bool watch_can_spare(const struct machine *server, const struct drive *drive);
 /* True if each slot is in sync on a server that runs, and none moves. */
 bool watch_is_whole(void);
+/* The inode in the id of a committed bundle's first member; else 0. */
+uint64_t watch_first_member(uint64_t bundle);
 
 #endif

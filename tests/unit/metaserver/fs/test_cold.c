@@ -12,6 +12,7 @@ enum { LENGTH = 2 << 20 };
 static uint32_t job;
 static uint64_t file;
 static struct chunk_id id;
+static struct chunk_id single; /* the bundle that was begun last */
 
 static struct inode inode(void)
 {
@@ -27,7 +28,7 @@ static struct cold cold(void)
 
 static uint32_t shard_number(void)
 {
-    return ring_shard_of_chunk(id.inode, id.index, SHARDS);
+    return ring_shard_of_chunk(single.inode, single.index, SHARDS);
 }
 
 static const struct shard *shard(void)
@@ -37,12 +38,42 @@ static const struct shard *shard(void)
 
 static int seal(uint64_t data_version)
 {
-    return APPLY(&m, cold_seal, job, file, 0, data_version, CODE);
+    return APPLY(&m, bundle_seal, .inode = file, .data_version = data_version, .is_single = 1);
+}
+
+static void begin_single(uint8_t code)
+{
+    struct msg_bundle_begin_r begun = {0};
+    CU_ASSERT_EQUAL(APPLY(&m, bundle_begin, .layout = 1, .code = code, .is_single = 1), 0);
+    CU_ASSERT_EQUAL(decode_bundle_begin_r(m.result.body, &begun), 0);
+    single = (struct chunk_id){begun.bundle, BUNDLE_SINGLE, 0};
+}
+
+/* The chunk at its present place. */
+static struct rec_member member_now(void)
+{
+    struct sealed s;
+    (void)fs_sealed(m.view, &id, &s);
+    return (struct rec_member){
+        .id = id, .length = LENGTH, .bundle = s.packed.bundle, .inode = file, .cold = s.cold};
+}
+
+static int commit_as(struct rec_member member, uint8_t code, uint64_t epoch)
+{
+    struct cold parts = {code, 1, member.length, 77, 5};
+    return APPLY(&m, bundle_commit, .job = job, .bundle = single.inode,
+                 .members = {.count = 1, .items = &member},
+                 .cold = code != 0 ? parts : (struct cold){0}, .epoch = epoch);
 }
 
 static int commit(uint64_t epoch)
 {
-    return APPLY(&m, cold_commit, job, id, cold(), 0, epoch);
+    return commit_as(member_now(), CODE, epoch);
+}
+
+static uint64_t bundle_of_chunk(void)
+{
+    return member_now().bundle;
 }
 
 static void report_filled(uint32_t target)
@@ -78,6 +109,24 @@ static void begin(void)
                     0);
     job = started().job;
     CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = CODE), 0);
+    begin_single(CODE);
+}
+
+/* As in a cluster whose leader runs release 0.8: parts have their chunk's own id. */
+static void begin_at_level_7(void)
+{
+    begin();
+    CU_ASSERT_EQUAL(APPLY(&m, bundle_abort, single.inode), 0);
+    struct rec_garbage_ref done = {.seq = m.fs->state.garbage_next - 1};
+    CU_ASSERT_EQUAL(APPLY(&m, garbage_done, .rows = {.count = 1, .items = &done}), 0);
+    m.fs->state.level = m.fs->state.history.client_level = 7;
+    single = id;
+    CU_ASSERT_EQUAL(APPLY(&m, cold_seal, job, file, 0, inode().data_version, CODE), 0);
+}
+
+static int commit_at_level_7(uint64_t garbage)
+{
+    return APPLY(&m, cold_commit, job, id, cold(), 0, shard()->epoch, garbage);
 }
 
 static void begin_cold(void)
@@ -96,7 +145,7 @@ static void end(void)
 static void only_unchanged_bytes_are_sealed(void)
 {
     begin();
-    CU_ASSERT_EQUAL(commit(shard()->epoch), -ERR_NO_ENTRY);
+    CU_ASSERT(commit(shard()->epoch) == 0 && bundle_of_chunk() == 0);
     CU_ASSERT_EQUAL(seal(inode().data_version - 1), -ERR_FILE_OPEN);
     CU_ASSERT_EQUAL(seal(inode().data_version), 0);
     CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file, .in_place = 1), -ERR_NO_SPACE);
@@ -122,7 +171,8 @@ static void a_commit_needs_the_part_builders_in_sync(void)
 
 static void a_copy_of_deleted_replicas_does_not_count(void)
 {
-    begin_cold();
+    begin_at_level_7();
+    CU_ASSERT_EQUAL(commit_at_level_7(0), 0);
     for (unsigned was_cold = 0; was_cold < 2; was_cold++) {
         CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file), 0);
         uint32_t copy = inode().chunk_generation;
@@ -141,6 +191,7 @@ static void a_copy_of_a_packed_chunk_does_not_count(void)
     file = machine_make(&m, ROOT, ROOT_INODE, "small", S_IFREG | 0644);
     struct rec_member member = {.id = {file, 0, 1}, .length = BLOCK_SIZE};
     struct bundle b;
+    CU_ASSERT_EQUAL(APPLY(&m, bundle_abort, single.inode), 0);
     CU_ASSERT_EQUAL(
         APPLY(&m, meta_commit, ROOT, file, BLOCK_SIZE, INT64_MIN, {.count = 1, .items = &slot}), 0);
     CU_ASSERT_EQUAL(APPLY(&m, bundle_seal, .inode = file, .data_version = inode().data_version), 0);
@@ -163,33 +214,77 @@ static void a_copy_of_a_packed_chunk_does_not_count(void)
 static void no_commit_beside_a_delete(void)
 {
     struct sealed row;
-    begin();
-    CU_ASSERT_EQUAL(seal(inode().data_version), 0);
+    begin_at_level_7();
     CU_ASSERT_EQUAL(APPLY(&m, cold_abort, id, CODE), 0);
     CU_ASSERT_TRUE(fs_sealed(m.view, &id, &row) && garbage_count() == 1);
     machine_check(&m);
-    CU_ASSERT_EQUAL(APPLY(&m, cold_commit, job, id, cold(), 0, shard()->epoch, row.garbage),
+    CU_ASSERT_EQUAL(commit_at_level_7(row.garbage),
                     -ERR_STALE);
     struct rec_garbage_ref done = {.seq = row.garbage - 1};
     CU_ASSERT_EQUAL(APPLY(&m, garbage_done, .rows = {.count = 1, .items = &done}), 0);
-    CU_ASSERT_EQUAL(commit(shard()->epoch), -ERR_STALE);
-    CU_ASSERT_EQUAL(APPLY(&m, cold_commit, job, id, cold(), 0, shard()->epoch, row.garbage), 0);
+    CU_ASSERT_EQUAL(commit_at_level_7(0), -ERR_STALE);
+    CU_ASSERT_EQUAL(commit_at_level_7(row.garbage), 0);
     CU_ASSERT_EQUAL(APPLY(&m, cold_abort, id, CODE), 0); /* too late */
     CU_ASSERT_EQUAL(garbage_count(), 1);                 /* the replicas */
     end();
 }
 
-/* E3: the copier has read parts of a code that the chunk no longer has. */
-static void a_copy_of_another_code_does_not_count(void)
+static void a_chunk_of_level_7_moves_into_a_single(void)
+{
+    begin_at_level_7();
+    struct rec_member from_replicas = member_now();
+    CU_ASSERT_EQUAL(commit_at_level_7(0), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, bundle_begin, .layout = 1, .code = CODE, .is_single = 1), -ERR_INVALID);
+    m.fs->state.level = m.fs->state.history.client_level = LEVEL_SINGLES;
+    CU_ASSERT_EQUAL(APPLY(&m, cold_seal, job, file, 0, 0, CODE), -ERR_REFUSED);
+    begin_single(CODE);
+    CU_ASSERT(commit_as(from_replicas, CODE, shard()->epoch) == 0 && bundle_of_chunk() == 0);
+    begin_single(CODE);
+    uint64_t garbage = garbage_count();
+    CU_ASSERT(commit(shard()->epoch) == 0 && bundle_of_chunk() == single.inode);
+    CU_ASSERT(garbage_count() == garbage + 1 && fs_cold_totals(m.view).chunks == 1);
+    end();
+}
+
+/* Two jobs have read the same place. The second must not take the chunk from the first. */
+static void a_member_moves_only_from_the_place_that_was_read(void)
+{
+    begin();
+    CU_ASSERT_EQUAL(seal(inode().data_version), 0);
+    struct rec_member loose = member_now();
+    CU_ASSERT_EQUAL(commit(shard()->epoch), 0);
+    uint64_t first = single.inode;
+    begin_single(0);
+    CU_ASSERT(commit_as(loose, 0, 0) == 0 && bundle_of_chunk() == first);
+    begin_single(0);
+    CU_ASSERT(commit_as(member_now(), 0, 0) == 0 && bundle_of_chunk() == single.inode);
+    CU_ASSERT(fs_cold_totals(m.view).chunks == 0 && inode().first.generation == id.generation);
+    end();
+}
+
+static void a_trim_keeps_all_that_the_file_shows(void)
+{
+    begin_cold();
+    uint64_t whole = single.inode;
+    for (unsigned is_cut = 0; is_cut < 2; is_cut++) {
+        struct rec_member half = member_now();
+        half.length = LENGTH / 2;
+        if (is_cut)
+            CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, ROOT, file, .valid = SETATTR_SIZE, .size = LENGTH / 2), 0);
+        begin_single(CODE);
+        CU_ASSERT_EQUAL(commit_as(half, CODE, shard()->epoch), 0);
+        CU_ASSERT_EQUAL(bundle_of_chunk(), is_cut ? single.inode : whole);
+    }
+    end();
+}
+
+/* E3: the copier has read a bundle that the chunk has left. */
+static void a_copy_of_another_place_does_not_count(void)
 {
     begin_cold();
     CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file), 0);
-    struct cold other = cold();
-    other.layout = layout_of_code(CLASS_DEFAULT, 2, 1);
-    CU_ASSERT_EQUAL(APPLY(&m, cold_seal, job, file, 0, 0, other.layout), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, shards_form, .layout = other.layout), 0);
-    uint64_t epoch = shard_table_shard(fs_shard_table(m.fs), other.layout, shard_number())->epoch;
-    CU_ASSERT_EQUAL(APPLY(&m, cold_commit, job, id, other, 0, epoch), 0);
+    begin_single(CODE);
+    CU_ASSERT_EQUAL(commit(shard()->epoch), 0);
     CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file, 0, inode().chunk_generation, 1, 0, 1), 0);
     CU_ASSERT_EQUAL(inode().first.generation, id.generation);
     end();
@@ -198,7 +293,8 @@ static void a_copy_of_another_code_does_not_count(void)
 /* A writer has begun its own copy-on-write meanwhile. */
 static void a_writer_voids_the_leaders_copy(void)
 {
-    begin_cold();
+    begin_at_level_7();
+    CU_ASSERT_EQUAL(commit_at_level_7(0), 0);
     for (unsigned has_writer = 2; has_writer-- > 0;) {
         struct chunk_id copy = {file, 0, inode().chunk_generation + 1};
         CU_ASSERT_EQUAL(APPLY(&m, chunk_copy_begin, job, file, 0, copy.generation), 0);
@@ -303,7 +399,10 @@ static void only_a_draft_may_become_a_bundle(void)
     T(a_copy_of_deleted_replicas_does_not_count) \
     T(a_copy_of_a_packed_chunk_does_not_count)   \
     T(no_commit_beside_a_delete)                 \
-    T(a_copy_of_another_code_does_not_count)     \
+    T(a_chunk_of_level_7_moves_into_a_single) \
+ T(a_member_moves_only_from_the_place_that_was_read) \
+ T(a_trim_keeps_all_that_the_file_shows) \
+ T(a_copy_of_another_place_does_not_count)     \
     T(a_writer_voids_the_leaders_copy)           \
     T(nothing_cools_while_deletes_are_held)      \
     T(a_cold_chunk_keeps_its_table)              \

@@ -1,63 +1,32 @@
-/* The commands that encode a chunk. cold_seal makes it unchangeable. Then the members of its new
- * shard make their parts, and cold_commit gives up the replicas or the old parts; or cold_abort the
- * new ones. The leader proposes them (metaserver/jobs/conversion.c), and each checks its conditions
- * again. */
-#include "metaserver/fs/chunks/footprint.h"
+/* The commands by which a leader of release 0.8 encodes or copies one chunk. This release proposes
+ * none of them, but must apply them alike until the level is raised. They go with level 7. */
 #include "common/base/check.h"
+#include "metaserver/fs/chunks/footprint.h"
 #include "metaserver/fs/chunks/unflushed.h"
 #include "metaserver/fs/cold/cold.h"
 #include "metaserver/fs/snapshots/shared.h"
 #include "metaserver/fs/state.h"
 
-bool slot_may_cool(const struct rec_chunk_slot *slot)
+#include "common/base/banned.h"
+
+static bool is_too_late(const struct op *o)
 {
-    return slot->index < FILE_CHUNKS_MAX && slot->length > 0;
+    return o->fs->state.level >= LEVEL_SINGLES;
 }
 
-/* E13: after a restore, a newer backup may still be restored over this one. */
-int cooling_job_check(const struct op *o, uint32_t number)
+static int old_job_check(const struct op *o, uint32_t job)
 {
-    const struct job *j = fs_job(o->fs, number);
-    if (!j || !job_is_running(j) || !job_cools(j))
-        return -ERR_CANCELLED;
-    return fs_config(o->fs, CONFIG_hold_deletes) ? -ERR_REFUSED : 0;
+    return is_too_late(o) ? -ERR_REFUSED : cooling_job_check(o, job);
 }
 
-void cooling_job_count(struct op *o, uint32_t number, uint32_t bytes)
-{
-    struct job *j = job_of(o->fs, number);
-    j->slots_done++;
-    j->chunks_done++;
-    j->bytes_done += bytes;
-    job_put(o->fs, j);
-}
-
-int slot_seal(struct op *o, struct inode *i, const struct rec_chunk_slot *slot,
-              uint64_t data_version)
-{
-    struct chunk_id id = slot_chunk(i->number, slot);
-    if (i->data_version != data_version || unflushed_state_of(o->view, i->number) != UNFLUSHED_NONE)
-        return -ERR_FILE_OPEN;
-    if (i->chunk_generation > GENERATION_OF_JOBS_MAX)
-        return -ERR_INVALID;
-    if (o->check_only)
-        return 0;
-    if (!slot_is_frozen(i, slot)) {
-        generation_raise(i, FS_MOVE_STEP - 1); /* so that a restore still knows a later move */
-        inode_freeze(o, i);
-        inode_put(o->fs, i);
-    }
-    if (!chunk_is_sealed(o->view, &id))
-        sealed_put(o->fs, &(struct sealed){.id = id});
-    return 0;
-}
+/* ---- encoding under the chunk's own id ---- */
 
 /* -ERR_FILE_OPEN: the file has changed since the leader found all its writes flushed. */
 int op_cold_seal(struct op *o, const struct msg_cold_seal *m)
 {
     struct inode i;
     struct rec_chunk_slot slot;
-    int status = layout_is_cold(m->layout) ? cooling_job_check(o, m->job) : -ERR_INVALID;
+    int status = layout_is_cold(m->layout) ? old_job_check(o, m->job) : -ERR_INVALID;
     if (status == 0)
         status = inode_get(o->view, m->inode, &i);
     if (status == 0)
@@ -97,7 +66,7 @@ static int commit_check(struct op *o, const struct msg_cold_commit *m, struct se
     const struct shard *s = shard_table_shard(
         t, m->cold.layout, ring_shard_of_chunk(m->id.inode, m->id.index, t->shard_count));
     struct shared z;
-    int status = cold_is_valid(&m->cold) ? cooling_job_check(o, m->job) : -ERR_INVALID;
+    int status = cold_is_valid(&m->cold) ? old_job_check(o, m->job) : -ERR_INVALID;
     if (status != 0)
         return status;
     if (!fs_sealed(o->view, &m->id, ret_old) || ret_old->packed.bundle != 0)
@@ -149,7 +118,7 @@ int op_cold_commit(struct op *o, const struct msg_cold_commit *m)
 int op_cold_abort(struct op *o, const struct msg_cold_abort *m)
 {
     struct sealed s;
-    if (!layout_is_cold(m->layout))
+    if (!layout_is_cold(m->layout) || is_too_late(o))
         return -ERR_INVALID;
     bool is_sealed = fs_sealed(o->view, &m->id, &s);
     if (o->check_only || s.cold.layout == m->layout || s.packed.bundle != 0 ||
@@ -161,5 +130,76 @@ int op_cold_abort(struct op *o, const struct msg_cold_abort *m)
     } else if (fs_find_chunk(o->view, &m->id) == -ERR_NO_ENTRY) {
         garbage_put(o->fs, m->id, m->layout);
     }
+    return reply_done(o);
+}
+
+/* ---- a copy-on-write without a write. An unchanged generation proves an unchanged slot ---- */
+
+static int get_slot(struct op *o, uint32_t job, const struct chunk_id *copy, struct inode *ret_file,
+                    struct rec_chunk_slot *ret)
+{
+    int status = 0;
+    if (job != 0)
+        status = old_job_check(o, job);
+    else if (is_too_late(o) || fs_config(o->fs, CONFIG_hold_deletes)) /* E13, for the packer */
+        status = -ERR_REFUSED;
+    if (status == 0)
+        status = inode_get(o->view, copy->inode, ret_file);
+    if (status != 0)
+        return status;
+    return S_ISREG(ret_file->mode) ? chunk_get(o->view, ret_file, copy->index, ret) : -ERR_INVALID;
+}
+
+/* -ERR_FILE_OPEN: the file has changed since the leader read it. */
+int op_chunk_copy_begin(struct op *o, const struct msg_chunk_copy_begin *m)
+{
+    struct inode i;
+    struct rec_chunk_slot slot;
+    int status = get_slot(o, m->job, &(struct chunk_id){m->inode, m->index, 0}, &i, &slot);
+    if (status != 0)
+        return status;
+    if (i.chunk_generation > GENERATION_OF_JOBS_MAX ||
+        (!slot_is_frozen(&i, &slot) && !inode_is_due(o->view, &o->fs->state.history, &i)))
+        return -ERR_INVALID;
+    if (m->generation != i.chunk_generation + 1)
+        return -ERR_FILE_OPEN;
+    if (o->check_only)
+        return 0;
+    inode_note_copy(o, &i);
+    inode_renew(o, &i);
+    CHECK(i.chunk_generation == m->generation && i.moving_layout == 0);
+    inode_put(o->fs, &i);
+    return reply_done(o);
+}
+
+int op_chunk_copy_end(struct op *o, const struct msg_chunk_copy_end *m)
+{
+    struct inode i;
+    struct rec_chunk_slot slot;
+    int status =
+        m->inode == m->copy.inode ? get_slot(o, m->job, &m->copy, &i, &slot) : -ERR_INVALID;
+    if (status != 0)
+        return status;
+    if (i.chunk_generation != m->copy.generation || i.data_version != m->data_version)
+        return -ERR_FILE_OPEN;
+    if (o->check_only)
+        return 0;
+    slot_relocate(o, &i, &slot, m->copy.generation);
+    inode_relocated(o, &i);
+    CHECK(i.moved_generation >= m->copy.generation && i.data_version == o->index);
+    inode_put(o->fs, &i);
+    /* Under a code the copy is only a step, and the chunk counts when it is encoded. */
+    if (m->job != 0 && fs_cold_rule_at(o->view, fs_job(o->fs, m->job)->of_copies.inode).layout == 0)
+        cooling_job_count(o, m->job, slot.length);
+    return reply_done(o);
+}
+
+int op_chunk_copy_abort(struct op *o, const struct msg_chunk_copy_abort *m)
+{
+    if (!layout_is_valid(m->layout) || is_too_late(o))
+        return -ERR_INVALID;
+    if (!o->check_only && layout_set_has(fs_layouts_wanted(o->fs), m->layout) &&
+        fs_find_chunk(o->view, &m->copy) == -ERR_NO_ENTRY)
+        garbage_add(o->fs, m->copy, m->layout);
     return reply_done(o);
 }
