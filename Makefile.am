@@ -40,8 +40,9 @@ include metaserver/driver/local.mk
 include metaserver/node/local.mk
 include metaserver/sessions/local.mk
 include metaserver/targets/local.mk
-include metaserver/background/local.mk
+include metaserver/mover/local.mk
 include metaserver/jobs/local.mk
+include metaserver/background/local.mk
 include metaserver/chunkservers/local.mk
 include metaserver/backup/local.mk
 include metaserver/local.mk

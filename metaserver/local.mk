@@ -19,6 +19,6 @@ sbin_PROGRAMS += %D%/cairn-metaserver
     %D%/upgrade.c
 %C%_cairn_metaserver_LDADD = metaserver/backup/libbackup.a \
     metaserver/chunkservers/libchunkservers.a metaserver/background/libbackground.a metaserver/jobs/libjobs.a \
-    metaserver/targets/libtargets.a metaserver/sessions/libsessions.a metaserver/node/libnode.a \
+    metaserver/mover/libmover.a metaserver/targets/libtargets.a metaserver/sessions/libsessions.a metaserver/node/libnode.a \
     metaserver/driver/libdriver.a metaserver/store/libmetastore.a metaserver/cluster/libcluster.a metaserver/leases/libleases.a \
     metaserver/raft/libraft.a metaserver/fs/libfs.a common/ring/libring.a $(NET_LIBS) $(LMDB_LIBS)

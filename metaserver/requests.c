@@ -10,7 +10,7 @@
 #include "metaserver/daemon.h"
 #include "metaserver/jobs/job_requests.h"
 #include "metaserver/jobs/layout_job_set.h"
-#include "metaserver/jobs/reconciler.h"
+#include "metaserver/mover/reconciler.h"
 #include "metaserver/node/clocks.h"
 #include "metaserver/node/fsck.h"
 #include "metaserver/sessions/answers.h"

@@ -24,7 +24,7 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
-#include "metaserver/fs/bundles/bundles.h"
+#include "metaserver/fs/places/bundles.h"
 #include "metaserver/fs/servers/job.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"

@@ -22,7 +22,7 @@
 #include "common/base/xalloc.h"
 #include "common/ring/ring.h"
 #include "metaserver/background/garbage.h"
-#include "metaserver/fs/cold/cold.h"
+#include "metaserver/fs/places/cold.h"
 #include "metaserver/fs/servers/job.h"
 #include "metaserver/node/metaserver.h"
 #include "metaserver/sessions/changes.h"

@@ -10,7 +10,7 @@
 #include "metaserver/backup/backup.h"
 #include "metaserver/backup/restore_bundles.h"
 #include "metaserver/backup/restore_parts.h"
-#include "metaserver/fs/bundles/bundles.h"
+#include "metaserver/fs/places/bundles.h"
 
 enum { LANES = 32, LIST_MS = 60000 };
 

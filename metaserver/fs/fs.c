@@ -1,6 +1,6 @@
 /* The state machine from outside: open, batches, dispatch of commands and queries. */
 #include "metaserver/fs/state.h"
-#include "metaserver/fs/bundles/bundles.h"
+#include "metaserver/fs/places/bundles.h"
 #include "metaserver/fs/snapshots/snapshots.h"
 
 #include <stdlib.h>

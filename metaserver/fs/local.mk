@@ -2,8 +2,8 @@
 noinst_LIBRARIES += %D%/libfs.a
 %C%_libfs_a_SOURCES = \
     %D%/audit.c %D%/audit.h \
-    %D%/bundles/bundle_rows.c %D%/bundles/bundles.h \
-    %D%/bundles/op_bundle.c \
+    %D%/places/bundle_rows.c %D%/places/bundles.h \
+    %D%/places/op_bundle.c \
     %D%/fs.c %D%/fs.h \
     %D%/leftover.c %D%/leftover.h \
     %D%/mode.h \
@@ -32,12 +32,12 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/clients/op_client.c \
     %D%/clients/op_lock.c \
     %D%/clients/session.c \
-    %D%/cold/cold.h \
-    %D%/cold/cold_rows.c \
-    %D%/cold/cold_rules.c \
-    %D%/cold/policy.c %D%/cold/policy.h \
-    %D%/cold/votes.c %D%/cold/votes.h \
-    %D%/cold/op_level7.c \
+    %D%/places/cold.h \
+    %D%/places/cold_rows.c \
+    %D%/places/cold_rules.c \
+    %D%/places/policy.c %D%/places/policy.h \
+    %D%/places/votes.c %D%/places/votes.h \
+    %D%/places/op_level7.c \
     %D%/db/kv.h \
     %D%/db/kv_lmdb.c \
     %D%/db/kv_lmdb_pair.c %D%/db/kv_lmdb_pair.h \

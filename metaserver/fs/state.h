@@ -6,7 +6,7 @@
 #define CAIRN_METASERVER_FS_STATE_H
 
 #include "common/wire/prim.h"
-#include "metaserver/fs/cold/cold.h"
+#include "metaserver/fs/places/cold.h"
 #include "metaserver/fs/fs.h"
 #include "metaserver/fs/snapshots/history.h"
 #include "metaserver/fs/servers/job.h"

@@ -16,7 +16,7 @@
 #include "common/base/wall.h"
 #include "common/base/xalloc.h"
 #include "metaserver/cluster/code_plan.h"
-#include "metaserver/jobs/job_rates.h"
+#include "metaserver/mover/job_rates.h"
 #include "metaserver/jobs/jobs_text.h"
 #include "metaserver/jobs/layout_job.h"
 #include "metaserver/jobs/layout_job_set.h"

@@ -12,7 +12,7 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
-#include "metaserver/jobs/job_rates.h"
+#include "metaserver/mover/job_rates.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/targets/targets.h"
 

@@ -15,7 +15,7 @@
  * - A run ends its job only when each file in its hand is given up.
  * - The batch of changes belongs to one run, and does not change while it is proposed. Each file in
  *   it is pinned, because a mount may have written chunks that it has not committed yet. */
-#include "metaserver/jobs/bundling.h"
+#include "metaserver/mover/bundling.h"
 #include "metaserver/jobs/layout_job.h"
 
 #include <stdlib.h>
@@ -25,10 +25,10 @@
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "metaserver/cluster/summary.h"
-#include "metaserver/jobs/cooling.h"
+#include "metaserver/mover/cooling.h"
 #include "metaserver/jobs/layout_job_file.h"
-#include "metaserver/jobs/packer.h"
-#include "metaserver/jobs/reconciler.h"
+#include "metaserver/mover/packer.h"
+#include "metaserver/mover/reconciler.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
 #include "metaserver/sessions/private_inodes.h"

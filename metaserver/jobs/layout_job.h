@@ -6,7 +6,7 @@
 #ifndef CAIRN_METASERVER_JOBS_LAYOUT_JOB_H
 #define CAIRN_METASERVER_JOBS_LAYOUT_JOB_H
 
-#include "metaserver/jobs/copy_tasks.h"
+#include "metaserver/mover/copy_tasks.h"
 #include "metaserver/node/metaserver.h"
 
 /* Aborts if an invariant of the layout jobs does not hold. For tests: it reads everything. */

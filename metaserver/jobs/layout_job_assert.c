@@ -2,7 +2,7 @@
  * and when it is done, so a wrong one stops it or ends it early. */
 #include "common/base/check.h"
 #include "metaserver/jobs/layout_job.h"
-#include "metaserver/jobs/layout_run.h"
+#include "metaserver/mover/layout_run.h"
 
 #include "common/base/banned.h"
 

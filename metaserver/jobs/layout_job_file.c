@@ -24,7 +24,7 @@
  * Invariants: a file has tasks only while it is COPYING, one for each chunk that is given and not
  * yet copied. It has at most one pending begin or end, and is not freed before that command's
  * callback. */
-#include "metaserver/fs/bundles/bundles.h"
+#include "metaserver/fs/places/bundles.h"
 #include "metaserver/jobs/layout_job_file.h"
 
 #include <stdlib.h>
@@ -32,9 +32,9 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
-#include "metaserver/fs/cold/cold.h"
-#include "metaserver/jobs/job_rates.h"
-#include "metaserver/jobs/rewrite.h"
+#include "metaserver/fs/places/cold.h"
+#include "metaserver/mover/job_rates.h"
+#include "metaserver/mover/rewrite.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
 

@@ -2,7 +2,7 @@
 #ifndef CAIRN_METASERVER_JOBS_LAYOUT_JOB_FILE_H
 #define CAIRN_METASERVER_JOBS_LAYOUT_JOB_FILE_H
 
-#include "metaserver/jobs/layout_run.h"
+#include "metaserver/mover/layout_run.h"
 
 /* Puts a file into the run's hand, in the state MOVING_WAITING. */
 struct moving *moving_add(struct layout_jobs *c, struct layout_job_run *run, uint64_t inode);

@@ -1,7 +1,7 @@
 /* The check of sealed and cold chunks, and of the rules. */
 #include <string.h>
 
-#include "metaserver/fs/bundles/bundles.h"
+#include "metaserver/fs/places/bundles.h"
 #include "metaserver/fs/check/fs_check_private.h"
 #include "metaserver/fs/snapshots/history.h"
 

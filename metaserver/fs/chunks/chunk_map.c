@@ -2,7 +2,7 @@
  *
  * The slot of chunk 0 is in the inode, so a small file needs no CHUNKS row. chunk_get, chunk_put
  * and slot_walk_next hide that from the operations. */
-#include "metaserver/fs/bundles/bundles.h"
+#include "metaserver/fs/places/bundles.h"
 #include "metaserver/fs/chunks/layout_job_walk.h"
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/snapshots/shared.h"

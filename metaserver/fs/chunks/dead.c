@@ -1,6 +1,6 @@
 /* Which chunks are part of a file, and which can never be again. */
 #include "common/base/check.h"
-#include "metaserver/fs/bundles/bundles.h"
+#include "metaserver/fs/places/bundles.h"
 #include "metaserver/fs/snapshots/shared.h"
 
 #include "common/base/banned.h"

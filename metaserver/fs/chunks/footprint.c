@@ -1,7 +1,7 @@
 /* What the chunks of a file take on the disks (footprint.h). */
 #include "metaserver/fs/chunks/footprint.h"
 
-#include "metaserver/fs/bundles/bundles.h"
+#include "metaserver/fs/places/bundles.h"
 
 #include "common/base/banned.h"
 

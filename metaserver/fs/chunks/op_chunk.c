@@ -1,6 +1,6 @@
 /* Contents: commit of what was written, open and its slots, collected garbage. */
 #include "metaserver/fs/audit.h"
-#include "metaserver/fs/bundles/bundles.h"
+#include "metaserver/fs/places/bundles.h"
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/snapshots/shared.h"
 #include "metaserver/fs/snapshots/snapshots.h"

@@ -2,7 +2,7 @@
  *
  * An honest client is never refused. So a chunk that is dead is permitted: its writer may be late,
  * and the inventory removes it. */
-#include "metaserver/fs/bundles/bundles.h"
+#include "metaserver/fs/places/bundles.h"
 #include "metaserver/fs/snapshots/shared.h"
 
 #include "common/base/banned.h"

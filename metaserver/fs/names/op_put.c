@@ -1,7 +1,7 @@
 /* put: a complete small file gets its inode and its name in one log entry. The client has flushed
  * its chunk before, under a reserved inode number (docs/internals/client.md, "Put"). */
 #include "metaserver/fs/audit.h"
-#include "metaserver/fs/bundles/bundles.h"
+#include "metaserver/fs/places/bundles.h"
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/trash/trash.h"
 

@@ -1,8 +1,8 @@
 /* The namespace as records, for dumps. */
 #include "metaserver/fs/restore/dump.h"
 
-#include "metaserver/fs/bundles/bundles.h"
-#include "metaserver/fs/cold/cold.h"
+#include "metaserver/fs/places/bundles.h"
+#include "metaserver/fs/places/cold.h"
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/trash/trash.h"
 

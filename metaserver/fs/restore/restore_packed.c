@@ -10,7 +10,7 @@
  * right bytes, even that of a failed try, because a chunk is sealed before it is copied. */
 #include <stdlib.h>
 
-#include "metaserver/fs/bundles/bundles.h"
+#include "metaserver/fs/places/bundles.h"
 #include "metaserver/fs/chunks/footprint.h"
 #include "metaserver/fs/restore/restore_newer.h"
 #include "metaserver/fs/snapshots/shared.h"

@@ -8,7 +8,7 @@
  * refer to that copy, provided that the file's generation is still the same. Otherwise the copy
  * becomes garbage, and the client starts again. */
 #include "metaserver/fs/audit.h"
-#include "metaserver/fs/bundles/bundles.h"
+#include "metaserver/fs/places/bundles.h"
 #include "metaserver/fs/chunks/footprint.h"
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/snapshots/shared.h"

@@ -7,7 +7,7 @@
  * the original file. */
 #include "metaserver/fs/snapshots/shared.h"
 
-#include "metaserver/fs/bundles/bundles.h"
+#include "metaserver/fs/places/bundles.h"
 #include "metaserver/fs/snapshots/snapshots.h"
 
 #include "common/base/banned.h"

@@ -2,7 +2,7 @@
  * invariants at each tick. It shows each rewrite to rewrites.c, and gives a drill's log its small
  * segments. */
 #include "metaserver/chunkservers/chunkservers.h"
-#include "metaserver/fs/bundles/bundles.h"
+#include "metaserver/fs/places/bundles.h"
 #include "metaserver/fs/fs.h"
 #include "metaserver/fs/servers/job.h"
 #include "metaserver/fs/state.h"

@@ -69,7 +69,7 @@ check_PROGRAMS += %D%/test-metaserver-driver
 
 check_PROGRAMS += %D%/test-metaserver-jobs
 %C%_test_metaserver_jobs_SOURCES = %D%/test_jobs.c tests/unit/metaserver/fs/fixture.c
-%C%_test_metaserver_jobs_LDADD = $(TEST_LIBS) metaserver/jobs/libjobs.a metaserver/cluster/libcluster.a $(FS_LIBS)
+%C%_test_metaserver_jobs_LDADD = $(TEST_LIBS) metaserver/jobs/libjobs.a metaserver/mover/libmover.a metaserver/cluster/libcluster.a $(FS_LIBS)
 
 check_PROGRAMS += %D%/test-metaserver-queries
 %C%_test_metaserver_queries_SOURCES = %D%/test_queries.c

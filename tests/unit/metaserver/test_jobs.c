@@ -1,8 +1,8 @@
 /* Rates of jobs, measured and allowed, and refusals in words: what the leader works out from the
  * state, without a daemon. */
 #include "common/ring/ring.h"
-#include "metaserver/jobs/copy_tasks.h"
-#include "metaserver/jobs/job_rates.h"
+#include "metaserver/mover/copy_tasks.h"
+#include "metaserver/mover/job_rates.h"
 #include "metaserver/jobs/jobs_text.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 

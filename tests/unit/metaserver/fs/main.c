@@ -5,7 +5,7 @@ int main(int argc, char **argv)
 {
     CU_SuiteInfo suites[] = {{"fs/blocks", NULL, NULL, NULL, NULL, block_tests},
                              {"fs/classes", NULL, NULL, NULL, NULL, class_tests},
-                             {"fs/cold", NULL, NULL, NULL, NULL, cold_tests},
+                             {"fs/places", NULL, NULL, NULL, NULL, cold_tests},
                              {"fs/clients", NULL, NULL, NULL, NULL, client_tests},
                              {"fs/copies", NULL, NULL, NULL, NULL, copies_tests},
                              {"fs/layout_job_walk", NULL, NULL, NULL, NULL, layout_job_walk_tests},

@@ -1,5 +1,5 @@
 /* Cold chunks in the state machine (docs/internals/cold.md). */
-#include "metaserver/fs/bundles/bundles.h"
+#include "metaserver/fs/places/bundles.h"
 #include "metaserver/fs/restore/restore.h"
 #include "metaserver/fs/state.h"
 #include "tests/unit/metaserver/fs/cluster.h"
@@ -218,8 +218,7 @@ static void no_commit_beside_a_delete(void)
     CU_ASSERT_EQUAL(APPLY(&m, cold_abort, id, CODE), 0);
     CU_ASSERT_TRUE(fs_sealed(m.view, &id, &row) && garbage_count() == 1);
     machine_check(&m);
-    CU_ASSERT_EQUAL(commit_at_level_7(row.garbage),
-                    -ERR_STALE);
+    CU_ASSERT_EQUAL(commit_at_level_7(row.garbage), -ERR_STALE);
     struct rec_garbage_ref done = {.seq = row.garbage - 1};
     CU_ASSERT_EQUAL(APPLY(&m, garbage_done, .rows = {.count = 1, .items = &done}), 0);
     CU_ASSERT_EQUAL(commit_at_level_7(0), -ERR_STALE);
@@ -234,7 +233,8 @@ static void a_chunk_of_level_7_moves_into_a_single(void)
     begin_at_level_7();
     struct rec_member from_replicas = member_now();
     CU_ASSERT_EQUAL(commit_at_level_7(0), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, bundle_begin, .layout = 1, .code = CODE, .is_single = 1), -ERR_INVALID);
+    CU_ASSERT_EQUAL(APPLY(&m, bundle_begin, .layout = 1, .code = CODE, .is_single = 1),
+                    -ERR_INVALID);
     m.fs->state.level = m.fs->state.history.client_level = LEVEL_SINGLES;
     CU_ASSERT_EQUAL(APPLY(&m, cold_seal, job, file, 0, 0, CODE), -ERR_REFUSED);
     begin_single(CODE);
@@ -270,7 +270,8 @@ static void a_trim_keeps_all_that_the_file_shows(void)
         struct rec_member half = member_now();
         half.length = LENGTH / 2;
         if (is_cut)
-            CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, ROOT, file, .valid = SETATTR_SIZE, .size = LENGTH / 2), 0);
+            CU_ASSERT_EQUAL(
+                APPLY(&m, meta_setattr, ROOT, file, .valid = SETATTR_SIZE, .size = LENGTH / 2), 0);
         begin_single(CODE);
         CU_ASSERT_EQUAL(commit_as(half, CODE, shard()->epoch), 0);
         CU_ASSERT_EQUAL(bundle_of_chunk(), is_cut ? single.inode : whole);
@@ -393,22 +394,22 @@ static void only_a_draft_may_become_a_bundle(void)
     end();
 }
 
-#define TESTS(T)                                 \
-    T(only_unchanged_bytes_are_sealed)           \
-    T(a_commit_needs_the_part_builders_in_sync)  \
-    T(a_copy_of_deleted_replicas_does_not_count) \
-    T(a_copy_of_a_packed_chunk_does_not_count)   \
-    T(no_commit_beside_a_delete)                 \
-    T(a_chunk_of_level_7_moves_into_a_single) \
- T(a_member_moves_only_from_the_place_that_was_read) \
- T(a_trim_keeps_all_that_the_file_shows) \
- T(a_copy_of_another_place_does_not_count)     \
-    T(a_writer_voids_the_leaders_copy)           \
-    T(nothing_cools_while_deletes_are_held)      \
-    T(a_cold_chunk_keeps_its_table)              \
-    T(the_trash_counts_parts)                    \
-    T(only_a_draft_may_become_a_bundle)          \
-    T(clients_name_no_part)                      \
+#define TESTS(T)                                        \
+    T(only_unchanged_bytes_are_sealed)                  \
+    T(a_commit_needs_the_part_builders_in_sync)         \
+    T(a_copy_of_deleted_replicas_does_not_count)        \
+    T(a_copy_of_a_packed_chunk_does_not_count)          \
+    T(no_commit_beside_a_delete)                        \
+    T(a_chunk_of_level_7_moves_into_a_single)           \
+    T(a_member_moves_only_from_the_place_that_was_read) \
+    T(a_trim_keeps_all_that_the_file_shows)             \
+    T(a_copy_of_another_place_does_not_count)           \
+    T(a_writer_voids_the_leaders_copy)                  \
+    T(nothing_cools_while_deletes_are_held)             \
+    T(a_cold_chunk_keeps_its_table)                     \
+    T(the_trash_counts_parts)                           \
+    T(only_a_draft_may_become_a_bundle)                 \
+    T(clients_name_no_part)                             \
     T(a_leftover_part_is_no_successor)
 CU_TestInfo cold_tests[] = {
 #define T(name) {#name, name},

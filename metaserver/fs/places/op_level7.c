@@ -1,0 +1,205 @@
+/* The commands by which a leader of release 0.8 encodes or copies one chunk. This release proposes
+ * none of them, but must apply them alike until the level is raised. They go with level 7. */
+#include "common/base/check.h"
+#include "metaserver/fs/chunks/footprint.h"
+#include "metaserver/fs/chunks/unflushed.h"
+#include "metaserver/fs/places/cold.h"
+#include "metaserver/fs/snapshots/shared.h"
+#include "metaserver/fs/state.h"
+
+#include "common/base/banned.h"
+
+static bool is_too_late(const struct op *o)
+{
+    return o->fs->state.level >= LEVEL_SINGLES;
+}
+
+static int old_job_check(const struct op *o, uint32_t job)
+{
+    return is_too_late(o) ? -ERR_REFUSED : cooling_job_check(o, job);
+}
+
+/* ---- encoding under the chunk's own id ---- */
+
+/* -ERR_FILE_OPEN: the file has changed since the leader found all its writes flushed. */
+int op_cold_seal(struct op *o, const struct msg_cold_seal *m)
+{
+    struct inode i;
+    struct rec_chunk_slot slot;
+    int status = layout_is_cold(m->layout) ? old_job_check(o, m->job) : -ERR_INVALID;
+    if (status == 0)
+        status = inode_get(o->view, m->inode, &i);
+    if (status == 0)
+        status = S_ISREG(i.mode) ? chunk_get(o->view, &i, m->index, &slot) : -ERR_INVALID;
+    if (status != 0)
+        return status;
+    struct chunk_id id = slot_chunk(i.number, &slot);
+    if (fs_chunk_cold(o->view, &id).layout != 0) {
+        if (!o->check_only)
+            layout_use(o->fs, m->layout);
+        return reply_done(o);
+    }
+    status = slot_may_cool(&slot) || i.data_version != m->data_version ||
+                     unflushed_state_of(o->view, i.number) != UNFLUSHED_NONE
+                 ? slot_seal(o, &i, &slot, m->data_version)
+                 : -ERR_INVALID;
+    if (status != 0 || o->check_only)
+        return status;
+    layout_use(o->fs, m->layout);
+    return reply_done(o);
+}
+
+/* Queues the chunk's parts in this table for deletion, and notes that in *s (E25). */
+static void discard_parts(struct fs *fs, struct sealed *s, uint8_t layout)
+{
+    CHECK(layout_is_cold(layout) && layout != s->cold.layout && s->packed.bundle == 0);
+    s->garbage = fs->state.garbage_next + 1;
+    garbage_put(fs, s->id, layout);
+}
+
+/* E2: in a whole shard of the tasks' epoch, exactly the targets that have made the parts are the
+ * members. Each later member finds the row in its backfill. -ERR_STALE: the shard has changed, the
+ * parts may have been deleted (E25), or another file has cloned the chunk (E26). */
+static int commit_check(struct op *o, const struct msg_cold_commit *m, struct sealed *ret_old)
+{
+    const struct shard_table *t = &o->fs->table;
+    const struct shard *s = shard_table_shard(
+        t, m->cold.layout, ring_shard_of_chunk(m->id.inode, m->id.index, t->shard_count));
+    struct shared z;
+    int status = cold_is_valid(&m->cold) ? old_job_check(o, m->job) : -ERR_INVALID;
+    if (status != 0)
+        return status;
+    if (!fs_sealed(o->view, &m->id, ret_old) || ret_old->packed.bundle != 0)
+        return -ERR_NO_ENTRY;
+    struct cold same_bytes = ret_old->cold;
+    same_bytes.layout = m->cold.layout;
+    if (ret_old->cold.layout != 0 &&
+        (!cold_equal(&same_bytes, &m->cold) ||
+         (ret_old->cold.layout == m->cold.layout && ret_old->compresses == (m->compresses != 0))))
+        return -ERR_NO_ENTRY;
+    if (!shard_cold_is_whole(s, m->cold.layout) || s->epoch != m->epoch)
+        return -ERR_STALE;
+    if (ret_old->garbage != m->garbage || fs_sealed_has_garbage(o->view, ret_old))
+        return -ERR_STALE;
+    return m->slots != 0 && shared_get(o->view, m->id, &z) && z.slots > m->slots ? -ERR_STALE : 0;
+}
+
+int op_cold_commit(struct op *o, const struct msg_cold_commit *m)
+{
+    struct sealed old;
+    int status = commit_check(o, m, &old);
+    if (status != 0 || o->check_only)
+        return status;
+    CHECK(cold_is_valid(&m->cold) && old.packed.bundle == 0);
+    CHECK(old.garbage == m->garbage); /* E25: no delete has met the new parts */
+    struct sealed row = {.id = m->id,
+                         .cold = m->cold,
+                         .compresses = m->compresses != 0,
+                         .garbage = old.garbage,
+                         .data_blocks = m->data_blocks,
+                         .stored_blocks = m->stored_blocks};
+    row.recoded_index = old.recoded_index;
+    if (old.cold.layout != 0 && old.cold.layout != m->cold.layout) {
+        row.recoded_index = o->index;
+        discard_parts(o->fs, &row, old.cold.layout);
+    }
+    sealed_put(o->fs, &row);
+    if (old.cold.layout == 0)
+        garbage_put(o->fs, m->id, m->cold.warm_layout);
+    cooling_job_count(o, m->job, m->cold.length);
+    footprint_renew_file(o->fs, m->id.inode);
+    if (m->inode != m->id.inode) /* no row leads to further clones */
+        footprint_renew_file(o->fs, m->inode);
+    return reply_done(o);
+}
+
+/* Does nothing if the try has been committed after all. A row names only one garbage row, so it
+ * also leaves the parts to the inventory while there is another. */
+int op_cold_abort(struct op *o, const struct msg_cold_abort *m)
+{
+    struct sealed s;
+    if (!layout_is_cold(m->layout) || is_too_late(o))
+        return -ERR_INVALID;
+    bool is_sealed = fs_sealed(o->view, &m->id, &s);
+    if (o->check_only || s.cold.layout == m->layout || s.packed.bundle != 0 ||
+        fs_sealed_has_garbage(o->view, &s) || !layout_set_has(fs_layouts_wanted(o->fs), m->layout))
+        return reply_done(o);
+    if (is_sealed) {
+        discard_parts(o->fs, &s, m->layout);
+        sealed_put(o->fs, &s);
+    } else if (fs_find_chunk(o->view, &m->id) == -ERR_NO_ENTRY) {
+        garbage_put(o->fs, m->id, m->layout);
+    }
+    return reply_done(o);
+}
+
+/* ---- a copy-on-write without a write. An unchanged generation proves an unchanged slot ---- */
+
+static int get_slot(struct op *o, uint32_t job, const struct chunk_id *copy, struct inode *ret_file,
+                    struct rec_chunk_slot *ret)
+{
+    int status = 0;
+    if (job != 0)
+        status = old_job_check(o, job);
+    else if (is_too_late(o) || fs_config(o->fs, CONFIG_hold_deletes)) /* E13, for the packer */
+        status = -ERR_REFUSED;
+    if (status == 0)
+        status = inode_get(o->view, copy->inode, ret_file);
+    if (status != 0)
+        return status;
+    return S_ISREG(ret_file->mode) ? chunk_get(o->view, ret_file, copy->index, ret) : -ERR_INVALID;
+}
+
+/* -ERR_FILE_OPEN: the file has changed since the leader read it. */
+int op_chunk_copy_begin(struct op *o, const struct msg_chunk_copy_begin *m)
+{
+    struct inode i;
+    struct rec_chunk_slot slot;
+    int status = get_slot(o, m->job, &(struct chunk_id){m->inode, m->index, 0}, &i, &slot);
+    if (status != 0)
+        return status;
+    if (i.chunk_generation > GENERATION_OF_JOBS_MAX ||
+        (!slot_is_frozen(&i, &slot) && !inode_is_due(o->view, &o->fs->state.history, &i)))
+        return -ERR_INVALID;
+    if (m->generation != i.chunk_generation + 1)
+        return -ERR_FILE_OPEN;
+    if (o->check_only)
+        return 0;
+    inode_note_copy(o, &i);
+    inode_renew(o, &i);
+    CHECK(i.chunk_generation == m->generation && i.moving_layout == 0);
+    inode_put(o->fs, &i);
+    return reply_done(o);
+}
+
+int op_chunk_copy_end(struct op *o, const struct msg_chunk_copy_end *m)
+{
+    struct inode i;
+    struct rec_chunk_slot slot;
+    int status =
+        m->inode == m->copy.inode ? get_slot(o, m->job, &m->copy, &i, &slot) : -ERR_INVALID;
+    if (status != 0)
+        return status;
+    if (i.chunk_generation != m->copy.generation || i.data_version != m->data_version)
+        return -ERR_FILE_OPEN;
+    if (o->check_only)
+        return 0;
+    slot_relocate(o, &i, &slot, m->copy.generation);
+    inode_relocated(o, &i);
+    CHECK(i.moved_generation >= m->copy.generation && i.data_version == o->index);
+    inode_put(o->fs, &i);
+    /* Under a code the copy is only a step, and the chunk counts when it is encoded. */
+    if (m->job != 0 && fs_cold_rule_at(o->view, fs_job(o->fs, m->job)->of_copies.inode).layout == 0)
+        cooling_job_count(o, m->job, slot.length);
+    return reply_done(o);
+}
+
+int op_chunk_copy_abort(struct op *o, const struct msg_chunk_copy_abort *m)
+{
+    if (!layout_is_valid(m->layout) || is_too_late(o))
+        return -ERR_INVALID;
+    if (!o->check_only && layout_set_has(fs_layouts_wanted(o->fs), m->layout) &&
+        fs_find_chunk(o->view, &m->copy) == -ERR_NO_ENTRY)
+        garbage_add(o->fs, m->copy, m->layout);
+    return reply_done(o);
+}

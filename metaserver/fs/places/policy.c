@@ -1,0 +1,516 @@
+/* Decides what a chunk needs to meet the policy of its file; see policy.h.
+ *
+ * A verdict can be out of date when it is used, so a job asks again before it commits, and that
+ * command checks the rest. These rules hold for each verdict:
+ * - No move makes a file less durable, unless its own policy is forced.
+ * - A shared chunk takes the most durable form that any of its files wants (E26).
+ * - After a move, each of its files has its wish, or yields to a more durable form or to a tie. So
+ *   the reconciler cannot loop. */
+#include "metaserver/fs/places/policy.h"
+
+#include "common/base/xalloc.h"
+#include "metaserver/fs/leftover.h"
+#include "metaserver/fs/snapshots/shared.h"
+
+#include "common/base/banned.h"
+
+enum {
+    SLOT_LOOKS = 6,                          /* about so many rows are read for one slot */
+    DATA_PER_CHUNK_MIN = COLD_BYTES_MIN / 2, /* on average; encoding reads the holes, too */
+    NAME_LOOKS_MAX = 16384, /* further names of a file have no say, and nothing is forced on it */
+};
+#define SECOND_NS INT64_C(1000000000)
+#define DAY_NS    (86400 * SECOND_NS)
+
+/* ---- the policy of a file ---- */
+
+void policy_context_release(struct policy_context *c)
+{
+    map_release(&c->rule_of_dir);
+    map_release_and_free(&c->rules);
+}
+
+/* The directory's own rule, kept in c->rules. NULL if it has none, unless it is the top. */
+static struct fs_cold_rule *own_rule(struct policy_context *c, uint64_t dir, bool is_top)
+{
+    struct fs_cold_rule rule = fs_cold_rule_at(c->view, dir);
+    if (rule.dir == 0 && !is_top)
+        return NULL;
+    struct fs_cold_rule *kept = xmalloc(sizeof *kept);
+    *kept = rule;
+    (void)map_put(&c->rules, dir, kept);
+    return kept;
+}
+
+/* As fs_cold_rule_of. Remembers the result for each directory on the way. */
+static const struct fs_cold_rule *rule_of(struct policy_context *c, uint64_t dir)
+{
+    struct bytes way = {0};
+    struct fs_cold_rule *rule;
+    for (unsigned depth = 0; !(rule = map_get(&c->rule_of_dir, dir)); depth++) {
+        struct inode i = {0};
+        bool is_top = inode_get(c->view, dir, &i) != 0 || dir == ROOT_INODE || i.nlink == 0 ||
+                      depth > 3 * FS_DEPTH_MAX;
+        c->looks -= 2;
+        bytes_append(&way, &dir, sizeof dir);
+        if ((rule = own_rule(c, dir, is_top)))
+            break;
+        dir = i.parent;
+    }
+    for (size_t at = 0; at < way.size; at += sizeof dir) {
+        memcpy(&dir, way.data + at, sizeof dir);
+        (void)map_put(&c->rule_of_dir, dir, rule);
+    }
+    bytes_release(&way);
+    return rule;
+}
+
+/* A total order, so that the result does not depend on which name came first. */
+static unsigned rank_of(const struct fs_cold_rule *r)
+{
+    if (r->dir == 0)
+        return 0;
+    if (r->layout == 0)
+        return (PARITY_MAX + 1u) * DATA_PARTS_MAX + 1 + r->warms;
+    return layout_parity(r->layout) * DATA_PARTS_MAX + DATA_PARTS_MAX - layout_needed(r->layout);
+}
+
+static struct fs_cold_rule policy_of(struct policy_context *c, const struct inode *i)
+{
+    struct slice key, value;
+    if (i->nlink == 0)
+        return (struct fs_cold_rule){0};
+    struct fs_cold_rule best = *rule_of(c, i->counted_in);
+    bool is_forced = best.is_forced;
+    int64_t looks_min = c->looks - NAME_LOOKS_MAX;
+    struct row_key names = key_of_u64(TABLE_SPARE_NAMES, i->number);
+    int status =
+        i->nlink > 1 ? row_seek(c->view, names, OWNER_PREFIX, &key, &value) : -ERR_NO_ENTRY;
+    for (; status == 0; status = row_next(c->view, names, OWNER_PREFIX, &key, &value)) {
+        const struct fs_cold_rule *r = rule_of(c, key_u64(key, OWNER_PREFIX));
+        c->looks--;
+        is_forced = is_forced && r->is_forced && c->looks > looks_min;
+        if (c->looks <= looks_min)
+            break;
+        if (rank_of(r) != rank_of(&best) ? rank_of(r) > rank_of(&best) : r->dir < best.dir)
+            best = *r;
+    }
+    best.is_forced = is_forced;
+    return best;
+}
+
+/* ---- the verdict on a chunk ---- */
+
+/* One slot, while it is judged. */
+struct trial {
+    struct policy_context *c;
+    const struct inode *file;
+    struct rec_chunk_slot slot;
+    struct shared shared; /* all zero if it has no such row */
+    struct verdict *v;
+};
+
+static bool is_cold(const struct trial *t)
+{
+    return t->v->chunk.cold.layout != 0;
+}
+
+static bool is_packed(const struct trial *t)
+{
+    return t->v->chunk.packed.bundle != 0;
+}
+
+static uint8_t present_layout(const struct verdict *v)
+{
+    if (v->chunk.cold.layout != 0)
+        return v->chunk.cold.layout;
+    return v->chunk.packed.layout != 0 ? v->chunk.packed.layout : v->layout;
+}
+
+/* The code of the rule, or the replicas of the file. */
+static uint8_t wanted_layout(const struct verdict *v)
+{
+    return v->rule.layout != 0 ? v->rule.layout : v->layout;
+}
+
+static bool is_less_safe(const struct trial *t, uint8_t to, uint8_t from)
+{
+    return t->c->is_less_safe(t->c->arg, to, from);
+}
+
+static bool weakens(const struct trial *t)
+{
+    return is_less_safe(t, wanted_layout(t->v), present_layout(t->v));
+}
+
+/* When the file is old enough. An mtime can lie in the future, but the contents are at least as old
+ * as the ctime. */
+static int64_t due_ns(const struct trial *t)
+{
+    const struct inode *i = t->file;
+    int64_t changed_ns = i->mtime_ns < i->ctime_ns ? i->mtime_ns : i->ctime_ns, due;
+    return __builtin_add_overflow(changed_ns, t->v->rule.after_s * SECOND_NS, &due) ? INT64_MAX
+                                                                                    : due;
+}
+
+static bool is_too_new(const struct trial *t)
+{
+    return t->v->rule.after_s != 0 && due_ns(t) > t->c->now_ns;
+}
+
+/* ---- what the file wants ---- */
+
+static bool is_small(const struct trial *t)
+{
+    return t->file->size < COLD_BYTES_MIN;
+}
+
+static bool is_too_sparse(const struct trial *t)
+{
+    const struct inode *i = t->file;
+    if (is_packed(t)) /* a bundle has taken it before */
+        return false;
+    if (is_small(t))
+        return !slot_may_pack(&t->slot);
+    return i->blocks * BLOCK_SIZE < (uint64_t)i->chunk_total * DATA_PER_CHUNK_MIN;
+}
+
+static enum cold_state judge_without_code(const struct trial *t)
+{
+    const struct verdict *v = t->v;
+    if (!is_cold(t))
+        return COLD_REPLICATED;
+    if (!v->rule.warms)
+        return COLD_UNRULED;
+    if (!v->rule.is_forced && weakens(t))
+        return COLD_SAFER;
+    return t->c->is_short[layout_class(v->layout)] ? COLD_NO_SPACE : COLD_DUE;
+}
+
+/* COLD_DUE: the file wants the form of its rule. */
+static enum cold_state judge_alone(const struct trial *t)
+{
+    const struct verdict *v = t->v;
+    if (v->rule.layout == 0)
+        return judge_without_code(t);
+    if (v->chunk.cold.layout == v->rule.layout && v->chunk.compresses == v->rule.compresses)
+        return COLD_ENCODED;
+    if (!is_cold(t) && v->length == 0)
+        return COLD_TOO_SMALL;
+    if (!is_cold(t) && is_too_sparse(t))
+        return COLD_TOO_SPARSE;
+    if (!is_cold(t) && is_too_new(t))
+        return COLD_TOO_NEW;
+    return !v->rule.is_forced && weakens(t) ? COLD_SAFER : COLD_DUE;
+}
+
+/* ---- what the others want ---- */
+
+/* The snapshot epoch of the last move of the file, or of a directory between it and its rule. */
+static uint64_t arrival_epoch(const struct trial *t)
+{
+    uint64_t epoch = t->file->history.entered;
+    struct inode dir = {.parent = t->file->counted_in};
+    for (unsigned depth = 0;
+         dir.parent != t->v->rule.dir && dir.parent != ROOT_INODE && depth <= 3 * FS_DEPTH_MAX &&
+         inode_get(t->c->view, dir.parent, &dir) == 0;
+         depth++) {
+        epoch = dir.history.entered > epoch ? dir.history.entered : epoch;
+        t->c->looks--;
+    }
+    return epoch;
+}
+
+/* True if a snapshot from before that move has this chunk. It may be of another directory. */
+static bool is_in_earlier_snapshot(const struct trial *t)
+{
+    struct fs_view *view = t->c->view;
+    const struct history_state *h = &t->c->fs->state.history;
+    struct cover cover = cover_of(view, h, t->file);
+    uint64_t arrived = cover.newest != 0 ? arrival_epoch(t) : 0;
+    cover.newest = arrived < cover.newest ? arrived : cover.newest;
+    struct inode old;
+    struct rec_chunk_slot slot;
+    view->as_of = cover.newest != 0 ? cover_reader(view, h, cover) : 0;
+    bool has_slot = view->as_of != 0 && inode_get(view, t->file->number, &old) == 0 &&
+                    chunk_get(view, &old, t->slot.index, &slot) == 0;
+    view->as_of = 0;
+    t->c->looks -= SLOT_LOOKS;
+    if (!has_slot)
+        return false;
+    struct chunk_id id = slot_chunk(old.number, &slot);
+    return chunk_id_equal(&id, &t->v->chunk.id);
+}
+
+static uint16_t present_vote(const struct verdict *v)
+{
+    return vote_for(present_layout(v), v->chunk.compresses);
+}
+
+/* A file that has asked for replicas keeps them, whatever its clones want. */
+static uint16_t vote_of(const struct trial *t, enum cold_state alone)
+{
+    const struct verdict *v = t->v;
+    if (t->file->nlink == 0)
+        return 0;
+    if (alone == COLD_DUE)
+        return vote_for(wanted_layout(v), v->rule.compresses);
+    return alone == COLD_REPLICATED && v->rule.warms ? VOTE_VETO : present_vote(v);
+}
+
+/* True if this file's wish goes before another form. Of two that are equally durable, the present
+ * one stays, and else the higher number wins. */
+static bool wins_over(const struct trial *t, uint16_t other)
+{
+    uint16_t own = t->v->vote;
+    if (other == own || other == 0)
+        return true;
+    if (is_less_safe(t, (uint8_t)own, (uint8_t)other))
+        return false;
+    return is_less_safe(t, (uint8_t)other, (uint8_t)own) ||
+           (other != present_vote(t->v) && own > other);
+}
+
+/* Snapshots follow their own file, and the trash follows any. But only a policy of their own may
+ * make them less durable. */
+static bool harms_bystanders(const struct trial *t, const struct ballot *b)
+{
+    bool has_foreign_snapshot = t->shared.saved > 0 && t->slot.origin != 0;
+    return weakens(t) && (b->abstained > 0 || has_foreign_snapshot || is_in_earlier_snapshot(t));
+}
+
+/* E26: for a chunk that is due. Sets v->moves. */
+static enum cold_state judge_together(const struct trial *t)
+{
+    struct verdict *v = t->v;
+    struct ballot b = {.slots = 1, .cast = 1};
+    if (v->slots > 1)
+        b = votes_count(t->c->votes, &v->chunk.id);
+    if (b.slots != v->slots || b.cast < b.slots)
+        return COLD_DUE; /* the next pass decides */
+    bool wins = !b.has_veto && !harms_bystanders(t, &b);
+    for (unsigned i = 0; i < VOTE_FORMS_MAX; i++)
+        wins = wins && wins_over(t, b.forms[i]);
+    v->moves = wins;
+    return wins ? COLD_DUE : COLD_SHARED;
+}
+
+/* ---- the verdict ---- */
+
+static bool is_overlong(const struct trial *t)
+{
+    const struct chunk_id *id = &t->v->chunk.id;
+    return t->c->overlong && (uintptr_t)map_get(t->c->overlong, id->inode) == id->generation;
+}
+
+/* A packed chunk keeps its kind of bundle. */
+static bool needs_single(const struct trial *t)
+{
+    if (is_packed(t))
+        return packed_is_single(&t->v->chunk.packed);
+    return is_cold(t) || !is_small(t) || is_overlong(t);
+}
+
+static bool is_at_rest(const struct trial *t)
+{
+    return !is_packed(t) && !needs_single(t) && slot_may_pack(&t->slot) &&
+           t->file->ctime_ns < t->c->rested_ns && !t->c->is_short[layout_class(t->v->layout)];
+}
+
+/* 0 if nothing is to be cut off. */
+static uint32_t trimmed_length(const struct trial *t)
+{
+    const struct packed *place = &t->v->chunk.packed;
+    if (!is_packed(t) || t->c->fs->state.history.client_level < LEVEL_SINGLES)
+        return 0;
+    uint32_t needed = member_needed_length(t->c->view, t->file, &t->slot, place);
+    return needed < place->length ? needed : 0;
+}
+
+/* True if a warm single is in another table than its file, and loses nothing in that one. A clone
+ * has warmed it, or the file was restored from the trash or a snapshot. */
+static bool is_misplaced(const struct trial *t)
+{
+    const struct verdict *v = t->v;
+    uint8_t table = v->chunk.packed.layout;
+    if (table == 0 || table == v->layout || is_less_safe(t, v->layout, table))
+        return false;
+    return v->slots == 1 || is_less_safe(t, table, v->layout);
+}
+
+/* Returns the state, and sets the vote and the move. */
+static enum cold_state judge(const struct trial *t)
+{
+    struct verdict *v = t->v;
+    enum cold_state state = judge_alone(t);
+    v->vote = vote_of(t, state);
+    v->trimmed_length = trimmed_length(t);
+    v->form = bundle_form_of(&v->chunk, v->layout);
+    v->form.is_single = needs_single(t);
+    if (state == COLD_DUE)
+        state = judge_together(t);
+    if (state == COLD_DUE) {
+        v->form.code = v->rule.layout;
+        v->form.compresses = v->rule.layout != 0 && v->rule.compresses;
+        v->form.layout = v->rule.layout != 0 ? v->form.layout : v->layout;
+        return COLD_DUE;
+    }
+    if (is_misplaced(t))
+        v->form.layout = v->layout;
+    v->moves = t->file->nlink > 0 && (v->trimmed_length != 0 || is_at_rest(t) || is_misplaced(t));
+    return v->moves && state == COLD_ENCODED ? COLD_DUE : state;
+}
+
+static bool is_overdue(const struct trial *t)
+{
+    const struct verdict *v = t->v;
+    int64_t since_ns = t->c->now_ns - DAY_NS;
+    if (v->state == COLD_SHARED)
+        return is_less_safe(t, present_layout(v), wanted_layout(v));
+    return v->state == COLD_DUE && v->rule.set_ns < since_ns && t->file->ctime_ns < since_ns &&
+           (is_cold(t) || due_ns(t) < since_ns);
+}
+
+static void judge_slot(struct policy_context *c, const struct inode *i,
+                       const struct fs_cold_rule *rule, const struct rec_chunk_slot *slot,
+                       struct verdict *ret)
+{
+    struct trial t = {.c = c, .file = i, .slot = *slot, .v = ret};
+    struct chunk_id id = slot_chunk(i->number, slot);
+    (void)shared_get(c->view, id, &t.shared);
+    *ret = (struct verdict){.rule = *rule,
+                            .inode = i->number,
+                            .data_version = i->data_version,
+                            .layout = i->layout,
+                            .is_frozen = slot_is_frozen(i, slot),
+                            .length = slot->length,
+                            .blocks = slot->blocks,
+                            .slots = t.shared.slots > 1 ? t.shared.slots : 1};
+    (void)fs_stored(c->view, &id, &ret->chunk);
+    ret->state = judge(&t);
+    ret->is_overdue = is_overdue(&t);
+    c->looks -= SLOT_LOOKS;
+}
+
+bool policy_frees_space(const struct verdict *v)
+{
+    uint8_t from = present_layout(v), to = v->form.code;
+    if (to == 0 || layout_class(from) != layout_class(to))
+        return false;
+    unsigned before = layout_copies(from) * layout_needed(to),
+             after = layout_copies(to) * layout_needed(from);
+    if (layout_is_cold(from))
+        return after <= before && v->form.compresses >= v->chunk.compresses;
+    return after < before;
+}
+
+/* ---- files ---- */
+
+static bool file_get(struct policy_context *c, uint64_t inode, struct inode *ret)
+{
+    c->looks--;
+    return inode_get(c->view, inode, ret) == 0 && S_ISREG(ret->mode);
+}
+
+static bool is_in_file(const struct inode *i, uint32_t index)
+{
+    return index < FILE_CHUNKS_MAX && chunk_part(i, index) > 0;
+}
+
+bool policy_judge(struct policy_context *c, uint64_t inode, uint32_t index, struct verdict *ret)
+{
+    struct inode i;
+    struct rec_chunk_slot slot;
+    if (!file_get(c, inode, &i) || !is_in_file(&i, index) ||
+        chunk_get(c->view, &i, index, &slot) != 0)
+        return false;
+    struct fs_cold_rule rule = policy_of(c, &i);
+    judge_slot(c, &i, &rule, &slot, ret);
+    return true;
+}
+
+/* The first slot from this index on. Most files have no holes, so it seeks only after a miss. */
+static bool next_slot(struct fs_view *v, const struct inode *i, uint32_t index,
+                      struct rec_chunk_slot *ret)
+{
+    if (!is_in_file(i, index))
+        return false;
+    return chunk_get(v, i, index, ret) == 0 ||
+           (slot_seek(v, i->number, index, ret) == 0 && is_in_file(i, ret->index) &&
+            ret->index < cutoff_index(v, i->number));
+}
+
+bool policy_visit(struct policy_context *c, uint64_t inode, uint32_t *index, policy_visit_fn *each,
+                  void *arg)
+{
+    struct inode i;
+    struct rec_chunk_slot slot;
+    struct verdict v;
+    if (!file_get(c, inode, &i))
+        return true;
+    struct fs_cold_rule rule = policy_of(c, &i);
+    while (next_slot(c->view, &i, *index, &slot)) {
+        judge_slot(c, &i, &rule, &slot, &v);
+        *index = slot.index + 1;
+        if (!each(arg, &v))
+            c->looks = 0;
+        if (c->looks <= 0)
+            return !is_in_file(&i, *index);
+    }
+    return true;
+}
+
+/* Advances *inode to the first file with chunks from there on, and returns 1. 0: the budget is used
+ * up first. -ERR_NO_ENTRY: there is none up to `last`. Or an error of the store. */
+static int next_file(struct policy_context *c, uint64_t *inode, uint64_t last)
+{
+    struct row_key from = key_of_u64(TABLE_INODES, *inode);
+    struct slice key, value;
+    struct inode i;
+    int status = row_seek(c->view, from, 1, &key, &value);
+    for (; status == 0; status = row_next(c->view, from, 1, &key, &value)) {
+        *inode = key_u64(key, 1);
+        if (*inode > last)
+            return -ERR_NO_ENTRY;
+        if (c->looks-- <= 0)
+            return 0;
+        if (inode_unpack(*inode, value, &i) == 0 && S_ISREG(i.mode) && i.chunk_total > 0)
+            return 1;
+    }
+    return status;
+}
+
+bool policy_scan(struct policy_context *c, struct policy_cursor *at, uint64_t last,
+                 policy_visit_fn *each, void *arg)
+{
+    while (c->looks > 0) {
+        int status = at->index == 0 ? next_file(c, &at->inode, last) : 1;
+        if (status != 1)
+            return status == -ERR_NO_ENTRY;
+        if (policy_visit(c, at->inode, &at->index, each, arg))
+            *at = (struct policy_cursor){at->inode + 1, 0};
+    }
+    return false;
+}
+
+/* ---- totals ---- */
+
+void policy_totals_add(struct policy_totals *t, const struct verdict *v)
+{
+    struct rec_cold_total *sum = &t->by_state[v->state];
+    uint64_t replica_bytes = (uint64_t)v->blocks * BLOCK_SIZE * layout_copies(v->layout);
+    sum->state = (uint8_t)v->state;
+    sum->files += t->last_inode[v->state] != v->inode;
+    t->last_inode[v->state] = v->inode;
+    sum->chunks++;
+    sum->bytes += v->length;
+    sum->cold_bytes += v->chunk.cold.layout != 0 ? v->length : 0;
+    sum->replica_bytes += replica_bytes / v->slots;
+    sum->disk_bytes +=
+        (v->chunk.cold.layout != 0 ? sealed_part_bytes(&v->chunk) : replica_bytes) / v->slots;
+    if (v->chunk.cold.layout != 0 && v->chunk.cold.layout == v->rule.layout)
+        layout_set_add(&t->replaced, v->layout);
+    if (v->state >= COLD_DUE)
+        layout_set_add(&t->awaited, present_layout(v));
+    t->overdue_bytes += v->is_overdue ? v->length : 0;
+}

@@ -1,0 +1,258 @@
+/* A set of bundlings (bundling.h): it gathers chunks into them, and paces them.
+ *
+ * Small chunks with the same form share a bundle, and only a few such bundles are in hand. Each
+ * other chunk gets a single. Many of those are in hand, so that a shard that is down holds up only
+ * its own. But only a *window* of them is written at a time. It begins with one, grows with each
+ * commit, and returns to one when a disk is full. So a full cluster holds only the stripes that
+ * fit.
+ */
+#include "common/base/check.h"
+#include "common/base/xalloc.h"
+#include "metaserver/mover/bundling_state.h"
+#include "metaserver/mover/readiness.h"
+
+#include "common/base/banned.h"
+
+enum {
+    CLOSED_MAX = 4, /* one while space is short */
+    SINGLES_MAX = 256,
+    TEND_LOOKS = 20000, /* a deep or much-linked file takes thousands */
+    FULL_MS = 5000,     /* after a disk has refused a bundle of small chunks */
+    STUCK_MS = 600000,  /* then a job of the reconciler leaves what is blocked to the next one */
+};
+
+static struct slice key_of(const struct chunk_id *id)
+{
+    return slice_of(id, sizeof *id);
+}
+
+void bundlings_init(struct bundlings *set)
+{
+    list_init(&set->all);
+    map_init(&set->in_hand, 0);
+    set->window = 1;
+    set->rest_ms = PAUSE_FIRST_MS;
+    set->made_ms = set->run ? loop_now_ms() : 0;
+}
+
+void bundlings_remove(struct bundling *b)
+{
+    struct bundlings *set = b->set;
+    if (set->run)
+        layout_job_less_left(set->run, &(struct layout_job_left){b->count, b->count,
+                                                                 (uint64_t)b->blocks * BLOCK_SIZE});
+    for (const struct member *x = b->members; x < b->members + b->count; x++)
+        (void)map_remove_bytes(&set->in_hand, key_of(&x->rec.id));
+    if (b->step != STEP_GATHERING) {
+        unsigned *count = b->form.is_single ? &set->single_count : &set->closed_count;
+        CHECK(*count > 0);
+        --*count;
+    }
+    list_remove(&b->node);
+    b->set = NULL;
+}
+
+void bundlings_drop(struct metaserver *m, struct bundlings *set)
+{
+    LIST_EACH_OF(struct bundling, b, &set->all, node)
+        bundling_drop(m, b);
+    CHECK(set->closed_count == 0 && set->single_count == 0 && set->in_hand.count == 0);
+    map_release(&set->in_hand);
+}
+
+/* ---- gathering ---- */
+
+static void close_one(struct metaserver *m, struct bundling *b)
+{
+    unsigned least = b->set->members_min;
+    if (b->count < least && b->blocks < BUNDLE_BLOCKS_MIN * least) {
+        bundling_drop(m, b);
+        return;
+    }
+    ++*(b->form.is_single ? &b->set->single_count : &b->set->closed_count);
+    b->step = STEP_SEALING;
+    b->since_ms = b->unblocked_ms = loop_now_ms();
+    layout_job_hurry(m->layout_jobs);
+}
+
+void bundlings_close(struct metaserver *m, struct bundlings *set)
+{
+    LIST_EACH_OF(struct bundling, b, &set->all, node)
+        if (b->step == STEP_GATHERING)
+            close_one(m, b);
+}
+
+static struct bundling *find_open(struct metaserver *m, struct bundlings *set,
+                                  struct bundle_form form, uint16_t export_id)
+{
+    LIST_EACH_OF(struct bundling, b, &set->all, node) {
+        if (b->step == STEP_GATHERING && b->export_id != export_id)
+            close_one(m, b);
+        else if (b->step == STEP_GATHERING && bundle_form_equal(&b->form, &form))
+            return b;
+    }
+    size_t room = form.is_single ? 1 : BUNDLE_MEMBERS_MAX;
+    struct bundling *b = xcalloc(1, sizeof *b + room * sizeof *b->members);
+    b->set = set;
+    b->form = form;
+    b->export_id = export_id;
+    b->term = m->leader_term;
+    list_append(&set->all, &b->node);
+    return b;
+}
+
+static bool is_full(const struct metaserver *m, const struct bundling *b)
+{
+    if (b->form.is_single || b->count == BUNDLE_MEMBERS_MAX)
+        return true;
+    return b->blocks >= BUNDLE_BLOCKS_MIN &&
+           b->blocks >= class_disks_of(m, layout_class(b->form.layout)).bundle_blocks;
+}
+
+void bundlings_add(struct metaserver *m, struct bundlings *set, struct bundling_order order)
+{
+    if (map_put_bytes(&set->in_hand, key_of(&order.id), set)) /* for a clone */
+        return;
+    struct bundling *b = find_open(m, set, order.form, export_of(order.id.inode));
+    CHECK(b->step == STEP_GATHERING && b->count < (order.form.is_single ? 1 : BUNDLE_MEMBERS_MAX));
+    b->members[b->count++] =
+        (struct member){.of = b,
+                        .rec = {.id = order.id, .length = order.length, .inode = order.inode},
+                        .trimmed_length = order.trimmed_length};
+    b->blocks += member_blocks(order.length);
+    if (is_full(m, b))
+        close_one(m, b);
+}
+
+bool bundlings_have_room(const struct metaserver *m, const struct bundlings *set)
+{
+    if (set->single_count >= SINGLES_MAX)
+        return false;
+    return set->closed_count == 0 || (set->closed_count < CLOSED_MAX && !any_class_is_short(m));
+}
+
+/* ---- the pace ---- */
+
+uint64_t bundlings_rate(const struct metaserver *m, const struct bundlings *set)
+{
+    const struct job *job = set->run ? fs_job(m->fs, set->run->job) : NULL;
+    return job ? job->rate_max : fs_config(m->fs, CONFIG_background_bandwidth);
+}
+
+static bool is_being_written(const struct bundling *b)
+{
+    return b->step >= STEP_WRITING && b->step < STEP_DONE;
+}
+
+/* The targets keep the rate only within a task: each begins with a full bucket. */
+bool bundlings_have_turn(const struct metaserver *m, const struct bundlings *set)
+{
+    uint64_t rate = bundlings_rate(m, set), now_ms = loop_now_ms();
+    if (now_ms < set->rest_end_ms ||
+        (rate != 0 && now_ms - set->given_ms < set->given_bytes * 1000 / rate))
+        return false;
+    return set->writing_count < set->window;
+}
+
+bool bundlings_is_relief(const struct metaserver *m, const struct bundling *b)
+{
+    const struct shard *s =
+        shard_table_shard(fs_shard_table(m->fs), b->frees.layout, b->frees.shard);
+    uint32_t target = b->set->full_target;
+    return target != 0 && b->frees.layout != 0 && s &&
+           shard_has_in_sync(s, b->frees.layout, target);
+}
+
+/* E30: each stripe may need the full disk, so only a chunk that frees space there can unblock the
+ * job. Those go first, and the one that has just failed goes last. */
+static void put_relief_first(const struct metaserver *m, struct bundling *failed)
+{
+    struct list *all = &failed->set->all, *first = NULL; /* of the others */
+    list_remove(&failed->node);
+    LIST_EACH_OF(struct bundling, b, all, node)
+        if (!bundlings_is_relief(m, b)) {
+            first = first ? first : &b->node;
+        } else if (first) {
+            list_remove(&b->node);
+            list_insert_before(first, &b->node);
+        }
+    list_append(all, &failed->node);
+}
+
+void bundlings_note_full(const struct metaserver *m, struct bundling *failed, uint32_t target)
+{
+    struct bundlings *set = failed->set;
+    set->full_target = target;
+    put_relief_first(m, failed);
+    if (loop_now_ms() < set->rest_end_ms)
+        return;
+    set->window = 1;
+    set->rest_end_ms = loop_now_ms() + (failed->form.is_single ? set->rest_ms : FULL_MS);
+    set->rest_ms = 2 * set->rest_ms < PAUSE_MAX_MS ? 2 * set->rest_ms : PAUSE_MAX_MS;
+}
+
+void bundlings_note_commit(struct bundlings *set)
+{
+    set->made_ms = loop_now_ms();
+    set->rest_ms = PAUSE_FIRST_MS;
+    set->full_target = 0;
+    if (set->window < set->single_count && set->window != set->window_max)
+        set->window++;
+}
+
+/* ---- all of them ---- */
+
+/* The reconciler's jobs must end, or they would keep others from starting. A job of an operator
+ * waits. If most places are taken, the blocked yield sooner to those of other shards. */
+static bool is_stuck(const struct metaserver *m, struct bundling *b, bool may_begin)
+{
+    const struct job *job = b->set->run ? fs_job(m->fs, b->set->run->job) : NULL;
+    uint64_t patience_ms = b->set->single_count > SINGLES_MAX / 2 ? BUSY_MS : STUCK_MS;
+    if (!may_begin || (b->tries == 0 && b->reason == 0))
+        b->unblocked_ms = loop_now_ms();
+    return job && job->of_copies.goal == GOAL_RECONCILE && b->reason != 0 && b->pending == 0 &&
+           loop_now_ms() >= b->unblocked_ms + patience_ms;
+}
+
+/* 0 if the set may start work. */
+static enum job_reason hindrance(const struct metaserver *m, const struct bundlings *set)
+{
+    if (!bundles_are_allowed(m))
+        return JOB_HELD;
+    return set->run && !singles_are_allowed(m) ? JOB_UPGRADE : 0;
+}
+
+/* A proposal may be applied at once, and its callback drops only its own bundling. */
+void bundlings_tend(struct metaserver *m, struct bundlings *set)
+{
+    bool may_begin = hindrance(m, set) == 0 && (!set->run || set->run->is_running);
+    set->writing_count = 0;
+    LIST_EACH_OF(const struct bundling, b, &set->all, node)
+        set->writing_count += b->form.is_single && is_being_written(b);
+    set->looks = TEND_LOOKS;
+    LIST_EACH_OF(struct bundling, b, &set->all, node) {
+        if (set->looks <= 0) { /* this one goes first in the next tick */
+            list_remove(&set->all);
+            list_insert_before(&b->node, &set->all);
+            break;
+        }
+        if (!is_stuck(m, b, may_begin)) {
+            bundling_tend(m, b, may_begin);
+            continue;
+        }
+        set->is_stuck = set->is_stuck || loop_now_ms() >= set->made_ms + STUCK_MS;
+        bundling_finish(m, b);
+    }
+}
+
+uint32_t bundlings_count(const struct metaserver *m, const struct bundlings *set,
+                         uint32_t blocked[JOB_REASONS_END])
+{
+    enum job_reason of_all = hindrance(m, set);
+    uint32_t writing = 0;
+    LIST_EACH_OF(const struct bundling, b, &set->all, node) {
+        blocked[of_all != 0 ? of_all : b->reason] += b->count;
+        writing += is_being_written(b) ? b->count : 0;
+    }
+    return writing;
+}

@@ -1,0 +1,86 @@
+/* Whether disks and tables are ready for a job's data (readiness.h). */
+#include "metaserver/mover/readiness.h"
+
+#include "metaserver/fs/places/bundles.h"
+#include "metaserver/cluster/tolerances.h"
+#include "metaserver/fs/places/cold.h"
+#include "metaserver/mover/reconciler.h"
+#include "metaserver/mover/rewrite.h"
+#include "metaserver/targets/targets.h"
+
+#include "common/base/banned.h"
+
+enum { DISK_BUNDLES = 80 }; /* a disk of so many bundles has four in its reserve */
+
+bool code_may_form(struct metaserver *m, uint64_t dir)
+{
+    const struct shard_table *t = fs_shard_table(m->fs);
+    struct fs_cold_rule rule = fs_cold_rule_at(meta_view(m), dir);
+    if (t->shards[rule.layout])
+        return true;
+    bool is_apart = tolerance_placed(m->tolerances, t, rule.layout).of[DOMAIN_SERVER] > 0;
+    return (is_apart || rule.is_forced) &&
+           targets_suffice(m, rule.layout, &(struct err_text){""}) == 0;
+}
+
+bool code_is_wide_enough(struct metaserver *m, uint8_t code)
+{
+    const struct shard_table *t = fs_shard_table(m->fs);
+    return !tolerance_is_below(tolerance_placed(m->tolerances, t, code),
+                               tolerance_intended(m->tolerances, t, code));
+}
+
+struct class_disks class_disks_of(const struct metaserver *m, unsigned disk_class)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    struct class_disks d = {.bundle_blocks = BUNDLE_BLOCKS};
+    for (const struct target *t = table->targets; t < table->targets + table->target_count; t++) {
+        const struct target_report *h = targets_report(m, t->id);
+        if (t->state != TARGET_UP || t->disk_class != disk_class || !h || !h->has_figures ||
+            h->figures.bytes_total < 100)
+            continue;
+        uint64_t percent = h->figures.bytes_used / (h->figures.bytes_total / 100);
+        uint64_t blocks = h->figures.bytes_total / DISK_BUNDLES / BLOCK_SIZE;
+        d.fullest_percent = percent > d.fullest_percent ? (unsigned)percent : d.fullest_percent;
+        blocks = blocks > BUNDLE_BLOCKS_MIN ? blocks : BUNDLE_BLOCKS_MIN;
+        d.bundle_blocks = blocks < d.bundle_blocks ? (uint32_t)blocks : d.bundle_blocks;
+        d.has_unlisted_losses = d.has_unlisted_losses || h->lost_bundle_count == LOST_BUNDLES_MAX;
+    }
+    return d;
+}
+
+bool any_class_is_short(const struct metaserver *m)
+{
+    for (unsigned disk_class = 0; disk_class < CLASS_COUNT; disk_class++)
+        if (class_disks_of(m, disk_class).fullest_percent >= CLASS_SHORT_PERCENT)
+            return true;
+    return false;
+}
+
+bool bundles_are_allowed(const struct metaserver *m)
+{
+    return !fs_config(m->fs, CONFIG_hold_deletes);
+}
+
+bool singles_are_allowed(const struct metaserver *m)
+{
+    return fs_client_level(m->fs) >= LEVEL_SINGLES;
+}
+
+enum job_reason bundle_obstacle(struct metaserver *m, const struct copy_task *task, uint8_t code)
+{
+    const struct shard_table *t = fs_shard_table(m->fs);
+    struct chunk_id id = copy_task_new_id(&task->ask);
+    bool has_replicas = task->ask.contents_layout != 0;
+    if (has_replicas && (!t->shards[task->ask.new_layout] || !t->shards[task->ask.contents_layout]))
+        return JOB_NO_TARGET;
+    if (has_replicas && rewrite_check(m, task) != 0)
+        return JOB_REPAIR;
+    if (code == 0)
+        return 0;
+    const struct shard *s =
+        shard_table_shard(t, code, ring_shard_of_chunk(id.inode, id.index, t->shard_count));
+    if (!s)
+        return JOB_NO_TARGET;
+    return shard_cold_is_whole(s, code) && code_is_wide_enough(m, code) ? 0 : JOB_REPAIR;
+}
