@@ -52,9 +52,12 @@ include chunkserver/code/local.mk
 include chunkserver/target/local.mk
 include chunkserver/local.mk
 include fuse/local.mk
+include admin/local.mk
+include transfer/local.mk
+include services/local.mk
+include services/csi/local.mk
 include tools/local.mk
 include tools/offline/local.mk
-include csi/local.mk
 include docs/local.mk
 include packaging/local.mk
 include tests/lib/local.mk

@@ -32,7 +32,7 @@ install-data-local:
 	$(MKDIR_P) "$(DESTDIR)$(bashcompletiondir)" "$(DESTDIR)$(unitdir)" "$(DESTDIR)$(pkglibexecdir)" "$(DESTDIR)$(sbindir)"
 	$(INSTALL_DATA) $(srcdir)/%D%/cairn.bash "$(DESTDIR)$(bashcompletiondir)/cairn"
 	$(AM_V_at)$(define_fill); \
-	fill gateway.sh "$(DESTDIR)$(sbindir)/cairn-gateway" 755 || exit; \
+	fill ../services/gateway/gateway.sh "$(DESTDIR)$(sbindir)/cairn-gateway" 755 || exit; \
 	for name in $(units); do fill systemd/$$name "$(DESTDIR)$(unitdir)/$$name" 644 || exit; done; \
 	for name in $(scripts); do fill $$name.sh "$(DESTDIR)$(pkglibexecdir)/$$name" 755 || exit; done
 

@@ -7,7 +7,7 @@
 #include "common/net/rpc_client.h"
 #include "config.h"
 #include "tools/cmd/commands.h"
-#include "tools/report/redact.h"
+#include "admin/report/redact.h"
 
 static const struct command *const dev_commands[] = {
     &command_dev_up,           &command_dev_down,

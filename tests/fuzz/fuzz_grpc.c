@@ -2,7 +2,7 @@
  * Input: the size of the pieces in which the bytes arrive; then HTTP/2 without its preface. */
 #include <string.h>
 
-#include "csi/requests.h"
+#include "services/csi/requests.h"
 #include "tests/fuzz/fuzz.h"
 
 static struct grpc *connection;

@@ -48,7 +48,7 @@ FUZZERS += %D%/fuzz_chunk_record
 %C%_fuzz_chunk_record_LDADD = $(BASE_LIBS)
 
 FUZZERS += %D%/fuzz_join_line
-%C%_fuzz_join_line_SOURCES = %D%/fuzz_join_line.c $(FUZZ_SHARED) tools/host/join_line.c tools/cli/text.c common/net/key.c
+%C%_fuzz_join_line_SOURCES = %D%/fuzz_join_line.c $(FUZZ_SHARED) tools/host/join_line.c admin/text/text.c common/net/key.c
 %C%_fuzz_join_line_LDADD = $(BASE_LIBS)
 
 FUZZERS += %D%/fuzz_conf
@@ -61,8 +61,8 @@ FUZZERS += %D%/fuzz_mount_options
 
 if HAVE_CSI
 FUZZERS += %D%/fuzz_grpc
-%C%_fuzz_grpc_SOURCES = %D%/fuzz_grpc.c $(FUZZ_SHARED) csi/call.c csi/grpc.c csi/requests.c
+%C%_fuzz_grpc_SOURCES = %D%/fuzz_grpc.c $(FUZZ_SHARED) services/csi/call.c services/csi/grpc.c services/csi/requests.c
 %C%_fuzz_grpc_CFLAGS = $(AM_CFLAGS) $(CSI_CFLAGS)
-%C%_fuzz_grpc_LDADD = csi/libmessages.a $(BASE_LIBS) $(CSI_LIBS)
-$(%C%_fuzz_grpc_OBJECTS): csi/csi.pb-c.h
+%C%_fuzz_grpc_LDADD = services/csi/libmessages.a $(BASE_LIBS) $(CSI_LIBS)
+$(%C%_fuzz_grpc_OBJECTS): services/csi/csi.pb-c.h
 endif

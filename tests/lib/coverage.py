@@ -14,7 +14,7 @@ import subprocess
 import sys
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
-PRODUCT = ('common', 'client', 'metaserver', 'chunkserver', 'fuse', 'tools')
+PRODUCT = ('common', 'client', 'metaserver', 'chunkserver', 'fuse', 'admin', 'transfer', 'services', 'tools')
 
 
 def read_lines(build):

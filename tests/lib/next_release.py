@@ -49,7 +49,7 @@ def add_level(source):
                rf'\g<0> struct {kind}_##name copy = *m; copy.of_next_level = ADDED_##name; m = &copy;')
     change(wire / 'types.h', r'^};\ntypedef struct wire_(caller|attr) ', r'    uint32_t of_next_level;\n\g<0>')
     change(wire / 'types.h', r'^(#define TARGET_FIGURES.*\n(?:.*\\\n)*.*)', r'\1 X(of_next_level, NEW_LEVEL)')
-    change(source / 'tools/web/metrics.c', r'== sizeof\(struct wire_figures\)', r'< sizeof(struct wire_figures)')
+    change(source / 'services/web/metrics.c', r'== sizeof\(struct wire_figures\)', r'< sizeof(struct wire_figures)')
     change(wire / 'types.h', r'^enum wire_role', r'extern _Atomic unsigned heard_level;\n\g<0>')
     change(wire / 'prim.c', r'^(#define (CALLER|ATTR)_FIELDS.*\n(?:.*\\\n)*.*)', r'\1 X(u32, of_next_level, NEW_LEVEL)')
     change(wire / 'prim.c', r'^void put_(caller|attr)\(.*\n{', r'\g<0> v.of_next_level = heard_level >= NEW_LEVEL ? 7 : 0;')

@@ -2,7 +2,7 @@
 # Sourced by check.sh.
 [ "$check" = soak ] && nodes=225000 || nodes=
 [ "$check" = full ] && needs="build/release-tests build/asan-tests" || needs=build/release # a turn belongs to the programs of both
-sources=$(find common client metaserver chunkserver fuse tools csi -name '*.c' | sort)
+sources=$(find common client metaserver chunkserver fuse admin transfer services tools -name '*.c' | sort)
 [ -z "$since" ] || sources=$(grep -xFf <(tests/lib/changed.sh "$since" | sed 's/\.h$/.c/') <<< "$sources" | shuffled)
 for source in $sources; do
     [ "$check" = full ] && own_hash=$(cksum < "$source") || own_hash=

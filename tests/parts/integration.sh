@@ -16,8 +16,8 @@ longest="t0145 t0144 t0093 t0094 t0204 t0237 t0050 t0149 t0091 t0043 t0014 t0021
 
 # The code that the scripts of a subject test most.
 declare -A code_of=(
-    [admin]="tools/cmd tools/cluster tools/host tools/check metaserver/backup metaserver/cluster metaserver/jobs metaserver/fs/restore"
-    [copy]="tools/copy client/ops/put.c"
+    [admin]="tools/cmd admin/requests tools/host admin/check metaserver/backup metaserver/cluster metaserver/jobs metaserver/fs/restore"
+    [copy]="transfer client/ops/put.c"
     [data]="chunkserver client/chunk client/file metaserver/background"
     [meta]="metaserver/raft metaserver/node metaserver/store tools/offline"
     [network]="common/net metaserver/chunkservers"
@@ -27,8 +27,8 @@ declare -A code_of=(
     [snapshots]="metaserver/fs/snapshots tools/snapshot chunkserver/target/copy"
     [space]="metaserver/fs/trash metaserver/fs/quotas metaserver/fs/places metaserver/mover metaserver/jobs tools/trash"
     [storm]="chunkserver client metaserver"
-    [volumes]="csi"
-    [web]="tools/web tools/alert tools/report"
+    [volumes]="services/csi"
+    [web]="services/web services/alert admin/report"
 ) code_hash=()
 for subject in "${!code_of[@]}"; do
     # shellcheck disable=SC2086 # several paths

@@ -9,7 +9,7 @@
 #include "common/base/prng.h"
 #include "common/base/xalloc.h"
 #include "common/net/loop.h"
-#include "tools/cluster/path.h"
+#include "admin/requests/path.h"
 #include "common/base/banned.h"
 
 enum { PIECE_BYTES = 1 << 20, SMALL_EACH_MAX = 250 };

@@ -14,7 +14,7 @@
 #include "common/base/conf.h"
 #include "common/base/xalloc.h"
 
-#include "tools/cli/text.h"
+#include "admin/text/text.h"
 
 #include "common/base/banned.h"
 

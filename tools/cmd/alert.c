@@ -7,8 +7,8 @@
 #include "common/base/conf.h"
 #include "common/base/log.h"
 #include "common/net/service.h"
-#include "tools/alert/sender.h"
-#include "tools/cli/text.h"
+#include "services/alert/sender.h"
+#include "admin/text/text.h"
 #include "tools/cmd/commands.h"
 #include "tools/host/host.h"
 

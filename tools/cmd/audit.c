@@ -10,13 +10,13 @@
 #include "common/base/escape.h"
 #include "common/base/wall.h"
 #include "common/base/xalloc.h"
-#include "tools/cli/json.h"
-#include "tools/cli/text.h"
-#include "tools/cluster/path.h"
+#include "admin/text/json.h"
+#include "admin/text/text.h"
+#include "admin/requests/path.h"
 #include "tools/cmd/commands.h"
-#include "tools/report/audit_log.h"
-#include "tools/report/owners.h"
-#include "tools/report/snapshots.h"
+#include "admin/report/audit_log.h"
+#include "admin/report/owners.h"
+#include "admin/report/snapshots.h"
 
 #define NS_PER_S 1000000000
 

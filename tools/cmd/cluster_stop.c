@@ -9,10 +9,10 @@
 #include "common/base/conf.h"
 #include "common/base/level.h"
 #include "tools/cli/confirm.h"
-#include "tools/cluster/admin.h"
-#include "tools/cluster/member.h"
+#include "admin/requests/admin.h"
+#include "admin/requests/member.h"
 #include "tools/cmd/commands.h"
-#include "tools/report/sessions.h"
+#include "admin/report/sessions.h"
 
 #include "common/base/banned.h"
 

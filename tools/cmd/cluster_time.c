@@ -3,8 +3,8 @@
 #include <time.h>
 
 #include "tools/cli/confirm.h"
-#include "tools/cli/text.h"
-#include "tools/cluster/admin.h"
+#include "admin/text/text.h"
+#include "admin/requests/admin.h"
 #include "tools/cmd/commands.h"
 
 #include "common/base/banned.h"

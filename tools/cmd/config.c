@@ -4,9 +4,9 @@
 
 #include "common/base/conf.h"
 #include "tools/cli/confirm.h"
-#include "tools/cli/json.h"
-#include "tools/cli/text.h"
-#include "tools/cluster/admin.h"
+#include "admin/text/json.h"
+#include "admin/text/text.h"
+#include "admin/requests/admin.h"
 #include "tools/cmd/commands.h"
 
 enum { ENTRIES_MAX = 128 };

@@ -5,12 +5,12 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "tools/cluster/admin.h"
+#include "admin/requests/admin.h"
 #include "tools/cmd/commands.h"
-#include "tools/report/directories.h"
-#include "tools/report/owners.h"
-#include "tools/report/quotas.h"
-#include "tools/report/snapshots.h"
+#include "admin/report/directories.h"
+#include "admin/report/owners.h"
+#include "admin/report/quotas.h"
+#include "admin/report/snapshots.h"
 
 #include "common/base/banned.h"
 

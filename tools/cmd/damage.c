@@ -3,13 +3,13 @@
 #include <string.h>
 #include <time.h>
 
-#include "tools/check/damage.h"
+#include "admin/check/damage.h"
 #include "tools/cli/confirm.h"
-#include "tools/cli/json.h"
-#include "tools/cli/text.h"
-#include "tools/cluster/path.h"
+#include "admin/text/json.h"
+#include "admin/text/text.h"
+#include "admin/requests/path.h"
 #include "tools/cmd/commands.h"
-#include "tools/report/health.h"
+#include "admin/report/health.h"
 
 #include "common/base/banned.h"
 

@@ -9,12 +9,12 @@
 #include <unistd.h>
 
 #include "common/base/dir.h"
-#include "tools/cli/json.h"
-#include "tools/cli/text.h"
-#include "tools/cluster/connect.h"
+#include "admin/text/json.h"
+#include "admin/text/text.h"
+#include "admin/requests/connect.h"
 #include "tools/cmd/commands.h"
 #include "tools/host/dev_cluster.h"
-#include "tools/report/health.h"
+#include "admin/report/health.h"
 
 enum { LEADER_LIMIT_MS = 120000 }; /* after a power cut the leader first replays its log */
 enum { SERVERS_LIMIT_MS = 30000, STOP_LIMIT_MS = 20000, POLL_US = 50000 };

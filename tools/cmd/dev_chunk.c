@@ -5,8 +5,8 @@
 #include <unistd.h>
 
 #include "common/net/loop.h"
-#include "tools/cli/text.h"
-#include "tools/cluster/admin.h"
+#include "admin/text/text.h"
+#include "admin/requests/admin.h"
 #include "tools/cmd/commands.h"
 #include "tools/host/dev_cluster.h"
 

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "tools/cluster/meta_change.h"
+#include "admin/requests/meta_change.h"
 #include "tools/cmd/commands.h"
 #include "tools/host/dev_cluster.h"
 

@@ -9,13 +9,13 @@
 
 #include "common/base/level.h"
 #include "common/base/xalloc.h"
-#include "tools/cli/text.h"
-#include "tools/cluster/admin.h"
+#include "admin/text/text.h"
+#include "admin/requests/admin.h"
 #include "tools/cmd/commands.h"
 #include "tools/host/host_disks.h"
 #include "tools/host/host_enter.h"
 #include "tools/host/host_place.h"
-#include "tools/report/take_out.h"
+#include "admin/report/take_out.h"
 
 #include "common/base/banned.h"
 

@@ -4,11 +4,11 @@
 #include <unistd.h>
 
 #include "tools/cli/confirm.h"
-#include "tools/cli/json.h"
-#include "tools/cluster/admin.h"
+#include "admin/text/json.h"
+#include "admin/requests/admin.h"
 #include "tools/cmd/commands.h"
-#include "tools/report/job_text.h"
-#include "tools/report/job_wait.h"
+#include "admin/report/job_text.h"
+#include "admin/report/job_wait.h"
 
 struct drain {
     const struct arguments *a;

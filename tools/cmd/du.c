@@ -8,11 +8,11 @@
 #include <sys/stat.h>
 
 #include "common/base/xalloc.h"
-#include "tools/cli/json.h"
-#include "tools/cli/text.h"
-#include "tools/cluster/path.h"
+#include "admin/text/json.h"
+#include "admin/text/text.h"
+#include "admin/requests/path.h"
 #include "tools/cmd/commands.h"
-#include "tools/report/owners.h"
+#include "admin/report/owners.h"
 #include "tools/trash/top.h"
 
 #define IN_SNAPSHOT (-ERR_REFUSED) /* a snapshot has no sums */

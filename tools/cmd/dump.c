@@ -3,9 +3,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tools/cluster/admin.h"
+#include "admin/requests/admin.h"
 #include "tools/cmd/commands.h"
-#include "tools/report/dump_json.h"
+#include "admin/report/dump_json.h"
 
 struct printing {
     struct dump_counts counts;

@@ -9,10 +9,10 @@
 #include <unistd.h>
 
 #include "common/base/xalloc.h"
-#include "tools/cli/json.h"
-#include "tools/cli/text.h"
-#include "tools/cluster/path.h"
-#include "tools/cluster/temporary.h"
+#include "admin/text/json.h"
+#include "admin/text/text.h"
+#include "admin/requests/path.h"
+#include "admin/requests/temporary.h"
 #include "tools/cmd/commands.h"
 
 enum { PIECE_SIZE = 4 << 20 };

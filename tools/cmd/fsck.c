@@ -2,9 +2,9 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "tools/cli/json.h"
-#include "tools/cli/text.h"
-#include "tools/cluster/member.h"
+#include "admin/text/json.h"
+#include "admin/text/text.h"
+#include "admin/requests/member.h"
 #include "tools/cmd/commands.h"
 
 enum { WAIT_S = 3600, FINDINGS = 100, FINDINGS_MAX = 1000 };

@@ -3,10 +3,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tools/cli/text.h"
-#include "tools/cluster/admin.h"
+#include "admin/text/text.h"
+#include "admin/requests/admin.h"
 #include "tools/cmd/commands.h"
-#include "tools/report/gateways.h"
+#include "admin/report/gateways.h"
 
 #include "common/base/banned.h"
 

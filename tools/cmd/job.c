@@ -3,10 +3,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tools/cli/json.h"
-#include "tools/cluster/admin.h"
+#include "admin/text/json.h"
+#include "admin/requests/admin.h"
 #include "tools/cmd/commands.h"
-#include "tools/report/job_text.h"
+#include "admin/report/job_text.h"
 
 enum { BLOCK_COLUMNS = 200 };
 

@@ -8,12 +8,12 @@
 #include "common/base/escape.h"
 #include "common/net/loop.h"
 #include "tools/cli/confirm.h"
-#include "tools/cli/text.h"
-#include "tools/cluster/admin.h"
-#include "tools/cluster/connect.h"
-#include "tools/cluster/member.h"
+#include "admin/text/text.h"
+#include "admin/requests/admin.h"
+#include "admin/requests/connect.h"
+#include "admin/requests/member.h"
 #include "tools/cmd/commands.h"
-#include "tools/report/sessions.h"
+#include "admin/report/sessions.h"
 
 enum {
     WRITE_MS = 10000,

@@ -3,10 +3,10 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#include "tools/check/examine.h"
-#include "tools/cli/json.h"
-#include "tools/cli/text.h"
-#include "tools/cluster/path.h"
+#include "admin/check/examine.h"
+#include "admin/text/json.h"
+#include "admin/text/text.h"
+#include "admin/requests/path.h"
 #include "tools/cmd/commands.h"
 
 #include "common/base/banned.h"

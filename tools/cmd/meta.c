@@ -7,13 +7,13 @@
 
 #include "common/base/escape.h"
 #include "common/net/loop.h"
-#include "tools/cli/json.h"
-#include "tools/cli/text.h"
-#include "tools/cluster/connect.h"
-#include "tools/cluster/member.h"
+#include "admin/text/json.h"
+#include "admin/text/text.h"
+#include "admin/requests/connect.h"
+#include "admin/requests/member.h"
 #include "tools/cmd/commands.h"
-#include "tools/report/clocks.h"
-#include "tools/report/health.h"
+#include "admin/report/clocks.h"
+#include "admin/report/health.h"
 
 enum {
     CHECKPOINT_WAIT_S = 600, /* default; ten million files take some seconds */

@@ -13,9 +13,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "tools/cli/text.h"
-#include "tools/cluster/admin.h"
-#include "tools/cluster/member.h"
+#include "admin/text/text.h"
+#include "admin/requests/admin.h"
+#include "admin/requests/member.h"
 #include "tools/cmd/commands.h"
 
 #include "common/base/banned.h"

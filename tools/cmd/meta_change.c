@@ -1,12 +1,12 @@
-/* cairn meta add, remove: their arguments. tools/cluster/meta_change.h does the work. */
+/* cairn meta add, remove: their arguments. admin/requests/meta_change.h does the work. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "tools/cli/text.h"
-#include "tools/cluster/connect.h"
-#include "tools/cluster/member.h"
-#include "tools/cluster/meta_change.h"
+#include "admin/text/text.h"
+#include "admin/requests/connect.h"
+#include "admin/requests/member.h"
+#include "admin/requests/meta_change.h"
 #include "tools/cmd/commands.h"
 
 enum {

@@ -17,8 +17,8 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
-#include "tools/cli/text.h"
-#include "tools/cluster/member.h"
+#include "admin/text/text.h"
+#include "admin/requests/member.h"
 #include "tools/cmd/commands.h"
 #include "tools/host/dev_cluster.h"
 #include "tools/host/launch.h"

@@ -9,8 +9,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "tools/cluster/admin.h"
-#include "tools/cluster/member.h"
+#include "admin/requests/admin.h"
+#include "admin/requests/member.h"
 #include "tools/cmd/commands.h"
 #include "tools/host/host.h"
 #include "tools/host/join_line.h"

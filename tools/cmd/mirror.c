@@ -6,14 +6,14 @@
 
 #include "common/base/conf.h"
 #include "tools/cmd/commands.h"
-#include "tools/copy/run.h"
+#include "transfer/run.h"
 #include "tools/host/join_key.h"
 #include "tools/host/join_line.h"
 #include "tools/mirror/roles.h"
-#include "tools/mirror/service.h"
-#include "tools/mirror/verify.h"
-#include "tools/report/mirrors.h"
-#include "tools/report/snapshots.h"
+#include "services/mirror/service.h"
+#include "services/mirror/verify.h"
+#include "admin/report/mirrors.h"
+#include "admin/report/snapshots.h"
 
 #include "common/base/banned.h"
 

@@ -6,15 +6,15 @@
 
 #include "common/base/conf.h"
 #include "common/base/escape.h"
-#include "tools/alert/settings.h"
-#include "tools/cli/json.h"
-#include "tools/cli/text.h"
-#include "tools/cluster/admin.h"
-#include "tools/cluster/path.h"
+#include "services/alert/settings.h"
+#include "admin/text/json.h"
+#include "admin/text/text.h"
+#include "admin/requests/admin.h"
+#include "admin/requests/path.h"
 #include "common/base/xalloc.h"
 #include "tools/cmd/commands.h"
-#include "tools/report/owners.h"
-#include "tools/report/quotas.h"
+#include "admin/report/owners.h"
+#include "admin/report/quotas.h"
 #include "tools/trash/top.h"
 
 /* ---- set, rm ---- */

@@ -7,7 +7,7 @@
 
 #include "common/base/xalloc.h"
 #include "tools/cmd/commands.h"
-#include "tools/copy/run.h"
+#include "transfer/run.h"
 
 #include "common/base/banned.h"
 

@@ -5,9 +5,9 @@
 
 #include "common/base/level.h"
 #include "common/base/xalloc.h"
-#include "tools/check/damage.h"
-#include "tools/cli/text.h"
-#include "tools/cluster/targets.h"
+#include "admin/check/damage.h"
+#include "admin/text/text.h"
+#include "admin/requests/targets.h"
 #include "tools/cmd/commands.h"
 
 #include "common/base/banned.h"

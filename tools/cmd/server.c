@@ -5,11 +5,11 @@
 
 #include "common/base/conf.h"
 #include "tools/cli/confirm.h"
-#include "tools/cluster/admin.h"
-#include "tools/cluster/maintenance.h"
+#include "admin/requests/admin.h"
+#include "admin/requests/maintenance.h"
 #include "tools/cmd/commands.h"
-#include "tools/report/job_text.h"
-#include "tools/report/server_text.h"
+#include "admin/report/job_text.h"
+#include "admin/report/server_text.h"
 
 enum { MAINTENANCE_MS = 30 * 60 * 1000 };
 

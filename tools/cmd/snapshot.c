@@ -6,11 +6,11 @@
 
 #include "common/base/xalloc.h"
 #include "tools/cli/confirm.h"
-#include "tools/cli/text.h"
-#include "tools/cluster/path.h"
+#include "admin/text/text.h"
+#include "admin/requests/path.h"
 #include "tools/cmd/commands.h"
 #include "tools/cmd/snapshot.h"
-#include "tools/report/snapshots.h"
+#include "admin/report/snapshots.h"
 #include "tools/snapshot/versions.h"
 
 #include "common/base/banned.h"

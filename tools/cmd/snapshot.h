@@ -3,7 +3,7 @@
 #ifndef CAIRN_TOOLS_CMD_SNAPSHOT_H
 #define CAIRN_TOOLS_CMD_SNAPSHOT_H
 
-#include "tools/cluster/path.h"
+#include "admin/requests/path.h"
 
 /* One run of a command. */
 struct order {

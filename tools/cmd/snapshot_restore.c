@@ -9,7 +9,7 @@
 #include "tools/cli/confirm.h"
 #include "tools/cmd/commands.h"
 #include "tools/cmd/snapshot.h"
-#include "tools/report/snapshots.h"
+#include "admin/report/snapshots.h"
 #include "tools/snapshot/put_back.h"
 
 #include "common/base/banned.h"

@@ -4,16 +4,16 @@
 #include <unistd.h>
 
 #include "common/base/level.h"
-#include "tools/cli/json.h"
-#include "tools/cluster/admin.h"
+#include "admin/text/json.h"
+#include "admin/requests/admin.h"
 #include "tools/cmd/commands.h"
-#include "tools/report/job_text.h"
-#include "tools/report/mirrors.h"
-#include "tools/report/senders.h"
-#include "tools/report/server_text.h"
-#include "tools/report/snapshots.h"
-#include "tools/report/survey.h"
-#include "tools/report/tolerances.h"
+#include "admin/report/job_text.h"
+#include "admin/report/mirrors.h"
+#include "admin/report/senders.h"
+#include "admin/report/server_text.h"
+#include "admin/report/snapshots.h"
+#include "admin/report/survey.h"
+#include "admin/report/tolerances.h"
 
 static void print_checked(const struct msg_status_r *s, const struct health_report *r)
 {

@@ -6,13 +6,13 @@
 #include <sys/stat.h>
 #include <sys/xattr.h>
 
-#include "tools/cli/text.h"
-#include "tools/cluster/admin.h"
-#include "tools/cluster/path.h"
+#include "admin/text/text.h"
+#include "admin/requests/admin.h"
+#include "admin/requests/path.h"
 #include "tools/cmd/commands.h"
 #include "tools/cmd/storage.h"
-#include "tools/report/job_text.h"
-#include "tools/report/job_wait.h"
+#include "admin/report/job_text.h"
+#include "admin/report/job_wait.h"
 
 enum { MOMENT_MS = 3000 }; /* the wait without --wait; enough for small files */
 

@@ -6,7 +6,7 @@
 #include "client/api/blocking.h"
 #include "common/wire/codec.h"
 #include "tools/cli/command.h"
-#include "tools/cli/json.h"
+#include "admin/text/json.h"
 
 enum { COLD_AFTER_DEFAULT_S = 30 * 86400, COLD_RULE_TEXT_SIZE = 128 };
 

@@ -7,8 +7,8 @@
 #include "common/base/conf.h"
 #include "common/base/level.h"
 #include "common/base/tolerance.h"
-#include "tools/cli/text.h"
-#include "tools/cluster/admin.h"
+#include "admin/text/text.h"
+#include "admin/requests/admin.h"
 #include "tools/cmd/storage.h"
 #include "common/base/banned.h"
 

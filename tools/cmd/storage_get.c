@@ -6,9 +6,9 @@
 #include <sys/stat.h>
 
 #include "common/base/xalloc.h"
-#include "tools/cli/json.h"
-#include "tools/cli/text.h"
-#include "tools/cluster/path.h"
+#include "admin/text/json.h"
+#include "admin/text/text.h"
+#include "admin/requests/path.h"
 #include "tools/cmd/commands.h"
 #include "tools/cmd/storage.h"
 

@@ -5,13 +5,13 @@
 #include <sys/stat.h>
 
 #include "common/base/map.h"
-#include "tools/cli/json.h"
-#include "tools/cli/text.h"
-#include "tools/cluster/admin.h"
-#include "tools/cluster/path.h"
+#include "admin/text/json.h"
+#include "admin/text/text.h"
+#include "admin/requests/admin.h"
+#include "admin/requests/path.h"
 #include "tools/cmd/commands.h"
 #include "tools/cmd/storage.h"
-#include "tools/report/directories.h"
+#include "admin/report/directories.h"
 
 #include "common/base/banned.h"
 
@@ -31,8 +31,9 @@ static const struct {
     [COLD_SAFER] = {"more durable now",
                     "the rule would lower their durability; to apply it anyway, set it with "
                     "--force, and also the rules of their other hard links"},
-    [COLD_SHARED] = {"shared", "they share their data with clones or snapshots that need another form; "
-                               "give those the same rule, or copy these with cp --reflink=never"},
+    [COLD_SHARED] = {"shared",
+                     "they share their data with clones or snapshots that need another form; "
+                     "give those the same rule, or copy these with cp --reflink=never"},
     [COLD_NO_SPACE] = {"no space",
                        "they need replicas, and a disk of their class is over 85 % full"},
 };

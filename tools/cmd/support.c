@@ -16,10 +16,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "tools/cli/text.h"
-#include "tools/cluster/connect.h"
+#include "admin/text/text.h"
+#include "admin/requests/connect.h"
 #include "tools/cmd/commands.h"
-#include "tools/report/redact.h"
+#include "admin/report/redact.h"
 
 #include "common/base/banned.h"
 

@@ -7,11 +7,11 @@
 #include "common/base/escape.h"
 #include "common/base/xalloc.h"
 #include "common/wire/load.h"
-#include "tools/cli/json.h"
-#include "tools/cluster/admin.h"
+#include "admin/text/json.h"
+#include "admin/requests/admin.h"
 #include "tools/cmd/commands.h"
-#include "tools/report/clocks.h"
-#include "tools/report/sessions.h"
+#include "admin/report/clocks.h"
+#include "admin/report/sessions.h"
 
 #include "common/base/banned.h"
 

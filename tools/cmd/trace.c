@@ -10,8 +10,8 @@
 #include "common/base/conf.h"
 #include "common/base/dir.h"
 #include "common/base/escape.h"
-#include "tools/cli/json.h"
-#include "tools/cli/text.h"
+#include "admin/text/json.h"
+#include "admin/text/text.h"
 #include "tools/cmd/commands.h"
 
 #include "common/base/banned.h"

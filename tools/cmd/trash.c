@@ -7,7 +7,7 @@
 
 #include "common/base/conf.h"
 #include "tools/cli/confirm.h"
-#include "tools/cli/text.h"
+#include "admin/text/text.h"
 #include "tools/cmd/commands.h"
 #include "tools/trash/restore.h"
 #include "tools/trash/show.h"

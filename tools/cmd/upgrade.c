@@ -8,11 +8,11 @@
 #include "common/base/level.h"
 #include "common/base/xalloc.h"
 #include "tools/cli/confirm.h"
-#include "tools/cli/json.h"
-#include "tools/cli/text.h"
-#include "tools/cluster/admin.h"
+#include "admin/text/json.h"
+#include "admin/text/text.h"
+#include "admin/requests/admin.h"
 #include "tools/cmd/commands.h"
-#include "tools/report/sessions.h"
+#include "admin/report/sessions.h"
 
 enum { NAMED_MAX = 20 }; /* programs in one line */
 

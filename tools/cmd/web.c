@@ -9,8 +9,8 @@
 #include "common/net/service.h"
 #include "common/net/sock.h"
 #include "tools/cmd/commands.h"
-#include "tools/web/archive.h"
-#include "tools/web/replies.h"
+#include "services/web/archive.h"
+#include "services/web/replies.h"
 
 #define LISTEN_DEFAULT "127.0.0.1:7080"
 #define SERVICE_FILE   CLIENT_DIR_DEFAULT "/web.env"

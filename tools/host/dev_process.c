@@ -14,7 +14,7 @@
 
 #include "common/base/check.h"
 #include "common/base/dir.h"
-#include "tools/cluster/connect.h"
+#include "admin/requests/connect.h"
 #include "tools/host/launch.h"
 
 static const char *const programs[] = {"cairn-metaserver", "cairn-chunkserver", "cairn-mount",

@@ -4,7 +4,7 @@
 #define CAIRN_TOOLS_HOST_HOST_DISKS_H
 
 #include "tools/host/host.h"
-#include "tools/cluster/targets.h"
+#include "admin/requests/targets.h"
 
 enum { HOST_DISKS_MAX = 64 /* the chunkserver's limit */, HOST_CONFIG_MAX = 32 << 10 };
 

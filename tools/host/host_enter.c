@@ -9,11 +9,11 @@
 
 #include "common/base/xalloc.h"
 #include "common/net/loop.h"
-#include "tools/cli/text.h"
-#include "tools/cluster/admin.h"
-#include "tools/cluster/member.h"
-#include "tools/cluster/meta_change.h"
-#include "tools/cluster/targets.h"
+#include "admin/text/text.h"
+#include "admin/requests/admin.h"
+#include "admin/requests/member.h"
+#include "admin/requests/meta_change.h"
+#include "admin/requests/targets.h"
 #include "tools/host/host_disks.h"
 #include "tools/host/host_place.h"
 

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "tools/cli/command.h"
-#include "tools/cluster/member.h"
+#include "admin/requests/member.h"
 
 int join_key_ask(const struct client_cluster *line, struct key *ret_key,
                  char ret_from[CLIENT_ADDRESS_SIZE])

@@ -7,7 +7,7 @@
 #include <time.h>
 
 #include "tools/cli/command.h"
-#include "tools/cli/text.h"
+#include "admin/text/text.h"
 
 enum { LINE_LIFE_S = 24 * 3600 };
 

@@ -6,12 +6,12 @@
 
 #include "common/base/check.h"
 #include "tools/cli/confirm.h"
-#include "tools/copy/run.h"
+#include "transfer/run.h"
 #include "tools/mirror/roles.h"
-#include "tools/mirror/settings.h"
-#include "tools/report/mirrors.h"
-#include "tools/report/sessions.h"
-#include "tools/report/snapshots.h"
+#include "services/mirror/settings.h"
+#include "admin/report/mirrors.h"
+#include "admin/report/sessions.h"
+#include "admin/report/snapshots.h"
 #include "tools/snapshot/put_back.h"
 
 #include "common/base/banned.h"

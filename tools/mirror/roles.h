@@ -5,7 +5,7 @@
 #define CAIRN_TOOLS_MIRROR_ROLES_H
 
 #include "common/base/retention.h"
-#include "tools/mirror/round.h"
+#include "services/mirror/round.h"
 
 enum { COUNT_NOT_GIVEN = UINT16_MAX };
 

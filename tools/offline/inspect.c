@@ -10,8 +10,8 @@
 
 #include "config.h"
 #include "common/base/memory.h"
-#include "tools/cli/json.h"
-#include "tools/cli/text.h"
+#include "admin/text/json.h"
+#include "admin/text/text.h"
 
 #define OPTION_LINES                                                                 \
     {                                                                                \

@@ -12,7 +12,7 @@
 #include "metaserver/fs/restore/dump.h"
 #include "tools/offline/inspect.h"
 #include "tools/offline/row_sink.h"
-#include "tools/report/dump_json.h"
+#include "admin/report/dump_json.h"
 
 struct dump {
     struct fs_dump_head head;

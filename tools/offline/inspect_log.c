@@ -15,8 +15,8 @@
 #include "metaserver/store/log_files.h"
 #include "metaserver/store/log_recover.h"
 #include "metaserver/store/log_vote.h"
-#include "tools/cli/json.h"
-#include "tools/cli/text.h"
+#include "admin/text/json.h"
+#include "admin/text/text.h"
 #include "tools/offline/inspect.h"
 
 enum { LOOKS_MAX = 5, PAUSE_US = 200000 };

@@ -19,8 +19,8 @@
 #include "common/base/check.h"
 #include "metaserver/fs/db/rows.h"
 #include "metaserver/fs/fs.h"
-#include "tools/cli/json.h"
-#include "tools/cli/text.h"
+#include "admin/text/json.h"
+#include "admin/text/text.h"
 #include "tools/offline/inspect.h"
 #include "tools/offline/row_sink.h"
 

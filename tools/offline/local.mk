@@ -6,4 +6,4 @@ sbin_PROGRAMS += %D%/cairn-inspect
     %D%/inspect_log.c \
     %D%/inspect_state.c \
     %D%/row_sink.c %D%/row_sink.h
-%C%_cairn_inspect_LDADD = tools/libtools.a $(METASTORE_LIBS) metaserver/raft/libraft.a $(FS_LIBS) $(JANSSON_LIBS)
+%C%_cairn_inspect_LDADD = tools/libtools.a admin/libadmin.a $(METASTORE_LIBS) metaserver/raft/libraft.a $(FS_LIBS) $(JANSSON_LIBS)

@@ -8,7 +8,7 @@
 #include "common/base/check.h"
 #include "common/base/map.h"
 #include "common/base/xalloc.h"
-#include "tools/cli/text.h"
+#include "admin/text/text.h"
 
 #include "common/base/banned.h"
 

@@ -3,7 +3,7 @@
 #ifndef CAIRN_TOOLS_SNAPSHOT_PUT_BACK_H
 #define CAIRN_TOOLS_SNAPSHOT_PUT_BACK_H
 
-#include "tools/cluster/admin.h"
+#include "admin/requests/admin.h"
 
 struct put_back {
     struct blocking_client *admin;

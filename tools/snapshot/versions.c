@@ -8,10 +8,10 @@
 #include <unistd.h>
 
 #include "common/base/xalloc.h"
-#include "tools/cli/json.h"
-#include "tools/cli/text.h"
-#include "tools/cluster/path.h"
-#include "tools/report/snapshots.h"
+#include "admin/text/json.h"
+#include "admin/text/text.h"
+#include "admin/requests/path.h"
+#include "admin/report/snapshots.h"
 
 #include "common/base/banned.h"
 

@@ -3,7 +3,7 @@
 #ifndef CAIRN_TOOLS_SNAPSHOT_VERSIONS_H
 #define CAIRN_TOOLS_SNAPSHOT_VERSIONS_H
 
-#include "tools/cluster/connect.h"
+#include "admin/requests/connect.h"
 
 /* With `files` NULL the path is one of this machine, in these two. */
 /* True for a directory that has snapshots or a schedule itself. */

@@ -5,7 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "tools/cluster/temporary.h"
+#include "admin/requests/temporary.h"
 
 #include "common/base/banned.h"
 

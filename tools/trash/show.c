@@ -9,8 +9,8 @@
 #include <time.h>
 
 #include "common/base/xalloc.h"
-#include "tools/cli/json.h"
-#include "tools/cli/text.h"
+#include "admin/text/json.h"
+#include "admin/text/text.h"
 
 #include "common/base/banned.h"
 

@@ -15,7 +15,7 @@
 #include "client/api/trash_ioctl.h"
 #include "common/base/dir.h"
 #include "common/base/xalloc.h"
-#include "tools/cluster/follow.h"
+#include "admin/requests/follow.h"
 
 #include "common/base/banned.h"
 

@@ -3,7 +3,7 @@
 #ifndef CAIRN_TOOLS_TRASH_TOP_H
 #define CAIRN_TOOLS_TRASH_TOP_H
 
-#include "tools/cluster/path.h"
+#include "admin/requests/path.h"
 
 struct trash_top {
     struct blocking_client *client; /* borrowed; NULL = through a mount, */

@@ -1,4 +1,4 @@
-"""A client of the CSI driver. It shares nothing with csi/csi.proto: the field numbers are those of the specification, 1.12.
+"""A client of the CSI driver. It shares nothing with services/csi/csi.proto: the field numbers are those of the specification, 1.12.
 
 As a program:  csi.py SOCKET create|publish|unpublish|expand VOLUME [TARGET|BYTES]"""
 import grpc, os, sys, time

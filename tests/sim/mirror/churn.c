@@ -5,7 +5,7 @@
 
 #include "common/base/checksum.h"
 #include "tests/sim/mirror/driver.h"
-#include "tools/copy/cluster.h"
+#include "transfer/cluster.h"
 
 enum { NAMES = 7, DEPTH_MAX = 5, NAME_SIZE = 32 };
 

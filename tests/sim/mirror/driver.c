@@ -9,7 +9,7 @@
 
 #include "common/base/checksum.h"
 #include "common/base/map.h"
-#include "tools/mirror/site.h"
+#include "services/mirror/site.h"
 
 enum { LINE_SIZE = 512 };
 

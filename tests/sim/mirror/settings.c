@@ -4,9 +4,9 @@
 #include <stdio.h>
 
 #include "tests/sim/mirror/driver.h"
-#include "tools/mirror/site.h"
-#include "tools/report/owners.h"
-#include "tools/report/quotas.h"
+#include "services/mirror/site.h"
+#include "admin/report/owners.h"
+#include "admin/report/quotas.h"
 
 #define TEXT(slice) (int)(slice).size, (const char *)(slice).data
 

@@ -2,7 +2,7 @@
 #ifndef CAIRN_TESTS_UNIT_TOOLS_COPY_BENCH_H
 #define CAIRN_TESTS_UNIT_TOOLS_COPY_BENCH_H
 
-#include "tools/copy/copy.h"
+#include "transfer/copy.h"
 
 extern char bench_top[];
 /* May change the side before each copy, until bench_end. */

@@ -3,7 +3,7 @@
 #define CAIRN_TESTS_UNIT_TOOLS_HEALTH_FIXTURE_H
 
 #include "tests/unit/tools/test_tools.h"
-#include "tools/report/health.h"
+#include "admin/report/health.h"
 
 enum { TARGETS_MAX = 40 };
 extern struct rec_meta_status metas[3];

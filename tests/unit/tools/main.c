@@ -3,10 +3,10 @@
 
 int main(int argc, char **argv)
 {
-    CU_SuiteInfo suites[] = {{"tools/alert", NULL, NULL, NULL, NULL, tests_alert},
+    CU_SuiteInfo suites[] = {{"services/alert", NULL, NULL, NULL, NULL, tests_alert},
                              {"tools/command", NULL, NULL, NULL, NULL, tests_command},
-                             {"tools/copy/filter", NULL, NULL, NULL, NULL, tests_copy_filter},
-                             {"tools/copy/rules", NULL, NULL, NULL, NULL, tests_copy_rules},
+                             {"transfer/filter", NULL, NULL, NULL, NULL, tests_copy_filter},
+                             {"transfer/rules", NULL, NULL, NULL, NULL, tests_copy_rules},
                              {"tools/examine", NULL, NULL, NULL, NULL, tests_examine},
                              {"tools/figures", NULL, NULL, NULL, NULL, tests_figures},
                              {"tools/health", NULL, NULL, NULL, NULL, tests_health},
@@ -19,7 +19,7 @@ int main(int argc, char **argv)
                              {"tools/recover", NULL, NULL, NULL, NULL, tests_recover},
                              {"tools/snapshots", NULL, NULL, NULL, NULL, tests_snapshots},
                              {"tools/text", NULL, NULL, NULL, NULL, tests_text},
-                             {"tools/web", NULL, NULL, NULL, NULL, tests_web},
+                             {"services/web", NULL, NULL, NULL, NULL, tests_web},
                              CU_SUITE_INFO_NULL};
     return tap_run(suites, argc, argv);
 }

@@ -2,9 +2,9 @@
 #include <string.h>
 
 #include "tests/unit/tools/test_tools.h"
-#include "tools/alert/message.h"
-#include "tools/alert/settings.h"
-#include "tools/report/senders.h"
+#include "services/alert/message.h"
+#include "services/alert/settings.h"
+#include "admin/report/senders.h"
 
 #include "common/base/banned.h"
 

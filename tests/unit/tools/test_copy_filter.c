@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "tests/unit/tools/test_tools.h"
-#include "tools/copy/filter.h"
+#include "transfer/filter.h"
 
 #include "common/base/banned.h"
 

@@ -3,7 +3,7 @@
 #include <sys/stat.h>
 
 #include "tests/unit/tools/test_tools.h"
-#include "tools/copy/report.h"
+#include "transfer/report.h"
 
 #include "common/base/banned.h"
 

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "tests/unit/tools/test_tools.h"
-#include "tools/alert/deliver.h"
+#include "services/alert/deliver.h"
 
 #include "common/base/banned.h"
 

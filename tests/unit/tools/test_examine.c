@@ -1,7 +1,7 @@
 /* D8: which bytes of a file are lost, and which files may be cut, from made-up reports of copies.
  */
 #include "tests/unit/tools/test_tools.h"
-#include "tools/check/examine.h"
+#include "admin/check/examine.h"
 
 #include "common/base/banned.h"
 

@@ -6,7 +6,7 @@
 #include "common/base/escape.h"
 #include "common/wire/load.h"
 #include "tests/unit/tools/test_tools.h"
-#include "tools/report/clocks.h"
+#include "admin/report/clocks.h"
 
 #include "common/base/banned.h"
 

@@ -5,9 +5,9 @@
 
 #include "common/ring/shard_table.h"
 #include "tests/unit/tools/test_tools.h"
-#include "tools/cluster/admin.h"
-#include "tools/report/job_text.h"
-#include "tools/report/server_text.h"
+#include "admin/requests/admin.h"
+#include "admin/report/job_text.h"
+#include "admin/report/server_text.h"
 
 #include "common/base/banned.h"
 

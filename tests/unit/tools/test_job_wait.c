@@ -8,7 +8,7 @@
 #include "common/net/loop.h"
 #include "tests/unit/tools/fake_leader.h"
 #include "tests/unit/tools/test_tools.h"
-#include "tools/report/job_wait.h"
+#include "admin/report/job_wait.h"
 
 #include "common/base/banned.h"
 

@@ -5,8 +5,8 @@
 
 #include "common/base/prng.h"
 #include "tests/unit/tools/test_tools.h"
-#include "tools/report/job_text.h"
-#include "tools/cli/json.h"
+#include "admin/report/job_text.h"
+#include "admin/text/json.h"
 
 #include "common/base/banned.h"
 

@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "tests/unit/tools/test_tools.h"
-#include "tools/report/progress.h"
+#include "admin/report/progress.h"
 
 #include "common/base/banned.h"
 

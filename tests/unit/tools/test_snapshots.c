@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "tests/unit/tools/test_tools.h"
-#include "tools/report/snapshots.h"
+#include "admin/report/snapshots.h"
 
 #include "common/base/banned.h"
 

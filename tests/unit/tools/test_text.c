@@ -4,8 +4,8 @@
 #include "common/base/latency.h"
 #include "tests/unit/tools/test_tools.h"
 #include "tools/bench/outliers.h"
-#include "tools/cluster/path.h"
-#include "tools/cli/text.h"
+#include "admin/requests/path.h"
+#include "admin/text/text.h"
 
 #include "common/base/banned.h"
 

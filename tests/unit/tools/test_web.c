@@ -3,13 +3,13 @@
 #include <string.h>
 
 #include "tests/unit/tools/test_tools.h"
-#include "tools/cluster/succession.h"
-#include "tools/web/archive.h"
-#include "tools/web/exposition.h"
-#include "tools/web/replies.h"
+#include "admin/requests/succession.h"
+#include "services/web/archive.h"
+#include "services/web/exposition.h"
+#include "services/web/replies.h"
 
 #include "common/base/banned.h"
-#include "tools/cluster/targets.h"
+#include "admin/requests/targets.h"
 
 static struct watch watch;
 static struct look look;

@@ -3,8 +3,8 @@
 
 int main(int argc, char **argv)
 {
-    CU_SuiteInfo suites[] = {{"tools/copy/races", NULL, NULL, NULL, NULL, tests_copy_races},
-                             {"tools/copy/tree", NULL, NULL, NULL, NULL, tests_copy_tree},
+    CU_SuiteInfo suites[] = {{"transfer/races", NULL, NULL, NULL, NULL, tests_copy_races},
+                             {"transfer/tree", NULL, NULL, NULL, NULL, tests_copy_tree},
                              {"tools/deliver", NULL, NULL, NULL, NULL, tests_deliver},
                              {"tools/dev_cluster", NULL, NULL, NULL, NULL, tests_dev_cluster},
                              {"tools/host_class", NULL, NULL, NULL, NULL, tests_host_class},

@@ -241,7 +241,7 @@ class Mirror(Workload):
         for _ in range(6):
             with open(f'{self.source}/{self.chance.randrange(30)}', 'wb') as file:
                 file.write(self.chance.randbytes(self.chance.choice([10, 9000, 200000, 1200000])))
-        for name in range(30, 70):  # enough for puts (tools/copy/put.c)
+        for name in range(30, 70):  # enough for puts (transfer/put.c)
             with open(f'{self.source}/{name}', 'wb') as file:
                 file.write(self.chance.randbytes(self.chance.choice(self.PUT_SIZES)))
         paths = sorted(glob.glob(f'{self.source}/*'))

@@ -1,0 +1,124 @@
+/* Cold chunks, compared with their parts. */
+#include "admin/check/cold.h"
+
+#include <stdlib.h>
+
+#include "common/base/xalloc.h"
+#include "admin/check/examine.h"
+#include "admin/requests/admin.h"
+
+struct stripe_count {
+    struct cold cold;
+    unsigned parts; /* a bit for each flawless one */
+};
+
+static struct slice id_key(const struct chunk_id *id)
+{
+    return slice_of(id, sizeof *id);
+}
+
+/* ---- all chunks of a shard ---- */
+
+static int fetch_rows(struct disks *d, uint8_t layout, uint32_t shard, struct map *counts)
+{
+    struct msg_cold_list m = {.layout = layout, .shard = shard};
+    struct msg_cold_list_r r = {.end = 0};
+    struct rec_cold_chunk row;
+    struct bytes answer = {0};
+    int status = 0;
+    while (status == 0 && !r.end) {
+        status = admin_ask(d->admin, MESSAGE_OF(cold_list, &m), MSG_cold_list_r, &answer, &d->why);
+        if (status == 0)
+            status = decode_cold_list_r(bytes_slice(&answer), &r);
+        for (; status == 0 && rec_cold_chunk_next(&r.chunks.raw, &row); m.after = row.id) {
+            struct stripe_count *count = xmalloc(sizeof *count);
+            *count = (struct stripe_count){row.cold, 0};
+            free(map_put_bytes(counts, id_key(&row.id), count));
+        }
+    }
+    bytes_release(&answer);
+    return status;
+}
+
+static int count_parts(struct disks *d, uint32_t target, uint8_t layout, uint32_t shard,
+                       struct map *counts)
+{
+    struct msg_chunk_list m = {.layout = layout, .shard = shard};
+    struct msg_resync_inventory_r r = {.end = 0};
+    struct rec_chunk_inventory row;
+    struct bytes answer = {0};
+    int status = 0;
+    while (status == 0 && !r.end) {
+        status = disks_ask(d, target, MESSAGE_OF(chunk_list, &m), &answer);
+        if (status == 0)
+            status = decode_resync_inventory_r(bytes_slice(&answer), &r);
+        for (; status == 0 && rec_chunk_inventory_next(&r.chunks.raw, &row); m.after = row.id) {
+            struct chunk_id id = part_chunk(&row.id);
+            struct stripe_count *count = map_get_bytes(counts, id_key(&id));
+            struct cold its =
+                cold_of_version(layout, (struct chunk_version){row.version_epoch, row.version_seq});
+            if (count && !row.suspect && cold_equal(&its, &count->cold))
+                count->parts |= 1u << part_number(&row.id);
+        }
+    }
+    bytes_release(&answer);
+    return status;
+}
+
+static int measure_in(struct disks *d, uint8_t layout, uint32_t shard, struct map *good_ends)
+{
+    const struct shard *s = shard_table_shard(&d->table, layout, shard);
+    struct map counts = {0};
+    int status = fetch_rows(d, layout, shard, &counts);
+    for (unsigned i = 0; status == 0 && counts.count > 0 && i < layout_copies(layout); i++)
+        if (s->slot[i].state != SLOT_OFFLINE)
+            status = count_parts(d, s->slot[i].target, layout, shard, &counts);
+    MAP_EACH(e, &counts) {
+        const struct stripe_count *count = e->value;
+        uintptr_t end =
+            __builtin_popcount(count->parts) >= layout_needed(layout) ? count->cold.length : 0;
+        (void)map_put_bytes(good_ends, slice_of(e->bytes, e->key), (void *)(end + 1));
+    }
+    map_release_and_free(&counts);
+    return status;
+}
+
+int cold_measure_shard(struct disks *d, uint32_t shard, struct map *good_ends)
+{
+    int status = 0;
+    TABLE_EACH(layout)
+        if (status == 0 && layout_is_cold(layout) && d->table.shards[layout])
+            status = measure_in(d, layout, shard, good_ends);
+    return status;
+}
+
+/* ---- one chunk ---- */
+
+int cold_examine(struct disks *d, struct chunk_report *c)
+{
+    const struct shard *s = shard_table_shard(&d->table, c->layout, c->shard);
+    struct msg_chunk_check m = {
+        .id = c->id, .shard = {c->layout, c->shard, s ? s->epoch : 0}, .cold = c->cold};
+    struct copy_report *reader = &c->copy[0];
+    unsigned flawless = 0;
+    int status = s ? 0 : -ERR_UNAVAILABLE;
+    *reader = (struct copy_report){0};
+    for (unsigned i = 0; status == 0 && i < layout_copies(c->layout); i++) {
+        struct copy_report part = {.target = s->slot[i].target};
+        if (s->slot[i].state != SLOT_OFFLINE)
+            status = copy_ask(d, &m, &part);
+        c->parts[i] = !part.presence                  ? "not checked"
+                      : part.presence != COPY_PRESENT ? copy_condition(c, &part)
+                      : part.has_lost                 ? "bad blocks"
+                                                      : "good";
+        flawless += part.presence == COPY_PRESENT && !part.has_lost;
+        if (part.presence && (!reader->target || part.presence == COPY_PRESENT))
+            *reader = part;
+    }
+    reader->has_lost = false;
+    m.verify = true;
+    if (status == 0 && reader->target != 0 && flawless < layout_needed(c->layout))
+        status = copy_ask(d, &m, reader);
+    c->copy_count = status == 0 && reader->target != 0;
+    return status;
+}

@@ -1,0 +1,213 @@
+/* The check of all files. The indexes of the targets only choose the files to look at: they change
+ * during the walk, so examine_file has the last word. */
+#include "admin/check/damage.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/xalloc.h"
+#include "admin/check/cold.h"
+#include "admin/check/snapped.h"
+#include "admin/check/spool.h"
+#include "admin/requests/admin.h"
+#include "admin/report/health.h"
+
+#include "common/base/banned.h"
+
+/* The chunks that the metadata names in one shard. */
+struct shard_walk {
+    const struct named_chunk *chunks;
+    size_t count;
+    struct chunk_version *versions; /* at the first copy */
+    struct map *suspect_files;      /* inode -> anything but NULL */
+    bool is_down;
+    struct map cold; /* of cold_measure_shard. The replicas of these prove nothing */
+};
+
+/* 0 if the chunk is warm. After a restore, a cold one may be shorter than its slot. */
+static uintptr_t cold_end_of(const struct shard_walk *w, size_t at)
+{
+    return (uintptr_t)map_get_bytes(&w->cold, slice_of(&w->chunks[at].id, sizeof w->chunks[at].id));
+}
+
+static void suspect_file(struct shard_walk *w, size_t at)
+{
+    if (cold_end_of(w, at) <= w->chunks[at].length)
+        (void)map_put(w->suspect_files, w->chunks[at].file, w->suspect_files);
+}
+
+/* Both lists are in the order of their ids. Returns how many named chunks are done. */
+static size_t compare_row(struct shard_walk *w, size_t at, const struct rec_chunk_inventory *row,
+                          bool is_first)
+{
+    struct chunk_version version = {row->version_epoch, row->version_seq};
+    for (; at < w->count && chunk_id_compare(&w->chunks[at].id, &row->id) < 0; at++)
+        suspect_file(w, at);
+    /* None, if the chunk is dead or newer than the dump. Several, if it is shared (F17). */
+    for (; at < w->count && chunk_id_equal(&w->chunks[at].id, &row->id); at++) {
+        if (is_first)
+            w->versions[at] = version;
+        if (row->suspect || row->length < w->chunks[at].length ||
+            chunk_version_compare(&version, &w->versions[at]) != 0)
+            suspect_file(w, at);
+    }
+    return at;
+}
+
+static int compare_copy(struct disks *d, struct shard_walk *w, uint32_t target, bool is_first)
+{
+    struct msg_chunk_list m = {.layout = w->chunks->layout, .shard = w->chunks->shard};
+    struct msg_resync_inventory_r r = {.end = 0};
+    struct rec_chunk_inventory row;
+    struct bytes answer = {0};
+    size_t at = 0;
+    int status = 0;
+    while (status == 0 && at < w->count && !r.end) {
+        status = disks_ask(d, target, MESSAGE_OF(chunk_list, &m), &answer);
+        if (status == 0)
+            status = decode_resync_inventory_r(bytes_slice(&answer), &r);
+        while (status == 0 && rec_chunk_inventory_next(&r.chunks.raw, &row)) {
+            at = compare_row(w, at, &row, is_first);
+            m.after = row.id;
+        }
+    }
+    for (; status == 0 && at < w->count; at++)
+        suspect_file(w, at);
+    bytes_release(&answer);
+    return status;
+}
+
+static int compare_shard(struct disks *d, void *arg)
+{
+    struct shard_walk *w = arg;
+    struct chain_view chain;
+    int status = cold_measure_shard(d, w->chunks->shard, &w->cold);
+    w->is_down = !disks_chain(d, w->chunks->layout, w->chunks->shard, &chain);
+    for (unsigned i = 0; status == 0 && !w->is_down && i < chain.reader_count; i++)
+        status = compare_copy(d, w, chain.reader[i], i == 0);
+    return status;
+}
+
+static int compare_shards(struct disks *d, const struct spool *s, struct map *suspect_files)
+{
+    int status = disks_refresh(d);
+    for (size_t first = 0, end = 0; status == 0 && first < s->chunk_count; first = end) {
+        while (end < s->chunk_count && s->chunks[end].layout == s->chunks[first].layout &&
+               s->chunks[end].shard == s->chunks[first].shard)
+            end++;
+        struct shard_walk w = {.chunks = s->chunks + first,
+                               .count = end - first,
+                               .versions = xcalloc(end - first, sizeof *w.versions),
+                               .suspect_files = suspect_files};
+        status = disks_persist(d, compare_shard, &w);
+        for (size_t at = 0; at < w.count; at++)
+            if (status == -ERR_UNAVAILABLE || w.is_down || cold_end_of(&w, at) != 0)
+                suspect_file(&w, at);
+        status = status == -ERR_UNAVAILABLE ? 0 : status;
+        free(w.versions);
+        map_release(&w.cold);
+    }
+    return status;
+}
+
+/* Counts the file, and keeps its report if it is to be listed. */
+static void add_file(struct damage *found, const struct file_report *report)
+{
+    found->unchecked_count += report->is_unchecked;
+    found->damaged_count += report->lost_bytes > 0;
+    found->differing_count += report->lost_bytes == 0 && report->differs;
+    if (report->lost_bytes == 0 && !report->differs)
+        return;
+    struct file_report *kept = xmalloc(sizeof *kept);
+    *kept = *report;
+    (void)map_put(&found->files, report->inode, kept);
+}
+
+static int examine_all(struct disks *d, const struct map *suspect_files, struct damage *found)
+{
+    struct map bundles = {0};
+    int status = 0;
+    MAP_EACH(e, suspect_files) {
+        struct file_report report;
+        status = examine_file(d, e->key, &(struct examine_options){.bundles = &bundles}, &report);
+        if (status == 0)
+            add_file(found, &report);
+        status = status == -ERR_NO_ENTRY ? 0 : status;
+        if (status != 0)
+            break;
+    }
+    map_release_and_free(&bundles);
+    return status;
+}
+
+static void add_name(void *arg, void *file, const char *path, bool is_removed)
+{
+    struct damage *found = arg;
+    if (found->name_count == found->name_capacity) {
+        found->name_capacity = found->name_capacity * 2 + 16;
+        found->names = xrealloc(found->names, found->name_capacity * sizeof *found->names);
+    }
+    found->names[found->name_count++] = (struct damaged_name){xstrdup(path), file, is_removed};
+}
+
+static void add_snapped(void *arg, const struct file_report *report, const char *path,
+                        bool is_first)
+{
+    struct damage *found = arg;
+    if (is_first)
+        add_file(found, report);
+    struct file_report *kept = map_get(&found->files, report->inode);
+    if (kept)
+        add_name(found, kept, path, false);
+}
+
+static int compare_names(const void *a, const void *b)
+{
+    return strcmp(((const struct damaged_name *)a)->path, ((const struct damaged_name *)b)->path);
+}
+
+int damage_find(struct disks *d, struct damage *found)
+{
+    struct spool spool;
+    struct map suspect_files;
+    *found = (struct damage){.table_version = d->table.version};
+    map_init(&found->files, random_u64());
+    map_init(&suspect_files, random_u64());
+    int status = spool_fetch(d, &spool);
+    found->file_count = spool.file_count;
+    if (status == 0)
+        status = compare_shards(d, &spool, &suspect_files);
+    if (status == 0)
+        status = examine_all(d, &suspect_files, found);
+    if (status == 0 && found->files.count > 0)
+        status = spool_paths(&spool, &found->files, add_name, found, &d->why);
+    if (status == 0 && suspect_files.count > 0 && !d->is_of_receiver) /* it repairs no snapshot */
+        status = snapped_examine(d, &spool, &suspect_files, add_snapped, found);
+    if (found->name_count > 0)
+        qsort(found->names, found->name_count, sizeof *found->names, compare_names);
+    map_release(&suspect_files);
+    spool_release(&spool);
+    return status;
+}
+
+void damage_release(struct damage *found)
+{
+    map_release_and_free(&found->files);
+    for (size_t i = 0; i < found->name_count; i++)
+        free(found->names[i].path);
+    free(found->names);
+}
+
+int damage_tell(struct disks *d, const struct damage *found)
+{
+    struct bytes bytes = {0};
+    struct msg_status_r s;
+    uint64_t count = found->damaged_count + found->differing_count;
+    if (found->unchecked_count == 0)
+        return admin_note(d->admin, NOTE_FILES_CHECKED, count, found->table_version, &d->why);
+    int status = status_fetch(d->admin, &bytes, &s, &d->why);
+    if (status == 0 && count > health_note(&s, NOTE_FILES_CHECKED).count)
+        status = admin_note(d->admin, NOTE_FILES_CHECKED, count, 0, &d->why);
+    bytes_release(&bytes);
+    return status;
+}

@@ -1,0 +1,356 @@
+/* Reads the audit log with its paths (audit_log.h).
+ *
+ * An event names inodes, because the state machine cannot afford to find paths. The place of an
+ * inode at an event is where the next later rename or removal took it from. If there is none, it
+ * has not moved, so a listing of the present shows it.
+ *
+ * Why that is right while the tree changes: the log is fetched again after the listings, until a
+ * round needs no new listing. Each listing is then older than the end of the fetched log. So an
+ * inode without a later move in that log was in the same place from the event until the listing. */
+#include "admin/report/audit_log.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "common/base/check.h"
+#include "common/base/wall.h"
+#include "common/base/xalloc.h"
+
+#include "common/base/banned.h"
+
+enum {
+    DEPTH_MAX = 16384, /* after a gap in the log, the places may form a cycle */
+    PATHS_KEPT = 4096,
+};
+
+/* ---- events ---- */
+
+static struct rec_audit_event event_at(const struct audit_log *l, size_t index)
+{
+    struct rec_audit_event event;
+    size_t offset = ((const size_t *)(const void *)l->offsets.data)[index];
+    struct slice at = slice_of(l->rows.data + offset, l->rows.size - offset);
+    CHECK(rec_audit_event_next(&at, &event));
+    return event;
+}
+
+/* `moves` has the indexes of the events that change each inode's names, in a struct bytes. */
+static void take_events(struct audit_log *l, struct slice raw)
+{
+    struct rec_audit_event e;
+    size_t offset = l->rows.size;
+    bytes_append(&l->rows, raw.data, raw.size);
+    for (; rec_audit_event_next(&raw, &e); offset = l->rows.size - raw.size, l->count++) {
+        bytes_append(&l->offsets, &offset, sizeof offset);
+        if (e.kind == AUDIT_ADMIN || e.kind == AUDIT_PURGE || e.name.size == 0)
+            continue;
+        struct bytes *moves = map_get(&l->moves, e.inode);
+        if (!moves)
+            (void)map_put(&l->moves, e.inode, moves = xcalloc(1, sizeof *moves));
+        bytes_append(moves, &l->count, sizeof l->count);
+    }
+}
+
+/* Up to the end that the log has at the first reply. */
+static void fetch_events(struct audit_log *l, int64_t since_ns)
+{
+    struct bytes out = {0};
+    for (uint64_t end = UINT64_MAX; l->status == 0 && l->first + l->count < end;) {
+        struct msg_audit_list_r r;
+        l->status = admin_ask(l->client,
+                              MESSAGE(audit_list, .from = l->first + l->count,
+                                      .since_ns = l->count == 0 ? since_ns : 0),
+                              MSG_audit_list_r, &out, &l->why);
+        if (l->status == 0)
+            l->status = decode_audit_list_r(bytes_slice(&out), &r);
+        if (l->status == 0 && l->count > 0 && r.first != l->first + l->count)
+            l->status = err_set(ERR_BUSY, &l->why,
+                                "the audit log rotates faster than it can be read; raise its size: "
+                                "cairn config set audit_size SIZE");
+        if (l->status != 0)
+            break;
+        l->first = l->count == 0 ? r.first : l->first;
+        l->is_on = r.is_on != 0;
+        l->is_capped = r.is_capped != 0;
+        l->end = r.end;
+        end = r.events.count == 0 ? 0 : r.end < end ? r.end : end;
+        take_events(l, r.events.raw);
+    }
+    bytes_release(&out);
+}
+
+/* ---- the present ---- */
+
+struct directory {
+    uint64_t parent; /* 0: it is gone */
+    bool is_listed;
+    struct map names; /* inode -> text */
+};
+
+static void fetch_directory(struct audit_log *l, uint64_t inode, bool lists, struct directory *d)
+{
+    struct bytes out = {0};
+    struct msg_audit_names_r r = {.next = lists ? 0 : UINT64_MAX};
+    struct rec_audit_name entry;
+    int status;
+    l->has_asked = true;
+    d->is_listed = lists;
+    do {
+        status = admin_ask(l->client, MESSAGE(audit_names, .dir = inode, .after = r.next),
+                           MSG_audit_names_r, &out, &l->why);
+        if (status == 0 && (status = decode_audit_names_r(bytes_slice(&out), &r)) == 0)
+            d->parent = d->parent ? d->parent : r.parent;
+        while (status == 0 && rec_audit_name_next(&r.names.raw, &entry)) {
+            char *name = memcpy(xcalloc(entry.name.size + 1, 1), entry.name.data, entry.name.size);
+            free(map_put(&d->names, entry.inode, name));
+        }
+    } while (status == 0 && r.next != 0);
+    if (status != -ERR_NO_ENTRY && status != -ERR_NOT_DIR)
+        l->status = status;
+    bytes_release(&out);
+}
+
+static const struct directory *directory_of(struct audit_log *l, uint64_t inode, bool lists)
+{
+    struct directory *d = map_get(&l->directories, inode);
+    bool is_new = d == NULL;
+    if (is_new) {
+        (void)map_put(&l->directories, inode, d = xcalloc(1, sizeof *d));
+        map_init(&d->names, l->moves.seed);
+    }
+    if (l->status == 0 && (is_new || (lists && !d->is_listed)))
+        fetch_directory(l, inode, lists, d);
+    return d;
+}
+
+/* ---- paths ---- */
+
+struct place {
+    uint64_t dir;      /* 0 = not known */
+    struct slice name; /* empty = not known */
+};
+
+/* Where the inode was at the event `index`. `dir`: that of a file, which may have several names;
+ * 0 for a directory, or a file without a name. What was in the trash by then has the place of its
+ * removal. */
+static struct place place_at(struct audit_log *l, size_t index, uint64_t inode, uint64_t dir)
+{
+    const struct bytes *list = map_get(&l->moves, inode);
+    const size_t *moves = list ? (const size_t *)(const void *)list->data : NULL;
+    size_t count = list ? list->size / sizeof *moves : 0, low = 0;
+    for (size_t high = count; low < high;) {
+        size_t middle = low + (high - low) / 2;
+        if (moves[middle] <= index)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    struct rec_audit_event last =
+        low > 0 ? event_at(l, moves[low - 1]) : (struct rec_audit_event){0};
+    struct place given = last.kind == AUDIT_RENAME ? (struct place){last.new_dir, last.new_name}
+                                                   : (struct place){last.dir, last.name};
+    if (low > 0 && last.kind != AUDIT_REMOVE && (dir == 0 || given.dir == dir))
+        return given; /* that spares most listings */
+    for (size_t i = low; i < count; i++) {
+        struct rec_audit_event move = event_at(l, moves[i]);
+        if ((move.kind == AUDIT_RENAME || move.kind == AUDIT_REMOVE) &&
+            (dir == 0 || move.dir == dir))
+            return (struct place){move.dir, move.name};
+    }
+    dir = dir != 0 ? dir : directory_of(l, inode, false)->parent;
+    const char *name = dir != 0 ? map_get(&directory_of(l, dir, true)->names, inode) : NULL;
+    if (name)
+        return (struct place){dir, slice_str(name)};
+    return last.kind == AUDIT_REMOVE ? given : (struct place){dir, slice_of(NULL, 0)};
+}
+
+static void append_name(struct bytes *path, uint64_t inode, struct slice name)
+{
+    char number[40];
+    (void)snprintf(number, sizeof number, "(inode %llu)", (unsigned long long)inode);
+    name = name.size > 0 ? name : slice_str(number);
+    bytes_append(path, "/", 1);
+    bytes_append(path, name.data, name.size);
+}
+
+/* The path of a directory, while no directory moves. */
+struct known_path {
+    bool meets;  /* it or a directory above it is the filter's inode */
+    size_t size; /* above PATH_MAX: the rest is missing */
+    char text[];
+};
+
+static void forget_paths(struct audit_log *l)
+{
+    map_release_and_free(&l->paths);
+    map_init(&l->paths, l->moves.seed);
+}
+
+struct step {
+    uint64_t dir;
+    struct slice name;
+};
+
+/* Walks up to a directory whose path is known. The result is valid until the next call. */
+static const struct known_path *path_of_dir(struct audit_log *l, size_t index, uint64_t dir,
+                                            uint64_t wanted)
+{
+    struct known_path *known = map_get(&l->paths, dir);
+    struct bytes steps = {0}, path = {0};
+    bool meets = false;
+    if (known)
+        return known;
+    for (uint64_t at = dir; at != 0 && at != ROOT_INODE && !(known = map_get(&l->paths, at)) &&
+                            steps.size < DEPTH_MAX * sizeof(struct step);) {
+        struct place place = place_at(l, index, at, 0);
+        bytes_append(&steps, &(struct step){at, place.name}, sizeof(struct step));
+        meets |= at == wanted;
+        at = place.dir;
+    }
+    if (known)
+        bytes_append(&path, known->text, known->size);
+    const struct step *first = (const struct step *)(const void *)steps.data;
+    for (size_t i = steps.size / sizeof *first; i-- > 0 && path.size <= PATH_MAX;)
+        append_name(&path, first[i].dir, first[i].name);
+    struct known_path *made = xmalloc(sizeof *made + path.size);
+    *made = (struct known_path){meets || (known && known->meets), path.size};
+    if (path.size > 0)
+        memcpy(made->text, path.data, path.size);
+    if (l->paths.count >= PATHS_KEPT)
+        forget_paths(l);
+    (void)map_put(&l->paths, dir, made);
+    bytes_release(&steps);
+    bytes_release(&path);
+    return made;
+}
+
+/* The path of an inode at this place, which the caller frees. Sets `*meets` if the inode or a
+ * directory above it is `wanted`. */
+static char *path_at(struct audit_log *l, size_t index, uint64_t inode, struct place place,
+                     uint64_t wanted, bool *meets)
+{
+    struct bytes path = {0};
+    if (inode == 0 || inode == ROOT_INODE)
+        return xstrdup("/");
+    const struct known_path *dir = path_of_dir(l, index, place.dir, wanted);
+    *meets |= dir->meets || inode == wanted;
+    bytes_append(&path, dir->text, dir->size);
+    if (dir->size > PATH_MAX)
+        bytes_append(&path, "/...", 4);
+    append_name(&path, inode, place.name);
+    char *text = memcpy(xcalloc(path.size + 1, 1), path.data, path.size);
+    bytes_release(&path);
+    return text;
+}
+
+static bool is_within(const char *path, const char *top)
+{
+    size_t size = strcmp(top, "/") == 0 ? 0 : strlen(top);
+    return strncmp(path, top, size) == 0 && (path[size] == '\0' || path[size] == '/');
+}
+
+/* False if the directory of a file's event shows that it cannot match. That spares its listing. */
+static bool may_match(struct audit_log *l, const struct audit_filter *f, size_t index,
+                      const struct rec_audit_event *e)
+{
+    bool meets = e->inode == f->inode;
+    if (!f->path || meets || e->dir == 0 || e->dir == ROOT_INODE)
+        return true;
+    char *dir = path_at(l, index, e->dir, place_at(l, index, e->dir, 0), f->inode, &meets);
+    meets = meets || is_within(dir, f->path) || is_within(f->path, dir);
+    free(dir);
+    return meets;
+}
+
+/* True if it matches. The caller frees its paths in any case. */
+static bool resolve(struct audit_log *l, const struct audit_filter *f, size_t index,
+                    struct audit_entry *ret)
+{
+    struct rec_audit_event e = event_at(l, index);
+    struct place place = {e.dir, e.name};
+    bool meets = false;
+    *ret = (struct audit_entry){.number = l->first + index, .event = e};
+    if (S_ISDIR(e.mode) && e.name.size > 0 &&
+        (e.kind != AUDIT_CREATE || map_get(&l->paths, e.inode)))
+        forget_paths(l);
+    if (e.time_ns < f->since_ns)
+        return false;
+    if (e.kind == AUDIT_ADMIN)
+        return !f->path;
+    if (e.name.size == 0 && !may_match(l, f, index, &e))
+        return false;
+    if (e.name.size == 0 && e.inode != ROOT_INODE)
+        place = place_at(l, index, e.inode, e.dir);
+    ret->path = path_at(l, index, e.inode, place, f->inode, &meets);
+    if (e.kind == AUDIT_RENAME)
+        ret->new_path =
+            path_at(l, index, e.inode, (struct place){e.new_dir, e.new_name}, f->inode, &meets);
+    if (!f->path || meets || is_within(ret->path, f->path))
+        return true;
+    return ret->new_path && (map_get(f->above, e.inode) || is_within(ret->new_path, f->path) ||
+                             is_within(f->path, ret->path) || is_within(f->path, ret->new_path));
+}
+
+/* ---- all of it ---- */
+
+static void resolve_all(struct audit_log *l, const struct audit_filter *f, audit_entry_fn *each,
+                        void *arg)
+{
+    forget_paths(l);
+    for (size_t i = 0; l->status == 0 && i < l->read_count; i++) {
+        struct audit_entry entry;
+        if (resolve(l, f, i, &entry) && each)
+            each(arg, &entry);
+        free(entry.path);
+        free(entry.new_path);
+    }
+}
+
+static void release(struct audit_log *l)
+{
+    MAP_EACH(e, &l->moves)
+        bytes_release(e->value);
+    MAP_EACH(e, &l->directories)
+        map_release_and_free(&((struct directory *)e->value)->names);
+    map_release_and_free(&l->moves);
+    map_release_and_free(&l->directories);
+    map_release_and_free(&l->paths);
+    bytes_release(&l->rows);
+    bytes_release(&l->offsets);
+}
+
+int audit_log_read(struct blocking_client *client, const struct audit_filter *filter,
+                   audit_entry_fn *each, void *arg, struct audit_log *ret_log, struct err_text *why)
+{
+    struct audit_log *l = ret_log;
+    *l = (struct audit_log){.client = client, .first = filter->from};
+    map_init(&l->moves, (uint64_t)wall_now_ns());
+    map_init(&l->directories, l->moves.seed);
+    fetch_events(l, filter->since_ns);
+    l->read_count = l->count;
+    for (l->has_asked = true; l->status == 0 && l->has_asked;) {
+        l->has_asked = false;
+        resolve_all(l, filter, NULL, NULL);
+        if (l->has_asked)
+            fetch_events(l, 0);
+    }
+    resolve_all(l, filter, each, arg); /* it asks nothing, so it cannot fail half-way */
+    release(l);
+    *why = l->why;
+    return l->status;
+}
+
+int audit_log_find_start(struct blocking_client *client, int64_t *ret_ns, struct err_text *why)
+{
+    struct bytes out = {0};
+    struct msg_audit_list_r r = {.first = 0};
+    struct rec_audit_event oldest;
+    int status = admin_ask(client, MESSAGE(audit_list), MSG_audit_list_r, &out, why);
+    status = status ? status : decode_audit_list_r(bytes_slice(&out), &r);
+    *ret_ns = r.first > 0 && rec_audit_event_next(&r.events.raw, &oldest) ? oldest.time_ns : 0;
+    bytes_release(&out);
+    return status;
+}

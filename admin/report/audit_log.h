@@ -1,0 +1,54 @@
+/* Reads the audit log, and finds the path that each event had at its time
+ * (docs/internals/audit.md). It keeps the events that it has fetched in memory, and the names of
+ * the directories that it has listed. One thread; all may block. */
+#ifndef CAIRN_ADMIN_REPORT_AUDIT_LOG_H
+#define CAIRN_ADMIN_REPORT_AUDIT_LOG_H
+
+#include "common/base/map.h"
+#include "common/wire/audit.h"
+#include "admin/requests/admin.h"
+
+struct audit_log {
+    struct blocking_client *client; /* borrowed */
+    uint64_t first;                 /* the number of the first fetched event */
+    size_t count;
+    size_t read_count;     /* the first so many can be read; the others only tell of later names */
+    bool is_on, is_capped; /* as in audit_list_r */
+    uint64_t end;          /* the same */
+    /* private */
+    struct bytes rows, offsets;
+    struct map moves, directories, paths;
+    bool has_asked;
+    int status;
+    struct err_text why;
+};
+
+/* One event with its paths. A name that is no longer known appears as "(inode 12)". Beyond PATH_MAX
+ * bytes, "..." stands for the further directories. */
+struct audit_entry {
+    uint64_t number;
+    struct rec_audit_event event;
+    char *path, *new_path; /* NULL: it has none */
+};
+
+/* What to read. All zero: everything. */
+struct audit_filter {
+    uint64_t from; /* the number of the first event */
+    int64_t since_ns;
+    const char *path; /* events at or below it, and renames of the directories above it */
+    uint64_t inode;   /* with `path`: what is there now. Also its events under earlier paths */
+    const struct map *above; /* with `path`: the directories above it now. Also their renames */
+};
+
+/* Calls `each` for the matching events up to the present, oldest first. The entry is borrowed.
+ * Afterwards the public fields of `*ret_log` are valid, also after an error, and the next event has
+ * the number first + read_count. The errors of admin_ask; -ERR_BUSY if the log rotates faster than
+ * it can be read. */
+typedef void audit_entry_fn(void *arg, const struct audit_entry *entry);
+int audit_log_read(struct blocking_client *client, const struct audit_filter *filter,
+                   audit_entry_fn *each, void *arg, struct audit_log *ret_log,
+                   struct err_text *why);
+/* The time of the oldest event, if older ones have been removed; else 0. */
+int audit_log_find_start(struct blocking_client *client, int64_t *ret_ns, struct err_text *why);
+
+#endif

@@ -1,0 +1,67 @@
+/* Reports fault tolerance; see tolerances.h. */
+#include "admin/report/tolerances.h"
+
+#include "common/base/tolerance.h"
+
+#include "common/base/banned.h"
+
+static struct tolerance_text text_of(const struct msg_status_r *s, uint32_t packed)
+{
+    return tolerance_text(tolerance_unpack(packed), s->rack_count, s->zone_count);
+}
+
+void tolerances_print(FILE *out, const struct msg_status_r *s)
+{
+    const char *head = "survives";
+    struct rec_table_tolerance t;
+    for (struct slice at = s->tolerances.raw; rec_table_tolerance_next(&at, &t); head = "") {
+        (void)fprintf(out, "%-8s %s: ", head, layout_text(t.layout).text);
+        if (tolerance_unpack(t.now).of[DOMAIN_DISK] < 0)
+            (void)fprintf(out, "partly unavailable");
+        else
+            (void)fprintf(out, "the loss of %s", text_of(s, t.now).text);
+        if (t.now != t.placed)
+            (void)fprintf(out, " (when not degraded: %s)", text_of(s, t.placed).text);
+        (void)fputc('\n', out);
+    }
+}
+
+static json_t *tolerance_json(uint32_t packed)
+{
+    struct tolerance t = tolerance_unpack(packed);
+    return json_pack("{s:i s:i s:i s:i}", "disks", t.of[DOMAIN_DISK], "servers",
+                     t.of[DOMAIN_SERVER], "racks", t.of[DOMAIN_RACK], "zones", t.of[DOMAIN_ZONE]);
+}
+
+json_t *tolerances_json(const struct msg_status_r *s)
+{
+    json_t *layouts = json_array();
+    struct rec_table_tolerance t;
+    for (struct slice at = s->tolerances.raw; rec_table_tolerance_next(&at, &t);)
+        json_array_append_new(
+            layouts, json_pack("{s:s s:o s:o s:o}", "layout", layout_text(t.layout).text, "now",
+                               tolerance_json(t.now), "placed", tolerance_json(t.placed), "wanted",
+                               tolerance_json(t.wanted)));
+    return json_pack("{s:I s:I s:o}", "racks", (json_int_t)s->rack_count, "zones",
+                     (json_int_t)s->zone_count, "layouts", layouts);
+}
+
+/* Disks that are down have lines of their own, so this one judges only the placement. */
+void health_judge_tolerances(const struct msg_status_r *s, struct health_report *r)
+{
+    char text[HEALTH_LINE_MAX];
+    struct rec_table_tolerance t;
+    for (struct slice at = s->tolerances.raw; rec_table_tolerance_next(&at, &t);) {
+        if (!tolerance_is_below(tolerance_unpack(t.placed), tolerance_unpack(t.wanted)))
+            continue;
+        (void)snprintf(text, sizeof text,
+                       "LOW_TOLERANCE  cold files with %s survive the loss of %s, but their cold "
+                       "rule requires that they survive the loss of %s, as replicas would; add "
+                       "servers, or set the rule again with another code or with --force; to find "
+                       "the directory, run: cairn storage ls",
+                       layout_text(t.layout).text, text_of(s, t.placed).text,
+                       text_of(s, t.wanted).text);
+        health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
+        return;
+    }
+}

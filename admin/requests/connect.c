@@ -1,0 +1,132 @@
+/* Which cluster a command means, and a client for it. */
+#define _GNU_SOURCE /* O_PATH */
+#include "admin/requests/connect.h"
+
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include "common/base/dir.h"
+#include "admin/text/wait_notice.h"
+#include "admin/requests/follow.h"
+
+int cluster_of_fd(int fd, char ret_cluster[CLUSTER_TEXT_MAX])
+{
+    char path[FD_PATH_SIZE], text[CLUSTER_TEXT_MAX];
+    uid_t owner;
+    ssize_t size = getxattr(fd_path(fd, path), "user.cairn.cluster", text, sizeof text - 1);
+    if (size <= 0 || !dir_is_in_cairn(fd, &owner) || (owner != 0 && owner != geteuid()))
+        return -ERR_NO_ENTRY;
+    (void)snprintf(ret_cluster, CLUSTER_TEXT_MAX, "%.*s", (int)size, text);
+    return 0;
+}
+
+int cluster_of_path(const char *path, char ret_cluster[CLUSTER_TEXT_MAX])
+{
+    int fd = follow_open(path, O_PATH);
+    if (fd < 0)
+        return -ERR_NO_ENTRY;
+    int status = cluster_of_fd(fd, ret_cluster);
+    (void)close(fd);
+    return status;
+}
+
+bool cluster_find(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MAX])
+{
+    char real[PATH_MAX];
+    const char *named = option_text(a, "cluster");
+    if (!named)
+        named = getenv("CAIRN_CLUSTER");
+    const char *line = getenv("CAIRN_KEY"); /* addresses, '/', key */
+    if ((!named || !*named) && line && strrchr(line, '/')) {
+        (void)snprintf(ret_cluster, CLUSTER_TEXT_MAX, "%.*s", (int)(strrchr(line, '/') - line),
+                       line);
+        return true;
+    }
+    if (!named || !*named) {
+        (void)snprintf(ret_cluster, CLUSTER_TEXT_MAX, CLIENT_DIR_DEFAULT);
+        return cluster_of_path(".", ret_cluster) == 0 ||
+               access(CLIENT_DIR_DEFAULT "/metaservers", F_OK) == 0;
+    }
+    (void)snprintf(ret_cluster, CLUSTER_TEXT_MAX, "%s",
+                   dir_is_meant(named) && realpath(named, real) ? real : named);
+    return true;
+}
+
+int cluster_of(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MAX])
+{
+    if (cluster_find(a, ret_cluster))
+        return EXIT_GOOD;
+    return complain_text(
+        EXIT_USAGE,
+        "no cluster was specified\n"
+        "  try: --cluster DIRECTORY (created by cairn dev up, or containing the files metaservers "
+        "and key), or set CAIRN_CLUSTER, or run the command inside a mount");
+}
+
+static int start_client(const struct client_options *options, struct blocking_client **ret_client)
+{
+    char why[BLOCKING_WHY_SIZE] = "";
+    wait_notice_begin();
+    int status = blocking_start(options, ret_client, why);
+    wait_notice_end();
+    if (status == 0)
+        return EXIT_GOOD;
+    if (status == -ERR_REFUSED || status == -ERR_CONFIG) /* any other command would fail alike */
+        return complain_text((enum exit_code)exit_of(status), "%s", why);
+    char path[CLUSTER_TEXT_MAX + 16];
+    (void)snprintf(path, sizeof path, "%s/cluster.ini", options->cluster);
+    bool is_dir = access(path, F_OK) == 0; /* of cairn dev */
+    return complain_text((enum exit_code)exit_of(status),
+                         "cannot reach the cluster %s: %s\n  %s\n  try: cairn meta ls --cluster "
+                         "%s%s%s%s",
+                         options->cluster, err_text(status), why, options->cluster,
+                         is_dir ? ", cairn dev start --dir " : "", is_dir ? options->cluster : "",
+                         is_dir ? " all" : "");
+}
+
+int connect_to(const char *cluster, struct blocking_client **ret_client)
+{
+    struct client_options options = {.cluster = cluster, .no_cache = true};
+    return start_client(&options, ret_client);
+}
+
+int connect_copying(const char *cluster, struct blocking_client **ret_client)
+{
+    struct client_options options = {.cluster = cluster};
+    return start_client(&options, ret_client);
+}
+
+int connect_patient(const char *cluster, struct blocking_client **ret_client)
+{
+    enum { PATIENT_MS = 90000 }; /* above the default, which tells the leader (keeps.h) */
+    struct client_options options = {.cluster = cluster, .deadline_ms = PATIENT_MS};
+    return start_client(&options, ret_client);
+}
+
+int connect_admin(const char *cluster, struct blocking_client **ret_client)
+{
+    struct client_options options = {
+        .cluster = cluster, .no_session = true, .no_cache = true, .deadline_ms = ADMIN_DEADLINE_MS};
+    return start_client(&options, ret_client);
+}
+
+int status_fetch(struct blocking_client *b, struct bytes *bytes, struct msg_status_r *ret_status,
+                 struct err_text *why)
+{
+    uint16_t code;
+    struct bytes body = {0};
+    struct msg_status ask = {0};
+    encode_status(&body, &ask);
+    wait_notice_begin();
+    int status = blocking_leader_call(b, MSG_status, bytes_slice(&body), &code, bytes, why);
+    wait_notice_end();
+    bytes_release(&body);
+    if (status != 0)
+        return status;
+    return code == MSG_status_r ? decode_status_r(bytes_slice(bytes), ret_status) : -ERR_PROTOCOL;
+}

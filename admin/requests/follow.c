@@ -1,0 +1,135 @@
+/* A path is opened name by name, so the link that was checked is the one that is followed. */
+#define _GNU_SOURCE /* O_PATH */
+#include "admin/requests/follow.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/magic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#include "common/base/err.h"
+#include "common/base/xalloc.h"
+#include "tools/cli/command.h"
+
+#include "common/base/banned.h"
+
+const char *fd_path(int fd, char ret_path[FD_PATH_SIZE])
+{
+    (void)snprintf(ret_path, FD_PATH_SIZE, "/proc/self/fd/%d", fd);
+    return ret_path;
+}
+
+int follow_check(const char *path, uint32_t link_uid, uint32_t target_uid)
+{
+    static bool has_told;
+    if (geteuid() != 0 || link_uid == 0 || link_uid == target_uid)
+        return 0;
+    if (!has_told)
+        (void)complain_text(EXIT_NOT_ALLOWED,
+                            "%s: a symbolic link owned by uid %u points to a file owned by uid %u\n"
+                            "  for safety, root does not follow such links; if you mean that file, "
+                            "specify its real path",
+                            path, link_uid, target_uid);
+    has_told = true;
+    return -ERR_ACCESS;
+}
+
+static int open_at(int at, const char *name, int flags)
+{
+    int fd = openat(at, name, flags | O_CLOEXEC);
+    return fd >= 0 ? fd : err_from_errno(errno);
+}
+
+struct walk {
+    const char *whole;
+    unsigned links;
+};
+
+static int walk_path(struct walk *w, int from, const char *path);
+
+/* Opens what `link`, which is `name` in `at`, leads to. */
+static int open_behind(struct walk *w, int at, const char *name, int link, uint32_t link_uid)
+{
+    struct statfs fs;
+    struct stat st;
+    if (++w->links > LINKS_MAX)
+        return -ERR_LOOP;
+    if (fstatfs(link, &fs) == 0 && fs.f_type == PROC_SUPER_MAGIC) /* the kernel must follow it */
+        return open_at(at, name, O_PATH);
+    char *text = xcalloc(PATH_MAX + 1, 1);
+    int fd =
+        readlinkat(link, "", text, PATH_MAX) < 0 ? err_from_errno(errno) : walk_path(w, at, text);
+    free(text);
+    if (fd < 0)
+        return fd;
+    int status =
+        fstat(fd, &st) == 0 ? follow_check(w->whole, link_uid, st.st_uid) : err_from_errno(errno);
+    if (status != 0)
+        (void)close(fd);
+    return status == 0 ? fd : status;
+}
+
+static int walk_name(struct walk *w, int at, const char *name)
+{
+    struct stat st;
+    int fd = open_at(at, name, O_PATH | O_NOFOLLOW | O_DIRECTORY); /* this starts an automount */
+    if (fd != -ERR_NOT_DIR)
+        return fd;
+    fd = open_at(at, name, O_PATH | O_NOFOLLOW);
+    if (fd < 0)
+        return fd;
+    int status = fstat(fd, &st) == 0 ? 0 : err_from_errno(errno);
+    if (status == 0 && !S_ISLNK(st.st_mode))
+        return fd;
+    int next = status == 0 ? open_behind(w, at, name, fd, st.st_uid) : status;
+    (void)close(fd);
+    return next;
+}
+
+static int walk_path(struct walk *w, int from, const char *path)
+{
+    char *names = xstrdup(path), *state;
+    int fd = *path ? open_at(from, *path == '/' ? "/" : ".", O_PATH) : -ERR_NO_ENTRY;
+    for (char *name = strtok_r(names, "/", &state); name && fd >= 0;
+         name = strtok_r(NULL, "/", &state)) {
+        int at = fd;
+        fd = walk_name(w, at, name);
+        (void)close(at);
+    }
+    free(names);
+    return fd;
+}
+
+int follow_open(const char *path, int flags)
+{
+    char same[FD_PATH_SIZE];
+    if (geteuid() != 0)
+        return open_at(AT_FDCWD, path, flags);
+    int found = walk_path(&(struct walk){.whole = path}, AT_FDCWD, path);
+    if (found < 0)
+        return found;
+    bool wants_dir = path[strlen(path) - 1] == '/';
+    int fd = open_at(AT_FDCWD, fd_path(found, same), flags | (wants_dir ? O_DIRECTORY : 0));
+    (void)close(found);
+    return fd;
+}
+
+int follow_real(const char *path, char ret_real[PATH_MAX])
+{
+    char same[FD_PATH_SIZE];
+    struct stat st;
+    int fd = follow_open(path, O_PATH);
+    if (fd < 0)
+        return fd;
+    ssize_t size = readlink(fd_path(fd, same), ret_real, PATH_MAX);
+    (void)close(fd);
+    if (size <= 0 || size == PATH_MAX)
+        return -ERR_NAME_TOO_LONG;
+    ret_real[size] = '\0'; /* or "pipe:[7]", or "/a (deleted)" */
+    return *ret_real == '/' && lstat(ret_real, &st) == 0 ? 0 : -ERR_NO_ENTRY;
+}

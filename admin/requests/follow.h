@@ -1,0 +1,26 @@
+/* Paths of the command line, which may lead through directories of other users (S42).
+ *
+ * Root follows another user's symbolic link only to something that belongs to this user. Else the
+ * user would choose what root reads, replaces or removes. Other callers follow all links. The first
+ * refusal is explained on standard error. One thread at a time. */
+#ifndef CAIRN_ADMIN_REQUESTS_FOLLOW_H
+#define CAIRN_ADMIN_REQUESTS_FOLLOW_H
+
+#include <limits.h>
+#include <stdint.h>
+
+enum { FD_PATH_SIZE = 32, LINKS_MAX = 40 /* in one path, as in the kernel */ };
+
+/* Applies this rule to one link: 0 or -ERR_ACCESS. `path` is for the message. */
+int follow_check(const char *path, uint32_t link_uid, uint32_t target_uid);
+
+/* open(2) by that rule, without O_CREAT. Returns a descriptor for the caller, or a negated err. */
+int follow_open(const char *path, int flags);
+/* realpath(3) by that rule. -ERR_NO_ENTRY also for what has no path, such as a pipe. */
+int follow_real(const char *path, char ret_real[PATH_MAX]);
+
+/* "/proc/self/fd/N", for calls that take no O_PATH descriptor. A call that follows this path
+ * reaches the open file, and goes no further if that is a symbolic link. Any thread. */
+const char *fd_path(int fd, char ret_path[FD_PATH_SIZE]);
+
+#endif

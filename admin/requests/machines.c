@@ -1,0 +1,95 @@
+/* The machines of metaservers, by name. targets.h declares these functions. */
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/escape.h"
+#include "admin/text/text.h"
+#include "admin/requests/targets.h"
+
+#include "common/base/banned.h"
+
+static bool find_target_at(const struct msg_status_r *s, struct slice address,
+                           struct rec_target_status *ret)
+{
+    for (struct slice at = s->targets.raw; rec_target_status_next(&at, ret);)
+        if (ret->state != TARGET_OUT && is_one_machine(ret->address, address))
+            return true;
+    return false;
+}
+
+bool is_metadata_only(const struct msg_status_r *s, const struct rec_meta_status *m)
+{
+    struct rec_target_status t;
+    return m->metadata_only && !find_target_at(s, m->address, &t);
+}
+
+const char *meta_machine_name(const struct msg_status_r *s, const struct rec_meta_status *m,
+                              char ret_name[TARGET_NAME_MAX])
+{
+    struct rec_target_status t;
+    if (find_target_at(s, m->address, &t))
+        return server_name(s, &t, ret_name);
+    return escape_text(machine_of(m->address).size ? m->machine : slice_str(""), ret_name,
+                       TARGET_NAME_MAX);
+}
+
+bool target_set_has_meta(const struct target_set *set, uint32_t node)
+{
+    for (unsigned i = 0; i < set->meta_count; i++)
+        if (set->metas[i] == node)
+            return true;
+    return false;
+}
+
+/* *ret_node is 0 if no metadata-only machine has this name. A new one may have the name of the one
+ * that it replaces. */
+static int find_machine(const struct msg_status_r *s, const char *word, uint32_t *ret_node,
+                        struct err_text *why)
+{
+    struct rec_meta_status m;
+    char number[TEXT_SIZE];
+    uint32_t node = 0;
+    for (struct slice at = s->metas.raw; rec_meta_status_next(&at, &m);) {
+        (void)snprintf(number, sizeof number, "m%u", m.node);
+        if (!is_metadata_only(s, &m) ||
+            (strcmp(word, number) != 0 && !slice_equal(m.machine, slice_str(word))))
+            continue;
+        if (node != 0)
+            return err_set(ERR_INVALID, why, "two servers are named %.60s; specify m%u or m%u",
+                           word, node, m.node);
+        node = m.node;
+    }
+    *ret_node = node;
+    return 0;
+}
+
+int machines_choose(const struct msg_status_r *s, const char *const *names, unsigned name_count,
+                    struct target_set *ret_set, struct err_text *why)
+{
+    const char *servers[TARGETS_CHOSEN_MAX] = {NULL};
+    struct target_set small = {0}, one;
+    unsigned count = 0;
+    if (name_count > TARGETS_CHOSEN_MAX)
+        return err_set(ERR_LIMIT, why, "you can specify at most %d servers at once",
+                       TARGETS_CHOSEN_MAX);
+    for (unsigned i = 0; i < name_count; i++) {
+        uint32_t node = 0;
+        size_t size = strlen(small.text);
+        (void)snprintf(small.text + size, sizeof small.text - size, "%s%s", i ? " " : "", names[i]);
+        bool is_server = targets_choose(s, &names[i], 1, false, &one, why) != -ERR_NO_ENTRY;
+        int status = is_server ? 0 : find_machine(s, names[i], &node, why);
+        if (status != 0)
+            return status;
+        if (node == 0)
+            servers[count++] = names[i];
+        else if (!target_set_has_meta(&small, node) && small.meta_count < METAS_CHOSEN_MAX)
+            small.metas[small.meta_count++] = node;
+    }
+    int status = targets_choose(s, servers, count, false, ret_set, why);
+    if (status != 0)
+        return status;
+    ret_set->meta_count = small.meta_count;
+    memcpy(ret_set->metas, small.metas, sizeof small.metas);
+    memcpy(ret_set->text, small.text, sizeof small.text);
+    return 0;
+}

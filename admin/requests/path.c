@@ -1,0 +1,409 @@
+/* Where a path of the command line is. */
+#define _GNU_SOURCE
+#include "admin/requests/path.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/base/xalloc.h"
+#include "admin/requests/follow.h"
+
+int place_join(const char *dir, const char *name, char ret_path[PATH_MAX])
+{
+    size_t size = strlen(dir);
+    bool slash = size == 0 || dir[size - 1] != '/';
+    int length = snprintf(ret_path, PATH_MAX, "%s%s%s", dir, slash ? "/" : "", name);
+    return length > 0 && length < PATH_MAX ? 0 : -ERR_NAME_TOO_LONG;
+}
+
+bool place_is_dots(const char *word)
+{
+    const char *path = strncmp(word, "cairn:", 6) == 0 ? word + 6 : word;
+    size_t size = strlen(path), dots = 0;
+    while (size > 0 && path[size - 1] == '/')
+        size--;
+    while (dots < size && path[size - 1 - dots] == '.')
+        dots++;
+    return (dots == 1 || dots == 2) && (dots == size || path[size - 1 - dots] == '/');
+}
+
+bool place_wants_dir(const char *word)
+{
+    size_t size = strlen(word);
+    return size > 0 && word[size - 1] == '/';
+}
+
+int place_split(const char *path, char ret_dir[PATH_MAX], const char **ret_name)
+{
+    size_t size = strlen(path);
+    while (size > 0 && path[size - 1] == '/')
+        size--;
+    size_t at = size;
+    while (at > 0 && path[at - 1] != '/')
+        at--;
+    if (size == at || size >= PATH_MAX || place_is_dots(path))
+        return -ERR_INVALID;
+    memcpy(ret_dir, path, size);
+    ret_dir[size] = '\0';
+    *ret_name = ret_dir + at;
+    if (at > 0)
+        ret_dir[at - 1] = '\0';
+    return 0;
+}
+
+/* Identifies a mount. A bind mount has the same device, but its own mount id. Kernels before 5.8
+ * report no id. */
+struct mount_id {
+    uint64_t mount, inode;
+    uint32_t major, minor;
+};
+
+static int mount_of(const char *path, struct mount_id *ret)
+{
+    struct statx x = {0};
+    int fd = follow_open(path, O_PATH);
+    if (fd < 0)
+        return fd;
+    int status =
+        statx(fd, "", AT_EMPTY_PATH, STATX_INO | STATX_MNT_ID, &x) == 0 ? 0 : err_from_errno(errno);
+    (void)close(fd);
+    *ret = (struct mount_id){.mount = x.stx_mask & STATX_MNT_ID ? x.stx_mnt_id : 0,
+                             .inode = x.stx_ino,
+                             .major = x.stx_dev_major,
+                             .minor = x.stx_dev_minor};
+    return status;
+}
+
+/* The part of an absolute path behind the root of its mount, which is the root of the cluster. */
+static int strip_mount(const char *real, char ret_path[PATH_MAX])
+{
+    char above[PATH_MAX];
+    struct mount_id here = {0}, there = {0};
+    size_t root = strlen(real);
+    (void)snprintf(above, sizeof above, "%s", real);
+    int status = mount_of(real, &here);
+    if (status != 0)
+        return status;
+    for (;;) {
+        char *slash = strrchr(above, '/');
+        if (!slash)
+            break;
+        *slash = '\0';
+        if (mount_of(*above ? above : "/", &there) != 0 || there.mount != here.mount ||
+            there.major != here.major || there.minor != here.minor)
+            break;
+        here.inode = there.inode;
+        root = strlen(above);
+    }
+    if (here.inode != ROOT_INODE)
+        return -ERR_CROSS_DEVICE;
+    (void)snprintf(ret_path, PATH_MAX, "%s", real[root] ? real + root : "/");
+    return 0;
+}
+
+/* Resolves the directory of the last name. That name may be missing, or a link that must not be
+ * followed. */
+static int dir_of(const char *text, const char **ret_name, char dir[PATH_MAX],
+                  char ret_real[PATH_MAX])
+{
+    if (place_split(text, dir, ret_name) != 0)
+        return -ERR_INVALID;
+    bool is_bare = *ret_name == dir; /* there is nothing in front of the name */
+    return follow_real(is_bare ? "." : *dir ? dir : "/", ret_real);
+}
+
+int place_parse(const char *text, struct place *ret_place)
+{
+    char real[PATH_MAX], dir[PATH_MAX], inside[PATH_MAX];
+    const char *name = NULL;
+    struct stat st, above;
+    *ret_place = (struct place){.is_remote = strncmp(text, "cairn:", 6) == 0};
+    if (ret_place->is_remote) {
+        int size = snprintf(ret_place->path, PATH_MAX, "%s%s", text[6] == '/' ? "" : "/", text + 6);
+        return size < PATH_MAX ? 0 : -ERR_NAME_TOO_LONG;
+    }
+    if (snprintf(ret_place->path, PATH_MAX, "%s", text) >= PATH_MAX)
+        return -ERR_NAME_TOO_LONG;
+    /* Ask the path itself first: the parent of a mount's root, or of "..", may lie outside. */
+    bool is_there = lstat(text, &st) == 0;
+    if (is_there && !S_ISLNK(st.st_mode) && follow_real(text, real) == 0 &&
+        cluster_of_path(real, ret_place->cluster) == 0) {
+        ret_place->is_remote = true;
+        return strip_mount(real, ret_place->path);
+    }
+    /* Links, devices and unreadable files do not show their cluster: ask the directory. */
+    int status = dir_of(text, &name, dir, real);
+    if (status == -ERR_ACCESS && geteuid() == 0) /* a link that root does not follow */
+        return status;
+    if (status != 0 || cluster_of_path(real, ret_place->cluster) != 0 ||
+        (is_there && (stat(real, &above) != 0 || above.st_dev != st.st_dev))) {
+        *ret_place->cluster = '\0';
+        return 0;
+    }
+    ret_place->is_remote = true;
+    status = strip_mount(real, inside);
+    return status == 0 ? place_join(inside, name, ret_place->path) : status;
+}
+
+/* ---- links in the cluster ---- */
+
+static int link_meaning(struct blocking_client *b, const char *cluster, const char *link,
+                        uint64_t inode, char ret_path[PATH_MAX])
+{
+    char dir[PATH_MAX];
+    const char *name;
+    struct bytes text = {0};
+    struct place place = {0};
+    int status = blocking_readlink(b, caller_self(), inode, &text);
+    bytes_append(&text, "", 1);
+    const char *target = (const char *)text.data;
+    if (status == 0 && *target == '/') {
+        status = place_parse(target, &place);
+        if (status == 0 && (!place.is_remote || strcmp(place.cluster, cluster) != 0))
+            status = -ERR_CROSS_DEVICE;
+        if (status == 0)
+            (void)snprintf(ret_path, PATH_MAX, "%s", place.path);
+    } else if (status == 0) {
+        status = place_split(link, dir, &name);
+        if (status == 0)
+            status = place_join(dir, target, ret_path);
+    }
+    bytes_release(&text);
+    return status;
+}
+
+int place_follow(struct blocking_client *b, const char *cluster, const char *path,
+                 char ret_path[PATH_MAX], struct wire_attr *ret_attr)
+{
+    char at[PATH_MAX], next[PATH_MAX];
+    struct wire_attr attr;
+    uint32_t link_uid = 0; /* of the last link that was not root's */
+    (void)snprintf(at, sizeof at, "%s", path);
+    for (int links = 0; links <= LINKS_MAX; links++) {
+        int status = blocking_resolve(b, caller_self(), at, &attr);
+        if (status == 0 && (!S_ISLNK(attr.mode) || attr.uid != 0)) {
+            status = follow_check(path, link_uid, attr.uid);
+            link_uid = attr.uid;
+        }
+        if (status == 0 && !S_ISLNK(attr.mode)) {
+            (void)snprintf(ret_path, PATH_MAX, "%s", at);
+            *ret_attr = attr;
+            return 0;
+        }
+        if (status == 0)
+            status = link_meaning(b, cluster, at, attr.inode, next);
+        if (status != 0)
+            return status;
+        (void)snprintf(at, sizeof at, "%s", next);
+    }
+    return -ERR_LOOP;
+}
+
+/* ---- the places of a command ---- */
+
+static int say_two_clusters(const struct arguments *a, unsigned one, const char *one_cluster,
+                            unsigned other, const char *other_cluster)
+{
+    return complain_text(EXIT_USAGE,
+                         "%s is in the cluster %s, but %s is in %s\n"
+                         "  run a separate command for each cluster",
+                         a->words[one], one_cluster, a->words[other], other_cluster);
+}
+
+static int find_cluster(const struct arguments *a, unsigned first, const struct place *places,
+                        char ret_cluster[CLUSTER_TEXT_MAX])
+{
+    enum { NONE = UINT32_MAX };
+    char named[CLUSTER_TEXT_MAX];
+    unsigned mounted = NONE, plain = NONE;
+    for (unsigned i = 0; i < a->word_count - first; i++) {
+        if (!places[i].is_remote)
+            continue;
+        if (!*places[i].cluster)
+            plain = i;
+        else if (mounted == NONE)
+            mounted = i;
+        else if (strcmp(places[i].cluster, places[mounted].cluster) != 0)
+            return say_two_clusters(a, first + mounted, places[mounted].cluster, first + i,
+                                    places[i].cluster);
+    }
+    *ret_cluster = '\0';
+    if (mounted == NONE)
+        return plain == NONE ? EXIT_GOOD : cluster_of(a, ret_cluster);
+    (void)snprintf(ret_cluster, CLUSTER_TEXT_MAX, "%s", places[mounted].cluster);
+    if (plain != NONE && cluster_find(a, named) && strcmp(named, ret_cluster) != 0)
+        return say_two_clusters(a, first + mounted, ret_cluster, first + plain, named);
+    return EXIT_GOOD;
+}
+
+static int parse_words(const struct arguments *a, unsigned first, struct place *places)
+{
+    int code = EXIT_GOOD;
+    for (unsigned i = first; i < a->word_count && code == EXIT_GOOD; i++) {
+        int status = place_parse(a->words[i], &places[i - first]);
+        if (status == -ERR_CROSS_DEVICE)
+            code = complain_text(
+                EXIT_USAGE,
+                "%s: only a subdirectory of the cluster is mounted there\n"
+                "  use cairn:/PATH, relative to the root of the cluster, with --cluster",
+                a->words[i]);
+        else if (status != 0)
+            code = complain(status, "%s", a->words[i]);
+    }
+    return code;
+}
+
+int places_parse(const struct arguments *a, unsigned first, struct place **ret_places,
+                 char ret_cluster[CLUSTER_TEXT_MAX])
+{
+    struct place *places = xcalloc(a->word_count, sizeof *places);
+    int code = parse_words(a, first, places);
+    if (code == EXIT_GOOD)
+        code = find_cluster(a, first, places, ret_cluster);
+    if (code == EXIT_GOOD)
+        *ret_places = places;
+    else
+        free(places);
+    return code;
+}
+
+/* Two names of one cluster do not count, or a destination within the source would go unseen. */
+static bool are_two_clusters(const char *one, const char *other)
+{
+    struct client_cluster a, b;
+    struct err_text why;
+    return client_cluster_parse(one, &a, &why) == 0 && client_cluster_parse(other, &b, &why) == 0 &&
+           memcmp(&a.key.cluster, &b.key.cluster, sizeof a.key.cluster) != 0;
+}
+
+/* False unless the word is in a cluster that is known without the other words. */
+static bool cluster_of_place(const struct arguments *a, const struct place *place,
+                             char ret_cluster[CLUSTER_TEXT_MAX])
+{
+    (void)snprintf(ret_cluster, CLUSTER_TEXT_MAX, "%s", place->cluster);
+    return place->is_remote && (*ret_cluster || cluster_find(a, ret_cluster));
+}
+
+int places_parse_copy(const struct arguments *a, struct place **ret_places,
+                      char ret_cluster[CLUSTER_TEXT_MAX], char ret_source[CLUSTER_TEXT_MAX])
+{
+    struct place *places = xcalloc(a->word_count, sizeof *places);
+    struct arguments sources = *a;
+    sources.word_count--;
+    int code = parse_words(a, 0, places);
+    bool are_two = code == EXIT_GOOD && cluster_of_place(a, &places[0], ret_source) &&
+                   cluster_of_place(a, &places[sources.word_count], ret_cluster) &&
+                   are_two_clusters(ret_source, ret_cluster);
+    *ret_source = '\0';
+    if (code == EXIT_GOOD)
+        code = find_cluster(are_two ? &sources : a, 0, places, are_two ? ret_source : ret_cluster);
+    if (code == EXIT_GOOD)
+        *ret_places = places;
+    else
+        free(places);
+    return code;
+}
+
+/* Skips the places whose code is not EXIT_GOOD, and sets the codes of the others. */
+static void visit(const struct arguments *a, unsigned first, const struct place *places,
+                  struct blocking_client *b, place_fn *each, void *arg, int *codes)
+{
+    for (unsigned i = 0; i < a->word_count - first; i++)
+        if (codes[i] == EXIT_GOOD)
+            codes[i] = places[i].is_remote
+                           ? each(arg, b, places[i].path)
+                           : complain_text(EXIT_USAGE,
+                                           "%s is not in a cluster\n"
+                                           "  use cairn:/PATH or a path inside a mount",
+                                           a->words[first + i]);
+}
+
+static int check_and_visit(const struct arguments *a, unsigned first, const struct place *places,
+                           struct blocking_client *b, place_fn *check, place_fn *each, void *arg)
+{
+    unsigned count = a->word_count - first;
+    int *codes = xcalloc(count + 1, sizeof *codes), code = EXIT_GOOD;
+    bool is_refused = false;
+    if (check)
+        visit(a, first, places, b, check, arg, codes);
+    for (unsigned i = 0; i < count; i++)
+        is_refused |= codes[i] == EXIT_REFUSED;
+    if (!is_refused)
+        visit(a, first, places, b, each, arg, codes);
+    for (unsigned i = 0; i < count; i++)
+        code = codes[i] != EXIT_GOOD ? codes[i] : code;
+    free(codes);
+    return is_refused ? EXIT_REFUSED : code;
+}
+
+int places_change(const struct arguments *a, unsigned first, place_fn *check, place_fn *each,
+                  void *arg)
+{
+    char cluster[CLUSTER_TEXT_MAX] = "";
+    struct blocking_client *b = NULL;
+    struct place *places;
+    int code = places_parse(a, first, &places, cluster);
+    if (code != EXIT_GOOD)
+        return code;
+    if (*cluster)
+        code = connect_to(cluster, &b);
+    if (code == EXIT_GOOD)
+        code = check_and_visit(a, first, places, b, check, each, arg);
+    free(places);
+    int status = b ? blocking_stop(b) : 0;
+    return code == EXIT_GOOD && status != 0 ? complain(status, "closing") : code;
+}
+
+int places_each(const struct arguments *a, unsigned first, place_fn *each, void *arg)
+{
+    return places_change(a, first, NULL, each, arg);
+}
+
+int place_refuse_snapped(const char *path)
+{
+    return complain_text(EXIT_REFUSED,
+                         "%s belongs to a snapshot, and this command works only on live files\n"
+                         "  see: cairn snapshot --help",
+                         path);
+}
+
+int place_live_dir(const char *cluster, const char *path, uint64_t *ret_dir)
+{
+    struct blocking_client *b;
+    struct wire_attr attr;
+    int code = connect_patient(cluster, &b);
+    if (code != EXIT_GOOD)
+        return code;
+    int status = blocking_resolve(b, caller_self(), path, &attr);
+    (void)blocking_stop(b);
+    if (status != 0 || !S_ISDIR(attr.mode))
+        return complain(status ? status : -ERR_NOT_DIR, "%s", path);
+    if (inode_is_snapped(attr.inode))
+        return place_refuse_snapped(path);
+    *ret_dir = attr.inode;
+    return EXIT_GOOD;
+}
+
+const struct client_caller *caller_self(void)
+{
+    static struct client_caller caller;
+    if (!caller.groups) {
+        int count = getgroups(0, NULL);
+        gid_t *groups = xcalloc((size_t)(count > 0 ? count : 0) + 1, sizeof *groups);
+        count = getgroups(count, groups);
+        caller.uid = geteuid();
+        caller.gid = getegid();
+        caller.group_count = count > 0 ? (unsigned)count : 0;
+        caller.groups = groups;
+        caller.removal =
+            (struct client_removal){random_u64() & ~(uint64_t)REMOVAL_OF_SCRATCH, "cairn"};
+        caller.umask = umask(0);
+        (void)umask((mode_t)caller.umask);
+    }
+    return &caller;
+}

@@ -1,0 +1,59 @@
+/* Decides where a path of the command line lies: in a cluster or on this machine. The tools reach a
+ * path in a cluster directly, not through the mount. */
+#ifndef CAIRN_ADMIN_REQUESTS_PATH_H
+#define CAIRN_ADMIN_REQUESTS_PATH_H
+
+#include <limits.h>
+
+#include "admin/requests/connect.h"
+
+struct place {
+    bool is_remote;
+    char path[PATH_MAX]; /* remote: from the root of the cluster, "/a/b"; local: as it was given */
+    char cluster[CLUSTER_TEXT_MAX]; /* of the mount that it lies in; "" for "cairn:/a/b" */
+};
+
+/* "cairn:/a/b" is remote; so is a path inside a mount of Cairn; everything else is local. Symbolic
+ * links in the directories of a path are followed as follow.h says. -ERR_CROSS_DEVICE: only a
+ * part of the cluster is mounted there (mount --bind), so that its path in the cluster is not
+ * known. */
+int place_parse(const char *text, struct place *ret_place);
+/* Whether the last name of a word is "." or "..": no entry that could be made, moved or removed. */
+bool place_is_dots(const char *word);
+/* Whether it ends in "/": then only a directory can be meant. */
+bool place_wants_dir(const char *word);
+/* Splits the last name off a remote path. "/" has none, nor have "/a/." and "/a/..": -ERR_INVALID.
+ */
+int place_split(const char *path, char ret_dir[PATH_MAX], const char **ret_name);
+/* Appends "/name"; -ERR_NAME_TOO_LONG. */
+int place_join(const char *dir, const char *name, char ret_path[PATH_MAX]);
+/* Resolves a path in the cluster, and follows symbolic links at its end. An absolute link is
+ * followed where it leads into a mount of this cluster; else -ERR_CROSS_DEVICE. -ERR_ACCESS: see
+ * follow.h. */
+int place_follow(struct blocking_client *b, const char *cluster, const char *path,
+                 char ret_path[PATH_MAX], struct wire_attr *ret_attr);
+/* Parses the words from `first` on; the caller frees *ret_places. Also finds the cluster of the
+ * remote places: that of their mount, else that of cluster_of. Refuses words of different clusters.
+ * Prints any error, and returns an exit code. */
+int places_parse(const struct arguments *a, unsigned first, struct place **ret_places,
+                 char ret_cluster[CLUSTER_TEXT_MAX]);
+/* The same for a copy, whose last word may lie in another cluster than the others. Theirs is then
+ * `ret_source`; else that is "". */
+int places_parse_copy(const struct arguments *a, struct place **ret_places,
+                      char ret_cluster[CLUSTER_TEXT_MAX], char ret_source[CLUSTER_TEXT_MAX]);
+/* Runs `each` on those words, all of which must be in the cluster. Returns the exit code of the
+ * last failure. */
+typedef int place_fn(void *arg, struct blocking_client *b, const char *path);
+int places_each(const struct arguments *a, unsigned first, place_fn *each, void *arg);
+/* The same, for those that pass `check`. If that refuses one, `each` is not called at all. */
+int places_change(const struct arguments *a, unsigned first, place_fn *check, place_fn *each,
+                  void *arg);
+/* Says that the command does not work in SNAP_DIR. Returns the exit code. */
+int place_refuse_snapped(const char *path);
+/* Resolves a directory outside snapshots, with a session that ends at once. Prints any error, and
+ * returns an exit code. */
+int place_live_dir(const char *cluster, const char *path, uint64_t *ret_dir);
+/* The credentials of this process, for all its requests. */
+const struct client_caller *caller_self(void);
+
+#endif

@@ -1,0 +1,80 @@
+/* Which metaservers leave with their servers, and who takes their places. */
+#include "admin/requests/succession.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/banned.h"
+
+bool targets_find_at(const struct msg_status_r *s, const struct target_set *set,
+                     struct slice address, struct rec_target_status *ret)
+{
+    for (unsigned i = 0; i < set->count; i++)
+        if (target_find(s, set->refs[i].target, ret) && is_one_machine(ret->address, address))
+            return true;
+    return false;
+}
+
+bool succession_is_heir(const struct msg_status_r *s, const struct target_set *leaving,
+                        const struct rec_target_status *t)
+{
+    struct rec_meta_status m;
+    struct rec_target_status other;
+    for (struct slice at = s->metas.raw; rec_meta_status_next(&at, &m);)
+        if (m.voter && is_one_machine(m.address, t->address))
+            return false;
+    return t->state == TARGET_UP && t->admin == TARGET_ACTIVE && machine_of(t->address).size > 0 &&
+           !targets_find_at(s, leaving, t->address, &other);
+}
+
+static void list_heirs(const struct msg_status_r *s, const struct target_set *leaving,
+                       struct succession *plan)
+{
+    enum { LISTED_MAX = 7 }; /* no cluster has more metaservers */
+    struct target_set listed = {0};
+    struct rec_target_status t, other;
+    char name[TARGET_NAME_MAX];
+    for (struct slice at = s->targets.raw;
+         listed.count < LISTED_MAX && rec_target_status_next(&at, &t);) {
+        size_t size = strlen(plan->heirs);
+        if (targets_find_at(s, &listed, t.address, &other) || !succession_is_heir(s, leaving, &t))
+            continue;
+        listed.refs[listed.count++].target = t.target;
+        (void)snprintf(plan->heirs + size, sizeof plan->heirs - size, "%s%s", size ? " " : "",
+                       server_name(s, &t, name));
+    }
+    plan->heir_count = listed.count;
+}
+
+/* Removing a learner, or one that is down, costs the majority nothing. */
+static int worth(const struct rec_meta_status *m)
+{
+    return m->voter ? 1 + (m->up && !m->joining) : 0;
+}
+
+struct succession succession_of(const struct msg_status_r *s, const struct target_set *leaving,
+                                unsigned wanted_before)
+{
+    struct succession plan = {0};
+    struct rec_meta_status m, next = {.node = 0};
+    struct rec_target_status t;
+    unsigned staying = 0;
+    for (struct slice at = s->metas.raw; rec_meta_status_next(&at, &m);) {
+        plan.voters += m.voter;
+        if (!target_set_has_meta(leaving, m.node) && !targets_find_at(s, leaving, m.address, &t))
+            staying += m.voter;
+        else if (next.node == 0 || worth(&m) < worth(&next))
+            next = m;
+    }
+    list_heirs(s, leaving, &plan);
+    /* An even number is a move that is half done. */
+    plan.wanted = plan.voters - (plan.voters > 0 && plan.voters % 2 == 0);
+    if (wanted_before != 0 && plan.wanted > wanted_before) /* two moves are half done */
+        plan.wanted = wanted_before;
+    while (plan.wanted > 3 && plan.wanted > staying + plan.heir_count)
+        plan.wanted -= 2;
+    plan.lacking = plan.wanted > staying ? plan.wanted - staying : 0;
+    plan.next = next.node;
+    plan.may_remove = next.node != 0 && plan.voters - next.voter >= plan.wanted;
+    return plan;
+}

@@ -1,0 +1,173 @@
+/* The Controller service, but for CreateVolume. Each call can be killed at any step, and repeated.
+ */
+#include <stdio.h>
+#include <string.h>
+
+#include "services/csi/methods.h"
+#include "services/csi/volumes.h"
+
+#include "common/base/banned.h"
+
+/* Checks the id of a volume that must exist, and holds it. */
+static bool begin(struct call *c, ProtobufCBinaryData field, struct id *ret_id)
+{
+    return (id_parse(field, false, ret_id) ||
+            call_fail(c, GRPC_NOT_FOUND, "the volume is not of this driver")) &&
+           call_lock(c, "volume", ret_id->volume);
+}
+
+/* ---- volumes ---- */
+
+/* K3: a pod may have turned the trash off. */
+static int remove_deleted(struct volumes *v, const char *id, uint64_t dir)
+{
+    char path[ID_SIZE + sizeof VOLUME_DELETED];
+    struct wire_attr attr;
+    (void)snprintf(path, sizeof path, "%s/" VOLUME_DELETED, id);
+    int status = blocking_lookup(v->client, &volumes_root, dir, slice_str(VOLUME_DELETED), &attr);
+    if (status != 0)
+        return status == -ERR_NO_ENTRY ? 0 : status;
+    status = volumes_run(v, "trash", "on", path, NULL);
+    return status ? status : volumes_run(v, "rm", "-rf", path, NULL);
+}
+
+/* The rename comes first, so that no pod gets a half-removed volume. */
+static int delete (struct volumes *v, const char *id)
+{
+    struct msg_volume_set_r volume;
+    struct wire_attr attr;
+    int status = volume_set(v, id, 0, false, &volume);
+    if (status == -ERR_EXISTS)
+        (void)call_fail(v->call, GRPC_FAILED_PRECONDITION, "%s", v->why.text);
+    if (status != 0)
+        return status == -ERR_NO_ENTRY ? 0 : status;
+    status = remove_deleted(v, id, volume.dir);
+    if (status == 0)
+        status =
+            blocking_rename(v->client, &volumes_root, volume.dir, slice_str(VOLUME_DATA),
+                            volume.dir, slice_str(VOLUME_DELETED), RENAME_FLAG_NOREPLACE, &attr);
+    if (status == 0 || status == -ERR_NO_ENTRY)
+        status = remove_deleted(v, id, volume.dir);
+    if (status == 0)
+        status = volume_sweep(v, id, volume.dir);
+    status = status ? status : volume_drop(v, id);
+    return status == -ERR_NO_ENTRY ? -ERR_BUSY : status; /* another node is at work */
+}
+
+void delete_volume(struct call *c, const void *request)
+{
+    const Csi__Id *r = request;
+    struct volumes v;
+    struct id id;
+    if (!request_has(c, r->id, "volume id") || !id_parse(r->id, false, &id) ||
+        !call_lock(c, "volume", id.volume))
+        return;
+    int status = volumes_open(&v, c);
+    (void)volumes_close(&v, status ? status : delete (&v, id.volume));
+}
+
+void validate_volume(struct call *c, const void *request)
+{
+    const Csi__Validate *r = request;
+    Csi__Confirmed confirmed = CSI__CONFIRMED__INIT;
+    Csi__Validated reply = CSI__VALIDATED__INIT;
+    struct call trial = {.code = GRPC_OK};
+    struct volumes v;
+    struct id id;
+    uint64_t dir;
+    if (!request_has(c, r->id, "volume id") ||
+        (r->n_accesses == 0 && !request_accesses(c, NULL, 0)) || !begin(c, r->id, &id))
+        return;
+    int status = volumes_open(&v, c);
+    if (!volumes_close(&v, status ? status : volume_find(&v, id.volume, &dir)))
+        return;
+    confirmed.accesses = r->accesses;
+    confirmed.n_accesses = r->n_accesses;
+    reply.confirmed = request_accesses(&trial, r->accesses, r->n_accesses) ? &confirmed : NULL;
+    reply.message = trial.text;
+    call_reply(c, &reply.base);
+}
+
+void expand_volume(struct call *c, const void *request)
+{
+    const Csi__Expand *r = request;
+    Csi__Expanded reply = CSI__EXPANDED__INIT;
+    struct msg_volume_set_r volume = {.bytes = 0};
+    struct volumes v;
+    struct id id;
+    if (!r->range) {
+        (void)call_fail(c, GRPC_INVALID_ARGUMENT, "the capacity range is missing");
+        return;
+    }
+    if (!request_has(c, r->id, "volume id") || !request_range(c, r->range) || !begin(c, r->id, &id))
+        return;
+    int status = volumes_open(&v, c);
+    status = status ? status : volume_find(&v, id.volume, &volume.dir);
+    status =
+        status ? status : volume_set(&v, id.volume, (uint64_t)r->range->required, false, &volume);
+    if (status == 0 && !range_has(r->range, volume.bytes))
+        (void)call_fail(c, GRPC_OUT_OF_RANGE, "a volume cannot shrink");
+    reply.bytes = (int64_t)volume.bytes;
+    if (volumes_close(&v, status))
+        call_reply(c, &reply.base);
+}
+
+/* ---- snapshots ---- */
+
+/* A snapshot that was taken stays valid if its volume is deleted before the repeat. */
+static int take(struct volumes *v, const struct id *id, struct volume_snapshot *ret)
+{
+    uint64_t dir;
+    int has_data = volume_find(v, id->volume, &dir);
+    int status = dir != 0 ? snapshot_find(v, dir, id->snapshot, ret) : has_data;
+    if (status == -ERR_NO_ENTRY && (status = has_data) == -ERR_NO_ENTRY)
+        return err_set(ERR_NO_ENTRY, &v->why, "there is no volume %s", id->volume);
+    if (status == 0)
+        status = snapshot_take(v, id->volume, id->snapshot);
+    return status ? status : snapshot_find(v, dir, id->snapshot, ret);
+}
+
+void create_snapshot(struct call *c, const void *request)
+{
+    const Csi__CreateSnapshot *r = request;
+    char name[ID_SIZE], text[2 * ID_SIZE];
+    struct volume_snapshot s = {.bytes = 0};
+    struct volumes v;
+    struct id id;
+    if (!request_has(c, r->volume, "volume id") || !request_has(c, r->name, "name") ||
+        (!id_parse(r->volume, false, &id) &&
+         !call_fail(c, GRPC_NOT_FOUND, "the volume is not of this driver")))
+        return;
+    id_of_name(r->name, name);
+    (void)snprintf(id.snapshot, sizeof id.snapshot, VOLUME_SNAPSHOT_PREFIX "%s", name);
+    (void)snprintf(text, sizeof text, "%s@%s", id.volume, name);
+    if (!call_lock(c, "snapshot", id.snapshot))
+        return;
+    int status = volumes_open(&v, c);
+    if (!volumes_close(&v, status ? status : take(&v, &id, &s)))
+        return;
+    Csi__Time time = CSI__TIME__INIT;
+    Csi__Snapshot snapshot = CSI__SNAPSHOT__INIT;
+    Csi__SnapshotCreated reply = CSI__SNAPSHOT_CREATED__INIT;
+    time.seconds = s.time_ns / 1000000000;
+    time.nanoseconds = (int32_t)(s.time_ns % 1000000000);
+    snapshot.bytes = (int64_t)s.bytes;
+    snapshot.id = text;
+    snapshot.volume = id.volume;
+    snapshot.time = &time;
+    snapshot.ready = true;
+    reply.snapshot = &snapshot;
+    call_reply(c, &reply.base);
+}
+
+void delete_snapshot(struct call *c, const void *request)
+{
+    const Csi__Id *r = request;
+    struct volumes v;
+    struct id id;
+    if (!request_has(c, r->id, "snapshot id") || !id_parse(r->id, true, &id) ||
+        !call_lock(c, "snapshot", id.snapshot))
+        return;
+    int status = volumes_open(&v, c);
+    (void)volumes_close(&v, status ? status : snapshot_remove(&v, id.volume, id.snapshot));
+}

@@ -1,0 +1,332 @@
+/* Volumes and their snapshots (volumes.h). */
+#include "services/csi/volumes.h"
+
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/base/checksum.h"
+#include "services/csi/child.h"
+
+#include "common/base/banned.h"
+
+#define VOLUME_OLD "old." /* a copy that no call can turn into the data any more */
+enum {
+    CLIENTS_MAX = 32, /* a key may have 256 connections to one server */
+    SNAPSHOT_WAIT_MS = 60000,
+    SNAPSHOT_POLL_US = 100000,
+    NAME_SIZE = 32,
+};
+
+const struct client_caller volumes_root = {.uid = 0};
+
+/* ---- the client ---- */
+
+static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
+static pthread_cond_t has_room = PTHREAD_COND_INITIALIZER;
+static unsigned clients;
+
+int volumes_open(struct volumes *v, struct call *c)
+{
+    char why[BLOCKING_WHY_SIZE] = "";
+    struct client_options options = {.cluster = c->driver->cluster, .no_cache = true};
+    *v = (struct volumes){.call = c};
+    (void)pthread_mutex_lock(&mutex);
+    while (clients == CLIENTS_MAX)
+        (void)pthread_cond_wait(&has_room, &mutex);
+    clients++;
+    (void)pthread_mutex_unlock(&mutex);
+    if (blocking_start(&options, &v->client, why) == 0)
+        return 0;
+    v->client = NULL;
+    return err_set(ERR_UNREACHABLE, &v->why, "%.*s", (int)strcspn(why, "\n"), why);
+}
+
+bool volumes_close(struct volumes *v, int status)
+{
+    static const enum grpc_code codes[] = {
+        [ERR_NO_ENTRY] = GRPC_NOT_FOUND,        [ERR_EXISTS] = GRPC_ALREADY_EXISTS,
+        [ERR_REFUSED] = GRPC_PERMISSION_DENIED, [ERR_RANGE] = GRPC_RESOURCE_EXHAUSTED,
+        [ERR_QUOTA] = GRPC_RESOURCE_EXHAUSTED,  [ERR_NO_SPACE] = GRPC_RESOURCE_EXHAUSTED};
+    size_t error = (size_t)-status;
+    if (v->client)
+        (void)blocking_stop(v->client);
+    (void)pthread_mutex_lock(&mutex);
+    clients--;
+    (void)pthread_cond_signal(&has_room);
+    (void)pthread_mutex_unlock(&mutex);
+    if (status == 0 || v->call->code != GRPC_OK)
+        return v->call->code == GRPC_OK;
+    return call_fail(v->call,
+                     error < sizeof codes / sizeof *codes && codes[error] ? codes[error]
+                                                                          : GRPC_UNAVAILABLE,
+                     "%s", *v->why.text ? v->why.text : err_text(status));
+}
+
+static int ask(struct volumes *v, struct wire_message message, struct bytes *reply)
+{
+    struct bytes body = {0};
+    struct err_text why = {""};
+    uint16_t code;
+    message_encode(&body, message);
+    bytes_clear(reply);
+    int status =
+        blocking_leader_call(v->client, message.code, bytes_slice(&body), &code, reply, &why);
+    bytes_release(&body);
+    if (status != 0)
+        v->why = why;
+    return status;
+}
+
+/* ---- directories ---- */
+
+static int find_dir(struct volumes *v, uint64_t parent, const char *name, uint64_t *ret_dir)
+{
+    struct wire_attr attr;
+    int status = blocking_lookup(v->client, &volumes_root, parent, slice_str(name), &attr);
+    status = status == 0 && !S_ISDIR(attr.mode) ? -ERR_NO_ENTRY : status;
+    *ret_dir = status == 0 ? attr.inode : 0;
+    return status;
+}
+
+int volume_find(struct volumes *v, const char *id, uint64_t *ret_dir)
+{
+    uint64_t data;
+    int status = find_dir(v, ROOT_INODE, id, ret_dir);
+    status = status ? status : find_dir(v, *ret_dir, VOLUME_DATA, &data);
+    return status == -ERR_NO_ENTRY ? err_set(ERR_NO_ENTRY, &v->why, "there is no volume %s", id)
+                                   : status;
+}
+
+int volume_set(struct volumes *v, const char *id, uint64_t bytes, bool creates,
+               struct msg_volume_set_r *ret)
+{
+    struct bytes reply = {0};
+    int status = ask(
+        v, MESSAGE(volume_set, .name = slice_str(id), .bytes = bytes, .creates = creates), &reply);
+    status = status ? status : decode_volume_set_r(bytes_slice(&reply), ret);
+    bytes_release(&reply);
+    if (status == -ERR_REFUSED)
+        (void)err_set(ERR_REFUSED, &v->why,
+                      "this node needs a key from: cairn client add NAME --only DIR --volumes");
+    if (status == -ERR_EXISTS)
+        (void)err_set(ERR_EXISTS, &v->why,
+                      "%s has no quota, so it is no volume; see: cairn quota set", id);
+    if (status == -ERR_RANGE)
+        (void)err_set(ERR_RANGE, &v->why, "the cluster has too many quotas for a further volume");
+    return status;
+}
+
+struct xattr_call {
+    struct blocking_call *call;
+    uint64_t inode;
+    const char *name, *text;
+    char *ret_text;
+};
+
+static void on_done(void *arg, int status)
+{
+    blocking_done(((struct xattr_call *)arg)->call, status);
+}
+
+static void on_xattrs(void *arg, int status, const struct client_xattr *list, unsigned count)
+{
+    struct xattr_call *x = arg;
+    for (unsigned i = 0; status == 0 && i < count; i++)
+        if (slice_equal(list[i].name, slice_str(x->name)))
+            (void)snprintf(x->ret_text, XATTR_TEXT_SIZE, "%.*s", (int)list[i].value.size,
+                           (const char *)list[i].value.data);
+    on_done(x, status);
+}
+
+static void start_xattr(struct blocking_call *call, struct client *c, void *arg)
+{
+    struct xattr_call *x = arg;
+    x->call = call;
+    if (x->text)
+        client_set_xattr(c, &volumes_root, x->inode, slice_str(x->name), slice_str(x->text), 0,
+                         on_done, x);
+    else
+        client_xattrs(c, &volumes_root, x->inode, on_xattrs, x);
+}
+
+int volume_get_text(struct volumes *v, uint64_t dir, const char *name,
+                    char ret_text[XATTR_TEXT_SIZE])
+{
+    *ret_text = '\0';
+    return blocking_run(v->client, start_xattr,
+                        &(struct xattr_call){.inode = dir, .name = name, .ret_text = ret_text});
+}
+
+int volume_set_text(struct volumes *v, uint64_t dir, const char *name, const char *text)
+{
+    return blocking_run(v->client, start_xattr,
+                        &(struct xattr_call){.inode = dir, .name = name, .text = text});
+}
+
+/* ---- removal ---- */
+
+int volumes_run(struct volumes *v, const char *verb, const char *word, const char *path,
+                const char *to)
+{
+    char first[PATH_MAX], second[PATH_MAX];
+    struct err_text why;
+    (void)snprintf(first, sizeof first, "cairn:/%s", path);
+    (void)snprintf(second, sizeof second, "cairn:/%s", to ? to : "");
+    const char *argv[] = {
+        "cairn", verb, word, "--cluster", v->call->driver->cluster, first, to ? second : NULL,
+        NULL};
+    if (child_run(argv, &why) == 0)
+        return 0;
+    v->why = why;
+    return strstr(why.text, "quota") ? -ERR_QUOTA : -ERR_IO;
+}
+
+static bool begins_with(struct slice name, const char *prefix)
+{
+    return name.size >= strlen(prefix) && memcmp(name.data, prefix, strlen(prefix)) == 0;
+}
+
+static void note_leftover(void *ret_name, const struct client_dirent *entry)
+{
+    if (begins_with(entry->name, VOLUME_NEW) || begins_with(entry->name, VOLUME_OLD) ||
+        begins_with(entry->name, ".cairn-cp-"))
+        (void)snprintf(ret_name, NAME_LENGTH_MAX + 1, "%.*s", (int)entry->name.size,
+                       (const char *)entry->name.data);
+}
+
+/* K4: the rename comes first. So another node's call cannot take a half-removed copy for whole. */
+static int remove_leftover(struct volumes *v, const char *id, uint64_t dir, const char *name)
+{
+    char old[NAME_SIZE], path[ID_SIZE + NAME_SIZE];
+    struct wire_attr attr;
+    (void)snprintf(old, sizeof old, VOLUME_OLD "%016llx", (unsigned long long)random_u64());
+    (void)snprintf(path, sizeof path, "%s/%s", id, old);
+    int status = blocking_rename(v->client, &volumes_root, dir, slice_str(name), dir,
+                                 slice_str(old), RENAME_FLAG_NOREPLACE, &attr);
+    if (status == 0 && S_ISDIR(attr.mode)) /* or it would push deleted volumes out of the trash */
+        (void)volumes_run(v, "trash", "off", path, NULL);
+    return status == -ERR_NO_ENTRY ? 0 : status ? status : volumes_run(v, "rm", "-rf", path, NULL);
+}
+
+int volume_sweep(struct volumes *v, const char *id, uint64_t dir)
+{
+    int status = 0;
+    for (char name[NAME_LENGTH_MAX + 1] = "?"; status == 0 && *name;) {
+        uint64_t cursor = 0;
+        *name = '\0';
+        for (bool is_end = false; status == 0 && !is_end;)
+            status = blocking_readdir(v->client, &volumes_root, dir, &cursor, note_leftover, name,
+                                      &is_end);
+        if (status == 0 && *name)
+            status = remove_leftover(v, id, dir, name);
+    }
+    return status;
+}
+
+static void on_removed(void *call, int status, const struct wire_attr *attr)
+{
+    (void)attr;
+    blocking_done(call, status);
+}
+
+static void start_rmdir(struct blocking_call *call, struct client *c, void *id)
+{
+    client_rmdir(c, &volumes_root, ROOT_INODE, *(struct slice *)id, on_removed, call);
+}
+
+int volume_drop(struct volumes *v, const char *id)
+{
+    struct slice name = slice_str(id);
+    int status = blocking_run(v->client, start_rmdir, &name);
+    return status == -ERR_NOT_EMPTY || status == -ERR_NO_ENTRY ? 0 : status;
+}
+
+/* ---- snapshots ---- */
+
+int snapshot_find(struct volumes *v, uint64_t dir, const char *name, struct volume_snapshot *ret)
+{
+    char text[XATTR_TEXT_SIZE] = "";
+    struct bytes reply = {0};
+    struct msg_snapshot_list_r list;
+    struct rec_snapshot_info s;
+    int found = -ERR_NO_ENTRY, status = ask(v, MESSAGE(snapshot_list, .dir = dir), &reply);
+    status = status ? status : decode_snapshot_list_r(bytes_slice(&reply), &list);
+    while (status == 0 && found != 0 && rec_snapshot_info_next(&list.snapshots.raw, &s))
+        if (s.token == SNAPSHOT_VOLUME && slice_equal(s.name, slice_str(name)))
+            found = s.dir == dir ? 0 : -ERR_EXISTS;
+    bytes_release(&reply);
+    if (status != 0 || found != 0)
+        return status ? status
+                      : err_set((enum err) - found, &v->why, "%s snapshot is named %s",
+                                found == -ERR_EXISTS ? "another volume's" : "no", name);
+    status = volume_get_text(v, inode_with_prefix(dir, s.prefix), XATTR_SIZE, text);
+    *ret = (struct volume_snapshot){s.number, inode_with_prefix(dir, s.prefix),
+                                    strtoull(text, NULL, 10), s.time_ns};
+    return status;
+}
+
+static int ask_for_snapshot(struct volumes *v, uint64_t dir, const char *name)
+{
+    struct bytes reply = {0};
+    struct msg_paused_r r;
+    int status = ask(
+        v, MESSAGE(snapshot_create, .dir = dir, .name = slice_str(name), .token = SNAPSHOT_VOLUME),
+        &reply);
+    status = status ? status : decode_paused_r(bytes_slice(&reply), &r);
+    bytes_release(&reply);
+    if (status == 0 && r.is_unflushed)
+        return err_set(ERR_BUSY, &v->why,
+                       "the snapshot has not reached the disks yet; see: cairn health");
+    if (status == -ERR_REFUSED) /* volume_set has shown that the key is right */
+        return err_set(
+            ERR_RANGE, &v->why,
+            "volumes get no snapshots once the cluster has %d, or has them of %d directories",
+            SNAPSHOTS_MAX / 4 * 3, SNAPSHOT_LANES / 4 * 3);
+    return status;
+}
+
+/* K9: another call may have deleted the volume just before its snapshot. */
+static int check_has_data(struct volumes *v, const char *id, uint64_t dir, const char *name)
+{
+    struct volume_snapshot s = {.top = 0};
+    uint64_t data;
+    int status = snapshot_find(v, dir, name, &s);
+    if (status != 0 || (status = find_dir(v, s.top, VOLUME_DATA, &data)) != -ERR_NO_ENTRY)
+        return status;
+    status = snapshot_remove(v, id, name);
+    return status ? status : err_set(ERR_NO_ENTRY, &v->why, "the volume %s was deleted", id);
+}
+
+int snapshot_take(struct volumes *v, const char *id, const char *name)
+{
+    char size[NAME_SIZE];
+    struct msg_volume_set_r volume = {.dir = 0};
+    uint64_t end_ms = loop_now_ms() + SNAPSHOT_WAIT_MS;
+    int status = volume_set(v, id, 0, false, &volume);
+    (void)snprintf(size, sizeof size, "%llu", (unsigned long long)volume.bytes);
+    if (status != 0 || (status = volume_set_text(v, volume.dir, XATTR_SIZE, size)) != 0)
+        return status;
+    while ((status = ask_for_snapshot(v, volume.dir, name)) == -ERR_BUSY && loop_now_ms() < end_ms)
+        (void)usleep(SNAPSHOT_POLL_US);
+    return status ? status : check_has_data(v, id, volume.dir, name);
+}
+
+int snapshot_remove(struct volumes *v, const char *id, const char *name)
+{
+    struct bytes reply = {0};
+    struct volume_snapshot s;
+    struct msg_volume_set_r volume;
+    int status = volume_set(v, id, 0, false, &volume);
+    if (status != 0)
+        return status == -ERR_NO_ENTRY || status == -ERR_EXISTS ? 0 : status;
+    status = snapshot_find(v, volume.dir, name, &s);
+    if (status == 0)
+        status = ask(v, MESSAGE(snapshot_remove, .number = s.number), &reply);
+    bytes_release(&reply);
+    return status == 0 || status == -ERR_NO_ENTRY || status == -ERR_EXISTS ? volume_drop(v, id)
+                                                                           : status;
+}

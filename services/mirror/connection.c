@@ -1,0 +1,113 @@
+/* The connections of a standby to both clusters, and its reports (round.h). */
+#include <unistd.h>
+
+#include "services/mirror/round_private.h"
+#include "admin/report/mirrors.h"
+
+#include "common/base/banned.h"
+
+/* ---- connections ---- */
+
+int round_error_at(const char *where, int status, struct err_text *why)
+{
+    struct err_text inner = *why;
+    return status ? err_set((enum err) - status, why, "%s: %.200s", where, inner.text) : 0;
+}
+
+int mirror_open(struct mirror *m, struct err_text *why)
+{
+    char path[PATH_MAX];
+    if (access(mirror_path(m->cluster, MIRROR_RECEIVER "/key", path), F_OK) != 0)
+        return err_set(ERR_NO_ENTRY, why,
+                       "this host has no keys of a mirror; run this as root on the host where "
+                       "cairn mirror follow was run");
+    int status = mirror_home_prepare(m->cluster, why);
+    return status ? status
+                  : AT_STANDBY(
+                        site_open(&m->standby, mirror_path(m->cluster, MIRROR_RECEIVER, path), why),
+                        why);
+}
+
+int mirror_open_source(struct mirror *m, struct err_text *why)
+{
+    char path[PATH_MAX];
+    struct client_cluster source;
+    int status = client_cluster_parse(mirror_path(m->cluster, MIRROR_SOURCE, path), &source, why);
+    if (status == 0)
+        status = site_open(&m->source, path, why);
+    if (status == -ERR_REFUSED || status == -ERR_WRONG_CLUSTER)
+        (void)err_set((enum err) - status, why,
+                      "it does not accept the key; run there: cairn client add NAME --mirror, and "
+                      "here the command that it prints");
+    if (status == 0 && !is_same_id(&m->source.state.cluster, &m->standby.role.source))
+        status = err_set(ERR_WRONG_CLUSTER, why, "it is not the cluster that this one follows");
+    if (status == 0)
+        m->key = source.key.client;
+    else
+        site_close(&m->source);
+    return AT_SOURCE(status, why);
+}
+
+void mirror_close(struct mirror *m)
+{
+    site_close(&m->standby);
+    site_close(&m->source);
+}
+
+/* ---- reports ---- */
+
+void mirror_tell_error(struct mirror *m, const struct err_text *error)
+{
+    struct err_text why;
+    if (m->standby.admin)
+        (void)admin_do(m->standby.admin, MESSAGE(mirror_progress, .error = slice_str(error->text)),
+                       &why);
+}
+
+struct msg_standby_report mirror_make_report(const struct site *standby, const struct site *source)
+{
+    struct rec_standby own = mirrors_own_copy(&standby->status);
+    struct msg_standby_report r = {.cluster = standby->state.cluster,
+                                   .every_s = own.every_s,
+                                   .age_ms = mirrors_age_ms(&standby->status, own.complete_ns),
+                                   .failed = own.failed,
+                                   .is_primary = standby->role.role == SITE_PRIMARY ||
+                                                 standby->role.role == SITE_PROMOTING};
+    if (!site_is_upgraded(source)) {
+        r.failed += own.missing + own.is_suspect;
+        return r;
+    }
+    r.promotion = r.is_primary ? standby->role.promotion : 0;
+    r.paths = own.paths;
+    r.share = own.share;
+    r.missing = own.missing;
+    r.is_suspect = own.is_suspect;
+    r.error = own.error;
+    return r;
+}
+
+int mirror_fetch(struct mirror *m, struct err_text *why)
+{
+    int status = site_fetch(&m->standby, why);
+    return AT_STANDBY(status ? status : site_fetch_status(&m->standby, why), why);
+}
+
+static int send_report(struct mirror *m, bool is_repeat, struct err_text *why)
+{
+    int status = mirror_fetch(m, why);
+    if (status != 0)
+        return status;
+    struct msg_standby_report r = mirror_make_report(&m->standby, &m->source);
+    r.is_repeat = is_repeat;
+    return AT_SOURCE(admin_do(m->source.admin, MESSAGE_OF(standby_report, &r), why), why);
+}
+
+int mirror_report(struct mirror *m, struct err_text *why)
+{
+    return send_report(m, false, why);
+}
+
+int mirror_greet(struct mirror *m, struct err_text *why)
+{
+    return send_report(m, true, why);
+}

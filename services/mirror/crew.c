@@ -1,0 +1,144 @@
+/* Tasks on both clusters of a mirror (crew.h). */
+#include "services/mirror/crew.h"
+
+#include <unistd.h>
+
+#include "common/base/check.h"
+#include "admin/text/text.h"
+#include "transfer/run.h"
+
+#include "common/base/banned.h"
+
+enum {
+    TASKS_MAX = 128,
+    TICK_MS = 200,
+    SHOW_MS = 500,
+    REPORT_MS = 10000, /* also between the lines in a log */
+};
+
+/* ---- jobs ---- */
+
+static void work(void *arg)
+{
+    struct crew *c = arg;
+    while (!list_empty(&c->jobs)) {
+        struct crew_job *job = CONTAINER_OF(c->jobs.next, struct crew_job, node);
+        list_remove(&job->node);
+        job->run(c, job);
+    }
+    if (--c->running == 0)
+        task_wake(c->copy.main);
+}
+
+void crew_add(struct crew *c, struct crew_job *take_job)
+{
+    list_prepend(&c->jobs, &take_job->node);
+    if (c->running < TASKS_MAX) {
+        c->running++;
+        task_start(c->copy.tasks, work, c);
+    }
+}
+
+int crew_wait(struct crew *c)
+{
+    CHECK(task_self(c->copy.tasks) == c->copy.main); /* a job would wait for itself */
+    while (c->running > 0)
+        task_wait(c->copy.tasks);
+    CHECK(list_empty(&c->jobs));
+    return c->copy.over;
+}
+
+/* ---- progress ---- */
+
+static void on_reported(void *arg, int status, uint16_t code, struct slice body, const char *detail)
+{
+    (void)arg, (void)status, (void)code, (void)body, (void)detail; /* another report follows */
+}
+
+static void report(struct crew *c, uint64_t now_ms)
+{
+    const struct copy_counts *n = &c->copy.counts;
+    uint64_t ms = now_ms - c->rate.samples[0].at_ms;
+    struct bytes body = {0};
+    message_encode(
+        &body,
+        MESSAGE(mirror_progress, .bytes_done = n->bytes_done,
+                .bytes_found = n->bytes_found > n->bytes_done ? n->bytes_found : n->bytes_done + 1,
+                .bytes_per_s = ms ? (n->bytes_done - c->rate.samples[0].bytes) / ms * 1000 : 0));
+    client_leader_call(c->to.client, MSG_mirror_progress, bytes_slice(&body), on_reported, NULL);
+    bytes_release(&body);
+    c->reported_ms = now_ms;
+}
+
+static void on_tick(void *arg)
+{
+    struct crew *c = arg;
+    char text[REPORT_SIZE];
+    uint64_t now_ms = loop_now_ms();
+    unsigned columns = text_terminal_width(STDERR_FILENO);
+    if (run_is_interrupted())
+        copy_stop(&c->copy, -ERR_INTERRUPTED);
+    report_sample(&c->rate, &c->copy.counts, now_ms);
+    if (c->reports_progress && now_ms >= c->reported_ms + REPORT_MS)
+        report(c, now_ms);
+    if (c->shows_progress && now_ms >= c->shown_ms + (columns ? SHOW_MS : REPORT_MS)) {
+        report_progress(&c->copy.counts, &c->rate, now_ms, columns > 1 ? columns - 1 : REPORT_SIZE,
+                        text);
+        report_show(text);
+        c->shown_ms = now_ms;
+    }
+    loop_timer_start_ms(&c->tick, TICK_MS);
+}
+
+/* ---- start and end ---- */
+
+/* Once the last task has left its stack. */
+static void end(void *arg)
+{
+    struct crew *c = arg;
+    loop_timer_stop(&c->tick);
+    tasks_destroy(c->copy.tasks);
+    blocking_done(c->call, c->copy.over);
+}
+
+/* The source's client has no cache, because it sees the roots of exports in snapshots. It reads no
+ * byte ahead, because only the window knows what the link can take. */
+static void first_task(void *arg)
+{
+    struct crew *c = arg;
+    struct client_options options = {.cluster = c->source, .no_cache = true, .read_ahead_bytes = 1};
+    c->copy.main = task_self(c->copy.tasks);
+    c->copy.over = side_cluster_connect(&c->from, &c->to, &options, &c->why);
+    if (c->copy.over == 0)
+        c->main(c);
+    CHECK(c->running == 0); /* no job changes the tree after crew_run has returned */
+    side_cluster_disconnect(&c->from);
+    loop_post(client_loop(c->to.client), end, c);
+}
+
+static void start(struct blocking_call *call, struct client *standby, void *arg)
+{
+    static const struct client_caller root = {.uid = 0};
+    struct crew *c = arg;
+    struct tasks *tasks = tasks_create(client_loop(standby), 0);
+    c->call = call;
+    c->shown_ms = c->reported_ms = loop_now_ms();
+    c->rate.count = 0;
+    list_init(&c->jobs);
+    side_cluster_init(&c->to, tasks, standby, &root);
+    copy_init(&c->copy, tasks,
+              &(struct copy_options){.quiet = true, .bytes_per_second = c->rate_max},
+              &(struct shares){2, 2, 1});
+    loop_timer_init(&c->tick, client_loop(standby), on_tick, c);
+    loop_timer_start_ms(&c->tick, TICK_MS);
+    task_start(tasks, first_task, c);
+}
+
+int crew_run(struct crew *c, struct blocking_client *standby)
+{
+    int status = blocking_run(standby, start, c);
+    if (c->shows_progress)
+        report_show("");
+    copy_release(&c->copy);
+    return status;
+}

@@ -1,0 +1,47 @@
+/* Tasks that work on both clusters of a mirror at once, on the loop of the standby's client. They
+ * take their jobs from a stack, so a walk goes depth first. */
+#ifndef CAIRN_SERVICES_MIRROR_CREW_H
+#define CAIRN_SERVICES_MIRROR_CREW_H
+
+#include "client/api/blocking.h"
+#include "transfer/inodes.h"
+#include "transfer/report.h"
+
+struct crew;
+struct crew_job {
+    struct list node;
+    void (*run)(struct crew *c, struct crew_job *take_job); /* also after copy.over is set */
+};
+
+struct crew {
+    /* The caller's. */
+    const char *source;                    /* cluster */
+    uint64_t rate_max;                     /* bytes a second; 0 = no limit */
+    bool shows_progress, reports_progress; /* on standard error; to the standby's leader */
+    void (*main)(struct crew *c);          /* the first task. It ends with crew_wait */
+
+    /* For the tasks. `copy` has the counts, the limits, and the error that ends the work. */
+    struct side from, to;
+    struct bulk_copy copy;
+    struct err_text why; /* of that error; may be empty */
+
+    /* crew.c's. */
+    struct blocking_call *call;
+    struct list jobs;
+    unsigned running;
+    struct loop_timer tick;
+    struct report_rate rate;
+    uint64_t shown_ms, reported_ms;
+};
+
+/* Connects to the source, and runs c->main. Blocks. Returns the error that has ended the work; a
+ * signal gives -ERR_INTERRUPTED after run_catch_signals. */
+int crew_run(struct crew *c, struct blocking_client *standby);
+
+/* ---- in the tasks ---- */
+
+void crew_add(struct crew *c, struct crew_job *take_job);
+/* Only in c->main: waits until all jobs have ended. Returns copy.over. */
+int crew_wait(struct crew *c);
+
+#endif

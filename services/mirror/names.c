@@ -1,0 +1,415 @@
+/* Gives each name of the source its inode here: the one that is paired, the one that has the name
+ * already, or a new one (receive_private.h). Nothing that the source says is trusted: a name must
+ * be a plain one, an inode keeps its type, and a directory has one place. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "common/base/check.h"
+#include "common/base/xalloc.h"
+#include "services/mirror/receive_private.h"
+
+#include "common/base/banned.h"
+
+enum { CLONE_FROM_BYTES = 4 << 20, MOVE_TRIES = 3 };
+
+struct placing {
+    struct crew_job job;
+    struct receiver *x;
+    struct open_dir *in;
+    struct entry wanted, had;
+    bool knows_had;
+    char name[];
+};
+
+/* ---- local names ---- */
+
+bool name_is_safe(const char *name)
+{
+    return *name && strlen(name) <= NAME_LENGTH_MAX && !strchr(name, '/') &&
+           strcmp(name, ".") != 0 && strcmp(name, "..") != 0;
+}
+
+int name_look(struct receiver *x, uint64_t dir, const char *name, struct entry *ret_entry)
+{
+    int status = inodes_look(x->to, dir, name, ret_entry);
+    if (status == -ERR_NO_ENTRY || (status == 0 && inode_is_snapped(ret_entry->inode)))
+        *ret_entry = (struct entry){.mode = 0};
+    return status == -ERR_NO_ENTRY ? 0 : status;
+}
+
+static const char *parked_name(uint64_t inode, char ret_name[WORK_NAME_SIZE])
+{
+    (void)snprintf(ret_name, WORK_NAME_SIZE, "%llu", (unsigned long long)inode);
+    return ret_name;
+}
+
+int name_park(struct receiver *x, uint64_t dir, const char *name, const struct entry *entry)
+{
+    char parked[WORK_NAME_SIZE];
+    struct bytes key = {0};
+    CHECK(name_is_safe(name) && entry->mode != 0);
+    int status = work_dir_make(x);
+    if (status == 0)
+        status = inodes_rename(x->to, dir, name, x->work_dir, parked_name(entry->inode, parked),
+                               RENAME_FLAG_NOREPLACE);
+    if (status == -ERR_EXISTS && !S_ISDIR(entry->mode)) /* another of its names is parked */
+        status = inodes_remove(x->to, dir, name, false);
+    if (status == -ERR_NO_ENTRY && S_ISDIR(entry->mode)) /* another task has moved it */
+        return 0;
+    if (status == 0 && entry->size >= CLONE_FROM_BYTES) {
+        put_u64(&key, dir);
+        bytes_append(&key, name, strlen(name));
+        (void)map_put_bytes(&x->replaced, bytes_slice(&key), (void *)(uintptr_t)entry->inode);
+        bytes_release(&key);
+    }
+    return status;
+}
+
+/* For a directory that no task has parked yet. */
+static int move_from_parent(struct receiver *x, uint64_t dir, const struct placing *p)
+{
+    struct entry parent;
+    struct names all = {0};
+    int status = inodes_look(x->to, dir, "..", &parent);
+    if (status == 0)
+        status = inodes_list(x->to, parent.inode, &all);
+    size_t at = 0;
+    while (at < all.count && all.items[at].entry.inode != dir)
+        at++;
+    if (status == 0)
+        status = at == all.count ? -ERR_NO_ENTRY
+                                 : inodes_rename(x->to, parent.inode, all.items[at].name,
+                                                 p->in->local, p->name, RENAME_FLAG_NOREPLACE);
+    names_release(&all);
+    return status;
+}
+
+static int attach(struct receiver *x, const struct placing *p, const struct entry *known)
+{
+    char parked[WORK_NAME_SIZE];
+    CHECK(name_is_safe(p->name) && known->mode != 0);
+    if (!S_ISDIR(known->mode))
+        return inodes_link(x->to, p->in->local, p->name, known->inode);
+    if (known->inode == x->r->tree.dir)
+        return -ERR_LOOP;
+    int status = -ERR_NO_ENTRY;
+    for (unsigned tries = 0; status == -ERR_NO_ENTRY && tries < MOVE_TRIES; tries++)
+        status = x->work_dir != 0 && tries % 2 == 0
+                     ? inodes_rename(x->to, x->work_dir, parked_name(known->inode, parked),
+                                     p->in->local, p->name, RENAME_FLAG_NOREPLACE)
+                     : move_from_parent(x, known->inode, p);
+    return status;
+}
+
+/* ---- directories ---- */
+
+struct open_dir *open_dir_new(struct open_dir *parent, const char *name, uint64_t local,
+                              const struct entry *like)
+{
+    struct open_dir *f = xmalloc(sizeof *f + strlen(name) + 1);
+    *f = (struct open_dir){.parent = parent, .local = local, .like = *like, .pending = 1};
+    memcpy(f->name, name, strlen(name) + 1);
+    if (parent)
+        parent->pending++;
+    return f;
+}
+
+/* The top is never complete: its work directory is still there. */
+static bool finish(struct receiver *x, const struct open_dir *f)
+{
+    uint64_t source = source_of(x, f->like.inode);
+    CHECK(f->pending == 0); /* a later run skips all below a complete directory */
+    int status = x->crew->copy.over;
+    if (status == 0)
+        status = inode_set_attributes(x, x->from, &f->like, f->local, NULL);
+    if (status == 0 && !f->has_failed && f->local != x->r->tree.dir)
+        status = pair_store(x, source, f->local, x->r->tree.pending);
+    (void)map_remove(&x->busy, source);
+    return receiver_judge(x, status, source, NULL, NULL);
+}
+
+void open_dir_leave(struct receiver *x, struct open_dir *take_dir)
+{
+    for (struct open_dir *f = take_dir, *parent; f && --f->pending == 0; f = parent) {
+        parent = f->parent;
+        bool is_good = (!f->is_walked || finish(x, f)) && !f->has_failed;
+        if (parent && !is_good)
+            parent->has_failed = true;
+        free(f->past);
+        free(f);
+    }
+}
+
+static bool stays(const struct receiver *x, const struct open_dir *f, const struct listed *one)
+{
+    return f->local == x->r->tree.dir && S_ISDIR(one->entry.mode) &&
+           (one->entry.inode == x->work_dir || receive_has_kept(one->name, one->entry.inode));
+}
+
+/* A job with nothing wanted only parks. */
+static void merge(struct receiver *x, struct open_dir *f, const struct names *wanted,
+                  const struct names *had)
+{
+    static const struct entry nothing;
+    CHECK(names_are_sorted(wanted) && names_are_sorted(had)); /* else wanted names are parked */
+    for (size_t w = wanted->count, h = had->count; w > 0 || h > 0;) { /* the crew has a stack */
+        const struct listed *want = w ? &wanted->items[w - 1] : NULL,
+                            *have = h ? &had->items[h - 1] : NULL;
+        int order = !want ? -1 : !have ? 1 : strcmp(want->name, have->name);
+        bool is_repeat = order >= 0 && w > 1 && strcmp(want->name, want[-1].name) == 0;
+        if (order >= 0 && !is_repeat)
+            open_dir_place(x, f, want->name, &want->entry, order == 0 ? &have->entry : &nothing);
+        else if (order < 0 && have && !stays(x, f, have))
+            open_dir_place(x, f, have->name, &nothing, &have->entry);
+        w -= order >= 0;
+        h -= order <= 0 && !is_repeat;
+    }
+}
+
+void open_dir_walk(struct receiver *x, struct open_dir *take_dir, bool is_empty)
+{
+    struct open_dir *f = take_dir;
+    struct names wanted = {0}, had = {0};
+    uint64_t source = source_of(x, f->like.inode);
+    CHECK(!f->is_walked && f->pending == 1);
+    f->is_walked = true;
+    f->is_new = is_empty;
+    (void)map_put(&x->busy, source, f);
+    int status = inodes_list(x->from, f->like.inode, &wanted);
+    if (status == 0 && !is_empty)
+        status = inodes_list(x->to, f->local, &had);
+    if (receiver_judge(x, status, source, NULL, NULL))
+        merge(x, f, &wanted, &had);
+    else
+        f->has_failed = true;
+    names_release(&wanted);
+    names_release(&had);
+    open_dir_leave(x, f);
+}
+
+/* ---- the root of an export: another tree ---- */
+
+static bool find_tree(const struct receiver *x, uint64_t source_dir, uint64_t dir,
+                      struct rec_mirror_tree *ret)
+{
+    for (struct slice at = x->r->trees; rec_mirror_tree_next(&at, ret);)
+        if (ret->source_dir == source_dir || ret->dir == dir)
+            return true;
+    return false;
+}
+
+static int add_tree(struct receiver *x, struct placing *p)
+{
+    CHECK(export_of(p->in->local) == 0 && !inode_is_snapped(p->wanted.inode));
+    struct rec_mirror_tree t = {.version = 1, .source_dir = p->wanted.inode};
+    int status =
+        side_cluster_call(x->to,
+                          MESSAGE(mirror_export, .session = x->r->session, .epoch = x->r->epoch,
+                                  .parent = p->in->local, .name = slice_str(p->name)),
+                          NULL);
+    if (status == 0)
+        status = name_look(x, p->in->local, p->name, &p->had);
+    t.dir = p->had.inode;
+    return status
+               ? status
+               : side_cluster_call(x->to,
+                                   MESSAGE(mirror_tree, .session = x->r->session,
+                                           .epoch = x->r->epoch, .tree = {.count = 1, .items = &t}),
+                                   NULL);
+}
+
+static bool is_export(const struct placing *p)
+{
+    return p->had.mode != 0 && export_of(p->had.inode) != export_of(p->in->local);
+}
+
+static int place_export(struct receiver *x, struct placing *p)
+{
+    struct rec_mirror_tree t, other;
+    if (export_of(p->in->local) != 0 || export_of(p->wanted.inode) == 0 || !S_ISDIR(p->wanted.mode))
+        return -ERR_INVALID;
+    bool is_known = find_tree(x, p->wanted.inode, 0, &t);
+    if (is_known &&
+        (t.path.size != 0 || t.dir == p->had.inode)) /* a named tree stays in its place */
+        return t.path.size != 0 ? -ERR_INVALID : 0;
+    bool may_adopt = !is_known && is_export(p) && !find_tree(x, 0, p->had.inode, &other);
+    int status = p->had.mode != 0 && !may_adopt ? name_park(x, p->in->local, p->name, &p->had) : 0;
+    if (status != 0)
+        return status;
+    return is_known ? attach(x, p, &(struct entry){.mode = S_IFDIR, .inode = t.dir})
+                    : add_tree(x, p);
+}
+
+/* ---- one name ---- */
+
+static bool is_same_type(const struct entry *a, const struct entry *b)
+{
+    return (a->mode & S_IFMT) == (b->mode & S_IFMT);
+}
+
+/* M15: a copy must go when its last name in the tree does, because the source reports no further
+ * changes. No hard link leaves an export. And in a failback, the source's snapshot is one that it
+ * has received, so it counts only the names in the tree. */
+static bool may_have_outside_name(const struct receiver *x, const struct placing *p)
+{
+    const struct rec_mirror_tree *t = &x->r->tree;
+    bool is_whole_export = t->dir == ROOT_INODE || t->path.size == 0;
+    if (S_ISDIR(p->had.mode) || p->had.nlink == 1 || is_whole_export)
+        return false;
+    return t->method != ROUND_PAIR || p->had.nlink != p->wanted.nlink;
+}
+
+/* What has the name may be from an interrupted run, or from a copy that came on a disk. */
+static int adopt(struct receiver *x, const struct placing *p, struct pairing *pair)
+{
+    bool is_equal = x->r->tree.method == ROUND_PAIR && !S_ISDIR(p->had.mode) &&
+                    p->had.size == p->wanted.size && p->had.mtime_ns == p->wanted.mtime_ns;
+    if (!is_same_type(&p->had, &p->wanted) || is_export(p) || p->had.inode == x->work_dir ||
+        !(is_equal || S_ISREG(p->had.mode) || S_ISDIR(p->had.mode)) || may_have_outside_name(x, p))
+        return 0;
+    CHECK(pair->entry.mode == 0); /* the new pair would replace the old one */
+    uint64_t as_of = is_equal ? x->r->tree.pending : 0;
+    int status = pair_store(x, source_of(x, p->wanted.inode), p->had.inode, as_of);
+    if (status == 0)
+        *pair = (struct pairing){p->had, as_of};
+    return status == -ERR_EXISTS ? 0 : status;
+}
+
+/* A directory, a symbolic link or a special file. */
+static int make(struct receiver *x, const struct placing *p, struct pairing *ret_pair)
+{
+    struct bytes text = {0};
+    int status = S_ISLNK(p->wanted.mode) ? inodes_read_link(x->from, p->wanted.inode, &text) : 0;
+    if (status == 0)
+        status = inodes_make(x->to, p->in->local, p->name, &p->wanted, bytes_slice(&text),
+                             &ret_pair->entry);
+    bytes_release(&text);
+    return status ? status : pair_store(x, source_of(x, p->wanted.inode), ret_pair->entry.inode, 0);
+}
+
+/* Frees the name, or gives it the paired inode. */
+static int find_pair(struct receiver *x, struct placing *p, struct pairing *ret_pair)
+{
+    bool is_surely_new =
+        x->r->tree.base == 0 && p->had.mode == 0 && S_ISREG(p->wanted.mode) && p->wanted.nlink == 1;
+    int status = is_surely_new ? 0 : pair_find(x, source_of(x, p->wanted.inode), ret_pair);
+    if (status == 0 && ret_pair->entry.mode != 0 && !is_same_type(&ret_pair->entry, &p->wanted))
+        return -ERR_INVALID;
+    if (status == 0 && ret_pair->entry.mode == 0 && p->had.mode != 0)
+        status = adopt(x, p, ret_pair);
+    if (status != 0 || (p->had.mode != 0 && p->had.inode == ret_pair->entry.inode))
+        return status;
+    if (p->had.mode != 0)
+        status = name_park(x, p->in->local, p->name, &p->had);
+    return status == 0 && ret_pair->entry.mode != 0 ? attach(x, p, &ret_pair->entry) : status;
+}
+
+static void count_skipped(struct receiver *x, const struct entry *local)
+{
+    struct copy_counts *n = &x->crew->copy.counts;
+    struct client_usage usage = {.bytes = local->size, .files = 1};
+    if (x->r->tree.method == ROUND_CHANGES)
+        return;
+    if (S_ISDIR(local->mode))
+        usage = side_cluster_usage(x->to, local->inode);
+    n->bytes_done += usage.bytes;
+    n->files_done += usage.files;
+}
+
+/* A changed inode that is complete as of an earlier snapshot is left to the round's last step. */
+static int place_inode(struct receiver *x, struct placing *p, uint64_t *retry)
+{
+    struct copy_counts *n = &x->crew->copy.counts;
+    struct pairing pair = {.as_of = 0};
+    bool takes_changes = x->r->tree.method == ROUND_CHANGES;
+    CHECK(export_of(p->wanted.inode) == x->r->prefix); /* it is in the pending snapshot */
+    CHECK(map_get(&x->busy, source_of(x, p->wanted.inode)) == x);
+    int status = find_pair(x, p, &pair);
+    bool is_new = pair.entry.mode == 0;
+    if (status == 0 && (takes_changes ? pair.as_of != 0 : pair.as_of == x->r->tree.pending)) {
+        count_skipped(x, &pair.entry);
+        return 0;
+    }
+    n->bytes_found += takes_changes ? p->wanted.size : 0;
+    n->files_found += takes_changes && !S_ISDIR(p->wanted.mode);
+    if (status == 0 && is_new)
+        status =
+            S_ISREG(p->wanted.mode) ? file_make(x, p->in, p->name, &p->wanted) : make(x, p, &pair);
+    if (status == 0 && S_ISDIR(p->wanted.mode)) {
+        open_dir_walk(x, open_dir_new(p->in, p->name, pair.entry.inode, &p->wanted), is_new);
+        return 0;
+    }
+    if (status == 0 && pair.entry.mode != 0) {
+        status = file_update(x, &p->wanted, &pair.entry, NULL);
+        *retry = status != -ERR_NO_DATA ? source_of(x, p->wanted.inode) : *retry;
+        if (status == 0)
+            status = pair_store(x, *retry, pair.entry.inode, x->r->tree.pending);
+    }
+    n->files_done++;
+    if (status != -ERR_NO_DATA)
+        return status;
+    CHECK(name_is_safe(p->name));
+    status = inodes_remove(x->to, p->in->local, p->name, false);
+    return status == 0 || status == -ERR_NO_ENTRY ? -ERR_NO_DATA : status;
+}
+
+/* The names of one file take turns. A directory stays busy until it is complete. */
+static int place_alone(struct receiver *x, struct placing *p, uint64_t *retry)
+{
+    uint64_t source = source_of(x, p->wanted.inode);
+    void *holder;
+    while ((holder = map_get(&x->busy, source)) == x && !S_ISDIR(p->wanted.mode))
+        task_line_wait(x->to->tasks, &x->line);
+    if (holder)
+        return -ERR_LOOP;
+    (void)map_put(&x->busy, source, x);
+    int status = place_inode(x, p, retry);
+    if (map_get(&x->busy, source) == x)
+        (void)map_remove(&x->busy, source);
+    task_line_call(&x->line);
+    return status;
+}
+
+static int place_name(struct receiver *x, struct placing *p, uint64_t *retry)
+{
+    bool is_sure = p->knows_had && !S_ISDIR(p->had.mode); /* another task may have moved that */
+    int status = !name_is_safe(p->name) ? -ERR_INVALID
+                 : is_sure              ? 0
+                                        : name_look(x, p->in->local, p->name, &p->had);
+    if (status != 0)
+        return status;
+    if (p->wanted.mode == 0)
+        return p->had.mode != 0 ? name_park(x, p->in->local, p->name, &p->had) : 0;
+    if (!inode_is_snapped(p->wanted.inode))
+        return place_export(x, p);
+    return export_of(p->wanted.inode) == x->r->prefix ? place_alone(x, p, retry) : -ERR_INVALID;
+}
+
+static void place(struct crew *c, struct crew_job *take_job)
+{
+    struct placing *p = CONTAINER_OF(take_job, struct placing, job);
+    uint64_t retry = source_of(p->x, p->in->like.inode);
+    int status = c->copy.over ? c->copy.over : place_name(p->x, p, &retry);
+    if (status != 0 && S_ISDIR(p->wanted.mode) && !inode_is_snapped(p->wanted.inode))
+        receiver_miss_export(p->x, status, p->in, p->name);
+    if (!receiver_judge(p->x, status, retry, p->in, p->name))
+        p->in->has_failed = true;
+    open_dir_leave(p->x, p->in);
+    free(p);
+}
+
+void open_dir_place(struct receiver *x, struct open_dir *in, const char *name,
+                    const struct entry *wanted, const struct entry *had)
+{
+    struct placing *p = xmalloc(sizeof *p + strlen(name) + 1);
+    *p = (struct placing){
+        .job.run = place, .x = x, .in = in, .wanted = *wanted, .knows_had = had != NULL};
+    if (had)
+        p->had = *had;
+    memcpy(p->name, name, strlen(name) + 1);
+    CHECK(in->pending > 0); /* it has not been recorded as complete */
+    in->pending++;
+    crew_add(x->crew, &p->job);
+}

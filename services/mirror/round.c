@@ -1,0 +1,411 @@
+/* The steps of a round, for each tree (round.h):
+ *
+ *   1. Take a snapshot at the source, and wait until it is on the disks.
+ *   2. Record it as pending. From here on, the live tree may differ from the base.
+ *   3. Make the live tree equal to it (receive.h).
+ *   4. Take a snapshot here, and wait until it is on the disks.
+ *   5. Record both as the new base. Then remove the source's old one.
+ *
+ * After an interruption, the pending snapshot is finished first. If it is gone, nobody knows what
+ * the tree has, so all of it is compared. The round holds the receiver's only session from start to
+ * end, and never opens another. So no two rounds overlap. */
+#include "services/mirror/round_private.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/check.h"
+#include "common/base/xalloc.h"
+#include "transfer/run.h"
+#include "services/mirror/receive.h"
+#include "services/mirror/settings.h"
+
+#include "common/base/banned.h"
+
+/* Some ten million changes. With more, the tree is compared. */
+#define CHANGES_BYTES_MAX ((size_t)2 << 30)
+
+/* ---- one tree ---- */
+
+/* True if the live tree is the base with the retries, or on its way from there to `pending`. */
+static bool may_take_changes(const struct mirror *m, const struct rec_mirror_tree *t)
+{
+    struct rec_snapshot_info s;
+    return t->epoch == m->standby.role.epoch &&
+           t->retries.size < MIRROR_RETRIES_MAX * sizeof(uint64_t) &&
+           site_find_snapshot(&m->source, t->source_dir, t->base, &s) &&
+           site_find_snapshot(&m->standby, t->dir, t->local_base, &s);
+}
+
+static bool may_resume(const struct mirror *m, const struct rec_mirror_tree *t)
+{
+    struct rec_snapshot_info s;
+    return t->epoch == m->standby.role.epoch &&
+           site_find_snapshot(&m->source, t->source_dir, t->pending, &s) &&
+           (t->method != ROUND_CHANGES || may_take_changes(m, t));
+}
+
+static int refuse_reverted(struct err_text *why)
+{
+    return err_set(ERR_OTHER_HISTORY, why,
+                   "the source has gone back in time, so this cluster may have newer files; run "
+                   "here: cairn mirror follow --adopt, or: cairn mirror failover --force");
+}
+
+/* A source whose machines were reverted lacks a base, but still has an earlier one. */
+static int check_bases(struct round *r)
+{
+    const struct mirror *m = r->m;
+    struct rec_snapshot_info s;
+    struct rec_mirror_tree t;
+    for (struct slice trees = m->standby.state.trees.raw; rec_mirror_tree_next(&trees, &t);) {
+        if (t.epoch != m->standby.role.epoch ||
+            site_find_snapshot(&m->source, t.source_dir, t.base, &s))
+            continue;
+        for (struct slice all = m->source.snapshots.snapshots.raw;
+             rec_snapshot_info_next(&all, &s);)
+            if (s.dir == t.source_dir && s.number < t.base && token_is_of(s.token, &m->key))
+                return refuse_reverted(r->why);
+    }
+    return 0;
+}
+
+/* Removes the standby's snapshots at the source that no tree needs. */
+static int release_snapshots(struct round *r)
+{
+    struct mirror *m = r->m;
+    struct rec_snapshot_info s;
+    struct rec_mirror_tree t;
+    int status = 0;
+    for (struct slice all = m->source.snapshots.snapshots.raw;
+         status == 0 && rec_snapshot_info_next(&all, &s);) {
+        bool is_needed = !token_is_of(s.token, &m->key);
+        for (struct slice trees = m->standby.state.trees.raw;
+             !is_needed && rec_mirror_tree_next(&trees, &t);)
+            is_needed = s.number == t.base || (s.number == t.pending && may_resume(m, &t));
+        if (is_needed)
+            continue;
+        CHECK(token_is_mirrors(s.token)); /* never one of a user, or of a schedule */
+        status = admin_do(m->source.admin, MESSAGE(snapshot_remove, .number = s.number), r->why);
+    }
+    return AT_SOURCE(status, r->why);
+}
+
+/* -ERR_RANGE: they are too many. */
+static int fetch_changes(struct round *r, const struct rec_mirror_tree *t, struct bytes *all)
+{
+    struct msg_snapshot_changes_r page = {.has_links = 0};
+    struct bytes reply = {0}, next = {0};
+    int status;
+    do {
+        status = admin_ask(r->m->source.admin,
+                           MESSAGE(snapshot_changes, .from = t->base, .to = t->pending,
+                                   .next = bytes_slice(&next)),
+                           MSG_snapshot_changes_r, &reply, r->why);
+        status = status ? status : decode_snapshot_changes_r(bytes_slice(&reply), &page);
+        if (status == 0 && all->size + reply.size > CHANGES_BYTES_MAX)
+            status = -ERR_RANGE;
+        if (status != 0)
+            break;
+        bytes_append(all, page.changes.raw.data, page.changes.raw.size);
+        bytes_clear(&next);
+        bytes_append(&next, page.next.data, page.next.size);
+    } while (next.size > 0 && !(status = run_is_interrupted() ? -ERR_INTERRUPTED : 0));
+    bytes_release(&reply);
+    bytes_release(&next);
+    return status == -ERR_RANGE ? status : AT_SOURCE(status, r->why);
+}
+
+/* The source knows the path of a directory that has snapshots. */
+static int check_path(struct round *r, const struct rec_mirror_tree *t)
+{
+    char path[PATH_MAX];
+    if (t->path.size == 0 || t->path.size >= QUOTA_PATH_MAX ||
+        !*site_path_of(&r->m->source, t->source_dir, path) || slice_equal(t->path, slice_str(path)))
+        return 0;
+    return err_set(ERR_STALE_HANDLE, r->why,
+                   "the source has moved it; move it back, or run: cairn mirror follow --adopt");
+}
+
+/* Steps 1 and 2. */
+static int begin(struct round *r, struct rec_mirror_tree *t)
+{
+    struct mirror *m = r->m;
+    struct rec_snapshot_info s;
+    int status = check_path(r, t); /* a snapshot would cost the source's writers for nothing */
+    if (status == 0)
+        status = AT_STANDBY(site_fetch_status(&m->standby, r->why), r->why);
+    t->pending_ns = m->standby.status.time_ns;
+    if (status == 0)
+        status = AT_SOURCE(site_take_snapshot(&m->source, t->source_dir, MIRROR_SNAPSHOT_PREFIX,
+                                              mirror_token(&m->key, random_u64()), &s, r->why),
+                           r->why);
+    if (status != 0 || (status = check_path(r, t)) != 0)
+        return status;
+    if (t->pending == 0 && t->epoch == m->standby.role.epoch && s.number <= t->base)
+        return refuse_reverted(r->why); /* its number is a log index */
+    own_damage_note(r, t);
+    t->method = t->pending == 0 && may_take_changes(m, t) ? ROUND_CHANGES : ROUND_COMPARE;
+    t->pending = s.number;
+    t->epoch = m->standby.role.epoch;
+    return tree_store(r, t);
+}
+
+/* Step 3. */
+static int receive(struct round *r, struct rec_mirror_tree *t, struct receipt *receipt)
+{
+    struct mirror *m = r->m;
+    struct rec_snapshot_info pending, base;
+    struct bytes changes = {0};
+    CHECK(m->source.role.role == SITE_PRIMARY || m->source.role.role == SITE_RELEASED);
+    CHECK(t->epoch == m->standby.role.epoch);
+    CHECK(t->method != ROUND_CHANGES || may_take_changes(m, t));
+    if (!site_find_snapshot(&m->source, t->source_dir, t->pending, &pending) ||
+        pending.prefix < PREFIX_SNAPSHOTS || pending.prefix >= PREFIX_SNAP_DIRS)
+        return err_set(ERR_PROTOCOL, r->why, "the source has named an invalid snapshot");
+    int status = t->method == ROUND_CHANGES ? fetch_changes(r, t, &changes) : 0;
+    if (status == -ERR_RANGE) {
+        t->method = ROUND_COMPARE;
+        status = tree_store(r, t);
+    }
+    *receipt = (struct receipt){
+        .crew = {.source = m->source.cluster,
+                 .rate_max = m->standby.role.rate_max,
+                 .shows_progress = m->shows_progress,
+                 .reports_progress = true},
+        .session = r->session,
+        .epoch = t->epoch,
+        .work = m->standby.role.work,
+        .tree = *t,
+        .trees = m->standby.state.trees.raw,
+        .snapshots = m->standby.snapshots.snapshots.raw,
+        .prefix = pending.prefix,
+        .local_prefix =
+            site_find_snapshot(&m->standby, t->dir, t->local_base, &base) ? base.prefix : 0,
+        .damaged = own_damage_of(r, t->dir),
+        .changes = bytes_slice(&changes)};
+    if (status == 0 &&
+        (t->method != ROUND_CHANGES ||
+         changes.size + t->retries.size + receipt->damaged.size > 0) &&
+        (status = receive_tree(receipt, r->receiver)) != 0)
+        (void)err_set((enum err) - status, r->why, "%s",
+                      *receipt->crew.why.text ? receipt->crew.why.text : err_text(status));
+    m->bytes += receipt->crew.copy.counts.bytes_done;
+    bytes_release(&changes);
+    return status;
+}
+
+/* Steps 3 to 5. A tree that was only paired still equals its local base. */
+static int finish(struct round *r, struct rec_mirror_tree *t)
+{
+    struct mirror *m = r->m;
+    struct receipt *receipt = xcalloc(1, sizeof *receipt);
+    struct rec_snapshot_info s = {.number = t->local_base};
+    int status = receive(r, t, receipt);
+    if (status == 0 && t->method != ROUND_PAIR)
+        status = AT_STANDBY(site_take_snapshot(&m->standby, t->dir,
+                                               receipt->failed ? INCOMPLETE_PREFIX : "auto-",
+                                               site_received_token(&m->standby), &s, r->why),
+                            r->why);
+    if (status == 0) {
+        CHECK(receipt->crew.copy.over == 0 && receipt->tree.pending == t->pending);
+        CHECK(t->method == ROUND_PAIR ? s.number == t->local_base : s.dir == t->dir);
+        t->base = t->pending;
+        t->base_ns = t->pending_ns;
+        t->local_base = s.number;
+        t->pending = 0;
+        t->failed = receipt->failed;
+        t->missing = site_is_upgraded(&m->standby) ? receipt->missing : 0;
+        t->retries = bytes_slice(&receipt->retries);
+        status = tree_store(r, t);
+    }
+    if (status == 0)
+        own_damage_settle(r, t->dir);
+    if (receipt->failed != 0)
+        m->failure = receipt->failure;
+    bytes_release(&receipt->retries);
+    free(receipt);
+    return status;
+}
+
+/* ---- all trees ---- */
+
+/* Fetches the state of both clusters, and frees what the source need not keep. */
+static int refresh(struct round *r)
+{
+    int status = site_fetch(&r->m->standby, r->why);
+    status = AT_STANDBY(status ? status : site_fetch_snapshots(&r->m->standby, r->why), r->why);
+    if (status == 0)
+        status = AT_SOURCE(site_fetch_snapshots(&r->m->source, r->why), r->why);
+    if (status == 0)
+        status = check_bases(r);
+    return status ? status : release_snapshots(r);
+}
+
+/* Keeps the first error, and returns 0 if the other trees can still get their turn. If a whole
+ * cluster is away, the next refresh ends the round. */
+static int go_on(struct round *r, int status)
+{
+    if (status == -ERR_INTERRUPTED || status == -ERR_NO_SESSION || status == -ERR_OTHER_HISTORY)
+        return status;
+    if (r->worst == 0 && (r->worst = status) != 0)
+        r->worst_why = *r->why;
+    return 0;
+}
+
+static bool is_interrupted(const struct round *r, const struct rec_mirror_tree *t)
+{
+    return may_resume(r->m, t);
+}
+
+static bool is_due(const struct round *r, const struct rec_mirror_tree *t)
+{
+    const struct mirror *m = r->m;
+    bool is_fresh = m->fresh_from_ns != 0 && t->base_ns >= m->fresh_from_ns && t->pending == 0 &&
+                    t->epoch == m->standby.role.epoch && own_damage_of(r, t->dir).size == 0;
+    return !is_fresh && !may_resume(m, t); /* which has just failed */
+}
+
+typedef bool tree_choice_fn(const struct round *r, const struct rec_mirror_tree *t);
+
+/* False if each tree has had its turn. The exports that a round finds come behind their parents. */
+static bool next_tree(const struct round *r, tree_choice_fn *is_chosen, const struct map *done,
+                      struct rec_mirror_tree *ret)
+{
+    for (struct slice all = r->m->standby.state.trees.raw; rec_mirror_tree_next(&all, ret);)
+        if (!map_get(done, ret->dir) && is_chosen(r, ret))
+            return true;
+    return false;
+}
+
+static int run_trees(struct round *r, tree_choice_fn *is_chosen)
+{
+    struct rec_mirror_tree t;
+    struct map done;
+    int status = 0;
+    map_init(&done, random_u64());
+    while (status == 0 && next_tree(r, is_chosen, &done, &t)) {
+        (void)map_put(&done, t.dir, r);
+        status = may_resume(r->m, &t) ? 0 : begin(r, &t);
+        status = status ? status : finish(r, &t);
+        if (status != 0)
+            tree_name_error(r, &t);
+        status = go_on(r, status);
+        status = status ? status : refresh(r);
+    }
+    map_release(&done);
+    return status;
+}
+
+/* ---- all of it ---- */
+
+static int check_source(const struct mirror *m, struct err_text *why)
+{
+    enum site_role role = m->source.role.role;
+    if (m->source.state.restored_index != m->standby.role.source_restored)
+        return err_set(ERR_OTHER_HISTORY, why,
+                       "the source's metadata was restored, so this cluster may have newer files; "
+                       "run here: cairn mirror follow, or: cairn mirror failover --force");
+    if (role == SITE_RELEASED && m->source.role.has_yielded &&
+        !is_same_id(&m->source.role.successor, &m->key))
+        return err_set(ERR_REFUSED, why,
+                       "another standby has taken over; with a join line from there, run: cairn "
+                       "mirror follow LINE --adopt");
+    if (role != SITE_PRIMARY && role != SITE_RELEASED)
+        return err_set(ERR_REFUSED, why,
+                       "the source is not a primary; see there: cairn mirror status");
+    return 0;
+}
+
+static void ask_session(struct blocking_call *call, struct client *c, void *ret_session)
+{
+    *(uint64_t *)ret_session = client_session(c);
+    blocking_done(call, client_is_read_only(c) ? -ERR_READ_ONLY : 0);
+}
+
+static int prepare(struct round *r)
+{
+    struct mirror *m = r->m;
+    struct slice path;
+    if (blocking_run(r->receiver, ask_session, &r->session) != 0)
+        return err_set(ERR_READ_ONLY, r->why, "this cluster is no standby any more");
+    int status = AT_STANDBY(site_fetch(&m->standby, r->why), r->why);
+    if (status == 0)
+        status = check_source(m, r->why);
+    if (status == 0 && site_is_upgraded(&m->source)) /* its writers may be waiting (M10) */
+        status = mirror_greet(m, r->why);
+    for (struct slice at = m->standby.role.paths; status == 0 && mirror_next_path(&at, &path);)
+        status = go_on(r, tree_add_named(r, path));
+    return status ? status : refresh(r);
+}
+
+/* The settings are as old as the snapshots that come next, and no interrupted tree gets them. The
+ * search for damage also comes here, because an interrupted tree would skip its finished files. */
+static int run(struct round *r)
+{
+    struct mirror *m = r->m;
+    int status = prepare(r);
+    if (status == 0)
+        status = run_trees(r, is_interrupted);
+    if (status == 0)
+        status =
+            go_on(r, AT_SOURCE(settings_save(&m->source, &m->standby, m->cluster, r->why), r->why));
+    if (status == 0)
+        status = go_on(r, own_damage_find(r));
+    return status ? status : run_trees(r, is_due);
+}
+
+/* `epoch`: in which the round has begun. */
+static int tell_result(struct round *r, uint64_t epoch, int status)
+{
+    struct mirror *m = r->m;
+    struct msg_mirror_progress result = {.error = slice_str(m->failure.text)};
+    struct err_text later = {""};
+    uint64_t checked = own_damage_end(r);
+    bool has_ended = status == 0;
+    if (has_ended && site_is_upgraded(&m->standby)) {
+        result.epoch = epoch;
+        result.checked = checked;
+        result.share = trees_share(r);
+    }
+    if (has_ended && (status = r->worst) != 0)
+        *r->why = r->worst_why;
+    if (status != 0)
+        result.error = slice_str(r->why->text);
+    struct err_text *why = status ? &later : r->why;
+    int last =
+        AT_STANDBY(admin_do(m->standby.admin, MESSAGE_OF(mirror_progress, &result), why), why);
+    if (last == 0 && has_ended)
+        last = mirror_report(m, why);
+    return status ? status : last;
+}
+
+int mirror_round(struct mirror *m, struct err_text *why)
+{
+    struct round r = {.m = m, .why = why, .stamp = MIRROR_UNCHECKED};
+    struct client_options options = {.name = "mirror", .has_one_session = true};
+    uint64_t epoch = m->standby.role.epoch;
+    m->bytes = 0;
+    m->failure.text[0] = '\0';
+    int status = site_start_session(&m->standby, options, &r.receiver, why);
+    if (status == -ERR_LOCKED)
+        return err_set(ERR_LOCKED, why, "another round is running; see: cairn mirror status");
+    if (status != 0)
+        return AT_STANDBY(status, why);
+    map_init(&r.damaged, random_u64());
+    status = run(&r);
+    (void)blocking_stop(r.receiver);
+    return tell_result(&r, epoch, status);
+}
+
+int mirror_try_round(struct mirror *m, struct err_text *why)
+{
+    if (m->standby.role.role != SITE_STANDBY)
+        return err_set(ERR_REFUSED, why, "this cluster is no standby; see: cairn mirror status");
+    int status =
+        m->source.admin ? AT_SOURCE(site_fetch(&m->source, why), why) : mirror_open_source(m, why);
+    if (status != 0)
+        mirror_tell_error(m, why);
+    return status ? status : mirror_round(m, why);
+}

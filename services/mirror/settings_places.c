@@ -1,0 +1,252 @@
+/* Finds the standby's directories for those of the source (settings_private.h). Their paths are the
+ * source's claims, so each result is checked to lie in the mirror, or on the way to it. */
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "admin/text/text.h"
+#include "admin/requests/path.h"
+#include "services/mirror/receive.h"
+#include "services/mirror/settings_private.h"
+
+#include "common/base/banned.h"
+
+static const struct client_caller root = {.uid = 0};
+
+/* ---- start and end ---- */
+
+/* A session that is lost must not pass for a directory that is missing. */
+static bool exists(struct applying *a, int status)
+{
+    if (status != 0 && status != -ERR_NO_ENTRY && status != -ERR_NOT_DIR &&
+        status != -ERR_STALE_HANDLE && status != -ERR_NAME_TOO_LONG && status != -ERR_LOOP &&
+        a->broken == 0)
+        a->broken = status;
+    return status == 0;
+}
+
+/* 0 if the path leads to no live directory. */
+static uint64_t resolve(struct applying *a, struct slice path)
+{
+    char text[PATH_MAX];
+    struct wire_attr attr;
+    (void)snprintf(text, sizeof text, "%.*s", TEXT_OF(path));
+    return *text == '/' && exists(a, blocking_resolve(a->files, &root, text, &attr)) &&
+                   S_ISDIR(attr.mode) && !inode_is_snapped(attr.inode)
+               ? attr.inode
+               : 0;
+}
+
+/* 0 for the root. */
+static uint64_t parent_of(struct applying *a, uint64_t dir)
+{
+    struct wire_attr attr;
+    return dir != ROOT_INODE &&
+                   exists(a, blocking_lookup(a->files, &root, dir, slice_str(".."), &attr))
+               ? attr.inode
+               : 0;
+}
+
+int applying_begin(struct applying *a)
+{
+    struct client_options options = {.name = a->applies ? MIRROR_FAILOVER_NAME : NULL,
+                                     .no_cache = true};
+    struct slice path;
+    map_init(&a->named, random_u64());
+    map_init(&a->above, random_u64());
+    int status = site_fetch_snapshots(a->site, &a->why);
+    if (status == 0)
+        status = site_start_session(a->site, options, &a->files, &a->why);
+    for (struct slice at = a->site->role.paths; status == 0 && mirror_next_path(&at, &path);) {
+        uint64_t dir = resolve(a, path);
+        if (dir != 0)
+            (void)map_put(&a->named, dir, a);
+        while (dir != 0 && (dir = parent_of(a, dir)) != 0)
+            (void)map_put(&a->above, dir, a);
+    }
+    return status;
+}
+
+int applying_end(struct applying *a)
+{
+    if (a->files)
+        (void)blocking_stop(a->files);
+    map_release(&a->named);
+    map_release(&a->above);
+    bytes_release(&a->wanted.all);
+    return a->broken ? err_set((enum err) - a->broken, &a->why, "%s", err_text(a->broken)) : 0;
+}
+
+void applying_tell(struct applying *a, int status, const char *format, ...)
+{
+    char text[2 * PATH_MAX];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    if (status != 0 && (may_come_back(status) || status == -ERR_NO_SESSION) && a->broken == 0)
+        a->broken = status;
+    a->failed += status != 0;
+    if (status == 0)
+        text_print_line(stdout, "  %s", text);
+    else
+        text_print_line(stderr, "  %s has failed: %s", text,
+                        *a->why.text ? a->why.text : err_text(status));
+    a->why.text[0] = '\0';
+}
+
+/* ---- finding ---- */
+
+uint64_t place_top(struct applying *a, uint64_t dir)
+{
+    uint64_t export_root = 0;
+    for (uint64_t parent; dir != 0 && !map_get(&a->named, dir); dir = parent) {
+        parent = parent_of(a, dir);
+        if (export_root == 0 && export_of(parent) != export_of(dir))
+            export_root = dir;
+    }
+    return dir != 0 && export_root != 0 ? export_root : dir;
+}
+
+static uint64_t find_tree(struct slice trees, uint64_t source)
+{
+    for (struct rec_mirror_tree t; rec_mirror_tree_next(&trees, &t);)
+        if (t.source_dir == source)
+            return t.dir;
+    return 0;
+}
+
+static uint64_t find_top(struct applying *a, uint64_t source)
+{
+    uint64_t dir = find_tree(a->site->state.trees.raw, source);
+    return dir == 0 && a->goes_back ? find_tree(a->site->state.removed_trees.raw, source) : dir;
+}
+
+static uint64_t find_pair(struct applying *a, uint64_t source)
+{
+    struct bytes reply = {0};
+    struct msg_mirror_find_r r = {.as_of = 0};
+    struct rec_mirror_tree t;
+    for (struct slice at = a->site->state.trees.raw;
+         r.attr.inode == 0 && rec_mirror_tree_next(&at, &t);)
+        if (export_of(t.source_dir) == export_of(source) &&
+            exists(a,
+                   admin_ask(a->site->admin, MESSAGE(mirror_find, .tree = t.dir, .source = source),
+                             MSG_mirror_find_r, &reply, &a->why)))
+            (void)decode_mirror_find_r(bytes_slice(&reply), &r);
+    bytes_release(&reply);
+    return S_ISDIR(r.attr.mode) ? r.attr.inode : 0;
+}
+
+/* A directory that a rollback has made anew has no pair. */
+uint64_t place_find(struct applying *a, uint64_t source, struct slice path)
+{
+    uint64_t dir = find_top(a, source);
+    if (dir == 0 && !a->goes_back)
+        dir = find_pair(a, source);
+    if (dir == 0)
+        dir = resolve(a, path);
+    if (dir == 0 && a->goes_back)
+        dir = find_pair(a, source);
+    return dir != 0 && (map_get(&a->above, dir) || place_top(a, dir) != 0) ? dir : 0;
+}
+
+/* A client's path is as old as the client, and may lead to another's export by now. */
+uint64_t place_find_export(struct applying *a, uint64_t source)
+{
+    uint64_t dir = find_top(a, source);
+    return dir != 0 && place_top(a, dir) == dir && export_of(parent_of(a, dir)) != export_of(dir)
+               ? dir
+               : 0;
+}
+
+bool place_is_outside(struct applying *a, uint64_t dir)
+{
+    return parent_of(a, dir) != 0 && place_top(a, dir) == 0;
+}
+
+bool place_is_below(struct applying *a, uint64_t dir, uint64_t ancestor)
+{
+    while (dir != 0 && dir != ancestor && export_of(dir) == export_of(ancestor))
+        dir = parent_of(a, dir);
+    return dir == ancestor;
+}
+
+struct search {
+    uint64_t inode;
+    char *name;
+};
+
+static void on_entry(void *arg, const struct client_dirent *entry)
+{
+    struct search *s = arg;
+    if (entry->attr.inode == s->inode)
+        (void)snprintf(s->name, NAME_LENGTH_MAX + 1, "%.*s", (int)entry->name.size,
+                       (const char *)entry->name.data);
+}
+
+int place_locate(struct applying *a, uint64_t dir, uint64_t *ret_parent,
+                 char ret_name[NAME_LENGTH_MAX + 1])
+{
+    uint64_t cursor = 0;
+    bool is_end = false;
+    *ret_name = '\0';
+    *ret_parent = parent_of(a, dir);
+    int status = *ret_parent != 0 ? 0 : -ERR_NO_ENTRY;
+    while (status == 0 && !*ret_name && !is_end)
+        status = blocking_readdir(a->files, &root, *ret_parent, &cursor, on_entry,
+                                  &(struct search){dir, ret_name}, &is_end);
+    return status == 0 && !*ret_name ? -ERR_NO_ENTRY : status;
+}
+
+/* ---- moving exports. No snapshot has the name of an export, so a rollback leaves it alone ---- */
+
+static int move(struct applying *a, uint64_t dir, uint64_t new_parent, const char *new_name)
+{
+    char name[NAME_LENGTH_MAX + 1];
+    uint64_t parent;
+    int status = place_locate(a, dir, &parent, name);
+    return status ? status
+                  : blocking_rename(a->files, &root, parent, slice_str(name), new_parent,
+                                    slice_str(new_name), RENAME_FLAG_NOREPLACE, NULL);
+}
+
+/* Another export at that path is from a later time, and makes way. */
+static int move_to_path(struct applying *a, uint64_t dir, struct slice path)
+{
+    char text[PATH_MAX], above[PATH_MAX], kept[KEPT_NAME_SIZE];
+    const char *name;
+    (void)snprintf(text, sizeof text, "%.*s", TEXT_OF(path));
+    int status = place_split(text, above, &name);
+    uint64_t parent = status == 0 ? resolve(a, slice_str(*above ? above : "/")) : 0,
+             other = resolve(a, path);
+    if (parent == 0 || place_top(a, parent) == 0)
+        return -ERR_NO_ENTRY;
+    if (other != 0 && export_of(other) != export_of(parent))
+        status = move(a, other, parent, receive_kept_name(other, kept));
+    return status ? status : move(a, dir, parent, name);
+}
+
+static void move_export(struct applying *a, uint64_t source, struct slice path, struct map *done)
+{
+    uint64_t dir = find_top(a, source);
+    if (dir != 0 && !map_get(&a->named, dir) && !map_put(done, dir, a) && resolve(a, path) != dir)
+        applying_tell(a, a->applies ? move_to_path(a, dir, path) : 0,
+                      "the move of an export back to %.*s", TEXT_OF(path));
+}
+
+/* An export is among the directories with snapshots from its second round on. */
+void places_move_exports(struct applying *a)
+{
+    struct map done;
+    struct rec_snapshot_dir d;
+    struct rec_client_info c;
+    map_init(&done, random_u64());
+    for (struct slice at = a->wanted.dirs; rec_snapshot_dir_next(&at, &d);)
+        move_export(a, d.dir, d.path, &done);
+    for (struct slice at = a->wanted.clients; rec_client_info_next(&at, &c);)
+        if (c.root != 0)
+            move_export(a, c.root, c.path, &done);
+    map_release(&done);
+}

@@ -1,0 +1,145 @@
+/* Gives a copy the owner, mode, ACLs, other extended attributes and times of its source.
+ *
+ * The order matters. A change of owner clears the set-id bits and the capability, so the owner
+ * comes first. Removing an ACL leaves its mask as the group's rights, so the mode is then set
+ * again. */
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "common/base/check.h"
+#include "transfer/copy.h"
+
+#include "common/base/banned.h"
+
+static bool is_acl(const char *name)
+{
+    return strcmp(name, XATTR_ACL) == 0 || strcmp(name, XATTR_DEFAULT_ACL) == 0;
+}
+
+/* Sets or removes one attribute. If the target does not support or allow it, the copy warns once
+ * and continues. */
+static int set_one(struct bulk_copy *c, const struct node *to, const char *name, struct slice value)
+{
+    int status = to->dir->side->ops->set_xattr(to, name, value);
+    if (status == -ERR_NO_SPACE)
+        return -ERR_RANGE; /* no room for more attributes; the disk may not be full */
+    if (status != -ERR_NOT_SUPPORTED && status != -ERR_PERMISSION && status != -ERR_ACCESS)
+        return status;
+    if (!c->has_told_xattrs)
+        copy_say(c, is_acl(name) ? "the destination does not support ACLs"
+                                 : "the destination does not support all extended attributes");
+    c->has_told_xattrs = true;
+    return 0;
+}
+
+static int remove_others(struct bulk_copy *c, const struct xattrs *want, const struct xattrs *have,
+                         const struct node *to, bool *ret_acl_went)
+{
+    int status = 0;
+    for (unsigned i = 0; i < have->count && status == 0; i++)
+        if (!xattrs_find(want, have->items[i].name)) {
+            status = set_one(c, to, have->items[i].name, slice_of(NULL, 0));
+            *ret_acl_went |= strcmp(have->items[i].name, XATTR_ACL) == 0;
+        }
+    return status;
+}
+
+static int set_new(struct bulk_copy *c, const struct xattrs *want, const struct xattrs *have,
+                   const struct node *to, bool acls)
+{
+    int status = 0;
+    for (unsigned i = 0; i < want->count && status == 0; i++) {
+        const struct xattr *one = &want->items[i], *old = xattrs_find(have, one->name);
+        if (is_acl(one->name) == acls && (!old || !slice_equal(old->value, one->value)))
+            status = set_one(c, to, one->name, one->value);
+    }
+    return status;
+}
+
+/* True if an existing file would gain a capability. Only a file that this run has written may: a
+ * user could have prepared the other's contents (S44). */
+static bool gains_capability(const struct xattrs *want, const struct xattrs *have,
+                             const struct node *to)
+{
+    const struct xattr *one = xattrs_find(want, XATTR_CAPABILITY),
+                       *old = xattrs_find(have, XATTR_CAPABILITY);
+    return !to->file && S_ISREG(to->entry.mode) && one &&
+           (!old || !slice_equal(old->value, one->value));
+}
+
+void copy_tell_owner(struct bulk_copy *c, const struct entry *from, const struct entry *to)
+{
+    if (from->uid != to->uid && !c->has_told_owners) {
+        c->has_told_owners = true;
+        copy_say(c, "ownership is not preserved, because only root can change the owner of a file");
+    }
+}
+
+void copy_tell_class(struct bulk_copy *c, const struct new_file *n, const char *name,
+                     const struct entry *old)
+{
+    unsigned before = layout_class(old->layout), now = layout_class(n->made.layout);
+    char text[160];
+    if (old->layout == 0 || !S_ISREG(old->mode) || before == now)
+        return;
+    (void)snprintf(text, sizeof text,
+                   "has the disk class %s of its directory now, because it could not keep %s%s",
+                   disk_class_name(now), disk_class_name(before),
+                   c->options.verbose ? "" : "; -v names all such files");
+    if (c->counts.classes_changed++ == 0 || c->options.verbose)
+        copy_note(c, n->to, name, text);
+}
+
+static void tell_nfs4_acl(struct bulk_copy *c, const struct node *from)
+{
+    if (c->counts.acls_left_out++ == 0 || c->options.verbose)
+        copy_note(c, from->dir, from->name,
+                  c->options.verbose
+                      ? "has an NFSv4 ACL, which is not copied"
+                      : "has an NFSv4 ACL, which is not copied; -v lists all such files");
+}
+
+int copy_attributes(struct bulk_copy *c, const struct node *from, struct node *to)
+{
+    const struct side_ops *ops = to->dir->side->ops;
+    const struct entry *like = &from->entry;
+    struct xattrs want = {0}, have = {0};
+    unsigned what = entry_differences(like, &to->entry, to->dir->side->who);
+    bool acl_went = false;
+    CHECK(copy_may_change(c));
+    int status = what ? ops->set(to, like, what) : 0;
+    copy_tell_owner(c, like, &to->entry);
+    if (status == 0 && like->may_have_xattrs)
+        status = from->dir->side->ops->xattrs(from, &want);
+    if (status == 0 && to->entry.may_have_xattrs)
+        status = ops->xattrs(to, &have);
+    if (status == 0 && gains_capability(&want, &have, to))
+        status = -ERR_STALE_HANDLE;
+    if (status == 0)
+        status = remove_others(c, &want, &have, to, &acl_went);
+    if (status == 0 && acl_went)
+        status = ops->set(to, like, ENTRY_MODE);
+    if (status == 0)
+        status = set_new(c, &want, &have, to, true);
+    if (status == 0)
+        status = set_new(c, &want, &have, to, false);
+    if (status == 0 && want.lacks_nfs4_acl)
+        tell_nfs4_acl(c, from);
+    xattrs_release(&want);
+    xattrs_release(&have);
+    return status;
+}
+
+int copy_inode_attributes(struct bulk_copy *c, struct side *from, const struct entry *wanted,
+                          struct side *to, const struct entry *had, struct side_file *file)
+{
+    struct node source = {.dir = side_cluster_top(from, "", wanted->inode), .entry = *wanted};
+    struct node copy = {.dir = side_cluster_top(to, "", had->inode), .file = file, .entry = *had};
+    if (had->mtime_ns != wanted->mtime_ns) /* no rounded time counts as equal */
+        copy.entry.mtime_ns = wanted->mtime_ns == INT64_MIN ? 0 : INT64_MIN;
+    int status = copy_attributes(c, &source, &copy);
+    dir_drop(source.dir);
+    dir_drop(copy.dir);
+    return status;
+}

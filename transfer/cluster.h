@@ -1,0 +1,56 @@
+/* Shared by the files of the cluster's side: cluster.c has names and attributes, cluster_file.c has
+ * file contents, and cluster_side.c makes a side (side.h) of them. */
+#ifndef CAIRN_TRANSFER_CLUSTER_H
+#define CAIRN_TRANSFER_CLUSTER_H
+
+#include "transfer/side.h"
+
+/* ---- a task's wait for one callback of the client, whose `arg` is the answer ---- */
+
+struct answer {
+    struct task *task;
+    bool is_there;
+    int status;
+    struct wire_attr attr;
+    struct client_opened opened;
+    struct buf *into; /* of a read */
+    struct client_statfs statfs;
+    size_t size;
+    struct bytes *text;
+    struct names *names;
+    struct xattrs *xattrs;
+    bool is_root;
+    uint64_t cookie, offset;
+    bool is_end;
+    struct span_hashes *hashes;
+    struct client *client;
+    struct err_text *why;
+};
+
+struct answer answer_new(const struct side *side);
+void answer_give(struct answer *a, int status);
+/* Both return the status. */
+int answer_wait(const struct side *side, const struct answer *a);
+int answer_wait_for_entry(const struct side *side, const struct answer *a, struct entry *ret_entry);
+void answer_on_done(void *arg, int status);
+void answer_on_attr(void *arg, int status, const struct wire_attr *attr);
+
+void cluster_entry(const struct wire_attr *attr, struct entry *ret_entry);
+
+/* ---- cluster_file.c: members of struct side_ops ---- */
+int cluster_hashes(struct side_file *f, uint64_t offset, struct span_hashes *ret_hashes,
+                   uint64_t *ret_next);
+int cluster_resize(struct side_file *f, uint64_t size);
+int cluster_punch(struct side_file *f, uint64_t offset, size_t size);
+int cluster_look_again(struct side_file *f, struct entry *ret_now);
+int cluster_read(struct side_file *f, uint64_t offset, size_t size, struct buf *into,
+                 size_t *ret_size);
+int cluster_write(struct side_file *f, uint64_t offset, struct buf *take_block, size_t size);
+int cluster_clone(struct side_file *from, struct side_file *to, uint64_t size);
+int cluster_next_data(struct side_file *f, uint64_t offset, uint64_t size, uint64_t *ret_begin,
+                      uint64_t *ret_end);
+int cluster_reserve(struct side_file *f, uint64_t size);
+int cluster_finish(struct side_file *f, uint64_t size);
+void cluster_close(struct side_file *f);
+
+#endif

@@ -1,0 +1,159 @@
+/* Preserves hard links in a copy. Files are identified by device and inode, so their names may be
+ * in any directories.
+ *
+ * The first name of a source file is copied; the result is the *first copy*. Jobs for its other
+ * names wait until that copy has ended, and then link to it. If there is no first copy, or the link
+ * fails, the job copies the file instead, and that becomes the first copy. So each name gets the
+ * right contents even on a file system without hard links.
+ *
+ * Names that are linked at the target may be separate files at the source. So only one source file
+ * may keep an existing target file as its copy: the first to *claim* it. The others are copied
+ * anew. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/check.h"
+#include "common/base/xalloc.h"
+#include "transfer/copy.h"
+
+#include "common/base/banned.h"
+
+/* A source file with several names. */
+struct link_group {
+    bool is_copying;     /* one job is making the first copy */
+    struct dir *dir;     /* held: the directory of the first copy; NULL = none yet */
+    char *name;          /* of the first copy, in `dir` */
+    struct entry made;   /* the attributes of the first copy */
+    struct list waiting; /* the jobs that wait for the first copy */
+};
+
+/* Identifies the source file that has claimed a target file with several names. */
+struct claim {
+    uint64_t device, inode;
+};
+
+static struct slice key_of(const struct entry *e, uint64_t key[2])
+{
+    key[0] = e->device;
+    key[1] = e->inode;
+    return slice_of(key, 2 * sizeof *key);
+}
+
+static bool is_same_file(const struct entry *a, const struct entry *b)
+{
+    return a->device == b->device && a->inode == b->inode;
+}
+
+static struct link_group *find_or_add_group(struct bulk_copy *c, const struct entry *from)
+{
+    uint64_t key[2];
+    struct link_group *g = map_get_bytes(&c->groups, key_of(from, key));
+    if (g)
+        return g;
+    g = xcalloc(1, sizeof *g);
+    list_init(&g->waiting);
+    (void)map_put_bytes(&c->groups, key_of(from, key), g);
+    return g;
+}
+
+static void forget_first_copy(struct link_group *g)
+{
+    if (g->dir)
+        dir_drop(g->dir);
+    free(g->name);
+    g->dir = NULL;
+    g->name = NULL;
+}
+
+/* Links the job's target name to the first copy. An existing name is replaced atomically, through a
+ * temporary name. Other tasks run meanwhile, and may change `g`. */
+static int make_link(struct bulk_copy *c, struct copy_job *j, struct link_group *g)
+{
+    char temporary[TEMPORARY_SIZE];
+    struct dir *to = j->in->to;
+    const struct side_ops *ops = to->side->ops;
+    CHECK(!g->is_copying); /* the first copy is complete */
+    if (j->to.mode == 0)
+        return ops->link(to, j->target, g->dir, g->name, &g->made);
+    copy_temporary(c, temporary);
+    int status = ops->link(to, temporary, g->dir, g->name, &g->made);
+    if (status == 0 && (status = ops->rename(to, temporary, j->target, true)) != 0)
+        (void)ops->remove(to, temporary, false);
+    return status;
+}
+
+enum link_answer links_begin(struct bulk_copy *c, struct copy_job *j)
+{
+    struct link_group *g = find_or_add_group(c, &j->from);
+    if (g->is_copying) {
+        list_append(&g->waiting, &j->node);
+        return LINK_WAITS;
+    }
+    if (g->dir && j->to.mode && is_same_file(&j->to, &g->made)) {
+        c->counts.unchanged++;
+        return LINK_DONE;
+    }
+    if (g->dir) {
+        struct dir *first_dir = g->dir;
+        int status = make_link(c, j, g);
+        if (copy_may_pass(status) && !c->over && g->dir == first_dir)
+            status = make_link(c, j, g);
+        if (status == 0) {
+            j->in->is_changed = true;
+            c->counts.linked++;
+            copy_tell(c, "link", j);
+            return LINK_DONE;
+        }
+        /* If another job has given up this first copy meanwhile, start again with its result. */
+        if (g->is_copying || g->dir != first_dir)
+            return links_begin(c, j);
+        forget_first_copy(g); /* it has too many links, or the file system supports none */
+    }
+    g->is_copying = true;
+    return LINK_COPY;
+}
+
+void links_end(struct bulk_copy *c, const struct copy_job *j, const struct entry *made, int status)
+{
+    struct link_group *g = find_or_add_group(c, &j->from);
+    CHECK(g->is_copying && !g->dir);
+    g->is_copying = false;
+    if (status == 0 && j->in->to) {
+        g->dir = dir_hold(j->in->to);
+        g->name = xstrdup(j->target);
+        g->made = *made;
+    }
+    while (!list_empty(&g->waiting)) {
+        struct copy_job *other = CONTAINER_OF(g->waiting.next, struct copy_job, node);
+        list_remove(&other->node);
+        job_add(c, other);
+    }
+}
+
+bool links_is_taken(struct bulk_copy *c, const struct copy_job *j)
+{
+    uint64_t key[2];
+    if (j->to.nlink <= 1)
+        return false;
+    struct claim *claim = map_get_bytes(&c->claims, key_of(&j->to, key));
+    if (claim)
+        return claim->device != j->from.device || claim->inode != j->from.inode;
+    claim = xmalloc(sizeof *claim);
+    *claim = (struct claim){j->from.device, j->from.inode};
+    (void)map_put_bytes(&c->claims, key_of(&j->to, key), claim);
+    return false;
+}
+
+void links_release(struct bulk_copy *c)
+{
+    MAP_EACH(e, &c->groups) {
+        const struct link_group *g = e->value;
+        CHECK(!g->is_copying && list_empty(&g->waiting)); /* no name was forgotten */
+        forget_first_copy(e->value);
+        free(e->value);
+    }
+    MAP_EACH(e, &c->claims)
+        free(e->value);
+    map_release(&c->groups);
+    map_release(&c->claims);
+}

@@ -1,0 +1,119 @@
+/* The safeguards of `cairn sync` against a wrong source or target. They are judged in a *survey*: a
+ * dry run before the first change. So a refused run has changed nothing, and the same command meets
+ * the same trees again, and is refused again.
+ *
+ * A survey opens no file, and enters no directory that only the source has. If the run deletes
+ * nothing, it lists only the two top directories. */
+#include <string.h>
+#include <sys/stat.h>
+
+#include "common/base/check.h"
+#include "transfer/copy.h"
+
+#include "common/base/banned.h"
+
+void survey_meet(struct bulk_copy *c, struct pair *p, struct copy_job *take_job)
+{
+    struct copy_job *j = take_job;
+    if (S_ISDIR(j->to.mode) && S_ISDIR(j->from.mode) && (p->is_top || c->options.deletes)) {
+        job_add(c, j);
+        return;
+    }
+    if (j->to.mode != 0 && S_ISDIR(j->to.mode) != S_ISDIR(j->from.mode) && c->options.deletes)
+        remove_later(c, p, &(struct listed){j->target, j->to, 0}, NULL);
+    job_end(c, j, 0);
+}
+
+/* Its contents count as victims. This run will remove nothing, but its copies would make the half
+ * larger for the next one. */
+void survey_unread(struct bulk_copy *c, struct pair *p, const struct listed *to)
+{
+    if (c->options.deletes && c->options.max_delete == COPY_HALF && !p->is_top &&
+        S_ISDIR(to->entry.mode))
+        remove_later(c, p, to, NULL);
+}
+
+/* True if a name that only the target has may still be there after the run. A directory stays for
+ * any excluded name in it. */
+static bool may_stay(const struct copy_options *o, const struct listed *one)
+{
+    bool is_dir = S_ISDIR(one->entry.mode),
+         has_filter = o->filter.rule_count || o->filter.has_names;
+    if (!o->deletes)
+        return true;
+    return has_filter && !o->delete_excluded &&
+           (is_dir || !filter_takes(&o->filter, one->name, false));
+}
+
+/* True for a directory that only the target has, unless the user has shown to know of it. */
+static bool is_foreign(const struct copy_options *o, const struct listed *one)
+{
+    return S_ISDIR(one->entry.mode) && o->max_delete == COPY_HALF &&
+           (o->filter.has_names || filter_takes(&o->filter, one->name, true));
+}
+
+/* Also true if that is not known. */
+static bool acls_differ(const struct pair *p)
+{
+    const struct node from = {.dir = p->from, .entry = p->like},
+                      to = {.dir = p->to, .entry = p->now};
+    struct xattrs want = {0}, have = {0};
+    bool is_known = (!p->like.may_have_xattrs || p->from->side->ops->xattrs(&from, &want) == 0) &&
+                    (!p->now.may_have_xattrs || p->to->side->ops->xattrs(&to, &have) == 0);
+    const struct xattr *one = xattrs_find(&want, XATTR_ACL), *old = xattrs_find(&have, XATTR_ACL);
+    bool differ = !is_known || (one && old ? !slice_equal(one->value, old->value) : one != old);
+    xattrs_release(&want);
+    xattrs_release(&have);
+    return differ;
+}
+
+/* True if the attributes of the source could take the directory away from its present users. */
+static bool may_lock_out(const struct pair *p)
+{
+    return (entry_differences(&p->like, &p->now, p->to->side->who) & ENTRY_OWNER) ||
+           (p->now.mode & ~p->like.mode & 01777) || acls_differ(p);
+}
+
+/* Files that only the target has are normal: old dumps or logs. Directories suggest that it is the
+ * parent of the copy. With --delete the limit judges them, if any name is shared. */
+void survey_top(struct bulk_copy *c, const struct pair *p, const struct names *from,
+                const struct names *to)
+{
+    size_t shared = 0, staying = 0, foreign = 0, at = 0;
+    CHECK(names_are_sorted(from) && names_are_sorted(to));
+    c->has_judged_top = true;
+    for (const struct listed *one = to->items; one < to->items + to->count; one++) {
+        while (at < from->count && strcmp(from->items[at].name, one->name) < 0)
+            at++;
+        if (strcmp(one->name, "lost+found") == 0)
+            continue;
+        if (at < from->count && strcmp(from->items[at].name, one->name) == 0) {
+            shared++;
+        } else if (may_stay(&c->options, one)) {
+            staying++;
+            foreign += is_foreign(&c->options, one);
+        }
+    }
+    if (staying > 0 && staying >= shared && may_lock_out(p))
+        c->refusal.kind = REFUSAL_LOCKS_OUT;
+    else if (foreign > shared && (shared == 0 || !c->options.deletes))
+        c->refusal.kind = REFUSAL_UNRELATED;
+}
+
+void survey_begin(struct bulk_copy *c)
+{
+    c->is_surveying = true;
+    c->options.dry_run = c->options.quiet = true;
+    c->options.verbose = false;
+}
+
+void survey_end(struct bulk_copy *c, const struct copy_options *options)
+{
+    CHECK(c->running == 0 && list_empty(&c->victims)); /* no job outlives the dry run */
+    CHECK(c->serial == 0 && c->counts.copied == 0 && c->replaced == 0);
+    c->is_surveying = false;
+    c->options = *options;
+    c->counts = (struct copy_counts){.failed = c->failure_count};
+    c->target_count = 0;
+    c->source_failed = false;
+}
