@@ -52,5 +52,6 @@ noinst_LIBRARIES += %D%/libadmin.a
     %D%/requests/targets.c %D%/requests/targets.h \
     %D%/requests/temporary.c %D%/requests/temporary.h \
     %D%/text/json.c %D%/text/json.h \
+    %D%/text/outcome.c %D%/text/outcome.h \
     %D%/text/text.c %D%/text/text.h \
     %D%/text/wait_notice.c %D%/text/wait_notice.h

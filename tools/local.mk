@@ -3,6 +3,8 @@ noinst_LIBRARIES += %D%/libtools.a
 %C%_libtools_a_SOURCES = \
     %D%/bench/files.c %D%/bench/files.h \
     %D%/bench/outliers.c %D%/bench/outliers.h \
+    %D%/cli/ask.c %D%/cli/ask.h \
+    %D%/cli/scratch.c %D%/cli/scratch.h \
     %D%/cli/command.c %D%/cli/command.h \
     %D%/cli/confirm.c %D%/cli/confirm.h \
     %D%/cmd/alert.c \

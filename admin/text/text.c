@@ -217,6 +217,24 @@ unsigned text_terminal_height(int fd)
     return ioctl(fd, TIOCGWINSZ, &size) == 0 && size.ws_row > 0 ? size.ws_row : LINES_DEFAULT;
 }
 
+void text_table_cells(struct text_table *t, const struct text_cell *cells, unsigned count)
+{
+    const char *heads[TABLE_COLUMNS_MAX] = {0}, *texts[TABLE_COLUMNS_MAX] = {0};
+    unsigned columns = 0;
+    CHECK(count <= TABLE_COLUMNS_MAX);
+    for (unsigned i = 0; i < count; i++)
+        if (cells[i].head) {
+            heads[columns] = cells[i].head;
+            texts[columns++] = cells[i].text;
+        }
+    if (t->rows == 0) {
+        t->columns = columns;
+        text_table_row(t, heads);
+    }
+    CHECK(columns == t->columns);
+    text_table_row(t, texts);
+}
+
 void text_table_print(const struct text_table *t)
 {
     text_table_write(t, stdout, text_terminal_width(STDOUT_FILENO));

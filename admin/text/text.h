@@ -47,6 +47,16 @@ void text_table_init(struct text_table *t, unsigned columns);
 void text_table_release(struct text_table *t);
 /* Appends one row of t->columns texts; longer ones are cut. */
 void text_table_row(struct text_table *t, const char *const *texts);
+/* Appends a row whose cells name their columns, so that heads and cells cannot disagree. The first
+ * such row also writes the heads, into a table that is all zero. A cell without a head is left out.
+ * Example: TABLE_ROW(t, {"NAME", name}, {"SIZE", size}, {has_zones ? "ZONE" : NULL, zone}). */
+struct text_cell {
+    const char *head, *text;
+};
+void text_table_cells(struct text_table *t, const struct text_cell *cells, unsigned count);
+#define TABLE_ROW(table, ...)                                  \
+    text_table_cells(table, (struct text_cell[]){__VA_ARGS__}, \
+                     sizeof((struct text_cell[]){__VA_ARGS__}) / sizeof(struct text_cell))
 /* Writes the table to standard output, within the terminal's width. */
 void text_table_print(const struct text_table *t);
 /* Leaves out columns of `spare`, the first ones first, until a line fits into `width` (0 = any),

@@ -1,11 +1,10 @@
-/* Parsing words and options by table, help, unknown words, exit codes. */
+/* Parsing words and options by table, help, unknown words. */
 #include "config.h" /* first: program_invocation_short_name */
 
 #include "tools/cli/command.h"
 
 #include <ctype.h>
 #include <errno.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,6 +14,7 @@
 #include "common/base/xalloc.h"
 
 #include "admin/text/text.h"
+#include "tools/cli/scratch.h"
 
 #include "common/base/banned.h"
 
@@ -234,26 +234,21 @@ const struct command *command_find(const struct command *const *commands, const 
     return NULL;
 }
 
-static bool has_changed;
-
-void command_note_change(void)
+int command_outcome(int code)
 {
-    has_changed = true;
-}
-
-bool command_has_changed(void)
-{
-    return has_changed;
+    if (!command_has_changed() || code == EXIT_GOOD || code == EXIT_PARTIAL ||
+        code == EXIT_CANCELLED)
+        return code;
+    return complain_text(code == EXIT_REFUSED ? EXIT_PARTIAL : (enum exit_code)code,
+                         "the command was carried out in part; its earlier steps remain in effect");
 }
 
 static int run_parsed(const struct arguments *a)
 {
-    has_changed = false;
-    int code = a->command->run(a);
-    if (!has_changed || code == EXIT_GOOD || code == EXIT_PARTIAL || code == EXIT_CANCELLED)
-        return code;
-    return complain_text(code == EXIT_REFUSED ? EXIT_PARTIAL : (enum exit_code)code,
-                         "the command was carried out in part; its earlier steps remain in effect");
+    command_forget_change();
+    int code = command_outcome(a->command->run(a));
+    scratch_release();
+    return code;
 }
 
 static int run_one(const struct command *c, const char *prefix, int argc, char **argv)
@@ -302,77 +297,4 @@ int command_end(int code)
         (void)complain_text(EXIT_ERROR, "standard output: %s",
                             error ? strerror(error) : "some output could not be written");
     return code == EXIT_GOOD ? EXIT_ERROR : code;
-}
-
-/* ---- errors ---- */
-
-int exit_of(int status)
-{
-    switch (-status) {
-    case 0:
-        return EXIT_GOOD;
-    case ERR_CONFIG:
-        return EXIT_USAGE;
-    case ERR_NO_ENTRY:
-        return EXIT_NOT_FOUND;
-    case ERR_PERMISSION:
-    case ERR_ACCESS:
-    case ERR_WRONG_CLUSTER:
-        return EXIT_NOT_ALLOWED;
-    case ERR_TIMEOUT:
-    case ERR_UNREACHABLE:
-    case ERR_NOT_LEADER:
-    case ERR_UNAVAILABLE:
-    case ERR_CLOSED:
-        return EXIT_NO_LEADER;
-    case ERR_REFUSED:
-        return EXIT_REFUSED;
-    default:
-        return EXIT_ERROR;
-    }
-}
-
-/* What a person can do about it, "" when the text says it all. */
-static const char *advice(int status)
-{
-    switch (-status) {
-    case ERR_TIMEOUT:
-    case ERR_UNREACHABLE:
-    case ERR_NOT_LEADER:
-    case ERR_CLOSED:
-        return "\n"
-               "  try: cairn meta ls       (check that the metaservers have quorum)";
-    case ERR_UNAVAILABLE:
-        return "\n"
-               "  try: cairn server ls     (a server that stores the data is down; start it)";
-    case ERR_NO_SPACE:
-        return "\n"
-               "  try: cairn health        (the disks, the metaservers or an export are full)";
-    case ERR_NO_SESSION:
-        return "\n"
-               "  the connection was down for too long; run the command again";
-    default:
-        return "";
-    }
-}
-
-int complain(int status, const char *format, ...)
-{
-    char what[1024];
-    va_list list;
-    va_start(list, format);
-    vsnprintf(what, sizeof what, format, list);
-    va_end(list);
-    return complain_text((enum exit_code)exit_of(status), "%s: %s%s", what, err_text(status),
-                         advice(status));
-}
-
-int complain_text(enum exit_code code, const char *format, ...)
-{
-    va_list list;
-    va_start(list, format);
-    fprintf(stderr, "%s: ", program_invocation_short_name);
-    text_vprint(stderr, true, format, list);
-    va_end(list);
-    return (int)code;
 }

@@ -1,4 +1,4 @@
-/* Commands as tables: words, options, help texts and exit codes of `cairn`.
+/* Commands as tables: words, options and help texts of `cairn`.
  *
  * A command lists what it takes; parsing, --help and the answer to a wrong word come from the
  * table. One thread. */
@@ -7,22 +7,7 @@
 
 #include <stdbool.h>
 
-#include "common/base/err.h"
-
-/* What scripts may rely on; the table in cairn(1). */
-enum exit_code {
-    EXIT_GOOD = 0,
-    EXIT_ERROR = 1,
-    EXIT_USAGE = 2,
-    EXIT_NOT_FOUND = 3,
-    EXIT_NOT_ALLOWED = 4,
-    EXIT_NO_LEADER = 5,
-    EXIT_PARTIAL = 6,
-    EXIT_REFUSED = 7, /* and nothing was changed; see command_note_change */
-    EXIT_MISMATCH = 8,
-    EXIT_CANCELLED = 9,
-    EXIT_NOTHING = 10,
-};
+#include "admin/text/outcome.h"
 
 enum { OPTIONS_MAX = 24, REPEATED_MAX = 64 };
 
@@ -107,23 +92,12 @@ const struct command *command_find(const struct command *const *commands, const 
                                    const char **ret_near);
 void command_help(const struct command *c, const char *prefix);
 
-/* A command checks all that it can before its first change. If a later step can still fail, it
- * calls this after the change. Its failure then also says that it was carried out in part, and
- * EXIT_REFUSED becomes EXIT_PARTIAL. */
-void command_note_change(void);
-bool command_has_changed(void);
+/* The exit code of a command that has failed or ended with `code`. If the command has changed
+ * something before it failed, this says so on standard error. */
+int command_outcome(int code);
 
 /* Flushes standard output at the end of the program, and reports a failed write. Returns `code`, or
  * EXIT_ERROR in place of EXIT_GOOD if output was lost. */
 int command_end(int code);
-
-/* ---- errors: "PROGRAM: what: why" on standard error ---- */
-/* The exit code for 0 or a negated err. */
-int exit_of(int status);
-/* Prints what, the text of the status and what to do; returns the exit code of the status. */
-int complain(int status, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* Prints exactly this text; returns `code`. */
-int complain_text(enum exit_code code, const char *format, ...)
-    __attribute__((format(printf, 2, 3)));
 
 #endif
