@@ -224,10 +224,10 @@ static bool prefers_bundle(const struct listing *l, const struct found_member *m
         m->chunk.packed.length < old.packed.length || m->chunk.packed.length < r.length;
     if (has_other)
         return m->bundle->state == BUNDLE_COMPLETE && !is_trimmed;
-    if (m->bundle->state > BUNDLE_UNREADABLE || !packed_is_single(&m->chunk.packed))
+    if (m->bundle->state > BUNDLE_UNREADABLE || m->bundle->has_k_parts)
         return true;
-    return !may_be_on_silent(l, &old,
-                             m->bundle->layout); /* a try has a label from its first part on */
+    /* A single has a label from its first part on, so a few parts prove no commit. */
+    return !packed_is_single(&m->chunk.packed) || !may_be_on_silent(l, &old, m->bundle->layout);
 }
 
 /* Adds a copy for each chunk in a new bundle, and decides its place. */
@@ -276,6 +276,7 @@ static void add_bundle(struct lane *lane, const struct copy *best, const struct 
     unsigned replicas = find_replicas(best, (size_t)(end - best), best).count;
     if (best->chunk.is_partial) {
         unsigned spare = layout_parity(b.cold.layout) + count_silent(l, b.cold.layout, shard);
+        b.has_k_parts = best->missing <= layout_parity(b.cold.layout);
         b.state = best->missing <= spare ? BUNDLE_UNREADABLE : BUNDLE_LOST;
     } else if (best->chunk.is_cold) {
         b.state = best->missing == 0 ? BUNDLE_COMPLETE : BUNDLE_DEGRADED;
