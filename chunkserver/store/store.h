@@ -19,8 +19,7 @@
  *   - ERR_IO: the disk gives nothing at present; what it holds is as good as before.
  *   - ERR_LIMIT: no descriptor or no place in the cache is free now; ask again.
  *   - ERR_LOST_CHUNK: this target holds no such chunk. Never answered as zeros (hazard D8).
- *   - ERR_CORRUPT: the chunk's header, or a block that the call needs, fails its check or cannot be
- *     read.
+ *   - ERR_CORRUPT: the chunk's header, or a block that the call needs, is damaged or unreadable.
  *   - ERR_INVALID: range outside the chunk, misaligned, or layout or shard out of bounds.
  *
  * Limits: STORE_SHARD_MAX shards, CHUNK_SIZE bytes a chunk. */

@@ -10,7 +10,7 @@
  *   layout_job_set.c   changes the layout of one inode without a job
  *   layout_job.c       starts and ends layout jobs, and walks their trees
  *   layout_job_file.c  takes one file from layout_job_begin to layout_job_end
- *   cooling.c          gives the chunks of a rule's job to the mover (bundling.h)
+ *   cooling.c          gives the chunks of a rule's job to the mover (mover.h)
  *   layout_run.c       the state that the three files above share
  *   copy_tasks.c       assigns each chunk to a target that copies it
  *   job_rates.c        rates, measured and allowed */

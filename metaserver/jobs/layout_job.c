@@ -15,7 +15,7 @@
  * - A run ends its job only when each file in its hand is given up.
  * - The batch of changes belongs to one run, and does not change while it is proposed. Each file in
  *   it is pinned, because a mount may have written chunks that it has not committed yet. */
-#include "metaserver/mover/bundling.h"
+#include "metaserver/mover/mover.h"
 #include "metaserver/jobs/layout_job.h"
 
 #include <stdlib.h>

@@ -15,12 +15,13 @@
  *
  * Invariants: a bundling is in layout_jobs.bundlings exactly while it has a number, and has tasks
  * only then. One with a pending command is not freed before that command's callback. */
+#include "metaserver/mover/bundling.h"
+
 #include <stdlib.h>
 
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
-#include "metaserver/mover/bundling_state.h"
 #include "metaserver/mover/job_rates.h"
 #include "metaserver/mover/readiness.h"
 #include "metaserver/mover/reconciler.h"

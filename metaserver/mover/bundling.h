@@ -1,71 +1,97 @@
-/* The mover. A *bundling* takes some chunks into one new bundle (docs/internals/mover.md). The
- * packer and each job of a cold rule have their own sets of bundlings. On the loop. */
+/* The state of one bundle under way, for the three files of the mover. bundling.c explains the
+ * steps. */
 #ifndef CAIRN_METASERVER_MOVER_BUNDLING_H
 #define CAIRN_METASERVER_MOVER_BUNDLING_H
 
-#include "metaserver/fs/places/policy.h"
-#include "metaserver/mover/layout_run.h"
+#include "metaserver/mover/mover.h"
 
-struct bundlings {
-    /* The owner sets these, and zeroes the rest. */
-    struct layout_job_run *run; /* NULL for the packer */
-    uint64_t dir;               /* of the job's rule */
-    unsigned members_min;       /* fewer are not worth a bundle */
-    unsigned window_max;        /* singles that are written at a time; 0 = no limit */
-    bool frees_space;           /* its parts may use most of the disks' reserve */
-
-    /* The owner may read these. */
-    struct list all;
-    uint64_t refused, lost; /* chunks that were given up: as blocked, and as damaged */
-    uint64_t made_ms;       /* when the last bundle was committed, or the set began */
-    bool is_stuck;          /* a job of the reconciler should end, because nothing moves */
-
-    struct map in_hand;                  /* chunk id -> anything but NULL */
-    unsigned closed_count, single_count; /* bundlings that take no further member; and singles */
-    unsigned writing_count, window;      /* singles that are being written, and how many may be */
-    uint64_t given_ms, given_bytes;      /* when the last of them began, and what it writes */
-    uint64_t rest_end_ms, rest_ms;       /* nothing begins until then, because a disk was full */
-    int64_t looks;                       /* rows that the verdicts of this tick may still read */
-    uint32_t full_target;                /* that disk, until the next commit; else 0 */
+enum {
+    PAUSE_FIRST_MS = 250, /* after a failure; it doubles */
+    PAUSE_MAX_MS = 30000,
+    BUSY_MS = 60000,  /* a job waits so long for a file to be idle */
+    PACKER_MS = 3000, /* the packer waits so long for a file, or for a shard */
 };
 
-/* A chunk that is to move. */
-struct bundling_order {
-    struct chunk_id id;
-    struct bundle_form form;
-    uint64_t inode;  /* a file that has it; may be 0 if it is sealed, and keeps its length */
-    uint32_t length; /* it has at least so many bytes */
+enum step {
+    STEP_GATHERING,
+    STEP_SEALING,
+    STEP_BEGINNING,
+    STEP_READY,
+    STEP_WRITING,
+    STEP_WRITTEN,
+    STEP_ENCODING,
+    STEP_COMMITTING,
+    STEP_DONE,
+};
+
+struct member {
+    struct bundling *of;
+    struct rec_member rec;
     uint32_t trimmed_length; /* as in struct verdict */
+    uint64_t data_version;   /* of its file, when it was last looked at */
+    enum { MEMBER_LOOSE, MEMBER_SEALING, MEMBER_SEALED, MEMBER_OUT } state;
+    bool is_pinned;
 };
-static inline struct bundling_order bundling_order_of(const struct verdict *v)
-{
-    return (struct bundling_order){v->chunk.id, v->form, v->inode, v->length, v->trimmed_length};
-}
 
-/* ---- bundlings.c ---- */
+struct bundling {
+    struct list node;
+    struct bundlings *set; /* NULL: it is dropped, and its last callback frees it */
+    struct bundle_form form;
+    uint16_t export_id;
+    enum step step;
+    uint8_t reason; /* enum job_reason: why it is blocked; 0 = none */
+    unsigned pending, tries, lost_tries;
+    uint64_t term, since_ms, due_ms;
+    uint64_t unblocked_ms; /* when it last was not blocked */
+    /* Of a single: the table and the shard in which its parts free at least their own size; else
+     * the layout is 0. */
+    struct wire_shardref frees;
+    uint32_t data_blocks; /* of a single, as in bundle_commit */
+    /* Of the present try. */
+    uint64_t number;
+    struct bytes plan; /* the task borrows it */
+    unsigned tasks_left;
+    uint64_t epoch, part_bytes;
+    struct cold cold;
 
-void bundlings_init(struct bundlings *set);
-/* True if the owner may add more. */
-bool bundlings_have_room(const struct metaserver *m, const struct bundlings *set);
-/* Does nothing if the set has the chunk already. Add chunks export by export. */
-void bundlings_add(struct metaserver *m, struct bundlings *set, struct bundling_order order);
-/* Starts the bundles that are not full. */
-void bundlings_close(struct metaserver *m, struct bundlings *set);
-/* Advances each as far as it can go now. */
-void bundlings_tend(struct metaserver *m, struct bundlings *set);
-/* Abandons all, and discards what they have written. The set stays usable, and holds no memory. */
-void bundlings_drop(struct metaserver *m, struct bundlings *set);
-/* Adds their chunks to `blocked`, by their reason. Returns how many are being written. */
-uint32_t bundlings_count(const struct metaserver *m, const struct bundlings *set,
-                         uint32_t blocked[JOB_REASONS_END]);
+    uint32_t blocks;
+    unsigned count;
+    struct member members[];
+};
 
-/* ---- bundling.c ---- */
+/* ---- bundling.c. Each of these may free `b` ---- */
 
-/* True if this leader is writing the bundle. */
-bool bundling_is_under_way(const struct metaserver *m, uint64_t bundle);
-/* A task has ended, or its target is gone. False: the task is not of a bundle. */
-bool bundling_on_result(struct metaserver *m, uint32_t target, const struct copy_task *task,
-                        const struct rec_copy_result *result);
-bool bundling_on_lost_task(struct metaserver *m, uint64_t key);
+/* Takes its next step, if it can. `may_begin`: it may also start something new. */
+void bundling_tend(struct metaserver *m, struct bundling *b, bool may_begin);
+/* Ends it, and counts the chunks that a job still has to move. */
+void bundling_finish(struct metaserver *m, struct bundling *b);
+/* Ends it without counting. */
+void bundling_drop(struct metaserver *m, struct bundling *b);
+
+/* ---- bundling_tasks.c ---- */
+
+/* 0 if the shards of its bundle are ready; else why not. */
+enum job_reason bundling_obstacle(struct metaserver *m, const struct bundling *b);
+/* Notes the present place of each sealed member. Returns how many there are. */
+unsigned bundling_plan(struct metaserver *m, struct bundling *b);
+/* These issue the tasks that write the replicas, or the parts. Errors as of rewrite_give. */
+int bundling_write(struct metaserver *m, struct bundling *b);
+int bundling_encode(struct metaserver *m, struct bundling *b);
+/* Takes what a successful task has made. An error ends the try. */
+int bundling_take_result(struct metaserver *m, struct bundling *b,
+                         const struct rec_copy_result *result);
+
+/* ---- bundlings.c: the pace of a set ---- */
+
+/* The job's rate, or that of background work. 0 = no limit. */
+uint64_t bundlings_rate(const struct metaserver *m, const struct bundlings *set);
+/* True if a single may be written now. */
+bool bundlings_have_turn(const struct metaserver *m, const struct bundlings *set);
+/* True if the single frees space on the disk that has last been full. */
+bool bundlings_is_relief(const struct metaserver *m, const struct bundling *b);
+void bundlings_note_full(const struct metaserver *m, struct bundling *failed, uint32_t target);
+void bundlings_note_commit(struct bundlings *set);
+/* Takes it out of its set. */
+void bundlings_remove(struct bundling *b);
 
 #endif

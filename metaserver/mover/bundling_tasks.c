@@ -1,11 +1,11 @@
-/* The copy tasks of one bundling (bundling_state.h), and their results.
+/* The copy tasks of one bundling (bundling.h), and their results.
  *
  *   bundle         task                                                  tasks that follow
  *   small members  one target writes it, and its table of contents       with a code: its parts
  *   warm single    a reader of the member copies it, and writes that     none
  *   cold single    each target of the new shard makes its part from the member's present place */
 #include "common/base/check.h"
-#include "metaserver/mover/bundling_state.h"
+#include "metaserver/mover/bundling.h"
 #include "metaserver/mover/readiness.h"
 #include "metaserver/mover/reconciler.h"
 #include "metaserver/mover/rewrite.h"

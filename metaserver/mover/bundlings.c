@@ -1,4 +1,4 @@
-/* A set of bundlings (bundling.h): it gathers chunks into them, and paces them.
+/* A set of bundlings (mover.h): it gathers chunks into them, and paces them.
  *
  * Small chunks with the same form share a bundle, and only a few such bundles are in hand. Each
  * other chunk gets a single. Many of those are in hand, so that a shard that is down holds up only
@@ -8,7 +8,7 @@
  */
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
-#include "metaserver/mover/bundling_state.h"
+#include "metaserver/mover/bundling.h"
 #include "metaserver/mover/readiness.h"
 
 #include "common/base/banned.h"

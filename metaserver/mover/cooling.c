@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #include "common/base/xalloc.h"
-#include "metaserver/mover/bundling.h"
+#include "metaserver/mover/mover.h"
 #include "metaserver/mover/reconciler.h"
 
 enum { LOOKS_MAX = 4000 }; /* in one tick */

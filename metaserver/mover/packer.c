@@ -14,7 +14,7 @@
 #include "common/base/wall.h"
 #include "common/base/xalloc.h"
 #include "metaserver/fs/places/bundles.h"
-#include "metaserver/mover/bundling.h"
+#include "metaserver/mover/mover.h"
 #include "metaserver/mover/compaction_need.h"
 #include "metaserver/mover/readiness.h"
 #include "metaserver/mover/reconciler.h"

@@ -4,7 +4,7 @@
  * command checks the rest. These rules hold for each verdict:
  * - No move makes a file less durable, unless its own policy is forced.
  * - A shared chunk takes the most durable form that any of its files wants (E26).
- * - After a move, each of its files has its wish, or yields to a more durable form or to a tie. So
+ * - After a move, each of its files has its form, or yields to a more durable form or to a tie. So
  *   the reconciler cannot loop. */
 #include "metaserver/fs/places/policy.h"
 
@@ -258,7 +258,7 @@ static uint16_t vote_of(const struct trial *t, enum cold_state alone)
     return alone == COLD_REPLICATED && v->rule.warms ? VOTE_VETO : present_vote(v);
 }
 
-/* True if this file's wish goes before another form. Of two that are equally durable, the present
+/* True if this file's form goes before another. Of two that are equally durable, the present
  * one stays, and else the higher number wins. */
 static bool wins_over(const struct trial *t, uint16_t other)
 {
