@@ -7,14 +7,15 @@ last=${CAIRN_LAST:-$work/last}
 [ -x "$last/tools/cairn" ] || "$lib/last_release.sh" "$last" > /dev/null || { not_ok "the last release is built"; exit 1; }
 old=$last/tools/cairn new=$cairn
 . "$here/rolling.sh"
-export CAIRN_CLUSTER=$D
+broken=${broken/other_history|/} # the restore causes it
+export CAIRN_CLUSTER=$D CAIRN_DEV=$D
 
 fill() { # DIRECTORY
     mkdir "$1" && head -c 70M /dev/urandom > "$1/large" && head -c 5M /dev/urandom > "$1/cut" &&
         dd if=/dev/urandom of="$1/sparse" bs=1M count=2 seek=30 status=none &&
         for n in $(seq 20); do head -c 30000 /dev/urandom > "$1/small.$n"; done && sync "$1"/*
 }
-written() { for pid in $(pgrep -f "cairn-chunkserver.*$D"); do grep -oP '^wchar: \K.*' "/proc/$pid/io"; done | paste -sd+ | bc; }
+written() { for pid in $(pgrep -f "cairn-chunkserver.*$D"); do grep -oP '^wchar: \K.*' "/proc/$pid/io"; done | awk '{ sum += $1 } END { printf "%.0f\n", sum }'; }
 cool() { # TOOL DIRECTORY; prints the bytes that the chunkservers write and send
     local before
     before=$(written)
@@ -51,13 +52,13 @@ check "a reader has noticed nothing" wait $reader
 check "the same files again" fill "$M/later"
 check "this release cools them" eval 'new_bytes=$(cool "$new" "$M/later")'
 echo "# cooling has written $old_bytes bytes with the last release, and $new_bytes with this one"
-check "with at most a tenth more bytes" test $((new_bytes * 10)) -le $((old_bytes * 11))
+check "with at most a tenth more bytes" test $((new_bytes > 0 && new_bytes * 10 <= old_bytes * 11)) = 1
 check "the metadata is sound" "$new" fsck
 
-cluster_down
-rm -r "$D"/m?/data
-"$new" dev start --dir "$D" c1 c2 c3 > /dev/null
-check "the backup from before the upgrade is restored" wait_for 30 "$new" meta restore "$D"/backup/*.backup
+"$new" umount "$M"
+for meta in "$D"/m[0-9]*; do "$new" dev kill "${meta##*/}" > /dev/null; rm -r "$meta/data"; done
+check "the backup from before the upgrade is restored" "$new" meta restore "$D"/backup/*.backup
+[ $failed_steps -eq 0 ] || exit 1
 cluster_up
 check "with all files, and the snapshot" is_unchanged
 check "no file is damaged" "$new" damage ls

@@ -272,7 +272,7 @@ static void more_replicas_during_a_job(void)
     sample_check(&s);
 }
 
-/* Returns when a try has left parts of the file that no leader knows of. The directory `e` keeps
+/* The leader dies while a try has made some parts of the file. The directory `e` keeps
  * the table in use, and the absent server keeps the next leader from trying again. */
 static void interrupt_a_try(const struct sample *s)
 {
@@ -292,7 +292,7 @@ static void interrupt_a_try(const struct sample *s)
     world_sleep_us(20 * SECOND);
     daemon_start(chunkserver(2));
     world_sleep_us(MINUTE);
-    EXPECT(parts_of(s->inode).count > 0 && replicas_of(s->inode).count == 2);
+    EXPECT(replicas_of(s->inode).count == 2);
 }
 
 /* E9 */

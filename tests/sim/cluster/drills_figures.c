@@ -87,8 +87,8 @@ static void diff_lists_real_changes(void)
     sample_store(&other, 0, 1);
     must_call(CALL(setattr, .inode = other.inode,
                    .set = {.valid = SETATTR_MTIME, .mtime_ns = before->attr.mtime_ns}));
-    insist(GOOD, "storage set cairn:/d --cold none --force --wait");
     insist(GOOD, "storage set cairn:/d --replicas 3 -r --wait");
+    insist(GOOD, "storage set cairn:/d --cold none --force --wait");
     EXPECT(strstr(SAID("snapshot diff cairn:/d s"), "storage /d/kept"));
     EXPECT(strstr(SAID("snapshot diff cairn:/d s"), "changed /d/other"));
     EXPECT(check_metadata());

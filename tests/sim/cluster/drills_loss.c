@@ -309,7 +309,7 @@ static void part_deleted_from_a_full_disk(void)
 /* ---- E9 ---- */
 
 /* The server without a replica hangs, and the others make their k parts. The leader dies before it
- * can discard them, and then the job is cancelled. */
+ * can discard them, and then the job is cancelled. Held deletes keep the parts. */
 static void fail_try(const struct sample *s)
 {
     struct daemon *idle = chunkserver(3 - server_in_chain(s, 0) - server_in_chain(s, 1));
@@ -330,20 +330,29 @@ static void fail_try(const struct sample *s)
     metaserver(0)->kills--;
     daemon_settle(metaserver(0));
     insist(GOOD, "job cancel r-1");
+    insist(GOOD, "config set hold_deletes 1");
     chunkservers_start(0, site.server_count);
     world_sleep_us(MINUTE);
     EXPECT(parts_of(s->inode).count == PARTS - PARITY);
 }
 
-/* The second try outlasts two inventories. */
+/* One disk lags, and then gets a low rate. So the other parts wait through two inventories. */
 static void inventories_during_a_try(void)
 {
-    struct sample s = sample_put("d/f", 16 * MIB);
-    fail_try(&s);
-    insist(GOOD, COOL_SOON " --bwlimit 2KiB");
+    struct sample s = sample_put("d/f", 32 * MIB);
+    unsigned idle = 3 - server_in_chain(&s, 0) - server_in_chain(&s, 1);
+    struct drive *slow = &site.servers[idle]->drives[0];
+    slow->trouble = (struct trouble){.is_active = true, .slow_us = 800 * MS};
+    insist(GOOD, COOL_SOON);
+    for (uint64_t end_us = world_now_us() + 5 * MINUTE; parts_of(s.inode).count < PARTS - 1;
+         world_sleep_us(10 * MS))
+        EXPECT(world_now_us() < end_us);
+    insist(GOOD, "job set r-1 --bwlimit 1KiB");
+    world_sleep_us(2 * SECOND);
+    slow->trouble = (struct trouble){.is_active = false};
     world_sleep_us(13 * MINUTE);
-    EXPECT(replicas_of(s.inode).count > 0 && parts_of(s.inode).count >= PARTS - PARITY);
-    insist(GOOD, "job set r-2 --bwlimit 0");
+    EXPECT(replicas_of(s.inode).count > 0 && parts_of(s.inode).count == PARTS - 1);
+    insist(GOOD, "job set r-1 --bwlimit 0");
     AWAIT(replicas_of(s.inode).count == 0);
     sample_check(&s);
 }

@@ -211,6 +211,54 @@ static void a_cut_chunk_is_trimmed(void)
     expect_sound();
 }
 
+/* The backup has two files that share a whole chunk. Since then one was removed, and the chunk was
+ * trimmed for the other. Neither may read zeros in place of the tail, nor lose it unreported. */
+static void restore_of_a_trimmed_clone(void)
+{
+    struct sample s = sample_put("d/f", 8 * MIB), clone = sample_clone(&s, "d/g"), whole = s;
+    if (world_below(2) == 0)
+        cool_all();
+    EXPECT(take_backup());
+    insist(GOOD, "rm cairn:/d/g");
+    insist(GOOD, "trash purge cairn:/ --yes");
+    cool_all();
+    cut(&s, MIB);
+    cool_all();
+    disaster_restore(era.backups);
+    verdict_heals(true);
+    const struct sample *files[] = {&whole, &clone};
+    for (unsigned i = 0; i < 2; i++) {
+        struct handle handle = sample_open(files[i], OPEN_READ);
+        (void)sample_read(files[i], handle, 0, MIB); /* a wrong byte fails the seed */
+        EXPECT(sample_read(files[i], handle, 4 * MIB, MIB) != 0);
+        EXPECT(is_damaged(ask("damage ls"), files[i]->inode));
+        sample_close(handle);
+    }
+    EXPECT(check_metadata());
+}
+
+/* The backup may be from before any of the moves. Each has deleted the place before it. */
+static void restore_after_three_moves(void)
+{
+    static const char *const moves[] = {"--cold 4+2 --after 0", "--cold 2+1 --after 0 --force",
+                                        "--cold none --force"};
+    struct sample s = sample_put("d/f", 3 * MIB + 5), clone = sample_clone(&s, "d/g");
+    insist(GOOD, "snapshot create cairn:/d s");
+    struct sample snapped = sample_at(&s, "d/.snap/s/f");
+    uint64_t first = world_below(3), end = world_between(first + 1, 3);
+    for (unsigned i = 0; i < end; i++) {
+        EXPECT(i != first || take_backup());
+        EXPECT(set("d", moves[i]) == EXIT_GOOD);
+    }
+    disaster_restore(era.backups);
+    verdict_heals(true);
+    EXPECT(!is_damaged(ask("damage ls"), s.inode));
+    sample_check(&s);
+    sample_check(&clone);
+    sample_check(&snapped);
+    EXPECT(check_metadata());
+}
+
 /* The first chunk is cold, and the second warm. */
 static struct sample put_mixed(void)
 {
@@ -306,6 +354,8 @@ const struct drill policy_drills[] = {
     DRILL(many_clones_are_reported, 3, 2, 2),
     DRILL(links_and_renames, 3, 2, 2),
     DRILL(a_cut_chunk_is_trimmed, 3, 2, 2),
+    DRILL(restore_of_a_trimmed_clone, 3, 2, 2),
+    DRILL(restore_after_three_moves, 3, 2, 2),
     DRILL(a_move_leaves_cold_chunks, 3, 2, 2),
     DRILL(restore_of_two_layouts, 3, 2, 2),
     DRILL(restore_from_within_a_move, 3, 2, 2),
