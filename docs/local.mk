@@ -32,7 +32,7 @@ nobase_dist_doc_DATA = \
     %D%/internals/mover.md \
     %D%/internals/placement.md %D%/internals/raft.md %D%/internals/replicas.md %D%/internals/rewrites.md \
     %D%/internals/quotas.md %D%/internals/known-issues.md \
-    %D%/internals/scrub.md %D%/internals/testing.md %D%/internals/trash.md %D%/internals/world.md \
+    %D%/internals/scrub.md %D%/internals/testing.md %D%/internals/trash.md \
     %D%/internals/cold.md %D%/internals/upgrades.md %D%/internals/releasing.md
 
 protocol:

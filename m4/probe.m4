@@ -18,7 +18,7 @@ AC_DEFUN([CAIRN_PROBE_WORLD], [
   done
   AC_MSG_RESULT([$have_world])
   AS_IF([test $have_world = no],
-    [AC_MSG_NOTICE([without them "make check" skips the tests in the world: docs/internals/world.md])])
+    [AC_MSG_NOTICE([without them "make check" skips the tests in the world: docs/internals/testing.md])])
   AM_CONDITIONAL([HAVE_WORLD], [test $have_world = yes])
 ])
 # Only cairn-csi needs these. Without them it is not built, unless --with-csi demands it.

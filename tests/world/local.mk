@@ -1,4 +1,4 @@
-# The world: hosts, disks, a network and processes on a virtual clock (docs/internals/world.md).
+# The world: hosts, disks, a network and processes on a virtual clock (docs/internals/testing.md).
 check_LIBRARIES += %D%/libworld.a
 %C%_libworld_a_SOURCES = \
     %D%/description.c %D%/description.h \

@@ -1,5 +1,5 @@
 /* The world: hosts, disks, a network and processes, in one real process and on a virtual clock.
- * docs/internals/world.md explains it.
+ * docs/internals/testing.md explains it.
  *
  * THREAD. There is one real thread. A thread of the world runs until it waits, so nothing here
  * needs a lock. Time stands still while a thread runs, and jumps when all threads wait.

@@ -1,4 +1,4 @@
-# sim-cluster: the whole cluster in the world (docs/internals/world.md).
+# sim-cluster: the whole cluster in the world (docs/internals/testing.md).
 EXTRA_PROGRAMS += %D%/metaserver.img
 %C%_metaserver_img_SOURCES = $(metaserver_cairn_metaserver_SOURCES) %D%/metaserver_probe.c %D%/net_probe.c %D%/probe.h
 %C%_metaserver_img_LDADD = $(metaserver_cairn_metaserver_LDADD)

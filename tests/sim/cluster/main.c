@@ -1,5 +1,5 @@
 /* sim-cluster: the storm by seed. The real daemons, clients and `cairn` run in the world, while
- * faults and an operator's actions overlap. docs/internals/world.md has its settings.
+ * faults and an operator's actions overlap. docs/internals/testing.md has its settings.
  *
  * Each seed is a forked process. A single seed is not, so that a debugger stays with it. */
 #include "config.h"

@@ -1,6 +1,6 @@
-/* Years of a small site (docs/internals/world.md). A month is some work and one mishap, and then a
- * skip of all clocks, after which each hourly and daily timer fires. Each month ends with a tree of
- * the same shape. So once the oldest snapshot has expired, nothing may grow. */
+/* Years of a small site (docs/internals/testing.md). A month is some work and one mishap, and then
+ * a skip of all clocks, after which each hourly and daily timer fires. Each month ends with a tree
+ * of the same shape. So once the oldest snapshot has expired, nothing may grow. */
 #include "config.h"
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-# sim-mirror: two clusters in the world (docs/internals/world.md).
+# sim-mirror: two clusters in the world (docs/internals/testing.md).
 EXTRA_PROGRAMS += %D%/metaserver.img
 %C%_metaserver_img_SOURCES = $(metaserver_cairn_metaserver_SOURCES) %D%/forger.c
 %C%_metaserver_img_LDADD = $(metaserver_cairn_metaserver_LDADD)

@@ -1,4 +1,4 @@
-/* sim-mirror: two clusters in the world, one the standby of the other (docs/internals/world.md).
+/* sim-mirror: two clusters in the world, one the standby of the other (docs/internals/testing.md).
  * Each seed is a forked process, which plays one scene: SCENE=name, or else the storm. */
 #include "config.h"
 #include <inttypes.h>
