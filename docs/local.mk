@@ -1,4 +1,4 @@
-# Documents, manual pages, and docs/reference/protocol.md, which is made from the message table.
+# Documents and manual pages.
 dist_man1_MANS = %D%/reference/man/cairn.1
 dist_man8_MANS = \
     %D%/reference/man/cairn-csi.8 \
@@ -35,12 +35,13 @@ nobase_dist_doc_DATA = \
     %D%/internals/scrub.md %D%/internals/testing.md %D%/internals/trash.md \
     %D%/internals/cold.md %D%/internals/upgrades.md %D%/internals/releasing.md
 
-protocol:
-	$(AWK) -f $(srcdir)/docs/make-protocol.awk $(srcdir)/common/wire/messages.tbl > $(srcdir)/docs/reference/protocol.md
+# Rewrites, in the source tree, the parts of the documents that come from tables.
+generate: tools/cairn$(EXEEXT)
+	$(srcdir)/%D%/generate.py tools/cairn$(EXEEXT)
 
 # The documentation site. Open site/index.html.
 site:
 	$(srcdir)/%D%/site/build.py site
 clean-local:
 	rm -rf site
-.PHONY: protocol site
+.PHONY: generate site

@@ -1,4 +1,4 @@
-# Makes docs/reference/protocol.md from common/wire/messages.tbl: `make protocol`. Only POSIX awk.
+# Makes docs/reference/protocol.md from common/wire/messages.tbl: generate.py runs it. Only POSIX awk.
 #
 # A section comment `/* ---- title ---- */` becomes a heading, a MSG or RECORD a table of its fields;
 # comments behind a row become its text. Text that runs over several lines stands before the first
@@ -22,7 +22,7 @@ function end_of_message() { if (fields == 0 && open) print "No fields.\n"; else 
 BEGIN {
     print "# Protocol"
     print ""
-    print "Made by `make protocol` from `common/wire/messages.tbl`; change that file, not this one."
+    print "Made by `make generate` from `common/wire/messages.tbl`; change that file, not this one."
     print ""
     print "A frame is a header of 48 bytes, a body (one of the messages below) and a payload (bulk data); the header is drawn in"
     print "`common/wire/frame.h`. Numbers are little-endian. Fields follow one another without padding, in the order given; a field"

@@ -3,4 +3,5 @@ for rule in rooms pure clock size format levels; do
     job "lint/$rule" computes 300 "" "* !*.md !tests/integration/*.sh !tests/integration/*.py" "tests/lint/$rule"
 done
 for rule in plants words hazards docs excuses; do job "lint/$rule" computes 300 "" "*" "tests/lint/$rule"; done
+job lint/generated computes 300 build/asan "* $asan/tools/cairn" docs/generate.py "$asan/tools/cairn" --check
 job lint/pool waits 300 "" "tests/lib/pool*" tests/lib/pool_test.py
