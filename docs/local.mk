@@ -29,7 +29,7 @@ nobase_dist_doc_DATA = \
     %D%/internals/audit.md %D%/internals/bundles.md %D%/internals/mirror.md %D%/internals/csi.md %D%/internals/authority.md %D%/internals/power-cuts.md %D%/internals/client.md %D%/internals/coherence.md %D%/internals/succession.md \
     %D%/internals/backup.md %D%/internals/database.md %D%/internals/fairness.md %D%/internals/figures.md %D%/internals/gateways.md %D%/internals/kernels.md \
     %D%/internals/data-path.md %D%/internals/decisions.md %D%/internals/hazards.md \
-    %D%/internals/mover.md \
+    %D%/internals/chunk-life.md %D%/internals/mover.md \
     %D%/internals/placement.md %D%/internals/raft.md %D%/internals/replicas.md %D%/internals/rewrites.md \
     %D%/internals/quotas.md %D%/internals/known-issues.md \
     %D%/internals/scrub.md %D%/internals/testing.md %D%/internals/trash.md \
