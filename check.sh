@@ -6,7 +6,7 @@
 #   ./check.sh release  all clusters and files; each seed that has ever failed; packages, upgrades, fuzzers
 #   ./check.sh ports    other systems, compilers and programs: Debian 11 and 13, rpm, clang, arm64, gateways
 #   ./check.sh soak     for hours: new seeds, many rounds, and all plants. It resumes where it stopped; MINUTES= limits it
-#   ./check.sh mutants  for hours: whether the tests catch 200 one-line changes of the code that guards data; SEED=, COUNT=
+#   ./check.sh mutants  for hours: whether the tests catch 200 one-line changes of the code that guards data; SEED=, COUNT=, SUBJECT=
 #   ./check.sh commits  each commit that is not yet pushed builds; BASE= names another start
 #   ./check.sh coverage which lines the unit tests and the simulators run, by directory
 # Words behind that choose parts (lint, unit, sim, integration, plants, analysis, fuzz), subjects (the directories of
