@@ -45,6 +45,9 @@ include metaserver/jobs/local.mk
 include metaserver/background/local.mk
 include metaserver/chunkservers/local.mk
 include metaserver/backup/local.mk
+include metaserver/access/local.mk
+include metaserver/members/local.mk
+include metaserver/status/local.mk
 include metaserver/local.mk
 include chunkserver/store/local.mk
 include chunkserver/chain/local.mk

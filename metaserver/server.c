@@ -14,6 +14,8 @@
 #include "common/base/log.h"
 
 #include <stdio.h>
+#include "metaserver/access/clients.h"
+#include "metaserver/access/mirrors.h"
 #include "metaserver/background/time_jumps.h"
 #include "metaserver/chunkservers/chunkservers.h"
 #include "metaserver/daemon.h"
@@ -22,6 +24,7 @@
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/sessions/visits.h"
+#include "metaserver/status/status.h"
 
 void meta_server_event(void *arg, enum rpc_server_event event, const struct rpc_remote *remote,
                        int status, const char *why)

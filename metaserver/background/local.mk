@@ -7,5 +7,6 @@ noinst_LIBRARIES += %D%/libbackground.a
     %D%/garbage.c %D%/garbage.h \
     %D%/planning.c %D%/planning.h \
     %D%/returns.c %D%/returns.h \
+    %D%/schedule.c %D%/schedule.h \
     %D%/time_jumps.c %D%/time_jumps.h \
     %D%/unflushed_tails.c %D%/unflushed_tails.h

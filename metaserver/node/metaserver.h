@@ -5,7 +5,7 @@
  *   leader.c      leadership and readiness       propose.c     into the log and back
  *   apply.c       applies committed entries      queries.c     answers queries on all cores
  *   checkpoint.c  checkpoints, log trimming      space.c       free space on the disk
- *   state_hash.c  compares the members' states   database_*.c  damage of the database
+ *   database_*.c  damage of the database
  *
  * Fields marked "leader" are not replicated, and last for one term. A new leader rebuilds them from
  * keep-alives and heartbeats. The daemon calls the *_tick functions every META_TICK_MS. */
@@ -169,7 +169,7 @@ struct metaserver {
     struct kept_room *kept_rooms; /* status.c: by layout; NULL until one has taken long */
     struct last_figures *last_figures;
     struct {
-        struct fs_machine rows[RAFT_MEMBERS_MAX]; /* of machines.c; in the order of the members */
+        struct fs_machine rows[RAFT_MEMBERS_MAX]; /* of member_list.c; by member */
         uint64_t look_at_ms, yielded_ms, pause_ms;
         bool is_logging;
     } machines;

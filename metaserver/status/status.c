@@ -1,22 +1,25 @@
 /* What `cairn status` and statfs show. */
+#include "metaserver/status/status.h"
+
 #include <stdlib.h>
 
 #include "common/base/xalloc.h"
 #include "common/net/tls.h"
+#include "metaserver/access/clients.h"
+#include "metaserver/background/schedule.h"
 #include "metaserver/background/time_jumps.h"
-#include "metaserver/cluster/maintenance.h"
 #include "metaserver/cluster/room.h"
 #include "metaserver/cluster/summary.h"
-#include "metaserver/daemon.h"
 #include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/fs/servers/job.h"
 #include "metaserver/jobs/jobs.h"
+#include "metaserver/members/member_list.h"
 #include "metaserver/mover/packer.h"
 #include "metaserver/mover/reconciler.h"
 #include "metaserver/node/clocks.h"
-#include "metaserver/node/metaserver.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/sessions/visits.h"
+#include "metaserver/status/status_tolerance.h"
 #include "metaserver/targets/exports.h"
 #include "metaserver/targets/last_figures.h"
 #include "metaserver/targets/slow.h"
@@ -32,37 +35,6 @@ struct kept_room {
     struct room room;
     uint64_t until_ms;
 };
-
-uint32_t status_fill_metas(struct metaserver *m, struct rec_meta_status ret[RAFT_MEMBERS_MAX],
-                           uint64_t *ret_commit)
-{
-    const struct raft_config *config = raft_driver_config(m->driver);
-    struct raft_status status;
-    raft_driver_status(m->driver, &status);
-    *ret_commit = status.commit_index;
-    for (unsigned i = 0; i < config->count; i++) {
-        const struct raft_server *server = &config->servers[i];
-        bool is_self = server->id == m->options.id;
-        ret[i] =
-            (struct rec_meta_status){.node = server->id,
-                                     .address = slice_of(server->address, server->address_size),
-                                     .up = is_self,
-                                     .voter = server->voter,
-                                     .joining = is_self && status.joining,
-                                     .match_index = is_self ? status.last_index : 0};
-        ret[i].in_maintenance = maintenance_covers(fs_shard_table(m->fs), ret[i].address);
-        space_fill(m, server->id, &ret[i]);
-        machines_fill(m, i, &ret[i]);
-        for (unsigned j = 0; j < status.peer_count; j++) {
-            if (status.peers[j].id != server->id || is_self)
-                continue;
-            ret[i].match_index = status.peers[j].match_index;
-            ret[i].joining = status.peers[j].joining;
-            ret[i].up = raft_driver_hears(m->driver, server->id);
-        }
-    }
-    return config->count;
-}
 
 static void fill_target(struct metaserver *m, const struct target *t,
                         const struct slot_counts *counts, struct rec_target_status *ret)
@@ -345,7 +317,7 @@ static void answer_with_servers(struct metaserver *m, struct rpc_request *take_r
     if (may_see_paths(m, take_request->remote))
         status_fill_tolerances(m, tolerances, &r);
     r.metas =
-        (struct wire_list){.count = status_fill_metas(m, metas, &r.commit_index), .items = metas};
+        (struct wire_list){.count = member_list_fill(m, metas, &r.commit_index), .items = metas};
     for (unsigned i = 0; i < t->target_count; i++) {
         fill_target(m, &t->targets[i], &slots[i], &targets[i]);
         fill_place(m, &places[i], &targets[i]);

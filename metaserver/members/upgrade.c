@@ -1,7 +1,9 @@
 /* Whether the cluster may go to a higher level (docs/internals/upgrades.md). */
+#include "metaserver/members/upgrade.h"
+
 #include <stdio.h>
 
-#include "metaserver/daemon.h"
+#include "metaserver/members/member_list.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/targets/targets.h"
@@ -40,7 +42,7 @@ static int check(struct metaserver *m, struct slice body, struct err_text *why)
         return err_set(ERR_REFUSED, why,
                        "the metadata will grow by up to a half, and the metaservers lack that "
                        "space; free some, or remove snapshots");
-    unsigned count = status_fill_metas(m, metas, &commit);
+    unsigned count = member_list_fill(m, metas, &commit);
     for (unsigned i = 0; status == 0 && i < count; i++) {
         char name[16];
         (void)snprintf(name, sizeof name, "m%u", metas[i].node);

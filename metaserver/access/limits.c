@@ -3,7 +3,8 @@
  *
  * The leader checks before it proposes. The state machine does not, because it must give an old log
  * entry its old result (R29). So concurrent requests can pass a limit a little. */
-#include "metaserver/daemon.h"
+#include "metaserver/access/limits.h"
+
 #include "metaserver/fs/servers/job.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/key_limits.h"

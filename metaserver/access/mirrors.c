@@ -1,8 +1,10 @@
 /* The leader's checks for mirrors (docs/internals/mirror.md): what the cluster's role forbids, and
  * which kind of mirror key may report what. */
+#include "metaserver/access/mirrors.h"
+
 #include <stdlib.h>
 
-#include "metaserver/daemon.h"
+#include "metaserver/access/clients.h"
 #include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/sessions/auditing.h"
 #include "metaserver/sessions/changes.h"

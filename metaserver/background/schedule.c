@@ -1,5 +1,7 @@
 /* The leader takes and removes scheduled snapshots, one at a time, and reports on snapshots.
  * common/base/retention.h decides. A new leader finds all that it needs in the state. */
+#include "metaserver/background/schedule.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -8,10 +10,9 @@
 #include "common/base/xalloc.h"
 #include "metaserver/background/time_jumps.h"
 #include "metaserver/cluster/summary.h"
-#include "metaserver/daemon.h"
+#include "metaserver/fs/chunks/unflushed.h"
 #include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/fs/servers/job.h"
-#include "metaserver/fs/chunks/unflushed.h"
 #include "metaserver/node/clocks.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/freezing.h"

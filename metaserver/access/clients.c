@@ -1,5 +1,7 @@
 /* Clients, the hosts with a key of their own: checks their requests against their rights, and lists
  * them and their sessions. */
+#include "metaserver/access/clients.h"
+
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -7,7 +9,6 @@
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "common/net/key.h"
-#include "metaserver/daemon.h"
 #include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/sessions.h"

@@ -1,9 +1,10 @@
 /* Machines that keep only metadata, such as a small third one beside two servers. No target stands
  * for them, so a row has their name and their maintenance. They are slow, so they vote, but lead
  * only while no other can. So does a metaserver whose disk has become slow. */
+#include "metaserver/members/machines.h"
+
 #include "common/base/log.h"
-#include "common/base/wall.h"
-#include "metaserver/daemon.h"
+#include "metaserver/members/member_list.h"
 #include "metaserver/sessions/changes.h"
 
 #include "common/base/banned.h"
@@ -20,31 +21,12 @@ enum {
 
 _Static_assert((int)RAFT_ADDRESS_MAX < (int)FS_ADDRESS_SIZE, "a row has room for each address");
 
-static bool find_row(struct metaserver *m, const struct rec_meta_status *meta,
-                     struct fs_machine *ret)
-{
-    return fs_get_machine(meta_view(m), meta->node, ret) == 0 &&
-           slice_equal(slice_str(ret->address), meta->address);
-}
-
-void machines_fill(struct metaserver *m, unsigned place, struct rec_meta_status *meta)
-{
-    struct fs_machine *row = &m->machines.rows[place];
-    if (!find_row(m, meta, row))
-        return;
-    meta->in_maintenance |= row->maintenance_end_ns > wall_cluster_ns();
-    if (meta->machine.size > 0)
-        return; /* its own report is newer */
-    meta->machine = slice_str(row->name);
-    meta->metadata_only = 1;
-}
-
 uint32_t machines_successor(struct metaserver *m)
 {
     struct rec_meta_status metas[RAFT_MEMBERS_MAX];
     const struct rec_meta_status *best = NULL;
     uint64_t commit_index;
-    unsigned count = status_fill_metas(m, metas, &commit_index);
+    unsigned count = member_list_fill(m, metas, &commit_index);
     for (const struct rec_meta_status *one = metas; one < metas + count; one++)
         if (one->node != m->options.id && one->voter && one->up && !one->joining &&
             !one->metadata_only && !one->in_maintenance && one->space_level == SPACE_OK &&
@@ -81,10 +63,10 @@ static void log_news(struct metaserver *m)
     struct rec_meta_status metas[RAFT_MEMBERS_MAX];
     struct fs_machine row;
     uint64_t commit_index;
-    unsigned count = status_fill_metas(m, metas, &commit_index);
+    unsigned count = member_list_fill(m, metas, &commit_index);
     for (const struct rec_meta_status *one = metas; one < metas + count; one++) {
         struct slice name = one->metadata_only ? one->machine : slice_str("");
-        if (slice_equal(name, slice_str(find_row(m, one, &row) ? row.name : "")))
+        if (slice_equal(name, slice_str(member_list_find_machine(m, one, &row) ? row.name : "")))
             continue;
         m->machines.is_logging = true;
         changes_propose(

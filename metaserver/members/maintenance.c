@@ -1,6 +1,8 @@
 /* The leader grants a maintenance, or says why not. */
+#include "metaserver/members/maintenance.h"
+
 #include "metaserver/cluster/maintenance.h"
-#include "metaserver/daemon.h"
+#include "metaserver/members/member_list.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/targets/targets.h"
 
@@ -16,7 +18,7 @@ static int check(struct metaserver *m, const struct msg_target_admin *ask, struc
     look.view.unused = fs_layouts_empty(m->fs);
     struct maintenance_request request = {
         .view = &look.view, .targets = ask->targets.raw, .node = ask->node, .metas = metas};
-    request.meta_count = status_fill_metas(m, metas, &request.commit_index);
+    request.meta_count = member_list_fill(m, metas, &request.commit_index);
     int status = maintenance_check(&request, why);
     targets_look_end(&look);
     return status;

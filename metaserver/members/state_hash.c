@@ -7,10 +7,11 @@
  *
  * A metaserver also asks for a comparison before it writes a checkpoint (checkpoint.c). The leader
  * then logs a *mark*, at which all keep their hash as at the start of an interval. */
+#include "metaserver/members/state_hash.h"
+
 #include <stdlib.h>
 
 #include "common/base/log.h"
-#include "metaserver/daemon.h"
 #include "metaserver/sessions/changes.h"
 
 enum { REPEAT_MS = 1000, FRESH_MS = 3000, ASK_AGAIN_MS = 2000 };

@@ -1,6 +1,7 @@
 /* The part of `cairn status` that says what each table survives, and what its policies ask for. */
+#include "metaserver/status/status_tolerance.h"
+
 #include "metaserver/cluster/tolerances.h"
-#include "metaserver/daemon.h"
 #include "metaserver/mover/reconciler.h"
 
 #include "common/base/banned.h"

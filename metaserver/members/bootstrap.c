@@ -3,14 +3,14 @@
  * Raft cannot tell a new disk from a wiped one, and the vote of a wiped one can undo committed
  * entries. So before Raft starts, the node asks all initial members (member_file.h has the rule).
  * It founds nothing until each has replied, because any of them may hold the cluster's data. */
+#include "metaserver/members/bootstrap.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
-#include "metaserver/daemon.h"
-#include "metaserver/node/metaserver.h"
 #include "metaserver/node/start.h"
 
 enum {

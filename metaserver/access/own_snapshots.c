@@ -4,11 +4,14 @@
  * A *tenant* is one of these keys at a primary, where a snapshot costs the other clients a pause
  * and a copy-on-write. It also has a prefix for its names that nobody else may use. Otherwise its
  * snapshot of a directory could hide one with the same name further up. */
+#include "metaserver/access/own_snapshots.h"
+
 #include <string.h>
 
 #include "common/wire/volumes.h"
-#include "metaserver/daemon.h"
+#include "metaserver/access/clients.h"
 #include "metaserver/fs/mirror/mirror.h"
+#include "metaserver/fs/snapshots/snapshots.h"
 #include "metaserver/sessions/auditing.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/freezing.h"

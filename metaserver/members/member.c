@@ -1,5 +1,7 @@
 /* Requests about the metaservers themselves: a member's state, a checkpoint, the key for a joining
  * host, a transfer of the leadership, and a change of the members. */
+#include "metaserver/members/member.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -7,10 +9,10 @@
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "common/net/tls.h"
+#include "metaserver/access/clients.h"
 #include "metaserver/cluster/maintenance.h"
+#include "metaserver/members/member_list.h"
 #include "metaserver/node/checkpoint_due.h"
-#include "metaserver/node/metaserver.h"
-#include "metaserver/daemon.h"
 
 static uint8_t role_of(enum raft_role role)
 {
@@ -50,7 +52,7 @@ void member_on_status(struct metaserver *m, struct rpc_request *take_request)
         .checkpoint_lag_ms = checkpoint.lag_ms,
     };
     r.metas =
-        (struct wire_list){.count = status_fill_metas(m, metas, &r.commit_index), .items = metas};
+        (struct wire_list){.count = member_list_fill(m, metas, &r.commit_index), .items = metas};
     rpc_answer(take_request, MESSAGE_OF(meta_member_r, &r));
 }
 
@@ -185,7 +187,7 @@ static int check_removal(struct metaserver *m, const struct msg_meta_change *ask
 {
     struct rec_meta_status metas[RAFT_MEMBERS_MAX];
     uint64_t commit_index;
-    unsigned count = status_fill_metas(m, metas, &commit_index);
+    unsigned count = member_list_fill(m, metas, &commit_index);
     unsigned staying = 0;
     for (unsigned i = 0; i < count; i++)
         staying += metas[i].voter && metas[i].node != ask->node;

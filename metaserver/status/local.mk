@@ -1,0 +1,5 @@
+# metaserver/status: what the leader reports about the cluster.
+noinst_LIBRARIES += %D%/libstatus.a
+%C%_libstatus_a_SOURCES = \
+    %D%/status.c %D%/status.h \
+    %D%/status_tolerance.c %D%/status_tolerance.h
