@@ -242,8 +242,7 @@ static int admit(void *arg, const struct frame_header *header)
     } else if (!rpc_turns_admit(session, header)) {
         return -ERR_BUSY;
     }
-    for (struct rpc_budget *budget = session->budget; budget; budget = budget->whole)
-        budget->bytes += size;
+    rpc_session_reserve(session, size);
     return 0;
 }
 
@@ -445,7 +444,7 @@ unsigned rpc_request_siblings(const struct rpc_request *request)
 {
     const struct rpc_budget *budget =
         memory_of((struct rpc_request *)(uintptr_t)request)->session->budget;
-    return budget->whole ? budget->request_count - 1 : 0;
+    return budget->is_per_client ? budget->request_count - 1 : 0;
 }
 
 void rpc_request_progress(struct rpc_request *request)

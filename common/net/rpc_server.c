@@ -59,7 +59,7 @@ void rpc_session_release(struct rpc_session *session)
     CHECK_OBJ(session, RPC_SESSION_MAGIC);
     if (session->conn || session->request_count > 0)
         return;
-    if (session->budget->whole)
+    if (session->budget->is_per_client)
         session->budget->session_count--;
     session->magic = 0;
     free(session);
@@ -133,7 +133,7 @@ static void start_session(struct rpc_server *server, int take_fd, const struct s
     struct rpc_session *session = xcalloc(1, sizeof *session);
     session->magic = RPC_SESSION_MAGIC;
     session->server = server;
-    session->budget = &server->others;
+    session->budget = &server->general;
     session->remote.connection = ++server->connection_last;
     (void)snprintf(session->remote.address, sizeof session->remote.address, "%.63s", address);
     list_append(&server->half_open, &session->waiting);
@@ -206,12 +206,12 @@ static void fill_defaults(struct rpc_server_options *o)
 static void budgets_init(struct rpc_server *server)
 {
     const struct rpc_server_options *o = &server->options;
-    server->others = (struct rpc_budget){.bytes_max = o->request_bytes_max,
-                                         .requests_per_connection = o->requests_per_connection};
+    server->general = (struct rpc_budget){.bytes_max = o->request_bytes_max,
+                                          .requests_per_connection = o->requests_per_connection};
     server->chunkservers = (struct rpc_budget){.bytes_max = (COPIES_MAX - 1) * o->request_bytes_max,
                                                .requests_per_connection = RPC_CALLS_MAX};
     list_init(&server->clients);
-    list_init(&server->others.waiting);
+    list_init(&server->general.waiting);
     list_init(&server->chunkservers.waiting);
 }
 

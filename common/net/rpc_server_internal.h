@@ -28,15 +28,17 @@ struct rpc_turns {
     struct list node; /* of server->held_keys */
 };
 
-/* The memory limit for all requests of one kind of caller, or of one client. */
+/* The memory limit for all requests of one kind of caller, or of one client. rpc_budget.c explains
+ * the hierarchy. */
 struct rpc_budget {
     uint64_t bytes; /* of admitted frames and unanswered requests */
     uint64_t bytes_max;
     unsigned requests_per_connection;
-    struct list waiting; /* sessions that are paused until there is room */
-    /* Only in the budget of one client: */
-    struct rpc_budget *whole; /* the shared budget that this is a part of */
-    struct list node;         /* of server->clients */
+    struct list waiting;       /* sessions that are paused until there is room */
+    struct rpc_budget *parent; /* the budget that this one is a part of; NULL at the top */
+    bool is_per_client;
+    /* Only in a per-client budget: */
+    struct list node; /* of server->clients */
     struct uuid client;
     unsigned session_count; /* with 0, it stays while rpc_turns_matter */
     unsigned request_count; /* without a reply */
@@ -94,7 +96,7 @@ struct rpc_server {
     struct loop_timer accept_timer; /* accepts again after descriptors ran out */
     struct list sessions;
     struct list half_open; /* those that have not said hello, the oldest first */
-    struct rpc_budget chunkservers, others;
+    struct rpc_budget chunkservers, general;
     struct list clients;   /* the budgets of connected clients with their own keys */
     struct list held_keys; /* those of them that wait for their turn */
     /* The last two budgets whose clients have worked, the latest first. `key` is only compared. */
@@ -128,6 +130,8 @@ bool rpc_session_take_budget(struct rpc_session *session);
 void rpc_budgets_forget(struct rpc_server *server, bool is_all);
 /* The budget that has no room for `size` bytes: the client's or the shared one. NULL = none. */
 struct rpc_budget *rpc_session_find_full(const struct rpc_session *session, uint64_t size);
+/* Counts the bytes of an admitted frame in the budgets, until rpc_session_return. */
+void rpc_session_reserve(const struct rpc_session *session, uint64_t bytes);
 /* Updates the budget: replies that took `before` bytes take `now` bytes from now on. */
 void rpc_session_count_replies(const struct rpc_session *session, uint64_t before, uint64_t now);
 /* Returns the bytes of a frame or request to the budgets, and resumes sessions that wait for

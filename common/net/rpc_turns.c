@@ -50,7 +50,7 @@ enum {
 
 static bool has_turns(const struct rpc_session *session)
 {
-    return session->server->options.shares_time && session->budget->whole;
+    return session->server->options.shares_time && session->budget->is_per_client;
 }
 
 /* ---- floods ---- */
