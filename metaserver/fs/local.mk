@@ -85,10 +85,13 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/snapshots/op_snapshot.c \
     %D%/snapshots/query_changes.c \
     %D%/snapshots/query_diff.c \
+    %D%/snapshots/query_exports.c \
+    %D%/snapshots/query_sharing.c \
     %D%/snapshots/query_snapshot.c \
     %D%/snapshots/shard_walk.c %D%/snapshots/shard_walk.h \
     %D%/snapshots/shared.c %D%/snapshots/shared.h \
     %D%/snapshots/snap_dir.c \
+    %D%/snapshots/snapshot_view.c \
     %D%/snapshots/snapshots.c %D%/snapshots/snapshots.h \
     %D%/trash/op_trash.c \
     %D%/trash/query_trash.c \

@@ -64,11 +64,18 @@ void snapshot_count_held(struct fs *fs, uint64_t number, int64_t bytes);
 int lane_of(struct fs_view *v, uint64_t dir);
 void lane_put(struct fs *fs, unsigned lane, const struct fs_lane *l);
 
-/* ---- query_snapshot.c ---- */
+/* ---- query_exports.c ---- */
 
 /* Goes on with a search for the exports below `dir`, for a bounded time. *at is 0 at the start and
  * at the end. Returns the root of the next one, or 0. */
 uint64_t fs_find_export(struct fs_view *v, uint64_t dir, uint64_t *at);
+
+/* ---- query_sharing.c ---- */
+
+/* Fills in the fields of `with_sharing`. */
+void snapshots_tell_sharing(struct fs_view *v, const struct inode *i, struct msg_meta_usage_r *r);
+
+/* ---- snapshot_view.c ---- */
 
 /* inode_get for a number that a client has named. For one in a snapshot, *ret has the live number,
  * and the view stays in that snapshot until view_leave. For a SNAP_DIR it is made up. A session
@@ -79,8 +86,6 @@ void view_leave(struct fs_view *v);
 struct wire_attr view_attr(const struct fs_view *v, const struct inode *i);
 /* How a mirror sees the root of an export, which the snapshot above it does not include. */
 struct wire_attr attr_of_export(uint64_t root);
-/* Fills in the fields of `with_sharing`. */
-void snapshots_tell_sharing(struct fs_view *v, const struct inode *i, struct msg_meta_usage_r *r);
 /* Enters the snapshot at the inode with this live number. */
 int snapshot_enter(struct fs_view *v, const struct fs_snapshot *s, uint64_t number,
                    struct inode *ret);
