@@ -90,7 +90,8 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/snapshots/query_snapshot.c \
     %D%/snapshots/shard_walk.c %D%/snapshots/shard_walk.h \
     %D%/snapshots/shared.c %D%/snapshots/shared.h \
-    %D%/snapshots/snap_dir.c \
+    %D%/snapshots/snap_dir.c %D%/snapshots/snap_dir.h \
+    %D%/snapshots/snap_lookup.c \
     %D%/snapshots/snapshot_view.c \
     %D%/snapshots/snapshots.c %D%/snapshots/snapshots.h \
     %D%/trash/op_trash.c \

@@ -59,7 +59,7 @@ static int lookup_in(struct fs_view *v, const struct inode *dir, struct slice na
 {
     uint64_t number = dir->parent;
     int status = snap_dir_lookup(v, dir, name, ret, leased);
-    if (status <= 0)
+    if (status != SNAP_ORDINARY_NAME)
         return status;
     status = slice_equal(name, slice_str("..")) ? 0 : fs_find_name(v, dir->number, name, &number);
     if (status == 0 && is_hidden(v, dir->number, number))

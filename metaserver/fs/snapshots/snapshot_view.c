@@ -9,7 +9,7 @@
  * prefix 0x8005. The client asks for (0x8005, 70). view_enter finds snapshot 900 by the prefix, and
  * reads (3, 70) as of log index 900. view_attr then reports the file as (0x8005, 70).
  *
- * A number can also carry the depth of the .snap through which the client came (snap_dir.c).
+ * A number can also carry the depth of the .snap through which the client came (snap_lookup.c).
  * The view only remembers that depth, and puts it into the numbers of the reply. */
 #include "metaserver/fs/snapshots/snapshots.h"
 #include "metaserver/fs/state.h"

@@ -94,8 +94,14 @@ int snapshot_enter(struct fs_view *v, const struct fs_snapshot *s, uint64_t numb
 
 /* Makes up the inode of a SNAP_DIR. Leaves the snapshot. */
 int snap_dir_get(struct fs_view *v, uint64_t number, struct inode *ret);
-/* Looks up the names that lead into or out of a SNAP_DIR. Returns 1 for all others. Adds
- * LEASED_NO_NAME to *leased where that applies. */
+/* chmod and chgrp of a SNAP_DIR. */
+int snap_dir_setattr(struct op *o, const struct msg_meta_setattr *m);
+
+/* ---- snap_lookup.c ---- */
+
+enum { SNAP_ORDINARY_NAME = 1 };
+/* Looks up the names that lead into or out of a SNAP_DIR, and returns SNAP_ORDINARY_NAME for all
+ * others. Adds LEASED_NO_NAME to *leased if the client must not cache the name. */
 int snap_dir_lookup(struct fs_view *v, const struct inode *dir, struct slice name,
                     struct inode *ret, uint8_t *leased);
 /* Calls `add` for the entries behind the cookie, and returns its error, or -ERR_NO_ENTRY at the
@@ -103,8 +109,8 @@ int snap_dir_lookup(struct fs_view *v, const struct inode *dir, struct slice nam
 int snap_dir_list(struct fs_view *v, const struct inode *dir, uint64_t cookie,
                   int (*add)(void *arg, const struct rec_dirent *entry), void *arg,
                   uint64_t *ret_resume);
-/* chmod and chgrp of a SNAP_DIR. */
-int snap_dir_setattr(struct op *o, const struct msg_meta_setattr *m);
+
+/* ---- op_clone.c ---- */
 
 /* E26: true if the clone would share a member of a cold bundle, whose code its own rule does not
  * ask for. The command cannot refuse that without a new level, so the leader does. */
