@@ -1,6 +1,5 @@
 /* The way of each request into a metaserver: finds its row in requests.tbl, checks the sender's
  * rights and limits, and calls its handler. */
-#include <string.h>
 #include <sys/stat.h>
 
 #include "common/base/log.h"
@@ -8,6 +7,8 @@
 #include "metaserver/access/limits.h"
 #include "metaserver/access/mirrors.h"
 #include "metaserver/access/own_snapshots.h"
+#include "metaserver/access/request_edit.h"
+#include "metaserver/access/rights.h"
 #include "metaserver/background/dead_chunks.h"
 #include "metaserver/backup/backup.h"
 #include "metaserver/chunkservers/chunkservers.h"
@@ -34,6 +35,7 @@
 #include "metaserver/sessions/quotas.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/sessions/visits.h"
+#include "metaserver/status/client_list.h"
 #include "metaserver/status/status.h"
 #include "metaserver/targets/last_figures.h"
 #include "metaserver/targets/slow.h"
@@ -115,14 +117,13 @@ static void on_config_set(struct metaserver *m, struct rpc_request *take_request
         changes_on_request(m, take_request);
 }
 
-/* A client must not speak for another gateway, so the leader names the key itself. The field is the
- * first one, and the request owns its body. */
+/* A client must not speak for another gateway, so the leader names the key itself. */
 static void on_gateway_set(struct metaserver *m, struct rpc_request *take_request)
 {
     const struct rpc_remote *remote = take_request->remote;
     struct uuid client = remote->has_client_key ? remote->identity.client : (struct uuid){{0}};
     if (take_request->body.size >= UUID_SIZE)
-        memcpy((void *)(uintptr_t)take_request->body.data, client.bytes, UUID_SIZE);
+        request_edit_first_uuid(take_request, &client);
     changes_on_request(m, take_request);
 }
 
@@ -254,7 +255,7 @@ void meta_dispatch(void *arg, struct rpc_request *take_request)
         sessions_note_change(m, take_request);
     if (take_request->remote->has_client_key) {
         struct request_needs needs = row->needs(take_request->body);
-        if (!clients_admit(m, take_request, &needs))
+        if (!rights_admit(m, take_request, &needs))
             return;
     }
     if (row->server == SERVER_ANY || row->server == SERVER_MEMBER)

@@ -1,10 +1,11 @@
-/* Limits on what a client makes the metaservers keep (S32). clients.c checks a client's rights;
+/* Limits on what a client makes the metaservers keep (S32). rights.c checks a client's rights;
  * this file checks amounts.
  *
  * The leader checks before it proposes. The state machine does not, because it must give an old log
  * entry its old result (R29). So concurrent requests can pass a limit a little. */
 #include "metaserver/access/limits.h"
 
+#include "metaserver/access/request_edit.h"
 #include "metaserver/fs/servers/job.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/key_limits.h"
@@ -135,18 +136,6 @@ int limit_acl(struct metaserver *m, const struct rpc_request *request, struct er
     return err_set(ERR_NO_SPACE, why, "an ACL can have at most 507 named entries");
 }
 
-/* Sorts the caller's groups, so that permission checks are fast (S34). The request owns its body,
- * so this works in place. */
-static void sort_groups(const struct rpc_request *request)
-{
-    struct slice changes = msg_changes(request->code, request->body);
-    struct rec_change change;
-    if (msg_has_caller(request->code))
-        caller_sort_groups((uint8_t *)(uintptr_t)request->body.data, request->body.size);
-    while (rec_change_next(&changes, &change))
-        caller_sort_groups((uint8_t *)(uintptr_t)change.body.data, change.body.size);
-}
-
 /* ---- open files ---- */
 
 /* A create is counted, but not refused: the mount may have to send it before it can return
@@ -205,6 +194,6 @@ int limits_check(struct metaserver *m, const struct rpc_request *request, limit_
     if (status == 0 && limit)
         status = limit(m, request, why);
     if (status == 0)
-        sort_groups(request);
+        request_edit_sort_groups(request);
     return status;
 }

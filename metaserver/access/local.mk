@@ -5,4 +5,6 @@ noinst_LIBRARIES += %D%/libaccess.a
     %D%/limits.c %D%/limits.h \
     %D%/mirrors.c %D%/mirrors.h \
     %D%/needs.h \
-    %D%/own_snapshots.c %D%/own_snapshots.h
+    %D%/own_snapshots.c %D%/own_snapshots.h \
+    %D%/request_edit.c %D%/request_edit.h \
+    %D%/rights.c %D%/rights.h

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "metaserver/access/clients.h"
+#include "metaserver/access/request_edit.h"
 #include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/sessions/auditing.h"
 #include "metaserver/sessions/changes.h"
@@ -97,7 +98,7 @@ int mirrors_check_session(struct metaserver *m, const struct rpc_request *reques
 
 /* ---- mirror keys ---- */
 
-/* The field is the first one, and the request owns its body. */
+/* A standby must not speak for another, so the leader names the key itself. */
 void mirrors_on_standby(struct metaserver *m, struct rpc_request *take_request)
 {
     struct fs_client key = clients_key_of(m, take_request);
@@ -106,7 +107,7 @@ void mirrors_on_standby(struct metaserver *m, struct rpc_request *take_request)
                         "this needs a key from: cairn client add NAME --mirror", NULL);
         return;
     }
-    memcpy((void *)(uintptr_t)take_request->body.data, key.id.bytes, UUID_SIZE);
+    request_edit_first_uuid(take_request, &key.id);
     struct msg_standby_report report = {.is_repeat = 0};
     bool stops_writers = take_request->code == MSG_standby_report &&
                          decode_standby_report(take_request->body, &report) == 0 &&
