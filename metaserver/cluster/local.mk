@@ -20,4 +20,6 @@ noinst_LIBRARIES += %D%/libcluster.a
     %D%/summary.c %D%/summary.h \
     %D%/tolerances.c %D%/tolerances.h \
     %D%/trash_plan.c %D%/trash_plan.h \
-    %D%/trash_round.c %D%/trash_round.h
+    %D%/trash_purge_wait.c %D%/trash_purge_wait.h \
+    %D%/trash_round.c %D%/trash_round.h \
+    %D%/trash_writers.c %D%/trash_writers.h

@@ -1,4 +1,4 @@
-/* The rounds in which the trash yields (trash_plan.h). A round goes through these phases:
+/* The rounds in which the trash is purged early (trash_plan.h). A round goes through these phases:
  *
  *   IDLE       until a disk is short of space, or the trash has too many names
  *   TALLYING   the caller walks the trash, and the round adds up what each account takes
@@ -6,21 +6,31 @@
  *   DELETING   until the targets have deleted the chunks, or make no progress
  *   MEASURING  until heartbeats show the new free space
  *
- * The last two phases keep one shortage from costing the trash twice (T8). A writer that finds no
- * space waits for these rounds. A round is *vain* if it cannot free enough for that writer, and
- * after VAIN_ROUNDS_MAX of them the writer gets its error. */
+ * The rule is that one shortage must not cost the trash twice (T8). So after a round has evicted
+ * files, the next round begins only when the figures of the disks show the result.
+ *
+ * For example, a disk of 1,000 GiB has 100 GiB free. The round evicts 30 GiB, to reach 13 %. The
+ * deletes take 30 s, and the heartbeats show too little free space during much of that time. The
+ * plan ignores them until the deletes are done and 2 s more have passed. It then sees 130 GiB, and
+ * stays IDLE.
+ *
+ * A round that finds nothing to evict skips CHOOSING. If a writer waits for it, it still awaits the
+ * deletes that are under way. Otherwise it returns to IDLE, and rests.
+ *
+ * Three decisions have their own state, and can be read separately:
+ * - trash_purge_wait.h: whether to skip from IDLE or TALLYING to DELETING, because a purge is
+ *   already freeing space.
+ * - trash_writers.h: how many rounds a writer waits for, before it gets ENOSPC.
+ * - update_cap, below: how many names the trash may keep while the metaservers lack space. */
 #include "metaserver/cluster/trash_plan.h"
+
+#include "common/base/check.h"
 
 #include "common/base/banned.h"
 
 enum {
-    /* The first of them keeps a small trash: deletes that are under way may be enough. After the
-     * last the disks are full of other things, and writers must hear it. */
-    VAIN_ROUNDS_MAX = 3,
-    QUIET_MS = 10000,        /* without a refusal for so long, their count begins anew */
-    NEW_BYTES = 16 << 20,    /* so much more trash, or less, is worth another wait */
-    LARGE_PURGE_PARTS = 100, /* of the disks: ten such waits free as much as a round would */
-    REST_FACTOR = 10,        /* walks that find nothing take a tenth of the leader's time at most */
+    REST_FACTOR = 10, /* walks that find nothing take a tenth of the leader's time at most */
+    CAP_PARTS = 10,   /* the cap on names falls by a tenth at a time */
 };
 
 static bool has_refusal(const struct trash_sight *s)
@@ -29,21 +39,6 @@ static bool has_refusal(const struct trash_sight *s)
         if (s->disks[i].has_refused)
             return true;
     return false;
-}
-
-static bool add_disks(struct trash_round *r, const struct trash_sight *s)
-{
-    bool is_short = false;
-    for (unsigned i = 0; i < s->disk_count && s->bytes > 0; i++)
-        is_short |= trash_round_add_disk(r, &s->disks[i], s->is_blocked);
-    return is_short;
-}
-
-static void await_deletes(struct trash_plan *p)
-{
-    p->phase = TRASH_DELETING;
-    p->awaits_sweeps = true;
-    p->garbage_done = UINT64_MAX;
 }
 
 static struct trash_usage usage_of(const struct trash_sight *s)
@@ -56,131 +51,178 @@ static struct trash_usage usage_of(const struct trash_sight *s)
     return u;
 }
 
-/* T8: the deletes of a purge may end the shortage. But steady purges must not stop the rounds, so
- * each further wait needs a smaller trash, and progress. A writer or a repair needs much of it. */
-static bool is_purge_worth_a_wait(const struct trash_plan *p)
+static bool is_walking(const struct trash_plan *p)
 {
-    const struct trash_usage *now = &p->usage, *then = &p->usage_awaited;
-    if (!p->has_awaited_purge)
-        return now->trash + NEW_BYTES <= p->bytes_peak;
-    if (now->trash + NEW_BYTES > then->trash)
-        return false;
-    bool is_large = then->trash - now->trash >= now->total / LARGE_PURGE_PARTS;
-    return is_large || (!now->is_urgent && now->used + NEW_BYTES <= then->used);
+    return p->phase == TRASH_TALLYING || p->phase == TRASH_CHOOSING;
 }
 
-/* True if it has replaced the round by that wait. */
-static bool await_purge(struct trash_plan *p)
+static bool has_waiting_writer(const struct trash_plan *p)
 {
-    if (p->was_for_names || !is_purge_worth_a_wait(p))
+    return p->start.is_for_writer && trash_writers_may_wait(&p->writers);
+}
+
+/* ---- DELETING and MEASURING ---- */
+
+static void begin_deleting(struct trash_plan *p)
+{
+    p->phase = TRASH_DELETING;
+    p->deletes.is_goal_open = true;
+    p->deletes.done = UINT64_MAX; /* so that the next step sees progress, and sets the deadline */
+}
+
+/* Evicted files become garbage rows only gradually, so the goal is known when no sweep is left. */
+static void step_deleting(struct trash_plan *p, const struct trash_sight *s)
+{
+    if (p->deletes.is_goal_open) {
+        p->deletes.is_goal_open = s->has_leftovers;
+        p->deletes.goal = s->has_leftovers ? UINT64_MAX : s->garbage_made;
+        trash_purge_wait_reset_peak(&p->purge_wait);
+    }
+    if (s->garbage_done != p->deletes.done) {
+        p->deletes.done = s->garbage_done;
+        p->deadline_ms = s->now_ms + TRASH_STALL_MS;
+    }
+    bool is_stalled = s->now_ms >= p->deadline_ms;
+    if (s->garbage_done >= p->deletes.goal || is_stalled) {
+        p->phase = TRASH_MEASURING;
+        p->deadline_ms = s->now_ms + TRASH_MEASURE_MS;
+    }
+}
+
+/* Drops a round for disks, if the deletes of a purge may end its shortage. True if it has. */
+static bool await_purge_instead(struct trash_plan *p)
+{
+    CHECK(p->phase == TRASH_IDLE || p->phase == TRASH_TALLYING); /* nothing is evicted yet */
+    if (p->start.is_for_names || !trash_purge_wait_begin(&p->purge_wait))
         return false;
-    p->has_awaited_purge = true;
-    p->usage_awaited = p->usage;
     trash_round_release(&p->round);
-    await_deletes(p);
+    begin_deleting(p);
     return true;
 }
 
-/* Names and disks take turns. A writer that waits goes first, and ends a rest. */
-static void look(struct trash_plan *p, const struct trash_sight *s)
+/* ---- IDLE ---- */
+
+/* Tells the round which disks are short of space. False if none is, or if the trash is empty. */
+static bool add_short_disks(struct trash_round *r, const struct trash_sight *s)
 {
-    p->is_for_writer = has_refusal(s) && s->bytes > 0;
-    if (s->now_ms < p->until_ms && !(p->is_for_writer && p->vain_rounds < VAIN_ROUNDS_MAX))
+    bool is_short = false;
+    for (unsigned i = 0; i < s->disk_count && s->bytes > 0; i++)
+        is_short |= trash_round_add_disk(r, &s->disks[i], s->is_blocked);
+    return is_short;
+}
+
+/* Begins a round if there is a shortage. Rounds for names and for disks take turns. But a refused
+ * writer goes first, and it ends a rest as long as it may wait. */
+static void step_idle(struct trash_plan *p, const struct trash_sight *s)
+{
+    p->start.is_for_writer = has_refusal(s) && s->bytes > 0;
+    bool is_resting = s->now_ms < p->deadline_ms;
+    if (is_resting && !has_waiting_writer(p))
         return;
-    p->was_for_names =
-        !p->was_for_names && !p->is_for_writer && trash_round_add_names(&p->round, s->names);
-    if (!p->was_for_names && !add_disks(&p->round, s)) {
-        p->has_awaited_purge = false;
+    bool is_turn_of_names = !p->start.is_for_names && !p->start.is_for_writer;
+    p->start.is_for_names = is_turn_of_names && trash_round_add_names(&p->round, s->names);
+    if (!p->start.is_for_names && !add_short_disks(&p->round, s)) {
+        trash_purge_wait_forget(&p->purge_wait);
         return;
     }
-    if (await_purge(p))
+    if (await_purge_instead(p))
         return;
     p->phase = TRASH_TALLYING;
-    p->begun_ms = s->now_ms;
-    p->bytes_seen = s->bytes;
-    p->had_garbage = s->garbage_done < s->garbage_made || s->has_leftovers;
+    p->start.at_ms = s->now_ms;
+    p->start.had_garbage = s->garbage_done < s->garbage_made || s->has_leftovers;
+    trash_writers_begin_round(&p->writers, s->bytes);
 }
+
+/* ---- TALLYING and CHOOSING ---- */
 
 static void end_round(struct trash_plan *p, uint64_t now_ms)
 {
-    bool may_help = p->round.helps || p->had_garbage;
-    p->has_awaited_purge = p->has_awaited_purge && p->was_for_names;
-    if (p->is_for_writer)
-        p->vain_rounds = p->round.suffices ? 0 : may_help ? p->vain_rounds + 1 : VAIN_ROUNDS_MAX;
+    bool has_evicted = p->phase == TRASH_CHOOSING;
+    CHECK(!(p->start.is_for_names && p->start.is_for_writer));
+    if (!p->start.is_for_names)
+        trash_purge_wait_forget(&p->purge_wait);
+    if (p->start.is_for_writer) {
+        bool may_help = p->round.helps || p->start.had_garbage;
+        trash_writers_end_round(&p->writers, p->round.suffices, may_help);
+    }
     trash_round_release(&p->round);
-    if (p->phase == TRASH_CHOOSING || (p->is_for_writer && p->vain_rounds < VAIN_ROUNDS_MAX)) {
-        await_deletes(p);
-    } else {
-        p->phase = TRASH_IDLE;
-        p->until_ms = now_ms + TRASH_MEASURE_MS + REST_FACTOR * (now_ms - p->begun_ms);
+    if (has_evicted || has_waiting_writer(p)) {
+        begin_deleting(p);
+        return;
+    }
+    p->phase = TRASH_IDLE;
+    p->deadline_ms = now_ms + TRASH_MEASURE_MS + REST_FACTOR * (now_ms - p->start.at_ms);
+}
+
+static void end_tally(struct trash_plan *p, uint64_t now_ms)
+{
+    if (await_purge_instead(p)) /* a purge has begun during the walk */
+        return;
+    bool takes_all = trash_writers_have_waited(&p->writers);
+    switch (trash_round_decide(&p->round, takes_all)) {
+    case TRASH_TALLY_AGAIN:
+        break;
+    case TRASH_CHOOSE:
+        p->phase = TRASH_CHOOSING;
+        break;
+    case TRASH_KEEP_ALL:
+        end_round(p, now_ms);
+        break;
     }
 }
 
 void trash_plan_walked(struct trash_plan *p, uint64_t now_ms)
 {
-    if (p->phase == TRASH_TALLYING && await_purge(p)) /* one has begun during the walk */
-        return;
-    enum trash_verdict verdict = p->phase == TRASH_TALLYING
-                                     ? trash_round_decide(&p->round, p->vain_rounds > 0)
-                                     : TRASH_KEEP_ALL;
-    if (verdict == TRASH_CHOOSE)
-        p->phase = TRASH_CHOOSING;
-    else if (verdict == TRASH_KEEP_ALL)
+    CHECK(is_walking(p));
+    if (p->phase == TRASH_TALLYING)
+        end_tally(p, now_ms);
+    else
         end_round(p, now_ms);
 }
 
-/* T8: a round that did not wait for the deletes would purge for the same shortage again. */
-static void go_on(struct trash_plan *p, const struct trash_sight *s)
-{
-    if (p->phase == TRASH_DELETING && p->awaits_sweeps) {
-        p->awaits_sweeps = s->has_leftovers;
-        p->bytes_peak = s->bytes;
-        p->garbage_end = s->has_leftovers ? UINT64_MAX : s->garbage_made;
-    }
-    if (p->phase == TRASH_DELETING && s->garbage_done != p->garbage_done) {
-        p->garbage_done = s->garbage_done;
-        p->until_ms = s->now_ms + TRASH_STALL_MS;
-    }
-    if (p->phase == TRASH_DELETING &&
-        (s->garbage_done >= p->garbage_end || s->now_ms >= p->until_ms)) {
-        p->phase = TRASH_MEASURING;
-        p->until_ms = s->now_ms + TRASH_MEASURE_MS;
-    }
-    if (p->phase == TRASH_MEASURING && s->now_ms >= p->until_ms)
-        p->phase = TRASH_IDLE;
-}
+/* ---- the cap on names ---- */
 
 /* T12: a purge gives no space back to a metaserver's disk. It frees pages inside the database, so
- * it helps exactly when the database would grow. */
-static void cap_names(struct trash_plan *p, const struct trash_sight *s)
+ * it helps exactly when the database would grow. While the metaservers lack space, each growth of
+ * the database therefore lowers the cap by a tenth, at most once in TRASH_MEASURE_MS. */
+static void update_cap(struct trash_plan *p, const struct trash_sight *s)
 {
-    bool has_grown = p->meta_bytes_seen != 0 && s->meta_bytes > p->meta_bytes_seen;
-    p->meta_bytes_seen = s->meta_bytes;
-    p->is_capped = p->is_capped && s->is_meta_tight;
-    if (!s->is_meta_tight || !has_grown ||
-        (p->is_capped && s->now_ms < p->capped_ms + TRASH_MEASURE_MS))
+    bool has_grown = p->cap.meta_bytes != 0 && s->meta_bytes > p->cap.meta_bytes;
+    p->cap.meta_bytes = s->meta_bytes;
+    if (!s->is_meta_tight) {
+        p->is_capped = false;
         return;
-    uint64_t names = p->is_capped && p->cap < s->names ? p->cap : s->names;
-    p->cap = names - names / 10;
-    p->capped_ms = s->now_ms;
+    }
+    bool was_just_lowered = p->is_capped && s->now_ms < p->cap.lowered_ms + TRASH_MEASURE_MS;
+    if (!has_grown || was_just_lowered)
+        return;
+    uint64_t names = s->names;
+    if (p->is_capped && p->cap.names < names)
+        names = p->cap.names;
+    p->cap.names = names - names / CAP_PARTS;
+    p->cap.lowered_ms = s->now_ms;
     p->is_capped = true;
 }
 
+/* ---- a step ---- */
+
+/* One step can pass through several phases. Only trash_plan_walked ends TALLYING and CHOOSING. */
 void trash_plan_step(struct trash_plan *p, const struct trash_sight *s)
 {
-    if (has_refusal(s))
-        p->refused_ms = s->now_ms;
-    p->usage = usage_of(s);
-    p->bytes_seen = s->bytes < p->bytes_seen ? s->bytes : p->bytes_seen;
-    p->bytes_peak = s->bytes > p->bytes_peak ? s->bytes : p->bytes_peak;
-    if (s->now_ms >= p->refused_ms + QUIET_MS)
-        p->vain_rounds = 0;
-    if (p->vain_rounds >= VAIN_ROUNDS_MAX && s->bytes >= p->bytes_seen + NEW_BYTES)
-        p->vain_rounds = VAIN_ROUNDS_MAX - 2;
-    go_on(p, s);
+    trash_writers_observe(&p->writers, s->now_ms, s->bytes, has_refusal(s));
+    trash_purge_wait_observe(&p->purge_wait, usage_of(s));
+
+    if (p->phase == TRASH_DELETING)
+        step_deleting(p, s);
+    if (p->phase == TRASH_MEASURING && s->now_ms >= p->deadline_ms)
+        p->phase = TRASH_IDLE;
     if (p->phase == TRASH_IDLE)
-        look(p, s);
-    cap_names(p, s);
-    p->names_max = p->is_capped && p->cap < TRASH_NAMES_MAX ? p->cap : TRASH_NAMES_MAX;
-    p->frees_space = p->vain_rounds < VAIN_ROUNDS_MAX && (p->phase != TRASH_IDLE || s->bytes > 0);
+        step_idle(p, s);
+
+    update_cap(p, s);
+    p->names_max = TRASH_NAMES_MAX;
+    if (p->is_capped && p->cap.names < TRASH_NAMES_MAX)
+        p->names_max = p->cap.names;
+    bool has_space_to_give = p->phase != TRASH_IDLE || s->bytes > 0;
+    p->frees_space = has_space_to_give && trash_writers_may_wait(&p->writers);
 }

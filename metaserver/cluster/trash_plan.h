@@ -1,12 +1,14 @@
-/* When the trash yields because space is short (docs/internals/trash.md, "Space"). Pure; one
- * thread.
+/* Decides when the trash is purged early because space is short (docs/internals/trash.md, "Space").
+ * Pure; one thread.
  *
  * Disks show free space only some time after an eviction. So the plan works in rounds: evict what
  * is missing (trash_round.h), wait until the chunks are deleted, and look at new figures. */
 #ifndef CAIRN_METASERVER_CLUSTER_TRASH_PLAN_H
 #define CAIRN_METASERVER_CLUSTER_TRASH_PLAN_H
 
+#include "metaserver/cluster/trash_purge_wait.h"
 #include "metaserver/cluster/trash_round.h"
+#include "metaserver/cluster/trash_writers.h"
 
 enum {
     TRASH_NAME_BYTES = 300,  /* of metadata, with its inode */
@@ -27,12 +29,6 @@ struct trash_sight {
     unsigned disk_count;
 };
 
-/* A sight in short: bytes of the trash, and of all disks. */
-struct trash_usage {
-    uint64_t trash, used, total;
-    bool is_urgent; /* a writer or a repair waits for space */
-};
-
 /* Start with zeros, and end with trash_round_release of `round`. */
 struct trash_plan {
     /* The results of trash_plan_step. */
@@ -42,18 +38,30 @@ struct trash_plan {
     /* TALLYING, CHOOSING: the caller walks the trash, and shows each entry to `round`. */
     enum { TRASH_IDLE, TRASH_TALLYING, TRASH_CHOOSING, TRASH_DELETING, TRASH_MEASURING } phase;
     struct trash_round round;
-    /* private */
-    bool awaits_sweeps; /* garbage_end is not final yet */
-    uint64_t begun_ms, until_ms, garbage_end, garbage_done;
-    uint64_t cap, capped_ms, meta_bytes_seen;
-    bool is_for_writer, had_garbage; /* when this round began */
-    bool was_for_names;              /* the last round */
-    unsigned vain_rounds;            /* in a row, that gave a writer less than it needs */
-    uint64_t refused_ms, bytes_seen;
-    uint64_t bytes_peak;    /* of the trash, since the deletes that were last awaited */
-    bool has_awaited_purge; /* since the last round for disks */
-    struct trash_usage usage, usage_awaited; /* at the last step; when that wait began */
+
+    /* The other fields are private. */
+    /* IDLE: the end of the rest. DELETING: when the deletes count as stalled. MEASURING: when the
+     * figures are new. */
+    uint64_t deadline_ms;
+    struct { /* how the present or last round began */
+        uint64_t at_ms;
+        bool is_for_names;  /* otherwise it is for disks */
+        bool is_for_writer; /* a disk had refused a write */
+        bool had_garbage;   /* deletes were under way */
+    } start;
+    struct {               /* DELETING; both numbers count garbage rows, as in struct trash_sight */
+        uint64_t done;     /* at the last step */
+        uint64_t goal;     /* the wait ends here */
+        bool is_goal_open; /* sweeps may still make more rows */
+    } deletes;
+    struct { /* the limit on names, while is_capped */
+        uint64_t names, lowered_ms;
+        uint64_t meta_bytes; /* the size of the database at the last step */
+    } cap;
+    struct trash_writers writers;
+    struct trash_purge_wait purge_wait;
 };
+
 /* The caller has carried out all that `round` has chosen so far. */
 void trash_plan_step(struct trash_plan *plan, const struct trash_sight *sight);
 /* A walk has reached the end of the trash, or `round` is content. */
