@@ -1,7 +1,7 @@
 /* All changes that a metaserver makes to the body of a request. On the loop.
  *
- * The leader logs the body of a request, and the state machine trusts what the body says.
- * So whatever follows from the key must be written into the body before a handler reads it. Each
+ * The leader logs the body of a request, and the state machine trusts what the body says. So
+ * whatever follows from the key must be written into the body before a handler reads it. Each
  * function changes the body in place and keeps its size. That is safe because a request owns its
  * body. */
 #ifndef CAIRN_METASERVER_ACCESS_REQUEST_EDIT_H

@@ -2,17 +2,17 @@
  * the plan in trash_plan.h. Pure; one thread.
  *
  * The leader does not know how much a refused writer needs, and assumes a tenth of the disk. A
- * round is *vain* if it began for such a writer and cannot free that much.
- * The rule is that writers wait until three rounds in a row were vain. A round that can free
- * nothing for them, while no deletes are under way, ends the wait at once.
+ * round is *vain* if it began for such a writer and cannot free that much. The rule is that writers
+ * wait until three rounds in a row were vain. A round that can free nothing for them, while no
+ * deletes are under way, ends the wait at once.
  *
  * The count starts again when a round frees enough, or when no disk has refused a write for 10 s.
  * After the writers have got their error, 16 MiB of new trash earns them two more rounds.
  *
- * For example, a full disk of 1,000 GiB has 5 GiB of trash. Round 1 is vain, and keeps
- * a trash that small. Round 2 takes all of it, and is vain, too. When the writer has filled that
- * space, the trash is empty, and the writer gets ENOSPC. A user then removes 200 GiB, so writers
- * wait again, and the next round frees enough, which resets the count. */
+ * For example, a full disk of 1,000 GiB has 5 GiB of trash. Round 1 is vain, and keeps a trash that
+ * small. Round 2 takes all of it, and is vain, too. When the writer has filled that space, the
+ * trash is empty, and the writer gets ENOSPC. A user then removes 200 GiB, so writers wait again,
+ * and the next round frees enough, which resets the count. */
 #ifndef CAIRN_METASERVER_CLUSTER_TRASH_WRITERS_H
 #define CAIRN_METASERVER_CLUSTER_TRASH_WRITERS_H
 

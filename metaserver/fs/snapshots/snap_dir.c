@@ -131,8 +131,8 @@ int snap_dir_get(struct fs_view *v, uint64_t number, struct inode *ret)
 /* ---- chmod and chgrp ---- */
 
 /* Only root may change a .snap, and only that of a directory with a lane of its own. The mode and
- * group are stored in the inode of that directory, so they outlast the lane.
- * Snapshots do not show these fields, so the old row is not saved. */
+ * group are stored in the inode of that directory, so they outlast the lane. Snapshots do not show
+ * these fields, so the old row is not saved. */
 int snap_dir_setattr(struct op *o, const struct msg_meta_setattr *m)
 {
     struct inode i, dir;
