@@ -7,6 +7,7 @@
 #include <sys/resource.h>
 
 #include "common/base/check.h"
+#include "common/base/clamp.h"
 #include "common/base/list.h"
 #include "common/base/memory.h"
 #include "common/base/log.h"
@@ -177,9 +178,7 @@ static uint32_t open_chunks_of(unsigned target_count)
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
         return OPEN_CHUNKS_MIN;
     uint64_t share = limit.rlim_cur / 2 / target_count;
-    return (uint32_t)(share > OPEN_CHUNKS_MAX   ? OPEN_CHUNKS_MAX
-                      : share < OPEN_CHUNKS_MIN ? OPEN_CHUNKS_MIN
-                                                : share);
+    return (uint32_t)clamp_u64(share, OPEN_CHUNKS_MIN, OPEN_CHUNKS_MAX);
 }
 
 static struct disk_target_config config_of(const struct daemon_config *c,
@@ -191,9 +190,7 @@ static struct disk_target_config config_of(const struct daemon_config *c,
     config.data = t->data;
     config.listen = t->listen;
     config.address = t->address[0] ? t->address : NULL;
-    config.request_bytes_max = share > REQUEST_BYTES_MAX   ? REQUEST_BYTES_MAX
-                               : share < REQUEST_BYTES_MIN ? REQUEST_BYTES_MIN
-                                                           : share;
+    config.request_bytes_max = clamp_u64(share, REQUEST_BYTES_MIN, REQUEST_BYTES_MAX);
     config.open_chunks_max = open_chunks_of(c->target_count);
     config.index_memory_max = memory_limit_bytes() / INDEX_MEMORY_SHARE / c->target_count;
     return config;

@@ -9,6 +9,7 @@
 #include "client/file/pause_driver.h"
 #include "client/ops/lock_deleg.h"
 #include "client/ops/write_behind.h"
+#include "common/base/clamp.h"
 #include "common/base/xalloc.h"
 #include "common/net/tls.h"
 #include "common/wire/frame.h"
@@ -45,8 +46,7 @@ static void send_alive(struct client *c);
 
 static uint64_t alive_ms(const struct client *c)
 {
-    uint64_t ms = c->session.timeout_ms / ALIVE_PARTS;
-    return ms < ALIVE_MS_MIN ? ALIVE_MS_MIN : ms > ALIVE_MS_MAX ? ALIVE_MS_MAX : ms;
+    return clamp_u64(c->session.timeout_ms / ALIVE_PARTS, ALIVE_MS_MIN, ALIVE_MS_MAX);
 }
 
 static void on_timer(void *arg)

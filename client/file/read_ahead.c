@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "client/file/data.h"
+#include "common/base/clamp.h"
 #include "common/base/xalloc.h"
 
 #include "client/core/clock.h"
@@ -221,9 +222,7 @@ bool read_ahead_note(struct file_data *fd, uint64_t offset, uint64_t end, uint64
         fd->stream_next = end;
         return false;
     }
-    uint64_t ahead = fd->stream_bytes < AHEAD_FIRST ? AHEAD_FIRST
-                     : fd->stream_bytes > AHEAD_MAX ? AHEAD_MAX
-                                                    : fd->stream_bytes;
+    uint64_t ahead = clamp_u64(fd->stream_bytes, AHEAD_FIRST, AHEAD_MAX);
     uint64_t until = fd->stream_next + ahead;
     *ret_until = until < file_end ? until : file_end;
     return true;

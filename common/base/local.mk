@@ -10,6 +10,7 @@ noinst_LIBRARIES += %D%/libbase.a
     %D%/check.c %D%/check.h \
     %D%/checksum.c %D%/checksum.h \
     %D%/chunk.c %D%/chunk.h \
+    %D%/clamp.h \
     %D%/conf.c %D%/conf.h \
     %D%/descriptors.c %D%/descriptors.h \
     %D%/dir.c %D%/dir.h \

@@ -1,6 +1,7 @@
 /* The window of a connection's bulk calls, and the progress of its slow calls (flow.h). */
 #include "common/net/flow.h"
 
+#include "common/base/clamp.h"
 #include "common/net/rpc_client_internal.h"
 #include "common/base/banned.h"
 
@@ -30,7 +31,7 @@ bool flow_has_room(const struct flow *flow)
 
 static void set_window(struct flow *flow, uint64_t bytes)
 {
-    flow->window_bytes = bytes < WINDOW_MIN ? WINDOW_MIN : bytes > WINDOW_MAX ? WINDOW_MAX : bytes;
+    flow->window_bytes = clamp_u64(bytes, WINDOW_MIN, WINDOW_MAX);
 }
 
 void flow_on_sent(struct rpc_peer *peer, struct call_slot *slot)

@@ -1,5 +1,6 @@
 /* The planner: reacts to the sizes that disks report. Weights follow capacities. A full disk
  * receives no more slots, and an overfull one gives some away. */
+#include "common/base/clamp.h"
 #include "metaserver/cluster/balance.h"
 
 #include <stdlib.h>
@@ -73,8 +74,7 @@ static int compare_u64(const void *a, const void *b)
 
 static uint32_t clamp(uint64_t weight)
 {
-    return weight < WEIGHT_LEAST ? WEIGHT_LEAST
-                                 : (uint32_t)(weight > WEIGHT_MOST ? WEIGHT_MOST : weight);
+    return (uint32_t)clamp_u64(weight, WEIGHT_LEAST, WEIGHT_MOST);
 }
 
 /* Weights compare the disks of one class. */

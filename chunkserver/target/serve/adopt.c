@@ -15,6 +15,7 @@
 
 #include "chunkserver/target/serve/co.h"
 #include "common/base/check.h"
+#include "common/base/clamp.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
@@ -272,9 +273,7 @@ static int compare_witness(struct co *co, struct adoption *a, uint32_t witness)
 static uint32_t blocks_to_ask(const struct adoption *a)
 {
     uint32_t count = next_block(a) == 0 ? PIECE_BLOCKS : 2 * a->blocks.count;
-    return count < PIECE_BLOCKS_MIN ? PIECE_BLOCKS_MIN
-           : count > PIECE_BLOCKS   ? PIECE_BLOCKS
-                                    : count;
+    return (uint32_t)clamp_u64(count, PIECE_BLOCKS_MIN, PIECE_BLOCKS);
 }
 
 /* Fetches the piece behind the last one into a->blocks, which borrows from co->reply. */
