@@ -29,9 +29,9 @@ static int read_key(const char *dir, struct client_cluster *cluster, struct err_
     struct err_text problem = {""};
     if (!dir && line && *line) { /* of a container: cairn client add --print-key */
         const char *slash = strrchr(line, '/');
-        return key_parse(slash ? slash + 1 : line, &cluster->key, &problem) == 0
-                   ? 0
-                   : err_set(ERR_CONFIG, why, "the value of CAIRN_KEY %s", problem.text);
+        if (key_parse(slash ? slash + 1 : line, &cluster->key, &problem) != 0)
+            return err_set(ERR_CONFIG, why, "the value of CAIRN_KEY %s", problem.text);
+        return 0;
     }
     if (dir)
         (void)snprintf(path, sizeof path, "%s/key", dir);

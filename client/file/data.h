@@ -508,7 +508,9 @@ void read_ahead_abandon(struct file_data *fd);
 
 static inline uint64_t offset_clamp(uint64_t offset, uint64_t from, uint64_t end)
 {
-    return offset < from ? from : offset > end ? end : offset;
+    if (offset < from)
+        return from;
+    return offset > end ? end : offset;
 }
 
 #endif

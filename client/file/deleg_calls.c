@@ -22,9 +22,12 @@ static struct deleg_call deleg_call_of(const struct data_call *call)
         t.needs = DELEG_MODE_READ;
         break;
     case CALL_WRITE:
-        t.kind = call->is_writeback ? DELEG_WRITEBACK
-                 : call->is_direct  ? DELEG_CHANGE
-                                    : DELEG_WRITE;
+        if (call->is_writeback)
+            t.kind = DELEG_WRITEBACK;
+        else if (call->is_direct)
+            t.kind = DELEG_CHANGE;
+        else
+            t.kind = DELEG_WRITE;
         break;
     default:
         t.kind = DELEG_CHANGE;

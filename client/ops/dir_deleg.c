@@ -78,9 +78,11 @@ static void run(struct client *c, const struct client_caller *who, const struct 
 static void resume(struct client *c, const struct waiter *w)
 {
     const struct change *x = &w->change;
-    int status = c->closing                         ? -ERR_CANCELLED
-                 : w->lock_losses != c->lock_losses ? -ERR_ASK_AGAIN
-                                                    : 0;
+    int status = 0;
+    if (c->closing)
+        status = -ERR_CANCELLED;
+    else if (w->lock_losses != c->lock_losses)
+        status = -ERR_ASK_AGAIN;
     c->dir_delegs.is_resuming = true;
     if (status == 0)
         run(c, &w->who, x);

@@ -62,9 +62,11 @@ static void on_attr(void *arg, int status, const struct wire_attr *attr)
 
 static int error_of(uint8_t reason)
 {
-    return reason == JOB_FILE_OPEN ? -ERR_FILE_OPEN
-           : reason == JOB_NO_ROOM ? -ERR_NO_SPACE
-                                   : -ERR_UNAVAILABLE;
+    if (reason == JOB_FILE_OPEN)
+        return -ERR_FILE_OPEN;
+    if (reason == JOB_NO_ROOM)
+        return -ERR_NO_SPACE;
+    return -ERR_UNAVAILABLE;
 }
 
 static void on_cancelled(void *arg, int status, uint16_t code, struct slice body,

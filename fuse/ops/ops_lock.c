@@ -81,15 +81,22 @@ static void set_lock(fuse_req_t req, const struct fuse_file_info *fi,
     client_lock(open_file_of(req, fi)->handle, lock, waits, on_locked, r);
 }
 
+static uint8_t type_of_flock(int operation)
+{
+    int type = operation & ~LOCK_NB;
+    if (type == LOCK_EX)
+        return LOCK_EXCLUSIVE;
+    if (type == LOCK_SH)
+        return LOCK_SHARED;
+    return LOCK_NONE;
+}
+
 void ops_flock(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi, int operation)
 {
     (void)inode;
     const struct mount *m = request_mount(req);
-    int type = operation & ~LOCK_NB;
     struct client_lock lock = {.kind = LOCK_FLOCK,
-                               .type = type == LOCK_EX   ? LOCK_EXCLUSIVE
-                                       : type == LOCK_SH ? LOCK_SHARED
-                                                         : LOCK_NONE,
+                               .type = type_of_flock(operation),
                                .owner = fi->lock_owner,
                                .last = LOCK_END,
                                .pid = protocol_lock_process(m->request, m->request_size)};
@@ -98,13 +105,29 @@ void ops_flock(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi, int 
 
 /* ---- fcntl ---- */
 
+static uint8_t type_of_fcntl(int type)
+{
+    if (type == F_WRLCK)
+        return LOCK_EXCLUSIVE;
+    if (type == F_RDLCK)
+        return LOCK_SHARED;
+    return LOCK_NONE;
+}
+
+static short fcntl_type_of(unsigned type)
+{
+    if (type == LOCK_EXCLUSIVE)
+        return F_WRLCK;
+    if (type == LOCK_SHARED)
+        return F_RDLCK;
+    return F_UNLCK;
+}
+
 static struct client_lock lock_of(const struct flock *l, const struct fuse_file_info *fi)
 {
     return (struct client_lock){
         .kind = LOCK_FCNTL,
-        .type = l->l_type == F_WRLCK   ? LOCK_EXCLUSIVE
-                : l->l_type == F_RDLCK ? LOCK_SHARED
-                                       : LOCK_NONE,
+        .type = type_of_fcntl(l->l_type),
         .owner = fi->lock_owner,
         .first = (uint64_t)l->l_start,
         .last = l->l_len == 0 ? LOCK_END : (uint64_t)l->l_start + (uint64_t)l->l_len - 1,
@@ -130,9 +153,7 @@ static void on_found(void *arg, int status, const struct client_lock *lock)
         fuse_reply_err(req, err_errno(status));
         return;
     }
-    struct flock out = {.l_type = lock->type == LOCK_EXCLUSIVE ? F_WRLCK
-                                  : lock->type == LOCK_SHARED  ? F_RDLCK
-                                                               : F_UNLCK,
+    struct flock out = {.l_type = fcntl_type_of(lock->type),
                         .l_whence = SEEK_SET,
                         .l_start = (off_t)lock->first,
                         .l_len = lock->last == LOCK_END ? 0 : (off_t)(lock->last - lock->first + 1),

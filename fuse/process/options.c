@@ -201,7 +201,10 @@ static int set_word(struct mount_args *o, const char *word, struct err_text *why
         }
     if (strcmp(word, "hard") == 0 || strcmp(word, "soft") == 0) {
         bool was_hard = o->timeout_ms == CLIENT_FOREVER_MS;
-        o->timeout_ms = word[0] == 'h' ? CLIENT_FOREVER_MS : was_hard ? 0 : o->timeout_ms;
+        if (strcmp(word, "hard") == 0)
+            o->timeout_ms = CLIENT_FOREVER_MS;
+        else if (was_hard)
+            o->timeout_ms = 0;
         return 0;
     }
     if (set_flag(o, word) || is_ignored(word))

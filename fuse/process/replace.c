@@ -60,7 +60,11 @@ static int ask(const char *path)
     int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     if (fd < 0)
         return errno;
-    int error = !dir_is_in_cairn(fd, &owner) ? ENODEV : ioctl(fd, REPLACE_IOCTL) != 0 ? errno : 0;
+    int error = 0;
+    if (!dir_is_in_cairn(fd, &owner))
+        error = ENODEV;
+    else if (ioctl(fd, REPLACE_IOCTL) != 0)
+        error = errno;
     close(fd);
     return error;
 }
