@@ -76,7 +76,10 @@ struct buf *buf_create(size_t capacity)
         b->size_class = class;
         b->capacity = class == NOT_POOLED ? capacity : (size_t)1 << (CLASS_SHIFT_MIN + class);
         size_t rounded = (b->capacity + PAGE - 1) / PAGE * PAGE;
-        b->data = capacity >= PAGE ? aligned_alloc(PAGE, rounded) : malloc(capacity ? capacity : 1);
+        if (capacity >= PAGE)
+            b->data = aligned_alloc(PAGE, rounded);
+        else
+            b->data = malloc(capacity ? capacity : 1);
         CHECK(b->data != NULL);
     }
     atomic_init(&b->references, 1);

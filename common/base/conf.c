@@ -342,7 +342,11 @@ static int set_argument(struct loading *l, int argc, char **argv, int *at)
     for (size_t i = 0; i < l->option_count; i++) {
         if (!same_key(l->options[i].key, word, length))
             continue;
-        const char *value = equals ? equals + 1 : *at + 1 < argc ? argv[++*at] : NULL;
+        const char *value = NULL;
+        if (equals)
+            value = equals + 1;
+        else if (*at + 1 < argc)
+            value = argv[++*at];
         if (!value)
             return err_set(ERR_CONFIG, l->why, "--%s needs a value", l->options[i].key);
         return set_value(&l->options[i], l->values, value, "command line", l->why);

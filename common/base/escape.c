@@ -23,6 +23,16 @@ static bool is_harmless(uint32_t code)
     return true;
 }
 
+/* The length of the UTF-8 sequence that begins with this byte, which is not ASCII. */
+static size_t sequence_size(uint8_t first)
+{
+    if (first >= 0xf0)
+        return 4;
+    if (first >= 0xe0)
+        return 3;
+    return 2;
+}
+
 /* The size of the character at `at` if it is safe to show; else 0. */
 static size_t harmless_size(struct slice text, size_t at)
 {
@@ -30,7 +40,7 @@ static size_t harmless_size(struct slice text, size_t at)
     uint8_t first = text.data[at];
     if (first < 0x80)
         return is_harmless(first);
-    size_t size = first >= 0xf0 ? 4 : first >= 0xe0 ? 3 : 2;
+    size_t size = sequence_size(first);
     if (first < 0xc0 || first >= 0xf8 || size > text.size - at)
         return 0;
     uint32_t code = first & (0x7fu >> size);

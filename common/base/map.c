@@ -102,6 +102,17 @@ static struct map_entry *find(const struct map *m, uint64_t hash, uint64_t key,
     }
 }
 
+/* The table grows only if live entries fill half of it. Otherwise a rebuild just drops the deleted
+ * ones. */
+static size_t next_capacity(const struct map *m)
+{
+    if (m->count * 2 < CAPACITY_MIN)
+        return CAPACITY_MIN;
+    if (m->count * 2 >= m->capacity)
+        return m->capacity * 2;
+    return m->capacity;
+}
+
 static void *put(struct map *m, uint64_t hash, uint64_t key, const uint8_t *bytes, void *value)
 {
     CHECK(value != NULL);
@@ -112,9 +123,7 @@ static void *put(struct map *m, uint64_t hash, uint64_t key, const uint8_t *byte
         return previous;
     }
     if ((m->used + 1) * 4 > m->capacity * 3)
-        rebuild(m, m->count * 2 < CAPACITY_MIN   ? CAPACITY_MIN
-                   : m->count * 2 >= m->capacity ? m->capacity * 2
-                                                 : m->capacity);
+        rebuild(m, next_capacity(m));
     size_t at = hash & (m->capacity - 1);
     while (m->entries[at].hash > DELETED)
         at = (at + 1) & (m->capacity - 1);

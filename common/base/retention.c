@@ -21,7 +21,11 @@ static int64_t period_of(int64_t time_ns, enum period_kind kind)
     int64_t hours = time_ns / 1000000000 / 3600;
     if (kind == MONTHS)
         return month_of(hours / 24);
-    return kind == HOURS ? hours : kind == DAYS ? hours / 24 : (hours / 24 + 3) / 7;
+    if (kind == HOURS)
+        return hours;
+    if (kind == DAYS)
+        return hours / 24;
+    return (hours / 24 + 3) / 7; /* weeks begin on Monday, and day 0 was a Thursday */
 }
 
 static bool has_period(const int64_t *times_ns, unsigned count, int64_t time_ns,
@@ -56,9 +60,20 @@ struct retention retention_after(struct retention r, uint64_t elapsed_s)
                               less(r.monthly, days / 31)};
 }
 
+static enum period_kind shortest_period(struct retention r)
+{
+    if (r.hourly)
+        return HOURS;
+    if (r.daily)
+        return DAYS;
+    if (r.weekly)
+        return WEEKS;
+    return MONTHS;
+}
+
 bool retention_is_due(struct retention r, const int64_t *times_ns, unsigned count, int64_t now_ns)
 {
-    enum period_kind kind = r.hourly ? HOURS : r.daily ? DAYS : r.weekly ? WEEKS : MONTHS;
+    enum period_kind kind = shortest_period(r);
     return retention_total(r) > 0 && !has_period(times_ns, count, now_ns, kind);
 }
 

@@ -67,7 +67,11 @@ int address_list_read(const char *path, struct address_list *ret_list, struct er
     ssize_t got = 0;
     while (size < sizeof text && (got = read(fd, text + size, sizeof text - size)) > 0)
         size += (size_t)got;
-    int error = got < 0 ? errno : size > FILE_SIZE_MAX ? EFBIG : 0;
+    int error = 0;
+    if (got < 0)
+        error = errno;
+    else if (size > FILE_SIZE_MAX)
+        error = EFBIG;
     (void)close(fd);
     if (error != 0) /* a part of the text could end within an address */
         return err_set(ERR_IO, why, "%s: %s", path, strerror(error));

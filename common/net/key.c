@@ -130,7 +130,11 @@ static char *put_hex(char *to, const uint8_t *bytes, size_t size)
 
 static int digit(char c)
 {
-    return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
+    if (c >= '0' && c <= '9')
+        return c - '0';
+    if (c >= 'a' && c <= 'f')
+        return c - 'a' + 10;
+    return -1;
 }
 
 static bool get_hex(const char *text, uint8_t *ret_bytes, size_t size)
@@ -150,10 +154,12 @@ void key_format(const struct key *key, char ret_text[KEY_TEXT_SIZE])
     uint64_t end_s;
     struct uuid joins_as;
     bool is_server = key_is_server(key);
-    int size = snprintf(ret_text, KEY_TEXT_SIZE, "%s",
-                        is_server                                        ? server_prefix
-                        : key_is_joiner(&key->client, &joins_as, &end_s) ? joiner_prefix
-                                                                         : client_prefix);
+    const char *prefix = client_prefix;
+    if (is_server)
+        prefix = server_prefix;
+    else if (key_is_joiner(&key->client, &joins_as, &end_s))
+        prefix = joiner_prefix;
+    int size = snprintf(ret_text, KEY_TEXT_SIZE, "%s", prefix);
     char *at = put_hex(ret_text + size, key->cluster.bytes, UUID_SIZE);
     *at++ = '-';
     if (!is_server) {

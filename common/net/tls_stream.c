@@ -298,7 +298,9 @@ static ssize_t read_encrypted(struct transport *t, struct places *p)
     t->client = s->client;
     if (total > 0)
         return (ssize_t)total;
-    return error ? failed(t) : s->is_ended ? 0 : got;
+    if (error)
+        return failed(t);
+    return s->is_ended ? 0 : got;
 }
 
 /* Reads without TLS: first the bytes that were received behind the last record, then the socket. */

@@ -153,7 +153,11 @@ bool shard_settle(const struct shard_table *t, struct shard *s, unsigned layout)
     for (unsigned i = 0; i < layout_copies(layout); i++) {
         struct slot *slot = &s->slot[i];
         bool is_witness = (slot->marks & SLOT_WITNESS) != 0; /* is asked even if put aside */
-        enum target_rank needed = slot_is_good(slot) ? best : is_witness ? RANK_ASIDE : RANK_UP;
+        enum target_rank needed = RANK_UP;
+        if (slot_is_good(slot))
+            needed = best;
+        else if (is_witness)
+            needed = RANK_ASIDE;
         bool is_there = target_rank(t, slot->target) >= needed;
         if (slot->state == SLOT_OFFLINE ? !(is_witness && is_there) : is_there)
             continue;

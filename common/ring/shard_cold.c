@@ -115,7 +115,9 @@ bool cold_report(struct shard_table *t, uint64_t version, struct shard *s,
         return false;
     struct slot *slot = &s->slot[at];
     bool has_moved = slot->target != report->target;
-    uint32_t left = slot->instead_of ? slot->instead_of : has_moved ? slot->target : 0;
+    uint32_t left = slot->instead_of;
+    if (left == 0 && has_moved)
+        left = slot->target;
     if (!has_moved && slot->state != SLOT_SYNCING)
         return false;
     *slot = (struct slot){.target = report->target, .state = SLOT_INSYNC};

@@ -287,9 +287,11 @@ static int check_slots(const struct shard_table *t, unsigned layout, uint32_t nu
         if (slot_is_good(&s->slot[i]) && (s->slot[i].instead_of || s->slot[i].held_epoch))
             return err_set(ERR_CORRUPT, why, "shard %u-%x: slot %u is in sync and waits", layout,
                            number, i);
-        unsigned allowed = slot_is_good(&s->slot[i]) ? SLOT_EARLY | SLOT_WENT_BACK
-                           : s->slot[i].instead_of   ? SLOT_COMPLETE | SLOT_FORGOT
-                                                     : SLOT_COMPLETE | SLOT_FORGOT | SLOT_WITNESS;
+        unsigned allowed = SLOT_COMPLETE | SLOT_FORGOT;
+        if (slot_is_good(&s->slot[i]))
+            allowed = SLOT_EARLY | SLOT_WENT_BACK;
+        else if (!s->slot[i].instead_of)
+            allowed |= SLOT_WITNESS;
         if (s->slot[i].marks & ~allowed)
             return err_set(ERR_CORRUPT, why, "shard %u-%x: slot %u has marks that do not fit it",
                            layout, number, i);

@@ -51,7 +51,11 @@ enum kind { KIND_ZONE, KIND_RACK, KIND_HOST };
 
 static uint32_t domain_of(const struct ring_member *m, enum kind kind)
 {
-    return kind == KIND_ZONE ? m->zone : kind == KIND_RACK ? m->rack : m->host;
+    if (kind == KIND_ZONE)
+        return m->zone;
+    if (kind == KIND_RACK)
+        return m->rack;
+    return m->host;
 }
 
 /* The most copies of a shard that the domain can hold at the best spread. Chooses greedily, as
@@ -82,9 +86,9 @@ static uint32_t most_copies(const struct ring *r, unsigned copies, enum kind kin
 static void allot_kind(const struct tree *t, unsigned copies, uint32_t from, uint32_t end,
                        enum kind kind, bool one)
 {
+    uint32_t spare = kind == KIND_HOST ? t->ring->host_spare : 0;
     for (uint32_t i = from; i < end; i++)
-        t->nodes[i].copies = one ? 1 + (kind == KIND_HOST ? t->ring->host_spare : 0)
-                                 : most_copies(t->ring, copies, kind, i - from);
+        t->nodes[i].copies = one ? 1 + spare : most_copies(t->ring, copies, kind, i - from);
 }
 
 /* Where copies can stand without any nearness each domain that counts holds one of them; that is

@@ -22,17 +22,21 @@ enum {
 static inline uint8_t keeps_of_timeout(uint64_t ms)
 {
     uint64_t steps = (ms + KEEPS_STEP_MS - 1) / KEEPS_STEP_MS;
-    return steps <= KEEPS_PLAIN  ? KEEPS_PLAIN + 1
-           : steps >= KEEPS_HARD ? KEEPS_HARD - 1
-                                 : (uint8_t)steps;
+    if (steps <= KEEPS_PLAIN)
+        return KEEPS_PLAIN + 1;
+    if (steps >= KEEPS_HARD)
+        return KEEPS_HARD - 1;
+    return (uint8_t)steps;
 }
 
 /* UINT64_MAX for a hard mount. */
 static inline uint64_t keeps_timeout_ms(uint8_t keeps)
 {
-    return keeps == KEEPS_HARD    ? UINT64_MAX
-           : keeps == KEEPS_PLAIN ? KEEPS_PLAIN_MS
-                                  : (uint64_t)keeps * KEEPS_STEP_MS;
+    if (keeps == KEEPS_HARD)
+        return UINT64_MAX;
+    if (keeps == KEEPS_PLAIN)
+        return KEEPS_PLAIN_MS;
+    return (uint64_t)keeps * KEEPS_STEP_MS;
 }
 
 #endif
