@@ -16,7 +16,9 @@ static bool is_watched(const struct chain_action *a)
  * page cache while the disk hangs. They must not hide that syncs are stuck. */
 static struct store_watch *kind_of(struct chain *c, const struct chain_action *a)
 {
-    return a->kind == ACTION_LOAD ? NULL : a->kind == ACTION_STORE_SYNC ? &c->syncs : &c->changes;
+    if (a->kind == ACTION_LOAD)
+        return NULL;
+    return a->kind == ACTION_STORE_SYNC ? &c->syncs : &c->changes;
 }
 
 void own_store_begin(struct chain *c, const struct chain_action *a)

@@ -306,7 +306,13 @@ static bool walk_next(struct chain *c, struct resync *job, struct chunk_id *ret_
             entry_at(job, job->peer, job->peer_count, job->peer_next);
         if (!own && !peer)
             return false;
-        int order = !own ? 1 : !peer ? -1 : chunk_id_compare(&own->id, &peer->id);
+        int order; /* a list that has ended sorts last */
+        if (!own)
+            order = 1;
+        else if (!peer)
+            order = -1;
+        else
+            order = chunk_id_compare(&own->id, &peer->id);
         job->own_next += order <= 0;
         job->peer_next += order >= 0;
         *ret_id = order <= 0 ? own->id : peer->id;

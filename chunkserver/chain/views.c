@@ -95,12 +95,15 @@ bool view_make(const struct shard_table *table, uint32_t target, const struct vi
         .proof = shard_proof(s),
         .member_count = chain.member_count,
     };
-    for (unsigned i = 0; i < chain.member_count; i++)
-        view.members[i] = (struct chain_member){chain.member[i],
-                                                i >= chain.insync_count            ? SLOT_SYNCING
-                                                : chain.member[i] == chain.leaving ? SLOT_LEAVING
-                                                                                   : SLOT_INSYNC,
-                                                is_witness(s, chain.member[i])};
+    for (unsigned i = 0; i < chain.member_count; i++) {
+        enum slot_state member_state = SLOT_INSYNC;
+        if (i >= chain.insync_count)
+            member_state = SLOT_SYNCING;
+        else if (chain.member[i] == chain.leaving)
+            member_state = SLOT_LEAVING;
+        view.members[i] =
+            (struct chain_member){chain.member[i], member_state, is_witness(s, chain.member[i])};
+    }
     *ret_view = view;
     return true;
 }

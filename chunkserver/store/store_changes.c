@@ -247,10 +247,13 @@ static uint32_t merge(struct store_entry *entries, uint32_t count, uint32_t capa
     struct store_entry *old = xcalloc(count + 1, sizeof *old);
     memcpy(old, entries, count * sizeof *old);
     while (total < capacity && (from < count || of_changed < changed_count)) {
-        int order = from == count ? 1
-                    : of_changed == changed_count
-                        ? -1
-                        : chunk_id_compare(&old[from].id, &changed[of_changed].entry.id);
+        int order; /* a list that has ended sorts last */
+        if (from == count)
+            order = 1;
+        else if (of_changed == changed_count)
+            order = -1;
+        else
+            order = chunk_id_compare(&old[from].id, &changed[of_changed].entry.id);
         entries[total++] = order < 0 ? old[from] : changed[of_changed].entry;
         from += order <= 0;
         of_changed += order >= 0; /* in both: it has changed since the index was asked */

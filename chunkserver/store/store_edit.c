@@ -392,9 +392,9 @@ static int remove_file(struct store *s, const struct chunk *c, enum removal how)
     CHECK(c->entry_present && c->entry.layout == e.layout && c->entry.shard == e.shard);
     intent_assert_covered(s, c); /* D62 */
     store_file_name(&e, name);
-    int status = how == REMOVAL_FINAL
-                     ? -ERR_NO_SPACE
-                     : store_move_to_trash(s, how == REMOVAL_KEPT ? TRASH_KEPT : "", name);
+    int status = -ERR_NO_SPACE; /* a final removal skips the trash, as if that were full */
+    if (how != REMOVAL_FINAL)
+        status = store_move_to_trash(s, how == REMOVAL_KEPT ? TRASH_KEPT : "", name);
     if (status != -ERR_NO_SPACE || how == REMOVAL_KEPT)
         return status;
     int error = names_remove(s, name);

@@ -141,9 +141,11 @@ static enum kill_verdict ask_file(struct store *s, const char *name, bool needs_
     if (was_marked && !has_failed)
         mark_file(fd);
     (void)close(fd);
-    return has_failed                  ? KILL_LOST_WRITES
-           : needs_mark && !was_marked ? KILL_MAY_HAVE_LOST
-                                       : KILL_KEPT_ALL;
+    if (has_failed)
+        return KILL_LOST_WRITES;
+    if (needs_mark && !was_marked)
+        return KILL_MAY_HAVE_LOST;
+    return KILL_KEPT_ALL;
 }
 
 static enum kill_verdict worse(enum kill_verdict a, enum kill_verdict b)

@@ -37,6 +37,18 @@ static int load_tail(struct store *s, int fd, const struct chunk_header *h, uint
     return 0;
 }
 
+/* Returns the status for this errno. If descriptors have run out, it first closes cached ones. */
+static int handle_failed_open(struct store *s, int error)
+{
+    if (error == ENOENT)
+        return -ERR_LOST_CHUNK;
+    if (store_lacks_descriptor(error))
+        return cache_shed_descriptors(s);
+    if (names_is_bad_file(s, error))
+        return -ERR_CORRUPT;
+    return err_from_errno(error);
+}
+
 int load_header(struct store *s, const struct store_entry *entry, bool will_read, int *ret_fd,
                 struct chunk_header *ret_header, uint8_t page[HEADER_SIZE], uint8_t **ret_tail)
 {
@@ -48,10 +60,7 @@ int load_header(struct store *s, const struct store_entry *entry, bool will_read
     store_file_name(entry, name);
     int fd, error = names_open(s, name, O_RDWR, &fd);
     if (error != 0)
-        return error == ENOENT                 ? -ERR_LOST_CHUNK
-               : store_lacks_descriptor(error) ? cache_shed_descriptors(s)
-               : names_is_bad_file(s, error)   ? -ERR_CORRUPT
-                                               : err_from_errno(error);
+        return handle_failed_open(s, error);
     if (will_read && entry->length <= PREFETCH_MAX)
         (void)posix_fadvise(fd, 0, (off_t)(DATA_AT + entry->length), POSIX_FADV_WILLNEED);
     int status = store_read_place(s, fd, page, HEADER_SIZE, 0, &size);

@@ -85,7 +85,8 @@ static int read_locked(struct store *s, struct chunk *c, uint32_t offset, uint32
 {
     uint32_t length = c->header.length, first = offset / BLOCK_SIZE;
     uint32_t end = (length + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
-    uint32_t filled = offset >= end ? 0 : size < end - offset ? size : end - offset;
+    uint32_t available = offset < end ? end - offset : 0;
+    uint32_t filled = size < available ? size : available;
     uint32_t count = filled / BLOCK_SIZE, data_count = 0;
     for (uint32_t i = 0; i < count; i++) {
         ret_crcs[i] = chunk_crc(c, first + i);

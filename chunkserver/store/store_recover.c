@@ -283,8 +283,11 @@ static int visit_file(void *context, const struct store_entry *found)
     }
     bool unborn = is_unborn(r, fd, &e.id);
     CHECK(!unborn || !r->store->label.clean);
-    int status = unborn ? (unlinkat(r->store->root, name, 0) == 0 ? 0 : err_from_errno(errno))
-                        : judge(r, fd, &e);
+    int status = 0;
+    if (!unborn)
+        status = judge(r, fd, &e);
+    else if (unlinkat(r->store->root, name, 0) != 0)
+        status = err_from_errno(errno);
     (void)close(fd);
     if (status != 0)
         return status;

@@ -196,9 +196,11 @@ static enum likeness compare_with_peers(struct co *co, const struct msg_chunk_ha
             continue;
         int status = co_hashes(co, chain.member[i], ask, &theirs);
         bool is_bad_there = status == -ERR_LOST_CHUNK || status == -ERR_CORRUPT;
-        enum likeness its = status == 0    ? judge(own, &theirs)
-                            : is_bad_there ? LIKENESS_UNKNOWN
-                                           : LIKENESS_UNASKED;
+        enum likeness its = LIKENESS_UNASKED;
+        if (status == 0)
+            its = judge(own, &theirs);
+        else if (is_bad_there)
+            its = LIKENESS_UNKNOWN;
         worst = its > worst ? its : worst;
     }
     return worst;

@@ -132,10 +132,10 @@ static int scan_blocks(struct repair *r, uint32_t end)
     int status = 0;
     r->found = false;
     while (status == 0 && !r->found && r->at < end) {
+        uint32_t size = end - r->at < SCAN_SIZE ? end - r->at : SCAN_SIZE;
         /* Bad blocks come in groups, so read singly after the first. */
-        uint32_t size = r->lost + r->repaired > 0 ? BLOCK_SIZE
-                        : end - r->at < SCAN_SIZE ? end - r->at
-                                                  : SCAN_SIZE;
+        if (r->lost + r->repaired > 0)
+            size = BLOCK_SIZE;
         status = store_read(r->dt->store, &r->id, r->at, size, STORE_READ_VERIFY, page->data, crcs,
                             &read, &fault);
         if (status == 0)

@@ -51,7 +51,10 @@ static void note_result(const struct offer *o, int status)
                  "shard=%u-%x: the current replicas have lost blocks, so the old copies on this "
                  "disk are kept",
                  ls->layout, ls->shard);
-    ls->worth = ls->spare_ms ? STRAYS_SPARE : is_final ? STRAYS_NEEDED : ls->worth;
+    if (ls->spare_ms)
+        ls->worth = STRAYS_SPARE;
+    else if (is_final)
+        ls->worth = STRAYS_NEEDED;
     ls->offer_due_ms = ls->spare_ms ? UINT64_MAX : loop_now_ms() + ls->pause_ms;
     ls->pause_ms = ls->pause_ms < PAUSE_MAX_MS / 2 ? 2 * ls->pause_ms : PAUSE_MAX_MS;
 }

@@ -156,10 +156,12 @@ static void run_disk(struct co *co, void *arg)
                            .fd = -1,
                            .limit_us = (uint64_t)ask.ms * 1000,
                            .bytes_max = share < FILE_BYTES_MAX ? share : FILE_BYTES_MAX};
+    if (status == 0 && !is_duration(ask.ms))
+        status = -ERR_INVALID;
+    if (status == 0 && b.bytes_max < PIECE_BYTES)
+        status = -ERR_NO_SPACE;
     if (status == 0)
-        status = !is_duration(ask.ms)        ? -ERR_INVALID
-                 : b.bytes_max < PIECE_BYTES ? -ERR_NO_SPACE
-                                             : measure_disk(co, &b);
+        status = measure_disk(co, &b);
     co_reply(co, request, status, MESSAGE_OF(bench_disk_r, &b.reply));
 }
 

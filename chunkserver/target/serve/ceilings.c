@@ -46,9 +46,13 @@ void ceilings_take(struct disk_target *dt, const struct msg_heartbeat_r *m)
         uint64_t here = store_export_bytes(dt->store, room.export_id);
         uint64_t before = old.count ? (uintptr_t)map_get(&old, room.export_id) : 0;
         uint64_t share = room.bytes < HAS_SHARE / 2 ? room.bytes : HAS_SHARE / 2;
-        uint64_t value = share != 0         ? HAS_SHARE | (here + share)
-                         : before & IS_FULL ? before
-                                            : IS_FULL | (here + OVERDRAFT_BYTES);
+        uint64_t value;
+        if (share != 0)
+            value = HAS_SHARE | (here + share);
+        else if (before & IS_FULL)
+            value = before;
+        else
+            value = IS_FULL | (here + OVERDRAFT_BYTES);
         (void)map_put(&dt->ceilings, room.export_id, (void *)(uintptr_t)value);
     }
     map_release(&old);

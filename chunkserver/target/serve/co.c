@@ -81,7 +81,9 @@ void co_cancel(struct co *co, int status)
 
 int co_status(const struct co *co)
 {
-    return co->dt->closing ? -ERR_CLOSED : co->defers_cancel ? 0 : co->cancel_status;
+    if (co->dt->closing)
+        return -ERR_CLOSED;
+    return co->defers_cancel ? 0 : co->cancel_status;
 }
 
 int co_result(const struct co *co, int status)

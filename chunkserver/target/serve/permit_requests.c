@@ -139,9 +139,12 @@ static void on_answer(void *arg, struct rpc_reply *reply)
     LIST_EACH_OF(struct waiter, w, &round, node) {
         CHECK(w->asked <= all->asked_count);
         const struct rec_permit *permit = w->asked && index != 0 ? &permits[w->asked - 1] : NULL;
-        if (permit)
+        int status = index == 0 ? -ERR_NO_LEASE : 0;
+        if (permit) {
             permits_take(&all->permits, index, &w->request, permit);
-        end_wait(dt, w, index == 0 ? -ERR_NO_LEASE : permit ? -(int)permit->error : 0);
+            status = -(int)permit->error;
+        }
+        end_wait(dt, w, status);
     }
     all->is_asking = false;
     ask(dt);
