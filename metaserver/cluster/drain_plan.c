@@ -456,8 +456,9 @@ static void check_fullest(const struct drain *d, struct drain_plan *plan)
         today = per_mille(used, total);
         limit = 1000 - per_mille(p->seen->figures.bytes_reserve, total);
     }
-    check(plan, JOB_CHECK_FULLEST, most, today > limit ? today : limit)->target =
-        fullest ? fullest->target->id : 0;
+    if (today > limit)
+        limit = today;
+    check(plan, JOB_CHECK_FULLEST, most, limit)->target = fullest ? fullest->target->id : 0;
 }
 
 /* True if fewer than k parts are in sync, and a target that leaves is away with a further one. */

@@ -35,10 +35,10 @@ static struct slice domain_name(const char *host, enum domain_kind kind)
         return slice_str(host);
     if (!first || placement_domain_parse(host, &(struct placement_domain){0}) != 0)
         return slice_of(host, 0);
-    return slice_of(host, (size_t)((kind == DOMAIN_RACK ? last
-                                    : first != last     ? first
-                                                        : host) -
-                                   host));
+    if (kind == DOMAIN_RACK)
+        return slice_of(host, (size_t)(last - host));
+    bool has_zone = first != last;
+    return slice_of(host, has_zone ? (size_t)(first - host) : 0);
 }
 
 static void number_domains(struct domains *d, enum domain_kind kind)

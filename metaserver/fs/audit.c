@@ -130,7 +130,9 @@ void audit_rename(struct op *o, const struct msg_meta_rename *m, const struct in
 /* A file without a name has no directory. */
 static uint64_t dir_of(const struct inode *i)
 {
-    return S_ISDIR(i->mode) ? i->parent : i->nlink > 0 ? i->counted_in : 0;
+    if (S_ISDIR(i->mode))
+        return i->parent;
+    return i->nlink > 0 ? i->counted_in : 0;
 }
 
 void audit_rights(struct op *o, enum audit_kind kind, uint32_t uid, const struct inode *i,

@@ -154,9 +154,12 @@ static void done(struct work *work)
     c->took_ms = (uint32_t)(loop_now_ms() - c->begun_ms);
     if (work->status != 0 && work->status != -ERR_EXISTS) {
         (void)snprintf(c->error, sizeof c->error, "%s: %s", err_text(work->status), c->why.text);
-        c->retry_ms = c->retry_ms == 0                 ? RETRY_MIN_MS
-                      : c->retry_ms > RETRY_MAX_MS / 2 ? RETRY_MAX_MS
-                                                       : c->retry_ms * 2;
+        if (c->retry_ms == 0)
+            c->retry_ms = RETRY_MIN_MS;
+        else if (c->retry_ms > RETRY_MAX_MS / 2)
+            c->retry_ms = RETRY_MAX_MS;
+        else
+            c->retry_ms = c->retry_ms * 2;
         c->next_ms = loop_now_ms() + c->retry_ms;
         log_error("checkpoint.failed",
                   "index=%llu error=%s why=\"%s\" again_ms=%u: the log will grow until a "

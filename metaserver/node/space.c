@@ -136,9 +136,12 @@ static void note_room(struct space *s)
     bool is_database = is_database_the_limit(s, database);
     s->is_known = true;
     s->left = is_database ? database : s->bytes_free;
-    s->place = is_database                            ? ""
-               : raft_driver_is_stalled(s->m->driver) ? s->m->database
-                                                      : s->m->options.data;
+    if (is_database)
+        s->place = "";
+    else if (raft_driver_is_stalled(s->m->driver))
+        s->place = s->m->database;
+    else
+        s->place = s->m->options.data;
 }
 
 static void send_report(struct space *s)
@@ -358,14 +361,20 @@ void space_fill(const struct metaserver *m, uint32_t id, struct rec_meta_status 
 {
     const struct space *s = m->space;
     const struct space_peer *peer = find_peer(s, id);
-    const struct program_info *program = id == m->options.id ? &this_program
-                                         : peer              ? &peer->program
-                                                             : NULL;
+    const struct program_info *program = NULL;
+    ret->machine = slice_str("");
+    ret->metadata_only = false;
+    if (id == m->options.id) {
+        program = &this_program;
+        ret->machine = slice_str(s->machine);
+        ret->metadata_only = m->options.metadata_only != 0;
+    } else if (peer) {
+        program = &peer->program;
+        ret->machine = slice_str(peer->machine);
+        ret->metadata_only = peer->is_metadata_only;
+    }
     ret->release = slice_str(program ? program->release : "");
     ret->level_max = program ? program->level_max : 0;
-    ret->machine = slice_str(id == m->options.id ? s->machine : peer ? peer->machine : "");
-    ret->metadata_only =
-        id == m->options.id ? m->options.metadata_only != 0 : peer && peer->is_metadata_only;
     ret->zone = slice_str(zone_of(s, id));
     ret->slow_flush_ms = space_slow_flush_ms(m, id);
     ret->space_level = SPACE_UNHEARD;
@@ -390,7 +399,9 @@ bool space_is_ample(const struct metaserver *m)
 uint64_t space_left_for_database(const struct metaserver *m)
 {
     uint64_t database = database_left(m);
-    return !m->space->is_known ? UINT64_MAX : database < m->space->left ? database : m->space->left;
+    if (!m->space->is_known)
+        return UINT64_MAX;
+    return database < m->space->left ? database : m->space->left;
 }
 
 /* A voter that has not reported counts as having as much as the leader. */

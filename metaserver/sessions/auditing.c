@@ -86,7 +86,9 @@ void auditing_tick(struct metaserver *m)
     if ((!audit.is_on && !is_capped) || m->sessions->is_capping ||
         space_is_tight(m, is_capped ? HYSTERESIS_BYTES : 0) == is_capped)
         return;
-    uint64_t cap = is_capped ? 0 : audit.bytes > CAP_MIN_BYTES ? audit.bytes : CAP_MIN_BYTES;
+    uint64_t cap = 0; /* which lifts an existing cap */
+    if (!is_capped)
+        cap = audit.bytes > CAP_MIN_BYTES ? audit.bytes : CAP_MIN_BYTES;
     if (cap != 0)
         log_warn("audit.capped",
                  "bytes=%llu: the metaservers are short of space, so the audit log stops growing "

@@ -64,7 +64,10 @@ static int check_readers(struct metaserver *m)
             deleg_table_ask_each(m->sessions->deleg_table, is_gone, meta_view(m), now_ms) == 0;
         MAP_EACH(e, &m->sessions->by_id)
             r->is_clear = r->is_clear && ((const struct session_state *)e->value)->reclaimed;
-        r->since_ms = r->is_clear ? 0 : r->since_ms ? r->since_ms : now_ms;
+        if (r->is_clear)
+            r->since_ms = 0;
+        else if (r->since_ms == 0)
+            r->since_ms = now_ms;
         sessions_go_on(m);
     }
     if (r->is_clear)

@@ -49,7 +49,9 @@ uint64_t private_owner(const struct metaserver *m, uint64_t inode)
 {
     uint64_t holder = (uintptr_t)map_get(&m->sessions->taken, inode);
     uint64_t maker = private_session(m, inode);
-    return holder != 0 ? holder : private_is_of(m, maker, inode) ? maker : 0;
+    if (holder != 0)
+        return holder;
+    return private_is_of(m, maker, inode) ? maker : 0;
 }
 
 static void add_dir_deleg(struct metaserver *m, uint64_t session, uint64_t from, uint64_t inode,

@@ -298,6 +298,15 @@ void log_recover_segment(struct log_recover *r, uint64_t segment, uint64_t first
         r->tail_usable = false;
 }
 
+static enum log_verdict verdict_of(const struct log_recover *r)
+{
+    if (r->faulty)
+        return LOG_FAULTY;
+    if (r->torn)
+        return LOG_TORN_TAIL;
+    return LOG_CLEAN;
+}
+
 void log_recover_finish(struct log_recover *r, uint64_t segment_highest,
                         struct log_recovery *ret_recovery)
 {
@@ -310,9 +319,7 @@ void log_recover_finish(struct log_recover *r, uint64_t segment_highest,
         r->next_batch++;
     }
     struct log_recovery out = {
-        .verdict = r->faulty ? LOG_FAULTY
-                   : r->torn ? LOG_TORN_TAIL
-                             : LOG_CLEAN,
+        .verdict = verdict_of(r),
         .first_index = r->base_index + 1,
         .last_index = r->last_index,
         .base_term = r->base_term,

@@ -206,7 +206,9 @@ static int64_t take_header(struct fs_load *l, struct slice in)
 int fs_load_peek_config(struct slice piece, struct slice *ret_config)
 {
     int64_t used = parse_header(piece, ret_config);
-    return used > 0 ? 0 : used < 0 ? (int)used : -ERR_CORRUPT;
+    if (used < 0)
+        return (int)used;
+    return used > 0 ? 0 : -ERR_CORRUPT;
 }
 
 static int put_row(struct fs_load *l, struct slice key, struct slice value)

@@ -68,7 +68,11 @@ struct wire_attr inode_attr(const struct inode *i)
 uint32_t first_generation(const struct op *o)
 {
     int64_t now_s = o->now_ns / 1000000000;
-    return now_s < 1 ? 1 : now_s > UINT32_MAX / 2 ? UINT32_MAX / 2 : (uint32_t)now_s;
+    if (now_s < 1)
+        return 1;
+    if (now_s > UINT32_MAX / 2)
+        return UINT32_MAX / 2;
+    return (uint32_t)now_s;
 }
 
 uint32_t generation_raise(struct inode *i, uint32_t by)
@@ -142,10 +146,9 @@ struct inode inode_make(struct op *o, const struct inode *parent, uint32_t mode,
         .data_version = o->index,
         .parent = S_ISDIR(mode) ? parent->number : 0,
         .history.born = s->history.epoch,
-        .chunk_generation = !S_ISREG(mode) ? 0
-                            : o->number    ? o->generation
-                                           : first_generation(o),
     };
+    if (S_ISREG(mode))
+        i.chunk_generation = o->number ? o->generation : first_generation(o);
     acl_inherit(o, parent, &i, umask);
     if (S_ISDIR(mode))
         i.mode |= parent->mode & S_ISGID;
@@ -330,7 +333,8 @@ bool caller_keeps_sgid(const struct wire_caller *c, const struct inode *i)
 uint32_t set_id_rights(const struct inode *i, const struct wire_caller *c)
 {
     bool takes_group = (i->mode & S_IXGRP) || (c->uid != 0 && !caller_in_group(c, i->gid));
-    return S_ISDIR(i->mode) ? 0 : i->mode & (S_ISUID | (takes_group ? S_ISGID : 0));
+    uint32_t bits = takes_group ? S_ISUID | S_ISGID : S_ISUID;
+    return S_ISDIR(i->mode) ? 0 : i->mode & bits;
 }
 
 int inode_access(struct fs_view *v, const struct inode *i, const struct wire_caller *c,
@@ -343,7 +347,11 @@ int inode_access(struct fs_view *v, const struct inode *i, const struct wire_cal
     /* Where the group has no right at all, the kernel looks at no ACL either. */
     if (c->uid != i->uid && (i->extras & ATTR_HAS_ACL) && (i->mode & 0070))
         return acl_access(v, i, c, want);
-    unsigned shift = c->uid == i->uid ? 6 : caller_in_group(c, i->gid) ? 3 : 0;
+    unsigned shift = 0; /* of the bits for the owner, the group or the others */
+    if (c->uid == i->uid)
+        shift = 6;
+    else if (caller_in_group(c, i->gid))
+        shift = 3;
     return (i->mode >> shift & want) == want ? 0 : -ERR_ACCESS;
 }
 

@@ -215,10 +215,13 @@ int op_volume_set(struct op *o, const struct msg_volume_set *m)
     if (status == -ERR_EXISTS && (status = fs_find_name(o->view, m->root, m->name, &r.dir)) == 0) {
         status = quota_raise(o, r.dir, m->creates ? 0 : m->bytes, &r.bytes);
     } else if (status == 0) {
-        status = !m->creates                           ? -ERR_NO_ENTRY
-                 : !quota_has_room_for_volume(o->view) ? -ERR_RANGE
-                 : p.parent.nlink >= FS_LINK_MAX       ? -ERR_TOO_MANY_LINKS
-                                                 : place_admit(o, m->root, m->name, &root, &p);
+        if (!m->creates)
+            return -ERR_NO_ENTRY;
+        if (!quota_has_room_for_volume(o->view))
+            return -ERR_RANGE;
+        if (p.parent.nlink >= FS_LINK_MAX)
+            return -ERR_TOO_MANY_LINKS;
+        status = place_admit(o, m->root, m->name, &root, &p);
         if (status != 0 || (status = sums_check_depth(o, m->root, 0)) != 0 || o->check_only)
             return status;
         struct inode i = inode_make(o, &p.parent, S_IFDIR | 0700, 0, &root);

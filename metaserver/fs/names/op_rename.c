@@ -214,7 +214,9 @@ static bool may_be_one_of_many(const struct op *o, const struct msg_meta_rename 
 static int check_synced(struct op *o, const struct inode *i)
 {
     enum unflushed_state state = unflushed_state_of(o->view, i->number);
-    return state == UNFLUSHED_NONE ? 0 : state == UNFLUSHED_LOST ? -ERR_FORGOTTEN : -ERR_UNSYNCED;
+    if (state == UNFLUSHED_NONE)
+        return 0;
+    return state == UNFLUSHED_LOST ? -ERR_FORGOTTEN : -ERR_UNSYNCED;
 }
 
 int op_meta_rename(struct op *o, const struct msg_meta_rename *m)

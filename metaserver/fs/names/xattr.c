@@ -6,10 +6,13 @@
 
 static uint8_t extra_of(struct slice name)
 {
-    return slice_equal(name, slice_str(XATTR_CAPABILITY))    ? ATTR_HAS_CAPABILITY
-           : slice_equal(name, slice_str(XATTR_ACL))         ? ATTR_HAS_ACL
-           : slice_equal(name, slice_str(XATTR_DEFAULT_ACL)) ? ATTR_HAS_DEFAULT_ACL
-                                                             : 0;
+    if (slice_equal(name, slice_str(XATTR_CAPABILITY)))
+        return ATTR_HAS_CAPABILITY;
+    if (slice_equal(name, slice_str(XATTR_ACL)))
+        return ATTR_HAS_ACL;
+    if (slice_equal(name, slice_str(XATTR_DEFAULT_ACL)))
+        return ATTR_HAS_DEFAULT_ACL;
+    return 0;
 }
 
 /* ---- a row ---- */

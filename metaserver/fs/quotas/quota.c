@@ -195,7 +195,11 @@ static int judge_one(uint64_t limit, uint64_t used, uint64_t reserved, uint64_t 
         return 0;
     if (less(unreserved, need) < *left)
         *left = less(unreserved, need);
-    return need > unused ? -ERR_QUOTA : need > unreserved ? -ERR_QUOTA_HELD : 0;
+    if (need > unused)
+        return -ERR_QUOTA;
+    if (need > unreserved)
+        return -ERR_QUOTA_HELD;
+    return 0;
 }
 
 /* Of one quota. */
@@ -207,7 +211,9 @@ static int judge_both(struct quota_amount limit, struct totals total, struct quo
     reserved = with_orphans(reserved, total);
     int bytes = judge_one(limit.bytes, used.bytes, reserved.bytes, need.bytes, &left->bytes);
     int files = judge_one(limit.files, used.files, reserved.files, need.files, &left->files);
-    return bytes == -ERR_QUOTA || files == -ERR_QUOTA ? -ERR_QUOTA : bytes ? bytes : files;
+    if (bytes == -ERR_QUOTA || files == -ERR_QUOTA)
+        return -ERR_QUOTA;
+    return bytes ? bytes : files;
 }
 
 int quota_judge(struct op *o, struct payer payer, struct quota_amount need,

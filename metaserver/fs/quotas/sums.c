@@ -21,8 +21,10 @@ int sums_state_get(struct fs_view *v, struct sums_state *ret)
     struct slice value;
     int status = row_get(v, key_of_table(TABLE_SUMS_STATE), &value);
     *ret = (struct sums_state){.next_dir = 0};
-    if (status != 0 || value.size != SUMS_STATE_SIZE)
-        return status == -ERR_NO_ENTRY ? 0 : status ? status : -ERR_CORRUPT;
+    if (status != 0)
+        return status == -ERR_NO_ENTRY ? 0 : status;
+    if (value.size != SUMS_STATE_SIZE)
+        return -ERR_CORRUPT;
     ret->next_dir = load_u64(value.data);
     ret->next_cookie = load_u64(value.data + 8);
     ret->quota_epoch = load_u64(value.data + 16);

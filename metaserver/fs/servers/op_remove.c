@@ -53,8 +53,9 @@ static void remember(struct op *o, const struct target *t, const struct msg_targ
     uint8_t row[REMOVED_ROW_SIZE + NAME_SIZE];
     uint64_t now_us = o->now_ns > 0 ? (uint64_t)o->now_ns / 1000 : 0;
     CHECK(t != NULL);
+    uint64_t incarnation = t->incarnation > now_us ? t->incarnation : now_us;
     store_u32(row, t->id);
-    store_u64(row + 4, m->retires ? RETIRED : t->incarnation > now_us ? t->incarnation : now_us);
+    store_u64(row + 4, m->retires ? RETIRED : incarnation);
     size_t name_size = m->data_loss ? strlen(t->name) : 0;
     memcpy(row + REMOVED_ROW_SIZE, t->name, name_size);
     row_put(o->fs, key_of_uuid(TABLE_REMOVED, &t->uuid),

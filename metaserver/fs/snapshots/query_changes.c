@@ -102,7 +102,9 @@ static void add_dirs(struct changes *c, const struct inode *old)
     view_leave(&c->view);
     bool lives = inode_get(&c->view, old->number, &i) == 0 && i.nlink > 0;
     c->reply.has_links |= !S_ISDIR(old->mode) && (old->nlink > 1 || i.nlink > 1);
-    uint64_t dir = !lives ? 0 : S_ISDIR(i.mode) ? i.number : i.counted_in;
+    uint64_t dir = 0;
+    if (lives)
+        dir = S_ISDIR(i.mode) ? i.number : i.counted_in;
     while (dir != 0 && c->recent_dirs[dir % RECENT_DIRS] != dir &&
            inode_get(&c->view, dir, &i) == 0) {
         c->recent_dirs[dir % RECENT_DIRS] = dir;
