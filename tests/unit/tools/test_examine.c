@@ -9,7 +9,11 @@ enum { TAIL = 10000 };
 
 static struct chunk_report chunk_of(uint32_t index, uint32_t part)
 {
-    struct chunk_report c = {.id = {1, index, 1}, .length = part, .part = part, .copy_count = 2};
+    struct chunk_report c = {.id = {1, index, 1},
+                             .offset = (uint64_t)index * CHUNK_SIZE,
+                             .length = part,
+                             .part = part,
+                             .copy_count = 2};
     c.copy[0] = c.copy[1] = (struct copy_report){.presence = COPY_PRESENT, .length = part};
     return c;
 }
