@@ -4,9 +4,11 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/bench/files.c %D%/bench/files.h \
     %D%/bench/outliers.c %D%/bench/outliers.h \
     %D%/cli/ask.c %D%/cli/ask.h \
-    %D%/cli/scratch.c %D%/cli/scratch.h \
+    %D%/cli/cluster.c %D%/cli/cluster.h \
     %D%/cli/command.c %D%/cli/command.h \
     %D%/cli/confirm.c %D%/cli/confirm.h \
+    %D%/cli/places.c %D%/cli/places.h \
+    %D%/cli/scratch.c %D%/cli/scratch.h \
     %D%/cmd/alert.c \
     %D%/cmd/audit.c \
     %D%/cmd/bench.c \
@@ -58,6 +60,8 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/trash.c \
     %D%/cmd/upgrade.c \
     %D%/cmd/web.c \
+    %D%/copy/ends.c %D%/copy/ends.h \
+    %D%/copy/plan.c %D%/copy/plan.h \
     %D%/host/dev_cluster.c %D%/host/dev_cluster.h \
     %D%/host/dev_process.c \
     %D%/host/host.c %D%/host/host.h \

@@ -8,7 +8,6 @@ noinst_LIBRARIES += %D%/libtransfer.a
     %D%/copy.c %D%/copy.h \
     %D%/data.c \
     %D%/directory.c \
-    %D%/ends.c %D%/ends.h \
     %D%/entry.c %D%/entry.h \
     %D%/file.c \
     %D%/filter.c %D%/filter.h \
@@ -20,7 +19,6 @@ noinst_LIBRARIES += %D%/libtransfer.a
     %D%/local_file.c \
     %D%/over_quota.c \
     %D%/patch.c \
-    %D%/plan.c %D%/plan.h \
     %D%/put.c \
     %D%/remove.c \
     %D%/report.c %D%/report.h \

@@ -2,8 +2,19 @@
 #ifndef CAIRN_TRANSFER_RUN_H
 #define CAIRN_TRANSFER_RUN_H
 
+#include "admin/requests/path.h"
 #include "transfer/copy.h"
-#include "transfer/ends.h"
+
+/* A name in a directory; "" = the directory itself. */
+struct end {
+    bool is_remote;
+    char dir[PATH_MAX];
+    uint64_t inode; /* of the directory, in a cluster */
+    char name[NAME_LENGTH_MAX + 1];
+    uint32_t mode; /* 0 = there is nothing */
+    uint32_t uid;
+    uint64_t there; /* the inode of what is there, in a cluster */
+};
 
 /* One name of the command; marks and streams as in copy_top and stream.h. */
 struct run_top {

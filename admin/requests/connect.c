@@ -1,4 +1,4 @@
-/* Which cluster a command means, and a client for it. */
+/* Clients for a cluster, and the cluster of a mount (connect.h). */
 #define _GNU_SOURCE /* O_PATH */
 #include "admin/requests/connect.h"
 
@@ -33,39 +33,6 @@ int cluster_of_path(const char *path, char ret_cluster[CLUSTER_TEXT_MAX])
     int status = cluster_of_fd(fd, ret_cluster);
     (void)close(fd);
     return status;
-}
-
-bool cluster_find(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MAX])
-{
-    char real[PATH_MAX];
-    const char *named = option_text(a, "cluster");
-    if (!named)
-        named = getenv("CAIRN_CLUSTER");
-    const char *line = getenv("CAIRN_KEY"); /* addresses, '/', key */
-    if ((!named || !*named) && line && strrchr(line, '/')) {
-        (void)snprintf(ret_cluster, CLUSTER_TEXT_MAX, "%.*s", (int)(strrchr(line, '/') - line),
-                       line);
-        return true;
-    }
-    if (!named || !*named) {
-        (void)snprintf(ret_cluster, CLUSTER_TEXT_MAX, CLIENT_DIR_DEFAULT);
-        return cluster_of_path(".", ret_cluster) == 0 ||
-               access(CLIENT_DIR_DEFAULT "/metaservers", F_OK) == 0;
-    }
-    (void)snprintf(ret_cluster, CLUSTER_TEXT_MAX, "%s",
-                   dir_is_meant(named) && realpath(named, real) ? real : named);
-    return true;
-}
-
-int cluster_of(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MAX])
-{
-    if (cluster_find(a, ret_cluster))
-        return EXIT_GOOD;
-    return complain_text(
-        EXIT_USAGE,
-        "no cluster was specified\n"
-        "  try: --cluster DIRECTORY (created by cairn dev up, or containing the files metaservers "
-        "and key), or set CAIRN_CLUSTER, or run the command inside a mount");
 }
 
 static int start_client(const struct client_options *options, struct blocking_client **ret_client)

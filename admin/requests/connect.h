@@ -1,19 +1,13 @@
-/* Which cluster a command means, and a client for it. One thread. */
+/* Clients for a cluster, and the cluster of a mount. One thread. */
 #ifndef CAIRN_ADMIN_REQUESTS_CONNECT_H
 #define CAIRN_ADMIN_REQUESTS_CONNECT_H
 
 #include "client/api/blocking.h"
 #include "common/wire/codec.h"
-#include "tools/cli/command.h"
+#include "admin/text/outcome.h"
 
 enum { CLUSTER_TEXT_MAX = 4200, ADMIN_DEADLINE_MS = 10000 };
 
-/* Finds the cluster. It tries --cluster, CAIRN_CLUSTER, the addresses in CAIRN_KEY, the mount of
- * the working directory, and /etc/cairn. A directory is returned as its real path, as mounts report
- * it. A path in a mount names its cluster itself: path.h. */
-bool cluster_find(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MAX]);
-/* The same; prints what to do and returns an exit code when there is none. */
-int cluster_of(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MAX]);
 /* The cluster of the mount that holds `path`; -ERR_NO_ENTRY when it is in none. Only mounts of
  * root and of the caller count: another user's could name any cluster (S40). */
 int cluster_of_path(const char *path, char ret_cluster[CLUSTER_TEXT_MAX]);

@@ -14,7 +14,7 @@
 
 #include "common/base/err.h"
 #include "common/base/xalloc.h"
-#include "tools/cli/command.h"
+#include "admin/text/outcome.h"
 
 #include "common/base/banned.h"
 

@@ -5,14 +5,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "common/base/check.h"
 #include "common/net/loop.h"
 #include "common/net/rpc_client.h"
 #include "common/net/tls.h"
-#include "admin/text/wait_notice.h"
-#include "admin/requests/connect.h"
 
 #include "common/base/banned.h"
 
@@ -277,40 +274,6 @@ int members_fetch_at(const struct client_cluster *named, struct members *ret_mem
     bytes_release(&bytes);
     take_leaders_list(ret_members);
     return best;
-}
-
-int members_of(const struct arguments *a, struct members *ret_members)
-{
-    char cluster[CLUSTER_TEXT_MAX];
-    struct err_text why = {""};
-    int code = cluster_of(a, cluster);
-    if (code != EXIT_GOOD)
-        return code;
-    wait_notice_begin();
-    int status = members_fetch(cluster, ret_members, &why);
-    wait_notice_end();
-    if (status == 0)
-        return EXIT_GOOD;
-    members_release(ret_members);
-    if (status == -ERR_CONFIG)
-        return complain_text(EXIT_USAGE, "%s", why.text);
-    return complain_text((enum exit_code)exit_of(status),
-                         "no metaserver of %s is responding (%s): %s\n"
-                         "  start the cairn-metaserver services; for a test cluster, run: cairn "
-                         "dev start --dir DIRECTORY all",
-                         cluster, why.text, err_text(status));
-}
-
-int members_with_leader(const struct arguments *a, struct members *ret_members)
-{
-    for (unsigned tries = 0; tries < ELECTION_TRIES; tries++) {
-        int code = members_of(a, ret_members);
-        if (code != EXIT_GOOD || ret_members->leader)
-            return code;
-        members_release(ret_members);
-        (void)sleep(1);
-    }
-    return complain_text(EXIT_NO_LEADER, "there is no leader\n  try: cairn meta ls");
 }
 
 void members_release(struct members *m)

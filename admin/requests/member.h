@@ -5,7 +5,7 @@
 
 #include "client/api/client.h"
 #include "common/wire/codec.h"
-#include "tools/cli/command.h"
+#include "admin/text/outcome.h"
 
 enum {
     MEMBERS_MAX = 16,
@@ -77,10 +77,6 @@ int members_fetch(const char *cluster, struct members *ret_members, struct err_t
 /* The same for addresses and a key that are in no file yet. */
 int members_fetch_at(const struct client_cluster *named, struct members *ret_members,
                      struct err_text *why);
-/* The same for the cluster that the options name; prints why not, and returns an exit code. */
-int members_of(const struct arguments *a, struct members *ret_members);
-/* The same, but waits for an election, and then fails with EXIT_NO_LEADER if there is no leader. */
-int members_with_leader(const struct arguments *a, struct members *ret_members);
 void members_release(struct members *m);
 /* "m2" or "2"; NULL when there is none of this number. */
 const struct member *members_find(const struct members *m, const char *name);

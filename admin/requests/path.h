@@ -32,22 +32,6 @@ int place_join(const char *dir, const char *name, char ret_path[PATH_MAX]);
  * follow.h. */
 int place_follow(struct blocking_client *b, const char *cluster, const char *path,
                  char ret_path[PATH_MAX], struct wire_attr *ret_attr);
-/* Parses the words from `first` on; the caller frees *ret_places. Also finds the cluster of the
- * remote places: that of their mount, else that of cluster_of. Refuses words of different clusters.
- * Prints any error, and returns an exit code. */
-int places_parse(const struct arguments *a, unsigned first, struct place **ret_places,
-                 char ret_cluster[CLUSTER_TEXT_MAX]);
-/* The same for a copy, whose last word may lie in another cluster than the others. Theirs is then
- * `ret_source`; else that is "". */
-int places_parse_copy(const struct arguments *a, struct place **ret_places,
-                      char ret_cluster[CLUSTER_TEXT_MAX], char ret_source[CLUSTER_TEXT_MAX]);
-/* Runs `each` on those words, all of which must be in the cluster. Returns the exit code of the
- * last failure. */
-typedef int place_fn(void *arg, struct blocking_client *b, const char *path);
-int places_each(const struct arguments *a, unsigned first, place_fn *each, void *arg);
-/* The same, for those that pass `check`. If that refuses one, `each` is not called at all. */
-int places_change(const struct arguments *a, unsigned first, place_fn *check, place_fn *each,
-                  void *arg);
 /* Says that the command does not work in SNAP_DIR. Returns the exit code. */
 int place_refuse_snapped(const char *path);
 /* Resolves a directory outside snapshots, with a session that ends at once. Prints any error, and

@@ -4,6 +4,7 @@
 #define CAIRN_TOOLS_CLI_ASK_H
 
 #include "admin/requests/admin.h"
+#include "tools/cli/cluster.h"
 #include "tools/cli/scratch.h"
 
 /* The cluster that the command means, as cluster_find finds it. */

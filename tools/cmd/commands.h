@@ -2,7 +2,9 @@
 #ifndef CAIRN_TOOLS_CMD_COMMANDS_H
 #define CAIRN_TOOLS_CMD_COMMANDS_H
 
+#include "tools/cli/cluster.h"
 #include "tools/cli/command.h"
+#include "tools/cli/places.h"
 
 extern const struct command command_alert_set, command_alert_test, command_alert_ls,
     command_alert_off, command_alert_run;

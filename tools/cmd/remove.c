@@ -7,7 +7,7 @@
 
 #include "common/base/xalloc.h"
 #include "tools/cmd/commands.h"
-#include "transfer/run.h"
+#include "tools/copy/ends.h"
 
 #include "common/base/banned.h"
 

@@ -1,20 +1,9 @@
 /* Resolves the arguments of a copy to its ends: the sources and the target. Runs before the engine
  * starts, on the command's own thread. */
-#ifndef CAIRN_TRANSFER_ENDS_H
-#define CAIRN_TRANSFER_ENDS_H
+#ifndef CAIRN_TOOLS_COPY_ENDS_H
+#define CAIRN_TOOLS_COPY_ENDS_H
 
-#include "admin/requests/path.h"
-
-/* A name in a directory; "" = the directory itself. */
-struct end {
-    bool is_remote;
-    char dir[PATH_MAX];
-    uint64_t inode; /* of the directory, in a cluster */
-    char name[NAME_LENGTH_MAX + 1];
-    uint32_t mode; /* 0 = there is nothing */
-    uint32_t uid;
-    uint64_t there; /* the inode of what is there, in a cluster */
-};
+#include "transfer/run.h"
 
 struct ends {
     struct blocking_client *client;

@@ -1,5 +1,5 @@
 /* From the words of a command to the names that are copied: the rules of cp, and those of sync. */
-#include "transfer/plan.h"
+#include "tools/copy/plan.h"
 
 #include <fcntl.h>
 #include <stdio.h>

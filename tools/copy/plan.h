@@ -1,8 +1,9 @@
 /* Checks the arguments of `cairn cp` and `sync`, and turns them into a struct run (run.h). */
-#ifndef CAIRN_TRANSFER_PLAN_H
-#define CAIRN_TRANSFER_PLAN_H
+#ifndef CAIRN_TOOLS_COPY_PLAN_H
+#define CAIRN_TOOLS_COPY_PLAN_H
 
-#include "transfer/run.h"
+#include "tools/cli/command.h"
+#include "tools/copy/ends.h"
 
 struct copy_plan {
     const struct arguments *a;

@@ -1,5 +1,5 @@
 /* Resolves the arguments of a copy, in the cluster and on this machine. See ends.h. */
-#include "transfer/ends.h"
+#include "tools/copy/ends.h"
 
 #include <dirent.h>
 #include <errno.h>
