@@ -61,6 +61,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/upgrade.c \
     %D%/cmd/web.c \
     %D%/copy/ends.c %D%/copy/ends.h \
+    %D%/copy/interrupt.c %D%/copy/interrupt.h \
     %D%/copy/plan.c %D%/copy/plan.h \
     %D%/host/dev_cluster.c %D%/host/dev_cluster.h \
     %D%/host/dev_process.c \

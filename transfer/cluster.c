@@ -1,4 +1,4 @@
-/* The names and attributes of a cluster (inodes.h). Each operation calls client/api/client.h, and
+/* The names and attributes of a cluster (transfer.h). Each operation calls client/api/client.h, and
  * its task waits for the reply. Files and directories are addressed by inode, so the length and
  * depth of a path do not matter. */
 #include <stdio.h>
@@ -7,7 +7,6 @@
 #include <sys/stat.h>
 
 #include "transfer/cluster.h"
-#include "transfer/inodes.h"
 
 #include "common/base/banned.h"
 

@@ -35,22 +35,10 @@ int answer_wait_for_entry(const struct side *side, const struct answer *a, struc
 void answer_on_done(void *arg, int status);
 void answer_on_attr(void *arg, int status, const struct wire_attr *attr);
 
-void cluster_entry(const struct wire_attr *attr, struct entry *ret_entry);
-
-/* ---- cluster_file.c: members of struct side_ops ---- */
-int cluster_hashes(struct side_file *f, uint64_t offset, struct span_hashes *ret_hashes,
-                   uint64_t *ret_next);
-int cluster_resize(struct side_file *f, uint64_t size);
+/* ---- cluster_file.c: the members of struct side_ops that transfer.h does not declare ---- */
 int cluster_punch(struct side_file *f, uint64_t offset, size_t size);
 int cluster_look_again(struct side_file *f, struct entry *ret_now);
-int cluster_read(struct side_file *f, uint64_t offset, size_t size, struct buf *into,
-                 size_t *ret_size);
-int cluster_write(struct side_file *f, uint64_t offset, struct buf *take_block, size_t size);
 int cluster_clone(struct side_file *from, struct side_file *to, uint64_t size);
-int cluster_next_data(struct side_file *f, uint64_t offset, uint64_t size, uint64_t *ret_begin,
-                      uint64_t *ret_end);
 int cluster_reserve(struct side_file *f, uint64_t size);
-int cluster_finish(struct side_file *f, uint64_t size);
-void cluster_close(struct side_file *f);
 
 #endif

@@ -1,4 +1,4 @@
-/* The file contents of a cluster (inodes.h, side.h). */
+/* The file contents of a cluster (transfer.h, side.h). */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -7,7 +7,6 @@
 #include "common/base/xalloc.h"
 #include "admin/requests/path.h"
 #include "transfer/cluster.h"
-#include "transfer/inodes.h"
 
 #include "common/base/banned.h"
 
@@ -171,8 +170,8 @@ static void on_read(void *arg, int status, const struct slice *pieces, unsigned 
     answer_give(a, status);
 }
 
-int cluster_read(struct side_file *f, uint64_t offset, size_t size, struct buf *into,
-                 size_t *ret_size)
+int inodes_read(struct side_file *f, uint64_t offset, size_t size, struct buf *into,
+                size_t *ret_size)
 {
     struct answer a = answer_new(f->side);
     a.into = into;
@@ -183,7 +182,7 @@ int cluster_read(struct side_file *f, uint64_t offset, size_t size, struct buf *
     return status;
 }
 
-int cluster_write(struct side_file *f, uint64_t offset, struct buf *take_block, size_t size)
+int inodes_write(struct side_file *f, uint64_t offset, struct buf *take_block, size_t size)
 {
     struct answer a = answer_new(f->side);
     client_write(f->handle, offset, take_block, 0, size, answer_on_done, &a);
@@ -231,8 +230,8 @@ static int seek(struct side_file *f, uint64_t from, enum client_seek what, uint6
     return status;
 }
 
-int cluster_next_data(struct side_file *f, uint64_t offset, uint64_t size, uint64_t *ret_begin,
-                      uint64_t *ret_end)
+int inodes_next_data(struct side_file *f, uint64_t offset, uint64_t size, uint64_t *ret_begin,
+                     uint64_t *ret_end)
 {
     uint64_t begin = size, end = size;
     int status = seek(f, offset, CLIENT_SEEK_DATA, &begin);
@@ -252,8 +251,8 @@ static void on_hashes(void *arg, int status, const struct span_hashes *hashes, u
     answer_give(a, status);
 }
 
-int cluster_hashes(struct side_file *f, uint64_t offset, struct span_hashes *ret_hashes,
-                   uint64_t *ret_next)
+int inodes_hashes(struct side_file *f, uint64_t offset, struct span_hashes *ret_hashes,
+                  uint64_t *ret_next)
 {
     struct answer a = answer_new(f->side);
     a.hashes = ret_hashes;
@@ -283,7 +282,7 @@ static int truncate_to(struct side_file *f, uint64_t size)
 /* D9: a killed writer may have left a chunk that has no slot. It looks like a hole, but our first
  * write there would bring its bytes back. A tool has no delegation, and so does not wait for that
  * writer's session to expire. A truncate that does not grow the file raises the generation. */
-int cluster_resize(struct side_file *f, uint64_t size)
+int inodes_resize(struct side_file *f, uint64_t size)
 {
     int status = f->is_unclean && size > f->end ? truncate_to(f, f->end) : 0;
     if (status == 0)
@@ -296,7 +295,7 @@ int cluster_resize(struct side_file *f, uint64_t size)
  * quota's last bytes, and none would complete. */
 int cluster_reserve(struct side_file *f, uint64_t size)
 {
-    return f->has_quota && size > RESERVED_MIN && size > f->end ? cluster_resize(f, size) : 0;
+    return f->has_quota && size > RESERVED_MIN && size > f->end ? inodes_resize(f, size) : 0;
 }
 
 static void on_statfs(void *arg, int status, const struct client_statfs *statfs)
@@ -319,10 +318,10 @@ int inodes_room(struct side *side, uint64_t dir, struct side_room *ret_room)
     return status ? status : other;
 }
 
-int cluster_finish(struct side_file *f, uint64_t size)
+int inodes_finish(struct side_file *f, uint64_t size)
 {
     const struct side *side = f->side;
-    int status = f->end < size ? cluster_resize(f, size) : 0; /* it ends in a hole */
+    int status = f->end < size ? inodes_resize(f, size) : 0; /* it ends in a hole */
     if (status != 0)
         return status;
     struct answer a = answer_new(side);
@@ -330,7 +329,7 @@ int cluster_finish(struct side_file *f, uint64_t size)
     return answer_wait(side, &a);
 }
 
-void cluster_close(struct side_file *f)
+void inodes_close(struct side_file *f)
 {
     client_release(f->handle);
     free(f);

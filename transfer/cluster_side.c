@@ -3,7 +3,6 @@
 #include <sys/stat.h>
 
 #include "transfer/cluster.h"
-#include "transfer/inodes.h"
 
 #include "common/base/banned.h"
 
@@ -149,17 +148,17 @@ static const struct side_ops ops = {
     .create = op_create,
     .put = op_put,
     .look_again = cluster_look_again,
-    .read = cluster_read,
-    .write = cluster_write,
+    .read = inodes_read,
+    .write = inodes_write,
     .clone = cluster_clone,
-    .next_data = cluster_next_data,
-    .hashes = cluster_hashes,
-    .resize = cluster_resize,
+    .next_data = inodes_next_data,
+    .hashes = inodes_hashes,
+    .resize = inodes_resize,
     .punch = cluster_punch,
     .reserve = cluster_reserve,
     .room = op_room,
-    .finish = cluster_finish,
-    .close = cluster_close,
+    .finish = inodes_finish,
+    .close = inodes_close,
 };
 
 void side_cluster_init(struct side *side, struct tasks *tasks, struct client *client,

@@ -56,6 +56,28 @@ void copy_release(struct bulk_copy *c)
     free(c->failures);
 }
 
+struct bulk_copy *copy_create(struct tasks *tasks, uint64_t bytes_per_second)
+{
+    struct bulk_copy *c = xmalloc(sizeof *c);
+    struct copy_options options = {.quiet = true, .bytes_per_second = bytes_per_second};
+    struct shares least = {.dirs = 2, .tasks = 2, .finished = 1}; /* it opens no local file */
+    copy_init(c, tasks, &options, &least);
+    return c;
+}
+
+void copy_destroy(struct bulk_copy *c)
+{
+    if (!c)
+        return;
+    copy_release(c);
+    free(c);
+}
+
+struct copy_counts *copy_progress(struct bulk_copy *c)
+{
+    return &c->counts;
+}
+
 /* ---- failures and notices ---- */
 
 static char *path_text(const struct dir *dir, const char *name)
@@ -85,6 +107,11 @@ void copy_stop(struct bulk_copy *c, int status)
         return;
     c->over = status;
     task_line_call(&c->room);
+}
+
+int copy_stopped_by(const struct bulk_copy *c)
+{
+    return c->over;
 }
 
 void copy_fail(struct bulk_copy *c, const struct dir *dir, const char *name, int status)

@@ -1,6 +1,5 @@
-/* The engine of `cairn cp`, `sync` and `rm`: makes names at the target equal to those of the
- * source. In this room "target" is the destination of the copy, and a "job" is the work on one
- * name.
+/* The inside of the engine (transfer.h): the state of a copy, and what its files call in each
+ * other. A "job" is the work on one name.
  *
  * Up to 16 tasks (task.h) list and compare directories, while others copy files. A directory gets
  * its attributes when its contents are complete, the deepest first. A file gets its final name only
@@ -16,41 +15,13 @@
 #include "transfer/side.h"
 
 enum {
-    COPY_AT_ONCE = 256, /* files; 1,024 were no faster */
-    COPY_AT_ONCE_MAX = 1024,
     RESUME_BYTES_MIN = 64 << 20, /* an interrupted copy of a smaller file begins again */
 };
 
-struct copy_options {
-    bool mirrors; /* sync: one source, whose safeguards are judged first (survey.c) */
-    bool deletes; /* sync --delete: remove what the source lacks, replace names of another type */
-    bool dry_run, checksum, verify, ignore_existing, update, delete_excluded, verbose, quiet;
-    bool is_json; /* standard output is for that alone */
-    unsigned at_once;
-    uint64_t bytes_per_second; /* 0 = no limit */
-    uint64_t max_delete;       /* COPY_HALF = not more than half of the target */
-    struct filter filter;
-};
-#define COPY_HALF UINT64_MAX
-/* The source was written to while it was read. */
-#define COPY_CHANGED (-ERR_STALE)
-/* The copy has other bytes than its source. */
-#define COPY_DIFFERS (-ERR_CONFIG)
 /* Another source has just been copied to this name. */
 #define COPY_TWICE (-ERR_NOT_EMPTY_STATE)
 /* The directory cannot be removed: it has snapshots or a schedule. */
 #define COPY_HAS_SNAPSHOTS (-ERR_LOCKED)
-
-struct copy_counts {
-    uint64_t files_found, files_done; /* with links and devices; done: failed ones, too */
-    uint64_t bytes_found, bytes_done; /* of the files that are copied */
-    uint64_t copied, linked, unchanged, removed, failed, differ;
-    uint64_t copied_bytes;
-    uint64_t kept;            /* names that only the target has, in a sync that deletes nothing */
-    uint64_t acls_left_out;   /* of NFS 4 */
-    uint64_t classes_changed; /* replaced files that could not keep their class of disks */
-    bool is_listing;          /* more may be found */
-};
 
 /* A source directory and its counterpart at the target. */
 struct pair {
@@ -103,7 +74,7 @@ struct refusal {
     uint64_t removals, names;
 };
 
-/* One run of `cairn cp` or `cairn sync`. */
+/* One run of `cairn cp`, `sync` or `rm`. After copy_create, the fields for names stay empty. */
 struct bulk_copy {
     struct tasks *tasks;
     struct copy_options options;
@@ -203,8 +174,6 @@ struct copy_top {
  * have ended. Failed names are in c->failures. -ERR_REFUSED: nothing was changed; see c->refusal.
  * -ERR_CANCELLED: the files were copied, but the victims have become too many meanwhile. */
 int copy_run(struct bulk_copy *c, const struct copy_top *tops, size_t count);
-/* Stops the run: no new job begins, and running jobs end soon. The first status is kept. */
-void copy_stop(struct bulk_copy *c, int status);
 /* Records a failed name. An error that would hit all other names, too, stops the run. */
 void copy_fail(struct bulk_copy *c, const struct dir *dir, const char *name, int status);
 /* Tries the files once more for which there was no space, and waits for them. */
@@ -285,9 +254,6 @@ int copy_put(struct bulk_copy *c, const struct copy_job *j, const struct node *f
              struct entry *ret_made);
 
 /* ---- data.c ---- */
-/* Reads 1 to SIDE_PIECE bytes. The caller gets a reference, or NULL if all are zero. COPY_CHANGED:
- * the source has become shorter. */
-int copy_read_piece(struct side_file *from, uint64_t at, size_t size, struct buf **ret_block);
 /* COPY_CHANGED if the open source no longer matches its entry. */
 int copy_check_unchanged(const struct node *from);
 /* Clones or copies entry->size bytes into a new file, and keeps holes. COPY_CHANGED: the source has
@@ -301,29 +267,6 @@ int copy_compare(struct bulk_copy *c, struct side_file *one, struct side_file *o
                  uint64_t size);
 /* Counts `bytes` against the rate limit, and sleeps as long as the limit requires. */
 void copy_pace(struct bulk_copy *c, uint64_t bytes);
-
-/* ---- patch.c ---- */
-/* Two open files that are to become equal. `to` must have the size already. */
-struct patch {
-    struct bulk_copy *c;
-    struct side_file *from, *to;
-    uint64_t size;
-    bool is_dense;      /* the source seems to have no holes */
-    bool is_empty;      /* `to` is one hole */
-    bool minds_holes;   /* holes and written zeros count as different */
-    bool repairs;       /* a span that `to` cannot read is sent whole */
-    bool only_compares; /* nothing is written; COPY_DIFFERS if the bytes differ */
-    uint64_t reached;   /* result: the range is done up to here */
-    uint64_t synced_ms;
-};
-/* Makes the bytes from `at`, a multiple of CHUNK_SIZE, up to `end` equal. Only the pieces whose
- * hashes differ are sent. from->is_unread says whether an error is the source's. */
-int patch_range(struct patch *p, uint64_t at, uint64_t end);
-/* True if one of the blocks is all zeros. */
-bool patch_has_zeros(const uint8_t *data, size_t size);
-/* Reads 1 to SIDE_PIECE bytes into a new buffer, within the window and the rate limit. */
-int patch_read(struct bulk_copy *c, struct side_file *from, uint64_t at, size_t size,
-               struct buf **ret_block);
 
 /* ---- resume.c ---- */
 /* True if an interrupted copy of this source is worth keeping. */
@@ -351,10 +294,6 @@ void copy_tell_class(struct bulk_copy *c, const struct new_file *n, const char *
 /* Gives `to` the attributes of `from`, also the extended ones. -ERR_STALE_HANDLE: that cannot be
  * done to this file, and a new copy must take its place. */
 int copy_attributes(struct bulk_copy *c, const struct node *from, struct node *to);
-/* The same between two inodes of clusters, with exact times. `file`: that of `had`, if it is open.
- */
-int copy_inode_attributes(struct bulk_copy *c, struct side *from, const struct entry *wanted,
-                          struct side *to, const struct entry *had, struct side_file *file);
 
 /* ---- settle.c ---- */
 /* Queues a complete file, to be synced and then renamed. Waits while the queue has finished_max

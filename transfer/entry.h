@@ -1,22 +1,11 @@
-/* An entry holds the attributes of one name, in the same form for both sides of a copy. These
- * functions compare the source's entry with the target's. Pure. */
+/* Compares the source's entry with the target's. Pure. */
 #ifndef CAIRN_TRANSFER_ENTRY_H
 #define CAIRN_TRANSFER_ENTRY_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "client/api/client.h"
-
-struct entry {
-    uint32_t mode; /* with S_IFMT; 0 = nothing is there */
-    uint32_t uid, gid, nlink, rdev;
-    uint64_t device, inode, size;
-    uint64_t stored; /* bytes that take space; less than the size: there may be holes */
-    int64_t atime_ns, mtime_ns, ctime_ns;
-    uint8_t layout;          /* in the cluster; 0 elsewhere */
-    uint8_t may_have_xattrs; /* false: there surely are none */
-};
+#include "transfer/transfer.h"
 
 /* True if the time of a copy is that of its source, as far as the target's file system can keep it:
  * some round down to 2 s, ext4 knows nothing before 1901-12-13. */
@@ -25,7 +14,6 @@ bool entry_time_kept(int64_t from_ns, int64_t to_ns);
  * The caller compares the texts of symbolic links. */
 bool entry_same_contents(const struct entry *from, const struct entry *to);
 
-enum entry_attributes { ENTRY_OWNER = 1, ENTRY_MODE = 2, ENTRY_TIMES = 4 };
 /* The mode for a copy that is owned by `uid` and `gid`. If a caller other than root cannot keep a
  * file's owner or group, the set-id bits go. The program would otherwise run as that caller. */
 uint32_t entry_mode(const struct entry *from, uint32_t uid, uint32_t gid, bool is_root);

@@ -4,7 +4,6 @@
 
 #include "common/base/check.h"
 #include "transfer/copy.h"
-#include "transfer/inodes.h"
 
 #include "common/base/banned.h"
 

@@ -11,7 +11,6 @@ noinst_LIBRARIES += %D%/libtransfer.a
     %D%/entry.c %D%/entry.h \
     %D%/file.c \
     %D%/filter.c %D%/filter.h \
-    %D%/inodes.h \
     %D%/jobs.c \
     %D%/links.c \
     %D%/local.c %D%/local.h \
@@ -23,10 +22,11 @@ noinst_LIBRARIES += %D%/libtransfer.a
     %D%/remove.c \
     %D%/report.c %D%/report.h \
     %D%/resume.c \
-    %D%/run.c %D%/run.h \
+    %D%/run.c \
     %D%/settle.c \
     %D%/shares.c %D%/shares.h \
     %D%/side.c %D%/side.h \
     %D%/stream.c %D%/stream.h \
     %D%/survey.c \
+    %D%/transfer.h \
     %D%/xattrs.c %D%/xattrs.h

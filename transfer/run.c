@@ -1,6 +1,5 @@
-/* Runs a copy on the loop of a blocking client. */
-#include "transfer/run.h"
-
+/* Runs a copy on the loop of a blocking client: signals, progress, and the summary
+ * (transfer.h). */
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,6 +7,7 @@
 #include <unistd.h>
 
 #include "common/base/xalloc.h"
+#include "admin/requests/path.h"
 #include "admin/text/json.h"
 #include "admin/text/text.h"
 #include "transfer/report.h"
@@ -27,14 +27,6 @@ static volatile sig_atomic_t ended_by;
 static void on_signal(int number)
 {
     ended_by = number;
-}
-
-void run_end_by_signal(void)
-{
-    if (!ended_by)
-        return;
-    (void)signal(ended_by, SIG_DFL);
-    (void)raise(ended_by);
 }
 
 /* What the caller had ignored (nohup) stays ignored. Only a person means something by a second
@@ -58,6 +50,11 @@ void run_catch_signals(void)
 bool run_is_interrupted(void)
 {
     return ended_by != 0;
+}
+
+int run_caught_signal(void)
+{
+    return ended_by;
 }
 
 /* ---- on the loop ---- */

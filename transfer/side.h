@@ -8,32 +8,9 @@
 #ifndef CAIRN_TRANSFER_SIDE_H
 #define CAIRN_TRANSFER_SIDE_H
 
-#include "client/api/client.h"
-#include "common/base/buf.h"
-#include "common/base/bytes.h"
-#include "common/base/err.h"
-#include "common/base/list.h"
-#include "common/net/task.h"
-#include "common/wire/codec.h"
 #include "transfer/entry.h"
+#include "transfer/transfer.h"
 #include "transfer/xattrs.h"
-
-enum {
-    SIDE_PIECE = 1 << 20, /* of one read or write */
-};
-
-struct side_ops;
-
-struct side {
-    const struct side_ops *ops;
-    struct tasks *tasks;
-    bool is_root;          /* may give files away, make devices, keep all attributes */
-    bool is_settling;      /* new files are durable only after `settle`; else after `finish` */
-    struct client *client; /* a cluster */
-    const struct client_caller *who; /* the user that runs the copy */
-    struct list open_dirs;           /* this machine: the one used longest ago first */
-    unsigned open_count, open_max;
-};
 
 /* A directory, with a reference count. local_dirs.h manages the descriptor of a local one. */
 struct dir {
@@ -46,34 +23,6 @@ struct dir {
     struct list node; /* side->open_dirs */
 };
 
-struct names {
-    struct listed {
-        char *name;
-        struct entry entry; /* mode 0: not told with the name */
-        int status;         /* not 0: why the entry could not be read */
-    } * items;
-    size_t count, capacity;
-};
-void names_add(struct names *n, const char *name, size_t size, const struct entry *entry);
-void names_sort(struct names *n);
-bool names_are_sorted(const struct names *n);
-void names_release(struct names *n);
-
-/* An open file. */
-struct side_file {
-    struct side *side;
-    uint64_t inode, end; /* end: behind the last byte that was written */
-    int fd;              /* this machine */
-    uint64_t device;
-    struct client_handle *handle; /* a cluster */
-    bool has_quota;
-    bool is_unclean; /* see `resize` */
-    struct entry opened;
-    unsigned reads; /* of one piece each */
-    bool is_unread; /* one of them failed */
-    bool is_cloned; /* it was the source of a clone */
-};
-
 /* The object of an operation on attributes: an open file, a name in a directory, or, with neither,
  * the directory itself. */
 struct node {
@@ -81,12 +30,6 @@ struct node {
     const char *name;
     struct side_file *file;
     struct entry entry;
-};
-
-/* What the quotas of a directory leave. */
-struct side_room {
-    uint64_t quota; /* identifies the nearest quota; 0 = none */
-    uint64_t bytes, files;
 };
 
 struct side_ops {
@@ -187,18 +130,6 @@ void side_local_init(struct side *side, struct tasks *tasks, const struct client
 /* The top of what is copied; follows links as admin/requests/follow.h says. "" is the working
  * directory. */
 int side_local_top(struct side *side, const char *path, struct dir **ret_dir);
-void side_cluster_init(struct side *side, struct tasks *tasks, struct client *client,
-                       const struct client_caller *who);
-/* In a task: makes a side for another cluster, with the loop, the tasks and the user of `like`.
- * side_cluster_disconnect ends it, and accepts a side that is all zero. */
-int side_cluster_connect(struct side *side, const struct side *like,
-                         const struct client_options *options, struct err_text *why);
-void side_cluster_disconnect(struct side *side);
 struct dir *side_cluster_top(struct side *side, const char *path, uint64_t inode);
-/* Only in a cluster: sends a request to the leader, and appends the reply's body to `out`, which
- * may be NULL. */
-int side_cluster_call(struct side *side, struct wire_message message, struct bytes *out);
-/* The bytes and files below a directory; all zero after an error. */
-struct client_usage side_cluster_usage(struct side *side, uint64_t inode);
 
 #endif

@@ -5,7 +5,6 @@
 
 #include "common/base/check.h"
 #include "admin/text/text.h"
-#include "transfer/run.h"
 
 #include "common/base/banned.h"
 
@@ -27,7 +26,7 @@ static void work(void *arg)
         job->run(c, job);
     }
     if (--c->running == 0)
-        task_wake(c->copy.main);
+        task_wake(c->main_task);
 }
 
 void crew_add(struct crew *c, struct crew_job *take_job)
@@ -35,17 +34,17 @@ void crew_add(struct crew *c, struct crew_job *take_job)
     list_prepend(&c->jobs, &take_job->node);
     if (c->running < TASKS_MAX) {
         c->running++;
-        task_start(c->copy.tasks, work, c);
+        task_start(c->tasks, work, c);
     }
 }
 
 int crew_wait(struct crew *c)
 {
-    CHECK(task_self(c->copy.tasks) == c->copy.main); /* a job would wait for itself */
+    CHECK(task_self(c->tasks) == c->main_task); /* a job would wait for itself */
     while (c->running > 0)
-        task_wait(c->copy.tasks);
+        task_wait(c->tasks);
     CHECK(list_empty(&c->jobs));
-    return c->copy.over;
+    return crew_stopped_by(c);
 }
 
 /* ---- progress ---- */
@@ -57,7 +56,7 @@ static void on_reported(void *arg, int status, uint16_t code, struct slice body,
 
 static void report(struct crew *c, uint64_t now_ms)
 {
-    const struct copy_counts *n = &c->copy.counts;
+    const struct copy_counts *n = c->counts;
     uint64_t ms = now_ms - c->rate.samples[0].at_ms;
     struct bytes body = {0};
     message_encode(
@@ -77,13 +76,12 @@ static void on_tick(void *arg)
     uint64_t now_ms = loop_now_ms();
     unsigned columns = text_terminal_width(STDERR_FILENO);
     if (run_is_interrupted())
-        copy_stop(&c->copy, -ERR_INTERRUPTED);
-    report_sample(&c->rate, &c->copy.counts, now_ms);
+        copy_stop(c->copy, -ERR_INTERRUPTED);
+    report_sample(&c->rate, c->counts, now_ms);
     if (c->reports_progress && now_ms >= c->reported_ms + REPORT_MS)
         report(c, now_ms);
     if (c->shows_progress && now_ms >= c->shown_ms + (columns ? SHOW_MS : REPORT_MS)) {
-        report_progress(&c->copy.counts, &c->rate, now_ms, columns > 1 ? columns - 1 : REPORT_SIZE,
-                        text);
+        report_progress(c->counts, &c->rate, now_ms, columns > 1 ? columns - 1 : REPORT_SIZE, text);
         report_show(text);
         c->shown_ms = now_ms;
     }
@@ -97,8 +95,8 @@ static void end(void *arg)
 {
     struct crew *c = arg;
     loop_timer_stop(&c->tick);
-    tasks_destroy(c->copy.tasks);
-    blocking_done(c->call, c->copy.over);
+    tasks_destroy(c->tasks);
+    blocking_done(c->call, c->status);
 }
 
 /* The source's client has no cache, because it sees the roots of exports in snapshots. It reads no
@@ -107,10 +105,12 @@ static void first_task(void *arg)
 {
     struct crew *c = arg;
     struct client_options options = {.cluster = c->source, .no_cache = true, .read_ahead_bytes = 1};
-    c->copy.main = task_self(c->copy.tasks);
-    c->copy.over = side_cluster_connect(&c->from, &c->to, &options, &c->why);
-    if (c->copy.over == 0)
+    c->main_task = task_self(c->tasks);
+    c->status = side_cluster_connect(&c->from, &c->to, &options, &c->why);
+    if (c->status == 0) {
         c->main(c);
+        c->status = crew_stopped_by(c);
+    }
     CHECK(c->running == 0); /* no job changes the tree after crew_run has returned */
     side_cluster_disconnect(&c->from);
     loop_post(client_loop(c->to.client), end, c);
@@ -120,18 +120,17 @@ static void start(struct blocking_call *call, struct client *standby, void *arg)
 {
     static const struct client_caller root = {.uid = 0};
     struct crew *c = arg;
-    struct tasks *tasks = tasks_create(client_loop(standby), 0);
+    c->tasks = tasks_create(client_loop(standby), 0);
     c->call = call;
     c->shown_ms = c->reported_ms = loop_now_ms();
     c->rate.count = 0;
     list_init(&c->jobs);
-    side_cluster_init(&c->to, tasks, standby, &root);
-    copy_init(&c->copy, tasks,
-              &(struct copy_options){.quiet = true, .bytes_per_second = c->rate_max},
-              &(struct shares){2, 2, 1});
+    side_cluster_init(&c->to, c->tasks, standby, &root);
+    c->copy = copy_create(c->tasks, c->rate_max);
+    c->counts = copy_progress(c->copy);
     loop_timer_init(&c->tick, client_loop(standby), on_tick, c);
     loop_timer_start_ms(&c->tick, TICK_MS);
-    task_start(tasks, first_task, c);
+    task_start(c->tasks, first_task, c);
 }
 
 int crew_run(struct crew *c, struct blocking_client *standby)
@@ -139,6 +138,9 @@ int crew_run(struct crew *c, struct blocking_client *standby)
     int status = blocking_run(standby, start, c);
     if (c->shows_progress)
         report_show("");
-    copy_release(&c->copy);
+    c->bytes_done = c->counts->bytes_done;
+    copy_destroy(c->copy);
+    c->copy = NULL;
+    c->counts = NULL;
     return status;
 }

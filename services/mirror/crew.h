@@ -4,13 +4,12 @@
 #define CAIRN_SERVICES_MIRROR_CREW_H
 
 #include "client/api/blocking.h"
-#include "transfer/inodes.h"
-#include "transfer/report.h"
+#include "transfer/transfer.h"
 
 struct crew;
 struct crew_job {
     struct list node;
-    void (*run)(struct crew *c, struct crew_job *take_job); /* also after copy.over is set */
+    void (*run)(struct crew *c, struct crew_job *take_job); /* also after the crew has stopped */
 };
 
 struct crew {
@@ -20,13 +19,20 @@ struct crew {
     bool shows_progress, reports_progress; /* on standard error; to the standby's leader */
     void (*main)(struct crew *c);          /* the first task. It ends with crew_wait */
 
-    /* For the tasks. `copy` has the counts, the limits, and the error that ends the work. */
+    /* For the tasks. */
     struct side from, to;
-    struct bulk_copy copy;
-    struct err_text why; /* of that error; may be empty */
+    struct tasks *tasks;
+    struct bulk_copy *copy;     /* has the rate limit, and the error that stops the crew */
+    struct copy_counts *counts; /* of `copy` */
+    struct err_text why;        /* of that error; may be empty */
+
+    /* After crew_run: its result, and the bytes that it has compared or copied. */
+    int status;
+    uint64_t bytes_done;
 
     /* crew.c's. */
     struct blocking_call *call;
+    struct task *main_task;
     struct list jobs;
     unsigned running;
     struct loop_timer tick;
@@ -41,7 +47,13 @@ int crew_run(struct crew *c, struct blocking_client *standby);
 /* ---- in the tasks ---- */
 
 void crew_add(struct crew *c, struct crew_job *take_job);
-/* Only in c->main: waits until all jobs have ended. Returns copy.over. */
+/* Only in c->main: waits until all jobs have ended. Returns crew_stopped_by. */
 int crew_wait(struct crew *c);
+
+/* The error that has stopped the crew (copy_stop); 0 = it continues. */
+static inline int crew_stopped_by(const struct crew *c)
+{
+    return copy_stopped_by(c->copy);
+}
 
 #endif

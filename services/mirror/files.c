@@ -16,7 +16,7 @@ int inode_set_attributes(struct receiver *x, struct side *from, const struct ent
     struct entry had;
     CHECK(!file || file->side == x->to);
     int status = inodes_stat(x->to, local, &had);
-    return status ? status : copy_inode_attributes(&x->crew->copy, from, wanted, x->to, &had, file);
+    return status ? status : copy_inode_attributes(x->crew->copy, from, wanted, x->to, &had, file);
 }
 
 /* ---- contents ---- */
@@ -31,7 +31,7 @@ static int patch_file(struct receiver *x, struct side_file *from, struct side_fi
                       const struct bytes *chunks)
 {
     const struct entry *wanted = &from->opened;
-    struct patch p = {.c = &x->crew->copy,
+    struct patch p = {.c = x->crew->copy,
                       .from = from,
                       .to = to,
                       .size = wanted->size,
@@ -40,7 +40,7 @@ static int patch_file(struct receiver *x, struct side_file *from, struct side_fi
                       .minds_holes = true,
                       .repairs = true};
     CHECK(!chunks || chunks->size % sizeof(uint32_t) == 0);
-    int status = to->end != p.size || to->is_unclean ? x->to->ops->resize(to, p.size) : 0;
+    int status = to->end != p.size || to->is_unclean ? inodes_resize(to, p.size) : 0;
     if (status == 0 && !chunks)
         status = patch_range(&p, 0, p.size);
     for (size_t i = 0; status == 0 && chunks && i < chunks->size; i += sizeof(uint32_t)) {
@@ -49,8 +49,9 @@ static int patch_file(struct receiver *x, struct side_file *from, struct side_fi
                                          sizeof(uint32_t)) == 0;
         status = is_repeat ? 0 : patch_range(&p, at, at + CHUNK_SIZE);
     }
-    int sync_status =
-        status == 0 || from->is_unread || status == p.c->over ? x->to->ops->finish(to, p.size) : 0;
+    int sync_status = status == 0 || from->is_unread || status == crew_stopped_by(x->crew)
+                          ? inodes_finish(to, p.size)
+                          : 0;
     return status ? status : sync_status;
 }
 
@@ -69,9 +70,9 @@ static int check_readable(struct receiver *x, struct side_file *f, uint64_t size
     int status = 0;
     for (uint64_t at = 0, next = 0; status == 0 && at < size; at = next) {
         struct buf *data = NULL;
-        status = f->side->ops->hashes(f, at, &hashes, &next);
+        status = inodes_hashes(f, at, &hashes, &next);
         if (status == 0 && has_unknown(&hashes))
-            status = patch_read(&x->crew->copy, f, at,
+            status = patch_read(x->crew->copy, f, at,
                                 size - at < SPAN_BYTES ? (size_t)(size - at) : SPAN_BYTES, &data);
         buf_unref(data);
     }
@@ -87,8 +88,8 @@ static int distrust(struct receiver *x, const struct side_file *from, const stru
 
 static int empty_file(struct side_file *to)
 {
-    (void)to->side->ops->finish(to, 0); /* which reports an earlier error once */
-    return to->side->ops->resize(to, 0);
+    (void)inodes_finish(to, 0); /* which reports an earlier error once */
+    return inodes_resize(to, 0);
 }
 
 /* A copy that a patch cannot repair is written anew, but only from a source that is whole. */
@@ -135,7 +136,7 @@ static int go_back(struct receiver *x, struct side_file *to)
                      ? inode_set_attributes(x, x->to, &from->opened, to->inode, to)
                      : -ERR_IO;
     }
-    x->to->ops->close(from);
+    inodes_close(from);
     return status;
 }
 
@@ -161,8 +162,8 @@ int file_update(struct receiver *x, const struct entry *wanted, const struct ent
     else if ((status = inodes_open(x->from, wanted->inode, &from)) == 0)
         status = fill_or_go_back(x, from, to, chunks);
     if (from)
-        x->from->ops->close(from);
-    x->to->ops->close(to);
+        inodes_close(from);
+    inodes_close(to);
     return status;
 }
 
@@ -183,8 +184,8 @@ static int put(struct receiver *x, uint64_t dir, const char *name, const struct 
     CHECK(!wanted->may_have_xattrs); /* a put sets none, and the pair says "complete" */
     int status = wanted->size ? inodes_open(x->from, wanted->inode, &from) : 0;
     if (from) {
-        status = patch_read(&x->crew->copy, from, 0, (size_t)wanted->size, &data);
-        x->from->ops->close(from);
+        status = patch_read(x->crew->copy, from, 0, (size_t)wanted->size, &data);
+        inodes_close(from);
     }
     if (status == 0 && data && patch_has_zeros(data->data, (size_t)wanted->size)) {
         buf_unref(data);
@@ -193,7 +194,7 @@ static int put(struct receiver *x, uint64_t dir, const char *name, const struct 
     if (status == 0)
         status = inodes_put(x->to, dir, name, 0, wanted, data, &made);
     buf_unref(data);
-    x->crew->copy.counts.bytes_done += wanted->size;
+    x->crew->counts->bytes_done += wanted->size;
     return status ? status
                   : pair_store(x, source_of(x, wanted->inode), made.inode, x->r->tree.pending);
 }
@@ -224,7 +225,7 @@ static int create(struct receiver *x, uint64_t dir, const char *name, struct sid
         status = pair_store(x, source, local, 0); /* so that a later run finds it */
     if (status == 0)
         status = fill(x, from, to, NULL);
-    x->to->ops->close(to);
+    inodes_close(to);
     if (status == 0 && (status = pair_store(x, source, local, x->r->tree.pending)) == 0)
         *ret_local = local;
     return status;
@@ -244,7 +245,7 @@ static int open_and_create(struct receiver *x, uint64_t dir, const char *name,
         from->inode == wanted->inode ? create(x, dir, name, from, model, &local) : -ERR_INVALID;
     if (claim != 0)
         model_offer(x, claim, local);
-    x->from->ops->close(from);
+    inodes_close(from);
     return status;
 }
 

@@ -123,8 +123,8 @@ static int copy_small(struct side_file *from, struct side_file *to)
     size_t size = (size_t)from->opened.size;
     if (size == 0 || copy_read_piece(from, 0, size, &block) != 0 || !block)
         return 0;
-    int status = to->side->ops->write(to, 0, block, size);
-    return status ? status : to->side->ops->finish(to, size);
+    int status = inodes_write(to, 0, block, size);
+    return status ? status : inodes_finish(to, size);
 }
 
 int model_use(struct receiver *x, uint64_t model, struct side_file *to)
@@ -138,6 +138,6 @@ int model_use(struct receiver *x, uint64_t model, struct side_file *to)
         inodes_clone(from, to);
     else
         status = copy_small(from, to);
-    x->to->ops->close(from);
+    inodes_close(from);
     return status;
 }

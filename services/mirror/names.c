@@ -121,7 +121,7 @@ static bool finish(struct receiver *x, const struct open_dir *f)
 {
     uint64_t source = source_of(x, f->like.inode);
     CHECK(f->pending == 0); /* a later run skips all below a complete directory */
-    int status = x->crew->copy.over;
+    int status = crew_stopped_by(x->crew);
     if (status == 0)
         status = inode_set_attributes(x, x->from, &f->like, f->local, NULL);
     if (status == 0 && !f->has_failed && f->local != x->r->tree.dir)
@@ -308,7 +308,7 @@ static int find_pair(struct receiver *x, struct placing *p, struct pairing *ret_
 
 static void count_skipped(struct receiver *x, const struct entry *local)
 {
-    struct copy_counts *n = &x->crew->copy.counts;
+    struct copy_counts *n = x->crew->counts;
     struct client_usage usage = {.bytes = local->size, .files = 1};
     if (x->r->tree.method == ROUND_CHANGES)
         return;
@@ -321,7 +321,7 @@ static void count_skipped(struct receiver *x, const struct entry *local)
 /* A changed inode that is complete as of an earlier snapshot is left to the round's last step. */
 static int place_inode(struct receiver *x, struct placing *p, uint64_t *retry)
 {
-    struct copy_counts *n = &x->crew->copy.counts;
+    struct copy_counts *n = x->crew->counts;
     struct pairing pair = {.as_of = 0};
     bool takes_changes = x->r->tree.method == ROUND_CHANGES;
     CHECK(export_of(p->wanted.inode) == x->r->prefix); /* it is in the pending snapshot */
@@ -391,7 +391,7 @@ static void place(struct crew *c, struct crew_job *take_job)
 {
     struct placing *p = CONTAINER_OF(take_job, struct placing, job);
     uint64_t retry = source_of(p->x, p->in->like.inode);
-    int status = c->copy.over ? c->copy.over : place_name(p->x, p, &retry);
+    int status = crew_stopped_by(c) ? crew_stopped_by(c) : place_name(p->x, p, &retry);
     if (status != 0 && S_ISDIR(p->wanted.mode) && !inode_is_snapped(p->wanted.inode))
         receiver_miss_export(p->x, status, p->in, p->name);
     if (!receiver_judge(p->x, status, retry, p->in, p->name))

@@ -20,7 +20,6 @@
 #include "common/base/check.h"
 #include "common/base/escape.h"
 #include "common/base/xalloc.h"
-#include "transfer/cluster.h"
 
 #include "common/base/banned.h"
 
@@ -122,16 +121,16 @@ bool receiver_judge(struct receiver *x, int status, uint64_t retry, const struct
                     const char *name)
 {
     struct receipt *r = x->r;
-    if (status == 0 || x->crew->copy.over)
+    if (status == 0 || crew_stopped_by(x->crew))
         return status == 0;
     if (!concerns_one_name(status)) {
-        copy_stop(&x->crew->copy, status);
+        copy_stop(x->crew->copy, status);
         describe(x, in, name, retry, status, &x->crew->why);
         return false;
     }
     if (r->failed++ == 0 && r->missing == 0)
         describe(x, in, name, retry, status, &r->failure);
-    x->crew->copy.counts.failed++;
+    x->crew->counts->failed++;
     bool is_known = false;
     for (size_t at = 0; at < r->retries.size && !is_known; at += sizeof retry)
         is_known = load_u64(r->retries.data + at) == retry;
@@ -227,8 +226,9 @@ static void park(struct crew *c, struct crew_job *take_job)
     struct parking *p = CONTAINER_OF(take_job, struct parking, job);
     struct receiver *x = p->dir->x;
     struct entry had = {.mode = 0};
-    int status =
-        c->copy.over || !name_is_safe(p->name) ? 0 : name_look(x, p->dir->local, p->name, &had);
+    int status = crew_stopped_by(c) || !name_is_safe(p->name)
+                     ? 0
+                     : name_look(x, p->dir->local, p->name, &had);
     if (status == 0 && had.mode != 0)
         status = name_park(x, p->dir->local, p->name, &had);
     (void)receiver_judge(x, status, p->dir->source, NULL, NULL);
@@ -244,7 +244,7 @@ static void park_names(struct crew *c, struct crew_job *job)
 {
     struct changed_inode *dir = CONTAINER_OF(job, struct changed_inode, job);
     struct pairing pair;
-    if (c->copy.over ||
+    if (crew_stopped_by(c) ||
         !receiver_judge(dir->x, pair_find(dir->x, dir->source, &pair), dir->source, NULL, NULL) ||
         !S_ISDIR(pair.entry.mode))
         return;
@@ -278,7 +278,7 @@ static bool awaits_names(const struct changed_inode *one)
 static void find_place(struct crew *c, struct crew_job *job)
 {
     struct changed_inode *dir = CONTAINER_OF(job, struct changed_inode, job);
-    if (!c->copy.over)
+    if (!crew_stopped_by(c))
         (void)receiver_judge(dir->x, is_in_tree(dir->x, dir->local, &dir->is_in_tree), dir->source,
                              NULL, NULL);
 }
@@ -312,7 +312,7 @@ static int place_all(struct receiver *x, struct map *all)
             has_placed = true;
         }
     }
-    return x->crew->copy.over;
+    return crew_stopped_by(x->crew);
 }
 
 static int walk(struct receiver *x, uint64_t source, uint64_t local)
@@ -330,13 +330,14 @@ static int retry_directories(struct receiver *x, struct map *all)
         const struct changed_inode *one = e->value;
         struct pairing pair = {.as_of = 0};
         bool is_there = false;
-        int status = one->is_whole && !x->crew->copy.over ? pair_find(x, one->source, &pair) : 0;
+        int status =
+            one->is_whole && !crew_stopped_by(x->crew) ? pair_find(x, one->source, &pair) : 0;
         if (status == 0 && S_ISDIR(pair.entry.mode))
             status = is_in_tree(x, pair.entry.inode, &is_there);
         if (receiver_judge(x, status, one->source, NULL, NULL) && is_there)
             (void)walk(x, one->source, pair.entry.inode);
     }
-    return x->crew->copy.over;
+    return crew_stopped_by(x->crew);
 }
 
 /* ---- 4. updating ---- */
@@ -361,7 +362,7 @@ static int update_inode(struct receiver *x, struct changed_inode *one)
         return status ? status : -ERR_INVALID;
     bool is_whole = one->is_whole || pair.as_of == 0;
     uint64_t bytes = is_whole ? UINT64_MAX : one->chunks.size / sizeof(uint32_t) * CHUNK_SIZE;
-    x->crew->copy.counts.bytes_found += bytes < one->entry.size ? bytes : one->entry.size;
+    x->crew->counts->bytes_found += bytes < one->entry.size ? bytes : one->entry.size;
     status = file_update(x, &one->entry, &pair.entry, is_whole ? NULL : &one->chunks);
     bool is_costly = S_ISREG(pair.entry.mode) && bytes > 0;
     return status == 0 && is_costly ? pair_store(x, one->source, pair.entry.inode, pending)
@@ -371,7 +372,7 @@ static int update_inode(struct receiver *x, struct changed_inode *one)
 static void update(struct crew *c, struct crew_job *job)
 {
     struct changed_inode *one = CONTAINER_OF(job, struct changed_inode, job);
-    if (!c->copy.over)
+    if (!crew_stopped_by(c))
         (void)receiver_judge(one->x, update_inode(one->x, one), one->source, NULL, NULL);
 }
 
@@ -381,9 +382,9 @@ static void update(struct crew *c, struct crew_job *job)
  * any error ends the round. */
 static bool require(struct receiver *x, int status)
 {
-    if (status != 0 && !x->crew->copy.over) {
+    if (status != 0 && !crew_stopped_by(x->crew)) {
         describe(x, NULL, NULL, x->r->tree.source_dir, status, &x->crew->why);
-        copy_stop(&x->crew->copy, status);
+        copy_stop(x->crew->copy, status);
     }
     return status == 0;
 }
@@ -394,7 +395,7 @@ static void receive_changes(struct receiver *x)
     map_init(&all, random_u64());
     CHECK(x->r->tree.retries.size < MIRROR_RETRIES_MAX * sizeof(uint64_t)); /* none was dropped */
     gather(x, &all);
-    x->crew->copy.counts.is_listing = true;
+    x->crew->counts->is_listing = true;
     int status = run_for_each(x, &all, has_names, park_names);
     if (status == 0)
         status = place_all(x, &all);
@@ -402,7 +403,7 @@ static void receive_changes(struct receiver *x)
         status = retry_directories(x, &all);
     if (status == 0)
         status = work_dir_remove(x);
-    x->crew->copy.counts.is_listing = false;
+    x->crew->counts->is_listing = false;
     if (status == 0)
         (void)run_for_each(x, &all, has_changed, update);
     MAP_EACH(e, &all) {
@@ -416,8 +417,8 @@ static void receive_whole(struct receiver *x)
 {
     const struct rec_mirror_tree *t = &x->r->tree;
     struct client_usage total = side_cluster_usage(x->from, t->source_dir);
-    x->crew->copy.counts.bytes_found = total.bytes;
-    x->crew->copy.counts.files_found = total.files;
+    x->crew->counts->bytes_found = total.bytes;
+    x->crew->counts->files_found = total.files;
     if (require(x, pair_store(x, t->source_dir, t->dir, 0)) && walk(x, t->source_dir, t->dir) == 0)
         (void)work_dir_remove(x);
 }

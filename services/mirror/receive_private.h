@@ -3,6 +3,7 @@
 #ifndef CAIRN_SERVICES_MIRROR_RECEIVE_PRIVATE_H
 #define CAIRN_SERVICES_MIRROR_RECEIVE_PRIVATE_H
 
+#include "common/base/map.h"
 #include "services/mirror/receive.h"
 
 enum { WORK_NAME_SIZE = 48 };

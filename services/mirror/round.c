@@ -17,7 +17,7 @@
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
-#include "transfer/run.h"
+#include "transfer/transfer.h"
 #include "services/mirror/receive.h"
 #include "services/mirror/settings.h"
 
@@ -191,7 +191,7 @@ static int receive(struct round *r, struct rec_mirror_tree *t, struct receipt *r
         (status = receive_tree(receipt, r->receiver)) != 0)
         (void)err_set((enum err) - status, r->why, "%s",
                       *receipt->crew.why.text ? receipt->crew.why.text : err_text(status));
-    m->bytes += receipt->crew.copy.counts.bytes_done;
+    m->bytes += receipt->crew.bytes_done;
     bytes_release(&changes);
     return status;
 }
@@ -209,7 +209,7 @@ static int finish(struct round *r, struct rec_mirror_tree *t)
                                                site_received_token(&m->standby), &s, r->why),
                             r->why);
     if (status == 0) {
-        CHECK(receipt->crew.copy.over == 0 && receipt->tree.pending == t->pending);
+        CHECK(receipt->crew.status == 0 && receipt->tree.pending == t->pending);
         CHECK(t->method == ROUND_PAIR ? s.number == t->local_base : s.dir == t->dir);
         t->base = t->pending;
         t->base_ns = t->pending_ns;

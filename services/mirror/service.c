@@ -5,7 +5,7 @@
 
 #include "common/base/log.h"
 #include "common/net/service.h"
-#include "transfer/run.h"
+#include "transfer/transfer.h"
 #include "services/mirror/round.h"
 
 #include "common/base/banned.h"

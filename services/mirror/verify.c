@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 
 #include "common/base/check.h"
+#include "common/base/map.h"
 #include "common/base/xalloc.h"
 #include "services/mirror/receive.h"
 
@@ -95,7 +96,7 @@ static int check_contents(struct verifier *v, struct check *k)
 {
     struct side *from = &v->crew.from, *to = &v->crew.to;
     struct patch p = {
-        .c = &v->crew.copy, .size = k->wanted.size, .only_compares = true, .reached = k->reached};
+        .c = v->crew.copy, .size = k->wanted.size, .only_compares = true, .reached = k->reached};
     bool is_damaged = false; /* twice, because a round may have removed the snapshot */
     CHECK(S_ISREG(k->had.mode) && k->had.size == p.size); /* else a longer copy would pass */
     int status = inodes_open(from, k->wanted.inode, &p.from);
@@ -106,9 +107,9 @@ static int check_contents(struct verifier *v, struct check *k)
         status = patch_range(&p, k->reached, p.size);
         is_damaged = (status == -ERR_CORRUPT || status == -ERR_LOST_CHUNK) && !p.from->is_unread &&
                      k->failed_in == v->tree.base;
-        to->ops->close(p.to);
+        inodes_close(p.to);
     }
-    from->ops->close(p.from);
+    inodes_close(p.from);
     k->reached = p.reached / CHUNK_SIZE * CHUNK_SIZE;
     if (status != COPY_DIFFERS && !is_damaged)
         return status;
@@ -229,7 +230,7 @@ static int check_inode(struct verifier *v, struct check *k)
     check_hard_links(v, k);
     v->verdict->files += !S_ISDIR(a->mode);
     v->verdict->bytes += a->size;
-    v->crew.copy.counts.files_done = v->verdict->files;
+    v->crew.counts->files_done = v->verdict->files;
     return 0;
 }
 
@@ -237,8 +238,8 @@ static void run(struct crew *c, struct crew_job *take_job)
 {
     struct verifier *v = CONTAINER_OF(c, struct verifier, crew);
     struct check *k = CONTAINER_OF(take_job, struct check, job);
-    int status = c->copy.over ? c->copy.over : check_inode(v, k);
-    bool is_own = status != 0 && status != c->copy.over;
+    int status = crew_stopped_by(c) ? crew_stopped_by(c) : check_inode(v, k);
+    bool is_own = status != 0 && status != crew_stopped_by(c);
     bool is_final = is_own && k->failed_in == v->tree.base && !may_come_back(status);
     if (is_final) {
         v->verdict->unread++;
@@ -250,14 +251,14 @@ static void run(struct crew *c, struct crew_job *take_job)
     }
     k->failed_in = is_own ? v->tree.base : k->failed_in;
     list_append(&v->left, &k->job.node);
-    copy_stop(&c->copy, may_come_back(status) ? status : STOP_AND_LOOK);
+    copy_stop(c->copy, may_come_back(status) ? status : STOP_AND_LOOK);
 }
 
 static void resume(struct crew *c)
 {
     struct verifier *v = CONTAINER_OF(c, struct verifier, crew);
     struct client_usage total = side_cluster_usage(&c->to, v->tree.dir);
-    c->copy.counts = (struct copy_counts){
+    *c->counts = (struct copy_counts){
         .bytes_found = total.bytes, .files_found = total.files, .bytes_done = v->bytes_done};
     while (!list_empty(&v->left)) {
         struct crew_job *job = CONTAINER_OF(v->left.next, struct crew_job, node);
@@ -265,7 +266,7 @@ static void resume(struct crew *c)
         crew_add(c, job);
     }
     (void)crew_wait(c);
-    v->bytes_done = c->copy.counts.bytes_done;
+    v->bytes_done = c->counts->bytes_done;
 }
 
 /* ---- the trees ---- */

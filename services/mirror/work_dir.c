@@ -108,8 +108,8 @@ static int remove_or_keep(struct receiver *x, const struct removal *r)
 /* Any error ends the round, because the snapshot must not have the work directory. */
 static void judge(struct receiver *x, int status)
 {
-    if (status != 0 && !x->crew->copy.over)
-        copy_stop(&x->crew->copy,
+    if (status != 0 && !crew_stopped_by(x->crew))
+        copy_stop(x->crew->copy,
                   err_set((enum err) - status, &x->crew->why,
                           "cannot remove what the source has removed: %s", err_text(status)));
 }
@@ -118,7 +118,7 @@ static void leave(struct removal *take_removal)
 {
     for (struct removal *r = take_removal, *parent; r && --r->pending == 0; r = parent) {
         parent = r->parent;
-        if (!r->x->crew->copy.over)
+        if (!crew_stopped_by(r->x->crew))
             judge(r->x, remove_or_keep(r->x, r));
         free(r);
     }
@@ -149,7 +149,8 @@ static void run(struct crew *c, struct crew_job *take_job)
 {
     struct removal *r = CONTAINER_OF(take_job, struct removal, job);
     struct names all = {0};
-    if (!c->copy.over && S_ISDIR(r->entry.mode) && export_of(r->entry.inode) == export_of(r->dir))
+    if (!crew_stopped_by(c) && S_ISDIR(r->entry.mode) &&
+        export_of(r->entry.inode) == export_of(r->dir))
         judge(r->x, inodes_list(&c->to, r->entry.inode, &all));
     for (const struct listed *one = all.items; one < all.items + all.count; one++)
         add(r->x, r, one->name, &one->entry);
@@ -161,7 +162,7 @@ int work_dir_remove(struct receiver *x)
 {
     char name[WORK_NAME_SIZE];
     /* All names are placed. Before that, a parked inode may still be needed. */
-    CHECK(x->crew->copy.over == 0 && x->crew->running == 0);
+    CHECK(crew_stopped_by(x->crew) == 0 && x->crew->running == 0);
     CHECK(x->busy.count == 0 && !x->makes_work_dir);
     if (x->work_dir != 0)
         add(x, NULL, work_name(x, name), &(struct entry){.mode = S_IFDIR, .inode = x->work_dir});

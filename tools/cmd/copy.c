@@ -6,6 +6,7 @@
 #include "common/base/conf.h"
 #include "common/base/xalloc.h"
 #include "tools/cmd/commands.h"
+#include "tools/copy/interrupt.h"
 #include "tools/copy/plan.h"
 
 #include "common/base/banned.h"

@@ -6,7 +6,7 @@
 
 #include "common/base/conf.h"
 #include "tools/cmd/commands.h"
-#include "transfer/run.h"
+#include "transfer/transfer.h"
 #include "tools/host/join_key.h"
 #include "tools/host/join_line.h"
 #include "tools/mirror/roles.h"

@@ -8,6 +8,7 @@
 #include "common/base/xalloc.h"
 #include "tools/cmd/commands.h"
 #include "tools/copy/ends.h"
+#include "tools/copy/interrupt.h"
 
 #include "common/base/banned.h"
 

@@ -3,7 +3,8 @@
 #ifndef CAIRN_TOOLS_COPY_ENDS_H
 #define CAIRN_TOOLS_COPY_ENDS_H
 
-#include "transfer/run.h"
+#include "admin/requests/path.h"
+#include "transfer/transfer.h"
 
 struct ends {
     struct blocking_client *client;

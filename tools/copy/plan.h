@@ -1,4 +1,4 @@
-/* Checks the arguments of `cairn cp` and `sync`, and turns them into a struct run (run.h). */
+/* Checks the arguments of `cairn cp` and `sync`, and turns them into a struct run (transfer.h). */
 #ifndef CAIRN_TOOLS_COPY_PLAN_H
 #define CAIRN_TOOLS_COPY_PLAN_H
 

@@ -6,7 +6,7 @@
 
 #include "common/base/check.h"
 #include "tools/cli/confirm.h"
-#include "transfer/run.h"
+#include "transfer/transfer.h"
 #include "tools/mirror/roles.h"
 #include "services/mirror/settings.h"
 #include "admin/report/mirrors.h"

@@ -78,7 +78,7 @@ static int write_bytes(struct side_file *f, uint64_t at, uint64_t size)
     int status = 0;
     for (size_t piece; status == 0 && size > 0; at += piece, size -= piece) {
         piece = size < SIDE_PIECE ? (size_t)size : SIDE_PIECE;
-        status = f->side->ops->write(f, at, draw_data(piece), piece);
+        status = inodes_write(f, at, draw_data(piece), piece);
     }
     return status;
 }
@@ -104,11 +104,11 @@ static void change_once(struct side_file *f)
     else if (lot < 6)
         (void)write_bytes(f, below(2) ? size : draw_offset(), 1 + below(40000));
     else if (lot < 8)
-        (void)f->side->ops->resize(f, below(4) ? draw_offset() : 0);
+        (void)inodes_resize(f, below(4) ? draw_offset() : 0);
     else if (lot < 9)
         allocate(f);
     else
-        (void)f->side->ops->resize(f, size); /* as it was, after an earlier truncate */
+        (void)inodes_resize(f, size); /* as it was, after an earlier truncate */
 }
 
 /* Half of the rewrites keep the mtime. */
@@ -120,9 +120,9 @@ static void rewrite(struct side *side)
         return;
     for (uint64_t count = 1 + below(3); count > 0; count--)
         change_once(f);
-    if (below(2) && side->ops->finish(f, 0) == 0)
+    if (below(2) && inodes_finish(f, 0) == 0)
         (void)inodes_set(side, f->inode, &f->opened, &s.entry, ENTRY_TIMES);
-    side->ops->close(f);
+    inodes_close(f);
 }
 
 static void start_as_clone(struct side_file *to)
@@ -132,7 +132,7 @@ static void start_as_clone(struct side_file *to)
     if (!S_ISREG(s.entry.mode) || inodes_open(to->side, s.entry.inode, &from) != 0)
         return;
     inodes_clone(from, to);
-    to->side->ops->close(from);
+    inodes_close(from);
 }
 
 /* As an editor saves: under another name first. */
@@ -148,7 +148,7 @@ static void save(struct side *side)
         start_as_clone(f);
     (void)write_bytes(f, below(6) ? 0 : draw_offset(),
                       below(50) ? below(50000) : SPAN_BYTES + below(90000));
-    side->ops->close(f);
+    inodes_close(f);
     (void)inodes_rename(side, s.dir, "new", s.dir, s.name, 0);
 }
 
@@ -251,8 +251,8 @@ int fill(struct side *side, unsigned count, uint64_t bytes_max)
         if (status != 0)
             break;
         status = write_bytes(f, 0, i == 0 ? bytes_max : below(bytes_max));
-        status = status ? status : side->ops->finish(f, 0);
-        side->ops->close(f);
+        status = status ? status : inodes_finish(f, 0);
+        inodes_close(f);
     }
     return status;
 }
@@ -279,7 +279,7 @@ int overwrite_kept(struct side *side)
     if (status != 0 || (status = inodes_edit(side, file.inode, &f)) != 0)
         return status;
     status = write_bytes(f, 0, file.size);
-    status = status ? status : side->ops->finish(f, 0);
-    side->ops->close(f);
+    status = status ? status : inodes_finish(f, 0);
+    inodes_close(f);
     return status;
 }

@@ -49,8 +49,8 @@ static int read_range(struct side_file *f, uint64_t at, uint64_t end, struct byt
     struct buf *data = buf_create(SIDE_PIECE);
     int status = 0;
     for (size_t got = 1; status == 0 && got > 0 && at < end; at += got) {
-        status = f->side->ops->read(f, at, end - at < SIDE_PIECE ? (size_t)(end - at) : SIDE_PIECE,
-                                    data, &got);
+        status =
+            inodes_read(f, at, end - at < SIDE_PIECE ? (size_t)(end - at) : SIDE_PIECE, data, &got);
         for (size_t i = 0; status == 0 && i < got; i += BLOCK_SIZE) {
             size_t size = got - i < BLOCK_SIZE ? got - i : BLOCK_SIZE;
             if (memcmp(data->data + i, zeros, size) == 0)
@@ -70,7 +70,7 @@ static int describe_holes(struct description *d, struct side_file *f, uint64_t s
     uint64_t behind = UINT64_MAX; /* the last block of data */
     int status = 0;
     for (uint64_t at = 0, next; status == 0 && at < size; at = next) {
-        status = f->side->ops->hashes(f, at, &hashes, &next);
+        status = inodes_hashes(f, at, &hashes, &next);
         for (uint32_t i = 0; status == 0 && i < SPAN_BLOCKS && at + i * BLOCK_SIZE < size; i++) {
             uint64_t block = at / BLOCK_SIZE + i;
             if (hashes.pieces[i / SPAN_PIECE_BLOCKS].is_unknown)
@@ -92,14 +92,14 @@ static int describe_contents(struct description *d, const struct entry *e)
     if (status != 0)
         return status;
     for (uint64_t begin, end = 0; status == 0 && end < e->size;) {
-        status = d->side->ops->next_data(f, end, e->size, &begin, &end);
+        status = inodes_next_data(f, end, e->size, &begin, &end);
         status = status ? status : read_range(f, begin, end, &blocks);
     }
     if (status == 0 && d->with_holes)
         status = describe_holes(d, f, e->size);
     say(d, " bytes=%llx", hash_of(bytes_slice(&blocks)));
     bytes_release(&blocks);
-    d->side->ops->close(f);
+    inodes_close(f);
     return status;
 }
 

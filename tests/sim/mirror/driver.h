@@ -15,7 +15,7 @@
 #ifndef CAIRN_TESTS_SIM_MIRROR_DRIVER_H
 #define CAIRN_TESTS_SIM_MIRROR_DRIVER_H
 
-#include "transfer/inodes.h"
+#include "transfer/transfer.h"
 
 enum driver_exit {
     DRIVER_GOOD,

@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 
 #include "tests/unit/tools/test_tools.h"
+#include "transfer/entry.h"
 #include "transfer/report.h"
 
 #include "common/base/banned.h"
