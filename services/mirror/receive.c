@@ -226,9 +226,9 @@ static void park(struct crew *c, struct crew_job *take_job)
     struct parking *p = CONTAINER_OF(take_job, struct parking, job);
     struct receiver *x = p->dir->x;
     struct entry had = {.mode = 0};
-    int status = crew_stopped_by(c) || !name_is_safe(p->name)
-                     ? 0
-                     : name_look(x, p->dir->local, p->name, &had);
+    int status = 0;
+    if (!crew_stopped_by(c) && name_is_safe(p->name))
+        status = name_look(x, p->dir->local, p->name, &had);
     if (status == 0 && had.mode != 0)
         status = name_park(x, p->dir->local, p->name, &had);
     (void)receiver_judge(x, status, p->dir->source, NULL, NULL);

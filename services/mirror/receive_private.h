@@ -25,7 +25,7 @@ struct receiver {
         uint16_t prefix;
     } * history; /* the tree's snapshots here, the oldest first */
     size_t history_count;
-    unsigned files_made;
+    unsigned small_files; /* new ones that were suitable for a put */
 };
 
 /* The copy of a source. */
@@ -112,12 +112,12 @@ int model_use(struct receiver *x, uint64_t model, struct side_file *to);
 
 /* ---- files.c ---- */
 
-/* Makes a regular file, and pairs it. */
+/* Makes a regular file, and pairs it. -ERR_NO_DATA: the source is damaged, so the name must go. */
 int file_make(struct receiver *x, struct open_dir *in, const char *name,
               const struct entry *wanted);
 /* Updates the chunks in `chunks` (u32 indexes; NULL = all) and the attributes of a paired inode of
- * any type. If the source is damaged, the file goes back to what the base has. -ERR_NO_DATA: the
- * base does not have it, so it must go. */
+ * any type. If the source is damaged, the file reverts to its version in the base. -ERR_NO_DATA:
+ * the base does not have it, so it must go. */
 int file_update(struct receiver *x, const struct entry *wanted, const struct entry *had,
                 const struct bytes *chunks);
 /* Gives a local inode the attributes of one in `from`. `file`: if it is open. */
