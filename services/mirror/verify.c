@@ -1,8 +1,23 @@
 /* Compares the *bases* of each tree: the last snapshot that both sites have (verify.h).
  *
- * Neither snapshot changes, so a difference is always real. But a round may replace both, and then
- * reads fail. So after an error the comparison resumes at the same inodes, in the newest bases. It
- * reports an error only if that occurs again in the same bases. */
+ * Neither snapshot changes, so a difference is always real. An error need not be, because a round
+ * may replace both snapshots at any time, and then reads fail. So a tree is compared in *passes*:
+ *
+ *   1. A pass finds the newest bases, and runs the postponed checks in them. A check compares one
+ *      inode. At first only the top directory has a check, and each directory adds those of its
+ * names.
+ *   2. The first error stops the pass. The check that has failed and all unfinished ones are
+ * postponed.
+ *   3. If a check fails again in the same bases, no round has caused its error. The error is then
+ *      reported, and the pass continues. An unreachable cluster never counts as a check's own
+ * error.
+ *
+ * The tree is given up after PASSES_WITHOUT_PROGRESS_MAX passes in a row that have achieved
+ * nothing.
+ *
+ * For example, /a fails in base 7, which a round has just removed. The second pass finds base 8,
+ * and continues with the same inode in it. If /a fails there, too, a third pass begins. If that
+ * finds base 8 again and /a still fails, it prints "cannot compare: /a". */
 #include "services/mirror/verify.h"
 
 #include <stdio.h>
@@ -17,37 +32,45 @@
 
 #include "common/base/banned.h"
 
-enum { STOP_AND_LOOK = -ERR_ASK_AGAIN, TRIES_MAX = 5 };
+enum {
+    PASS_STOPPED = -ERR_ASK_AGAIN, /* by an error that may be due to a round */
+    PASSES_WITHOUT_PROGRESS_MAX = 5,
+};
 
 struct verifier {
     struct crew crew;
     struct verdict_of_mirror *verdict;
+    struct map copies, originals; /* of files with several names: source -> copy, and the reverse */
+
+    /* Of the present pass. */
     struct rec_mirror_tree tree;
-    struct slice trees; /* the records of all */
-    uint16_t source_prefix, local_prefix;
-    struct list left;             /* of struct check */
-    struct map copies, originals; /* of files with several names */
-    uint64_t bytes_done;          /* before the crew's last start */
+    struct slice trees;                   /* the records of all */
+    uint16_t source_prefix, local_prefix; /* of the inode numbers in the two bases */
+
+    /* Of the present tree. */
+    struct list postponed; /* of struct check */
+    uint64_t bytes_done;   /* in the passes that have ended */
 };
 
 /* One inode, with its names or its contents. */
 struct check {
     struct crew_job job;
-    struct entry wanted, had;
-    uint64_t base;      /* of which these entries are */
-    uint64_t failed_in; /* the base of its last error */
-    uint64_t reached;   /* the contents are equal up to here */
+    struct entry wanted, had; /* at the source, and here */
+    uint64_t base;            /* of which these entries are; 0 = only their inodes are known */
+    uint64_t failed_in;       /* the base of its last error; 0 = none */
+    uint64_t reached;         /* the contents are equal up to here */
     char path[];
 };
 
-static void run(struct crew *c, struct crew_job *take_job);
+static void run_check(struct crew *c, struct crew_job *take_job);
 
 static struct check *check_new(const char *dir, const char *name)
 {
     size_t size = strlen(dir) + strlen(name) + 2;
     struct check *k = xcalloc(1, sizeof *k + size);
-    k->job.run = run;
-    (void)snprintf(k->path, size, "%s%s%s", dir, *name && strcmp(dir, "/") != 0 ? "/" : "", name);
+    bool needs_slash = *name && strcmp(dir, "/") != 0;
+    k->job.run = run_check;
+    (void)snprintf(k->path, size, "%s%s%s", dir, needs_slash ? "/" : "", name);
     return k;
 }
 
@@ -57,7 +80,13 @@ static void differs(struct verifier *v, const struct check *k, const char *how)
     report_item("differs: %s: %s", k->path, how);
 }
 
-/* ---- one inode ---- */
+/* True if the check has already failed in these bases, so that no round explains another error. */
+static bool has_failed_before(const struct verifier *v, const struct check *k)
+{
+    return k->failed_in == v->tree.base;
+}
+
+/* ---- the parts of an inode. A difference is printed, and is no error ---- */
 
 static int check_xattrs(struct verifier *v, const struct check *k)
 {
@@ -92,40 +121,51 @@ static int check_link_target(struct verifier *v, const struct check *k)
     return status;
 }
 
+/* Continues at k->reached, and advances it, so that the next pass need not start over. */
 static int check_contents(struct verifier *v, struct check *k)
 {
-    struct side *from = &v->crew.from, *to = &v->crew.to;
     struct patch p = {
         .c = v->crew.copy, .size = k->wanted.size, .only_compares = true, .reached = k->reached};
-    bool is_damaged = false; /* twice, because a round may have removed the snapshot */
+    bool is_damaged_here = false;
     CHECK(S_ISREG(k->had.mode) && k->had.size == p.size); /* else a longer copy would pass */
-    int status = inodes_open(from, k->wanted.inode, &p.from);
+    int status = inodes_open(&v->crew.from, k->wanted.inode, &p.from);
     if (status != 0)
         return status;
-    status = inodes_open(to, k->had.inode, &p.to);
+    status = inodes_open(&v->crew.to, k->had.inode, &p.to);
     if (status == 0) {
         status = patch_range(&p, k->reached, p.size);
-        is_damaged = (status == -ERR_CORRUPT || status == -ERR_LOST_CHUNK) && !p.from->is_unread &&
-                     k->failed_in == v->tree.base;
+        is_damaged_here =
+            (status == -ERR_CORRUPT || status == -ERR_LOST_CHUNK) && !p.from->is_unread;
         inodes_close(p.to);
     }
     inodes_close(p.from);
     k->reached = p.reached / CHUNK_SIZE * CHUNK_SIZE;
-    if (status != COPY_DIFFERS && !is_damaged)
-        return status;
-    differs(v, k, is_damaged ? "damaged here" : "contents");
-    return 0;
+    if (status == COPY_DIFFERS) {
+        differs(v, k, "contents");
+        return 0;
+    }
+    /* The chunks of a snapshot that a round has removed look lost, too. */
+    if (is_damaged_here && has_failed_before(v, k)) {
+        differs(v, k, "damaged here");
+        return 0;
+    }
+    return status;
 }
 
-/* The link counts may differ: the source counts names outside the tree, too. */
+/* Returns the inode that `key` was mapped to before, or 0. */
+static uint64_t remember_inode(struct map *inodes, uint64_t key, uint64_t inode)
+{
+    return (uintptr_t)map_put(inodes, key, (void *)(uintptr_t)inode);
+}
+
+/* Two names must share an inode at both sites, or at neither. The link counts may differ, because
+ * the source counts names outside the tree, too. */
 static void check_hard_links(struct verifier *v, const struct check *k)
 {
     if (S_ISDIR(k->had.mode) || (k->wanted.nlink == 1 && k->had.nlink == 1))
         return;
-    uint64_t copy =
-        (uintptr_t)map_put(&v->copies, k->wanted.inode, (void *)(uintptr_t)k->had.inode);
-    uint64_t original =
-        (uintptr_t)map_put(&v->originals, k->had.inode, (void *)(uintptr_t)k->wanted.inode);
+    uint64_t copy = remember_inode(&v->copies, k->wanted.inode, k->had.inode);
+    uint64_t original = remember_inode(&v->originals, k->had.inode, k->wanted.inode);
     if ((copy != 0 && copy != k->had.inode) || (original != 0 && original != k->wanted.inode))
         differs(v, k, "hard links");
 }
@@ -141,87 +181,133 @@ static bool has_tree_of(const struct verifier *v, uint64_t source_dir)
     return false;
 }
 
-/* A snapshot here hides the roots of exports, and the source shows them. */
-static void check_name(struct verifier *v, const struct check *dir, const char *name,
-                       const struct listed *wanted, const struct listed *had)
+static void name_differs(struct verifier *v, const struct check *dir, const char *name,
+                         const char *how)
 {
     struct check *k = check_new(dir->path, name);
-    bool is_top = number_of_inode(dir->had.inode) == number_of_inode(v->tree.dir);
-    if (wanted && had) {
-        k->wanted = wanted->entry;
-        k->had = had->entry;
-        k->base = dir->base;
-        crew_add(&v->crew, &k->job);
-        return;
-    }
-    uint64_t local = had ? inode_with_prefix(had->entry.inode, export_of(v->tree.dir)) : 0;
-    if (wanted ? inode_is_snapped(wanted->entry.inode) || !has_tree_of(v, wanted->entry.inode)
-               : !is_top || !receive_has_kept(name, local))
-        differs(v, k, wanted ? "missing here" : "missing at the source");
+    differs(v, k, how);
     free(k);
+}
+
+/* The root of an export may be missing here: a snapshot here hides it, but the source shows it,
+ * with its live inode number. It is compared as a tree of its own. */
+static void meet_source_name(struct verifier *v, const struct check *dir,
+                             const struct listed *wanted)
+{
+    bool is_export = !inode_is_snapped(wanted->entry.inode) && has_tree_of(v, wanted->entry.inode);
+    if (!is_export)
+        name_differs(v, dir, wanted->name, "missing here");
+}
+
+/* The top of a tree here may keep a directory that the source has removed (receive_kept_name). */
+static void meet_local_name(struct verifier *v, const struct check *dir, const struct listed *had)
+{
+    bool is_top = number_of_inode(dir->had.inode) == number_of_inode(v->tree.dir);
+    uint64_t live = inode_with_prefix(had->entry.inode, export_of(v->tree.dir));
+    bool is_kept = is_top && receive_has_kept(had->name, live);
+    if (!is_kept)
+        name_differs(v, dir, had->name, "missing at the source");
+}
+
+static void meet_common_name(struct verifier *v, const struct check *dir,
+                             const struct listed *wanted, const struct listed *had)
+{
+    struct check *k = check_new(dir->path, wanted->name);
+    k->wanted = wanted->entry;
+    k->had = had->entry;
+    k->base = dir->base;
+    crew_add(&v->crew, &k->job);
+}
+
+/* Walks through both sorted listings at once. */
+static void meet_names(struct verifier *v, const struct check *dir, const struct names *wanted,
+                       const struct names *had)
+{
+    size_t w = 0, h = 0;
+    CHECK(names_are_sorted(wanted) && names_are_sorted(had));
+    while (w < wanted->count && h < had->count) {
+        int order = strcmp(wanted->items[w].name, had->items[h].name);
+        if (order < 0)
+            meet_source_name(v, dir, &wanted->items[w++]);
+        else if (order > 0)
+            meet_local_name(v, dir, &had->items[h++]);
+        else
+            meet_common_name(v, dir, &wanted->items[w++], &had->items[h++]);
+    }
+    while (w < wanted->count)
+        meet_source_name(v, dir, &wanted->items[w++]);
+    while (h < had->count)
+        meet_local_name(v, dir, &had->items[h++]);
 }
 
 static int check_names(struct verifier *v, const struct check *k)
 {
-    struct side *from = &v->crew.from, *to = &v->crew.to;
     struct names wanted = {0}, had = {0};
-    int status = inodes_list(from, k->wanted.inode, &wanted);
+    int status = inodes_list(&v->crew.from, k->wanted.inode, &wanted);
     if (status == 0)
-        status = inodes_list(to, k->had.inode, &had);
-    CHECK(names_are_sorted(&wanted) && names_are_sorted(&had));
-    for (size_t w = 0, h = 0; status == 0 && (w < wanted.count || h < had.count);) {
-        int order = w == wanted.count ? 1
-                    : h == had.count  ? -1
-                                      : strcmp(wanted.items[w].name, had.items[h].name);
-        check_name(v, k, order <= 0 ? wanted.items[w].name : had.items[h].name,
-                   order <= 0 ? &wanted.items[w] : NULL, order >= 0 ? &had.items[h] : NULL);
-        w += order <= 0;
-        h += order >= 0;
-    }
+        status = inodes_list(&v->crew.to, k->had.inode, &had);
+    if (status == 0)
+        meet_names(v, k, &wanted, &had);
     names_release(&wanted);
     names_release(&had);
     return status;
 }
 
-/* ---- a job ---- */
+/* ---- one check ---- */
 
-/* Returns 1 if the inode has left the tree since the last base. */
-static int follow_base(struct verifier *v, struct check *k)
+/* A missing inode has left the tree only if the base itself is still there. */
+static bool local_base_exists(struct verifier *v)
+{
+    struct entry top;
+    return inodes_stat(&v->crew.to, inode_with_prefix(v->tree.dir, v->local_prefix), &top) == 0;
+}
+
+/* Replaces the check's entries by those of the same inodes in the bases of this pass. Sets
+ * *ret_is_gone instead, if the inode has left the tree since the earlier bases. */
+static int move_to_new_bases(struct verifier *v, struct check *k, bool *ret_is_gone)
 {
     struct entry had, wanted;
-    if (k->base == v->tree.base)
-        return 0;
     int status = inodes_stat(&v->crew.to, inode_with_prefix(k->had.inode, v->local_prefix), &had);
-    if (status == -ERR_NO_ENTRY &&
-        inodes_stat(&v->crew.to, inode_with_prefix(v->tree.dir, v->local_prefix), &had) == 0)
-        return 1;
+    if (status == -ERR_NO_ENTRY && local_base_exists(v)) {
+        *ret_is_gone = true;
+        return 0;
+    }
     if (status == 0)
         status = inodes_stat(&v->crew.from, inode_with_prefix(k->wanted.inode, v->source_prefix),
                              &wanted);
-    if (status == 0) {
-        k->wanted = wanted;
-        k->had = had;
-        k->base = v->tree.base;
-    }
-    return status;
+    if (status != 0)
+        return status;
+    k->wanted = wanted;
+    k->had = had;
+    k->base = v->tree.base;
+    return 0;
+}
+
+static int check_by_type(struct verifier *v, struct check *k)
+{
+    if (S_ISDIR(k->wanted.mode))
+        return check_names(v, k);
+    if (S_ISLNK(k->wanted.mode))
+        return check_link_target(v, k);
+    if (S_ISREG(k->wanted.mode) && k->wanted.size > 0)
+        return check_contents(v, k);
+    return 0;
 }
 
 static int check_inode(struct verifier *v, struct check *k)
 {
     const struct entry *a = &k->wanted, *b = &k->had;
-    int status = follow_base(v, k);
-    if (status != 0)
-        return status < 0 ? status : 0;
+    bool is_gone = false;
+    int status = k->base == v->tree.base ? 0 : move_to_new_bases(v, k, &is_gone);
+    if (status != 0 || is_gone)
+        return status;
     if ((a->mode & S_IFMT) != (b->mode & S_IFMT) || a->size != b->size) {
         differs(v, k, "type or size");
         return 0;
     }
     status = check_xattrs(v, k);
     if (status == 0)
-        status = S_ISDIR(a->mode)              ? check_names(v, k)
-                 : S_ISLNK(a->mode)            ? check_link_target(v, k)
-                 : S_ISREG(a->mode) && a->size ? check_contents(v, k)
-                                               : 0;
+        status = check_by_type(v, k);
     if (status != 0)
         return status;
     if (a->mode != b->mode || a->uid != b->uid || a->gid != b->gid || a->rdev != b->rdev ||
@@ -234,43 +320,61 @@ static int check_inode(struct verifier *v, struct check *k)
     return 0;
 }
 
-static void run(struct crew *c, struct crew_job *take_job)
+static void postpone(struct verifier *v, struct check *take_check)
+{
+    list_append(&v->postponed, &take_check->job.node);
+}
+
+/* The caller becomes the owner of the check. NULL = none is left. */
+static struct check *take_postponed(struct verifier *v)
+{
+    if (list_empty(&v->postponed))
+        return NULL;
+    struct check *k = CONTAINER_OF(v->postponed.next, struct check, job.node);
+    list_remove(&k->job.node);
+    return k;
+}
+
+/* Applies steps 2 and 3 of the rule at the top of this file. */
+static void run_check(struct crew *c, struct crew_job *take_job)
 {
     struct verifier *v = CONTAINER_OF(c, struct verifier, crew);
     struct check *k = CONTAINER_OF(take_job, struct check, job);
-    int status = crew_stopped_by(c) ? crew_stopped_by(c) : check_inode(v, k);
-    bool is_own = status != 0 && status != crew_stopped_by(c);
-    bool is_final = is_own && k->failed_in == v->tree.base && !may_come_back(status);
-    if (is_final) {
+    int status = crew_stopped_by(c);
+    if (status == 0)
+        status = check_inode(v, k);
+    if (status == 0) {
+        free(k);
+    } else if (status ==
+               crew_stopped_by(c)) { /* another check, or a signal, has stopped the pass */
+        postpone(v, k);
+    } else if (has_failed_before(v, k) && !may_come_back(status)) {
         v->verdict->unread++;
         report_line("cannot compare: %s: %s", k->path, err_text(status));
-    }
-    if (status == 0 || is_final) {
         free(k);
-        return;
+    } else {
+        k->failed_in = v->tree.base;
+        postpone(v, k);
+        copy_stop(c->copy, may_come_back(status) ? status : PASS_STOPPED);
     }
-    k->failed_in = is_own ? v->tree.base : k->failed_in;
-    list_append(&v->left, &k->job.node);
-    copy_stop(c->copy, may_come_back(status) ? status : STOP_AND_LOOK);
 }
 
-static void resume(struct crew *c)
+/* ---- a pass ---- */
+
+/* The crew's main task. */
+static void run_postponed(struct crew *c)
 {
     struct verifier *v = CONTAINER_OF(c, struct verifier, crew);
     struct client_usage total = side_cluster_usage(&c->to, v->tree.dir);
     *c->counts = (struct copy_counts){
         .bytes_found = total.bytes, .files_found = total.files, .bytes_done = v->bytes_done};
-    while (!list_empty(&v->left)) {
-        struct crew_job *job = CONTAINER_OF(v->left.next, struct crew_job, node);
-        list_remove(&job->node);
-        crew_add(c, job);
-    }
+    for (struct check *k = take_postponed(v); k; k = take_postponed(v))
+        crew_add(c, &k->job);
     (void)crew_wait(c);
     v->bytes_done = c->counts->bytes_done;
 }
 
-/* ---- the trees ---- */
-
+/* Finds the first tree whose directory has at least this number. */
 static bool find_tree(const struct site *s, uint64_t from_dir, struct rec_mirror_tree *ret)
 {
     for (struct slice at = s->state.trees.raw; rec_mirror_tree_next(&at, ret);)
@@ -279,12 +383,15 @@ static bool find_tree(const struct site *s, uint64_t from_dir, struct rec_mirror
     return false;
 }
 
-/* -ERR_NO_ENTRY: a round is replacing them, or there are none. */
+/* Fills the fields of the present pass. -ERR_NO_ENTRY: a round is replacing the bases, or there are
+ * none. */
 static int find_bases(struct verifier *v, struct mirror *m, uint64_t dir, struct err_text *why)
 {
     struct rec_snapshot_info theirs, ours;
     int status = site_fetch(&m->standby, why);
-    if (status == 0 && (status = site_fetch_snapshots(&m->standby, why)) == 0)
+    if (status == 0)
+        status = site_fetch_snapshots(&m->standby, why);
+    if (status == 0)
         status = site_fetch_snapshots(&m->source, why);
     if (status != 0)
         return status;
@@ -301,31 +408,79 @@ static int find_bases(struct verifier *v, struct mirror *m, uint64_t dir, struct
     return 0;
 }
 
+static int run_pass(struct verifier *v, struct mirror *m, struct blocking_client *files,
+                    uint64_t dir, struct err_text *why)
+{
+    int status = find_bases(v, m, dir, why);
+    if (status != 0)
+        return status;
+    status = crew_run(&v->crew, files);
+    if (status == 0)
+        return 0;
+    const char *detail = v->crew.why.text;
+    return err_set((enum err) - status, why, "%s", *detail ? detail : err_text(status));
+}
+
+/* ---- the trees ---- */
+
+struct achieved {
+    uint64_t files, unread, bytes;
+};
+
+static struct achieved achieved_so_far(const struct verifier *v)
+{
+    return (struct achieved){v->verdict->files, v->verdict->unread, v->bytes_done};
+}
+
+static bool has_progressed(struct achieved before, struct achieved now)
+{
+    return now.files > before.files || now.unread > before.unread || now.bytes > before.bytes;
+}
+
+/* Runs passes until no check is postponed. Returns the result of the last pass. */
 static int verify_tree(struct verifier *v, struct mirror *m, struct blocking_client *files,
                        const struct rec_mirror_tree *t, struct err_text *why)
 {
     char path[PATH_MAX];
     struct check *top = check_new(site_path_of(&m->standby, t->dir, path), "");
-    uint64_t dir = top->had.inode = t->dir;
-    int status = 0;
     top->wanted.inode = t->source_dir;
-    list_append(&v->left, &top->job.node);
+    top->had.inode = t->dir;
+    postpone(v, top);
     v->bytes_done = 0;
-    for (unsigned tries = 0;
-         !list_empty(&v->left) && tries < TRIES_MAX && status != -ERR_INTERRUPTED;) {
-        uint64_t before = v->verdict->files + v->verdict->unread + v->bytes_done;
-        status = find_bases(v, m, dir, why);
-        if (status == 0 && (status = crew_run(&v->crew, files)) != 0)
-            (void)err_set((enum err) - status, why, "%s",
-                          *v->crew.why.text ? v->crew.why.text : err_text(status));
-        tries = v->verdict->files + v->verdict->unread + v->bytes_done > before ? 0 : tries + 1;
+
+    int status = 0;
+    unsigned without_progress = 0;
+    while (!list_empty(&v->postponed) && without_progress < PASSES_WITHOUT_PROGRESS_MAX) {
+        struct achieved before = achieved_so_far(v);
+        status = run_pass(v, m, files, t->dir, why);
+        if (status == -ERR_INTERRUPTED)
+            break;
+        without_progress = has_progressed(before, achieved_so_far(v)) ? 0 : without_progress + 1;
     }
-    while (!list_empty(&v->left)) {
-        struct check *k = CONTAINER_OF(v->left.next, struct check, job.node);
-        list_remove(&k->job.node);
+    CHECK(status != 0 || list_empty(&v->postponed)); /* else a part that was skipped would pass */
+    for (struct check *k = take_postponed(v); k; k = take_postponed(v))
         free(k);
-    }
     return status;
+}
+
+/* One tree's error does not stop the others. Returns the first error, unless a signal comes. */
+static int verify_trees(struct verifier *v, struct mirror *m, const struct site *own,
+                        struct blocking_client *files, struct err_text *why)
+{
+    struct rec_mirror_tree t = {.dir = 0};
+    int first_error = 0;
+    if (own->state.trees.count == 0)
+        return err_set(ERR_NO_ENTRY, why,
+                       "the first round has not begun; see: cairn mirror status");
+    while (find_tree(own, t.dir + 1, &t)) {
+        struct err_text tree_why = {""};
+        int status = verify_tree(v, m, files, &t, &tree_why);
+        if (status == -ERR_INTERRUPTED)
+            return err_set(ERR_INTERRUPTED, why, "%s", tree_why.text);
+        if (status != 0 && first_error == 0)
+            first_error = err_set((enum err) - status, why, "%s", tree_why.text);
+    }
+    return first_error;
 }
 
 int mirror_verify(struct mirror *m, struct site *own, struct verdict_of_mirror *ret,
@@ -334,27 +489,20 @@ int mirror_verify(struct mirror *m, struct site *own, struct verdict_of_mirror *
     struct blocking_client *files;
     struct client_options options = {.no_cache = true, .read_ahead_bytes = 1};
     int status = site_fetch_snapshots(&m->standby, why);
-    if (status != 0 || (status = site_start_session(own, options, &files, why)) != 0)
+    if (status == 0)
+        status = site_start_session(own, options, &files, why);
+    if (status != 0)
         return status;
     struct verifier *v = xcalloc(1, sizeof *v);
     *v = (struct verifier){.crew = {.source = m->source.cluster,
                                     .rate_max = own->role.rate_max,
                                     .shows_progress = m->shows_progress,
-                                    .main = resume},
+                                    .main = run_postponed},
                            .verdict = ret};
-    list_init(&v->left);
+    list_init(&v->postponed);
     map_init(&v->copies, random_u64());
     map_init(&v->originals, random_u64());
-    struct rec_mirror_tree t = {.dir = 0};
-    if (own->state.trees.count == 0)
-        status =
-            err_set(ERR_NO_ENTRY, why, "the first round has not begun; see: cairn mirror status");
-    while (status != -ERR_INTERRUPTED && find_tree(own, t.dir + 1, &t)) {
-        struct err_text its = {""};
-        int result = verify_tree(v, m, files, &t, &its);
-        if (result != 0 && (status == 0 || result == -ERR_INTERRUPTED))
-            status = err_set((enum err) - result, why, "%s", its.text);
-    }
+    status = verify_trees(v, m, own, files, why);
     (void)blocking_stop(files);
     map_release(&v->copies);
     map_release(&v->originals);
