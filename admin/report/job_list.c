@@ -20,7 +20,8 @@ static void started_text(const struct rec_job_info *job, char *ret_text, size_t 
             (void)strftime(when, sizeof when, "%Y-%m-%d %H:%M", &broken);
     }
     (void)snprintf(ret_text, size, "%s%s%.*s", when, job->by.size ? " by " : "",
-                   job->by.size > 24 ? 24 : (int)job->by.size, (const char *)job->by.data);
+                   job->by.size > 24 ? 24 : (int)job->by.size,
+                   job->by.size ? (const char *)job->by.data : "");
 }
 
 static bool has_ended(const struct rec_job_info *job)
@@ -55,29 +56,20 @@ static void add_row(struct text_table *table, const struct msg_status_r *s,
     started_text(job, started, sizeof started);
     if (!has_ended(job))
         eta_or_dash(&p, eta);
-    const char *row[] = {job_name(job->kind, job->job, name),
-                         job_what(s, job, what),
-                         job_state_name(job->state),
-                         percent,
-                         text_bytes(job->bytes_done, moved),
-                         text_rate(p.rate, p.rate ? 1000 : 0, rate),
-                         eta,
-                         has_ended(job) ? "-" : blocked,
-                         started};
-    text_table_row(table, row);
+    TABLE_ROW(table, {"JOB", job_name(job->kind, job->job, name)}, {"WHAT", job_what(s, job, what)},
+              {"STATE", job_state_name(job->state)}, {"PROGRESS", percent},
+              {"MOVED", text_bytes(job->bytes_done, moved)},
+              {"RATE", text_rate(p.rate, p.rate ? 1000 : 0, rate)}, {"ETA", eta},
+              {"BLOCKED", has_ended(job) ? "-" : blocked}, {"STARTED", started});
 }
 
 void jobs_print(const struct msg_status_r *s, const struct msg_job_list_r *jobs)
 {
-    static const char *const head[] = {"JOB",  "WHAT", "STATE",   "PROGRESS", "MOVED",
-                                       "RATE", "ETA",  "BLOCKED", "STARTED"};
-    struct text_table table;
-    struct slice cursor = jobs->jobs.raw;
-    struct rec_job_info job;
-    text_table_init(&table, sizeof head / sizeof head[0]);
-    table.spare = "STARTED MOVED RATE";
-    text_table_row(&table, head);
-    while (rec_job_info_next(&cursor, &job))
+    struct text_table table = {.spare = "STARTED MOVED RATE"};
+    struct rec_job_info job = {.kind = JOB_COPIES};
+    add_row(&table, s, &job);
+    text_table_keep_heads(&table);
+    for (struct slice at = jobs->jobs.raw; rec_job_info_next(&at, &job);)
         add_row(&table, s, &job);
     text_table_print(&table);
     text_table_release(&table);

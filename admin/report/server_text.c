@@ -13,72 +13,170 @@
 
 #include "common/base/banned.h"
 
-enum { CELL_SIZE = 4 * TEXT_SIZE };
+/* ---- cells ---- */
 
-static void slice_text(struct slice s, char ret_text[CELL_SIZE])
+/* A text that is returned by value. It lasts until the end of the statement that asks for it. */
+struct cell {
+    char text[TABLE_CELL_MAX];
+};
+
+static struct cell slice_cell(struct slice s)
 {
-    (void)snprintf(ret_text, CELL_SIZE, "%.*s", s.size > 60 ? 60 : (int)s.size,
-                   s.size ? (const char *)s.data : "");
+    enum { SHOWN_MAX = 60 };
+    struct cell cell = {""};
+    if (s.size > 0)
+        memcpy(cell.text, s.data, s.size < SHOWN_MAX ? s.size : SHOWN_MAX);
+    return cell;
+}
+
+static struct cell slice_or_dash(struct slice s)
+{
+    return slice_cell(s.size ? s : slice_str("-"));
+}
+
+static struct cell count_cell(uint64_t number)
+{
+    struct cell cell;
+    (void)text_count(number, cell.text);
+    return cell;
+}
+
+static struct cell bytes_cell(uint64_t bytes)
+{
+    struct cell cell;
+    (void)text_bytes(bytes, cell.text);
+    return cell;
+}
+
+static struct cell weight_cell(uint32_t weight)
+{
+    struct cell cell;
+    (void)snprintf(cell.text, sizeof cell.text, "%u.%02u", weight / 1000, weight % 1000 / 10);
+    return cell;
 }
 
 /* How full the disk is, also with data of other programs: by bytes or inodes, whichever is more. */
-static void full_text(const struct rec_target_status *t, char ret_text[CELL_SIZE])
+static struct cell full_cell(const struct wire_figures *f)
 {
-    const struct wire_figures *f = &t->figures;
+    struct cell cell;
     unsigned bytes =
         f->bytes_total ? (unsigned)((double)f->bytes_used * 100 / (double)f->bytes_total) : 0;
     unsigned inodes = figures_inodes_percent(f);
-    (void)snprintf(ret_text, CELL_SIZE, "%u%%", inodes > bytes ? inodes : bytes);
+    (void)snprintf(cell.text, sizeof cell.text, "%u%%", inodes > bytes ? inodes : bytes);
+    return cell;
 }
 
 /* "0.3 s", "3m00s (27m00s left)"; "-" if this leader has not heard it */
-static void heard_text(const struct rec_target_status *t, char ret_text[CELL_SIZE])
+static struct cell heard_cell(const struct rec_target_status *t)
 {
-    char heard[TEXT_SIZE] = "-", left[TEXT_SIZE];
+    struct cell cell = {"-"};
+    char left[TEXT_SIZE];
     if (t->heard_ms != UINT32_MAX)
-        (void)text_duration(t->heard_ms, heard);
+        (void)text_duration(t->heard_ms, cell.text);
+    size_t used = strlen(cell.text);
     if (t->admin == TARGET_MAINTENANCE && t->admin_left_ms > 0)
-        (void)snprintf(ret_text, CELL_SIZE, "%s (%s left)", heard,
+        (void)snprintf(cell.text + used, sizeof cell.text - used, " (%s left)",
                        text_duration(t->admin_left_ms, left));
-    else
-        (void)snprintf(ret_text, CELL_SIZE, "%s", heard);
+    return cell;
 }
 
-static void weight_text(uint32_t weight, char ret_text[CELL_SIZE])
+struct usage_cells {
+    struct cell chunks, bytes, free, full;
+};
+
+/* A new leader knows none of them at first. */
+static struct usage_cells usage_cells(const struct rec_target_status *t)
 {
-    (void)snprintf(ret_text, CELL_SIZE, "%u.%02u", weight / 1000, weight % 1000 / 10);
+    const struct wire_figures *f = &t->figures;
+    if (t->heard_ms == UINT32_MAX && f->bytes_total == 0)
+        return (struct usage_cells){{"-"}, {"-"}, {"-"}, {"-"}};
+    return (struct usage_cells){.chunks = count_cell(f->chunks),
+                                .bytes = bytes_cell(f->chunk_bytes),
+                                .free = bytes_cell(f->bytes_total - f->bytes_used),
+                                .full = full_cell(f)};
 }
 
-static void count_text(uint64_t number, char ret_text[CELL_SIZE])
+/* ---- tables ---- */
+
+static void add_server(struct text_table *table, const struct server_row *server)
 {
-    char text[TEXT_SIZE];
-    (void)snprintf(ret_text, CELL_SIZE, "%s", text_count(number, text));
+    const struct rec_target_status *sum = &server->sum;
+    struct usage_cells usage = usage_cells(sum);
+    char disks[TEXT_SIZE], clock[TEXT_SIZE];
+    (void)snprintf(disks, sizeof disks, "%u/%u", server->targets_up, server->targets);
+    TABLE_ROW(table, {"ID", server->name}, {"ADDRESS", slice_cell(sum->address).text},
+              {"ZONE", server->zone}, {"STATE", server->condition}, {"DISKS", disks},
+              {"CHUNKS", usage.chunks.text}, {"BYTES", usage.bytes.text}, {"FREE", usage.free.text},
+              {"FULL", usage.full.text}, {"WEIGHT", weight_cell(sum->weight).text},
+              {"RELEASE", slice_or_dash(sum->release).text},
+              {"CLOCK", sum->heard_ms == UINT32_MAX ? "-" : skew_text(sum->skew_ms, clock)},
+              {"LAST-SEEN", heard_cell(sum).text});
 }
 
-static void size_text(uint64_t bytes, char ret_text[CELL_SIZE])
+/* Such a machine has no figures, but the operator looks for its name among the servers. */
+static void add_metadata_only(struct text_table *table, const struct rec_meta_status *m)
 {
-    char text[TEXT_SIZE];
-    (void)snprintf(ret_text, CELL_SIZE, "%s", text_bytes(bytes, text));
+    const char *state = m->up ? "metadata-only" : "down";
+    if (m->in_maintenance)
+        state = "maintenance";
+    TABLE_ROW(table, {"ID", slice_cell(m->machine).text}, {"ADDRESS", slice_cell(m->address).text},
+              {"ZONE", "-"}, {"STATE", state}, {"DISKS", "-"}, {"CHUNKS", "-"}, {"BYTES", "-"},
+              {"FREE", "-"}, {"FULL", "-"}, {"WEIGHT", "-"},
+              {"RELEASE", slice_or_dash(m->release).text}, {"CLOCK", "-"}, {"LAST-SEEN", "-"});
 }
 
-/* Fills four cells: chunks, bytes, free and full. A new leader knows none of them at first. */
-static void usage_text(const struct rec_target_status *t, char (*ret_cells)[CELL_SIZE])
+void servers_print(const struct msg_status_r *s)
 {
-    count_text(t->figures.chunks, ret_cells[0]);
-    size_text(t->figures.chunk_bytes, ret_cells[1]);
-    size_text(t->figures.bytes_total - t->figures.bytes_used, ret_cells[2]);
-    full_text(t, ret_cells[3]);
-    for (unsigned i = 0; t->heard_ms == UINT32_MAX && t->figures.bytes_total == 0 && i < 4; i++)
-        slice_text(slice_str("-"), ret_cells[i]);
+    struct text_table table = {.spare = "WEIGHT CLOCK CHUNKS ZONE RELEASE DISKS"};
+    struct rec_meta_status m;
+    unsigned count;
+    struct server_row *rows = servers_of(s, &count);
+    add_metadata_only(&table, &(struct rec_meta_status){0});
+    text_table_keep_heads(&table);
+    for (unsigned i = 0; i < count; i++)
+        add_server(&table, &rows[i]);
+    for (struct slice at = s->metas.raw; rec_meta_status_next(&at, &m);)
+        if (is_metadata_only(s, &m))
+            add_metadata_only(&table, &m);
+    text_table_print(&table);
+    text_table_release(&table);
+    free(rows);
 }
 
-static void add_cells(struct text_table *table, char (*cells)[CELL_SIZE])
+static void add_target(struct text_table *table, const struct rec_target_status *t,
+                       bool has_classes)
 {
-    const char *row[TABLE_COLUMNS_MAX];
-    for (unsigned i = 0; i < table->columns; i++)
-        row[i] = cells[i];
-    text_table_row(table, row);
+    struct usage_cells usage = usage_cells(t);
+    TABLE_ROW(table, {"ID", slice_cell(t->name).text}, {"HOST", slice_or_dash(t->host).text},
+              {"STATE", target_condition(t)}, {"SHARDS", count_cell(t->slots).text},
+              {"IN-SYNC", count_cell(t->slots_in_sync).text},
+              {"MOVING", count_cell(t->slots_moving).text},
+              {"BLOCKED", count_cell(t->slots_blocked).text}, {"CHUNKS", usage.chunks.text},
+              {"BYTES", usage.bytes.text}, {"FREE", usage.free.text}, {"FULL", usage.full.text},
+              {"WEIGHT", weight_cell(t->weight).text},
+              {"RESYNC", bytes_cell(t->figures.resync_bytes).text},
+              {"CRC-ERRORS", count_cell(t->figures.crc_errors).text},
+              {"REPAIRED", count_cell(t->figures.blocks_repaired).text},
+              {"LAST-SEEN", heard_cell(t).text}, {"DEVICE", slice_or_dash(t->device).text},
+              {"DIRECTORY", slice_or_dash(t->directory).text},
+              {has_classes ? "CLASS" : NULL, disk_class_name(t->disk_class)});
 }
+
+void targets_print(const struct msg_status_r *s)
+{
+    struct text_table table = {.spare = "WEIGHT RESYNC REPAIRED CHUNKS HOST SHARDS MOVING "
+                                        "CRC-ERRORS FREE BLOCKED DEVICE DIRECTORY"};
+    struct rec_target_status t = {0};
+    bool has_classes = s->classes.count > 0;
+    add_target(&table, &t, has_classes);
+    text_table_keep_heads(&table);
+    for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);)
+        add_target(&table, &t, has_classes);
+    text_table_print(&table);
+    text_table_release(&table);
+}
+
+/* ---- other texts ---- */
 
 struct slice disk_place(const struct rec_target_status *t)
 {
@@ -86,100 +184,6 @@ struct slice disk_place(const struct rec_target_status *t)
     bool has_end =
         all.size > end.size && slice_equal(slice_of(all.data + all.size - end.size, end.size), end);
     return has_end ? slice_of(all.data, all.size - end.size) : all;
-}
-
-/* These machines have no figures, but the operator looks for their names here. */
-static void add_metadata_only(const struct msg_status_r *s, struct text_table *table)
-{
-    struct rec_meta_status m;
-    for (struct slice at = s->metas.raw; rec_meta_status_next(&at, &m);) {
-        char cell[TABLE_COLUMNS_MAX][CELL_SIZE];
-        if (!is_metadata_only(s, &m))
-            continue;
-        for (unsigned i = 0; i < table->columns; i++)
-            slice_text(slice_str("-"), cell[i]);
-        slice_text(m.machine, cell[0]);
-        slice_text(m.address, cell[1]);
-        slice_text(slice_str(m.in_maintenance ? "maintenance"
-                             : m.up           ? "metadata-only"
-                                              : "down"),
-                   cell[3]);
-        if (m.release.size > 0)
-            slice_text(m.release, cell[10]);
-        add_cells(table, cell);
-    }
-}
-
-void servers_print(const struct msg_status_r *s)
-{
-    static const char *const head[] = {"ID",      "ADDRESS", "ZONE",     "STATE", "DISKS",
-                                       "CHUNKS",  "BYTES",   "FREE",     "FULL",  "WEIGHT",
-                                       "RELEASE", "CLOCK",   "LAST-SEEN"};
-    struct text_table table;
-    unsigned count;
-    struct server_row *rows = servers_of(s, &count);
-    text_table_init(&table, sizeof head / sizeof head[0]);
-    table.spare = "WEIGHT CLOCK CHUNKS ZONE RELEASE DISKS";
-    text_table_row(&table, head);
-    for (unsigned i = 0; i < count; i++) {
-        const struct rec_target_status *sum = &rows[i].sum;
-        char cell[sizeof head / sizeof head[0]][CELL_SIZE];
-        (void)snprintf(cell[0], CELL_SIZE, "%s", rows[i].name);
-        slice_text(sum->address, cell[1]);
-        (void)snprintf(cell[2], CELL_SIZE, "%s", rows[i].zone);
-        (void)snprintf(cell[3], CELL_SIZE, "%s", rows[i].condition);
-        (void)snprintf(cell[4], CELL_SIZE, "%u/%u", rows[i].targets_up, rows[i].targets);
-        usage_text(sum, &cell[5]);
-        weight_text(sum->weight, cell[9]);
-        slice_text(sum->release.size ? sum->release : slice_str("-"), cell[10]);
-        if (sum->heard_ms == UINT32_MAX)
-            slice_text(slice_str("-"), cell[11]);
-        else
-            (void)skew_text(sum->skew_ms, cell[11]);
-        heard_text(sum, cell[12]);
-        add_cells(&table, cell);
-    }
-    add_metadata_only(s, &table);
-    text_table_print(&table);
-    text_table_release(&table);
-    free(rows);
-}
-
-void targets_print(const struct msg_status_r *s)
-{
-    static const char *const head[] = {
-        "ID",       "HOST",      "STATE",  "SHARDS",    "IN-SYNC", "MOVING", "BLOCKED",
-        "CHUNKS",   "BYTES",     "FREE",   "FULL",      "WEIGHT",  "RESYNC", "CRC-ERRORS",
-        "REPAIRED", "LAST-SEEN", "DEVICE", "DIRECTORY", "CLASS"};
-    struct text_table table;
-    struct slice cursor = s->targets.raw;
-    struct rec_target_status t;
-    text_table_init(&table, sizeof head / sizeof head[0] - (s->classes.count == 0));
-    table.spare =
-        "WEIGHT RESYNC REPAIRED CHUNKS HOST SHARDS MOVING CRC-ERRORS FREE BLOCKED DEVICE DIRECTORY";
-    text_table_row(&table, head);
-    while (rec_target_status_next(&cursor, &t)) {
-        char cell[sizeof head / sizeof head[0]][CELL_SIZE];
-        slice_text(t.name, cell[0]);
-        slice_text(t.host.size ? t.host : slice_str("-"), cell[1]);
-        (void)snprintf(cell[2], CELL_SIZE, "%s", target_condition(&t));
-        count_text(t.slots, cell[3]);
-        count_text(t.slots_in_sync, cell[4]);
-        count_text(t.slots_moving, cell[5]);
-        count_text(t.slots_blocked, cell[6]);
-        usage_text(&t, &cell[7]);
-        weight_text(t.weight, cell[11]);
-        size_text(t.figures.resync_bytes, cell[12]);
-        count_text(t.figures.crc_errors, cell[13]);
-        count_text(t.figures.blocks_repaired, cell[14]);
-        heard_text(&t, cell[15]);
-        slice_text(t.device.size ? t.device : slice_str("-"), cell[16]);
-        slice_text(t.directory.size ? t.directory : slice_str("-"), cell[17]);
-        slice_text(slice_str(disk_class_name(t.disk_class)), cell[18]);
-        add_cells(&table, cell);
-    }
-    text_table_print(&table);
-    text_table_release(&table);
 }
 
 const char *gone_text(const struct target_set *set, unsigned successors, const char *verb,
@@ -194,6 +198,8 @@ const char *gone_text(const struct target_set *set, unsigned successors, const c
                        set->text, verb, set->count, successors);
     return ret_text;
 }
+
+/* ---- JSON ---- */
 
 static json_t *numbers_json(const struct rec_target_status *t)
 {

@@ -26,27 +26,22 @@ static void add_row(struct text_table *table, const struct rec_session_info *s)
     char age[TEXT_SIZE], read[TEXT_SIZE], written[TEXT_SIZE], clock[TEXT_SIZE], heard[TEXT_SIZE];
     bool is_heard = s->heard_ms != UINT32_MAX;
     (void)snprintf(number, sizeof number, "%llu", (unsigned long long)s->session);
-    const char *row[] = {number,
-                         session_label(s, label),
-                         s->client.size ? escape_text(s->client, key, sizeof key) : "(server)",
-                         is_heard ? text_duration(s->age_ms, age) : "-",
-                         is_heard ? text_bytes(s->load.read_bytes, read) : "-",
-                         is_heard ? text_bytes(s->load.write_bytes, written) : "-",
-                         is_heard ? skew_text(s->skew_ms, clock) : "-",
-                         s->release.size ? escape_text(s->release, release, sizeof release) : "-",
-                         is_heard ? text_duration(s->heard_ms, heard) : "never"};
-    text_table_row(table, row);
+    TABLE_ROW(table, {"SESSION", number}, {"MOUNT", session_label(s, label)},
+              {"KEY", s->client.size ? escape_text(s->client, key, sizeof key) : "(server)"},
+              {"AGE", is_heard ? text_duration(s->age_ms, age) : "-"},
+              {"READ", is_heard ? text_bytes(s->load.read_bytes, read) : "-"},
+              {"WRITTEN", is_heard ? text_bytes(s->load.write_bytes, written) : "-"},
+              {"CLOCK", is_heard ? skew_text(s->skew_ms, clock) : "-"},
+              {"RELEASE", s->release.size ? escape_text(s->release, release, sizeof release) : "-"},
+              {"HEARD", is_heard ? text_duration(s->heard_ms, heard) : "never"});
 }
 
 void sessions_print(const struct msg_session_list_r *list)
 {
-    static const char *const head[] = {"SESSION", "MOUNT", "KEY",     "AGE",  "READ",
-                                       "WRITTEN", "CLOCK", "RELEASE", "HEARD"};
-    struct text_table table;
-    struct rec_session_info one;
-    text_table_init(&table, sizeof head / sizeof head[0]);
-    table.spare = "RELEASE READ WRITTEN AGE";
-    text_table_row(&table, head);
+    struct text_table table = {.spare = "RELEASE READ WRITTEN AGE"};
+    struct rec_session_info one = {0};
+    add_row(&table, &one);
+    text_table_keep_heads(&table);
     for (struct slice at = list->sessions.raw; rec_session_info_next(&at, &one);)
         add_row(&table, &one);
     text_table_print(&table);

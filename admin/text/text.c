@@ -235,6 +235,12 @@ void text_table_cells(struct text_table *t, const struct text_cell *cells, unsig
     text_table_row(t, texts);
 }
 
+void text_table_keep_heads(struct text_table *t)
+{
+    CHECK(t->rows > 0);
+    t->rows = 1;
+}
+
 void text_table_print(const struct text_table *t)
 {
     text_table_write(t, stdout, text_terminal_width(STDOUT_FILENO));

@@ -57,6 +57,9 @@ void text_table_cells(struct text_table *t, const struct text_cell *cells, unsig
 #define TABLE_ROW(table, ...)                                  \
     text_table_cells(table, (struct text_cell[]){__VA_ARGS__}, \
                      sizeof((struct text_cell[]){__VA_ARGS__}) / sizeof(struct text_cell))
+/* Removes all rows but the heads. A table without rows has no heads, either. To print them for an
+ * empty list, append a row for a blank record, and then call this. */
+void text_table_keep_heads(struct text_table *t);
 /* Writes the table to standard output, within the terminal's width. */
 void text_table_print(const struct text_table *t);
 /* Leaves out columns of `spare`, the first ones first, until a line fits into `width` (0 = any),
