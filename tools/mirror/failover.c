@@ -6,6 +6,7 @@
 
 #include "common/base/check.h"
 #include "tools/cli/confirm.h"
+#include "tools/cli/scratch.h"
 #include "transfer/transfer.h"
 #include "tools/mirror/roles.h"
 #include "services/mirror/settings.h"
@@ -25,19 +26,23 @@ int complain_and_repeat(int status, const char *what, const struct err_text *why
                          *why->text ? why->text : err_text(status));
 }
 
+void die_if_step_failed(int status, const char *what, const struct err_text *why)
+{
+    if (status != 0)
+        exit_if_failed(complain_and_repeat(status, what, why));
+}
+
 unsigned print_sessions(struct site *own, bool all)
 {
     char label[TABLE_CELL_MAX];
-    struct bytes bytes = {0};
     struct msg_session_list_r list;
     struct rec_session_info one;
     struct err_text why;
     unsigned count = 0;
-    if (admin_sessions(own->admin, &bytes, &list, &why) == 0)
+    if (admin_sessions(own->admin, scratch_bytes(), &list, &why) == 0)
         while (rec_session_info_next(&list.sessions.raw, &one))
             if ((all || one.mount.size > 0) && ++count <= 20)
                 text_print_line(stderr, "  %s", session_label(&one, label));
-    bytes_release(&bytes);
     return count;
 }
 
@@ -213,7 +218,6 @@ static int roll_trees_back(struct site *own, uint64_t until_number, bool acts, u
 
 static void tell_inherited(const struct site *own)
 {
-    char held[TEXT_SIZE];
     struct rec_snapshot_info s;
     uint64_t bytes = 0;
     for (struct slice at = own->snapshots.snapshots.raw; rec_snapshot_info_next(&at, &s);)
@@ -221,7 +225,7 @@ static void tell_inherited(const struct site *own)
     if (bytes > 0)
         (void)printf(
             "The snapshots of the mirror hold %s until they expire; see: cairn snapshot ls\n",
-            text_bytes(bytes, held));
+            fmt_bytes(bytes));
 }
 
 /* A repeat must go back to the same snapshots, so the choice is in the record. */
@@ -271,26 +275,26 @@ static int promote(struct site *own, struct mirror *m, uint64_t until_number, bo
                : complain_text(EXIT_PARTIAL, "some files or settings are missing; see above");
 }
 
-static int find_until(struct site *own, const char *name, uint64_t *ret_number)
+/* The number of the newest snapshot with this name. Without a name, it is the choice of an
+ * interrupted failover, or 0. */
+static uint64_t find_until(struct site *own, const char *name)
 {
     struct slice lists[] = {own->state.trees.raw, own->state.removed_trees.raw};
     struct rec_snapshot_info s;
     struct rec_mirror_tree t;
     struct err_text why = {""};
-    int status = site_fetch_snapshots(own, &why);
-    *ret_number = name ? 0 : own->role.back_to;
-    for (unsigned i = 0; name && status == 0 && i < 2; i++)
+    uint64_t number = 0;
+    die_if_step_failed(site_fetch_snapshots(own, &why), "nothing was changed", &why);
+    if (!name)
+        return own->role.back_to;
+    for (unsigned i = 0; i < 2; i++)
         while (rec_mirror_tree_next(&lists[i], &t))
-            if (site_find_named(own, t.dir, slice_str(name), &s) && s.number > *ret_number)
-                *ret_number = s.number;
-    if (status != 0)
-        return complain_and_repeat(status, "nothing was changed", &why);
-    return name && *ret_number == 0
-               ? complain_text(
-                     EXIT_NOT_FOUND,
-                     "no mirrored directory has a snapshot named %s\n  see: cairn snapshot ls",
-                     name)
-               : EXIT_GOOD;
+            if (site_find_named(own, t.dir, slice_str(name), &s) && s.number > number)
+                number = s.number;
+    if (number == 0)
+        die(EXIT_NOT_FOUND,
+            "no mirrored directory has a snapshot named %s\n  see: cairn snapshot ls", name);
+    return number;
 }
 
 /* Prints what the copy lacks besides the newest changes. Returns false if it lacks something. */
@@ -314,12 +318,11 @@ static bool tell_gaps(struct site *own)
 /* Returns false if files are missing besides the newest changes. */
 static bool tell_loss(struct site *own, uint64_t until_number)
 {
-    char age[TEXT_SIZE];
     struct err_text why;
     uint64_t incomplete = !tell_gaps(own);
     if (own->role.complete_ns != 0 && until_number == 0)
         (void)printf("The source's changes of the last %s will be missing.\n",
-                     text_duration(mirrors_age_ms(&own->status, own->role.complete_ns), age));
+                     fmt_duration(mirrors_age_ms(&own->status, own->role.complete_ns)));
     /* The rounds repair only the live files. */
     if (until_number != 0 && mirrors_damage_stamp(&own->status) != 0 && incomplete++ == 0)
         (void)printf(
@@ -386,24 +389,24 @@ int mirror_failover(struct site *own, const struct failover_order *order)
 {
     struct mirror m = {.cluster = own->cluster, .shows_progress = true};
     struct err_text absence = {"this cluster does not follow a source"};
-    uint64_t until_number;
     bool is_planned = false;
     if (own->role.role == SITE_PRIMARY) {
         (void)printf("This cluster is primary already.\n");
         return EXIT_GOOD;
     }
     if (own->role.role == SITE_RELEASED)
-        return complain_text(
-            EXIT_REFUSED,
+        die(EXIT_REFUSED,
             "this cluster has begun a switchover, so run this command on its standby\n"
             "  to cancel the switchover: cairn mirror switchover --undo");
-    int code = find_until(own, order->snapshot, &until_number);
+    uint64_t until_number = find_until(own, order->snapshot);
     bool has_source = own->role.role == SITE_STANDBY || own->state.trees.count > 0;
-    if (code == EXIT_GOOD && has_source && mirror_open(&m, &absence) == 0)
+    if (has_source && mirror_open(&m, &absence) == 0)
         (void)mirror_open_source(&m, &absence);
     bool is_resumed =
         own->role.role == SITE_PROMOTING && until_number == own->role.back_to && !finds_primary(&m);
-    if (code == EXIT_GOOD && !is_resumed)
+    /* From here on the steps do not die, because the last line must see their exit code. */
+    int code = EXIT_GOOD;
+    if (!is_resumed)
         code = prepare(own, &m, order, until_number, &absence, &is_planned);
     /* A promotion needs the yield of the source, or --force, unless it is only resumed. */
     CHECK(code != EXIT_GOOD || order->is_dry || is_planned || order->is_forced || is_resumed);

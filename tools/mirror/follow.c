@@ -10,6 +10,7 @@
 #include "common/base/check.h"
 #include "common/base/dir.h"
 #include "common/base/level.h"
+#include "tools/cli/ask.h"
 #include "tools/cli/confirm.h"
 #include "admin/text/text.h"
 #include "admin/requests/member.h"
@@ -33,7 +34,7 @@ struct following {
     struct site *own, source;
     struct client_cluster line; /* the source's addresses and key */
     char source_name[MIRROR_TEXT_MAX];
-    struct bytes paths;
+    struct slice paths;
     bool drops; /* a directory that is mirrored now */
     unsigned trees, named,
         new_lanes; /* that they need; those that are no exports; those without a lane */
@@ -49,13 +50,8 @@ static int add_receiver(struct following *f)
 {
     struct client_cluster own;
     struct msg_client_add_r r;
-    struct bytes reply = {0};
-    int status = admin_ask(f->own->admin,
-                           MESSAGE(client_add, .client = key_client_make(),
-                                   .name = slice_str(RECEIVER_NAME), .rights = RIGHTS_OF_RECEIVER),
-                           MSG_client_add_r, &reply, &f->why);
-    status = status ? status : decode_client_add_r(bytes_slice(&reply), &r);
-    bytes_release(&reply);
+    int status = ASK(f->own->admin, &r, &f->why, client_add, .client = key_client_make(),
+                     .name = slice_str(RECEIVER_NAME), .rights = RIGHTS_OF_RECEIVER);
     if (status == 0 && r.rights != RIGHTS_OF_RECEIVER)
         return err_set(ERR_EXISTS, &f->why,
                        "a client named " RECEIVER_NAME " is in the way; remove it");
@@ -68,66 +64,56 @@ static int add_receiver(struct following *f)
 
 /* ---- checks; none changes a cluster ---- */
 
-static int read_line(struct following *f)
+static void read_line(struct following *f)
 {
+    const char *advice = "to get one, run at the source: sudo cairn client add NAME --mirror";
     char path[PATH_MAX], from[CLIENT_ADDRESS_SIZE];
     struct uuid client;
-    if (!f->order->line)
-        return client_cluster_parse(mirror_path(f->own->cluster, MIRROR_SOURCE, path), &f->line,
-                                    &f->why) == 0
-                   ? EXIT_GOOD
-                   : complain_text(
-                         EXIT_USAGE,
-                         "a join line is needed\n"
-                         "  to get one, run at the source: sudo cairn client add NAME --mirror");
+    if (!f->order->line) {
+        const char *stored = mirror_path(f->own->cluster, MIRROR_SOURCE, path);
+        if (client_cluster_parse(stored, &f->line, &f->why) != 0)
+            die(EXIT_USAGE, "a join line is needed\n  %s", advice);
+        return;
+    }
     if (join_line_read(f->order->line, &f->line, &client, &f->why) != 0 || !uuid_is_custom(&client))
-        return complain_text(
-            EXIT_USAGE, "this is not a valid join line for a standby, or it has expired\n"
-                        "  to get one, run at the source: sudo cairn client add NAME --mirror");
+        die(EXIT_USAGE, "this is not a valid join line for a standby, or it has expired\n  %s",
+            advice);
     struct client_cluster line = f->line;
-    return join_key_ask(&line, &f->line.key, from);
+    exit_if_failed(join_key_ask(&line, &f->line.key, from));
 }
 
 static bool is_standby_key(struct following *f)
 {
-    struct bytes reply = {0};
     struct slice all = {NULL, 0};
-    bool is = false;
-    (void)site_list_clients(&f->source, &reply, &all, &f->why);
+    (void)site_list_clients(&f->source, scratch_bytes(), &all, &f->why);
     for (struct rec_client_info c; rec_client_info_next(&all, &c);)
-        is |= is_same_id(&c.client, &f->line.key.client) && c.rights == RIGHTS_OF_STANDBY;
-    bytes_release(&reply);
-    return is;
+        if (is_same_id(&c.client, &f->line.key.client) && c.rights == RIGHTS_OF_STANDBY)
+            return true;
+    return false;
 }
 
-static int open_source(struct following *f)
+static void open_source(struct following *f)
 {
     char path[PATH_MAX];
-    int code = read_line(f);
-    if (code != EXIT_GOOD)
-        return code;
+    read_line(f);
     (void)snprintf(f->source_name, sizeof f->source_name, "%s", f->line.address[0]);
     if (is_same_id(&f->line.key.cluster, &f->own->state.cluster))
-        return complain_text(
-            EXIT_USAGE, "that join line is of this cluster; run the command at the second site");
+        die(EXIT_USAGE, "that join line is of this cluster; run the command at the second site");
     int status = mirror_home_put(f->own->cluster, MIRROR_NEW_SOURCE, &f->line, &f->why);
     if (status == 0)
         status =
             site_open(&f->source, mirror_path(f->own->cluster, MIRROR_NEW_SOURCE, path), &f->why);
     if (status != 0 && status != -ERR_REFUSED)
-        return complain_text((enum exit_code)exit_of(status), "cannot follow %s: %s",
-                             f->source_name, f->why.text);
+        die(exit_of(status), "cannot follow %s: %s", f->source_name, f->why.text);
     if (status != 0 || !is_standby_key(f))
-        return complain_text(EXIT_NOT_ALLOWED,
-                             "%s does not know this key as that of a standby\n"
-                             "  to get a join line, run there: sudo cairn client add NAME --mirror",
-                             f->source_name);
+        die(EXIT_NOT_ALLOWED,
+            "%s does not know this key as that of a standby\n"
+            "  to get a join line, run there: sudo cairn client add NAME --mirror",
+            f->source_name);
     if (f->source.role.role != SITE_PRIMARY)
-        return complain_text(EXIT_REFUSED, "%s is not a primary\n  see there: cairn mirror status",
-                             f->source_name);
+        die(EXIT_REFUSED, "%s is not a primary\n  see there: cairn mirror status", f->source_name);
     f->is_failback = is_same_id(&f->source.role.source, &f->own->state.cluster) &&
                      f->source.state.trees.count > 0;
-    return EXIT_GOOD;
 }
 
 /* Calls `each` for the paths, until that returns an error. */
@@ -143,7 +129,7 @@ static int each_path(struct following *f,
         site_start_session(site, (struct client_options){.no_cache = true}, &files, &f->why);
     if (status != 0)
         return status;
-    for (struct slice at = bytes_slice(&f->paths); status == 0 && mirror_next_path(&at, &path);) {
+    for (struct slice at = f->paths; status == 0 && mirror_next_path(&at, &path);) {
         (void)snprintf(text, sizeof text, "%.*s", (int)path.size, (const char *)path.data);
         status = each(f, files, text);
     }
@@ -162,7 +148,7 @@ static void count_tree(struct following *f, uint64_t dir)
 static int check_path(struct following *f, struct blocking_client *files, const char *path)
 {
     struct wire_attr attr, parent;
-    struct bytes exports = {0};
+    struct bytes *exports = scratch_bytes();
     struct rec_snapshot_dir d;
     int status = blocking_resolve(files, caller_self(), path, &attr);
     if (status == 0 && (!S_ISDIR(attr.mode) || inode_is_snapped(attr.inode)))
@@ -174,29 +160,27 @@ static int check_path(struct following *f, struct blocking_client *files, const 
     f->named += attr.inode != ROOT_INODE && export_of(parent.inode) == export_of(attr.inode);
     count_tree(f, attr.inode);
     if (f->source.state.level != 0) /* an older release does not tell a standby */
-        status = site_list_exports(&f->source, attr.inode, &exports, &f->why);
-    for (struct slice at = bytes_slice(&exports); rec_snapshot_dir_next(&at, &d);)
+        status = site_list_exports(&f->source, attr.inode, exports, &f->why);
+    for (struct slice at = bytes_slice(exports); rec_snapshot_dir_next(&at, &d);)
         if (d.dir != attr.inode)
             count_tree(f, d.dir);
-    bytes_release(&exports);
     return status;
 }
 
-static int check_limits(const struct following *f)
+static void check_limits(const struct following *f)
 {
     unsigned lanes = f->source.snapshots.dirs.count + f->new_lanes;
     if (f->named > MIRROR_NAMED_MAX && !f->is_failback)
-        return complain_text(EXIT_REFUSED,
-                             "a mirror can have %d directories that are no exports, not %u\n  name "
-                             "a directory above them",
-                             MIRROR_NAMED_MAX, f->named);
+        die(EXIT_REFUSED,
+            "a mirror can have %d directories that are no exports, not %u\n  name "
+            "a directory above them",
+            MIRROR_NAMED_MAX, f->named);
     if (f->new_lanes > 0 && lanes > MIRROR_LANES_MAX)
-        return complain_text(EXIT_REFUSED,
-                             "this mirror needs snapshots of %u directories and exports. The "
-                             "source would then have %u directories with snapshots, and allows a "
-                             "mirror %d; nothing was changed\n  choose fewer with --only",
-                             f->trees, lanes, MIRROR_LANES_MAX);
-    return EXIT_GOOD;
+        die(EXIT_REFUSED,
+            "this mirror needs snapshots of %u directories and exports. The "
+            "source would then have %u directories with snapshots, and allows a "
+            "mirror %d; nothing was changed\n  choose fewer with --only",
+            f->trees, lanes, MIRROR_LANES_MAX);
 }
 
 static bool follows_already(const struct following *f)
@@ -219,25 +203,29 @@ static unsigned tell_dropped(struct slice before, struct slice paths)
     return count;
 }
 
-static int choose_paths(struct following *f)
+static void choose_paths(struct following *f)
 {
     struct slice before = {NULL, 0};
-    if (follows_already(f) || f->is_failback)
-        before = follows_already(f) ? f->own->role.paths : f->source.role.paths;
+    if (follows_already(f))
+        before = f->own->role.paths;
+    else if (f->is_failback)
+        before = f->source.role.paths;
     struct slice paths = f->order->paths.size > 0 ? f->order->paths : before;
     paths = paths.size > 0 ? paths : slice_str("/\n");
-    bytes_append(&f->paths, paths.data, paths.size);
+    struct bytes *copy = scratch_bytes(); /* the next fetch of a site frees its texts */
+    bytes_append(copy, paths.data, paths.size);
+    f->paths = bytes_slice(copy);
     f->drops = tell_dropped(before, paths) > 0;
     if (f->own->role.role == SITE_STANDBY && follows_already(f) && !slice_equal(paths, before) &&
         !f->order->adopts)
-        return complain_text(EXIT_REFUSED,
-                             "--only replaces the directories that this standby mirrors\n"
-                             "  to change them, add --adopt; all files are then compared");
+        die(EXIT_REFUSED, "--only replaces the directories that this standby mirrors\n"
+                          "  to change them, add --adopt; all files are then compared");
     f->is_failback = f->is_failback && slice_equal(paths, f->source.role.paths);
     int status = site_fetch_snapshots(&f->source, &f->why);
-    status = status ? status : each_path(f, check_path, &f->source);
-    return status ? complain_text((enum exit_code)exit_of(status), "at the source: %s", f->why.text)
-                  : EXIT_GOOD;
+    if (status == 0)
+        status = each_path(f, check_path, &f->source);
+    if (status != 0)
+        die(exit_of(status), "at the source: %s", f->why.text);
 }
 
 static uint16_t count_or(uint16_t given, uint16_t otherwise)
@@ -245,9 +233,8 @@ static uint16_t count_or(uint16_t given, uint16_t otherwise)
     return given != COUNT_NOT_GIVEN ? given : otherwise;
 }
 
-static int choose_retention(struct following *f)
+static void choose_retention(struct following *f)
 {
-    char question[200];
     struct retention old = RETENTION_OF(f->own->role), given = f->order->retention;
     struct rec_snapshot_dir d;
     unsigned lost = 0;
@@ -257,54 +244,47 @@ static int choose_retention(struct following *f)
         count_or(given.hourly, old.hourly), count_or(given.daily, old.daily),
         count_or(given.weekly, old.weekly), count_or(given.monthly, old.monthly)};
     if (retention_total(f->retention) == 0 || retention_total(f->retention) > SCHEDULE_KEPT_MAX)
-        return complain_text(EXIT_USAGE, "a standby keeps 1 to %d snapshots of each directory",
-                             SCHEDULE_KEPT_MAX);
-    int status = site_fetch_snapshots(f->own, &f->why);
-    if (status != 0)
-        return complain_and_repeat(status, "nothing was changed", &f->why);
+        die(EXIT_USAGE, "a standby keeps 1 to %d snapshots of each directory", SCHEDULE_KEPT_MAX);
+    die_if_step_failed(site_fetch_snapshots(f->own, &f->why), "nothing was changed", &f->why);
     const struct msg_snapshot_list_r *list = &f->own->snapshots;
     for (struct slice at = list->dirs.raw; rec_snapshot_dir_next(&at, &d);) {
         unsigned then = snapshots_received_beyond(list, &d, f->retention);
         unsigned now = snapshots_received_beyond(list, &d, old);
         lost += then > now ? then - now : 0;
     }
-    (void)snprintf(question, sizeof question, "This retention removes %u %s. Continue?", lost,
-                   text_plural(lost, "snapshot", "snapshots"));
-    return lost == 0 ? EXIT_GOOD : confirm_or_refuse(f->order->is_confirmed, question);
+    if (lost == 0)
+        return;
+    const char *question = fmt("This retention removes %u %s. Continue?", lost,
+                               text_plural(lost, "snapshot", "snapshots"));
+    exit_if_failed(confirm_or_refuse(f->order->is_confirmed, question));
 }
 
-static int check_own(struct following *f)
+static void check_own(struct following *f)
 {
-    struct bytes bytes = {0};
     struct msg_status_r s = {.level = 0};
-    int status = status_fetch(f->own->admin, &bytes, &s, &f->why);
-    bytes_release(&bytes);
-    if (status != 0)
-        return complain_and_repeat(status, "nothing was changed", &f->why);
+    int status = status_fetch(f->own->admin, scratch_bytes(), &s, &f->why);
+    die_if_step_failed(status, "nothing was changed", &f->why);
     if (!site_is_upgraded(f->own))
-        return complain_text(EXIT_REFUSED,
-                             "this cluster's upgrade is not finished\n  see: cairn upgrade");
+        die(EXIT_REFUSED, "this cluster's upgrade is not finished\n  see: cairn upgrade");
     if (s.file_count == 0 && !f->drops)
-        return EXIT_GOOD;
+        return;
     if (!f->is_failback && !follows_already(f) && !f->order->adopts)
-        return complain_text(EXIT_REFUSED,
-                             "this cluster is not empty, and has no snapshot in common with the "
-                             "source; nothing was changed\n"
-                             "  if its files are a copy of the source's, add --adopt: they are "
-                             "kept in a snapshot, and then made equal");
+        die(EXIT_REFUSED, "this cluster is not empty, and has no snapshot in common with the "
+                          "source; nothing was changed\n"
+                          "  if its files are a copy of the source's, add --adopt: they are "
+                          "kept in a snapshot, and then made equal");
     if (f->own->role.role == SITE_PRIMARY && print_sessions(f->own, false) > 0)
-        return complain_text(
-            EXIT_REFUSED,
+        die(EXIT_REFUSED,
             "nothing was changed, because the mounts above can still write; unmount them\n"
             "  to end the session of a host that is gone: cairn client evict");
     /* The operator has agreed only to the source and the paths of the interrupted run. */
     bool is_resumed = f->own->role.role == SITE_DEMOTING && follows_already(f) &&
-                      slice_equal(f->own->role.paths, bytes_slice(&f->paths));
-    return confirm_or_refuse(
+                      slice_equal(f->own->role.paths, f->paths);
+    exit_if_failed(confirm_or_refuse(
         f->order->is_confirmed || is_resumed,
         "This cluster becomes read-only, and its files become those of the source. What it "
         "has now is kept in a snapshot. If it was primary, the keys of its clients are revoked. "
-        "Follow the source?");
+        "Follow the source?"));
 }
 
 /* ---- what is here already ---- */
@@ -328,7 +308,7 @@ static int fail_back(struct following *f, const struct rec_mirror_tree *theirs)
                          .token = random_u64() | 1,
                          .lists = true};
     CHECK(f->is_failback && theirs->epoch == f->source.role.epoch);
-    CHECK(slice_equal(bytes_slice(&f->paths), f->source.role.paths));
+    CHECK(slice_equal(f->paths, f->source.role.paths));
     int status = roll_back(f->own, &r, &f->why);
     if (status == 0 && r.differing > 0)
         (void)printf("The changes above have never reached the other cluster.\n");
@@ -368,18 +348,17 @@ static int keep_path(struct following *f, struct blocking_client *files, const c
     char below[PATH_MAX];
     struct rec_snapshot_dir d;
     struct wire_attr top;
-    struct bytes exports = {0};
+    struct bytes *exports = scratch_bytes();
     int status = blocking_resolve(files, caller_self(), path, &top);
     if (status != 0)
         return status == -ERR_NO_ENTRY
                    ? 0
                    : err_set((enum err) - status, &f->why, "%s", err_text(status));
-    status = site_list_exports(f->own, top.inode, &exports, &f->why);
-    for (struct slice at = bytes_slice(&exports); status == 0 && rec_snapshot_dir_next(&at, &d);) {
+    status = site_list_exports(f->own, top.inode, exports, &f->why);
+    for (struct slice at = bytes_slice(exports); status == 0 && rec_snapshot_dir_next(&at, &d);) {
         (void)snprintf(below, sizeof below, "%.*s", (int)d.path.size, (const char *)d.path.data);
         status = keep_dir(f, d.dir, below);
     }
-    bytes_release(&exports);
     return status ? status : keep_dir(f, top.inode, path);
 }
 
@@ -394,7 +373,7 @@ static struct rec_site next_role(const struct following *f, enum site_role role)
                              .source = f->source.state.cluster,
                              .source_name = slice_str(f->source_name),
                              .source_restored = f->source.state.restored_index,
-                             .paths = bytes_slice(&f->paths),
+                             .paths = f->paths,
                              .work = old.work ? old.work : random_u64(),
                              .every_s = o->every_s    ? o->every_s
                                         : old.every_s ? old.every_s
@@ -409,14 +388,18 @@ static struct rec_site next_role(const struct following *f, enum site_role role)
 /* A file may have come between the check and the demotion. */
 static bool is_empty(struct following *f)
 {
-    struct bytes bytes = {0};
     struct msg_status_r s;
-    bool is = status_fetch(f->own->admin, &bytes, &s, &f->why) == 0 && s.file_count == 0;
-    bytes_release(&bytes);
-    return is;
+    return status_fetch(f->own->admin, scratch_bytes(), &s, &f->why) == 0 && s.file_count == 0;
 }
 
-static int demote(struct following *f)
+/* For the steps that change a cluster. */
+static void check_step(struct following *f, int status)
+{
+    die_if_step_failed(status, "this cluster does not follow the source yet", &f->why);
+}
+
+/* Makes this cluster read-only, and keeps what it has. */
+static void demote(struct following *f)
 {
     struct site *own = f->own;
     struct msg_site_set anew = {.voids_pairs = 1, .forgets_trees = 1};
@@ -425,15 +408,15 @@ static int demote(struct following *f)
     bool was_standby = own->role.role == SITE_STANDBY;
     if (!follows_already(f))
         settings_forget_all(own->cluster);
-    int status = site_set(own, next_role(f, SITE_DEMOTING), anew, &f->why);
-    if (status == 0)
-        status = site_end_sessions(own, &f->why);
-    if (status == 0 && (status = site_fetch_snapshots(own, &f->why)) == 0)
-        status = site_fetch_snapshots(&f->source, &f->why);
-    bool has_past = status == 0 && (f->is_failback || !is_empty(f));
-    if (has_past)
-        status = each_path(f, keep_path, own);
-    return status == 0 && has_past && !was_standby ? settings_revoke_keys(own, &f->why) : status;
+    check_step(f, site_set(own, next_role(f, SITE_DEMOTING), anew, &f->why));
+    check_step(f, site_end_sessions(own, &f->why));
+    check_step(f, site_fetch_snapshots(own, &f->why));
+    check_step(f, site_fetch_snapshots(&f->source, &f->why));
+    if (!f->is_failback && is_empty(f))
+        return;
+    check_step(f, each_path(f, keep_path, own));
+    if (!was_standby)
+        check_step(f, settings_revoke_keys(own, &f->why));
 }
 
 /* The source learns of this standby, or that its copy begins anew. */
@@ -444,38 +427,33 @@ static int introduce(struct following *f, bool is_unchanged)
     if (is_unchanged)
         r = mirror_make_report(f->own, &f->source);
     else if (site_is_upgraded(&f->source))
-        r.paths = bytes_slice(&f->paths);
+        r.paths = f->paths;
     r.every_s = next_role(f, SITE_STANDBY).every_s;
     return status ? status : admin_do(f->source.admin, MESSAGE_OF(standby_report, &r), &f->why);
 }
 
-static int become_standby(struct following *f, bool is_unchanged)
+static void become_standby(struct following *f, bool is_unchanged)
 {
     /* Without demote, no snapshot keeps the present files. */
     CHECK(!is_unchanged || (f->own->role.role == SITE_STANDBY && follows_already(f)));
     int status = introduce(f, is_unchanged);
     if (status == -ERR_EXISTS)
-        return complain_text(
-            EXIT_REFUSED,
+        die(EXIT_REFUSED,
             "another standby uses this key; nothing was changed\n"
             "  run at the source, with another name: sudo cairn client add NAME --mirror");
-    if (status == 0 && !is_unchanged) {
+    check_step(f, status);
+    if (!is_unchanged) {
         command_note_change();
-        status = demote(f);
+        demote(f);
     }
-    if (status == 0)
-        status = add_receiver(f);
-    if (status == 0 && !is_unchanged) /* a failback has its bases before its first round */
-        status = settings_save(&f->source, f->own, f->own->cluster, &f->why);
-    if (status == 0)
-        status = site_set(f->own, next_role(f, SITE_STANDBY),
-                          (struct msg_site_set){.voids_pairs = 0}, &f->why);
-    return status
-               ? complain_and_repeat(status, "this cluster does not follow the source yet", &f->why)
-               : EXIT_GOOD;
+    check_step(f, add_receiver(f));
+    if (!is_unchanged) /* a failback has its bases before its first round */
+        check_step(f, settings_save(&f->source, f->own, f->own->cluster, &f->why));
+    check_step(f, site_set(f->own, next_role(f, SITE_STANDBY),
+                           (struct msg_site_set){.voids_pairs = 0}, &f->why));
 }
 
-static int start_service(struct following *f)
+static void start_service(struct following *f)
 {
     bool at_boot;
     text_print_line(stdout, "This cluster is a standby of %s. See: cairn mirror status",
@@ -483,42 +461,48 @@ static int start_service(struct following *f)
     if (strcmp(f->own->cluster, CLIENT_DIR_DEFAULT) != 0) {
         text_print_line(stdout, "To run the rounds: cairn mirror run --cluster %s",
                         f->own->cluster);
-        return EXIT_GOOD;
+        return;
     }
     if (host_switch_service("mirror", false, &at_boot, &f->why) != 0 ||
         host_switch_service("mirror", true, &at_boot, &f->why) != 0)
-        return complain_text(EXIT_PARTIAL, "the service cairn-mirror has not started: %s",
-                             f->why.text);
+        die(EXIT_PARTIAL, "the service cairn-mirror has not started: %s", f->why.text);
     if (!at_boot)
         (void)printf("This host has no systemd, so after each boot run: sudo cairn mirror run\n");
-    return EXIT_GOOD;
+}
+
+/* Also removes the source's key from its temporary place. */
+static void close_source(void *following)
+{
+    struct following *f = following;
+    site_close(&f->source);
+    mirror_home_remove(f->own->cluster, MIRROR_NEW_SOURCE);
 }
 
 int mirror_follow(struct site *own, const struct follow_order *order)
 {
-    struct following f = {.order = order, .own = own};
+    struct following *f = scratch(sizeof *f);
+    f->order = order;
+    f->own = own;
     if (!dir_is_meant(own->cluster))
-        return complain_text(EXIT_USAGE,
-                             "run this on a server of the standby, or with --cluster DIRECTORY");
-    if (mirror_home_prepare(own->cluster, &f.why) != 0)
-        return complain_text(EXIT_ERROR, "%s", f.why.text);
-    int code = open_source(&f);
-    if (code == EXIT_GOOD)
-        code = choose_paths(&f);
-    if (code == EXIT_GOOD)
-        code = choose_retention(&f);
-    bool is_unchanged = code == EXIT_GOOD && own->role.role == SITE_STANDBY &&
-                        follows_already(&f) && !order->adopts &&
-                        slice_equal(own->role.paths, bytes_slice(&f.paths)) &&
-                        own->role.source_restored == f.source.state.restored_index;
-    if (code == EXIT_GOOD && !is_unchanged)
-        code = check_limits(&f);
-    if (code == EXIT_GOOD && !is_unchanged)
-        code = check_own(&f);
-    if (code == EXIT_GOOD)
-        code = become_standby(&f, is_unchanged);
-    site_close(&f.source);
-    mirror_home_remove(own->cluster, MIRROR_NEW_SOURCE);
-    bytes_release(&f.paths);
-    return code == EXIT_GOOD ? start_service(&f) : code;
+        die(EXIT_USAGE, "run this on a server of the standby, or with --cluster DIRECTORY");
+    if (mirror_home_prepare(own->cluster, &f->why) != 0)
+        die(EXIT_ERROR, "%s", f->why.text);
+
+    size_t without_source = scratch_mark();
+    scratch_defer(close_source, f);
+    open_source(f);
+    choose_paths(f);
+    choose_retention(f);
+    bool is_unchanged = own->role.role == SITE_STANDBY && follows_already(f) && !order->adopts &&
+                        slice_equal(own->role.paths, f->paths) &&
+                        own->role.source_restored == f->source.state.restored_index;
+    if (!is_unchanged) {
+        check_limits(f);
+        check_own(f);
+    }
+    become_standby(f, is_unchanged);
+    scratch_release_to(without_source);
+
+    start_service(f);
+    return EXIT_GOOD;
 }

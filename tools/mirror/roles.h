@@ -1,6 +1,6 @@
 /* The commands that change a cluster's role: follow, switchover and failover
  * (docs/internals/mirror.md, "Roles"). Each can be killed at any point, and repeated. One thread.
- * They print what they do, and return an exit code. */
+ * They print what they do, and return an exit code or die (tools/cli/scratch.h). */
 #ifndef CAIRN_TOOLS_MIRROR_ROLES_H
 #define CAIRN_TOOLS_MIRROR_ROLES_H
 
@@ -51,7 +51,9 @@ int roll_back(struct site *own, struct rollback *r, struct err_text *why);
 /* Prints the mounts, and with `all` the other sessions, too, each on an indented line of standard
  * error. Returns their number. */
 unsigned print_sessions(struct site *own, bool all);
-/* Prints "WHAT: WHY", and what to do. */
+/* Prints "WHAT: WHY", and that the command can be repeated. Returns the exit code of the status. */
 int complain_and_repeat(int status, const char *what, const struct err_text *why);
+/* Dies with that message, unless the status is 0. */
+void die_if_step_failed(int status, const char *what, const struct err_text *why);
 
 #endif

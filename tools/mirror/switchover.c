@@ -5,56 +5,50 @@
 #include "common/base/check.h"
 #include "common/base/map.h"
 #include "tools/cli/confirm.h"
+#include "tools/cli/scratch.h"
 #include "tools/mirror/roles.h"
 
 #include "common/base/banned.h"
 
 #define NEXT_AT_STANDBY "Now run on the standby: sudo cairn mirror failover\n"
 
-static int find_standby(const struct site *own, const char *name, struct rec_standby *ret)
+/* The standby that is to take over. Its copy must be complete. */
+static struct rec_standby find_standby(const struct site *own, const char *name)
 {
-    struct rec_standby one;
+    struct rec_standby one, found = {.since_ns = 0};
     unsigned count = 0;
     for (struct slice at = own->state.standbys.raw; rec_standby_next(&at, &one);)
         if (!name || slice_equal(one.name, slice_str(name))) {
-            *ret = one;
+            found = one;
             count++;
         }
     if (count == 0)
-        return complain_text(EXIT_NOT_FOUND,
-                             "no standby%s%s follows this cluster\n  see: cairn mirror status",
-                             name ? " named " : "", name ? name : "");
+        die(EXIT_NOT_FOUND, "no standby%s%s follows this cluster\n  see: cairn mirror status",
+            name ? " named " : "", name ? name : "");
     if (count > 1)
-        return complain_text(
-            EXIT_USAGE,
+        die(EXIT_USAGE,
             "several standbys follow this cluster; name one\n  see: cairn mirror status");
-    if (ret->complete_ns != 0 && ret->missing != 0)
-        return complain_text(EXIT_REFUSED,
-                             "the standby lacks whole directories; see there: cairn mirror status\n"
-                             "  to go on without them, stop all clients, and run there: cairn "
-                             "mirror run --once; cairn mirror failover --force");
-    if (ret->complete_ns == 0)
-        return complain_text(
-            EXIT_REFUSED,
+    if (found.complete_ns != 0 && found.missing != 0)
+        die(EXIT_REFUSED, "the standby lacks whole directories; see there: cairn mirror status\n"
+                          "  to go on without them, stop all clients, and run there: cairn "
+                          "mirror run --once; cairn mirror failover --force");
+    if (found.complete_ns == 0)
+        die(EXIT_REFUSED,
             "the standby has not finished its first copy\n  see there: cairn mirror status");
-    return EXIT_GOOD;
+    return found;
 }
 
 int mirror_switchover(struct site *own, const char *name)
 {
-    struct rec_standby next = {.since_ns = 0};
     struct rec_site role = own->role;
     struct err_text why = {""};
     if (role.role != SITE_PRIMARY && role.role != SITE_RELEASED)
-        return complain_text(EXIT_REFUSED,
-                             "a switchover begins at the primary, and this cluster is none\n"
-                             "  see: cairn mirror status");
-    int code = find_standby(own, name, &next);
-    if (code != EXIT_GOOD)
-        return code;
+        die(EXIT_REFUSED, "a switchover begins at the primary, and this cluster is none\n"
+                          "  see: cairn mirror status");
+    struct rec_standby next = find_standby(own, name);
     if (role.role == SITE_RELEASED && !is_same_id(&role.successor, &next.client))
-        return complain_text(EXIT_REFUSED, "a switchover to another standby has begun\n"
-                                           "  to cancel it: cairn mirror switchover --undo");
+        die(EXIT_REFUSED, "a switchover to another standby has begun\n"
+                          "  to cancel it: cairn mirror switchover --undo");
     CHECK(next.complete_ns != 0); /* the successor has a complete copy */
     role.successor = next.client;
     role.has_yielded = 0;
@@ -68,8 +62,7 @@ int mirror_switchover(struct site *own, const char *name)
         (void)print_sessions(own, true);
         return EXIT_REFUSED;
     }
-    if (status != 0)
-        return complain_and_repeat(status, "the switchover has not begun", &why);
+    die_if_step_failed(status, "the switchover has not begun", &why);
     (void)printf("This cluster is read-only now.\n" NEXT_AT_STANDBY);
     return EXIT_GOOD;
 }
@@ -79,31 +72,25 @@ int mirror_undo_switchover(struct site *own, bool is_forced, bool is_confirmed)
     struct rec_site role = own->role;
     struct err_text why = {""};
     if (role.role != SITE_RELEASED && role.role != SITE_PRIMARY)
-        return complain_text(EXIT_REFUSED,
-                             "no switchover has begun here\n  see: cairn mirror status");
+        die(EXIT_REFUSED, "no switchover has begun here\n  see: cairn mirror status");
     if (role.has_yielded && !is_forced)
-        return complain_text(EXIT_REFUSED,
-                             "the standby has begun its failover, and may be primary already\n"
-                             "  finish it there with cairn mirror failover; only if nobody will "
-                             "use that cluster, run cairn client rm for its key, and add --force");
-    int code = role.has_yielded
-                   ? confirm_or_refuse(is_confirmed, "If the standby is primary, too, the two "
-                                                     "clusters diverge. Make this one primary?")
-                   : EXIT_GOOD;
-    if (code != EXIT_GOOD)
-        return code;
-    bool is_done = role.role == SITE_PRIMARY;
-    role.role = SITE_PRIMARY;
-    role.has_yielded = 0;
-    int status = is_done ? 0 : site_end_sessions(own, &why);
-    if (status == 0 && !is_done) {
+        die(EXIT_REFUSED, "the standby has begun its failover, and may be primary already\n"
+                          "  finish it there with cairn mirror failover; only if nobody will "
+                          "use that cluster, run cairn client rm for its key, and add --force");
+    if (role.has_yielded)
+        exit_if_failed(confirm_or_refuse(is_confirmed, "If the standby is primary, too, the two "
+                                                       "clusters diverge. Make this one primary?"));
+    if (role.role != SITE_PRIMARY) {
+        const char *failure = "the switchover was not undone";
+        role.role = SITE_PRIMARY;
+        role.has_yielded = 0;
+        die_if_step_failed(site_end_sessions(own, &why), failure, &why);
         command_note_change();
         CHECK(own->role.role == SITE_RELEASED);
         CHECK(!own->role.has_yielded || is_forced);
-        status = site_set(own, role, (struct msg_site_set){.voids_pairs = 0}, &why);
+        die_if_step_failed(site_set(own, role, (struct msg_site_set){.voids_pairs = 0}, &why),
+                           failure, &why);
     }
-    if (status != 0)
-        return complain_and_repeat(status, "the switchover was not undone", &why);
     (void)printf("This cluster is primary. Mount it again where it was mounted read-only.\n");
     return EXIT_GOOD;
 }
@@ -112,19 +99,16 @@ int mirror_end(struct site *own)
 {
     struct err_text why = {""};
     if (own->role.role != SITE_PRIMARY)
-        return complain_text(
-            EXIT_REFUSED,
+        die(EXIT_REFUSED,
             "this cluster is not a primary\n  to make it one, see: cairn mirror failover --help");
     if (own->state.standbys.count > 0)
-        return complain_text(
-            EXIT_REFUSED,
+        die(EXIT_REFUSED,
             "a standby follows this cluster\n  to end that mirror: cairn client rm NAME");
     bool has_remains =
         site_is_upgraded(own) && (own->role.wants_standby || own->state.trees.count > 0);
     int status =
         has_remains ? site_set(own, own->role, (struct msg_site_set){.forgets_trees = 1}, &why) : 0;
-    if (status != 0)
-        return complain_and_repeat(status, "nothing was changed", &why);
+    die_if_step_failed(status, "nothing was changed", &why);
     (void)printf("This cluster expects no standby.\n");
     return EXIT_GOOD;
 }
