@@ -70,24 +70,17 @@ static const struct command dump_row = {
 static const struct command *const commands[] = {&log_row, &checkpoint_row, &db_row, &dump_row,
                                                  NULL};
 
-bool inspect_dir(const char *dir, const char *mark, const char *inner,
-                 char ret_path[INSPECT_PATH_MAX])
+const char *inspect_dir(const char *dir, const char *mark, const char *inner)
 {
-    char path[INSPECT_PATH_MAX + 64];
     struct stat st;
-    (void)snprintf(path, sizeof path, "%s/%s", dir, mark);
-    (void)snprintf(ret_path, INSPECT_PATH_MAX, "%s", dir);
-    if (stat(path, &st) == 0)
-        return true;
-    (void)snprintf(path, sizeof path, "%s/%s/%s", dir, inner, mark);
-    (void)snprintf(ret_path, INSPECT_PATH_MAX, "%s/%s", dir, inner);
-    if (stat(path, &st) == 0)
-        return true;
-    (void)complain_text(EXIT_USAGE,
-                        "%s contains neither %s nor %s/%s\n"
-                        "  try: the data directory of a metaserver, such as ~/cairn-dev/m1/data",
-                        dir, mark, inner, mark);
-    return false;
+    if (stat(fmt("%s/%s", dir, mark), &st) == 0)
+        return dir;
+    if (stat(fmt("%s/%s/%s", dir, inner, mark), &st) == 0)
+        return fmt("%s/%s", dir, inner);
+    die(EXIT_USAGE,
+        "%s contains neither %s nor %s/%s\n"
+        "  try: the data directory of a metaserver, such as ~/cairn-dev/m1/data",
+        dir, mark, inner, mark);
 }
 
 int inspect_owner(int dir_fd)
@@ -128,7 +121,6 @@ static void print_finding(void *arg, const char *text)
 
 static void print_counts(const struct fs_check_counts *c, bool json)
 {
-    char a[TEXT_SIZE], b[TEXT_SIZE], d[TEXT_SIZE], e[TEXT_SIZE];
     if (json) {
         json_t *line = json_pack("{s:s}", "kind", "check");
 #define COUNT(field) json_object_set_new(line, #field, json_of_number(c->field))
@@ -141,15 +133,14 @@ static void print_counts(const struct fs_check_counts *c, bool json)
     }
     (void)printf("state    index %llu   term %llu\n", (unsigned long long)c->index,
                  (unsigned long long)c->term);
-    (void)printf("tree     %s %s   %s %s   %s %s   %s %s   %llu %s\n",
-                 text_count(c->directories, a),
-                 text_plural(c->directories, "directory", "directories"), text_count(c->files, b),
-                 text_plural(c->files, "file", "files"), text_count(c->links, d),
-                 text_plural(c->links, "link", "links"), text_count(c->others, e),
+    (void)printf("tree     %s %s   %s %s   %s %s   %s %s   %llu %s\n", fmt_count(c->directories),
+                 text_plural(c->directories, "directory", "directories"), fmt_count(c->files),
+                 text_plural(c->files, "file", "files"), fmt_count(c->links),
+                 text_plural(c->links, "link", "links"), fmt_count(c->others),
                  text_plural(c->others, "other", "others"), (unsigned long long)c->names,
                  text_plural(c->names, "name", "names"));
     (void)printf("data     %s in files   %s %s   %llu deleted   %llu %s\n",
-                 text_bytes(c->file_bytes, a), text_count(c->chunks, b),
+                 fmt_bytes(c->file_bytes), fmt_count(c->chunks),
                  text_plural(c->chunks, "chunk", "chunks"), (unsigned long long)c->garbage,
                  (unsigned long long)c->orphans, text_plural(c->orphans, "orphan", "orphans"));
     (void)printf("cluster  %llu %s   %llu %s   %llu %s\n", (unsigned long long)c->sessions,

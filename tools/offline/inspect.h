@@ -5,7 +5,7 @@
 
 #include "metaserver/fs/check/fs_check.h"
 #include "metaserver/store/checkpoint_store.h"
-#include "tools/cli/command.h"
+#include "tools/cli/scratch.h"
 
 /* Exit codes: EXIT_GOOD for sound, EXIT_ERROR for findings, EXIT_USAGE for all else. */
 
@@ -14,9 +14,8 @@ command_fn command_log, command_checkpoint, command_db, command_dump;
 enum { INSPECT_PATH_MAX = 4096 };
 
 /* `dir` itself when it holds `mark`, otherwise its directory `inner` (so that a metaserver's data
- * directory will do). False, with a complaint, when neither is. */
-bool inspect_dir(const char *dir, const char *mark, const char *inner,
-                 char ret_path[INSPECT_PATH_MAX]);
+ * directory will do). Dies when neither does. */
+const char *inspect_dir(const char *dir, const char *mark, const char *inner);
 /* The process that holds the lock of the log's directory; 0 = none. By /proc/locks, so that a
  * daemon which starts at this moment is not disturbed. */
 int inspect_owner(int dir_fd);

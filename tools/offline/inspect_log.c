@@ -360,15 +360,13 @@ static int inspect(struct log_look *l, const char *dir)
 
 int command_log(const struct arguments *a)
 {
-    char dir[INSPECT_PATH_MAX];
+    const char *dir = inspect_dir(a->words[0], "identity", "log");
     struct log_look l = {.json = a->is_json,
                          .show_batches = option_given(a, "batches"),
                          .show_entries = option_given(a, "entries")};
-    if (!inspect_dir(a->words[0], "identity", "log", dir))
-        return EXIT_USAGE;
     l.dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (l.dir_fd < 0)
-        return complain_text(EXIT_USAGE, "%s: %s", dir, strerror(errno));
+        die(EXIT_USAGE, "%s: %s", dir, strerror(errno));
     int code = inspect(&l, dir);
     log_listing_release(&l.listing);
     free(l.image);

@@ -70,17 +70,16 @@ static json_t *rows_json(const struct row_counts *c)
 
 static void print_rows(const struct row_counts *c)
 {
-    char text[TEXT_SIZE];
     uint64_t known = 0;
-    (void)printf("rows     %s:", text_count(c->rows, text));
+    (void)printf("rows     %s:", fmt_count(c->rows));
     for (unsigned i = 0; i < sizeof tables; i++) {
         uint64_t count = c->by_table[tables[i]];
         known += count;
         if (count)
-            (void)printf("  %s %s", name_of(tables[i]).text, text_count(count, text));
+            (void)printf("  %s %s", name_of(tables[i]).text, fmt_count(count));
     }
     if (known != c->rows)
-        (void)printf("  unknown %s", text_count(c->rows - known, text));
+        (void)printf("  unknown %s", fmt_count(c->rows - known));
     (void)putchar('\n');
 }
 
@@ -113,7 +112,7 @@ int inspect_load(int fd, struct kv *kv, struct checkpoint_facts *ret_facts, stru
 static void print_facts(const char *path, const struct checkpoint_facts *f,
                         const struct row_counts *rows, bool json, const char *verdict)
 {
-    char cluster[UUID_TEXT_SIZE], a[TEXT_SIZE], b[TEXT_SIZE];
+    char cluster[UUID_TEXT_SIZE];
     uuid_format(&f->cluster, cluster);
     if (json) {
         json_print_line(
@@ -130,7 +129,7 @@ static void print_facts(const char *path, const struct checkpoint_facts *f,
         (void)printf("of       m%u of cluster %s   index %llu   term %llu\n", f->node, cluster,
                      (unsigned long long)f->id.index, (unsigned long long)f->id.term);
     (void)printf("blocks   %llu good   %s, unpacked %s\n", (unsigned long long)f->block_count,
-                 text_bytes(f->file_bytes, a), text_bytes(f->raw_bytes, b));
+                 fmt_bytes(f->file_bytes), fmt_bytes(f->raw_bytes));
     print_rows(rows);
     (void)printf("verdict  %s\n", verdict);
 }
@@ -173,9 +172,7 @@ static int inspect_file(const char *path, bool check, bool json)
     (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
     row_sink_init(&sink, count_row, &rows);
     int status = inspect_load(fd, &sink.kv, &facts, &why);
-    char verdict[sizeof why.text + 16];
-    (void)snprintf(verdict, sizeof verdict, "%s%s", status ? "FAULTY: " : "clean", why.text);
-    print_facts(path, &facts, &rows, json, verdict);
+    print_facts(path, &facts, &rows, json, fmt("%s%s", status ? "FAULTY: " : "clean", why.text));
     int code = status ? EXIT_ERROR : EXIT_GOOD;
     if (status == 0 && check)
         code = check_loaded(fd, json, &why);
@@ -227,12 +224,11 @@ static int inspect_all(const char *dir, bool check, bool json)
 
 int command_checkpoint(const struct arguments *a)
 {
-    char dir[INSPECT_PATH_MAX];
     struct stat st;
     bool json = a->is_json, check = option_given(a, "check");
     if (stat(a->words[0], &st) == 0 && S_ISREG(st.st_mode))
         return inspect_file(a->words[0], check, json);
-    (void)snprintf(dir, sizeof dir, "%s/checkpoints", a->words[0]);
+    const char *dir = fmt("%s/checkpoints", a->words[0]);
     bool is_data_dir = stat(dir, &st) == 0 && S_ISDIR(st.st_mode);
     return inspect_all(is_data_dir ? dir : a->words[0], check, json);
 }
@@ -241,33 +237,25 @@ int command_checkpoint(const struct arguments *a)
 
 /* Takes a shared lock on the log directory, which a running metaserver locks exclusively. This tool
  * reads without LMDB's own locks, so a writer could reuse pages while they are read. Returns the
- * descriptor that holds the lock, or -1 after printing an error. */
+ * descriptor that holds the lock. */
 static int lock_out_metaserver(const char *database)
 {
-    char path[INSPECT_PATH_MAX + 16];
-    (void)snprintf(path, sizeof path, "%s/../log", database);
+    const char *path = fmt("%s/../log", database);
     int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0 && errno == ENOENT) {
-        (void)complain_text(
-            EXIT_USAGE,
+    if (fd < 0 && errno == ENOENT)
+        die(EXIT_USAGE,
             "%s: cannot tell whether a metaserver is using it, because ../log does not exist\n"
             "  try: the metaserver's data directory",
             database);
-        return -1;
-    }
     if (fd >= 0 && flock(fd, LOCK_SH | LOCK_NB) == 0)
         return fd;
     int owner = fd >= 0 ? inspect_owner(fd) : 0;
     if (owner)
-        (void)complain_text(EXIT_USAGE,
-                            "%s is in use by process %d, so it cannot be read safely\n"
-                            "  try: cairn fsck while the metaserver is running, or stop it first",
-                            database, owner);
-    else
-        (void)complain_text(EXIT_USAGE, "%s: %s", path, strerror(errno));
-    if (fd >= 0)
-        (void)close(fd);
-    return -1;
+        die(EXIT_USAGE,
+            "%s is in use by process %d, so it cannot be read safely\n"
+            "  try: cairn fsck while the metaserver is running, or stop it first",
+            database, owner);
+    die(EXIT_USAGE, "%s: %s", path, strerror(errno));
 }
 
 /* Handles SIGBUS. LMDB maps its file into memory, so a read error arrives as that signal. */
@@ -284,10 +272,8 @@ static void on_bad_page(int signal_number)
 
 static int open_database(const char *dir, struct kv **ret_kv)
 {
-    char path[INSPECT_PATH_MAX + 16];
     struct stat st;
-    (void)snprintf(path, sizeof path, "%s/data.mdb", dir);
-    if (stat(path, &st) != 0)
+    if (stat(fmt("%s/data.mdb", dir), &st) != 0)
         return err_from_errno(errno);
     (void)signal(SIGBUS, on_bad_page);
     return kv_lmdb_open_read(dir, (uint64_t)st.st_size, ret_kv);
@@ -324,14 +310,9 @@ static int inspect_database(const char *dir, bool json)
 
 int command_db(const struct arguments *a)
 {
-    char dir[INSPECT_PATH_MAX];
-    bool json = a->is_json;
-    if (!inspect_dir(a->words[0], "data.mdb", "database", dir))
-        return EXIT_USAGE;
+    const char *dir = inspect_dir(a->words[0], "data.mdb", "database");
     int lock_fd = lock_out_metaserver(dir);
-    if (lock_fd < 0)
-        return EXIT_USAGE;
-    int code = inspect_database(dir, json);
+    int code = inspect_database(dir, a->is_json);
     (void)close(lock_fd);
     return code;
 }

@@ -7,25 +7,25 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/base/xalloc.h"
 #include "admin/text/json.h"
 #include "admin/text/text.h"
 #include "admin/requests/path.h"
 #include "admin/report/snapshots.h"
+#include "tools/cli/scratch.h"
 
 #include "common/base/banned.h"
 
 struct version {
     struct wire_attr attr; /* size, mode and times */
     size_t order;          /* in which it was found */
-    char *path;
+    const char *path;
 };
 
 struct search {
     struct blocking_client *files;
     const char *entrance, *rest; /* ".../SNAP_DIR", and the way from its directory to the file */
     int failure;                 /* the first error that may hide a version */
-    struct bytes found;          /* struct version */
+    struct bytes *found;         /* struct version */
 };
 
 static int64_t ns_of(struct timespec t)
@@ -74,14 +74,14 @@ bool versions_has_own(struct blocking_client *files, const char *path)
 static void try_snapshot(void *arg, const struct client_dirent *entry)
 {
     struct search *s = arg;
-    struct version v = {.order = s->found.size};
+    struct version v = {.order = s->found->size};
     char path[PATH_MAX];
     int size = snprintf(path, sizeof path, "%s/%.*s%s", s->entrance, (int)entry->name.size,
                         (const char *)entry->name.data, s->rest);
     if (size >= PATH_MAX || !look(s, path, &v.attr))
         return;
-    v.path = xstrdup(path);
-    bytes_append(&s->found, &v, sizeof v);
+    v.path = fmt("%s", path);
+    bytes_append(s->found, &v, sizeof v);
 }
 
 static void search_entrance(struct search *s)
@@ -135,7 +135,7 @@ static int newest_first(const void *left, const void *right)
 
 static void print_one(const struct search *s, const struct version *v, json_t *rows)
 {
-    char time[TEXT_SIZE], size[TEXT_SIZE];
+    char time[TEXT_SIZE];
     (void)snapshots_time_text(v->attr.mtime_ns, time);
     if (rows)
         (void)json_array_append_new(rows, json_pack("{s:o s:s s:o}", "path",
@@ -143,36 +143,31 @@ static void print_one(const struct search *s, const struct version *v, json_t *r
                                                     time, "bytes", json_of_number(v->attr.size)));
     else
         text_print_line(stdout, "%-20s  %10s  %s%s", time,
-                        S_ISDIR(v->attr.mode) ? "directory" : text_bytes(v->attr.size, size),
+                        S_ISDIR(v->attr.mode) ? "directory" : fmt_bytes(v->attr.size),
                         s->files ? "cairn:" : "", v->path);
 }
 
 int versions_print(struct blocking_client *files, const char *path, bool is_json)
 {
-    struct search s = {.files = files};
+    struct search s = {.files = files, .found = scratch_bytes()};
     char here[PATH_MAX], whole[PATH_MAX];
     bool is_relative =
         *path != '/' && getcwd(here, sizeof here) && place_join(here, path, whole) == 0;
     search_up(&s, is_relative ? whole : path);
-    struct version *all = (void *)s.found.data;
-    size_t count = s.found.size / sizeof *all;
-    if (count == 0 || s.failure != 0) {
-        for (size_t i = 0; i < count; i++)
-            free(all[i].path);
-        bytes_release(&s.found);
-        return s.failure != 0 ? s.failure : -ERR_NO_ENTRY;
-    }
+    struct version *all = (void *)s.found->data;
+    size_t count = s.found->size / sizeof *all;
+    if (s.failure != 0)
+        return s.failure;
+    if (count == 0)
+        return -ERR_NO_ENTRY;
     json_t *rows = is_json ? json_array() : NULL;
     qsort(all, count, sizeof *all, newest_first);
     if (!is_json)
         (void)printf("%-20s  %10s  PATH\n", "MODIFIED", "SIZE");
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < count; i++)
         if (i == 0 || all[i].attr.ctime_ns != all[i - 1].attr.ctime_ns)
             print_one(&s, &all[i], rows);
-        free(all[i].path);
-    }
     if (rows)
         json_print(json_pack("{s:o}", "versions", rows));
-    bytes_release(&s.found);
     return 0;
 }
