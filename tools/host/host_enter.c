@@ -7,13 +7,13 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/base/xalloc.h"
 #include "common/net/loop.h"
 #include "admin/text/text.h"
 #include "admin/requests/admin.h"
 #include "admin/requests/member.h"
 #include "admin/requests/meta_change.h"
 #include "admin/requests/targets.h"
+#include "tools/cli/ask.h"
 #include "tools/host/host_disks.h"
 #include "tools/host/host_place.h"
 
@@ -178,7 +178,7 @@ static bool is_up(const struct rec_target_status *t)
 }
 
 /* Operators drain and remove servers by name. */
-static int check_name(const struct host *h, const struct msg_status_r *s)
+static void check_name(const struct host *h, const struct msg_status_r *s)
 {
     struct rec_target_status t;
     struct rec_meta_status m;
@@ -190,64 +190,55 @@ static int check_name(const struct host *h, const struct msg_status_r *s)
         if (m.up && m.metadata_only && !is_own_address(h, m.address) &&
             is_named(m.machine, h->name))
             namesake = m.address;
-    if (namesake.size == 0)
-        return EXIT_GOOD;
-    return complain_text(
-        EXIT_REFUSED,
-        "the server at %.*s is also named %s\n"
-        "  rename this machine with hostnamectl hostname NAME, then run this command again",
-        (int)namesake.size, (const char *)namesake.data, h->name);
+    if (namesake.size > 0)
+        die(EXIT_REFUSED,
+            "the server at %.*s is also named %s\n"
+            "  rename this machine with hostnamectl hostname NAME, then run this command again",
+            (int)namesake.size, (const char *)namesake.data, h->name);
 }
 
-static int check_no_disks(const struct host *h, const struct msg_status_r *s)
+static void check_no_disks(const struct host *h, const struct msg_status_r *s)
 {
     struct rec_target_status t;
     for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);)
         if (t.state != TARGET_OUT && is_own_address(h, t.address))
-            return complain_text(
-                EXIT_REFUSED,
+            die(EXIT_REFUSED,
                 "refused: this machine still has a disk in the cluster\n"
                 "  first run: sudo cairn server drain %s --wait && sudo cairn server remove %s",
                 h->name, h->name);
-    return EXIT_GOOD;
 }
 
 /* While another server is away, this one gets copies until its disk is full. */
-static int check_system_disk(const struct msg_status_r *s)
+static void check_system_disk(const struct msg_status_r *s)
 {
     enum { TIMES_SMALLER = 4 };
     struct rec_target_status t;
-    char own[TEXT_SIZE];
     uint64_t bytes = host_system_disk_bytes();
     bool is_small = s->targets.count > 0;
     for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);)
         is_small = is_small && !slice_equal(t.directory, slice_str(HOST_CHUNKS)) &&
                    t.figures.bytes_total / TIMES_SMALLER > bytes;
-    if (!is_small)
-        return EXIT_GOOD;
-    return complain_text(EXIT_REFUSED,
-                         "refused: without --disk, file data would fill the system disk of %s, "
-                         "because the other servers have much larger disks\n"
-                         "  to store files here: --disk DIRECTORY\n"
-                         "  to use this machine only for quorum: --metadata-only",
-                         text_bytes(bytes, own));
+    if (is_small)
+        die(EXIT_REFUSED,
+            "refused: without --disk, file data would fill the system disk of %s, "
+            "because the other servers have much larger disks\n"
+            "  to store files here: --disk DIRECTORY\n"
+            "  to use this machine only for quorum: --metadata-only",
+            fmt_bytes(bytes));
 }
 
-static int with_status(const struct host *h,
-                       int (*judge)(const struct host *h, const struct msg_status_r *s))
+/* The status of this machine's cluster. The connection ends at once. */
+static const struct msg_status_r *fetch_own_status(void)
 {
     struct blocking_client *client;
-    struct bytes bytes = {0};
-    struct msg_status_r s;
+    struct msg_status_r *s = scratch(sizeof *s);
     struct err_text why = {""};
-    int code = connect_admin(CLIENT_DIR_DEFAULT, &client);
-    if (code != EXIT_GOOD)
-        return code;
-    int status = status_fetch(client, &bytes, &s, &why);
-    code = status ? complain(status, "cannot get the cluster status (%s)", why.text) : judge(h, &s);
-    bytes_release(&bytes);
+    exit_if_failed(connect_admin(CLIENT_DIR_DEFAULT, &client));
+    int status = status_fetch(client, scratch_bytes(), s, &why);
     (void)blocking_stop(client);
-    return code;
+    if (status != 0)
+        die_of(status, "cannot get the cluster status (%s)", why.text);
+    return s;
 }
 
 static bool is_blank(const struct host *h, unsigned disk)
@@ -259,37 +250,32 @@ static bool is_blank(const struct host *h, unsigned disk)
 
 static int check_new_disks(const struct host *h, const struct msg_status_r *s, bool will_go)
 {
-    const char **blank = xcalloc(h->disk_count + 1, sizeof *blank);
+    const char **blank = scratch((h->disk_count + 1) * sizeof *blank);
     unsigned count = 0;
     for (unsigned i = 0; i < h->disk_count; i++)
         if (will_go || is_blank(h, i))
             blank[count++] = h->disks[i];
-    int code = class_check_new(h->choice, blank, count, s);
-    free(blank);
-    return code;
+    return class_check_new(h->choice, blank, count, s);
 }
 
 static int check_machine(const struct host *h, const struct msg_status_r *s, bool will_go)
 {
     bool is_new = will_go || !host_has_chunkserver();
-    int code = check_name(h, s);
-    if (code == EXIT_GOOD && h->is_metadata_only)
-        return check_no_disks(h, s);
-    if (code == EXIT_GOOD && is_new)
-        code = zone_check_new(&h->place, s);
-    if (code == EXIT_GOOD && is_new && h->disk_count == 0)
-        code = check_system_disk(s);
-    return code == EXIT_GOOD ? check_new_disks(h, s, will_go) : code;
-}
-
-static int judge_machine(const struct host *h, const struct msg_status_r *s)
-{
-    return check_machine(h, s, false);
+    check_name(h, s);
+    if (h->is_metadata_only) {
+        check_no_disks(h, s);
+        return EXIT_GOOD;
+    }
+    if (is_new)
+        zone_check_new(&h->place, s);
+    if (is_new && h->disk_count == 0)
+        check_system_disk(s);
+    return check_new_disks(h, s, will_go);
 }
 
 int enter_check(const struct host *h)
 {
-    return with_status(h, judge_machine);
+    return check_machine(h, fetch_own_status(), false);
 }
 
 static int ask_status(const struct client_cluster *cluster, struct bytes *bytes,
@@ -308,33 +294,32 @@ static int ask_status(const struct client_cluster *cluster, struct bytes *bytes,
 
 int enter_check_new(const struct host *h, const struct client_cluster *cluster, bool will_go)
 {
-    struct bytes bytes = {0};
+    struct bytes *bytes = scratch_bytes();
     struct msg_status_r s;
     struct err_text why = {""};
     uint64_t end = loop_now_ms() + ENTER_MS;
     int status;
-    while (may_come_back(status = ask_status(cluster, &bytes, &why)) && loop_now_ms() < end)
+    while (may_come_back(status = ask_status(cluster, bytes, &why)) && loop_now_ms() < end)
         (void)usleep(POLL_US);
     if (status == 0)
-        status = decode_status_r(bytes_slice(&bytes), &s);
-    int code = status ? complain(status, "cannot get the cluster status (%s)", why.text)
-                      : check_machine(h, &s, will_go);
-    bytes_release(&bytes);
-    return code;
+        status = decode_status_r(bytes_slice(bytes), &s);
+    if (status != 0)
+        die_of(status, "cannot get the cluster status (%s)", why.text);
+    return check_machine(h, &s, will_go);
 }
 
 int enter_check_alone(const struct host *h, bool will_go)
 {
     struct err_text why = {""};
-    int code = zone_check(&h->place, h->name, !will_go && host_has_chunkserver());
-    if (code != EXIT_GOOD || h->is_metadata_only)
-        return code;
+    zone_check(&h->place, h->name, !will_go && host_has_chunkserver());
+    if (h->is_metadata_only)
+        return EXIT_GOOD;
     if (!will_go && host_check_chunk(h, &why) != 0)
-        return complain_text(EXIT_REFUSED, "%s", why.text);
+        die(EXIT_REFUSED, "%s", why.text);
     return check_new_disks(h, &(struct msg_status_r){.level = 0}, will_go);
 }
 
-static int say_role(const struct host *h, const struct msg_status_r *s)
+static void say_role(const struct host *h, const struct msg_status_r *s)
 {
     struct rec_meta_status m;
     unsigned voters = 0;
@@ -346,16 +331,15 @@ static int say_role(const struct host *h, const struct msg_status_r *s)
                      "that this one replaces:\n"
                      "  sudo cairn server retire NAME\n",
                      voters, voters - 1);
-    return EXIT_GOOD;
 }
 
 int enter_no_chunks(const struct host *h)
 {
     struct err_text why = {""};
-    int status =
-        host_end_chunkserver(h, &why); /* one that was removed would join at the next boot */
-    return status ? complain_text((enum exit_code)exit_of(status), "%s", why.text)
-                  : with_status(h, say_role);
+    /* One that was removed would join at the next boot. */
+    die_if_error(host_end_chunkserver(h, &why), &why);
+    say_role(h, fetch_own_status());
+    return EXIT_GOOD;
 }
 
 /* ---- chunks ---- */

@@ -1,6 +1,7 @@
 /* Makes this machine's daemons part of the cluster in /etc/cairn. A daemon counts as joined only
  * when another server has connected to it: a firewall may block incoming connections (S25). One
- * thread. The functions print, and return exit codes. */
+ * thread. The functions print, and return exit codes. Those that only check, and enter_no_chunks,
+ * may also die (tools/cli/scratch.h), because they leave nothing to undo. */
 #ifndef CAIRN_TOOLS_HOST_HOST_ENTER_H
 #define CAIRN_TOOLS_HOST_HOST_ENTER_H
 

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "common/base/dir.h"
+#include "tools/cli/scratch.h"
 #include "tools/host/host.h"
 
 #include "common/base/banned.h"
@@ -39,22 +40,20 @@ bool zone_host_text(const struct zone_choice *c, const char *server, char ret_te
                     c->rack[0] ? c->rack : "default", server) < ZONE_HOST_SIZE;
 }
 
-int zone_check(const struct zone_choice *c, const char *server, bool is_configured)
+void zone_check(const struct zone_choice *c, const char *server, bool is_configured)
 {
     char host[ZONE_HOST_SIZE] = "";
     if (!zone_host_text(c, server, host))
-        return complain_text(EXIT_USAGE,
-                             "the names of the zone, the rack and this machine are too long; "
-                             "together they may have %d characters",
-                             ZONE_HOST_SIZE - 3);
+        die(EXIT_USAGE,
+            "the names of the zone, the rack and this machine are too long; "
+            "together they may have %d characters",
+            ZONE_HOST_SIZE - 3);
     if (c->is_named && is_configured && !host_has_domain(host))
-        return complain_text(
-            EXIT_REFUSED,
+        die(EXIT_REFUSED,
             "this server already has another zone or rack, or has none\n"
             "  to change that, set host = %s in the section [node] of " CLIENT_DIR_DEFAULT
             "/chunkserver.conf, restart cairn-chunkserver, and repeat this command",
             host);
-    return EXIT_GOOD;
 }
 
 int zone_store(const struct zone_choice *c)
@@ -73,16 +72,15 @@ int zone_store(const struct zone_choice *c)
     return status ? complain_text((enum exit_code)exit_of(status), "%s", why.text) : EXIT_GOOD;
 }
 
-int zone_check_new(const struct zone_choice *c, const struct msg_status_r *s)
+void zone_check_new(const struct zone_choice *c, const struct msg_status_r *s)
 {
     struct rec_target_status t;
     for (struct slice at = s->targets.raw; !c->zone[0] && rec_target_status_next(&at, &t);) {
         struct slice zone = zone_of_host(t.host);
         if (zone.size > 0)
-            return complain_text(EXIT_REFUSED,
-                                 "refused: the cluster has zones, such as %.*s, so this server "
-                                 "needs one, too\n  add: --zone NAME",
-                                 (int)zone.size, (const char *)zone.data);
+            die(EXIT_REFUSED,
+                "refused: the cluster has zones, such as %.*s, so this server "
+                "needs one, too\n  add: --zone NAME",
+                (int)zone.size, (const char *)zone.data);
     }
-    return EXIT_GOOD;
 }

@@ -1,5 +1,5 @@
 /* The zone and the rack of this machine, as `cluster init` and `join` take them. One thread. The
- * functions print, and return exit codes. */
+ * checks die (tools/cli/scratch.h). The other functions print, and return exit codes. */
 #ifndef CAIRN_TOOLS_HOST_HOST_ZONE_H
 #define CAIRN_TOOLS_HOST_HOST_ZONE_H
 
@@ -30,11 +30,11 @@ bool zone_host_text(const struct zone_choice *choice, const char *server,
                     char ret_text[ZONE_HOST_SIZE]);
 /* `server` is the name of this machine's chunkserver. If that `is_configured`, it refuses options
  * that contradict the configuration. */
-int zone_check(const struct zone_choice *choice, const char *server, bool is_configured);
+void zone_check(const struct zone_choice *choice, const char *server, bool is_configured);
 /* Writes /etc/cairn/zone. */
 int zone_store(const struct zone_choice *choice);
 /* For a new chunkserver. Refuses one without a zone if the cluster has zones, because it would
  * count as a zone of its own. */
-int zone_check_new(const struct zone_choice *choice, const struct msg_status_r *s);
+void zone_check_new(const struct zone_choice *choice, const struct msg_status_r *s);
 
 #endif
