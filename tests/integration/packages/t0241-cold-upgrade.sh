@@ -1,6 +1,7 @@
 #!/bin/bash
 # The last release has cooled large, small, sparse, cloned and truncated files, and a snapshot has them. After the upgrade they move into
 # singles under a reader. A backup from before the upgrade then restores, although none of the parts that it names is left.
+# So does one from before the last release has cooled its files.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0241-cold-upgrade
 last=${CAIRN_LAST:-$work/last}
@@ -25,6 +26,13 @@ sums() { (cd "$M/archive" && md5sum ./* .snap/night/*); }
 is_unchanged() { sums | diff "$work/sums" -; }
 # The name of a part ends with its generation, which is 0 for a bundle.
 old_parts() { find "$D"/c?/data -path '*/18-*/*' -not -path '*/trash/*' -type f -not -name '*.0'; }
+restore() {
+    "$cairn" umount "$M" || return
+    for meta in "$D"/m[0-9]*; do "$cairn" dev kill "${meta##*/}" && rm -r "$meta/data" || return; done
+    "$new" meta restore "$D"/backup/*.backup || return
+    [ "$cairn" = "$new" ] || "$old" dev kill all || return
+    "$new" dev up --dir "$D" --mount "$M"
+}
 has_no_old_parts() { [ -z "$(old_parts)" ]; }
 
 cairn=$old
@@ -55,12 +63,23 @@ echo "# cooling has written $old_bytes bytes with the last release, and $new_byt
 check "with at most a tenth more bytes" test $((new_bytes > 0 && new_bytes * 10 <= old_bytes * 11)) = 1
 check "the metadata is sound" "$new" fsck
 
-"$new" umount "$M"
-for meta in "$D"/m[0-9]*; do "$new" dev kill "${meta##*/}" > /dev/null; rm -r "$meta/data"; done
-check "the backup from before the upgrade is restored" "$new" meta restore "$D"/backup/*.backup
-[ $failed_steps -eq 0 ] || exit 1
-cluster_up
+check "the backup from before the upgrade is restored" restore
 check "with all files, and the snapshot" is_unchanged
 check "no file is damaged" "$new" damage ls
 check "R29: older mounts stay out" says 'Clients older than' "$new" upgrade
 check "that metadata is sound" "$new" fsck
+
+cluster_down
+rm -r "$D"
+cairn=$old
+few_shards 64 --chunk 3
+cluster_up
+check "E11: the last release has warm files" eval 'fill "$M/archive" && "$old" snapshot create "$M/archive" night'
+sums > "$work/sums"
+check "and their backup" "$old" meta backup "$D/backup"
+check "it cools them" cool "$old" "$M/archive"
+check "and deletes the replicas" wait_for 60 sh -c "'$old' status -o json | grep -q '\"deletes_pending\": 0'"
+check "this release restores that backup" restore
+cairn=$new
+check "with all files" is_unchanged
+check "and none is damaged" "$new" damage ls
