@@ -1,10 +1,12 @@
-/* cairn mirror: a second site (docs/guide/second-site.md). */
+/* cairn mirror follow, status, run, verify, switchover, failover and end: the commands for a second
+ * site (docs/guide/second-site.md). This file parses their options and prints their results.
+ * tools/mirror changes the roles, and services/mirror copies and compares. */
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "common/base/conf.h"
+#include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
 #include "transfer/transfer.h"
 #include "tools/host/join_key.h"
@@ -27,26 +29,22 @@ enum {
     LOCK_WAIT_S = 45, /* the session of a killed round lasts 30 s */
 };
 
-typedef int site_command_fn(const struct arguments *a, struct site *own);
-
-static int open_own(const struct arguments *a, struct site *own)
+static void close_site(void *site)
 {
-    char cluster[CLUSTER_TEXT_MAX];
-    struct err_text why = {""};
-    int code = cluster_of(a, cluster);
-    int status = code == EXIT_GOOD ? site_open(own, cluster, &why) : 0;
-    return status ? complain_text((enum exit_code)exit_of(status), "%s: %s", cluster, why.text)
-                  : code;
+    site_close(site);
 }
 
-static int with_site(const struct arguments *a, site_command_fn *then)
+/* Opens the cluster that the command means, until the command ends. */
+static struct site *open_own_site(const struct arguments *a)
 {
-    struct site own = {.admin = NULL};
-    int code = open_own(a, &own);
-    if (code == EXIT_GOOD)
-        code = then(a, &own);
-    site_close(&own);
-    return code;
+    const char *cluster = command_cluster(a);
+    struct site *own = scratch(sizeof *own);
+    struct err_text why = {""};
+    scratch_defer(close_site, own);
+    int status = site_open(own, cluster, &why);
+    if (status != 0)
+        die(exit_of(status), "%s: %s", cluster, why.text);
+    return own;
 }
 
 /* ---- follow ---- */
@@ -57,81 +55,75 @@ static bool is_within(const char *path, const char *dir)
     return strncmp(path, dir, size) == 0 && (path[size] == '\0' || path[size] == '/' || size == 1);
 }
 
-static int parse_paths(const struct arguments *a, struct bytes *ret_paths)
+static bool is_plain_path(const char *path)
 {
+    size_t size = strlen(path);
+    if (*path != '/' || (size > 1 && path[size - 1] == '/') || strchr(path, '\n'))
+        return false;
+    return !strstr(path, "//") && !strstr(path, "/./") && !strstr(path, "/../") &&
+           !place_is_dots(path);
+}
+
+/* The directories of --only, one on each line. */
+static struct slice parse_paths(const struct arguments *a)
+{
+    struct bytes *paths = scratch_bytes();
     for (unsigned i = 0; i < a->repeated_count; i++) {
         const char *path = a->repeated[i].value;
-        size_t size = strlen(path);
-        if (*path != '/' || (size > 1 && path[size - 1] == '/') || strchr(path, '\n') ||
-            strstr(path, "//") || strstr(path, "/./") || strstr(path, "/../") ||
-            place_is_dots(path))
-            return complain_text(
-                EXIT_USAGE,
+        if (!is_plain_path(path))
+            die(EXIT_USAGE,
                 "--only takes a plain path from the root of the cluster, such as /home");
-        for (unsigned other = 0; other < i; other++)
-            if (is_within(path, a->repeated[other].value) ||
-                is_within(a->repeated[other].value, path))
-                return complain_text(EXIT_USAGE, "%s and %s are nested", a->repeated[other].value,
-                                     path);
-        bytes_append(ret_paths, path, size);
-        put_u8(ret_paths, '\n');
+        for (unsigned k = 0; k < i; k++) {
+            const char *earlier = a->repeated[k].value;
+            if (is_within(path, earlier) || is_within(earlier, path))
+                die(EXIT_USAGE, "%s and %s are nested", earlier, path);
+        }
+        bytes_append(paths, path, strlen(path));
+        put_u8(paths, '\n');
     }
-    return ret_paths->size <= MIRROR_PATHS_MAX
-               ? EXIT_GOOD
-               : complain_text(EXIT_USAGE, "the paths are too long");
+    if (paths->size > MIRROR_PATHS_MAX)
+        die(EXIT_USAGE, "the paths are too long");
+    return bytes_slice(paths);
 }
 
-static int parse_retention(const struct arguments *a, struct follow_order *o)
+static uint16_t parse_kept_count(const struct arguments *a, const char *name)
 {
-    static const char *const names[] = {"hourly", "daily", "weekly", "monthly"};
-    uint16_t *counts[] = {&o->retention.hourly, &o->retention.daily, &o->retention.weekly,
-                          &o->retention.monthly};
     struct err_text why;
-    for (unsigned i = 0, count; i < sizeof names / sizeof *names; i++) {
-        if (option_number(a, names[i], 0, 0, SCHEDULE_KEPT_MAX, &count, &why) != 0)
-            return complain_text(EXIT_USAGE, "%s", why.text);
-        *counts[i] = option_given(a, names[i]) ? (uint16_t)count : COUNT_NOT_GIVEN;
-    }
-    return EXIT_GOOD;
+    unsigned count;
+    die_if_error(option_number(a, name, 0, 0, SCHEDULE_KEPT_MAX, &count, &why), &why);
+    return option_given(a, name) ? (uint16_t)count : COUNT_NOT_GIVEN;
 }
 
-static int parse_follow(const struct arguments *a, struct follow_order *o, struct bytes *paths)
+static struct follow_order parse_follow(const struct arguments *a)
 {
     const char *every = option_text(a, "every"), *rate = option_text(a, "bwlimit");
-    o->has_rate = rate != NULL;
-    o->adopts = option_given(a, "adopt");
-    o->is_confirmed = option_given(a, "yes");
+    struct follow_order order = {.has_rate = rate != NULL,
+                                 .adopts = option_given(a, "adopt"),
+                                 .is_confirmed = option_given(a, "yes")};
     struct err_text why;
     uint64_t every_ms = 0;
     if (every && (conf_parse_time(every, &every_ms, &why) != 0 ||
                   every_ms / 1000 < MIRROR_EVERY_MIN_S || every_ms / 1000 > EVERY_MAX_S))
-        return complain_text(EXIT_USAGE, "--every takes a time from 10s to 31d, such as 15m");
-    if (rate && rate_parse(rate, &o->rate_max, &why) != 0)
-        return complain_text(EXIT_USAGE, "--bwlimit: %s", why.text);
-    o->every_s = (uint32_t)(every_ms / 1000);
-    int code = parse_retention(a, o);
-    if (code == EXIT_GOOD)
-        code = parse_paths(a, paths);
-    o->paths = bytes_slice(paths);
-    return code;
+        die(EXIT_USAGE, "--every takes a time from 10s to 31d, such as 15m");
+    if (rate && rate_parse(rate, &order.rate_max, &why) != 0)
+        die(EXIT_USAGE, "--bwlimit: %s", why.text);
+    order.every_s = (uint32_t)(every_ms / 1000);
+    order.retention.hourly = parse_kept_count(a, "hourly");
+    order.retention.daily = parse_kept_count(a, "daily");
+    order.retention.weekly = parse_kept_count(a, "weekly");
+    order.retention.monthly = parse_kept_count(a, "monthly");
+    order.paths = parse_paths(a);
+    return order;
 }
 
 static int run_follow(const struct arguments *a)
 {
     char line[JOIN_LINE_SIZE];
-    struct follow_order o = {.line = a->word_count ? line : NULL};
-    struct site own = {.admin = NULL};
-    struct bytes paths = {0};
-    int code = o.line ? join_line_take(a->words[0], line) : EXIT_GOOD; /* before any wait */
-    if (code == EXIT_GOOD)
-        code = parse_follow(a, &o, &paths);
-    if (code == EXIT_GOOD)
-        code = open_own(a, &own);
-    if (code == EXIT_GOOD)
-        code = mirror_follow(&own, &o);
-    site_close(&own);
-    bytes_release(&paths);
-    return code;
+    if (a->word_count > 0)
+        exit_if_failed(join_line_take(a->words[0], line)); /* before any wait */
+    struct follow_order order = parse_follow(a);
+    order.line = a->word_count > 0 ? line : NULL;
+    return mirror_follow(open_own_site(a), &order);
 }
 
 const struct command command_mirror_follow = {
@@ -163,25 +155,18 @@ const struct command command_mirror_follow = {
 
 static int run_status(const struct arguments *a)
 {
-    char cluster[CLUSTER_TEXT_MAX];
-    struct blocking_client *admin;
     struct msg_status_r s;
-    struct bytes bytes = {0};
     struct err_text why = {""};
-    int code = cluster_of(a, cluster);
-    if (code != EXIT_GOOD || (code = connect_admin(cluster, &admin)) != EXIT_GOOD)
-        return code;
-    int status = status_fetch(admin, &bytes, &s, &why);
-    (void)blocking_stop(admin);
-    if (status == 0 && a->is_json)
+    struct blocking_client *admin = command_admin(a);
+    die_if_error(status_fetch(admin, scratch_bytes(), &s, &why), &why);
+    if (a->is_json)
         json_print(mirrors_json(&s));
-    else if (status == 0 && mirrors_site(&s).role == SITE_PRIMARY && s.standbys.count == 0)
+    else if (mirrors_site(&s).role == SITE_PRIMARY && s.standbys.count == 0)
         (void)printf(
             "primary, without a standby\n  to add one: sudo cairn client add NAME --mirror\n");
-    else if (status == 0)
+    else
         mirrors_print(&s, "");
-    bytes_release(&bytes);
-    return status ? complain_text((enum exit_code)exit_of(status), "%s", why.text) : EXIT_GOOD;
+    return EXIT_GOOD;
 }
 
 const struct command command_mirror_status = {
@@ -197,15 +182,14 @@ const struct command command_mirror_status = {
 
 static int tell_round(const struct mirror *m, uint64_t took_ms)
 {
-    char bytes[TEXT_SIZE], took[TEXT_SIZE], text[MIRRORS_TEXT_SIZE];
+    char text[MIRRORS_TEXT_SIZE];
     struct rec_standby copy = mirrors_own_copy(&m->standby.status);
     if (!mirrors_is_complete(&copy))
         return complain_text(EXIT_PARTIAL, "the standby is up to date, %s: %s",
                              mirrors_gaps_text(&copy, text),
                              *m->failure.text ? m->failure.text : "see: cairn health");
     (void)printf("The standby is up to date: %s compared or copied in %s; %s\n",
-                 text_bytes(m->bytes, bytes), text_duration(took_ms, took),
-                 mirrors_scope_text(&copy, text));
+                 fmt_bytes(m->bytes), fmt_duration(took_ms), mirrors_scope_text(&copy, text));
     return EXIT_GOOD;
 }
 
@@ -215,7 +199,8 @@ static int run_once(const char *cluster)
     struct err_text why = {""};
     uint64_t begun_ms = loop_now_ms();
     int status = mirror_open(&m, &why);
-    status = status ? status : mirror_try_round(&m, &why);
+    if (status == 0)
+        status = mirror_try_round(&m, &why);
     for (unsigned waited_s = 0;
          status == -ERR_LOCKED && waited_s < LOCK_WAIT_S && !run_is_interrupted(); waited_s++) {
         (void)sleep(1);
@@ -231,10 +216,7 @@ static int run_once(const char *cluster)
 
 static int run_run(const struct arguments *a)
 {
-    char cluster[CLUSTER_TEXT_MAX];
-    int code = cluster_of(a, cluster);
-    if (code != EXIT_GOOD)
-        return code;
+    const char *cluster = command_cluster(a);
     run_catch_signals();
     return option_given(a, "once") ? run_once(cluster) : mirror_serve(cluster);
 }
@@ -251,52 +233,51 @@ const struct command command_mirror_run = {
 
 /* ---- verify ---- */
 
-static int verify(const struct arguments *a, struct site *own)
+/* Makes the next round compare all files. Returns false if that has failed. */
+static bool request_full_comparison(struct site *own)
 {
-    char files[TEXT_SIZE], bytes[TEXT_SIZE], when[TEXT_SIZE], scope[MIRRORS_TEXT_SIZE];
-    struct mirror m = {.cluster = own->cluster, .shows_progress = true};
-    struct verdict_of_mirror v = {.files = 0};
     struct err_text why = {""};
-    (void)a;
-    if (own->role.role != SITE_STANDBY)
-        return complain_text(EXIT_REFUSED,
-                             "this cluster is no standby\n  see: cairn mirror status");
-    run_catch_signals();
-    int status = mirror_open(&m, &why);
-    if (status == 0 && (status = mirror_open_source(&m, &why)) == 0)
-        status = mirror_verify(&m, own, &v, &why);
-    mirror_close(&m);
-    if (v.differing > 0) {
-        bool will_compare =
-            site_fetch(own, &why) == 0 && own->role.role == SITE_STANDBY &&
-            site_set(own, own->role, (struct msg_site_set){.voids_pairs = 1}, &why) == 0;
-        return complain_text(EXIT_MISMATCH, "%s %s from the source%s",
-                             text_count(v.differing, files),
-                             text_plural(v.differing, "file differs", "files differ"),
-                             will_compare ? "; the next round compares and repairs all files" : "");
-    }
-    if (status != 0)
-        return complain_and_repeat(status, "the comparison has not finished", &why);
-    if (v.unread > 0)
-        return complain_text(
-            EXIT_PARTIAL, "%s %s not be read\n  run at both sites: cairn damage ls",
-            text_count(v.unread, files), text_plural(v.unread, "file could", "files could"));
-    struct rec_standby copy = {
-        .paths = own->role.paths, .share = own->role.share, .missing = own->role.missing};
-    if (copy.missing != 0)
-        return complain_text(EXIT_PARTIAL,
-                             "the standby equals its source, %s\n  see: cairn mirror status",
-                             mirrors_gaps_text(&copy, scope));
-    (void)printf("The standby equals its source as of %s: %s %s, %s; %s\n",
-                 snapshots_time_text(v.oldest_ns, when), text_count(v.files, files),
-                 text_plural(v.files, "file", "files"), text_bytes(v.bytes, bytes),
-                 mirrors_scope_text(&copy, scope));
-    return EXIT_GOOD;
+    return site_fetch(own, &why) == 0 && own->role.role == SITE_STANDBY &&
+           site_set(own, own->role, (struct msg_site_set){.voids_pairs = 1}, &why) == 0;
 }
 
 static int run_verify(const struct arguments *a)
 {
-    return with_site(a, verify);
+    char when[TEXT_SIZE], scope[MIRRORS_TEXT_SIZE];
+    struct site *own = open_own_site(a);
+    struct mirror m = {.cluster = own->cluster, .shows_progress = true};
+    struct verdict_of_mirror v = {.files = 0};
+    struct err_text why = {""};
+    if (own->role.role != SITE_STANDBY)
+        die(EXIT_REFUSED, "this cluster is no standby\n  see: cairn mirror status");
+    run_catch_signals();
+    int status = mirror_open(&m, &why);
+    if (status == 0)
+        status = mirror_open_source(&m, &why);
+    if (status == 0)
+        status = mirror_verify(&m, own, &v, &why);
+    mirror_close(&m);
+    if (v.differing > 0) {
+        bool will_compare = request_full_comparison(own);
+        die(EXIT_MISMATCH, "%s %s from the source%s", fmt_count(v.differing),
+            text_plural(v.differing, "file differs", "files differ"),
+            will_compare ? "; the next round compares and repairs all files" : "");
+    }
+    if (status != 0)
+        return complain_and_repeat(status, "the comparison has not finished", &why);
+    if (v.unread > 0)
+        die(EXIT_PARTIAL, "%s %s not be read\n  run at both sites: cairn damage ls",
+            fmt_count(v.unread), text_plural(v.unread, "file could", "files could"));
+    struct rec_standby copy = {
+        .paths = own->role.paths, .share = own->role.share, .missing = own->role.missing};
+    if (copy.missing != 0)
+        die(EXIT_PARTIAL, "the standby equals its source, %s\n  see: cairn mirror status",
+            mirrors_gaps_text(&copy, scope));
+    (void)printf("The standby equals its source as of %s: %s %s, %s; %s\n",
+                 snapshots_time_text(v.oldest_ns, when), fmt_count(v.files),
+                 text_plural(v.files, "file", "files"), fmt_bytes(v.bytes),
+                 mirrors_scope_text(&copy, scope));
+    return EXIT_GOOD;
 }
 
 const struct command command_mirror_verify = {
@@ -308,20 +289,16 @@ const struct command command_mirror_verify = {
     .options = {OPTION_CLUSTER},
 };
 
-/* ---- switchover and failover ---- */
-
-static int switchover(const struct arguments *a, struct site *own)
-{
-    if (option_given(a, "undo"))
-        return mirror_undo_switchover(own, option_given(a, "force"), option_given(a, "yes"));
-    if (option_given(a, "force"))
-        return complain_text(EXIT_USAGE, "--force is only for --undo");
-    return mirror_switchover(own, a->word_count ? a->words[0] : NULL);
-}
+/* ---- switchover, failover, end ---- */
 
 static int run_switchover(const struct arguments *a)
 {
-    return with_site(a, switchover);
+    struct site *own = open_own_site(a);
+    if (option_given(a, "undo"))
+        return mirror_undo_switchover(own, option_given(a, "force"), option_given(a, "yes"));
+    if (option_given(a, "force"))
+        die(EXIT_USAGE, "--force is only for --undo");
+    return mirror_switchover(own, a->word_count ? a->words[0] : NULL);
 }
 
 const struct command command_mirror_switchover = {
@@ -338,17 +315,13 @@ const struct command command_mirror_switchover = {
                 OPTION_YES},
 };
 
-static int failover(const struct arguments *a, struct site *own)
-{
-    return mirror_failover(own, &(struct failover_order){.snapshot = option_text(a, "snapshot"),
-                                                         .is_forced = option_given(a, "force"),
-                                                         .is_confirmed = option_given(a, "yes"),
-                                                         .is_dry = option_given(a, "dry-run")});
-}
-
 static int run_failover(const struct arguments *a)
 {
-    return with_site(a, failover);
+    struct failover_order order = {.snapshot = option_text(a, "snapshot"),
+                                   .is_forced = option_given(a, "force"),
+                                   .is_confirmed = option_given(a, "yes"),
+                                   .is_dry = option_given(a, "dry-run")};
+    return mirror_failover(open_own_site(a), &order);
 }
 
 const struct command command_mirror_failover = {
@@ -367,15 +340,9 @@ const struct command command_mirror_failover = {
                 OPTION_YES},
 };
 
-static int end(const struct arguments *a, struct site *own)
-{
-    (void)a;
-    return mirror_end(own);
-}
-
 static int run_end(const struct arguments *a)
 {
-    return with_site(a, end);
+    return mirror_end(open_own_site(a));
 }
 
 const struct command command_mirror_end = {

@@ -1,15 +1,15 @@
-/* cairn mount runs cairn-mount. cairn umount waits for unwritten changes, and unmounts. */
+/* cairn mount runs cairn-mount; with --at-boot it also adds a line to /etc/fstab. cairn umount
+ * waits for unwritten changes, and unmounts. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
-#include <sys/wait.h>
 #include <unistd.h>
 #undef BLOCK_SIZE /* sys/mount.h has one, too */
 
 #include "common/base/dir.h"
+#include "tools/cli/scratch.h"
 #include "tools/cmd/commands.h"
 #include "tools/host/dev_cluster.h"
 #include "tools/host/host_enter.h"
@@ -20,22 +20,19 @@ static int mount_at_boot(const struct arguments *a)
     const char *dir = a->words[1];
     bool at_boot = false;
     if (strcmp(a->words[0], CLIENT_DIR_DEFAULT) != 0 || dir[0] != '/' || option_given(a, "options"))
-        return complain_text(
-            EXIT_USAGE,
+        die(EXIT_USAGE,
             "--at-boot requires " CLIENT_DIR_DEFAULT
             " as the cluster and an absolute path, and does not accept -o\n"
             "  for other mounts, add the line to /etc/fstab yourself; see: man mount.cairn");
     if (geteuid() != 0)
-        return complain_text(EXIT_NOT_ALLOWED, "this needs root: sudo cairn ...");
-    int status = host_mount(dir, &at_boot, &why);
-    if (status != 0)
-        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
+        die(EXIT_NOT_ALLOWED, "this needs root: sudo cairn ...");
+    die_if_error(host_mount(dir, &at_boot, &why), &why);
     if (!at_boot)
-        return complain_text(EXIT_PARTIAL,
-                             "%s is mounted, but will not be mounted at the next boot\n"
-                             "  /etc/fstab has another line for it or is not writable, or "
-                             "mount.cairn is not installed",
-                             dir);
+        die(EXIT_PARTIAL,
+            "%s is mounted, but will not be mounted at the next boot\n"
+            "  /etc/fstab has another line for it or is not writable, or "
+            "mount.cairn is not installed",
+            dir);
     enter_say("mounted", "%s   also at every boot (/etc/fstab)", dir);
     return EXIT_GOOD;
 }
@@ -49,7 +46,7 @@ static int run_mount(const struct arguments *a)
     dev_program_path(DEV_MOUNT, program);
     (void)execlp(program, "cairn-mount", a->words[0], a->words[1], options ? "-o" : (char *)NULL,
                  options, (char *)NULL);
-    return complain_text(EXIT_ERROR, "cannot run %s: %s", program, strerror(errno));
+    die(EXIT_ERROR, "cannot run %s: %s", program, strerror(errno));
 }
 
 const struct command command_mount = {
@@ -70,52 +67,47 @@ const struct command command_mount = {
 /* Waits until the mount has synced all changes (D61). Its process may be killed as soon as the
  * unmount has returned, with its container (L29). fuse/umount.fuse.cairn does the same where this
  * program is not installed. */
-static int write_out(const char *dir)
+static void await_changes(const char *dir)
 {
     int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     /* The mount is dead, or another user's. Any other error comes from a mount that may hold data.
      */
-    if (fd < 0 && (errno == ENOTCONN || errno == ECONNABORTED || errno == EACCES))
-        return complain_text(EXIT_GOOD, "cannot wait for the last changes in %s: %s", dir,
-                             strerror(errno));
-    int error = fd >= 0 && fsync(fd) == 0 ? 0 : errno;
-    if (fd >= 0)
-        (void)close(fd);
-    if (error == 0)
-        return EXIT_GOOD;
-    return complain_text(EXIT_ERROR,
-                         "the last changes in %s are lost or not written yet: %s\n"
-                         "  it is still mounted; check the mount's log and the files, then try "
-                         "again, or use: cairn umount --force",
-                         dir, strerror(error));
+    if (fd < 0 && (errno == ENOTCONN || errno == ECONNABORTED || errno == EACCES)) {
+        (void)complain_text(EXIT_GOOD, "cannot wait for the last changes in %s: %s", dir,
+                            strerror(errno));
+        return;
+    }
+    if (fd < 0 || fsync(fd) != 0)
+        die(EXIT_ERROR,
+            "the last changes in %s are lost or not written yet: %s\n"
+            "  it is still mounted; check the mount's log and the files, then try "
+            "again, or use: cairn umount --force",
+            dir, strerror(errno));
+    (void)close(fd);
 }
 
 static int run_umount(const struct arguments *a)
 {
     const char *dir = a->words[0];
+    bool is_forced = option_given(a, "force");
     char type[32];
-    int flags = option_given(a, "force") ? MNT_DETACH | UMOUNT_NOFOLLOW : UMOUNT_NOFOLLOW;
     if (!dir_mount_type(dir, type, sizeof type) || strcmp(type, "autofs") == 0)
-        return complain_text(EXIT_NOTHING, "%s is not mounted", dir);
+        die(EXIT_NOTHING, "%s is not mounted", dir);
     if (!dir_has_cairn(dir))
-        return complain_text(EXIT_REFUSED,
-                             "%s is a mount of %s, not of Cairn\n  to unmount it: umount %s", dir,
-                             type, dir);
-    if (!option_given(a, "force") && write_out(dir) != EXIT_GOOD)
-        return EXIT_ERROR;
-    if (geteuid() == 0) {
-        if (umount2(dir, flags) == 0)
-            return EXIT_GOOD;
-        return complain_text(
-            EXIT_ERROR, "cannot unmount %s: %s%s", dir, strerror(errno),
-            errno == EBUSY
-                ? "\n"
-                  "  files are still open there; close them, or use: cairn umount --force"
-                : "");
+        die(EXIT_REFUSED, "%s is a mount of %s, not of Cairn\n  to unmount it: umount %s", dir,
+            type, dir);
+    if (!is_forced)
+        await_changes(dir);
+    if (geteuid() != 0) {
+        (void)execlp("fusermount3", "fusermount3", "-u", is_forced ? "-z" : "--", dir,
+                     (char *)NULL);
+        die(EXIT_ERROR, "cannot run fusermount3: %s", strerror(errno));
     }
-    (void)execlp("fusermount3", "fusermount3", "-u", option_given(a, "force") ? "-z" : "--", dir,
-                 (char *)NULL);
-    return complain_text(EXIT_ERROR, "cannot run fusermount3: %s", strerror(errno));
+    if (umount2(dir, UMOUNT_NOFOLLOW | (is_forced ? MNT_DETACH : 0)) == 0)
+        return EXIT_GOOD;
+    const char *if_busy =
+        "\n  files are still open there; close them, or use: cairn umount --force";
+    die(EXIT_ERROR, "cannot unmount %s: %s%s", dir, strerror(errno), errno == EBUSY ? if_busy : "");
 }
 
 const struct command command_umount = {
