@@ -1,4 +1,5 @@
-/* cairn quota set, rm, ls: limits for the bytes and files of a directory, a user or a group. */
+/* cairn quota set, remove, ls: limits for the bytes and files of a directory, a user or a group.
+ * `ls DIRECTORY` asks through a mount, and needs no key. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,100 +9,76 @@
 #include "common/base/escape.h"
 #include "services/alert/settings.h"
 #include "admin/text/json.h"
-#include "admin/text/text.h"
-#include "admin/requests/admin.h"
 #include "admin/requests/path.h"
-#include "common/base/xalloc.h"
+#include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
 #include "admin/report/owners.h"
 #include "admin/report/quotas.h"
 #include "tools/trash/top.h"
 
-/* ---- set, rm ---- */
+/* ---- set, remove ---- */
 
-static void say_use(const char *subject, struct quota_amount used, struct quota_amount limit)
+static void print_usage(const char *subject, struct quota_amount used, struct quota_amount limit)
 {
-    char a[TEXT_SIZE], b[TEXT_SIZE], size[3 * TEXT_SIZE] = "", files[3 * TEXT_SIZE] = "";
-    if (limit.bytes)
-        (void)snprintf(size, sizeof size, "%s of %s", text_bytes(used.bytes, a),
-                       text_bytes(limit.bytes, b));
-    if (limit.files)
-        (void)snprintf(files, sizeof files, "%s of %s files", text_count(used.files, a),
-                       text_count(limit.files, b));
-    text_print_line(stdout, "%s: %s%s%s", subject, *size || *files ? size : "no quota",
-                    *size && *files ? ", " : "", files);
+    const char *size = fmt("%s of %s", fmt_bytes(used.bytes), fmt_bytes(limit.bytes));
+    const char *files = fmt("%s of %s files", fmt_count(used.files), fmt_count(limit.files));
+    if (limit.bytes && limit.files)
+        text_print_line(stdout, "%s: %s, %s", subject, size, files);
+    else if (limit.bytes || limit.files)
+        text_print_line(stdout, "%s: %s", subject, limit.bytes ? size : files);
+    else
+        text_print_line(stdout, "%s: no quota", subject);
 }
 
-static void say_directory(struct blocking_client *b, const char *path, uint64_t dir)
+static void print_directory_usage(struct blocking_client *b, const char *path, uint64_t dir)
 {
-    struct bytes out = {0};
     struct msg_quota_list_r page;
     struct rec_quota_info q;
     struct err_text why = {""};
-    if (admin_ask(b, MESSAGE(quota_list, .after = dir - 1), MSG_quota_list_r, &out, &why) != 0 ||
-        decode_quota_list_r(bytes_slice(&out), &page) != 0)
+    if (ASK(b, &page, &why, quota_list, .after = dir - 1) != 0)
         text_print_line(stdout, "%s: the quota was changed", path);
     else if (!rec_quota_info_next(&page.quotas.raw, &q) || q.dir != dir)
         text_print_line(stdout, "%s: no quota", path);
     else
-        say_use(path, (struct quota_amount){q.bytes, q.files},
-                (struct quota_amount){q.bytes_max, q.files_max});
-    bytes_release(&out);
+        print_usage(path, (struct quota_amount){q.bytes, q.files},
+                    (struct quota_amount){q.bytes_max, q.files_max});
 }
 
 /* An owner without files and without a quota of its own is in no list. */
-static void say_owner(struct blocking_client *b, const char *subject, uint64_t owner)
+static void print_owner_usage(struct blocking_client *b, const char *subject, uint64_t owner)
 {
-    struct bytes out = {0};
     struct msg_owner_list_r page;
     struct rec_owner_info o;
     struct err_text why = {""};
-    if (admin_ask(b, MESSAGE(owner_list, .from = owner), MSG_owner_list_r, &out, &why) != 0 ||
-        decode_owner_list_r(bytes_slice(&out), &page) != 0 ||
+    if (ASK(b, &page, &why, owner_list, .from = owner) != 0 ||
         !rec_owner_info_next(&page.owners.raw, &o) || o.owner != owner ||
         owner_id(owner) == OWNER_DEFAULT)
         text_print_line(stdout, "%s: the quota was changed", subject);
     else
-        say_use(subject, (struct quota_amount){o.bytes, o.files},
-                (struct quota_amount){o.bytes_max, o.files_max});
-    bytes_release(&out);
+        print_usage(subject, (struct quota_amount){o.bytes, o.files},
+                    (struct quota_amount){o.bytes_max, o.files_max});
 }
 
-/* `subject`: the path, or "user bob". */
-static int send_change(const char *cluster, const char *subject, const struct msg_quota_set *set)
+/* Changes one quota, and prints its usage. `subject` is the path, or "user bob". */
+static void send_change(const char *cluster, const char *subject, const struct msg_quota_set *set)
 {
-    struct blocking_client *b;
-    struct bytes out = {0};
+    size_t mark = scratch_mark();
+    struct blocking_client *b = open_admin(cluster);
     struct err_text why = {""};
-    int code = connect_admin(cluster, &b);
-    if (code != EXIT_GOOD)
-        return code;
-    int status = admin_ask_paused(b, MESSAGE_OF(quota_set, set), MSG_done_r, &out, &why);
-    bytes_release(&out);
-    if (status == 0)
-        command_note_change();
-    if (status == 0 && set->owner != 0)
-        say_owner(b, subject, set->owner);
-    else if (status == 0)
-        say_directory(b, subject, set->dir);
-    (void)blocking_stop(b);
+    int status = admin_ask_paused(b, MESSAGE_OF(quota_set, set), MSG_done_r, scratch_bytes(), &why);
     if (status == -ERR_LOCKED)
-        return complain_text(
-            EXIT_REFUSED,
+        die(EXIT_REFUSED,
             "%s: the quota was not changed; %s\n"
             "  make sure that this client is running and connected; see: cairn client ls",
             subject, why.text);
-    return status == 0
-               ? EXIT_GOOD
-               : complain_text((enum exit_code)exit_of(status), "%s: %s", subject, why.text);
-}
-
-static int change_at(const char *cluster, const char *path, uint64_t dir, struct msg_quota_set set)
-{
-    size_t size = strlen(path);
-    set.path = slice_str(path + (size > QUOTA_PATH_MAX ? size - QUOTA_PATH_MAX : 0));
-    set.dir = dir;
-    return send_change(cluster, path, &set);
+    if (status != 0)
+        die(exit_of(status), "%s: %s", subject, why.text);
+    command_note_change();
+    if (set->owner != 0)
+        print_owner_usage(b, subject, set->owner);
+    else
+        print_directory_usage(b, subject, set->dir);
+    scratch_release_to(mark);
 }
 
 static bool names_owner(const struct arguments *a)
@@ -109,132 +86,128 @@ static bool names_owner(const struct arguments *a)
     return option_given(a, "user") || option_given(a, "group");
 }
 
-static int find_export(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MAX],
-                       uint16_t *ret_export)
+/* Finds the cluster, and returns the export that --export names, or 0 without that option. */
+static uint16_t find_export(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MAX])
 {
     const char *word = option_text(a, "export");
-    struct arguments one = *a;
-    struct place *places;
+    if (!word) {
+        exit_if_failed(cluster_of(a, ret_cluster));
+        return 0;
+    }
+    struct arguments only_export = *a;
+    struct place *place;
     uint64_t dir = 0;
-    *ret_export = 0;
-    if (!word)
-        return cluster_of(a, ret_cluster);
-    one.words = &word;
-    one.word_count = 1;
-    int code = places_parse(&one, 0, &places, ret_cluster);
-    if (code != EXIT_GOOD)
-        return code;
-    if (places[0].is_remote)
-        code = place_live_dir(ret_cluster, places[0].path, &dir);
-    free(places);
-    *ret_export = export_of(dir);
-    if (code == EXIT_GOOD && *ret_export == 0)
-        return complain_text(EXIT_USAGE,
-                             "%s is not an export\n  write cairn:/PATH, with a path "
-                             "that cairn client ls shows",
-                             word);
-    return code;
+    only_export.words = &word;
+    only_export.word_count = 1;
+    exit_if_failed(places_parse(&only_export, 0, &place, ret_cluster));
+    scratch_defer(free, place);
+    if (place->is_remote)
+        exit_if_failed(place_live_dir(ret_cluster, place->path, &dir));
+    if (export_of(dir) == 0)
+        die(EXIT_USAGE,
+            "%s is not an export\n  write cairn:/PATH, with a path that cairn client ls shows",
+            word);
+    return export_of(dir);
 }
 
 static int change_owner(const struct arguments *a, struct msg_quota_set set)
 {
-    char cluster[CLUSTER_TEXT_MAX] = "", subject[2 * OWNER_NAME_SIZE];
+    char cluster[CLUSTER_TEXT_MAX] = "";
     enum owner_kind kind = option_given(a, "user") ? OWNER_USER : OWNER_GROUP;
     const char *option = kind == OWNER_USER ? "user" : "group", *name = option_text(a, option);
     struct err_text why = {""};
-    uint16_t export_id;
     uint32_t id;
     if (a->word_count > 0 || (option_given(a, "user") && option_given(a, "group")))
-        return complain_text(EXIT_USAGE, "a quota belongs to one directory, one user or one group; "
-                                         "specify only one of them");
+        die(EXIT_USAGE,
+            "a quota belongs to one directory, one user or one group; specify only one of them");
     if (owner_parse(kind, name, &id, &why) != 0)
-        return complain_text(EXIT_USAGE, "--%s: %s", option, why.text);
+        die(EXIT_USAGE, "--%s: %s", option, why.text);
     if (id == 0)
-        return complain_text(EXIT_USAGE, "the %s root cannot have a quota", option);
-    int code = find_export(a, cluster, &export_id);
-    set.owner = owner_of(export_id, kind, id);
-    (void)snprintf(subject, sizeof subject, "%s %.64s", option, name);
-    return code == EXIT_GOOD ? send_change(cluster, subject, &set) : code;
+        die(EXIT_USAGE, "the %s root cannot have a quota", option);
+    set.owner = owner_of(find_export(a, cluster), kind, id);
+    send_change(cluster, fmt("%s %.64s", option, name), &set);
+    return EXIT_GOOD;
 }
 
-static int change(const struct arguments *a, struct msg_quota_set set)
+/* Resolves all directories before it changes the first one. */
+static int change_directories(const struct arguments *a, struct msg_quota_set set)
 {
     char cluster[CLUSTER_TEXT_MAX] = "";
     struct place *places;
-    if (names_owner(a))
-        return change_owner(a, set);
     if (a->word_count == 0 || option_given(a, "export"))
-        return complain_text(EXIT_USAGE,
-                             "specify a directory, or --user or --group\n"
-                             "  see: cairn quota %s --help",
-                             a->command->name);
-    int code = places_parse(a, 0, &places, cluster);
-    if (code != EXIT_GOOD)
-        return code;
-    uint64_t *dirs = xcalloc(a->word_count, sizeof *dirs);
-    for (unsigned i = 0; code == EXIT_GOOD && i < a->word_count; i++)
-        code = places[i].is_remote
-                   ? place_live_dir(cluster, places[i].path, &dirs[i])
-                   : complain_text(
-                         EXIT_USAGE,
-                         "%s is not in a cluster\n  write cairn:/PATH or a path inside a mount",
-                         a->words[i]);
-    for (unsigned i = 0; code == EXIT_GOOD && i < a->word_count; i++)
-        code = change_at(cluster, places[i].path, dirs[i], set);
-    free(dirs);
-    free(places);
-    return code;
+        die(EXIT_USAGE, "specify a directory, or --user or --group\n  see: cairn quota %s --help",
+            a->command->name);
+    exit_if_failed(places_parse(a, 0, &places, cluster));
+    scratch_defer(free, places);
+    uint64_t *dirs = scratch(a->word_count * sizeof *dirs);
+    for (unsigned i = 0; i < a->word_count; i++) {
+        if (!places[i].is_remote)
+            die(EXIT_USAGE, "%s is not in a cluster\n  write cairn:/PATH or a path inside a mount",
+                a->words[i]);
+        exit_if_failed(place_live_dir(cluster, places[i].path, &dirs[i]));
+    }
+    for (unsigned i = 0; i < a->word_count; i++) {
+        const char *path = places[i].path;
+        size_t size = strlen(path);
+        set.path = slice_str(path + (size > QUOTA_PATH_MAX ? size - QUOTA_PATH_MAX : 0));
+        set.dir = dirs[i];
+        send_change(cluster, path, &set);
+    }
+    return EXIT_GOOD;
 }
 
 /* "1500", "10k", "1M": powers of 1,000. */
 static int parse_count(const char *text, uint64_t *ret_count, struct err_text *why)
 {
     char *end;
-    uint64_t count = strtoull(text, &end, 10);
-    uint64_t unit = strcmp(end, "") == 0        ? 1
-                    : strcasecmp(end, "k") == 0 ? 1000
-                    : strcmp(end, "M") == 0     ? 1000000
-                                                : 0;
+    uint64_t count = strtoull(text, &end, 10), unit = 0;
+    if (*end == '\0')
+        unit = 1;
+    else if (strcasecmp(end, "k") == 0)
+        unit = 1000;
+    else if (strcmp(end, "M") == 0)
+        unit = 1000000;
     if (*text < '0' || *text > '9' || unit == 0 || count > INT64_MAX / unit)
         return err_set(ERR_CONFIG, why, "'%.40s' is not a number such as 5000, 10k or 1M", text);
     *ret_count = count * unit;
     return 0;
 }
 
-static int parse_limit(const struct arguments *a, const char *name, uint64_t *ret_limit)
+/* A limit of 0 means none for a directory, but the default for a user or a group. */
+static uint64_t parse_limit(const struct arguments *a, const char *name)
 {
     const char *text = option_text(a, name);
     struct err_text why = {""};
-    *ret_limit = text ? 0 : QUOTA_UNCHANGED;
-    if (!text || (names_owner(a) && strcmp(text, "default") == 0))
-        return EXIT_GOOD;
-    if (strcmp(text, "none") == 0) {
-        *ret_limit = names_owner(a) ? QUOTA_UNLIMITED : 0;
-        return EXIT_GOOD;
-    }
-    int status = strcmp(name, "size") == 0 ? conf_parse_size(text, ret_limit, &why)
-                                           : parse_count(text, ret_limit, &why);
-    if (status == 0 && (*ret_limit == 0 || *ret_limit > INT64_MAX))
-        status = err_set(ERR_CONFIG, &why, "the limit must be between 1 and 2^63 - 1, or none");
-    return status == 0 ? EXIT_GOOD : complain_text(EXIT_USAGE, "--%s: %s", name, why.text);
+    uint64_t limit = 0;
+    if (!text)
+        return QUOTA_UNCHANGED;
+    if (names_owner(a) && strcmp(text, "default") == 0)
+        return 0;
+    if (strcmp(text, "none") == 0)
+        return names_owner(a) ? QUOTA_UNLIMITED : 0;
+    int status = strcmp(name, "size") == 0 ? conf_parse_size(text, &limit, &why)
+                                           : parse_count(text, &limit, &why);
+    if (status != 0)
+        die(EXIT_USAGE, "--%s: %s", name, why.text);
+    if (limit == 0 || limit > INT64_MAX)
+        die(EXIT_USAGE, "--%s: the limit must be between 1 and 2^63 - 1, or none", name);
+    return limit;
 }
 
-static int parse_mail(const struct arguments *a, struct msg_quota_set *set)
+static struct slice parse_mail(const struct arguments *a)
 {
     const char *text = option_text(a, "mail");
     struct alert_settings settings;
     struct err_text why = {""};
-    set->sets_mail = text != NULL;
     if (!text || strcmp(text, "none") == 0)
-        return EXIT_GOOD;
+        return slice_of(NULL, 0);
     if (settings_make(text, NULL, ALERT_AFTER_DEFAULT_MS, &settings, &why) != 0)
-        return complain_text(EXIT_USAGE, "%s", why.text);
+        die(EXIT_USAGE, "%s", why.text);
     if (strlen(text) > QUOTA_MAIL_MAX)
-        return complain_text(EXIT_USAGE, "--mail takes at most %d characters", QUOTA_MAIL_MAX);
+        die(EXIT_USAGE, "--mail takes at most %d characters", QUOTA_MAIL_MAX);
     if (text[0] == '@' && !names_owner(a))
-        return complain_text(EXIT_USAGE, "--mail needs a whole address for a directory");
-    set->mail = slice_str(text);
-    return EXIT_GOOD;
+        die(EXIT_USAGE, "--mail needs a whole address for a directory");
+    return slice_str(text);
 }
 
 #define OPTIONS_OWNER                                                                        \
@@ -246,18 +219,15 @@ static int parse_mail(const struct arguments *a, struct msg_quota_set *set)
 
 static int run_quota_set(const struct arguments *a)
 {
-    struct msg_quota_set set = {.dir = 0};
-    if (!option_given(a, "size") && !option_given(a, "files") && !option_given(a, "mail"))
-        return complain_text(EXIT_USAGE,
-                             "specify a limit with --size or --files\n"
-                             "  try: cairn quota set %s --size 200G",
-                             a->word_count > 0 ? a->words[0] : "--user default");
-    int code = parse_limit(a, "size", &set.bytes);
-    if (code == EXIT_GOOD)
-        code = parse_limit(a, "files", &set.files);
-    if (code == EXIT_GOOD)
-        code = parse_mail(a, &set);
-    return code == EXIT_GOOD ? change(a, set) : code;
+    struct msg_quota_set set = {.sets_mail = option_given(a, "mail")};
+    if (!option_given(a, "size") && !option_given(a, "files") && !set.sets_mail)
+        die(EXIT_USAGE,
+            "specify a limit with --size or --files\n  try: cairn quota set %s --size 200G",
+            a->word_count > 0 ? a->words[0] : "--user default");
+    set.bytes = parse_limit(a, "size");
+    set.files = parse_limit(a, "files");
+    set.mail = parse_mail(a);
+    return names_owner(a) ? change_owner(a, set) : change_directories(a, set);
 }
 
 const struct command command_quota_set = {
@@ -278,7 +248,8 @@ const struct command command_quota_set = {
 
 static int run_quota_rm(const struct arguments *a)
 {
-    return change(a, (struct msg_quota_set){.bytes = 0, .files = 0, .sets_mail = names_owner(a)});
+    struct msg_quota_set set = {.bytes = 0, .files = 0, .sets_mail = names_owner(a)};
+    return names_owner(a) ? change_owner(a, set) : change_directories(a, set);
 }
 
 const struct command command_quota_rm = {
@@ -308,7 +279,13 @@ static void print_quota(const struct rec_quota_info *q)
                  q->files_max ? text_count(q->files_max, files_max) : "-", percent, path);
 }
 
-static int fetch_all(const struct arguments *a, struct bytes *rows, struct owner_list *owners)
+static void release_owners(void *owners)
+{
+    owners_release(owners);
+}
+
+/* Asks the leader for the quotas of all directories, users and groups. */
+static void fetch_all(const struct arguments *a, struct bytes *rows, struct owner_list *owners)
 {
     char cluster[CLUSTER_TEXT_MAX];
     struct blocking_client *b;
@@ -317,64 +294,52 @@ static int fetch_all(const struct arguments *a, struct bytes *rows, struct owner
     if (code == EXIT_GOOD)
         code = connect_admin(cluster, &b);
     if (code != EXIT_GOOD)
-        return complain_text(
-            (enum exit_code)code,
+        die((enum exit_code)code,
             "if you have no key, specify a directory in a mount: cairn quota ls DIRECTORY");
-    int status = quotas_fetch(b, rows, &why);
-    int owner_status = status == 0 ? owners_fetch(b, SIZE_MAX, owners, &why) : 0;
-    if (status == 0 && (option_given(a, "users") || option_given(a, "groups")))
-        status = owner_status; /* else an older release, or a key without names, may refuse it */
-    (void)blocking_stop(b);
-    return status == 0 ? EXIT_GOOD : complain_text((enum exit_code)exit_of(status), "%s", why.text);
+    die_if_error(quotas_fetch(scratch_client(b), rows, &why), &why);
+    int status = owners_fetch(b, SIZE_MAX, owners, &why);
+    /* An older release, or a key without names, may refuse this list. */
+    if (option_given(a, "users") || option_given(a, "groups"))
+        die_if_error(status, &why);
 }
 
-/* The way up may leave a bind mount. Then the dots stay. */
+/* Appends a quota whose path is relative to `top`, such as "/../..". The way up may leave a bind
+ * mount. Then the dots stay. */
 static void add_near(const struct trash_top *top, struct rec_quota_info q, struct bytes *rows)
 {
     char path[PATH_MAX + QUOTA_PATH_MAX], real[PATH_MAX];
     struct stat st;
     (void)snprintf(path, sizeof path, "%s%.*s", top->path, (int)q.path.size,
                    q.path.size ? (const char *)q.path.data : "");
-    q.path = slice_str(realpath(path, real) && stat(real, &st) == 0 &&
-                               number_of_inode(st.st_ino) == number_of_inode(q.dir)
-                           ? real
-                           : path);
+    bool is_same_dir = realpath(path, real) && stat(real, &st) == 0 &&
+                       number_of_inode(st.st_ino) == number_of_inode(q.dir);
+    q.path = slice_str(is_same_dir ? real : path);
     put_rec_quota_info(rows, &q);
 }
 
-static int fetch_near(const struct trash_top *top, struct bytes *rows)
-{
-    struct bytes out = {0};
-    struct msg_quota_list_r page = {.end = 0};
-    struct rec_quota_info q;
-    int status = 0;
-    while (status == 0 && !page.end) {
-        status = trash_ask(top, MESSAGE(quota_near, .top = top->inode, .after = page.last), &out);
-        if (status == 0)
-            status = decode_quota_list_r(bytes_slice(&out), &page);
-        while (status == 0 && rec_quota_info_next(&page.quotas.raw, &q))
-            add_near(top, q, rows);
-    }
-    bytes_release(&out);
-    return status;
-}
-
-static int fetch_in_mount(const char *word, struct bytes *rows)
+/* Asks a mount for the quotas that apply to one of its directories. */
+static void fetch_in_mount(const char *word, struct bytes *rows)
 {
     struct trash_top top;
+    struct bytes *reply = scratch_bytes();
+    struct rec_quota_info q;
     int status = trash_top_in_mount(word, &top);
     if (status == -ERR_CROSS_DEVICE)
-        return complain_text(EXIT_USAGE,
-                             "%s is not in a mount\n  to list all quotas: cairn quota ls", word);
-    if (status == 0 && inode_is_snapped(top.inode)) {
-        trash_top_close(&top);
-        return place_refuse_snapped(word);
+        die(EXIT_USAGE, "%s is not in a mount\n  to list all quotas: cairn quota ls", word);
+    if (status != 0)
+        die_of(status, "%s", word);
+    if (inode_is_snapped(top.inode))
+        exit_if_failed(place_refuse_snapped(word));
+    for (struct msg_quota_list_r page = {.end = 0}; !page.end;) {
+        status = trash_ask(&top, MESSAGE(quota_near, .top = top.inode, .after = page.last), reply);
+        if (status == 0)
+            status = decode_quota_list_r(bytes_slice(reply), &page);
+        if (status != 0)
+            die_of(status, "%s", word);
+        while (rec_quota_info_next(&page.quotas.raw, &q))
+            add_near(&top, q, rows);
     }
-    if (status == 0) {
-        status = fetch_near(&top, rows);
-        trash_top_close(&top);
-    }
-    return status ? complain(status, "%s", word) : EXIT_GOOD;
+    trash_top_close(&top);
 }
 
 static bool is_limited(const struct rec_owner_info *o)
@@ -403,21 +368,23 @@ static void print_all(struct slice rows, const struct owner_list *owners)
 
 static int run_quota_ls(const struct arguments *a)
 {
-    struct bytes rows = {0};
-    struct owner_list owners = {.count = 0};
+    struct bytes *rows = scratch_bytes();
+    struct owner_list *owners = scratch(sizeof *owners);
     bool of_users = option_given(a, "users"), of_groups = option_given(a, "groups");
     if (of_users + of_groups + a->word_count > 1)
-        return complain_text(EXIT_USAGE, "specify only one of a directory, --users and --groups");
-    int code = a->word_count ? fetch_in_mount(a->words[0], &rows) : fetch_all(a, &rows, &owners);
-    if (code == EXIT_GOOD && (of_users || of_groups))
-        owners_print(&owners, of_users ? OWNER_USER : OWNER_GROUP, is_limited, a->is_json);
-    else if (code == EXIT_GOOD && a->is_json)
-        json_print(quotas_json(bytes_slice(&rows)));
-    else if (code == EXIT_GOOD)
-        print_all(bytes_slice(&rows), &owners);
-    bytes_release(&rows);
-    owners_release(&owners);
-    return code;
+        die(EXIT_USAGE, "specify only one of a directory, --users and --groups");
+    scratch_defer(release_owners, owners);
+    if (a->word_count > 0)
+        fetch_in_mount(a->words[0], rows);
+    else
+        fetch_all(a, rows, owners);
+    if (of_users || of_groups)
+        owners_print(owners, of_users ? OWNER_USER : OWNER_GROUP, is_limited, a->is_json);
+    else if (a->is_json)
+        json_print(quotas_json(bytes_slice(rows)));
+    else
+        print_all(bytes_slice(rows), owners);
+    return EXIT_GOOD;
 }
 
 const struct command command_quota_ls = {

@@ -1,11 +1,11 @@
-/* cairn rm: many names at once, and trees of any depth. */
-#include <signal.h>
+/* cairn rm: removes many names at once, and trees of any depth. This file checks and resolves the
+ * arguments; the copy engine removes. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/base/xalloc.h"
+#include "tools/cli/scratch.h"
 #include "tools/cmd/commands.h"
 #include "tools/copy/ends.h"
 #include "tools/copy/interrupt.h"
@@ -13,34 +13,35 @@
 #include "common/base/banned.h"
 
 /* As rm(1): "rm -r .*" must not empty the directory above, nor "rm -r LINK/" the one behind a link.
- * To be asked before the kernel has followed the word to a path in the cluster. */
-static int check_removable(const char *word)
+ * Call this before the kernel has followed the word to a path in the cluster. */
+static void check_removable(const char *word)
 {
-    char bare[PATH_MAX];
     struct stat st;
     size_t size = strlen(word);
     if (place_is_dots(word))
-        return complain_text(EXIT_REFUSED, "refusing to remove . or ..: %s", word);
+        die(EXIT_REFUSED, "refusing to remove . or ..: %s", word);
     while (size > 1 && word[size - 1] == '/')
         size--;
-    if (!place_wants_dir(word) || size >= sizeof bare)
-        return EXIT_GOOD;
-    (void)snprintf(bare, sizeof bare, "%.*s", (int)size, word);
-    return lstat(bare, &st) == 0 && !S_ISDIR(st.st_mode) ? complain(-ERR_NOT_DIR, "%s", word)
-                                                         : EXIT_GOOD;
+    if (place_wants_dir(word) && lstat(fmt("%.*s", (int)size, word), &st) == 0 &&
+        !S_ISDIR(st.st_mode))
+        die_of(-ERR_NOT_DIR, "%s", word);
 }
 
-/* Adds one argument to run->tops. With --force, a missing name is skipped. */
-static int find(const struct arguments *a, const struct ends *e, const struct place *place,
-                const char *word, struct run *run)
+static int complain_not_in_cluster(const char *word)
+{
+    return complain_text(
+        EXIT_USAGE, "%s is not in a cluster\n  write cairn:/PATH or a path inside a mount", word);
+}
+
+/* Adds one argument to run->tops, and returns an exit code. --force skips a missing name. */
+static int add_top(const struct arguments *a, const struct ends *e, const struct place *place,
+                   const char *word, struct run *run)
 {
     struct end *end = &run->tops[run->count].to;
     char dir[PATH_MAX];
     const char *name;
     if (!place->is_remote)
-        return complain_text(EXIT_USAGE,
-                             "%s is not in a cluster\n  write cairn:/PATH or a path inside a mount",
-                             word);
+        return complain_not_in_cluster(word);
     if (place_split(place->path, dir, &name) != 0)
         return complain_text(EXIT_REFUSED, "refusing to remove %s, the root of the cluster",
                              place->path);
@@ -61,20 +62,27 @@ static int find(const struct arguments *a, const struct ends *e, const struct pl
     return EXIT_GOOD;
 }
 
-static int remove_found(const struct arguments *a, const struct place *places, const char *cluster,
-                        struct run *run)
+/* After a bad argument the others are still removed. After a refused one, nothing is. */
+static int remove_places(const struct arguments *a, const struct place *places, const char *cluster)
 {
+    struct run run = {.options = {.at_once = COPY_AT_ONCE},
+                      .tops = scratch((a->word_count + 1) * sizeof *run.tops),
+                      .removes = true,
+                      .stream_from = -1,
+                      .stream_to = -1};
     struct ends e = {.cluster = cluster};
-    int code = connect_to(cluster, &e.client);
-    if (code != EXIT_GOOD)
-        return code;
+    int code = EXIT_GOOD;
+    exit_if_failed(connect_to(cluster, &e.client));
     for (unsigned i = 0; i < a->word_count; i++) {
-        int worse = find(a, &e, &places[i], a->words[i], run);
-        code = worse != EXIT_GOOD && code != EXIT_REFUSED ? worse : code;
+        int word_code = add_top(a, &e, &places[i], a->words[i], &run);
+        if (word_code != EXIT_GOOD && code != EXIT_REFUSED)
+            code = word_code;
     }
-    bool runs = run->count > 0 && code != EXIT_REFUSED;
-    int worse = runs ? run_copy(e.client, run) : EXIT_GOOD;
-    code = worse != EXIT_GOOD ? worse : code;
+    if (run.count > 0 && code != EXIT_REFUSED) {
+        int removal_code = run_copy(e.client, &run);
+        if (removal_code != EXIT_GOOD)
+            code = removal_code;
+    }
     int status = blocking_stop(e.client);
     return status != 0 && code == EXIT_GOOD ? complain(status, "closing") : code;
 }
@@ -82,24 +90,15 @@ static int remove_found(const struct arguments *a, const struct place *places, c
 static int run_rm(const struct arguments *a)
 {
     char cluster[CLUSTER_TEXT_MAX] = "";
-    struct place *places = NULL;
-    struct run run = {
-        .options = {.at_once = COPY_AT_ONCE}, .removes = true, .stream_from = -1, .stream_to = -1};
-    int code = run_check_limit();
-    for (unsigned i = 0; i < a->word_count && code == EXIT_GOOD; i++)
-        code = check_removable(a->words[i]);
-    if (code == EXIT_GOOD)
-        code = places_parse(a, 0, &places, cluster);
-    if (code != EXIT_GOOD)
-        return code;
-    run.tops = xcalloc(a->word_count + 1, sizeof *run.tops);
-    code = *cluster ? remove_found(a, places, cluster, &run)
-                    : complain_text(EXIT_USAGE,
-                                    "%s is not in a cluster\n  write cairn:/PATH or a "
-                                    "path inside a mount",
-                                    a->words[0]);
-    free(run.tops);
-    free(places);
+    struct place *places;
+    exit_if_failed(run_check_limit());
+    for (unsigned i = 0; i < a->word_count; i++)
+        check_removable(a->words[i]);
+    exit_if_failed(places_parse(a, 0, &places, cluster));
+    scratch_defer(free, places);
+    if (!*cluster)
+        return complain_not_in_cluster(a->words[0]);
+    int code = remove_places(a, places, cluster);
     run_end_by_signal();
     return code;
 }

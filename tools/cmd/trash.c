@@ -1,13 +1,12 @@
 /* cairn trash: list, restore and purge removed files; turn the trash off and on for a directory. */
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <time.h>
 
 #include "common/base/conf.h"
 #include "tools/cli/confirm.h"
-#include "admin/text/text.h"
+#include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
 #include "tools/trash/restore.h"
 #include "tools/trash/show.h"
@@ -27,59 +26,77 @@ enum { REFUSALS_SHOWN = 20, PURGE_AT_ONCE = 256 };
 
 /* ---- what all of them do first ---- */
 
+/* The state of one command. It is scratch memory, because its parts point to each other. */
 struct run {
     const struct arguments *a;
-    const char *word;
+    const char *word;               /* the path, as the user has written it */
     struct blocking_client *client; /* NULL for a path in a mount */
     struct trash_top top;
     struct trash_listing listing;
+    /* Only a restore uses the rest. */
     struct trash_undo undo;
     unsigned refusals;
-    size_t dirs_back;
+    size_t dirs_restored;
     bool has_vanished; /* a name may have left the trash since it was listed */
     bool was_off;      /* in a directory that has come back */
 };
-typedef int run_fn(struct run *r); /* returns an exit code */
 
 static bool is_remote(const char *word)
 {
     return strncmp(word, "cairn:", 6) == 0;
 }
 
-static int with_client(const struct arguments *a, run_fn *then)
+/* Connects, unless the path is in a mount. */
+static struct run *run_begin(const struct arguments *a)
 {
-    char cluster[CLUSTER_TEXT_MAX];
-    struct run r = {.a = a, .word = a->word_count ? a->words[0] : "."};
-    if (!r.word[0]) /* an unset variable must not purge the working directory */
-        return complain_text(EXIT_USAGE, "the path is empty; write . for the working directory");
-    int code = is_remote(r.word) ? cluster_of(a, cluster) : EXIT_GOOD;
+    struct run *r = scratch(sizeof *r);
+    r->a = a;
+    r->word = a->word_count ? a->words[0] : ".";
+    if (!r->word[0]) /* an unset variable must not purge the working directory */
+        die(EXIT_USAGE, "the path is empty; write . for the working directory");
     (void)caller_self(); /* before there are threads */
-    if (code == EXIT_GOOD && is_remote(r.word))
-        code = connect_to(cluster, &r.client);
-    if (code == EXIT_GOOD)
-        code = then(&r);
-    if (r.client)
-        (void)blocking_stop(r.client);
-    return code;
+    if (is_remote(r->word))
+        r->client = open_session(command_cluster(a));
+    return r;
 }
 
-static int parse_filter(const struct arguments *a, struct trash_filter *ret)
+static void close_top(void *top)
+{
+    trash_top_close(top);
+}
+
+/* Opens the directory that a word names, until the command ends. */
+static const struct trash_top *open_directory(const struct run *r, const char *word)
+{
+    struct trash_top *top = scratch(sizeof *top);
+    exit_if_failed(trash_top_at(r->client, word, top));
+    scratch_defer(close_top, top);
+    return top;
+}
+
+static void die_if_failed(const struct run *r, int status)
+{
+    if (status != 0)
+        die_of(status, "%s", r->word);
+}
+
+static struct trash_filter parse_filter(const struct arguments *a)
 {
     const char *since = option_text(a, "since"), *id = option_text(a, "id");
+    struct trash_filter filter = {.since_ns = INT64_MIN};
     struct err_text why = {""};
     struct timespec now;
     uint64_t age_ms = UINT64_MAX;
-    *ret = (struct trash_filter){.since_ns = INT64_MIN};
     if (since && conf_parse_time(since, &age_ms, &why) != 0)
-        return complain_text(EXIT_USAGE, "--since: %s", why.text);
+        die(EXIT_USAGE, "--since: %s", why.text);
     if (id && (*id == 'r' || *id == 'u'))
-        ret->removal = id;
-    else if (id && (conf_parse_number(id, &ret->row, &why) != 0 || ret->row == 0))
-        return complain_text(EXIT_USAGE, "--id: %s is not an ID from cairn trash ls", id);
+        filter.removal = id;
+    else if (id && (conf_parse_number(id, &filter.row, &why) != 0 || filter.row == 0))
+        die(EXIT_USAGE, "--id: %s is not an ID from cairn trash ls", id);
     (void)clock_gettime(CLOCK_REALTIME, &now);
     if (age_ms / 1000 < (uint64_t)now.tv_sec)
-        ret->since_ns = now.tv_sec * 1000000000 + now.tv_nsec - (int64_t)age_ms * 1000000;
-    return EXIT_GOOD;
+        filter.since_ns = now.tv_sec * 1000000000 + now.tv_nsec - (int64_t)age_ms * 1000000;
+    return filter;
 }
 
 /* A directory on the way may have been removed, and made again. The old one's entries show only
@@ -103,60 +120,43 @@ static int look_wider(struct run *r, const struct trash_filter *filter)
     return status;
 }
 
-static int with_listing(struct run *r, run_fn *then)
+static void release_listing(void *listing)
 {
-    struct trash_filter filter;
-    int code = parse_filter(r->a, &filter);
-    if (code == EXIT_GOOD)
-        code = trash_top_above(r->client, r->word, &r->top);
-    if (code != EXIT_GOOD)
-        return code;
-    if (r->a->command == &command_trash_restore) { /* --since must not cut through a removal */
-        r->undo.since_ns = filter.since_ns;
-        filter.since_ns = INT64_MIN;
-    }
-    int status = trash_listing_fetch(&r->listing, &r->top, &filter);
-    if (status == 0)
-        status = look_wider(r, &filter);
-    trash_removals_sum(&r->listing);
-    code = status ? complain(status, "%s", r->word) : then(r);
-    trash_listing_release(&r->listing);
-    trash_top_close(&r->top);
-    return code;
+    trash_listing_release(listing);
 }
 
-static const char *names_text(size_t count, char ret_text[2 * TEXT_SIZE])
+/* Fills in r->top and r->listing. */
+static void fetch_listing(struct run *r, struct trash_filter filter)
 {
-    char number[TEXT_SIZE];
-    (void)snprintf(ret_text, 2 * TEXT_SIZE, "%s %s", text_count(count, number),
-                   text_plural(count, "entry", "entries"));
-    return ret_text;
+    exit_if_failed(trash_top_above(r->client, r->word, &r->top));
+    scratch_defer(close_top, &r->top);
+    scratch_defer(release_listing, &r->listing);
+    die_if_failed(r, trash_listing_fetch(&r->listing, &r->top, &filter));
+    die_if_failed(r, look_wider(r, &filter));
+    trash_removals_sum(&r->listing);
+}
+
+static const char *entries_text(size_t count)
+{
+    return fmt("%s %s", fmt_count(count), text_plural(count, "entry", "entries"));
 }
 
 /* ---- ls ---- */
 
-static int list(struct run *r)
+static int run_trash_ls(const struct arguments *a)
 {
-    if (r->a->is_json)
+    struct run *r = run_begin(a);
+    fetch_listing(r, parse_filter(a));
+    if (a->is_json)
         trash_show_json(&r->listing);
-    else if (option_given(r->a, "names") || option_given(r->a, "id"))
+    else if (option_given(a, "names") || option_given(a, "id"))
         trash_show_names(&r->listing);
     else
         trash_show_removals(&r->listing);
     (void)fflush(stdout);
-    if (!r->a->is_json && r->listing.is_off)
+    if (!a->is_json && r->listing.is_off)
         (void)fprintf(stderr, "the trash is off at %s\n", r->word);
     return EXIT_GOOD;
-}
-
-static int list_word(struct run *r)
-{
-    return with_listing(r, list);
-}
-
-static int run_trash_ls(const struct arguments *a)
-{
-    return with_client(a, list_word);
 }
 
 const struct command command_trash_ls = {
@@ -202,11 +202,12 @@ static const char *refusal_text(int status)
     }
 }
 
+/* Counts and reports the result for one name. It uses no scratch memory: there may be millions. */
 static void on_name(void *arg, const struct trash_item *item, int status)
 {
     struct run *r = arg;
     struct bytes path = {0};
-    r->dirs_back += status == 0 && S_ISDIR(item->entry.mode);
+    r->dirs_restored += status == 0 && S_ISDIR(item->entry.mode);
     r->has_vanished |= status == -ERR_NO_ENTRY;
     if (status == 0 && (item->entry.flags & TRASH_WAS_OFF)) {
         r->was_off = true;
@@ -224,34 +225,33 @@ static void on_name(void *arg, const struct trash_item *item, int status)
 
 static void tell_result(const struct run *r, const struct trash_restore *job)
 {
-    char count[TEXT_SIZE], by[REMOVER_TEXT_SIZE];
+    char by[REMOVER_TEXT_SIZE];
     const struct trash_undo *u = &r->undo;
-    size_t files = job->restored - r->dirs_back;
-    (void)printf("%s %s %s", job->is_dry ? "would restore" : "restored", text_count(files, count),
+    size_t files = job->restored - r->dirs_restored;
+    (void)printf("%s %s %s", job->is_dry ? "would restore" : "restored", fmt_count(files),
                  text_plural(files, "file", "files"));
-    if (r->dirs_back > 0)
-        (void)printf(" and %s %s", text_count(r->dirs_back, count),
-                     text_plural(r->dirs_back, "directory", "directories"));
+    if (r->dirs_restored > 0)
+        (void)printf(" and %s %s", fmt_count(r->dirs_restored),
+                     text_plural(r->dirs_restored, "directory", "directories"));
     if (u->count == 1)
         text_print_line(stdout, ", removed %s", trash_remover_text(u->newest, by));
     else
-        (void)printf(" from %s removals\n", text_count(u->count, count));
+        (void)printf(" from %s removals\n", fmt_count(u->count));
     if (u->others > 0)
         (void)printf("%s other %s in the trash there; see cairn trash ls, and use --id or --all\n",
-                     text_count(u->others, count),
+                     fmt_count(u->others),
                      text_plural(u->others, "removal remains", "removals remain"));
     if (job->older > 0)
         (void)printf("older versions that remain in the trash: %s; see cairn trash ls --names, and "
                      "use --id\n",
-                     text_count(job->older, count));
+                     fmt_count(job->older));
     (void)fflush(stdout);
 }
 
 static int warn_of_journal(struct run *r)
 {
-    struct bytes path = {0};
-    text_print_line(stderr, "%s: not restored", trash_word(&r->listing, r->undo.journal, &path));
-    bytes_release(&path);
+    text_print_line(stderr, "%s: not restored",
+                    trash_word(&r->listing, r->undo.journal, scratch_bytes()));
     return complain_text(EXIT_PARTIAL, "files named *-journal stay in the trash, because restoring "
                                        "them could undo SQLite's last commit\n"
                                        "  if a database was removed during a transaction, restore "
@@ -261,7 +261,7 @@ static int warn_of_journal(struct run *r)
 /* T14: a user who is told nothing takes the tree for whole. */
 static int tell_missing(struct run *r, const struct trash_restore *job)
 {
-    char names[2 * TEXT_SIZE], id[REMOVAL_ID_SIZE];
+    char id[REMOVAL_ID_SIZE];
     int code = r->was_off ? EXIT_PARTIAL : EXIT_GOOD;
     if (r->undo.journal)
         code = warn_of_journal(r);
@@ -273,32 +273,33 @@ static int tell_missing(struct run *r, const struct trash_restore *job)
         code = complain_text(EXIT_PARTIAL,
                              "not restored from earlier directories with the same names: %s; run "
                              "the command again to restore them",
-                             names_text(job->in_older_dirs, names));
+                             entries_text(job->in_older_dirs));
     if (job->evicted > 0)
         code =
             complain_text(EXIT_PARTIAL,
                           "the restore is incomplete; purged early because free space ran low: %s\n"
                           "  to list them: cairn trash ls --names",
-                          names_text(job->evicted, names));
+                          entries_text(job->evicted));
     if (r->undo.gone > 0)
         code = complain_text(
             EXIT_PARTIAL,
             "the restore is incomplete; already expired or purged from this removal: %s",
-            names_text(r->undo.gone, names));
+            entries_text(r->undo.gone));
     if (job->left > 0 && r->has_vanished)
         code = complain_text(
             EXIT_PARTIAL,
             "not restored by this command: %s; another command may have restored or purged them\n"
             "  to see what is left: cairn trash ls",
-            names_text(job->left, names));
+            entries_text(job->left));
     else if (job->left > 0)
         code = complain_text(
             EXIT_PARTIAL,
             "not restored, and still in the trash: %s\n  to continue with this removal: --id %s",
-            names_text(job->left, names), trash_removal_id(r->undo.newest, id));
+            entries_text(job->left), trash_removal_id(r->undo.newest, id));
     return code;
 }
 
+/* Restores into `to`, or to the old places if that is NULL. `through` contains both ends. */
 static int restore_through(struct run *r, const struct trash_top *through,
                            const struct trash_top *to)
 {
@@ -307,68 +308,53 @@ static int restore_through(struct run *r, const struct trash_top *through,
                                 .is_dry = option_given(r->a, "dry-run"),
                                 .tell = on_name,
                                 .arg = r};
-    int status = job.is_dry ? 0 : trash_top_allow_changes(through);
-    if (status != 0)
-        return complain(status, "%s", r->word);
-    status = trash_restore(&r->listing, &job);
+    if (!job.is_dry)
+        die_if_failed(r, trash_top_allow_changes(through));
+    int status = trash_restore(&r->listing, &job);
     if (!job.is_dry && job.restored > 0)
         command_note_change();
     tell_result(r, &job);
     int code = tell_missing(r, &job);
-    return status ? complain(status, "%s", r->word) : code;
+    die_if_failed(r, status);
+    return code;
 }
 
-static int choose_removals(struct run *r)
+static void choose_removals(struct run *r)
 {
     r->undo.takes_all = option_given(r->a, "all");
     r->undo.is_named = option_given(r->a, "id");
     r->undo.goes_elsewhere = option_given(r->a, "to");
     trash_removals_choose(&r->listing, &r->undo);
     if (r->undo.newest)
-        return EXIT_GOOD;
+        return;
     if (r->undo.others > 0)
-        return complain_text(
-            EXIT_NOT_FOUND,
+        die(EXIT_NOT_FOUND,
             "%s: nothing to undo; the trash has only %sreplaced files or journals there\n"
             "  see cairn trash ls; restore replaced files with --to DIR, and the others with --id",
             r->word, option_given(r->a, "since") ? "older removals, " : "");
-    return complain_text(EXIT_NOT_FOUND,
-                         "%s: the trash contains none of your files from this path%s", r->word,
-                         r->listing.is_off ? ", and the trash is off" : "");
-}
-
-static int restore(struct run *r)
-{
-    const char *word = option_text(r->a, "to");
-    struct trash_top to, both;
-    int code = choose_removals(r);
-    if (code != EXIT_GOOD)
-        return code;
-    if (!word)
-        return restore_through(r, &r->top, NULL);
-    if (is_remote(word) != is_remote(r->word))
-        return complain_text(EXIT_USAGE,
-                             "specify both paths as cairn:/PATH, or both inside the same mount");
-    code = trash_top_at(r->client, word, &to);
-    if (code != EXIT_GOOD)
-        return code;
-    code = trash_top_of_both(&r->top, &to, &both);
-    if (code == EXIT_GOOD) {
-        code = restore_through(r, &both, &to);
-        trash_top_close(&both);
-    }
-    trash_top_close(&to);
-    return code;
-}
-
-static int restore_word(struct run *r)
-{
-    return with_listing(r, restore);
+    die(EXIT_NOT_FOUND, "%s: the trash contains none of your files from this path%s", r->word,
+        r->listing.is_off ? ", and the trash is off" : "");
 }
 
 static int run_trash_restore(const struct arguments *a)
 {
-    return with_client(a, restore_word);
+    const char *to_word = option_text(a, "to");
+    struct run *r = run_begin(a);
+    struct trash_filter filter = parse_filter(a);
+    /* --since chooses whole removals, and must not cut through one. */
+    r->undo.since_ns = filter.since_ns;
+    filter.since_ns = INT64_MIN;
+    fetch_listing(r, filter);
+    choose_removals(r);
+    if (!to_word)
+        return restore_through(r, &r->top, NULL);
+    if (is_remote(to_word) != is_remote(r->word))
+        die(EXIT_USAGE, "specify both paths as cairn:/PATH, or both inside the same mount");
+    const struct trash_top *to = open_directory(r, to_word);
+    struct trash_top *both = scratch(sizeof *both);
+    exit_if_failed(trash_top_of_both(&r->top, to, both));
+    scratch_defer(close_top, both);
+    return restore_through(r, both, to);
 }
 
 const struct command command_trash_restore = {
@@ -394,15 +380,18 @@ const struct command command_trash_restore = {
 
 /* ---- purge ---- */
 
-/* Oldest first, so that a directory is empty when its turn comes. */
+/* Oldest first, so that a directory is empty when its turn comes. The leader may take only the
+ * first rows of a request. Adds to *purged, also if it fails later. */
 static int purge_chosen(struct run *r, size_t *purged)
 {
     const struct trash_listing *l = &r->listing;
     struct rec_trash_ref rows[PURGE_AT_ONCE];
-    struct bytes out = {0};
+    struct bytes *out = scratch_bytes();
     uint32_t count = 0;
     int status = trash_top_allow_changes(&r->top);
-    for (size_t next = 0; status == 0 && (next < l->count || count > 0);) {
+    if (status != 0)
+        return status;
+    for (size_t next = 0; next < l->count || count > 0;) {
         struct msg_trash_purge_r reply = {.taken = 0};
         for (; next < l->count && count < PURGE_AT_ONCE; next++)
             if (l->items[next].is_chosen)
@@ -410,69 +399,61 @@ static int purge_chosen(struct run *r, size_t *purged)
         status = trash_ask(
             &r->top,
             MESSAGE(trash_purge, .top = r->top.inode, .rows = {.count = count, .items = rows}),
-            &out);
-        if (status == 0 && (decode_trash_purge_r(bytes_slice(&out), &reply) != 0 ||
-                            reply.taken > count || (reply.taken == 0 && count > 0)))
-            status = -ERR_PROTOCOL;
+            out);
         if (status != 0)
-            break;
+            return status;
+        if (decode_trash_purge_r(bytes_slice(out), &reply) != 0 || reply.taken > count ||
+            (reply.taken == 0 && count > 0))
+            return -ERR_PROTOCOL;
         *purged += reply.purged;
         count -= reply.taken;
         memmove(rows, rows + reply.taken, count * sizeof *rows);
     }
-    bytes_release(&out);
-    return status;
+    return 0;
 }
 
 /* Counts the chosen entries that are still in the trash. Others may have expired meanwhile. */
-static int count_left(struct run *r, size_t *ret_left)
+static size_t count_left(struct run *r)
 {
-    struct trash_listing now = {0};
+    struct trash_listing *now = scratch(sizeof *now);
+    struct trash_filter all = {.since_ns = INT64_MIN};
     struct map chosen;
+    size_t left = 0;
+    scratch_defer(release_listing, now);
+    die_if_failed(r, trash_listing_fetch(now, &r->top, &all));
     map_init(&chosen, random_u64());
     for (size_t i = 0; i < r->listing.count; i++)
         if (r->listing.items[i].is_chosen)
             (void)map_put(&chosen, r->listing.items[i].entry.row, r);
-    int status = trash_listing_fetch(&now, &r->top, &(struct trash_filter){.since_ns = INT64_MIN});
-    *ret_left = 0;
-    for (size_t i = 0; i < now.count; i++)
-        *ret_left += map_get(&chosen, now.items[i].entry.row) != NULL;
-    trash_listing_release(&now);
+    for (size_t i = 0; i < now->count; i++)
+        left += map_get(&chosen, now->items[i].entry.row) != NULL;
     map_release(&chosen);
-    return status;
-}
-
-static int purge(struct run *r)
-{
-    char names[2 * TEXT_SIZE], question[4 * TEXT_SIZE];
-    size_t chosen = r->listing.chosen_count, purged = 0, left = 0;
-    (void)snprintf(question, sizeof question, "Purge %s permanently?", names_text(chosen, names));
-    int code = chosen ? confirm_or_refuse(option_given(r->a, "yes"), question) : EXIT_GOOD;
-    if (code != EXIT_GOOD)
-        return code;
-    int status = chosen ? purge_chosen(r, &purged) : 0;
-    (void)printf("purged %s\n", names_text(purged, names));
-    (void)fflush(stdout);
-    if (purged > 0)
-        command_note_change();
-    if (status == 0 && purged < chosen)
-        status = count_left(r, &left);
-    if (status == 0 && left > 0)
-        return complain_text(EXIT_PARTIAL,
-                             "not purged: %s; a directory stays while it contains files that are "
-                             "not yours, or that you did not select",
-                             names_text(left, names));
-    return status ? complain(status, "%s", r->word) : EXIT_GOOD;
-}
-
-static int purge_word(struct run *r)
-{
-    return with_listing(r, purge);
+    return left;
 }
 
 static int run_trash_purge(const struct arguments *a)
 {
-    return with_client(a, purge_word);
+    struct run *r = run_begin(a);
+    fetch_listing(r, parse_filter(a));
+    size_t chosen = r->listing.chosen_count, purged = 0;
+    int status = 0;
+    if (chosen > 0) {
+        const char *question = fmt("Purge %s permanently?", entries_text(chosen));
+        exit_if_failed(confirm_or_refuse(option_given(a, "yes"), question));
+        status = purge_chosen(r, &purged);
+    }
+    (void)printf("purged %s\n", entries_text(purged));
+    (void)fflush(stdout);
+    if (purged > 0)
+        command_note_change();
+    die_if_failed(r, status);
+    size_t left = purged < chosen ? count_left(r) : 0;
+    if (left > 0)
+        die(EXIT_PARTIAL,
+            "not purged: %s; a directory stays while it contains files that are "
+            "not yours, or that you did not select",
+            entries_text(left));
+    return EXIT_GOOD;
 }
 
 const struct command command_trash_purge = {
@@ -492,34 +473,23 @@ const struct command command_trash_purge = {
 
 /* ---- off, on ---- */
 
-static int set(struct run *r)
+static int run_trash_set(const struct arguments *a)
 {
-    struct bytes out = {0};
-    bool is_on = r->a->command == &command_trash_on;
-    int code = trash_top_at(r->client, r->word, &r->top);
-    if (code != EXIT_GOOD)
-        return code;
-    int status = trash_top_allow_changes(&r->top);
+    bool is_on = a->command == &command_trash_on;
+    const struct run *r = run_begin(a);
+    const struct trash_top *top = open_directory(r, r->word);
+    int status = trash_top_allow_changes(top);
     if (status == 0)
         status = trash_ask(
-            &r->top,
-            MESSAGE(trash_set, .top = r->top.inode, .setting = is_on ? TRASH_ON : TRASH_OFF), &out);
-    bytes_release(&out);
-    trash_top_close(&r->top);
+            top, MESSAGE(trash_set, .top = top->inode, .setting = is_on ? TRASH_ON : TRASH_OFF),
+            scratch_bytes());
     if (status == -ERR_PERMISSION)
-        return complain_text(EXIT_NOT_ALLOWED,
-                             "%s: only the directory's owner or root can change its trash setting",
-                             r->word);
-    if (status != 0)
-        return complain(status, "%s", r->word);
+        die(EXIT_NOT_ALLOWED, "%s: only the directory's owner or root can change its trash setting",
+            r->word);
+    die_if_failed(r, status);
     text_print_line(stdout, "%s: files that are removed there %s", r->word,
                     is_on ? "go to the trash" : "are deleted immediately");
     return EXIT_GOOD;
-}
-
-static int run_trash_set(const struct arguments *a)
-{
-    return with_client(a, set);
 }
 
 const struct command command_trash_off = {
