@@ -1,238 +1,201 @@
-/* cairn server maintenance, activate, remove, forget; target remove, forget, accept: what an
- * operator wants of chunkservers and their disks. */
+/* cairn server maintenance, activate, remove, forget, and cairn disk remove, forget, accept. These
+ * commands change the state of chunkservers and their disks. The leader decides what is safe; this
+ * file asks for confirmation, and explains a refusal. */
 #include <stdio.h>
 #include <string.h>
 
 #include "common/base/conf.h"
 #include "tools/cli/confirm.h"
-#include "admin/requests/admin.h"
 #include "admin/requests/maintenance.h"
+#include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
 #include "admin/report/job_text.h"
 #include "admin/report/server_text.h"
 
 enum { MAINTENANCE_MS = 30 * 60 * 1000 };
 
-struct order {
+/* The targets that the words of a command name. */
+struct selection {
     struct blocking_client *client;
-    struct bytes bytes;
-    struct msg_status_r status;
+    struct msg_status_r status; /* from before the command has changed anything */
     struct target_set set;
     const char *noun; /* "server" or "disk", as the command is */
 };
 
-static void order_release(struct order *o)
-{
-    bytes_release(&o->bytes);
-    (void)blocking_stop(o->client);
-}
-
 enum naming { NAMES_SERVERS, NAMES_TARGETS, NAMES_MACHINES };
 
-/* Connects, and finds what the words mean. After EXIT_GOOD the caller releases the order. */
-static int order_begin(const struct arguments *a, enum naming naming, struct order *ret_order)
+/* Connects, and finds what the words mean. */
+static struct selection select_named(const struct arguments *a, enum naming naming)
 {
-    char cluster[CLUSTER_TEXT_MAX];
-    bool exact = naming == NAMES_TARGETS;
-    struct order o = {.noun = exact ? "disk" : "server"};
+    bool is_exact = naming == NAMES_TARGETS;
+    struct selection s = {.client = command_admin(a), .noun = is_exact ? "disk" : "server"};
     struct err_text why = {""};
-    int code = cluster_of(a, cluster);
-    if (code == EXIT_GOOD)
-        code = connect_admin(cluster, &o.client);
-    if (code != EXIT_GOOD)
-        return code;
-    int status = status_fetch(o.client, &o.bytes, &o.status, &why);
-    if (status != 0) {
-        code = complain(status, "cannot get the cluster status (%s)", why.text);
-    } else {
-        status = naming == NAMES_MACHINES
-                     ? machines_choose(&o.status, a->words, a->word_count, &o.set, &why)
-                     : targets_choose(&o.status, a->words, a->word_count, exact, &o.set, &why);
-        if (status != 0)
-            code = complain_text((enum exit_code)exit_of(status), "%s\n  try: cairn %s ls",
-                                 why.text, o.noun);
-    }
-    if (code == EXIT_GOOD)
-        *ret_order = o;
+    int status = status_fetch(s.client, scratch_bytes(), &s.status, &why);
+    if (status != 0)
+        die_of(status, "cannot get the cluster status (%s)", why.text);
+    if (naming == NAMES_MACHINES)
+        status = machines_choose(&s.status, a->words, a->word_count, &s.set, &why);
     else
-        order_release(&o);
-    return code;
+        status = targets_choose(&s.status, a->words, a->word_count, is_exact, &s.set, &why);
+    if (status != 0)
+        die(exit_of(status), "%s\n  try: cairn %s ls", why.text, s.noun);
+    return s;
 }
 
-static int activate(const struct order *o, struct err_text *why)
+/* The job that drains some of the targets. Its number is 0 if there is none. */
+static struct drain_found find_drain(const struct selection *s)
 {
-    return admin_do(o->client,
-                    MESSAGE(target_admin, .targets = target_refs(&o->set), .admin = TARGET_ACTIVE,
-                            .node = o->set.metas[0]),
-                    why);
+    struct drain_found drain = {0};
+    (void)admin_drain_of(s->client, &s->status, &s->set, DRAIN_ANY, &drain, &(struct err_text){""});
+    return drain;
 }
 
-/* Prints why the leader refused. If a job drains the targets, it names that job. */
-static int admin_refused(const struct order *o, int status, const char *what,
-                         const struct err_text *said)
+/* Says why the targets cannot do `action`. If a job drains them, it names that job instead. */
+__attribute__((noreturn)) static void die_of_refusal(const struct selection *s, int status,
+                                                     const char *action, const char *reason)
 {
     char name[JOB_NAME_MAX];
+    uint32_t job = status == -ERR_REFUSED ? find_drain(s).job : 0;
+    if (job != 0)
+        die(EXIT_REFUSED,
+            "refused: %s is being drained by %s\n"
+            "  cancel the drain first: cairn job cancel %s     (no data is lost)",
+            s->set.text, job_name(JOB_DRAIN, job, name), name);
+    die(exit_of(status), "%s cannot %s: %s", s->set.text, action, reason);
+}
+
+/* `action` is for the message about a failure. */
+static void activate(const struct selection *s, const char *action)
+{
     struct err_text why = {""};
-    struct drain_found drain = {0};
-    if (status == -ERR_REFUSED)
-        (void)admin_drain_of(o->client, &o->status, &o->set, DRAIN_ANY, &drain, &why);
-    if (drain.job)
-        return complain_text(EXIT_REFUSED,
-                             "refused: %s is being drained by %s\n"
-                             "  cancel the drain first: cairn job cancel %s     (no data is lost)",
-                             o->set.text, job_name(JOB_DRAIN, drain.job, name), name);
-    return complain_text((enum exit_code)exit_of(status), "%s cannot %s: %s", o->set.text, what,
-                         said->text);
+    int status = admin_do(s->client,
+                          MESSAGE(target_admin, .targets = target_refs(&s->set),
+                                  .admin = TARGET_ACTIVE, .node = s->set.metas[0]),
+                          &why);
+    if (status != 0)
+        die_of_refusal(s, status, action, why.text);
 }
 
 /* ---- maintenance, activate ---- */
 
-static int read_for(const struct arguments *a, uint64_t *ret_ms)
+/* The duration of the maintenance; 0 = until --end. */
+static uint64_t parse_duration_ms(const struct arguments *a)
 {
     const char *text = option_text(a, "for");
     struct err_text why = {""};
-    *ret_ms = MAINTENANCE_MS;
+    uint64_t ms = 0;
     if (!text)
-        return EXIT_GOOD;
+        return MAINTENANCE_MS;
     if (option_given(a, "end"))
-        return complain_text(EXIT_USAGE, "--for and --end cannot be combined");
-    if (strcmp(text, "0") == 0) {
-        *ret_ms = 0;
-        return EXIT_GOOD;
-    }
-    if (conf_parse_time(text, ret_ms, &why) != 0 || *ret_ms == 0)
-        return complain_text(EXIT_USAGE,
-                             "--for: %s\n"
-                             "  try: --for 30m, or --for 0 to stay in maintenance until --end",
-                             why.text[0] ? why.text : "the duration is zero");
-    return EXIT_GOOD;
+        die(EXIT_USAGE, "--for and --end cannot be combined");
+    if (strcmp(text, "0") != 0 && (conf_parse_time(text, &ms, &why) != 0 || ms == 0))
+        die(EXIT_USAGE,
+            "--for: %s\n  try: --for 30m, or --for 0 to stay in maintenance until --end",
+            why.text[0] ? why.text : "the duration is zero");
+    return ms;
 }
 
-static unsigned count_in(const struct order *o, enum target_admin admin)
+/* The selected targets that are in one of these states: a bit for each enum target_admin. */
+static struct target_set targets_in(const struct selection *s, unsigned states)
 {
-    struct rec_target_status t;
-    unsigned count = 0;
-    for (unsigned i = 0; i < o->set.count; i++)
-        count += target_find(&o->status, o->set.refs[i].target, &t) && t.admin == admin;
-    return count;
-}
-
-/* `admins`: a bit for each enum target_admin. */
-static struct target_set only_in(const struct order *o, unsigned admins)
-{
-    struct target_set set = o->set;
+    struct target_set set = s->set;
     struct rec_target_status t;
     set.count = 0;
-    for (unsigned i = 0; i < o->set.count; i++)
-        if (target_find(&o->status, o->set.refs[i].target, &t) && t.admin <= TARGET_MAINTENANCE &&
-            (admins >> t.admin & 1))
-            set.refs[set.count++] = o->set.refs[i];
+    for (unsigned i = 0; i < s->set.count; i++)
+        if (target_find(&s->status, s->set.refs[i].target, &t) && t.admin <= TARGET_MAINTENANCE &&
+            (states >> t.admin & 1))
+            set.refs[set.count++] = s->set.refs[i];
     return set;
 }
 
 /* It waits first: a server that is still away at the end counts as dead. */
-static int end_maintenance(struct order *o, bool waits)
+static int end_maintenance(struct selection *s, bool waits)
 {
     struct err_text why = {""};
-    int status = waits ? maintenance_await_return(o->client, &o->set, &why) : 0;
+    int status = waits ? maintenance_await_return(s->client, &s->set, &why) : 0;
     if (status != 0)
-        return complain(status, "cannot get the cluster status (%s)", why.text);
-    unsigned draining = count_in(o, TARGET_DRAINING);
-    o->set = only_in(o, 1u << TARGET_MAINTENANCE);
-    if (o->set.count + o->set.meta_count == 0)
+        die_of(status, "cannot get the cluster status (%s)", why.text);
+    bool has_draining = targets_in(s, 1u << TARGET_DRAINING).count > 0;
+    s->set = targets_in(s, 1u << TARGET_MAINTENANCE);
+    if (s->set.count + s->set.meta_count == 0)
         return complain_text(waits ? EXIT_GOOD : EXIT_NOTHING,
                              "%s is not in maintenance, so there is nothing to end\n"
                              "  try: cairn server ls",
-                             o->set.text);
-    status = activate(o, &why);
-    if (status != 0)
-        return admin_refused(o, status, "leave maintenance", &why);
-    (void)printf("%s is active again%s\n", o->set.text,
-                 draining ? ", except for the disks that are being drained" : "");
+                             s->set.text);
+    activate(s, "leave maintenance");
+    (void)printf("%s is active again%s\n", s->set.text,
+                 has_draining ? ", except for the disks that are being drained" : "");
     return EXIT_GOOD;
 }
 
 /* A loop over all servers must get past one that is drained whole. */
-static int pass_drained(struct order *o, bool waits)
+static int await_drained(const struct selection *s, bool waits)
 {
     struct err_text why = {""};
-    int status = waits ? maintenance_await_drained(o->client, &o->set, &why)
-                       : err_set(ERR_REFUSED, &why,
-                                 "a drained server needs no maintenance mode; --wait returns when "
-                                 "you can restart it");
+    if (!waits)
+        die_of_refusal(
+            s, -ERR_REFUSED, "enter maintenance",
+            "a drained server needs no maintenance mode; --wait returns when you can restart it");
+    int status = maintenance_await_drained(s->client, &s->set, &why);
     if (status != 0)
-        return admin_refused(o, status, "enter maintenance", &why);
-    (void)printf("%s is drained, so you can restart it without maintenance mode\n", o->set.text);
+        die_of_refusal(s, status, "enter maintenance", why.text);
+    (void)printf("%s is drained, so you can restart it without maintenance mode\n", s->set.text);
     return EXIT_GOOD;
 }
 
-static int begin_maintenance(struct order *o, const struct arguments *a, uint64_t for_ms)
+/* Lines of advice for a maintenance that is not safe now (-ERR_LOCKED), or never (-ERR_REFUSED). */
+static const char *outage_advice(const struct selection *s, int status, const char *reason)
+{
+    if (status == -ERR_LOCKED)
+        return "  to wait until it is safe: --wait\n";
+    if (!strstr(reason, "replicas"))
+        return "";
+    return fmt("%s%s", s->status.trash_names > 0 ? "  " TRASH_KEEPS_REPLICAS "\n" : "",
+               s->status.snapshot_count > 0 ? "  " SNAPSHOTS_KEEP_REPLICAS "\n" : "");
+}
+
+static int begin_maintenance(struct selection *s, const struct arguments *a, uint64_t for_ms)
 {
     struct err_text why = {""};
-    char text[TEXT_SIZE];
-    if (targets_drop_predecessors(&o->status, &o->set) > 0)
+    if (targets_drop_predecessors(&s->status, &s->set) > 0)
         (void)printf("A failed disk that previously had this name is excluded, so its data is "
                      "still rebuilt.\n");
-    if (o->set.count > 0 && count_in(o, TARGET_DRAINING) == o->set.count)
-        return pass_drained(o, option_given(a, "wait"));
-    if (targets_have_drained_server(&o->status, &o->set))
-        return admin_refused(
-            o, -ERR_REFUSED, "enter maintenance",
-            &(struct err_text){
-                "one of these servers is fully drained; specify that server separately"});
+    if (s->set.count > 0 && targets_in(s, 1u << TARGET_DRAINING).count == s->set.count)
+        return await_drained(s, option_given(a, "wait"));
+    if (targets_have_drained_server(&s->status, &s->set))
+        die_of_refusal(s, -ERR_REFUSED, "enter maintenance",
+                       "one of these servers is fully drained; specify that server separately");
     /* A drained disk keeps its state, or it would be filled again. The leader counts it as away
      * with the other disks of its server. */
-    o->set = only_in(o, 1u << TARGET_ACTIVE | 1u << TARGET_MAINTENANCE);
-    struct maintenance_order order = {.set = &o->set,
+    s->set = targets_in(s, 1u << TARGET_ACTIVE | 1u << TARGET_MAINTENANCE);
+    struct maintenance_order order = {.set = &s->set,
                                       .for_ms = for_ms,
                                       .force = option_given(a, "force"),
                                       .waits = option_given(a, "wait")};
-    int status = maintenance_begin(o->client, &order, &why);
+    int status = maintenance_begin(s->client, &order, &why);
     if (status == -ERR_LOCKED || status == -ERR_REFUSED)
-        return complain_text(
-            EXIT_REFUSED, "refused: %s must stay up: %s\n%s%s  to accept the outage: --force",
-            o->set.text, why.text,
-            status == -ERR_LOCKED ? "  to wait until it is safe: --wait\n"
-            : o->status.trash_names > 0 && strstr(why.text, "replicas") ? "  " TRASH_KEEPS_REPLICAS
-                                                                          "\n"
-                                                                        : "",
-            status == -ERR_REFUSED && o->status.snapshot_count > 0 && strstr(why.text, "replicas")
-                ? "  " SNAPSHOTS_KEEP_REPLICAS "\n"
-                : "");
+        die(EXIT_REFUSED, "refused: %s must stay up: %s\n%s  to accept the outage: --force",
+            s->set.text, why.text, outage_advice(s, status, why.text));
     if (status != 0)
-        return admin_refused(o, status, "enter maintenance", &why);
-    (void)printf("%s is in maintenance%s%s: %s\n"
+        die_of_refusal(s, status, "enter maintenance", why.text);
+    (void)printf("%s is in maintenance%s: %s\n"
                  "To end maintenance: cairn server maintenance %s --end\n",
-                 o->set.text, for_ms ? " for " : "", for_ms ? text_duration(for_ms, text) : "",
-                 o->set.count ? "its data is not rebuilt on other servers during this time"
+                 s->set.text, for_ms ? fmt(" for %s", fmt_duration(for_ms)) : "",
+                 s->set.count ? "its data is not rebuilt on other servers during this time"
                               : "the other metaservers keep the quorum",
-                 o->set.text);
+                 s->set.text);
     return EXIT_GOOD;
 }
 
-#define DATA_LOSS_OPTIONS(loss)                                        \
-    OPTION_CLUSTER, {"data-loss", 0, OPTION_SWITCH, NULL, (loss)},     \
-    {                                                                  \
-        "yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation" \
-    }
-
 static int run_server_maintenance(const struct arguments *a)
 {
-    struct order o;
-    uint64_t for_ms;
-    int code = read_for(a, &for_ms);
-    if (code == EXIT_GOOD)
-        code = order_begin(a, NAMES_MACHINES, &o);
-    if (code != EXIT_GOOD)
-        return code;
-    if (o.set.meta_count > 0 && a->word_count > 1)
-        code = complain_text(EXIT_USAGE,
-                             "specify a metadata-only machine separately from other servers");
-    else
-        code = option_given(a, "end") ? end_maintenance(&o, option_given(a, "wait"))
-                                      : begin_maintenance(&o, a, for_ms);
-    order_release(&o);
-    return code;
+    uint64_t for_ms = parse_duration_ms(a);
+    struct selection s = select_named(a, NAMES_MACHINES);
+    if (s.set.meta_count > 0 && a->word_count > 1)
+        die(EXIT_USAGE, "specify a metadata-only machine separately from other servers");
+    if (option_given(a, "end"))
+        return end_maintenance(&s, option_given(a, "wait"));
+    return begin_maintenance(&s, a, for_ms);
 }
 
 const struct command command_server_maintenance = {
@@ -255,18 +218,10 @@ const struct command command_server_maintenance = {
 
 static int run_server_activate(const struct arguments *a)
 {
-    struct order o;
-    struct err_text why = {""};
-    int code = order_begin(a, NAMES_SERVERS, &o);
-    if (code != EXIT_GOOD)
-        return code;
-    int status = activate(&o, &why);
-    if (status == 0)
-        (void)printf("%s is active and can store data again\n", o.set.text);
-    else
-        code = admin_refused(&o, status, "be activated", &why);
-    order_release(&o);
-    return code;
+    struct selection s = select_named(a, NAMES_SERVERS);
+    activate(&s, "be activated");
+    (void)printf("%s is active and can store data again\n", s.set.text);
+    return EXIT_GOOD;
 }
 
 const struct command command_server_activate = {
@@ -282,97 +237,90 @@ const struct command command_server_activate = {
 
 /* ---- remove, forget ---- */
 
-/* How many shards need them, as the leader counts. */
-static uint64_t slots_of(const struct order *o)
+#define DATA_LOSS_OPTIONS(loss)                                        \
+    OPTION_CLUSTER, {"data-loss", 0, OPTION_SWITCH, NULL, (loss)},     \
+    {                                                                  \
+        "yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation" \
+    }
+
+/* How many shards need the targets, as the leader counts. */
+static uint64_t count_slots(const struct selection *s)
 {
     uint64_t slots = 0;
     struct rec_target_status t;
-    for (unsigned i = 0; i < o->set.count; i++)
-        if (target_find(&o->status, o->set.refs[i].target, &t))
+    for (unsigned i = 0; i < s->set.count; i++)
+        if (target_find(&s->status, s->set.refs[i].target, &t))
             slots += t.slots;
     return slots;
 }
 
-static bool any_is_up(const struct order *o)
+static bool has_data_on_live_target(const struct selection *s)
 {
     struct rec_target_status t;
-    for (unsigned i = 0; i < o->set.count; i++)
-        if (target_find(&o->status, o->set.refs[i].target, &t) && t.state == TARGET_UP &&
+    for (unsigned i = 0; i < s->set.count; i++)
+        if (target_find(&s->status, s->set.refs[i].target, &t) && t.state == TARGET_UP &&
             t.slots > 0)
             return true;
     return false;
 }
 
-static const char *gone_thing(const struct order *o)
-{
-    return strcmp(o->noun, "disk") == 0 ? "disk" : "machine";
-}
-
 /* Refuses a removal during a drain. It advises only to let that job finish. */
-static int remove_too_early(const struct order *o, const struct drain_found *drain)
+static void refuse_if_draining(const struct selection *s)
 {
     char name[JOB_NAME_MAX];
-    (void)job_name(JOB_DRAIN, drain->job, name);
-    if (drain->is_paused)
-        return complain_text(EXIT_REFUSED,
-                             "refused: %s is being drained by %s, which is paused\n"
-                             "  resume the drain first: cairn job resume %s",
-                             o->set.text, name, name);
-    return complain_text(EXIT_REFUSED,
-                         "refused: %s is being drained by %s; wait until that job has finished\n"
-                         "  to see its progress: cairn job show %s",
-                         o->set.text, name, name);
+    struct drain_found drain = find_drain(s);
+    if (drain.job == 0)
+        return;
+    (void)job_name(JOB_DRAIN, drain.job, name);
+    if (drain.is_paused)
+        die(EXIT_REFUSED,
+            "refused: %s is being drained by %s, which is paused\n"
+            "  resume the drain first: cairn job resume %s",
+            s->set.text, name, name);
+    die(EXIT_REFUSED,
+        "refused: %s is being drained by %s; wait until that job has finished\n"
+        "  to see its progress: cairn job show %s",
+        s->set.text, name, name);
 }
 
-static int remove_refused(const struct order *o, const struct err_text *said)
+__attribute__((noreturn)) static void die_of_refused_removal(const struct selection *s,
+                                                             const char *reason)
 {
-    char count[TEXT_SIZE], holds[sizeof said->text], forget[2 * TARGETS_TEXT_MAX] = "";
-    struct err_text why = {""};
-    struct drain_found drain = {0};
-    bool is_told = strcmp(said->text, err_text(-ERR_REFUSED)) != 0;
-    (void)admin_drain_of(o->client, &o->status, &o->set, DRAIN_ANY, &drain, &why);
-    if (drain.job)
-        return remove_too_early(o, &drain);
-    if (slots_of(o) == 0)
-        return complain_text(EXIT_REFUSED, "refused: %s", said->text);
-    (void)snprintf(holds, sizeof holds, "%.120s still holds data (copies of %s %s)", o->set.text,
-                   text_count(slots_of(o), count), text_plural(slots_of(o), "shard", "shards"));
-    if (!any_is_up(o))
-        (void)snprintf(forget, sizeof forget,
-                       "\n"
-                       "  or, if the %s is permanently lost: cairn %s forget %s --data-loss",
-                       gone_thing(o), o->noun, o->set.text);
-    return complain_text(EXIT_REFUSED,
-                         "refused: %s\n"
-                         "  drain it first: cairn %s drain %s%s",
-                         is_told ? said->text : holds, o->noun, o->set.text, forget);
+    uint64_t slots = count_slots(s);
+    const char *if_lost = "";
+    refuse_if_draining(s);
+    if (slots == 0)
+        die(EXIT_REFUSED, "refused: %s", reason);
+    if (strcmp(reason, err_text(-ERR_REFUSED)) == 0) /* the leader has given no reason */
+        reason = fmt("%.120s still holds data (copies of %s %s)", s->set.text, fmt_count(slots),
+                     text_plural(slots, "shard", "shards"));
+    if (!has_data_on_live_target(s))
+        if_lost = fmt("\n  or, if the %s is permanently lost: cairn %s forget %s --data-loss",
+                      strcmp(s->noun, "disk") == 0 ? "disk" : "machine", s->noun, s->set.text);
+    die(EXIT_REFUSED, "refused: %s\n  drain it first: cairn %s drain %s%s", reason, s->noun,
+        s->set.text, if_lost);
 }
 
-static int remove_them(const struct arguments *a, bool exact)
+static int remove_named(const struct arguments *a, enum naming naming)
 {
-    struct order o;
-    struct err_text why = {""};
-    int code = order_begin(a, exact ? NAMES_TARGETS : NAMES_SERVERS, &o);
-    if (code != EXIT_GOOD)
-        return code;
     char gone[GONE_TEXT_MAX];
-    unsigned successors = targets_drop_successors(&o.status, &o.set);
-    int status = targets_remove(o.client, &o.set, false, &why);
-    if (status == 0) /* a successor may use the same directory */
-        (void)printf("%s%s\n", gone_text(&o.set, successors, "removed", gone),
-                     successors ? "" : "; its data directory is no longer needed");
-    else if (status == -ERR_REFUSED)
-        code = remove_refused(&o, &why);
-    else
-        code = complain_text((enum exit_code)exit_of(status), "%s cannot be removed: %s",
-                             o.set.text, why.text);
-    order_release(&o);
-    return code;
+    struct err_text why = {""};
+    struct selection s = select_named(a, naming);
+    unsigned successors = targets_drop_successors(&s.status, &s.set);
+    int status = targets_remove(s.client, &s.set, false, &why);
+    if (status == -ERR_REFUSED)
+        die_of_refused_removal(&s, why.text);
+    if (status != 0)
+        die(exit_of(status), "%s cannot be removed: %s", s.set.text, why.text);
+    /* A successor may use the same directory. */
+    (void)printf("%s%s\n", gone_text(&s.set, successors, "removed", gone),
+                 successors ? "" : "; its data directory is no longer needed");
+    return EXIT_GOOD;
 }
 
 static int run_server_remove(const struct arguments *a)
 {
-    return remove_them(a, false);
+    return remove_named(a, NAMES_SERVERS);
 }
 
 const struct command command_server_remove = {
@@ -389,7 +337,7 @@ const struct command command_server_remove = {
 
 static int run_target_remove(const struct arguments *a)
 {
-    return remove_them(a, true);
+    return remove_named(a, NAMES_TARGETS);
 }
 
 const struct command command_target_remove = {
@@ -405,94 +353,79 @@ const struct command command_target_remove = {
 };
 
 /* Tells the operator how much would be lost, before the confirmation. */
-static int warn_of_loss(const struct order *o)
+static void warn_of_loss(const struct selection *s)
 {
-    char slots[TEXT_SIZE], last[TEXT_SIZE];
     struct err_text why = {""};
-    uint64_t shards = 0;
-    int status = admin_last_copies(o->client, &o->set, &shards, &why);
+    uint64_t slots = count_slots(s), last_copies = 0;
+    int status = admin_last_copies(s->client, &s->set, &last_copies, &why);
     if (status != 0)
-        return complain_text((enum exit_code)exit_of(status),
-                             "cannot determine which data would be lost: %s\n"
-                             "  try again, or see: cairn status",
-                             why.text);
+        die(exit_of(status),
+            "cannot determine which data would be lost: %s\n  try again, or see: cairn status",
+            why.text);
     (void)fprintf(stderr, "%s holds copies of %s %s; shards with no other good copy: %s.\n",
-                  o->set.text, text_count(slots_of(o), slots),
-                  text_plural(slots_of(o), "shard", "shards"), text_count(shards, last));
-    if (shards)
+                  s->set.text, fmt_count(slots), text_plural(slots, "shard", "shards"),
+                  fmt_count(last_copies));
+    if (last_copies > 0)
         (void)fprintf(stderr,
                       "DATA THAT IS STORED ONLY THERE WILL BE PERMANENTLY LOST. Older copies are "
                       "used where they exist; reading the rest fails with an I/O error.\n");
-    if (o->status.shards_unavailable)
+    if (s->status.shards_unavailable)
         (void)fprintf(stderr,
                       "%u %s good copies only on servers that are down. Start one of these servers "
                       "first, or make sure that one of them will come back.\n",
-                      o->status.shards_unavailable,
-                      text_plural(o->status.shards_unavailable, "shard has", "shards have"));
-    else if (!shards)
+                      s->status.shards_unavailable,
+                      text_plural(s->status.shards_unavailable, "shard has", "shards have"));
+    else if (last_copies == 0)
         (void)fprintf(
             stderr,
             "As far as the cluster knows, other servers have copies of all of this data.\n");
     (void)fprintf(stderr, "A disk that has been forgotten must never rejoin this cluster.\n");
-    return EXIT_GOOD;
 }
 
 /* Refuses to forget a server that is up. Names a dead disk of it, which can be forgotten alone. */
-static int forget_refused(const struct order *o)
+static void refuse_if_up(const struct selection *s)
 {
-    char name[TARGET_NAME_MAX], dead[2 * TARGET_NAME_MAX] = "";
+    char name[TARGET_NAME_MAX];
+    const char *only_disk = "";
     struct rec_target_status t;
-    for (unsigned i = 0; i < o->set.count; i++)
-        if (target_find(&o->status, o->set.refs[i].target, &t) && t.state != TARGET_UP)
-            (void)snprintf(dead, sizeof dead,
-                           "\n"
-                           "  to forget only its failed disk: cairn disk forget %s --data-loss",
-                           target_name(&o->status, t.target, name));
-    return complain_text(EXIT_REFUSED,
-                         "refused: %s is up, so you can drain it without losing data\n"
-                         "  try: cairn %s drain %s%s",
-                         o->set.text, o->noun, o->set.text, dead);
+    if (!has_data_on_live_target(s))
+        return;
+    for (unsigned i = 0; i < s->set.count; i++)
+        if (target_find(&s->status, s->set.refs[i].target, &t) && t.state != TARGET_UP)
+            only_disk = fmt("\n  to forget only its failed disk: cairn disk forget %s --data-loss",
+                            target_name(&s->status, t.target, name));
+    die(EXIT_REFUSED,
+        "refused: %s is up, so you can drain it without losing data\n  try: cairn %s drain %s%s",
+        s->set.text, s->noun, s->set.text, only_disk);
 }
 
-static int forget_them(const struct arguments *a, bool exact)
+static int forget_named(const struct arguments *a, enum naming naming)
 {
-    struct order o;
+    char gone[GONE_TEXT_MAX];
     struct err_text why = {""};
-    const char *noun = exact ? "disk" : "server";
+    const char *noun = naming == NAMES_TARGETS ? "disk" : "server";
     if (!option_given(a, "data-loss"))
-        return complain_text(
-            EXIT_USAGE,
+        die(EXIT_USAGE,
             "forgetting a %s that was not drained loses all data that is stored only there\n"
             "  to keep the data: cairn %s drain %s\n"
             "  or, if it is permanently lost: cairn %s forget %s --data-loss",
             noun, noun, a->words[0], noun, a->words[0]);
-    int code = order_begin(a, exact ? NAMES_TARGETS : NAMES_SERVERS, &o);
-    if (code != EXIT_GOOD)
-        return code;
-    char gone[GONE_TEXT_MAX];
-    unsigned successors = targets_drop_successors(&o.status, &o.set);
-    if (any_is_up(&o))
-        code = forget_refused(&o);
-    if (code == EXIT_GOOD)
-        code = warn_of_loss(&o);
-    if (code == EXIT_GOOD)
-        code = confirm_or_refuse(option_given(a, "yes"), "Forget it permanently?");
-    if (code == EXIT_GOOD) {
-        int status = targets_remove(o.client, &o.set, true, &why);
-        if (status == 0)
-            (void)printf("%s; data that has other copies is rebuilt automatically\n",
-                         gone_text(&o.set, successors, "forgotten", gone));
-        else
-            code = complain_text((enum exit_code)exit_of(status), "%s cannot be forgotten: %s",
-                                 o.set.text, why.text);
-    }
-    order_release(&o);
-    return code;
+    struct selection s = select_named(a, naming);
+    unsigned successors = targets_drop_successors(&s.status, &s.set);
+    refuse_if_up(&s);
+    warn_of_loss(&s);
+    exit_if_failed(confirm_or_refuse(option_given(a, "yes"), "Forget it permanently?"));
+    int status = targets_remove(s.client, &s.set, true, &why);
+    if (status != 0)
+        die(exit_of(status), "%s cannot be forgotten: %s", s.set.text, why.text);
+    (void)printf("%s; data that has other copies is rebuilt automatically\n",
+                 gone_text(&s.set, successors, "forgotten", gone));
+    return EXIT_GOOD;
 }
 
 static int run_server_forget(const struct arguments *a)
 {
-    return forget_them(a, false);
+    return forget_named(a, NAMES_SERVERS);
 }
 
 const struct command command_server_forget = {
@@ -508,7 +441,7 @@ const struct command command_server_forget = {
 
 static int run_target_forget(const struct arguments *a)
 {
-    return forget_them(a, true);
+    return forget_named(a, NAMES_TARGETS);
 }
 
 const struct command command_target_forget = {
@@ -524,67 +457,56 @@ const struct command command_target_forget = {
 
 /* ---- accept ---- */
 
-/* EXIT_GOOD: nothing waits for them, or the operator has agreed to the loss. */
-static int agree_to_accept(const struct order *o, const struct arguments *a, bool *ret_loses)
+/* Returns true if accepting the targets loses writes, and the operator has agreed to that. Returns
+ * false if no shard waits for them. */
+static bool confirm_loss(const struct selection *s, const struct arguments *a)
 {
     struct rec_target_status t;
-    char count[TEXT_SIZE];
     uint64_t shards = 0;
     unsigned faults = 0;
-    for (unsigned i = 0; i < o->set.count; i++)
-        if (target_find(&o->status, o->set.refs[i].target, &t)) {
+    for (unsigned i = 0; i < s->set.count; i++)
+        if (target_find(&s->status, s->set.refs[i].target, &t)) {
             shards += t.slots_went_back;
             faults |= t.faults;
         }
-    *ret_loses = shards > 0;
     if (!faults)
-        return complain_text(EXIT_NOTHING,
-                             "there is no warning about %s, so there is nothing to accept",
-                             o->set.text);
+        die(EXIT_NOTHING, "there is no warning about %s, so there is nothing to accept",
+            s->set.text);
     if (shards == 0)
-        return EXIT_GOOD;
+        return false;
     if (!option_given(a, "data-loss"))
-        return complain_text(EXIT_REFUSED,
-                             "refused: %s was rolled back to an older state, and no other copy of "
-                             "%s %s has been compared with it\n"
-                             "  start the other servers, or reinstall the correct disk\n"
-                             "  or, if both are permanently lost: cairn disk accept %s --data-loss",
-                             o->set.text, text_count(shards, count),
-                             text_plural(shards, "shard", "shards"), o->set.text);
+        die(EXIT_REFUSED,
+            "refused: %s was rolled back to an older state, and no other copy of "
+            "%s %s has been compared with it\n"
+            "  start the other servers, or reinstall the correct disk\n"
+            "  or, if both are permanently lost: cairn disk accept %s --data-loss",
+            s->set.text, fmt_count(shards), text_plural(shards, "shard", "shards"), s->set.text);
     (void)fprintf(stderr,
                   "%s %s from the newest available copies. ALL LATER WRITES WILL BE LOST: affected "
                   "files return their old contents or an I/O error.\n",
-                  text_count(shards, count),
+                  fmt_count(shards),
                   text_plural(shards, "shard will be served", "shards will be served"));
-    return confirm_or_refuse(option_given(a, "yes"), "Accept this data loss?");
+    exit_if_failed(confirm_or_refuse(option_given(a, "yes"), "Accept this data loss?"));
+    return true;
 }
 
 static int run_target_accept(const struct arguments *a)
 {
-    struct order o;
     struct err_text why = {""};
-    bool loses;
-    int code = order_begin(a, NAMES_TARGETS, &o);
-    if (code != EXIT_GOOD)
-        return code;
-    code = agree_to_accept(&o, a, &loses);
-    if (code == EXIT_GOOD) {
-        int status = admin_do(
-            o.client, MESSAGE(target_accept, .targets = target_refs(&o.set), .data_loss = loses),
-            &why);
-        if (status == 0)
-            (void)printf("%s was accepted in its current state\n", o.set.text);
-        else if (status == -ERR_REFUSED)
-            code = complain_text(EXIT_REFUSED,
-                                 "refused: %s is still being compared with the other copies, or is "
-                                 "down\n  try again later; see: cairn health",
-                                 o.set.text);
-        else
-            code = complain_text((enum exit_code)exit_of(status), "%s cannot be accepted: %s",
-                                 o.set.text, why.text);
-    }
-    order_release(&o);
-    return code;
+    struct selection s = select_named(a, NAMES_TARGETS);
+    bool loses_data = confirm_loss(&s, a);
+    int status = admin_do(
+        s.client, MESSAGE(target_accept, .targets = target_refs(&s.set), .data_loss = loses_data),
+        &why);
+    if (status == -ERR_REFUSED)
+        die(EXIT_REFUSED,
+            "refused: %s is still being compared with the other copies, or is down\n"
+            "  try again later; see: cairn health",
+            s.set.text);
+    if (status != 0)
+        die(exit_of(status), "%s cannot be accepted: %s", s.set.text, why.text);
+    (void)printf("%s was accepted in its current state\n", s.set.text);
+    return EXIT_GOOD;
 }
 
 const struct command command_target_accept = {
