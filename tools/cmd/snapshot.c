@@ -1,13 +1,13 @@
-/* cairn snapshot create, schedule, hold, rm, ls. */
+/* cairn snapshot create, schedule, hold, remove and ls, and the steps that they share with restore
+ * and diff (snapshot.h). `ls` lists either snapshots, or the versions of a file. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "common/base/xalloc.h"
 #include "tools/cli/confirm.h"
-#include "admin/text/text.h"
 #include "admin/requests/path.h"
+#include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
 #include "tools/cmd/snapshot.h"
 #include "admin/report/snapshots.h"
@@ -15,80 +15,84 @@
 
 #include "common/base/banned.h"
 
-int order_fail(const struct order *o, int status)
+/* ---- the subject ---- */
+
+/* Dies with the leader's reason, unless the status is 0. */
+static void die_if_failed(const struct subject *s, int status, const struct err_text *why)
 {
-    return complain_text((enum exit_code)exit_of(status), "%s: %s", *o->path ? o->path : o->cluster,
-                         o->why.text);
+    if (status != 0)
+        die(exit_of(status), "%s: %s", *s->path ? s->path : s->cluster, why->text);
 }
 
-static int parse_path(struct order *o)
+/* Fills in the cluster and the path. Prints why it cannot, and returns an exit code. */
+static int parse_path(const struct arguments *a, struct subject *s)
 {
     struct place *place;
-    struct arguments first = *o->a;
+    struct arguments first = *a;
     first.word_count = 1;
-    int code = places_parse(&first, 0, &place, o->cluster);
+    int code = places_parse(&first, 0, &place, s->cluster);
     if (code != EXIT_GOOD)
         return code;
+    scratch_defer(free, place);
     if (!place->is_remote)
-        code = complain_text(EXIT_USAGE,
+        return complain_text(EXIT_USAGE,
                              "%s is not in a cluster\n  write cairn:/PATH or a path inside a mount",
-                             first.words[0]);
+                             a->words[0]);
     size_t size = 0;
     char *state;
-    memcpy(o->path, "/", sizeof "/");
+    memcpy(s->path, "/", sizeof "/");
     for (char *name = strtok_r(place->path, "/", &state); name && size < PATH_MAX;
          name = strtok_r(NULL, "/", &state))
         if (strcmp(name, ".") != 0)
-            size += (size_t)snprintf(o->path + size, PATH_MAX - size, "/%s", name);
-    free(place);
-    return code;
+            size += (size_t)snprintf(s->path + size, PATH_MAX - size, "/%s", name);
+    return EXIT_GOOD;
 }
 
-int order_run(const struct arguments *a, order_fn *then)
+const struct subject *subject_open(const struct arguments *a)
 {
-    struct order o = {.a = a};
-    int code = a->word_count > 0 ? parse_path(&o) : cluster_of(a, o.cluster);
-    if (code == EXIT_GOOD)
-        code = connect_admin(o.cluster, &o.admin);
-    if (code != EXIT_GOOD)
-        return code;
-    code = then(&o);
-    (void)blocking_stop(o.admin);
-    bytes_release(&o.reply);
-    return code;
+    struct subject *s = scratch(sizeof *s);
+    exit_if_failed(a->word_count > 0 ? parse_path(a, s) : cluster_of(a, s->cluster));
+    s->admin = open_admin(s->cluster);
+    return s;
 }
 
-/* Fetches the list, and finds the path's directory. That may have no snapshots. */
-static int find_listed(struct order *o, struct msg_snapshot_list_r *list, uint64_t *dir)
+struct msg_snapshot_list_r subject_fetch_snapshots(const struct subject *s)
+{
+    struct msg_snapshot_list_r list;
+    struct err_text why = {""};
+    die_if_failed(s, snapshots_fetch(s->admin, scratch_bytes(), &list, &why), &why);
+    return list;
+}
+
+/* The inode of the path's directory, which need not have snapshots. If the directory is gone, only
+ * the list may still know it. */
+static uint64_t find_dir(const struct subject *s, const struct msg_snapshot_list_r *list)
 {
     struct blocking_client *files;
     struct wire_attr attr;
-    int status = snapshots_fetch(o->admin, &o->reply, list, &o->why);
-    if (status != 0 || !*o->path)
-        return status ? order_fail(o, status) : EXIT_GOOD;
-    int code = connect_patient(o->cluster, &files);
-    if (code != EXIT_GOOD)
-        return code;
-    status = blocking_resolve(files, caller_self(), o->path, &attr);
+    exit_if_failed(connect_patient(s->cluster, &files));
+    int status = blocking_resolve(files, caller_self(), s->path, &attr);
     (void)blocking_stop(files);
     if (status == 0 && inode_is_snapped(attr.inode))
-        return complain_text(EXIT_USAGE, "%s: specify the directory that contains " SNAP_DIR,
-                             o->path);
-    *dir = snapshots_find_dir(list, o->path, status == 0 ? attr.inode : 0);
-    if (*dir == 0 && status == 0)
-        *dir = attr.inode;
-    return *dir != 0 ? EXIT_GOOD : complain(status, "%s", o->path);
+        die(EXIT_USAGE, "%s: specify the directory that contains " SNAP_DIR, s->path);
+    uint64_t listed = snapshots_find_dir(list, s->path, status == 0 ? attr.inode : 0);
+    if (listed != 0)
+        return listed;
+    if (status != 0)
+        die_of(status, "%s", s->path);
+    return attr.inode;
 }
 
 /* ---- create, schedule ---- */
 
-static struct slice shown_path(const struct order *o)
+/* The end of the path, as much as the leader stores. */
+static struct slice shown_path(const struct subject *s)
 {
-    size_t size = strlen(o->path);
-    return slice_str(o->path + (size > QUOTA_PATH_MAX ? size - QUOTA_PATH_MAX : 0));
+    size_t size = strlen(s->path);
+    return slice_str(s->path + (size > QUOTA_PATH_MAX ? size - QUOTA_PATH_MAX : 0));
 }
 
-static int refused(const struct order *o, int status)
+static int complain_not_taken(const struct subject *s, int status, const struct err_text *why)
 {
     switch (-status) {
     case ERR_LOCKED:
@@ -96,26 +100,26 @@ static int refused(const struct order *o, int status)
             EXIT_REFUSED,
             "%s: no snapshot was taken; %s\n"
             "  make sure that this client is running and connected; see: cairn client ls",
-            o->path, o->why.text);
+            s->path, why->text);
     case ERR_EXISTS:
         return complain_text(EXIT_ERROR,
                              "%s: a snapshot with that name already exists\n"
                              "  see: cairn snapshot ls",
-                             o->path);
+                             s->path);
     default:
-        return order_fail(o, status);
+        return complain_text((enum exit_code)exit_of(status), "%s: %s", s->path, why->text);
     }
 }
 
-/* packaging/offsite.sh parses these lines. */
-static void name_exports(struct order *o, uint64_t dir)
+/* A snapshot leaves out the exports below its directory. packaging/offsite.sh parses these lines.
+ */
+static void warn_of_exports(const struct subject *s, uint64_t dir)
 {
     struct msg_export_find_r r = {.next = 0};
+    struct err_text why = {""};
     (void)fflush(stdout);
     do {
-        if (admin_ask(o->admin, MESSAGE(export_find, .dir = dir, .from = r.next), MSG_export_find_r,
-                      &o->reply, &o->why) != 0 ||
-            decode_export_find_r(bytes_slice(&o->reply), &r) != 0) {
+        if (ASK(s->admin, &r, &why, export_find, .dir = dir, .from = r.next) != 0) {
             text_print_line(
                 stderr, "cairn: exports below this directory are left out; see: cairn client ls");
             return;
@@ -127,34 +131,20 @@ static void name_exports(struct order *o, uint64_t dir)
     } while (r.next != 0);
 }
 
-int order_take(struct order *o, const struct msg_snapshot_create *m, struct msg_paused_r *ret)
+int subject_take_snapshot(const struct subject *s, const struct msg_snapshot_create *m,
+                          struct msg_paused_r *ret)
 {
-    int status = admin_snapshot(o->admin, m, ret, &o->why);
+    struct err_text why = {""};
+    int status = admin_snapshot(s->admin, m, ret, &why);
     if (status != 0)
-        return refused(o, status);
+        return complain_not_taken(s, status, &why);
     if (ret->is_unflushed)
         return complain_text(EXIT_PARTIAL,
                              "%s: the snapshot has not been flushed to the disks yet, because "
                              "servers are down or slow\n"
                              "  it will be discarded if those servers have lost power; check cairn "
                              "health, and later cairn snapshot ls",
-                             o->path);
-    return EXIT_GOOD;
-}
-
-static int create(struct order *o)
-{
-    char waited[TEXT_SIZE];
-    const char *name = o->a->words[1];
-    struct msg_paused_r r = {0};
-    struct msg_snapshot_create m = {
-        .name = slice_str(name), .path = shown_path(o), .token = random_u64() | 1};
-    int code = place_live_dir(o->cluster, o->path, &m.dir);
-    if (code != EXIT_GOOD || (code = order_take(o, &m, &r)) != EXIT_GOOD)
-        return code;
-    text_print_line(stdout, "%s/" SNAP_DIR "/%s: snapshot taken; writes were paused for %s",
-                    o->path[1] ? o->path : "", name, text_duration(r.waited_ms, waited));
-    name_exports(o, m.dir);
+                             s->path);
     return EXIT_GOOD;
 }
 
@@ -162,10 +152,18 @@ static int run_create(const struct arguments *a)
 {
     const char *name = a->words[1];
     if (!*name || strlen(name) > SNAPSHOT_NAME_MAX || strchr(name, '/') || place_is_dots(name))
-        return complain_text(EXIT_USAGE,
-                             "a snapshot name must be a valid file name of 1 to %d bytes",
-                             SNAPSHOT_NAME_MAX);
-    return order_run(a, create);
+        die(EXIT_USAGE, "a snapshot name must be a valid file name of 1 to %d bytes",
+            SNAPSHOT_NAME_MAX);
+    const struct subject *s = subject_open(a);
+    struct msg_paused_r reply = {0};
+    struct msg_snapshot_create m = {
+        .name = slice_str(name), .path = shown_path(s), .token = random_u64() | 1};
+    exit_if_failed(place_live_dir(s->cluster, s->path, &m.dir));
+    exit_if_failed(subject_take_snapshot(s, &m, &reply));
+    text_print_line(stdout, "%s/" SNAP_DIR "/%s: snapshot taken; writes were paused for %s",
+                    s->path[1] ? s->path : "", name, fmt_duration(reply.waited_ms));
+    warn_of_exports(s, m.dir);
+    return EXIT_GOOD;
 }
 
 const struct command command_snapshot_create = {
@@ -180,74 +178,63 @@ const struct command command_snapshot_create = {
 };
 
 /* A count that is not named stays as it is in `r`. */
-static int parse_schedule(const struct arguments *a, struct retention *r)
+static struct retention parse_retention(const struct arguments *a, struct retention r)
 {
     static const char *const names[] = {"hourly", "daily", "weekly", "monthly"};
-    uint16_t *counts[] = {&r->hourly, &r->daily, &r->weekly, &r->monthly};
+    uint16_t *counts[] = {&r.hourly, &r.daily, &r.weekly, &r.monthly};
     struct err_text why = {""};
     bool is_off = option_given(a, "off");
-    for (unsigned i = 0, count; i < sizeof names / sizeof *names; i++) {
-        if (option_number(a, names[i], is_off ? 0 : *counts[i], 0, SCHEDULE_KEPT_MAX, &count,
-                          &why) != 0)
-            return complain_text(EXIT_USAGE, "%s", why.text);
+    for (unsigned i = 0; i < sizeof names / sizeof *names; i++) {
+        unsigned count = is_off ? 0 : *counts[i];
+        die_if_error(option_number(a, names[i], count, 0, SCHEDULE_KEPT_MAX, &count, &why), &why);
         *counts[i] = (uint16_t)count;
     }
-    unsigned kept = retention_total(*r);
+    unsigned kept = retention_total(r);
     if (kept > SCHEDULE_KEPT_MAX || is_off != (kept == 0))
-        return complain_text(EXIT_USAGE,
-                             "the retention must total 1 to %d snapshots; to remove the schedule, "
-                             "specify only --off\n"
-                             "  try: cairn snapshot schedule %s --hourly 24 --daily 7",
-                             SCHEDULE_KEPT_MAX, a->words[0]);
-    return EXIT_GOOD;
+        die(EXIT_USAGE,
+            "the retention must total 1 to %d snapshots; to remove the schedule, "
+            "specify only --off\n"
+            "  try: cairn snapshot schedule %s --hourly 24 --daily 7",
+            SCHEDULE_KEPT_MAX, a->words[0]);
+    return r;
 }
 
-static int confirm_loss(const struct order *o, unsigned count)
+static void confirm_expiry(const struct arguments *a, const char *path, unsigned count)
 {
     if (count == 0)
-        return EXIT_GOOD;
-    text_print_line(stderr, "cairn: %s: the retention policy will permanently delete %u %s",
-                    o->path, count, text_plural(count, "snapshot", "snapshots"));
-    return confirm_or_refuse(option_given(o->a, "yes"), "Continue?");
-}
-
-static int schedule(struct order *o)
-{
-    struct msg_snapshot_list_r list;
-    char text[SCHEDULE_TEXT_SIZE];
-    uint64_t dir = 0;
-    bool is_off = option_given(o->a, "off");
-    int code = find_listed(o, &list, &dir);
-    if (code == EXIT_GOOD && !is_off)
-        code = place_live_dir(o->cluster, o->path, &dir);
-    if (code != EXIT_GOOD)
-        return code;
-    struct retention r = snapshots_schedule_of(&list, dir);
-    code = parse_schedule(o->a, &r);
-    if (code == EXIT_GOOD)
-        code = confirm_loss(o, snapshots_beyond(&list, dir, r));
-    if (code != EXIT_GOOD)
-        return code;
-    int status =
-        admin_do(o->admin,
-                 MESSAGE(snapshot_schedule, .dir = dir, .path = shown_path(o), .hourly = r.hourly,
-                         .daily = r.daily, .weekly = r.weekly, .monthly = r.monthly),
-                 &o->why);
-    if (status != 0)
-        return refused(o, status);
-    if (is_off) {
-        text_print_line(stdout, "%s: the schedule was removed; existing snapshots are kept",
-                        o->path);
-        return EXIT_GOOD;
-    }
-    text_print_line(stdout, "%s: scheduled; retention: %s", o->path, schedule_text(r, text));
-    name_exports(o, dir);
-    return EXIT_GOOD;
+        return;
+    text_print_line(stderr, "cairn: %s: the retention policy will permanently delete %u %s", path,
+                    count, text_plural(count, "snapshot", "snapshots"));
+    exit_if_failed(confirm_or_refuse(option_given(a, "yes"), "Continue?"));
 }
 
 static int run_schedule(const struct arguments *a)
 {
-    return order_run(a, schedule);
+    char text[SCHEDULE_TEXT_SIZE];
+    struct err_text why = {""};
+    const struct subject *s = subject_open(a);
+    struct msg_snapshot_list_r list = subject_fetch_snapshots(s);
+    uint64_t dir = find_dir(s, &list);
+    bool is_off = option_given(a, "off");
+    if (!is_off)
+        exit_if_failed(place_live_dir(s->cluster, s->path, &dir));
+    struct retention r = parse_retention(a, snapshots_schedule_of(&list, dir));
+    confirm_expiry(a, s->path, snapshots_beyond(&list, dir, r));
+    int status =
+        admin_do(s->admin,
+                 MESSAGE(snapshot_schedule, .dir = dir, .path = shown_path(s), .hourly = r.hourly,
+                         .daily = r.daily, .weekly = r.weekly, .monthly = r.monthly),
+                 &why);
+    if (status != 0)
+        return complain_not_taken(s, status, &why);
+    if (is_off) {
+        text_print_line(stdout, "%s: the schedule was removed; existing snapshots are kept",
+                        s->path);
+        return EXIT_GOOD;
+    }
+    text_print_line(stdout, "%s: scheduled; retention: %s", s->path, schedule_text(r, text));
+    warn_of_exports(s, dir);
+    return EXIT_GOOD;
 }
 
 const struct command command_snapshot_schedule = {
@@ -271,33 +258,24 @@ const struct command command_snapshot_schedule = {
 
 /* ---- hold ---- */
 
-static int hold(struct order *o)
+static int run_hold(const struct arguments *a)
 {
-    struct msg_snapshot_list_r list;
-    uint64_t dir = 0;
-    bool is_off = option_given(o->a, "off");
-    int code = find_listed(o, &list, &dir);
-    if (code == EXIT_GOOD && is_off)
-        code = confirm_loss(o, snapshots_beyond(&list, dir, snapshots_schedule_of(&list, dir)));
-    if (code != EXIT_GOOD)
-        return code;
-    int status =
-        admin_do(o->admin, MESSAGE(snapshot_hold, .dir = dir, .is_held = !is_off), &o->why);
+    struct err_text why = {""};
+    const struct subject *s = subject_open(a);
+    struct msg_snapshot_list_r list = subject_fetch_snapshots(s);
+    uint64_t dir = find_dir(s, &list);
+    bool is_off = option_given(a, "off");
+    if (is_off)
+        confirm_expiry(a, s->path, snapshots_beyond(&list, dir, snapshots_schedule_of(&list, dir)));
+    int status = admin_do(s->admin, MESSAGE(snapshot_hold, .dir = dir, .is_held = !is_off), &why);
     if (status == -ERR_NO_ENTRY)
-        return complain_text(EXIT_NOT_FOUND, "%s has no snapshots\n  see: cairn snapshot ls",
-                             o->path);
-    if (status != 0)
-        return order_fail(o, status);
+        die(EXIT_NOT_FOUND, "%s has no snapshots\n  see: cairn snapshot ls", s->path);
+    die_if_failed(s, status, &why);
     text_print_line(
-        stdout, "%s: %s", o->path,
+        stdout, "%s: %s", s->path,
         is_off ? "retention is resumed, so snapshots expire again"
                : "retention is suspended, so no snapshot expires; new snapshots are still taken");
     return EXIT_GOOD;
-}
-
-static int run_hold(const struct arguments *a)
-{
-    return order_run(a, hold);
 }
 
 const struct command command_snapshot_hold = {
@@ -314,36 +292,25 @@ const struct command command_snapshot_hold = {
                  "do not ask for confirmation if snapshots will expire"}},
 };
 
-/* ---- rm, ls ---- */
-
-static int remove_named(struct order *o)
-{
-    const char *name = o->a->words[1];
-    struct msg_snapshot_list_r list = {.is_sweeping = 0};
-    struct rec_snapshot_info s;
-    uint64_t dir = 0, number = 0;
-    int code = find_listed(o, &list, &dir);
-    if (code != EXIT_GOOD)
-        return code;
-    while (rec_snapshot_info_next(&list.snapshots.raw, &s))
-        if (s.dir == dir && slice_equal(s.name, slice_str(name)))
-            number = s.number;
-    if (number == 0)
-        return complain_text(EXIT_NOT_FOUND, "%s has no snapshot %s\n  see: cairn snapshot ls",
-                             o->path, name);
-    code = confirm_or_refuse(option_given(o->a, "yes"), "Remove the snapshot permanently?");
-    if (code != EXIT_GOOD)
-        return code;
-    int status = admin_do(o->admin, MESSAGE(snapshot_remove, .number = number), &o->why);
-    if (status != 0)
-        return order_fail(o, status);
-    text_print_line(stdout, "%s: the snapshot %s was removed", o->path, name);
-    return EXIT_GOOD;
-}
+/* ---- remove, ls ---- */
 
 static int run_rm(const struct arguments *a)
 {
-    return order_run(a, remove_named);
+    const char *name = a->words[1];
+    struct rec_snapshot_info one;
+    struct err_text why = {""};
+    const struct subject *s = subject_open(a);
+    struct msg_snapshot_list_r list = subject_fetch_snapshots(s);
+    uint64_t dir = find_dir(s, &list), number = 0;
+    while (rec_snapshot_info_next(&list.snapshots.raw, &one))
+        if (one.dir == dir && slice_equal(one.name, slice_str(name)))
+            number = one.number;
+    if (number == 0)
+        die(EXIT_NOT_FOUND, "%s has no snapshot %s\n  see: cairn snapshot ls", s->path, name);
+    exit_if_failed(confirm_or_refuse(option_given(a, "yes"), "Remove the snapshot permanently?"));
+    die_if_failed(s, admin_do(s->admin, MESSAGE(snapshot_remove, .number = number), &why), &why);
+    text_print_line(stdout, "%s: the snapshot %s was removed", s->path, name);
+    return EXIT_GOOD;
 }
 
 const struct command command_snapshot_rm = {
@@ -358,46 +325,42 @@ const struct command command_snapshot_rm = {
     .options = {OPTION_CLUSTER, {"yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation"}},
 };
 
-static int show(struct order *o)
+/* Prints the versions of a file, and returns false if there are none to show. A path in a mount
+ * needs no key. An admin sees the snapshots of a directory that has its own, not its versions. */
+static bool show_versions(const struct arguments *a)
 {
-    struct msg_snapshot_list_r list;
-    uint64_t dir = 0;
-    int code = find_listed(o, &list, &dir);
-    if (code == EXIT_GOOD && o->a->is_json)
-        json_print(snapshots_json(&list, dir));
-    else if (code == EXIT_GOOD)
-        snapshots_print(stdout, &list, dir);
-    return code;
-}
-
-/* A path in a mount needs no key. The list of a directory's own snapshots is for its admin.
- * -ERR_NO_ENTRY: it has no versions to show. */
-static int show_versions(const struct arguments *a)
-{
-    struct order o = {.a = a};
+    struct subject s = {.admin = NULL};
     struct blocking_client *files = NULL;
     const char *path = a->words[0];
     if (strncmp(path, "cairn:", 6) == 0) {
-        if (parse_path(&o) != EXIT_GOOD || connect_to(o.cluster, &files) != EXIT_GOOD)
-            return -ERR_NO_ENTRY;
-        path = o.path;
+        if (parse_path(a, &s) != EXIT_GOOD || connect_to(s.cluster, &files) != EXIT_GOOD)
+            return false;
+        path = s.path;
     }
-    bool is_admins = (files || geteuid() == 0) && versions_has_own(files, path);
-    int status = is_admins ? -ERR_NO_ENTRY : versions_print(files, path, a->is_json);
+    bool shows_snapshots = (files || geteuid() == 0) && versions_has_own(files, path);
+    int status = shows_snapshots ? -ERR_NO_ENTRY : versions_print(files, path, a->is_json);
     if (files)
         (void)blocking_stop(files);
-    return status;
+    if (status != 0 && status != -ERR_NO_ENTRY)
+        die_of(status, "%s", a->words[0]);
+    return status == 0;
 }
 
 static int run_ls(const struct arguments *a)
 {
-    int status = a->word_count > 0 ? show_versions(a) : -ERR_NO_ENTRY;
-    if (status != -ERR_NO_ENTRY)
-        return status == 0 ? EXIT_GOOD : complain(status, "%s", a->words[0]);
-    if (a->word_count > 0 && geteuid() != 0 && strncmp(a->words[0], "cairn:", 6) != 0)
-        return complain_text(EXIT_NOT_FOUND, "none of the snapshots that you can read contains %s",
-                             a->words[0]);
-    return order_run(a, show);
+    bool has_path = a->word_count > 0;
+    if (has_path && show_versions(a))
+        return EXIT_GOOD;
+    if (has_path && geteuid() != 0 && strncmp(a->words[0], "cairn:", 6) != 0)
+        die(EXIT_NOT_FOUND, "none of the snapshots that you can read contains %s", a->words[0]);
+    const struct subject *s = subject_open(a);
+    struct msg_snapshot_list_r list = subject_fetch_snapshots(s);
+    uint64_t dir = has_path ? find_dir(s, &list) : 0;
+    if (a->is_json)
+        json_print(snapshots_json(&list, dir));
+    else
+        snapshots_print(stdout, &list, dir);
+    return EXIT_GOOD;
 }
 
 const struct command command_snapshot_ls = {

@@ -1,12 +1,13 @@
-/* cairn snapshot restore, diff. */
+/* cairn snapshot restore and diff. Both find the named snapshot at or above a path, and let
+ * tools/snapshot compare. A restore first takes another snapshot, with which it can be undone. */
 #include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
 
-#include "common/base/xalloc.h"
 #include "tools/cli/confirm.h"
+#include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
 #include "tools/cmd/snapshot.h"
 #include "admin/report/snapshots.h"
@@ -16,158 +17,146 @@
 
 #define UNDO_PREFIX "before-restore-"
 
-static int tell_where(const struct order *o, struct msg_snapshot_list_r list, const char *name)
+__attribute__((noreturn)) static void die_not_found(const char *path, const char *name,
+                                                    const struct msg_snapshot_list_r *list)
 {
-    struct rec_snapshot_info s;
+    struct rec_snapshot_info one;
     struct rec_snapshot_dir d;
-    while (rec_snapshot_info_next(&list.snapshots.raw, &s))
-        for (struct slice at = list.dirs.raw; rec_snapshot_dir_next(&at, &d);)
-            if (d.dir == s.dir && slice_equal(s.name, slice_str(name)))
-                return complain_text(EXIT_NOT_FOUND,
-                                     "%s has no snapshot named %s, but %.*s has one\n"
-                                     "  if that directory was moved, move it back first",
-                                     o->path, name, (int)d.path.size, (const char *)d.path.data);
-    return complain_text(EXIT_NOT_FOUND,
-                         "%s has no snapshot named %s\n"
-                         "  see: cairn snapshot ls",
-                         o->path, name);
+    for (struct slice all = list->snapshots.raw; rec_snapshot_info_next(&all, &one);)
+        for (struct slice at = list->dirs.raw; rec_snapshot_dir_next(&at, &d);)
+            if (d.dir == one.dir && slice_equal(one.name, slice_str(name)))
+                die(EXIT_NOT_FOUND,
+                    "%s has no snapshot named %s, but %.*s has one\n"
+                    "  if that directory was moved, move it back first",
+                    path, name, (int)d.path.size, (const char *)d.path.data);
+    die(EXIT_NOT_FOUND, "%s has no snapshot named %s\n  see: cairn snapshot ls", path, name);
 }
 
-/* Finds the nearest directory at or above the path that has a snapshot of this name. */
-static int find_named(struct order *o, char ret_dir[PATH_MAX], struct put_back *p)
+/* Finds the nearest directory at or above the path that has a snapshot of this name. Sets
+ * `snapshot`, `dir`, `dir_path` and `below` of *p. */
+static void find_snapshot(const struct subject *s, const char *name, struct put_back *p)
 {
-    struct msg_snapshot_list_r list;
-    struct blocking_client *files = NULL;
-    struct rec_snapshot_info s;
+    struct msg_snapshot_list_r list = subject_fetch_snapshots(s);
+    struct rec_snapshot_info one;
     struct wire_attr attr;
-    int status = snapshots_fetch(o->admin, &o->reply, &list, &o->why);
-    int code = status ? order_fail(o, status) : connect_to(o->cluster, &files);
-    if (code != EXIT_GOOD)
-        return code;
-    for (size_t size = strlen(o->path) + 1; p->snapshot == 0 && status == 0 && size-- > 0;) {
-        if ((o->path[size] != '/' && o->path[size] != '\0') || (size == 1 && !o->path[1]))
+    const char *path = s->path[1] ? s->path : ""; /* the root has no name */
+    char *dir = scratch(PATH_MAX);
+    size_t mark = scratch_mark();
+    struct blocking_client *files = open_session(s->cluster);
+    for (size_t size = strlen(path) + 1; p->snapshot == 0 && size-- > 0;) {
+        if (path[size] != '/' && path[size] != '\0')
             continue;
-        (void)snprintf(ret_dir, PATH_MAX, "%.*s", (int)size, o->path);
-        p->below = o->path[1] ? o->path + size : "";
-        status = blocking_resolve(files, caller_self(), ret_dir, &attr);
-        for (struct slice at = list.snapshots.raw; status == 0 && rec_snapshot_info_next(&at, &s);)
-            if (s.dir == attr.inode && slice_equal(s.name, slice_str(o->a->words[1])))
-                p->snapshot = s.number, p->dir = s.dir;
-        status = status == -ERR_NO_ENTRY || status == -ERR_NOT_DIR ? 0 : status;
+        (void)snprintf(dir, PATH_MAX, "%.*s", (int)size, path);
+        p->dir_path = dir;
+        p->below = path + size;
+        int status = blocking_resolve(files, caller_self(), dir, &attr);
+        if (status == -ERR_NO_ENTRY || status == -ERR_NOT_DIR)
+            continue;
+        if (status != 0)
+            die_of(status, "%s", dir);
+        for (struct slice at = list.snapshots.raw; rec_snapshot_info_next(&at, &one);)
+            if (one.dir == attr.inode && slice_equal(one.name, slice_str(name))) {
+                p->snapshot = one.number;
+                p->dir = one.dir;
+            }
     }
-    (void)blocking_stop(files);
-    return status        ? complain(status, "%s", ret_dir)
-           : p->snapshot ? EXIT_GOOD
-                         : tell_where(o, list, o->a->words[1]);
+    scratch_release_to(mark); /* ends the session */
+    if (p->snapshot == 0)
+        die_not_found(s->path, name, &list);
 }
 
-static int check_path(const struct order *o, struct put_back *p)
+static void check_path(const char *path, struct put_back *p)
 {
     int status = put_back_check(p);
-    switch (-status) {
-    case 0:
-        return EXIT_GOOD;
-    case ERR_NO_ENTRY:
-        return complain_text(EXIT_NOT_FOUND,
-                             "%s is not in that snapshot\n  see: cairn snapshot ls cairn:%s",
-                             o->path, o->path);
-    case ERR_NOT_DIR:
-        return complain_text(
-            EXIT_ERROR,
+    if (status == -ERR_NO_ENTRY)
+        die(EXIT_NOT_FOUND, "%s is not in that snapshot\n  see: cairn snapshot ls cairn:%s", path,
+            path);
+    if (status == -ERR_NOT_DIR)
+        die(EXIT_ERROR,
             "%s: a component of the path is not a directory (symbolic links are not followed)\n"
             "  specify the real path, or restore the parent directory",
-            o->path);
-    case ERR_CROSS_DEVICE:
-        return complain_text(EXIT_NOT_FOUND,
-                             "%s is in an export, which that snapshot does not include", o->path);
-    default:
-        return complain_text((enum exit_code)exit_of(status), "%s: %s", o->path, p->why.text);
-    }
+            path);
+    if (status == -ERR_CROSS_DEVICE)
+        die(EXIT_NOT_FOUND, "%s is in an export, which that snapshot does not include", path);
+    if (status != 0)
+        die(exit_of(status), "%s: %s", path, p->why.text);
 }
 
-/* Its pause also brings what mounts have not sent yet, so the comparison sees all. */
-static int take_undo(struct order *o, const struct put_back *p, char ret_name[SNAPSHOT_NAME_MAX])
+/* The comparison of the path in the first word with the snapshot that the second word names. */
+static struct put_back prepare(const struct arguments *a, const struct subject *s, bool changes)
 {
-    struct msg_paused_r r;
+    struct put_back p = {.admin = s->admin,
+                         .changes = changes,
+                         .is_undo = strncmp(a->words[1], UNDO_PREFIX, strlen(UNDO_PREFIX)) == 0,
+                         .wants_dir = place_wants_dir(a->words[0]),
+                         .lists = !changes || option_given(a, "verbose")};
+    find_snapshot(s, a->words[1], &p);
+    check_path(s->path, &p);
+    return p;
+}
+
+/* Takes the snapshot for an undo, and returns its name. Its pause also brings what mounts have not
+ * sent yet, so the comparison sees all. */
+static const char *take_undo(const struct subject *s, uint64_t dir)
+{
+    char date[TEXT_SIZE];
+    struct msg_paused_r reply;
     time_t now = time(NULL);
     struct tm tm;
-    size_t size =
-        strftime(ret_name, SNAPSHOT_NAME_MAX, UNDO_PREFIX "%Y.%m.%d-%H.%M.%S", gmtime_r(&now, &tm));
-    (void)snprintf(ret_name + size, SNAPSHOT_NAME_MAX - size, "-%04x",
-                   (unsigned)random_u64() & 0xffff);
-    int code = order_take(o,
-                          &(struct msg_snapshot_create){
-                              .dir = p->dir, .name = slice_str(ret_name), .token = SNAPSHOT_UNDO},
-                          &r);
+    (void)strftime(date, sizeof date, "%Y.%m.%d-%H.%M.%S", gmtime_r(&now, &tm));
+    const char *name = fmt(UNDO_PREFIX "%s-%04x", date, (unsigned)random_u64() & 0xffff);
+    struct msg_snapshot_create m = {.dir = dir, .name = slice_str(name), .token = SNAPSHOT_UNDO};
+    int code = subject_take_snapshot(s, &m, &reply);
     if (code != EXIT_GOOD)
         text_print_line(stderr, "cairn: nothing was restored, because the snapshot of the current "
                                 "state, which is needed for undo, failed");
-    return code == EXIT_PARTIAL ? EXIT_ERROR : code; /* the snapshot exists, so it is no refusal */
+    /* After EXIT_PARTIAL the snapshot exists, so it is no refusal. */
+    exit_if_failed(code == EXIT_PARTIAL ? EXIT_ERROR : code);
+    return name;
 }
 
 /* Users choose the names, and root pastes the line into a shell. */
-static void tell_undo(const char *path, const char *name)
+static const char *shell_escaped(const char *path)
 {
-    struct bytes word = {0};
+    char *word = scratch(2 * strlen(path) + 1), *end = word;
     for (const char *c = path; *c; c++) {
         if (!isalnum((uint8_t)*c) && (uint8_t)*c < 0x80 && !strchr("/._-+", *c))
-            bytes_append(&word, "\\", 1);
-        bytes_append(&word, c, 1);
+            *end++ = '\\';
+        *end++ = *c;
     }
-    text_print_line(stdout,
-                    "to undo this restore within %d days: cairn snapshot restore cairn:%.*s %s",
-                    UNDO_KEPT_DAYS, (int)word.size, (const char *)word.data, name);
-    bytes_release(&word);
+    return word;
 }
 
-static int tell_end(const struct order *o, const struct put_back *p, int status, const char *undo)
+static void die_if_incomplete(const char *path, const struct put_back *p, int status)
 {
-    if (p->changes) {
-        text_print_line(stdout, "%s: %llu reverted, %llu recreated, %llu removed", o->path,
-                        (unsigned long long)p->changed, (unsigned long long)p->removed,
-                        (unsigned long long)p->added);
-        tell_undo(o->path, undo);
-        (void)fflush(stdout);
-    }
     if (status != 0)
-        return complain_text(p->changes ? EXIT_PARTIAL : (enum exit_code)exit_of(status),
-                             "%s: not finished: %s\n  run the command again", o->path, p->why.text);
+        die(p->changes ? EXIT_PARTIAL : exit_of(status),
+            "%s: not finished: %s\n  run the command again", path, p->why.text);
     if (p->failed != 0)
-        return complain_text(EXIT_PARTIAL, "%s: %llu of its entries %s; see the errors above",
-                             o->path, (unsigned long long)p->failed,
-                             p->changes ? "could not be restored" : "cannot be restored");
-    return EXIT_GOOD;
-}
-
-static int compare(struct order *o, bool changes)
-{
-    char dir[PATH_MAX], undo[SNAPSHOT_NAME_MAX];
-    struct put_back p = {.admin = o->admin,
-                         .dir_path = dir,
-                         .changes = changes,
-                         .is_undo = strncmp(o->a->words[1], UNDO_PREFIX, strlen(UNDO_PREFIX)) == 0,
-                         .wants_dir = place_wants_dir(o->a->words[0]),
-                         .lists = !changes || option_given(o->a, "verbose")};
-    int code = find_named(o, dir, &p);
-    if (code == EXIT_GOOD)
-        code = check_path(o, &p);
-    if (code == EXIT_GOOD && changes && isatty(STDIN_FILENO))
-        code = confirm_or_refuse(
-            option_given(o->a, "yes"),
-            "Revert all changes since the snapshot, and remove the files that were added?");
-    if (code == EXIT_GOOD && changes)
-        code = take_undo(o, &p, undo);
-    return code != EXIT_GOOD ? code : tell_end(o, &p, put_back_run(&p), undo);
-}
-
-static int restore(struct order *o)
-{
-    return compare(o, true);
+        die(EXIT_PARTIAL, "%s: %llu of its entries %s; see the errors above", path,
+            (unsigned long long)p->failed,
+            p->changes ? "could not be restored" : "cannot be restored");
 }
 
 static int run_restore(const struct arguments *a)
 {
-    return order_run(a, restore);
+    const struct subject *s = subject_open(a);
+    struct put_back p = prepare(a, s, true);
+    if (isatty(STDIN_FILENO))
+        exit_if_failed(confirm_or_refuse(
+            option_given(a, "yes"),
+            "Revert all changes since the snapshot, and remove the files that were added?"));
+    const char *undo = take_undo(s, p.dir);
+    int status = put_back_run(&p);
+    text_print_line(stdout, "%s: %llu reverted, %llu recreated, %llu removed", s->path,
+                    (unsigned long long)p.changed, (unsigned long long)p.removed,
+                    (unsigned long long)p.added);
+    text_print_line(stdout,
+                    "to undo this restore within %d days: cairn snapshot restore cairn:%s %s",
+                    UNDO_KEPT_DAYS, shell_escaped(s->path), undo);
+    (void)fflush(stdout);
+    die_if_incomplete(s->path, &p, status);
+    return EXIT_GOOD;
 }
 
 const struct command command_snapshot_restore = {
@@ -183,14 +172,12 @@ const struct command command_snapshot_restore = {
                 {"yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation"}},
 };
 
-static int diff(struct order *o)
-{
-    return compare(o, false);
-}
-
 static int run_diff(const struct arguments *a)
 {
-    return order_run(a, diff);
+    const struct subject *s = subject_open(a);
+    struct put_back p = prepare(a, s, false);
+    die_if_incomplete(s->path, &p, put_back_run(&p));
+    return EXIT_GOOD;
 }
 
 const struct command command_snapshot_diff = {
