@@ -1,14 +1,14 @@
-/* cairn storage: the replicas and the class of disks of directories and files. A job of the leader
- * changes existing files, and continues without this process. `cairn replicas` is its short form.
- */
+/* cairn storage set and warm: the replicas and the class of disks of directories and files, and the
+ * return from an erasure code to replicas. A job of the leader changes existing files, and
+ * continues without this process. `cairn replicas set` is a short form; without a key it works
+ * through the mount. storage_cold.c handles the options for erasure coding. */
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/xattr.h>
 
-#include "admin/text/text.h"
-#include "admin/requests/admin.h"
 #include "admin/requests/path.h"
+#include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
 #include "tools/cmd/storage.h"
 #include "admin/report/job_text.h"
@@ -39,49 +39,47 @@ bool storage_lacks_key(const char *path)
 
 /* ---- set ---- */
 
-static void say_set(const char *path, const struct wire_attr *before, struct layout_request request)
+/* Prints the old and the new setting, and notes that the command has changed something. */
+static void tell_change(const char *path, const struct wire_attr *before,
+                        struct layout_request request)
 {
-    char copies[TEXT_SIZE] = "", disks[TEXT_SIZE] = "";
+    const char *copies = "", *disks = "";
     command_note_change();
     if (request.copies)
-        (void)snprintf(copies, sizeof copies, "replicas %u -> %u%s", layout_copies(before->layout),
-                       request.copies, request.disks ? ", " : "");
+        copies = fmt("replicas %u -> %u%s", layout_copies(before->layout), request.copies,
+                     request.disks ? ", " : "");
     if (request.disks)
-        (void)snprintf(disks, sizeof disks, "disks %s -> %s",
-                       disk_class_name(layout_class(before->layout)),
-                       disk_class_name(request.disks - 1u));
+        disks = fmt("disks %s -> %s", disk_class_name(layout_class(before->layout)),
+                    disk_class_name(request.disks - 1u));
     text_print_line(stdout, "%s: %s%s%s", path, copies, disks,
                     S_ISDIR(before->mode) ? " for new files" : "");
 }
 
 int storage_start_job(struct blocking_client *b, const char *path, const struct wire_attr *attr,
-                      struct msg_job_start *start, uint32_t *ret_job)
+                      struct msg_job_start start, uint32_t *ret_job)
 {
     char user[40];
-    struct bytes out = {0};
+    struct bytes *out = scratch_bytes();
     struct msg_job_start_r reply;
     struct err_text why = {""};
     size_t size = strlen(path), cut = size > JOB_WAIT_PATH_MAX ? size - JOB_WAIT_PATH_MAX : 0;
     admin_user(user, sizeof user);
-    start->kind = JOB_COPIES;
-    start->by = slice_str(user);
-    start->inode = attr->inode;
-    start->uid = caller_self()->uid;
-    start->path = slice_str(path + cut);
-    int status = admin_ask(b, MESSAGE_OF(job_start, start), MSG_job_start_r, &out, &why);
-    start->by = slice_of(NULL, 0);
+    start.kind = JOB_COPIES;
+    start.by = slice_str(user);
+    start.inode = attr->inode;
+    start.uid = caller_self()->uid;
+    start.path = slice_str(path + cut);
+    int status = admin_ask(b, MESSAGE_OF(job_start, &start), MSG_job_start_r, out, &why);
     if (status == 0)
-        status = decode_job_start_r(bytes_slice(&out), &reply);
-    if (status == 0) {
-        *ret_job = reply.job;
-        command_note_change();
-    }
-    bytes_release(&out);
+        status = decode_job_start_r(bytes_slice(out), &reply);
     if (status == -ERR_LIMIT)
         return complain_text(EXIT_REFUSED, "%s: too many jobs%s are running\n  try: cairn job ls",
                              path, caller_self()->uid ? " of yours, or of all users," : "");
-    return status == 0 ? EXIT_GOOD
-                       : complain_text((enum exit_code)exit_of(status), "%s: %s", path, why.text);
+    if (status != 0)
+        return complain_text((enum exit_code)exit_of(status), "%s: %s", path, why.text);
+    command_note_change();
+    *ret_job = reply.job;
+    return EXIT_GOOD;
 }
 
 int storage_await_job(struct blocking_client *b, const struct storage_change *c, const char *path,
@@ -100,84 +98,98 @@ int storage_await_job(struct blocking_client *b, const struct storage_change *c,
 
 struct msg_cold_rule_r storage_fetch_rule(struct blocking_client *b, uint64_t inode)
 {
-    struct bytes out = {0};
     struct msg_cold_rule_r rule = {0};
-    if (admin_ask(b, MESSAGE(cold_rule, .inode = inode), MSG_cold_rule_r, &out,
-                  &(struct err_text){""}) == 0)
-        (void)decode_cold_rule_r(bytes_slice(&out), &rule);
-    bytes_release(&out);
+    struct err_text why = {""};
+    (void)ASK(b, &rule, &why, cold_rule, .inode = inode);
     return rule;
 }
 
 /* A job gives each file new chunks, and whatever shares the old ones keeps them. */
-static void tell_sharing(struct blocking_client *b, const char *path, const struct wire_attr *attr,
-                         struct layout_request request)
+static void warn_of_sharing(struct blocking_client *b, const char *path,
+                            const struct wire_attr *attr, struct layout_request request)
 {
-    const char *what = request.disks ? "disks" : "replicas";
-    struct bytes body = {0}, reply = {0};
+    const char *setting = request.disks ? "disks" : "replicas";
+    struct bytes *body = scratch_bytes(), *reply = scratch_bytes();
     struct msg_meta_usage_r r;
-    encode_meta_usage(&body, &(struct msg_meta_usage){.with_sharing = 1});
-    if (blocking_trash(b, caller_self(), attr->inode, MSG_meta_usage, bytes_slice(&body), &reply) !=
-            0 ||
-        decode_meta_usage_r(bytes_slice(&reply), &r) != 0)
-        r = (struct msg_meta_usage_r){0};
+    encode_meta_usage(body, &(struct msg_meta_usage){.with_sharing = 1});
+    int status =
+        blocking_trash(b, caller_self(), attr->inode, MSG_meta_usage, bytes_slice(body), reply);
+    if (status != 0 || decode_meta_usage_r(bytes_slice(reply), &r) != 0)
+        return;
     if (r.snapshots > 0)
         text_print_line(stderr,
                         "cairn: %s: %u %s the old %s. They are no %s than before, and "
                         "hold their space beside the new copies until they are removed",
                         path, r.snapshots,
-                        text_plural(r.snapshots, "snapshot keeps", "snapshots keep"), what,
+                        text_plural(r.snapshots, "snapshot keeps", "snapshots keep"), setting,
                         request.disks ? "safer or faster" : "safer");
     else if (r.has_clones)
         text_print_line(stderr,
                         "cairn: %s: %s copies of its own, and no longer shares space; the other "
                         "clones keep the old %s",
                         path, S_ISDIR(attr->mode) ? "each clone in it gets" : "this clone gets",
-                        what);
-    bytes_release(&body);
-    bytes_release(&reply);
+                        setting);
 }
 
-/* Bytes of files with this layout that still fit; UINT64_MAX if the leader has no such figure. */
-static int room_for(struct blocking_client *b, uint8_t layout, uint64_t *ret_bytes,
-                    struct err_text *why)
+/* Bytes of files with this layout that still fit; UINT64_MAX if the leader has no such figure.
+ * Returns 0 or an error. */
+static int fetch_free_space(struct blocking_client *b, uint8_t layout, uint64_t *ret_bytes)
 {
-    struct bytes out = {0};
     struct msg_meta_statfs_r r;
-    int status = admin_ask(b, MESSAGE(meta_statfs, .inode = 0), MSG_meta_statfs_r, &out, why);
-    if (status == 0)
-        status = decode_meta_statfs_r(bytes_slice(&out), &r);
-    if (status == 0)
-        *ret_bytes = r.rooms.size / sizeof(uint64_t) > layout_index(layout)
-                         ? load_u64(r.rooms.data + layout_index(layout) * sizeof(uint64_t))
-                         : UINT64_MAX;
-    bytes_release(&out);
-    return status == 0 && *ret_bytes == ROOM_UNKNOWN ? -ERR_UNAVAILABLE : status;
+    struct err_text why = {""};
+    size_t index = layout_index(layout);
+    int status = ASK(b, &r, &why, meta_statfs, .inode = 0);
+    if (status != 0)
+        return status;
+    *ret_bytes = UINT64_MAX;
+    if (index < r.rooms.size / sizeof(uint64_t))
+        *ret_bytes = load_u64(r.rooms.data + index * sizeof(uint64_t));
+    return *ret_bytes == ROOM_UNKNOWN ? -ERR_UNAVAILABLE : 0;
 }
 
 /* Within a class, the old copies of each file make room for the next. All files are taken to have
  * the layout of the path. */
-static void tell_room(struct blocking_client *b, const char *path, const struct wire_attr *attr,
-                      struct layout_request request)
+static void warn_of_capacity(struct blocking_client *b, const char *path,
+                             const struct wire_attr *attr, struct layout_request request)
 {
     struct client_usage usage;
-    char a[TEXT_SIZE], c[TEXT_SIZE];
     uint8_t layout = layout_request_apply(request, attr->layout);
-    unsigned copies = layout_copies(layout),
-             freed = layout_class(layout) == layout_class(attr->layout)
-                         ? layout_copies(attr->layout)
-                         : 0;
-    uint64_t room = 0;
+    bool keeps_class = layout_class(layout) == layout_class(attr->layout);
+    unsigned copies = layout_copies(layout), freed = keeps_class ? layout_copies(attr->layout) : 0;
+    uint64_t bytes_free = 0;
     if (copies <= freed || blocking_usage(b, caller_self(), attr->inode, &usage) != 0 ||
-        room_for(b, layout, &room, &(struct err_text){""}) != 0)
+        fetch_free_space(b, layout, &bytes_free) != 0 || bytes_free == UINT64_MAX)
         return;
-    uint64_t fits = room / (copies - freed) * copies;
-    if (room != UINT64_MAX && usage.bytes > fits)
+    uint64_t fits = bytes_free / (copies - freed) * copies;
+    if (usage.bytes > fits)
         text_print_line(stderr,
                         "cairn: %s has %s, and there is enough capacity to give %s to about %s. "
                         "The job may fill the %s, and then waits for a new disk",
-                        path, text_bytes(usage.bytes, a), layout_text(layout).text,
-                        text_bytes(fits, c), request.disks ? "class" : "cluster");
+                        path, fmt_bytes(usage.bytes), layout_text(layout).text, fmt_bytes(fits),
+                        request.disks ? "class" : "cluster");
+}
+
+static int set_layout_by_job(struct blocking_client *b, const struct storage_change *c,
+                             const char *path, const struct wire_attr *attr)
+{
+    struct msg_job_start start = {.copies = c->request.copies,
+                                  .disks = c->request.disks,
+                                  .recursive = c->is_recursive,
+                                  .rate_max = c->rate};
+    uint32_t job = 0;
+    warn_of_sharing(b, path, attr, c->request); /* first: the job soon ends the sharing */
+    if (storage_fetch_rule(b, attr->inode).layout != 0)
+        text_print_line(stderr,
+                        "cairn: %s: cold files keep their erasure code and their disks; to move "
+                        "them, use --cold-disks",
+                        path);
+    int code = storage_start_job(b, path, attr, start, &job);
+    if (code != EXIT_GOOD)
+        return code;
+    warn_of_capacity(b, path, attr, c->request);
+    if (S_ISDIR(attr->mode))
+        tell_change(path, attr, c->request);
+    return storage_await_job(b, c, path, job, GOAL_LAYOUT);
 }
 
 /* A file that has data or is being written needs a job, and so does -r. All else changes at
@@ -186,32 +198,17 @@ static int set_layout(struct blocking_client *b, const struct storage_change *c,
                       const struct wire_attr *attr)
 {
     struct err_text why = {""};
-    struct msg_job_start start = {.copies = c->request.copies,
-                                  .disks = c->request.disks,
-                                  .recursive = c->is_recursive,
-                                  .rate_max = c->rate};
-    uint32_t job = 0;
-    bool needs_job = S_ISDIR(attr->mode) && c->is_recursive;
-    int status =
-        needs_job ? 0 : blocking_set_copies(b, caller_self(), attr->inode, c->request, &why);
-    needs_job = needs_job || status == -ERR_NOT_EMPTY_STATE || status == -ERR_FILE_OPEN;
-    if (status != 0 && !needs_job)
-        return why.text[0]
-                   ? complain_text((enum exit_code)exit_of(status), "%s: %s", path, why.text)
-                   : complain(status, "%s", path);
-    if (needs_job) /* the job soon ends the sharing */
-        tell_sharing(b, path, attr, c->request);
-    if (needs_job && storage_fetch_rule(b, attr->inode).layout != 0)
-        text_print_line(stderr,
-                        "cairn: %s: cold files keep their erasure code and their disks; to move "
-                        "them, use --cold-disks",
-                        path);
-    int code = needs_job ? storage_start_job(b, path, attr, &start, &job) : EXIT_GOOD;
-    if (needs_job && code == EXIT_GOOD)
-        tell_room(b, path, attr, c->request);
-    if (code == EXIT_GOOD && (S_ISDIR(attr->mode) || !needs_job))
-        say_set(path, attr, c->request);
-    return code != EXIT_GOOD || !needs_job ? code : storage_await_job(b, c, path, job, GOAL_LAYOUT);
+    if (S_ISDIR(attr->mode) && c->is_recursive)
+        return set_layout_by_job(b, c, path, attr);
+    int status = blocking_set_copies(b, caller_self(), attr->inode, c->request, &why);
+    if (status == -ERR_NOT_EMPTY_STATE || status == -ERR_FILE_OPEN)
+        return set_layout_by_job(b, c, path, attr);
+    if (status != 0 && why.text[0])
+        return complain_text((enum exit_code)exit_of(status), "%s: %s", path, why.text);
+    if (status != 0)
+        return complain(status, "%s", path);
+    tell_change(path, attr, c->request);
+    return EXIT_GOOD;
 }
 
 static int resolve(struct blocking_client *b, const char *path, struct wire_attr *ret_attr)
@@ -252,7 +249,7 @@ static int set_in_mount(const char *path, struct layout_request request)
         return complain_text(EXIT_USAGE, "%s is not in a Cairn mount, or you cannot read it", path);
     if (setxattr(path, "user.cairn.replicas", &copies, 1, 0) != 0)
         return complain(err_from_errno(errno), "%s", path);
-    say_set(path, &(struct wire_attr){.mode = st.st_mode, .layout = before}, request);
+    tell_change(path, &(struct wire_attr){.mode = st.st_mode, .layout = before}, request);
     return EXIT_GOOD;
 }
 
@@ -261,58 +258,75 @@ static int set_without_key(const struct arguments *a, unsigned first,
 {
     int code = EXIT_GOOD;
     if (c->is_recursive || c->rate != 0)
-        return complain_text(
-            EXIT_NOT_ALLOWED,
+        die(EXIT_NOT_ALLOWED,
             "-r and --bwlimit need this host's key, so run the command with sudo\n"
             "  without sudo: find DIRECTORY -type d,f -exec cairn replicas set %u {} +",
             c->request.copies);
     for (unsigned i = first; i < a->word_count; i++) {
-        int its = set_in_mount(a->words[i], c->request);
-        code = its ? its : code;
+        int path_code = set_in_mount(a->words[i], c->request);
+        if (path_code != EXIT_GOOD)
+            code = path_code;
     }
     return code;
 }
 
-static int parse_job_options(const struct arguments *a, struct storage_change *c)
+static void parse_job_options(const struct arguments *a, struct storage_change *c)
 {
     struct err_text why = {""};
     const char *rate = option_text(a, "bwlimit");
     c->is_waiting = option_given(a, "wait");
     c->names_rate = rate != NULL;
-    return rate && rate_parse(rate, &c->rate, &why) != 0
-               ? complain_text(EXIT_USAGE, "--bwlimit: %s", why.text)
-               : EXIT_GOOD;
+    if (rate && rate_parse(rate, &c->rate, &why) != 0)
+        die(EXIT_USAGE, "--bwlimit: %s", why.text);
+}
+
+/* 0 for NULL. */
+static uint8_t parse_replicas(const char *text)
+{
+    if (!text)
+        return 0;
+    if (text[0] < '1' || text[0] > '0' + COPIES_MAX || text[1] != '\0')
+        die(EXIT_USAGE, "%s is not a valid number of replicas; give 1 to %d", text, COPIES_MAX);
+    return (uint8_t)(text[0] - '0');
+}
+
+uint8_t storage_parse_disks(const char *text)
+{
+    uint8_t disk_class = CLASS_DEFAULT;
+    if (!text)
+        return 0;
+    if (!disk_class_parse(text, &disk_class))
+        die(EXIT_USAGE, "%s is not a disk class; the classes are " DISK_CLASS_NAMES, text);
+    return (uint8_t)(1 + disk_class);
+}
+
+static void require_root(void)
+{
+    if (caller_self()->uid != 0)
+        die(EXIT_NOT_ALLOWED,
+            "only root can choose disk classes and erasure codes; run the command with sudo");
 }
 
 /* `replicas` and `disks` may be NULL. The paths begin at the word `first`. */
-static int set(const struct arguments *a, const char *replicas, const char *disks,
-               struct cold_request cold, unsigned first)
+static int set_paths(const struct arguments *a, const char *replicas, const char *disks,
+                     struct cold_request cold, unsigned first)
 {
-    struct storage_change c = {.is_recursive = option_given(a, "recursive"), .cold = cold};
-    uint8_t disk_class = CLASS_DEFAULT;
     if (!replicas && !disks && (cold.is_forced || option_given(a, "bwlimit")))
-        c.cold.is_given = cold.is_given = true; /* these then change the rule */
+        cold.is_given = true; /* these then change the rule */
+    struct storage_change c = {.is_recursive = option_given(a, "recursive"), .cold = cold};
     if (!replicas && !disks && !cold.is_given)
-        return complain_text(EXIT_USAGE, "nothing to set: give --replicas, --disks or --cold");
+        die(EXIT_USAGE, "nothing to set: give --replicas, --disks or --cold");
     if (cold.is_given && (replicas || disks) && c.is_recursive)
-        return complain_text(EXIT_USAGE,
-                             "with -r, first change the replicas or disks, and then set --cold");
-    if (replicas && (replicas[0] < '1' || replicas[0] > '0' + COPIES_MAX || replicas[1] != 0))
-        return complain_text(EXIT_USAGE, "%s is not a valid number of replicas; give 1 to %d",
-                             replicas, COPIES_MAX);
-    if (disks && !disk_class_parse(disks, &disk_class))
-        return complain_text(EXIT_USAGE,
-                             "%s is not a disk class; the classes are " DISK_CLASS_NAMES, disks);
-    if ((disks || cold.is_given) && caller_self()->uid != 0)
-        return complain_text(
-            EXIT_NOT_ALLOWED,
-            "only root can choose disk classes and erasure codes; run the command with sudo");
-    c.request = (struct layout_request){(uint8_t)(replicas ? replicas[0] - '0' : 0),
-                                        (uint8_t)(disks ? 1 + disk_class : 0)};
-    int code = parse_job_options(a, &c);
-    if (code == EXIT_GOOD && !disks && !cold.is_given && storage_lacks_key(a->words[first]))
+        die(EXIT_USAGE, "with -r, first change the replicas or disks, and then set --cold");
+    c.request.copies = parse_replicas(replicas);
+    c.request.disks = storage_parse_disks(disks);
+    bool needs_root = disks || cold.is_given;
+    if (needs_root)
+        require_root();
+    parse_job_options(a, &c);
+    if (!needs_root && storage_lacks_key(a->words[first]))
         return set_without_key(a, first, &c);
-    return code != EXIT_GOOD ? code : places_change(a, first, set_check, set_each, &c);
+    return places_change(a, first, set_check, set_each, &c);
 }
 
 #define SET_OPTIONS                                                                   \
@@ -326,12 +340,10 @@ static int set(const struct arguments *a, const char *replicas, const char *disk
 
 static int run_storage_set(const struct arguments *a)
 {
-    struct cold_request cold;
     const char *disks = option_text(a, option_given(a, "class") ? "class" : "disks");
     if (option_given(a, "class") && option_given(a, "disks"))
-        return complain_text(EXIT_USAGE, "--class and --disks mean the same; give only one");
-    int code = cold_request_parse(a, &cold);
-    return code != EXIT_GOOD ? code : set(a, option_text(a, "replicas"), disks, cold, 0);
+        die(EXIT_USAGE, "--class and --disks mean the same; give only one");
+    return set_paths(a, option_text(a, "replicas"), disks, cold_request_parse(a), 0);
 }
 
 const struct command command_storage_set = {
@@ -362,7 +374,7 @@ const struct command command_storage_set = {
 
 static int run_replicas_set(const struct arguments *a)
 {
-    return set(a, a->words[0], NULL, (struct cold_request){0}, 1);
+    return set_paths(a, a->words[0], NULL, (struct cold_request){0}, 1);
 }
 
 const struct command command_replicas_set = {
@@ -386,24 +398,24 @@ int storage_check_warming(struct blocking_client *b, const char *path, const str
     struct err_text why = {""};
     struct client_usage usage = {0};
     struct msg_status_r s;
-    char a[TEXT_SIZE], c[TEXT_SIZE];
-    uint64_t room = 0, cold = 0;
+    uint64_t bytes_free = 0, cold = 0;
     int status = status_fetch(b, &out, &s, &why);
+    bytes_release(&out); /* it is large, and there may be many paths */
     if (status == 0 && s.cold_bytes > 0)
         status = blocking_usage(b, caller_self(), attr->inode, &usage);
-    if (status == 0 && s.cold_bytes > 0)
+    if (status == 0)
         cold = usage.bytes < s.cold_bytes ? usage.bytes : s.cold_bytes;
     if (cold > 0)
-        status = room_for(b, attr->layout, &room, &why);
-    bytes_release(&out);
+        status = fetch_free_space(b, attr->layout, &bytes_free);
     if (status != 0)
         return complain(status, "%s: cannot check the free space", path);
-    return cold <= room ? EXIT_GOOD
-                        : complain_text(EXIT_REFUSED,
-                                        "%s: up to %s are erasure-coded, but there is free space "
-                                        "for only %s with %s\n  to begin anyway, add --force",
-                                        path, text_bytes(cold, a), text_bytes(room, c),
-                                        layout_text(attr->layout).text);
+    if (cold <= bytes_free)
+        return EXIT_GOOD;
+    return complain_text(EXIT_REFUSED,
+                         "%s: up to %s are erasure-coded, but there is free space "
+                         "for only %s with %s\n  to begin anyway, add --force",
+                         path, fmt_bytes(cold), fmt_bytes(bytes_free),
+                         layout_text(attr->layout).text);
 }
 
 /* Of a directory, it compares only the rule's code with the directory's replicas. */
@@ -414,10 +426,10 @@ static int check_durability(struct blocking_client *b, const char *path,
     int status = storage_fetch_places(b, attr, &places);
     if (status != 0)
         return complain(status, "%s", path);
-    uint8_t code = S_ISDIR(attr->mode)     ? storage_fetch_rule(b, attr->inode).layout
-                   : places.cold_count > 0 ? places.cold_layout
-                                           : 0;
-    return code != 0 ? cold_check_replicas(b, path, code, attr->layout) : EXIT_GOOD;
+    uint8_t cold_layout = places.cold_count > 0 ? places.cold_layout : 0;
+    if (S_ISDIR(attr->mode))
+        cold_layout = storage_fetch_rule(b, attr->inode).layout;
+    return cold_layout != 0 ? cold_check_replicas(b, path, cold_layout, attr->layout) : EXIT_GOOD;
 }
 
 static int warm_check(void *arg, struct blocking_client *b, const char *path)
@@ -431,35 +443,50 @@ static int warm_check(void *arg, struct blocking_client *b, const char *path)
     return code == EXIT_GOOD ? storage_check_warming(b, path, &attr) : code;
 }
 
+/* Sets the rule "none", and leaves the files to the reconciler. */
+static int warm_by_rule(struct blocking_client *b, const struct storage_change *c, const char *path,
+                        const struct wire_attr *attr)
+{
+    int code = cold_set(b, c, path, attr);
+    if (code == EXIT_GOOD && !storage_fetch_rule(b, attr->inode).warms)
+        return complain_text(EXIT_PARTIAL, "%s: to convert its files now, add --force", path);
+    return code;
+}
+
+static int warm_by_job(struct blocking_client *b, const struct storage_change *c, const char *path,
+                       const struct wire_attr *attr)
+{
+    struct msg_job_start start = {
+        .goal = GOAL_WARM, .recursive = 1, .force = 1, .rate_max = c->rate};
+    uint32_t job = 0;
+    int code = c->cold.is_forced ? EXIT_GOOD : storage_check_warming(b, path, attr);
+    if (code == EXIT_GOOD)
+        code = storage_start_job(b, path, attr, start, &job);
+    if (code != EXIT_GOOD)
+        return code;
+    if (S_ISDIR(attr->mode))
+        text_print_line(stdout,
+                        "%s: cold rule none; subdirectories with a rule of their own keep it, and "
+                        "stay erasure-coded",
+                        path);
+    else if (storage_fetch_rule(b, attr->inode).layout != 0)
+        text_print_line(
+            stderr, "cairn: %s: the cold rule of its directory will erasure-code it again", path);
+    return storage_await_job(b, c, path, job, GOAL_WARM);
+}
+
 /* The job that warms converts all files. So without --force a directory is left to the reconciler,
  * which skips each file that would become less durable. */
 static int warm_each(void *arg, struct blocking_client *b, const char *path)
 {
     const struct storage_change *c = arg;
-    struct msg_job_start start = {
-        .goal = GOAL_WARM, .recursive = 1, .force = 1, .rate_max = c->rate};
     struct wire_attr attr;
-    uint32_t job = 0;
     int code = resolve(b, path, &attr);
-    if (code == EXIT_GOOD && !c->cold.is_forced && S_ISDIR(attr.mode)) {
-        code = cold_set(b, c, path, &attr);
-        if (code == EXIT_GOOD && !storage_fetch_rule(b, attr.inode).warms)
-            return complain_text(EXIT_PARTIAL, "%s: to convert its files now, add --force", path);
+    if (code != EXIT_GOOD)
         return code;
-    }
-    if (code == EXIT_GOOD && !c->cold.is_forced)
-        code = storage_check_warming(b, path, &attr);
-    if (code == EXIT_GOOD)
-        code = storage_start_job(b, path, &attr, &start, &job);
-    if (code == EXIT_GOOD && S_ISDIR(attr.mode))
-        text_print_line(stdout,
-                        "%s: cold rule none; subdirectories with a rule of their own keep it, and "
-                        "stay erasure-coded",
-                        path);
-    else if (code == EXIT_GOOD && storage_fetch_rule(b, attr.inode).layout != 0)
-        text_print_line(
-            stderr, "cairn: %s: the cold rule of its directory will erasure-code it again", path);
-    return code != EXIT_GOOD ? code : storage_await_job(b, c, path, job, GOAL_WARM);
+    if (S_ISDIR(attr.mode) && !c->cold.is_forced)
+        return warm_by_rule(b, c, path, &attr);
+    return warm_by_job(b, c, path, &attr);
 }
 
 static int run_storage_warm(const struct arguments *a)
@@ -467,12 +494,9 @@ static int run_storage_warm(const struct arguments *a)
     struct storage_change c = {.cold = {.is_given = true,
                                         .names_code = CODE_NAMED,
                                         .is_forced = option_given(a, "force")}};
-    if (caller_self()->uid != 0)
-        return complain_text(
-            EXIT_NOT_ALLOWED,
-            "only root can choose disk classes and erasure codes; run the command with sudo");
-    int code = parse_job_options(a, &c);
-    return code != EXIT_GOOD ? code : places_change(a, 0, warm_check, warm_each, &c);
+    require_root();
+    parse_job_options(a, &c);
+    return places_change(a, 0, warm_check, warm_each, &c);
 }
 
 const struct command command_storage_warm = {

@@ -1,5 +1,6 @@
-/* What the files of `cairn storage` share. Functions that return an int print why they fail, and
- * return an exit code. */
+/* What the files of `cairn storage` share. A command continues with its next path after a failure,
+ * so functions that work on one path do not die: they print why they fail, and return an exit code.
+ */
 #ifndef CAIRN_TOOLS_CMD_STORAGE_H
 #define CAIRN_TOOLS_CMD_STORAGE_H
 
@@ -8,7 +9,7 @@
 #include "tools/cli/command.h"
 #include "admin/text/json.h"
 
-enum { COLD_AFTER_DEFAULT_S = 30 * 86400, COLD_RULE_TEXT_SIZE = 128 };
+enum { COLD_AFTER_DEFAULT_S = 30 * 86400 };
 
 /* The options that make a cold rule. What they do not name stays as the directory has it. */
 struct cold_request {
@@ -20,11 +21,12 @@ struct cold_request {
     uint32_t after_s;
 };
 
+/* What the options of `set` or `warm` ask for. */
 struct storage_change {
     struct layout_request request;
     struct cold_request cold;
     bool is_recursive, is_waiting, names_rate;
-    uint64_t rate;
+    uint64_t rate; /* bytes a second; 0 = no limit */
 };
 
 /* ---- storage.c ---- */
@@ -33,12 +35,14 @@ struct storage_change {
 bool storage_lacks_key(const char *path);
 /* Asks the mount. 0: the path is in no mount of Cairn, or cannot be read. */
 uint8_t storage_layout_in_mount(const char *path);
+/* The value of --disks or --cold-disks as 1 + enum disk_class; 0 for NULL. Dies if it is wrong. */
+uint8_t storage_parse_disks(const char *text);
 /* The cold rule that applies to an inode. All zero if there is none, or the leader does not say. */
 struct msg_cold_rule_r storage_fetch_rule(struct blocking_client *b, uint64_t inode);
 /* Fills in the fields of `start` that all jobs have, and sends it. */
 int storage_start_job(struct blocking_client *b, const char *path, const struct wire_attr *attr,
-                      struct msg_job_start *start, uint32_t *ret_job);
-/* With --wait to its end; else for a moment. */
+                      struct msg_job_start start, uint32_t *ret_job);
+/* Waits for the job: with --wait until it ends, and otherwise for a moment. */
 int storage_await_job(struct blocking_client *b, const struct storage_change *c, const char *path,
                       uint32_t job, enum job_goal goal);
 
@@ -48,7 +52,8 @@ int storage_check_warming(struct blocking_client *b, const char *path,
 
 /* ---- storage_cold.c ---- */
 
-int cold_request_parse(const struct arguments *a, struct cold_request *ret_request);
+/* Dies if an option is wrong. */
+struct cold_request cold_request_parse(const struct arguments *a);
 /* Says what the code gives, and whether the rule may be set. */
 int cold_check_rule(struct blocking_client *b, const struct storage_change *c, const char *path,
                     const struct wire_attr *attr);
@@ -58,8 +63,8 @@ int cold_set(struct blocking_client *b, const struct storage_change *c, const ch
              const struct wire_attr *attr);
 /* EXIT_REFUSED if replicas with this layout survive less than the code does. */
 int cold_check_replicas(struct blocking_client *b, const char *path, uint8_t code, uint8_t layout);
-/* "4+2 on hdd after 30d, compressed", or "none". */
-const char *cold_rule_text(const struct msg_cold_rule_r *rule, char ret_text[COLD_RULE_TEXT_SIZE]);
+/* "4+2 on hdd after 30d, compressed", or "none"; in scratch memory. */
+const char *cold_rule_text(const struct msg_cold_rule_r *rule);
 
 /* ---- storage_get.c ---- */
 

@@ -1,37 +1,40 @@
-/* cairn storage get: the storage policy of files and directories, and where their data is. */
+/* cairn storage get: the storage policy of files and directories, and where their data is. Without
+ * a key it asks the mount, which tells only the replicas and the class. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/base/xalloc.h"
 #include "admin/text/json.h"
-#include "admin/text/text.h"
 #include "admin/requests/path.h"
+#include "tools/cli/scratch.h"
 #include "tools/cmd/commands.h"
 #include "tools/cmd/storage.h"
 
 struct tree {
-    char *path; /* owned */
+    const char *path;
     struct cold_totals totals;
 };
 
+/* The output. It is collected first, because the widths of the table depend on all paths. */
 struct view {
-    struct text_table table;
-    json_t *list;       /* NULL: the table */
-    struct bytes notes; /* lines about what is cold, for below the table */
-    bool is_recursive;
-    struct bytes trees; /* struct tree, for below the notes */
+    bool is_recursive, is_keyless;
+    json_t *list; /* NULL: text, in the fields below */
+    struct text_table *table;
+    const char **notes; /* lines about what is cold, for below the table */
+    struct tree *trees; /* of -r, for below the notes */
+    unsigned note_count, tree_count;
 };
 
 /* Finds the highest ancestor from which the layout can be inherited: all names from it down to
  * `path` have the same one. */
 static int find_origin(struct blocking_client *b, const char *path, uint8_t layout,
-                       char ret_origin[PATH_MAX])
+                       const char **ret_origin)
 {
     struct wire_attr attr = {.layout = 0};
     int status = blocking_getattr(b, caller_self(), ROOT_INODE, &attr);
+    /* The length of the origin's path, or SIZE_MAX while the layout differs. */
     size_t at = 0, origin = attr.layout == layout ? 0 : SIZE_MAX;
     while (status == 0) {
         at += strspn(path + at, "/");
@@ -47,7 +50,7 @@ static int find_origin(struct blocking_client *b, const char *path, uint8_t layo
     }
     if (origin == SIZE_MAX)
         origin = at;
-    (void)snprintf(ret_origin, PATH_MAX, "%.*s", origin ? (int)origin : 1, origin ? path : "/");
+    *ret_origin = origin == 0 ? "/" : fmt("%.*s", (int)origin, path);
     return status;
 }
 
@@ -66,35 +69,22 @@ int storage_fetch_places(struct blocking_client *b, const struct wire_attr *attr
     return status;
 }
 
-static void add_table(struct view *v, const char *path, const char *origin,
-                      const struct client_places *p)
+static void add_row(struct view *v, const char *path, const char *origin,
+                    const struct client_places *p)
 {
-    char copies[TEXT_SIZE], now[TEXT_SIZE] = "-", servers[TABLE_CELL_MAX] = "-";
-    size_t used = 0;
+    unsigned copies = layout_copies(p->layout);
     uint8_t disk_class = layout_class(p->layout);
-    (void)snprintf(copies, sizeof copies, "%u%s%s", layout_copies(p->layout),
-                   disk_class ? " on " : "", disk_class ? disk_class_name(disk_class) : "");
-    if (p->chunk_count > p->cold_count)
-        (void)snprintf(now, sizeof now, "%u of %u", p->copies_now, layout_copies(p->layout));
+    bool has_replicas = p->chunk_count > p->cold_count;
+    char servers[TABLE_CELL_MAX] = "-";
+    size_t used = 0;
     for (unsigned i = 0; i < p->server_count && used < sizeof servers; i++)
         used += (size_t)snprintf(servers + used, sizeof servers - used, "%s%s", i ? " " : "",
                                  p->servers[i]);
-    text_table_row(&v->table, (const char *const[]){path, copies, origin, now, servers});
-}
-
-static void add_json(struct view *v, const char *path, const char *origin,
-                     const struct client_places *p)
-{
-    json_t *servers = json_array();
-    for (unsigned i = 0; i < p->server_count; i++)
-        (void)json_array_append_new(servers, json_of_text(p->servers[i]));
-    json_t *row =
-        json_pack("{s:o s:i s:s s:o s:o s:i s:o}", "path", json_of_text(path), "replicas",
-                  layout_copies(p->layout), "disks", disk_class_name(layout_class(p->layout)),
-                  "from", json_of_text(origin), "replicas_now",
-                  p->chunk_count > p->cold_count ? json_integer(p->copies_now) : json_null(),
-                  "chunks", (int)p->chunk_count, "servers", servers);
-    (void)json_array_append_new(v->list, row);
+    const char *on_class = disk_class ? fmt(" on %s", disk_class_name(disk_class)) : "";
+    const char *in_sync = has_replicas ? fmt("%u of %u", p->copies_now, copies) : "-";
+    TABLE_ROW(v->table, {"PATH", path}, {"REPLICAS", fmt("%u%s", copies, on_class)},
+              {"FROM", origin}, {v->is_keyless ? NULL : "IN-SYNC", in_sync},
+              {v->is_keyless ? NULL : "SERVERS", servers});
 }
 
 /* How many more disks a file with cold chunks may lose. Its weakest chunk may be a warm one. */
@@ -104,50 +94,65 @@ static int spare_of(const struct client_places *p)
     return p->chunk_count > p->cold_count && warm < p->cold_spare ? warm : p->cold_spare;
 }
 
-/* Call it after add_json or add_table. */
-static void add_cold(struct view *v, const char *path, const struct msg_cold_rule_r *rule,
-                     const struct client_places *p)
+static const char *cold_note(const char *path, const struct msg_cold_rule_r *rule,
+                             const struct client_places *p)
 {
-    char text[COLD_RULE_TEXT_SIZE], cold[192] = "", line[PATH_MAX + 384];
-    json_t *row = v->list ? json_array_get(v->list, json_array_size(v->list) - 1) : NULL;
-    if (rule->layout == 0 && p->cold_count == 0)
-        return;
-    if (row) {
-        (void)json_object_set_new(row, "cold_rule", json_string(cold_rule_text(rule, text)));
-        (void)json_object_set_new(row, "cold_chunks", json_integer(p->cold_count));
-        (void)json_object_set_new(row, "cold_spare",
-                                  p->cold_count ? json_integer(spare_of(p)) : json_null());
-        return;
-    }
-    char spare[64] = "but too few disks are up to read the file";
+    if (p->cold_count == 0)
+        return fmt("%s: cold rule %s", path, cold_rule_text(rule));
+    const char *verdict = "but too few disks are up to read the file";
     if (spare_of(p) >= 0)
-        (void)snprintf(spare, sizeof spare, "and the file survives the loss of %d %s", spare_of(p),
-                       text_plural(spare_of(p), "disk", "disks"));
-    if (p->cold_count > 0)
-        (void)snprintf(cold, sizeof cold, "%u of %u chunks are cold, %s, %s; ", p->cold_count,
-                       p->chunk_count, layout_text(p->cold_layout).text, spare);
-    (void)snprintf(line, sizeof line, "%s: %scold rule %s", path, cold, cold_rule_text(rule, text));
-    bytes_append(&v->notes, line, strlen(line) + 1);
+        verdict = fmt("and the file survives the loss of %d %s", spare_of(p),
+                      text_plural(spare_of(p), "disk", "disks"));
+    return fmt("%s: %u of %u chunks are cold, %s, %s; cold rule %s", path, p->cold_count,
+               p->chunk_count, layout_text(p->cold_layout).text, verdict, cold_rule_text(rule));
 }
 
-/* Likewise. */
-static int add_tree(struct view *v, struct blocking_client *b, const char *path,
+/* Appends an object with the fields that a mount can tell, too. The list owns the result. */
+static json_t *add_object(struct view *v, const char *path, const char *origin, uint8_t layout)
+{
+    json_t *object = json_pack("{s:o s:i s:s s:o}", "path", json_of_text(path), "replicas",
+                               layout_copies(layout), "disks",
+                               disk_class_name(layout_class(layout)), "from", json_of_text(origin));
+    (void)json_array_append_new(v->list, object);
+    return object;
+}
+
+static void set_places_fields(json_t *object, const struct client_places *p)
+{
+    json_t *servers = json_array();
+    for (unsigned i = 0; i < p->server_count; i++)
+        (void)json_array_append_new(servers, json_of_text(p->servers[i]));
+    (void)json_object_set_new(object, "replicas_now",
+                              p->chunk_count > p->cold_count ? json_integer(p->copies_now)
+                                                             : json_null());
+    (void)json_object_set_new(object, "chunks", json_integer((int)p->chunk_count));
+    (void)json_object_set_new(object, "servers", servers);
+}
+
+static void set_cold_fields(json_t *object, const struct msg_cold_rule_r *rule,
+                            const struct client_places *p)
+{
+    (void)json_object_set_new(object, "cold_rule", json_string(cold_rule_text(rule)));
+    (void)json_object_set_new(object, "cold_chunks", json_integer(p->cold_count));
+    (void)json_object_set_new(object, "cold_spare",
+                              p->cold_count ? json_integer(spare_of(p)) : json_null());
+}
+
+/* For -r. `object` is that of the path, or NULL for text. */
+static int add_tree(struct view *v, json_t *object, struct blocking_client *b, const char *path,
                     const struct wire_attr *attr)
 {
-    struct tree t;
+    struct cold_totals totals;
     if (inode_is_snapped(attr->inode))
         return complain_text(EXIT_USAGE, "%s is in a snapshot, and -r examines only live files",
                              path);
-    int code = cold_examine_tree(b, path, attr, &t.totals);
+    int code = cold_examine_tree(b, path, attr, &totals);
     if (code != EXIT_GOOD && code != EXIT_PARTIAL)
         return code;
-    if (v->list) {
-        (void)json_object_set_new(json_array_get(v->list, json_array_size(v->list) - 1), "states",
-                                  cold_totals_json(&t.totals));
-        return code;
-    }
-    t.path = xstrdup(path);
-    bytes_append(&v->trees, &t, sizeof t);
+    if (object)
+        (void)json_object_set_new(object, "states", cold_totals_json(&totals));
+    else
+        v->trees[v->tree_count++] = (struct tree){fmt("%s", path), totals};
     return code;
 }
 
@@ -155,25 +160,29 @@ static int get_each(void *arg, struct blocking_client *b, const char *path)
 {
     struct view *v = arg;
     struct wire_attr attr;
-    char origin[PATH_MAX];
-    struct client_places *p = xmalloc(sizeof *p);
+    struct client_places places;
+    const char *origin = NULL;
     int status = blocking_resolve(b, caller_self(), path, &attr);
     if (status == 0)
-        status = storage_fetch_places(b, &attr, p);
+        status = storage_fetch_places(b, &attr, &places);
     if (status == 0)
-        status = find_origin(b, path, attr.layout, origin);
-    if (status == 0 && v->list)
-        add_json(v, path, origin, p);
-    else if (status == 0)
-        add_table(v, path, origin, p);
-    if (status == 0) {
-        struct msg_cold_rule_r rule = storage_fetch_rule(b, attr.inode);
-        add_cold(v, path, &rule, p);
-    }
-    free(p);
+        status = find_origin(b, path, attr.layout, &origin);
     if (status != 0)
         return complain(status, "%s", path);
-    return v->is_recursive ? add_tree(v, b, path, &attr) : EXIT_GOOD;
+    struct msg_cold_rule_r rule = storage_fetch_rule(b, attr.inode);
+    bool is_cold = rule.layout != 0 || places.cold_count > 0;
+    json_t *object = NULL;
+    if (v->list) {
+        object = add_object(v, path, origin, places.layout);
+        set_places_fields(object, &places);
+        if (is_cold)
+            set_cold_fields(object, &rule, &places);
+    } else {
+        add_row(v, path, origin, &places);
+        if (is_cold)
+            v->notes[v->note_count++] = cold_note(path, &rule, &places);
+    }
+    return v->is_recursive ? add_tree(v, object, b, path, &attr) : EXIT_GOOD;
 }
 
 /* ---- get through a mount, which tells only the layout ---- */
@@ -181,62 +190,58 @@ static int get_each(void *arg, struct blocking_client *b, const char *path)
 static int get_in_mount(struct view *v, const char *word)
 {
     char origin[PATH_MAX];
-    struct client_places *p = xcalloc(1, sizeof *p);
-    p->layout = realpath(word, origin) ? storage_layout_in_mount(origin) : 0;
-    int code = p->layout ? EXIT_GOOD : complain(err_from_errno(errno), "%s", word);
-    for (char *slash; p->layout && (slash = strrchr(origin, '/'));) {
+    uint8_t layout = realpath(word, origin) ? storage_layout_in_mount(origin) : 0;
+    if (layout == 0)
+        return complain(err_from_errno(errno), "%s", word);
+    /* Goes up while the parent has the same layout. */
+    for (char *slash; (slash = strrchr(origin, '/'));) {
         *slash = '\0';
-        if (storage_layout_in_mount(origin) != p->layout) {
+        if (storage_layout_in_mount(origin) != layout) {
             *slash = '/';
             break;
         }
     }
-    if (p->layout && v->list)
-        (void)json_array_append_new(v->list,
-                                    json_pack("{s:o s:i s:s s:o}", "path", json_of_text(word),
-                                              "replicas", layout_copies(p->layout), "disks",
-                                              disk_class_name(layout_class(p->layout)), "from",
-                                              json_of_text(origin)));
-    else if (p->layout)
-        add_table(v, word, origin, p);
-    free(p);
-    return code;
+    if (v->list)
+        (void)add_object(v, word, origin, layout);
+    else
+        add_row(v, word, origin, &(struct client_places){.layout = layout});
+    return EXIT_GOOD;
+}
+
+/* ---- the command ---- */
+
+static void print_view(const struct view *v)
+{
+    if (v->list) {
+        (void)json_dumpf(v->list, stdout, 0);
+        (void)putchar('\n');
+    }
+    if (v->table->rows > 0)
+        text_table_print(v->table);
+    for (unsigned i = 0; i < v->note_count; i++)
+        text_print_line(stdout, "%s", v->notes[i]);
+    for (unsigned i = 0; i < v->tree_count; i++)
+        cold_totals_print(v->trees[i].path, &v->trees[i].totals);
 }
 
 static int run_storage_get(const struct arguments *a)
 {
-    struct view v = {.is_recursive = option_given(a, "recursive")};
-    bool json = a->is_json;
-    bool is_keyless = storage_lacks_key(a->words[0]);
-    if (is_keyless && v.is_recursive)
-        return complain_text(EXIT_NOT_ALLOWED,
-                             "-r needs this host's key, so run the command with sudo");
-    v.list = json ? json_array() : NULL;
-    text_table_init(&v.table, is_keyless ? 3 : 5);
-    text_table_row(&v.table,
-                   (const char *const[]){"PATH", "REPLICAS", "FROM", "IN-SYNC", "SERVERS"});
-    int code = is_keyless ? EXIT_GOOD : places_each(a, 0, get_each, &v);
-    for (unsigned i = 0; is_keyless && i < a->word_count; i++) {
-        int its = get_in_mount(&v, a->words[i]);
-        code = its ? its : code;
+    struct view v = {.is_recursive = option_given(a, "recursive"),
+                     .is_keyless = storage_lacks_key(a->words[0]),
+                     .table = scratch_table(NULL),
+                     .notes = scratch(a->word_count * sizeof *v.notes),
+                     .trees = scratch(a->word_count * sizeof *v.trees)};
+    if (v.is_keyless && v.is_recursive)
+        die(EXIT_NOT_ALLOWED, "-r needs this host's key, so run the command with sudo");
+    v.list = a->is_json ? json_array() : NULL;
+    int code = v.is_keyless ? EXIT_GOOD : places_each(a, 0, get_each, &v);
+    for (unsigned i = 0; v.is_keyless && i < a->word_count; i++) {
+        int path_code = get_in_mount(&v, a->words[i]);
+        if (path_code != EXIT_GOOD)
+            code = path_code;
     }
-    if (json) {
-        (void)json_dumpf(v.list, stdout, 0);
-        (void)putchar('\n');
-        json_decref(v.list);
-    } else if (v.table.rows > 1) {
-        text_table_print(&v.table);
-    }
-    for (size_t at = 0; at < v.notes.size; at += strlen((char *)v.notes.data + at) + 1)
-        text_print_line(stdout, "%s", (char *)v.notes.data + at);
-    for (size_t at = 0; at < v.trees.size; at += sizeof(struct tree)) {
-        struct tree *t = (void *)(v.trees.data + at);
-        cold_totals_print(t->path, &t->totals);
-        free(t->path);
-    }
-    bytes_release(&v.trees);
-    bytes_release(&v.notes);
-    text_table_release(&v.table);
+    print_view(&v);
+    json_decref(v.list);
     return code;
 }
 

@@ -6,9 +6,8 @@
 
 #include "common/base/map.h"
 #include "admin/text/json.h"
-#include "admin/text/text.h"
-#include "admin/requests/admin.h"
 #include "admin/requests/path.h"
+#include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
 #include "tools/cmd/storage.h"
 #include "admin/report/directories.h"
@@ -68,6 +67,13 @@ static struct rec_cold_total totals_sum(const struct cold_totals *t, unsigned fi
     return sum;
 }
 
+static uint64_t saved_bytes(const struct rec_cold_total *t)
+{
+    return t->replica_bytes > t->disk_bytes ? t->replica_bytes - t->disk_bytes : 0;
+}
+
+/* Adds the reply's totals to `sum`. It uses no scratch memory, because a tree needs any number of
+ * requests. */
 static int ask_totals(struct blocking_client *b, struct wire_message request,
                       struct cold_totals *sum, struct msg_cold_report_r *ret, struct err_text *why)
 {
@@ -101,27 +107,24 @@ json_t *cold_totals_json(const struct cold_totals *t)
 
 static void print_advice(const struct cold_totals *t, unsigned first)
 {
-    char files[TEXT_SIZE], bytes[TEXT_SIZE];
     for (unsigned state = first; state < COLD_STATES_END; state++) {
         const struct rec_cold_total *one = &t->by_state[state];
         if (one->chunks > 0 && states[state].advice)
             text_print_line(stdout, "  %s (%s %s, %s): %s", states[state].name,
-                            text_count(one->files, files), text_plural(one->files, "file", "files"),
-                            text_bytes(one->bytes, bytes), states[state].advice);
+                            fmt_count(one->files), text_plural(one->files, "file", "files"),
+                            fmt_bytes(one->bytes), states[state].advice);
     }
 }
 
 void cold_totals_print(const char *path, const struct cold_totals *t)
 {
-    char a[TEXT_SIZE], b[TEXT_SIZE], c[TEXT_SIZE];
     struct rec_cold_total all = totals_sum(t, 0, COLD_STATES_END);
     (void)putchar('\n');
-    text_print_line(stdout, "%s: %s of %s is erasure-coded", path, text_bytes(all.cold_bytes, a),
-                    text_bytes(all.bytes, b));
-    text_print_line(
-        stdout, "  space on the disks: %s (%s as replicas; saved: %s)",
-        text_bytes(all.disk_bytes, a), text_bytes(all.replica_bytes, b),
-        text_bytes(all.replica_bytes > all.disk_bytes ? all.replica_bytes - all.disk_bytes : 0, c));
+    text_print_line(stdout, "%s: %s of %s is erasure-coded", path, fmt_bytes(all.cold_bytes),
+                    fmt_bytes(all.bytes));
+    text_print_line(stdout, "  space on the disks: %s (%s as replicas; saved: %s)",
+                    fmt_bytes(all.disk_bytes), fmt_bytes(all.replica_bytes),
+                    fmt_bytes(saved_bytes(&all)));
     print_advice(t, 0);
 }
 
@@ -195,7 +198,7 @@ int cold_examine_tree(struct blocking_client *b, const char *path, const struct 
 {
     struct tree t = {0};
     struct err_text why = {""};
-    unsigned closed = 0;
+    unsigned unreadable = 0;
     int status = 0;
     *ret = (struct cold_totals){0};
     note_entry(&t, &(struct client_dirent){.attr = *attr});
@@ -204,8 +207,10 @@ int cold_examine_tree(struct blocking_client *b, const char *path, const struct 
         t.directories.size -= sizeof dir;
         memcpy(&dir, t.directories.data + t.directories.size, sizeof dir);
         status = examine_directory(b, &t, dir, ret, &why);
-        closed += status == -ERR_ACCESS;
-        status = status == -ERR_ACCESS ? 0 : status;
+        if (status == -ERR_ACCESS) {
+            unreadable++;
+            status = 0;
+        }
     }
     if (status == 0)
         status = examine_files(b, &t, ret, &why);
@@ -215,102 +220,106 @@ int cold_examine_tree(struct blocking_client *b, const char *path, const struct 
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s: %s", path,
                              why.text[0] ? why.text : err_text(status));
-    return closed == 0
-               ? EXIT_GOOD
-               : complain_text(EXIT_PARTIAL, "%s: the figures leave out %u %s that you cannot read",
-                               path, closed, text_plural(closed, "directory", "directories"));
+    if (unreadable == 0)
+        return EXIT_GOOD;
+    return complain_text(EXIT_PARTIAL, "%s: the figures leave out %u %s that you cannot read", path,
+                         unreadable, text_plural(unreadable, "directory", "directories"));
 }
 
 /* ---- ls ---- */
 
-static void add_policy(struct text_table *table, json_t *list, const struct directory *d,
-                       const struct cold_totals *t)
+/* NULL if the directory has no cold rule of its own. */
+static const char *own_rule_text(const struct directory *d)
 {
-    char rule[COLD_RULE_TEXT_SIZE], replicas[TEXT_SIZE], figures[4][TEXT_SIZE];
     const struct rec_cold_rule_info *r = &d->cold;
-    struct msg_cold_rule_r its = {.layout = r->layout,
-                                  .compresses = r->compresses,
-                                  .after_s = r->after_s,
-                                  .is_forced = r->is_forced,
-                                  .rate_max = r->rate_max};
-    const char *disks = disk_class_name(layout_class(d->layout));
-    if (list) {
-        (void)json_array_append_new(
-            list, json_pack("{s:o s:i s:s s:o s:o}", "path", json_of_text(d->path), "replicas",
-                            layout_copies(d->layout), "disks", disks, "cold_rule",
-                            r->dir ? json_string(cold_rule_text(&its, rule)) : json_null(),
-                            "states", t ? cold_totals_json(t) : json_null()));
-        return;
-    }
-    const char *cells[] = {d->path, replicas, disks, r->dir ? cold_rule_text(&its, rule) : "-",
-                           "-",     "-",      "-",   "-"};
-    (void)snprintf(replicas, sizeof replicas, "%u", layout_copies(d->layout));
-    if (t) {
-        struct rec_cold_total all = totals_sum(t, 0, COLD_STATES_END);
-        cells[4] = text_bytes(all.cold_bytes, figures[0]);
-        cells[5] =
-            text_bytes(all.replica_bytes > all.disk_bytes ? all.replica_bytes - all.disk_bytes : 0,
-                       figures[1]);
-        cells[6] = text_bytes(t->by_state[COLD_DUE].bytes, figures[2]);
-        cells[7] = text_bytes(totals_sum(t, COLD_DUE + 1, COLD_STATES_END).bytes, figures[3]);
-    }
-    text_table_row(table, cells);
+    struct msg_cold_rule_r rule = {.layout = r->layout,
+                                   .compresses = r->compresses,
+                                   .after_s = r->after_s,
+                                   .is_forced = r->is_forced,
+                                   .rate_max = r->rate_max};
+    return r->dir != 0 ? cold_rule_text(&rule) : NULL;
 }
 
-static int list_policies(struct blocking_client *b, struct directories *all, json_t *list,
-                         struct err_text *why)
+/* In these two, `t` is NULL if there are no figures. */
+static json_t *policy_json(const struct directory *d, const struct cold_totals *t)
 {
-    char age[TEXT_SIZE];
-    struct text_table table;
+    return json_pack("{s:o s:i s:s s:s? s:o}", "path", json_of_text(d->path), "replicas",
+                     layout_copies(d->layout), "disks", disk_class_name(layout_class(d->layout)),
+                     "cold_rule", own_rule_text(d), "states",
+                     t ? cold_totals_json(t) : json_null());
+}
+
+static void add_policy_row(struct text_table *table, const struct directory *d,
+                           const struct cold_totals *t)
+{
+    const char *rule = own_rule_text(d), *cold = "-", *saved = "-", *due = "-", *blocked = "-";
+    if (t) {
+        struct rec_cold_total all = totals_sum(t, 0, COLD_STATES_END);
+        cold = fmt_bytes(all.cold_bytes);
+        saved = fmt_bytes(saved_bytes(&all));
+        due = fmt_bytes(t->by_state[COLD_DUE].bytes);
+        blocked = fmt_bytes(totals_sum(t, COLD_DUE + 1, COLD_STATES_END).bytes);
+    }
+    TABLE_ROW(table, {"PATH", d->path}, {"REPLICAS", fmt("%u", layout_copies(d->layout))},
+              {"CLASS", disk_class_name(layout_class(d->layout))}, {"COLD-RULE", rule ? rule : "-"},
+              {"COLD", cold}, {"SAVED", saved}, {"DUE", due}, {"BLOCKED", blocked});
+}
+
+static void release_directories(void *all)
+{
+    directories_release(all);
+}
+
+/* Adds each directory that has a policy of its own to `list`, or to the table if `list` is NULL.
+ * Returns the age of the figures in ms; UINT64_MAX if there are none. */
+static uint64_t add_policies(struct blocking_client *b, json_t *list, struct text_table *table)
+{
+    struct directories *all = scratch(sizeof *all);
     struct msg_cold_report_r reply = {.age_ms = UINT64_MAX};
+    struct err_text why = {""};
     size_t count;
-    int status = 0;
+    scratch_defer(release_directories, all);
+    die_if_error(directories_fetch(b, all, &why), &why);
     directories_get(all, ROOT_INODE)->is_named = true;
     struct directory **chosen = directories_with_settings(all, &count);
-    text_table_init(&table, 8);
-    text_table_row(&table, (const char *const[]){"PATH", "REPLICAS", "CLASS", "COLD-RULE", "COLD",
-                                                 "SAVED", "DUE", "BLOCKED"});
-    for (size_t i = 0; status == 0 && i < count; i++) {
+    scratch_defer(free, chosen);
+    for (size_t i = 0; i < count; i++) {
         const struct directory *d = chosen[i];
-        struct cold_totals t = {0};
-        if (d->cold.dir != 0)
-            status = ask_totals(b, MESSAGE(cold_report, .dir = d->inode), &t, &reply, why);
-        if (status == 0 && (d->cold.dir != 0 || directories_has_own_layout(all, d)))
-            add_policy(&table, list, d, d->cold.dir != 0 && reply.age_ms != UINT64_MAX ? &t : NULL);
+        struct cold_totals totals = {0}, *figures = NULL;
+        if (d->cold.dir != 0) {
+            int status =
+                ask_totals(b, MESSAGE(cold_report, .dir = d->inode), &totals, &reply, &why);
+            die_if_error(status, &why);
+            figures = reply.age_ms != UINT64_MAX ? &totals : NULL;
+        } else if (!directories_has_own_layout(all, d)) {
+            continue;
+        }
+        if (list)
+            (void)json_array_append_new(list, policy_json(d, figures));
+        else
+            add_policy_row(table, d, figures);
     }
-    if (status == 0 && !list)
-        text_table_print(&table);
-    if (status == 0 && !list && reply.age_ms != UINT64_MAX)
-        text_print_line(
-            stdout,
-            "The figures are %s old. For current ones, with reasons: cairn storage get -r PATH",
-            text_duration(reply.age_ms, age));
-    text_table_release(&table);
-    free(chosen);
-    return status;
+    return reply.age_ms;
 }
 
 static int run_storage_ls(const struct arguments *a)
 {
-    struct blocking_client *b;
-    struct directories all = {0};
-    struct err_text why = {""};
-    char cluster[CLUSTER_TEXT_MAX];
-    int code = cluster_of(a, cluster);
-    if (code == EXIT_GOOD)
-        code = connect_admin(cluster, &b);
-    if (code != EXIT_GOOD)
-        return code;
-    json_t *list = a->is_json ? json_array() : NULL;
-    int status = directories_fetch(b, &all, &why);
-    if (status == 0)
-        status = list_policies(b, &all, list, &why);
-    if (status == 0 && list)
-        json_print_line(json_incref(list));
-    json_decref(list);
-    directories_release(&all);
-    (void)blocking_stop(b);
-    return status == 0 ? EXIT_GOOD : complain_text((enum exit_code)exit_of(status), "%s", why.text);
+    struct blocking_client *b = command_admin(a);
+    if (a->is_json) {
+        json_t *list = json_array();
+        (void)add_policies(b, list, NULL);
+        json_print_line(list);
+        return EXIT_GOOD;
+    }
+    struct text_table *table = scratch_table(NULL);
+    uint64_t age_ms = add_policies(b, NULL, table);
+    text_table_print(table);
+    if (age_ms != UINT64_MAX)
+        text_print_line(
+            stdout,
+            "The figures are %s old. For current ones, with reasons: cairn storage get -r PATH",
+            fmt_duration(age_ms));
+    return EXIT_GOOD;
 }
 
 const struct command command_storage_ls = {
