@@ -5,10 +5,9 @@
 #include <unistd.h>
 
 #include "common/base/escape.h"
-#include "common/base/xalloc.h"
 #include "common/wire/load.h"
 #include "admin/text/json.h"
-#include "admin/requests/admin.h"
+#include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
 #include "admin/report/clocks.h"
 #include "admin/report/sessions.h"
@@ -21,14 +20,14 @@ enum {
 };
 
 struct sample {
-    struct bytes bytes; /* what `list` points into */
+    struct bytes *bytes; /* what `list` points into */
     struct msg_session_list_r list;
 };
 
 struct row {
     struct rec_session_info session;
-    uint64_t interval_ms;  /* 0 = the session has told nothing new, and has no rates */
-    struct wire_load more; /* in that interval */
+    uint64_t interval_ms;   /* 0 = the session has told nothing new, and has no rates */
+    struct wire_load added; /* in that interval */
 };
 
 /* ---- rates ---- */
@@ -41,7 +40,8 @@ static double per_second(const struct row *r, uint64_t amount)
 static int busiest_first(const void *one, const void *other)
 {
     const struct row *a = one, *b = other;
-    double of_a = per_second(a, load_weight(&a->more)), of_b = per_second(b, load_weight(&b->more));
+    double of_a = per_second(a, load_weight(&a->added));
+    double of_b = per_second(b, load_weight(&b->added));
     if (of_a < of_b || of_a > of_b)
         return of_a > of_b ? -1 : 1;
     return a->session.session < b->session.session ? -1 : 1;
@@ -58,15 +58,15 @@ static struct row row_of(const struct rec_session_info *now, const struct rec_se
         before = &zero;
     if (before && now->age_ms > before->age_ms) {
         r.interval_ms = now->age_ms - before->age_ms;
-        r.more = load_since(&now->load, &before->load);
+        r.added = load_since(&now->load, &before->load);
     }
     return r;
 }
 
-/* One for each session of `now`; the caller frees them. Both lists ascend by session. */
+/* One for each session of `now`, the busiest first. Both lists ascend by session. */
 static struct row *rows_of(const struct sample *now, const struct sample *before, unsigned every_s)
 {
-    struct row *rows = xcalloc(now->list.sessions.count + 1, sizeof *rows);
+    struct row *rows = scratch((now->list.sessions.count + 1) * sizeof *rows);
     struct slice old_at = before->list.sessions.raw;
     struct rec_session_info one, old;
     bool has_old = rec_session_info_next(&old_at, &old);
@@ -85,14 +85,14 @@ static struct row *rows_of(const struct sample *now, const struct sample *before
 
 static json_t *rates_json(const struct row *r)
 {
-    uint64_t calls = latency_count(&r->more.latency);
-    uint64_t p99_us = latency_limit_us(latency_percentile_bucket(&r->more.latency, 99));
+    uint64_t calls = latency_count(&r->added.latency);
+    uint64_t p99_us = latency_limit_us(latency_percentile_bucket(&r->added.latency, 99));
     if (r->interval_ms == 0)
         return json_null();
     return json_pack("{s:o s:f s:f s:f s:f s:o}", "interval_ms", json_of_number(r->interval_ms),
-                     "read_bytes_per_s", per_second(r, r->more.read_bytes), "write_bytes_per_s",
-                     per_second(r, r->more.write_bytes), "calls_per_s", per_second(r, calls),
-                     "errors_per_s", per_second(r, r->more.errors), "p99_limit_us",
+                     "read_bytes_per_s", per_second(r, r->added.read_bytes), "write_bytes_per_s",
+                     per_second(r, r->added.write_bytes), "calls_per_s", per_second(r, calls),
+                     "errors_per_s", per_second(r, r->added.errors), "p99_limit_us",
                      calls > 0 && p99_us != UINT64_MAX ? json_of_number(p99_us) : json_null());
 }
 
@@ -111,68 +111,63 @@ static json_t *as_json(const struct msg_session_list_r *list, const struct row *
 /* ---- text ---- */
 
 /* The histogram gives only a bound: "<3 ms", ">10 s". */
-static const char *p99_text(const struct wire_latency *l, char ret_text[TEXT_SIZE])
+static const char *p99_text(const struct wire_latency *l)
 {
+    if (latency_count(l) == 0)
+        return "-";
     unsigned bucket = latency_percentile_bucket(l, 99);
     bool is_last = bucket == LATENCY_BUCKETS - 1;
+    char sign = is_last ? '>' : '<';
     double ms = (double)latency_limit_us(is_last ? bucket - 1 : bucket) / 1000;
-    (void)snprintf(ret_text, TEXT_SIZE, "%c%g %s", is_last ? '>' : '<', ms < 1000 ? ms : ms / 1000,
-                   ms < 1000 ? "ms" : "s");
-    return latency_count(l) > 0 ? ret_text : "-";
+    return ms < 1000 ? fmt("%c%g ms", sign, ms) : fmt("%c%g s", sign, ms / 1000);
 }
 
-static const char *busiest_text(const struct row *r, char ret_text[TABLE_CELL_MAX])
+static const char *busiest_text(const struct row *r)
 {
     const struct rec_session_info *s = &r->session;
-    char silent[TEXT_SIZE];
     if (s->heard_ms == UINT32_MAX)
         return "(no report yet)";
-    if (r->interval_ms == 0 && s->heard_ms >= EVERY_S * 1000) {
-        (void)snprintf(ret_text, TABLE_CELL_MAX, "(silent for %s)",
-                       text_duration(s->heard_ms, silent));
-        return ret_text;
-    }
-    if (s->busiest_uid == UINT32_MAX || latency_count(&r->more.latency) == 0)
+    if (r->interval_ms == 0 && s->heard_ms >= EVERY_S * 1000)
+        return fmt("(silent for %s)", fmt_duration(s->heard_ms));
+    if (s->busiest_uid == UINT32_MAX || latency_count(&r->added.latency) == 0)
         return "-";
-    int used = snprintf(ret_text, TABLE_CELL_MAX, s->busiest_file.size ? "uid %u  " : "uid %u",
+    char *text = scratch(TABLE_CELL_MAX);
+    int used = snprintf(text, TABLE_CELL_MAX, s->busiest_file.size ? "uid %u  " : "uid %u",
                         s->busiest_uid);
-    (void)escape_text(s->busiest_file, ret_text + used, TABLE_CELL_MAX - (size_t)used);
-    return ret_text;
+    (void)escape_text(s->busiest_file, text + used, TABLE_CELL_MAX - (size_t)used);
+    return text;
 }
 
 static void add_row(struct text_table *table, const struct row *r)
 {
-    char label[TABLE_CELL_MAX], read[TEXT_SIZE], write[TEXT_SIZE], calls[TEXT_SIZE];
-    char errors[TEXT_SIZE], p99[TEXT_SIZE], clock[TEXT_SIZE], busiest[TABLE_CELL_MAX];
-    uint64_t call_rate =
-        r->interval_ms ? latency_count(&r->more.latency) * 1000 / r->interval_ms : 0;
+    char label[TABLE_CELL_MAX], clock[TEXT_SIZE];
+    uint64_t calls = latency_count(&r->added.latency);
+    bool is_heard = r->session.heard_ms != UINT32_MAX;
     const char *row[] = {session_label(&r->session, label),
-                         text_rate(r->more.read_bytes, r->interval_ms, read),
-                         text_rate(r->more.write_bytes, r->interval_ms, write),
-                         r->interval_ms ? text_count(call_rate, calls) : "-",
-                         r->interval_ms ? text_count(r->more.errors, errors) : "-",
-                         p99_text(&r->more.latency, p99),
-                         r->session.heard_ms != UINT32_MAX ? skew_text(r->session.skew_ms, clock)
-                                                           : "-",
-                         busiest_text(r, busiest)};
+                         fmt_rate(r->added.read_bytes, r->interval_ms),
+                         fmt_rate(r->added.write_bytes, r->interval_ms),
+                         r->interval_ms ? fmt_count(calls * 1000 / r->interval_ms) : "-",
+                         r->interval_ms ? fmt_count(r->added.errors) : "-",
+                         p99_text(&r->added.latency),
+                         is_heard ? skew_text(r->session.skew_ms, clock) : "-",
+                         busiest_text(r)};
     text_table_row(table, row);
 }
 
+/* Prints as many rows as fit on the screen. The heads appear even without any. */
 static void print_table(const struct row *rows, unsigned count)
 {
-    static const char *const head[] = {"MOUNT",  "READ", "WRITE", "OPS/S",
-                                       "ERRORS", "p99",  "CLOCK", "BUSIEST"};
+    static const char *const heads[] = {"MOUNT",  "READ", "WRITE", "OPS/S",
+                                        "ERRORS", "p99",  "CLOCK", "BUSIEST"};
     unsigned height = text_terminal_height(STDOUT_FILENO), shown = count;
-    struct text_table table;
+    struct text_table *table = scratch_table("CLOCK ERRORS p99");
     if (height > OTHER_LINES && count > height - OTHER_LINES)
         shown = height - OTHER_LINES;
-    text_table_init(&table, sizeof head / sizeof head[0]);
-    table.spare = "CLOCK ERRORS p99";
-    text_table_row(&table, head);
+    table->columns = sizeof heads / sizeof *heads;
+    text_table_row(table, heads);
     for (unsigned i = 0; i < shown; i++)
-        add_row(&table, &rows[i]);
-    text_table_print(&table);
-    text_table_release(&table);
+        add_row(table, &rows[i]);
+    text_table_print(table);
     if (shown < count)
         (void)printf("(and %u with less load)\n", count - shown);
 }
@@ -186,66 +181,63 @@ struct top {
     struct sample now, before;
 };
 
-static void print(const struct top *t)
+static void print_rates(const struct top *t)
 {
+    size_t mark = scratch_mark();
     struct row *rows = rows_of(&t->now, &t->before, t->every_s);
-    if (t->is_json)
-        (t->repeats ? json_print_line : json_print)(as_json(&t->now.list, rows));
-    else
+    if (!t->is_json)
         print_table(rows, t->now.list.sessions.count);
-    free(rows);
+    else if (t->repeats)
+        json_print_line(as_json(&t->now.list, rows));
+    else
+        json_print(as_json(&t->now.list, rows));
+    scratch_release_to(mark);
 }
 
 /* A failure leaves no sample, so the old figures do not pass for new ones. */
 static int take_sample(struct top *t, struct err_text *why)
 {
-    bytes_release(&t->before.bytes);
+    struct bytes *reused = t->before.bytes;
     t->before = t->now;
-    t->now = (struct sample){0};
-    return admin_sessions(t->client, &t->now.bytes, &t->now.list, why);
+    t->now = (struct sample){.bytes = reused};
+    return admin_sessions(t->client, reused, &t->now.list, why);
 }
 
 /* Samples and prints. When it repeats, it continues through a time without a leader. */
-static int follow(struct top *t)
+static void follow(struct top *t)
 {
     struct err_text why = {""};
-    int status = take_sample(t, &why);
-    if (status == 0 && t->is_screen)
+    die_if_error(take_sample(t, &why), &why);
+    if (t->is_screen)
         (void)printf("measuring for %u s; press Ctrl-C to stop\n", t->every_s);
-    for (bool goes_on = status == 0; goes_on;) {
+    for (bool repeats = true; repeats;) {
         (void)sleep(t->every_s);
-        status = take_sample(t, &why);
-        goes_on = t->repeats && (status == 0 || may_come_back(status));
+        int status = take_sample(t, &why);
         if (t->is_screen)
             (void)printf("\033[H\033[2J");
         if (status == 0)
-            print(t);
-        goes_on = fflush(stdout) == 0 && goes_on;
-        if (status != 0 && goes_on)
+            print_rates(t);
+        repeats = fflush(stdout) == 0 && t->repeats;
+        if (repeats && may_come_back(status))
             (void)complain_text(EXIT_NO_LEADER, "cannot get the statistics, retrying: %s",
                                 why.text);
+        else
+            die_if_error(status, &why);
     }
-    return status ? complain_text((enum exit_code)exit_of(status), "%s", why.text) : EXIT_GOOD;
 }
 
 static int run_top(const struct arguments *a)
 {
-    struct top t = {.is_json = a->is_json, .is_screen = !a->is_json && isatty(STDOUT_FILENO)};
+    struct top t = {.is_json = a->is_json,
+                    .is_screen = !a->is_json && isatty(STDOUT_FILENO),
+                    .now.bytes = scratch_bytes(),
+                    .before.bytes = scratch_bytes()};
     struct err_text why = {""};
-    char cluster[CLUSTER_TEXT_MAX];
     t.repeats = t.is_screen || option_given(a, "watch");
-    if (option_number(a, "watch", EVERY_S, EVERY_S, 3600, &t.every_s, &why) != 0)
-        return complain_text(EXIT_USAGE, "%s", why.text);
-    int code = cluster_of(a, cluster);
-    if (code == EXIT_GOOD)
-        code = connect_admin(cluster, &t.client);
-    if (code != EXIT_GOOD)
-        return code;
-    code = follow(&t);
-    bytes_release(&t.now.bytes);
-    bytes_release(&t.before.bytes);
-    (void)blocking_stop(t.client);
-    return code;
+    die_if_error(option_number(a, "watch", EVERY_S, EVERY_S, 3600, &t.every_s, &why), &why);
+    t.client = command_admin(a);
+    follow(&t);
+    return EXIT_GOOD;
 }
 
 const struct command command_top = {

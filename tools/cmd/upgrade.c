@@ -1,4 +1,5 @@
-/* cairn upgrade: which programs can run at the next level, and the step to it. */
+/* cairn upgrade shows which servers, mounts and clients can run at the next level. cairn upgrade
+ * finish raises the level of the servers, and then the level that clients must know. */
 #include "config.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -6,16 +7,15 @@
 
 #include "common/base/escape.h"
 #include "common/base/level.h"
-#include "common/base/xalloc.h"
 #include "tools/cli/confirm.h"
 #include "admin/text/json.h"
-#include "admin/text/text.h"
-#include "admin/requests/admin.h"
+#include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
 #include "admin/report/sessions.h"
 
 enum { NAMED_MAX = 20 }; /* programs in one line */
 
+/* A daemon or a mount. */
 struct running {
     char name[2 * TABLE_CELL_MAX];
     char machine[CLIENT_ADDRESS_SIZE]; /* of a server; "" = it counts by itself */
@@ -26,14 +26,13 @@ struct running {
 struct survey {
     unsigned level, client_level, count;
     struct running *all;
-    int64_t time_ns;           /* the leader's */
-    struct bytes client_bytes; /* what `clients` points into */
-    struct slice clients;      /* rec_client_info */
+    int64_t time_ns;      /* the leader's */
+    struct slice clients; /* rec_client_info */
 };
 
-/* A mount has no address. */
-static void add(struct survey *s, const char *name, struct slice address, struct slice release,
-                uint16_t level_max)
+/* A mount has no address. `level_max` is 0 for a program that does not respond. */
+static void add_running(struct survey *s, const char *name, struct slice address,
+                        struct slice release, uint16_t level_max)
 {
     struct running *r = &s->all[s->count++];
     (void)snprintf(r->name, sizeof r->name, "%s", name);
@@ -48,14 +47,14 @@ static void add_servers(struct survey *s, const struct msg_status_r *status)
     unsigned count;
     struct server_row *rows = servers_of(status, &count);
     for (struct slice at = status->metas.raw; rec_meta_status_next(&at, &m);) {
-        char name[2 * TABLE_CELL_MAX], machine[TARGET_NAME_MAX];
+        char machine[TARGET_NAME_MAX];
         (void)meta_machine_name(status, &m, machine);
-        (void)snprintf(name, sizeof name, "m%u%s%s", m.node, machine[0] ? " on " : "", machine);
-        add(s, name, m.address, m.release, m.up ? m.level_max : 0);
+        const char *name = fmt("m%u%s%s", m.node, machine[0] ? " on " : "", machine);
+        add_running(s, name, m.address, m.release, m.up ? m.level_max : 0);
     }
     for (unsigned i = 0; i < count; i++)
-        add(s, rows[i].name, rows[i].sum.address, rows[i].sum.release,
-            rows[i].targets_up == rows[i].targets ? rows[i].sum.level_max : 0);
+        add_running(s, rows[i].name, rows[i].sum.address, rows[i].sum.release,
+                    rows[i].targets_up == rows[i].targets ? rows[i].sum.level_max : 0);
     free(rows);
 }
 
@@ -66,49 +65,52 @@ static void add_mounts(struct survey *s, struct slice sessions)
     while (rec_session_info_next(&sessions, &one)) {
         char label[TABLE_CELL_MAX];
         if (one.mount.size != 0)
-            add(s, session_label(&one, label), slice_str(""), one.release, one.level_max);
+            add_running(s, session_label(&one, label), slice_str(""), one.release, one.level_max);
     }
 }
 
 /* `ret` is all zero at first. The caller releases it, also after an error. */
-static int take_survey(struct blocking_client *client, struct survey *ret, struct err_text *why)
+static struct survey take_survey(struct blocking_client *client, const char *cluster)
 {
-    struct bytes status_bytes = {0}, session_bytes = {0};
-    struct msg_status_r status;
+    struct msg_status_r s;
     struct msg_session_list_r list;
     struct msg_client_list_r known;
-    int result = status_fetch(client, &status_bytes, &status, why);
-    if (result == 0)
-        result = admin_sessions(client, &session_bytes, &list, why);
-    if (result == 0)
-        result =
-            admin_ask(client, MESSAGE(client_list), MSG_client_list_r, &ret->client_bytes, why);
-    if (result == 0)
-        result = decode_client_list_r(bytes_slice(&ret->client_bytes), &known);
-    if (result == 0) {
-        size_t most = status.metas.count + status.targets.count + list.sessions.count;
-        ret->level = status.level;
-        ret->client_level = status.client_level;
-        ret->all = xcalloc(most + 1, sizeof *ret->all);
-        ret->time_ns = status.time_ns;
-        ret->clients = known.clients.raw;
-        add_servers(ret, &status);
-        add_mounts(ret, list.sessions.raw);
-    }
-    bytes_release(&status_bytes);
-    bytes_release(&session_bytes);
-    return result;
+    struct err_text why = {""};
+    int status = status_fetch(client, scratch_bytes(), &s, &why);
+    if (status == 0)
+        status = ASK(client, &list, &why, session_list);
+    if (status == 0)
+        status = ASK(client, &known, &why, client_list);
+    if (status != 0)
+        die_of(status, "cannot get the status of %s (%s)", cluster, why.text);
+    size_t most = s.metas.count + s.targets.count + list.sessions.count;
+    struct survey survey = {.level = s.level,
+                            .client_level = s.client_level,
+                            .all = scratch((most + 1) * sizeof *survey.all),
+                            .time_ns = s.time_ns,
+                            .clients = known.clients.raw};
+    add_servers(&survey, &s);
+    add_mounts(&survey, list.sessions.raw);
+    return survey;
 }
 
-/* The highest level that some server knows; with `of_all`, that all heard servers know. */
-static unsigned level_of_servers(const struct survey *s, bool of_all)
+/* The highest level that some server knows. It is never below the cluster's level. */
+static unsigned level_of_any_server(const struct survey *s)
 {
-    unsigned level = 0;
-    for (unsigned i = 0; i < s->count; i++) {
-        unsigned its = s->all[i].is_server ? s->all[i].program.level_max : 0;
-        if (its != 0 && (level == 0 || (of_all ? its < level : its > level)))
-            level = its;
-    }
+    unsigned level = s->level;
+    for (const struct running *r = s->all; r < s->all + s->count; r++)
+        if (r->is_server && r->program.level_max > level)
+            level = r->program.level_max;
+    return level;
+}
+
+/* The same for the level that all servers know, apart from those that do not respond. */
+static unsigned level_of_all_servers(const struct survey *s)
+{
+    unsigned level = level_of_any_server(s);
+    for (const struct running *r = s->all; r < s->all + s->count; r++)
+        if (r->is_server && r->program.level_max != 0 && r->program.level_max < level)
+            level = r->program.level_max;
     return level > s->level ? level : s->level;
 }
 
@@ -132,24 +134,34 @@ static const char *oldest_admitted(const struct survey *s, unsigned client_level
                                                        : oldest_running(s, client_level);
 }
 
-/* Prints "3 of 4 servers". The daemons of one machine are one server. Returns how many do not know
- * the level. */
+/* The daemons of one machine are one server, for which the first of them stands. */
+static bool is_first_of_machine(const struct survey *s, const struct running *r)
+{
+    for (const struct running *other = s->all; r->machine[0] && other < r; other++)
+        if (strcmp(other->machine, r->machine) == 0)
+            return false;
+    return true;
+}
+
+static bool machine_knows(const struct survey *s, const struct running *r, unsigned level)
+{
+    for (const struct running *other = s->all; r->machine[0] && other < s->all + s->count; other++)
+        if (strcmp(other->machine, r->machine) == 0 && other->program.level_max < level)
+            return false;
+    return r->program.level_max >= level;
+}
+
+/* Prints "3 of 4 servers". Returns how many do not know the level. */
 static unsigned print_count(const struct survey *s, bool of_servers, unsigned level)
 {
     unsigned all = 0, ready = 0;
-    for (const struct running *r = s->all; r < s->all + s->count; r++) {
-        bool counts = r->is_server == of_servers, knows = r->program.level_max >= level;
-        for (unsigned k = 0; counts && r->machine[0] && k < s->count; k++)
-            if (strcmp(s->all[k].machine, r->machine) == 0) {
-                counts = &s->all[k] >= r;
-                knows = knows && s->all[k].program.level_max >= level;
-            }
-        all += counts;
-        ready += counts && knows;
-    }
-    (void)printf("%u of %u %s", ready, all,
-                 of_servers ? text_plural(all, "server", "servers")
-                            : text_plural(all, "mount", "mounts"));
+    for (const struct running *r = s->all; r < s->all + s->count; r++)
+        if (r->is_server == of_servers && is_first_of_machine(s, r)) {
+            all++;
+            ready += machine_knows(s, r, level);
+        }
+    (void)printf("%u of %u %s%s", ready, all, of_servers ? "server" : "mount",
+                 text_plural(all, "", "s"));
     return all - ready;
 }
 
@@ -196,7 +208,7 @@ static void print_clients(const struct survey *s, unsigned level, enum fate fate
     struct rec_client_info c;
     bool is_first = true;
     for (struct slice at = s->clients; rec_client_info_next(&at, &c);) {
-        char name[TABLE_CELL_MAX], ago[TEXT_SIZE];
+        char name[TABLE_CELL_MAX];
         if (fate_of(s, &c, level) != fate)
             continue;
         if (is_first)
@@ -205,11 +217,10 @@ static void print_clients(const struct survey *s, unsigned level, enum fate fate
                                             : "Finishing the upgrade will lock out these clients, "
                                               "unless you upgrade them first:");
         is_first = false;
-        (void)text_duration(
-            s->time_ns > c.seen_ns ? (uint64_t)(s->time_ns - c.seen_ns) / 1000000 : 0, ago);
+        uint64_t age_ms = s->time_ns > c.seen_ns ? (uint64_t)(s->time_ns - c.seen_ns) / 1000000 : 0;
         (void)printf("  %s (%s, %s %s ago)\n", escape_text(c.name, name, sizeof name),
                      c.level_max ? program_of(c.release, 0, 0).release : "unknown release",
-                     c.is_refused ? "refused" : "seen", ago);
+                     c.is_refused ? "refused" : "seen", fmt_duration(age_ms));
     }
 }
 
@@ -217,7 +228,7 @@ static json_t *clients_json(const struct survey *s)
 {
     struct rec_client_info c;
     json_t *list = json_array();
-    unsigned level = level_of_servers(s, false);
+    unsigned level = level_of_any_server(s);
     for (struct slice at = s->clients; rec_client_info_next(&at, &c);)
         json_array_append_new(
             list, json_pack("{s:o s:o s:o s:s}", "name", json_of_slice(c.name), "release",
@@ -231,7 +242,7 @@ static json_t *clients_json(const struct survey *s)
 
 static void print_survey(const struct survey *s)
 {
-    unsigned level = level_of_servers(s, false);
+    unsigned level = level_of_any_server(s);
     const char *admitted = oldest_admitted(s, s->client_level);
     unsigned servers_behind = print_count(s, true, level);
     (void)printf(" and ");
@@ -271,108 +282,93 @@ static json_t *survey_json(const struct survey *s)
                      "clients", clients_json(s));
 }
 
-static int confirm_finish(const struct survey *s, unsigned level, bool is_confirmed)
+static void confirm_finish(const struct survey *s, unsigned level, bool is_confirmed)
 {
-    char question[300];
+    const char *question;
     print_clients(s, level, FATE_SHUT_OUT);
     (void)fflush(stdout);
     if (level == s->level)
-        (void)snprintf(question, sizeof question,
-                       "Refuse mounts and tools older than %s from now on?",
+        question = fmt("Refuse mounts and tools older than %s from now on?",
                        oldest_admitted(s, level_for_clients(level)));
     else
-        (void)snprintf(
-            question, sizeof question,
-            "You cannot downgrade the servers after this step.%s Finish the upgrade to %s?",
-            admits_old_clients(s, level)
-                ? " Older clients will be refused, unless one of them is connected now."
-                : "",
-            oldest_running(s, level));
-    return confirm_or_refuse(is_confirmed, question);
+        question =
+            fmt("You cannot downgrade the servers after this step.%s Finish the upgrade to %s?",
+                admits_old_clients(s, level)
+                    ? " Older clients will be refused, unless one of them is connected now."
+                    : "",
+                oldest_running(s, level));
+    exit_if_failed(confirm_or_refuse(is_confirmed, question));
+}
+
+static void raise_server_level(struct blocking_client *client, const struct survey *s,
+                               unsigned level)
+{
+    struct err_text why = {""};
+    int status = admin_do(client, MESSAGE(level_raise, .level = (uint16_t)level), &why);
+    if (status != 0)
+        die(exit_of(status), "cannot finish the upgrade: %s", why.text);
+    (void)printf(
+        "The servers use the formats of %s from now on. They can no longer be downgraded.\n",
+        oldest_running(s, level));
 }
 
 /* F19: the leader refuses it while an older client has a session. The level of the servers has
  * risen all the same, so the operator must not take the failure for "nothing has changed". */
-static int raise_client_level(struct blocking_client *client, const struct survey *s,
-                              unsigned level)
+static void raise_client_level(struct blocking_client *client, const struct survey *s,
+                               unsigned level)
 {
     struct err_text why = {""};
     struct msg_level_raise raise = {.level = (uint16_t)level,
                                     .client_level = (uint16_t)level_for_clients(level)};
     (void)fflush(stdout);
-    if (admin_do(client, MESSAGE_OF(level_raise, &raise), &why) == 0) {
-        (void)printf("Clients older than %s are refused from now on.\n",
-                     oldest_admitted(s, raise.client_level));
-        return EXIT_GOOD;
+    if (admin_do(client, MESSAGE_OF(level_raise, &raise), &why) != 0) {
+        print_behind(s, raise.client_level);
+        (void)fflush(stdout);
+        die(EXIT_PARTIAL,
+            "the servers are upgraded and can no longer be downgraded, but some "
+            "features stay off until all clients are upgraded: %s\n"
+            "  upgrade and remount the old clients, or unmount them; then repeat: cairn upgrade "
+            "finish",
+            why.text);
     }
-    print_behind(s, raise.client_level);
-    (void)fflush(stdout);
-    return complain_text(
-        EXIT_PARTIAL,
-        "the servers are upgraded and can no longer be downgraded, but some "
-        "features stay off until all clients are upgraded: %s\n"
-        "  upgrade and remount the old clients, or unmount them; then repeat: cairn upgrade finish",
-        why.text);
+    (void)printf("Clients older than %s are refused from now on.\n",
+                 oldest_admitted(s, raise.client_level));
 }
 
-static int finish(struct blocking_client *client, const struct survey *s, bool is_confirmed)
+static void finish(struct blocking_client *client, const struct survey *s, bool is_confirmed)
 {
-    unsigned level = level_of_servers(s, true);
-    struct err_text why = {""};
+    unsigned level = level_of_all_servers(s);
     bool rises = level > s->level;
-    if (!rises && level_of_servers(s, false) > level) {
+    if (!rises && level_of_any_server(s) > level) {
         print_behind(s, level + 1);
-        return complain_text(EXIT_REFUSED, "cannot finish the upgrade: upgrade all servers first");
+        die(EXIT_REFUSED, "cannot finish the upgrade: upgrade all servers first");
     }
-    int code =
-        rises || admits_old_clients(s, level) ? confirm_finish(s, level, is_confirmed) : EXIT_GOOD;
-    if (code != EXIT_GOOD)
-        return code;
-    int status = rises ? admin_do(client, MESSAGE(level_raise, .level = (uint16_t)level), &why) : 0;
-    if (status != 0)
-        return complain_text((enum exit_code)exit_of(status), "cannot finish the upgrade: %s",
-                             why.text);
+    if (rises || admits_old_clients(s, level))
+        confirm_finish(s, level, is_confirmed);
     if (rises)
-        (void)printf(
-            "The servers use the formats of %s from now on. They can no longer be downgraded.\n",
-            oldest_running(s, level));
+        raise_server_level(client, s, level);
     else
         (void)printf("The servers already use the formats of %s.\n", oldest_running(s, level));
     if (admits_old_clients(s, level))
-        return raise_client_level(client, s, level);
-    print_behind(s, level); /* they keep working, but lack the fixes of this release */
-    return EXIT_GOOD;
+        raise_client_level(client, s, level);
+    else
+        print_behind(s, level); /* they keep working, but lack the fixes of this release */
 }
 
 static int run_upgrade(const struct arguments *a)
 {
-    char cluster[CLUSTER_TEXT_MAX];
-    struct blocking_client *client;
-    struct survey s = {0};
-    struct err_text why = {""};
     if (a->word_count == 1 && strcmp(a->words[0], "finish") != 0)
-        return complain_text(EXIT_USAGE,
-                             "unknown argument '%.40s'\n"
-                             "  try: cairn upgrade finish",
-                             a->words[0]);
-    int code = cluster_of(a, cluster);
-    if (code == EXIT_GOOD)
-        code = connect_admin(cluster, &client);
-    if (code != EXIT_GOOD)
-        return code;
-    int status = take_survey(client, &s, &why);
-    if (status != 0)
-        code = complain(status, "cannot get the status of %s (%s)", cluster, why.text);
-    else if (a->word_count == 1)
-        code = finish(client, &s, option_given(a, "yes"));
+        die(EXIT_USAGE, "unknown argument '%.40s'\n  try: cairn upgrade finish", a->words[0]);
+    const char *cluster = command_cluster(a);
+    struct blocking_client *client = open_admin(cluster);
+    struct survey s = take_survey(client, cluster);
+    if (a->word_count == 1)
+        finish(client, &s, option_given(a, "yes"));
     else if (a->is_json)
         json_print(survey_json(&s));
     else
         print_survey(&s);
-    free(s.all);
-    bytes_release(&s.client_bytes);
-    (void)blocking_stop(client);
-    return code;
+    return EXIT_GOOD;
 }
 
 const struct command command_upgrade = {
