@@ -16,8 +16,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "admin/text/text.h"
 #include "admin/requests/connect.h"
+#include "tools/cli/scratch.h"
 #include "tools/cmd/commands.h"
 #include "admin/report/redact.h"
 
@@ -81,19 +81,18 @@ static bool succeeds(struct child child)
 }
 
 /* Writes what `from` holds into a new file, without secrets. */
-static bool save(int from, const char *path)
+static bool save_redacted(int from, const char *path)
 {
-    struct bytes raw = {0}, clean = {0};
+    struct bytes *raw = scratch_bytes(), *clean = scratch_bytes();
     char block[4096];
-    for (ssize_t size; (size = pread(from, block, sizeof block, (off_t)raw.size)) > 0;)
-        bytes_append(&raw, block, (size_t)size);
-    redact(bytes_slice(&raw), &clean);
+    for (ssize_t size; (size = pread(from, block, sizeof block, (off_t)raw->size)) > 0;)
+        bytes_append(raw, block, (size_t)size);
+    redact(bytes_slice(raw), clean);
     FILE *file = fopen(path, "wxe");
-    bool is_saved = file && (clean.size == 0 || fwrite(clean.data, clean.size, 1, file) == 1);
-    is_saved = file && fclose(file) == 0 && is_saved;
-    bytes_release(&raw);
-    bytes_release(&clean);
-    return is_saved;
+    if (!file)
+        return false;
+    bool is_written = clean->size == 0 || fwrite(clean->data, clean->size, 1, file) == 1;
+    return fclose(file) == 0 && is_written;
 }
 
 /* Runs all parts at once, because each may wait for a cluster that is down. Their output stays in
@@ -116,42 +115,42 @@ static bool collect(struct child ret_children[PARTS])
     return is_complete;
 }
 
+/* Saves the parts in a temporary directory, and lets tar write that to `out`. It returns an exit
+ * code and does not die, because the directory and the caller's file must be removed. */
 static int pack(const struct child children[PARTS], int out)
 {
-    char dir[PATH_MAX], path[PATH_MAX + TEXT_SIZE];
+    char dir[PATH_MAX];
     const char *temporary = getenv("TMPDIR");
     int code = EXIT_GOOD;
     (void)snprintf(dir, sizeof dir, "%s/cairn-support-XXXXXX", temporary ? temporary : "/tmp");
     if (!mkdtemp(dir))
         return complain_text(EXIT_ERROR, "cannot make %s: %s", dir, strerror(errno));
     for (unsigned i = 0; i < PARTS && code == EXIT_GOOD; i++) {
-        (void)snprintf(path, sizeof path, "%s/%s", dir, parts[i].file);
-        if (!save(children[i].out, path))
+        const char *path = fmt("%s/%s", dir, parts[i].file);
+        if (!save_redacted(children[i].out, path))
             code = complain_text(EXIT_ERROR, "cannot write %s: %s", path, strerror(errno));
     }
-    (void)snprintf(path, sizeof path, "%s/..", dir);
-    const char *const tar[] = {"tar", "-czf", "-", "-C", path, strrchr(dir, '/') + 1, NULL};
+    const char *parent = fmt("%s/..", dir), *name = strrchr(dir, '/') + 1;
+    const char *const tar[] = {"tar", "-czf", "-", "-C", parent, name, NULL};
     if (code == EXIT_GOOD && !succeeds(spawn(tar, out, false)))
         code = complain_text(EXIT_ERROR, "tar could not write the bundle");
-    for (unsigned i = 0; i < PARTS; i++) {
-        (void)snprintf(path, sizeof path, "%s/%s", dir, parts[i].file);
-        (void)unlink(path);
-    }
+    for (unsigned i = 0; i < PARTS; i++)
+        (void)unlink(fmt("%s/%s", dir, parts[i].file));
     (void)rmdir(dir);
     return code;
 }
 
-static int write_bundle(const struct child children[PARTS], const char *file)
+static void write_bundle(const struct child children[PARTS], const char *file)
 {
     int out = open(file, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (out < 0)
-        return complain(err_from_errno(errno), "cannot create %s", file);
+        die_of(err_from_errno(errno), "cannot create %s", file);
     int code = pack(children, out);
     if (close(out) != 0 && code == EXIT_GOOD)
         code = complain_text(EXIT_ERROR, "cannot write %s: %s", file, strerror(errno));
     if (code != EXIT_GOOD)
         (void)unlink(file);
-    return code;
+    exit_if_failed(code);
 }
 
 static int run_support_bundle(const struct arguments *a)
@@ -164,11 +163,7 @@ static int run_support_bundle(const struct arguments *a)
     (void)setenv("CAIRN_CLUSTER", cluster_find(a, cluster) ? cluster : CLIENT_DIR_DEFAULT, 1);
     struct child children[PARTS];
     bool is_complete = collect(children);
-    int code = write_bundle(children, file);
-    for (unsigned i = 0; i < PARTS; i++)
-        (void)close(children[i].out);
-    if (code != EXIT_GOOD)
-        return code;
+    write_bundle(children, file);
     (void)printf("Wrote %s\n"
                  "The bundle contains no keys or file contents, but it does contain names of "
                  "hosts, users and some files.\n"

@@ -11,7 +11,7 @@
 #include "common/base/dir.h"
 #include "common/base/escape.h"
 #include "admin/text/json.h"
-#include "admin/text/text.h"
+#include "tools/cli/scratch.h"
 #include "tools/cmd/commands.h"
 
 #include "common/base/banned.h"
@@ -46,7 +46,8 @@ static void print_json(const struct trace_record *r, const char *path)
                               json_of_text(path), "errno", (int)r->error));
 }
 
-/* False if they are malformed: any user can run a FUSE mount that calls itself Cairn. */
+/* Returns false if the records are malformed: any user can run a FUSE mount that calls itself
+ * Cairn. */
 static bool print_records(const struct trace_ioctl *got, bool is_json)
 {
     struct trace_record r;
@@ -58,38 +59,37 @@ static bool print_records(const struct trace_ioctl *got, bool is_json)
         if (r.path_size >= sizeof path || r.path_size > got->size - at - sizeof r)
             return false;
         memcpy(path, got->records + at + sizeof r, r.path_size);
-        path[r.path_size] = r.operation[TRACE_NAME_SIZE - 1] = r.program[TRACE_NAME_SIZE - 1] =
-            '\0';
-        (is_json ? print_json : print_line)(&r, path);
+        path[r.path_size] = '\0';
+        r.operation[TRACE_NAME_SIZE - 1] = r.program[TRACE_NAME_SIZE - 1] = '\0';
+        if (is_json)
+            print_json(&r, path);
+        else
+            print_line(&r, path);
     }
     return true;
 }
 
-static int complain_of_ioctl(const char *mount, int error)
+__attribute__((noreturn)) static void die_of_ioctl(const char *mount, int error)
 {
-    switch (error) {
-    case EPERM:
-        return complain_text(EXIT_NOT_ALLOWED,
-                             "%s: only root on the host, or the mount's owner, can trace it",
-                             mount);
-    case EBUSY:
-        return complain_text(EXIT_REFUSED, "%s: another cairn trace is already running", mount);
-    case ENOTTY:
-        return complain_text(
-            EXIT_REFUSED, "%s: this mount runs an older release\n  try: sudo cairn-mount --replace",
+    if (error == EPERM)
+        die(EXIT_NOT_ALLOWED, "%s: only root on the host, or the mount's owner, can trace it",
             mount);
-    default:
-        return complain_text(EXIT_ERROR, "%s: the trace has ended: %s", mount, strerror(error));
-    }
+    if (error == EBUSY)
+        die(EXIT_REFUSED, "%s: another cairn trace is already running", mount);
+    if (error == ENOTTY)
+        die(EXIT_REFUSED, "%s: this mount runs an older release\n  try: sudo cairn-mount --replace",
+            mount);
+    die(EXIT_ERROR, "%s: the trace has ended: %s", mount, strerror(error));
 }
 
-static int follow(int fd, const char *mount, uint64_t min_us, bool is_json)
+/* Returns only when standard output has failed. */
+static void follow(int fd, const char *mount, uint64_t min_us, bool is_json)
 {
     char count[TEXT_SIZE];
     for (bool is_first = true; fflush(stdout) == 0; is_first = false) {
         struct trace_ioctl call = {.min_us = min_us};
         if (ioctl(fd, TRACE_IOCTL, &call) != 0)
-            return complain_of_ioctl(mount, errno);
+            die_of_ioctl(mount, errno);
         if (is_first)
             (void)fprintf(stderr, "tracing %s; press Ctrl-C to stop\n", mount);
         if (is_first && !is_json)
@@ -104,11 +104,10 @@ static int follow(int fd, const char *mount, uint64_t min_us, bool is_json)
                 "%s operations were dropped, because they arrived too fast; try --slow 10ms",
                 text_count(call.dropped, count));
         if (!print_records(&call, is_json))
-            return complain_text(EXIT_ERROR, "%s: the mount's reply is malformed", mount);
+            die(EXIT_ERROR, "%s: the mount's reply is malformed", mount);
         if (call.size < sizeof call.records / 2)
             (void)usleep(POLL_MS * 1000);
     }
-    return EXIT_ERROR; /* command_end says why */
 }
 
 static int run_trace(const struct arguments *a)
@@ -118,15 +117,15 @@ static int run_trace(const struct arguments *a)
     uint64_t min_ms = 0;
     uid_t owner;
     if (slow && (conf_parse_time(slow, &min_ms, &why) != 0 || min_ms > UINT32_MAX))
-        return complain_text(EXIT_USAGE, "--slow takes a time such as 50ms, not '%s'", slow);
+        die(EXIT_USAGE, "--slow takes a time such as 50ms, not '%s'", slow);
     int fd = open(mount, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
-        return complain(err_from_errno(errno), "%s", mount);
-    int code = dir_is_in_cairn(fd, &owner)
-                   ? follow(fd, mount, min_ms * 1000, a->is_json)
-                   : complain_text(EXIT_USAGE, "%s is not a Cairn mount", mount);
+        die_of(err_from_errno(errno), "%s", mount);
+    if (!dir_is_in_cairn(fd, &owner))
+        die(EXIT_USAGE, "%s is not a Cairn mount", mount);
+    follow(fd, mount, min_ms * 1000, a->is_json);
     (void)close(fd);
-    return code;
+    return EXIT_ERROR; /* command_end says why */
 }
 
 const struct command command_trace = {

@@ -1,4 +1,5 @@
-/* cairn web: the page, the metrics and the JSON API. */
+/* cairn web: starts the service that serves the dashboard, the metrics and the JSON API
+ * (services/web). With --print-url it only prints the dashboard's address. */
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,6 +9,7 @@
 #include "common/base/log.h"
 #include "common/net/service.h"
 #include "common/net/sock.h"
+#include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
 #include "services/web/archive.h"
 #include "services/web/replies.h"
@@ -53,9 +55,9 @@ static int serve(const char *cluster, const struct client_cluster *named,
 {
     struct service service = {0};
     struct err_text why = {""};
-    int fd, status = sock_listen(address, &fd, &why);
-    if (status != 0)
-        return complain_text(EXIT_ERROR, "%s\n  try another address: --listen HOST:PORT", why.text);
+    int fd;
+    if (sock_listen(address, &fd, &why) != 0)
+        die(EXIT_ERROR, "%s\n  try another address: --listen HOST:PORT", why.text);
     (void)signal(SIGPIPE, SIG_IGN);
     (void)log_open(NULL, LOG_INFO);
     log_info("web.listening", "address=%s hint=\"for the token: cairn web --print-url\"",
@@ -76,20 +78,19 @@ static int serve(const char *cluster, const struct client_cluster *named,
 
 static int run_web(const struct arguments *a)
 {
-    char cluster[CLUSTER_TEXT_MAX];
     struct client_cluster named;
     struct sock_address address;
     struct err_text why = {""};
     if (!option_given(a, "cluster") && !getenv("CAIRN_CLUSTER"))
         take_service_environment();
     const char *listen = option_text(a, "listen");
-    listen = listen ? listen : getenv("CAIRN_WEB_LISTEN");
-    listen = listen ? listen : LISTEN_DEFAULT;
-    int code = cluster_of(a, cluster);
-    if (code != EXIT_GOOD)
-        return code;
+    if (!listen)
+        listen = getenv("CAIRN_WEB_LISTEN");
+    if (!listen)
+        listen = LISTEN_DEFAULT;
+    const char *cluster = command_cluster(a);
     if (client_cluster_parse(cluster, &named, &why) != 0 || sock_parse(listen, &address, &why) != 0)
-        return complain_text(EXIT_USAGE, "%s", why.text);
+        die(EXIT_USAGE, "%s", why.text);
     if (!option_given(a, "print-url"))
         return serve(cluster, &named, &address, listen, option_text(a, "state"));
     web_print_url(&named.key, listen);
