@@ -90,6 +90,11 @@ const char *fmt(const char *format, ...)
     return text;
 }
 
+const char *fmt_slice(struct slice text)
+{
+    return text.size > 0 ? fmt("%.*s", (int)text.size, (const char *)text.data) : "";
+}
+
 const char *fmt_bytes(uint64_t bytes)
 {
     return text_bytes(bytes, scratch(TEXT_SIZE));
@@ -150,14 +155,32 @@ void die_of(int status, const char *format, ...)
     end_command(complain(status, "%s", what));
 }
 
+void die_saying(int status, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    const char *text = fmt_list(format, arguments);
+    va_end(arguments);
+    die((enum exit_code)exit_of(status), "%s", text);
+}
+
 void die_if_error(int status, const struct err_text *why)
 {
     if (status != 0)
-        die((enum exit_code)exit_of(status), "%s", why->text);
+        die_saying(status, "%s", why->text);
 }
 
 void exit_if_failed(int code)
 {
     if (code != EXIT_GOOD)
         end_command(code);
+}
+
+unsigned option_number_or_die(const struct arguments *a, const char *name, unsigned fallback,
+                              unsigned min, unsigned max)
+{
+    struct err_text why = {""};
+    unsigned number = fallback;
+    die_if_error(option_number(a, name, fallback, min, max, &number, &why), &why);
+    return number;
 }

@@ -33,15 +33,23 @@ void scratch_release(void);
 __attribute__((noreturn, format(printf, 2, 3))) void die(enum exit_code code, const char *format,
                                                          ...);
 __attribute__((noreturn, format(printf, 2, 3))) void die_of(int status, const char *format, ...);
+/* As `die`, with the exit code of this status. Unlike die_of, it adds nothing to the text. */
+__attribute__((noreturn, format(printf, 2, 3))) void die_saying(int status, const char *format,
+                                                                ...);
 /* Dies with the text of `why`, unless the status is 0. */
 void die_if_error(int status, const struct err_text *why);
 /* For a function that prints its own error and returns an exit code: exits unless that is
  * EXIT_GOOD. */
 void exit_if_failed(int code);
+/* Returns the result of option_number, or dies with EXIT_USAGE. */
+unsigned option_number_or_die(const struct arguments *a, const char *name, unsigned fallback,
+                              unsigned min, unsigned max);
 
 /* ---- texts in scratch memory ---- */
 
 __attribute__((format(printf, 1, 2))) const char *fmt(const char *format, ...);
+/* The bytes of a slice as a string. Control characters are not escaped. */
+const char *fmt_slice(struct slice text);
 /* As text_bytes, text_count, text_duration and text_rate. */
 const char *fmt_bytes(uint64_t bytes);
 const char *fmt_count(uint64_t number);
