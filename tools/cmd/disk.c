@@ -2,20 +2,17 @@
  * run sees in the configuration and in the cluster what is left to do. */
 #include <fcntl.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "admin/report/take_out.h"
 #include "common/base/level.h"
-#include "common/base/xalloc.h"
-#include "admin/text/text.h"
-#include "admin/requests/admin.h"
+#include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
 #include "tools/host/host_disks.h"
 #include "tools/host/host_enter.h"
 #include "tools/host/host_place.h"
-#include "admin/report/take_out.h"
 
 #include "common/base/banned.h"
 
@@ -24,8 +21,7 @@ struct change {
     struct key key;
     struct host_disks disks;
     struct blocking_client *client;
-    struct bytes bytes;
-    struct msg_status_r status;
+    const struct msg_status_r *status;
     char path[HOST_PATH_MAX]; /* of the new target */
     uint32_t target;          /* the new one, once it is served */
     struct target_set old;    /* empty for `add` */
@@ -34,44 +30,31 @@ struct change {
     struct class_choice choice;
 };
 
-static int fail(int status, const struct err_text *why)
+/* As die_if_error, for a step after whose failure something must be undone. Returns the exit
+ * code. */
+static int complain_if_error(int status, const struct err_text *why)
 {
     return status ? complain_text((enum exit_code)exit_of(status), "%s", why->text) : EXIT_GOOD;
 }
 
-static int ask_forgotten(struct change *c)
-{
-    struct bytes out = {0};
-    struct err_text why = {""};
-    struct msg_forgotten_disks_r r = {.highest = 0};
-    int status =
-        admin_ask(c->client, MESSAGE(forgotten_disks, .server = slice_str(c->disks.server)),
-                  MSG_forgotten_disks_r, &out, &why);
-    if (status == 0)
-        status = decode_forgotten_disks_r(bytes_slice(&out), &r);
-    bytes_release(&out);
-    c->highest_forgotten = r.highest;
-    return status ? complain(status, "cannot get the numbers of forgotten disks (%s)", why.text)
-                  : EXIT_GOOD;
-}
-
-static int look(struct change *c)
+/* Reads this machine's configuration, and asks the leader for its view. */
+static void read_state(struct change *c)
 {
     struct err_text why = {""};
+    struct msg_forgotten_disks_r forgotten;
     int status = host_find(NULL, NULL, &c->host, &why);
-    if (status == -ERR_CONFIG)
-        status = 0; /* the chunkserver has its address already */
-    if (status == 0)
-        status = host_disks_read(&c->disks, &why);
-    if (status == 0)
-        status = host_key(&c->key, &why);
-    if (status != 0)
-        return fail(status, &why);
+    if (status != -ERR_CONFIG) /* the chunkserver has its address already */
+        die_if_error(status, &why);
+    die_if_error(host_disks_read(&c->disks, &why), &why);
+    die_if_error(host_key(&c->key, &why), &why);
     memcpy(c->host.name, c->disks.server, sizeof c->host.name);
-    int code = connect_admin(CLIENT_DIR_DEFAULT, &c->client);
-    if (code == EXIT_GOOD && (status = status_fetch(c->client, &c->bytes, &c->status, &why)) != 0)
-        code = complain(status, "cannot get the cluster status (%s)", why.text);
-    return code == EXIT_GOOD ? ask_forgotten(c) : code;
+    c->client = open_admin(CLIENT_DIR_DEFAULT);
+    c->status = status_or_die(c->client);
+    status =
+        ASK(c->client, &forgotten, &why, forgotten_disks, .server = slice_str(c->disks.server));
+    if (status != 0)
+        die_of(status, "cannot get the numbers of forgotten disks (%s)", why.text);
+    c->highest_forgotten = forgotten.highest;
 }
 
 /* The best enum target_state of the targets with this name; 0 = there is none. */
@@ -79,7 +62,7 @@ static unsigned state_of(const struct change *c, const char *name)
 {
     struct rec_target_status t;
     unsigned state = 0;
-    for (struct slice at = c->status.targets.raw; rec_target_status_next(&at, &t);)
+    for (struct slice at = c->status->targets.raw; rec_target_status_next(&at, &t);)
         if (slice_equal(t.name, slice_str(name)) && state != TARGET_UP && t.state != TARGET_OUT)
             state = t.state;
     return state;
@@ -93,100 +76,87 @@ static bool is_on(const char *path, dev_t device)
     return stat(path, &st) == 0 && st.st_dev == device;
 }
 
-static int check_place(struct change *c, const char *word)
+/* Checks the new disk's mount point, and sets c->path. */
+static void check_place(struct change *c, const char *word)
 {
-    char other[TARGET_NAME_MAX + HOST_PATH_MAX + 4];
     struct host_place place;
-    int code = host_place_check(&c->host, word, &place);
-    if (code != EXIT_GOOD)
-        return code;
+    exit_if_failed(host_place_check(&c->host, word, &place));
     memcpy(c->path, place.path, sizeof c->path);
     for (const struct host_disk *d = c->disks.items; d < c->disks.items + c->disks.count; d++)
         if (strcmp(d->path, c->path) != 0 && state_of(c, d->name) == TARGET_UP &&
-            is_on(d->path, place.device)) {
-            (void)snprintf(other, sizeof other, "%s (%s)", d->name, d->path);
-            return host_place_refuse_shared(word, other);
-        }
-    return EXIT_GOOD;
+            is_on(d->path, place.device))
+            exit_if_failed(host_place_refuse_shared(word, fmt("%s (%s)", d->name, d->path)));
 }
 
 /* The path may be that of a disk that the cluster knows. */
-static int check_line(const struct change *c, const char *word)
+static void check_known_path(const struct change *c, const char *word)
 {
     const struct host_disk *line = host_disks_find(&c->disks, c->path);
     unsigned state = line ? state_of(c, line->name) : 0;
     if (state == 0)
-        return EXIT_GOOD;
+        return;
     bool is_old = strcmp(line->name, c->old.text) == 0, is_empty = host_place_is_blank(c->path);
     if (is_empty && state == TARGET_UP)
-        return complain_text(EXIT_REFUSED,
-                             "refused: the chunkserver still has the old disk of %s open\n  "
-                             "restart cairn-chunkserver; then: sudo cairn disk replace %s %s",
-                             line->name, line->name, word);
+        die(EXIT_REFUSED,
+            "refused: the chunkserver still has the old disk of %s open\n"
+            "  restart cairn-chunkserver; then: sudo cairn disk replace %s %s",
+            line->name, line->name, word);
     if (is_old && state == TARGET_UP)
-        return complain_text(
-            EXIT_REFUSED,
+        die(EXIT_REFUSED,
             "refused: %s is still in use at %s\n"
             "  mount the new disk at another directory, and specify that directory",
             line->name, word);
     if (is_old && !is_empty)
-        return complain_text(EXIT_REFUSED,
-                             "refused: the old disk is still mounted at %s\n"
-                             "  mount an empty disk there",
-                             word);
+        die(EXIT_REFUSED,
+            "refused: the old disk is still mounted at %s\n  mount an empty disk there", word);
     if (!is_old && (is_empty || state == TARGET_FAILED))
-        return complain_text(
-            EXIT_REFUSED,
+        die(EXIT_REFUSED,
             "refused: %s is the mount point of disk %s\n"
             "  if you have mounted a new disk there: sudo cairn disk replace %s %s",
             word, line->name, line->name, word);
-    return EXIT_GOOD;
 }
 
-static int check_old(struct change *c, const char *name)
+/* Finds the disk to replace, and checks that it may go. Without --class, the new disk inherits its
+ * class. */
+static void check_old(struct change *c, const char *name)
 {
-    char count[TEXT_SIZE];
     struct err_text why = {""};
     uint64_t last = 0;
     size_t size = strlen(c->disks.server);
-    int status = targets_choose(&c->status, &name, 1, true, &c->old, &why);
+    int status = targets_choose(c->status, &name, 1, true, &c->old, &why);
     const struct host_disk *line = host_disks_find(&c->disks, name);
     if (line && strcmp(line->name, name) != 0)
-        return complain_text(EXIT_USAGE, "%s is a path; specify the old disk by its name, %s", name,
-                             line->name);
+        die(EXIT_USAGE, "%s is a path; specify the old disk by its name, %s", name, line->name);
     if (status == -ERR_NO_ENTRY && line) { /* only its line is left */
         (void)snprintf(c->old.text, sizeof c->old.text, "%s", name);
-        if (c->status.classes.count > 0 && !c->choice.is_named)
-            return complain_text(
-                EXIT_REFUSED,
+        if (c->status->classes.count > 0 && !c->choice.is_named)
+            die(EXIT_REFUSED,
                 "refused: %s has already been removed, so its disk class is unknown\n"
                 "  add --class with " DISK_CLASS_NAMES,
                 name);
-        return EXIT_GOOD;
+        return;
     }
     if (status != 0)
-        return complain_text(EXIT_NOT_FOUND,
-                             "there is no disk named '%s'; it may have been replaced already\n"
-                             "  try: sudo cairn disk ls",
-                             name);
+        die(EXIT_NOT_FOUND,
+            "there is no disk named '%s'; it may have been replaced already\n"
+            "  try: sudo cairn disk ls",
+            name);
     if (strncmp(name, c->disks.server, size) != 0 || (name[size] != '\0' && name[size] != '.'))
-        return complain_text(EXIT_REFUSED,
-                             "refused: this machine is %s\n"
-                             "  run the command on the server that has the disk %s",
-                             c->disks.server, name);
+        die(EXIT_REFUSED,
+            "refused: this machine is %s\n  run the command on the server that has the disk %s",
+            c->disks.server, name);
     c->is_old_up = state_of(c, name) == TARGET_UP;
     struct rec_target_status old;
     if (!c->choice.is_named && c->old.count > 0 &&
-        target_find(&c->status, c->old.refs[0].target, &old))
+        target_find(c->status, c->old.refs[0].target, &old))
         c->choice = (struct class_choice){.is_named = true, .disk_class = old.disk_class};
-    status = admin_last_copies(c->client, &c->old, &last, &why);
-    if (status != 0 || last == 0)
-        return fail(status, &why);
-    return complain_text(EXIT_REFUSED,
-                         "refused: %s has the only good copy of %s %s; do not wipe that disk\n"
-                         "  mount it again, and restart cairn-chunkserver\n"
-                         "  or, if it is permanently lost: sudo cairn disk forget %s --data-loss",
-                         name, text_count(last, count), text_plural(last, "shard", "shards"), name);
+    die_if_error(admin_last_copies(c->client, &c->old, &last, &why), &why);
+    if (last > 0)
+        die(EXIT_REFUSED,
+            "refused: %s has the only good copy of %s %s; do not wipe that disk\n"
+            "  mount it again, and restart cairn-chunkserver\n"
+            "  or, if it is permanently lost: sudo cairn disk forget %s --data-loss",
+            name, fmt_count(last), text_plural(last, "shard", "shards"), name);
 }
 
 /* ---- steps ---- */
@@ -194,7 +164,7 @@ static int check_old(struct change *c, const char *name)
 static bool is_taken(const struct change *c, const char *name)
 {
     struct rec_target_status t;
-    for (struct slice at = c->status.targets.raw; rec_target_status_next(&at, &t);)
+    for (struct slice at = c->status->targets.raw; rec_target_status_next(&at, &t);)
         if (slice_equal(t.name, slice_str(name)))
             return true;
     return host_disks_find(&c->disks, name) != NULL;
@@ -219,17 +189,19 @@ static unsigned free_number(const struct change *c)
     return highest < USUAL_MAX ? highest + 1 : lowest_free;
 }
 
+/* Removes a disk, by its name or path, from the chunkserver's configuration. Returns an exit
+ * code. */
 static int drop_line(struct change *c, const char *word)
 {
     struct err_text why = {""};
     int status = host_disks_read(&c->disks, &why);
     if (status != 0 || !host_disks_find(&c->disks, word))
-        return fail(status, &why);
+        return complain_if_error(status, &why);
     if (c->disks.count == 1) /* a configuration needs a disk */
-        return fail(host_stop(&c->host, DEV_CHUNK, &why), &why);
+        return complain_if_error(host_stop(&c->host, DEV_CHUNK, &why), &why);
     host_disks_drop(&c->disks, word);
     status = host_disks_write(&c->disks, &why);
-    return fail(status ? status : host_reload_chunk(&c->host, &why), &why);
+    return complain_if_error(status ? status : host_reload_chunk(&c->host, &why), &why);
 }
 
 /* The disk must not get data that clients cannot read. The removal frees its number, so the next
@@ -253,7 +225,8 @@ static void clear_failed_init(const char *path)
     (void)close(dir);
 }
 
-static int serve_new(struct change *c)
+/* Adds the new disk to the configuration, unless an earlier run has, and waits until it serves. */
+static void serve_new(struct change *c)
 {
     struct err_text why = {""};
     const struct host_disk *line = host_disks_find(&c->disks, c->path);
@@ -264,11 +237,8 @@ static int serve_new(struct change *c)
         host_disks_drop(&c->disks, c->path);
         if (!c->is_old_up)
             host_disks_drop(&c->disks, c->old.text); /* a reload would touch the dead disk */
-        status = host_disks_add(&c->disks, number, c->path, &why);
-        if (status == 0)
-            status = host_disks_write(&c->disks, &why);
-        if (status != 0)
-            return fail(status, &why);
+        die_if_error(host_disks_add(&c->disks, number, c->path, &why), &why);
+        die_if_error(host_disks_write(&c->disks, &why), &why);
         line = &c->disks.items[c->disks.count - 1];
     }
     bool is_empty = host_place_is_blank(c->path);
@@ -281,57 +251,55 @@ static int serve_new(struct change *c)
         host_disk_invite(c->path, true);
         status = host_reload_chunk(&c->host, &why);
     }
-    int code = status ? fail(status, &why)
+    int code = status ? complain_if_error(status, &why)
                       : enter_disk(c->client, &c->host, &c->key, line->name, &c->target);
     host_disk_invite(c->path, false);
     if (code != EXIT_GOOD && is_new)
         withdraw(c);
     else if (is_new)
         command_note_change();
-    return code;
+    exit_if_failed(code);
 }
 
 /* A disk that was a target before has kept its class. */
-static int check_class(struct change *c)
+static void check_class(struct change *c)
 {
-    struct bytes bytes = {0};
     struct msg_status_r now;
     struct rec_target_status t;
-    bool is_known = c->choice.is_named &&
-                    status_fetch(c->client, &bytes, &now, &(struct err_text){""}) == 0 &&
-                    target_find(&now, c->target, &t);
-    int code = is_known ? class_check_served(c->choice, &t) : EXIT_GOOD;
-    bytes_release(&bytes);
-    return code;
+    if (c->choice.is_named &&
+        status_fetch(c->client, scratch_bytes(), &now, &(struct err_text){""}) == 0 &&
+        target_find(&now, c->target, &t))
+        exit_if_failed(class_check_served(c->choice, &t));
 }
 
-static int remove_old(struct change *c)
+static void remove_old(struct change *c)
 {
     struct job_wait wait = {
-        .client = c->client, .status = &c->status, .set = &c->old, .words = {.is_exact = true}};
+        .client = c->client, .status = c->status, .set = &c->old, .words = {.is_exact = true}};
     for (unsigned i = 0; i < c->old.count; i++)
         if (c->old.refs[i].target == c->target)
-            return complain_text(
-                EXIT_PARTIAL, "nothing was replaced: %s is the old disk, which is back in service",
+            die(EXIT_PARTIAL, "nothing was replaced: %s is the old disk, which is back in service",
                 c->path);
-    int code = take_out_begin(&wait);
-    if (code == EXIT_GOOD)
-        code = job_wait(&wait);
-    return code == EXIT_GOOD ? take_out_end(c->client, &c->old, false) : code;
+    exit_if_failed(take_out_begin(&wait));
+    exit_if_failed(job_wait(&wait));
+    exit_if_failed(take_out_end(c->client, &c->old, false));
 }
 
-static int finish_replacement(struct change *c)
+/* Releases the lock of host_disks_lock. If the command dies, its exit does so. */
+static void unlock(int lock)
 {
-    int code = c->old.count > 0 ? remove_old(c) : EXIT_GOOD;
-    if (code != EXIT_GOOD)
-        return code;
-    int lock = host_disks_lock();
-    code = drop_line(c, c->old.text);
     if (lock >= 0)
         (void)close(lock);
-    if (code == EXIT_GOOD)
-        enter_say("removed", "%s   the old disk holds no needed data", c->old.text);
-    return code;
+}
+
+static void finish_replacement(struct change *c)
+{
+    if (c->old.count > 0)
+        remove_old(c);
+    int lock = host_disks_lock();
+    exit_if_failed(drop_line(c, c->old.text));
+    unlock(lock);
+    enter_say("removed", "%s   the old disk holds no needed data", c->old.text);
 }
 
 static void say_what_follows(const struct change *c, bool is_replacement)
@@ -348,42 +316,34 @@ static void say_what_follows(const struct change *c, bool is_replacement)
                      "disk ls -w\n");
 }
 
-static int change_disk(const char *old, const char *word, struct class_choice choice)
+/* Adds the disk that is mounted at `word`. Unless `old` is NULL, it replaces that disk. */
+static int change_disk(const struct arguments *a, const char *old, const char *word)
 {
-    struct change *c = xcalloc(1, sizeof *c);
-    c->choice = choice;
-    int lock = host_disks_lock(), code = look(c);
-    if (code == EXIT_GOOD && old)
-        code = check_old(c, old);
-    if (code == EXIT_GOOD)
-        code = check_place(c, word);
-    if (code == EXIT_GOOD)
-        code = check_line(c, word);
-    bool is_blank = code == EXIT_GOOD && host_place_is_blank(c->path);
-    if (is_blank && (code = class_check_new(c->choice, &word, 1, &c->status)) == EXIT_GOOD)
+    struct change *c = scratch(sizeof *c);
+    exit_if_failed(class_choose(a, &c->choice));
+    int lock = host_disks_lock();
+    read_state(c);
+    if (old)
+        check_old(c, old);
+    check_place(c, word);
+    check_known_path(c, word);
+    if (host_place_is_blank(c->path)) {
+        exit_if_failed(class_check_new(c->choice, &word, 1, c->status));
         class_say_new(c->choice, word);
-    if (code == EXIT_GOOD)
-        code = serve_new(c);
-    if (code == EXIT_GOOD)
-        code = check_class(c);
-    if (lock >= 0)
-        (void)close(lock);
-    if (code == EXIT_GOOD && old)
-        code = finish_replacement(c);
-    if (code == EXIT_GOOD)
-        say_what_follows(c, old != NULL);
-    if (c->client)
-        (void)blocking_stop(c->client);
-    bytes_release(&c->bytes);
-    free(c);
-    return code;
+    }
+
+    serve_new(c);
+    check_class(c);
+    unlock(lock); /* the drain of the old disk may take hours */
+    if (old)
+        finish_replacement(c);
+    say_what_follows(c, old != NULL);
+    return EXIT_GOOD;
 }
 
 static int run_target_add(const struct arguments *a)
 {
-    struct class_choice choice;
-    int code = class_choose(a, &choice);
-    return code == EXIT_GOOD ? change_disk(NULL, a->words[0], choice) : code;
+    return change_disk(a, NULL, a->words[0]);
 }
 
 const struct command command_target_add = {
@@ -399,9 +359,7 @@ const struct command command_target_add = {
 
 static int run_target_replace(const struct arguments *a)
 {
-    struct class_choice choice;
-    int code = class_choose(a, &choice);
-    return code == EXIT_GOOD ? change_disk(a->words[0], a->words[1], choice) : code;
+    return change_disk(a, a->words[0], a->words[1]);
 }
 
 const struct command command_target_replace = {
