@@ -1,72 +1,61 @@
-/* cairn client: hosts with a key of their own, and the sessions of all clients. */
+/* cairn client add, remove: give a host a key of its own, and revoke it. cairn client ls: lists
+ * these hosts, and the sessions of all clients. cairn client evict: ends a session. */
 #include <ctype.h>
 #include <jansson.h>
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
-#include <stdlib.h>
 
+#include "admin/report/clients.h"
+#include "admin/report/sessions.h"
+#include "admin/report/snapshots.h"
+#include "admin/text/json.h"
 #include "common/base/conf.h"
 #include "common/base/escape.h"
 #include "common/base/level.h"
 #include "common/net/loop.h"
 #include "common/wire/mirror.h"
+#include "tools/cli/ask.h"
 #include "tools/cli/confirm.h"
-#include "admin/text/json.h"
-#include "admin/text/text.h"
-#include "admin/requests/admin.h"
-#include "admin/requests/member.h"
-#include "admin/requests/path.h"
 #include "tools/cmd/commands.h"
 #include "tools/host/join_line.h"
 #include "tools/mirror/roles.h"
-#include "admin/report/clients.h"
-#include "admin/report/sessions.h"
-#include "admin/report/snapshots.h"
 
-enum { KNOWN_MS = 5000, POLL_US = 50000 };
-
-struct clients {
-    char cluster[CLUSTER_TEXT_MAX];
-    struct blocking_client *client;
-    struct bytes bytes; /* what `list` points into */
-    struct msg_client_list_r list;
-    struct bytes session_bytes; /* only `ls` and `evict` fetch these */
-    struct msg_session_list_r sessions;
+enum {
+    NOTIFY_WAIT_MS = 5000, /* until all disks know that a key is revoked */
+    POLL_US = 50000,
 };
 
-static int fetch(struct clients *c, struct err_text *why)
+struct clients {
+    const char *cluster;
+    struct blocking_client *admin;
+    struct bytes *bytes; /* what `list` points into */
+    struct msg_client_list_r list;
+    struct msg_session_list_r sessions; /* only `ls` and `evict` fetch these */
+};
+
+static int fetch_clients(struct clients *c, struct err_text *why)
 {
-    int status = admin_ask(c->client, MESSAGE(client_list), MSG_client_list_r, &c->bytes, why);
-    return status ? status : decode_client_list_r(bytes_slice(&c->bytes), &c->list);
+    int status = admin_ask(c->admin, MESSAGE(client_list), MSG_client_list_r, c->bytes, why);
+    return status ? status : decode_client_list_r(bytes_slice(c->bytes), &c->list);
 }
 
-/* Connects, and fetches the clients. The caller calls `end`, also after an error. */
-static int begin(const struct arguments *a, struct clients *c)
+/* Connects, and fetches the clients. */
+static struct clients *open_clients(const struct arguments *a)
 {
+    struct clients *c = scratch(sizeof *c);
     struct err_text why = {""};
-    *c = (struct clients){.client = NULL};
-    int code = cluster_of(a, c->cluster);
-    if (code == EXIT_GOOD)
-        code = connect_admin(c->cluster, &c->client);
-    if (code != EXIT_GOOD)
-        return code;
-    int status = fetch(c, &why);
-    return status ? complain_text((enum exit_code)exit_of(status), "%s", why.text) : EXIT_GOOD;
+    c->cluster = command_cluster(a);
+    c->admin = open_admin(c->cluster);
+    c->bytes = scratch_bytes();
+    die_if_error(fetch_clients(c, &why), &why);
+    return c;
 }
 
-static int end(struct clients *c, int code)
-{
-    bytes_release(&c->bytes);
-    bytes_release(&c->session_bytes);
-    if (c->client)
-        (void)blocking_stop(c->client);
-    return code;
-}
-
-static bool find(const struct clients *c, const char *name, struct rec_client_info *ret)
+static bool find_client(const struct clients *c, const char *name, struct rec_client_info *ret)
 {
     struct slice cursor = c->list.clients.raw;
     while (rec_client_info_next(&cursor, ret))
@@ -77,30 +66,25 @@ static bool find(const struct clients *c, const char *name, struct rec_client_in
 
 /* ---- add ---- */
 
-static int print_line(const struct clients *c, const struct msg_client_add_r *r, const char *name,
-                      bool prints_key)
+/* Prints the client's join line, or with `prints_key` the value for its CAIRN_KEY. */
+static void print_line(const struct clients *c, const struct msg_client_add_r *r, const char *name,
+                       bool prints_key)
 {
-    struct members all;
+    struct client_cluster line;
     struct err_text why = {""};
-    int status = members_fetch(c->cluster, &all, &why);
-    struct client_cluster line = {.key = all.key};
-    for (unsigned i = 0; status == 0 && i < all.count && i < CLIENT_ADDRESSES_MAX; i++)
-        (void)snprintf(line.address[line.count++], CLIENT_ADDRESS_SIZE, "%s", all.items[i].address);
-    if (status == 0 && !prints_key) {
-        (void)join_line_print(&line, &r->client, name, (r->rights & CLIENT_MIRROR) != 0);
-    } else if (status == 0) {
+    die_if_error(cluster_fetch_addresses(c->cluster, &line, &why), &why);
+    if (prints_key) {
         struct key key = key_of_client(&line.key, &r->client);
         join_line_print_key(&line, &key);
         (void)putchar('\n');
+    } else {
+        (void)join_line_print(&line, &r->client, name, (r->rights & CLIENT_MIRROR) != 0);
     }
-    members_release(&all);
-    return status ? complain_text((enum exit_code)exit_of(status), "%s", why.text) : EXIT_GOOD;
 }
 
 /* Resolves the path of --only: the parent and name of the export, which may not exist yet. */
-static int find_dir(const struct clients *c, const char *path, struct msg_client_add *ret)
+static void find_export(const struct clients *c, const char *path, struct msg_client_add *ret)
 {
-    char above[PATH_MAX];
     size_t size = strlen(path);
     while (size > 1 && path[size - 1] == '/')
         size--;
@@ -110,48 +94,56 @@ static int find_dir(const struct clients *c, const char *path, struct msg_client
     bool is_plain = !place_is_dots(path); /* no control characters: tables print it (S22) */
     for (size_t i = 0; i < size; i++)
         is_plain = is_plain && (uint8_t)path[i] >= ' ' && path[i] != 0x7f;
-    if (path[0] != '/' || at == size || size >= sizeof above || !is_plain)
-        return complain_text(EXIT_USAGE,
-                             "--only takes a directory of the cluster, such as /backup");
-    (void)snprintf(above, sizeof above, "%.*s", (int)at, path);
+    if (path[0] != '/' || at == size || size >= PATH_MAX || !is_plain)
+        die(EXIT_USAGE, "--only takes a directory of the cluster, such as /backup");
     ret->path = slice_of(path, size);
     ret->dir = slice_of(path + at, size - at);
     if (slice_equal(ret->dir, slice_str(SNAP_DIR)))
-        return place_refuse_snapped(path);
-    return place_live_dir(c->cluster, above, &ret->parent);
+        exit_if_failed(place_refuse_snapped(path));
+    exit_if_failed(place_live_dir(c->cluster, fmt_slice(slice_of(path, at)), &ret->parent));
 }
 
-static int complain_add(int status, const char *name, const char *only, const struct err_text *why)
+static struct msg_client_add_r request_key(const struct clients *c,
+                                           const struct msg_client_add *ask, const char *only)
 {
+    struct bytes *answer = scratch_bytes();
+    struct msg_client_add_r r;
+    struct err_text why = {""};
+    int status = admin_ask(c->admin, MESSAGE_OF(client_add, ask), MSG_client_add_r, answer, &why);
+    if (status == -ERR_INVALID && (ask->rights & (CLIENT_NAMES | CLIENT_MIRROR | CLIENT_VOLUMES)))
+        (void)fputs(
+            "cairn: --names, --mirror and --volumes work only after cairn upgrade finish; if the "
+            "upgrade is already finished, the cause is:\n",
+            stderr);
     if (status == -ERR_INVALID)
-        return complain_text(
-            EXIT_USAGE, "invalid client name %s: use only letters, digits, '.', '-' and '_'", name);
+        die(EXIT_USAGE, "invalid client name %s: use only letters, digits, '.', '-' and '_'",
+            fmt_slice(ask->name));
     if (status == -ERR_NOT_EMPTY)
-        return complain_text(
-            EXIT_REFUSED,
+        die(EXIT_REFUSED,
             "%s cannot become an export, because it already has files, attributes or snapshots\n"
             "  specify a directory that does not exist yet, then move the files into it",
             only);
-    if (only && status == -ERR_REFUSED && strcmp(why->text, err_text(status)) == 0)
-        return complain_text(EXIT_REFUSED, "%s is inside the export of another client", only);
-    return complain_text((enum exit_code)exit_of(status), "%s", why->text);
+    if (only && status == -ERR_REFUSED && strcmp(why.text, err_text(status)) == 0)
+        die(EXIT_REFUSED, "%s is inside the export of another client", only);
+    die_if_error(status, &why);
+    die_if_error(decode_client_add_r(bytes_slice(answer), &r), &why);
+    return r;
 }
 
-static int parse_as(const char *text, struct msg_client_add *ret)
+static void parse_as(const char *text, struct msg_client_add *ret)
 {
     char *end = NULL;
     unsigned long long uid = strtoull(text, &end, 10), gid = 0;
     if (isdigit((uint8_t)*text) && end[0] == ':' && isdigit((uint8_t)end[1]))
         gid = strtoull(end + 1, &end, 10);
     if (*end || uid == 0 || gid == 0 || uid >= UINT32_MAX || gid >= UINT32_MAX)
-        return complain_text(EXIT_USAGE, "--as takes a nonzero UID and GID, such as 1501:100");
+        die(EXIT_USAGE, "--as takes a nonzero UID and GID, such as 1501:100");
     ret->rights |= CLIENT_AS | CLIENT_SQUASH_ROOT;
     ret->as_uid = (uint32_t)uid;
     ret->as_gid = (uint32_t)gid;
-    return EXIT_GOOD;
 }
 
-static int parse_rights(const struct arguments *a, struct msg_client_add *ret)
+static void parse_rights(const struct arguments *a, struct msg_client_add *ret)
 {
     const char *only = option_text(a, "only"), *as = option_text(a, "as"),
                *space = option_text(a, "space");
@@ -161,127 +153,108 @@ static int parse_rights(const struct arguments *a, struct msg_client_add *ret)
                   (option_given(a, "squash-root") ? CLIENT_SQUASH_ROOT : 0) |
                   (option_given(a, "watch") ? CLIENT_WATCH : 0);
     if (option_given(a, "mirror") && (ret->rights != 0 || only))
-        return complain_text(EXIT_USAGE, "--mirror cannot be combined with other rights");
+        die(EXIT_USAGE, "--mirror cannot be combined with other rights");
     ret->rights |= option_given(a, "mirror") ? RIGHTS_OF_STANDBY : 0;
     if (option_given(a, "volumes") && (ret->rights != 0 || !only || as))
-        return complain_text(EXIT_USAGE, "--volumes requires --only, and allows no other rights");
+        die(EXIT_USAGE, "--volumes requires --only, and allows no other rights");
     ret->rights |= option_given(a, "volumes") ? CLIENT_VOLUMES : 0;
     if (only && (ret->rights & CLIENT_ADMIN))
-        return complain_text(
-            EXIT_USAGE,
+        die(EXIT_USAGE,
             "--only and --admin cannot be combined, because an admin has access to all files");
     if ((ret->rights & CLIENT_WATCH) && (only || ret->rights != CLIENT_WATCH))
-        return complain_text(EXIT_USAGE, "--watch cannot be combined with other rights, because a "
-                                         "monitoring key cannot open files");
+        die(EXIT_USAGE, "--watch cannot be combined with other rights, because a "
+                        "monitoring key cannot open files");
     if (option_given(a, "names") && !(ret->rights & CLIENT_WATCH))
-        return complain_text(EXIT_USAGE,
-                             "--names requires --watch; all other keys can already see file names");
+        die(EXIT_USAGE, "--names requires --watch; all other keys can already see file names");
     ret->rights |= option_given(a, "names") ? CLIENT_NAMES : 0;
     if ((as || space) && !only)
-        return complain_text(EXIT_USAGE,
-                             "--%s requires --only, because the chunkservers enforce it per export",
-                             as ? "as" : "space");
+        die(EXIT_USAGE, "--%s requires --only, because the chunkservers enforce it per export",
+            as ? "as" : "space");
     if (space && strcmp(space, "none") == 0)
         ret->space = UINT64_MAX;
     else if (space && (conf_parse_size(space, &ret->space, &why) != 0 || ret->space == 0))
-        return complain_text(EXIT_USAGE, "--space takes a size, such as 500G, or none");
-    return as ? parse_as(as, ret) : EXIT_GOOD;
+        die(EXIT_USAGE, "--space takes a size, such as 500G, or none");
+    if (as)
+        parse_as(as, ret);
 }
 
-static void warn_of_schedule(struct clients *c, const char *only)
+static bool is_below(const char *path, struct slice dir)
+{
+    return dir.size < strlen(path) && memcmp(path, dir.data, dir.size) == 0 &&
+           (dir.size == 1 || path[dir.size] == '/');
+}
+
+static void warn_of_schedule(const struct clients *c, const char *export)
 {
     struct msg_snapshot_list_r list;
     struct rec_snapshot_dir d;
-    struct bytes out = {0};
     struct err_text why;
-    bool is_below = false;
-    if (snapshots_fetch(c->client, &out, &list, &why) == 0)
-        while (rec_snapshot_dir_next(&list.dirs.raw, &d))
-            is_below =
-                is_below || (retention_total(RETENTION_OF(d)) > 0 && d.path.size < strlen(only) &&
-                             memcmp(only, d.path.data, d.path.size) == 0 &&
-                             (d.path.size == 1 || only[d.path.size] == '/'));
-    if (is_below)
+    bool has_schedule = false;
+    if (snapshots_fetch(c->admin, scratch_bytes(), &list, &why) != 0)
+        return;
+    while (rec_snapshot_dir_next(&list.dirs.raw, &d))
+        has_schedule |= retention_total(RETENTION_OF(d)) > 0 && is_below(export, d.path);
+    if (has_schedule)
         text_print_line(
             stderr,
             "cairn: the scheduled snapshots of the parent directory do not include this export; to "
             "schedule snapshots for it: cairn snapshot schedule cairn:%s --daily 7",
-            only);
-    bytes_release(&out);
+            export);
 }
 
-static int check_same_rights(const struct msg_client_add *ask, const struct rec_client_info *has,
-                             const char *name)
+static const char *rights_text(const struct rec_client_info *client)
 {
-    char texts[TABLE_CELL_MAX];
-    if ((ask->rights == 0 || (has->rights == ask->rights && has->as_uid == ask->as_uid &&
-                              has->as_gid == ask->as_gid)) &&
-        (ask->path.size == 0 || slice_equal(has->path, ask->path)))
-        return EXIT_GOOD;
-    return complain_text(EXIT_REFUSED,
-                         "client %s already exists with different rights: %s%s%.*s\n"
-                         "  to change the rights, run cairn client rm %s, then repeat this command",
-                         name, client_rights_text(has->rights, has->as_uid, has->as_gid, texts),
-                         has->path.size ? " in " : "", (int)has->path.size,
-                         has->path.size ? (const char *)has->path.data : "", name);
+    return client_rights_text(client->rights, client->as_uid, client->as_gid,
+                              scratch(TABLE_CELL_MAX));
 }
 
-static int add(const struct arguments *a, struct clients *c)
+/* Rights or a directory that the command does not name are taken to be the same. */
+static void check_same_rights(const struct msg_client_add *ask, const struct rec_client_info *has,
+                              const char *name)
 {
-    const char *name = a->words[0], *only = option_text(a, "only");
-    char texts[TABLE_CELL_MAX], path[PATH_MAX]; /* as the cluster has them */
-    struct bytes out = {0};
-    struct msg_client_add_r r;
-    struct msg_client_add ask = {.client = key_client_make(), .name = slice_str(name)};
-    struct err_text why = {""};
-    struct rec_client_info known;
-    bool is_known = find(c, name, &known);
-    int code = parse_rights(a, &ask);
-    if (code != EXIT_GOOD || (only && (code = find_dir(c, only, &ask)) != EXIT_GOOD))
-        return code;
-    /* Before the request, which would change the --space of that client. */
-    if (is_known && (code = check_same_rights(&ask, &known, name)) != EXIT_GOOD)
-        return code;
-    if (only && !is_known &&
-        (code = exports_check_mirrors(c->client, c->list.clients.raw, ask.path,
-                                      option_given(a, "yes"))) != EXIT_GOOD)
-        return code;
-    int status = admin_ask(c->client, MESSAGE_OF(client_add, &ask), MSG_client_add_r, &out, &why);
-    if (status == 0)
-        status = decode_client_add_r(bytes_slice(&out), &r);
-    if (status == 0) { /* another command may have added it meanwhile */
-        known = (struct rec_client_info){
-            .rights = r.rights, .as_uid = r.as_uid, .as_gid = r.as_gid, .path = r.path};
-        code = check_same_rights(&ask, &known, name);
-    }
-    if (status == 0 && (ask.space != 0 || (!is_known && code == EXIT_GOOD)))
-        command_note_change();
-    (void)snprintf(path, sizeof path, "%.*s", status == 0 ? (int)r.path.size : 0,
-                   status == 0 ? (const char *)r.path.data : "");
-    bytes_release(&out);
-    if (status == -ERR_INVALID && (ask.rights & (CLIENT_NAMES | CLIENT_MIRROR | CLIENT_VOLUMES)))
-        (void)fputs(
-            "cairn: --names, --mirror and --volumes work only after cairn upgrade finish; if the "
-            "upgrade is already finished, the cause is:\n",
-            stderr);
-    if (status != 0)
-        return complain_add(status, name, only, &why);
-    if (code != EXIT_GOOD)
-        return code;
-    (void)client_rights_text(r.rights, r.as_uid, r.as_gid, texts);
-    if (is_known)
-        (void)fprintf(stderr, "Client %s already exists and keeps its rights: %s%s\n", name, texts,
-                      ask.space ? "; its --space limit was updated" : "");
-    else if (only)
-        warn_of_schedule(c, path);
-    return print_line(c, &r, name, option_given(a, "print-key"));
+    bool has_rights =
+        has->rights == ask->rights && has->as_uid == ask->as_uid && has->as_gid == ask->as_gid;
+    if ((ask->rights != 0 && !has_rights) ||
+        (ask->path.size != 0 && !slice_equal(has->path, ask->path)))
+        die(EXIT_REFUSED,
+            "client %s already exists with different rights: %s%s%s\n"
+            "  to change the rights, run cairn client rm %s, then repeat this command",
+            name, rights_text(has), has->path.size ? " in " : "", fmt_slice(has->path), name);
 }
 
 static int run_client_add(const struct arguments *a)
 {
-    struct clients c;
-    int code = begin(a, &c);
-    return end(&c, code == EXIT_GOOD ? add(a, &c) : code);
+    const char *name = a->words[0], *only = option_text(a, "only");
+    const struct clients *c = open_clients(a);
+    struct msg_client_add ask = {.client = key_client_make(), .name = slice_str(name)};
+    struct rec_client_info known;
+    bool is_known = find_client(c, name, &known);
+    parse_rights(a, &ask);
+    if (only)
+        find_export(c, only, &ask);
+    /* Before the request, which would change the --space of that client. */
+    if (is_known)
+        check_same_rights(&ask, &known, name);
+    else if (only)
+        exit_if_failed(
+            exports_check_mirrors(c->admin, c->list.clients.raw, ask.path, option_given(a, "yes")));
+
+    struct msg_client_add_r r = request_key(c, &ask, only);
+    struct rec_client_info stored = {
+        .rights = r.rights, .as_uid = r.as_uid, .as_gid = r.as_gid, .path = r.path};
+    if (ask.space != 0)
+        command_note_change();
+    check_same_rights(&ask, &stored, name); /* another command may have added it meanwhile */
+    if (is_known) {
+        (void)fprintf(stderr, "Client %s already exists and keeps its rights: %s%s\n", name,
+                      rights_text(&stored), ask.space ? "; its --space limit was updated" : "");
+    } else {
+        command_note_change();
+        if (only) /* with the path as the cluster has it */
+            warn_of_schedule(c, fmt_slice(stored.path));
+    }
+    print_line(c, &r, name, option_given(a, "print-key"));
+    return EXIT_GOOD;
 }
 
 const struct command command_client_add = {
@@ -321,46 +294,40 @@ const struct command command_client_add = {
                  "make an export also if the mirror cannot copy it"}},
 };
 
-/* ---- rm ---- */
+/* ---- remove ---- */
 
-static int take_away(struct clients *c, const char *name)
+static void revoke_key(struct clients *c, const char *name)
 {
     struct rec_client_info one;
     struct err_text why = {""};
     uint64_t begun_ms = loop_now_ms();
-    char took[TEXT_SIZE];
-    if (!find(c, name, &one))
-        return complain_text(EXIT_NOT_FOUND,
-                             "there is no client named %s\n"
-                             "  try: cairn client ls",
-                             name);
-    int status = admin_do(c->client, MESSAGE(client_remove, .client = one.client), &why);
+    if (!find_client(c, name, &one))
+        die(EXIT_NOT_FOUND, "there is no client named %s\n  try: cairn client ls", name);
+    int status = admin_do(c->admin, MESSAGE(client_remove, .client = one.client), &why);
     if (status != 0)
-        return complain_text((enum exit_code)exit_of(status), "%s: %s", name, why.text);
+        die_saying(status, "%s: %s", name, why.text);
     command_note_change();
     uint32_t sessions = one.sessions;
-    while ((status = fetch(c, &why)) == 0 && c->list.targets_told < c->list.targets &&
-           loop_now_ms() < begun_ms + KNOWN_MS)
+    while ((status = fetch_clients(c, &why)) == 0 && c->list.targets_told < c->list.targets &&
+           loop_now_ms() < begun_ms + NOTIFY_WAIT_MS)
         (void)usleep(POLL_US);
     if (status != 0)
-        return complain_text(
-            (enum exit_code)exit_of(status),
+        die_saying(
+            status,
             "the key of %s was revoked, but it is unknown whether all disks have been notified: %s",
             name, why.text);
     (void)printf("Revoked the key of %s: %u %s ended, %u of %u %s (took %s)\n", name, sessions,
                  text_plural(sessions, "session", "sessions"), c->list.targets_told,
                  c->list.targets, text_plural(c->list.targets, "disk notified", "disks notified"),
-                 text_duration(loop_now_ms() - begun_ms, took));
-    return EXIT_GOOD;
+                 fmt_duration(loop_now_ms() - begun_ms));
 }
 
 static int run_client_rm(const struct arguments *a)
 {
-    struct clients c;
-    int code = begin(a, &c);
-    for (unsigned i = 0; code == EXIT_GOOD && i < a->word_count; i++)
-        code = take_away(&c, a->words[i]);
-    return end(&c, code);
+    struct clients *c = open_clients(a);
+    for (unsigned i = 0; i < a->word_count; i++)
+        revoke_key(c, a->words[i]);
+    return EXIT_GOOD;
 }
 
 const struct command command_client_rm = {
@@ -389,58 +356,49 @@ static struct program_info program_of_client(const struct clients *c,
     return program_of(client->release, 0, client->level_max);
 }
 
-static const char *space_text(const struct rec_client_info *one, char ret_text[TABLE_CELL_MAX])
+static const char *directory_text(const struct rec_client_info *one)
 {
-    char used[TEXT_SIZE], limit[TEXT_SIZE];
-    (void)snprintf(ret_text, TABLE_CELL_MAX, "%s%.20s%s%.20s", one->is_space_partial ? ">= " : "",
-                   text_bytes(one->space_used, used), one->space ? " of " : "",
-                   one->space ? text_bytes(one->space, limit) : "");
-    return one->path.size ? ret_text : "-";
+    if (one->path.size > 0)
+        return fmt_slice(one->path);
+    return one->rights & CLIENT_WATCH ? "none" : "all";
+}
+
+static const char *seen_text(const struct rec_client_info *one)
+{
+    int64_t ago_s = (int64_t)time(NULL) - one->seen_ns / 1000000000;
+    if (one->sessions > 0)
+        return "now";
+    if (one->seen_ns == 0)
+        return "never";
+    return fmt_duration(ago_s > 0 ? (uint64_t)ago_s * 1000 : 0);
+}
+
+static const char *space_text(const struct rec_client_info *one)
+{
+    if (one->path.size == 0)
+        return "-";
+    const char *used = fmt("%s%s", one->is_space_partial ? ">= " : "", fmt_bytes(one->space_used));
+    return one->space ? fmt("%s of %s", used, fmt_bytes(one->space)) : used;
 }
 
 static void print_table(const struct clients *c)
 {
-    static const char *const head[] = {"NAME", "RIGHTS",  "DIRECTORY", "SESSIONS",
-                                       "SEEN", "RELEASE", "SPACE"};
-    struct slice cursor = c->list.clients.raw;
+    struct text_table *table = scratch_table(NULL);
     struct rec_client_info one;
-    struct text_table table;
-    int64_t now_s = (int64_t)time(NULL);
-    text_table_init(&table, 7);
-    text_table_row(&table, head);
-    while (rec_client_info_next(&cursor, &one)) {
-        char name[TABLE_CELL_MAX], path[TABLE_CELL_MAX], sessions[TEXT_SIZE];
-        char rights[TABLE_CELL_MAX], space[TABLE_CELL_MAX], release[TABLE_CELL_MAX];
-        char seen[TEXT_SIZE] = "never";
-        int64_t ago_s = now_s - one.seen_ns / 1000000000;
-        (void)snprintf(name, sizeof name, "%.*s", (int)(one.name.size % sizeof name),
-                       (const char *)one.name.data);
-        if (one.sessions > 0)
-            (void)snprintf(seen, sizeof seen, "now");
-        else if (one.seen_ns != 0)
-            (void)text_duration(ago_s > 0 ? (uint64_t)ago_s * 1000 : 0, seen);
-        (void)snprintf(path, sizeof path, "%.*s",
-                       (int)(one.path.size < sizeof path ? one.path.size : sizeof path - 1),
-                       one.path.size ? (const char *)one.path.data : "/");
+    for (struct slice at = c->list.clients.raw; rec_client_info_next(&at, &one);) {
         struct program_info runs = program_of_client(c, &one);
-        (void)snprintf(release, sizeof release, "%s%s", runs.release[0] ? runs.release : "-",
-                       one.is_refused ? ", refused" : "");
-        const char *row[] = {name,
-                             client_rights_text(one.rights, one.as_uid, one.as_gid, rights),
-                             one.path.size               ? path
-                             : one.rights & CLIENT_WATCH ? "none"
-                                                         : "all",
-                             text_count(one.sessions, sessions),
-                             seen,
-                             release,
-                             space_text(&one, space)};
-        text_table_row(&table, row);
+        const char *name = fmt_slice(slice_of(one.name.data, one.name.size % TABLE_CELL_MAX));
+        const char *release = runs.release[0] ? runs.release : "-";
+        TABLE_ROW(table, {"NAME", name}, {"RIGHTS", rights_text(&one)},
+                  {"DIRECTORY", directory_text(&one)}, {"SESSIONS", fmt_count(one.sessions)},
+                  {"SEEN", seen_text(&one)},
+                  {"RELEASE", fmt("%s%s", release, one.is_refused ? ", refused" : "")},
+                  {"SPACE", space_text(&one)});
     }
-    text_table_print(&table);
-    text_table_release(&table);
+    text_table_print(table);
 }
 
-static json_t *as_json(const struct clients *c)
+static json_t *clients_json(const struct clients *c)
 {
     struct slice cursor = c->list.clients.raw;
     struct rec_client_info one;
@@ -468,31 +426,29 @@ static json_t *as_json(const struct clients *c)
     return list;
 }
 
-static int begin_with_sessions(const struct arguments *a, struct clients *c)
+static const struct clients *open_with_sessions(const struct arguments *a)
 {
+    struct clients *c = open_clients(a);
     struct err_text why = {""};
-    int code = begin(a, c);
-    int status =
-        code == EXIT_GOOD ? admin_sessions(c->client, &c->session_bytes, &c->sessions, &why) : 0;
-    return status ? complain_text((enum exit_code)exit_of(status), "%s", why.text) : code;
+    die_if_error(admin_sessions(c->admin, scratch_bytes(), &c->sessions, &why), &why);
+    return c;
 }
 
 static int run_client_ls(const struct arguments *a)
 {
-    struct clients c;
-    int code = begin_with_sessions(a, &c);
-    if (code == EXIT_GOOD && a->is_json) {
-        json_t *all = json_pack("{s:o}", "clients", as_json(&c));
-        json_object_update_new(all, sessions_json(&c.sessions));
+    const struct clients *c = open_with_sessions(a);
+    if (a->is_json) {
+        json_t *all = json_pack("{s:o}", "clients", clients_json(c));
+        json_object_update_new(all, sessions_json(&c->sessions));
         json_print(all);
-    } else if (code == EXIT_GOOD) {
-        if (c.list.clients.count > 0) {
-            print_table(&c);
-            (void)putchar('\n');
-        }
-        sessions_print(&c.sessions);
+        return EXIT_GOOD;
     }
-    return end(&c, code);
+    if (c->list.clients.count > 0) {
+        print_table(c);
+        (void)putchar('\n');
+    }
+    sessions_print(&c->sessions);
+    return EXIT_GOOD;
 }
 
 const struct command command_client_ls = {
@@ -529,33 +485,27 @@ static unsigned find_session(const struct clients *c, const char *word,
     return count;
 }
 
-static int evict(const struct arguments *a, struct clients *c)
+static int run_client_evict(const struct arguments *a)
 {
+    const struct clients *c = open_with_sessions(a);
     const char *word = a->words[0];
     struct rec_session_info one;
     struct err_text why = {""};
-    char label[TABLE_CELL_MAX], question[4 * TABLE_CELL_MAX];
+    char label[TABLE_CELL_MAX];
     unsigned count = find_session(c, word, &one);
     if (count == 0)
-        return complain_text(EXIT_NOT_FOUND,
-                             "there is no session named %s\n"
-                             "  try: cairn client ls",
-                             word);
+        die(EXIT_NOT_FOUND, "there is no session named %s\n  try: cairn client ls", word);
     if (count > 1)
-        return complain_text(EXIT_USAGE,
-                             "%u sessions match %s\n"
-                             "  specify the session by its number; see: cairn client ls",
-                             count, word);
-    (void)snprintf(
-        question, sizeof question,
-        "%s will lose its locks and all changes that it has not synced. End its session?",
-        session_label(&one, label));
-    int code = confirm_or_refuse(option_given(a, "yes"), question);
-    if (code != EXIT_GOOD)
-        return code;
-    int status = admin_do(c->client, MESSAGE(session_evict, .evicted = one.session), &why);
+        die(EXIT_USAGE,
+            "%u sessions match %s\n  specify the session by its number; see: cairn client ls",
+            count, word);
+    const char *question =
+        fmt("%s will lose its locks and all changes that it has not synced. End its session?",
+            session_label(&one, label));
+    exit_if_failed(confirm_or_refuse(option_given(a, "yes"), question));
+    int status = admin_do(c->admin, MESSAGE(session_evict, .evicted = one.session), &why);
     if (status != 0)
-        return complain_text((enum exit_code)exit_of(status), "%s: %s", label, why.text);
+        die_saying(status, "%s: %s", label, why.text);
     (void)printf(
         "Ended session %llu of %s. If the mount is still running, it will open a new session.\n",
         (unsigned long long)one.session, label);
@@ -563,13 +513,6 @@ static int evict(const struct arguments *a, struct clients *c)
         (void)printf("  to revoke the host's access: cairn client remove %s\n",
                      escape_text(one.client, label, sizeof label));
     return EXIT_GOOD;
-}
-
-static int run_client_evict(const struct arguments *a)
-{
-    struct clients c;
-    int code = begin_with_sessions(a, &c);
-    return end(&c, code == EXIT_GOOD ? evict(a, &c) : code);
 }
 
 const struct command command_client_evict = {

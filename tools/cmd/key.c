@@ -5,15 +5,12 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "admin/report/sessions.h"
 #include "common/base/escape.h"
 #include "common/net/loop.h"
+#include "tools/cli/ask.h"
 #include "tools/cli/confirm.h"
-#include "admin/text/text.h"
-#include "admin/requests/admin.h"
-#include "admin/requests/connect.h"
-#include "admin/requests/member.h"
 #include "tools/cmd/commands.h"
-#include "admin/report/sessions.h"
 
 enum {
     WRITE_MS = 10000,
@@ -31,8 +28,7 @@ struct change {
     bool is_resumed;  /* an earlier run has made the new one */
     bool has_clients; /* those that are connected get theirs */
     struct blocking_client *client;
-    struct bytes bytes; /* what `status` points into */
-    struct msg_status_r status;
+    const struct msg_status_r *status;
 };
 
 /* ---- the servers ---- */
@@ -77,8 +73,8 @@ static bool next_connected(struct slice *metas, struct slice *targets, struct se
 }
 
 /* Sends the keys until the server has stored them. `is_first`: as in the message take_keys. */
-static int give(const struct server *s, const struct keys *keys, bool is_first,
-                struct err_text *why)
+static int give_keys(const struct server *s, const struct keys *keys, bool is_first,
+                     struct err_text *why)
 {
     char text[KEYS_TEXT_SIZE];
     bool has_two = !uuid_is_zero(&keys->second.mark);
@@ -101,27 +97,27 @@ static int give(const struct server *s, const struct keys *keys, bool is_first,
 }
 
 /* The client states its host and mount point. The leader has seen its key and its address. */
-static int show_clients(const struct change *c)
+static void show_clients(const struct change *c)
 {
     char name[TABLE_CELL_MAX], address[TABLE_CELL_MAX], label[TABLE_CELL_MAX];
-    struct bytes bytes = {0};
-    struct msg_session_list_r list = {.term = 0};
+    struct msg_session_list_r list;
     struct rec_session_info s;
     struct err_text why = {""};
-    int status = admin_sessions(c->client, &bytes, &list, &why);
-    while (status == 0 && rec_session_info_next(&list.sessions.raw, &s))
+    int status = admin_sessions(c->client, scratch_bytes(), &list, &why);
+    if (status != 0)
+        die_of(status, "cannot list the clients (%s)", why.text);
+    while (rec_session_info_next(&list.sessions.raw, &s))
         if (s.client.size > 0)
             (void)printf("  %-8s %s  client, on %s\n", escape_text(s.client, name, sizeof name),
                          s.address.size ? escape_text(s.address, address, sizeof address)
                                         : "(address unknown)",
                          session_label(&s, label));
-    bytes_release(&bytes);
-    return status == 0 ? EXIT_GOOD : complain(status, "cannot list the clients (%s)", why.text);
 }
 
-static int show_hosts(const struct change *c)
+/* Lists who will get the new key and who will not. Refuses if most disks would not. */
+static void review_hosts(const struct change *c)
 {
-    struct slice metas = c->status.metas.raw, targets = c->status.targets.raw;
+    struct slice metas = c->status->metas.raw, targets = c->status->targets.raw;
     struct server s;
     unsigned disks = 0, away = 0;
     (void)printf("These hosts are connected and will get the new key:\n");
@@ -131,168 +127,138 @@ static int show_hosts(const struct change *c)
         if (s.is_up)
             (void)printf("  %-8s %s\n", s.name, s.address);
     }
-    int code = c->has_clients ? show_clients(c) : EXIT_GOOD;
-    if (code != EXIT_GOOD)
-        return code;
-    if (!c->has_clients)
+    if (c->has_clients)
+        show_clients(c);
+    else
         (void)printf("No client will get the new key. Each client must join again (sudo cairn "
                      "client add NAME).\n");
-    metas = c->status.metas.raw;
-    targets = c->status.targets.raw;
+    metas = c->status->metas.raw;
+    targets = c->status->targets.raw;
     while (next_server(&metas, &targets, &s))
         if (!s.is_up)
             (void)printf("Away (not connected), so it must join again (sudo cairn token): %s %s\n",
                          s.name, s.address);
     (void)fflush(stdout);
-    return away * 2 > disks
-               ? complain_text(EXIT_REFUSED, "nothing was changed: most disks are down, and their "
-                                             "servers would be locked out\n"
-                                             "  start these servers first")
-               : EXIT_GOOD;
+    if (away * 2 > disks)
+        die(EXIT_REFUSED,
+            "nothing was changed: most disks are down, and their servers would be locked out\n"
+            "  start these servers first");
 }
 
 /* Sends both keys to each server that was listed as connected. */
-static int begin(const struct change *c)
+static void spread_new_key(const struct change *c)
 {
-    struct slice metas = c->status.metas.raw, targets = c->status.targets.raw;
+    struct slice metas = c->status->metas.raw, targets = c->status->targets.raw;
     struct server s;
     struct key own;
     while (next_connected(&metas, &targets, &s)) {
         struct err_text why = {""};
-        int status = give(&s, &c->keys, c->has_clients, &why);
+        int status = give_keys(&s, &c->keys, c->has_clients, &why);
         if (status != 0)
-            return complain_text((enum exit_code)exit_of(status),
-                                 "%s (%s) did not accept the new key: %s\n"
-                                 "  " GOES_ON,
-                                 s.name, s.address, why.text[0] ? why.text : err_text(status));
+            die_saying(status, "%s (%s) did not accept the new key: %s\n  " GOES_ON, s.name,
+                       s.address, why.text[0] ? why.text : err_text(status));
         command_note_change();
     }
     if (key_read(c->cluster.key_file, &own, NULL) != 0 ||
         memcmp(&own, &c->keys.first, sizeof own) != 0)
-        return complain_text(
-            EXIT_PARTIAL,
+        die(EXIT_PARTIAL,
             "%s was not updated, because no running server on this machine uses that key file\n"
             "  " GOES_ON ", on a machine that runs a server",
             c->cluster.key_file);
-    return EXIT_GOOD;
 }
 
-/* Ends the old key. A server that does not answer learns it from the next server that it calls. */
-static int end(const struct change *c)
+/* A server that does not answer learns of the revocation from the next server that it calls. */
+static void revoke_old_key(const struct change *c)
 {
     const struct keys keys = {.first = c->keys.first};
-    struct slice metas = c->status.metas.raw, targets = c->status.targets.raw;
+    struct slice metas = c->status->metas.raw, targets = c->status->targets.raw;
     struct server s;
     while (next_connected(&metas, &targets, &s)) {
         struct err_text why = {""};
-        if (give(&s, &keys, false, &why) != 0)
+        if (give_keys(&s, &keys, false, &why) != 0)
             (void)fprintf(
                 stderr, "%s (%s) does not respond; it will revoke the old key when it reconnects\n",
                 s.name, s.address);
     }
-    return EXIT_GOOD;
 }
 
 /* ---- the clients ---- */
 
 /* Waits until the clients have their new keys. One that was not connected at the start gets its key
  * in the next run. Only the operator may decide to continue without it. */
-static int wait_for_clients(struct change *c, bool asks)
+static void wait_for_clients(const struct change *c, bool asks)
 {
     uint64_t end_ms = loop_now_ms() + CLIENTS_MS;
-    struct bytes bytes = {0};
+    struct bytes *bytes = scratch_bytes();
     struct msg_status_r now;
     struct err_text why = {""};
-    char question[200];
-    int status;
     do {
         (void)usleep(POLL_US);
-        bytes_clear(&bytes);
-        status = status_fetch(c->client, &bytes, &now, &why);
-    } while (status == 0 && now.term == c->status.term && now.clients_behind > 0 &&
-             loop_now_ms() < end_ms);
-    bytes_release(&bytes);
-    if (status != 0)
-        return complain(status, "no leader responds (%s); " GOES_ON, why.text);
-    if (now.term != c->status.term)
-        return complain_text(
-            EXIT_NO_LEADER,
-            "the leader changed while the clients were getting their keys; " GOES_ON);
-    if (now.clients_behind == 0)
-        return EXIT_GOOD;
-    const char *lack = text_plural(now.clients_behind, "client mount or tool has not received its",
-                                   "client mounts or tools have not received their");
-    (void)snprintf(question, sizeof question,
-                   "%u %s new key, and would have to join again. Revoke the old key anyway?",
-                   now.clients_behind, lack);
-    return asks && confirm_on_terminal(question)
-               ? EXIT_GOOD
-               : complain_text(EXIT_PARTIAL, "%u %s new key; " GOES_ON, now.clients_behind, lack);
+        bytes_clear(bytes);
+        int status = status_fetch(c->client, bytes, &now, &why);
+        if (status != 0)
+            die_of(status, "no leader responds (%s); " GOES_ON, why.text);
+        if (now.term != c->status->term)
+            die(EXIT_NO_LEADER,
+                "the leader changed while the clients were getting their keys; " GOES_ON);
+        if (now.clients_behind == 0)
+            return;
+    } while (loop_now_ms() < end_ms);
+    const char *behind =
+        fmt("%u %s new key", now.clients_behind,
+            text_plural(now.clients_behind, "client mount or tool has not received its",
+                        "client mounts or tools have not received their"));
+    if (!asks || !confirm_on_terminal(
+                     fmt("%s, and would have to join again. Revoke the old key anyway?", behind)))
+        die(EXIT_PARTIAL, "%s; " GOES_ON, behind);
 }
 
 /* ---- the command ---- */
 
+static void wipe_keys(void *keys)
+{
+    OPENSSL_cleanse(keys, sizeof(struct keys));
+}
+
 /* Makes the new key, or takes that of an unfinished earlier run. */
-static int find_keys(struct change *c, const char *cluster)
+static void find_keys(struct change *c, const char *cluster)
 {
     struct err_text why = {""};
-    int status = client_cluster_parse(cluster, &c->cluster, &why);
-    if (status == 0)
-        status = keys_read(c->cluster.key_file, &c->keys, &why);
-    if (status == 0 && !key_is_server(&c->keys.first))
-        status = err_set(ERR_REFUSED, &why, "only a server can change the key");
-    if (status != 0)
-        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
+    scratch_defer(wipe_keys, &c->keys);
+    die_if_error(client_cluster_parse(cluster, &c->cluster, &why), &why);
+    die_if_error(keys_read(c->cluster.key_file, &c->keys, &why), &why);
+    if (!key_is_server(&c->keys.first))
+        die(EXIT_REFUSED, "only a server can change the key");
     c->is_resumed = !uuid_is_zero(&c->keys.second.mark);
     if (!c->is_resumed)
         c->keys = (struct keys){.first = key_make_next(&c->keys.first), .second = c->keys.first};
-    return EXIT_GOOD;
-}
-
-static int change(struct change *c, bool is_sure)
-{
-    struct err_text why = {""};
-    char took[TEXT_SIZE];
-    int status = status_fetch(c->client, &c->bytes, &c->status, &why);
-    if (status != 0)
-        return complain(status, "cannot get the cluster status (%s)", why.text);
-    int code = show_hosts(c);
-    if (code == EXIT_GOOD)
-        code = confirm_or_refuse(
-            is_sure, "Each of these hosts will get the new key. Do you trust all of them?");
-    uint64_t begun_ms = loop_now_ms();
-    if (code == EXIT_GOOD)
-        code = begin(c);
-    if (code == EXIT_GOOD && c->has_clients)
-        code = wait_for_clients(c, !is_sure);
-    if (code == EXIT_GOOD)
-        code = end(c);
-    if (code == EXIT_GOOD)
-        (void)printf("The key was changed, and the old key is no longer valid (took %s).\n",
-                     text_duration(loop_now_ms() - begun_ms, took));
-    if (code == EXIT_GOOD && c->is_resumed)
-        (void)printf("This run completed an earlier key change. Hosts that got the key in that run "
-                     "still have it.\n"
-                     "  to lock one of them out, run the command again\n");
-    return code;
 }
 
 static int run_key_change(const struct arguments *a)
 {
-    struct change c = {.has_clients = !option_given(a, "no-clients")};
-    char cluster[CLUSTER_TEXT_MAX];
-    int code = cluster_of(a, cluster);
-    if (code == EXIT_GOOD)
-        code = find_keys(&c, cluster);
-    if (code == EXIT_GOOD)
-        code = connect_admin(cluster, &c.client);
-    if (code == EXIT_GOOD)
-        code = change(&c, option_given(a, "yes"));
-    bytes_release(&c.bytes);
-    if (c.client)
-        (void)blocking_stop(c.client);
-    OPENSSL_cleanse(&c.keys, sizeof c.keys);
-    return code;
+    const char *cluster = command_cluster(a);
+    struct change *c = scratch(sizeof *c);
+    bool is_sure = option_given(a, "yes");
+    c->has_clients = !option_given(a, "no-clients");
+    find_keys(c, cluster);
+    c->client = open_admin(cluster);
+    c->status = status_or_die(c->client);
+    review_hosts(c);
+    exit_if_failed(confirm_or_refuse(
+        is_sure, "Each of these hosts will get the new key. Do you trust all of them?"));
+
+    uint64_t begun_ms = loop_now_ms();
+    spread_new_key(c);
+    if (c->has_clients)
+        wait_for_clients(c, !is_sure);
+    revoke_old_key(c);
+    (void)printf("The key was changed, and the old key is no longer valid (took %s).\n",
+                 fmt_duration(loop_now_ms() - begun_ms));
+    if (c->is_resumed)
+        (void)printf("This run completed an earlier key change. Hosts that got the key in that run "
+                     "still have it.\n"
+                     "  to lock one of them out, run the command again\n");
+    return EXIT_GOOD;
 }
 
 const struct command command_key_change = {
