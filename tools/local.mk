@@ -21,7 +21,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/config_script.c \
     %D%/cmd/copy.c \
     %D%/cmd/damage.c \
-    %D%/cmd/dev.c \
+    %D%/cmd/dev.c %D%/cmd/dev.h \
     %D%/cmd/dev_chunk.c \
     %D%/cmd/dev_meta.c \
     %D%/cmd/disk.c \

@@ -67,11 +67,6 @@ extern const struct command command_web;
         "watch", 'w', OPTION_MAYBE, "SECONDS", "refresh the output periodically" \
     }
 
-/* The cluster of `cairn dev` that --dir or CAIRN_DEV names; complains when there is none. Returns
- * the exit code. */
-struct dev_cluster;
-int dev_cluster_of(const struct arguments *a, struct dev_cluster *ret_cluster);
-
 /* Prints what the operator must do after a restore or a recovery. */
 void restore_tell_next(void);
 

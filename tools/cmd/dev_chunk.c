@@ -1,36 +1,28 @@
 /* cairn dev add-chunk, remove-chunk: add or remove a chunkserver while the cluster runs. */
 #include <signal.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <unistd.h>
 
 #include "common/net/loop.h"
-#include "admin/text/text.h"
-#include "admin/requests/admin.h"
+#include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
-#include "tools/host/dev_cluster.h"
+#include "tools/cmd/dev.h"
 
 enum { REGISTER_LIMIT_MS = 30000, STOP_LIMIT_MS = 20000, POLL_US = 100000 };
 
-/* What the leader knows of the targets called `name`. */
+/* What the leader knows of the targets of one chunkserver. */
 struct view {
     struct blocking_client *client;
-    struct bytes bytes;
+    struct bytes *bytes; /* what `status` points into */
     struct msg_status_r status;
     struct target_set set;
 };
 
-static int look(struct view *v, const char *name, struct err_text *why)
+static int fetch_view(struct view *v, const char *name, struct err_text *why)
 {
-    bytes_clear(&v->bytes);
-    int status = status_fetch(v->client, &v->bytes, &v->status, why);
+    bytes_clear(v->bytes);
+    int status = status_fetch(v->client, v->bytes, &v->status, why);
     return status ? status : targets_choose(&v->status, &name, 1, false, &v->set, why);
-}
-
-static void view_end(struct view *v)
-{
-    bytes_release(&v->bytes);
-    (void)blocking_stop(v->client);
 }
 
 /* ---- add ---- */
@@ -45,49 +37,33 @@ static bool all_are_up(const struct view *v)
 }
 
 /* Waits until the new chunkserver has registered with the leader. */
-static int wait_until_up(const struct dev_cluster *c, const char *name, const char *address)
+static void wait_until_up(const struct dev_cluster *c, const char *name, uint64_t end_ms)
 {
-    struct view v = {0};
+    struct view v = {.client = open_admin(c->dir), .bytes = scratch_bytes()};
     struct err_text why = {""};
-    uint64_t begun = loop_now_ms();
-    char took[TEXT_SIZE];
-    int code = connect_admin(c->dir, &v.client);
-    if (code != EXIT_GOOD)
-        return code;
-    int status;
-    do {
-        status = look(&v, name, &why);
-        if (status == 0 && !all_are_up(&v))
-            status = -ERR_NO_LEASE;
-        if (status != 0)
-            (void)usleep(POLL_US);
-    } while (status != 0 && loop_now_ms() < begun + REGISTER_LIMIT_MS);
-    view_end(&v);
-    if (status != 0)
-        return complain_text(EXIT_NO_LEADER, "%s did not register within %d s; see %s/%s/log", name,
-                             REGISTER_LIMIT_MS / 1000, c->dir, name);
-    (void)printf("%s (%s) joined the cluster in %s; see: cairn server ls\n", name, address,
-                 text_duration(loop_now_ms() - begun, took));
-    return EXIT_GOOD;
+    while (fetch_view(&v, name, &why) != 0 || !all_are_up(&v)) {
+        (void)usleep(POLL_US);
+        if (loop_now_ms() >= end_ms)
+            die(EXIT_NO_LEADER, "%s did not register within %d s; see %s/%s/log", name,
+                REGISTER_LIMIT_MS / 1000, c->dir, name);
+    }
 }
 
 static int run_dev_add_chunk(const struct arguments *a)
 {
-    struct dev_cluster c = {0};
+    struct dev_cluster *c = dev_cluster_of(a);
     struct dev_daemon d;
     struct err_text why = {""};
     char name[DEV_NAME_MAX], address[64];
-    int code = dev_cluster_of(a, &c);
-    if (code != EXIT_GOOD)
-        return code;
-    int status = dev_cluster_add_chunk(&c, &d, &why);
-    if (status == 0)
-        status = dev_daemon_start(&c, d, &why);
-    if (status != 0)
-        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
+    die_if_error(dev_cluster_add_chunk(c, &d, &why), &why);
+    die_if_error(dev_daemon_start(c, d, &why), &why);
     dev_daemon_name(d, name);
-    dev_daemon_address(&c, d, address, sizeof address);
-    return wait_until_up(&c, name, address);
+    dev_daemon_address(c, d, address, sizeof address);
+    uint64_t begun_ms = loop_now_ms();
+    wait_until_up(c, name, begun_ms + REGISTER_LIMIT_MS);
+    (void)printf("%s (%s) joined the cluster in %s; see: cairn server ls\n", name, address,
+                 fmt_duration(loop_now_ms() - begun_ms));
+    return EXIT_GOOD;
 }
 
 const struct command command_dev_add_chunk = {
@@ -112,66 +88,40 @@ static bool all_are_empty(const struct view *v)
     return true;
 }
 
-static int not_drained(const struct dev_cluster *c, const char *name)
-{
-    return complain_text(EXIT_REFUSED,
-                         "refused: %s still holds data that the cluster needs\n"
-                         "  drain it first: cairn server drain %s --wait --cluster %s",
-                         name, name, c->dir);
-}
-
 /* Stops the chunkserver before it removes it, or it would register again. */
-static int remove_known(const struct dev_cluster *c, struct dev_daemon d, struct view *v,
-                        const char *name)
+static void remove_known(const struct dev_cluster *c, struct dev_daemon d, const struct view *v,
+                         const char *name)
 {
     struct err_text why = {""};
     if (!all_are_empty(v))
-        return not_drained(c, name);
-    int status = dev_daemon_stop(c, d, SIGTERM, STOP_LIMIT_MS, &why);
-    if (status != 0)
-        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
-    status = targets_remove(v->client, &v->set, false, &why);
+        die(EXIT_REFUSED,
+            "refused: %s still holds data that the cluster needs\n"
+            "  drain it first: cairn server drain %s --wait --cluster %s",
+            name, name, c->dir);
+    die_if_error(dev_daemon_stop(c, d, SIGTERM, STOP_LIMIT_MS, &why), &why);
+    int status = targets_remove(v->client, &v->set, false, &why);
     if (status == 0)
-        return EXIT_GOOD;
-    struct err_text start_why = {""};
-    if (dev_daemon_start(c, d, &start_why) != 0)
+        return;
+    if (dev_daemon_start(c, d, &(struct err_text){""}) != 0) /* undoes the stop */
         command_note_change();
-    return complain_text((enum exit_code)exit_of(status), "%s cannot be removed: %s", name,
-                         why.text);
+    die_saying(status, "%s cannot be removed: %s", name, why.text);
 }
 
 static int run_dev_remove_chunk(const struct arguments *a)
 {
-    struct dev_cluster c = {0};
-    struct dev_daemon d;
-    struct view v = {0};
-    struct err_text why = {""};
     const char *name = a->words[0];
-    int code = dev_cluster_of(a, &c);
-    if (code != EXIT_GOOD)
-        return code;
-    if (dev_daemon_parse(&c, name, &d, &why) != 0 || d.kind != DEV_CHUNK)
-        return complain_text(EXIT_NOT_FOUND,
-                             "this cluster has no chunkserver named '%.40s'\n"
-                             "  try: cairn dev status",
-                             name);
-    code = connect_admin(c.dir, &v.client);
-    if (code != EXIT_GOOD)
-        return code;
-    int status = look(&v, name, &why);
+    struct dev_cluster *c = dev_cluster_of(a);
+    struct dev_daemon d = dev_server_named(c, DEV_CHUNK, name);
+    struct view v = {.client = open_admin(c->dir), .bytes = scratch_bytes()};
+    struct err_text why = {""};
+    int status = fetch_view(&v, name, &why);
     if (status == 0)
-        code = remove_known(&c, d, &v, name);
+        remove_known(c, d, &v, name);
     else if (status != -ERR_NO_ENTRY) /* else it is removed already, and was not forgotten here */
-        code = complain(status, "cannot get the cluster status (%s)", why.text);
-    view_end(&v);
-    if (code != EXIT_GOOD)
-        return code;
-    status = dev_daemon_stop(&c, d, SIGTERM, STOP_LIMIT_MS, &why);
-    if (status == 0)
-        status = dev_cluster_remove_chunk(&c, d.number, &why);
-    if (status != 0)
-        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
-    (void)printf("%s was removed; you can delete its directory %s/%s\n", name, c.dir, name);
+        die_of(status, "cannot get the cluster status (%s)", why.text);
+    die_if_error(dev_daemon_stop(c, d, SIGTERM, STOP_LIMIT_MS, &why), &why);
+    die_if_error(dev_cluster_remove_chunk(c, d.number, &why), &why);
+    (void)printf("%s was removed; you can delete its directory %s/%s\n", name, c->dir, name);
     return EXIT_GOOD;
 }
 

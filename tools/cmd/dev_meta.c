@@ -1,12 +1,11 @@
 /* cairn dev add-meta, remove-meta: add or remove a metaserver while the cluster runs. */
 #include <signal.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <unistd.h>
 
 #include "admin/requests/meta_change.h"
+#include "tools/cli/scratch.h"
 #include "tools/cmd/commands.h"
-#include "tools/host/dev_cluster.h"
+#include "tools/cmd/dev.h"
 
 enum {
     CHANGE_LIMIT_S = 60,
@@ -16,22 +15,15 @@ enum {
 
 static int run_dev_add_meta(const struct arguments *a)
 {
-    struct dev_cluster c = {0};
+    struct dev_cluster *c = dev_cluster_of(a);
     struct dev_daemon d;
     struct err_text why = {""};
     char address[64];
-    int code = dev_cluster_of(a, &c);
-    if (code != EXIT_GOOD)
-        return code;
-    int status = dev_cluster_add_meta(&c, &d, &why);
-    if (status == 0) {
-        command_note_change();
-        status = dev_daemon_start(&c, d, &why);
-    }
-    if (status != 0)
-        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
-    dev_daemon_address(&c, d, address, sizeof address);
-    return meta_add(c.dir, d.number, address, CHANGE_LIMIT_S, KEPT_BY_COMMAND);
+    die_if_error(dev_cluster_add_meta(c, &d, &why), &why);
+    command_note_change();
+    die_if_error(dev_daemon_start(c, d, &why), &why);
+    dev_daemon_address(c, d, address, sizeof address);
+    return meta_add(c->dir, d.number, address, CHANGE_LIMIT_S, KEPT_BY_COMMAND);
 }
 
 const struct command command_dev_add_meta = {
@@ -45,29 +37,20 @@ const struct command command_dev_add_meta = {
 
 static int run_dev_remove_meta(const struct arguments *a)
 {
-    struct dev_cluster c = {0};
-    struct dev_daemon d;
+    struct dev_cluster *c = dev_cluster_of(a);
+    struct dev_daemon d = dev_server_named(c, DEV_META, a->words[0]);
     struct err_text why = {""};
-    int code = dev_cluster_of(a, &c);
-    if (code != EXIT_GOOD)
-        return code;
-    if (dev_daemon_parse(&c, a->words[0], &d, &why) != 0 || d.kind != DEV_META)
-        return complain_text(EXIT_NOT_FOUND,
-                             "this cluster has no metaserver named '%.40s'\n"
-                             "  try: cairn dev status",
-                             a->words[0]);
-    code = meta_remove(c.dir, d.number, 0, CHANGE_LIMIT_S, KEPT_BY_COMMAND);
-    /* Not found: an earlier run was broken off behind the removal. */
-    if (code != EXIT_GOOD && code != EXIT_NOT_FOUND)
-        return code;
+    int code = meta_remove(c->dir, d.number, 0, CHANGE_LIMIT_S, KEPT_BY_COMMAND);
+    /* Not found: an earlier run was interrupted after the removal. */
+    if (code != EXIT_NOT_FOUND)
+        exit_if_failed(code);
     /* A client may know only this metaserver. Let it run until all have learned the new list from
      * it. */
-    if (dev_daemon_pid(&c, d) != 0)
+    if (dev_daemon_pid(c, d) != 0)
         (void)sleep(LEARN_S);
-    int status = dev_daemon_stop(&c, d, SIGTERM, STOP_LIMIT_MS, &why);
-    if (status == 0)
-        status = dev_cluster_remove_meta(&c, d.number, &why);
-    return status == 0 ? EXIT_GOOD : complain_text((enum exit_code)exit_of(status), "%s", why.text);
+    die_if_error(dev_daemon_stop(c, d, SIGTERM, STOP_LIMIT_MS, &why), &why);
+    die_if_error(dev_cluster_remove_meta(c, d.number, &why), &why);
+    return EXIT_GOOD;
 }
 
 const struct command command_dev_remove_meta = {

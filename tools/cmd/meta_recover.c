@@ -16,11 +16,11 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/base/check.h"
-#include "admin/text/text.h"
 #include "admin/requests/member.h"
+#include "common/base/check.h"
+#include "tools/cli/scratch.h"
 #include "tools/cmd/commands.h"
-#include "tools/host/dev_cluster.h"
+#include "tools/cmd/dev.h"
 #include "tools/host/launch.h"
 #include "tools/host/recover.h"
 
@@ -73,21 +73,23 @@ static void read_back(int fd, char ret_text[OUTPUT_MAX])
     ret_text[size > 0 ? size : 0] = '\0';
 }
 
-static void run_daemon(const struct recovery *r, bool is_confirmed, struct output *ret_output)
+static struct output *run_daemon(const struct recovery *r, bool is_confirmed)
 {
+    struct output *output = scratch(sizeof *output);
     int out = memfd_create("out", MFD_CLOEXEC), err = memfd_create("err", MFD_CLOEXEC);
     CHECK(out >= 0 && err >= 0);
     (void)fflush(NULL);
     pid_t pid = fork();
     if (pid == 0)
         exec_daemon(r, is_confirmed, out, err);
-    ret_output->status = -1;
-    while (pid > 0 && waitpid(pid, &ret_output->status, 0) < 0 && errno == EINTR)
+    output->status = -1;
+    while (pid > 0 && waitpid(pid, &output->status, 0) < 0 && errno == EINTR)
         ;
-    read_back(out, ret_output->out);
-    read_back(err, ret_output->err);
+    read_back(out, output->out);
+    read_back(err, output->err);
     (void)close(out);
     (void)close(err);
+    return output;
 }
 
 /* The daemon's last error message, without the lines of its log. */
@@ -106,42 +108,32 @@ static const char *last_error_of(struct output *output)
 
 /* Runs the daemon without confirmation, and parses its description of the directory into
  * r->found. */
-static int survey_directory(struct recovery *r)
+static void survey_directory(struct recovery *r)
 {
-    static struct output output;
-    run_daemon(r, false, &output);
-    if (recover_survey_parse(output.out, &r->found))
-        return EXIT_GOOD;
-    bool is_usage = WIFEXITED(output.status) && WEXITSTATUS(output.status) == EXIT_USAGE;
-    return complain_text(is_usage ? EXIT_USAGE : EXIT_REFUSED, "nothing was changed: %s",
-                         last_error_of(&output));
+    struct output *output = run_daemon(r, false);
+    if (recover_survey_parse(output->out, &r->found))
+        return;
+    bool is_usage = WIFEXITED(output->status) && WEXITSTATUS(output->status) == EXIT_USAGE;
+    die(is_usage ? EXIT_USAGE : EXIT_REFUSED, "nothing was changed: %s", last_error_of(output));
 }
 
 /* ---- checks before the recovery ---- */
 
-static const char *name_of(const struct recovery *r, char ret_name[DEV_NAME_MAX])
+static void print_found(const struct recover_survey *s)
 {
-    dev_daemon_name((struct dev_daemon){DEV_META, r->found.node}, ret_name);
-    return ret_name;
-}
-
-static void print_found(const struct recovery *r)
-{
-    const struct recover_survey *s = &r->found;
-    char name[DEV_NAME_MAX], applied[TEXT_SIZE], last[TEXT_SIZE], age[TEXT_SIZE], date[64] = "";
+    char date[64] = "";
     struct timespec now;
     struct tm broken;
     time_t seconds = (time_t)(s->time_ns / 1000000000);
     (void)clock_gettime(CLOCK_REALTIME, &now);
-    printf("%s of cluster %s, directory %s\n"
+    uint64_t age_ms = now.tv_sec > seconds ? (uint64_t)(now.tv_sec - seconds) * 1000 : 0;
+    printf("m%u of cluster %s, directory %s\n"
            "  last log entry: %s (term %llu); last applied entry: %s\n",
-           name_of(r, name), s->cluster, s->data, text_count(s->last_index, last),
-           (unsigned long long)s->last_term, text_count(s->applied_index, applied));
+           s->node, s->cluster, s->data, fmt_count(s->last_index), (unsigned long long)s->last_term,
+           fmt_count(s->applied_index));
     if (s->time_ns != 0 && gmtime_r(&seconds, &broken) &&
         strftime(date, sizeof date, "%Y-%m-%d %H:%M:%S UTC", &broken) > 0)
-        printf(
-            "  its last change was made at %s, %s ago\n", date,
-            text_duration(now.tv_sec > seconds ? (uint64_t)(now.tv_sec - seconds) * 1000 : 0, age));
+        printf("  its last change was made at %s, %s ago\n", date, fmt_duration(age_ms));
     else
         printf("  the time of its last change is no longer in its log\n");
     if (!s->is_whole)
@@ -151,81 +143,68 @@ static void print_found(const struct recovery *r)
 
 /* Refuses if another metaserver answers. It may hold newer entries, and could form a second
  * cluster. */
-static int ask_others(const struct recovery *r)
+static void ask_others(const struct recover_survey *s)
 {
-    const struct recover_survey *s = &r->found;
     struct key key;
     struct err_text problem = {""};
-    char answering[256] = "";
+    const char *answering = "";
     if (key_read_server(s->key_file, &key, &problem) != 0)
-        return complain_text(EXIT_ERROR, "%s", problem.text);
+        die(EXIT_ERROR, "%s", problem.text);
     for (unsigned i = 0; i < s->member_count; i++) {
         const struct recover_member *one = &s->members[i];
-        struct bytes bytes = {0};
         struct msg_meta_member_r reply;
         struct err_text why = {""};
-        char last[TEXT_SIZE];
         if (one->node == s->node)
             continue;
-        int status = member_fetch(&key, one->address, &bytes, &reply, &why);
+        int status = member_fetch(&key, one->address, scratch_bytes(), &reply, &why);
         bool is_ours = status == 0 && memcmp(&reply.cluster, &key.cluster, sizeof key.cluster) == 0;
         if (is_ours)
             printf("  m%u at %s IS RUNNING: last log entry %s, term %llu\n", one->node,
-                   one->address, text_count(reply.last_index, last),
-                   (unsigned long long)reply.term);
+                   one->address, fmt_count(reply.last_index), (unsigned long long)reply.term);
         else if (status == 0)
             printf("  m%u: the address %s now belongs to another cluster\n", one->node,
                    one->address);
         else
             printf("  m%u at %s does not respond (%s)\n", one->node, one->address, why.text);
         (void)fflush(stdout);
-        bytes_release(&bytes);
-        size_t at = strlen(answering);
         if (is_ours)
-            snprintf(answering + at, sizeof answering - at, "%sm%u", at ? ", " : "", one->node);
+            answering = fmt("%s%sm%u", answering, *answering ? ", " : "", one->node);
     }
-    return answering[0] == '\0'
-               ? EXIT_GOOD
-               : complain_text(
-                     EXIT_REFUSED,
-                     "nothing was changed: these metaservers of the cluster are still running: %s\n"
-                     "  if more than half are up, the cluster has a quorum and needs no recovery; "
-                     "see: cairn meta ls\n"
-                     "  if the others are permanently lost, stop all metaservers, and run this "
-                     "command on the one with the highest term (if equal, the highest log entry)",
-                     answering);
+    if (*answering)
+        die(EXIT_REFUSED,
+            "nothing was changed: these metaservers of the cluster are still running: %s\n"
+            "  if more than half are up, the cluster has a quorum and needs no recovery; "
+            "see: cairn meta ls\n"
+            "  if the others are permanently lost, stop all metaservers, and run this "
+            "command on the one with the highest term (if equal, the highest log entry)",
+            answering);
 }
 
 /* Refuses while a metaserver of a dev cluster has a process. ask_others would miss one that
  * hangs. */
-static int refuse_running(const struct recovery *r)
+static void refuse_running(const struct recovery *r)
 {
     for (unsigned i = 0; r->is_dev && i < r->dev.meta_count; i++) {
         struct dev_daemon d = dev_daemon_at(&r->dev, DEV_META, i);
-        char name[DEV_NAME_MAX];
-        dev_daemon_name(d, name);
         pid_t pid = dev_daemon_pid(&r->dev, d);
         if (pid != 0)
-            return complain_text(
-                EXIT_REFUSED,
-                "nothing was changed: %s is still running (process %d)\n"
-                "  if the quorum is permanently lost, stop it first: cairn dev kill --dir %s %s",
-                name, (int)pid, r->dev.dir, name);
+            die(EXIT_REFUSED,
+                "nothing was changed: m%u is still running (process %d)\n"
+                "  if the quorum is permanently lost, stop it first: cairn dev kill --dir %s m%u",
+                d.number, (int)pid, r->dev.dir, d.number);
     }
-    return EXIT_GOOD;
 }
 
 /* ---- confirmation ---- */
 
-static void warn(const struct recovery *r)
+static void print_warning(const struct recover_survey *s)
 {
-    char name[DEV_NAME_MAX];
-    name_of(r, name);
     (void)fflush(stdout);
     fprintf(
         stderr,
         "\n"
-        "WARNING: this creates a cluster with %s as its only metaserver, from this one directory.\n"
+        "WARNING: this creates a cluster with m%u as its only metaserver, from this one "
+        "directory.\n"
         "  - Changes that only the other metaservers hold are LOST. Acknowledged changes, such as\n"
         "    new files, may be missing, and changes that were never acknowledged may appear.\n"
         "  - The other metaservers must NEVER start again with their old directories, because "
@@ -238,133 +217,107 @@ static void warn(const struct recovery *r)
         "  - You can undo this only with a copy of the directory. Make that copy first.\n"
         "  If the other metaservers can still come back, wait for them instead.\n"
         "\n",
-        name);
+        s->node);
 }
 
-static int confirm(const struct recovery *r, bool is_confirmed)
+static void ask_confirmation(const struct recover_survey *s)
 {
     char typed[128] = "";
-    if (is_confirmed)
-        return EXIT_GOOD;
     if (!isatty(STDIN_FILENO))
-        return complain_text(EXIT_REFUSED,
-                             "nothing was changed: there is no terminal to ask for confirmation\n"
-                             "  if you are sure, repeat the command with --yes-i-may-lose-data");
+        die(EXIT_REFUSED, "nothing was changed: there is no terminal to ask for confirmation\n"
+                          "  if you are sure, repeat the command with --yes-i-may-lose-data");
     fprintf(stderr, "Type yes, or the first 8 characters of the cluster's id (%.8s), to continue: ",
-            r->found.cluster);
+            s->cluster);
     if (!fgets(typed, sizeof typed, stdin))
         typed[0] = '\0';
     typed[strcspn(typed, "\r\n")] = '\0';
-    return recover_is_confirmed(&r->found, typed)
-               ? EXIT_GOOD
-               : complain_text(EXIT_REFUSED, "nothing was changed: not confirmed");
+    if (!recover_is_confirmed(s, typed))
+        die(EXIT_REFUSED, "nothing was changed: not confirmed");
 }
 
 /* ---- the recovery ---- */
 
 /* Removes the other metaservers from a dev cluster, so that `cairn dev up` and `start all` never
  * start them again. */
-static int forget_others(struct recovery *r)
+static void forget_others(struct recovery *r)
 {
     struct err_text why = {""};
     for (unsigned i = r->dev.meta_count; i-- > 0;) {
         unsigned number = r->dev.metas[i].number;
-        int status =
-            number == r->daemon.number ? 0 : dev_cluster_remove_meta(&r->dev, number, &why);
-        if (status != 0)
-            return complain_text(EXIT_ERROR,
-                                 "the recovery succeeded, but %s still lists m%u: %s\n"
-                                 "  do not start that metaserver",
-                                 r->dev.dir, number, why.text);
+        if (number != r->daemon.number && dev_cluster_remove_meta(&r->dev, number, &why) != 0)
+            die(EXIT_ERROR,
+                "the recovery succeeded, but %s still lists m%u: %s\n  do not start that "
+                "metaserver",
+                r->dev.dir, number, why.text);
     }
     printf("%s now lists only m%u. Next steps:\n"
            "  cairn dev start --dir %s m%u\n"
            "  cairn dev add-meta --dir %s\n",
            r->dev.dir, r->daemon.number, r->dev.dir, r->daemon.number, r->dev.dir);
-    return EXIT_GOOD;
 }
 
-static int recover(struct recovery *r)
+static void recover(struct recovery *r)
 {
-    static struct output output;
-    char name[DEV_NAME_MAX];
-    run_daemon(r, true, &output);
-    if (!WIFEXITED(output.status) || WEXITSTATUS(output.status) != 0)
-        return complain_text(EXIT_ERROR,
-                             "the recovery of %s did not finish: %s\n"
-                             "  run the command again; or, to wait for the other metaservers "
-                             "instead, first restore your copy of the directory",
-                             name_of(r, name), last_error_of(&output));
+    struct output *output = run_daemon(r, true);
+    if (!WIFEXITED(output->status) || WEXITSTATUS(output->status) != 0)
+        die(EXIT_ERROR,
+            "the recovery of m%u did not finish: %s\n"
+            "  run the command again; or, to wait for the other metaservers "
+            "instead, first restore your copy of the directory",
+            r->found.node, last_error_of(output));
     restore_tell_next();
     if (r->is_dev)
-        return forget_others(r);
-    printf("Also edit `peers` of %s, and `metaservers` of all chunkservers and mounts, so that "
-           "they list only this metaserver.\n",
-           name_of(r, name));
-    return EXIT_GOOD;
+        forget_others(r);
+    else
+        printf(
+            "Also edit `peers` of m%u, and `metaservers` of all chunkservers and mounts, so that "
+            "they list only this metaserver.\n",
+            r->found.node);
 }
 
 /* ---- the command ---- */
 
-static int find_dev(const struct arguments *a, const char *dir, struct recovery *r)
-{
-    struct err_text why = {""};
-    int status = dev_cluster_load(dir, &r->dev, &why);
-    if (status != 0)
-        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
-    if (dev_daemon_parse(&r->dev, a->words[0], &r->daemon, &why) != 0 || r->daemon.kind != DEV_META)
-        return complain_text(EXIT_NOT_FOUND,
-                             "this cluster has no metaserver named '%.40s'\n"
-                             "  try: cairn dev status",
-                             a->words[0]);
-    dev_daemon_config(&r->dev, r->daemon, r->config);
-    r->is_dev = true;
-    return EXIT_GOOD;
-}
-
-static int find_metaserver(const struct arguments *a, struct recovery *r)
+static void find_metaserver(const struct arguments *a, struct recovery *r)
 {
     const char *config = option_text(a, "config"), *dir = option_text(a, "dir");
-    if (!option_given(a, "force-new-cluster"))
-        return complain_text(
-            EXIT_USAGE,
-            "--force-new-cluster is required; use it only when the quorum is permanently lost\n"
-            "  to replace a metaserver in a working cluster, use cairn meta remove and cairn meta "
-            "add");
     if (!config && !dir)
         dir = getenv("CAIRN_DEV");
-    if (!config == !dir || (dir && a->word_count != 1) || (config && a->word_count != 0))
-        return complain_text(EXIT_USAGE, "specify the metaserver to recover\n"
-                                         "  try: --config /etc/cairn/metaserver.conf\n"
-                                         "  or, in a dev cluster: --dir DIRECTORY m3");
-    if (dir)
-        return find_dev(a, dir, r);
-    if (access(config, R_OK) != 0)
-        return complain_text(EXIT_NOT_FOUND, "%.180s: %s", config, strerror(errno));
-    snprintf(r->config, sizeof r->config, "%s", config);
-    return EXIT_GOOD;
+    if (dir && !config && a->word_count == 1) {
+        r->is_dev = true;
+        r->dev = *dev_cluster_of(a);
+        r->daemon = dev_server_named(&r->dev, DEV_META, a->words[0]);
+        dev_daemon_config(&r->dev, r->daemon, r->config);
+    } else if (config && !dir && a->word_count == 0) {
+        if (access(config, R_OK) != 0)
+            die(EXIT_NOT_FOUND, "%.180s: %s", config, strerror(errno));
+        snprintf(r->config, sizeof r->config, "%s", config);
+    } else {
+        die(EXIT_USAGE, "specify the metaserver to recover\n"
+                        "  try: --config /etc/cairn/metaserver.conf\n"
+                        "  or, in a dev cluster: --dir DIRECTORY m3");
+    }
 }
 
 static int run_meta_recover(const struct arguments *a)
 {
-    static struct recovery r;
-    bool is_confirmed = option_given(a, "yes-i-may-lose-data");
-    r.ask = option_text(a, "ask");
-    r.allows_silent = option_given(a, "allow-silent");
-    int code = find_metaserver(a, &r);
-    if (code == EXIT_GOOD)
-        code = refuse_running(&r);
-    if (code == EXIT_GOOD)
-        code = survey_directory(&r);
-    if (code != EXIT_GOOD)
-        return code;
-    print_found(&r);
-    code = ask_others(&r);
-    if (code != EXIT_GOOD)
-        return code;
-    warn(&r);
-    code = confirm(&r, is_confirmed);
-    return code == EXIT_GOOD ? recover(&r) : code;
+    struct recovery *r = scratch(sizeof *r);
+    if (!option_given(a, "force-new-cluster"))
+        die(EXIT_USAGE,
+            "--force-new-cluster is required; use it only when the quorum is permanently lost\n"
+            "  to replace a metaserver in a working cluster, use cairn meta remove and cairn meta "
+            "add");
+    r->ask = option_text(a, "ask");
+    r->allows_silent = option_given(a, "allow-silent");
+    find_metaserver(a, r);
+    refuse_running(r);
+    survey_directory(r);
+    print_found(&r->found);
+    ask_others(&r->found);
+    print_warning(&r->found);
+    if (!option_given(a, "yes-i-may-lose-data"))
+        ask_confirmation(&r->found);
+    recover(r);
+    return EXIT_GOOD;
 }
 
 const struct command command_meta_recover = {

@@ -1,6 +1,6 @@
-/* cairn meta restore: has the daemon's own program make a metaserver's directory of a backup
- * (metaserver/backup/restore.c), and starts it. And --finish, which lets the cluster delete again.
- */
+/* cairn meta restore: has cairn-metaserver build its directory from a backup
+ * (metaserver/backup/restore.c), and starts that metaserver. With --finish, it lets the restored
+ * cluster delete chunks again. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,9 +9,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "admin/requests/admin.h"
-#include "admin/requests/member.h"
+#include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
+#include "tools/cmd/dev.h"
 #include "tools/host/host.h"
 #include "tools/host/join_line.h"
 #include "tools/host/launch.h"
@@ -20,7 +20,8 @@
 
 #define HOST_CONFIG CLIENT_DIR_DEFAULT "/metaserver.conf"
 
-/* Runs cairn-metaserver --restore, which prints its own findings and errors. */
+/* Runs cairn-metaserver --restore, which prints its own findings and errors. Returns an exit code,
+ * because the caller may have something to undo. */
 static int run_daemon(const struct arguments *a, const char *config)
 {
     char program[DEV_PATH_MAX + 64];
@@ -54,36 +55,28 @@ void restore_tell_next(void)
         "That command also lists snapshots whose data was deleted by changes that are now lost.\n");
 }
 
-static int not_started(const struct err_text *why)
+static void die_if_not_started(int status, const struct err_text *why)
 {
-    return complain_text(EXIT_PARTIAL,
-                         "the metadata was restored, but the metaserver could not be started: %s",
-                         why->text);
+    if (status != 0)
+        die(EXIT_PARTIAL, "the metadata was restored, but the metaserver could not be started: %s",
+            why->text);
 }
 
 /* ---- a dev cluster ---- */
 
 static int restore_dev(const struct arguments *a)
 {
-    static struct dev_cluster c;
+    struct dev_cluster *c = dev_cluster_of(a);
+    struct dev_daemon first = dev_daemon_at(c, DEV_META, 0);
     char config[DEV_PATH_MAX + 64];
     struct err_text why = {""};
-    int status = 0, code = dev_cluster_of(a, &c);
-    if (code != EXIT_GOOD)
-        return code;
-    struct dev_daemon first = dev_daemon_at(&c, DEV_META, 0);
-    dev_daemon_config(&c, first, config);
-    code = run_daemon(a, config);
-    if (code != EXIT_GOOD)
-        return code;
-    while (status == 0 && c.meta_count > 1) /* `cairn dev up` must not bring the others back */
-        status = dev_cluster_remove_meta(&c, c.metas[1].number, &why);
-    if (status == 0)
-        status = dev_daemon_start(&c, first, &why);
-    if (status != 0)
-        return not_started(&why);
+    dev_daemon_config(c, first, config);
+    exit_if_failed(run_daemon(a, config));
+    while (c->meta_count > 1) /* `cairn dev up` must not bring the others back */
+        die_if_not_started(dev_cluster_remove_meta(c, c->metas[1].number, &why), &why);
+    die_if_not_started(dev_daemon_start(c, first, &why), &why);
     (void)printf("m%u is now the only metaserver. To add more: cairn dev add-meta --dir %s\n",
-                 first.number, c.dir);
+                 first.number, c->dir);
     restore_tell_next();
     return EXIT_GOOD;
 }
@@ -92,18 +85,18 @@ static int restore_dev(const struct arguments *a)
 
 /* Writes the files for a server that had no metaserver. The configuration is last: it shows that
  * this was done. */
-static int become_metaserver(const struct host *h, struct err_text *why)
+static void become_metaserver(const struct host *h)
 {
     struct client_cluster own = {.count = 1};
-    if (host_key(&own.key, why) != 0 || !key_is_server(&own.key))
-        return err_set(ERR_REFUSED, why,
-                       "this machine is not a server of a cluster; run the command on a server, or "
-                       "copy a server's key to " KEY_FILE_DEFAULT " first");
+    struct err_text why = {""};
+    if (host_key(&own.key, &why) != 0 || !key_is_server(&own.key))
+        die(EXIT_REFUSED,
+            "this machine is not a server of a cluster; run the command on a server, or "
+            "copy a server's key to " KEY_FILE_DEFAULT " first");
     host_at(h, HOST_META_PORT, own.address[0]);
-    int status = host_take_key(h, &own.key, why);
-    if (status == 0)
-        status = host_write_list(h, &own, why);
-    return status == 0 ? host_write_meta(h, 1, true, why) : status;
+    die_if_error(host_take_key(h, &own.key, &why), &why);
+    die_if_error(host_write_list(h, &own, &why), &why);
+    die_if_error(host_write_meta(h, 1, true, &why), &why);
 }
 
 /* Only the daemon can check a backup, and it needs those files. `before`: the earlier list. */
@@ -116,13 +109,11 @@ static void undo_metaserver(const struct host *h, const struct client_cluster *b
 
 static int print_join_line(void)
 {
-    struct members all;
+    struct client_cluster cluster;
     struct err_text why = {""};
-    int status = members_fetch(CLIENT_DIR_DEFAULT, &all, &why);
-    struct client_cluster cluster = {.count = 1, .key = all.key};
-    memcpy(cluster.address[0], all.items[0].address, CLIENT_ADDRESS_SIZE);
-    members_release(&all);
-    return status == 0 ? join_line_print(&cluster, NULL, NULL, false) : not_started(&why);
+    die_if_not_started(cluster_fetch_addresses(CLIENT_DIR_DEFAULT, &cluster, &why), &why);
+    cluster.count = 1; /* only the restored metaserver */
+    return join_line_print(&cluster, NULL, NULL, false);
 }
 
 static int restore_host(const struct arguments *a)
@@ -133,50 +124,35 @@ static int restore_host(const struct arguments *a)
     struct client_cluster before = {.count = 0};
     bool is_new = !host_has_cluster();
     (void)client_cluster_parse(CLIENT_DIR_DEFAULT, &before, NULL);
-    int status = host_find(option_text(a, "address"), NULL, &h, &why);
-    if (status == 0 && is_new)
-        status = become_metaserver(&h, &why);
-    if (status != 0)
-        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
+    die_if_error(host_find(option_text(a, "address"), NULL, &h, &why), &why);
+    if (is_new)
+        become_metaserver(&h);
     int code = run_daemon(a, HOST_CONFIG);
     if (code == EXIT_REFUSED && is_new)
         undo_metaserver(&h, &before);
-    if (code != EXIT_GOOD)
-        return code;
-    if (host_start(&h, DEV_META, &why) != 0)
-        return not_started(&why);
+    exit_if_failed(code);
+    die_if_not_started(host_start(&h, DEV_META, &why), &why);
     restore_tell_next();
     return print_join_line();
 }
 
 /* ---- the command ---- */
 
-static int finish(const struct arguments *a)
+static int finish_restore(const struct arguments *a)
 {
-    char cluster[CLUSTER_TEXT_MAX];
-    struct blocking_client *client;
-    struct bytes bytes = {0};
+    struct blocking_client *client = command_admin(a);
     struct msg_status_r s;
     struct err_text why = {""};
-    int code = cluster_of(a, cluster);
-    if (code == EXIT_GOOD)
-        code = connect_admin(cluster, &client);
-    if (code != EXIT_GOOD)
-        return code;
-    int status = status_fetch(client, &bytes, &s, &why);
-    bool is_refused = status == 0 && s.is_rolled_back && s.holds_deletes;
-    if (status == 0 && !is_refused)
+    int status = status_fetch(client, scratch_bytes(), &s, &why);
+    if (status == 0 && s.is_rolled_back && s.holds_deletes)
+        die(EXIT_REFUSED, "refused: the metaservers were rolled back, not restored\n"
+                          "  restore the newest backup from before the rollback\n"
+                          "  to keep the old state, and lose all newer data permanently, run: "
+                          "cairn config set hold_deletes 0");
+    if (status == 0)
         status = admin_do(client, MESSAGE(config_set, .name = slice_str("hold_deletes")), &why);
-    bytes_release(&bytes);
-    (void)blocking_stop(client);
-    if (is_refused)
-        return complain_text(EXIT_REFUSED,
-                             "refused: the metaservers were rolled back, not restored\n"
-                             "  restore the newest backup from before the rollback\n"
-                             "  to keep the old state, and lose all newer data permanently, run: "
-                             "cairn config set hold_deletes 0");
     if (status != 0)
-        return complain(status, "chunk deletion is still suspended (%s)", why.text);
+        die_of(status, "chunk deletion is still suspended (%s)", why.text);
     (void)printf("Chunk deletion has resumed. Chunks that belong to no file are deleted within two "
                  "hours.\n");
     return EXIT_GOOD;
@@ -186,19 +162,17 @@ static int run_meta_restore(const struct arguments *a)
 {
     const char *config = option_text(a, "config");
     if (option_given(a, "finish") == (a->word_count == 1))
-        return complain_text(EXIT_USAGE, "specify either a backup file or --finish\n"
-                                         "  try: cairn meta restore --help");
+        die(EXIT_USAGE,
+            "specify either a backup file or --finish\n  try: cairn meta restore --help");
     if (a->word_count == 0)
-        return finish(a);
+        return finish_restore(a);
     if (!config)
         return option_given(a, "dir") || getenv("CAIRN_DEV") ? restore_dev(a) : restore_host(a);
-    int code = run_daemon(a, config);
-    if (code == EXIT_GOOD) {
-        (void)printf("Start this metaserver. Then add the others, with new numbers and empty "
-                     "directories: cairn meta add\n");
-        restore_tell_next();
-    }
-    return code;
+    exit_if_failed(run_daemon(a, config));
+    (void)printf("Start this metaserver. Then add the others, with new numbers and empty "
+                 "directories: cairn meta add\n");
+    restore_tell_next();
+    return EXIT_GOOD;
 }
 
 const struct command command_meta_restore = {
