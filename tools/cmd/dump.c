@@ -3,9 +3,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "admin/requests/admin.h"
-#include "tools/cmd/commands.h"
 #include "admin/report/dump_json.h"
+#include "tools/cli/ask.h"
+#include "tools/cmd/commands.h"
 
 struct printing {
     struct dump_counts counts;
@@ -32,24 +32,15 @@ static int print_piece(void *arg, const struct msg_meta_dump_r *r, struct err_te
 
 static int run_meta_dump(const struct arguments *a)
 {
-    struct blocking_client *client;
+    struct printing p = {.has_header = false};
     struct err_text why = {""};
-    char cluster[CLUSTER_TEXT_MAX];
-    int code = cluster_of(a, cluster);
-    if (code == EXIT_GOOD)
-        code = connect_admin(cluster, &client);
-    if (code != EXIT_GOOD)
-        return code;
-    int status =
-        admin_dump(client, false, print_piece, &(struct printing){.has_header = false}, &why);
-    (void)blocking_stop(client);
+    int status = admin_dump(command_admin(a), false, print_piece, &p, &why);
     if (status == -ERR_STALE_HANDLE)
-        return complain_text(EXIT_ERROR, "the dump is not complete (%s); run it again", why.text);
+        die(EXIT_ERROR, "the dump is not complete (%s); run it again", why.text);
     if (status != 0)
-        return complain(status, "the dump is not complete (%s)", why.text);
+        die_of(status, "the dump is not complete (%s)", why.text);
     if (fflush(stdout) != 0 || ferror(stdout))
-        return complain_text(EXIT_ERROR, "the dump is not complete: cannot write: %s",
-                             strerror(errno));
+        die(EXIT_ERROR, "the dump is not complete: cannot write: %s", strerror(errno));
     return EXIT_GOOD;
 }
 

@@ -3,8 +3,7 @@
 #include <unistd.h>
 
 #include "admin/text/json.h"
-#include "admin/text/text.h"
-#include "admin/requests/member.h"
+#include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
 
 enum { WAIT_S = 3600, FINDINGS = 100, FINDINGS_MAX = 1000 };
@@ -29,31 +28,30 @@ static void print_json_report(const struct msg_fsck_r *r)
     json_print(report);
 }
 
+/* "1 file", "2,048 files" */
+static const char *counted(uint64_t count, const char *one, const char *many)
+{
+    return fmt("%s %s", fmt_count(count), text_plural(count, one, many));
+}
+
 static void print_report(const struct msg_fsck_r *r)
 {
-    char a[TEXT_SIZE], b[TEXT_SIZE], c[TEXT_SIZE], d[TEXT_SIZE], e[TEXT_SIZE];
-    struct slice cursor = r->findings.raw;
     struct rec_fsck_finding f;
-    while (rec_fsck_finding_next(&cursor, &f))
-        text_print_line(stdout, "finding    %.*s", (int)f.text.size, (const char *)f.text.data);
-    (void)printf("namespace  %s %s   %s %s   %s %s   %s %s   %s %s\n",
-                 text_count(r->directories, a),
-                 text_plural(r->directories, "directory", "directories"), text_count(r->files, b),
-                 text_plural(r->files, "file", "files"), text_count(r->links, c),
-                 text_plural(r->links, "link", "links"), text_count(r->others, d),
-                 text_plural(r->others, "other", "others"), text_count(r->names, e),
-                 text_plural(r->names, "name", "names"));
-    (void)printf("data       %s in files   %s %s   %s deleted   %s %s   %s in the trash\n",
-                 text_bytes(r->file_bytes, a), text_count(r->chunks, b),
-                 text_plural(r->chunks, "chunk", "chunks"), text_count(r->garbage, c),
-                 text_count(r->orphans, d), text_plural(r->orphans, "orphan", "orphans"),
-                 text_count(r->trash_names, e));
-    (void)printf("cluster    %s %s   %u %s   %u %s\n", text_count(r->sessions, a),
-                 text_plural(r->sessions, "session", "sessions"), r->targets,
-                 text_plural(r->targets, "disk", "disks"), r->shards,
+    for (struct slice at = r->findings.raw; rec_fsck_finding_next(&at, &f);)
+        text_print_line(stdout, "finding    %s", fmt_slice(f.text));
+    (void)printf("namespace  %s   %s   %s   %s   %s\n",
+                 counted(r->directories, "directory", "directories"),
+                 counted(r->files, "file", "files"), counted(r->links, "link", "links"),
+                 counted(r->others, "other", "others"), counted(r->names, "name", "names"));
+    (void)printf("data       %s in files   %s   %s deleted   %s   %s in the trash\n",
+                 fmt_bytes(r->file_bytes), counted(r->chunks, "chunk", "chunks"),
+                 fmt_count(r->garbage), counted(r->orphans, "orphan", "orphans"),
+                 fmt_count(r->trash_names));
+    (void)printf("cluster    %s   %u %s   %u %s\n", counted(r->sessions, "session", "sessions"),
+                 r->targets, text_plural(r->targets, "disk", "disks"), r->shards,
                  text_plural(r->shards, "shard", "shards"));
-    (void)printf("checked    by m%u at index %s in %s: ", r->node, text_count(r->index, a),
-                 text_duration(r->ms, b));
+    (void)printf("checked    by m%u at index %s in %s: ", r->node, fmt_count(r->index),
+                 fmt_duration(r->ms));
     if (r->findings.count == 0)
         (void)printf("no errors found\n");
     else
@@ -62,61 +60,44 @@ static void print_report(const struct msg_fsck_r *r)
                      r->is_broken_off ? ", then stopped (--findings)" : "");
 }
 
-/* With `may_repeat`, returns -ERR_NOT_LEADER without a word if that metaserver does not lead now.
- */
-static int check(const struct member *leader, unsigned findings_max, unsigned wait_s, bool json,
-                 bool may_repeat)
+/* Has the leader check the metadata. If it has lost its leadership meanwhile, the next one is
+ * asked. */
+static struct msg_fsck_r ask_leader(const struct arguments *a, unsigned findings_max,
+                                    unsigned wait_s)
 {
-    struct bytes answer = {0};
-    struct err_text why = {""};
-    struct msg_fsck_r r;
-    int code;
-    int status =
-        member_ask(leader->key, leader->address, MESSAGE(fsck, .findings_max = findings_max),
-                   wait_s * 1000, MSG_fsck_r, &answer, &why);
-    if (status == 0)
-        status = decode_fsck_r(bytes_slice(&answer), &r);
-    if (status == -ERR_NOT_LEADER && may_repeat)
-        code = status;
-    else if (status == -ERR_TIMEOUT)
-        code = complain_text(EXIT_NO_LEADER,
-                             "m%u did not finish the check within %u s\n"
-                             "  try again with a larger --timeout",
-                             leader->node, wait_s);
-    else if (status != 0)
-        code = complain(status, "m%u could not check the metadata (%s)", leader->node, why.text);
-    else {
-        json ? print_json_report(&r) : print_report(&r);
-        code = r.findings.count ? EXIT_ERROR : EXIT_GOOD;
-        (void)fflush(stdout);
-        if (r.findings.count)
-            (void)complain_text(EXIT_ERROR,
-                                "the metadata is damaged; before you do anything else, copy the "
-                                "data directories of all metaservers, then report the bug");
+    for (unsigned tries = 1;; tries++) {
+        const struct member *leader = command_members_with_leader(a)->leader;
+        struct bytes *answer = scratch_bytes();
+        struct err_text why = {""};
+        struct msg_fsck_r r;
+        int status =
+            member_ask(leader->key, leader->address, MESSAGE(fsck, .findings_max = findings_max),
+                       wait_s * 1000, MSG_fsck_r, answer, &why);
+        if (status == 0)
+            status = decode_fsck_r(bytes_slice(answer), &r);
+        if (status == 0)
+            return r;
+        if (status == -ERR_TIMEOUT)
+            die(EXIT_NO_LEADER,
+                "m%u did not finish the check within %u s\n  try again with a larger --timeout",
+                leader->node, wait_s);
+        if (status != -ERR_NOT_LEADER || tries == ELECTION_TRIES)
+            die_of(status, "m%u could not check the metadata (%s)", leader->node, why.text);
+        (void)sleep(1);
     }
-    bytes_release(&answer);
-    return code;
 }
 
 static int run_fsck(const struct arguments *a)
 {
-    struct members all;
-    struct err_text why = {""};
-    unsigned wait_s, findings_max;
-    bool json = a->is_json;
-    if (option_number(a, "findings", FINDINGS, 1, FINDINGS_MAX, &findings_max, &why) != 0 ||
-        option_number(a, "timeout", WAIT_S, 1, 86400, &wait_s, &why) != 0)
-        return complain_text(EXIT_USAGE, "%s", why.text);
-    for (unsigned tries = 1;; tries++) {
-        int code = members_with_leader(a, &all);
-        if (code != EXIT_GOOD)
-            return code;
-        code = check(all.leader, findings_max, wait_s, json, tries < ELECTION_TRIES);
-        members_release(&all);
-        if (code != -ERR_NOT_LEADER)
-            return code;
-        (void)sleep(1);
-    }
+    unsigned findings_max = option_number_or_die(a, "findings", FINDINGS, 1, FINDINGS_MAX);
+    unsigned wait_s = option_number_or_die(a, "timeout", WAIT_S, 1, 86400);
+    struct msg_fsck_r r = ask_leader(a, findings_max, wait_s);
+    (a->is_json ? print_json_report : print_report)(&r);
+    (void)fflush(stdout);
+    if (r.findings.count > 0)
+        die(EXIT_ERROR, "the metadata is damaged; before you do anything else, copy the "
+                        "data directories of all metaservers, then report the bug");
+    return EXIT_GOOD;
 }
 
 const struct command command_fsck = {

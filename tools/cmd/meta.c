@@ -1,23 +1,21 @@
-/* cairn meta ls, checkpoint, transfer. */
+/* cairn meta ls, checkpoint, transfer: list the metaservers, have one write a checkpoint, and move
+ * the leadership. They ask each metaserver directly. */
 #include <jansson.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
-#include "common/base/escape.h"
-#include "common/net/loop.h"
-#include "admin/text/json.h"
-#include "admin/text/text.h"
-#include "admin/requests/connect.h"
-#include "admin/requests/member.h"
-#include "tools/cmd/commands.h"
 #include "admin/report/clocks.h"
 #include "admin/report/health.h"
+#include "admin/text/json.h"
+#include "common/base/escape.h"
+#include "common/net/loop.h"
+#include "tools/cli/ask.h"
+#include "tools/cmd/commands.h"
 
 enum {
     CHECKPOINT_WAIT_S = 600, /* default; ten million files take some seconds */
     TRANSFER_WAIT_S = 10,    /* default; an election takes below one */
+    TRANSFER_AGAIN_MS = 2000,
     POLL_US = 50000,
 };
 
@@ -31,7 +29,17 @@ static const char *role_name(uint8_t role)
  * up. */
 static const char *role_of(const struct member *m)
 {
-    return m->is_joining ? "joining" : m->is_voter ? role_name(m->said.role) : "learner";
+    if (m->is_joining)
+        return "joining";
+    return m->is_voter ? role_name(m->said.role) : "learner";
+}
+
+static const struct member *member_named(const struct members *all, const char *name)
+{
+    const struct member *one = members_find(all, name);
+    if (!one)
+        die(EXIT_NOT_FOUND, "there is no metaserver named '%.40s'\n  try: cairn meta ls", name);
+    return one;
 }
 
 /* ---- ls ---- */
@@ -89,60 +97,49 @@ static void print_members_json(const struct members *all)
                          rows));
 }
 
+static const char *checkpoint_age_text(const struct msg_meta_member_r *said)
+{
+    if (said->checkpoint_error.size > 0)
+        return "FAILED";
+    return said->checkpoint_age_ms == UINT64_MAX ? "-" : fmt_duration(said->checkpoint_age_ms);
+}
+
+/* The table may have only heads, because a metaserver that has not joined yet knows no member. */
 static void print_members(const struct members *all)
 {
     static const char *const head[] = {"ID",      "ADDRESS", "UP",         "ROLE", "MATCH",
                                        "APPLIED", "LAG",     "CHECKPOINT", "AGE",  "SPACE",
                                        "FREE",    "CLOCK",   "MACHINE"};
     enum { COLUMNS = sizeof head / sizeof head[0] };
-    struct text_table table;
-    text_table_init(&table, COLUMNS);
-    table.spare = "CHECKPOINT MATCH CLOCK APPLIED FREE";
-    text_table_row(&table, head);
-    for (unsigned i = 0; i < all->count; i++) {
-        const struct member *m = &all->items[i];
-        char id[16], match[TEXT_SIZE] = "-", applied[TEXT_SIZE] = "-", lag[TEXT_SIZE] = "-";
-        char checkpoint[TEXT_SIZE] = "-", age[TEXT_SIZE] = "-";
-        char left[TEXT_SIZE] = "-", clock[TEXT_SIZE], machine[TABLE_CELL_MAX];
-        uint64_t behind;
-        bool up = m->status == 0;
-        (void)snprintf(id, sizeof id, "m%u", m->node);
-        if (all->leader)
-            (void)text_count(m->match_index, match);
-        if (lag_of(all, m, &behind))
-            (void)text_count(behind, lag);
-        if (up) {
-            (void)text_count(m->said.applied_index, applied);
-            (void)text_count(m->said.checkpoint_index, checkpoint);
-            if (m->said.checkpoint_age_ms != UINT64_MAX)
-                (void)text_duration(m->said.checkpoint_age_ms, age);
-            if (m->said.checkpoint_error.size)
-                (void)snprintf(age, sizeof age, "FAILED");
-            if (m->space_level < SPACE_UNHEARD)
-                (void)text_bytes(m->space_free, left);
-        }
+    struct text_table *table = scratch_table("CHECKPOINT MATCH CLOCK APPLIED FREE");
+    table->columns = COLUMNS;
+    text_table_row(table, head);
+    for (const struct member *m = all->items; m < all->items + all->count; m++) {
+        char clock[TEXT_SIZE], machine[TABLE_CELL_MAX];
+        uint64_t lag = 0;
+        bool has_lag = lag_of(all, m, &lag), responds = m->status == 0;
+        bool has_space = responds && m->space_level < SPACE_UNHEARD;
         const char *row[COLUMNS] = {
-            id,
+            fmt("m%u", m->node),
             m->address,
-            up ? "yes" : "no",
-            up ? role_of(m) : "-",
-            match,
-            applied,
-            lag,
-            checkpoint,
-            age,
-            up && m->space_level < SPACE_UNHEARD ? space_level_name(m->space_level) : "-",
-            left,
+            responds ? "yes" : "no",
+            responds ? role_of(m) : "-",
+            all->leader ? fmt_count(m->match_index) : "-",
+            responds ? fmt_count(m->said.applied_index) : "-",
+            has_lag ? fmt_count(lag) : "-",
+            responds ? fmt_count(m->said.checkpoint_index) : "-",
+            responds ? checkpoint_age_text(&m->said) : "-",
+            has_space ? space_level_name(m->space_level) : "-",
+            has_space ? fmt_bytes(m->space_free) : "-",
             all->leader && m->is_up ? skew_text(m->skew_ms, clock) : "-",
             m->machine.size ? escape_text(m->machine, machine, sizeof machine) : "-"};
-        text_table_row(&table, row);
+        text_table_row(table, row);
     }
-    text_table_print(&table);
-    text_table_release(&table);
+    text_table_print(table);
 }
 
 /* What is wrong, on standard error, so that tables and JSON stay clean. */
-static int judge(const struct members *all)
+static void report_problems(const struct members *all)
 {
     unsigned down = 0;
     for (unsigned i = 0; i < all->count; i++) {
@@ -153,25 +150,18 @@ static int judge(const struct members *all)
                           text_start_metaserver(slice_str(m->address)));
     }
     if (!all->leader)
-        return complain_text(
-            EXIT_NO_LEADER, "there is no leader: %u of %u %s, and a quorum requires more than half",
+        die(EXIT_NO_LEADER, "there is no leader: %u of %u %s, and a quorum requires more than half",
             all->count - down, all->count,
             text_plural(all->count, "metaserver responds", "metaservers respond"));
-    return EXIT_GOOD;
 }
 
 static int run_meta_ls(const struct arguments *a)
 {
-    struct members all;
-    bool json = a->is_json;
-    int code = members_of(a, &all);
-    if (code != EXIT_GOOD)
-        return code;
-    json ? print_members_json(&all) : print_members(&all);
+    const struct members *all = command_members(a);
+    (a->is_json ? print_members_json : print_members)(all);
     (void)fflush(stdout);
-    code = judge(&all);
-    members_release(&all);
-    return code;
+    report_problems(all);
+    return EXIT_GOOD;
 }
 
 const struct command command_meta_ls = {
@@ -186,78 +176,53 @@ const struct command command_meta_ls = {
 /* ---- checkpoint ---- */
 
 /* The one that --node names, otherwise the leader. */
-static int choose(const struct arguments *a, const struct members *all,
-                  const struct member **ret_member)
+static const struct member *choose_member(const struct arguments *a)
 {
-    const char *name = option_text(a, "node");
-    *ret_member = name ? members_find(all, name) : all->leader;
-    if (*ret_member)
-        return EXIT_GOOD;
-    if (name)
-        return complain_text(EXIT_NOT_FOUND,
-                             "there is no metaserver named '%.40s'\n"
-                             "  try: cairn meta ls",
-                             name);
-    return complain_text(EXIT_NO_LEADER,
-                         "there is no leader\n"
-                         "  try: cairn meta ls, or specify a metaserver with --node m2");
+    const struct members *all = command_members(a);
+    if (option_given(a, "node"))
+        return member_named(all, option_text(a, "node"));
+    if (!all->leader)
+        die(EXIT_NO_LEADER,
+            "there is no leader\n  try: cairn meta ls, or specify a metaserver with --node m2");
+    return all->leader;
 }
 
-static int write_checkpoint(const struct member *one, unsigned wait_s, bool json)
+static int run_meta_checkpoint(const struct arguments *a)
 {
-    struct bytes answer = {0};
+    unsigned wait_s = option_number_or_die(a, "timeout", CHECKPOINT_WAIT_S, 1, 86400);
+    const struct member *one = choose_member(a);
+    struct bytes *answer = scratch_bytes();
     struct err_text why = {""};
     struct msg_meta_checkpoint_r r;
-    char size[TEXT_SIZE], index[TEXT_SIZE];
-    int code = EXIT_GOOD;
     int status = member_ask(one->key, one->address, MESSAGE(meta_checkpoint), wait_s * 1000,
-                            MSG_meta_checkpoint_r, &answer, &why);
+                            MSG_meta_checkpoint_r, answer, &why);
     if (status == 0)
-        status = decode_meta_checkpoint_r(bytes_slice(&answer), &r);
+        status = decode_meta_checkpoint_r(bytes_slice(answer), &r);
     if (status == -ERR_NO_SPACE)
-        code = complain_text(EXIT_ERROR,
-                             "m%u could not write a checkpoint: %s\n"
-                             "  free some space on its disk; its log keeps growing until you do",
-                             one->node, why.text);
-    else if (status == -ERR_TIMEOUT)
-        code = complain_text(EXIT_NO_LEADER,
-                             "m%u did not finish within %u s and is still writing the checkpoint\n"
-                             "  try: cairn meta ls",
-                             one->node, wait_s);
-    else if (status != 0)
-        code = complain(status, "m%u could not write a checkpoint (%s)", one->node, why.text);
-    else if (json)
+        die(EXIT_ERROR,
+            "m%u could not write a checkpoint: %s\n"
+            "  free some space on its disk; its log keeps growing until you do",
+            one->node, why.text);
+    if (status == -ERR_TIMEOUT)
+        die(EXIT_NO_LEADER,
+            "m%u did not finish within %u s and is still writing the checkpoint\n"
+            "  try: cairn meta ls",
+            one->node, wait_s);
+    if (status != 0)
+        die_of(status, "m%u could not write a checkpoint (%s)", one->node, why.text);
+
+    if (a->is_json)
         json_print(json_pack("{s:i s:i s:o s:o s:o s:i s:b}", "version", 1, "node", (int)r.node,
                              "index", json_of_number(r.index), "term", json_of_number(r.term),
                              "bytes", json_of_number(r.bytes), "ms", (int)r.ms, "written",
                              r.is_written));
     else if (r.is_written)
         (void)printf("m%u wrote a checkpoint at index %s: %s in %u ms\n", r.node,
-                     text_count(r.index, index), text_bytes(r.bytes, size), r.ms);
+                     fmt_count(r.index), fmt_bytes(r.bytes), r.ms);
     else
         (void)printf("m%u already has an up-to-date checkpoint at index %s: %s\n", r.node,
-                     text_count(r.index, index), text_bytes(r.bytes, size));
-    bytes_release(&answer);
-    return code;
-}
-
-static int run_meta_checkpoint(const struct arguments *a)
-{
-    struct members all;
-    struct err_text why = {""};
-    const struct member *one;
-    unsigned wait_s;
-    bool json = a->is_json;
-    if (option_number(a, "timeout", CHECKPOINT_WAIT_S, 1, 86400, &wait_s, &why) != 0)
-        return complain_text(EXIT_USAGE, "%s", why.text);
-    int code = members_of(a, &all);
-    if (code != EXIT_GOOD)
-        return code;
-    code = choose(a, &all, &one);
-    if (code == EXIT_GOOD && one)
-        code = write_checkpoint(one, wait_s, json);
-    members_release(&all);
-    return code;
+                     fmt_count(r.index), fmt_bytes(r.bytes));
+    return EXIT_GOOD;
 }
 
 const struct command command_meta_checkpoint = {
@@ -288,68 +253,50 @@ static bool leads_now(const struct member *one)
     return leads;
 }
 
-static int begin_transfer(const struct member *leader, uint32_t node, struct err_text *why)
+static void begin_transfer(const struct member *leader, uint32_t node, struct err_text *why)
 {
-    struct bytes answer = {0};
     int status = member_ask(leader->key, leader->address, MESSAGE(meta_transfer, .node = node),
-                            MEMBER_ASK_MS, MSG_done_r, &answer, why);
-    bytes_release(&answer);
-    return status;
+                            MEMBER_ASK_MS, MSG_done_r, scratch_bytes(), why);
+    if (status == -ERR_REFUSED || status == -ERR_NO_ENTRY || status == -ERR_NOT_SUPPORTED)
+        die_saying(status, "m%u cannot become the leader: %s", node, why->text);
 }
 
 /* The leader gives a transfer up after an election timeout; it is asked again until the time is
  * over. */
-static int transfer(const struct members *all, const struct member *to, unsigned wait_s)
+static void transfer(const struct member *leader, const struct member *to, unsigned wait_s)
 {
     struct err_text why = {""};
-    char took[TEXT_SIZE];
-    uint64_t begun = loop_now_ms(), end = begun + wait_s * 1000ull, again = 0;
-    while (loop_now_ms() < end) {
-        int status = 0;
-        if (loop_now_ms() >= again) {
-            status = begin_transfer(all->leader, to->node, &why);
-            again = loop_now_ms() + 2000;
+    uint64_t begun_ms = loop_now_ms(), end_ms = begun_ms + wait_s * 1000ull, again_ms = 0;
+    while (loop_now_ms() < end_ms) {
+        if (loop_now_ms() >= again_ms) {
+            begin_transfer(leader, to->node, &why);
+            again_ms = loop_now_ms() + TRANSFER_AGAIN_MS;
         }
-        if (status == -ERR_REFUSED || status == -ERR_NO_ENTRY || status == -ERR_NOT_SUPPORTED)
-            return complain_text((enum exit_code)exit_of(status),
-                                 "m%u cannot become the leader: %s", to->node, why.text);
         if (leads_now(to)) {
             (void)printf("m%u is now the leader (took %s)\n", to->node,
-                         text_duration(loop_now_ms() - begun, took));
-            return EXIT_GOOD;
+                         fmt_duration(loop_now_ms() - begun_ms));
+            return;
         }
         (void)usleep(POLL_US);
     }
-    return complain_text(EXIT_NO_LEADER,
-                         "m%u did not become the leader within %u s%s%s\n"
-                         "  check whether it lags far behind: cairn meta ls",
-                         to->node, wait_s, why.text[0] ? ": " : "", why.text);
+    die(EXIT_NO_LEADER,
+        "m%u did not become the leader within %u s%s%s\n"
+        "  check whether it lags far behind: cairn meta ls",
+        to->node, wait_s, why.text[0] ? ": " : "", why.text);
 }
 
 static int run_meta_transfer(const struct arguments *a)
 {
-    struct members all;
-    struct err_text why = {""};
-    unsigned wait_s;
-    if (option_number(a, "timeout", TRANSFER_WAIT_S, 1, 3600, &wait_s, &why) != 0)
-        return complain_text(EXIT_USAGE, "%s", why.text);
-    int code = members_of(a, &all);
-    if (code != EXIT_GOOD)
-        return code;
-    const struct member *to = members_find(&all, a->words[0]);
-    if (!to)
-        code = complain_text(EXIT_NOT_FOUND,
-                             "there is no metaserver named '%.40s'\n"
-                             "  try: cairn meta ls",
-                             a->words[0]);
-    else if (!all.leader)
-        code = complain_text(EXIT_NO_LEADER, "there is no leader\n  try: cairn meta ls");
-    else if (to == all.leader)
+    unsigned wait_s = option_number_or_die(a, "timeout", TRANSFER_WAIT_S, 1, 3600);
+    const struct members *all = command_members(a);
+    const struct member *to = member_named(all, a->words[0]);
+    if (!all->leader)
+        die(EXIT_NO_LEADER, "there is no leader\n  try: cairn meta ls");
+    if (to == all->leader)
         (void)printf("m%u is already the leader\n", to->node);
     else
-        code = transfer(&all, to, wait_s);
-    members_release(&all);
-    return code;
+        transfer(all->leader, to, wait_s);
+    return EXIT_GOOD;
 }
 
 const struct command command_meta_transfer = {

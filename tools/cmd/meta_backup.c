@@ -1,4 +1,5 @@
-/* cairn meta backup: a checkpoint of the leader, as a file in a directory of this machine. */
+/* cairn meta backup: copies a checkpoint of the leader into a directory of this machine, verifies
+ * the copy, records it for cairn health, and removes older backups. */
 #include "config.h"
 #include <dirent.h>
 #include <errno.h>
@@ -13,9 +14,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "admin/text/text.h"
-#include "admin/requests/admin.h"
-#include "admin/requests/member.h"
+#include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
 
 #include "common/base/banned.h"
@@ -39,7 +38,8 @@ struct backup {
     char name[96]; /* cairn-CLUSTER-DATE-INDEX.backup: the names of one cluster sort by time */
 };
 
-static int failed(const struct backup *b, const char *what, struct err_text *why)
+/* Describes errno in `why`, and returns its error. */
+static int dir_error(const struct backup *b, const char *what, struct err_text *why)
 {
     return err_set((enum err) - err_from_errno(errno), why, "cannot %s in %.160s: %s", what, b->dir,
                    strerror(errno));
@@ -49,36 +49,32 @@ static int failed(const struct backup *b, const char *what, struct err_text *why
 
 static int ask_checkpoint(struct backup *b, struct err_text *why)
 {
-    struct bytes answer = {0};
+    struct bytes *answer = scratch_bytes();
     int status = member_ask(b->leader->key, b->leader->address, MESSAGE(meta_checkpoint),
-                            LEADER_WAIT_MS, MSG_meta_checkpoint_r, &answer, why);
-    if (status == 0)
-        status = decode_meta_checkpoint_r(bytes_slice(&answer), &b->checkpoint);
-    bytes_release(&answer);
-    return status;
+                            LEADER_WAIT_MS, MSG_meta_checkpoint_r, answer, why);
+    return status ? status : decode_meta_checkpoint_r(bytes_slice(answer), &b->checkpoint);
 }
 
 /* The leader verifies its file before the first piece, and each piece has a CRC. */
-static int fetch(struct backup *b, int fd, uint32_t *ret_crc, struct err_text *why)
+static int download(struct backup *b, int fd, uint32_t *ret_crc, struct err_text *why)
 {
     struct msg_snapshot_fetch wanted = {
         .index = b->checkpoint.index, .term = b->checkpoint.term, .length = PIECE_SIZE};
-    struct bytes piece = {0};
+    struct bytes *piece = scratch_bytes();
     uint32_t crc = 0;
-    int status = 0;
     do {
-        status = member_fetch_piece(b->leader, &wanted, LEADER_WAIT_MS, &piece,
-                                    &b->checkpoint.bytes, why);
+        int status = member_fetch_piece(b->leader, &wanted, LEADER_WAIT_MS, piece,
+                                        &b->checkpoint.bytes, why);
+        if (status != 0)
+            return status;
         errno = ENOSPC; /* of a short write */
-        if (status == 0 && write(fd, piece.data, piece.size) != (ssize_t)piece.size)
-            status = failed(b, "write", why);
-        if (status == 0)
-            crc = checksum_crc32(crc, piece.data, piece.size);
-        wanted.offset += piece.size;
-    } while (status == 0 && wanted.offset < b->checkpoint.bytes);
-    bytes_release(&piece);
+        if (write(fd, piece->data, piece->size) != (ssize_t)piece->size)
+            return dir_error(b, "write", why);
+        crc = checksum_crc32(crc, piece->data, piece->size);
+        wanted.offset += piece->size;
+    } while (wanted.offset < b->checkpoint.bytes);
     *ret_crc = crc;
-    return status;
+    return 0;
 }
 
 /* From the disk, not from the page cache. */
@@ -89,12 +85,12 @@ static int read_back(const struct backup *b, int fd, uint32_t wanted_crc, struct
     off_t at = 0;
     ssize_t size;
     if (fsync(fd) != 0)
-        return failed(b, "write", why);
+        return dir_error(b, "write", why);
     (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
     for (; (size = pread(fd, piece, sizeof piece, at)) > 0; at += size)
         crc = checksum_crc32(crc, piece, (size_t)size);
     if (size < 0)
-        return failed(b, "read", why);
+        return dir_error(b, "read", why);
     if (crc != wanted_crc || (uint64_t)at != b->checkpoint.bytes)
         return err_set(
             ERR_CORRUPT, why,
@@ -115,6 +111,7 @@ static void choose_name(struct backup *b)
                    (unsigned long long)b->checkpoint.index);
 }
 
+/* The file gets its name only after it has been verified. After an error, it is removed. */
 static int save(struct backup *b, struct err_text *why)
 {
     uint32_t crc = 0;
@@ -125,14 +122,14 @@ static int save(struct backup *b, struct err_text *why)
     (void)unlinkat(b->dir_fd, FRESH_NAME, 0); /* of a run that was killed */
     int fd = openat(b->dir_fd, FRESH_NAME, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0)
-        return failed(b, "write", why);
-    status = fetch(b, fd, &crc, why);
+        return dir_error(b, "write", why);
+    status = download(b, fd, &crc, why);
     if (status == 0)
         status = read_back(b, fd, crc, why);
     (void)close(fd);
     if (status == 0 &&
         (renameat(b->dir_fd, FRESH_NAME, b->dir_fd, b->name) != 0 || fsync(b->dir_fd) != 0))
-        status = failed(b, "write", why);
+        status = dir_error(b, "write", why);
     if (status != 0)
         (void)unlinkat(b->dir_fd, FRESH_NAME, 0);
     return status;
@@ -173,11 +170,11 @@ static int remove_older(const struct backup *b, unsigned keep, struct err_text *
     int count = scandir(b->dir, &names, NULL, by_index), status = 0;
     unsigned kept = 1;
     if (count < 0)
-        return failed(b, "list the backups", why);
+        return dir_error(b, "list the backups", why);
     while (count-- > 0) {
         const char *name = names[count]->d_name;
         if (is_superseded(b, name) && ++kept > keep && unlinkat(b->dir_fd, name, 0) != 0)
-            status = failed(b, "remove an old backup", why);
+            status = dir_error(b, "remove an old backup", why);
         free(names[count]);
     }
     free(names);
@@ -185,29 +182,27 @@ static int remove_older(const struct backup *b, unsigned keep, struct err_text *
 }
 
 /* While a restore is not finished, the operator may want another of the old backups. */
-static int finish(const struct backup *b, const char *cluster, unsigned keep)
+static void record_and_prune(const struct backup *b, const char *cluster, unsigned keep)
 {
-    struct blocking_client *client;
-    struct bytes bytes = {0};
+    struct blocking_client *client = open_admin(cluster);
     struct msg_status_r s;
     struct err_text why = {""};
-    int code = connect_admin(cluster, &client);
-    if (code != EXIT_GOOD)
-        return code;
     int status = admin_note(client, NOTE_BACKUP, b->checkpoint.index, 0, &why);
     if (status == 0)
-        status = status_fetch(client, &bytes, &s, &why);
+        status = status_fetch(client, scratch_bytes(), &s, &why);
     if (status == 0 && keep > 0 && !s.holds_deletes)
         status = remove_older(b, keep, &why);
-    bytes_release(&bytes);
-    (void)blocking_stop(client);
-    return status == 0
-               ? EXIT_GOOD
-               : complain_text(EXIT_PARTIAL, "the backup is valid, but a later step failed: %s",
-                               why.text);
+    if (status != 0)
+        die(EXIT_PARTIAL, "the backup is valid, but a later step failed: %s", why.text);
 }
 
 /* ---- the command ---- */
+
+static void die_if_no_backup(int status, const struct err_text *why)
+{
+    if (status != 0)
+        die_saying(status, "no backup was made: %s", why->text);
+}
 
 static bool is_in_cluster(const char *dir, const struct key *key)
 {
@@ -232,69 +227,44 @@ static int open_dir(struct backup *b, struct err_text *why)
                        "directory on another disk",
                        b->dir);
     if (mkdir(b->dir, 0700) != 0 && errno != EEXIST)
-        return failed(b, "create a directory", why);
+        return dir_error(b, "create a directory", why);
     b->dir_fd = open(b->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     /* Two runs would write one temporary file. */
-    return b->dir_fd >= 0 && flock(b->dir_fd, LOCK_EX) == 0 ? 0 : failed(b, "write", why);
+    return b->dir_fd >= 0 && flock(b->dir_fd, LOCK_EX) == 0 ? 0 : dir_error(b, "write", why);
 }
 
 /* A backup of a rolled-back state would be the newest, and lack the newest files. */
-static int check_history(const char *cluster)
+static void check_history(const char *cluster)
 {
-    struct blocking_client *client;
-    struct bytes bytes = {0};
     struct msg_status_r s;
     struct err_text why = {""};
-    int code = connect_admin(cluster, &client);
-    if (code != EXIT_GOOD)
-        return code;
-    int status = status_fetch(client, &bytes, &s, &why);
-    if (status == 0 && s.is_rolled_back && s.holds_deletes)
-        status = err_set(ERR_REFUSED, &why,
-                         "the metaservers were rolled back to an older state; for advice, run: "
-                         "cairn health");
-    bytes_release(&bytes);
-    (void)blocking_stop(client);
-    return status == 0
-               ? EXIT_GOOD
-               : complain_text((enum exit_code)exit_of(status), "no backup was made: %s", why.text);
+    size_t mark = scratch_mark();
+    die_if_no_backup(status_fetch(open_admin(cluster), scratch_bytes(), &s, &why), &why);
+    if (s.is_rolled_back && s.holds_deletes)
+        die(EXIT_REFUSED, "no backup was made: the metaservers were rolled back to an older state; "
+                          "for advice, run: cairn health");
+    scratch_release_to(mark); /* the download may take long */
 }
 
 static int run_meta_backup(const struct arguments *a)
 {
-    char cluster[CLUSTER_TEXT_MAX], size[TEXT_SIZE];
-    struct members all;
     struct err_text why = {""};
     unsigned keep = 0; /* all */
-    if (option_given(a, "keep") && option_number(a, "keep", 0, 1, KEEP_MAX, &keep, &why) != 0)
-        return complain_text(EXIT_USAGE, "%s", why.text);
-    int code = cluster_of(a, cluster);
-    if (code == EXIT_GOOD)
-        code = members_with_leader(a, &all);
-    if (code != EXIT_GOOD)
-        return code;
-    code = key_is_server(&all.key) ? check_history(cluster) : EXIT_GOOD;
-    if (code != EXIT_GOOD) {
-        members_release(&all);
-        return code;
-    }
-    struct backup b = {.dir = a->words[0], .dir_fd = -1, .leader = all.leader};
-    int status =
-        key_is_server(&all.key)
-            ? open_dir(&b, &why)
-            : err_set(ERR_REFUSED, &why, "this host is a client; run the command on a server");
-    if (status == 0)
-        status = save(&b, &why);
-    if (status == 0) {
-        (void)printf("%s/%s  %s\n", b.dir, b.name, text_bytes(b.checkpoint.bytes, size));
-        code = finish(&b, cluster, keep);
-    } else {
-        code = complain_text((enum exit_code)exit_of(status), "no backup was made: %s", why.text);
-    }
-    if (b.dir_fd >= 0)
-        (void)close(b.dir_fd);
-    members_release(&all);
-    return code;
+    if (option_given(a, "keep"))
+        keep = option_number_or_die(a, "keep", 0, 1, KEEP_MAX);
+    const char *cluster = command_cluster(a);
+    const struct members *all = command_members_with_leader(a);
+    if (!key_is_server(&all->key))
+        die(EXIT_REFUSED, "no backup was made: this host is a client; run the command on a server");
+    check_history(cluster);
+
+    struct backup b = {.dir = a->words[0], .leader = all->leader};
+    die_if_no_backup(open_dir(&b, &why), &why);
+    die_if_no_backup(save(&b, &why), &why);
+    (void)printf("%s/%s  %s\n", b.dir, b.name, fmt_bytes(b.checkpoint.bytes));
+    record_and_prune(&b, cluster, keep);
+    (void)close(b.dir_fd);
+    return EXIT_GOOD;
 }
 
 const struct command command_meta_backup = {

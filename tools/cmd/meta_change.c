@@ -1,12 +1,9 @@
 /* cairn meta add, remove: their arguments. admin/requests/meta_change.h does the work. */
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "admin/text/text.h"
-#include "admin/requests/connect.h"
-#include "admin/requests/member.h"
 #include "admin/requests/meta_change.h"
+#include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
 
 enum {
@@ -28,20 +25,13 @@ static bool parse_member(const char *word, uint32_t *ret_node, const char **ret_
 
 static int run_meta_add(const struct arguments *a)
 {
-    char cluster[CLUSTER_TEXT_MAX];
-    struct err_text why = {""};
+    unsigned wait_s = option_number_or_die(a, "timeout", ADD_WAIT_S, 1, 86400);
     const char *address;
     uint32_t node;
-    unsigned wait_s;
-    if (option_number(a, "timeout", ADD_WAIT_S, 1, 86400, &wait_s, &why) != 0)
-        return complain_text(EXIT_USAGE, "%s", why.text);
     if (!parse_member(a->words[0], &node, &address) || !strchr(address, ':'))
-        return complain_text(EXIT_USAGE,
-                             "'%.60s' is not NUMBER=host:port\n  try: cairn meta add "
-                             "4=10.0.0.4:7001",
-                             a->words[0]);
-    int code = cluster_of(a, cluster);
-    return code == EXIT_GOOD ? meta_add(cluster, node, address, wait_s, KEPT_BY_OPERATOR) : code;
+        die(EXIT_USAGE, "'%.60s' is not NUMBER=host:port\n  try: cairn meta add 4=10.0.0.4:7001",
+            a->words[0]);
+    return meta_add(command_cluster(a), node, address, wait_s, KEPT_BY_OPERATOR);
 }
 
 const struct command command_meta_add = {
@@ -58,20 +48,13 @@ const struct command command_meta_add = {
 
 static int run_meta_remove(const struct arguments *a)
 {
-    char cluster[CLUSTER_TEXT_MAX];
-    struct err_text why = {""};
-    const char *rest;
+    unsigned wait_s = option_number_or_die(a, "timeout", REMOVE_WAIT_S, 1, 3600);
+    const char *address;
     uint32_t node;
-    unsigned wait_s;
-    if (option_number(a, "timeout", REMOVE_WAIT_S, 1, 3600, &wait_s, &why) != 0)
-        return complain_text(EXIT_USAGE, "%s", why.text);
-    if (!parse_member(a->words[0], &node, &rest) || *rest)
-        return complain_text(EXIT_USAGE,
-                             "'%.60s' is not the name of a metaserver\n"
-                             "  try: cairn meta remove m2",
-                             a->words[0]);
-    int code = cluster_of(a, cluster);
-    return code == EXIT_GOOD ? meta_remove(cluster, node, 0, wait_s, KEPT_BY_OPERATOR) : code;
+    if (!parse_member(a->words[0], &node, &address) || *address)
+        die(EXIT_USAGE, "'%.60s' is not the name of a metaserver\n  try: cairn meta remove m2",
+            a->words[0]);
+    return meta_remove(command_cluster(a), node, 0, wait_s, KEPT_BY_OPERATOR);
 }
 
 const struct command command_meta_remove = {
