@@ -3,16 +3,14 @@
  * The metaservers go first. Without their quorum the shard table cannot change, so no replica falls
  * out of sync, and no write is acknowledged that a replica lacks. */
 #include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
+#include "admin/report/sessions.h"
 #include "common/base/conf.h"
 #include "common/base/level.h"
+#include "tools/cli/ask.h"
 #include "tools/cli/confirm.h"
-#include "admin/requests/admin.h"
-#include "admin/requests/member.h"
 #include "tools/cmd/commands.h"
-#include "admin/report/sessions.h"
 
 #include "common/base/banned.h"
 
@@ -43,46 +41,40 @@ static void print_mounts(struct slice sessions)
 /* Waits until no mount is left, but at most `wait_ms`. Prints those that remain. */
 static int await_unmounts(struct blocking_client *client, uint64_t wait_ms, struct err_text *why)
 {
-    struct bytes bytes = {0};
+    struct bytes *bytes = scratch_bytes();
     struct msg_session_list_r list;
     uint64_t begun_ms = loop_now_ms();
     int status;
-    while ((status = admin_sessions(client, &bytes, &list, why)) == 0 &&
+    while ((status = admin_sessions(client, bytes, &list, why)) == 0 &&
            count_mounts(list.sessions.raw) > 0 && loop_now_ms() - begun_ms < wait_ms)
         (void)usleep(POLL_MS * 1000);
     if (status == 0)
         print_mounts(list.sessions.raw);
-    bytes_release(&bytes);
     return status;
 }
 
-/* Fetches the status into `bytes`, tells what the stop will cost, and asks. */
-static int prepare(const struct arguments *a, struct bytes *bytes, struct msg_status_r *ret_status)
+/* Fetches the status, tells what the stop will cost, and asks for confirmation. */
+static void confirm_stop(const struct arguments *a, struct msg_status_r *ret_status)
 {
-    char cluster[CLUSTER_TEXT_MAX];
     struct blocking_client *client;
     struct err_text why = {""};
     uint64_t wait_ms = 0;
     if (option_given(a, "wait") && conf_parse_time(option_text(a, "wait"), &wait_ms, &why) != 0)
-        return complain_text(EXIT_USAGE, "--wait: %s\n  try: --wait 2m", why.text);
-    int code = cluster_of(a, cluster);
-    if (code == EXIT_GOOD)
-        code = connect_admin(cluster, &client);
-    if (code != EXIT_GOOD)
-        return code;
+        die(EXIT_USAGE, "--wait: %s\n  try: --wait 2m", why.text);
+    exit_if_failed(connect_admin(command_cluster(a), &client));
     int status = await_unmounts(client, wait_ms, &why);
     if (status == 0)
-        status = status_fetch(client, bytes, ret_status, &why);
-    (void)blocking_stop(client);
+        status = status_fetch(client, scratch_bytes(), ret_status, &why);
+    (void)blocking_stop(client); /* before its metaservers stop */
 
     if (status != 0)
-        return complain(status, "cannot get the status of the cluster (%s)", why.text);
+        die_of(status, "cannot get the status of the cluster (%s)", why.text);
     if (ret_status->level < LEVEL_STOPS)
-        return complain_text(EXIT_REFUSED, "refused: run cairn upgrade finish first");
+        die(EXIT_REFUSED, "refused: run cairn upgrade finish first");
     if (ret_status->shards_under + ret_status->shards_last_copy > 0)
         (void)puts("Some data is degraded. It will be available only when a server with a current "
                    "replica has returned.");
-    return confirm_or_refuse(option_given(a, "yes"), "Stop all servers of the cluster?");
+    exit_if_failed(confirm_or_refuse(option_given(a, "yes"), "Stop all servers of the cluster?"));
 }
 
 /* A daemon may close the connection before its reply has left. */
@@ -131,28 +123,21 @@ static bool has_host(const struct bytes *hosts, struct slice host)
     return false;
 }
 
-static const char *address_of(const struct rec_target_status *t, char ret[CLIENT_ADDRESS_SIZE])
-{
-    (void)snprintf(ret, CLIENT_ADDRESS_SIZE, "%.*s", (int)t->address.size,
-                   (const char *)t->address.data);
-    return ret;
-}
-
 /* Each disk is asked, because a host may have several chunkservers. One that cannot be reached was
  * down, or has stopped with an earlier disk of its host. Returns how many may still be served. */
 static unsigned stop_chunkservers(const struct key *key, const struct msg_status_r *s)
 {
-    char address[CLIENT_ADDRESS_SIZE], name[TARGET_NAME_MAX];
+    char name[TARGET_NAME_MAX];
     struct err_text why = {""};
-    struct bytes stopped = {0};
+    struct bytes *stopped_hosts = scratch_bytes();
     struct rec_target_status t;
     unsigned running = 0;
     for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);)
-        if (stop_one(key, address_of(&t, address), ROLE_CHUNK, &why) == 0)
-            put_str(&stopped, t.host);
+        if (stop_one(key, fmt_slice(t.address), ROLE_CHUNK, &why) == 0)
+            put_str(stopped_hosts, t.host);
     for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);) {
-        int status = has_host(&stopped, t.host)
-                         ? await_silence(key, address_of(&t, address), ROLE_CHUNK, &why)
+        int status = has_host(stopped_hosts, t.host)
+                         ? await_silence(key, fmt_slice(t.address), ROLE_CHUNK, &why)
                          : err_set(ERR_UNREACHABLE, &why, "it does not answer");
         if (status != 0 && t.state == TARGET_UP) {
             (void)complain_text(EXIT_PARTIAL, "%s was not stopped: %s",
@@ -160,49 +145,32 @@ static unsigned stop_chunkservers(const struct key *key, const struct msg_status
             running++;
         }
     }
-    bytes_release(&stopped);
     return running;
 }
 
-static int stop_all(const struct members *all, const struct msg_status_r *s)
+static int run_cluster_stop(const struct arguments *a)
 {
+    const struct members *all = command_members_with_leader(a);
+    struct msg_status_r s;
+    if (!key_is_server(&all->key))
+        die(EXIT_NOT_ALLOWED, "this command needs the cluster key; run it on a server");
+    confirm_stop(a, &s);
+
     unsigned voters = 0, metas_running = stop_metaservers(all);
     for (unsigned i = 0; i < all->count; i++)
         voters += all->items[i].is_voter;
     if (metas_running > voters / 2)
-        return complain_text(EXIT_REFUSED,
-                             "the metaservers may still have a quorum, so no chunkserver was "
-                             "stopped\n  stop cairn-metaserver on these servers, and then "
-                             "cairn-chunkserver on all");
-    if (stop_chunkservers(&all->key, s) + metas_running > 0)
-        return complain_text(EXIT_PARTIAL, "the cluster has stopped serving, but some daemons may "
-                                           "still run; you can shut their machines down in any "
-                                           "order");
+        die(EXIT_REFUSED,
+            "the metaservers may still have a quorum, so no chunkserver was stopped\n"
+            "  stop cairn-metaserver on these servers, and then cairn-chunkserver on all");
+    if (stop_chunkservers(&all->key, &s) + metas_running > 0)
+        die(EXIT_PARTIAL, "the cluster has stopped serving, but some daemons may still run; "
+                          "you can shut their machines down in any order");
     (void)puts("The cluster has stopped serving. Shut the machines down in any order. Do not just "
                "cut their power, because they may still be flushing.\n"
                "The daemons start at the next boot, or with: systemctl start cairn-metaserver "
                "cairn-chunkserver");
     return EXIT_GOOD;
-}
-
-static int run_cluster_stop(const struct arguments *a)
-{
-    struct bytes bytes = {0};
-    struct msg_status_r s;
-    struct members all;
-    int code = members_with_leader(a, &all);
-    if (code != EXIT_GOOD)
-        return code;
-    if (!key_is_server(&all.key))
-        code = complain_text(EXIT_NOT_ALLOWED,
-                             "this command needs the cluster key; run it on a server");
-    if (code == EXIT_GOOD)
-        code = prepare(a, &bytes, &s);
-    if (code == EXIT_GOOD)
-        code = stop_all(&all, &s);
-    bytes_release(&bytes);
-    members_release(&all);
-    return code;
 }
 
 const struct command command_cluster_stop = {

@@ -1,25 +1,24 @@
-/* cairn server drain, target drain: the plan, the start, and following it to its end. */
+/* cairn server drain, disk drain: show the plan of a drain, start it, and follow it to its end. If
+ * the drain is running already, they report that job, and can change its limit. */
 #include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
-#include "tools/cli/confirm.h"
-#include "admin/text/json.h"
-#include "admin/requests/admin.h"
-#include "tools/cmd/commands.h"
 #include "admin/report/job_text.h"
 #include "admin/report/job_wait.h"
+#include "admin/text/json.h"
+#include "tools/cli/ask.h"
+#include "tools/cli/confirm.h"
+#include "tools/cmd/commands.h"
 
 struct drain {
     const struct arguments *a;
     struct blocking_client *client;
-    struct bytes status_bytes, plan_bytes;
-    struct msg_status_r status;
+    const struct msg_status_r *status;
     struct target_set set;
     struct msg_job_plan_r plan;
     struct drain_found running; /* a job that drains them already */
-    uint64_t rate;
-    bool json, has_rate, is_exact;
+    uint64_t rate;              /* bytes a second; 0 = no limit */
+    bool is_exact;              /* the words name disks, not servers */
 };
 
 /* The name of a server's first disk is the server's, too. */
@@ -28,109 +27,88 @@ static const char *noun(const struct drain *d)
     return d->is_exact ? "disk" : "server";
 }
 
-static int read_options(struct drain *d)
+static __attribute__((noreturn)) void die_undrained(const struct drain *d, int status,
+                                                    const struct err_text *why)
 {
-    struct err_text why = {""};
-    const char *rate = option_text(d->a, "bwlimit");
-    d->json = d->a->is_json;
-    d->has_rate = rate != NULL;
-    if (rate && rate_parse(rate, &d->rate, &why) != 0)
-        return complain_text(EXIT_USAGE, "--bwlimit: %s", why.text);
-    return EXIT_GOOD;
+    die_saying(status, "%s cannot be drained: %s%s", d->set.text, why->text,
+               may_come_back(status) ? "\n  try again in a few seconds" : "");
 }
 
-static int choose(struct drain *d)
+/* Finds the targets that the words name, and the job that drains them, if there is one. */
+static void find_targets(struct drain *d)
 {
     struct err_text why = {""};
-    int status = status_fetch(d->client, &d->status_bytes, &d->status, &why);
+    int status =
+        targets_choose(d->status, d->a->words, d->a->word_count, d->is_exact, &d->set, &why);
     if (status != 0)
-        return complain(status, "cannot get the cluster status (%s)", why.text);
-    status = targets_choose(&d->status, d->a->words, d->a->word_count, d->is_exact, &d->set, &why);
+        die_saying(status, "%s\n  try: cairn %s ls", why.text, noun(d));
+    status = admin_drain_of(d->client, d->status, &d->set, d->is_exact ? DRAIN_SAME : DRAIN_SERVER,
+                            &d->running, &why);
     if (status != 0)
-        return complain_text((enum exit_code)exit_of(status), "%s\n  try: cairn %s ls", why.text,
-                             noun(d));
-    return EXIT_GOOD;
+        die_of(status, "cannot list the jobs (%s)", why.text);
 }
 
-static int find_running(struct drain *d)
+static void show_plan(struct drain *d)
 {
     struct err_text why = {""};
-    int status = admin_drain_of(d->client, &d->status, &d->set,
-                                d->is_exact ? DRAIN_SAME : DRAIN_SERVER, &d->running, &why);
-    return status == 0 ? EXIT_GOOD : complain(status, "cannot list the jobs (%s)", why.text);
-}
-
-static int show_plan(struct drain *d)
-{
-    struct err_text why = {""};
-    int status = admin_plan(d->client, &d->set, &d->plan_bytes, &d->plan, &why);
+    int status = admin_plan(d->client, &d->set, scratch_bytes(), &d->plan, &why);
     if (status != 0)
-        return complain_text((enum exit_code)exit_of(status), "%s cannot be drained: %s%s",
-                             d->set.text, why.text,
-                             may_come_back(status) ? "\n  try again in a few seconds" : "");
-    if (d->json)
-        json_print_line(plan_json(&d->status, &d->set, &d->plan));
+        die_undrained(d, status, &why);
+    if (d->a->is_json)
+        json_print_line(plan_json(d->status, &d->set, &d->plan));
     else
-        plan_print(stdout, &d->status, &d->set, &d->plan);
+        plan_print(stdout, d->status, &d->set, &d->plan);
     (void)fflush(stdout);
-    return EXIT_GOOD;
 }
 
 /* Refuses a bad plan. At a terminal, asks the operator to confirm a good one. */
-static int decide(struct drain *d)
+static void confirm_plan(const struct drain *d)
 {
-    bool is_forced = option_given(d->a, "accept-degraded");
-    if (!d->plan.is_good && !is_forced)
-        return complain_text(
-            EXIT_REFUSED,
+    if (!d->plan.is_good && !option_given(d->a, "accept-degraded"))
+        die(EXIT_REFUSED,
             "refused: %s cannot be drained in the current state of the cluster\n"
             "  fix the failed checks, or add --accept-degraded to start anyway (data that cannot "
             "be moved stays in place and is reported as blocked)",
             d->set.text);
     bool asks = d->plan.slots > 0 && !option_given(d->a, "yes") && isatty(STDIN_FILENO);
     if (asks && !confirm_on_terminal("Start the drain?"))
-        return complain_text(EXIT_REFUSED, "nothing was changed: not confirmed");
-    return EXIT_GOOD;
+        die(EXIT_REFUSED, "nothing was changed: not confirmed");
 }
 
-/* Refused although the plan is good: another job is in the way, or something changed since. */
-static int not_started(struct drain *d, int status, const struct err_text *said)
+/* Returns the new job. The leader may refuse although the plan is good: another job is in the way,
+ * or something has changed since. */
+static uint32_t start_job(const struct drain *d)
 {
     char name[JOB_NAME_MAX];
     struct err_text why = {""};
     struct drain_found other = {0};
+    uint32_t job = 0;
+    int status = admin_drain_start(d->client, &d->set, d->rate,
+                                   option_given(d->a, "accept-degraded"), &job, &why);
+    if (status == 0)
+        return job;
     if (status == -ERR_REFUSED)
-        (void)admin_drain_of(d->client, &d->status, &d->set, DRAIN_ANY, &other, &why);
+        (void)admin_drain_of(d->client, d->status, &d->set, DRAIN_ANY, &other,
+                             &(struct err_text){""});
     if (other.job)
-        return complain_text(
-            EXIT_REFUSED,
+        die(EXIT_REFUSED,
             "refused: job %s is already draining part of %s\n"
             "  specify the same %ss as that job, or cancel it first: cairn job cancel %s",
             job_name(JOB_DRAIN, other.job, name), d->set.text, noun(d), name);
     if (status == -ERR_LIMIT)
-        return complain_text(EXIT_REFUSED,
-                             "refused: too many jobs are running\n"
-                             "  try: cairn job ls     (one drain can include several servers)");
-    return complain_text((enum exit_code)exit_of(status), "%s cannot be drained: %s%s", d->set.text,
-                         said->text, may_come_back(status) ? "\n  try again in a few seconds" : "");
-}
-
-static int start(struct drain *d, uint32_t *ret_job)
-{
-    struct err_text why = {""};
-    int status = admin_drain_start(d->client, &d->set, d->rate,
-                                   option_given(d->a, "accept-degraded"), ret_job, &why);
-    return status == 0 ? EXIT_GOOD : not_started(d, status, &why);
+        die(EXIT_REFUSED, "refused: too many jobs are running\n"
+                          "  try: cairn job ls     (one drain can include several servers)");
+    die_undrained(d, status, &why);
 }
 
 /* Sets the rate limit of a running job. */
-static int set_rate(struct drain *d, uint32_t job)
+static void set_rate(const struct drain *d, uint32_t job)
 {
     struct err_text why = {""};
     int status = admin_do(
         d->client, MESSAGE(job_set, .job = job, .action = JOB_RATE, .rate_max = d->rate), &why);
-    return status == 0 ? EXIT_GOOD
-                       : complain_text((enum exit_code)exit_of(status), "--bwlimit: %s", why.text);
+    if (status != 0)
+        die_saying(status, "--bwlimit: %s", why.text);
 }
 
 /* Prints whether the existing job is paused, or lacks some of the disks. */
@@ -150,21 +128,20 @@ static void say_running(const struct drain *d, FILE *out, const char *name)
 
 static void say_started(const struct drain *d, uint32_t job)
 {
-    char name[JOB_NAME_MAX], rate[TEXT_SIZE];
+    char name[JOB_NAME_MAX];
     bool is_new = d->running.job == 0;
     (void)job_name(JOB_DRAIN, job, name);
-    if (d->json) {
+    if (d->a->is_json) {
         json_print_line(json_pack("{s:s s:s s:b}", "event", "started", "job", name, "new", is_new));
         (void)fflush(stdout);
         return;
     }
     FILE *out = option_given(d->a, "wait") ? stderr : stdout;
-    (void)fprintf(out, "draining %s   job %s%s", d->set.text, name,
-                  is_new                 ? ""
-                  : d->running.is_paused ? " (paused)"
-                                         : " (already running)");
-    if (d->has_rate && d->rate > 0)
-        (void)fprintf(out, "   limit %s/s", text_bytes(d->rate, rate));
+    (void)fprintf(out, "draining %s   job %s", d->set.text, name);
+    if (!is_new)
+        (void)fputs(d->running.is_paused ? " (paused)" : " (already running)", out);
+    if (d->rate > 0)
+        (void)fprintf(out, "   limit %s/s", fmt_bytes(d->rate));
     (void)fprintf(out, "\n");
     if (!is_new)
         say_running(d, out, name);
@@ -175,57 +152,40 @@ static void say_started(const struct drain *d, uint32_t job)
                       noun(d), d->set.text, name);
 }
 
-static int go_on(struct drain *d)
+static int drain(const struct arguments *a, bool is_exact)
 {
-    int code = choose(d);
-    if (code == EXIT_GOOD)
-        code = find_running(d);
-    uint32_t job = d->running.job;
-    bool is_new = job == 0, is_dry = option_given(d->a, "dry-run");
-    if (code == EXIT_GOOD && (is_new || is_dry))
-        code = show_plan(d);
-    if (code != EXIT_GOOD)
-        return code;
-    if (is_dry)
-        return d->plan.is_good ? EXIT_GOOD : EXIT_REFUSED;
-    if (is_new) {
-        code = decide(d);
-        if (code == EXIT_GOOD)
-            code = start(d, &job);
-    } else if (d->has_rate) {
-        code = set_rate(d, job);
+    struct drain d = {.a = a, .is_exact = is_exact};
+    struct err_text why = {""};
+    const char *rate = option_text(a, "bwlimit");
+    if (rate && rate_parse(rate, &d.rate, &why) != 0)
+        die(EXIT_USAGE, "--bwlimit: %s", why.text);
+    d.client = command_admin(a);
+    d.status = status_or_die(d.client);
+    find_targets(&d);
+    if (option_given(a, "dry-run")) {
+        show_plan(&d);
+        return d.plan.is_good ? EXIT_GOOD : EXIT_REFUSED;
     }
-    if (code != EXIT_GOOD)
-        return code;
-    say_started(d, job);
-    if (!option_given(d->a, "wait"))
+
+    uint32_t job = d.running.job;
+    if (job == 0) {
+        show_plan(&d);
+        confirm_plan(&d);
+        job = start_job(&d);
+    } else if (rate) {
+        set_rate(&d, job);
+    }
+    say_started(&d, job);
+    if (!option_given(a, "wait"))
         return EXIT_GOOD;
-    struct job_wait wait = {.client = d->client,
-                            .status = &d->status,
-                            .set = &d->set,
-                            .words = {d->a->words, d->a->word_count, d->is_exact},
+    struct job_wait wait = {.client = d.client,
+                            .status = d.status,
+                            .set = &d.set,
+                            .words = {a->words, a->word_count, is_exact},
                             .job = job,
                             .kind = JOB_DRAIN,
-                            .json = d->json};
+                            .json = a->is_json};
     return job_wait(&wait);
-}
-
-static int drain(const struct arguments *a, bool exact)
-{
-    char cluster[CLUSTER_TEXT_MAX];
-    struct drain d = {.a = a, .is_exact = exact};
-    int code = read_options(&d);
-    if (code == EXIT_GOOD)
-        code = cluster_of(a, cluster);
-    if (code == EXIT_GOOD)
-        code = connect_admin(cluster, &d.client);
-    if (code != EXIT_GOOD)
-        return code;
-    code = go_on(&d);
-    bytes_release(&d.status_bytes);
-    bytes_release(&d.plan_bytes);
-    (void)blocking_stop(d.client);
-    return code;
 }
 
 #define DRAIN_OPTIONS(safe)                                                                     \

@@ -1,79 +1,67 @@
-/* cairn job ls, show, set, pause, resume, cancel. */
+/* cairn job ls, show: list the leader's jobs. cairn job set, pause, resume, cancel: change them. */
 #include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
-#include "admin/text/json.h"
-#include "admin/requests/admin.h"
-#include "tools/cmd/commands.h"
 #include "admin/report/job_text.h"
+#include "admin/text/json.h"
+#include "tools/cli/ask.h"
+#include "tools/cmd/commands.h"
 
 enum { BLOCK_COLUMNS = 200 };
 
 struct listing {
     struct blocking_client *client;
-    struct bytes status_bytes, job_bytes;
+    struct bytes *status_bytes, *job_bytes; /* each fetch reuses them */
     struct msg_status_r status;
     struct msg_job_list_r jobs;
 };
 
-static int listing_begin(const struct arguments *a, struct listing *ret)
+static struct listing open_listing(const struct arguments *a)
 {
-    char cluster[CLUSTER_TEXT_MAX];
-    *ret = (struct listing){0};
-    int code = cluster_of(a, cluster);
-    return code == EXIT_GOOD ? connect_admin(cluster, &ret->client) : code;
+    return (struct listing){
+        .client = command_admin(a), .status_bytes = scratch_bytes(), .job_bytes = scratch_bytes()};
 }
 
-static int listing_fetch(struct listing *l)
+/* Prints any error, and returns an exit code: --watch and a list of jobs continue after it. */
+static int fetch_listing(struct listing *l)
 {
     struct err_text why = {""};
-    bytes_clear(&l->status_bytes);
-    int status = status_fetch(l->client, &l->status_bytes, &l->status, &why);
+    bytes_clear(l->status_bytes);
+    int status = status_fetch(l->client, l->status_bytes, &l->status, &why);
     if (status == 0)
-        status = admin_jobs(l->client, &l->job_bytes, &l->jobs, &why);
+        status = admin_jobs(l->client, l->job_bytes, &l->jobs, &why);
     return status == 0 ? EXIT_GOOD : complain(status, "cannot list the jobs (%s)", why.text);
 }
 
-static void listing_end(struct listing *l)
+/* Fetches the jobs, and finds the one that `word` names. Prints any error, and returns an exit
+ * code. */
+static int fetch_job(struct listing *l, const char *word, struct rec_job_info *ret_job)
 {
-    bytes_release(&l->status_bytes);
-    bytes_release(&l->job_bytes);
-    (void)blocking_stop(l->client);
-}
-
-static int no_job(const char *word)
-{
-    return complain_text(EXIT_NOT_FOUND,
-                         "there is no job named '%.40s'\n"
-                         "  try: cairn job ls",
-                         word);
+    int code = fetch_listing(l);
+    if (code == EXIT_GOOD && !job_find(&l->jobs, job_parse(word), ret_job))
+        return complain_text(EXIT_NOT_FOUND, "there is no job named '%.40s'\n  try: cairn job ls",
+                             word);
+    return code;
 }
 
 static int run_job_ls(const struct arguments *a)
 {
-    struct listing l;
-    struct err_text why = {""};
-    unsigned every = 0;
-    bool json = a->is_json;
-    if (option_given(a, "watch") && option_number(a, "watch", 2, 1, 3600, &every, &why) != 0)
-        return complain_text(EXIT_USAGE, "%s", why.text);
-    int code = listing_begin(a, &l);
-    if (code != EXIT_GOOD)
-        return code;
-    do {
-        if (every && isatty(STDOUT_FILENO)) /* clear first, so that an error stays visible */
+    unsigned every_s = option_given(a, "watch") ? option_number_or_die(a, "watch", 2, 1, 3600) : 0;
+    struct listing l = open_listing(a);
+    for (;;) {
+        if (every_s && isatty(STDOUT_FILENO)) /* clear first, so that an error stays visible */
             (void)printf("\033[H\033[2J");
         (void)fflush(stdout);
-        code = listing_fetch(&l);
-        if (code == EXIT_GOOD)
-            json ? json_print(jobs_json(&l.status, &l.jobs)) : jobs_print(&l.status, &l.jobs);
+        int code = fetch_listing(&l);
+        if (code == EXIT_GOOD && a->is_json)
+            json_print(jobs_json(&l.status, &l.jobs));
+        else if (code == EXIT_GOOD)
+            jobs_print(&l.status, &l.jobs);
         (void)fflush(stdout);
-        if (every)
-            (void)sleep(every);
-    } while (every);
-    listing_end(&l);
-    return code;
+        if (every_s == 0)
+            return code;
+        (void)sleep(every_s);
+    }
 }
 
 const struct command command_job_ls = {
@@ -87,14 +75,13 @@ const struct command command_job_ls = {
 
 static void show_job(const struct listing *l, const struct rec_job_info *job, bool only_blocked)
 {
-    char name[JOB_NAME_MAX], what[TARGETS_TEXT_MAX + 16], rate[TEXT_SIZE];
+    char name[JOB_NAME_MAX], what[TARGETS_TEXT_MAX + 16];
     struct progress p = progress_of(job);
     struct job_view v = {&l->status, &l->jobs, job, &p};
     if (!only_blocked) {
-        (void)printf("%s   %s   %s   limit %s%s\n", job_name(job->kind, job->job, name),
+        (void)printf("%s   %s   %s   limit %s\n", job_name(job->kind, job->job, name),
                      job_what(&l->status, job, what), job_state_name(job->state),
-                     job->rate_max ? text_bytes(job->rate_max, rate) : "none",
-                     job->rate_max ? "/s" : "");
+                     job->rate_max ? fmt("%s/s", fmt_bytes(job->rate_max)) : "none");
         (void)progress_block(stdout, &v, BLOCK_COLUMNS);
     }
     blocked_print(stdout, &v);
@@ -104,23 +91,17 @@ static void show_job(const struct listing *l, const struct rec_job_info *job, bo
 
 static int run_job_show(const struct arguments *a)
 {
-    struct listing l;
+    struct listing l = open_listing(a);
     struct rec_job_info job;
-    bool json = a->is_json;
-    uint32_t number = job_parse(a->words[0]);
-    int code = listing_begin(a, &l);
-    if (code != EXIT_GOOD)
-        return code;
-    code = listing_fetch(&l);
-    if (code == EXIT_GOOD && !job_find(&l.jobs, number, &job))
-        code = no_job(a->words[0]);
-    else if (code == EXIT_GOOD && json)
-        json_print(option_given(a, "blocked") ? blocked_json(&l.status, &l.jobs, number)
-                                              : job_json(&l.status, &l.jobs, &job));
-    else if (code == EXIT_GOOD)
-        show_job(&l, &job, option_given(a, "blocked"));
-    listing_end(&l);
-    return code;
+    bool only_blocked = option_given(a, "blocked");
+    exit_if_failed(fetch_job(&l, a->words[0], &job));
+    if (!a->is_json)
+        show_job(&l, &job, only_blocked);
+    else if (only_blocked)
+        json_print(blocked_json(&l.status, &l.jobs, job.job));
+    else
+        json_print(job_json(&l.status, &l.jobs, &job));
+    return EXIT_GOOD;
 }
 
 const struct command command_job_show = {
@@ -140,7 +121,7 @@ const struct command command_job_show = {
 
 static void say_cancelled(struct listing *l, const struct rec_job_info *job, const char *name)
 {
-    char text[TEXT_SIZE], targets[CANCELLED_TEXT_MAX];
+    char targets[CANCELLED_TEXT_MAX];
     struct err_text why = {""};
     if (job->kind == JOB_COPIES) {
         char done[JOB_DONE_TEXT_SIZE];
@@ -150,12 +131,11 @@ static void say_cancelled(struct listing *l, const struct rec_job_info *job, con
                          : "new files still use the setting of their directory");
         return;
     }
-    bytes_clear(&l->status_bytes);
-    if (status_fetch(l->client, &l->status_bytes, &l->status, &why) != 0)
+    bytes_clear(l->status_bytes);
+    if (status_fetch(l->client, l->status_bytes, &l->status, &why) != 0)
         l->status = (struct msg_status_r){0}; /* it is cancelled all the same */
     (void)printf("cancelled %s: %s%s %s (no data is lost)\n", name,
-                 cancelled_text(&l->status, job->targets, targets),
-                 text_count(job->chunks_done, text),
+                 cancelled_text(&l->status, job->targets, targets), fmt_count(job->chunks_done),
                  text_plural(job->chunks_done, "chunk was already moved and is not moved back",
                              "chunks were already moved and are not moved back"));
 }
@@ -163,12 +143,12 @@ static void say_cancelled(struct listing *l, const struct rec_job_info *job, con
 static void say_changed(struct listing *l, const struct rec_job_info *job, enum job_action action,
                         uint64_t rate)
 {
-    char name[JOB_NAME_MAX], text[TEXT_SIZE];
+    char name[JOB_NAME_MAX];
     (void)job_name(job->kind, job->job, name);
     switch (action) {
     case JOB_RATE:
         if (rate)
-            (void)printf("%s: the bandwidth limit is now %s/s\n", name, text_bytes(rate, text));
+            (void)printf("%s: the bandwidth limit is now %s/s\n", name, fmt_bytes(rate));
         else
             (void)printf("%s: the job no longer has a bandwidth limit\n", name);
         return;
@@ -186,29 +166,25 @@ static void say_changed(struct listing *l, const struct rec_job_info *job, enum 
     }
 }
 
-static int change(struct listing *l, const char *word, enum job_action action, uint64_t rate)
+static int change_job(struct listing *l, const char *word, enum job_action action, uint64_t rate)
 {
     struct rec_job_info job;
     struct err_text why = {""};
-    uint32_t number = job_parse(word);
-    int code = listing_fetch(l);
+    int code = fetch_job(l, word, &job);
     if (code != EXIT_GOOD)
         return code;
-    if (!job_find(&l->jobs, number, &job))
-        return no_job(word);
     /* The leader would accept it. But another job may drain these targets now, so the usual text
      * would mislead. */
     if (action == JOB_CANCEL && job.state == JOB_CANCELLED)
         return complain_text(EXIT_NOTHING, "%.40s was already cancelled; there is nothing to do",
                              word);
     int status = admin_do(
-        l->client, MESSAGE(job_set, .job = number, .action = (uint8_t)action, .rate_max = rate),
+        l->client, MESSAGE(job_set, .job = job.job, .action = (uint8_t)action, .rate_max = rate),
         &why);
     if (status == -ERR_REFUSED)
         return complain_text(EXIT_REFUSED,
-                             "refused: %.40s has already ended (%s)\n"
-                             "  try: cairn job ls",
-                             word, job_state_name(job.state));
+                             "refused: %.40s has already ended (%s)\n  try: cairn job ls", word,
+                             job_state_name(job.state));
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%.40s: %s\n  try: cairn job ls",
                              word, why.text);
@@ -217,18 +193,17 @@ static int change(struct listing *l, const char *word, enum job_action action, u
     return EXIT_GOOD;
 }
 
-static int change_job(const struct arguments *a, enum job_action action, uint64_t rate)
+/* Continues after a failure, and returns the exit code of the last one. */
+static int change_jobs(const struct arguments *a, enum job_action action, uint64_t rate)
 {
-    struct listing l;
-    int worst = listing_begin(a, &l);
-    if (worst != EXIT_GOOD)
-        return worst;
+    struct listing l = open_listing(a);
+    int last_failure = EXIT_GOOD;
     for (unsigned i = 0; i < a->word_count; i++) {
-        int code = change(&l, a->words[i], action, rate);
-        worst = code != EXIT_GOOD ? code : worst;
+        int code = change_job(&l, a->words[i], action, rate);
+        if (code != EXIT_GOOD)
+            last_failure = code;
     }
-    listing_end(&l);
-    return worst;
+    return last_failure;
 }
 
 static int run_job_set(const struct arguments *a)
@@ -237,13 +212,12 @@ static int run_job_set(const struct arguments *a)
     struct err_text why = {""};
     uint64_t rate = 0;
     if (!text)
-        return complain_text(EXIT_USAGE,
-                             "specify the new limit with --bwlimit\n"
-                             "  try: cairn job set %s --bwlimit 150M",
-                             a->words[0]);
+        die(EXIT_USAGE,
+            "specify the new limit with --bwlimit\n  try: cairn job set %s --bwlimit 150M",
+            a->words[0]);
     if (rate_parse(text, &rate, &why) != 0)
-        return complain_text(EXIT_USAGE, "--bwlimit: %s", why.text);
-    return change_job(a, JOB_RATE, rate);
+        die(EXIT_USAGE, "--bwlimit: %s", why.text);
+    return change_jobs(a, JOB_RATE, rate);
 }
 
 const struct command command_job_set = {
@@ -261,7 +235,7 @@ const struct command command_job_set = {
 
 static int run_job_pause(const struct arguments *a)
 {
-    return change_job(a, JOB_PAUSE, 0);
+    return change_jobs(a, JOB_PAUSE, 0);
 }
 
 const struct command command_job_pause = {
@@ -277,7 +251,7 @@ const struct command command_job_pause = {
 
 static int run_job_resume(const struct arguments *a)
 {
-    return change_job(a, JOB_RESUME, 0);
+    return change_jobs(a, JOB_RESUME, 0);
 }
 
 const struct command command_job_resume = {
@@ -293,7 +267,7 @@ const struct command command_job_resume = {
 
 static int run_job_cancel(const struct arguments *a)
 {
-    return change_job(a, JOB_CANCEL, 0);
+    return change_jobs(a, JOB_CANCEL, 0);
 }
 
 const struct command command_job_cancel = {
