@@ -1,4 +1,5 @@
-/* cairn alert: this machine sends a mail, or calls a URL, when the cluster's health changes. */
+/* cairn alert set, test, ls, off: configure this machine to send a mail, or to call a URL, when the
+ * cluster's health changes. cairn alert run: the loop of the service that does so. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -8,7 +9,7 @@
 #include "common/base/log.h"
 #include "common/net/service.h"
 #include "services/alert/sender.h"
-#include "admin/text/text.h"
+#include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
 #include "tools/host/host.h"
 
@@ -16,45 +17,44 @@
 
 static struct sender sender;
 
-static int need_root(void)
+static void need_root(void)
 {
-    return geteuid() == 0
-               ? EXIT_GOOD
-               : complain_text(EXIT_NOT_ALLOWED, "this needs root: sudo cairn alert ...");
+    if (geteuid() != 0)
+        die(EXIT_NOT_ALLOWED, "this needs root: sudo cairn alert ...");
 }
 
-/* With the settings of the file, if `wanted` is NULL. */
-static int begin(const struct alert_settings *wanted)
+static void init_sender(const struct alert_settings *settings)
+{
+    struct err_text why = {""};
+    if (sender_init(&sender, settings, &why) != 0)
+        die(EXIT_USAGE, "%s\n  run this on a server or a client of the cluster", why.text);
+}
+
+static void init_sender_from_file(void)
 {
     struct alert_settings settings;
     struct err_text why = {""};
-    int status = wanted ? 0 : settings_read(&settings, &why);
-    if (status != 0)
-        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
-    if (sender_init(&sender, wanted ? wanted : &settings, &why) != 0)
-        return complain_text(EXIT_USAGE, "%s\n  run this on a server or a client of the cluster",
-                             why.text);
-    return EXIT_GOOD;
+    die_if_error(settings_read(&settings, &why), &why);
+    init_sender(&settings);
 }
 
-static int send_test(const char *if_not)
+/* `consequence` ends the message if the test fails. */
+static void send_test(const char *consequence)
 {
     char to[DESTINATION_TEXT_SIZE];
     struct err_text why = {""};
     (void)settings_destination(&sender.settings, to);
     if (sender_test(&sender, &why) != 0)
-        return complain_text(EXIT_ERROR, "the test alert to %s could not be sent: %s%s", to,
-                             why.text, if_not);
+        die(EXIT_ERROR, "the test alert to %s could not be sent: %s%s", to, why.text, consequence);
     if (sender.settings.is_url)
         (void)printf("%s accepted the test alert.\n", to);
     else
         (void)printf("sendmail accepted a test alert for %s. Check that it arrives.\n", to);
-    return EXIT_GOOD;
 }
 
 /* ---- set, test ---- */
 
-static int parse_settings(const struct arguments *a, struct alert_settings *ret_settings)
+static void parse_settings(const struct arguments *a, struct alert_settings *ret_settings)
 {
     char line[DESTINATION_SIZE + 1] = "";
     const char *url = option_text(a, "url"), *after = option_text(a, "after");
@@ -68,19 +68,17 @@ static int parse_settings(const struct arguments *a, struct alert_settings *ret_
     }
     if ((after && conf_parse_time(after, &after_ms, &why) != 0) ||
         settings_make(option_text(a, "mail"), url, after_ms, ret_settings, &why) != 0)
-        return complain_text(EXIT_USAGE, "%s", why.text);
-    return EXIT_GOOD;
+        die(EXIT_USAGE, "%s", why.text);
 }
 
-/* The service would enter this machine too. Doing it here lets the operator see a refusal. */
-static void enter(void)
+/* The service would register this machine too. Doing it here lets the operator see a refusal. */
+static void register_sender(void)
 {
-    struct bytes bytes = {0};
     struct msg_status_r s;
     struct err_text why = {""};
     int status = probe_begin(&sender.probe, &why);
     if (status == 0)
-        status = status_fetch(sender.probe.client, &bytes, &s, &why);
+        status = status_fetch(sender.probe.client, scratch_bytes(), &s, &why);
     if (status == 0)
         status = sender_enter(&sender, &s, &why);
     if (status == 0) {
@@ -96,37 +94,29 @@ static void enter(void)
             "cairn health does not report its failures, and you may get duplicate alerts.",
             why.text);
     }
-    bytes_release(&bytes);
 }
 
 static int run_set(const struct arguments *a)
 {
     struct alert_settings settings = {.after_ms = 0};
     struct err_text why = {""};
-    char after[TEXT_SIZE];
     bool at_boot;
-    int code = need_root();
-    if (code == EXIT_GOOD)
-        code = parse_settings(a, &settings);
-    if (code == EXIT_GOOD)
-        code = begin(&settings);
-    if (code == EXIT_GOOD)
-        code = send_test("\n  nothing was changed");
-    if (code != EXIT_GOOD)
-        return code;
+    need_root();
+    parse_settings(a, &settings);
+    init_sender(&settings);
+    send_test("\n  nothing was changed");
     if (settings_write(&settings, &why) != 0)
-        return complain_text(EXIT_ERROR, "%s\n  nothing was changed", why.text);
+        die(EXIT_ERROR, "%s\n  nothing was changed", why.text);
     if (host_switch_service("alert", false, &at_boot, &why) != 0 ||
         host_switch_service("alert", true, &at_boot, &why) != 0)
-        return complain_text(EXIT_PARTIAL,
-                             "the settings were saved, but NO alerts will be sent: %s", why.text);
+        die(EXIT_PARTIAL, "the settings were saved, but NO alerts will be sent: %s", why.text);
     (void)printf(
         "%s now sends an alert when a problem has lasted for %s, and again when it is resolved.\n",
-        sender.machine, text_duration(settings.after_ms, after));
+        sender.machine, fmt_duration(settings.after_ms));
     if (!at_boot)
         (void)puts("This machine has no systemd. Make sure that this command runs at every boot: "
                    "cairn alert run");
-    enter();
+    register_sender();
     return EXIT_GOOD;
 }
 
@@ -147,10 +137,10 @@ const struct command command_alert_set = {
 static int run_test(const struct arguments *a)
 {
     (void)a;
-    int code = need_root();
-    if (code == EXIT_GOOD)
-        code = begin(NULL);
-    return code == EXIT_GOOD ? send_test("") : code;
+    need_root();
+    init_sender_from_file();
+    send_test("");
+    return EXIT_GOOD;
 }
 
 const struct command command_alert_test = {
@@ -163,34 +153,34 @@ const struct command command_alert_test = {
 
 /* ---- ls, off ---- */
 
-static void print_own(void)
+static void print_own_settings(void)
 {
     struct alert_settings settings;
     struct err_text why = {""};
-    char to[DESTINATION_TEXT_SIZE], after[TEXT_SIZE];
+    char to[DESTINATION_TEXT_SIZE];
     if (settings_read(&settings, &why) != 0 || sender_init(&sender, &settings, &why) != 0) {
         (void)printf("here     %s\n", why.text);
         return;
     }
     sender_load(&sender);
     (void)printf("here     to %s, after %s\n", settings_destination(&settings, to),
-                 text_duration(settings.after_ms, after));
+                 fmt_duration(settings.after_ms));
     if (sender.failure.text[0])
         text_print_line(stdout, "         the last alert was NOT sent: %s", sender.failure.text);
 }
 
-/* Lists the senders; or removes the one of this name, if there is one. */
-static int ask_cluster(const char *removed, bool must_exist)
+/* Unregisters the sender named `removed`, unless that is NULL, and then lists the senders. Returns
+ * an exit code, because `off` adds advice to a failure. */
+static int remove_and_list(const char *removed, bool must_exist)
 {
     struct blocking_client *client;
-    struct bytes bytes = {0};
     struct msg_status_r s = {.level = 0};
     struct err_text why = {""};
     char names[SENDERS_TEXT_SIZE];
     int code = connect_admin(CLIENT_DIR_DEFAULT, &client);
     if (code != EXIT_GOOD)
         return code;
-    int status = status_fetch(client, &bytes, &s, &why);
+    int status = status_fetch(scratch_client(client), scratch_bytes(), &s, &why);
     if (status == 0 && removed) {
         struct sender_notes all = senders_of(&s);
         const struct sender_note *note = senders_find(&all, removed);
@@ -199,26 +189,22 @@ static int ask_cluster(const char *removed, bool must_exist)
         else if (must_exist)
             status = err_set(ERR_NO_ENTRY, &why,
                              "%.64s is not an alert sender; see: cairn alert ls", removed);
-        bytes_clear(&bytes);
         if (status == 0)
-            status = status_fetch(client, &bytes, &s, &why);
+            status = status_fetch(client, scratch_bytes(), &s, &why);
     }
-    if (status == 0)
-        (void)printf("senders  %s\n", *senders_text(&s, names) ? names : "none");
-    bytes_release(&bytes);
-    (void)blocking_stop(client);
-    return status ? complain_text((enum exit_code)exit_of(status), "%s", why.text) : EXIT_GOOD;
+    if (status != 0)
+        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
+    (void)printf("senders  %s\n", *senders_text(&s, names) ? names : "none");
+    return EXIT_GOOD;
 }
 
 static int run_ls(const struct arguments *a)
 {
     (void)a;
-    int code = need_root();
-    if (code != EXIT_GOOD)
-        return code;
-    print_own();
+    need_root();
+    print_own_settings();
     (void)fflush(stdout);
-    return ask_cluster(NULL, false);
+    return remove_and_list(NULL, false);
 }
 
 const struct command command_alert_ls = {
@@ -234,25 +220,20 @@ static int run_off(const struct arguments *a)
     char machine[SENDER_NAME_SIZE];
     struct err_text why = {""};
     bool at_boot;
-    int code = need_root();
-    if (code != EXIT_GOOD)
-        return code;
+    need_root();
     sender_machine(machine);
     if (a->word_count > 0 && strcmp(a->words[0], machine) != 0)
-        return ask_cluster(a->words[0], true);
+        return remove_and_list(a->words[0], true);
     if (host_switch_service("alert", false, &at_boot, &why) != 0)
-        return complain_text(EXIT_ERROR, "%s", why.text);
+        die(EXIT_ERROR, "%s", why.text);
     (void)unlink(ALERT_STATE_FILE);
     if (unlink(ALERT_SETTINGS_FILE) != 0 && errno != ENOENT)
-        return complain_text(EXIT_PARTIAL,
-                             "alerts are stopped, but " ALERT_SETTINGS_FILE
-                             " could not be removed: %s",
-                             strerror(errno));
+        die(EXIT_PARTIAL, "alerts are stopped, but %s could not be removed: %s",
+            ALERT_SETTINGS_FILE, strerror(errno));
     (void)printf("%s no longer sends alerts.\n", machine);
     (void)fflush(stdout);
-    if (ask_cluster(machine, false) != EXIT_GOOD)
-        return complain_text(
-            EXIT_PARTIAL,
+    if (remove_and_list(machine, false) != EXIT_GOOD)
+        die(EXIT_PARTIAL,
             "this sender could not be unregistered, so cairn health will report it as missing\n"
             "  run this later on a server: sudo cairn alert off %s",
             machine);
@@ -276,15 +257,13 @@ static void step(void *timer)
 }
 
 /* Each step saves what it has changed, so a signal simply ends it. */
-static int run_run(const struct arguments *a)
+static int run_service(const struct arguments *a)
 {
     char to[DESTINATION_TEXT_SIZE];
     struct service service = {0};
     struct loop_timer timer;
     (void)a;
-    int code = begin(NULL);
-    if (code != EXIT_GOOD)
-        return code;
+    init_sender_from_file();
     sender_load(&sender);
     (void)log_open(NULL, LOG_INFO);
     log_info("alert.started", "to=%s", settings_destination(&sender.settings, to));
@@ -298,7 +277,7 @@ static int run_run(const struct arguments *a)
 
 const struct command command_alert_run = {
     .name = "run",
-    .run = run_run,
+    .run = run_service,
     .usage = "",
     .summary = "watch the cluster and send alerts; the service cairn-alert runs this",
     .examples = "sudo cairn alert run",

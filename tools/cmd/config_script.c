@@ -5,18 +5,18 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "admin/requests/admin.h"
-#include "tools/cmd/commands.h"
 #include "admin/report/directories.h"
 #include "admin/report/owners.h"
 #include "admin/report/quotas.h"
 #include "admin/report/snapshots.h"
+#include "tools/cli/ask.h"
+#include "tools/cmd/commands.h"
 
 #include "common/base/banned.h"
 
-/* The lists point into the bytes. */
+/* The lists point into scratch memory. */
 struct settings {
-    struct bytes policy_bytes, client_bytes, quotas, snapshot_bytes;
+    struct bytes *quotas; /* records of rec_quota_info */
     struct msg_config_get_r policy;
     struct msg_client_list_r known;
     struct msg_snapshot_list_r snapshots;
@@ -26,26 +26,31 @@ struct settings {
 
 /* ---- fetching ---- */
 
-static int fetch(struct blocking_client *b, struct settings *s, struct err_text *why)
+static void release_settings(void *settings)
 {
-    int status = admin_ask(b, MESSAGE(config_get), MSG_config_get_r, &s->policy_bytes, why);
+    struct settings *s = settings;
+    directories_release(&s->directories);
+    owners_release(&s->owners);
+}
+
+static int fetch_settings(struct blocking_client *b, struct settings *s, struct err_text *why)
+{
+    scratch_defer(release_settings, s);
+    s->quotas = scratch_bytes();
+    int status = ASK(b, &s->policy, why, config_get);
     if (status == 0)
-        status = decode_config_get_r(bytes_slice(&s->policy_bytes), &s->policy);
+        status = ASK(b, &s->known, why, client_list);
     if (status == 0)
-        status = admin_ask(b, MESSAGE(client_list), MSG_client_list_r, &s->client_bytes, why);
-    if (status == 0)
-        status = decode_client_list_r(bytes_slice(&s->client_bytes), &s->known);
-    if (status == 0)
-        status = quotas_fetch(b, &s->quotas, why);
+        status = quotas_fetch(b, s->quotas, why);
     if (status == 0 && (status = owners_fetch(b, SIZE_MAX, &s->owners, why)) == -ERR_REFUSED)
         status = 0; /* an older release has no such quotas */
     if (status == 0)
-        status = snapshots_fetch(b, &s->snapshot_bytes, &s->snapshots, why);
+        status = snapshots_fetch(b, scratch_bytes(), &s->snapshots, why);
     return status ? status : directories_fetch(b, &s->directories, why);
 }
 
 /* The directories that have a setting, each before those below it. The caller frees the array. */
-static struct directory **choose(struct settings *s, size_t *ret_count)
+static struct directory **choose_directories(struct settings *s, size_t *ret_count)
 {
     struct rec_client_info c;
     struct rec_quota_info q;
@@ -53,7 +58,7 @@ static struct directory **choose(struct settings *s, size_t *ret_count)
     for (struct slice at = s->known.clients.raw; rec_client_info_next(&at, &c);)
         if (c.root != 0)
             directories_get(&s->directories, c.root)->is_named = true;
-    for (struct slice at = bytes_slice(&s->quotas); rec_quota_info_next(&at, &q);)
+    for (struct slice at = bytes_slice(s->quotas); rec_quota_info_next(&at, &q);)
         directories_get(&s->directories, q.dir)->is_named = true;
     for (struct slice at = s->snapshots.dirs.raw; rec_snapshot_dir_next(&at, &lane);)
         directories_get(&s->directories, lane.dir)->is_named |=
@@ -63,8 +68,8 @@ static struct directory **choose(struct settings *s, size_t *ret_count)
 
 /* ---- the script ---- */
 
-/* Users choose names, and root runs the script. Within single quotes no byte but that has a
- * meaning. */
+/* Users choose names, and root runs the script. Within single quotes, only the quote itself has a
+ * meaning for the shell. */
 static void print_word(const char *prefix, struct slice word)
 {
     (void)printf(" '%s", prefix);
@@ -137,7 +142,6 @@ static void print_directory(const struct settings *s, const struct directory *d)
 {
     struct rec_client_info c;
     struct slice path = slice_str(d->path);
-    char words[64];
     print_command("mkdir -p", path);
     (void)putchar('\n');
     for (struct slice at = s->known.clients.raw; d->is_named && rec_client_info_next(&at, &c);)
@@ -145,13 +149,15 @@ static void print_directory(const struct settings *s, const struct directory *d)
             print_client(&c, path);
     if (directories_has_own_layout(&s->directories, d)) {
         const struct directory *parent = map_get(&s->directories.by_inode, d->parent);
-        if (layout_class(d->layout) ==
-            (parent && parent != d ? layout_class(parent->layout) : CLASS_DEFAULT))
-            (void)snprintf(words, sizeof words, "replicas set %u", layout_copies(d->layout));
+        bool has_parent = parent && parent != d;
+        unsigned inherited = has_parent ? layout_class(parent->layout) : CLASS_DEFAULT;
+        unsigned copies = layout_copies(d->layout);
+        if (layout_class(d->layout) == inherited)
+            print_command(fmt("replicas set %u", copies), path);
         else
-            (void)snprintf(words, sizeof words, "storage set --replicas %u --disks %s",
-                           layout_copies(d->layout), disk_class_name(layout_class(d->layout)));
-        print_command(words, path);
+            print_command(fmt("storage set --replicas %u --disks %s", copies,
+                              disk_class_name(layout_class(d->layout))),
+                          path);
         (void)putchar('\n');
     }
     if (d->cold.dir != 0)
@@ -162,11 +168,12 @@ static void print_directory(const struct settings *s, const struct directory *d)
     }
 }
 
+/* The part of the script that runs before the files are restored. */
 static void print_before(struct settings *s)
 {
     struct rec_client_info c;
     size_t count;
-    struct directory **chosen = choose(s, &count);
+    struct directory **chosen = choose_directories(s, &count);
     print_policy(s);
     for (size_t i = 0; i < count; i++)
         print_directory(s, chosen[i]);
@@ -221,11 +228,12 @@ static void print_owner_quotas(struct settings *s)
     }
 }
 
+/* The part of the script that runs after the files are restored. */
 static void print_after(struct settings *s)
 {
     struct rec_quota_info q;
     struct rec_snapshot_dir lane;
-    for (struct slice at = bytes_slice(&s->quotas); rec_quota_info_next(&at, &q);) {
+    for (struct slice at = bytes_slice(s->quotas); rec_quota_info_next(&at, &q);) {
         const char *path = directories_get(&s->directories, q.dir)->path;
         if (!path)
             continue;
@@ -270,42 +278,22 @@ static void print_script(struct settings *s)
                  EXIT_USAGE, EXIT_PARTIAL);
 }
 
-static void release(struct settings *s)
-{
-    directories_release(&s->directories);
-    bytes_release(&s->policy_bytes);
-    bytes_release(&s->client_bytes);
-    bytes_release(&s->quotas);
-    owners_release(&s->owners);
-    bytes_release(&s->snapshot_bytes);
-}
-
 static int run_config_script(const struct arguments *a)
 {
-    char cluster[CLUSTER_TEXT_MAX];
-    struct blocking_client *client;
-    struct settings s = {0};
+    struct settings *s = scratch(sizeof *s);
     struct err_text why = {""};
-    int code = cluster_of(a, cluster);
-    if (code == EXIT_GOOD)
-        code = connect_admin(cluster, &client);
-    if (code != EXIT_GOOD)
-        return code;
-    int status = fetch(client, &s, &why);
-    (void)blocking_stop(client);
-    if (status == 0)
-        print_script(&s);
-    release(&s);
+    int status = fetch_settings(command_admin(a), s, &why);
     if (status != 0)
-        return complain(status, "the settings cannot be read (%s)", why.text);
+        die_of(status, "the settings cannot be read (%s)", why.text);
+    print_script(s);
     if (fflush(stdout) != 0 || ferror(stdout))
-        return complain_text(EXIT_ERROR, "cannot write the script: %s", strerror(errno));
-    return s.directories.left_out == 0
-               ? EXIT_GOOD
-               : complain_text(EXIT_PARTIAL,
-                               "the script is incomplete; directories that were "
-                               "skipped because their paths are too long: %u",
-                               s.directories.left_out);
+        die(EXIT_ERROR, "cannot write the script: %s", strerror(errno));
+    if (s->directories.left_out > 0)
+        die(EXIT_PARTIAL,
+            "the script is incomplete; directories that were skipped because their paths are too "
+            "long: %u",
+            s->directories.left_out);
+    return EXIT_GOOD;
 }
 
 const struct command command_config_script = {

@@ -1,62 +1,36 @@
-/* cairn gateway: what the cluster knows about the hosts that run cairn-gateway. */
+/* cairn gateway ls, forget, report: show and change what the cluster knows about the hosts that run
+ * cairn-gateway. */
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "admin/text/text.h"
-#include "admin/requests/admin.h"
-#include "tools/cmd/commands.h"
 #include "admin/report/gateways.h"
+#include "tools/cli/ask.h"
+#include "tools/cmd/commands.h"
 
 #include "common/base/banned.h"
 
-static int connect_by_options(const struct arguments *a, struct blocking_client **ret_client)
+static const struct gateways *fetch_gateways(struct blocking_client *client)
 {
-    char cluster[CLUSTER_TEXT_MAX];
-    int code = cluster_of(a, cluster);
-    return code == EXIT_GOOD ? connect_admin(cluster, ret_client) : code;
-}
-
-static int fetch(struct blocking_client *client, struct gateways *ret_all, struct err_text *why)
-{
-    struct bytes bytes = {0};
+    struct gateways *all = scratch(sizeof *all);
     struct msg_status_r s;
-    int status = status_fetch(client, &bytes, &s, why);
-    if (status == 0)
-        gateways_of(&s, ret_all);
-    bytes_release(&bytes);
-    return status;
+    struct err_text why = {""};
+    die_if_error(status_fetch(client, scratch_bytes(), &s, &why), &why);
+    gateways_of(&s, all);
+    return all;
 }
 
 /* ---- ls ---- */
 
-static void print_table(const struct gateways *all)
-{
-    struct text_table table;
-    char age[TEXT_SIZE];
-    text_table_init(&table, 4);
-    text_table_row(&table, (const char *[]){"GATEWAY", "ADDRESS", "STATE", "REPORT_AGE"});
-    for (const struct gateway *one = all->items; one < all->items + all->count; one++)
-        text_table_row(&table, (const char *[]){one->name, one->address, gateway_condition(one),
-                                                text_duration(one->age_ms, age)});
-    text_table_print(&table);
-    text_table_release(&table);
-}
-
 static int run_ls(const struct arguments *a)
 {
-    struct blocking_client *client;
-    struct gateways all;
-    struct err_text why = {""};
-    int code = connect_by_options(a, &client);
-    if (code != EXIT_GOOD)
-        return code;
-    int status = fetch(client, &all, &why);
-    (void)blocking_stop(client);
-    if (status != 0)
-        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
-    if (all.count > 0)
-        print_table(&all);
+    const struct gateways *all = fetch_gateways(command_admin(a));
+    struct text_table *table = scratch_table(NULL);
+    for (const struct gateway *one = all->items; one < all->items + all->count; one++)
+        TABLE_ROW(table, {"GATEWAY", one->name}, {"ADDRESS", one->address},
+                  {"STATE", gateway_condition(one)}, {"REPORT_AGE", fmt_duration(one->age_ms)});
+    if (all->count > 0)
+        text_table_print(table);
     else
         (void)puts("No gateway is listed. On a host that is confined to an export, the list is "
                    "always empty.");
@@ -74,34 +48,27 @@ const struct command command_gateway_ls = {
 
 /* ---- forget ---- */
 
-static int forget(struct blocking_client *client, const char *name, struct err_text *why)
+static bool is_listed(const struct gateways *all, const char *name)
 {
-    struct gateways all;
-    int status = fetch(client, &all, why);
-    if (status != 0)
-        return status;
-    for (const struct gateway *one = all.items; one < all.items + all.count; one++)
+    for (const struct gateway *one = all->items; one < all->items + all->count; one++)
         if (strcmp(one->name, name) == 0)
-            return admin_do(client,
-                            MESSAGE(gateway_set, .name = slice_str(name), .is_other = 1,
-                                    .state = GATEWAY_REMOVED),
-                            why);
-    return err_set(ERR_NO_ENTRY, why, "%.64s is not a gateway; on a server, see: cairn gateway ls",
-                   name);
+            return true;
+    return false;
 }
 
 static int run_forget(const struct arguments *a)
 {
-    struct blocking_client *client;
+    struct blocking_client *client = command_admin(a);
+    const char *name = a->words[0];
     struct err_text why = {""};
-    int code = connect_by_options(a, &client);
-    if (code != EXIT_GOOD)
-        return code;
-    int status = forget(client, a->words[0], &why);
-    (void)blocking_stop(client);
-    if (status != 0)
-        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
-    (void)printf("cairn health no longer expects the gateway %s.\n", a->words[0]);
+    if (!is_listed(fetch_gateways(client), name))
+        die(EXIT_NOT_FOUND, "%.64s is not a gateway; on a server, see: cairn gateway ls", name);
+    int status = admin_do(
+        client,
+        MESSAGE(gateway_set, .name = slice_str(name), .is_other = 1, .state = GATEWAY_REMOVED),
+        &why);
+    die_if_error(status, &why);
+    (void)printf("cairn health no longer expects the gateway %s.\n", name);
     return EXIT_GOOD;
 }
 
@@ -120,7 +87,6 @@ const struct command command_gateway_forget = {
 
 static int run_report(const struct arguments *a)
 {
-    struct blocking_client *client;
     struct err_text why = {""};
     char machine[TABLE_CELL_MAX] = "";
     uint8_t state = 0;
@@ -128,17 +94,12 @@ static int run_report(const struct arguments *a)
            strcmp(gateway_state_name((enum gateway_state)state), a->words[1]) != 0)
         state++;
     if (state == GATEWAY_STATES_END)
-        return complain_text(EXIT_USAGE,
-                             "the state must be serving, standby, failed, stopped or removed");
-    int code = connect_by_options(a, &client);
-    if (code != EXIT_GOOD)
-        return code;
+        die(EXIT_USAGE, "the state must be serving, standby, failed, stopped or removed");
     (void)gethostname(machine, sizeof machine - 1);
-    int status = admin_do(client,
+    int status = admin_do(command_admin(a),
                           MESSAGE(gateway_set, .name = slice_of(machine, strcspn(machine, ".")),
                                   .state = state, .address = slice_str(a->words[0])),
                           &why);
-    (void)blocking_stop(client);
     if (status == -ERR_INVALID)
         (void)err_set(ERR_INVALID, &why, "%.40s is not an IPv4 address", a->words[0]);
     if (status == -ERR_LIMIT)
@@ -147,8 +108,7 @@ static int run_report(const struct arguments *a)
                       "forget NAME",
                       GATEWAYS_MAX);
     if (status != 0)
-        return complain_text((enum exit_code)exit_of(status),
-                             "cannot report the state of this gateway: %s", why.text);
+        die_saying(status, "cannot report the state of this gateway: %s", why.text);
     return EXIT_GOOD;
 }
 
