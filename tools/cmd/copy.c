@@ -1,10 +1,11 @@
-/* cairn cp and cairn sync: what their words and options mean. */
+/* cairn cp and cairn sync: parse their words and options, and hand them to the copy engine in
+ * transfer/. `mirrors` is true for sync. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/base/conf.h"
-#include "common/base/xalloc.h"
+#include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
 #include "tools/copy/interrupt.h"
 #include "tools/copy/plan.h"
@@ -13,51 +14,51 @@
 
 /* ---- options ---- */
 
-static int read_lines(struct filter *f, const char *path, const char *option)
+/* Adds the lines of the file of --files-from or --exclude-from to the filter. */
+static void read_filter_file(struct filter *f, const char *path, const char *option)
 {
+    bool has_names = strcmp(option, "files-from") == 0;
     FILE *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
     char *line = NULL;
     size_t capacity = 0;
     if (!file)
-        return complain(err_from_errno(errno), "--%s %s", option, path);
+        die_of(err_from_errno(errno), "--%s %s", option, path);
     for (ssize_t size; (size = getline(&line, &capacity, file)) > 0;) {
         if (line[size - 1] == '\n')
             line[size - 1] = '\0';
         if (!*line)
             continue; /* as a name it would mean the whole tree */
-        if (strcmp(option, "files-from") == 0)
+        if (has_names)
             filter_name(f, line);
         else if (*line != '#')
             filter_add(f, line, false);
     }
     free(line);
-    bool is_bad = ferror(file);
+    if (ferror(file))
+        die_of(-ERR_IO, "--%s %s", option, path);
     if (file != stdin)
         (void)fclose(file);
-    if (strcmp(option, "files-from") == 0)
+    if (has_names)
         f->has_names = true; /* an empty list names nothing */
-    return is_bad ? complain(-ERR_IO, "--%s %s", option, path) : EXIT_GOOD;
 }
 
-static int take_filter(const struct arguments *a, struct filter *f)
+static void parse_filter(const struct arguments *a, struct filter *f)
 {
-    int code = EXIT_GOOD;
-    for (unsigned i = 0; i < a->repeated_count && code == EXIT_GOOD; i++) {
+    for (unsigned i = 0; i < a->repeated_count; i++) {
         const struct option_repeated *one = &a->repeated[i];
         if (strcmp(one->name, "exclude-from") == 0 || strcmp(one->name, "files-from") == 0)
-            code = read_lines(f, one->value, one->name);
+            read_filter_file(f, one->value, one->name);
         else
             filter_add(f, one->value, strcmp(one->name, "include") == 0);
     }
     filter_ready(f);
-    return code;
 }
 
-static int take_options(const struct arguments *a, bool mirrors, struct run *run)
+static void parse_options(const struct arguments *a, bool mirrors, struct copy_options *o)
 {
-    struct copy_options *o = &run->options;
     struct err_text why;
     const char *rate = option_text(a, "bwlimit");
+    const char *max_delete = mirrors ? option_text(a, "max-delete") : NULL;
     *o = (struct copy_options){
         .mirrors = mirrors,
         .deletes = mirrors && (option_given(a, "delete") || option_given(a, "delete-excluded")),
@@ -71,54 +72,42 @@ static int take_options(const struct arguments *a, bool mirrors, struct run *run
         .delete_excluded = mirrors && option_given(a, "delete-excluded"),
         .is_json = a->is_json,
         .max_delete = COPY_HALF,
+        .at_once = option_number_or_die(a, "jobs", COPY_AT_ONCE, 1, COPY_AT_ONCE_MAX),
     };
-
-    if (option_number(a, "jobs", COPY_AT_ONCE, 1, COPY_AT_ONCE_MAX, &o->at_once, &why) != 0)
-        return complain_text(EXIT_USAGE, "%s", why.text);
     if (rate && conf_parse_size(rate, &o->bytes_per_second, &why) != 0)
-        return complain_text(EXIT_USAGE, "--bwlimit: %s", why.text);
-    if (mirrors && option_given(a, "max-delete") && !o->deletes)
-        return complain_text(EXIT_USAGE,
-                             "--max-delete requires --delete, without which nothing is deleted");
-    if (mirrors && option_given(a, "max-delete") &&
-        conf_parse_number(option_text(a, "max-delete"), &o->max_delete, &why) != 0)
-        return complain_text(EXIT_USAGE, "--max-delete: %s", why.text);
-    return take_filter(a, &o->filter);
+        die(EXIT_USAGE, "--bwlimit: %s", why.text);
+    if (max_delete && !o->deletes)
+        die(EXIT_USAGE, "--max-delete requires --delete, without which nothing is deleted");
+    if (max_delete && conf_parse_number(max_delete, &o->max_delete, &why) != 0)
+        die(EXIT_USAGE, "--max-delete: %s", why.text);
+    parse_filter(a, &o->filter);
 }
 
-/* ---- */
+/* ---- the commands ---- */
 
-static int make_plan(struct copy_plan *p, bool mirrors)
+static struct ends open_ends(const char *cluster)
 {
-    const char *other = p->run.source_cluster;
-    const struct ends of_other = {.cluster = other};
-    p->from = other ? of_other : p->to;
-    int code = other ? connect_copying(other, &p->from.client) : EXIT_GOOD;
-    if (code != EXIT_GOOD)
-        return code;
-    code = mirrors ? plan_sync(p) : plan_cp(p);
-    if (other) /* the run needs both clients on one loop */
-        (void)blocking_stop(p->from.client);
-    return code;
+    struct ends ends = {.cluster = cluster};
+    exit_if_failed(connect_copying(cluster, &ends.client));
+    /* Each file that got its name was synced, so the result of the client's stop does not count. */
+    (void)scratch_client(ends.client);
+    return ends;
 }
 
-static int run_planned(struct copy_plan *p, const char *cluster, bool mirrors)
+static int plan_and_copy(struct copy_plan *p, const char *cluster, bool mirrors)
 {
-    int code = connect_copying(cluster, &p->to.client);
-    if (code != EXIT_GOOD)
-        return code;
-    p->to.cluster = cluster;
-    code = make_plan(p, mirrors);
-    if (p->run.count > 0 && (!mirrors || code == EXIT_GOOD)) {
-        int worse = run_copy(p->to.client, &p->run);
-        /* If only some sources were bad, the result is partial. */
-        code = code != EXIT_GOOD && worse == EXIT_GOOD ? EXIT_PARTIAL
-               : worse != EXIT_GOOD                    ? worse
-                                                       : code;
-    }
-    /* Each file that got its name was synced. An error that is left is of one that was given up. */
-    (void)blocking_stop(p->to.client);
-    return code;
+    p->to = open_ends(cluster);
+    size_t mark = scratch_mark();
+    p->from = p->run.source_cluster ? open_ends(p->run.source_cluster) : p->to;
+    int plan_code = mirrors ? plan_sync(p) : plan_cp(p);
+    scratch_release_to(mark); /* the run needs the clients of two clusters on one loop */
+    if (p->run.count == 0 || (mirrors && plan_code != EXIT_GOOD))
+        return plan_code;
+    int copy_code = run_copy(p->to.client, &p->run);
+    if (copy_code != EXIT_GOOD)
+        return copy_code;
+    /* If only some sources were bad, the result is partial. */
+    return plan_code == EXIT_GOOD ? EXIT_GOOD : EXIT_PARTIAL;
 }
 
 static int run_command(const struct arguments *a, bool mirrors)
@@ -128,24 +117,20 @@ static int run_command(const struct arguments *a, bool mirrors)
                           .recursive = mirrors || option_given(a, "recursive"),
                           .run = {.stream_from = -1, .stream_to = -1}};
     bool is_remote = false;
-    int code = run_check_limit();
-    if (code == EXIT_GOOD)
-        code = take_options(a, mirrors, &p.run);
-    if (code == EXIT_GOOD)
-        code = places_parse_copy(a, &p.places, cluster, source);
-    p.run.source_cluster = *source ? source : NULL;
-    for (unsigned i = 0; i < a->word_count && code == EXIT_GOOD; i++)
+    exit_if_failed(run_check_limit());
+    parse_options(a, mirrors, &p.run.options);
+    exit_if_failed(places_parse_copy(a, &p.places, cluster, source));
+    scratch_defer(free, p.places);
+    for (unsigned i = 0; i < a->word_count; i++)
         is_remote |= p.places[i].is_remote;
-    if (code == EXIT_GOOD && !is_remote)
-        code = complain_text(EXIT_USAGE, "neither the source nor the destination is in a cluster\n"
-                                         "  write cairn:/PATH or a path inside a mount");
-    if (code == EXIT_GOOD) {
-        p.run.tops = xcalloc(a->word_count + 1, sizeof *p.run.tops);
-        code = run_planned(&p, cluster, mirrors);
-    }
-    free(p.run.tops);
-    free(p.places);
+    if (!is_remote)
+        die(EXIT_USAGE, "neither the source nor the destination is in a cluster\n"
+                        "  write cairn:/PATH or a path inside a mount");
+    p.run.source_cluster = *source ? source : NULL;
+    p.run.tops = scratch((a->word_count + 1) * sizeof *p.run.tops);
+    int code = plan_and_copy(&p, cluster, mirrors);
     filter_release(&p.run.options.filter);
+    scratch_release(); /* the session must end before a signal ends the process */
     run_end_by_signal();
     return code;
 }

@@ -1,4 +1,7 @@
-/* cairn du: the sums that the metaservers keep for each directory, user and group. */
+/* cairn du: the sums that the metaservers keep for each directory, user and group. It asks through
+ * the mount if all paths lie in one, so that any user can run it. Otherwise it needs a key.
+ *
+ * The number of lines has no limit, so a line takes no scratch memory. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -7,12 +10,11 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/base/xalloc.h"
-#include "admin/text/json.h"
-#include "admin/text/text.h"
-#include "admin/requests/path.h"
-#include "tools/cmd/commands.h"
 #include "admin/report/owners.h"
+#include "admin/text/json.h"
+#include "common/base/xalloc.h"
+#include "tools/cli/ask.h"
+#include "tools/cmd/commands.h"
 #include "tools/trash/top.h"
 
 #define IN_SNAPSHOT (-ERR_REFUSED) /* a snapshot has no sums */
@@ -33,17 +35,17 @@ struct listing {
     int code; /* the worst so far */
 };
 
-static void fail(struct listing *l, const char *path, int status)
+static void note_failure(struct listing *l, const char *path, int status)
 {
     int code = status == IN_SNAPSHOT ? place_refuse_snapped(path) : complain(status, "%s", path);
     l->code = code > l->code ? code : l->code;
 }
 
-/* True if it has added a line. */
-static bool add(struct listing *l, const char *path, int status, struct client_usage u)
+/* Adds a line, unless `status` is an error. Returns whether it has. */
+static bool add_line(struct listing *l, const char *path, int status, struct client_usage u)
 {
     if (status != 0)
-        fail(l, path, status);
+        note_failure(l, path, status);
     else
         bytes_append(&l->lines, &(struct line){xstrdup(path), u, 0}, sizeof(struct line));
     return status == 0;
@@ -52,15 +54,18 @@ static bool add(struct listing *l, const char *path, int status, struct client_u
 static int compare_lines(const void *first, const void *second)
 {
     const struct line *a = first, *b = second;
-    return a->rank != b->rank ? (a->rank > b->rank ? -1 : 1) : strcmp(a->path, b->path);
+    if (a->rank != b->rank)
+        return a->rank > b->rank ? -1 : 1;
+    return strcmp(a->path, b->path);
 }
 
 static uint64_t rank_of(const struct client_usage *u, const char *sort)
 {
-    return strcmp(sort, "size") == 0    ? u->bytes
-           : strcmp(sort, "disk") == 0  ? u->stored_bytes
-           : strcmp(sort, "files") == 0 ? u->files + u->dirs
-                                        : 0;
+    if (strcmp(sort, "size") == 0)
+        return u->bytes;
+    if (strcmp(sort, "disk") == 0)
+        return u->stored_bytes;
+    return strcmp(sort, "files") == 0 ? u->files + u->dirs : 0;
 }
 
 /* The path comes last, so that it is never cut. */
@@ -131,12 +136,12 @@ static void add_tree(struct listing *l, struct blocking_client *b, const char *p
     int status = blocking_usage(b, caller_self(), inode, &u);
     if (status == -ERR_NO_ENTRY && depth > 0) /* removed meanwhile */
         return;
-    bool is_done = !add(l, path, status, u) || depth == l->depth || u.dirs == 0;
+    bool is_done = !add_line(l, path, status, u) || depth == l->depth || u.dirs == 0;
     for (uint64_t cursor = 0; !is_done;) {
         status =
             blocking_readdir(b, caller_self(), inode, &cursor, take_subdirectory, &list, &is_done);
         if (status != 0)
-            fail(l, path, status);
+            note_failure(l, path, status);
         is_done |= status != 0;
     }
     const struct subdirectory *subs = (const struct subdirectory *)(const void *)list.data;
@@ -145,7 +150,7 @@ static void add_tree(struct listing *l, struct blocking_client *b, const char *p
         if (place_join(path, subs[i].name, below) == 0)
             add_tree(l, b, below, subs[i].inode, depth + 1);
         else
-            fail(l, path, -ERR_NAME_TOO_LONG);
+            note_failure(l, path, -ERR_NAME_TOO_LONG);
     }
     bytes_release(&list);
 }
@@ -158,7 +163,7 @@ static int du_each(void *arg, struct blocking_client *b, const char *path)
     if (status == 0 && !inode_is_snapped(attr.inode))
         add_tree(l, b, path, attr.inode, 0);
     else
-        fail(l, path, status != 0 ? status : IN_SNAPSHOT);
+        note_failure(l, path, status != 0 ? status : IN_SNAPSHOT);
     return l->code;
 }
 
@@ -227,12 +232,14 @@ static void add_tree_in_mount(struct listing *l, const char *word, const char *p
 {
     if (depth > 0 && (m.status == -ERR_NO_ENTRY || m.status == -ERR_CROSS_DEVICE))
         return; /* removed meanwhile, or another file system is mounted there */
-    if (!add(l, path, m.status, m.usage) || depth == l->depth || m.usage.dirs == 0)
+    if (!add_line(l, path, m.status, m.usage) || depth == l->depth || m.usage.dirs == 0)
         return;
     struct dirent **entries;
     int count = scandir(word, &entries, NULL, NULL);
-    if (count < 0)
-        fail(l, path, err_from_errno(errno));
+    if (count < 0) {
+        note_failure(l, path, err_from_errno(errno));
+        return;
+    }
     for (int i = 0; i < count; free(entries[i++])) {
         char its_word[PATH_MAX], its_path[PATH_MAX];
         const char *name = entries[i]->d_name;
@@ -241,60 +248,46 @@ static void add_tree_in_mount(struct listing *l, const char *word, const char *p
         if (place_join(word, name, its_word) == 0 && place_join(path, name, its_path) == 0)
             add_tree_in_mount(l, its_word, its_path, measure(its_word), depth + 1);
         else
-            fail(l, path, -ERR_NAME_TOO_LONG);
+            note_failure(l, path, -ERR_NAME_TOO_LONG);
     }
-    if (count >= 0)
-        free(entries);
+    free(entries);
 }
 
 /* False: some word needs a key, and nothing was done. */
 static bool du_in_mounts(const struct arguments *a, struct listing *l)
 {
-    struct measured *all = xcalloc(a->word_count, sizeof *all);
+    struct measured *all = scratch(a->word_count * sizeof *all);
     struct place place;
-    unsigned count = 0;
-    while (count < a->word_count &&
-           (all[count] = measure(a->words[count])).status != -ERR_CROSS_DEVICE)
-        count++;
-    for (unsigned i = 0; count == a->word_count && i < count; i++) {
+    for (unsigned i = 0; i < a->word_count; i++) {
+        all[i] = measure(a->words[i]);
+        if (all[i].status == -ERR_CROSS_DEVICE)
+            return false;
+    }
+    for (unsigned i = 0; i < a->word_count; i++) {
         const char *path = place_parse(a->words[i], &place) == 0 ? place.path : a->words[i];
         add_tree_in_mount(l, a->words[i], path, all[i], 0);
     }
-    free(all);
-    return count == a->word_count;
+    return true;
 }
 
 /* ---- users and groups ---- */
 
 static int du_owners(const struct arguments *a, enum owner_kind kind)
 {
-    char cluster[CLUSTER_TEXT_MAX];
-    struct blocking_client *b;
     struct owner_list list = {.count = 0};
     struct err_text why = {""};
     if (a->word_count > 0 || option_given(a, "depth") || option_given(a, "sort") ||
         (option_given(a, "users") && option_given(a, "groups")))
-        return complain_text(EXIT_USAGE,
-                             "--users and --groups show the whole cluster, largest first; give "
-                             "one of them alone\n  try: cairn du --users");
-    int code = cluster_of(a, cluster);
-    if (code == EXIT_GOOD)
-        code = connect_admin(cluster, &b);
-    if (code != EXIT_GOOD)
-        return code;
-    int status = owners_fetch(b, SIZE_MAX, &list, &why);
-    (void)blocking_stop(b);
+        die(EXIT_USAGE, "--users and --groups show the whole cluster, largest first; give "
+                        "one of them alone\n  try: cairn du --users");
+    die_if_error(owners_fetch(command_admin(a), SIZE_MAX, &list, &why), &why);
     owners_sort_by_usage(&list);
-    if (status != 0)
-        code = complain_text((enum exit_code)exit_of(status), "%s", why.text);
-    else
-        owners_print(&list, kind, owner_is_used, a->is_json);
-    if (status == 0 && !list.is_complete)
-        code = complain_text(EXIT_PARTIAL,
-                             "these figures are incomplete: the cluster counts its files in the "
-                             "background after cairn upgrade finish; try again later");
+    owners_print(&list, kind, owner_is_used, a->is_json);
+    if (!list.is_complete)
+        die(EXIT_PARTIAL, "these figures are incomplete: the cluster counts its files in the "
+                          "background after cairn upgrade finish; try again later");
     owners_release(&list);
-    return code;
+    return EXIT_GOOD;
 }
 
 /* ---- the command ---- */
@@ -302,20 +295,20 @@ static int du_owners(const struct arguments *a, enum owner_kind kind)
 static int run_du(const struct arguments *a)
 {
     struct listing l = {.code = EXIT_GOOD};
-    struct err_text why = {""};
     const char *sort = option_text(a, "sort");
     if (option_given(a, "users") || option_given(a, "groups"))
         return du_owners(a, option_given(a, "users") ? OWNER_USER : OWNER_GROUP);
     if (a->word_count == 0)
-        return complain_text(EXIT_USAGE, "specify a path, or --users or --groups\n"
-                                         "  try: cairn du cairn:/ --depth 1");
-    if (option_number(a, "depth", 0, 0, DEPTH_MAX, &l.depth, &why) != 0)
-        return complain_text(EXIT_USAGE, "%s", why.text);
+        die(EXIT_USAGE,
+            "specify a path, or --users or --groups\n  try: cairn du cairn:/ --depth 1");
+    l.depth = option_number_or_die(a, "depth", 0, 0, DEPTH_MAX);
     if (sort && strcmp(sort, "size") != 0 && strcmp(sort, "disk") != 0 &&
         strcmp(sort, "files") != 0 && strcmp(sort, "name") != 0)
-        return complain_text(EXIT_USAGE, "--sort takes size, disk, files or name");
+        die(EXIT_USAGE, "--sort takes size, disk, files or name");
+    if (!sort && l.depth > 0)
+        sort = "name";
     int code = du_in_mounts(a, &l) ? l.code : places_each(a, 0, du_each, &l);
-    print_and_release(&l, sort ? sort : l.depth > 0 ? "name" : NULL, a->is_json);
+    print_and_release(&l, sort, a->is_json);
     return code;
 }
 

@@ -1,4 +1,7 @@
-/* cairn ls, stat, cat, mkdir, mv: they talk to the cluster directly, not through a mount. */
+/* cairn ls, stat, cat, mkdir, mv: they talk to the cluster directly, not through a mount.
+ *
+ * All but mv continue with the next path after a failure, so their functions return exit codes. A
+ * listing has no limit, so it keeps no scratch memory. */
 #include <errno.h>
 #include <jansson.h>
 #include <stdio.h>
@@ -8,37 +11,13 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/base/xalloc.h"
-#include "admin/text/json.h"
-#include "admin/text/text.h"
-#include "admin/requests/path.h"
 #include "admin/requests/temporary.h"
+#include "admin/text/json.h"
+#include "common/base/xalloc.h"
+#include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
 
 enum { PIECE_SIZE = 4 << 20 };
-
-typedef int path_fn(struct blocking_client *b, const struct arguments *a, const char *path);
-
-struct each {
-    const struct arguments *a;
-    path_fn *run;
-};
-
-static int run_each(void *arg, struct blocking_client *b, const char *path)
-{
-    const struct each *e = arg;
-    return e->run(b, e->a, path);
-}
-
-static int for_each(const struct arguments *a, path_fn *run)
-{
-    return places_each(a, 0, run_each, &(struct each){a, run});
-}
-
-static struct slice name_of(const char *name)
-{
-    return slice_str(name);
-}
 
 /* The directory that holds the last name of `path`. */
 static int parent_of(struct blocking_client *b, const char *path, char dir[PATH_MAX],
@@ -133,11 +112,6 @@ static json_t *attr_json(const char *path, const struct wire_attr *t)
         layout_copies(t->layout), "disks", disk_class_name(layout_class(t->layout)));
 }
 
-struct listing {
-    const struct arguments *a;
-    bool is_json; /* an object on each line: a tree may be larger than the memory */
-};
-
 /* As ls(1): a program that reads the output gets names as they are. */
 static void print_name(const char *name, const char *end)
 {
@@ -148,20 +122,18 @@ static void print_name(const char *name, const char *end)
     (void)fputs(end, stdout);
 }
 
-static void print_entry(const struct listing *l, const char *dir, const char *name,
+static void print_entry(const struct arguments *a, const char *dir, const char *name,
                         const struct wire_attr *attr)
 {
     char mode[11], when[32];
-    if (l->is_json) {
-        size_t size = strlen(dir) + strlen(name) + 2;
-        char *path = xmalloc(size);
+    if (a->is_json) { /* an object on each line: a tree may be larger than the memory */
+        size_t mark = scratch_mark();
         bool slash = *dir && dir[strlen(dir) - 1] != '/';
-        (void)snprintf(path, size, "%s%s%s", dir, slash ? "/" : "", name);
-        json_print_line(attr_json(path, attr));
-        free(path);
+        json_print_line(attr_json(fmt("%s%s%s", dir, slash ? "/" : "", name), attr));
+        scratch_release_to(mark);
         return;
     }
-    if (!option_given(l->a, "long")) {
+    if (!option_given(a, "long")) {
         print_name(name, "\n");
         return;
     }
@@ -182,71 +154,71 @@ struct dir {
 static void add_dir(struct dir **first, const char *above, const char *name, uint64_t inode)
 {
     size_t size = strlen(above), more = strlen(name);
-    struct dir *f = xmalloc(sizeof *f + size + more + 2);
+    struct dir *dir = xmalloc(sizeof *dir + size + more + 2);
     bool slash = size > 0 && *name && above[size - 1] != '/';
-    (void)snprintf(f->path, size + more + 2, "%s%s%s", above, slash ? "/" : "", name);
-    f->inode = inode;
-    f->next = *first;
-    *first = f;
+    (void)snprintf(dir->path, size + more + 2, "%s%s%s", above, slash ? "/" : "", name);
+    dir->inode = inode;
+    dir->next = *first;
+    *first = dir;
 }
 
-static int list_dir(struct blocking_client *b, const struct listing *l, const struct dir *f,
-                    struct dir **below)
+/* With --recursive, it adds the subdirectories to the front of `pending`. */
+static int list_dir(struct blocking_client *b, const struct arguments *a, const struct dir *dir,
+                    struct dir **pending)
 {
     struct names n = {0};
-    int code = EXIT_GOOD, status = read_names(b, f->inode, &n);
-    if (status != 0)
-        code = complain(status, "cannot list %s", f->path);
+    int status = read_names(b, dir->inode, &n);
+    int code = status == 0 ? EXIT_GOOD : complain(status, "cannot list %s", dir->path);
     for (size_t i = 0; i < n.count; i++)
-        print_entry(l, f->path, n.items[i].name, &n.items[i].attr);
-    for (size_t i = n.count; option_given(l->a, "recursive") && i-- > 0;)
+        print_entry(a, dir->path, n.items[i].name, &n.items[i].attr);
+    for (size_t i = n.count; option_given(a, "recursive") && i-- > 0;)
         if (S_ISDIR(n.items[i].attr.mode))
-            add_dir(below, f->path, n.items[i].name, n.items[i].attr.inode);
+            add_dir(pending, dir->path, n.items[i].name, n.items[i].attr.inode);
     names_release(&n);
     return code;
 }
 
-static int list_tree(struct blocking_client *b, const struct listing *l, const char *path,
+static int list_tree(struct blocking_client *b, const struct arguments *a, const char *path,
                      uint64_t inode)
 {
-    struct dir *todo = NULL;
-    int code = EXIT_GOOD;
-    add_dir(&todo, path, "", inode);
-    for (bool is_first = true; todo; is_first = false) {
-        struct dir *f = todo;
-        todo = f->next;
-        if (!is_first && !l->is_json) {
+    struct dir *pending = NULL;
+    int last_failure = EXIT_GOOD;
+    add_dir(&pending, path, "", inode);
+    for (bool is_first = true; pending; is_first = false) {
+        struct dir *dir = pending;
+        pending = dir->next;
+        if (!is_first && !a->is_json) {
             (void)putchar('\n');
-            print_name(f->path, ":\n");
+            print_name(dir->path, ":\n");
         }
-        int worse = list_dir(b, l, f, &todo);
-        code = worse != EXIT_GOOD ? worse : code;
-        free(f);
+        int code = list_dir(b, a, dir, &pending);
+        if (code != EXIT_GOOD)
+            last_failure = code;
+        free(dir);
     }
-    return code;
+    return last_failure;
 }
 
-static int list_one(void *arg, struct blocking_client *b, const char *path)
+static int list_one(void *arguments, struct blocking_client *b, const char *path)
 {
-    const struct listing *l = arg;
+    const struct arguments *a = arguments;
     struct wire_attr attr;
     int status = blocking_resolve(b, caller_self(), path, &attr);
     if (status != 0)
         return complain(status, "%s", path);
     if (!S_ISDIR(attr.mode)) {
-        print_entry(l, "", path, &attr);
+        print_entry(a, "", path, &attr);
         return EXIT_GOOD;
     }
-    if (l->a->word_count > 1 && !l->is_json)
+    if (a->word_count > 1 && !a->is_json)
         print_name(path, ":\n");
-    return list_tree(b, l, path, attr.inode);
+    return list_tree(b, a, path, attr.inode);
 }
 
 static int run_ls(const struct arguments *a)
 {
-    struct listing l = {.a = a};
-    l.is_json = a->is_json;
-    return places_each(a, 0, list_one, &l);
+    struct arguments copy = *a; /* the argument of a place_fn is not const */
+    return places_each(a, 0, list_one, &copy);
 }
 
 const struct command command_ls = {
@@ -265,15 +237,14 @@ const struct command command_ls = {
 
 /* ---- stat ---- */
 
-static int stat_one(struct blocking_client *b, const struct arguments *a, const char *path)
+static int stat_one(void *is_json, struct blocking_client *b, const char *path)
 {
     struct wire_attr t;
     char mode[11], when[32];
-    bool json = a->is_json;
     int status = blocking_resolve(b, caller_self(), path, &t);
     if (status != 0)
         return complain(status, "%s", path);
-    if (json) {
+    if (*(bool *)is_json) {
         json_print_line(attr_json(path, &t));
         return EXIT_GOOD;
     }
@@ -290,7 +261,7 @@ static int stat_one(struct blocking_client *b, const struct arguments *a, const 
 
 static int run_stat(const struct arguments *a)
 {
-    return for_each(a, stat_one);
+    return places_each(a, 0, stat_one, &(bool){a->is_json});
 }
 
 const struct command command_stat = {
@@ -320,11 +291,11 @@ static int write_all(const uint8_t *data, size_t size)
     return 0;
 }
 
-static int cat_one(struct blocking_client *b, const struct arguments *a, const char *path)
+static int cat_one(void *unused, struct blocking_client *b, const char *path)
 {
     struct wire_attr attr;
     struct client_opened opened;
-    (void)a;
+    (void)unused;
     int status = blocking_resolve(b, caller_self(), path, &attr);
     if (status == 0)
         status = S_ISDIR(attr.mode)
@@ -346,7 +317,7 @@ static int cat_one(struct blocking_client *b, const struct arguments *a, const c
 
 static int run_cat(const struct arguments *a)
 {
-    return for_each(a, cat_one);
+    return places_each(a, 0, cat_one, NULL);
 }
 
 const struct command command_cat = {
@@ -362,23 +333,23 @@ const struct command command_cat = {
 
 /* ---- mkdir ---- */
 
-static int mkdir_one(struct blocking_client *b, const struct arguments *a, const char *path)
+static int mkdir_one(void *makes_parents, struct blocking_client *b, const char *path)
 {
     char dir[PATH_MAX];
     const char *name;
     struct wire_attr parent, there;
-    bool parents = option_given(a, "parents");
+    bool parents = *(bool *)makes_parents;
     if (parents && blocking_resolve(b, caller_self(), path, &there) == 0 && S_ISDIR(there.mode))
         return EXIT_GOOD;
     int status = parent_of(b, path, dir, &name, &parent);
     if (status == -ERR_NO_ENTRY && parents) {
-        int code = mkdir_one(b, a, *dir ? dir : "/");
+        int code = mkdir_one(makes_parents, b, *dir ? dir : "/");
         if (code != EXIT_GOOD)
             return code;
         status = parent_of(b, path, dir, &name, &parent);
     }
     if (status == 0)
-        status = blocking_mkdir(b, caller_self(), parent.inode, name_of(name), 0777, NULL);
+        status = blocking_mkdir(b, caller_self(), parent.inode, slice_str(name), 0777, NULL);
     if (status != 0)
         return complain(status, "cannot create %s", path);
     command_note_change();
@@ -387,7 +358,7 @@ static int mkdir_one(struct blocking_client *b, const struct arguments *a, const
 
 static int run_mkdir(const struct arguments *a)
 {
-    return for_each(a, mkdir_one);
+    return places_each(a, 0, mkdir_one, &(bool){option_given(a, "parents")});
 }
 
 const struct command command_mkdir = {
@@ -421,46 +392,32 @@ static int move(struct blocking_client *b, const char *cluster, const char *from
         status = place_join(real, from_name, inside);
         to = inside;
     } else if (wants_dir) { /* else one file after the other would be moved onto this name */
-        status = blocking_lookup(b, caller_self(), from_parent.inode, name_of(from_name), &moved);
+        status = blocking_lookup(b, caller_self(), from_parent.inode, slice_str(from_name), &moved);
         if (status == 0 && !S_ISDIR(moved.mode))
             status = -ERR_NOT_DIR;
     }
     if (status == 0)
         status = parent_of(b, to, to_dir, &to_name, &to_parent);
     if (status == 0)
-        status = blocking_rename(b, caller_self(), from_parent.inode, name_of(from_name),
-                                 to_parent.inode, name_of(to_name), 0, NULL);
+        status = blocking_rename(b, caller_self(), from_parent.inode, slice_str(from_name),
+                                 to_parent.inode, slice_str(to_name), 0, NULL);
     return status;
 }
 
 static int run_mv(const struct arguments *a)
 {
-    char cluster[CLUSTER_TEXT_MAX];
-    struct blocking_client *b;
-    struct place *places;
-    int code = places_parse(a, 0, &places, cluster);
-    if (code != EXIT_GOOD)
-        return code;
+    const char *cluster, *from = a->words[0], *to = a->words[1];
+    const struct place *places = command_places(a, &cluster);
     if (!places[0].is_remote || !places[1].is_remote)
-        code =
-            complain_text(EXIT_USAGE, "both paths must be in the cluster\n"
-                                      "  to copy files into or out of the cluster, use: cairn cp");
-    if (code == EXIT_GOOD)
-        code = connect_to(cluster, &b);
-    if (code == EXIT_GOOD) {
-        bool wants_dir = place_wants_dir(a->words[1]);
-        int status = move(b, cluster, places[0].path, places[1].path, wants_dir);
-        (void)blocking_stop(b);
-        if (status == -ERR_NOT_DIR && wants_dir)
-            code = complain_text(EXIT_ERROR,
-                                 "%s is not a directory\n"
-                                 "  to create it: cairn mkdir %s",
-                                 a->words[1], a->words[1]);
-        else if (status != 0)
-            code = complain(status, "cannot move %s to %s", a->words[0], a->words[1]);
-    }
-    free(places);
-    return code;
+        die(EXIT_USAGE, "both paths must be in the cluster\n"
+                        "  to copy files into or out of the cluster, use: cairn cp");
+    bool wants_dir = place_wants_dir(to);
+    int status = move(open_session(cluster), cluster, places[0].path, places[1].path, wants_dir);
+    if (status == -ERR_NOT_DIR && wants_dir)
+        die(EXIT_ERROR, "%s is not a directory\n  to create it: cairn mkdir %s", to, to);
+    if (status != 0)
+        die_of(status, "cannot move %s to %s", from, to);
+    return EXIT_GOOD;
 }
 
 const struct command command_mv = {
