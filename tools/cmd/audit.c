@@ -1,4 +1,6 @@
-/* cairn audit: who has changed what. */
+/* cairn audit: prints who has changed what, as text or JSON, and warns of gaps in the audit log.
+ *
+ * The number of events has no limit, so printing an event takes no scratch memory. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -6,17 +8,16 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "admin/report/audit_log.h"
+#include "admin/report/owners.h"
+#include "admin/report/snapshots.h"
+#include "admin/text/json.h"
 #include "common/base/conf.h"
 #include "common/base/escape.h"
 #include "common/base/wall.h"
 #include "common/base/xalloc.h"
-#include "admin/text/json.h"
-#include "admin/text/text.h"
-#include "admin/requests/path.h"
+#include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
-#include "admin/report/audit_log.h"
-#include "admin/report/owners.h"
-#include "admin/report/snapshots.h"
 
 #define NS_PER_S 1000000000
 
@@ -38,7 +39,7 @@ struct printer {
 
 /* ---- one event ---- */
 
-static const char *name_of(struct printer *p, uint32_t uid)
+static const char *user_name(struct printer *p, uint32_t uid)
 {
     char *name = map_get(&p->names, uid);
     if (!name) {
@@ -48,16 +49,27 @@ static const char *name_of(struct printer *p, uint32_t uid)
     return name;
 }
 
+/* The event of a command names its user by a text, which is a name or a uid. */
 static struct slice user_of(struct printer *p, const struct rec_audit_event *e)
 {
     char text[TEXT_SIZE] = "";
-    uint64_t uid = e->uid;
-    if (e->kind == AUDIT_ADMIN && e->user.size > 0 && e->user.size < sizeof text)
+    uint64_t uid;
+    if (e->kind != AUDIT_ADMIN)
+        return slice_str(user_name(p, e->uid));
+    if (e->user.size > 0 && e->user.size < sizeof text)
         memcpy(text, e->user.data, e->user.size);
-    if (e->kind == AUDIT_ADMIN &&
-        (conf_parse_number(text, &uid, &(struct err_text){""}) != 0 || uid > UINT32_MAX))
+    if (conf_parse_number(text, &uid, &(struct err_text){""}) != 0 || uid > UINT32_MAX)
         return e->user;
-    return slice_str(name_of(p, (uint32_t)uid));
+    return slice_str(user_name(p, (uint32_t)uid));
+}
+
+static const char *type_name(uint32_t mode)
+{
+    if (S_ISDIR(mode))
+        return "directory";
+    if (S_ISREG(mode))
+        return "file";
+    return S_ISLNK(mode) ? "symlink" : "special";
 }
 
 static const char *kind_name(const struct rec_audit_event *e)
@@ -80,15 +92,10 @@ static void set_change(json_t *line, const struct audit_entry *entry)
     set_text(line, "path", slice_str(entry->path));
     set_text(line, "new_path", slice_str(entry->new_path ? entry->new_path : ""));
     (void)json_object_update_new(
-        line,
-        json_pack("{s:o s:s s:s s:s s:o s:o}", "uid", json_of_number(e->uid), "inode", inode,
-                  "type",
-                  S_ISDIR(e->mode)   ? "directory"
-                  : S_ISREG(e->mode) ? "file"
-                  : S_ISLNK(e->mode) ? "symlink"
-                                     : "special",
-                  "mode", mode, "owner_uid", json_of_number(ownership_id(e->ownership, OWNER_USER)),
-                  "owner_gid", json_of_number(ownership_id(e->ownership, OWNER_GROUP))));
+        line, json_pack("{s:o s:s s:s s:s s:o s:o}", "uid", json_of_number(e->uid), "inode", inode,
+                        "type", type_name(e->mode), "mode", mode, "owner_uid",
+                        json_of_number(ownership_id(e->ownership, OWNER_USER)), "owner_gid",
+                        json_of_number(ownership_id(e->ownership, OWNER_GROUP))));
     set_text(line, e->kind == AUDIT_XATTR ? "attribute" : "program", e->text);
 }
 
@@ -163,7 +170,7 @@ static void print_entry(void *arg, const struct audit_entry *entry)
 {
     struct printer *p = arg;
     const struct rec_audit_event *e = &entry->event;
-    if (p->uid != OWNER_DEFAULT && !slice_equal(user_of(p, e), slice_str(name_of(p, p->uid))))
+    if (p->uid != OWNER_DEFAULT && !slice_equal(user_of(p, e), slice_str(user_name(p, p->uid))))
         return;
     p->count++;
     (p->is_json ? print_json : print_text)(p, entry);
@@ -171,25 +178,24 @@ static void print_entry(void *arg, const struct audit_entry *entry)
 
 /* ---- the command ---- */
 
-static int parse_options(const struct arguments *a, struct audit_filter *f, struct printer *p)
+static void parse_options(const struct arguments *a, struct audit_filter *f, struct printer *p)
 {
     const char *since = option_text(a, "since"), *from = option_text(a, "from");
     const char *user = option_text(a, "user");
     struct err_text why = {""};
     uint64_t age_ms = 0;
     if (since && conf_parse_time(since, &age_ms, &why) != 0)
-        return complain_text(EXIT_USAGE, "--since: %s", why.text);
+        die(EXIT_USAGE, "--since: %s", why.text);
     if (from && conf_parse_number(from, &f->from, &why) != 0)
-        return complain_text(EXIT_USAGE, "--from: %s", why.text);
+        die(EXIT_USAGE, "--from: %s", why.text);
     if (user && owner_parse(OWNER_USER, user, &p->uid, &why) != 0)
-        return complain_text(EXIT_USAGE, "--user: %s", why.text);
+        die(EXIT_USAGE, "--user: %s", why.text);
     if (since && age_ms < (uint64_t)wall_now_ns() / 1000000)
         f->since_ns = wall_now_ns() - (int64_t)age_ms * 1000000;
-    return EXIT_GOOD;
 }
 
 /* Drops repeated and final slashes, as the paths of events lack them. */
-static void tidy(char *path)
+static void drop_extra_slashes(char *path)
 {
     size_t size = 0;
     for (const char *at = path; *at; at++)
@@ -200,7 +206,8 @@ static void tidy(char *path)
     path[size] = '\0';
 }
 
-/* A path that does not exist is no error, and leaves *ret_inode alone. */
+/* Adds the directories on the way to `above`. A path that does not exist is no error, and leaves
+ * *ret_inode alone. */
 static int resolve(struct blocking_client *b, const char *path, uint64_t *ret_inode,
                    struct map *above)
 {
@@ -215,34 +222,29 @@ static int resolve(struct blocking_client *b, const char *path, uint64_t *ret_in
     return 0;
 }
 
-/* The path need not exist any more. */
-static int find_path(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MAX],
-                     char ret_path[PATH_MAX], uint64_t *ret_inode, struct map *above)
+/* Limits the filter to the command's path, which need not exist any more. Returns its cluster. */
+static const char *filter_by_path(const struct arguments *a, struct audit_filter *f,
+                                  struct map *above)
 {
-    struct place *places;
-    struct blocking_client *b;
-    int code = places_parse(a, 0, &places, ret_cluster);
-    if (code != EXIT_GOOD)
-        return code;
-    if (!places[0].is_remote)
-        code = complain_text(EXIT_USAGE,
-                             "%s is not in a cluster, or its directory does not exist\n"
-                             "  write cairn:/PATH or a path inside a mount",
-                             a->words[0]);
-    memcpy(ret_path, places[0].path, PATH_MAX);
-    free(places);
-    tidy(ret_path);
-    if (code == EXIT_GOOD)
-        code = connect_to(ret_cluster, &b);
-    if (code != EXIT_GOOD)
-        return code;
-    int status = resolve(b, ret_path, ret_inode, above);
-    (void)blocking_stop(b);
-    return status == 0 ? EXIT_GOOD : complain(status, "%s", a->words[0]);
+    const char *cluster;
+    struct place *place = command_places(a, &cluster);
+    if (!place->is_remote)
+        die(EXIT_USAGE,
+            "%s is not in a cluster, or its directory does not exist\n"
+            "  write cairn:/PATH or a path inside a mount",
+            a->words[0]);
+    drop_extra_slashes(place->path);
+    f->path = place->path;
+    size_t mark = scratch_mark();
+    int status = resolve(open_session(cluster), f->path, &f->inode, above);
+    scratch_release_to(mark); /* ends the session */
+    if (status != 0)
+        die_of(status, "%s", a->words[0]);
+    return cluster;
 }
 
-/* Says what the reader would otherwise take for "nothing has happened". */
-static int judge(const struct audit_log *log, uint64_t from, bool is_continued, bool is_first)
+/* Says what the reader would otherwise take for "nothing has happened". Returns an exit code. */
+static int report_gaps(const struct audit_log *log, uint64_t from, bool is_continued, bool is_first)
 {
     int code = EXIT_GOOD;
     if (is_continued && log->first > from)
@@ -277,13 +279,13 @@ static int read_log(const struct arguments *a, struct blocking_client *b, struct
         struct err_text why = {""};
         int status = audit_log_read(b, f, print_entry, p, &log, &why);
         if (status == -ERR_NOT_SUPPORTED)
-            return complain_text(EXIT_REFUSED, "the audit log needs release 0.8.0 on the servers; "
-                                               "see: cairn upgrade");
-        if (status != 0 && !(follows && may_come_back(status)))
-            return complain_text((enum exit_code)exit_of(status), "%s", why.text);
+            die(EXIT_REFUSED,
+                "the audit log needs release 0.8.0 on the servers; see: cairn upgrade");
+        if (!follows || !may_come_back(status))
+            die_if_error(status, &why);
         if (status == 0) {
-            code = judge(&log, f->from, !is_first || (option_given(a, "from") && f->since_ns == 0),
-                         is_first);
+            bool is_continued = !is_first || (option_given(a, "from") && f->since_ns == 0);
+            code = report_gaps(&log, f->from, is_continued, is_first);
             if (log.end < f->from) /* the same numbers now mean other events */
                 return code;
             f->from = log.first + log.read_count;
@@ -295,15 +297,13 @@ static int read_log(const struct arguments *a, struct blocking_client *b, struct
 }
 
 /* Any user can push old events out of the log, so their absence proves nothing. */
-static int tell_start(struct blocking_client *b, const struct audit_filter *f,
-                      const struct printer *p)
+static int report_start(struct blocking_client *b, const struct audit_filter *f,
+                        const struct printer *p)
 {
     char when[TEXT_SIZE];
     struct err_text why = {""};
     int64_t start_ns;
-    int status = audit_log_find_start(b, &start_ns, &why);
-    if (status != 0)
-        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
+    die_if_error(audit_log_find_start(b, &start_ns, &why), &why);
     if (start_ns == 0 || start_ns <= f->since_ns)
         return EXIT_GOOD;
     bool is_missed = f->since_ns != 0 || p->count == 0;
@@ -315,24 +315,17 @@ static int tell_start(struct blocking_client *b, const struct audit_filter *f,
 
 static int run_audit(const struct arguments *a)
 {
-    char cluster[CLUSTER_TEXT_MAX] = "", path[PATH_MAX];
-    struct blocking_client *b;
     struct map above = {0};
-    struct audit_filter filter = {.path = a->word_count > 0 ? path : NULL, .above = &above};
+    struct audit_filter filter = {.above = &above};
     struct printer p = {.is_json = a->is_json, .uid = OWNER_DEFAULT};
-    int code = parse_options(a, &filter, &p);
-    if (code == EXIT_GOOD)
-        code = filter.path ? find_path(a, cluster, path, &filter.inode, &above)
-                           : cluster_of(a, cluster);
-    if (code == EXIT_GOOD)
-        code = connect_admin(cluster, &b);
-    if (code == EXIT_GOOD) {
-        code = read_log(a, b, &filter, &p);
-        (void)fflush(stdout);
-        if (code == EXIT_GOOD && !option_given(a, "from") && !option_given(a, "follow"))
-            code = tell_start(b, &filter, &p);
-        (void)blocking_stop(b);
-    }
+    parse_options(a, &filter, &p);
+    const char *cluster =
+        a->word_count > 0 ? filter_by_path(a, &filter, &above) : command_cluster(a);
+    struct blocking_client *b = open_admin(cluster);
+    int code = read_log(a, b, &filter, &p);
+    (void)fflush(stdout);
+    if (code == EXIT_GOOD && !option_given(a, "from") && !option_given(a, "follow"))
+        code = report_start(b, &filter, &p);
     map_release(&above);
     map_release_and_free(&p.names);
     if (code == EXIT_GOOD && p.count == 0 && !a->is_json)

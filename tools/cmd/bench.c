@@ -1,19 +1,19 @@
-/* cairn bench: measures each disk, the links between the servers, and files from end to end. One
- * measurement runs at a time, so that none disturbs another. */
+/* cairn bench: measures each disk, the links between the servers, and files from end to end, and
+ * reports the figures and their outliers. One measurement runs at a time, so that none disturbs
+ * another. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "admin/check/disks.h"
+#include "admin/requests/targets.h"
+#include "admin/text/json.h"
 #include "common/base/conf.h"
 #include "common/base/xalloc.h"
 #include "tools/bench/files.h"
 #include "tools/bench/outliers.h"
-#include "admin/check/disks.h"
-#include "admin/text/json.h"
-#include "admin/text/text.h"
-#include "admin/requests/path.h"
-#include "admin/requests/targets.h"
+#include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
 
 #include "common/base/banned.h"
@@ -49,7 +49,7 @@ struct section {
 };
 
 struct bench {
-    struct disks d;
+    struct disks *d;
     uint32_t ms;
     struct target_set chosen; /* empty = all */
     struct section disks, links;
@@ -89,79 +89,80 @@ static bool is_chosen(const struct bench *b, const struct target *t)
     return b->chosen.count == 0 && t->state != TARGET_OUT;
 }
 
-/* False: it was not measured, and the reason is printed. */
-static bool ask(struct bench *b, const struct target *t, const struct row *row,
-                struct wire_message message, struct bytes *answer)
+/* Returns the target's answer. If there is none, it prints the reason, and returns NULL. */
+static const struct bytes *ask_target(struct bench *b, const struct target *t,
+                                      const struct row *row, struct wire_message message)
 {
+    struct bytes *answer = scratch_bytes();
     if (isatty(STDERR_FILENO))
         (void)fprintf(stderr, "measuring %s\033[K\r", row->name);
-    int status = disks_ask(&b->d, t->id, message, answer);
+    int status = disks_ask(b->d, t->id, message, answer);
     if (isatty(STDERR_FILENO))
         (void)fputs("\033[K", stderr);
-    if (status != 0)
-        (void)complain_text(EXIT_PARTIAL, "%s was not measured (%s)", row->name,
-                            status == -ERR_NOT_SUPPORTED ? "its server runs an older release"
-                                                         : b->d.why.text);
-    b->is_partial = b->is_partial || status != 0;
-    return status == 0;
+    if (status == 0)
+        return answer;
+    (void)complain_text(EXIT_PARTIAL, "%s was not measured (%s)", row->name,
+                        status == -ERR_NOT_SUPPORTED ? "its server runs an older release"
+                                                     : b->d->why.text);
+    b->is_partial = true;
+    return NULL;
 }
 
 static void measure_disk(struct bench *b, const struct target *t)
 {
-    struct bytes answer = {0};
     struct msg_bench_disk_r r;
     struct row *row = add_row(&b->disks);
     (void)snprintf(row->name, sizeof row->name, "%s", t->name);
     row->group = t->disk_class;
-    if (ask(b, t, row, MESSAGE(bench_disk, .ms = b->ms), &answer) &&
-        decode_bench_disk_r(bytes_slice(&answer), &r) == 0)
+    const struct bytes *answer = ask_target(b, t, row, MESSAGE(bench_disk, .ms = b->ms));
+    if (answer && decode_bench_disk_r(bytes_slice(answer), &r) == 0)
         memcpy(row->values, (uint64_t[]){r.write_rate, r.read_rate, r.flush_us, r.flush_p99_us},
                sizeof row->values);
-    bytes_release(&answer);
 }
 
 static void measure_link(struct bench *b, const struct target *from, const struct target *to)
 {
-    struct bytes answer = {0};
     struct msg_bench_link_r r;
     struct row *row = add_row(&b->links);
     (void)snprintf(row->name, sizeof row->name, "%.*s -> %.*s", (int)strcspn(from->name, "."),
                    from->name, (int)strcspn(to->name, "."), to->name);
-    if (ask(b, from, row, MESSAGE(bench_link, .target = to->id, .ms = b->ms / 2), &answer) &&
-        decode_bench_link_r(bytes_slice(&answer), &r) == 0) {
+    const struct bytes *answer =
+        ask_target(b, from, row, MESSAGE(bench_link, .target = to->id, .ms = b->ms / 2));
+    if (answer && decode_bench_link_r(bytes_slice(answer), &r) == 0) {
         row->values[0] = r.rate;
         row->values[1] = r.round_trip_us;
     }
-    bytes_release(&answer);
 }
 
-/* The first running disk of a server stands for it. Each server sends to the next few. */
+/* A server is represented by its first running disk, or by the first of those that is chosen. Each
+ * server sends to the next few. */
 static void measure_links(struct bench *b)
 {
-    const struct shard_table *table = &b->d.table;
-    const struct target **servers = xcalloc(table->target_count + 1, sizeof *servers);
+    const struct shard_table *table = &b->d->table;
+    const struct target **servers = scratch((table->target_count + 1) * sizeof *servers);
     unsigned count = 0;
     for (const struct target *t = table->targets; t < table->targets + table->target_count; t++) {
-        unsigned known = 0;
-        while (known < count && strcmp(servers[known]->host, t->host) != 0)
-            known++;
-        if (t->state == TARGET_UP &&
-            (known == count || is_chosen(b, t) > is_chosen(b, servers[known])))
-            servers[known] = t;
-        count += t->state == TARGET_UP && known == count;
+        if (t->state != TARGET_UP)
+            continue;
+        unsigned at = 0;
+        while (at < count && strcmp(servers[at]->host, t->host) != 0)
+            at++;
+        if (at == count)
+            servers[count++] = t;
+        else if (is_chosen(b, t) && !is_chosen(b, servers[at]))
+            servers[at] = t;
     }
     for (unsigned from = 0; from < count; from++)
         for (unsigned step = 1; step < count && step <= PEERS_MAX; step++)
             if (is_chosen(b, servers[from]) || is_chosen(b, servers[(from + step) % count]))
                 measure_link(b, servers[from], servers[(from + step) % count]);
-    free(servers);
 }
 
 static void measure_files(struct bench *b, uint64_t dir)
 {
-    int status = disks_files(&b->d);
+    int status = disks_files(b->d);
     if (status == 0)
-        status = bench_files(b->d.files, dir, 2 * b->ms, &b->files);
+        status = bench_files(b->d->files, dir, 2 * b->ms, &b->files);
     b->has_files = status == 0;
     b->is_partial = b->is_partial || status != 0;
     if (status != 0)
@@ -170,14 +171,11 @@ static void measure_files(struct bench *b, uint64_t dir)
 
 /* ---- reporting ---- */
 
-static const char *text_of(const struct figure *f, uint64_t value, char ret_text[TEXT_SIZE])
+static const char *figure_text(const struct figure *f, uint64_t value)
 {
     if (value == 0)
         return "-";
-    if (f->is_rate)
-        return text_rate(value, 1000, ret_text);
-    (void)snprintf(ret_text, TEXT_SIZE, "%.2f ms", (double)value / 1000);
-    return ret_text;
+    return f->is_rate ? fmt_rate(value, 1000) : fmt("%.2f ms", (double)value / 1000);
 }
 
 static bool is_outlier(const struct section *s, size_t at, unsigned figure, uint64_t *ret_usual)
@@ -195,7 +193,6 @@ static bool is_outlier(const struct section *s, size_t at, unsigned figure, uint
 /* Appends them to `list`, or prints them if that is NULL. Returns their number. */
 static unsigned report_outliers(const struct section *s, json_t *list)
 {
-    char own[TEXT_SIZE], others[TEXT_SIZE];
     unsigned count = 0;
     uint64_t usual;
     for (size_t at = 0; at < s->row_count; at++)
@@ -212,46 +209,39 @@ static unsigned report_outliers(const struct section *s, json_t *list)
                                                       "others", json_of_number(usual)));
             else
                 text_print_line(stdout, "outlier      %s %s %s; typical of the others: %s",
-                                row->name, f->words, text_of(f, row->values[i], own),
-                                text_of(f, usual, others));
+                                row->name, f->words, figure_text(f, row->values[i]),
+                                figure_text(f, usual));
         }
     return count;
 }
 
 static void print_section(const struct section *s)
 {
-    struct text_table table;
-    char texts[FIGURES_MAX][TEXT_SIZE];
-    const char *cells[FIGURES_MAX + 1] = {s->head};
     if (s->row_count == 0)
         return;
-    text_table_init(&table, s->figure_count + 1);
-    for (unsigned i = 0; i < s->figure_count; i++)
-        cells[i + 1] = s->figures[i].head;
-    text_table_row(&table, cells);
+    struct text_table *table = scratch_table(NULL);
     for (const struct row *row = s->rows; row < s->rows + s->row_count; row++) {
-        cells[0] = row->name;
+        struct text_cell cells[FIGURES_MAX + 1] = {{s->head, row->name}};
         for (unsigned i = 0; i < s->figure_count; i++)
-            cells[i + 1] = text_of(&s->figures[i], row->values[i], texts[i]);
-        text_table_row(&table, cells);
+            cells[i + 1] =
+                (struct text_cell){s->figures[i].head, figure_text(&s->figures[i], row->values[i])};
+        text_table_cells(table, cells, s->figure_count + 1);
     }
-    text_table_print(&table);
-    text_table_release(&table);
+    text_table_print(table);
     (void)putchar('\n');
 }
 
 static void print_report(const struct bench *b)
 {
     const struct file_figures *f = &b->files;
-    char x[TEXT_SIZE], y[TEXT_SIZE], z[TEXT_SIZE];
     print_section(&b->disks);
     print_section(&b->links);
     if (b->has_files) {
         (void)printf("large file   %s: written at %s, read back at %s (from the servers' caches)\n",
-                     text_bytes(f->large_bytes, x), text_rate(f->write_rate, 1000, y),
-                     text_rate(f->read_rate, 1000, z));
+                     fmt_bytes(f->large_bytes), fmt_rate(f->write_rate, 1000),
+                     fmt_rate(f->read_rate, 1000));
         (void)printf("small files  %s files/s (%s each, with fsync, %u in parallel)\n",
-                     text_count(f->small_per_s, x), text_bytes(BENCH_SMALL_BYTES, y),
+                     fmt_count(f->small_per_s), fmt_bytes(BENCH_SMALL_BYTES),
                      (unsigned)BENCH_SMALL_AT_ONCE);
         (void)printf("fsync        %.2f ms after an overwrite; p99 %.2f ms\n", f->fsync_us / 1000.0,
                      f->fsync_p99_us / 1000.0);
@@ -292,71 +282,51 @@ static void print_json_report(const struct bench *b)
 
 /* ---- the command ---- */
 
-static int choose_targets(struct bench *b, const struct arguments *a)
+static void choose_targets(struct bench *b, const struct arguments *a)
 {
-    struct bytes bytes = {0};
     struct msg_status_r s;
-    int status = status_fetch(b->d.admin, &bytes, &s, &b->d.why);
-    if (status == 0)
-        status = targets_choose(&s, a->words, a->word_count, false, &b->chosen, &b->d.why);
-    bytes_release(&bytes);
-    return status == 0 ? EXIT_GOOD
-                       : complain_text((enum exit_code)exit_of(status), "%s", b->d.why.text);
+    struct err_text *why = &b->d->why;
+    die_if_error(status_fetch(b->d->admin, scratch_bytes(), &s, why), why);
+    die_if_error(targets_choose(&s, a->words, a->word_count, false, &b->chosen, why), why);
 }
 
-static int find_dir(const struct arguments *a, const char *cluster, uint64_t *ret_dir)
+/* The inode of the directory for the test files. */
+static uint64_t find_dir(const struct arguments *a, const char *cluster)
 {
     struct place place;
+    uint64_t dir = 0;
     const char *word = option_given(a, "dir") ? option_text(a, "dir") : "cairn:/";
     if (place_parse(word, &place) != 0 || !place.is_remote ||
         (place.cluster[0] && strcmp(place.cluster, cluster) != 0))
-        return complain_text(EXIT_USAGE, "--dir: %s is not in this cluster; write cairn:/PATH",
-                             word);
-    return place_live_dir(cluster, place.path, ret_dir);
-}
-
-static int measure(struct bench *b, const struct arguments *a)
-{
-    const struct shard_table *table = &b->d.table;
-    bool wants_files = a->word_count == 0 || option_given(a, "dir");
-    uint64_t dir = 0;
-    int code = a->word_count > 0 ? choose_targets(b, a) : EXIT_GOOD;
-    if (code == EXIT_GOOD && wants_files)
-        code = find_dir(a, b->d.cluster, &dir);
-    if (code != EXIT_GOOD)
-        return code;
-    for (unsigned i = 0; i < table->target_count; i++)
-        if (is_chosen(b, &table->targets[i]))
-            measure_disk(b, &table->targets[i]);
-    measure_links(b);
-    if (wants_files)
-        measure_files(b, dir);
-    a->is_json ? print_json_report(b) : print_report(b);
-    return b->is_partial ? EXIT_PARTIAL : EXIT_GOOD;
+        die(EXIT_USAGE, "--dir: %s is not in this cluster; write cairn:/PATH", word);
+    exit_if_failed(place_live_dir(cluster, place.path, &dir));
+    return dir;
 }
 
 static int run_bench(const struct arguments *a)
 {
-    char cluster[CLUSTER_TEXT_MAX];
     uint64_t ms = MS_DEFAULT;
     if (option_given(a, "time") &&
         (conf_parse_time(option_text(a, "time"), &ms, NULL) != 0 || ms < MS_MIN || ms > MS_MAX))
-        return complain_text(EXIT_USAGE, "--time: give a duration from 50ms to 5s");
-    struct bench *b = xcalloc(1, sizeof *b);
-    b->ms = (uint32_t)ms;
-    b->disks = disk_section;
-    b->links = link_section;
-    int code = cluster_of(a, cluster);
-    if (code == EXIT_GOOD)
-        code = disks_open(cluster, &b->d);
-    if (code == EXIT_GOOD) {
-        code = measure(b, a);
-        disks_close(&b->d);
-    }
-    free(b->disks.rows);
-    free(b->links.rows);
-    free(b);
-    return code;
+        die(EXIT_USAGE, "--time: give a duration from 50ms to 5s");
+    struct bench b = {.ms = (uint32_t)ms, .disks = disk_section, .links = link_section};
+    b.d = open_disks(command_cluster(a));
+    if (a->word_count > 0)
+        choose_targets(&b, a);
+    bool wants_files = a->word_count == 0 || option_given(a, "dir");
+    uint64_t dir = wants_files ? find_dir(a, b.d->cluster) : 0;
+
+    const struct shard_table *table = &b.d->table;
+    for (unsigned i = 0; i < table->target_count; i++)
+        if (is_chosen(&b, &table->targets[i]))
+            measure_disk(&b, &table->targets[i]);
+    measure_links(&b);
+    if (wants_files)
+        measure_files(&b, dir);
+    (a->is_json ? print_json_report : print_report)(&b);
+    free(b.disks.rows);
+    free(b.links.rows);
+    return b.is_partial ? EXIT_PARTIAL : EXIT_GOOD;
 }
 
 const struct command command_bench = {

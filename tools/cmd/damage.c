@@ -1,24 +1,44 @@
-/* cairn damage ls, cairn damage truncate. */
+/* cairn damage ls: checks all files, and lists the damaged ones. cairn damage truncate: cuts off
+ * their lost ends. Both record the result of their check for cairn health. */
 #include <stdio.h>
-#include <string.h>
 #include <time.h>
 
 #include "admin/check/damage.h"
-#include "tools/cli/confirm.h"
-#include "admin/text/json.h"
-#include "admin/text/text.h"
-#include "admin/requests/path.h"
-#include "tools/cmd/commands.h"
 #include "admin/report/health.h"
+#include "admin/text/json.h"
+#include "tools/cli/ask.h"
+#include "tools/cli/confirm.h"
+#include "tools/cmd/commands.h"
 
 #include "common/base/banned.h"
 
 enum { PATH_COLUMN = 30 };
 
-static int complain_of_check(const struct disks *d, int status)
+static void die_if_unchecked(const struct disks *d, int status)
 {
-    return complain_text((enum exit_code)exit_of(status), "the files were not checked: %s",
-                         d->why.text[0] ? d->why.text : err_text(status));
+    if (status != 0)
+        die_saying(status, "the files were not checked: %s",
+                   d->why.text[0] ? d->why.text : err_text(status));
+}
+
+/* `status` is that of damage_tell. */
+static void die_if_unrecorded(const struct disks *d, int status)
+{
+    if (status != 0)
+        die_of(status, "cannot record the result for cairn health (%s)", d->why.text);
+}
+
+static void release_damage(void *found)
+{
+    damage_release(found);
+}
+
+static struct damage *check_all_files(struct disks *d)
+{
+    struct damage *found = scratch(sizeof *found);
+    scratch_defer(release_damage, found);
+    die_if_unchecked(d, damage_find(d, found));
+    return found;
 }
 
 static void print_path(const char *path)
@@ -34,6 +54,7 @@ static bool is_snapped(const struct damaged_name *name)
 
 /* ---- ls ---- */
 
+/* The list has no limit, so a line takes no scratch memory. */
 static void print_name(const struct damaged_name *name)
 {
     const struct file_report *f = name->file;
@@ -52,10 +73,12 @@ static void print_name(const struct damaged_name *name)
         (void)printf("lost the last %s of %s", lost, text_bytes(f->size, at));
     else
         (void)printf("lost %s, first at %s", lost, text_bytes(f->first_lost, at));
-    (void)printf("   changed %s%s%s\n", changed, f->may_return ? "   (may be recoverable)" : "",
-                 name->is_removed   ? "   (in the trash)"
-                 : is_snapped(name) ? "   (in a snapshot)"
-                                    : "");
+    (void)printf("   changed %s%s", changed, f->may_return ? "   (may be recoverable)" : "");
+    if (name->is_removed)
+        (void)fputs("   (in the trash)", stdout);
+    else if (is_snapped(name))
+        (void)fputs("   (in a snapshot)", stdout);
+    (void)putchar('\n');
 }
 
 static void print_json(const struct damage *found)
@@ -79,9 +102,9 @@ static void print_json(const struct damage *found)
                          json_of_number(found->unchecked_count), "damaged", list));
 }
 
+/* Prints the totals and advice on standard error. Returns the exit code. */
 static int summarize(const struct damage *found)
 {
-    char all[TEXT_SIZE], some[TEXT_SIZE];
     bool may_return = false, has_removed = false, has_snapped = false;
     for (size_t i = 0; i < found->name_count; i++) {
         may_return = may_return || found->names[i].file->may_return;
@@ -89,9 +112,9 @@ static int summarize(const struct damage *found)
         has_removed = has_removed || found->names[i].is_removed;
     }
     (void)fflush(stdout);
-    (void)fprintf(stderr, "%s %s, %s damaged\n", text_count(found->file_count, all),
+    (void)fprintf(stderr, "%s %s, %s damaged\n", fmt_count(found->file_count),
                   text_plural(found->file_count, "file", "files"),
-                  text_count(found->damaged_count + found->differing_count, some));
+                  fmt_count(found->damaged_count + found->differing_count));
     if (may_return)
         (void)fprintf(stderr, "some data may be recoverable from a server that is down or still "
                               "rebuilding; start all servers, then check again\n");
@@ -107,65 +130,43 @@ static int summarize(const struct damage *found)
     if (found->unchecked_count > 0)
         return complain_text(EXIT_PARTIAL,
                              "%s %s not checked, because servers do not respond; see: cairn health",
-                             text_count(found->unchecked_count, some),
+                             fmt_count(found->unchecked_count),
                              text_plural(found->unchecked_count, "file was", "files were"));
     return found->name_count > 0 ? EXIT_ERROR : EXIT_GOOD;
 }
 
-static int list_damage(struct disks *d, const struct arguments *a)
+static void print_names(const struct damage *found, bool is_for_xargs)
 {
-    struct damage found;
-    int status = damage_find(d, &found);
-    int code = status == 0 ? EXIT_GOOD : complain_of_check(d, status);
-    if (status == 0) {
-        status = damage_tell(d, &found); /* before a reader of the output can end this process */
-        for (size_t i = 0; !a->is_json && i < found.name_count; i++)
-            if (!option_given(a, "null"))
-                print_name(&found.names[i]);
-            else if (!found.names[i].is_removed && !is_snapped(&found.names[i]))
-                (void)printf("%s%c", found.names[i].path, 0);
-        if (a->is_json)
-            print_json(&found);
-        code = summarize(&found);
-        if (status != 0)
-            code = complain(status, "cannot record the result for cairn health (%s)", d->why.text);
+    for (size_t i = 0; i < found->name_count; i++) {
+        const struct damaged_name *name = &found->names[i];
+        if (!is_for_xargs)
+            print_name(name);
+        else if (!name->is_removed && !is_snapped(name))
+            (void)printf("%s%c", name->path, 0);
     }
-    damage_release(&found);
-    return code;
 }
 
 /* While shards are unavailable the check would be incomplete, and so be repeated each time. */
-static int is_due(struct disks *d, bool *ret_is_due)
+static bool is_due(struct disks *d)
 {
-    struct bytes bytes = {0};
     struct msg_status_r s;
-    int status = status_fetch(d->admin, &bytes, &s, &d->why);
-    if (status == 0)
-        *ret_is_due = s.shards_unavailable == 0 && health_check_is_due(&s, CHECK_EVERY_MS);
-    bytes_release(&bytes);
-    return status;
-}
-
-static int open_cluster(const struct arguments *a, struct disks *d)
-{
-    char cluster[CLUSTER_TEXT_MAX];
-    int code = cluster_of(a, cluster);
-    return code == EXIT_GOOD ? disks_open(cluster, d) : code;
+    die_if_unchecked(d, status_fetch(d->admin, scratch_bytes(), &s, &d->why));
+    return s.shards_unavailable == 0 && health_check_is_due(&s, CHECK_EVERY_MS);
 }
 
 static int run_damage_ls(const struct arguments *a)
 {
-    struct disks d;
-    bool runs = true;
-    int code = open_cluster(a, &d);
-    if (code != EXIT_GOOD)
-        return code;
-    int status = option_given(a, "if-due") ? is_due(&d, &runs) : 0;
-    if (status != 0)
-        code = complain_of_check(&d, status);
-    else if (runs)
-        code = list_damage(&d, a);
-    disks_close(&d);
+    struct disks *d = open_disks(command_cluster(a));
+    if (option_given(a, "if-due") && !is_due(d))
+        return EXIT_GOOD;
+    struct damage *found = check_all_files(d);
+    int status = damage_tell(d, found); /* before a reader of the output can end this process */
+    if (a->is_json)
+        print_json(found);
+    else
+        print_names(found, option_given(a, "null"));
+    int code = summarize(found);
+    die_if_unrecorded(d, status);
     return code;
 }
 
@@ -209,7 +210,7 @@ static void print_cut(const struct damaged_name *name)
 }
 
 /* Checks the file again, and cuts it. A user may have restored it while the command waited for the
- * operator's answer. */
+ * operator's answer. A failure is printed, and the command continues with the next file. */
 static int cut(struct disks *d, const struct damaged_name *name, struct damage *found)
 {
     struct file_report *shown = name->file, now;
@@ -230,24 +231,27 @@ static int cut(struct disks *d, const struct damaged_name *name, struct damage *
     return EXIT_GOOD;
 }
 
-/* A check makes the cluster deal with unusable copies, which takes a moment. */
-static int settle(struct disks *d, struct damage *found)
+/* A check makes the cluster deal with unusable copies, which takes a moment. This waits for that,
+ * and updates the report of each file whose data might have returned. */
+static void check_again_after_repair(struct disks *d, struct damage *found)
 {
     for (size_t i = 0; i < found->name_count; i++) {
         struct file_report *f = found->names[i].file, now;
         if (!f->may_return || is_snapped(&found->names[i]))
             continue;
         int status = examine_file(d, f->inode, &(struct examine_options){.waits = true}, &now);
-        if (status != 0 && status != -ERR_NO_ENTRY)
-            return status;
+        if (status != -ERR_NO_ENTRY)
+            die_if_unchecked(d, status);
         if (status == 0 && now.lost_bytes > 0)
             *f = now;
     }
-    return 0;
 }
 
-static int cut_all(struct disks *d, struct damage *found, bool is_agreed)
+static int run_damage_truncate(const struct arguments *a)
 {
+    struct disks *d = open_disks(command_cluster(a));
+    struct damage *found = check_all_files(d);
+    check_again_after_repair(d, found);
     uint64_t before = found->damaged_count;
     bool has_some = false;
     for (size_t i = 0; i < found->name_count; i++) {
@@ -255,15 +259,13 @@ static int cut_all(struct disks *d, struct damage *found, bool is_agreed)
         has_some = has_some || !obstacle_of(&found->names[i]);
     }
     (void)fflush(stdout);
-    int code = has_some ? confirm_or_refuse(is_agreed, "Truncate these files?") : EXIT_GOOD;
+    int code =
+        has_some ? confirm_or_refuse(option_given(a, "yes"), "Truncate these files?") : EXIT_GOOD;
     for (size_t i = 0; code == EXIT_GOOD && i < found->name_count; i++)
         if (found->names[i].file->lost_bytes > 0 && !obstacle_of(&found->names[i]))
             (void)cut(d, &found->names[i], found);
-    int status = damage_tell(d, found);
-    if (status != 0)
-        return complain(status, "cannot record the result for cairn health (%s)", d->why.text);
-    if (code != EXIT_GOOD)
-        return code;
+    die_if_unrecorded(d, damage_tell(d, found)); /* also if the operator has said no */
+    exit_if_failed(code);
     (void)printf("%llu %s truncated\n", (unsigned long long)(before - found->damaged_count),
                  text_plural(before - found->damaged_count, "file was", "files were"));
     uint64_t left = found->damaged_count + found->differing_count;
@@ -272,22 +274,6 @@ static int cut_all(struct disks *d, struct damage *found, bool is_agreed)
     (void)fflush(stdout);
     return complain_text(EXIT_PARTIAL, "files still damaged: %llu; files not checked: %llu",
                          (unsigned long long)left, (unsigned long long)found->unchecked_count);
-}
-
-static int run_damage_truncate(const struct arguments *a)
-{
-    struct disks d;
-    struct damage found;
-    int code = open_cluster(a, &d);
-    if (code != EXIT_GOOD)
-        return code;
-    int status = damage_find(&d, &found);
-    if (status == 0)
-        status = settle(&d, &found);
-    code = status ? complain_of_check(&d, status) : cut_all(&d, &found, option_given(a, "yes"));
-    damage_release(&found);
-    disks_close(&d);
-    return code;
 }
 
 const struct command command_damage_truncate = {

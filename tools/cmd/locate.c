@@ -1,12 +1,12 @@
-/* cairn file locate: shows the disk and the state of each copy of a file's chunks. */
+/* cairn file locate: shows the disk and the state of each copy of a file's chunks. It collects the
+ * rows as JSON, and prints the table from those. A file may have millions of rows, so they take no
+ * scratch memory. */
 #include <stdio.h>
-#include <stdlib.h>
 #include <sys/stat.h>
 
 #include "admin/check/examine.h"
 #include "admin/text/json.h"
-#include "admin/text/text.h"
-#include "admin/requests/path.h"
+#include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
 
 #include "common/base/banned.h"
@@ -21,6 +21,7 @@ static void add_row(struct listing *l, const struct chunk_report *c, uint32_t ta
 {
     char chunk[CHUNK_ID_TEXT_SIZE], shard[TEXT_SIZE], version[2 * TEXT_SIZE];
     bool is_present = copy && copy->presence == COPY_PRESENT;
+    bool is_packed = c->packed.bundle != 0 && !packed_is_single(&c->packed);
     json_t *length = json_null();
     chunk_id_format(&c->id, chunk);
     (void)snprintf(shard, sizeof shard, "%u-%04x", c->layout, c->shard);
@@ -30,15 +31,13 @@ static void add_row(struct listing *l, const struct chunk_report *c, uint32_t ta
                        (unsigned long long)copy->version.seq);
         length = json_integer(copy->length);
     }
-    json_array_append_new(l->rows,
-                          json_pack("{s:o s:s s:s s:o s:s? s:o s:s s:o}", "offset",
-                                    json_of_number(c->offset), "chunk", chunk, "shard", shard,
-                                    "disk", json_of_text(disks_name(l->disks, target)), "version",
-                                    is_present ? version : NULL, "length", length, "state", state,
-                                    "bundle_offset",
-                                    c->packed.bundle != 0 && !packed_is_single(&c->packed)
-                                        ? json_integer((json_int_t)c->packed.block * BLOCK_SIZE)
-                                        : json_null()));
+    json_array_append_new(
+        l->rows,
+        json_pack(
+            "{s:o s:s s:s s:o s:s? s:o s:s s:o}", "offset", json_of_number(c->offset), "chunk",
+            chunk, "shard", shard, "disk", json_of_text(disks_name(l->disks, target)), "version",
+            is_present ? version : NULL, "length", length, "state", state, "bundle_offset",
+            is_packed ? json_integer((json_int_t)c->packed.block * BLOCK_SIZE) : json_null()));
 }
 
 static void add_parts(struct listing *l, const struct chunk_report *c)
@@ -54,6 +53,15 @@ static void add_parts(struct listing *l, const struct chunk_report *c)
     }
 }
 
+/* The state of a member of the shard that has reported no copy. */
+static const char *unreported_state(uint8_t slot_state)
+{
+    if (slot_state == SLOT_SYNCING)
+        return "being filled";
+    return slot_state == SLOT_LEAVING ? "leaving" : "not checked";
+}
+
+/* `c` is NULL if the examination starts again. */
 static void add_chunk(void *arg, const struct chunk_report *c)
 {
     struct listing *l = arg;
@@ -73,10 +81,7 @@ static void add_chunk(void *arg, const struct chunk_report *c)
         for (unsigned i = 0; i < c->copy_count; i++)
             is_shown = is_shown || c->copy[i].target == s->slot[k].target;
         if (!is_shown)
-            add_row(l, c, s->slot[k].target, NULL,
-                    s->slot[k].state == SLOT_SYNCING   ? "being filled"
-                    : s->slot[k].state == SLOT_LEAVING ? "leaving"
-                                                       : "not checked");
+            add_row(l, c, s->slot[k].target, NULL, unreported_state(s->slot[k].state));
     }
 }
 
@@ -111,55 +116,41 @@ static void print_rows(const json_t *rows)
             (long long)json_integer_value(at));
 }
 
-static int locate(struct disks *d, const char *path, bool is_json)
+static int run_file_locate(const struct arguments *a)
 {
+    const char *cluster;
+    const struct place *place = command_places(a, &cluster);
+    const char *path = place->path;
+    if (!place->is_remote)
+        die(EXIT_USAGE, "%s is not in a cluster\n  write cairn:/PATH or a path inside a mount",
+            a->words[0]);
+    struct disks *d = open_disks(cluster);
     struct wire_attr attr;
-    struct file_report f;
     int status = disks_files(d);
     if (status == 0)
         status = blocking_resolve(d->files, caller_self(), path, &attr);
     if (status != 0)
-        return complain(status, "%s", path);
+        die_of(status, "%s", path);
     if (!S_ISREG(attr.mode))
-        return complain_text(EXIT_USAGE, "%s is not a regular file, so it has no chunks", path);
+        die(EXIT_USAGE, "%s is not a regular file, so it has no chunks", path);
+
     struct listing l = {.disks = d, .rows = json_array()};
+    struct file_report f;
     status =
         examine_file(d, attr.inode, &(struct examine_options){.each = add_chunk, .arg = &l}, &f);
-    if (status == 0 && is_json)
+    if (status != 0)
+        die_saying(status, "%s: %s", path, d->why.text);
+    if (a->is_json)
         json_print(json_pack("{s:i s:o s:o s:O}", "version", 1, "size", json_of_number(f.size),
                              "lost_bytes", json_of_number(f.lost_bytes), "copies", l.rows));
-    else if (status == 0)
+    else
         print_rows(l.rows);
     json_decref(l.rows);
     (void)fflush(stdout);
-    if (status != 0)
-        return complain_text((enum exit_code)exit_of(status), "%s: %s", path, d->why.text);
     if (f.lost_bytes > 0)
-        return complain_text(EXIT_ERROR, "%s has lost %llu bytes, the first at offset %llu", path,
-                             (unsigned long long)f.lost_bytes, (unsigned long long)f.first_lost);
+        die(EXIT_ERROR, "%s has lost %llu bytes, the first at offset %llu", path,
+            (unsigned long long)f.lost_bytes, (unsigned long long)f.first_lost);
     return f.is_unchecked ? EXIT_PARTIAL : EXIT_GOOD;
-}
-
-static int run_file_locate(const struct arguments *a)
-{
-    char cluster[CLUSTER_TEXT_MAX] = "";
-    struct place *place;
-    struct disks d;
-    int code = places_parse(a, 0, &place, cluster);
-    if (code != EXIT_GOOD)
-        return code;
-    code =
-        place->is_remote
-            ? disks_open(cluster, &d)
-            : complain_text(EXIT_USAGE,
-                            "%s is not in a cluster\n  write cairn:/PATH or a path inside a mount",
-                            a->words[0]);
-    if (code == EXIT_GOOD) {
-        code = locate(&d, place->path, a->is_json);
-        disks_close(&d);
-    }
-    free(place);
-    return code;
 }
 
 const struct command command_file_locate = {
