@@ -39,7 +39,7 @@ AC_DEFUN([CAIRN_PROBE_LIBRARIES], [
   AS_IF([test -z "$PKG_CONFIG"],
     [AC_MSG_ERROR([pkg-config was not found; on Debian: apt-get install pkg-config])])
   CAIRN_NEED([FUSE], [fuse3 >= 3.13], [libfuse3-dev
-If this system has only an older one, use the bundle: docs/guide/install.md])
+If this system has only an older one, use the binary tarball: docs/guide/install.md])
   CAIRN_NEED([CRYPTO], [libssl >= 3.0 libcrypto >= 3.0], [libssl-dev])
   CAIRN_NEED([ZLIB], [zlib], [zlib1g-dev])
   CAIRN_NEED([EVENT], [libevent_core >= 2.1 libevent_pthreads >= 2.1], [libevent-dev])

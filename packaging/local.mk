@@ -1,4 +1,4 @@
-# What is installed besides programs and documents; and the archive, the packages and the bundle.
+# What is installed besides programs and documents; and the archive, the packages and the binary tarball.
 
 # For Prometheus and Grafana.
 dist_pkgdata_DATA = %D%/monitoring/prometheus.yml %D%/monitoring/cairn-rules.yml \
@@ -59,6 +59,7 @@ dist-hook:
 
 deb:
 	sh $(srcdir)/%D%/build-deb.sh $(abs_builddir)/deb
-bundle: all
-	MAKE="$(MAKE)" CC="$(CC)" sh $(srcdir)/%D%/build-bundle.sh $(PACKAGE)-$(VERSION)-linux-$$(uname -m)
-.PHONY: deb bundle
+binary-tarball: all
+	MAKE="$(MAKE)" CC="$(CC)" sh $(srcdir)/%D%/build-tarball.sh $(PACKAGE)-$(VERSION)-linux-$$(uname -m)
+bundle: binary-tarball # the name that releases up to 0.8 documented
+.PHONY: deb binary-tarball bundle

@@ -1,5 +1,5 @@
 #!/bin/sh
-# What an install needs besides its files. `make install`, the bundle and the rpm run it as root. It can be run again.
+# What an install needs besides its files. `make install`, the binary tarball and the rpm run it as root. It can be run again.
 #   setup add       the user, the timers, and links to the helpers of mount(8), which looks only in /sbin
 #   setup restart   after an upgrade: running daemons and mounts change to the installed programs
 #   setup remove    stops the services, and removes the links. Data, configuration and the user stay

@@ -30,7 +30,7 @@ body:
   - type: textarea
     id: support-bundle
     attributes:
-      label: Support bundle
+      label: Support archive
       description: >
         Run `sudo cairn support-bundle` on an affected machine, and attach the file that it writes.
         Review the file first, because it can contain host names, addresses and file names.

@@ -1,5 +1,5 @@
 # Builds all that a release publishes, and keeps it as the artifact "publish": the site, and below download/ the apt repository, the source
-# archive, the bundle and the signed checksums. It uploads nothing to a web server. See docs/internals/releasing.md.
+# archive, the binary tarball and the signed checksums. It uploads nothing to a web server. See docs/internals/releasing.md.
 # Not tested: this workflow has never run on a forge.
 name: release
 on:
@@ -35,14 +35,14 @@ jobs:
       - run: sh packaging/install-packages.sh release
       - name: Build the site
         run: docs/site/build.py build/publish
-      - name: Build the source archive and the bundle
+      - name: Build the source archive and the binary tarball
         run: |
           ./autogen.sh
           mkdir -p build/release build/publish/download
           cd build/release
           ../../configure
           make -j"$(nproc)"
-          make dist bundle
+          make dist binary-tarball
           cp cairn-*.tar.xz ../publish/download
       - name: Build the packages
         run: |

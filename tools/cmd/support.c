@@ -26,7 +26,7 @@
 /* Each is a command for sh, with this program as $0. */
 static const struct part {
     const char *file;
-    bool needs_cluster; /* its failure makes the bundle incomplete; others take what the host has */
+    bool needs_cluster; /* its failure makes the archive incomplete; others need only the host */
     const char *command;
 } parts[] = {
     {"health.txt", true, "\"$0\" health | grep ."},
@@ -133,14 +133,14 @@ static int pack(const struct child children[PARTS], int out)
     const char *parent = fmt("%s/..", dir), *name = strrchr(dir, '/') + 1;
     const char *const tar[] = {"tar", "-czf", "-", "-C", parent, name, NULL};
     if (code == EXIT_GOOD && !succeeds(spawn(tar, out, false)))
-        code = complain_text(EXIT_ERROR, "tar could not write the bundle");
+        code = complain_text(EXIT_ERROR, "tar could not write the archive");
     for (unsigned i = 0; i < PARTS; i++)
         (void)unlink(fmt("%s/%s", dir, parts[i].file));
     (void)rmdir(dir);
     return code;
 }
 
-static void write_bundle(const struct child children[PARTS], const char *file)
+static void write_archive(const struct child children[PARTS], const char *file)
 {
     int out = open(file, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (out < 0)
@@ -163,9 +163,9 @@ static int run_support_bundle(const struct arguments *a)
     (void)setenv("CAIRN_CLUSTER", cluster_find(a, cluster) ? cluster : CLIENT_DIR_DEFAULT, 1);
     struct child children[PARTS];
     bool is_complete = collect(children);
-    write_bundle(children, file);
+    write_archive(children, file);
     (void)printf("Wrote %s\n"
-                 "The bundle contains no keys or file contents, but it does contain names of "
+                 "The archive contains no keys or file contents, but it does contain names of "
                  "hosts, users and some files.\n"
                  "Review it before you share it. It includes only the logs of this host.\n",
                  file);

@@ -1,5 +1,5 @@
 #!/bin/bash
-# `cairn trace` shows who does what on a mount, only to those who may see it. A support bundle has no secret, neither
+# `cairn trace` shows who does what on a mount, only to those who may see it. A support archive has no secret, neither
 # one that was pasted into a log, nor one of an alert sender or a dashboard that is running.
 . "$(dirname "$0")/../../lib/small_machines.sh"
 begin_machines t0206-diagnosis
@@ -37,7 +37,7 @@ check "--slow shows a wait for a lock" traced '"program": ?"flock".*"operation":
 check "and no fast operation" eval '! grep fast "$work/trace"'
 stop_trace
 
-# ---- support bundles. The secrets of keys, dashboard and alerts are in a log, as after a careless paste ----
+# ---- support archives. The secrets of keys, dashboard and alerts are in a log, as after a careless paste ----
 url=https://hooks.example.org/services/a-secret-path
 token=$("$cairn" web --print-url | sed 's|.*cairn:||; s|@.*||')
 key=$(sed 's/.*-//' "$D/key")
@@ -45,15 +45,15 @@ client_key=$("$cairn" client add web1 --print-key)
 printf '%s\n' "$token" "$key" "${client_key##*-}" a-secret-path > "$work/secrets"
 check "the test knows the secrets" test "$(grep -cE '^([0-9a-f]{32}|[0-9a-f]{64}|a-secret-path)$' "$work/secrets")" = 4
 echo "pasted: $token $(cat "$D/key") CAIRN_KEY=$client_key url=$url end" >> "$D/m1/log"
-unpack() { rm -rf "$work/bundle" && mkdir "$work/bundle" && tar -xzf "$1" -C "$work/bundle" --strip-components 1; }
+unpack() { rm -rf "$work/archive" && mkdir "$work/archive" && tar -xzf "$1" -C "$work/archive" --strip-components 1; }
 
-check "a bundle" eval '"$cairn" support-bundle "$work/one.tar.gz" && unpack "$work/one.tar.gz"'
-check "has the status, the configuration and the logs" eval 'cd "$work/bundle" && python3 -m json.tool status.json && grep -q listen configuration.txt && grep -q "pasted: .* end" logs.txt; found=$?; cd /; [ $found = 0 ]'
-check "and no secret" eval '! grep -rFf "$work/secrets" "$work/bundle"'
+check "an archive" eval '"$cairn" support-bundle "$work/one.tar.gz" && unpack "$work/one.tar.gz"'
+check "has the status, the configuration and the logs" eval 'cd "$work/archive" && python3 -m json.tool status.json && grep -q listen configuration.txt && grep -q "pasted: .* end" logs.txt; found=$?; cd /; [ $found = 0 ]'
+check "and no secret" eval '! grep -rFf "$work/secrets" "$work/archive"'
 refuse "it overwrites no file" 1 "cannot create" "$cairn" support-bundle "$work/one.tar.gz"
 "$cairn" dev kill m1 > /dev/null
 check "without a leader it is incomplete" eval '"$cairn" support-bundle "$work/two.tar.gz"; [ $? = 6 ]'
-check "but has the logs" eval 'unpack "$work/two.tar.gz" && grep -q raft.role "$work/bundle/logs.txt"'
+check "but has the logs" eval 'unpack "$work/two.tar.gz" && grep -q raft.role "$work/archive/logs.txt"'
 "$cairn" dev kill all > /dev/null
 
 # ---- a server with a real alert sender and a real dashboard. Each has used its secret, and has also met an error ----
@@ -86,6 +86,6 @@ check "and refuses it in the wrong place" eval '! curl -sf --noproxy "*" "http:/
 
 printf '%s\n' "$token" "${web_key##*-}" "${line##*-}" "$(on n1 sed 's/.*-//' /etc/cairn/key)" hook-{password,path,token} > "$work/secrets"
 check "the test knows these secrets" test "$(grep -cE '^([0-9a-f]{32,}|hook-.*)$' "$work/secrets")" = 7
-check "the server's bundle" eval 'on n1 cairn support-bundle "$work/three.tar.gz" && unpack "$work/three.tar.gz"'
-check "has the logs of both" eval 'grep " alert\.[a-z_]* .*500" "$work/bundle/logs.txt" && grep web.listening "$work/bundle/logs.txt"'
-check "and none of their secrets, nor a key" eval '! grep -rFf "$work/secrets" "$work/bundle"'
+check "the server's archive" eval 'on n1 cairn support-bundle "$work/three.tar.gz" && unpack "$work/three.tar.gz"'
+check "has the logs of both" eval 'grep " alert\.[a-z_]* .*500" "$work/archive/logs.txt" && grep web.listening "$work/archive/logs.txt"'
+check "and none of their secrets, nor a key" eval '! grep -rFf "$work/secrets" "$work/archive"'

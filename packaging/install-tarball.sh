@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs this bundle of Cairn in /usr/local, or upgrades an earlier one. If it is broken off, run it again.
+# Installs this tarball of Cairn in /usr/local, or upgrades an earlier one. If it is broken off, run it again.
 #   sudo ./install [--remove]       data and configuration always stay
 set -eu
 fail() { echo "$0: $*" >&2; exit 1; }
@@ -8,7 +8,7 @@ umask 022
 cd "$(dirname "$0")/files"
 prefix=/usr/local
 setup=$prefix/libexec/cairn/setup
-installed=$prefix/lib/cairn/installed # lists the files of bundles; no other file is ever removed
+installed=$prefix/lib/cairn/installed # lists the files of tarballs; no other file is ever removed
 
 files() { find lib/cairn ! -type d && find -- * ! -type d ! -path 'lib/cairn/*'; } # libraries before their programs
 remove() { # the files that standard input lists
@@ -19,7 +19,7 @@ remove() { # the files that standard input lists
 case $* in
 "") ;;
 --remove)
-    [ -e $installed ] || fail "no bundle is installed"
+    [ -e $installed ] || fail "no tarball is installed"
     [ ! -x $setup ] || $setup remove
     { cat $installed; echo "${installed#"$prefix"/}"; } | remove
     echo "Cairn was removed. /etc/cairn, /var/lib/cairn and the data on the disks were kept."
@@ -29,7 +29,7 @@ case $* in
 esac
 
 version=$(lib/cairn/*/ld*.so* --library-path lib/cairn/* bin/cairn --version) ||
-    fail "cannot run the programs. Check that the bundle is for $(uname -m), and that this file system is not mounted noexec"
+    fail "cannot run the programs. Check that the tarball is for $(uname -m), and that this file system is not mounted noexec"
 [ ! -e /usr/sbin/cairn-metaserver ] && [ ! -e /usr/sbin/cairn-mount ] || fail "Cairn is already installed from a package; upgrade the package, or remove it first"
 [ -e $prefix/bin/cairn ] && is_upgrade=yes || is_upgrade=
 

@@ -1,13 +1,13 @@
 #!/bin/sh
-# Packs the build of the working directory as NAME.tar.xz, with all libraries and their loader:  build-bundle.sh NAME
+# Packs the build of the working directory as NAME.tar.xz, with all libraries and their loader:  build-tarball.sh NAME
 # The programs name that loader by its installed path. So they need no wrapper, and can execute /proc/self/exe.
 set -eu
-command -v patchelf > /dev/null || { echo "the bundle needs patchelf; on Debian: apt-get install patchelf" >&2; exit 1; }
+command -v patchelf > /dev/null || { echo "the tarball needs patchelf; on Debian: apt-get install patchelf" >&2; exit 1; }
 umask 022
 name=$1 build=$PWD stage=$(mktemp -d)
 trap 'rm -rf "$stage"' EXIT
 "$MAKE" -s install DESTDIR="$stage" prefix=/usr/local unitdir=/usr/local/lib/systemd/system > /dev/null
-install -D "$(dirname "$0")/install-bundle.sh" "$stage/$name/install"
+install -D "$(dirname "$0")/install-tarball.sh" "$stage/$name/install"
 mv "$stage/usr/local" "$stage/$name/files"
 cd "$stage/$name/files"
 
@@ -26,7 +26,7 @@ for library in $libraries; do
         package=${package%%: *}
         cp "/usr/share/doc/${package%:*}/copyright" "share/doc/cairn/libraries/$(dpkg-query -W -f '${Package}_${Version}' "$package")"
     else
-        echo "the bundle lacks the copyright notice of $library; add it before you pass the bundle on" >&2
+        echo "the tarball lacks the copyright notice of $library; add it before you pass the tarball on" >&2
     fi
 done
 for program in $programs; do
