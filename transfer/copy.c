@@ -192,7 +192,7 @@ static int begin_top(struct bulk_copy *c, const struct copy_top *top, struct pai
         j->mark = xstrdup(top->mark);
     }
     if (!top->from) {
-        CHECK(!c->options.mirrors); /* only `rm` removes without the safeguards of remove_all */
+        CHECK(!c->options.is_sync); /* only `rm` removes without the safeguards of remove_all */
         job_add(c, j);
         return 0;
     }
@@ -324,10 +324,10 @@ static int copy_all(struct bulk_copy *c, const struct copy_top *tops, size_t cou
 int copy_run(struct bulk_copy *c, const struct copy_top *tops, size_t count)
 {
     int status = 0;
-    CHECK(c->options.mirrors ? count == 1 : !c->options.deletes); /* the survey judges one top */
+    CHECK(c->options.is_sync ? count == 1 : !c->options.deletes); /* the survey judges one top */
     CHECK(c->options.deletes || !c->options.delete_excluded);
     c->main = task_self(c->tasks);
-    if (c->options.mirrors)
+    if (c->options.is_sync)
         survey(c, tops);
     /* A dry run continues, so that the user can see what was refused. */
     if (!c->over && (c->refusal.kind == REFUSAL_NONE || c->options.dry_run))

@@ -130,7 +130,7 @@ static int open_both(struct bulk_copy *c, struct copy_job *j, struct pair *p)
 {
     struct dir *from = j->in->from;
     int status = 0;
-    if (c->options.mirrors && is_beyond_snapshot(j)) {
+    if (c->options.is_sync && is_beyond_snapshot(j)) {
         note_export(c, j->in, j->target);
         j->in->has_excluded = true;
         return -ERR_CANCELLED;
@@ -253,7 +253,7 @@ static bool is_hidden_export(struct pair *p, const struct listed *one)
 /* A name that only the target has. */
 static void only_there(struct bulk_copy *c, struct pair *p, const struct listed *one)
 {
-    if (!c->options.mirrors || !(c->options.delete_excluded || takes(c, p, one)))
+    if (!c->options.is_sync || !(c->options.delete_excluded || takes(c, p, one)))
         return;
     if (!c->options.deletes)
         c->counts.kept++;
@@ -278,10 +278,10 @@ static void take_temporaries_off(struct bulk_copy *c, struct pair *p, const stru
             n->items[kept++] = *one;
             continue;
         }
-        bool is_left = (c->options.mirrors && temporary_is_mark(one->name)) ||
+        bool is_left = (c->options.is_sync && temporary_is_mark(one->name)) ||
                        temporary_is_left(one->name, &c->run, temporary_is_running,
                                          one->entry.ctime_ns, now_ns);
-        CHECK(!is_left || c->options.mirrors || !temporary_is_mark(one->name));
+        CHECK(!is_left || c->options.is_sync || !temporary_is_mark(one->name));
         if (sources && !c->options.dry_run && is_left && !resume_note(p, one, sources) &&
             d->side->ops->remove(d, one->name, S_ISDIR(one->entry.mode)) == 0)
             p->is_changed = true;

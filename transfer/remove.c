@@ -33,7 +33,7 @@ void remove_later(struct bulk_copy *c, struct pair *in, const struct listed *nam
                   struct copy_job *take_successor)
 {
     static const struct entry nothing;
-    CHECK(c->options.mirrors && c->options.deletes);
+    CHECK(c->options.is_sync && c->options.deletes);
     CHECK(!take_successor || (S_ISDIR(name->entry.mode) && take_successor->to.mode == 0));
     CHECK(!take_successor || strcmp(take_successor->target, name->name) == 0);
     struct copy_job *j = job_new(in, name->name, name->name, &nothing, &name->entry);

@@ -199,7 +199,7 @@ static void start(struct blocking_call *call, struct client *c, void *arg)
 
 static const char *reason(const struct copy_options *o, int status)
 {
-    if (o->mirrors && !o->deletes && (status == -ERR_IS_DIR || status == -ERR_NOT_DIR))
+    if (o->is_sync && !o->deletes && (status == -ERR_IS_DIR || status == -ERR_NOT_DIR))
         return "it is a directory on one side only; --delete replaces it at the destination";
     switch (-status) {
     case -COPY_CHANGED:

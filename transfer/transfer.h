@@ -76,7 +76,7 @@ enum {
 };
 
 struct copy_options {
-    bool mirrors; /* sync: one source, whose safeguards are judged first (survey.c) */
+    bool is_sync; /* `cairn sync`: one source, whose safeguards are judged first (survey.c) */
     bool deletes; /* sync --delete: remove what the source lacks, replace names of another type */
     bool dry_run, checksum, verify, ignore_existing, update, delete_excluded, verbose, quiet;
     bool is_json; /* standard output is for that alone */

@@ -94,8 +94,8 @@ struct chain_chunk {
     struct list parked;         /* OP_READ: until the ops accepted before them are stored */
     struct list reads;          /* struct read: done, waiting for the ack of what they saw */
     unsigned actions, pins;
-    unsigned locked;   /* the number of resync copies that hold back new requests */
-    uint16_t mirrored; /* syncing members that receive the ops of this chunk */
+    unsigned locked;      /* the number of resync copies that hold back new requests */
+    uint16_t forwards_to; /* syncing members that receive the ops of this chunk */
     uint32_t attempt, gap_count;
     struct list copies;  /* struct chunk_copy */
     unsigned late_sends; /* calls of abandoned copies that are still in flight */
@@ -451,8 +451,8 @@ void resync_done(struct chain *c, const struct chain_action *a, const struct cha
 bool resync_covers(const struct resync *job, const struct chunk_id *id);
 bool resync_is_active(const struct resync *job);
 bool resync_gives_way(const struct chain *c, const struct resync *job); /* to clients, now */
-/* An op of this chunk was accepted: it will be forwarded (mirrored), or the job must look at the
- * chunk later. `creates`: the chunk did not exist before. */
+/* An op of this chunk was accepted: it will be forwarded, or the job must look at the chunk later.
+ * `creates`: the chunk did not exist before. */
 void resync_touch(struct chain *c, struct chain_chunk *k, const struct chain_op *op, bool creates);
 void resync_touch_deleted(struct chain *c, struct chain_chunk *k);
 

@@ -51,10 +51,10 @@ static const char *job_check(const struct chain_shard *s, unsigned i)
     if (s->members[i].is_awaited != (job->state >= RESYNC_SEALING))
         return "complete in the wrong state";
     LIST_EACH_OF(const struct chain_chunk, k, &s->chunks, shard_node) {
-        if ((k->mirrored & member_bit(i)) && map_get_bytes(&job->redo_map, chunk_key(&k->id)))
-            return "a chunk is mirrored and to be copied";
-        if (s->members[i].is_awaited && !(k->mirrored & member_bit(i)))
-            return "a chunk is not mirrored to a complete member";
+        if ((k->forwards_to & member_bit(i)) && map_get_bytes(&job->redo_map, chunk_key(&k->id)))
+            return "a chunk is forwarded and to be copied";
+        if (s->members[i].is_awaited && !(k->forwards_to & member_bit(i)))
+            return "a chunk is not forwarded to a complete member";
     }
     return NULL;
 }

@@ -84,7 +84,7 @@ struct chain_chunk *chain_chunk_get(struct chain *c, struct chain_shard *s,
     list_init(&k->copies);
     for (unsigned i = 0; i < s->member_count; i++)
         if (s->members[i].job && resync_covers(s->members[i].job, id))
-            k->mirrored |= member_bit(i);
+            k->forwards_to |= member_bit(i);
     (void)map_put_bytes(&c->chunks, key_of(&(struct table_id){*id, s->layout}), k);
     return k;
 }

@@ -456,12 +456,12 @@ void chunk_run(struct chain *c, struct chain_chunk *k)
 
 /* An operation has failed here, but syncing members may have stored it. Their resyncs must examine
  * the chunk again. False: a member was already reported SYNCED, and may be in sync by now. */
-static bool mirrors_take_back(struct chain *c, struct chain_chunk *k)
+static bool take_back_forwarded(struct chain *c, struct chain_chunk *k)
 {
     struct chain_shard *s = k->shard;
     for (unsigned i = 0; i < s->member_count; i++) {
         struct resync *job = s->members[i].job;
-        if (!job || !(k->mirrored & member_bit(i)))
+        if (!job || !(k->forwards_to & member_bit(i)))
             continue;
         if (job->state == RESYNC_REPORTED) {
             member_accuse(c, s, i, -ERR_STALE);
@@ -482,7 +482,7 @@ static void store_failed(struct chain *c, struct chain_chunk *k, int status)
         bool alone = s->insync_count == 1;
         if (!alone)
             member_accuse(c, s, (unsigned)s->self, status);
-        if (!alone || !mirrors_take_back(c, k)) {
+        if (!alone || !take_back_forwarded(c, k)) {
             k->store_retry_ms = c->now_ms + c->options.retry_ms;
             s->store_retry = true;
             return;

@@ -5,8 +5,8 @@
  *
  * Clients keep writing meanwhile. No write is missed, because each chunk is always in one of four
  * states: the walk has yet to reach it; it is being copied; it is on the *redo* list; or it is
- * *mirrored*, so that each new change is forwarded to the member. The seal begins only when all
- * chunks are mirrored. From then on, writes wait for the member's ack as if it were in sync.
+ * *forwarded*, which means that the member receives each new change. The seal begins only when all
+ * chunks are forwarded. From then on, writes wait for the member's ack as if it were in sync.
  *
  * A chunk is skipped only if both sides have the same version, and neither is suspect. A failure
  * puts the chunk on the redo list or restarts the resync. A restart gives the job a new serial
@@ -83,7 +83,7 @@ static void job_reset(struct chain *c, struct resync *job)
     job->walked = job->started = job->sealed = false;
     job->shard->members[job->member].is_awaited = false;
     LIST_EACH(node, &job->shard->chunks) {
-        CONTAINER_OF(node, struct chain_chunk, shard_node)->mirrored &=
+        CONTAINER_OF(node, struct chain_chunk, shard_node)->forwards_to &=
             (uint16_t)~member_bit(job->member);
     }
 }
@@ -142,7 +142,7 @@ void resync_redo(struct chain *c, struct resync *job, const struct chunk_id *id,
         return;
     }
     if (k)
-        k->mirrored &= (uint16_t)~member_bit(job->member);
+        k->forwards_to &= (uint16_t)~member_bit(job->member);
     if (map_get_bytes(&job->redo_map, chunk_key(id)))
         return;
     if (job->state == RESYNC_SEALING || job->redo_map.count >= c->options.resync_redo_max) {
@@ -174,11 +174,11 @@ void resync_touch(struct chain *c, struct chain_chunk *k, const struct chain_op 
     }
     for (unsigned i = 0; i < s->member_count; i++) {
         struct resync *job = s->members[i].job;
-        if (!resync_is_active(job) || job->compares || (k->mirrored & member_bit(i)) ||
+        if (!resync_is_active(job) || job->compares || (k->forwards_to & member_bit(i)) ||
             is_copying(job, &k->id))
             continue;
         if (creates && !map_get_bytes(&job->redo_map, chunk_key(&k->id)))
-            k->mirrored |= member_bit(i);
+            k->forwards_to |= member_bit(i);
         else if (walk_may_miss(job, &k->id))
             resync_redo(c, job, &k->id, 0);
     }
@@ -192,7 +192,8 @@ void resync_touch_deleted(struct chain *c, struct chain_chunk *k)
     }
     for (unsigned i = 0; i < s->member_count; i++) {
         struct resync *job = s->members[i].job;
-        if (resync_is_active(job) && ((k->mirrored & member_bit(i)) || walk_may_miss(job, &k->id)))
+        if (resync_is_active(job) &&
+            ((k->forwards_to & member_bit(i)) || walk_may_miss(job, &k->id)))
             resync_redo(c, job, &k->id, 0);
     }
 }
@@ -202,7 +203,7 @@ void resync_touch_deleted(struct chain *c, struct chain_chunk *k)
 static void redo_busy_chunks(struct chain *c, struct resync *job)
 {
     LIST_EACH_OF(struct chain_chunk, k, &job->shard->chunks, shard_node) {
-        if (!chunk_is_idle(k) && !(k->mirrored & member_bit(job->member)))
+        if (!chunk_is_idle(k) && !(k->forwards_to & member_bit(job->member)))
             resync_redo(c, job, &k->id, 0);
         if (job->state != RESYNC_LISTING)
             return;
@@ -342,11 +343,11 @@ static bool redo_next(struct chain *c, struct resync *job, struct chunk_id *ret_
     return false;
 }
 
-static void mirror_covered(struct resync *job)
+static void forward_covered(struct resync *job)
 {
     LIST_EACH_OF(struct chain_chunk, k, &job->shard->chunks, shard_node) {
         if (resync_covers(job, &k->id))
-            k->mirrored |= member_bit(job->member);
+            k->forwards_to |= member_bit(job->member);
     }
 }
 
@@ -376,7 +377,7 @@ static void batch_end(struct chain *c, struct resync *job)
         job->cursor = job->window;
         job->started = true;
     }
-    mirror_covered(job);
+    forward_covered(job);
     if (!job->walked) {
         list_next(c, job);
     } else if (list_empty(&job->redo) && job->compares) {

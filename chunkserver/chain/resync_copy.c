@@ -102,7 +102,7 @@ bool copy_start(struct chain *c, struct resync *job, const struct chunk_id *id, 
     list_init(&copy->pace_node);
     list_append(&k->copies, &copy->node);
     job->copies[job->copy_count++] = copy;
-    k->mirrored &= (uint16_t)~member_bit(job->member);
+    k->forwards_to &= (uint16_t)~member_bit(job->member);
     chunk_run(c, k);
     return true;
 }
@@ -112,7 +112,7 @@ static struct chain_work *copy_call(struct chain *c, struct chunk_copy *copy,
 {
     struct chain_shard *s = copy->job->shard;
     CHECK(shard_is_last(s) && !s->proof.waits && !proof_asks(s)); /* the source is proven */
-    CHECK(!(copy->chunk->mirrored & member_bit(copy->job->member)));
+    CHECK(!(copy->chunk->forwards_to & member_bit(copy->job->member)));
     struct chain_action *a = action_create(c, ACTION_COPY, s, copy->chunk);
     a->serial = copy->serial;
     a->member = copy->job->member;
@@ -357,7 +357,7 @@ static void complete_copy(struct chain *c, struct chunk_copy *copy)
     CHECK(copy->dirty_count == 0 && copy->inflight == 0);
     copy_destroy(c, copy);
     if (!map_get_bytes(&job->redo_map, chunk_key(&k->id)))
-        k->mirrored |= member_bit(job->member);
+        k->forwards_to |= member_bit(job->member);
     c->counters.resync_chunks++;
     resync_run(c, job);
 }

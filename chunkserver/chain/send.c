@@ -2,7 +2,7 @@
  * resends after errors, and reports a member that cannot follow to the leader.
  *
  * An in-sync member has one successor: the next in-sync member. The last one forwards to all
- * syncing members instead, but only the ops of *mirrored* chunks, which their resync has covered.
+ * syncing members instead, but only the ops of the chunks that their resync has covered.
  * It waits for such a member's acks only once the resync seals (is_awaited).
  *
  * A member never skips an in-sync successor on its own. It keeps each operation until that
@@ -61,7 +61,7 @@ void op_forward(struct chain *c, struct chain_chunk *k, struct chain_op *op)
         return;
     }
     for (unsigned i = s->insync_count; i < s->member_count; i++)
-        if (k->mirrored & member_bit(i))
+        if (k->forwards_to & member_bit(i))
             send_to(c, k, op, i);
 }
 

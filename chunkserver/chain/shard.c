@@ -128,7 +128,7 @@ void shard_lose_place(struct chain *c, struct chain_shard *s)
         chunk_fail_pending(c, k, -ERR_STALE);
         reads_fail(c, k, -ERR_NOT_SYNCED);
         memory_forget(k);
-        k->mirrored = 0;
+        k->forwards_to = 0;
         chunk_note_idle(c, k);
     }
     CHECK(s->pending_count == 0);
@@ -156,7 +156,7 @@ static void members_set(struct chain *c, struct chain_shard *s, const struct cha
 static void shard_continue(struct chain *c, struct chain_shard *s)
 {
     LIST_EACH_OF(struct chain_chunk, k, &s->chunks, shard_node) {
-        k->mirrored = 0;
+        k->forwards_to = 0;
         k->gap_count = 0;
         /* A partial copy is not fit for a member that is in sync (chunk_load_done). */
         k->reload = k->reload || k->exclusive || (k->exists && version_is_zero(k->latest));

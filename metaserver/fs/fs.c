@@ -326,17 +326,17 @@ int fs_begin_batch(struct fs *fs)
     return status;
 }
 
-/* The mirrors follow the store; only an unreadable store leaves them behind, and
- * then the replica stops anyway. */
+/* The caches follow the store; only an unreadable store leaves them behind, and then the replica
+ * stops anyway. */
 static void forget_batch(struct fs *fs)
 {
     fs->in_batch = false;
     fs->state = fs->committed;
     fs->freed = fs->freed_committed;
     fs->export_change = (struct export_change){.export_id = 0};
-    if (fs->mirrors_touched)
+    if (fs->caches_touched)
         load_committed(fs);
-    fs->mirrors_touched = false;
+    fs->caches_touched = false;
 }
 
 void fs_abort_batch(struct fs *fs)
@@ -392,7 +392,7 @@ int fs_commit_batch(struct fs *fs)
         forget_batch(fs);
         return status;
     }
-    fs->in_batch = fs->mirrors_touched = false;
+    fs->in_batch = fs->caches_touched = false;
     fs->committed = fs->state;
     fs->freed_committed = fs->freed;
     return 0;

@@ -8,7 +8,7 @@
  *
  * Threads: all calls that take `struct fs *` alone belong to one thread (the loop). Queries take a
  * view; with kv_lmdb each thread may have its own, begun and ended by the loop, for all queries but
- * shard_table and config_get, which read mirrors in memory.
+ * shard_table and config_get, which read caches in memory.
  *
  * What is not here, because it is the leader's volatile state: open files, leases, heartbeats,
  * bytes used on targets. */
@@ -55,9 +55,9 @@ struct fs;
 /* ---- life ---- */
 
 /* Takes over the store only on success. An empty store becomes an empty state (applied 0) that
- * waits for cluster_init. Rebuilds the mirror of the shard table. -ERR_CORRUPT for rows that are
- * not of this format or an unfinished fs_load, -ERR_VERSION for a state that only another release
- * can continue: see fs_explain_version. */
+ * waits for cluster_init. Rebuilds the cache of the shard table. -ERR_CORRUPT for rows that are not
+ * of this format or an unfinished fs_load, -ERR_VERSION for a state that only another release can
+ * continue: see fs_explain_version. */
 int fs_open(struct kv *take_kv, struct fs **ret_fs);
 void fs_close(struct fs *fs); /* also destroys the store; all views are closed before */
 
@@ -454,7 +454,7 @@ int fs_load_peek_config(struct slice piece, struct slice *ret_config);
 
 /* ---- invariants ---- */
 
-/* Walks everything (fs_check.h), and compares the shard rows with the mirror (outside a batch). 0,
+/* Walks everything (fs_check.h), and compares the shard rows with the cache (outside a batch). 0,
  * or -ERR_CORRUPT and `why` for the first thing that is wrong. memory_bytes: the machine's RAM, or
  * 0 if it is not known. */
 int fs_check(struct fs *fs, struct fs_view *view, uint64_t memory_bytes, struct err_text *why);

@@ -79,13 +79,13 @@ struct fs_state {
     struct layout_set layouts_used; /* stored as the LAYOUTS rows */
 };
 
-/* The mirror of the JOBS rows: their copy in memory. */
+/* The cache of the JOBS rows. */
 struct job_list {
     unsigned count;
     struct job list[JOBS_MAX];
 };
 
-/* The mirror of the POLICY rows. */
+/* The cache of the POLICY rows. */
 struct config_values {
     struct config_value {
         uint64_t value;
@@ -97,7 +97,7 @@ struct fs {
     uint32_t magic;
     struct kv *kv;
     bool in_batch;
-    bool mirrors_touched; /* this batch has changed `table`, `jobs` or `config` */
+    bool caches_touched; /* this batch has changed `table`, `jobs` or `config` */
     struct fs_view writer;
     struct fs_view reader; /* of the same transaction: fs_show_batch */
     uint64_t batch_weight; /* see fs_batch_weight */
@@ -528,7 +528,7 @@ const struct target *target_known(const struct fs *fs, uint32_t id);
 /* Writes this command's changes of fs->table to the rows, and counts the progress of drains. */
 void table_save(struct op *o);
 void table_drop_replies(struct fs *fs); /* call it whenever fs->table changes */
-/* Drops the rows of a table that the mirror has given up, and saves the rest. */
+/* Drops the rows of a table that the cache has given up, and saves the rest. */
 void table_forget(struct op *o, unsigned layout);
 /* -ERR_REFUSED if this incarnation of the target, or a later one, was removed. After a restart the
  * same disk may register as a new target; a retired one only with is_rejoining. */

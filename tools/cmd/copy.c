@@ -1,5 +1,5 @@
 /* cairn cp and cairn sync: parse their words and options, and hand them to the copy engine in
- * transfer/. `mirrors` is true for sync. */
+ * transfer/. `is_sync` is true for sync. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -54,22 +54,22 @@ static void parse_filter(const struct arguments *a, struct filter *f)
     filter_ready(f);
 }
 
-static void parse_options(const struct arguments *a, bool mirrors, struct copy_options *o)
+static void parse_options(const struct arguments *a, bool is_sync, struct copy_options *o)
 {
     struct err_text why;
     const char *rate = option_text(a, "bwlimit");
-    const char *max_delete = mirrors ? option_text(a, "max-delete") : NULL;
+    const char *max_delete = is_sync ? option_text(a, "max-delete") : NULL;
     *o = (struct copy_options){
-        .mirrors = mirrors,
-        .deletes = mirrors && (option_given(a, "delete") || option_given(a, "delete-excluded")),
+        .is_sync = is_sync,
+        .deletes = is_sync && (option_given(a, "delete") || option_given(a, "delete-excluded")),
         .dry_run = option_given(a, "dry-run"),
         .checksum = option_given(a, "checksum"),
         .verify = option_given(a, "verify"),
         .verbose = option_given(a, "verbose"),
         .quiet = option_given(a, "quiet"),
-        .ignore_existing = !mirrors && option_given(a, "ignore-existing"),
-        .update = !mirrors && option_given(a, "update"),
-        .delete_excluded = mirrors && option_given(a, "delete-excluded"),
+        .ignore_existing = !is_sync && option_given(a, "ignore-existing"),
+        .update = !is_sync && option_given(a, "update"),
+        .delete_excluded = is_sync && option_given(a, "delete-excluded"),
         .is_json = a->is_json,
         .max_delete = COPY_HALF,
         .at_once = option_number_or_die(a, "jobs", COPY_AT_ONCE, 1, COPY_AT_ONCE_MAX),
@@ -94,14 +94,14 @@ static struct ends open_ends(const char *cluster)
     return ends;
 }
 
-static int plan_and_copy(struct copy_plan *p, const char *cluster, bool mirrors)
+static int plan_and_copy(struct copy_plan *p, const char *cluster, bool is_sync)
 {
     p->to = open_ends(cluster);
     size_t mark = scratch_mark();
     p->from = p->run.source_cluster ? open_ends(p->run.source_cluster) : p->to;
-    int plan_code = mirrors ? plan_sync(p) : plan_cp(p);
+    int plan_code = is_sync ? plan_sync(p) : plan_cp(p);
     scratch_release_to(mark); /* the run needs the clients of two clusters on one loop */
-    if (p->run.count == 0 || (mirrors && plan_code != EXIT_GOOD))
+    if (p->run.count == 0 || (is_sync && plan_code != EXIT_GOOD))
         return plan_code;
     int copy_code = run_copy(p->to.client, &p->run);
     if (copy_code != EXIT_GOOD)
@@ -110,15 +110,15 @@ static int plan_and_copy(struct copy_plan *p, const char *cluster, bool mirrors)
     return plan_code == EXIT_GOOD ? EXIT_GOOD : EXIT_PARTIAL;
 }
 
-static int run_command(const struct arguments *a, bool mirrors)
+static int run_command(const struct arguments *a, bool is_sync)
 {
     char cluster[CLUSTER_TEXT_MAX] = "", source[CLUSTER_TEXT_MAX] = "";
     struct copy_plan p = {.a = a,
-                          .recursive = mirrors || option_given(a, "recursive"),
+                          .recursive = is_sync || option_given(a, "recursive"),
                           .run = {.stream_from = -1, .stream_to = -1}};
     bool is_remote = false;
     exit_if_failed(run_check_limit());
-    parse_options(a, mirrors, &p.run.options);
+    parse_options(a, is_sync, &p.run.options);
     exit_if_failed(places_parse_copy(a, &p.places, cluster, source));
     scratch_defer(free, p.places);
     for (unsigned i = 0; i < a->word_count; i++)
@@ -128,7 +128,7 @@ static int run_command(const struct arguments *a, bool mirrors)
                         "  write cairn:/PATH or a path inside a mount");
     p.run.source_cluster = *source ? source : NULL;
     p.run.tops = scratch((a->word_count + 1) * sizeof *p.run.tops);
-    int code = plan_and_copy(&p, cluster, mirrors);
+    int code = plan_and_copy(&p, cluster, is_sync);
     filter_release(&p.run.options.filter);
     scratch_release(); /* the session must end before a signal ends the process */
     run_end_by_signal();

@@ -1,4 +1,4 @@
-/* The check of all invariants: findings, rows, counters, the mirror of the shard table. */
+/* The check of all invariants: findings, rows, counters, the cache of the shard table. */
 #include "metaserver/fs/audit.h"
 #include "metaserver/fs/check/fs_check_private.h"
 
@@ -252,22 +252,22 @@ static bool equal_shard(const struct shard *a, const struct shard *b, unsigned l
            size == shard_pack_row(b, layout, right) && memcmp(left, right, size) == 0;
 }
 
-static int compare_mirror(const struct shard_table *rows, const struct shard_table *mirror,
-                          struct err_text *why)
+static int compare_cache(const struct shard_table *rows, const struct shard_table *cache,
+                         struct err_text *why)
 {
-    if (rows->version != mirror->version || rows->target_count != mirror->target_count ||
-        memcmp(rows->unformed, mirror->unformed, sizeof rows->unformed) != 0)
-        return err_set(ERR_CORRUPT, why, "shard table: rows and mirror differ in version or size");
+    if (rows->version != cache->version || rows->target_count != cache->target_count ||
+        memcmp(rows->unformed, cache->unformed, sizeof rows->unformed) != 0)
+        return err_set(ERR_CORRUPT, why, "shard table: rows and cache differ in version or size");
     for (unsigned i = 0; i < rows->target_count; i++)
-        if (!equal_target(&rows->targets[i], shard_table_target(mirror, rows->targets[i].id)))
-            return err_set(ERR_CORRUPT, why, "target %u: row and mirror differ",
+        if (!equal_target(&rows->targets[i], shard_table_target(cache, rows->targets[i].id)))
+            return err_set(ERR_CORRUPT, why, "target %u: row and cache differ",
                            rows->targets[i].id);
     TABLE_EACH(layout)
         for (uint32_t n = 0; n < rows->shard_count; n++)
             if (!equal_shard(shard_table_shard(rows, layout, n),
-                             shard_table_shard(mirror, layout, n), layout))
-                return err_set(ERR_CORRUPT, why, "shard %u of %u replicas: row and mirror differ",
-                               n, layout);
+                             shard_table_shard(cache, layout, n), layout))
+                return err_set(ERR_CORRUPT, why, "shard %u of %u replicas: row and cache differ", n,
+                               layout);
     return 0;
 }
 
@@ -279,9 +279,9 @@ static int compare_jobs(const struct fs *fs, struct fs_view *view, struct err_te
     if (status == 0)
         status = config_load(&config, view);
     if (status == 0 && memcmp(&config, &fs->config, sizeof config) != 0)
-        status = err_set(ERR_CORRUPT, why, "policy: rows and mirror differ");
+        status = err_set(ERR_CORRUPT, why, "policy: rows and cache differ");
     if (status == 0 && !jobs_are_equal(jobs, &fs->jobs))
-        status = err_set(ERR_CORRUPT, why, "jobs: rows and mirror differ");
+        status = err_set(ERR_CORRUPT, why, "jobs: rows and cache differ");
     free(jobs);
     return status;
 }
@@ -301,7 +301,7 @@ int fs_check(struct fs *fs, struct fs_view *view, uint64_t memory_bytes, struct 
     if (status == 0)
         status = table_load(&rows, &fs->state, view);
     if (status == 0)
-        status = compare_mirror(&rows, &fs->table, why);
+        status = compare_cache(&rows, &fs->table, why);
     if (status == 0)
         status = compare_jobs(fs, view, why);
     shard_table_release(&rows);

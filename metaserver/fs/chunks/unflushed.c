@@ -97,7 +97,7 @@ static bool find_oldest(struct fs_view *v, uint64_t inode, uint64_t chunk, struc
     return seek(v, key_of(inode, chunk, 0), INODE_PREFIX, ret) == 0;
 }
 
-/* Reads the shard's row, because helper threads must not read the mirror. */
+/* Reads the shard's row, because helper threads must not read the cache. */
 static bool is_lost(struct fs_view *v, const struct fs_unflushed *y)
 {
     struct shard s;

@@ -1,4 +1,4 @@
-/* The policy of the cluster (config.tbl): its rows, their mirror in memory, the command and the
+/* The policy of the cluster (config.tbl): its rows, their cache in memory, the command and the
  * query.
  *
  * A row keeps the parsed value and its text. Only the value counts, so that a later parser cannot
@@ -157,7 +157,7 @@ int op_config_set(struct op *o, const struct msg_config_set *m)
     else if (now->text[0])
         row_remove(o->fs, key_of_name(m->name));
     *now = v;
-    o->fs->mirrors_touched = true;
+    o->fs->caches_touched = true;
     return reply_done(o);
 }
 

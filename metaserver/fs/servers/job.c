@@ -1,4 +1,4 @@
-/* Rows of jobs, their mirror in memory, and what counts as done. */
+/* Rows of jobs, their cache in memory, and what counts as done. */
 #include "metaserver/fs/state.h"
 
 #include "common/base/check.h"
@@ -79,7 +79,7 @@ void job_put(struct fs *fs, const struct job *j)
     pack(j, &row);
     row_put(fs, key_of_u64(TABLE_JOBS, j->number), bytes_slice(&row));
     bytes_release(&row);
-    fs->mirrors_touched = true;
+    fs->caches_touched = true;
 }
 
 static bool get_targets(struct wire_in *in, struct job *j)

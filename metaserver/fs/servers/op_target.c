@@ -143,7 +143,7 @@ void table_save(struct op *o)
     o->fs->state.target_next = t->target_next;
     TABLE_EACH(layout)
         o->fs->state.by_layout[table_index(layout)].unformed = t->unformed[layout];
-    o->fs->mirrors_touched = true;
+    o->fs->caches_touched = true;
     o->result->table_changed = true;
 }
 

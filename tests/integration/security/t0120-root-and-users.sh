@@ -27,7 +27,7 @@ refuse "a link as the target" 4 "$follows" "$cairn" cp cairn:/other "$home/file"
 refuse "on the way to it" 4 "$follows" "$cairn" cp cairn:/other "$home/etc/file"
 refuse "as the source" 4 "$follows" "$cairn" cp "$home/file" cairn:/home/stolen
 refuse "to a pipe" 4 "$follows" "$cairn" cp cairn:/other "$home/pipe"
-refuse "as a mirror" 4 "$follows" "$cairn" sync --delete cairn:/home "$home/etc" --max-delete 9
+refuse "as a sync" 4 "$follows" "$cairn" sync --delete cairn:/home "$home/etc" --max-delete 9
 refuse "into a mount" 4 "$follows" "$cairn" cp cairn:/other "$home/mounted"
 refuse "in the cluster" 4 "$follows" "$cairn" cp "$work/other" cairn:/home/file
 refuse "for mv" 4 "$follows" "$cairn" mv cairn:/other cairn:/home/etc

@@ -21,17 +21,17 @@ check "ends the note" sh -c "! '$cairn' health | grep QUOTA"
 check "and lets the tool write" "$cairn" cp "$0" cairn:/bytes/copy
 check "without the quota" "$cairn" quota rm "$M/bytes"
 check "a file may have any size" sh -c "head -c 20M /dev/zero > '$second/bytes/large'"
-mkdir -p "$M/mirror" "$work/source"/{draft,kept}
+mkdir -p "$M/backup" "$work/source"/{draft,kept}
 for name in draft/a kept/{b,c,d,e}; do head -c 200K /dev/urandom > "$work/source/$name"; done
-check "a quota for a mirror" "$cairn" quota set "$M/mirror" --size 1100K
-check "which nearly fills it" "$cairn" sync --delete "$work/source" cairn:/mirror
+check "a quota for a backup" "$cairn" quota set "$M/backup" --size 1100K
+check "which nearly fills it" "$cairn" sync --delete "$work/source" cairn:/backup
 mv "$work/source/draft" "$work/source/final" && head -c 200K /dev/urandom > "$work/source/new"
-refuse "a renamed file and a new one do not fit" 6 'old files were not removed' "$cairn" sync --delete "$work/source" cairn:/mirror
-check "the mirror keeps it under its old name" cmp "$work/source/final/a" "$M/mirror/draft/a"
+refuse "a renamed file and a new one do not fit" 6 'old files were not removed' "$cairn" sync --delete "$work/source" cairn:/backup
+check "the backup keeps it under its old name" cmp "$work/source/final/a" "$M/backup/draft/a"
 mv "$work/source/final/a" "$work/source/a" && rmdir "$work/source/final" && mv "$work/source/a" "$work/source/final"
-refuse "nor in the place of a directory" 6 'old files were not removed' "$cairn" sync --delete "$work/source" cairn:/mirror
-check "and the mirror keeps it" cmp "$work/source/final" "$M/mirror/draft/a"
-check "the mirror goes" rm -r "$M/mirror"
+refuse "nor in the place of a directory" 6 'old files were not removed' "$cairn" sync --delete "$work/source" cairn:/backup
+check "and the backup keeps it" cmp "$work/source/final" "$M/backup/draft/a"
+check "the backup goes" rm -r "$M/backup"
 step "a refused write leaves no bytes in the page cache" refused_bytes_are_gone
 step "write-behind fills a quota to the file" files_are_exact
 step "nothing is moved across a border" borders

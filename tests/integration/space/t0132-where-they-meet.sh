@@ -11,7 +11,7 @@ cluster_up --meta 1 --chunk 3 --targets 2
 export CAIRN_CLUSTER=$D CAIRN_DEV=$D
 equal() { [ "$1" = "$2" ] || { echo "'$1' is not '$2'"; return 1; }; }
 make_files() { local name; for name in "${@:2}"; do head -c "$1" /dev/urandom > "$name" || return; done; }
-mirrors() { "$cairn" sync --delete -q --max-delete 99 "$work/source" cairn:/team && diff -r "$work/source" "$M/team"; }
+syncs() { "$cairn" sync --delete -q --max-delete 99 "$work/source" cairn:/team && diff -r "$work/source" "$M/team"; }
 
 # ---- cp and sync
 mkdir -p "$work/films" "$work/source/draft" && install -d -o 1001 "$M/team" && "$cairn" quota set "$M/team" --size 16M
@@ -21,21 +21,21 @@ check "one file has arrived" equal "$(find "$M/team" -type f -size 9M | wc -l)" 
 written() { "$cairn" target ls -o json | grep -oE '"write_bytes": *[0-9]+' | tr -dc '0-9\n' | awk '{ n += $1 } END { print int(n / 2 / 2^20) }'; }
 check "and only that was sent" eval 'wait_for 20 eval "[ \$(written) -ge 9 ]" && equal "$(written)" 9'
 make_files 2M "$work"/source/draft/{1..6}
-check "sync removes first where that makes room for all" mirrors
+check "sync removes first where that makes room for all" syncs
 make_files 2M "$work"/source/draft/{1..6}
-check "it replaces all files of a nearly full quota" mirrors
+check "it replaces all files of a nearly full quota" syncs
 mv "$work/source/draft" "$work/source/final" && make_files 9M "$work/source/large"
 refuse "where not all would fit, old names stay" 6 "old files were not removed" "$cairn" sync --delete -q --max-delete 99 "$work/source" cairn:/team
 check "all of them" equal "$(ls "$M/team/draft" | wc -l)" 6
 rm "$work/source/large"
-check "a renamed directory gets through" mirrors
+check "a renamed directory gets through" syncs
 mv "$work/source/final" "$work/source/next"
 "$cairn" sync --delete -q --max-delete 99 --bwlimit 2M "$work/source" cairn:/team &
 check "a sync is killed after it has removed the old names" eval "wait_for 60 test ! -e '$M/team/final' && kill -9 $!"
 wait $! 2> /dev/null
 check "they are in the trash" "$cairn" trash restore --dry-run "$M/team/final"
 mv "$work/source/next" "$work/source/final"
-check "and the next sync gets through" mirrors
+check "and the next sync gets through" syncs
 mkdir -p "$work"/homes/{u/old/d,v} "$M"/homes/{u,v} && make_files 3M "$work"/homes/{u/old/d/f,v/f} && ln "$work"/homes/u/old/d/{f,g}
 "$cairn" quota set "$M"/homes/? --size 7M --files 3 && "$cairn" sync --delete -q "$work/homes" cairn:/homes
 mv "$work"/homes/u/{old,new} && rm "$work/homes/v/f" && "$cairn" quota set "$M/homes/u" --files 4

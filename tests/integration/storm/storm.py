@@ -19,7 +19,7 @@ from cluster import wait_for
 from events import Busy, Event, Stage
 from faults import FAULTS
 from machines import Site, read_text
-from workloads import DIRECTORIES, MIRROR_QUOTA, QUOTA, WORKLOADS
+from workloads import DIRECTORIES, SYNC_QUOTA, QUOTA, WORKLOADS
 
 DOWN_OUT_S = 12  # some faults last longer, and some shorter
 ROWS = {row.play.__name__: row for row in FAULTS + ACTIONS}
@@ -41,7 +41,7 @@ class Storm:
         self.site.found(setting('SHARDS', 256), [('replicas', 'set', replicas, 'cairn:/'), ('config', 'set', 'down_out', f'{DOWN_OUT_S}s'),
                                                  ('mkdir', *(f'cairn:/{name}' for name in DIRECTORIES)),
                                                  ('quota', 'set', 'cairn:/quota', '--size', QUOTA),
-                                                 ('quota', 'set', 'cairn:/mirror', '--size', MIRROR_QUOTA)])
+                                                 ('quota', 'set', 'cairn:/synced', '--size', SYNC_QUOTA)])
         self.stage = Stage(self.site, replicas, bool(setting('GENTLE', 0)))
         excuses.is_gentle = self.stage.is_gentle
         self.workloads = self.stage.workloads = [kind(self.site, self.seed, *arguments) for kind, *arguments in WORKLOADS]

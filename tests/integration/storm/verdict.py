@@ -5,7 +5,7 @@ import blame, chunk_files, excuses, journal
 from cluster import wait_for
 from events import PATIENCE_S
 from machines import META, MOUNT, read_text
-from workloads import Mirror, Sparse, trash
+from workloads import Sparse, Sync, trash
 
 CALM_S = 8           # of work in the healed cluster
 SILENT_MS = 4000     # a leader that has not heard a mount for so long ends its session for that reason
@@ -47,7 +47,7 @@ def may_have_lost_unsynced(s):
 def staying_lines(s):
     """Patterns of the warnings that stay by design: while a quota is full, for some minutes, or until an operator accepts the disk."""
     elections = [stamp for stamp in re.findall(r'^(\S+) .*leader\.ready ', logs(s, META), re.M) if journal.moment(stamp) > time.time() - UNSTABLE_S]
-    return [r'QUOTA +/(quota|mirror) ', *['LEADER_UNSTABLE'] * (len(elections) > ELECTIONS_USUAL),
+    return [r'QUOTA +/(quota|synced) ', *['LEADER_UNSTABLE'] * (len(elections) > ELECTIONS_USUAL),
             *['BROKEN_PATH'] * bool(blame.faulty(time.time() - BROKEN_PATH_S)),
             *['TRASH_SHORT'] * (s.stage.has_played('fill') and 'trash.short' in logs(s, META)),
             *(rf'ROTTING .*\b{server}\b' for server in set(s.stage.rotted.values()))]
@@ -216,7 +216,7 @@ def nameless_puts(s):
     found, places = set(), chunk_files.everything(s.site.work)
     for chunk in garbage(s) & places.keys():
         with contextlib.suppress(OSError):  # deleted meanwhile
-            if chunk_files.Chunk(places[chunk][0][1]).length in Mirror.PUT_SIZES:
+            if chunk_files.Chunk(places[chunk][0][1]).length in Sync.PUT_SIZES:
                 found.add(chunk)
     return found
 

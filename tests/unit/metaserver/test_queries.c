@@ -285,7 +285,7 @@ static void takes_only_what_needs_no_loop(void)
     CU_ASSERT(fs_query_is_for_any_thread(MSG_meta_lookup) &&
               fs_query_is_for_any_thread(MSG_meta_getattr));
     CU_ASSERT(!fs_query_is_for_any_thread(MSG_meta_open));   /* counts a holder */
-    CU_ASSERT(!fs_query_is_for_any_thread(MSG_shard_table)); /* reads the mirror of the table */
+    CU_ASSERT(!fs_query_is_for_any_thread(MSG_shard_table)); /* reads the cache of the table */
     CU_ASSERT(!fs_query_is_for_any_thread(MSG_meta_create));
 }
 

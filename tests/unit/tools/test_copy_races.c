@@ -211,8 +211,8 @@ static void close_victim(struct side *side)
  * and never get their attributes. */
 static void failed_removal_ends_its_successor(void)
 {
-    const struct copy_options mirror = {
-        .at_once = 8, .mirrors = true, .deletes = true, .max_delete = 9};
+    const struct copy_options sync_delete = {
+        .at_once = 8, .is_sync = true, .deletes = true, .max_delete = 9};
     struct stat st;
     int status;
     bench_begin();
@@ -220,7 +220,7 @@ static void failed_removal_ends_its_successor(void)
     CHECK(mkdir("to", 0700) == 0 && mkdir("to/d", 0700) == 0 && mkdir("to/d/x", 0700) == 0);
     write_file("from/d/x", "text");
     bench_prepare = close_victim;
-    struct copy_counts counts = copy_with(&mirror, 0, &status);
+    struct copy_counts counts = copy_with(&sync_delete, 0, &status);
     CU_ASSERT(entered == 3 && counts.failed == 2 && counts.files_done == counts.files_found);
     CU_ASSERT(stat("to/d", &st) == 0 && st.st_mode == (S_IFDIR | 0751));
     bench_end();
@@ -242,15 +242,15 @@ static void protect_victims(struct side *side)
 
 static void failed_removal_is_not_counted(void)
 {
-    const struct copy_options mirror = {
-        .at_once = 8, .mirrors = true, .deletes = true, .max_delete = 9};
+    const struct copy_options sync_delete = {
+        .at_once = 8, .is_sync = true, .deletes = true, .max_delete = 9};
     int status;
     bench_begin();
     CHECK(mkdir("to", 0700) == 0 && mkdir("to/dir", 0700) == 0 && mkdir("to/xdir", 0700) == 0);
     write_file("to/file", "text");
     write_file("to/xfile", "text");
     bench_prepare = protect_victims;
-    struct copy_counts counts = copy_with(&mirror, 0, &status);
+    struct copy_counts counts = copy_with(&sync_delete, 0, &status);
     CU_ASSERT_EQUAL(counts.removed, 2);
     CU_ASSERT_EQUAL(counts.failed, 2);
     bench_end();

@@ -1,6 +1,6 @@
 /* The engine between two directories of this machine: trees that are deeper than there are
- * descriptors, links, what mirrors remove and refuse. What needs a cluster is in tests/integration.
- */
+ * descriptors, links, what a sync removes and refuses. What needs a cluster is in
+ * tests/integration. */
 #define _GNU_SOURCE
 #include <fcntl.h>
 #include <stdio.h>
@@ -14,9 +14,9 @@
 #include "tests/unit/tools/test_tools.h"
 
 static const struct copy_options plain = {.at_once = 8, .max_delete = COPY_HALF};
-static const struct copy_options mirror = {
-    .at_once = 8, .max_delete = COPY_HALF, .mirrors = true, .deletes = true};
-static const struct copy_options update = {.at_once = 8, .max_delete = COPY_HALF, .mirrors = true};
+static const struct copy_options sync_delete = {
+    .at_once = 8, .max_delete = COPY_HALF, .is_sync = true, .deletes = true};
+static const struct copy_options update = {.at_once = 8, .max_delete = COPY_HALF, .is_sync = true};
 
 /* Upper directories are closed and found again, on the way down and on the way back. */
 static void trees_are_deeper_than_descriptors(void)
@@ -93,8 +93,7 @@ static void names_far_from_each_other(void)
 }
 
 /* A link where the source has a directory is not followed: an error for a copy, replaced by a
- * mirror.
- */
+ * sync. */
 static void links_in_the_way(void)
 {
     int status;
@@ -104,7 +103,7 @@ static void links_in_the_way(void)
     CHECK(symlink("../else", "to/d") == 0);
     CU_ASSERT_EQUAL(copy_with(&plain, 0, &status).failed, 1);
     CU_ASSERT_EQUAL(access("else/f", F_OK), -1);
-    struct copy_options options = mirror;
+    struct copy_options options = sync_delete;
     options.max_delete = 0;
     CU_ASSERT(copy_with(&options, 0, &status).removed == 0 && status == -ERR_REFUSED);
     options.max_delete = 1;
@@ -115,11 +114,11 @@ static void links_in_the_way(void)
     bench_end();
 }
 
-/* A mirror takes away what the source does not have, at the end, and not if it is most of it. */
-static void mirrors_remove_little(void)
+/* A sync takes away what the source does not have, at the end, and not if it is most of it. */
+static void syncs_remove_little(void)
 {
     int status;
-    struct copy_options options = mirror;
+    struct copy_options options = sync_delete;
     bench_begin();
     CHECK(mkdir("to", 0755) == 0 && mkdir("to/old", 0755) == 0 && mkdir("to/f1", 0755) == 0);
     write_file("to/old/1", "text");
@@ -179,12 +178,12 @@ static void wrong_targets_stay_untouched(void)
     CHECK(mkdir("to", 0755) == 0 && chmod("to", 0755) == 0 && chmod("from", 0755) == 0);
     fill("to/ann", 3);
     fill("from/notes", 20);
-    CU_ASSERT_TRUE(is_refused_twice(&mirror));
+    CU_ASSERT_TRUE(is_refused_twice(&sync_delete));
     CU_ASSERT_TRUE(is_refused_twice(&update));
     write_file("from/common", "text");
     write_file("to/common", "text");
     CHECK(chmod("from", 0700) == 0);
-    CU_ASSERT_TRUE(is_refused_twice(&mirror));
+    CU_ASSERT_TRUE(is_refused_twice(&sync_delete));
     CU_ASSERT_TRUE(is_refused_twice(&update));
     CHECK(chmod("from", 0755) == 0);
     CU_ASSERT_EQUAL(copy_with(&update, 0, &status).kept, 1);
@@ -234,10 +233,10 @@ static void late_victims_stay(void)
     int status;
     bench_begin();
     fill("from/dir", 3);
-    (void)copy_with(&mirror, 0, &status);
+    (void)copy_with(&sync_delete, 0, &status);
     write_file("from/new", "text");
     bench_prepare = lose_after_survey;
-    struct copy_counts n = copy_with(&mirror, 0, &status);
+    struct copy_counts n = copy_with(&sync_delete, 0, &status);
     CU_ASSERT(status == -ERR_CANCELLED && n.copied == 1 && n.removed == 0);
     CU_ASSERT_TRUE(holds("to/dir/2", "text"));
     bench_end();
@@ -294,9 +293,9 @@ static void unread_sources_are_judged(void)
     }
     unread = "data";
     failing = (struct side_ops){.list = list_no_source};
-    CU_ASSERT_TRUE(is_refused_twice(&mirror));
+    CU_ASSERT_TRUE(is_refused_twice(&sync_delete));
     failing = (struct side_ops){.enter = enter_nothing};
-    CU_ASSERT_TRUE(is_refused_twice(&mirror));
+    CU_ASSERT_TRUE(is_refused_twice(&sync_delete));
     bench_end();
 }
 
@@ -368,7 +367,7 @@ static void filters_lock_nobody_out(void)
     fill("to/ann", 1);
     write_file("from/cv.pdf", "text");
     for (unsigned i = 0; i < 4; i++) {
-        struct copy_options options = i & 1 ? mirror : update;
+        struct copy_options options = i & 1 ? sync_delete : update;
         if (i & 2)
             filter_add(&options.filter, "*/", true);
         filter_add(&options.filter, "*.pdf", true);
@@ -382,11 +381,11 @@ static void filters_lock_nobody_out(void)
     bench_end();
 }
 
-/* What a mirror's patterns leave out stays at the target. */
-static void mirrors_keep_what_is_left_out(void)
+/* What a sync's patterns leave out stays at the target. */
+static void syncs_keep_what_is_left_out(void)
 {
     int status;
-    struct copy_options options = mirror;
+    struct copy_options options = sync_delete;
     bench_begin();
     CHECK(mkdir("to", 0755) == 0);
     write_file("from/a", "text");
@@ -478,7 +477,7 @@ static void acls_of_nfs4_are_counted(void)
     T(names_far_from_each_other)         \
     T(dry_runs_compare_contents)         \
     T(links_in_the_way)                  \
-    T(mirrors_remove_little)             \
+    T(syncs_remove_little)               \
     T(wrong_targets_stay_untouched)      \
     T(updates_delete_nothing)            \
     T(late_victims_stay)                 \
@@ -487,7 +486,7 @@ static void acls_of_nfs4_are_counted(void)
     T(sources_without_mode_fail)         \
     T(own_directories_are_foreign)       \
     T(filters_lock_nobody_out)           \
-    T(mirrors_keep_what_is_left_out)
+    T(syncs_keep_what_is_left_out)
 CU_TestInfo tests_copy_tree[] = {
 #define T(name) {#name, name},
     TESTS(T)

@@ -4,7 +4,7 @@ A change is added to the model before its first call. When its fsync returns, it
 A step reads what it is about to destroy. What a failed step leaves stays in the model."""
 from .files import QUOTA, Clones, Files, Limited, Snapshots
 from .in_place import Appends, Image, Sparse
-from .programs import MIRROR_QUOTA, Bank, Counter, Mirror, Trees
+from .programs import SYNC_QUOTA, Bank, Counter, Sync, Trees
 
 # The class, its directory, and the number of its client if it keeps to one.
 WORKLOADS = [
@@ -20,7 +20,7 @@ WORKLOADS = [
     (Bank, 'bank', 1),
     (Counter, 'counter', 0),
     (Counter, 'counter', 1),
-    (Mirror, 'mirror'),
+    (Sync, 'synced'),
     (Clones, 'clones'),
     (Snapshots, 'snapshots'),
 ]

@@ -6,7 +6,7 @@ from machines import TIMED_OUT
 from . import trash
 from .base import CALL_LIMIT_S, Expected, Workload, opened, read, write
 
-MIRROR_QUOTA = 6 << 20
+SYNC_QUOTA = 6 << 20
 
 
 class Trees(Workload):
@@ -191,7 +191,7 @@ class Counter(Workload):
             self.judge(client, top)
 
 
-class Mirror(Workload):
+class Sync(Workload):
     """`cairn sync` into a quota that is nearly full, `cairn cp` out of it, and a look through the other host's mount."""
     PUT_SIZES = 10, 9000, 20000
     pause_s = 2
@@ -247,7 +247,7 @@ class Mirror(Workload):
         paths = sorted(glob.glob(f'{self.source}/*'))
         self.chance.shuffle(paths)
         os.unlink(paths.pop())
-        while sum(map(os.path.getsize, paths)) > MIRROR_QUOTA - 2 * 1200000:  # a file needs room beside its old version
+        while sum(map(os.path.getsize, paths)) > SYNC_QUOTA - 2 * 1200000:  # a file needs room beside its old version
             os.unlink(paths.pop())
         self.sync()
         shutil.rmtree(self.copy, ignore_errors=True)

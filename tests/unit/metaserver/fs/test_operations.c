@@ -463,7 +463,7 @@ static void readdir_cookies_are_stable(void)
     end();
 }
 
-/* Targets register, shards form, a lost one goes offline; the rows follow the mirror. */
+/* Targets register, shards form, a lost one goes offline; the rows follow the cache. */
 static void shard_table_rows_follow(void)
 {
     begin();
@@ -497,7 +497,7 @@ static void shard_table_rows_follow(void)
     CU_ASSERT_EQUAL(shard_table_chain(fs_shard_table(m.fs), 2, 0).insync_count, 1);
     machine_check(&m);
     uint64_t version = fs_shard_table(m.fs)->version;
-    /* an aborted batch leaves no trace in the mirror */
+    /* an aborted batch leaves no trace in the cache */
     bytes_clear(&m.body);
     encode_target_failed(&m.body, &(struct msg_target_failed){.target = 2});
     struct fs_command c = {.code = MSG_target_failed, .body = bytes_slice(&m.body)};

@@ -1,7 +1,7 @@
 #!/bin/bash
 # cairn sync --delete keeps old names after a failure that may hide a rename, and only then. cairn cp --ignore-existing replaces nothing.
 . "$(dirname "$0")/../../lib/integration.sh"
-begin t0110-mirror
+begin t0110-sync-delete
 cluster_up --meta 1 --chunk 1
 chmod 755 "$work"
 from=$work/from to=$M/to
@@ -10,7 +10,7 @@ sync=("${as_user[@]}" "$cairn" sync --delete "$from" cairn:/to)
 install -d -o 1234 "$from" "$from/shared" "$to"
 touch "$from"/{1..9}
 echo first > "$from/busy"; echo draft > "$from/draft"; echo old > "$from/final"
-check "a mirror" "${sync[@]}"
+check "a sync" "${sync[@]}"
 
 rm "$from/1"
 head -c 100K /dev/zero >> "$from/busy"
