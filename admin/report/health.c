@@ -262,7 +262,7 @@ static void judge_policies(const struct msg_status_r *s, struct health_report *r
             text_bytes(s->cold_stuck_bytes, bytes));
 }
 
-/* Reports shards that wait for a target after a cold start (docs/internals/authority.md).
+/* Reports shards that wait for a target after a full restart (docs/internals/authority.md).
  * judge_faults reports those that wait because of a rolled-back disk. */
 static void judge_waiting(const struct msg_status_r *s, struct health_report *r)
 {

@@ -314,7 +314,7 @@ void shard_tick(struct chain *c, struct chain_shard *s);
 void shard_free(struct chain *c, struct chain_shard *s);
 void shard_fence_lift(struct chain *c, struct chain_shard *s);
 
-/* proof.c: the authority after a cold start */
+/* proof.c: the authority after a full restart */
 /* Whether a chunk is compared with the witnesses when it is loaded. */
 bool proof_asks(const struct chain_shard *s);
 void proof_load(struct chain *c, struct chain_chunk *k);

@@ -1,4 +1,4 @@
-/* The authority after a cold start (docs/internals/authority.md). Its disk may be old or damaged,
+/* The authority after a full restart (docs/internals/authority.md). Its disk may be old or damaged,
  * so it takes the highest version of each chunk from its witnesses: when a client needs the chunk,
  * and in one walk with each of them. This file also keeps the mark "complete" true: the chain
  * acknowledges nothing without such a slot until the leader has cleared the mark. */

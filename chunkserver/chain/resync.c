@@ -1,7 +1,7 @@
 /* The resync of one syncing member, driven by its *source*, the last in-sync member. The source
  * lists the chunks of both sides in batches, in the order of their ids, and hands each that differs
  * to resync_copy.c. Then it has the member flush all (the *seal*), and reports it to the leader as
- * synced. The same walk compares a witness after a cold start (proof.c).
+ * synced. The same walk compares a witness after a full restart (proof.c).
  *
  * Clients keep writing meanwhile. No write is missed, because each chunk is always in one of four
  * states: the walk has yet to reach it; it is being copied; it is on the *redo* list; or it is

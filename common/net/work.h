@@ -1,7 +1,7 @@
 /* Worker pool: slow work is run on a worker and done on the loop.
  *
  * Module state belongs to the loop thread; a worker sees only its struct work and what hangs on it.
- * A hand-off costs a futex wake (4 to 20 us), so only fsync, cold disk reads, name look-ups and
+ * A hand-off costs a futex wake (4 to 20 us), so only fsync, uncached disk reads, name look-ups and
  * the like come here. */
 #ifndef CAIRN_NET_WORK_H
 #define CAIRN_NET_WORK_H

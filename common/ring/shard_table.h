@@ -358,7 +358,7 @@ void shard_table_drop(struct shard_table *t, uint32_t target);
 
 /* Whether `t` can be a later state of `backup`: no target number means another disk. */
 bool shard_table_may_follow(const struct shard_table *t, const struct shard_table *backup);
-/* Turns `t`, as shard_table_update left it, into the table after a cold start. All targets are
+/* Turns `t`, as shard_table_update left it, into the table after a full restart. All targets are
  * down. Each shard gets an epoch above epoch_min, which is also its forgot_epoch. `version` must be
  * above all earlier ones. */
 void shard_table_restore(struct shard_table *t, const struct shard_table *backup, uint64_t version,

@@ -1,5 +1,5 @@
-/* The leader's part in a cold start (docs/internals/authority.md): it ends the wait for witnesses,
- * and logs what heartbeats tell of disks. On the loop, while it leads. */
+/* The leader's part in a full restart (docs/internals/authority.md): it ends the wait for
+ * witnesses, and logs what heartbeats tell of disks. On the loop, while it leads. */
 #ifndef CAIRN_METASERVER_BACKGROUND_RETURNS_H
 #define CAIRN_METASERVER_BACKGROUND_RETURNS_H
 

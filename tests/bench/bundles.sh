@@ -1,5 +1,5 @@
 #!/bin/bash
-# The seeks of a scrub, a cold `tar c` and a drain of small files, on the model of a hard disk: loose, as cairn cp bundles them, and packed.
+# The seeks of a scrub, an uncached `tar c` and a drain of small files, on the model of a hard disk: loose, as cairn cp bundles them, and packed.
 #   FILES=200000 FORMS="loose put packed" CAIRN_ASAN=$PWD/build/release tests/lib/own_network.sh tests/bench/bundles.sh      (needs root)
 . "$(dirname "$0")/../lib/integration.sh"
 begin bundles

@@ -13,7 +13,7 @@ Several DIRs are one directory, seen through several mounts. Process i works on 
   imports                                          Python imports the modules in $MODULES from DIR
   pgbench                                          PostgreSQL in DIR/pg: COUNT transactions for each process; pgbench-make first.
                                                    Set PGBIN to the directory of initdb. As root it runs as the user postgres
-Mount anew before a job that is to be cold. Contents are checked.
+Mount anew before a job that needs empty caches. Contents are checked.
 """
 import argparse
 import os

@@ -2,7 +2,7 @@
 """What many shards and many disks cost (docs/internals/benchmarks.md). Prints; never fails on a time.
 
 usage: growth.py BUILD [PART...]
-  shards  4 disks and 3,000 small files, with 1,024 and with 16,384 shards: a restart, a cold start, a drain
+  shards  4 disks and 3,000 small files, with 1,024 and with 16,384 shards: a restart, a full restart, a drain
   disks   SERVERS servers of 16 empty disks, and MOUNTS mounts: the bytes that the leader sends
   loops   two disks in one chunkserver, and in two: the rate of reads from the page cache of the disks
 environment: SERVERS=32 MOUNTS=300 SHARDS='1024 16384'"""
@@ -75,7 +75,7 @@ def shards():
             cairn('dev', 'kill', 'all')
             begun = time.monotonic()
             cairn('dev', 'start', 'all')
-            print(f'{count} shards: a cold start takes {seconds_until_whole(begun):.1f} s', flush=True)
+            print(f'{count} shards: a full restart takes {seconds_until_whole(begun):.1f} s', flush=True)
             begun = time.monotonic()
             cairn('server', 'drain', 'c1', '--wait', '--yes')
             print(f'{count} shards: a drain takes {time.monotonic() - begun:.1f} s', flush=True)

@@ -77,13 +77,13 @@ def make_tree(top, count, size):
                 file.write(NOISE[:size - at])
 
 
-def go_cold():
+def empty_caches():
     """A new mount, and a kernel without cached names. The blocks of the disk stay in memory, for both sides."""
     sh('cairn umount mnt && cairn-mount "$CAIRN_CLUSTER" mnt && sync -f . && echo 2 > /proc/sys/vm/drop_caches')
 
 
 def walk_twice(command):
-    go_cold()
+    empty_caches()
     for figure in 'first', 'second':
         local, ours = (Cost(command.format(top)) for top in ('local', 'mnt'))
         assert local.result == ours.result

@@ -128,7 +128,7 @@ int main(int c, char **v)
     }
     run("create", 0);
     drop();
-    run("stat_cold", 1);
+    run("stat_uncached", 1);
     run("stat_warm", 1);
     drop();
     {

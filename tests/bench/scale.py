@@ -120,12 +120,12 @@ def write_tree(directory, first, count, mean):
 
 def compare_tree(text, directory, first, count, mean):
     wrong = multiprocessing.Value('i', 0)
-    cold()
+    empty_caches()
     good = in_parts(compare_files, directory, first, count, mean, wrong)
     check(good and wrong.value == 0, f'{text}: {count} files read back equal', f'{wrong.value} are not')
 
 
-def cold():
+def empty_caches():
     """What is read next comes from the chunkservers."""
     cairn('umount', M)
     cairn('dev', 'up', '--dir', D, '--mount', M)

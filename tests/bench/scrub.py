@@ -21,7 +21,7 @@ def cairn(*words):
     return time.monotonic() - begun, usage.ru_maxrss >> 10
 
 
-def read_cold(paths):
+def read_uncached(paths):
     for path in paths:
         fd = os.open(path, os.O_RDONLY)
         os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
@@ -48,7 +48,7 @@ def blocks(work):
     subprocess.run(['dd', 'if=/dev/urandom', f'of={work}/mnt/f', 'bs=1M', f'count={GIB << 10}', 'conv=fsync', 'status=none'], check=True)
     chunks = glob.glob(f'{work}/cluster/c*/data/2-*/*')
     size = sum(map(os.path.getsize, chunks))
-    print(f'cat of the chunk files: {size / read_cold(chunks) / 1e6:.0f} MB/s')
+    print(f'cat of the chunk files: {size / read_uncached(chunks) / 1e6:.0f} MB/s')
     print(f'cairn scrub --wait: {size / cairn("scrub", "--wait")[0] / 1e6:.0f} MB/s', flush=True)
     os.posix_fadvise(os.open(f'{work}/mnt/f', os.O_RDONLY), 0, 0, os.POSIX_FADV_DONTNEED)
     quiet = p99_ms(f'{work}/mnt/f')

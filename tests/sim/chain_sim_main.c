@@ -123,7 +123,7 @@ void program_print(void)
     printf("# %lu client operations, %lu of %lu moves of slots completed, %lu chunk files lost\n",
            (unsigned long)totals.operations, (unsigned long)totals.moved,
            (unsigned long)totals.moves, (unsigned long)totals.lost);
-    printf("# %lu copies spoilt at cold starts, %lu adopted\n", (unsigned long)totals.spoilt,
+    printf("# %lu copies spoilt at full restarts, %lu adopted\n", (unsigned long)totals.spoilt,
            (unsigned long)totals.adopted);
     printf("# %lu writes joined another, %lu of them failed\n", (unsigned long)totals.joined,
            (unsigned long)totals.joined_failed);

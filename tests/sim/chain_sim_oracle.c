@@ -390,7 +390,7 @@ void oracle_proven(struct world *w, unsigned server, unsigned shard, unsigned ch
     for (unsigned i = 0; is_there && s->now.exists && i < BLOCKS; i++)
         is_there = value_is_legal(h, i, s->now.block[i], owed);
     if (!is_there && !is_dropped(w, shard, chunk))
-        sim_fail(w, "shard %u chunk %u: %s data is gone after the cold start of server %u", shard,
+        sim_fail(w, "shard %u chunk %u: %s data is gone after the full restart of server %u", shard,
                  chunk, owed == h->promised ? "synced" : "acknowledged", server);
     s->spoilt = h->forsaken = h->deleted = h->power_broken = false;
     h->resets++;

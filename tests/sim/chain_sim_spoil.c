@@ -1,7 +1,6 @@
-/* sim-chain's cold starts: all servers stop, and disks come back with old chunks, or without some.
- * One complete member keeps each chunk, so docs/internals/authority.md promises that nothing synced
- * is lost.
- */
+/* sim-chain's full restarts: all servers stop, and disks come back with old chunks, or without
+ * some. One complete member keeps each chunk, so docs/internals/authority.md promises that nothing
+ * synced is lost. */
 #include "tests/sim/chain_sim_leader.h"
 
 #include <string.h>

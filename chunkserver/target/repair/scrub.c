@@ -278,7 +278,7 @@ static bool pass_fault_on(struct co *co, struct scrub *s)
 /* Deals with the piece that has failed with `status`. 0: the walk has moved past it.
  *
  * The core sees the chunk first. It refuses a copy that is not in sync, takes a better one after a
- * cold start, and resolves a suspect, whose torn blocks repair.c would take for lost. */
+ * full restart, and resolves a suspect, whose torn blocks repair.c would take for lost. */
 static int repair_fault(struct co *co, struct scrub *s, int status)
 {
     const struct store_entry *e = faulty(s);

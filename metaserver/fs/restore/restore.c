@@ -49,7 +49,7 @@ static void replace_table(struct op *o, struct shard_table *take_newest)
     struct shard_table *t = &fs->table;
     shard_table_restore(take_newest, t, o->index, epoch_min(fs->state.applied_term));
     CHECK(take_newest->version == fs->state.applied_index);  /* the new history has begun */
-    for (unsigned i = 0; i < take_newest->target_count; i++) /* each shard starts cold */
+    for (unsigned i = 0; i < take_newest->target_count; i++) /* a full restart */
         CHECK(take_newest->targets[i].state != TARGET_UP);
     remove_rows(fs, t);
     for (unsigned i = 0; i < t->target_count; i++)

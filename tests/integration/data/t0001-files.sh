@@ -1,5 +1,5 @@
 #!/bin/bash
-# The main job: a tree and a large file in and out, equal after a remount with cold caches.
+# The main job: a tree and a large file in and out, equal after a remount with empty caches.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0001-files
 SIZE=${SIZE_MIB:-256}
@@ -13,7 +13,7 @@ check "an empty cluster uses nothing of a shared disk" test "$(df -BM --output=u
 check "cp -r of a real tree" cp -r /usr/include/linux "$M/"
 head -c "${SIZE}M" /dev/urandom > "$work/big"
 check "a large random file" cp "$work/big" "$M/big"
-check "remount with cold caches" remount
+check "remount with empty caches" remount
 check "ls and dev status in JSON" python3 - "$cairn" "$D" << 'P'
 import json, subprocess, sys
 run = lambda *words: subprocess.run([sys.argv[1], *words], check=True, capture_output=True, text=True).stdout

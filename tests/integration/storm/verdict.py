@@ -97,7 +97,7 @@ def jobs_end(s):
 
 
 def data_is_there(s):
-    """every synced byte is there, on both hosts and with cold caches, and the trash has kept what was removed"""
+    """every synced byte is there, on both hosts and with empty caches, and the trash has kept what was removed"""
     for client in s.site.clients:
         if not client.unmount():
             if any(workload.failures.value for workload in s.workloads) or 'changes.lost' in read_text(client.log(MOUNT)):

@@ -1,4 +1,4 @@
-/* Cold starts with damaged disks (P1, P4, H1 to H5; docs/internals/authority.md).
+/* Full restarts with damaged disks (P1, P4, H1 to H5; docs/internals/authority.md).
  *
  * In each round files are changed and synced, everything stops, one replica of each shard is
  * damaged, and the servers start in random order. Each synced byte must be there. Health must name
@@ -305,7 +305,7 @@ static struct blame play_round(enum stop how, enum damage damage, unsigned *late
     return blame;
 }
 
-static void cold_starts(void)
+static void full_restarts(void)
 {
     unsigned guilty = 0, late = 0, power_cuts = 0, first = (unsigned)world_below(STOPS * DAMAGES);
     struct blame blame = {0};
@@ -385,8 +385,8 @@ static void a_repeated_write_blames_no_disk(void)
 }
 
 const struct drill authority_drills[] = {
-    {"cold_starts_with_two_replicas", cold_starts, {.servers = 4, .drives = 1, .replicas = 2}},
-    {"cold_starts_with_three_replicas", cold_starts, {.servers = 5, .drives = 1, .replicas = 3}},
+    {"full_restarts_of_two_replicas", full_restarts, {.servers = 4, .drives = 1, .replicas = 2}},
+    {"full_restarts_of_three_replicas", full_restarts, {.servers = 5, .drives = 1, .replicas = 3}},
     DRILL(a_repeated_write_blames_no_disk, 3, 1, 2),
     {NULL, NULL, {0}},
 };

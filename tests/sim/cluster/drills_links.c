@@ -105,7 +105,7 @@ static uint64_t timed_write_us(struct sample *s)
 }
 
 /* All lose power. The first server to return has lost its replicas of these files. */
-static void cold_start_without(const struct sample *samples, unsigned count)
+static void full_restart_without(const struct sample *samples, unsigned count)
 {
     world_sleep_us(3 * MINUTE);
     for (unsigned i = 0; i < site.server_count; i++)
@@ -132,7 +132,7 @@ static void adoption_on_slow_links(void)
     struct sample small = put_numbered(0, BLOCK_SIZE), large[LARGE];
     for (unsigned i = 0, number = 1; i < LARGE; i += !are_in_one_shard(&small, &large[i]))
         large[i] = put_numbered(number++, 6 * MIB);
-    cold_start_without(large, LARGE);
+    full_restart_without(large, LARGE);
     (void)timed_write_us(&small); /* waits for the comparison of its own shard */
     while (replicas_of(0).count < 2 * (LARGE + 1)) {
         EXPECT(timed_write_us(&small) < 3 * SECOND);
@@ -154,7 +154,7 @@ static void sparse_adoption_on_slow_links(void)
         EXPECT(sample_write(&s, handle, at, BLOCK_SIZE) == 0);
     EXPECT(sample_sync(handle) == 0);
     sample_close(handle);
-    cold_start_without(&s, 1);
+    full_restart_without(&s, 1);
     EXPECT(timed_write_us(&s) < 10 * SECOND);
     EXPECT(replicas_of(s.inode).count == 2);
     sample_check(&s);

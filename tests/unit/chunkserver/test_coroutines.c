@@ -59,7 +59,7 @@ static bool victim_is_alone(void)
 }
 
 /* All go down. The victim returns first, so it is the authority. */
-static void cold_start(void)
+static void full_restart(void)
 {
     struct shard_table *t = &f.leader.table;
     uint32_t targets[COPIES];
@@ -152,7 +152,7 @@ static bool has_repaired(void)
 static void start_adoption(void)
 {
     CHECK(store_delete(f.servers[victim]->store, &id, false) == 0);
-    cold_start();
+    full_restart();
 }
 
 /* ---- closing ---- */
@@ -302,7 +302,7 @@ static void adoptions_take_turns(void)
         struct chunk_id small = small_id(i);
         CHECK(store_delete(f.servers[victim]->store, &small, false) == 0);
     }
-    cold_start();
+    full_restart();
     fault_hold_reads(other == 0 ? "/c1/2-" : "/c2/2-");
     CU_ASSERT_TRUE_FATAL(run_until(victim_has_a_witness, 5000));
     read_all_and_count_stacks();

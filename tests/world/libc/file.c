@@ -9,8 +9,8 @@
 #include "tests/world/path.h"
 
 enum {
-    CALL_US_MAX = 40, /* of a call that only reaches the page cache */
-    COLD_ONE_IN = 4,  /* of the reads that must not wait, so many would have to */
+    CALL_US_MAX = 40,    /* of a call that only reaches the page cache */
+    UNCACHED_ONE_IN = 4, /* of the reads that must not wait, so many would have to */
 };
 
 int sys_reach_disk(enum disk_call_kind kind, const struct inode *i, const char *name,
@@ -192,7 +192,7 @@ ssize_t sys_preadv2(int fd, const struct iovec *parts, int count, off_t offset, 
 {
     const struct open_file *f = sys_description(fd, &open_file_ops);
     CHECK(f && flags == RWF_NOWAIT);
-    if (f->inode->disk->fault || world_one_in(COLD_ONE_IN))
+    if (f->inode->disk->fault || world_one_in(UNCACHED_ONE_IN))
         return sys_result(-EAGAIN);
     return sys_result(read_now(f, parts, count, offset));
 }

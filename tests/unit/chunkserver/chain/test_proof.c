@@ -1,4 +1,4 @@
-/* The authority after a cold start (docs/internals/authority.md). sim-chain has most of it. */
+/* The authority after a full restart (docs/internals/authority.md). sim-chain has most of it. */
 #include "tests/lib/tap.h"
 #include "tests/unit/chunkserver/chain/fixture.h"
 

@@ -1,5 +1,5 @@
 /* A whole copy takes the place of another: all of it or nothing (H6), with its bad blocks as what
- * they are (H7). And what else decides after a cold start (docs/internals/authority.md). */
+ * they are (H7). And what else decides after a full restart (docs/internals/authority.md). */
 #include "tests/unit/chunkserver/store/suites.h"
 
 #include <string.h>

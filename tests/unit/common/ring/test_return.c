@@ -1,4 +1,5 @@
-/* Which copy counts after a cold start: the marks of docs/internals/authority.md, rule by rule. */
+/* Which copy counts after a full restart: the marks of docs/internals/authority.md, rule by
+ * rule. */
 #include "tests/unit/common/ring/shard_fixture.h"
 
 static struct fixture f;

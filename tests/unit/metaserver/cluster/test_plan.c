@@ -193,7 +193,7 @@ static void last_of_three_copies_is_copied_at_once(void)
     finish();
 }
 
-/* H5: not so after a cold start. The others may have the only good copies, and boot slowly. */
+/* H5: not so after a full restart. The others may have the only good copies, and boot slowly. */
 static void witnesses_keep_their_slots(void)
 {
     leader_init(&l, 8, 1, 3);

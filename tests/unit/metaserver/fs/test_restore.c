@@ -101,7 +101,7 @@ static struct shard_table live_on(uint32_t *ret_dead)
     return table;
 }
 
-static void the_newest_table_starts_cold(void)
+static void the_newest_table_restarts_fully(void)
 {
     uint32_t dead;
     struct shard_table table = live_on(&dead);
@@ -384,5 +384,5 @@ CU_TestInfo restore_tests[] = {
     {"another_restore_is_the_last_resort", another_restore_is_the_last_resort},
     {"a_restored_mirror_is_read_only", a_restored_mirror_is_read_only},
     {"lost_chunks_are_dead", lost_chunks_are_dead},
-    {"the_newest_table_starts_cold", the_newest_table_starts_cold},
+    {"the_newest_table_restarts_fully", the_newest_table_restarts_fully},
     CU_TEST_INFO_NULL};

@@ -1,12 +1,12 @@
 #!/bin/bash
 # How long a cluster takes to serve and to be whole again after everything was killed (docs/internals/authority.md): with all chunkservers,
 # and with one of four away. Prints; never fails on time.
-# usage: cold-start.sh [BUILD-DIRECTORY]      FILES=200000
+# usage: full-restart.sh [BUILD-DIRECTORY]      FILES=200000
 set -eu
 cairn=$(cd "${1:-$(dirname "$0")/../../build/release}" && pwd)/tools/cairn
 FILES=${FILES:-200000}
-work=$(mktemp -d /var/tmp/cairn-cold-start.XXXXXX)
-source=$(mktemp -d /dev/shm/cairn-cold-start.XXXXXX)
+work=$(mktemp -d /var/tmp/cairn-full-restart.XXXXXX)
+source=$(mktemp -d /dev/shm/cairn-full-restart.XXXXXX)
 export CAIRN_CLUSTER=$work/cluster CAIRN_DEV=$work/cluster
 trap '"$cairn" dev down > /dev/null 2>&1; rm -rf "$work" "$source"' EXIT
 
@@ -14,7 +14,7 @@ since() { echo "$((($(date +%s%N) - begun) / 100000000))" | sed 's/.$/.&/'; }
 wait_whole() { until "$cairn" health > /dev/null 2>&1; do sleep 0.3; done; }
 # The first directory has 1,000 files, so it touches most shards.
 read_some() { rm -rf "$source/back"; "$cairn" cp -r cairn:/tree/d0 "$source/back" > /dev/null 2>&1 && diff -r "$source/tree/d0" "$source/back"; }
-cold_start() { # CHUNKSERVERS...
+full_restart() { # CHUNKSERVERS...
     "$cairn" dev kill all > /dev/null
     begun=$(date +%s%N)
     "$cairn" dev start m1 m2 m3 "$@" > /dev/null
@@ -36,8 +36,8 @@ PYTHON
 "$cairn" dev up > /dev/null
 wait_whole
 
-cold_start c1 c2 c3 c4
+full_restart c1 c2 c3 c4
 wait_whole
 echo ", all copies in sync after $(since) s"
-cold_start c1 c2 c3
+full_restart c1 c2 c3
 echo
