@@ -64,7 +64,7 @@ first_seed=${FIRST_SEED:-$((16#0$(git rev-parse HEAD 2> /dev/null | cut -c1-5) *
 [ $check != soak ] || echo "# new seeds begin at $first_seed; to play them again: FIRST_SEED=$first_seed ./check.sh soak ${words[*]}"
 [ $check != release ] || export CAIRN_DEFAULT_SEED=1 # for the tests that would draw one
 
-# [stamp=HASH] job NAME LANE LIMIT-SECONDS NEEDS INPUTS COMMAND...: see tests/lib/pool.py
+# [stamp=HASH] job NAME QUEUE LIMIT-SECONDS NEEDS INPUTS COMMAND...: see tests/lib/pool.py
 job_names=
 job() { [[ $1 = build/* ]] || job_names+=" $1"; local IFS=$'\t'; echo "${*:1:5}$IFS${stamp:-}$IFS${*:6}"; }
 shuffled() { sort -R --random-source=<(git rev-parse HEAD 2>&1; echo "the order without a history"); } # anew for each commit
@@ -96,7 +96,7 @@ inputs_of() { # BUILD PROGRAM or SCRIPT
     *) unit_inputs "$@" ;;
     esac
 }
-lane_of() { # PROGRAM: one that knows no clock can be as slow as others make it
+queue_of() { # PROGRAM: one that knows no clock can be as slow as others make it
     is_in_world "$1" && { echo computes; return; }
     case ${1##*/} in
     t0*) echo clusters ;;

@@ -12,7 +12,7 @@
 #include "metaserver/backup/restore_parts.h"
 #include "metaserver/fs/places/bundles.h"
 
-enum { LANES = 32, LIST_MS = 60000 };
+enum { LISTERS = 32, LIST_MS = 60000 };
 
 /* One member's copy of a chunk. */
 struct copy {
@@ -22,8 +22,8 @@ struct copy {
     unsigned missing; /* the same: parts */
 };
 
-/* One of LANES parallel series of requests. It lists one shard number after the other. */
-struct lane {
+/* One of LISTERS parallel series of requests. It lists one shard number after the other. */
+struct lister {
     struct listing *listing;
     struct msg_chunk_list ask;
     const struct target *target;
@@ -74,13 +74,13 @@ static unsigned list_members(const struct listing *l, uint8_t layout, uint32_t s
 }
 
 /* The next member that has replied. NULL: there is no such table, or no further member. */
-static const struct target *next_member(struct lane *lane)
+static const struct target *next_member(struct lister *lister)
 {
-    const struct listing *l = lane->listing;
+    const struct listing *l = lister->listing;
     uint32_t members[SLOTS_MAX + 1];
-    unsigned count = list_members(l, lane->ask.layout, lane->ask.shard, members);
-    while (lane->member_next < count) {
-        const struct target *target = shard_table_target(l->table, members[lane->member_next++]);
+    unsigned count = list_members(l, lister->ask.layout, lister->ask.shard, members);
+    while (lister->member_next < count) {
+        const struct target *target = shard_table_target(l->table, members[lister->member_next++]);
         if (target && peer_of(l, target))
             return target;
     }
@@ -162,15 +162,15 @@ static bool leaves_code(const struct listing *l, uint32_t shard, const struct co
 }
 
 /* Adds a copy for each chunk that is cold. */
-static void fold_parts(struct lane *lane)
+static void fold_parts(struct lister *lister)
 {
-    struct listing *l = lane->listing;
-    struct found_part *parts = (void *)lane->parts.data;
-    size_t count = lane->parts.size / sizeof *parts,
-           replica_count = lane->found.size / sizeof(struct copy);
+    struct listing *l = lister->listing;
+    struct found_part *parts = (void *)lister->parts.data;
+    size_t count = lister->parts.size / sizeof *parts,
+           replica_count = lister->found.size / sizeof(struct copy);
     parts_sort(parts, count);
     if (count > 0 && replica_count > 0)
-        qsort(lane->found.data, replica_count, sizeof(struct copy), newest_first);
+        qsort(lister->found.data, replica_count, sizeof(struct copy), newest_first);
     for (size_t at = 0, used; at < count; at += used) {
         struct folded best;
         struct cold known = fs_chunk_cold(l->m->view, &parts[at].chunk);
@@ -182,10 +182,10 @@ static void fold_parts(struct lane *lane)
                                           .length = best.cold.length};
         struct copy one = copy_of(l, best.cold.warm_layout, &row);
         bool has_cooled = chunk_id_is_single(&row.id) ||
-                          is_cold(l, lane->ask.shard, &best,
-                                  find_replicas((void *)lane->found.data, replica_count, &one));
+                          is_cold(l, lister->ask.shard, &best,
+                                  find_replicas((void *)lister->found.data, replica_count, &one));
         bool is_news = !l->table->shards[known.layout] ||
-                       leaves_code(l, lane->ask.shard, &known, known_count, &best);
+                       leaves_code(l, lister->ask.shard, &known, known_count, &best);
         has_cooled = has_cooled || known.layout != 0;
         struct fs_found_cold found = {row.id, has_cooled ? best.cold : (struct cold){0}};
         one.chunk.is_cold = true;
@@ -193,11 +193,11 @@ static void fold_parts(struct lane *lane)
         one.cold = best.cold;
         one.missing = best.missing;
         if (has_cooled)
-            bytes_append(&lane->found, &one, sizeof one);
+            bytes_append(&lister->found, &one, sizeof one);
         if (is_news && !l->only_bundles)
             bytes_append(&l->cold, &found, sizeof found);
     }
-    bytes_clear(&lane->parts);
+    bytes_clear(&lister->parts);
 }
 
 /* True if silent disks may have the chunk where the backup expects it. `warm`: its table if it is
@@ -231,13 +231,13 @@ static bool prefers_bundle(const struct listing *l, const struct found_member *m
 }
 
 /* Adds a copy for each chunk in a new bundle, and decides its place. */
-static void add_members(struct lane *lane)
+static void add_members(struct lister *lister)
 {
-    struct listing *l = lane->listing;
-    size_t count, replica_count = lane->found.size / sizeof(struct copy);
-    const struct found_member *all = bundle_search_members(&l->bundles, lane->ask.shard, &count);
+    struct listing *l = lister->listing;
+    size_t count, replica_count = lister->found.size / sizeof(struct copy);
+    const struct found_member *all = bundle_search_members(&l->bundles, lister->ask.shard, &count);
     if (count > 0 && replica_count > 0)
-        qsort(lane->found.data, replica_count, sizeof(struct copy), newest_first);
+        qsort(lister->found.data, replica_count, sizeof(struct copy), newest_first);
     for (size_t n = 0; n < count; n++) {
         struct fs_found_packed found = all[n].chunk;
         const struct fs_found_bundle *b = all[n].bundle;
@@ -249,14 +249,14 @@ static void add_members(struct lane *lane)
         struct copy own = one;
         struct cold cold = fs_chunk_cold(l->m->view, &found.id);
         own.chunk.layout = cold.layout != 0 ? cold.warm_layout : b->layout;
-        struct replicas r = find_replicas((void *)lane->found.data, replica_count, &own);
+        struct replicas r = find_replicas((void *)lister->found.data, replica_count, &own);
         if (r.seq > found.seq) /* written after an earlier restore that has not seen the bundle */
             continue;
         one.chunk.is_member = true;
         one.chunk.is_cold = packed_is_single(&found.packed);
         one.chunk.is_partial = b->state <= BUNDLE_UNREADABLE;
         if (prefers_bundle(l, &all[n], r))
-            bytes_append(&lane->found, &one, sizeof one);
+            bytes_append(&lister->found, &one, sizeof one);
         else
             found.packed = (struct packed){0};
         bytes_append(&l->packed, &found, sizeof found);
@@ -264,15 +264,15 @@ static void add_members(struct lane *lane)
 }
 
 /* `best` is the first copy of a bundle in a sorted list. */
-static void add_bundle(struct lane *lane, const struct copy *best, const struct copy *end)
+static void add_bundle(struct lister *lister, const struct copy *best, const struct copy *end)
 {
-    struct listing *l = lane->listing;
+    struct listing *l = lister->listing;
     struct fs_found_bundle b = {.id = best->chunk.id,
                                 .cold = best->cold,
                                 .length = best->chunk.length,
                                 .layout = best->chunk.layout,
                                 .is_new = fs_bundle_is_new(l->m->view, &best->chunk)};
-    uint32_t members[SLOTS_MAX + 1], shard = lane->ask.shard;
+    uint32_t members[SLOTS_MAX + 1], shard = lister->ask.shard;
     unsigned replicas = find_replicas(best, (size_t)(end - best), best).count;
     if (best->chunk.is_partial) {
         unsigned spare = layout_parity(b.cold.layout) + count_silent(l, b.cold.layout, shard);
@@ -297,13 +297,13 @@ static void add_bundle(struct lane *lane, const struct copy *best, const struct 
 }
 
 /* The newest copy stands for its chunk. Any one member may have lost its own (F7). */
-static void end_shard(struct lane *lane)
+static void end_shard(struct lister *lister)
 {
-    struct listing *l = lane->listing;
-    fold_parts(lane);
-    add_members(lane);
-    struct copy *all = (void *)lane->found.data;
-    size_t total = lane->found.size / sizeof *all, count = 0;
+    struct listing *l = lister->listing;
+    fold_parts(lister);
+    add_members(lister);
+    struct copy *all = (void *)lister->found.data;
+    size_t total = lister->found.size / sizeof *all, count = 0;
     if (total == 0)
         return;
     qsort(all, total, sizeof *all, newest_first);
@@ -312,7 +312,7 @@ static void end_shard(struct lane *lane)
         if (n > 0 && by_chunk(&all[n - 1], &all[n]) == 0)
             continue;
         if (l->only_bundles)
-            add_bundle(lane, &all[n], all + total);
+            add_bundle(lister, &all[n], all + total);
         else
             chunks[count++] = all[n].chunk;
     }
@@ -321,25 +321,25 @@ static void end_shard(struct lane *lane)
         l->status = err_set((enum err) - status, l->why, "cannot read the new database: %s",
                             err_text(status));
     bytes_append(&l->newer, chunks, count * sizeof *chunks);
-    bytes_clear(&lane->found);
+    bytes_clear(&lister->found);
     free(chunks);
 }
 
 /* Goes on to the next member, table or shard number. False: there is none. */
-static bool advance(struct lane *lane)
+static bool advance(struct lister *lister)
 {
-    struct listing *l = lane->listing;
-    lane->ask.after = (struct chunk_id){0};
-    while (!(lane->target = next_member(lane))) {
-        if (table_next(lane->ask.layout) == 0) {
-            end_shard(lane);
+    struct listing *l = lister->listing;
+    lister->ask.after = (struct chunk_id){0};
+    while (!(lister->target = next_member(lister))) {
+        if (table_next(lister->ask.layout) == 0) {
+            end_shard(lister);
             if (l->shard_next == l->table->shard_count)
                 return false;
-            lane->ask =
+            lister->ask =
                 (struct msg_chunk_list){.shard = l->shard_next++, .only_bundles = l->only_bundles};
         }
-        lane->ask.layout = table_next(lane->ask.layout);
-        lane->member_next = 0;
+        lister->ask.layout = table_next(lister->ask.layout);
+        lister->member_next = 0;
     }
     return true;
 }
@@ -361,99 +361,99 @@ static struct copy copy_of(const struct listing *l, uint8_t layout,
 
 /* A part without a header says nothing. Nor does an older form of a chunk that the backup has cold
  * or packed: no reader would ask it, and its delete may be queued (E11). */
-static void note_row(struct lane *lane, const struct rec_chunk_inventory *row)
+static void note_row(struct lister *lister, const struct rec_chunk_inventory *row)
 {
-    struct copy one = copy_of(lane->listing, lane->ask.layout, row);
+    struct copy one = copy_of(lister->listing, lister->ask.layout, row);
     struct found_part part = {.chunk = part_chunk(&row->id),
-                              .cold = cold_of_version(lane->ask.layout, one.version),
+                              .cold = cold_of_version(lister->ask.layout, one.version),
                               .number = (uint8_t)part_number(&row->id),
                               .is_flawed = row->suspect != 0};
-    bool is_part = layout_is_cold(lane->ask.layout);
-    struct listing *l = lane->listing;
+    bool is_part = layout_is_cold(lister->ask.layout);
+    struct listing *l = lister->listing;
     struct sealed s;
     struct bundle b;
-    struct bundle_holder holder = {.bundle = row->id.inode, .peer = peer_of(l, lane->target)};
+    struct bundle_holder holder = {.bundle = row->id.inode, .peer = peer_of(l, lister->target)};
     if (chunk_id_is_bundle(&row->id) != l->only_bundles)
         return;
     (void)fs_sealed(l->m->view, is_part ? &part.chunk : &row->id, &s);
     if (s.packed.bundle != 0 || (is_part ? !cold_is_valid(&part.cold) : s.cold.layout != 0))
         return;
     if (is_part) {
-        bytes_append(&lane->parts, &part, sizeof part);
+        bytes_append(&lister->parts, &part, sizeof part);
         holder.part = row->id;
         holder.cold = part.cold;
         if (chunk_id_is_single(&row->id) &&
             !(fs_bundle(l->m->view, &part.chunk, &b) && b.members > 0))
             bundle_search_add_holder(&l->bundles, &holder);
     } else if (l->only_bundles && row->id.index == BUNDLE_CONTENTS) {
-        holder.layout = lane->ask.layout;
+        holder.layout = lister->ask.layout;
         if (!one.chunk.is_draft)
             bundle_search_add_holder(&l->bundles, &holder);
     } else {
-        bytes_append(&lane->found, &one, sizeof one);
+        bytes_append(&lister->found, &one, sizeof one);
     }
 }
 
-static void ask(struct lane *lane);
+static void ask(struct lister *lister);
 
 static void on_list(void *arg, struct rpc_reply *reply)
 {
-    struct lane *lane = arg;
-    struct listing *l = lane->listing;
+    struct lister *lister = arg;
+    struct listing *l = lister->listing;
     struct msg_resync_inventory_r r = {.end = 0};
     struct rec_chunk_inventory row;
     int status = reply->status ? reply->status : decode_resync_inventory_r(reply->body, &r);
     while (status == 0 && rec_chunk_inventory_next(&r.chunks.raw, &row)) {
-        note_row(lane, &row);
-        lane->ask.after = row.id;
+        note_row(lister, &row);
+        lister->ask.after = row.id;
     }
     if (status != 0 && l->status == 0) {
         l->status =
             err_set((enum err) - status, l->why,
                     "cannot list the chunks of %.80s (%s); check its log, and try again. If "
                     "the disk is permanently lost, add --allow-silent",
-                    lane->target->name, err_text(status));
-        l->failed = lane->target;
+                    lister->target->name, err_text(status));
+        l->failed = lister->target;
     }
-    if (l->status == 0 && (!r.end || advance(lane)))
-        ask(lane);
+    if (l->status == 0 && (!r.end || advance(lister)))
+        ask(lister);
     if (--l->under_way == 0)
         loop_stop(l->m->loop);
 }
 
-static void ask(struct lane *lane)
+static void ask(struct lister *lister)
 {
     struct bytes body = {0};
-    encode_chunk_list(&body, &lane->ask);
+    encode_chunk_list(&body, &lister->ask);
     struct rpc_call_options call = {
         .code = MSG_chunk_list, .body = bytes_slice(&body), .deadline_ms = loop_now_ms() + LIST_MS};
-    lane->listing->under_way++;
-    (void)rpc_call(peer_of(lane->listing, lane->target), &call, on_list, lane);
+    lister->listing->under_way++;
+    (void)rpc_call(peer_of(lister->listing, lister->target), &call, on_list, lister);
     bytes_release(&body);
 }
 
 /* Lists all shards. */
 static void list_all(struct listing *l, bool only_bundles)
 {
-    struct lane lanes[LANES];
+    struct lister listers[LISTERS];
     l->only_bundles = only_bundles;
     l->shard_next = 0;
-    for (unsigned i = 0; i < LANES; i++) {
-        lanes[i] = (struct lane){
+    for (unsigned i = 0; i < LISTERS; i++) {
+        listers[i] = (struct lister){
             .listing = l,
             .ask = {.shard = UINT32_MAX,
                     .layout = layout_of_code(CLASS_COUNT - 1, DATA_PARTS_MAX, PARITY_MAX)},
             .member_next = UINT_MAX};
-        if (advance(&lanes[i]))
-            ask(&lanes[i]);
+        if (advance(&listers[i]))
+            ask(&listers[i]);
     }
     if (l->under_way > 0)
         loop_run(l->m->loop);
     if (l->under_way > 0) /* a signal */
         exit(1);
-    for (unsigned i = 0; i < LANES; i++) {
-        bytes_release(&lanes[i].found);
-        bytes_release(&lanes[i].parts);
+    for (unsigned i = 0; i < LISTERS; i++) {
+        bytes_release(&listers[i].found);
+        bytes_release(&listers[i].parts);
     }
 }
 

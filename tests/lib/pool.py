@@ -6,8 +6,8 @@ usage: pool.py DIRECTORY BUDGETS CHECK [WORD...] < JOBS
 A job is a line with tabs between these fields:
 
     name       PART/TEST or PART/SUBJECT/TEST
-    lane       see pool_job.py. In each lane jobs start in the order of their lines
-    limit      seconds: of wall time in a lane with a real clock, else of CPU
+    queue       see pool_job.py. In each queue jobs start in the order of their lines
+    limit      seconds: of wall time in a queue with a real clock, else of CPU
     needs      the jobs that must pass first
     inputs     all that it runs or reads; see pool_inputs.py. A job does not run if it has passed with the same hash
     stamp      empty, or a hash of the job's own source. Then it takes turns with others; see pool_budget.py
@@ -34,7 +34,7 @@ import time
 sys.dont_write_bytecode = True
 from pool_budget import Budgets, Turn
 from pool_inputs import VERDICT, Inputs, test_settings
-from pool_job import CORES, LANES, Job, terminate
+from pool_job import CORES, QUEUES, Job, terminate
 from pool_record import Record
 
 PASSED, FAILED, UNFINISHED = 0, 1, 3
@@ -67,8 +67,8 @@ class Pool:
         print(line, file=self.log, flush=True)
 
     def has_room(self, job):
-        lanes = [other.lane for other in self.running.values()]
-        return lanes.count(job.lane) < LANES[job.lane].width and not LANES[job.lane].avoids.intersection(lanes)
+        queues = [other.queue for other in self.running.values()]
+        return queues.count(job.queue) < QUEUES[job.queue].width and not QUEUES[job.queue].avoids.intersection(queues)
 
     def has_passed_before(self, job):
         result = self.record.result(job)
@@ -90,7 +90,7 @@ class Pool:
     def interrupt_turns(self, *_):
         """The check's minutes are over. Only a failure keeps a computing job that takes turns running."""
         for pid, job in list(self.running.items()):
-            if job.stamp and job.lane == 'computes' and not self.turn.has_failed(job) and not job.has_shown_failure():
+            if job.stamp and job.queue == 'computes' and not self.turn.has_failed(job) and not job.has_shown_failure():
                 job.is_interrupted = True
                 terminate(pid)
 

@@ -58,14 +58,14 @@ class Turn:
         return self.record.of(job).get('is_good') is False
 
     def cpu_s(self, job):
-        unknown_s = UNKNOWN_CPU_S if job.lane == 'clusters' else UNKNOWN_COMPUTING_S
+        unknown_s = UNKNOWN_CPU_S if job.queue == 'clusters' else UNKNOWN_COMPUTING_S
         return job.cpu_s if job.is_good is not None else self.record.of(job).get('cpu_s', unknown_s)
 
     def fits(self, job, others, now_s):
         """The first job of a part always fits. Else one that is too large for any turn would never run."""
         parts, budget_s = self.budgets.of_part(job.part)
         # The pool can interrupt a job that only computes, but not a cluster.
-        wall_s = self.record.of(job).get('wall_s', UNKNOWN_WALL_S) if job.lane != 'computes' else 0
+        wall_s = self.record.of(job).get('wall_s', UNKNOWN_WALL_S) if job.queue != 'computes' else 0
         if now_s + wall_s >= self.budgets.turns_end_s:
             return False
         return (not any(one.stamp and one.part == job.part and one.name in self.record.turn['names'] for one in others) or

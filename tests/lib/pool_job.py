@@ -1,4 +1,4 @@
-"""One job of pool.py: its line, its lane, and the process that runs it within its limit."""
+"""One job of pool.py: its line, its queue, and the process that runs it within its limit."""
 import collections
 import contextlib
 import ctypes
@@ -12,16 +12,16 @@ import time
 from deadline import patiently
 
 CORES = len(os.sched_getaffinity(0))
-# width: jobs at a time. has_clock: the limit is wall time, else CPU time. avoids: lanes that never run beside it.
+# width: jobs at a time. has_clock: the limit is wall time, else CPU time. avoids: queues that never run beside it.
 # Tests with leases and elections fail when they get no processor. So all that only computes runs in the time that they leave.
-Lane = collections.namedtuple('Lane', 'width nice has_clock avoids')
-LANES = {
-    'builds': Lane(1, 5, False, {'clusters', 'installs', 'emulates'}),
-    'installs': Lane(1, 0, True, {'clusters', 'builds', 'emulates'}),
-    'emulates': Lane(CORES, 0, True, {'builds', 'installs', 'clusters'}),  # a virtual machine uses a whole core
-    'clusters': Lane(CORES * 3 // 2, 0, True, {'builds', 'installs', 'emulates'}),  # a script waits for most of its time
-    'waits': Lane(3 * CORES, 0, True, set()),
-    'computes': Lane(CORES, 19, False, set()),
+Queue = collections.namedtuple('Queue', 'width nice has_clock avoids')
+QUEUES = {
+    'builds': Queue(1, 5, False, {'clusters', 'installs', 'emulates'}),
+    'installs': Queue(1, 0, True, {'clusters', 'builds', 'emulates'}),
+    'emulates': Queue(CORES, 0, True, {'builds', 'installs', 'clusters'}),  # a virtual machine uses a whole core
+    'clusters': Queue(CORES * 3 // 2, 0, True, {'builds', 'installs', 'emulates'}),  # a script waits for most of its time
+    'waits': Queue(3 * CORES, 0, True, set()),
+    'computes': Queue(CORES, 19, False, set()),
 }
 PR_SET_CHILD_SUBREAPER = 36
 OVER_LIMIT = 124  # the exit status of timeout(1)
@@ -31,7 +31,7 @@ POLL_S = 0.5
 
 class Job:
     def __init__(self, line):
-        self.name, self.lane, limit, needs, inputs, self.stamp, *self.command = line.rstrip('\n').split('\t')
+        self.name, self.queue, limit, needs, inputs, self.stamp, *self.command = line.rstrip('\n').split('\t')
         self.groups = self.name.split('/')[:2 if self.name.split(' ')[0].count('/') > 1 else 1]
         self.part = self.groups[0]
         self.limit_s, self.needs, self.inputs = int(limit), needs.split(), inputs.split()
@@ -71,8 +71,8 @@ class Job:
     def fault(self, status, lines):
         """Why the job has failed, if its lines do not say so. Else None."""
         if status == OVER_LIMIT:
-            return f'over its limit of {f"{patiently(self.limit_s)} s" if LANES[self.lane].has_clock else f"{self.limit_s} s of CPU"}'
-        if status == ASLEEP and not LANES[self.lane].has_clock:
+            return f'over its limit of {f"{patiently(self.limit_s)} s" if QUEUES[self.queue].has_clock else f"{self.limit_s} s of CPU"}'
+        if status == ASLEEP and not QUEUES[self.queue].has_clock:
             return f'it hangs: no CPU time in {self.limit_s} s'
         if any(line.startswith('not ok ') for line in lines):
             return None
@@ -143,15 +143,15 @@ def supervise(job):
     """In a process of its own, which adopts the job's daemons, so that their CPU time counts. Returns the exit status."""
     os.setsid()
     ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
-    lane = LANES[job.lane]
-    os.nice(lane.nice)
+    queue = QUEUES[job.queue]
+    os.nice(queue.nice)
     with contextlib.suppress(OSError):  # where Linux shares the processors among sessions first, see sched(7)
-        pathlib.Path('/proc/self/autogroup').write_text(str(lane.nice))
+        pathlib.Path('/proc/self/autogroup').write_text(str(queue.nice))
     # With 0, timeout(1) has no limit. It still passes SIGTERM on, and kills 20 s later.
-    process = subprocess.Popen(['timeout', '-k', '20', str(patiently(job.limit_s) if lane.has_clock else 0), *job.command],
+    process = subprocess.Popen(['timeout', '-k', '20', str(patiently(job.limit_s) if queue.has_clock else 0), *job.command],
                                stdin=subprocess.DEVNULL, stdout=job.output, stderr=job.output)
     signal.signal(signal.SIGTERM, lambda *_: terminate(process.pid))
-    watch = None if lane.has_clock else CpuWatch(job.limit_s, process.pid)
+    watch = None if queue.has_clock else CpuWatch(job.limit_s, process.pid)
     while (ended := os.wait())[0] != process.pid:
         pass
     for number in signal.SIGTERM, signal.SIGALRM:

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""pool.py runs each job whose inputs have changed, and no other. It tells of flaky jobs, and keeps limits, lanes and budgets."""
+"""pool.py runs each job whose inputs have changed, and no other. It tells of flaky jobs, and keeps limits, queues and budgets."""
 import os
 import pathlib
 import subprocess
@@ -30,10 +30,10 @@ class Tree:
             with (self.top / path).open('a') as file:
                 file.write('x')
 
-    def job(self, name, inputs, script='echo ok it', lane='computes', limit=60, turn='', part='t'):
+    def job(self, name, inputs, script='echo ok it', queue='computes', limit=60, turn='', part='t'):
         """With `turn`, that file's contents are its stamp."""
         command = f'echo {name} >> {self.out}/ran; {script}'
-        self.jobs.append(lambda: '\t'.join([f'{part}/{name}', lane, str(limit), '', inputs, turn and (self.top / turn).read_text(),
+        self.jobs.append(lambda: '\t'.join([f'{part}/{name}', queue, str(limit), '', inputs, turn and (self.top / turn).read_text(),
                                             'sh', '-c', command]))
 
     def run(self, *words, check='full', **settings):
@@ -121,8 +121,8 @@ def only_one_green_run_counts_for_a_release(t):
 def without_a_clock_only_cpu_time_counts(t):
     stopped = '(sleep 2.5; kill -CONT $$) & kill -STOP $$; echo ok it'
     t.job('a', '', stopped, limit=1)
-    t.job('b', '', 'sleep 60', limit=1, lane='waits')
-    t.job('c', '', 'for n in $(seq 2000); do sh -c "i=0; while [ \\$i -lt 9999 ]; do i=\\$((i + 1)); done"; done', limit=1, lane='builds')
+    t.job('b', '', 'sleep 60', limit=1, queue='waits')
+    t.job('c', '', 'for n in $(seq 2000); do sh -c "i=0; while [ \\$i -lt 9999 ]; do i=\\$((i + 1)); done"; done', limit=1, queue='builds')
     t.job('d', '', 'sleep 60', limit=1)
     t.run()
     assert '1 passed, 3 failed' in t.said and 't/b: over its limit of 1 s\n' in t.said
@@ -131,8 +131,8 @@ def without_a_clock_only_cpu_time_counts(t):
 
 @test
 def no_cluster_runs_beside_a_build(t):
-    t.job('a', '', f'sleep 0.5; touch {t.out}/built; echo ok it', lane='builds')
-    t.job('b', '', f'test -e {t.out}/built && echo ok it', lane='clusters')
+    t.job('a', '', f'sleep 0.5; touch {t.out}/built; echo ok it', queue='builds')
+    t.job('b', '', f'test -e {t.out}/built && echo ok it', queue='clusters')
     assert t.run() == 'ab' and t.is_green
 
 
@@ -140,7 +140,7 @@ def no_cluster_runs_beside_a_build(t):
 def jobs_take_turns_when_the_programs_change(t):
     (t.out / 'budgets').write_text('parts full\nt 0\n')
     for name in 'ab':
-        t.job(name, f'{name} {t.program}', f'! grep -q xxx {name} && echo ok it', lane='clusters', turn=name)
+        t.job(name, f'{name} {t.program}', f'! grep -q xxx {name} && echo ok it', queue='clusters', turn=name)
     assert t.run() == 'a' and t.is_green and 'OVER BUDGET t:' in t.said
     assert t.run() == ''
     for jobs in 'ba':
@@ -201,7 +201,7 @@ def the_times_have_each_job(t):
 @test
 def a_turn_takes_all_that_fit(t):
     for name in 'ab':
-        t.job(name, name, lane='clusters', turn=name)
+        t.job(name, name, queue='clusters', turn=name)
     assert t.run() == 'ab' and 'OVER BUDGET' not in t.said
 
 
@@ -218,7 +218,7 @@ def soak_goes_on_and_then_begins_anew(t):
 @test
 def a_short_soak_begins_with_what_has_waited_longest(t):
     for name in 'ab':
-        t.job(name, 'lib', 'sleep 1.1; echo ok it', lane='builds')
+        t.job(name, 'lib', 'sleep 1.1; echo ok it', queue='builds')
     for jobs in 'aba':
         t.change('lib')
         assert t.run(check='soak', MINUTES='0.018') == jobs and t.status == 3 and 'UNFINISHED: 1 jobs' in t.said

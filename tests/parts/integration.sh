@@ -55,7 +55,7 @@ in_order() {
 
 for script in $(in_order | awk '!seen[$0]++'); do
     name=$(basename "$script" .sh) subject=$(subject_of "$script")
-    number=${name%%-*} lane=clusters limit=900 own_hash= settings=() isolate=(tests/lib/own_network.sh)
+    number=${name%%-*} queue=clusters limit=900 own_hash= settings=() isolate=(tests/lib/own_network.sh)
     [ "$subject" != kernels ] || continue # kernels.sh has these
     [ "$check" != quick ] || [[ $quick = *$number* ]] || continue
     if [ "$check" = ports ]; then [[ $ports = *$number* ]]; else [[ $ports != *$number* ]]; fi || continue
@@ -89,8 +89,8 @@ for script in $(in_order | awk '!seen[$0]++'); do
         needs+=" build/last" settings+=("CAIRN_LAST=${CAIRN_LAST:-$out/last}") programs+=" $(realpath -m "${CAIRN_LAST:-$out/last}")" ;;&
     t0076-*) needs+=" build/next" settings=("CAIRN_NEXT=${CAIRN_NEXT:-$out/next}") programs+=" ${CAIRN_NEXT:+$(realpath "$CAIRN_NEXT")}" ;;
     t0093-*) # it clones the commit, and not the files
-        lane=installs needs=build/tree limit=3000 programs= settings+=("COMMIT=$(git rev-parse HEAD 2> /dev/null)") ;;
-    t014[1-5]-*) lane=installs needs="build/release build/tree" limit=6000 ;;
+        queue=installs needs=build/tree limit=3000 programs= settings+=("COMMIT=$(git rev-parse HEAD 2> /dev/null)") ;;
+    t014[1-5]-*) queue=installs needs="build/release build/tree" limit=6000 ;;
     t0146-* | t0204-* | t022[0-35]-*) limit=1800 ;;
     t0202-*) needs= programs="*.md NEWS configure.ac docs/*" ;; # it runs no program of Cairn
     t0236-*) needs+=" build/linux-6.1" settings+=("CAIRN_KERNEL=$out/linux-6.1") ;;
@@ -99,6 +99,6 @@ for script in $(in_order | awk '!seen[$0]++'); do
         [ "$check" != soak ] || continue
         needs="build/release build/linux-6.1" isolate=(unshare --mount --propagation slave) settings=("CAIRN_KERNEL=$out/linux-6.1") ;;
     esac
-    stamp=$own_hash job "integration/$subject/$name" $lane $limit "$needs" "$(script_inputs "$script") $programs" \
+    stamp=$own_hash job "integration/$subject/$name" $queue $limit "$needs" "$(script_inputs "$script") $programs" \
         env "CAIRN_ASAN=$directory" "${settings[@]}" "${isolate[@]}" bash "$script"
 done

@@ -9,10 +9,10 @@ else
 fi
 while read -r name entry_hash sources program _; do
     [[ $check = soak || $name = *:1 ]] || continue
-    lane=$(lane_of "$program") inputs=tests/plants/run
+    queue=$(queue_of "$program") inputs=tests/plants/run
     [ "$check" = full ] || inputs="$(inputs_of "$release" "$program") $inputs ${sources//,/ } *.h *.tbl *.mk $release/Makefile"
-    [ "$lane" = computes ] && wait_s=inf || wait_s=
+    [ "$queue" = computes ] && wait_s=inf || wait_s=
     [ "$check" = full ] && own_hash=$entry_hash || own_hash=
-    stamp=$own_hash job "plants/$(subject_of "$program")/$name" "$lane" 1500 "$needs" "$inputs" \
+    stamp=$own_hash job "plants/$(subject_of "$program")/$name" "$queue" 1500 "$needs" "$inputs" \
         env "ENTRY_HASH=$entry_hash" "WAIT_S=$wait_s" tests/plants/run "$release" "$name"
 done < <(grep . <<< "$plants" | $order)

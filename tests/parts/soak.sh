@@ -11,7 +11,7 @@ while read -r name settings; do
     with_seed=$settings
     [[ ! $settings =~ SEED=\+([0-9]+) ]] || with_seed=${settings/"$BASH_REMATCH"/SEED=$((first_seed + BASH_REMATCH[1]))}
     # shellcheck disable=SC2086 # a word for each setting
-    job "long/$(subject_of "$path")/${name##*/} $settings" "$(lane_of "$name")" 36000 $needs "$(inputs_of "$directory" "$path")" \
+    job "long/$(subject_of "$path")/${name##*/} $settings" "$(queue_of "$name")" 36000 $needs "$(inputs_of "$directory" "$path")" \
         env "CAIRN_ASAN=$directory" $with_seed "${command[@]}"
 done << TABLE
 t0001-files                  SIZE_MIB=4096

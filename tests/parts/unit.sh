@@ -7,7 +7,7 @@ slow=(-private_depth_is_bounded -the_way_up_is_bounded -a_dump_passes_the_trash_
     -close_during_cooling -close_during_an_adoption -stubborn -no_client_stops_a_schedule)
 [ "$check" = quick ] || slow=()
 unit() { # PROGRAM COMMAND...
-    job "unit/$(subject_of "$1")/${1##*/}" "$(lane_of "$1")" 900 build/asan-tests "$(unit_inputs "$asan" "$1")" \
+    job "unit/$(subject_of "$1")/${1##*/}" "$(queue_of "$1")" 900 build/asan-tests "$(unit_inputs "$asan" "$1")" \
         env "TEST_PERCENT=${TEST_PERCENT:-${percents[$check]:-100}}" "${@:2}" "${slow[@]}"
 }
 programs=$(grep -rE --include=local.mk '^(check_PROGRAMS|IN_WORLD) ' tests/unit | sed -n 's|local.mk:.*%D%/\(test-[a-z-]*\).*|\1|p' | sort)

@@ -138,9 +138,9 @@ void connection_break(struct world *w, unsigned a, unsigned b)
     }
 }
 
-static int64_t ordered(struct world *w, unsigned from, unsigned to, unsigned lane, int64_t delay)
+static int64_t ordered(struct world *w, unsigned from, unsigned to, unsigned channel, int64_t delay)
 {
-    int64_t *last = &w->last_delivery[from][to][lane];
+    int64_t *last = &w->last_delivery[from][to][channel];
     int64_t at = w->now_ms + delay;
     *last = at > *last ? at : *last;
     return *last - w->now_ms;

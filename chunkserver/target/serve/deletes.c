@@ -6,8 +6,8 @@
  * succeeded; otherwise the leader sends it again. That is harmless, since deleting an absent chunk
  * succeeds.
  *
- * A delete costs a hard disk a seek, and nobody waits for it. So a few coroutines, the *lanes*,
- * each do one at a time, and a client's request never finds more than these before it. */
+ * A delete costs a hard disk a seek, and nobody waits for it. So a few coroutines each do one at a
+ * time, and a client's request never finds more than these before it. */
 #include <stdlib.h>
 
 #include "chunkserver/target/serve/co.h"
@@ -17,8 +17,8 @@
 
 enum {
     BATCH_MAX = 65536,
-    LANES_WITH_CLIENTS = 2,
-    LANES_MAX = 8,
+    DELETERS_WITH_CLIENTS = 2,
+    DELETERS_MAX = 8,
     ANNOUNCED_COUNT = 256, /* not a whole batch, because a checkpoint voids the announcement */
 };
 
@@ -94,12 +94,12 @@ static int delete_all_parts(void *arg)
     return status;
 }
 
-/* ---- lanes ---- */
+/* ---- deleters ---- */
 
 static void batch_end(struct disk_target *dt)
 {
     struct deletes *d = &dt->deletes;
-    CHECK(d->batch != 0 && d->lane_count == 0);
+    CHECK(d->batch != 0 && d->deleter_count == 0);
     CHECK(d->failed_count <= d->next && d->next <= d->count);
     bool is_done = d->failed_count == 0 && d->next == d->count && !dt->closing;
     if (is_done)
@@ -115,10 +115,10 @@ static void batch_end(struct disk_target *dt)
 }
 
 /* On a nearly full disk, clients wait for the space. */
-static unsigned lanes_wanted(const struct disk_target *dt)
+static unsigned deleters_wanted(const struct disk_target *dt)
 {
     bool yields = chain_has_clients(dt->driver.chain) && !housekeeping_is_crowded(dt);
-    return yields ? LANES_WITH_CLIENTS : LANES_MAX;
+    return yields ? DELETERS_WITH_CLIENTS : DELETERS_MAX;
 }
 
 struct announcement {
@@ -159,21 +159,21 @@ static int delete_row(struct co *co, const struct deletes *d, uint32_t index)
     return co_delete(co, row);
 }
 
-static void run_lane(struct co *co, void *arg)
+static void run_deleter(struct co *co, void *arg)
 {
     struct disk_target *dt = co->dt;
     struct deletes *d = arg;
     while (co_status(co) == 0 && dt->life == LIFE_SERVING && d->next < d->count &&
-           d->lane_count <= lanes_wanted(dt)) {
+           d->deleter_count <= deleters_wanted(dt)) {
         uint32_t index = d->next++;
-        if (d->next < d->count && d->lane_count < lanes_wanted(dt)) {
-            d->lane_count++;
-            (void)co_start(dt, run_lane, d);
+        if (d->next < d->count && d->deleter_count < deleters_wanted(dt)) {
+            d->deleter_count++;
+            (void)co_start(dt, run_deleter, d);
         }
         int status = delete_row(co, d, index);
         d->failed_count += status != 0;
     }
-    if (--d->lane_count == 0)
+    if (--d->deleter_count == 0)
         batch_end(dt);
 }
 
@@ -197,7 +197,7 @@ void deletes_take(struct disk_target *dt, const struct msg_heartbeat_r *m)
     if (m->delete_batch == 0 || m->delete_batch == d->batch_done || d->batch != 0 ||
         m->deletes.count > BATCH_MAX)
         return;
-    CHECK(d->lane_count == 0 && d->count == 0 && d->failed_count == 0);
+    CHECK(d->deleter_count == 0 && d->count == 0 && d->failed_count == 0);
     d->batch = m->delete_batch;
     d->rows = xcalloc(m->deletes.count + 1, sizeof *d->rows);
     struct slice at = m->deletes.raw;
@@ -206,6 +206,6 @@ void deletes_take(struct disk_target *dt, const struct msg_heartbeat_r *m)
          */
         if (layout_is_table(row.layout) && !chunk_id_is_part(&row.id) && !is_elsewhere(dt, m, &row))
             d->rows[d->count++] = row;
-    d->lane_count = 1;
-    (void)co_start(dt, run_lane, d);
+    d->deleter_count = 1;
+    (void)co_start(dt, run_deleter, d);
 }

@@ -186,9 +186,9 @@ struct heartbeat {
 
 struct deletes {
     uint64_t batch_done, batch;
-    struct rec_chunk_ref *rows; /* of `batch`; its last lane frees them */
-    uint32_t count, next;       /* of the rows: all, and the first that no lane has taken */
-    uint32_t lane_count, failed_count;
+    struct rec_chunk_ref *rows; /* of `batch`; its last deleter frees them */
+    uint32_t count, next;       /* of the rows: all, and the first that no deleter has taken */
+    uint32_t deleter_count, failed_count;
     uint32_t dead_part_count; /* calls of deletes_dead_part that are under way */
 };
 

@@ -237,7 +237,7 @@ def snapshot(e):
         workload.to_compare.put(taken)
     wait_for(COMPARE_S, lambda: is_compared(e, taken), 1)
     for old in list(e.stage.snapshots):
-        if is_compared(e, old) and e.stage.snapshots.pop(old, None) is not None:  # the other lane may be here, too
+        if is_compared(e, old) and e.stage.snapshots.pop(old, None) is not None:  # the other player may be here, too
             remove_snapshot(e, old.directory, old.name)
 
 

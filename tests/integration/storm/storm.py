@@ -2,8 +2,8 @@
 
 usage: storm.py TEST BUILD WORK NETWORK-PREFIX HOST=ADDRESS...
 
-A new feature gets a row in WORKLOADS, FAULTS or ACTIONS. Four lanes play rows by lot: two play faults, and two actions.
-The seed fixes what each lane draws, not the timing.
+A new feature gets a row in WORKLOADS, FAULTS or ACTIONS. Four players play rows by lot: two play faults, and two actions.
+The seed fixes what each player draws, not the timing.
 
     SEED, LENGTH (180 s), REPLICAS (2 or 3, by the seed), SHARDS (256)
     ONLY=kill,drain   draws only these rows
@@ -47,7 +47,7 @@ class Storm:
         self.workloads = self.stage.workloads = [kind(self.site, self.seed, *arguments) for kind, *arguments in WORKLOADS]
         self.first_usage, self.hung = {}, set()
 
-    # ---- the lanes ----
+    # ---- the players ----
 
     def in_thread(self, function, *arguments):
         def guarded():
@@ -60,7 +60,7 @@ class Storm:
         thread.start()
         return thread
 
-    def lane(self, number, table):
+    def player(self, number, table):
         chance, only = random.Random(f'{self.seed} {number}'), [ROWS[name] for name in setting('ONLY', ','.join(ROWS)).split(',')]
         rows = [row for row in table if row in only and (row.is_gentle or not self.stage.is_gentle)]
         while rows and not self.stage.over.wait(chance.uniform(0.5, 3 if self.stage.is_gentle else 8)):
@@ -79,14 +79,14 @@ class Storm:
     def rage(self):
         """no daemon ends, and no call lies or hangs, while faults and actions overlap"""
         if events := setting('EVENTS', '').split():
-            lanes = [self.in_thread(self.replay, events)]
+            players = [self.in_thread(self.replay, events)]
         else:
             tables = [FAULTS, ACTIONS] * (1 if self.stage.is_gentle else 2)
-            lanes = [self.in_thread(self.lane, number, table) for number, table in enumerate(tables)]
+            players = [self.in_thread(self.player, number, table) for number, table in enumerate(tables)]
         wait_for(self.length_s, journal.findings, 2)  # later faults would only hide the cause
         self.stage.over.set()
-        for lane in lanes:
-            lane.join()
+        for player in players:
+            player.join()
 
     # ---- watching ----
 

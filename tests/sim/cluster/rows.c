@@ -11,18 +11,18 @@
 #include "tests/sim/cluster/site.h"
 #include "tests/sim/cluster/workload.h"
 
-enum { LANES = 2, TRIES_MAX = 8 }; /* so many faults, and so many actions, may overlap */
+enum { PLAYERS = 2, TRIES_MAX = 8 }; /* so many faults, and so many actions, may overlap */
 enum { NARROW_ONE_IN = 6, SERIAL_ONE_IN = 4 };
 
 static const struct row *const tables[] = {faults, actions, disasters};
 
 static struct {
     struct map on; /* by the address of the row */
-    unsigned claims, lane_count;
+    unsigned claims, player_count;
     bool is_storming;
     bool is_serial; /* one fault at a time */
     uint64_t quiet_since_us;
-    uint64_t gap_us; /* the longest pause of a lane */
+    uint64_t gap_us; /* the longest pause of a player */
     struct list sleepers, ended;
 } rows;
 
@@ -125,23 +125,23 @@ static void nap(uint64_t duration_us)
         (void)world_wait(&rows.sleepers, world_now_us() + duration_us);
 }
 
-static void run_lane(void *table)
+static void run_player(void *table)
 {
     while (nap(world_below(rows.gap_us)), rows.is_storming)
         if (table != faults || !rows.is_serial || blame_is_quiet())
             (void)rows_play_one(table);
-    rows.lane_count--;
+    rows.player_count--;
     world_wake_all(&rows.ended);
 }
 
 void rows_begin(bool has_faults)
 {
     rows.is_storming = true;
-    for (unsigned i = 0; i < LANES + (!has_faults      ? 0u
-                                      : rows.is_serial ? 1u
-                                                       : LANES);
-         i++, rows.lane_count++)
-        world_spawn(run_lane, (void *)(uintptr_t)(i < LANES ? actions : faults));
+    for (unsigned i = 0; i < PLAYERS + (!has_faults      ? 0u
+                                        : rows.is_serial ? 1u
+                                                         : PLAYERS);
+         i++, rows.player_count++)
+        world_spawn(run_player, (void *)(uintptr_t)(i < PLAYERS ? actions : faults));
 }
 
 void rows_end(void)
@@ -150,7 +150,7 @@ void rows_end(void)
     rows.quiet_since_us = world_now_us();
     world_wake_all(&rows.sleepers);
     site_make_room();
-    while (rows.lane_count > 0)
+    while (rows.player_count > 0)
         (void)world_wait(&rows.ended, NEVER);
 }
 

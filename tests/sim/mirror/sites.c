@@ -15,7 +15,7 @@
 
 #define KILLED (PROCESS_SIGNALED + SIGKILL)
 #define GIB    ((uint64_t)1 << 30)
-enum { WORDS_MAX = 24, LANES = 2 };
+enum { WORDS_MAX = 24, PLAYERS = 2 };
 
 struct cluster sites[2] = {{.name = "a", .cluster = "/etc/site-a"},
                            {.name = "b", .cluster = "/etc/site-b"}};
@@ -23,7 +23,7 @@ char said[TEXT_MAX];
 
 static struct {
     bool is_on;
-    unsigned lanes;
+    unsigned players;
     struct process *command; /* the last one on an admin's host, while it runs */
 } storm;
 
@@ -438,7 +438,7 @@ void node_ruin(struct server *node, int64_t bytes)
     files_walk(node->host, "/mnt/d1/cairn", rot_file, &(struct rotting){node->host, bytes, true});
 }
 
-static void run_lane(void *arg)
+static void run_player(void *arg)
 {
     static void (*const faults[])(struct cluster *) = {
         signal_daemon, signal_daemon,     pause_daemon, signal_command, signal_command,
@@ -451,17 +451,17 @@ static void run_lane(void *arg)
         world_note("FAULT %u at %s", (unsigned)which, sites[site].name);
         faults[which](&sites[site]);
     }
-    storm.lanes--;
+    storm.players--;
 }
 
 void faults_begin(void)
 {
-    for (storm.is_on = true; storm.lanes < LANES; storm.lanes++)
-        world_spawn(run_lane, NULL);
+    for (storm.is_on = true; storm.players < PLAYERS; storm.players++)
+        world_spawn(run_player, NULL);
 }
 
 void faults_end(void)
 {
-    for (storm.is_on = false; storm.lanes > 0;)
+    for (storm.is_on = false; storm.players > 0;)
         world_sleep_us(SECOND);
 }
