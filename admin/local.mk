@@ -48,9 +48,9 @@ noinst_LIBRARIES += %D%/libadmin.a
     %D%/requests/member.c %D%/requests/member.h \
     %D%/requests/meta_change.c %D%/requests/meta_change.h \
     %D%/requests/path.c %D%/requests/path.h \
-    %D%/requests/succession.c %D%/requests/succession.h \
     %D%/requests/targets.c %D%/requests/targets.h \
     %D%/requests/temporary.c %D%/requests/temporary.h \
+    %D%/requests/voter_plan.c %D%/requests/voter_plan.h \
     %D%/text/json.c %D%/text/json.h \
     %D%/text/outcome.c %D%/text/outcome.h \
     %D%/text/text.c %D%/text/text.h \

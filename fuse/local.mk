@@ -36,7 +36,7 @@ noinst_LIBRARIES += %D%/libfuseroom.a
     %D%/ops/trace.c %D%/ops/trace.h \
     %D%/ops/write_backs.c %D%/ops/write_backs.h \
     %D%/process/anchor.c %D%/process/anchor.h \
-    %D%/process/estate.c %D%/process/estate.h \
+    %D%/process/inheritance.c %D%/process/inheritance.h \
     %D%/process/options.c %D%/process/options.h \
     %D%/process/remount.c %D%/process/remount.h \
     %D%/process/replace.c %D%/process/replace.h \

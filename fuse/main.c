@@ -40,8 +40,8 @@ enum {
 
 struct program {
     struct mount_args options;
-    struct estate estate;
-    const char *mount_point; /* in the estate */
+    struct inheritance inheritance;
+    const char *mount_point; /* in the inheritance */
     struct loop *loop;
     struct client *client;
     struct mount *mount;
@@ -156,7 +156,7 @@ static void on_unmounted(void *arg)
     struct program *p = arg;
     log_info("mount.end", "path=%s", p->mount_point);
     p->stopping = true;
-    anchor_clear(&p->estate.anchor);
+    anchor_clear(&p->inheritance.anchor);
     succession_stop(p->mount);
     client_close(p->client, on_closed, p);
 }
@@ -299,13 +299,13 @@ static void on_mounted(void *arg)
         supervisor_watch_start(&p->supervisor);
     if (p->is_successor) {
         log_info("mount.continued", "path=%s release=" PACKAGE_VERSION " after=%s", p->mount_point,
-                 p->estate.served >= 0 ? "handover" : "crash");
+                 p->inheritance.served >= 0 ? "handover" : "crash");
         return;
     }
     int status = geteuid() == 0 ? tuning_set_read_ahead(p->mount->device, READ_AHEAD_KB) : 0;
     if (status != 0)
         log_warn("mount.readahead", "kernel default kept: %s", err_text(status));
-    status = succession_anchor(p->mount, &p->estate);
+    status = succession_anchor(p->mount, &p->inheritance);
     if (status != 0)
         log_warn("mount.anchor", "error=\"%s\": the mount will not survive a crash",
                  strerror(-status));
@@ -319,8 +319,8 @@ static void on_mounted(void *arg)
 static void on_remount(void *arg)
 {
     struct program *p = arg;
-    p->estate.process.flags = p->mount->flags;
-    estate_keep(&p->estate);
+    p->inheritance.process.flags = p->mount->flags;
+    inheritance_keep(&p->inheritance);
 }
 
 static void on_pause(void *arg)
@@ -337,13 +337,13 @@ static _Noreturn void fail_to_follow(const struct program *p, const char *why)
 
 static int inherit_device(const struct program *p)
 {
-    int served = succession_device(&p->estate);
+    int served = succession_device(&p->inheritance);
     if (served == -ENODEV)
-        anchor_clear(&p->estate.anchor);
+        anchor_clear(&p->inheritance.anchor);
     if (served < 0)
         fail_to_follow(p,
                        served == -ENODEV ? "it was unmounted in the meantime" : strerror(-served));
-    if (client_origin(p->client) != p->estate.process.origin)
+    if (client_origin(p->client) != p->inheritance.process.origin)
         fail_to_follow(p, "the key now belongs to another cluster or client");
     return served;
 }
@@ -381,8 +381,8 @@ static void on_client(void *arg, int status, struct client *client, const char *
                                     .live_inodes = p->options.live_inodes,
                                     .shows_subdirectory =
                                         p->options.source && strstr(p->options.source, ":/"),
-                                    .ledger = p->estate.ledger,
-                                    .anchor = &p->estate.anchor,
+                                    .ledger = p->inheritance.ledger,
+                                    .anchor = &p->inheritance.anchor,
                                     .served = p->is_successor ? inherit_device(p) : 0,
                                     .is_patient = p->was_mounted,
                                     .on_ready = on_mounted,
@@ -398,11 +398,11 @@ static void on_client(void *arg, int status, struct client *client, const char *
         client_close(client, on_close_after_failure, p);
         return;
     }
-    p->estate.process.origin = client_origin(client);
+    p->inheritance.process.origin = client_origin(client);
     on_remount(p);
-    if (p->is_successor && p->estate.served < 0)
+    if (p->is_successor && p->inheritance.served < 0)
         p->mount->survived_as = options_digest(&p->options);
-    succession_start(p->mount, &p->estate);
+    succession_start(p->mount, &p->inheritance);
     if (p->is_successor)
         succession_restore(p->mount);
 }
@@ -411,20 +411,20 @@ static void run(struct program *p)
 {
     struct mount_args *o = &p->options;
     p->mount = NULL;
-    o->flags = p->estate.process.flags;
+    o->flags = p->inheritance.process.flags;
     if (!p->is_successor)
-        estate_clear(&p->estate);
+        inheritance_clear(&p->inheritance);
     p->again = p->stopping = p->unmounter_started = false;
     p->loop = loop_create();
     loop_watch_signals(p->loop, on_signal, p);
     loop_timer_init(&p->pause, p->loop, on_pause, p);
     loop_timer_init(&p->last_writes, p->loop, unmount, p);
-    supervisor_watch_init(&p->supervisor, p->loop, &p->estate);
+    supervisor_watch_init(&p->supervisor, p->loop, &p->inheritance);
     client_create(
         p->loop,
         &(struct client_options){
             .cluster = o->cluster,
-            .ledger = p->estate.ledger,
+            .ledger = p->inheritance.ledger,
             .name = o->name,
             .mount = p->mount_point,
             .deadline_ms = o->timeout_ms,
@@ -469,13 +469,13 @@ static _Noreturn void refuse_start(const char *why)
 }
 
 /* `has_failed`: the last successor could not start. */
-static void take_estate(struct program *p, bool has_failed)
+static void take_inheritance(struct program *p, bool has_failed)
 {
-    p->is_successor = anchor_is_full(&p->estate.anchor);
-    bool is_readable = estate_open(&p->estate);
+    p->is_successor = anchor_is_full(&p->inheritance.anchor);
+    bool is_readable = inheritance_open(&p->inheritance);
     /* If the installed program is gone or broken, the old code is better than none. */
-    if (p->is_successor && (!is_readable || (p->estate.process.was_replaced && !has_failed)))
-        (void)estate_exec(&p->estate, -1);
+    if (p->is_successor && (!is_readable || (p->inheritance.process.was_replaced && !has_failed)))
+        (void)inheritance_exec(&p->inheritance, -1);
     if (!is_readable)
         fail_to_follow(p, "the saved state of the mount is corrupt");
 }
@@ -484,7 +484,7 @@ static void take_estate(struct program *p, bool has_failed)
 static void start_first(struct program *p)
 {
     struct mount_args *o = &p->options;
-    struct kept_process *process = &p->estate.process;
+    struct kept_process *process = &p->inheritance.process;
     struct err_text why = {""};
     if (kernel_check(&why) != 0)
         refuse_start(why.text);
@@ -504,7 +504,7 @@ static void start_first(struct program *p)
         refuse_start("cannot open the log file");
     if (o->log_file && !realpath(o->log_file, process->log_file))
         process->log_file[0] = 0;
-    status = estate_create(&p->estate);
+    status = inheritance_create(&p->inheritance);
     if (status != 0)
         refuse_start(strerror(-status));
     (void)descriptors_raise();      /* a connection for each disk */
@@ -512,17 +512,17 @@ static void start_first(struct program *p)
     bool has_failed = false;
     if (!o->foreground) {
         daemonise(p);
-        supervisor_begin(&p->estate);
+        supervisor_begin(&p->inheritance);
         has_failed = supervisor_run(
-            &p->estate, &(struct supervisor_options){.detach = detach_supervisor, .arg = p});
+            &p->inheritance, &(struct supervisor_options){.detach = detach_supervisor, .arg = p});
     }
-    take_estate(p, has_failed);
+    take_inheritance(p, has_failed);
 }
 
 static void start_after_exec(struct program *p)
 {
-    const struct kept_process *process = &p->estate.process;
-    if (!estate_open(&p->estate))
+    const struct kept_process *process = &p->inheritance.process;
+    if (!inheritance_open(&p->inheritance))
         refuse_start("the saved state of the mount is corrupt, or from another release");
     p->options.cluster = process->cluster;
     (void)log_open(process->log_file[0] ? process->log_file : NULL, p->options.log_level);
@@ -531,13 +531,13 @@ static void start_after_exec(struct program *p)
 /* Returns in each successor that this supervisor forks. */
 static void start_as_supervisor(struct program *p)
 {
-    supervisor_begin(&p->estate);
+    supervisor_begin(&p->inheritance);
     start_after_exec(p);
-    ledger_close(p->estate.ledger);
+    ledger_close(p->inheritance.ledger);
     log_error("mount.crashed",
               "path=%s: locks and unsent writes are lost; a new process is taking over",
               p->mount_point);
-    take_estate(p, supervisor_run(&p->estate, &(struct supervisor_options){0}));
+    take_inheritance(p, supervisor_run(&p->inheritance, &(struct supervisor_options){0}));
 }
 
 int main(int argc, char **argv)
@@ -546,12 +546,12 @@ int main(int argc, char **argv)
     struct mount_args *o = &p.options;
     struct err_text why = {""};
     fill_standard_descriptors();
-    if (argc == 5 && strcmp(argv[1], ESTATE_TRIAL) == 0)
+    if (argc == 5 && strcmp(argv[1], INHERITANCE_TRIAL) == 0)
         return replace_trial(argv[2], argv[3], argv[4]);
-    p.is_successor = estate_init(&p.estate, argc, argv);
-    p.mount_point = p.estate.process.mount_point;
-    title_init(p.estate.argc, argv);
-    if (options_parse(p.estate.argc, argv, geteuid() == 0, o, &why) != 0) {
+    p.is_successor = inheritance_init(&p.inheritance, argc, argv);
+    p.mount_point = p.inheritance.process.mount_point;
+    title_init(p.inheritance.argc, argv);
+    if (options_parse(p.inheritance.argc, argv, geteuid() == 0, o, &why) != 0) {
         fprintf(stderr, "cairn-mount: %s\n%s", why.text, options_usage);
         return EXIT_USAGE;
     }
@@ -567,7 +567,7 @@ int main(int argc, char **argv)
         return 0;
     }
     tuning_avoid_oom_killer();
-    if (p.estate.watched >= 0)
+    if (p.inheritance.watched >= 0)
         start_as_supervisor(&p);
     else if (p.is_successor)
         start_after_exec(&p);

@@ -24,7 +24,7 @@ enum {
 
 struct handover {
     struct mount *m;
-    struct estate *estate;
+    struct inheritance *inheritance;
     fuse_req_t req; /* the ioctl; NULL = no handover is under way */
     pid_t trial;    /* 0 = it has ended */
     uint64_t until_ms;
@@ -37,21 +37,21 @@ struct handover {
 
 /* The anchor gets a clone that no process reads. So the death of a process closes the descriptor
  * that it has served, which fails the requests that it has read. */
-int succession_anchor(const struct mount *m, const struct estate *estate)
+int succession_anchor(const struct mount *m, const struct inheritance *inheritance)
 {
     int clone_fd = protocol_clone_device(fuse_session_fd(m->session));
     if (clone_fd < 0)
         return clone_fd;
-    int status = anchor_put(&estate->anchor, clone_fd);
+    int status = anchor_put(&inheritance->anchor, clone_fd);
     close(clone_fd);
     return status;
 }
 
-int succession_device(const struct estate *estate)
+int succession_device(const struct inheritance *inheritance)
 {
-    if (estate->served >= 0)
-        return estate->served;
-    struct pollfd device = {.fd = anchor_get(&estate->anchor)};
+    if (inheritance->served >= 0)
+        return inheritance->served;
+    struct pollfd device = {.fd = anchor_get(&inheritance->anchor)};
     if (device.fd < 0)
         return -EBADF;
     int served = protocol_clone_device(device.fd);
@@ -74,7 +74,7 @@ static void void_handover(struct ledger *ledger)
 static void give_up(struct handover *h, int error, const char *why)
 {
     log_warn("mount.not_replaced", "path=%s program=%s: %s", h->m->mount_point,
-             h->estate->process.program, why);
+             h->inheritance->process.program, why);
     if (h->trial > 0)
         (void)kill(h->trial, SIGKILL);
     loop_timer_stop(&h->look);
@@ -96,9 +96,9 @@ static void hand_over(struct handover *h)
     ledger_put(m->ledger, KEPT_HINTS, HINTS_FORMAT, slice_of(&m->estale, sizeof m->estale),
                slice_of(m->removers, removers_size()));
     client_hand_over(m->client);
-    h->estate->process.was_replaced = true;
-    estate_keep(h->estate);
-    int error = estate_exec(h->estate, fuse_session_fd(m->session));
+    h->inheritance->process.was_replaced = true;
+    inheritance_keep(h->inheritance);
+    int error = inheritance_exec(h->inheritance, fuse_session_fd(m->session));
     void_handover(m->ledger);
     give_up(h, ENOEXEC, strerror(error));
 }
@@ -168,18 +168,18 @@ static void on_replace(struct handover *h, fuse_req_t req)
     h->req = req;
     h->is_reading = true;
     h->until_ms = loop_now_ms() + STEP_MS;
-    h->trial = h->m->watched = estate_start_trial(h->estate);
+    h->trial = h->m->watched = inheritance_start_trial(h->inheritance);
     if (h->trial < 0)
         give_up(h, errno, "cannot start a process");
     else
         loop_timer_start_ms(&h->look, LOOK_MS);
 }
 
-void succession_start(struct mount *m, struct estate *estate)
+void succession_start(struct mount *m, struct inheritance *inheritance)
 {
     struct handover *h = xcalloc(1, sizeof *h);
     h->m = m;
-    h->estate = estate;
+    h->inheritance = inheritance;
     loop_timer_init(&h->look, m->loop, on_look, h);
     m->handover = h;
     m->on_replace = on_replace;
@@ -262,7 +262,7 @@ static void finish_close(struct mount *m)
 void succession_restore(struct mount *m)
 {
     struct handover *h = m->handover;
-    if (h->estate->served < 0) /* a crash: the records of a handover may be old by now */
+    if (h->inheritance->served < 0) /* a crash: the records of a handover may be old by now */
         void_handover(m->ledger);
     /* First, because what an open file needs depends on the kernel's traits. */
     CHECK(ledger_get(m->ledger, KEPT_INIT, 0, m->device, sizeof m->device));

@@ -7,7 +7,7 @@
 
 #include "common/base/escape.h"
 #include "admin/text/text.h"
-#include "admin/requests/succession.h"
+#include "admin/requests/voter_plan.h"
 #include "admin/report/clients.h"
 #include "admin/report/senders.h"
 #include "admin/report/sessions.h"

@@ -3,7 +3,7 @@
 
 #include "common/base/tolerance.h"
 #include "admin/text/json.h"
-#include "admin/requests/succession.h"
+#include "admin/requests/voter_plan.h"
 
 #include "common/base/banned.h"
 

@@ -12,7 +12,7 @@
 enum { SUCCESSION_FORMAT = 1 };
 
 enum kept_kind {
-    KEPT_PROCESS = 1, /* fuse/process/estate.h */
+    KEPT_PROCESS = 1, /* fuse/process/inheritance.h */
     KEPT_SESSION,     /* these: client/core/kept.h */
     KEPT_INODE,
     KEPT_HANDLE,

@@ -15,7 +15,7 @@
 #include "common/base/dir.h"
 #include "common/base/map.h"
 #include "common/base/xalloc.h"
-#include "fuse/process/estate.h"
+#include "fuse/process/inheritance.h"
 
 #include "common/base/banned.h"
 
@@ -195,7 +195,7 @@ int replace_trial(const char *format, const char *origin, const char *cluster)
     if (strtoul(format, NULL, 10) != SUCCESSION_FORMAT)
         return fail_trial("the two releases are not compatible; unmount and mount again");
     struct trial t = {.loop = loop_create(), .origin = strtoull(origin, NULL, 10)};
-    struct ledger *ledger = estate_trial_ledger();
+    struct ledger *ledger = inheritance_trial_ledger();
     client_create(t.loop,
                   &(struct client_options){.cluster = cluster, .ledger = ledger, .no_cache = true},
                   on_connected, &t);

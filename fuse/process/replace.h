@@ -14,7 +14,7 @@
 
 /* Replaces the process of the mount at `path`. NULL = of each mount of this user. */
 int replace_mounts(const char *path);
-/* The words behind ESTATE_TRIAL. */
+/* The words behind INHERITANCE_TRIAL. */
 int replace_trial(const char *format, const char *origin, const char *cluster);
 
 /* True if a mount with these options is at `path`, and has outlived a crash. A service that mounts

@@ -68,26 +68,26 @@ static void on_terminate(int number)
     _exit(0);
 }
 
-void supervisor_begin(const struct estate *estate)
+void supervisor_begin(const struct inheritance *inheritance)
 {
     struct flock lock = whole_file();
-    own_anchor = &estate->anchor;
+    own_anchor = &inheritance->anchor;
     (void)signal(SIGHUP, SIG_IGN); /* as the mount does */
     (void)signal(SIGTERM, on_terminate);
-    if (fcntl(estate->ledger_fd, F_SETLK, &lock) != 0)
+    if (fcntl(inheritance->ledger_fd, F_SETLK, &lock) != 0)
         _exit(1);
-    title_set(TITLE, estate->process.mount_point);
-    if (estate->watched < 0)
+    title_set(TITLE, inheritance->process.mount_point);
+    if (inheritance->watched < 0)
         return;
     (void)prctl(PR_SET_NAME, "cairn-mount"); /* not "exe" */
-    while (poll(&(struct pollfd){.fd = estate->watched, .events = POLLIN}, 1, -1) != 1)
+    while (poll(&(struct pollfd){.fd = inheritance->watched, .events = POLLIN}, 1, -1) != 1)
         ;
-    close(estate->watched);
-    if (!anchor_is_full(&estate->anchor))
+    close(inheritance->watched);
+    if (!anchor_is_full(&inheritance->anchor))
         _exit(0);
 }
 
-bool supervisor_run(const struct estate *estate, const struct supervisor_options *o)
+bool supervisor_run(const struct inheritance *inheritance, const struct supervisor_options *o)
 {
     struct failures failures = {0};
     for (unsigned count = 0;; count++) {
@@ -97,7 +97,7 @@ bool supervisor_run(const struct estate *estate, const struct supervisor_options
             break;
         if (count == 0 && o->detach)
             o->detach(o->arg);
-        await_death(child, &estate->anchor, estate->process.mount_point, &failures);
+        await_death(child, &inheritance->anchor, inheritance->process.mount_point, &failures);
     }
     (void)signal(SIGTERM, SIG_DFL);
     title_restore();
@@ -124,11 +124,11 @@ static bool is_parent_supervisor(void)
     return strcmp(title, OLD_TITLE) == 0;
 }
 
-static bool is_absent(const struct estate *estate)
+static bool is_absent(const struct inheritance *inheritance)
 {
     struct flock lock = whole_file();
-    return fcntl(estate->ledger_fd, F_GETLK, &lock) == 0 && lock.l_type == F_UNLCK &&
-           anchor_wants_supervisor(&estate->anchor) && !is_parent_supervisor();
+    return fcntl(inheritance->ledger_fd, F_GETLK, &lock) == 0 && lock.l_type == F_UNLCK &&
+           anchor_wants_supervisor(&inheritance->anchor) && !is_parent_supervisor();
 }
 
 static void on_look(void *arg)
@@ -138,12 +138,12 @@ static void on_look(void *arg)
     bool was_absent = w->was_absent;
     if (w->child > 0 && waitpid(w->child, &status, WNOHANG) != 0)
         w->child = 0;
-    w->was_absent = w->child == 0 && is_absent(w->estate);
+    w->was_absent = w->child == 0 && is_absent(w->inheritance);
     bool has_failed = WIFEXITED(status) && WEXITSTATUS(status) != 0;
     if (was_absent && w->was_absent) {
-        pid_t child = estate_start_supervisor(w->estate);
+        pid_t child = inheritance_start_supervisor(w->inheritance);
         log_warn("mount.unsupervised", "path=%s: " TITLE " has died; %s",
-                 w->estate->process.mount_point,
+                 w->inheritance->process.mount_point,
                  child > 0 ? "starting a new one" : strerror(errno));
         w->child = child > 0 ? child : 0;
         w->was_absent = false;
@@ -153,9 +153,9 @@ static void on_look(void *arg)
 }
 
 void supervisor_watch_init(struct supervisor_watch *w, struct loop *loop,
-                           const struct estate *estate)
+                           const struct inheritance *inheritance)
 {
-    w->estate = estate;
+    w->inheritance = inheritance;
     loop_timer_init(&w->timer, loop, on_look, w);
 }
 

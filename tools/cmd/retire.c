@@ -7,7 +7,7 @@
 #include "common/base/level.h"
 #include "tools/cli/confirm.h"
 #include "admin/requests/meta_change.h"
-#include "admin/requests/succession.h"
+#include "admin/requests/voter_plan.h"
 #include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
 #include "tools/host/host_disks.h"
@@ -29,12 +29,12 @@ struct retirement {
     struct target_set set, first;          /* in the newest status, and in the first one */
     const char *names[TARGETS_CHOSEN_MAX]; /* the words that name chunkservers */
     unsigned name_count;
-    struct succession metas;
+    struct voter_plan metas;
     struct slice duties; /* text: what stops with these machines */
     /* This machine, if it is a server of the cluster, and the caller is root. */
     struct host host;
     struct key key;
-    bool is_heir, is_leaving;
+    bool is_candidate, is_leaving;
 };
 
 /* A metadata-only machine is not listed any more once its metaserver is removed. */
@@ -68,7 +68,7 @@ static void refresh(struct retirement *r)
     }
     r->set.meta_count = r->first.meta_count;
     memcpy(r->set.metas, r->first.metas, sizeof r->set.metas);
-    r->metas = succession_of(&r->status, &r->set, r->metas.wanted);
+    r->metas = voter_plan_of(&r->status, &r->set, r->metas.wanted);
 }
 
 /* Sets r->host if this machine has the address. */
@@ -98,11 +98,11 @@ static void find_self(struct retirement *r)
     struct host_disks *disks = scratch(sizeof *disks);
     bool is_server = host_disks_read(disks, &why) == 0;
     for (struct slice at = r->status.targets.raw;
-         is_server && !r->is_heir && !r->is_leaving && rec_target_status_next(&at, &t);) {
+         is_server && !r->is_candidate && !r->is_leaving && rec_target_status_next(&at, &t);) {
         if (!host_disks_find(disks, target_name(&r->status, t.target, name)) ||
             !is_here(r, t.address))
             continue;
-        r->is_heir = succession_is_heir(&r->status, &r->set, &t);
+        r->is_candidate = voter_plan_is_candidate(&r->status, &r->set, &t);
         r->is_leaving = targets_find_at(&r->status, &r->set, t.address, &other);
     }
 }
@@ -162,28 +162,28 @@ static void tell_unplaced(const struct msg_status_r *s)
 
 static void check_metas(const struct retirement *r)
 {
-    const struct succession *m = &r->metas;
+    const struct voter_plan *m = &r->metas;
     if (m->voters == 2 && m->next != 0) /* a half-done move of one, or the rest of three? */
         die(EXIT_REFUSED,
             "refused: only 2 metaservers are voting members\n"
             "  run the join line from cairn token on a server without a "
             "metaserver; or accept fewer metaservers: cairn meta remove m%u",
             m->next);
-    if (m->lacking > m->heir_count)
+    if (m->lacking > m->candidate_count)
         die(EXIT_REFUSED,
             "refused: too few running servers would remain for %u %s\n"
             "  add or start a server, or add a small machine with: cairn join --metadata-only\n"
             "  or accept fewer metaservers: cairn meta remove m%u",
             m->wanted, text_plural(m->wanted, "metaserver", "metaservers"), m->next);
-    if (m->lacking > 0 && !r->is_heir && !m->may_remove)
+    if (m->lacking > 0 && !r->is_candidate && !m->may_remove)
         die(EXIT_REFUSED,
             "nothing was changed: m%u must move to another server, and this "
             "machine cannot host it\n"
             "  run the same command with sudo on one of: %s",
-            m->next, m->heirs);
+            m->next, m->candidates);
     if (m->next != 0)
         (void)printf(" \xe2\x9c\x93 metadata   voting metaservers afterwards: %u%s\n", m->wanted,
-                     m->lacking > 0 && r->is_heir ? "; this machine gets a metaserver" : "");
+                     m->lacking > 0 && r->is_candidate ? "; this machine gets a metaserver" : "");
     tell_unplaced(&r->status);
     (void)fflush(stdout);
 }
@@ -213,7 +213,7 @@ static struct slice fetch_duties(const struct retirement *r)
 static void move_metas(struct retirement *r)
 {
     unsigned promised = r->metas.wanted;
-    if (r->metas.lacking > 0 && r->is_heir)
+    if (r->metas.lacking > 0 && r->is_candidate)
         exit_if_failed(enter_voter(&r->host, &r->key));
     for (refresh(r); r->metas.may_remove; refresh(r)) {
         (void)fflush(stdout);
@@ -237,7 +237,7 @@ static void check_metas_moved(const struct retirement *r)
             "NOT safe to power off yet: m%u must still move, and each machine can "
             "host only one metaserver\n"
             "  run the same command on one of: %s",
-            r->metas.next, r->metas.heirs);
+            r->metas.next, r->metas.candidates);
 }
 
 /* The drain begins even if a metaserver must still move, and continues in the leader. */

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "tests/unit/tools/test_tools.h"
-#include "admin/requests/succession.h"
+#include "admin/requests/voter_plan.h"
 #include "services/web/archive.h"
 #include "services/web/exposition.h"
 #include "services/web/replies.h"
@@ -302,8 +302,8 @@ static void two_retirements_keep_three_voters(void)
     struct target_set leaving = {.count = 1, .refs = {{.target = 1}}};
     encode_status_r(&bytes, &s);
     CU_ASSERT_EQUAL(decode_status_r(bytes_slice(&bytes), &s), 0);
-    CU_ASSERT_EQUAL(succession_of(&s, &leaving, 0).wanted, 5);
-    struct succession plan = succession_of(&s, &leaving, 3);
+    CU_ASSERT_EQUAL(voter_plan_of(&s, &leaving, 0).wanted, 5);
+    struct voter_plan plan = voter_plan_of(&s, &leaving, 3);
     CU_ASSERT(plan.wanted == 3 && plan.next == 1 && plan.may_remove);
     bytes_release(&bytes);
 }

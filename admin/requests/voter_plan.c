@@ -1,5 +1,5 @@
 /* Which metaservers leave with their servers, and who takes their places. */
-#include "admin/requests/succession.h"
+#include "admin/requests/voter_plan.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -15,8 +15,8 @@ bool targets_find_at(const struct msg_status_r *s, const struct target_set *set,
     return false;
 }
 
-bool succession_is_heir(const struct msg_status_r *s, const struct target_set *leaving,
-                        const struct rec_target_status *t)
+bool voter_plan_is_candidate(const struct msg_status_r *s, const struct target_set *leaving,
+                             const struct rec_target_status *t)
 {
     struct rec_meta_status m;
     struct rec_target_status other;
@@ -27,8 +27,8 @@ bool succession_is_heir(const struct msg_status_r *s, const struct target_set *l
            !targets_find_at(s, leaving, t->address, &other);
 }
 
-static void list_heirs(const struct msg_status_r *s, const struct target_set *leaving,
-                       struct succession *plan)
+static void list_candidates(const struct msg_status_r *s, const struct target_set *leaving,
+                            struct voter_plan *plan)
 {
     enum { LISTED_MAX = 7 }; /* no cluster has more metaservers */
     struct target_set listed = {0};
@@ -36,14 +36,15 @@ static void list_heirs(const struct msg_status_r *s, const struct target_set *le
     char name[TARGET_NAME_MAX];
     for (struct slice at = s->targets.raw;
          listed.count < LISTED_MAX && rec_target_status_next(&at, &t);) {
-        size_t size = strlen(plan->heirs);
-        if (targets_find_at(s, &listed, t.address, &other) || !succession_is_heir(s, leaving, &t))
+        size_t size = strlen(plan->candidates);
+        if (targets_find_at(s, &listed, t.address, &other) ||
+            !voter_plan_is_candidate(s, leaving, &t))
             continue;
         listed.refs[listed.count++].target = t.target;
-        (void)snprintf(plan->heirs + size, sizeof plan->heirs - size, "%s%s", size ? " " : "",
-                       server_name(s, &t, name));
+        (void)snprintf(plan->candidates + size, sizeof plan->candidates - size, "%s%s",
+                       size ? " " : "", server_name(s, &t, name));
     }
-    plan->heir_count = listed.count;
+    plan->candidate_count = listed.count;
 }
 
 /* Removing a learner, or one that is down, costs the majority nothing. */
@@ -52,10 +53,10 @@ static int worth(const struct rec_meta_status *m)
     return m->voter ? 1 + (m->up && !m->joining) : 0;
 }
 
-struct succession succession_of(const struct msg_status_r *s, const struct target_set *leaving,
+struct voter_plan voter_plan_of(const struct msg_status_r *s, const struct target_set *leaving,
                                 unsigned wanted_before)
 {
-    struct succession plan = {0};
+    struct voter_plan plan = {0};
     struct rec_meta_status m, next = {.node = 0};
     struct rec_target_status t;
     unsigned staying = 0;
@@ -66,12 +67,12 @@ struct succession succession_of(const struct msg_status_r *s, const struct targe
         else if (next.node == 0 || worth(&m) < worth(&next))
             next = m;
     }
-    list_heirs(s, leaving, &plan);
+    list_candidates(s, leaving, &plan);
     /* An even number is a move that is half done. */
     plan.wanted = plan.voters - (plan.voters > 0 && plan.voters % 2 == 0);
     if (wanted_before != 0 && plan.wanted > wanted_before) /* two moves are half done */
         plan.wanted = wanted_before;
-    while (plan.wanted > 3 && plan.wanted > staying + plan.heir_count)
+    while (plan.wanted > 3 && plan.wanted > staying + plan.candidate_count)
         plan.wanted -= 2;
     plan.lacking = plan.wanted > staying ? plan.wanted - staying : 0;
     plan.next = next.node;

@@ -1,7 +1,7 @@
-/* The estate: what the process of a mount leaves to its successor, and how that is started
+/* The inheritance: what the process of a mount leaves to its successor, and how that is started
  * (docs/internals/succession.md). One thread. */
-#ifndef CAIRN_FUSE_PROCESS_ESTATE_H
-#define CAIRN_FUSE_PROCESS_ESTATE_H
+#ifndef CAIRN_FUSE_PROCESS_INHERITANCE_H
+#define CAIRN_FUSE_PROCESS_INHERITANCE_H
 
 #include <sys/types.h>
 
@@ -11,7 +11,7 @@
 
 /* The arguments of a trial: cairn-mount --can-follow FORMAT ORIGIN CLUSTER. Older releases pass
  * them. */
-#define ESTATE_TRIAL "--can-follow"
+#define INHERITANCE_TRIAL "--can-follow"
 
 /* KEPT_PROCESS, key 0. The paths are absolute: a successor has another working directory, and must
  * not look at its own mount. */
@@ -23,37 +23,37 @@ struct kept_process {
     char mount_point[OPTIONS_PATH_SIZE], log_file[OPTIONS_PATH_SIZE]; /* "" = no file */
 };
 
-struct estate {
+struct inheritance {
     int argc;
     char **argv; /* of the first process; borrowed */
     int ledger_fd;
     struct anchor anchor;
     int served;            /* after a handover: the predecessor's clone of /dev/fuse; else -1 */
     int watched;           /* in a new supervisor: a pidfd of the running mount; else -1 */
-    struct ledger *ledger; /* from estate_open on */
+    struct ledger *ledger; /* from inheritance_open on */
     struct kept_process process;
 };
 
-/* Takes the arguments of main. True if estate_exec or estate_start_supervisor has started this
- * process; its last argument is then removed. */
-bool estate_init(struct estate *e, int argc, char **argv);
+/* Takes the arguments of main. True if inheritance_exec or inheritance_start_supervisor has started
+ * this process; its last argument is then removed. */
+bool inheritance_init(struct inheritance *e, int argc, char **argv);
 /* For the first process: makes ledger and anchor, and finds the program's path. 0 or -errno. */
-int estate_create(struct estate *e);
+int inheritance_create(struct inheritance *e);
 /* Maps the ledger, and reads `process` if it is there. False if this release cannot read it. */
-bool estate_open(struct estate *e);
+bool inheritance_open(struct inheritance *e);
 /* Writes `process`. */
-void estate_keep(const struct estate *e);
+void inheritance_keep(const struct inheritance *e);
 /* Drops all other records except the key, for a new connection. */
-void estate_clear(const struct estate *e);
+void inheritance_clear(const struct inheritance *e);
 
 /* Starts the installed program on trial. It exits with 0 if it could be the successor, and else
  * says why in the log. Returns its process id, or -1. */
-pid_t estate_start_trial(const struct estate *e);
+pid_t inheritance_start_trial(const struct inheritance *e);
 /* In a trial: the mount's addresses and key, from standard input. NULL if a mount of 0.4.0 asks. */
-struct ledger *estate_trial_ledger(void);
+struct ledger *inheritance_trial_ledger(void);
 /* Becomes the installed program, which gets `served`. Returns only an errno value. */
-int estate_exec(const struct estate *e, int served);
+int inheritance_exec(const struct inheritance *e, int served);
 /* Starts this very program as a child, to supervise the caller. Returns its process id, or -1. */
-pid_t estate_start_supervisor(const struct estate *e);
+pid_t inheritance_start_supervisor(const struct inheritance *e);
 
 #endif

@@ -1,6 +1,6 @@
 /* Passes ledger and anchor from one program to the next. */
 #define _GNU_SOURCE /* F_GET_SEALS */
-#include "fuse/process/estate.h"
+#include "fuse/process/inheritance.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -20,7 +20,7 @@
 /* The same descriptors, but the last one is a pidfd. Then the mount point: the ledger is in use. */
 #define SUPERVISE "--supervise="
 
-static void set_inherited(const struct estate *e, int served, bool is_inherited)
+static void set_inherited(const struct inheritance *e, int served, bool is_inherited)
 {
     const int fds[] = {e->ledger_fd, e->anchor.holder, e->anchor.lifeline, served};
     for (size_t i = 0; i < sizeof fds / sizeof *fds; i++)
@@ -28,13 +28,13 @@ static void set_inherited(const struct estate *e, int served, bool is_inherited)
             (void)fcntl(fds[i], F_SETFD, is_inherited ? 0 : FD_CLOEXEC);
 }
 
-bool estate_init(struct estate *e, int argc, char **argv)
+bool inheritance_init(struct inheritance *e, int argc, char **argv)
 {
     char *last = argv[argc - 1];
     bool supervises = strncmp(last, SUPERVISE, strlen(SUPERVISE)) == 0;
     int *own = supervises ? &e->watched : &e->served;
     int *const fds[] = {&e->ledger_fd, &e->anchor.holder, &e->anchor.lifeline, own};
-    *e = (struct estate){.argc = argc, .argv = argv, .served = -1, .watched = -1};
+    *e = (struct inheritance){.argc = argc, .argv = argv, .served = -1, .watched = -1};
     if (argc < 2 || (!supervises && strncmp(last, FOLLOW, strlen(FOLLOW)) != 0))
         return false;
     char *at = strchr(last, '=') + 1;
@@ -48,14 +48,14 @@ bool estate_init(struct estate *e, int argc, char **argv)
     return true;
 }
 
-int estate_create(struct estate *e)
+int inheritance_create(struct inheritance *e)
 {
     (void)!readlink("/proc/self/exe", e->process.program, sizeof e->process.program - 1);
     e->ledger_fd = ledger_make(SUCCESSION_FORMAT);
     return e->ledger_fd < 0 ? e->ledger_fd : anchor_create(&e->anchor);
 }
 
-bool estate_open(struct estate *e)
+bool inheritance_open(struct inheritance *e)
 {
     struct ledger_record record;
     e->ledger = ledger_open(e->ledger_fd, SUCCESSION_FORMAT);
@@ -64,12 +64,12 @@ bool estate_open(struct estate *e)
     return e->ledger != NULL;
 }
 
-void estate_keep(const struct estate *e)
+void inheritance_keep(const struct inheritance *e)
 {
     LEDGER_PUT(e->ledger, KEPT_PROCESS, 0, &e->process);
 }
 
-void estate_clear(const struct estate *e)
+void inheritance_clear(const struct inheritance *e)
 {
     for (unsigned kind = KEPT_PROCESS + 1; kind < LEDGER_KINDS; kind++)
         if (kind != KEPT_KEY)
@@ -78,7 +78,7 @@ void estate_clear(const struct estate *e)
 
 /* The trial cannot read a ledger that is in use. So it gets one of its own, with the records that
  * lead to the cluster. Returns its descriptor, or -errno. */
-static int make_trial_ledger(const struct estate *e)
+static int make_trial_ledger(const struct inheritance *e)
 {
     static const unsigned kinds[] = {KEPT_ADDRESSES, KEPT_KEY};
     struct ledger_record record;
@@ -93,13 +93,13 @@ static int make_trial_ledger(const struct estate *e)
     return fd;
 }
 
-struct ledger *estate_trial_ledger(void)
+struct ledger *inheritance_trial_ledger(void)
 {
     bool is_given = fcntl(STDIN_FILENO, F_GET_SEALS) >= 0; /* only shared memory has seals */
     return is_given ? ledger_open(STDIN_FILENO, SUCCESSION_FORMAT) : NULL;
 }
 
-pid_t estate_start_trial(const struct estate *e)
+pid_t inheritance_start_trial(const struct inheritance *e)
 {
     char format[16], origin[24];
     (void)snprintf(format, sizeof format, "%d", SUCCESSION_FORMAT);
@@ -115,13 +115,13 @@ pid_t estate_start_trial(const struct estate *e)
     int log = open(e->process.log_file, O_WRONLY | O_APPEND | O_CLOEXEC);
     if (log >= 0)
         (void)dup2(log, STDERR_FILENO);
-    execl(e->process.program, "cairn-trial", ESTATE_TRIAL, format, origin, e->process.cluster,
+    execl(e->process.program, "cairn-trial", INHERITANCE_TRIAL, format, origin, e->process.cluster,
           (char *)NULL);
     _exit(127);
 }
 
 /* The caller frees the array. */
-static char **arguments_with(const struct estate *e, char *last)
+static char **arguments_with(const struct inheritance *e, char *last)
 {
     char **argv = xcalloc((size_t)e->argc + 2, sizeof *argv);
     memcpy(argv, e->argv, (size_t)e->argc * sizeof *argv);
@@ -129,7 +129,7 @@ static char **arguments_with(const struct estate *e, char *last)
     return argv;
 }
 
-int estate_exec(const struct estate *e, int served)
+int inheritance_exec(const struct inheritance *e, int served)
 {
     char follow[64] = "", **argv = arguments_with(e, follow);
     (void)snprintf(follow, sizeof follow, FOLLOW "%d %d %d %d", e->ledger_fd, e->anchor.holder,
@@ -143,7 +143,7 @@ int estate_exec(const struct estate *e, int served)
 }
 
 /* Not the installed program, which may be broken, or older. */
-pid_t estate_start_supervisor(const struct estate *e)
+pid_t inheritance_start_supervisor(const struct inheritance *e)
 {
     char last[64 + OPTIONS_PATH_SIZE];
     sigset_t none;
