@@ -278,7 +278,7 @@ void chain_step(struct chain *c, const struct chain_event *event, struct chain_w
     case CHAIN_EVENT_RESYNC_CRCS:
     case CHAIN_EVENT_RESYNC_WRITE:
     case CHAIN_EVENT_RESYNC_FINISH:
-    case CHAIN_EVENT_RESYNC_SEAL:
+    case CHAIN_EVENT_RESYNC_FLUSH:
     case CHAIN_EVENT_REPAIR_READ:
     case CHAIN_EVENT_WITNESS_READ:
         target_request(c, event);

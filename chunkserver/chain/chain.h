@@ -106,7 +106,7 @@ enum chain_event_kind {
     CHAIN_EVENT_DONE,     /* done: an action ended */
     CHAIN_EVENT_LINK_UP,  /* target: can be reached again (optional, saves a retry_ms) */
     /* pace: the rate limit of resyncs from this target, in bytes a second; 0 (the initial value) =
-     * none. Only whole runs of blocks wait for it, in turn. Comparing, finishing and sealing do
+     * none. Only whole runs of blocks wait for it, in turn. Comparing, finishing and flushing do
      * not, nor do the last blocks of a locked chunk */
     CHAIN_EVENT_PACE,
     CHAIN_EVENT_DELETE, /* delete: the leader says this chunk is dead (delete batch). Local; every
@@ -121,7 +121,7 @@ enum chain_event_kind {
     CHAIN_EVENT_RESYNC_CRCS,      /* msg.crcs */
     CHAIN_EVENT_RESYNC_WRITE,     /* msg.resync_write + payload */
     CHAIN_EVENT_RESYNC_FINISH,    /* msg.finish */
-    CHAIN_EVENT_RESYNC_SEAL,      /* msg.seal */
+    CHAIN_EVENT_RESYNC_FLUSH,     /* msg.flush */
     CHAIN_EVENT_REPAIR_READ,      /* msg.repair_read */
     CHAIN_EVENT_WITNESS_READ,     /* msg.witness_read */
 };
@@ -203,7 +203,7 @@ struct chain_done {
     uint64_t equal_blocks; /* RESYNC_COMPARE: bit i stands for block i of the range */
     bool has_hashes;       /* RESYNC_CRCS: the peer can take part in RESYNC_COMPARE */
     bool is_taken;         /* STORE_LOAD: it is absent, and a chunk of another table has its id */
-    bool is_strained;      /* RESYNC_COPY, COMPARE, SEAL: chain_is_strained of the receiver */
+    bool is_strained;      /* RESYNC_COPY, COMPARE, FLUSH: chain_is_strained of the receiver */
 };
 
 struct chain_event {
@@ -241,7 +241,7 @@ struct chain_event {
         const struct msg_resync_crcs *crcs;
         const struct msg_resync_write *resync_write;
         const struct msg_resync_finish *finish;
-        const struct msg_resync_seal *seal;
+        const struct msg_resync_flush *flush;
         const struct msg_repair_read *repair_read;
         const struct msg_witness_read *witness_read;
     } u;
@@ -305,7 +305,7 @@ enum chain_work_kind {
                                * lost. With a version: that is all of the chunk, which has it;
                                * -ERR_LIMIT: it is longer */
     CHAIN_WORK_RESYNC_FINISH, /* version, absent; the driver fills in the length from store_stat */
-    CHAIN_WORK_RESYNC_SEAL,
+    CHAIN_WORK_RESYNC_FLUSH,
 
     /* to the metadata leader; no end is reported, the core repeats them while they matter */
     CHAIN_WORK_REPORT,  /* shard_report: copies, shard, epoch, target, report */

@@ -206,7 +206,7 @@ struct resync_pace {
     struct bucket bucket;
     bool hurry;             /* nothing yields to clients */
     struct list waiting;    /* struct chunk_copy.pace_node, in order of arrival */
-    unsigned yielding;      /* runs and seals in flight of resyncs that yield to clients */
+    unsigned yielding;      /* runs and final flushes in flight of resyncs that yield to clients */
     int64_t rests_until_ms; /* no such run begins before this time */
     unsigned window;        /* nor while `yielding` has reached this */
     int64_t widens_ms;      /* the window does not grow before this time */
@@ -398,7 +398,7 @@ enum resync_state {
     RESYNC_WAITING, /* for a free place among the jobs, or for retry_at_ms */
     RESYNC_LISTING, /* both inventories of the next batch are being fetched */
     RESYNC_COPYING,
-    RESYNC_SEALING, /* all is copied; waits for the target's flush and outstanding acks */
+    RESYNC_FLUSHING, /* all is copied; waits for the target's flush and outstanding acks */
     RESYNC_REPORTED
 };
 
@@ -432,8 +432,8 @@ struct resync {
     struct chunk_copy *copies[RESYNC_CHUNKS_MAX];
     unsigned copy_count;
     uint64_t outstanding; /* forwards of this start that have not ended */
-    bool sealed;
-    bool seal_gives_way; /* counted in chain.pace */
+    bool flushed;
+    bool flush_gives_way; /* counted in chain.pace */
 };
 
 void resync_start_jobs(struct chain *c, struct chain_shard *s); /* after a new view */
@@ -443,8 +443,8 @@ void resync_run(struct chain *c, struct resync *job);
 void resync_go_on(struct chain *c, struct chain_shard *s); /* all jobs that can */
 void resync_begin_queued(struct chain *c);                 /* as far as there are places */
 void resync_tick(struct chain *c, struct chain_shard *s);
-/* Has the job examine the chunk again after `delay_ms`. A job that seals, or whose redo list is
- * full, restarts instead. After REPORT_SYNCED the member is accused. */
+/* Has the job examine the chunk again after `delay_ms`. A job that is in its final flush, or whose
+ * redo list is full, restarts instead. After REPORT_SYNCED the member is accused. */
 void resync_redo(struct chain *c, struct resync *job, const struct chunk_id *id, int64_t delay_ms);
 void resync_done(struct chain *c, const struct chain_action *a, const struct chain_done *done);
 /* True if the job is done with this chunk, so that its ops must be forwarded to the member. */
@@ -536,7 +536,7 @@ void pace_set(struct chain *c, uint64_t rate);
 /* True: the copy may send a run now, or take the lock. False: it is run again when it may. */
 bool pace_grants(struct chain *c, struct chunk_copy *copy);
 void pace_take(struct chain *c, uint32_t bytes);
-/* A run or seal that yielded has ended. */
+/* A run or final flush that yielded has ended. */
 void pace_end_run(struct chain *c, const struct chain_action *a, const struct chain_done *done);
 /* At the end of each action. */
 void pace_measure(struct chain *c, const struct chain_action *a, const struct chain_done *done);

@@ -48,7 +48,7 @@ static const char *job_check(const struct chain_shard *s, unsigned i)
         return "a resync that waits keeps its lists";
     if (!shard_is_last(s))
         return "a resync without being its source";
-    if (s->members[i].is_awaited != (job->state >= RESYNC_SEALING))
+    if (s->members[i].is_awaited != (job->state >= RESYNC_FLUSHING))
         return "complete in the wrong state";
     LIST_EACH_OF(const struct chain_chunk, k, &s->chunks, shard_node) {
         if ((k->forwards_to & member_bit(i)) && map_get_bytes(&job->redo_map, chunk_key(&k->id)))

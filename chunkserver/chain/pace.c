@@ -3,8 +3,8 @@
  * Clients first: while clients are active, the resyncs of slots that merely move share a window of
  * runs in flight. A run that ends widens it by one, once in WIDEN_MS. It is halved instead while
  * this target or the receiver is strained: work for clients takes twice its usual time there. At a
- * window of one, the resyncs rest after each run for as long as it took, up to REST_MS_MAX. A seal,
- * which makes the copied chunks durable, counts as a run.
+ * window of one, the resyncs rest after each run for as long as it took, up to REST_MS_MAX. A final
+ * flush, which makes the copied chunks durable, counts as a run.
  *
  * Rate limit: the leader may set bytes a second. A run is never split. Waiting copies rotate, so
  * that a small chunk does not wait for all of a large one. */

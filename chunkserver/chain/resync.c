@@ -1,12 +1,13 @@
 /* The resync of one syncing member, driven by its *source*, the last in-sync member. The source
  * lists the chunks of both sides in batches, in the order of their ids, and hands each that differs
- * to resync_copy.c. Then it has the member flush all (the *seal*), and reports it to the leader as
+ * to resync_copy.c. Then it has the member flush the whole shard, and reports it to the leader as
  * synced. The same walk compares a witness after a full restart (proof.c).
  *
  * Clients keep writing meanwhile. No write is missed, because each chunk is always in one of four
  * states: the walk has yet to reach it; it is being copied; it is on the *redo* list; or it is
- * *forwarded*, which means that the member receives each new change. The seal begins only when all
- * chunks are forwarded. From then on, writes wait for the member's ack as if it were in sync.
+ * *forwarded*, which means that the member receives each new change. The final flush begins only
+ * when all chunks are forwarded. From then on, writes wait for the member's ack as if it were in
+ * sync.
  *
  * A chunk is skipped only if both sides have the same version, and neither is suspect. A failure
  * puts the chunk on the redo list or restarts the resync. A restart gives the job a new serial
@@ -19,7 +20,7 @@
 
 #include "common/base/banned.h"
 
-enum { STEP_OWN, STEP_PEER, STEP_SEAL };
+enum { STEP_OWN, STEP_PEER, STEP_FLUSH };
 enum { BATCH_MAX = 1024 };
 
 bool resync_is_active(const struct resync *job)
@@ -75,12 +76,12 @@ static void job_reset(struct chain *c, struct resync *job)
     redo_clear(job);
     if (job->state != RESYNC_WAITING && job->state != RESYNC_REPORTED)
         job_leave_place(c, job);
-    c->pace.yielding -= job->seal_gives_way;
-    job->seal_gives_way = false;
+    c->pace.yielding -= job->flush_gives_way;
+    job->flush_gives_way = false;
     job->state = RESYNC_WAITING;
     job->serial = 0;
     job->outstanding = 0;
-    job->walked = job->started = job->sealed = false;
+    job->walked = job->started = job->flushed = false;
     job->shard->members[job->member].is_awaited = false;
     LIST_EACH(node, &job->shard->chunks) {
         CONTAINER_OF(node, struct chain_chunk, shard_node)->forwards_to &=
@@ -145,7 +146,7 @@ void resync_redo(struct chain *c, struct resync *job, const struct chunk_id *id,
         k->forwards_to &= (uint16_t)~member_bit(job->member);
     if (map_get_bytes(&job->redo_map, chunk_key(id)))
         return;
-    if (job->state == RESYNC_SEALING || job->redo_map.count >= c->options.resync_redo_max) {
+    if (job->state == RESYNC_FLUSHING || job->redo_map.count >= c->options.resync_redo_max) {
         resync_restart(c, job);
         return;
     }
@@ -250,7 +251,7 @@ static void job_begin(struct chain *c, struct resync *job)
         return;
     }
     list_remove(&job->queue_node);
-    CHECK(job->state == RESYNC_WAITING && !job->walked && !job->started && !job->sealed);
+    CHECK(job->state == RESYNC_WAITING && !job->walked && !job->started && !job->flushed);
     CHECK(job->copy_count == 0 && list_empty(&job->redo));
     job->own = xmalloc(BATCH_MAX * sizeof *job->own);
     job->peer = xmalloc(BATCH_MAX * sizeof *job->peer);
@@ -351,19 +352,19 @@ static void forward_covered(struct resync *job)
     }
 }
 
-static void seal(struct chain *c, struct resync *job)
+static void begin_flush(struct chain *c, struct resync *job)
 {
     CHECK(job->walked && job->copy_count == 0 && list_empty(&job->redo) && !job->compares);
-    job->state = RESYNC_SEALING;
+    job->state = RESYNC_FLUSHING;
     struct chain_peer *m = &job->shard->members[job->member];
     m->is_awaited = true;
     m->progress_ms = c->now_ms;
     /* Pending ops that a copy has carried over were never forwarded. Now they need an ack. */
     shard_resend(c, job->shard, job->member);
-    (void)job_call(c, job, CHAIN_WORK_RESYNC_SEAL, STEP_SEAL);
+    (void)job_call(c, job, CHAIN_WORK_RESYNC_FLUSH, STEP_FLUSH);
     /* The target flushes each of its copies. */
-    job->seal_gives_way = resync_gives_way(c, job);
-    c->pace.yielding += job->seal_gives_way;
+    job->flush_gives_way = resync_gives_way(c, job);
+    c->pace.yielding += job->flush_gives_way;
 }
 
 static void batch_end(struct chain *c, struct resync *job)
@@ -384,7 +385,7 @@ static void batch_end(struct chain *c, struct resync *job)
         job_reset(c, job);
         proof_walked(c, job);
     } else if (list_empty(&job->redo)) {
-        seal(c, job);
+        begin_flush(c, job);
     }
 }
 
@@ -430,8 +431,8 @@ void resync_run(struct chain *c, struct resync *job)
     case RESYNC_COPYING:
         copy_some(c, job);
         break;
-    case RESYNC_SEALING:
-        if (!job->sealed || job->outstanding)
+    case RESYNC_FLUSHING:
+        if (!job->flushed || job->outstanding)
             break;
         CHECK(job->walked && job->copy_count == 0 && job->redo_map.count == 0);
         CHECK(shard_is_last(job->shard) && job->shard->members[job->member].is_awaited);
@@ -467,10 +468,10 @@ void resync_done(struct chain *c, const struct chain_action *a, const struct cha
     struct resync *job = s->members[a->member].job;
     if (!job || job->serial != a->serial || job->state == RESYNC_REPORTED)
         return;
-    CHECK(job->state == (a->step == STEP_SEAL ? RESYNC_SEALING : RESYNC_LISTING));
+    CHECK(job->state == (a->step == STEP_FLUSH ? RESYNC_FLUSHING : RESYNC_LISTING));
     bool usable = done->status == 0;
-    if (a->step == STEP_SEAL && job->seal_gives_way) {
-        job->seal_gives_way = false;
+    if (a->step == STEP_FLUSH && job->flush_gives_way) {
+        job->flush_gives_way = false;
         pace_end_run(c, a, done);
     }
     if (done->status == -ERR_STALE)
@@ -484,7 +485,7 @@ void resync_done(struct chain *c, const struct chain_action *a, const struct cha
         job->peer_listed = true;
         job->peer_end = done->end;
     } else if (usable)
-        job->sealed = true;
+        job->flushed = true;
     if (!usable) {
         resync_restart(c, job);
         return;

@@ -79,9 +79,9 @@ static void on_inventory(struct chain *c, const struct chain_event *event)
     w->count_max = m->count_max < INVENTORY_MAX ? m->count_max : INVENTORY_MAX;
 }
 
-static void on_seal(struct chain *c, const struct chain_event *event)
+static void on_flush(struct chain *c, const struct chain_event *event)
 {
-    const struct msg_resync_seal *m = event->u.seal;
+    const struct msg_resync_flush *m = event->u.flush;
     struct chain_shard *s = shard_find(c, m->shard.layout, m->shard.shard);
     int error = source_check(c, s, &m->shard, m->sender);
     if (!error)
@@ -216,8 +216,8 @@ void target_request(struct chain *c, const struct chain_event *event)
     case CHAIN_EVENT_RESYNC_INVENTORY:
         on_inventory(c, event);
         break;
-    case CHAIN_EVENT_RESYNC_SEAL:
-        on_seal(c, event);
+    case CHAIN_EVENT_RESYNC_FLUSH:
+        on_flush(c, event);
         break;
     case CHAIN_EVENT_REPAIR_READ:
         on_repair_read(c, event);

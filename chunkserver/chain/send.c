@@ -3,7 +3,7 @@
  *
  * An in-sync member has one successor: the next in-sync member. The last one forwards to all
  * syncing members instead, but only the ops of the chunks that their resync has covered.
- * It waits for such a member's acks only once the resync seals (is_awaited).
+ * It waits for such a member's acks only once the final flush has begun (is_awaited).
  *
  * A member never skips an in-sync successor on its own. It keeps each operation until that
  * successor has acknowledged it, or until the leader has changed the chain in a new epoch. Acks of
@@ -180,7 +180,7 @@ static void on_syncing_error(struct chain *c, const struct chain_action *a, stru
         chunk_bury(c, a->chunk);
         return;
     }
-    if (is_link_trouble(status) || job->state == RESYNC_SEALING)
+    if (is_link_trouble(status) || job->state == RESYNC_FLUSHING)
         resync_restart(c, job);
     else
         resync_redo(c, job, &a->chunk_id, status == -ERR_GAP ? 0 : 1000);

@@ -33,7 +33,7 @@ uint32_t blocks_verify(const struct part_blocks *b)
     return bad;
 }
 
-void blocks_seal(const struct part_blocks *b)
+void blocks_checksum(const struct part_blocks *b)
 {
     for (uint32_t i = 0; i < b->count; i++) {
         if (!b->good[i]) {
@@ -92,11 +92,11 @@ static bool deflate_group(const struct part_blocks *g, uint32_t blocks_max)
 
 void group_pack(const struct part_blocks *g, bool compresses)
 {
-    blocks_seal(g);
+    blocks_checksum(g);
     uint32_t stored = count_stored(g), last = g->count - 1;
     if (compresses && stored > 1 && !memchr(g->good, 0, g->count) &&
         looks_compressible(g->data, (size_t)g->count * BLOCK_SIZE) && deflate_group(g, stored - 1))
-        blocks_seal(g);
+        blocks_checksum(g);
     else if (stored > 0 && g->crcs[last] == 0)
         g->crcs[last] = crc_at(g, last); /* store the zeros, or the group could look packed */
 }
@@ -111,6 +111,6 @@ void group_unpack(const struct part_blocks *g)
     if (is_good)
         memcpy(g->data, plain, size);
     memset(g->good, is_good, g->count);
-    blocks_seal(g);
+    blocks_checksum(g);
     free(plain);
 }

@@ -28,7 +28,7 @@ struct part_blocks {
 uint32_t blocks_verify(const struct part_blocks *b);
 /* Computes the CRCs. A good block of zeros becomes a hole. A block that is not `good` is zeroed and
  * gets a wrong CRC, so that each reader sees that it is bad. */
-void blocks_seal(const struct part_blocks *b);
+void blocks_checksum(const struct part_blocks *b);
 
 enum group_form { GROUP_PLAIN, GROUP_PACKED, GROUP_UNKNOWN /* its last CRC is lost */ };
 enum group_form group_form_of(const uint32_t *crcs, uint32_t count);

@@ -168,14 +168,14 @@ void chunk_set_crcs(struct chunk *c, uint32_t first, uint32_t count, const uint3
             uint32_t start = HEADER_CRC_COUNT + (uint32_t)page * TAIL_PAGE_CRC_COUNT;
             c->header.tail_pages |= 1u << page;
             c->header.tail_generation[page] = c->intent_generation;
-            header_seal(&c->id, c->page, c->tail, start, start + TAIL_PAGE_CRC_COUNT - 1);
+            header_checksum(&c->id, c->page, c->tail, start, start + TAIL_PAGE_CRC_COUNT - 1);
         }
         c->placed_blocks -= chunk_has_place(c, first + i);
         header_set_crc(c->page, c->tail, first + i, crcs[i]);
         c->placed_blocks += chunk_has_place(c, first + i);
     }
     if (count > 0)
-        header_seal(&c->id, c->page, c->tail, first, first + count - 1);
+        header_checksum(&c->id, c->page, c->tail, first, first + count - 1);
 }
 
 static int write_tail(struct store *s, struct chunk *c, struct block_range changed)

@@ -248,9 +248,9 @@ int store_clear_suspect(struct store *s, const struct chunk_id *id)
     /* Writes the whole CRC table, so that stale CRCs beyond the length leave the disk, too. */
     struct block_range all = {0, CHUNK_BLOCK_COUNT - 1};
     if (c->tail)
-        header_seal(&c->id, c->page, c->tail, all.first, all.last);
+        header_checksum(&c->id, c->page, c->tail, all.first, all.last);
     else
-        header_seal(&c->id, c->page, NULL, 0, HEADER_CRC_COUNT - 1);
+        header_checksum(&c->id, c->page, NULL, 0, HEADER_CRC_COUNT - 1);
     return edit_end(s, c, chunk_write_header(s, c, all));
 }
 

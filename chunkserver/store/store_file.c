@@ -163,7 +163,7 @@ static int create_chunk(struct store *s, struct chunk *c, const struct store_wri
     mark_file(c->fd);
     memset(c->page, 0, sizeof c->page);
     c->placed_blocks = 0;
-    header_seal(&c->id, c->page, NULL, 0, HEADER_CRC_COUNT - 1);
+    header_checksum(&c->id, c->page, NULL, 0, HEADER_CRC_COUNT - 1);
     c->state = CHUNK_PRESENT;
     lock_mutex(&s->cache.lock);
     c->created_count = c->write_count + 1;

@@ -138,8 +138,8 @@ static uint8_t *sector_at(uint8_t *page, uint8_t *tail, unsigned sector)
     return tail ? tail + (size_t)(sector - HEADER_SECTORS) * SECTOR_SIZE : NULL;
 }
 
-void header_seal(const struct chunk_id *id, uint8_t *page, uint8_t *tail, uint32_t first,
-                 uint32_t last)
+void header_checksum(const struct chunk_id *id, uint8_t *page, uint8_t *tail, uint32_t first,
+                     uint32_t last)
 {
     unsigned from = 1 + first / SECTOR_CRC_COUNT, to = 1 + last / SECTOR_CRC_COUNT;
     for (unsigned sector = from; sector <= to; sector++) {
@@ -163,11 +163,12 @@ unsigned header_check_crcs(const struct chunk_header *h, uint8_t *page, uint8_t 
             damaged++;
         }
     }
-    /* The table has room for more CRCs than a chunk has blocks. Those sectors need a seal, too. */
+    /* The table has room for more CRCs than a chunk has blocks. Those sectors need a checksum,
+     * too. */
     uint32_t count = (sectors - 1) * SECTOR_CRC_COUNT;
     for (uint32_t block = (h->length + BLOCK_SIZE - 1) / BLOCK_SIZE; block < count; block++)
         header_set_crc(page, tail, block, 0);
-    header_seal(&h->id, page, tail, 0, count - 1);
+    header_checksum(&h->id, page, tail, 0, count - 1);
     return damaged;
 }
 

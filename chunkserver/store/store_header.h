@@ -103,7 +103,7 @@ static inline void put_u64(uint8_t *at, uint64_t value)
     put_u32(at + 4, (uint32_t)(value >> 32));
 }
 
-/* Writes and seals sector 0 of `page`. */
+/* Writes and checksums sector 0 of `page`. */
 void header_pack(const struct chunk_header *h, uint8_t *page);
 
 /* Reads sector 0. -ERR_CORRUPT when it is not whole or breaks a bound, -ERR_VERSION for a format
@@ -117,9 +117,9 @@ void header_set_crc(uint8_t *page, uint8_t *tail, uint32_t block, uint32_t crc);
 /* The tail page that holds the block's CRC, or -1 when the header page does. */
 int header_tail_page(uint32_t block);
 
-/* Seals the sectors that hold the CRCs of blocks first..last. */
-void header_seal(const struct chunk_id *id, uint8_t *page, uint8_t *tail, uint32_t first,
-                 uint32_t last);
+/* Checksums the sectors that hold the CRCs of blocks first..last. */
+void header_checksum(const struct chunk_id *id, uint8_t *page, uint8_t *tail, uint32_t first,
+                     uint32_t last);
 
 /* Checks the CRC sectors just read: a damaged one becomes CRC_LOST throughout (hazard D23), pages
  * of the tail that were never written become zero, and so do the CRCs of all blocks behind the
@@ -128,7 +128,7 @@ unsigned header_check_crcs(const struct chunk_header *h, uint8_t *page, uint8_t 
 
 /* A tail page that is newer than the last checkpoint, as found after an unclean stop: sectors still
  * all zero never reached the disk, so no block of theirs was ever flushed with data. They become
- * sealed and empty. */
+ * checksummed and empty. */
 void header_settle_tail_page(const struct chunk_id *id, unsigned page, uint8_t data[HEADER_SIZE]);
 
 #endif

@@ -102,7 +102,7 @@ int store_import_begin(struct store *s, const struct chunk_id *id, const struct 
                                       .label = copy->label};
     if (!copy->suspect && !copy->has_lost)
         c->header.lost_version = copy->version;
-    header_seal(id, c->page, NULL, 0, HEADER_CRC_COUNT - 1);
+    header_checksum(id, c->page, NULL, 0, HEADER_CRC_COUNT - 1);
     *ret_import = im;
     return 0;
 }

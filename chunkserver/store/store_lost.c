@@ -195,7 +195,7 @@ static void fill_lost(struct chunk *c, const struct chunk_header *was)
     memset(unknown, 0xff, sizeof unknown);
     memset(c->page, 0, sizeof c->page);
     c->placed_blocks = 0;
-    header_seal(&c->id, c->page, NULL, 0, HEADER_CRC_COUNT - 1);
+    header_checksum(&c->id, c->page, NULL, 0, HEADER_CRC_COUNT - 1);
     for (uint32_t block = 0; block < count; block += CRC_BATCH)
         chunk_set_crcs(c, block, count - block < CRC_BATCH ? count - block : CRC_BATCH, unknown);
     for (uint32_t block = 0; block < count; block += LOST_GROUP)

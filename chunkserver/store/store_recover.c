@@ -67,8 +67,8 @@ static bool is_named(const struct recovery *r, const struct chunk_id *id)
     return map_get_bytes(&r->named, slice_of(id, sizeof *id)) != NULL;
 }
 
-/* Seals the unwritten sectors of new CRC pages, while the label still says which generations are
- * unclean. Always writes: a page that looks sealed may be so only in the page cache. */
+/* Checksums the unwritten sectors of new CRC pages, while the label still says which generations
+ * are unclean. Always writes: a page that looks checksummed may be so only in the page cache. */
 static int settle_tail(struct recovery *r, int fd, const struct chunk_header *h)
 {
     for (unsigned page = 0; page < TAIL_PAGE_COUNT; page++) {

@@ -14,7 +14,7 @@
 
 enum {
     RECORD_SIZE = SSL3_RT_MAX_PLAIN_LENGTH, /* 16 KiB */
-    RECORD_MORE = 64, /* at most, for header and seal of a record: 22, and what a new key needs */
+    RECORD_MORE = 64, /* at most, for header and tag of a record: 22, and what a new key needs */
 };
 
 /* Encrypted bytes of which the first `at` are done with. */

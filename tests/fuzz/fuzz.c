@@ -75,7 +75,7 @@ void fuzz_spoil(struct slice *in, uint8_t *data, size_t size)
     }
 }
 
-void fuzz_seal(uint8_t *data, size_t size)
+void fuzz_checksum(uint8_t *data, size_t size)
 {
     if (size < 4)
         return;

@@ -1,4 +1,4 @@
-/* What the fuzz targets share: to take an input apart, and to spoil and seal bytes. One thread.
+/* What the fuzz targets share: to take an input apart, and to spoil and checksum bytes. One thread.
  *
  * Where a format is large, the input does not hold its bytes. It says what the real writer writes,
  * and how that is spoilt. So the corpus is small, and stays good when the format changes. */
@@ -24,7 +24,7 @@ char *fuzz_take_text(struct slice *in); /* up to a zero byte; the caller frees i
 /* Takes a count (1 byte), and makes as many changes: place (2 bytes), size (1), the new bytes. */
 void fuzz_spoil(struct slice *in, uint8_t *data, size_t size);
 /* The last 4 bytes become the CRC of those before them. */
-void fuzz_seal(uint8_t *data, size_t size);
+void fuzz_checksum(uint8_t *data, size_t size);
 /* On the heap with no byte to spare, so that ASan sees a read behind it. The caller frees it. */
 uint8_t *fuzz_copy(struct slice bytes);
 /* A descriptor of a file with these bytes, until the next call. */

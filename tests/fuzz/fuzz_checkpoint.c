@@ -42,8 +42,8 @@ static void write_file(struct slice *in, struct bytes *file, struct bytes *strea
 static void repair_crcs(struct bytes *file)
 {
     size_t at = CHECKPOINT_HEADER_SIZE, end = file->size - CHECKPOINT_TRAILER_SIZE;
-    fuzz_seal(file->data, CHECKPOINT_HEADER_SIZE);
-    fuzz_seal(file->data + end, CHECKPOINT_TRAILER_SIZE);
+    fuzz_checksum(file->data, CHECKPOINT_HEADER_SIZE);
+    fuzz_checksum(file->data + end, CHECKPOINT_TRAILER_SIZE);
     while (at + CHECKPOINT_BLOCK_HEADER_SIZE <= end) {
         uint8_t *block = file->data + at, *packed = block + CHECKPOINT_BLOCK_HEADER_SIZE;
         at += CHECKPOINT_BLOCK_HEADER_SIZE + (size_t)load_u32(block + 4);

@@ -21,7 +21,7 @@ void fuzz_target(struct slice in)
     struct chunk_header h = {.id = {2, 0, 1}, .layout = 1, .length = BLOCK_SIZE};
     memset(page, 0, sizeof page);
     header_pack(&h, page);
-    header_seal(&h.id, page, NULL, 0, HEADER_CRC_COUNT - 1);
+    header_checksum(&h.id, page, NULL, 0, HEADER_CRC_COUNT - 1);
     fuzz_spoil(&in, page, SECTOR_CRC_AT);
     repair_crc(page);
     fuzz_spoil(&in, page, sizeof page);

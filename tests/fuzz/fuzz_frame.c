@@ -9,7 +9,7 @@ void fuzz_target(struct slice in)
     struct frame_header header;
     struct slice given = fuzz_take_bytes(&in, sizeof bytes);
     memcpy(bytes, given.data, given.size);
-    fuzz_seal(bytes, sizeof bytes);
+    fuzz_checksum(bytes, sizeof bytes);
     if (frame_unpack(bytes, &header) != 0)
         return;
     fuzz_note_accepted();

@@ -13,8 +13,8 @@ void fuzz_target(struct slice in)
     struct slice given = slice_of(bytes, in.size);
     struct member_file file;
     if (in.size >= CONFIG_AT && load_u32(bytes + CONFIG_AT - 4) <= in.size - CONFIG_AT)
-        fuzz_seal(bytes + CONFIG_AT, load_u32(bytes + CONFIG_AT - 4));
-    fuzz_seal(bytes, in.size);
+        fuzz_checksum(bytes + CONFIG_AT, load_u32(bytes + CONFIG_AT - 4));
+    fuzz_checksum(bytes, in.size);
     if (member_file_unpack(given, &cluster, NODE, &file) == 0) {
         fuzz_note_accepted();
         CHECK(slice_equal(given, slice_of(again, member_file_pack(&file, &cluster, NODE, again))));

@@ -21,8 +21,8 @@ void fuzz_target(struct slice in)
     fuzz_spoil(&in, image, sizeof image);
     bool is_forged = fuzz_take(&in, 1) % 2;
     for (uint8_t *slot = image; is_forged && slot < image + sizeof image; slot += LOG_BLOCK_SIZE) {
-        fuzz_seal(slot + LOG_STAMP_SIZE, VOTE_RECORD_SIZE);
-        fuzz_seal(slot + LOG_BLOCK_SIZE - LOG_STAMP_SIZE - VOTE_RECORD_SIZE, VOTE_RECORD_SIZE);
+        fuzz_checksum(slot + LOG_STAMP_SIZE, VOTE_RECORD_SIZE);
+        fuzz_checksum(slot + LOG_BLOCK_SIZE - LOG_STAMP_SIZE - VOTE_RECORD_SIZE, VOTE_RECORD_SIZE);
     }
     if (log_vote_unpack(image, &cluster, NODE, &record, &is_repaired, &why) != 0)
         return;

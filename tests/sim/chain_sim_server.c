@@ -341,7 +341,7 @@ static void message_resync(const struct sim_event *e, struct chain_event *event,
     static struct msg_resync_crcs crcs;
     static struct msg_resync_write write;
     static struct msg_resync_finish finish;
-    static struct msg_resync_seal seal;
+    static struct msg_resync_flush flush;
     switch (m->kind) {
     case CHAIN_WORK_RESYNC_INVENTORY:
         inventory = (struct msg_resync_inventory){.shard = ref,
@@ -388,9 +388,9 @@ static void message_resync(const struct sim_event *e, struct chain_event *event,
         event->u.finish = &finish;
         break;
     default:
-        seal = (struct msg_resync_seal){.shard = ref, .sender = e->peer + 1, .job = m->job};
-        event->kind = CHAIN_EVENT_RESYNC_SEAL;
-        event->u.seal = &seal;
+        flush = (struct msg_resync_flush){.shard = ref, .sender = e->peer + 1, .job = m->job};
+        event->kind = CHAIN_EVENT_RESYNC_FLUSH;
+        event->u.flush = &flush;
     }
 }
 

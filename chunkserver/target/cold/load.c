@@ -83,7 +83,7 @@ static int load_in_group(struct store *store, const struct cold *cold, struct pa
     group.good = good;
     if (form == GROUP_UNKNOWN && !last_block_is_good(store, cold, &group)) {
         memset(into->good, false, into->count); /* without the form, no block can be trusted */
-        blocks_seal(into);
+        blocks_checksum(into);
         return 0;
     }
     status = form == GROUP_PACKED ? load_packed(store, cold, group, into)

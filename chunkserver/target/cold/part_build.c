@@ -110,7 +110,7 @@ static int prepare_head(struct part_build *k, const struct part_blocks *b)
     CHECK(!k->import && b->count <= HEAD_BLOCKS_MAX);
     memcpy(k->table, b->data, (size_t)b->count * BLOCK_SIZE);
     memcpy(k->table_good, b->good, b->count);
-    blocks_seal(b);
+    blocks_checksum(b);
     if (!memchr(b->good, 0, b->count) && cold_digest(k->table, cold->length) != cold->digest)
         return -ERR_CORRUPT;
     struct store_copy copy = {.version = cold_version(cold),

@@ -4,8 +4,8 @@
  *   - Each member that the table of contents lists is exact and whole. Its blocks have matched
  *     their CRCs, its replicas agree (E41), it is at least as long as the leader knows it, and no
  *     member of its shard could still bring newer bytes (E22). Otherwise it is left out.
- *   - Both chunks are durable and sealed, the bundle first. So a restore that finds a sealed table
- *     of contents may use it.
+ *   - Both chunks are durable and finished, the bundle first. So a restore that finds a finished
+ *     table of contents may use it.
  * Nothing is written twice: after a change of the shard's epoch the task fails, and the leader
  * begins another bundle. */
 #include "chunkserver/target/copy/bundler.h"
@@ -86,7 +86,7 @@ static int finish(struct output *o)
     if (status == 0)
         status = draft_sync(&o->draft);
     if (status == 0)
-        status = draft_seal(&o->draft);
+        status = draft_finish(&o->draft);
     return status == START_OVER ? -ERR_STALE : status;
 }
 

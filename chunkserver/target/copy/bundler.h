@@ -11,8 +11,8 @@ bool bundler_is_valid(const struct rec_copy_task *ask);
  * co_status. `bucket` limits the rate. */
 int bundler_run(struct co *co, const struct rec_copy_task *ask, struct bucket *bucket,
                 struct bytes *ret_contents, uint64_t *ret_bytes);
-/* Writes, syncs and seals the table of contents of a bundle that is sealed. `contents`: records of
- * the kind member. Errors as of draft_write. */
+/* Writes, syncs and finishes the table of contents of a finished bundle. `contents`: records of the
+ * kind member. Errors as of draft_write. */
 int bundler_write_contents(struct co *co, uint64_t bundle, uint8_t layout, struct slice contents);
 
 #endif

@@ -34,7 +34,7 @@ static bool may_clone(const struct disk_target *dt, const struct copier_order *o
     return s && table_shard_is_whole(dt, s, order->layout);
 }
 
-/* The chunk is a draft until the seal (F7). */
+/* The chunk is a draft until it is finished (F7). */
 static int send_write(const struct cloner *c, uint32_t flags, struct slice piece)
 {
     struct disk_target *dt = c->co->dt;
@@ -103,7 +103,7 @@ int clone_chunk(struct co *co, const struct copier_order *order)
     int status = clone_pieces(&c, order);
     if (status == 0 && send_sync(&c) != 0)
         status = -ERR_UNAVAILABLE;
-    if (status == 0 && send_write(&c, CHUNK_WRITE_SYNC, slice_of(NULL, 0)) != 0) /* the seal */
+    if (status == 0 && send_write(&c, CHUNK_WRITE_SYNC, slice_of(NULL, 0)) != 0) /* finishes it */
         status = -ERR_UNAVAILABLE;
     return co_result(co, status);
 }

@@ -1,6 +1,6 @@
 /* Copies a chunk into a new one. The target reads the old chunk piece by piece, verifies it, and
- * writes it to the head of the new chain as a client would. Then it syncs the new chunk, and seals
- * it. copy_chunk, at the end of this file, has that order.
+ * writes it to the head of the new chain as a client would. Then it syncs the new chunk, and
+ * finishes it. copy_chunk, at the end of this file, has that order.
  *
  * The old chunk may be deleted as soon as the copy has succeeded. So success must mean:
  *   - The copy is exact. Each block is verified before it gets its new CRC, holes stay holes, and
@@ -10,7 +10,8 @@
  *   - No write of it is still on its way, to land on a client's data later (D12, F1). So only one
  *     request is under way at a time, and one without a reply ends the copy.
  *   - It has a lost block only if no server can supply that block (F6).
- * Until the seal, the new chunk is a *draft*: its version tells a restore not to use it (F7). */
+ * Until it is finished, the new chunk is a *draft*: its version tells a restore not to use it
+ * (F7). */
 #include "chunkserver/target/copy/copier.h"
 
 #include "chunkserver/target/cold/cold.h"
@@ -329,7 +330,7 @@ int copy_chunk(struct co *co, const struct copier_order *order, uint64_t *bytes)
     while (status == START_OVER)
         status = make_draft(&c);
     if (status == 0)
-        status = draft_seal(&c.to);
+        status = draft_finish(&c.to);
     CHECK(status <= 0);
     *bytes += c.to.bytes;
     return co_result(co, status);

@@ -129,10 +129,10 @@ int draft_sync(struct draft *d)
     return status == TRY_AGAIN ? START_OVER : status;
 }
 
-/* The seal is a synced write without bytes. It cannot be part of the sync, because a flush may
- * write the header before the blocks. */
-int draft_seal(struct draft *d)
+/* The final write is a synced write without bytes. It cannot be part of the sync, because a flush
+ * may write the header before the blocks. */
+int draft_finish(struct draft *d)
 {
-    CHECK(d->is_synced); /* F7: a restore trusts a sealed chunk */
+    CHECK(d->is_synced); /* F7: a restore trusts a finished chunk */
     return draft_write(d, (struct msg_chunk_write){.flags = CHUNK_WRITE_SYNC}, NULL);
 }

@@ -1,6 +1,6 @@
-/* A *draft* is a new chunk that a target writes, until its seal. Its version tells a restore not to
- * use it (F7). Only one request is under way at a time, and one without a reply ends the draft, so
- * that no write can land later. Call these from a coroutine (serve/co.h). */
+/* A *draft* is a new chunk that a target has not finished writing. Its version tells a restore not
+ * to use it (F7). Only one request is under way at a time, and one without a reply ends the draft,
+ * so that no write can land later. Call these from a coroutine (serve/co.h). */
 #ifndef CAIRN_CHUNKSERVER_TARGET_COPY_DRAFT_H
 #define CAIRN_CHUNKSERVER_TARGET_COPY_DRAFT_H
 
@@ -16,7 +16,7 @@ struct draft {
     uint8_t layout;
     bool is_cow;    /* a client gets the error, and must not blame the old chunk */
     bool unpacks;   /* its writes have CHUNK_WRITE_UNPACKS */
-    bool is_synced; /* a sync has covered all its changes, so it may be sealed */
+    bool is_synced; /* a sync has covered all its changes, so it may be finished */
     uint64_t epoch; /* of its shard, at its first acknowledged write; 0 = none yet */
     uint64_t bytes; /* written */
 };
@@ -40,6 +40,6 @@ int draft_write(struct draft *d, struct msg_chunk_write m, const struct net_slic
 int draft_change(struct draft *d, enum chunk_change_kind kind, uint32_t offset, uint32_t length);
 int draft_sync(struct draft *d);
 /* After draft_sync: gives the chunk an ordinary version. */
-int draft_seal(struct draft *d);
+int draft_finish(struct draft *d);
 
 #endif

@@ -139,7 +139,7 @@ static void carry_out(struct disk_target *dt, const struct chain_work *w)
     case CHAIN_WORK_RESYNC_INVENTORY:
     case CHAIN_WORK_RESYNC_CRCS:
     case CHAIN_WORK_RESYNC_FINISH:
-    case CHAIN_WORK_RESYNC_SEAL:
+    case CHAIN_WORK_RESYNC_FLUSH:
         peers_start(dt, w);
         break;
     case CHAIN_WORK_JOINED:

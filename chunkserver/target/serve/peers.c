@@ -400,10 +400,10 @@ void peers_start(struct disk_target *dt, const struct chain_work *item)
         call_send(dt, w, MSG_resync_crcs, NULL, 0);
         break;
     }
-    case CHAIN_WORK_RESYNC_SEAL: {
-        struct msg_resync_seal m = {.shard = shard_of(w), .sender = dt->target, .job = w->job};
-        encode_resync_seal(&dt->body, &m);
-        call_send(dt, w, MSG_resync_seal, NULL, 0);
+    case CHAIN_WORK_RESYNC_FLUSH: {
+        struct msg_resync_flush m = {.shard = shard_of(w), .sender = dt->target, .job = w->job};
+        encode_resync_flush(&dt->body, &m);
+        call_send(dt, w, MSG_resync_flush, NULL, 0);
         break;
     }
     case CHAIN_WORK_RESYNC_FINISH:

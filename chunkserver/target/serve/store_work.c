@@ -320,8 +320,8 @@ static int write_run(struct store_action *a, enum run_kind kind, uint32_t first,
     return status == 0 ? -ERR_BUSY : status;
 }
 
-/* Sets length and version of a resynced chunk. Flushes it now, so that the seal has little to
- * do. */
+/* Sets length and version of a resynced chunk. Flushes it now, so that the final flush has little
+ * to do. */
 static int finish_copy(struct store_action *a, uint32_t length)
 {
     const struct chain_work *w = &a->item;
@@ -345,8 +345,8 @@ static int finish_copy(struct store_action *a, uint32_t length)
     return status;
 }
 
-/* Stores a new chunk without holes in one write; the seal flushes it. Checks the CRCs first: the
- * store computes its own for a partial last block, and would hide damage there (D23). */
+/* Stores a new chunk without holes in one write; the final flush makes it durable. Checks the CRCs
+ * first: the store computes its own for a partial last block, and would hide damage there (D23). */
 static int write_whole(struct store_action *a)
 {
     const struct chain_work *w = &a->item;

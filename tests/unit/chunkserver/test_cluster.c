@@ -422,7 +422,7 @@ static void garbage_is_refused(void)
     static const uint16_t codes[] = {MSG_chunk_write,   MSG_chunk_read,  MSG_chunk_change,
                                      MSG_chunk_suspect, MSG_chain_op,    MSG_resync_inventory,
                                      MSG_resync_write,  MSG_resync_crcs, MSG_resync_finish,
-                                     MSG_resync_seal,   MSG_repair_read, MSG_meta_mkdir};
+                                     MSG_resync_flush,  MSG_repair_read, MSG_meta_mkdir};
     struct bytes body = {0};
     struct answer a;
     cluster_start(1, 1);

@@ -170,8 +170,8 @@ static void empty_shard_is_not_slowed(void)
     crcs_known(peer, NULL, 0);
     CU_ASSERT_EQUAL_FATAL(work_count(CHAIN_WORK_RESYNC_FINISH), 1);
     done(work_at(CHAIN_WORK_RESYNC_FINISH, 0).id, 0);
-    CU_ASSERT_EQUAL_FATAL(work_count(CHAIN_WORK_RESYNC_SEAL), 1);
-    done(work_at(CHAIN_WORK_RESYNC_SEAL, 0).id, 0);
+    CU_ASSERT_EQUAL_FATAL(work_count(CHAIN_WORK_RESYNC_FLUSH), 1);
+    done(work_at(CHAIN_WORK_RESYNC_FLUSH, 0).id, 0);
     CU_ASSERT_EQUAL(work_at(CHAIN_WORK_REPORT, 0).report, REPORT_SYNCED);
 }
 
@@ -261,8 +261,9 @@ static void copies_rest_beside_clients(void)
     run_ms = 0;
 }
 
-/* The seal of one shard: its target flushes each file that was copied. Others wait, and rest. */
-static void copies_wait_for_a_seal(void)
+/* The final flush of one shard: its target flushes each file that was copied. Others wait, and
+ * rest. */
+static void copies_wait_for_a_flush(void)
 {
     struct chain_inventory mine = {chunk_a, {1, 4}, false, 0}, theirs = {chunk_a, {1, 2}, false, 0};
     struct chain_work lists[4];
@@ -281,12 +282,12 @@ static void copies_wait_for_a_seal(void)
     uint64_t copy = work_at(CHAIN_WORK_RESYNC_COPY, 0).id;
     listed(lists[0].id, NULL, 0);
     listed(lists[1].id, NULL, 0);
-    uint64_t seal = work_at(CHAIN_WORK_RESYNC_SEAL, 0).id;
-    CU_ASSERT_TRUE_FATAL(copy != 0 && seal != 0);
+    uint64_t flush = work_at(CHAIN_WORK_RESYNC_FLUSH, 0).id;
+    CU_ASSERT_TRUE_FATAL(copy != 0 && flush != 0);
     answer(copy);
     CU_ASSERT_EQUAL(work_count(CHAIN_WORK_RESYNC_COPY), 0);
     now_ms += 30;
-    answer(seal);
+    answer(flush);
     CU_ASSERT_EQUAL(work_count(CHAIN_WORK_RESYNC_COPY), 0);
     CU_ASSERT_EQUAL(chain_rests_until_ms(core), now_ms + 30);
     now_ms += 30;
@@ -404,7 +405,7 @@ static void busy_chunk_gets_its_lock(void)
     T(copies_rest_beside_clients) \
     T(window_follows_clients)     \
     T(busy_chunk_gets_its_lock)   \
-    T(copies_wait_for_a_seal)
+    T(copies_wait_for_a_flush)
 CU_TestInfo pace_tests[] = {
 #define T(name) {#name, name},
     TESTS(T)

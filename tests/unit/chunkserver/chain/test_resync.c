@@ -30,10 +30,10 @@ static struct chain_work begin_copy(void)
     return work_at(CHAIN_WORK_RESYNC_COPY, 0);
 }
 
-static void finish_and_seal(void)
+static void finish_and_flush(void)
 {
     done(work_at(CHAIN_WORK_RESYNC_FINISH, 0).id, 0);
-    done(work_at(CHAIN_WORK_RESYNC_SEAL, 0).id, 0);
+    done(work_at(CHAIN_WORK_RESYNC_FLUSH, 0).id, 0);
 }
 
 /* Equal versions are skipped; then the target flushes and is reported for this epoch. */
@@ -45,8 +45,8 @@ static void equal_chunks_are_skipped(void)
     listed(own.id, &entry, 1);
     listed(peer.id, &entry, 1);
     CU_ASSERT_EQUAL(work_count(CHAIN_WORK_STORE_LOAD), 0);
-    CU_ASSERT_EQUAL(work_count(CHAIN_WORK_RESYNC_SEAL), 1);
-    done(work_at(CHAIN_WORK_RESYNC_SEAL, 0).id, 0);
+    CU_ASSERT_EQUAL(work_count(CHAIN_WORK_RESYNC_FLUSH), 1);
+    done(work_at(CHAIN_WORK_RESYNC_FLUSH, 0).id, 0);
     struct chain_work report = work_at(CHAIN_WORK_REPORT, 0);
     CU_ASSERT_EQUAL(report.report, REPORT_SYNCED);
     CU_ASSERT_EQUAL(report.target, 3);
@@ -86,7 +86,7 @@ static void new_short_chunks_go_as_a_whole(void)
         CU_ASSERT(copy.version.epoch == 1 && copy.version.seq == 4 && copy.offset == 0);
         done(copy.id, refused[i]);
         CU_ASSERT_EQUAL(work_count(CHAIN_WORK_RESYNC_FINISH), 0);
-        CU_ASSERT_EQUAL(work_count(CHAIN_WORK_RESYNC_SEAL), refused[i] == 0);
+        CU_ASSERT_EQUAL(work_count(CHAIN_WORK_RESYNC_FLUSH), refused[i] == 0);
         CU_ASSERT_EQUAL(work_count(CHAIN_WORK_RESYNC_CRCS), refused[i] != 0);
     }
 }
@@ -101,7 +101,7 @@ static void written_blocks_are_copied(void)
     struct chain_work finish = work_at(CHAIN_WORK_RESYNC_FINISH, 0);
     CU_ASSERT_EQUAL(finish.version.seq, 4);
     CU_ASSERT_FALSE(finish.absent);
-    finish_and_seal();
+    finish_and_flush();
     CU_ASSERT_EQUAL(work_at(CHAIN_WORK_REPORT, 0).report, REPORT_SYNCED);
 }
 
@@ -158,7 +158,7 @@ static void blocks_that_nobody_has_go_as_lost(void)
     copy = work_at(CHAIN_WORK_RESYNC_COPY, 0);
     CU_ASSERT_TRUE(copy.lost);
     done(copy.id, 0);
-    finish_and_seal();
+    finish_and_flush();
     CU_ASSERT_EQUAL(work_at(CHAIN_WORK_REPORT, 0).report, REPORT_SYNCED);
 }
 
@@ -261,7 +261,7 @@ static void slow_finish_is_repeated(void)
     tick(150);
     done(work_at(CHAIN_WORK_STORE_WRITE, 0).id, 0);
     done(finish.id, 0);
-    CU_ASSERT_EQUAL(work_count(CHAIN_WORK_RESYNC_SEAL), 0);
+    CU_ASSERT_EQUAL(work_count(CHAIN_WORK_RESYNC_FLUSH), 0);
     done(work_at(CHAIN_WORK_RESYNC_COPY, 0).id, 0);
     tick(300);
     finish = work_at(CHAIN_WORK_RESYNC_FINISH, 0);
@@ -270,7 +270,7 @@ static void slow_finish_is_repeated(void)
     tick(150);
     CU_ASSERT_EQUAL(work_count(CHAIN_WORK_STORE_WRITE), 0);
     done(finish.id, 0);
-    CU_ASSERT_EQUAL(work_count(CHAIN_WORK_RESYNC_SEAL), 1);
+    CU_ASSERT_EQUAL(work_count(CHAIN_WORK_RESYNC_FLUSH), 1);
 }
 
 /* The target's version proves its blocks only until the first run arrives. */
@@ -296,7 +296,7 @@ static void source_is_checked_while_the_version_proves(void)
 static void complete_member_is_waited_for(void)
 {
     done(begin_copy().id, 0);
-    finish_and_seal();
+    finish_and_flush();
     client_write(10, 1, 1, 0);
     struct chain_work forward = work_at(CHAIN_WORK_FORWARD, 0);
     CU_ASSERT_EQUAL(forward.target, 3);

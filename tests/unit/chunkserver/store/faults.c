@@ -22,7 +22,7 @@ enum { PART_SIZE = 160, STEP_US = 2000, INODES_MAX = 4, PAGE = 4096 };
 /* Set while nobody calls: a flag is raised last. */
 static char held_part[PART_SIZE], bad_part[PART_SIZE];
 static uint64_t bad_from, bad_end;
-static atomic_bool holding, spoilt, killed, sealed;
+static atomic_bool holding, spoilt, killed, immutable;
 static _Atomic ino_t bad_inodes[INODES_MAX];
 static atomic_uint bad_inode_count, refusals_left;
 static atomic_bool full, fails_write_out, lacks_shm;
@@ -81,15 +81,15 @@ void disk_kill(const char *part)
     atomic_store(&killed, true);
 }
 
-void disk_seal(const char *part)
+void disk_make_immutable(const char *part)
 {
     (void)snprintf(bad_part, sizeof bad_part, "%s", part);
-    atomic_store(&sealed, true);
+    atomic_store(&immutable, true);
 }
 
 void disk_repair(void)
 {
-    atomic_store(&sealed, false);
+    atomic_store(&immutable, false);
     atomic_store(&spoilt, false);
     atomic_store(&killed, false);
     atomic_store(&full, false);
@@ -244,9 +244,9 @@ static bool is_lost(int dir, const char *name)
     return i < count;
 }
 
-static bool is_sealed(int dir)
+static bool is_immutable(int dir)
 {
-    if (!atomic_load(&sealed) || !is_under(dir, bad_part))
+    if (!atomic_load(&immutable) || !is_under(dir, bad_part))
         return false;
     errno = EIO;
     return true;
@@ -258,7 +258,7 @@ int openat(int dir, const char *name, int flags, ...)
     va_start(more, flags);
     mode_t mode = flags & (O_CREAT | O_TMPFILE) ? va_arg(more, mode_t) : 0;
     va_end(more);
-    if (is_lost(dir, name) || (flags & O_CREAT && is_sealed(dir)))
+    if (is_lost(dir, name) || (flags & O_CREAT && is_immutable(dir)))
         return -1;
     if (atomic_load(&lacks_shm) && strstr(name, "/dev/shm") == name)
         name = "";
@@ -267,21 +267,21 @@ int openat(int dir, const char *name, int flags, ...)
 
 int renameat(int from, const char *name, int to, const char *new_name)
 {
-    if (is_lost(from, name) || is_lost(to, new_name) || is_sealed(from) || is_sealed(to))
+    if (is_lost(from, name) || is_lost(to, new_name) || is_immutable(from) || is_immutable(to))
         return -1;
     return (int)syscall(SYS_renameat2, from, name, to, new_name, 0);
 }
 
 int linkat(int from, const char *name, int to, const char *new_name, int flags)
 {
-    if (is_lost(from, name) || is_sealed(to))
+    if (is_lost(from, name) || is_immutable(to))
         return -1;
     return (int)syscall(SYS_linkat, from, name, to, new_name, flags);
 }
 
 int unlinkat(int dir, const char *name, int flags)
 {
-    if (is_lost(dir, name) || is_sealed(dir))
+    if (is_lost(dir, name) || is_immutable(dir))
         return -1;
     return (int)syscall(SYS_unlinkat, dir, name, flags);
 }

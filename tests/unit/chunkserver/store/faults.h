@@ -28,7 +28,7 @@ bool disk_lose_inode(const char *path);
 /* Those files are well again after so many calls have failed. */
 void disk_find_inodes_after(unsigned refusals);
 /* A directory there takes no names and gives none away (EIO); its files are well. */
-void disk_seal(const char *part);
+void disk_make_immutable(const char *part);
 void disk_hide_shm(void); /* openat(2) finds no /dev/shm */
 void disk_fill(void);     /* file systems say that nothing is free */
 void disk_repair(void);   /* ends all five */

@@ -255,7 +255,7 @@ static void bad_trash(void)
     *strrchr(dir, '/') = '\0';
     CU_ASSERT_EQUAL_FATAL(stat(dir, &before), 0);
     damage(BAD + 1, 20, 1);
-    disk_seal("/trash/");
+    disk_make_immutable("/trash/");
     for (int round = 0; round < 3; round++) {
         CU_ASSERT_EQUAL(store_put_away(f.store, &id), -ERR_NO_SPACE);
         CU_ASSERT(stat(dir, &after) == 0 && after.st_ino == before.st_ino); /* nothing has moved */
@@ -278,7 +278,7 @@ static void bad_trash_and_inode(void)
 {
     struct chunk_id id = id_of(BAD);
     begin();
-    disk_seal("/trash/");
+    disk_make_immutable("/trash/");
     CU_ASSERT_EQUAL(store_delete(f.store, &id, true), 0);
     CU_ASSERT_EQUAL(flags_of(BAD), 0xff);
     expect_others();
@@ -294,7 +294,7 @@ static void bad_trash_and_passing_error(void)
     struct chunk_id id = id_of(BAD);
     char path[400];
     begin_while_open(path);
-    disk_seal("/trash/");
+    disk_make_immutable("/trash/");
     disk_find_inodes_after(2);
     CU_ASSERT_EQUAL(store_put_away(f.store, &id), -ERR_NO_SPACE);
     CU_ASSERT_EQUAL(store_failed(f.store, NULL), 0);
@@ -313,7 +313,7 @@ static void bad_trash_at_a_start(void)
     begin();
     CU_ASSERT_EQUAL(store_close(f.store), 0);
     leave_half_moved(CHUNKS / 2);
-    disk_seal("/trash/");
+    disk_make_immutable("/trash/");
     CU_ASSERT_EQUAL_FATAL(open_again(), 0);
     expect_others();
     file_of(1, right);
