@@ -8,7 +8,6 @@ noinst_LIBRARIES += %D%/libservices.a
     %D%/alert/sender.c %D%/alert/sender.h \
     %D%/alert/settings.c %D%/alert/settings.h \
     %D%/mirror/connection.c \
-    %D%/mirror/crew.c %D%/mirror/crew.h \
     %D%/mirror/files.c \
     %D%/mirror/home.c %D%/mirror/home.h \
     %D%/mirror/models.c \
@@ -26,6 +25,7 @@ noinst_LIBRARIES += %D%/libservices.a
     %D%/mirror/settings_places.c \
     %D%/mirror/settings_private.h \
     %D%/mirror/site.c %D%/mirror/site.h \
+    %D%/mirror/task_pool.c %D%/mirror/task_pool.h \
     %D%/mirror/trees.c \
     %D%/mirror/verify.c %D%/mirror/verify.h \
     %D%/mirror/work_dir.c \

@@ -177,7 +177,7 @@ static int network_start(struct disk_target *dt, struct err_text *why)
                                         .event = server_event,
                                         .table_version = server_table_version,
                                         .find = peers_find,
-                                        .knows = strangers_know,
+                                        .knows = session_check_knows,
                                         .arg = dt,
                                         .request_bytes_max = dt->config.request_bytes_max};
     struct err_text reason = {""};
@@ -237,7 +237,7 @@ static int release(struct disk_target *dt, bool abandon)
     parts_destroy(dt);
     repair_state_destroy(dt);
     driver_release(dt);
-    strangers_drop(dt);
+    session_check_drop(dt);
     permit_requests_release(dt);
     map_release(&dt->ceilings);
     allowlist_release(&dt->allowlist);

@@ -29,7 +29,7 @@ struct beat {
     struct disk_target *dt;
     int64_t sent_ms;
     uint64_t lacking_end, rot_found;
-    bool failed, has_strangers; /* the second: requests wait for the reply's allowlist */
+    bool failed, has_waiters; /* the second: requests wait for the reply's allowlist */
 };
 
 /* ---- the metaservers we obey (D4) ---- */
@@ -347,8 +347,8 @@ static void on_heartbeat(void *arg, struct rpc_reply *reply)
     else if (!dt->closing) {
         if (reply->status == 0 && decode_heartbeat_r(reply->body, &m) == 0)
             answered(dt, b, &m);
-        if (b->has_strangers)
-            strangers_look_again(dt);
+        if (b->has_waiters)
+            session_check_resume(dt);
     }
     free(b);
 }
@@ -441,7 +441,7 @@ static void beat_send(struct disk_target *dt, bool failed)
                        .lacking_end = dt->lacking.first + dt->lacking.count,
                        .rot_found = dt->rot.found,
                        .failed = failed,
-                       .has_strangers = dt->strangers != NULL};
+                       .has_waiters = dt->allowlist_waiters != NULL};
     h->beat_ms = loop_now_ms();
     h->lacks_space = false; /* if this one is lost, the writer's next try sets it again */
     h->refused_export = h->limited_export = 0;
@@ -501,7 +501,7 @@ void heartbeat_tick(struct disk_target *dt)
     struct heartbeat *h = &dt->heartbeat;
     if (h->has_lease && clock_now_ms() >= h->lease.expires_ms) {
         h->has_lease = false;
-        strangers_look_again(dt);
+        session_check_resume(dt);
         log_warn("lease.lost",
                  "name=%s: no metadata leader is responding; reads and writes are refused until a "
                  "leader is available",

@@ -53,7 +53,7 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/serve/state.h \
     %D%/serve/store_actions.c \
     %D%/serve/store_work.c \
-    %D%/serve/strangers.c \
+    %D%/serve/session_check.c \
     %D%/serve/table.c \
     %D%/serve/upcalls.h \
     %D%/serve/permit_requests.c \

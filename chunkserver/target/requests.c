@@ -1,6 +1,6 @@
 /* The way of each request into a target: finds its row in requests.tbl, admits the sender, and
  * calls its handler. A request that needs a registered target passes two gates first: a client's
- * session must be on the allowlist (serve/strangers.c), and a change needs a write permit
+ * session must be on the allowlist (serve/session_check.c), and a change needs a write permit
  * (serve/permit_requests.c). A request that has waited at a gate passes both again. */
 #include "chunkserver/target/cold/cold.h"
 #include "chunkserver/target/private.h"
@@ -132,7 +132,7 @@ static bool admit(struct disk_target *dt, const struct request_row *row, struct 
         rpc_reply_error(q, -ERR_NO_LEASE, "not registered", NULL);
         return false;
     }
-    return strangers_admit(dt, q) && permit_requests_admit(dt, q);
+    return session_check_admit(dt, q) && permit_requests_admit(dt, q);
 }
 
 static bool has_key(const struct disk_target *dt, const struct request_row *row,

@@ -162,7 +162,7 @@ struct client_write_behind {
     bool is_asked;          /* a request for numbers is in flight */
     bool is_recalled;       /* another client waits, so write-behind pauses */
     uint64_t said, gone_ms; /* `from` as keep-alives report it; when they may report the new one */
-    uint64_t calm_ms;       /* no new inode becomes private until then */
+    uint64_t backoff_ms;    /* no new inode becomes private until then */
     bool is_unleased;       /* the leader has not leased all new inodes */
     bool has_room;          /* the leader last reported enough free space */
     uint8_t synced_closes;  /* so many of the next files are likely to replace others (D43) */
@@ -350,7 +350,7 @@ struct client_file {
     struct lock_deleg *lock_deleg; /* NULL = the leader judges the file's locks */
     unsigned lock_rpcs;            /* questions and waiters at the leader */
     unsigned lock_changes;         /* sent to the leader since the last take */
-    uint64_t lock_calm_ms;         /* no take before this time */
+    uint64_t lock_backoff_ms;      /* no take before this time */
 
     /* The data path writes these. file/file.c reads them for getattr. */
     bool dirty;                   /* data unflushed, or size, mtime or chunks uncommitted */

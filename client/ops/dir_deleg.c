@@ -273,7 +273,7 @@ bool dir_deleg_first(struct client *c, const struct client_caller *who, const st
     }
     bool has_dir_deleg = all->asked_from == c->behind.from;
     if (t || !(is_streak || has_dir_deleg) || all->running.count >= RUNNING_MAX ||
-        loop_now_ms() < c->behind.calm_ms)
+        loop_now_ms() < c->behind.backoff_ms)
         return false;
     uint32_t misses = count_miss(all, dir);
     if (misses > MISSES_MAX || (misses & (misses - 1)) != 0)

@@ -16,9 +16,9 @@
 #include "common/base/banned.h"
 
 enum {
-    TAKE_AFTER = 8,  /* changes at the leader. Fewer do not pay for a take and a return */
-    CALM_MS = 3000,  /* no take after a refusal or a return: others use the file */
-    AGAIN_MS = 1000, /* between the tries of a return to a leader without room */
+    TAKE_AFTER = 8,    /* changes at the leader. Fewer do not pay for a take and a return */
+    BACKOFF_MS = 3000, /* no take after a refusal or a return: others use the file */
+    AGAIN_MS = 1000,   /* between the tries of a return to a leader without room */
 };
 
 struct lock_deleg {
@@ -156,7 +156,7 @@ void lock_deleg_forget(struct client_file *f)
     if (!d)
         return;
     f->lock_deleg = NULL;
-    f->lock_calm_ms = loop_now_ms() + CALM_MS;
+    f->lock_backoff_ms = loop_now_ms() + BACKOFF_MS;
     if (d->moving)
         d->moving->arg = NULL;
     while (!list_empty(&d->pending))
@@ -258,7 +258,7 @@ static void go_on(void *arg)
 
 void lock_deleg_return(struct client_file *f)
 {
-    f->lock_calm_ms = loop_now_ms() + CALM_MS;
+    f->lock_backoff_ms = loop_now_ms() + BACKOFF_MS;
     if (!f->lock_deleg)
         return;
     f->lock_deleg->is_wanted = true;
@@ -271,7 +271,7 @@ static bool should_take(const struct client_file *f)
 {
     const struct client *c = f->c;
     return !f->lock_deleg && f->lock_rpcs == 0 && f->lock_changes >= TAKE_AFTER &&
-           loop_now_ms() >= f->lock_calm_ms && !list_empty(&f->handles) &&
+           loop_now_ms() >= f->lock_backoff_ms && !list_empty(&f->handles) &&
            c->session.state == SESSION_UP && delegs_is_alone(c, f->inode);
 }
 

@@ -17,7 +17,7 @@
 #include "common/base/banned.h"
 
 enum {
-    CALM_MS = 1000, /* after two recalls within this time, nothing becomes private for as long */
+    BACKOFF_MS = 1000, /* after two recalls within this time, nothing becomes private for as long */
     VICTIM_BYTES = 1 << 30,
 };
 
@@ -71,8 +71,8 @@ static uint64_t take_number(struct client *c, uint64_t parent)
  * which numbers avoid that disk. */
 uint64_t write_behind_number(struct client *c, uint64_t parent)
 {
-    bool must_be_calm = write_behind_is_awaited(c) || loop_now_ms() < c->behind.calm_ms;
-    bool may_choose = c->behind.has_room && !must_be_calm;
+    bool must_back_off = write_behind_is_awaited(c) || loop_now_ms() < c->behind.backoff_ms;
+    bool may_choose = c->behind.has_room && !must_back_off;
     return may_choose && provide_number(c) ? take_number(c, parent) : 0;
 }
 
@@ -81,7 +81,7 @@ bool write_behind_prepare_dir_deleg(struct client *c)
 {
     struct client_write_behind *behind = &c->behind;
     if (!queue_may_add(c) || write_behind_say_from(c) != behind->from ||
-        loop_now_ms() < behind->calm_ms || !provide_number(c))
+        loop_now_ms() < behind->backoff_ms || !provide_number(c))
         return false;
     behind->next += behind->next == behind->from;
     return true;
@@ -444,11 +444,11 @@ static void on_told(void *arg, int status)
     uint64_t now_ms = loop_now_ms();
     if (status != 0 || c->closing || !behind->is_recalled)
         return;
-    bool is_again = behind->gone_ms != 0 && now_ms < behind->gone_ms + CALM_MS;
+    bool is_again = behind->gone_ms != 0 && now_ms < behind->gone_ms + BACKOFF_MS;
     uint64_t gone_ms =
         now_ms + (behind->is_unleased ? attr_cache_recall_all(&c->cache, client_lease_ms()) : 0);
     behind->gone_ms = gone_ms > behind->gone_ms ? gone_ms : behind->gone_ms;
-    behind->calm_ms = is_again ? behind->gone_ms + CALM_MS : 0;
+    behind->backoff_ms = is_again ? behind->gone_ms + BACKOFF_MS : 0;
     behind->from = behind->next;
     behind->is_recalled = behind->is_unleased = false;
 }

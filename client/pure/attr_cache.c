@@ -107,7 +107,7 @@ static uint64_t wait_until(struct attr_cache *cache, uint64_t end_ms, uint64_t n
 {
     if (end_ms <= now_ms)
         return 0;
-    cache->calm_ms = end_ms + ATTR_PAUSE_MS;
+    cache->backoff_ms = end_ms + ATTR_PAUSE_MS;
     return end_ms - now_ms;
 }
 
@@ -136,7 +136,7 @@ uint64_t attr_cache_recall(struct attr_cache *cache, uint64_t inode, uint64_t no
         return wait_until(cache, cache->dropped_ms, now_ms);
     e->lease = 0;
     attr_entry_forget_listing(e);
-    e->calm_ms = now_ms + ATTR_CALM_MS;
+    e->backoff_ms = now_ms + ATTR_BACKOFF_MS;
     return wait_until(cache, e->shown_ms, now_ms);
 }
 
@@ -152,10 +152,10 @@ bool attr_cache_show(struct attr_cache *cache, uint64_t parent, uint64_t inode, 
     struct attr_entry *e = attr_entry_use(cache, inode, now_ms);
     bool is_leased = (parent == 0 || dir) && (inode == 0 || (e && is_known(e)));
     /* A client that changes the directory will soon change this inode. */
-    if (dir && e && e->calm_ms < dir->calm_ms)
-        e->calm_ms = dir->calm_ms;
-    if (!is_leased || now_ms < cache->calm_ms || (dir && now_ms < dir->calm_ms) ||
-        (e && now_ms < e->calm_ms))
+    if (dir && e && e->backoff_ms < dir->backoff_ms)
+        e->backoff_ms = dir->backoff_ms;
+    if (!is_leased || now_ms < cache->backoff_ms || (dir && now_ms < dir->backoff_ms) ||
+        (e && now_ms < e->backoff_ms))
         return false;
     cache->shown_ms = now_ms + ATTR_SHOWN_MS + ATTR_LATE_MS;
     if (dir)

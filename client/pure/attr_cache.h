@@ -24,7 +24,7 @@ enum {
     ATTR_SHOWN_MS = 200,        /* the kernel may cache a reply for this long */
     ATTR_LATE_MS = 200,         /* the kernel may start that time this much later */
     ATTR_PAUSE_MS = 3000,       /* nothing is shown for this long after a recall that had to wait */
-    ATTR_CALM_MS = 10000,       /* a recalled inode is not shown for this long */
+    ATTR_BACKOFF_MS = 10000,    /* a recalled inode is not shown for this long */
 };
 
 struct attr_cache {
@@ -34,7 +34,7 @@ struct attr_cache {
     uint64_t leases;   /* the number of the newest lease */
     uint64_t ended;    /* all leases up to this number have ended */
     uint64_t shown_ms, dropped_ms; /* the latest shown_ms of all entries; of removed entries */
-    uint64_t calm_ms;              /* nothing is shown before this time */
+    uint64_t backoff_ms;           /* nothing is shown before this time */
     struct map attrs, names;
     struct list attrs_used, names_used; /* most recently used first */
 };

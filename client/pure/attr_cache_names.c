@@ -392,7 +392,7 @@ uint32_t attr_cache_guess(struct attr_cache *cache, uint64_t parent, uint64_t no
                           uint64_t *ret_cookie)
 {
     struct attr_entry *dir = attr_entry_use(cache, parent, now_ms);
-    if (!dir || is_whole(cache, dir) || now_ms < dir->calm_ms || dir->cookie == LISTED ||
+    if (!dir || is_whole(cache, dir) || now_ms < dir->backoff_ms || dir->cookie == LISTED ||
         dir->found < ((uint64_t)2 << dir->guesses) - 1)
         return 0;
     uint32_t doublings = dir->guesses < GUESS_DOUBLINGS ? dir->guesses : GUESS_DOUBLINGS;
@@ -404,7 +404,7 @@ uint32_t attr_cache_guess(struct attr_cache *cache, uint64_t parent, uint64_t no
 bool attr_cache_guess_first(struct attr_cache *cache, uint64_t parent, uint64_t now_ms)
 {
     struct attr_entry *dir = attr_entry_use(cache, parent, now_ms);
-    if (!dir || dir->listing || dir->guesses > 0 || now_ms < dir->calm_ms)
+    if (!dir || dir->listing || dir->guesses > 0 || now_ms < dir->backoff_ms)
         return false;
     dir->guesses++;
     return true;

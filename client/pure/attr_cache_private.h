@@ -18,7 +18,7 @@ struct attr_entry {
     uint64_t whole;         /* the lease under which all entries are known; 0 = none */
     uint32_t present;       /* the cached entries under this lease that are not negative */
     uint64_t shown_ms;      /* the kernel may cache the inode until then */
-    uint64_t calm_ms;       /* the inode is not shown before this time */
+    uint64_t backoff_ms;    /* the inode is not shown before this time */
     /* Under this lease: the lookups that the leader has served, and the prefetches. */
     uint32_t found, guesses;
     uint64_t cookie; /* where the next prefetch starts; LISTED = the listing is complete */

@@ -96,7 +96,7 @@ static void count_loads(const struct planning *p, const struct balance *b, uint3
     const struct shard_table *table = p->view->table;
     TABLE_EACH_OF(b->disk_class, layout) {
         for (unsigned i = 0; table->shards[layout] && i < table->target_count; i++)
-            loads[i] += census_calm_slots(p->view->census, layout, i);
+            loads[i] += census_stable_slots(p->view->census, layout, i);
         CENSUS_EACH_BUSY(shard, p->view->census, layout)
             for (unsigned i = 0; i < layout_copies(layout); i++)
                 loads[standing_of(p, holder(&table->shards[layout][shard], i)) - p->standings]++;

@@ -1,9 +1,9 @@
 /* The census of the shard table (census.h).
  *
- * Invariant: the counts are the sums over the calm shards of what `places` records. So a shard that
- * has changed is first taken out by that record, and then put in as it is now. Whether a shard is
- * calm depends only on the shard and on the states of the targets, and a change of either is seen.
- */
+ * Invariant: the counts are the sums over the stable shards of what `places` records. So a shard
+ * that has changed is first taken out by that record, and then put in as it is now. Whether a shard
+ * is stable depends only on the shard and on the states of the targets, and a change of either is
+ * seen. */
 #include "metaserver/cluster/census.h"
 
 #include <stdlib.h>
@@ -14,10 +14,10 @@
 #include "common/base/banned.h"
 
 struct table_census {
-    uint8_t *is_calm;     /* by shard; NULL = the table is not formed */
-    uint16_t *places;     /* [shard * copies + slot], of calm shards */
-    uint32_t *calm_slots; /* by place */
-    uint32_t calm_shards;
+    uint8_t *is_stable;     /* by shard; NULL = the table is not formed */
+    uint16_t *places;       /* [shard * copies + slot], of stable shards */
+    uint32_t *stable_slots; /* by place */
+    uint32_t stable_shards;
 };
 
 struct census {
@@ -33,10 +33,10 @@ struct census {
 
 static void forget(struct table_census *t)
 {
-    free(t->is_calm);
+    free(t->is_stable);
     free(t->places);
-    free(t->calm_slots);
-    *t = (struct table_census){.calm_shards = 0};
+    free(t->stable_slots);
+    *t = (struct table_census){.stable_shards = 0};
 }
 
 struct census *census_create(void)
@@ -91,20 +91,20 @@ static void recount(struct table_census *t, const struct shard_table *table, uns
 {
     unsigned copies = layout_copies(layout);
     uint16_t *places = &t->places[(size_t)shard * copies];
-    t->calm_shards -= t->is_calm[shard];
-    for (unsigned i = 0; t->is_calm[shard] && i < copies; i++)
-        t->calm_slots[places[i]]--;
-    t->is_calm[shard] = find_places(table, &table->shards[layout][shard], copies, places);
-    t->calm_shards += t->is_calm[shard];
-    for (unsigned i = 0; t->is_calm[shard] && i < copies; i++)
-        t->calm_slots[places[i]]++;
+    t->stable_shards -= t->is_stable[shard];
+    for (unsigned i = 0; t->is_stable[shard] && i < copies; i++)
+        t->stable_slots[places[i]]--;
+    t->is_stable[shard] = find_places(table, &table->shards[layout][shard], copies, places);
+    t->stable_shards += t->is_stable[shard];
+    for (unsigned i = 0; t->is_stable[shard] && i < copies; i++)
+        t->stable_slots[places[i]]++;
 }
 
 static void count_all(struct table_census *t, const struct shard_table *table, unsigned layout)
 {
-    t->is_calm = xcalloc(table->shard_count + 1, sizeof *t->is_calm);
+    t->is_stable = xcalloc(table->shard_count + 1, sizeof *t->is_stable);
     t->places = xcalloc((size_t)table->shard_count * layout_copies(layout) + 1, sizeof *t->places);
-    t->calm_slots = xcalloc(table->target_count + 1, sizeof *t->calm_slots);
+    t->stable_slots = xcalloc(table->target_count + 1, sizeof *t->stable_slots);
     for (uint32_t n = 0; n < table->shard_count; n++)
         recount(t, table, layout, n);
 }
@@ -116,9 +116,9 @@ void census_update(struct census *c, const struct shard_table *table)
                    table->shard_count == c->shard_count;
     TABLE_EACH(layout) {
         struct table_census *t = &c->tables[layout];
-        if (t->is_calm && (!follows || !table->shards[layout]))
+        if (t->is_stable && (!follows || !table->shards[layout]))
             forget(t);
-        if (t->is_calm)
+        if (t->is_stable)
             SHARD_EACH_CHANGED(n, table, layout, c->version)
                 recount(t, table, layout, n);
         else if (table->shards[layout])
@@ -128,34 +128,34 @@ void census_update(struct census *c, const struct shard_table *table)
     c->shard_count = table->shard_count;
 }
 
-uint32_t census_calm_shards(const struct census *c, unsigned layout)
+uint32_t census_stable_shards(const struct census *c, unsigned layout)
 {
-    return c->tables[layout].calm_shards;
+    return c->tables[layout].stable_shards;
 }
 
-uint32_t census_calm_slots(const struct census *c, unsigned layout, unsigned place)
+uint32_t census_stable_slots(const struct census *c, unsigned layout, unsigned place)
 {
     CHECK(place < c->target_count);
-    return c->tables[layout].is_calm ? c->tables[layout].calm_slots[place] : 0;
+    return c->tables[layout].is_stable ? c->tables[layout].stable_slots[place] : 0;
 }
 
 uint32_t census_next_busy(const struct census *c, unsigned layout, uint32_t from)
 {
-    const uint8_t *is_calm = c->tables[layout].is_calm;
-    const uint8_t *found = is_calm ? memchr(is_calm + from, 0, c->shard_count - from) : NULL;
-    return found ? (uint32_t)(found - is_calm) : UINT32_MAX;
+    const uint8_t *is_stable = c->tables[layout].is_stable;
+    const uint8_t *found = is_stable ? memchr(is_stable + from, 0, c->shard_count - from) : NULL;
+    return found ? (uint32_t)(found - is_stable) : UINT32_MAX;
 }
 
 bool census_is_busy(const struct census *c, unsigned layout, uint32_t shard)
 {
-    return !c->tables[layout].is_calm[shard];
+    return !c->tables[layout].is_stable[shard];
 }
 
 bool census_has_any(const struct census *c, unsigned layout, uint32_t shard, const bool *is_wanted)
 {
     const struct table_census *t = &c->tables[layout];
     unsigned copies = layout_copies(layout);
-    for (unsigned i = 0; t->is_calm[shard] && i < copies; i++)
+    for (unsigned i = 0; t->is_stable[shard] && i < copies; i++)
         if (is_wanted[t->places[(size_t)shard * copies + i]])
             return true;
     return false;

@@ -60,7 +60,7 @@ static struct place *place_known(const struct drain *d, uint32_t target)
 static void count_slots_of(const struct drain *d, unsigned layout, struct drain_load *load)
 {
     for (unsigned i = 0; i < d->table->target_count; i++) {
-        uint32_t slots = census_calm_slots(d->view->census, layout, i);
+        uint32_t slots = census_stable_slots(d->view->census, layout, i);
         d->places[i].slots += slots;
         load->slots += d->places[i].leaves ? slots : 0;
     }

@@ -213,8 +213,8 @@ static void judge_all(const struct planning *p)
     assign_drains(p);
     TABLE_EACH(layout) {
         for (unsigned i = 0; table->shards[layout] && i < table->target_count; i++) {
-            p->standings[i].slots += census_calm_slots(p->view->census, layout, i);
-            p->standings[i].in_sync += census_calm_slots(p->view->census, layout, i);
+            p->standings[i].slots += census_stable_slots(p->view->census, layout, i);
+            p->standings[i].in_sync += census_stable_slots(p->view->census, layout, i);
         }
         CENSUS_EACH_BUSY(shard, p->view->census, layout)
             count_transfers(p, layout, shard, syncing);

@@ -435,7 +435,7 @@ static bool needs_a_look(const struct planning *p, const struct standing_of *s)
     return loses_slots || plan_is_stuck(p, s->target);
 }
 
-/* A calm shard has a slot to give away only if its target is drained. */
+/* A stable shard has a slot to give away only if its target is drained. */
 static void find_all_lost(const struct planning *p, struct lost_slots *lost)
 {
     const struct shard_table *table = p->view->table;

@@ -118,7 +118,7 @@ static uint64_t fit_in_slots(const struct takers *all, unsigned copies)
     uint32_t *slots = xcalloc(all->count + 1, sizeof *slots);
     uint64_t bytes = 2 * SUM_MAX;
     for (unsigned i = 0; i < all->table->target_count; i++)
-        slots[all->by_id[all->table->targets[i].id]] += census_calm_slots(all->census, layout, i);
+        slots[all->by_id[all->table->targets[i].id]] += census_stable_slots(all->census, layout, i);
     CENSUS_EACH_BUSY(n, all->census, layout)
         for (const struct slot *slot = shards[n].slot; slot < shards[n].slot + copies; slot++)
             slots[slot->target < all->id_end ? all->by_id[slot->target] : 0]++;

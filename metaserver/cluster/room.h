@@ -27,7 +27,7 @@ struct room {
 
 /* Counts the targets of the layout's class for which the view has figures, also if they are down.
  * What a drained one still has must fit, too. Its time grows with the targets, and not with the
- * calm shards. */
+ * stable shards. */
 struct room room_of(const struct cluster_view *view, unsigned layout, struct room_trash trash);
 
 #endif

@@ -56,9 +56,9 @@ struct cluster_summary cluster_summarize(struct census *census, const struct sha
     TABLE_EACH(layout) {
         if (layout_set_has(unused, layout))
             continue;
-        uint32_t calm = census_calm_shards(census, layout);
-        summary.shards += calm;
-        summary.full += calm;
+        uint32_t stable = census_stable_shards(census, layout);
+        summary.shards += stable;
+        summary.full += stable;
         CENSUS_EACH_BUSY(i, census, layout)
             count_shard(table, layout, &table->shards[layout][i], &summary);
     }
@@ -101,8 +101,8 @@ struct slot_counts *cluster_count_slots(struct census *census, const struct shar
     census_update(census, table);
     TABLE_EACH(layout) {
         for (unsigned i = 0; table->shards[layout] && i < table->target_count; i++) {
-            counts[i].slots += census_calm_slots(census, layout, i);
-            counts[i].in_sync += census_calm_slots(census, layout, i);
+            counts[i].slots += census_stable_slots(census, layout, i);
+            counts[i].in_sync += census_stable_slots(census, layout, i);
         }
         CENSUS_EACH_BUSY(i, census, layout)
             if (table->shards[layout] && table->shards[layout][i].epoch != 0)

@@ -138,7 +138,7 @@ void raft_driver_compact(struct raft_driver *d, struct checkpoint_id newest, uin
 /* Hands leadership to the most advanced follower, if any: before a clean stop. */
 void raft_driver_transfer(struct raft_driver *d);
 /* Hands leadership to node `id`. Success shows later, as a change of role. -ERR_NOT_LEADER;
- * -ERR_INVALID for a stranger or this node; -ERR_BUSY while a transfer is under way. */
+ * -ERR_INVALID for a non-member or this node; -ERR_BUSY while a transfer is under way. */
 int raft_driver_transfer_to(struct raft_driver *d, uint32_t id);
 /* Sends a one-way frame to every other metaserver that is connected. */
 void raft_driver_broadcast(struct raft_driver *d, struct wire_message message);

@@ -15,7 +15,7 @@ enum {
     SNAPSHOT_PIECE_SIZE = 1 << 20,
     SNAPSHOT_PIECE_MS = 5000, /* for one piece, without progress */
     SERVED_MAX = 3,           /* checkpoints that others fetch at a time */
-    STRANGERS_MAX = 8,
+    NON_MEMBERS_MAX = 8,
 };
 
 /* One write that raft asked for. */
@@ -50,13 +50,13 @@ struct waiting_read {
     void *arg;
 };
 
-/* A member, or a *stranger*: a node that sent a message, and is not in our configuration. */
+/* A member, or a non-member that has sent a message. */
 struct meta_peer {
     uint32_t id;
     char *address;
     struct rpc_peer *rpc; /* NULL for ourselves */
     bool is_member;
-    uint64_t heard; /* stranger_count at its last message; the lowest is evicted */
+    uint64_t heard; /* non_member_count at its last message; the lowest is evicted */
 };
 
 struct snapshot_fetch_state;
@@ -74,9 +74,9 @@ enum { FLUSHES_KEPT = 9, SLOW_FOR_MS = 10000 };
 struct raft_driver {
     struct raft_driver_options options;
     struct raft *raft;
-    struct meta_peer peers[RAFT_MEMBERS_MAX + STRANGERS_MAX];
+    struct meta_peer peers[RAFT_MEMBERS_MAX + NON_MEMBERS_MAX];
     unsigned peer_count;
-    uint64_t stranger_count; /* messages of strangers so far */
+    uint64_t non_member_count; /* messages of non-members so far */
     struct loop_timer timer;
     struct loop_defer defer;
     struct work_pool *writer; /* one thread: the log */
@@ -165,7 +165,7 @@ void raft_driver_release_entries(struct raft_entry *entries, unsigned count);
 
 /* raft_serve.c: closes idle checkpoints; with `all`, every one that no worker is reading. */
 void raft_serve_close(struct raft_driver *d, bool all);
-/* raft_peers.c: connections to members and strangers */
+/* raft_peers.c: connections to members and non-members */
 void raft_peers_follow(struct raft_driver *d); /* the configuration changed */
 /* A message came from `id`, which says that it is found at `address`. */
 void raft_peers_learn(struct raft_driver *d, uint32_t id, struct slice address);

@@ -1,4 +1,4 @@
-/* Connections to the other metaservers: they follow the configuration, and answer strangers.
+/* Connections to the other metaservers: they follow the configuration, and answer non-members.
  *
  * A node may hear from others before its configuration names them: a new one from its first leader,
  * a follower from a candidate that was added since. Each message says where its sender is found. */
@@ -84,15 +84,15 @@ void raft_peers_follow(struct raft_driver *d)
 static void make_room(struct raft_driver *d)
 {
     struct meta_peer *oldest = NULL;
-    unsigned strangers = 0;
+    unsigned non_members = 0;
     for (unsigned i = 0; i < d->peer_count; i++) {
         struct meta_peer *peer = &d->peers[i];
-        strangers += !peer->is_member;
+        non_members += !peer->is_member;
         if (!peer->is_member && peer->id != raft_fetch_from(d) &&
             (!oldest || peer->heard < oldest->heard))
             oldest = peer;
     }
-    if (oldest && strangers >= STRANGERS_MAX - 1)
+    if (oldest && non_members >= NON_MEMBERS_MAX - 1)
         close_peer(d, oldest);
 }
 
@@ -112,7 +112,7 @@ void raft_peers_learn(struct raft_driver *d, uint32_t id, struct slice address)
         make_room(d);
         peer = open_peer(d, id, address, false);
     }
-    peer->heard = ++d->stranger_count;
+    peer->heard = ++d->non_member_count;
 }
 
 void raft_peers_release(struct raft_driver *d)

@@ -3,7 +3,7 @@
  * No sockets, files, clocks, threads, logging or global state. The driver (metaserver) and the
  * simulator (tests/sim) are its only two callers. Sources: Ongaro's thesis (log replication 3.5,
  * commit rule 3.6.2, transfer 3.10, snapshots 5, linearizable reads 6.4, pre-vote 9.6) and the
- * lessons listed as R1..R28 in docs/internals/hazards.md.
+ * lessons listed as R1..R31 in docs/internals/hazards.md.
  *
  * THE LOOP OF A DRIVER
  *
@@ -279,7 +279,7 @@ struct raft_event {
          * -ERR_BUSY. */
         uint64_t read_id;
 
-        uint32_t peer; /* SNAPSHOT_SENT, SNAPSHOT_FAILED, TRANSFER; -ERR_INVALID for a stranger */
+        uint32_t peer; /* SNAPSHOT_SENT, SNAPSHOT_FAILED, TRANSFER; -ERR_INVALID for a non-member */
 
         /* SNAPSHOT_INSTALLED: must be the pair that `fetch` named, otherwise -ERR_INVALID.
          * LOG_COMPACT: index only (the rest is ignored); -ERR_INVALID when beyond apply_index. */

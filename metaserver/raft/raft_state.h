@@ -210,7 +210,7 @@ void raft_campaign(struct raft *r, bool transfer);
 void raft_election_count(struct raft *r); /* acts when the votes decide */
 
 /* --- quorum.c: members and majorities --- */
-struct raft_progress *raft_member(struct raft *r, uint32_t id); /* NULL for a stranger */
+struct raft_progress *raft_member(struct raft *r, uint32_t id); /* NULL for a non-member */
 const struct raft_progress *raft_member_const(const struct raft *r, uint32_t id);
 bool raft_is_voter(const struct raft *r, uint32_t id);
 bool raft_is_sole_voter(const struct raft *r);

@@ -48,10 +48,10 @@ static uint64_t shard_bytes(const struct metaserver *m, unsigned layout)
         }
     for (unsigned i = 0; i < t->target_count; i++) {
         const struct target_report *h = report_of(m, t->targets[i].id);
-        uint32_t calm = census_calm_slots(m->census, layout, i);
-        if (!h || (calm == 0 && !map_get(&has_busy_slot, h->target)))
+        uint32_t stable = census_stable_slots(m->census, layout, i);
+        if (!h || (stable == 0 && !map_get(&has_busy_slot, h->target)))
             continue;
-        slots += calm;
+        slots += stable;
         bytes += h->table_bytes[table_index(layout)];
     }
     map_release(&has_busy_slot);

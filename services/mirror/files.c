@@ -32,7 +32,7 @@ int inode_set_attributes(struct receiver *x, struct side *from, const struct ent
     int status = inodes_stat(x->to, local, &had);
     if (status != 0)
         return status;
-    return copy_inode_attributes(x->crew->copy, from, wanted, x->to, &had, file);
+    return copy_inode_attributes(x->pool->copy, from, wanted, x->to, &had, file);
 }
 
 /* ---- patching ---- */
@@ -59,7 +59,7 @@ static int patch_file(struct receiver *x, struct side_file *from, struct side_fi
                       const struct bytes *chunks)
 {
     const struct entry *wanted = &from->opened;
-    struct patch p = {.c = x->crew->copy,
+    struct patch p = {.c = x->pool->copy,
                       .from = from,
                       .to = to,
                       .size = wanted->size,
@@ -76,7 +76,7 @@ static int patch_file(struct receiver *x, struct side_file *from, struct side_fi
         return inodes_finish(to, p.size);
     /* If the copy is not at fault, keep what has arrived, so that the next run need not fetch it.
      */
-    if (from->is_unread || status == crew_stopped_by(x->crew))
+    if (from->is_unread || status == task_pool_stopped_by(x->pool))
         (void)inodes_finish(to, p.size);
     return status;
 }
@@ -112,7 +112,7 @@ static int check_readable(struct receiver *x, struct side_file *f, uint64_t size
         struct buf *data = NULL;
         status = inodes_hashes(f, at, &hashes, &next);
         if (status == 0 && has_unknown(&hashes))
-            status = patch_read(x->crew->copy, f, at, span_size, &data);
+            status = patch_read(x->pool->copy, f, at, span_size, &data);
         buf_unref(data);
     }
     f->is_unread |= status != 0;
@@ -276,7 +276,7 @@ static int read_small_file(struct receiver *x, const struct entry *wanted, struc
     int status = inodes_open(x->from, wanted->inode, &from);
     if (status != 0)
         return status;
-    status = patch_read(x->crew->copy, from, 0, (size_t)wanted->size, ret_data);
+    status = patch_read(x->pool->copy, from, 0, (size_t)wanted->size, ret_data);
     inodes_close(from);
     return status;
 }
@@ -298,7 +298,7 @@ static int put_small_file(struct receiver *x, uint64_t dir, const char *name,
     if (status == 0)
         status = inodes_put(x->to, dir, name, 0, wanted, data, &made);
     buf_unref(data);
-    x->crew->counts->bytes_done += wanted->size;
+    x->pool->counts->bytes_done += wanted->size;
     if (status != 0)
         return status;
     return pair_store(x, source_of(x, wanted->inode), made.inode, x->r->tree.pending);

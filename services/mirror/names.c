@@ -15,7 +15,7 @@
 enum { CLONE_FROM_BYTES = 4 << 20, MOVE_TRIES = 3 };
 
 struct placing {
-    struct crew_job job;
+    struct task_pool_job job;
     struct receiver *x;
     struct open_dir *in;
     struct entry wanted, had;
@@ -121,7 +121,7 @@ static bool finish(struct receiver *x, const struct open_dir *f)
 {
     uint64_t source = source_of(x, f->like.inode);
     CHECK(f->pending == 0); /* a later run skips all below a complete directory */
-    int status = crew_stopped_by(x->crew);
+    int status = task_pool_stopped_by(x->pool);
     if (status == 0)
         status = inode_set_attributes(x, x->from, &f->like, f->local, NULL);
     if (status == 0 && !f->has_failed && f->local != x->r->tree.dir)
@@ -154,7 +154,7 @@ static void merge(struct receiver *x, struct open_dir *f, const struct names *wa
 {
     static const struct entry nothing;
     CHECK(names_are_sorted(wanted) && names_are_sorted(had)); /* else wanted names are parked */
-    for (size_t w = wanted->count, h = had->count; w > 0 || h > 0;) { /* the crew has a stack */
+    for (size_t w = wanted->count, h = had->count; w > 0 || h > 0;) { /* the pool has a stack */
         const struct listed *want = w ? &wanted->items[w - 1] : NULL,
                             *have = h ? &had->items[h - 1] : NULL;
         int order = !want ? -1 : !have ? 1 : strcmp(want->name, have->name);
@@ -308,7 +308,7 @@ static int find_pair(struct receiver *x, struct placing *p, struct pairing *ret_
 
 static void count_skipped(struct receiver *x, const struct entry *local)
 {
-    struct copy_counts *n = x->crew->counts;
+    struct copy_counts *n = x->pool->counts;
     struct client_usage usage = {.bytes = local->size, .files = 1};
     if (x->r->tree.method == ROUND_CHANGES)
         return;
@@ -321,7 +321,7 @@ static void count_skipped(struct receiver *x, const struct entry *local)
 /* A changed inode that is complete as of an earlier snapshot is left to the round's last step. */
 static int place_inode(struct receiver *x, struct placing *p, uint64_t *retry)
 {
-    struct copy_counts *n = x->crew->counts;
+    struct copy_counts *n = x->pool->counts;
     struct pairing pair = {.as_of = 0};
     bool takes_changes = x->r->tree.method == ROUND_CHANGES;
     CHECK(export_of(p->wanted.inode) == x->r->prefix); /* it is in the pending snapshot */
@@ -387,11 +387,11 @@ static int place_name(struct receiver *x, struct placing *p, uint64_t *retry)
     return export_of(p->wanted.inode) == x->r->prefix ? place_alone(x, p, retry) : -ERR_INVALID;
 }
 
-static void place(struct crew *c, struct crew_job *take_job)
+static void place(struct task_pool *c, struct task_pool_job *take_job)
 {
     struct placing *p = CONTAINER_OF(take_job, struct placing, job);
     uint64_t retry = source_of(p->x, p->in->like.inode);
-    int status = crew_stopped_by(c) ? crew_stopped_by(c) : place_name(p->x, p, &retry);
+    int status = task_pool_stopped_by(c) ? task_pool_stopped_by(c) : place_name(p->x, p, &retry);
     if (status != 0 && S_ISDIR(p->wanted.mode) && !inode_is_snapped(p->wanted.inode))
         receiver_miss_export(p->x, status, p->in, p->name);
     if (!receiver_judge(p->x, status, retry, p->in, p->name))
@@ -411,5 +411,5 @@ void open_dir_place(struct receiver *x, struct open_dir *in, const char *name,
     memcpy(p->name, name, strlen(name) + 1);
     CHECK(in->pending > 0); /* it has not been recorded as complete */
     in->pending++;
-    crew_add(x->crew, &p->job);
+    task_pool_add(x->pool, &p->job);
 }

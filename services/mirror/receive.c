@@ -121,16 +121,16 @@ bool receiver_judge(struct receiver *x, int status, uint64_t retry, const struct
                     const char *name)
 {
     struct receipt *r = x->r;
-    if (status == 0 || crew_stopped_by(x->crew))
+    if (status == 0 || task_pool_stopped_by(x->pool))
         return status == 0;
     if (!concerns_one_name(status)) {
-        copy_stop(x->crew->copy, status);
-        describe(x, in, name, retry, status, &x->crew->why);
+        copy_stop(x->pool->copy, status);
+        describe(x, in, name, retry, status, &x->pool->why);
         return false;
     }
     if (r->failed++ == 0 && r->missing == 0)
         describe(x, in, name, retry, status, &r->failure);
-    x->crew->counts->failed++;
+    x->pool->counts->failed++;
     bool is_known = false;
     for (size_t at = 0; at < r->retries.size && !is_known; at += sizeof retry)
         is_known = load_u64(r->retries.data + at) == retry;
@@ -142,7 +142,7 @@ bool receiver_judge(struct receiver *x, int status, uint64_t retry, const struct
 /* ---- the changes, by inode ---- */
 
 struct changed_inode {
-    struct crew_job job;
+    struct task_pool_job job;
     struct receiver *x;
     uint64_t source;
     struct entry entry; /* mode 0: only its names have changed, or it is a retry */
@@ -202,32 +202,32 @@ static void gather(struct receiver *x, struct map *all)
 
 static int run_for_each(struct receiver *x, struct map *all,
                         bool (*applies)(const struct changed_inode *one),
-                        void (*run)(struct crew *c, struct crew_job *job))
+                        void (*run)(struct task_pool *c, struct task_pool_job *job))
 {
     MAP_EACH(e, all) {
         struct changed_inode *one = e->value;
         one->job.run = run;
         if (applies(one))
-            crew_add(x->crew, &one->job);
+            task_pool_add(x->pool, &one->job);
     }
-    return crew_wait(x->crew);
+    return task_pool_wait(x->pool);
 }
 
 /* ---- 1. parking ---- */
 
 struct parking {
-    struct crew_job job;
+    struct task_pool_job job;
     const struct changed_inode *dir;
     const char *name;
 };
 
-static void park(struct crew *c, struct crew_job *take_job)
+static void park(struct task_pool *c, struct task_pool_job *take_job)
 {
     struct parking *p = CONTAINER_OF(take_job, struct parking, job);
     struct receiver *x = p->dir->x;
     struct entry had = {.mode = 0};
     int status = 0;
-    if (!crew_stopped_by(c) && name_is_safe(p->name))
+    if (!task_pool_stopped_by(c) && name_is_safe(p->name))
         status = name_look(x, p->dir->local, p->name, &had);
     if (status == 0 && had.mode != 0)
         status = name_park(x, p->dir->local, p->name, &had);
@@ -240,11 +240,11 @@ static bool has_names(const struct changed_inode *one)
     return one->names.count > 0;
 }
 
-static void park_names(struct crew *c, struct crew_job *job)
+static void park_names(struct task_pool *c, struct task_pool_job *job)
 {
     struct changed_inode *dir = CONTAINER_OF(job, struct changed_inode, job);
     struct pairing pair;
-    if (crew_stopped_by(c) ||
+    if (task_pool_stopped_by(c) ||
         !receiver_judge(dir->x, pair_find(dir->x, dir->source, &pair), dir->source, NULL, NULL) ||
         !S_ISDIR(pair.entry.mode))
         return;
@@ -252,7 +252,7 @@ static void park_names(struct crew *c, struct crew_job *job)
     for (size_t i = 0; i < dir->names.count; i++) {
         struct parking *p = xmalloc(sizeof *p);
         *p = (struct parking){.job.run = park, .dir = dir, .name = dir->names.items[i].name};
-        crew_add(c, &p->job);
+        task_pool_add(c, &p->job);
     }
 }
 
@@ -275,10 +275,10 @@ static bool awaits_names(const struct changed_inode *one)
 }
 
 /* Only marks it. No name moves in this step, so each answer holds. */
-static void find_place(struct crew *c, struct crew_job *job)
+static void find_place(struct task_pool *c, struct task_pool_job *job)
 {
     struct changed_inode *dir = CONTAINER_OF(job, struct changed_inode, job);
-    if (!crew_stopped_by(c))
+    if (!task_pool_stopped_by(c))
         (void)receiver_judge(dir->x, is_in_tree(dir->x, dir->local, &dir->is_in_tree), dir->source,
                              NULL, NULL);
 }
@@ -300,7 +300,7 @@ static void place_names(struct receiver *x, struct changed_inode *dir)
 static int place_all(struct receiver *x, struct map *all)
 {
     int status = 0;
-    for (bool has_placed = true; has_placed && status == 0; status = crew_wait(x->crew)) {
+    for (bool has_placed = true; has_placed && status == 0; status = task_pool_wait(x->pool)) {
         has_placed = false;
         if (run_for_each(x, all, awaits_names, find_place) != 0)
             break;
@@ -312,7 +312,7 @@ static int place_all(struct receiver *x, struct map *all)
             has_placed = true;
         }
     }
-    return crew_stopped_by(x->crew);
+    return task_pool_stopped_by(x->pool);
 }
 
 static int walk(struct receiver *x, uint64_t source, uint64_t local)
@@ -320,7 +320,7 @@ static int walk(struct receiver *x, uint64_t source, uint64_t local)
     struct entry like;
     if (receiver_judge(x, inodes_stat(x->from, snapped(x, source), &like), source, NULL, NULL))
         open_dir_walk(x, open_dir_new(NULL, "", local, &like), false);
-    return crew_wait(x->crew);
+    return task_pool_wait(x->pool);
 }
 
 /* One at a time, because they may be nested. */
@@ -331,13 +331,13 @@ static int retry_directories(struct receiver *x, struct map *all)
         struct pairing pair = {.as_of = 0};
         bool is_there = false;
         int status =
-            one->is_whole && !crew_stopped_by(x->crew) ? pair_find(x, one->source, &pair) : 0;
+            one->is_whole && !task_pool_stopped_by(x->pool) ? pair_find(x, one->source, &pair) : 0;
         if (status == 0 && S_ISDIR(pair.entry.mode))
             status = is_in_tree(x, pair.entry.inode, &is_there);
         if (receiver_judge(x, status, one->source, NULL, NULL) && is_there)
             (void)walk(x, one->source, pair.entry.inode);
     }
-    return crew_stopped_by(x->crew);
+    return task_pool_stopped_by(x->pool);
 }
 
 /* ---- 4. updating ---- */
@@ -362,17 +362,17 @@ static int update_inode(struct receiver *x, struct changed_inode *one)
         return status ? status : -ERR_INVALID;
     bool is_whole = one->is_whole || pair.as_of == 0;
     uint64_t bytes = is_whole ? UINT64_MAX : one->chunks.size / sizeof(uint32_t) * CHUNK_SIZE;
-    x->crew->counts->bytes_found += bytes < one->entry.size ? bytes : one->entry.size;
+    x->pool->counts->bytes_found += bytes < one->entry.size ? bytes : one->entry.size;
     status = file_update(x, &one->entry, &pair.entry, is_whole ? NULL : &one->chunks);
     bool is_costly = S_ISREG(pair.entry.mode) && bytes > 0;
     return status == 0 && is_costly ? pair_store(x, one->source, pair.entry.inode, pending)
                                     : status;
 }
 
-static void update(struct crew *c, struct crew_job *job)
+static void update(struct task_pool *c, struct task_pool_job *job)
 {
     struct changed_inode *one = CONTAINER_OF(job, struct changed_inode, job);
-    if (!crew_stopped_by(c))
+    if (!task_pool_stopped_by(c))
         (void)receiver_judge(one->x, update_inode(one->x, one), one->source, NULL, NULL);
 }
 
@@ -382,9 +382,9 @@ static void update(struct crew *c, struct crew_job *job)
  * any error ends the round. */
 static bool require(struct receiver *x, int status)
 {
-    if (status != 0 && !crew_stopped_by(x->crew)) {
-        describe(x, NULL, NULL, x->r->tree.source_dir, status, &x->crew->why);
-        copy_stop(x->crew->copy, status);
+    if (status != 0 && !task_pool_stopped_by(x->pool)) {
+        describe(x, NULL, NULL, x->r->tree.source_dir, status, &x->pool->why);
+        copy_stop(x->pool->copy, status);
     }
     return status == 0;
 }
@@ -395,7 +395,7 @@ static void receive_changes(struct receiver *x)
     map_init(&all, random_u64());
     CHECK(x->r->tree.retries.size < MIRROR_RETRIES_MAX * sizeof(uint64_t)); /* none was dropped */
     gather(x, &all);
-    x->crew->counts->is_listing = true;
+    x->pool->counts->is_listing = true;
     int status = run_for_each(x, &all, has_names, park_names);
     if (status == 0)
         status = place_all(x, &all);
@@ -403,7 +403,7 @@ static void receive_changes(struct receiver *x)
         status = retry_directories(x, &all);
     if (status == 0)
         status = work_dir_remove(x);
-    x->crew->counts->is_listing = false;
+    x->pool->counts->is_listing = false;
     if (status == 0)
         (void)run_for_each(x, &all, has_changed, update);
     MAP_EACH(e, &all) {
@@ -417,8 +417,8 @@ static void receive_whole(struct receiver *x)
 {
     const struct rec_mirror_tree *t = &x->r->tree;
     struct client_usage total = side_cluster_usage(x->from, t->source_dir);
-    x->crew->counts->bytes_found = total.bytes;
-    x->crew->counts->files_found = total.files;
+    x->pool->counts->bytes_found = total.bytes;
+    x->pool->counts->files_found = total.files;
     if (require(x, pair_store(x, t->source_dir, t->dir, 0)) && walk(x, t->source_dir, t->dir) == 0)
         (void)work_dir_remove(x);
 }
@@ -431,10 +431,10 @@ static int finish_top(struct receiver *x)
     return status ? status : inode_set_attributes(x, x->from, &like, x->r->tree.dir, NULL);
 }
 
-static void receive(struct crew *c)
+static void receive(struct task_pool *c)
 {
     struct receiver x = {
-        .r = CONTAINER_OF(c, struct receipt, crew), .crew = c, .from = &c->from, .to = &c->to};
+        .r = CONTAINER_OF(c, struct receipt, pool), .pool = c, .from = &c->from, .to = &c->to};
     uint64_t top = x.r->tree.source_dir;
     map_init(&x.busy, random_u64());
     map_init(&x.replaced, random_u64());
@@ -447,7 +447,7 @@ static void receive(struct crew *c)
     models_begin(&x);
     if (require(&x, work_dir_find(&x)))
         (x.r->tree.method == ROUND_CHANGES ? receive_changes : receive_whole)(&x);
-    if (crew_wait(c) == 0)
+    if (task_pool_wait(c) == 0)
         (void)receiver_judge(&x, finish_top(&x), top, NULL, NULL);
     CHECK(x.busy.count == 0); /* each directory that was walked has been finished */
     CHECK((x.r->failed == 0) == (x.r->retries.size == 0)); /* the next round sees a failure */
@@ -460,6 +460,6 @@ static void receive(struct crew *c)
 int receive_tree(struct receipt *r, struct blocking_client *receiver)
 {
     CHECK(r->prefix >= PREFIX_SNAPSHOTS && r->prefix < PREFIX_SNAP_DIRS); /* no live source */
-    r->crew.main = receive;
-    return crew_run(&r->crew, receiver);
+    r->pool.main = receive;
+    return task_pool_run(&r->pool, receiver);
 }

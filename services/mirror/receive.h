@@ -5,7 +5,7 @@
 #define CAIRN_SERVICES_MIRROR_RECEIVE_H
 
 #include "common/wire/mirror.h"
-#include "services/mirror/crew.h"
+#include "services/mirror/task_pool.h"
 
 enum round_method {
     ROUND_CHANGES, /* visits only what has changed since the base */
@@ -20,7 +20,7 @@ struct damaged_copy {
 };
 
 struct receipt {
-    struct crew crew; /* with the caller's fields, but for `main` */
+    struct task_pool pool; /* with the caller's fields, but for `main` */
     uint64_t session, epoch, work;
     struct rec_mirror_tree tree; /* with the pending snapshot and the method */
     struct slice trees;          /* the records of all */
@@ -38,7 +38,7 @@ struct receipt {
 };
 
 /* Blocks. Returns 0 also if single names have failed, because the source cannot read them or they
- * are not valid here. Any other error ends the round, with a text in r->crew.why. */
+ * are not valid here. Any other error ends the round, with a text in r->pool.why. */
 int receive_tree(struct receipt *r, struct blocking_client *receiver);
 enum { KEPT_NAME_SIZE = 48 };
 /* The name that a live directory gets at the top of its tree, if the source has removed it but it

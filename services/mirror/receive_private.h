@@ -1,4 +1,4 @@
-/* Shared by the files of receive.h. All functions run in a task of the crew, and return 0 or a
+/* Shared by the files of receive.h. All functions run in a task of the pool, and return 0 or a
  * negated err. A *source* is a live inode number of the source cluster. */
 #ifndef CAIRN_SERVICES_MIRROR_RECEIVE_PRIVATE_H
 #define CAIRN_SERVICES_MIRROR_RECEIVE_PRIVATE_H
@@ -10,7 +10,7 @@ enum { WORK_NAME_SIZE = 48 };
 
 struct receiver {
     struct receipt *r;
-    struct crew *crew;
+    struct task_pool *pool;
     struct side *from, *to;
     uint64_t work_dir; /* 0 = it does not exist yet */
     bool makes_work_dir;
@@ -93,7 +93,7 @@ void open_dir_walk(struct receiver *x, struct open_dir *take_dir, bool is_empty)
 /* Sets x->work_dir, if an interrupted round has left one. */
 int work_dir_find(struct receiver *x);
 int work_dir_make(struct receiver *x);
-/* Only in the crew's main task: removes it with all that is in it. */
+/* Only in the pool's main task: removes it with all that is in it. */
 int work_dir_remove(struct receiver *x);
 
 /* ---- models.c; a model is a local inode, or 0 ---- */

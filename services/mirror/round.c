@@ -170,7 +170,7 @@ static int receive(struct round *r, struct rec_mirror_tree *t, struct receipt *r
         status = tree_store(r, t);
     }
     *receipt = (struct receipt){
-        .crew = {.source = m->source.cluster,
+        .pool = {.source = m->source.cluster,
                  .rate_max = m->standby.role.rate_max,
                  .shows_progress = m->shows_progress,
                  .reports_progress = true},
@@ -190,8 +190,8 @@ static int receive(struct round *r, struct rec_mirror_tree *t, struct receipt *r
          changes.size + t->retries.size + receipt->damaged.size > 0) &&
         (status = receive_tree(receipt, r->receiver)) != 0)
         (void)err_set((enum err) - status, r->why, "%s",
-                      *receipt->crew.why.text ? receipt->crew.why.text : err_text(status));
-    m->bytes += receipt->crew.bytes_done;
+                      *receipt->pool.why.text ? receipt->pool.why.text : err_text(status));
+    m->bytes += receipt->pool.bytes_done;
     bytes_release(&changes);
     return status;
 }
@@ -209,7 +209,7 @@ static int finish(struct round *r, struct rec_mirror_tree *t)
                                                site_received_token(&m->standby), &s, r->why),
                             r->why);
     if (status == 0) {
-        CHECK(receipt->crew.status == 0 && receipt->tree.pending == t->pending);
+        CHECK(receipt->pool.status == 0 && receipt->tree.pending == t->pending);
         CHECK(t->method == ROUND_PAIR ? s.number == t->local_base : s.dir == t->dir);
         t->base = t->pending;
         t->base_ns = t->pending_ns;

@@ -38,7 +38,7 @@ enum {
 };
 
 struct verifier {
-    struct crew crew;
+    struct task_pool pool;
     struct verdict_of_mirror *verdict;
     struct map copies, originals; /* of files with several names: source -> copy, and the reverse */
 
@@ -54,7 +54,7 @@ struct verifier {
 
 /* One inode, with its names or its contents. */
 struct check {
-    struct crew_job job;
+    struct task_pool_job job;
     struct entry wanted, had; /* at the source, and here */
     uint64_t base;            /* of which these entries are; 0 = only their inodes are known */
     uint64_t failed_in;       /* the base of its last error; 0 = none */
@@ -62,7 +62,7 @@ struct check {
     char path[];
 };
 
-static void run_check(struct crew *c, struct crew_job *take_job);
+static void run_check(struct task_pool *c, struct task_pool_job *take_job);
 
 static struct check *check_new(const char *dir, const char *name)
 {
@@ -90,7 +90,7 @@ static bool has_failed_before(const struct verifier *v, const struct check *k)
 
 static int check_xattrs(struct verifier *v, const struct check *k)
 {
-    struct side *from = &v->crew.from, *to = &v->crew.to;
+    struct side *from = &v->pool.from, *to = &v->pool.to;
     struct xattrs wanted = {0}, had = {0};
     int status = k->wanted.may_have_xattrs ? inodes_xattrs(from, k->wanted.inode, &wanted) : 0;
     if (status == 0 && k->had.may_have_xattrs)
@@ -109,7 +109,7 @@ static int check_xattrs(struct verifier *v, const struct check *k)
 
 static int check_link_target(struct verifier *v, const struct check *k)
 {
-    struct side *from = &v->crew.from, *to = &v->crew.to;
+    struct side *from = &v->pool.from, *to = &v->pool.to;
     struct bytes wanted = {0}, had = {0};
     int status = inodes_read_link(from, k->wanted.inode, &wanted);
     if (status == 0)
@@ -125,13 +125,13 @@ static int check_link_target(struct verifier *v, const struct check *k)
 static int check_contents(struct verifier *v, struct check *k)
 {
     struct patch p = {
-        .c = v->crew.copy, .size = k->wanted.size, .only_compares = true, .reached = k->reached};
+        .c = v->pool.copy, .size = k->wanted.size, .only_compares = true, .reached = k->reached};
     bool is_damaged_here = false;
     CHECK(S_ISREG(k->had.mode) && k->had.size == p.size); /* else a longer copy would pass */
-    int status = inodes_open(&v->crew.from, k->wanted.inode, &p.from);
+    int status = inodes_open(&v->pool.from, k->wanted.inode, &p.from);
     if (status != 0)
         return status;
-    status = inodes_open(&v->crew.to, k->had.inode, &p.to);
+    status = inodes_open(&v->pool.to, k->had.inode, &p.to);
     if (status == 0) {
         status = patch_range(&p, k->reached, p.size);
         is_damaged_here =
@@ -216,7 +216,7 @@ static void meet_common_name(struct verifier *v, const struct check *dir,
     k->wanted = wanted->entry;
     k->had = had->entry;
     k->base = dir->base;
-    crew_add(&v->crew, &k->job);
+    task_pool_add(&v->pool, &k->job);
 }
 
 /* Walks through both sorted listings at once. */
@@ -243,9 +243,9 @@ static void meet_names(struct verifier *v, const struct check *dir, const struct
 static int check_names(struct verifier *v, const struct check *k)
 {
     struct names wanted = {0}, had = {0};
-    int status = inodes_list(&v->crew.from, k->wanted.inode, &wanted);
+    int status = inodes_list(&v->pool.from, k->wanted.inode, &wanted);
     if (status == 0)
-        status = inodes_list(&v->crew.to, k->had.inode, &had);
+        status = inodes_list(&v->pool.to, k->had.inode, &had);
     if (status == 0)
         meet_names(v, k, &wanted, &had);
     names_release(&wanted);
@@ -259,7 +259,7 @@ static int check_names(struct verifier *v, const struct check *k)
 static bool local_base_exists(struct verifier *v)
 {
     struct entry top;
-    return inodes_stat(&v->crew.to, inode_with_prefix(v->tree.dir, v->local_prefix), &top) == 0;
+    return inodes_stat(&v->pool.to, inode_with_prefix(v->tree.dir, v->local_prefix), &top) == 0;
 }
 
 /* Replaces the check's entries by those of the same inodes in the bases of this pass. Sets
@@ -267,13 +267,13 @@ static bool local_base_exists(struct verifier *v)
 static int move_to_new_bases(struct verifier *v, struct check *k, bool *ret_is_gone)
 {
     struct entry had, wanted;
-    int status = inodes_stat(&v->crew.to, inode_with_prefix(k->had.inode, v->local_prefix), &had);
+    int status = inodes_stat(&v->pool.to, inode_with_prefix(k->had.inode, v->local_prefix), &had);
     if (status == -ERR_NO_ENTRY && local_base_exists(v)) {
         *ret_is_gone = true;
         return 0;
     }
     if (status == 0)
-        status = inodes_stat(&v->crew.from, inode_with_prefix(k->wanted.inode, v->source_prefix),
+        status = inodes_stat(&v->pool.from, inode_with_prefix(k->wanted.inode, v->source_prefix),
                              &wanted);
     if (status != 0)
         return status;
@@ -316,7 +316,7 @@ static int check_inode(struct verifier *v, struct check *k)
     check_hard_links(v, k);
     v->verdict->files += !S_ISDIR(a->mode);
     v->verdict->bytes += a->size;
-    v->crew.counts->files_done = v->verdict->files;
+    v->pool.counts->files_done = v->verdict->files;
     return 0;
 }
 
@@ -336,17 +336,17 @@ static struct check *take_postponed(struct verifier *v)
 }
 
 /* Applies steps 2 and 3 of the rule at the top of this file. */
-static void run_check(struct crew *c, struct crew_job *take_job)
+static void run_check(struct task_pool *c, struct task_pool_job *take_job)
 {
-    struct verifier *v = CONTAINER_OF(c, struct verifier, crew);
+    struct verifier *v = CONTAINER_OF(c, struct verifier, pool);
     struct check *k = CONTAINER_OF(take_job, struct check, job);
-    int status = crew_stopped_by(c);
+    int status = task_pool_stopped_by(c);
     if (status == 0)
         status = check_inode(v, k);
     if (status == 0) {
         free(k);
     } else if (status ==
-               crew_stopped_by(c)) { /* another check, or a signal, has stopped the pass */
+               task_pool_stopped_by(c)) { /* another check, or a signal, has stopped the pass */
         postpone(v, k);
     } else if (has_failed_before(v, k) && !may_come_back(status)) {
         v->verdict->unread++;
@@ -361,16 +361,16 @@ static void run_check(struct crew *c, struct crew_job *take_job)
 
 /* ---- a pass ---- */
 
-/* The crew's main task. */
-static void run_postponed(struct crew *c)
+/* The pool's main task. */
+static void run_postponed(struct task_pool *c)
 {
-    struct verifier *v = CONTAINER_OF(c, struct verifier, crew);
+    struct verifier *v = CONTAINER_OF(c, struct verifier, pool);
     struct client_usage total = side_cluster_usage(&c->to, v->tree.dir);
     *c->counts = (struct copy_counts){
         .bytes_found = total.bytes, .files_found = total.files, .bytes_done = v->bytes_done};
     for (struct check *k = take_postponed(v); k; k = take_postponed(v))
-        crew_add(c, &k->job);
-    (void)crew_wait(c);
+        task_pool_add(c, &k->job);
+    (void)task_pool_wait(c);
     v->bytes_done = c->counts->bytes_done;
 }
 
@@ -414,10 +414,10 @@ static int run_pass(struct verifier *v, struct mirror *m, struct blocking_client
     int status = find_bases(v, m, dir, why);
     if (status != 0)
         return status;
-    status = crew_run(&v->crew, files);
+    status = task_pool_run(&v->pool, files);
     if (status == 0)
         return 0;
-    const char *detail = v->crew.why.text;
+    const char *detail = v->pool.why.text;
     return err_set((enum err) - status, why, "%s", *detail ? detail : err_text(status));
 }
 
@@ -494,7 +494,7 @@ int mirror_verify(struct mirror *m, struct site *own, struct verdict_of_mirror *
     if (status != 0)
         return status;
     struct verifier *v = xcalloc(1, sizeof *v);
-    *v = (struct verifier){.crew = {.source = m->source.cluster,
+    *v = (struct verifier){.pool = {.source = m->source.cluster,
                                     .rate_max = own->role.rate_max,
                                     .shows_progress = m->shows_progress,
                                     .main = run_postponed},

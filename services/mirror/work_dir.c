@@ -48,7 +48,7 @@ int work_dir_make(struct receiver *x)
 /* ---- removing it ---- */
 
 struct removal {
-    struct crew_job job;
+    struct task_pool_job job;
     struct receiver *x;
     struct removal *parent; /* counts it as pending; or NULL */
     uint64_t dir;           /* that has its name */
@@ -108,9 +108,9 @@ static int remove_or_keep(struct receiver *x, const struct removal *r)
 /* Any error ends the round, because the snapshot must not have the work directory. */
 static void judge(struct receiver *x, int status)
 {
-    if (status != 0 && !crew_stopped_by(x->crew))
-        copy_stop(x->crew->copy,
-                  err_set((enum err) - status, &x->crew->why,
+    if (status != 0 && !task_pool_stopped_by(x->pool))
+        copy_stop(x->pool->copy,
+                  err_set((enum err) - status, &x->pool->why,
                           "cannot remove what the source has removed: %s", err_text(status)));
 }
 
@@ -118,13 +118,13 @@ static void leave(struct removal *take_removal)
 {
     for (struct removal *r = take_removal, *parent; r && --r->pending == 0; r = parent) {
         parent = r->parent;
-        if (!crew_stopped_by(r->x->crew))
+        if (!task_pool_stopped_by(r->x->pool))
             judge(r->x, remove_or_keep(r->x, r));
         free(r);
     }
 }
 
-static void run(struct crew *c, struct crew_job *take_job);
+static void run(struct task_pool *c, struct task_pool_job *take_job);
 
 static void add(struct receiver *x, struct removal *parent, const char *name,
                 const struct entry *entry)
@@ -142,14 +142,14 @@ static void add(struct receiver *x, struct removal *parent, const char *name,
     memcpy(r->name, name, strlen(name) + 1);
     if (parent)
         parent->pending++;
-    crew_add(x->crew, &r->job);
+    task_pool_add(x->pool, &r->job);
 }
 
-static void run(struct crew *c, struct crew_job *take_job)
+static void run(struct task_pool *c, struct task_pool_job *take_job)
 {
     struct removal *r = CONTAINER_OF(take_job, struct removal, job);
     struct names all = {0};
-    if (!crew_stopped_by(c) && S_ISDIR(r->entry.mode) &&
+    if (!task_pool_stopped_by(c) && S_ISDIR(r->entry.mode) &&
         export_of(r->entry.inode) == export_of(r->dir))
         judge(r->x, inodes_list(&c->to, r->entry.inode, &all));
     for (const struct listed *one = all.items; one < all.items + all.count; one++)
@@ -162,11 +162,11 @@ int work_dir_remove(struct receiver *x)
 {
     char name[WORK_NAME_SIZE];
     /* All names are placed. Before that, a parked inode may still be needed. */
-    CHECK(crew_stopped_by(x->crew) == 0 && x->crew->running == 0);
+    CHECK(task_pool_stopped_by(x->pool) == 0 && x->pool->running == 0);
     CHECK(x->busy.count == 0 && !x->makes_work_dir);
     if (x->work_dir != 0)
         add(x, NULL, work_name(x, name), &(struct entry){.mode = S_IFDIR, .inode = x->work_dir});
-    int status = crew_wait(x->crew);
+    int status = task_pool_wait(x->pool);
     x->work_dir = 0;
     return status;
 }

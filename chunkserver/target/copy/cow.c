@@ -129,7 +129,7 @@ static void start_next(struct disk_target *dt)
     t->co = co_start(dt, run_cow, t);
 }
 
-/* strangers_admit has checked the old chunk's export and shard. */
+/* session_check_admit has checked the old chunk's export and shard. */
 static int check(const struct disk_target *dt, const struct msg_chunk_cow *m,
                  const struct uuid *client)
 {

@@ -19,18 +19,18 @@ struct permit_requests {
     uint64_t logged_ms; /* of the last refusal */
 };
 
-/* ---- strangers.c ---- */
+/* ---- session_check.c ---- */
 
 /* True if the request may be served. False: it was refused, or waits for a newer allowlist. */
-bool strangers_admit(struct disk_target *dt, struct rpc_request *q);
+bool session_check_admit(struct disk_target *dt, struct rpc_request *q);
 /* Serves or refuses the waiting requests, after a heartbeat has ended or the lease has run out. */
-void strangers_look_again(struct disk_target *dt);
-void strangers_drop(struct disk_target *dt); /* without an answer */
+void session_check_resume(struct disk_target *dt);
+void session_check_drop(struct disk_target *dt); /* without an answer */
 /* As rpc_server_options.knows: the client has a session. `arg` is the disk_target. */
-bool strangers_know(void *arg, const struct uuid *client);
+bool session_check_knows(void *arg, const struct uuid *client);
 /* True if the ring puts this chunk into another shard. Any thread. */
-bool strangers_is_misplaced(const struct disk_target *dt, uint32_t shard_count,
-                            const struct chunk_id *id, uint32_t shard);
+bool session_check_is_misplaced(const struct disk_target *dt, uint32_t shard_count,
+                                const struct chunk_id *id, uint32_t shard);
 
 /* ---- permit_requests.c ---- */
 

@@ -286,8 +286,8 @@ struct disk_target {
     struct list pendings;
     struct allowlist allowlist;
     struct permit_requests permit_requests;
-    uint64_t damaged_write_ms;     /* when one was logged last */
-    struct rpc_request *strangers; /* wait for a newer allowlist; linked by `user` */
+    uint64_t damaged_write_ms;             /* when one was logged last */
+    struct rpc_request *allowlist_waiters; /* wait for a newer allowlist; linked by `user` */
     uint64_t space_bytes_pending;
     uint32_t target;
     struct bytes body; /* scratch for encoding on the loop */

@@ -183,7 +183,7 @@ static int run_list(struct store_action *a)
         /* A resync skips chunks that a client put into the wrong shard under an earlier release
          * (S28). */
         for (uint32_t i = filled, end = filled + count; status == 0 && i < end; i++)
-            if (!strangers_is_misplaced(a->dt, a->shard_count, &rows[i].id, w->shard))
+            if (!session_check_is_misplaced(a->dt, a->shard_count, &rows[i].id, w->shard))
                 rows[filled++] = rows[i];
     }
     a->entries = xcalloc(filled + 1, sizeof *a->entries); /* thousands may wait for the loop */

@@ -164,7 +164,7 @@ def acl():
         assert end(start(lambda: (become(1002), os._exit(not os.access(f'{one}/{way}/old', os.R_OK))))) == 0
         os.removexattr(f'{two}/{way}/old', 'system.posix_acl_access')
         os.rename(f'{two}/{way}/old', f'{two}/{way}/new')
-    time.sleep(14)  # ATTR_CALM_MS and ATTR_PAUSE_MS: until the kernel may keep attributes again
+    time.sleep(14)  # ATTR_BACKOFF_MS and ATTR_PAUSE_MS: until the kernel may keep attributes again
     assert read('looked-up/new') == errno.EACCES
     assert end(start(lambda: (become(1002), os.listdir(f'{one}/listed'), open(f'{one}/listed/new')))) == errno.EACCES
 

@@ -1,5 +1,5 @@
-/* Tasks on both clusters of a mirror (crew.h). */
-#include "services/mirror/crew.h"
+/* Tasks on both clusters of a mirror (task_pool.h). */
+#include "services/mirror/task_pool.h"
 
 #include <unistd.h>
 
@@ -19,9 +19,9 @@ enum {
 
 static void work(void *arg)
 {
-    struct crew *c = arg;
+    struct task_pool *c = arg;
     while (!list_empty(&c->jobs)) {
-        struct crew_job *job = CONTAINER_OF(c->jobs.next, struct crew_job, node);
+        struct task_pool_job *job = CONTAINER_OF(c->jobs.next, struct task_pool_job, node);
         list_remove(&job->node);
         job->run(c, job);
     }
@@ -29,7 +29,7 @@ static void work(void *arg)
         task_wake(c->main_task);
 }
 
-void crew_add(struct crew *c, struct crew_job *take_job)
+void task_pool_add(struct task_pool *c, struct task_pool_job *take_job)
 {
     list_prepend(&c->jobs, &take_job->node);
     if (c->running < TASKS_MAX) {
@@ -38,13 +38,13 @@ void crew_add(struct crew *c, struct crew_job *take_job)
     }
 }
 
-int crew_wait(struct crew *c)
+int task_pool_wait(struct task_pool *c)
 {
     CHECK(task_self(c->tasks) == c->main_task); /* a job would wait for itself */
     while (c->running > 0)
         task_wait(c->tasks);
     CHECK(list_empty(&c->jobs));
-    return crew_stopped_by(c);
+    return task_pool_stopped_by(c);
 }
 
 /* ---- progress ---- */
@@ -54,7 +54,7 @@ static void on_reported(void *arg, int status, uint16_t code, struct slice body,
     (void)arg, (void)status, (void)code, (void)body, (void)detail; /* another report follows */
 }
 
-static void report(struct crew *c, uint64_t now_ms)
+static void report(struct task_pool *c, uint64_t now_ms)
 {
     const struct copy_counts *n = c->counts;
     uint64_t ms = now_ms - c->rate.samples[0].at_ms;
@@ -71,7 +71,7 @@ static void report(struct crew *c, uint64_t now_ms)
 
 static void on_tick(void *arg)
 {
-    struct crew *c = arg;
+    struct task_pool *c = arg;
     char text[REPORT_SIZE];
     uint64_t now_ms = loop_now_ms();
     unsigned columns = text_terminal_width(STDERR_FILENO);
@@ -93,7 +93,7 @@ static void on_tick(void *arg)
 /* Once the last task has left its stack. */
 static void end(void *arg)
 {
-    struct crew *c = arg;
+    struct task_pool *c = arg;
     loop_timer_stop(&c->tick);
     tasks_destroy(c->tasks);
     blocking_done(c->call, c->status);
@@ -103,15 +103,15 @@ static void end(void *arg)
  * byte ahead, because only the window knows what the link can take. */
 static void first_task(void *arg)
 {
-    struct crew *c = arg;
+    struct task_pool *c = arg;
     struct client_options options = {.cluster = c->source, .no_cache = true, .read_ahead_bytes = 1};
     c->main_task = task_self(c->tasks);
     c->status = side_cluster_connect(&c->from, &c->to, &options, &c->why);
     if (c->status == 0) {
         c->main(c);
-        c->status = crew_stopped_by(c);
+        c->status = task_pool_stopped_by(c);
     }
-    CHECK(c->running == 0); /* no job changes the tree after crew_run has returned */
+    CHECK(c->running == 0); /* no job changes the tree after task_pool_run has returned */
     side_cluster_disconnect(&c->from);
     loop_post(client_loop(c->to.client), end, c);
 }
@@ -119,7 +119,7 @@ static void first_task(void *arg)
 static void start(struct blocking_call *call, struct client *standby, void *arg)
 {
     static const struct client_caller root = {.uid = 0};
-    struct crew *c = arg;
+    struct task_pool *c = arg;
     c->tasks = tasks_create(client_loop(standby), 0);
     c->call = call;
     c->shown_ms = c->reported_ms = loop_now_ms();
@@ -133,7 +133,7 @@ static void start(struct blocking_call *call, struct client *standby, void *arg)
     task_start(c->tasks, first_task, c);
 }
 
-int crew_run(struct crew *c, struct blocking_client *standby)
+int task_pool_run(struct task_pool *c, struct blocking_client *standby)
 {
     int status = blocking_run(standby, start, c);
     if (c->shows_progress)

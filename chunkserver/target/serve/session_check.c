@@ -1,6 +1,6 @@
-/* Admits client requests by the allowlist. A *stranger* is a request whose session is newer than
- * the list. It waits for the next list, which an early heartbeat fetches (S12). A request must also
- * name its chunk's true shard: a misplaced chunk could force a member out of its chain (S28). */
+/* Admits client requests by the allowlist. A request whose session is newer than the list waits for
+ * the next list, which an early heartbeat fetches (S12). A request must also name its chunk's true
+ * shard: a misplaced chunk could force a member out of its chain (S28). */
 #include "chunkserver/target/serve/serve.h"
 #include "common/ring/ring.h"
 #include "common/base/banned.h"
@@ -36,8 +36,8 @@ static int read_named(const struct rpc_request *q, struct named *ret)
 #undef CASE
 }
 
-bool strangers_is_misplaced(const struct disk_target *dt, uint32_t shard_count,
-                            const struct chunk_id *id, uint32_t shard)
+bool session_check_is_misplaced(const struct disk_target *dt, uint32_t shard_count,
+                                const struct chunk_id *id, uint32_t shard)
 {
     return !dt->config.takes_any_shard &&
            shard != ring_shard_of_chunk(id->inode, id->index, shard_count);
@@ -73,12 +73,12 @@ static int check(const struct disk_target *dt, const struct rpc_request *q)
     bool changes_bundle =
         status == 0 && n.writes && q->code != MSG_chunk_cow && chunk_id_is_servers(&n.id); /* E39 */
     if (status == 0 && (changes_bundle || chunk_id_is_part(&n.id) /* E17 */ ||
-                        strangers_is_misplaced(dt, dt->table.shard_count, &n.id, n.shard)))
+                        session_check_is_misplaced(dt, dt->table.shard_count, &n.id, n.shard)))
         return -ERR_INVALID;
     return status;
 }
 
-bool strangers_know(void *arg, const struct uuid *client)
+bool session_check_knows(void *arg, const struct uuid *client)
 {
     const struct disk_target *dt = arg;
     return allowlist_has_client(&dt->allowlist, client);
@@ -92,23 +92,23 @@ static void refuse(struct rpc_request *take_request, int status)
         NULL);
 }
 
-bool strangers_admit(struct disk_target *dt, struct rpc_request *q)
+bool session_check_admit(struct disk_target *dt, struct rpc_request *q)
 {
     int status = q->remote->identity.role == ROLE_CLIENT ? check(dt, q) : 0;
     if (status == -ERR_BUSY && target_has_lease(dt)) {
         rpc_request_expect(q, READ_SIZE_MAX); /* count its reply now: all waiters run at once */
-        q->user = dt->strangers;
-        dt->strangers = q;
+        q->user = dt->allowlist_waiters;
+        dt->allowlist_waiters = q;
         heartbeat_soon(dt);
     } else if (status != 0)
         refuse(q, status == -ERR_BUSY ? -ERR_NO_LEASE : status);
     return status == 0;
 }
 
-void strangers_look_again(struct disk_target *dt)
+void session_check_resume(struct disk_target *dt)
 {
-    struct rpc_request *next, *q = dt->strangers;
-    dt->strangers = NULL;
+    struct rpc_request *next, *q = dt->allowlist_waiters;
+    dt->allowlist_waiters = NULL;
     for (; q; q = next) {
         next = q->user;
         q->user = NULL;
@@ -120,11 +120,11 @@ void strangers_look_again(struct disk_target *dt)
     }
 }
 
-void strangers_drop(struct disk_target *dt)
+void session_check_drop(struct disk_target *dt)
 {
-    for (struct rpc_request *next, *q = dt->strangers; q; q = next) {
+    for (struct rpc_request *next, *q = dt->allowlist_waiters; q; q = next) {
         next = q->user;
         rpc_request_drop(q);
     }
-    dt->strangers = NULL;
+    dt->allowlist_waiters = NULL;
 }
