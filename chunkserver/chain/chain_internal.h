@@ -522,7 +522,7 @@ uint32_t copy_take_run(struct chunk_copy *copy, uint32_t first, uint32_t blocks_
 bool copy_start(struct chain *c, struct resync *job, const struct chunk_id *id,
                 uint32_t new_length);
 void resync_copy_run(struct chain *c, struct chunk_copy *copy);
-void copy_destroy(struct chain *c, struct chunk_copy *copy);
+void chunk_copy_destroy(struct chain *c, struct chunk_copy *copy);
 void copy_abandon(struct chain *c, struct chunk_copy *copy, int64_t delay_ms); /* to be redone */
 /* Marks the blocks that the op changes, so that the copy sends them. */
 void copy_mark(struct chunk_copy *copy, const struct chain_op *op);

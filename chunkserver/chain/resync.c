@@ -72,7 +72,7 @@ static void job_leave_place(struct chain *c, struct resync *job)
 static void job_reset(struct chain *c, struct resync *job)
 {
     while (job->copy_count)
-        copy_destroy(c, job->copies[job->copy_count - 1]);
+        chunk_copy_destroy(c, job->copies[job->copy_count - 1]);
     redo_clear(job);
     if (job->state != RESYNC_WAITING && job->state != RESYNC_REPORTED)
         job_leave_place(c, job);

@@ -51,7 +51,7 @@ static void rerun(struct chain *c, struct chain_chunk *k)
     list_append(&c->rerun, &k->rerun_node);
 }
 
-void copy_destroy(struct chain *c, struct chunk_copy *copy)
+void chunk_copy_destroy(struct chain *c, struct chunk_copy *copy)
 {
     struct resync *job = copy->job;
     struct chain_chunk *k = copy->chunk;
@@ -76,7 +76,7 @@ void copy_abandon(struct chain *c, struct chunk_copy *copy, int64_t delay_ms)
 {
     struct resync *job = copy->job;
     struct chunk_id id = copy->chunk->id;
-    copy_destroy(c, copy);
+    chunk_copy_destroy(c, copy);
     resync_redo(c, job, &id, delay_ms);
 }
 
@@ -275,7 +275,7 @@ void resync_copy_run(struct chain *c, struct chunk_copy *copy)
     switch (copy->state) {
     case COPY_LOADING:
         if (copy->job->compares) { /* the job only needed the chunk loaded (proof.c) */
-            copy_destroy(c, copy);
+            chunk_copy_destroy(c, copy);
             break;
         }
         if (!k->exists) {
@@ -355,7 +355,7 @@ static void complete_copy(struct chain *c, struct chunk_copy *copy)
     struct chain_chunk *k = copy->chunk;
     CHECK(copy->state == COPY_FINISHING && copy->locked);
     CHECK(copy->dirty_count == 0 && copy->inflight == 0);
-    copy_destroy(c, copy);
+    chunk_copy_destroy(c, copy);
     if (!map_get_bytes(&job->redo_map, chunk_key(&k->id)))
         k->forwards_to |= member_bit(job->member);
     c->counters.resync_chunks++;

@@ -207,7 +207,7 @@ static void release_network(struct disk_target *dt)
     stray_stop(dt);
     loop_timer_stop(&dt->tick);
     heartbeat_stop(dt);
-    table_stop(dt);
+    target_table_stop(dt);
     reports_stop(dt);
     peers_release(dt);
     if (dt->leader)
@@ -265,7 +265,7 @@ static struct disk_target *prepare(struct loop *loop, const struct disk_target_c
     struct disk_target *dt = allocate(loop, config);
     loop_timer_init(&dt->tick, loop, on_tick, dt);
     loop_timer_init(&dt->heartbeat.timer, loop, on_tick, dt);
-    table_start(dt);
+    target_table_start(dt);
     reports_start(dt);
     dt->passage->ended = ended;
     dt->passage->arg = arg;

@@ -139,7 +139,7 @@ static void registered(struct disk_target *dt, const struct msg_target_register_
         if (dt->info.number != m->target)
             (void)work_submit(dt->pool, &h->number_work);
     }
-    table_refresh(dt);
+    target_table_refresh(dt);
     heartbeat_now(dt);
 }
 
@@ -311,13 +311,13 @@ static void answered(struct disk_target *dt, const struct beat *b, const struct 
     if (dt->life != LIFE_LEAVING && lease_offered(&h->lease, offer, dt->table.version))
         lease_tell(dt);
     if (m->table_version > dt->table.version)
-        table_refresh(dt);
+        target_table_refresh(dt);
     driver_set_pace(dt, m->background_rate, m->hurry != 0);
     backfills_set_rate(dt, m->background_rate);
     if (m->term == h->term) { /* durable here: an older leader cannot take it back */
         stray_heard(dt, m);
         deletes_take(dt, m);
-        copy_tasks_take(dt, m);
+        copy_tasks_on_heartbeat(dt, m);
     }
     if (m->beat_ms >= BEAT_MS_MIN && m->beat_ms < HEARTBEAT_MS && dt->life == LIFE_SERVING)
         loop_timer_start_ms(&h->timer, m->beat_ms);

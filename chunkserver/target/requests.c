@@ -127,7 +127,7 @@ static bool admit(struct disk_target *dt, const struct request_row *row, struct 
     if (row->state == STATE_ANY || (row->state == STATE_OPEN && is_open))
         return true;
     if (q->table_version > dt->table.version)
-        table_refresh(dt);
+        target_table_refresh(dt);
     if (!dt->driver.chain || !is_open) {
         rpc_reply_error(q, -ERR_NO_LEASE, "not registered", NULL);
         return false;

@@ -71,7 +71,7 @@ void delegs_closed(const struct client_file *f);
  */
 void delegs_removed(struct client *c, uint64_t inode, bool is_said);
 /* True if the mount has or requests READ. An open for writing must wait. */
-bool delegs_bar_writers(const struct client *c, uint64_t inode);
+bool delegs_block_writers(const struct client *c, uint64_t inode);
 /* True if the leader may have revoked the delegation while the kernel still has pages. An open must
  * wait. */
 bool delegs_may_be_revoked(const struct client *c, uint64_t inode);

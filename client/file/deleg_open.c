@@ -76,7 +76,7 @@ void delegs_removed(struct client *c, uint64_t inode, bool is_said)
     file_deleg_pump(t);
 }
 
-bool delegs_bar_writers(const struct client *c, uint64_t inode)
+bool delegs_block_writers(const struct client *c, uint64_t inode)
 {
     const struct file_deleg *t = file_deleg_find(c, inode);
     return t && (t->deleg.mode == DELEG_MODE_READ || (t->deleg.phase == DELEG_REQUESTING &&

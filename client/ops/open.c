@@ -64,7 +64,7 @@ static void on_deleg(void *arg, int status)
 
 static void opening_end(struct opening *o, int status)
 {
-    bool is_barred = status == 0 && o->may_write && delegs_bar_writers(o->c, o->file->inode);
+    bool is_barred = status == 0 && o->may_write && delegs_block_writers(o->c, o->file->inode);
     if (is_barred || (status == 0 && delegs_may_be_revoked(o->c, o->file->inode))) {
         gate_submit(&(struct data_call){.kind = is_barred ? CALL_OPEN : CALL_SIZE,
                                         .f = o->file,

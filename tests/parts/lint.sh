@@ -1,5 +1,5 @@
 # Rules that a machine can check, and the test of the runner. Sourced by check.sh.
-for rule in rooms exits pure clock size format levels; do
+for rule in rooms exits pure clock size format levels names; do
     job "lint/$rule" computes 300 "" "* !*.md !tests/integration/*.sh !tests/integration/*.py" "tests/lint/$rule"
 done
 for rule in plants words hazards docs excuses; do job "lint/$rule" computes 300 "" "*" "tests/lint/$rule"; done

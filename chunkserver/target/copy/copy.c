@@ -16,7 +16,7 @@ void copying_create(struct disk_target *dt)
 
 void copying_destroy(struct disk_target *dt)
 {
-    copy_tasks_release(dt);
+    copy_tasks_drop_all(dt);
     cow_release(dt);
     free(dt->copying);
 }

@@ -35,13 +35,13 @@ void copying_destroy(struct disk_target *dt); /* after the coroutines have ended
 
 enum { COPY_TASKS_LISTED_MAX = 256 }; /* tasks that are taken from one answer */
 /* Takes the full task list from a heartbeat reply: adds new tasks, and drops unlisted ones. */
-void copy_tasks_take(struct disk_target *dt, const struct msg_heartbeat_r *m);
+void copy_tasks_on_heartbeat(struct disk_target *dt, const struct msg_heartbeat_r *m);
 /* Lists the results of ended tasks for a heartbeat. Returns their number. */
 uint32_t copy_tasks_report(struct disk_target *dt,
                            struct rec_copy_result list[COPY_TASKS_LISTED_MAX]);
 void copy_tasks_tick(struct disk_target *dt);
 void copy_tasks_assert(const struct disk_target *dt); /* part of disk_target_assert */
-void copy_tasks_release(struct disk_target *dt);
+void copy_tasks_drop_all(struct disk_target *dt);
 
 /* ---- cow.c ---- */
 

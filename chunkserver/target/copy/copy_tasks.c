@@ -233,7 +233,7 @@ static void add(struct disk_target *dt, const struct rec_copy_task *ask)
     all->last = ask->task > all->last ? ask->task : all->last;
 }
 
-void copy_tasks_take(struct disk_target *dt, const struct msg_heartbeat_r *m)
+void copy_tasks_on_heartbeat(struct disk_target *dt, const struct msg_heartbeat_r *m)
 {
     struct target_copy_tasks *all = &dt->copying->tasks;
     struct rec_copy_task ask;
@@ -278,7 +278,7 @@ uint32_t copy_tasks_report(struct disk_target *dt,
     return count;
 }
 
-void copy_tasks_release(struct disk_target *dt)
+void copy_tasks_drop_all(struct disk_target *dt)
 {
     LIST_EACH(node, &dt->copying->tasks.tasks)
         copy_free(CONTAINER_OF(node, struct taken_task, node));

@@ -44,7 +44,7 @@ static int send(const struct draft *d, struct wire_message m, const struct net_s
     if (co_status(d->co) != 0)
         return co_status(d->co);
     if (chain.insync_count == 0 || !peers_can_call(d->co->dt, chain.member[0])) {
-        table_refresh(d->co->dt);
+        target_table_refresh(d->co->dt);
         return retries_pause(d->co, retries, -ERR_UNAVAILABLE);
     }
     struct rpc_call_options options = {

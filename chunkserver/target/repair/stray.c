@@ -166,7 +166,7 @@ static void batch_done(struct work *work)
                  err_name(work->status));
     if (l->table_waits) {
         l->table_waits = false;
-        table_refresh(dt);
+        target_table_refresh(dt);
     }
 }
 

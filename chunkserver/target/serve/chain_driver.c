@@ -120,7 +120,7 @@ static void carry_out(struct disk_target *dt, const struct chain_work *w)
         report(dt, w);
         break;
     case CHAIN_WORK_REFRESH:
-        table_refresh(dt);
+        target_table_refresh(dt);
         break;
     case CHAIN_WORK_LACKING:
         lacking_note(dt, w->target, &w->chunk);

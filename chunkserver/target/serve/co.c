@@ -289,7 +289,7 @@ static int call_peer(struct co *co, peers_call_fn *call, uint32_t target, struct
     if (co_status(co) == 0 && call(co->dt, target, options, on_reply, co))
         (void)co_wait(co);
     if (co_status(co) == 0 && co->reply.table_version > co->dt->table.version)
-        table_refresh(co->dt);
+        target_table_refresh(co->dt);
     return co_result(co, co->reply.status);
 }
 

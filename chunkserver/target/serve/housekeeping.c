@@ -189,7 +189,7 @@ void housekeeping_tick(struct disk_target *dt)
     if (now_ms >= k->log_due_ms) {
         k->log_due_ms = now_ms + LOG_EVERY_MS;
         cos_trim(dt);
-        table_log(dt);
+        target_table_log(dt);
         log_totals(dt);
     }
 }

@@ -33,7 +33,7 @@ static void on_state(void *arg, struct rpc_peer *rpc, bool is_up, const char *wh
     log_debug(is_up ? "peer.up" : "peer.down", "target=%u address=%s why=\"%s\"", peer->target,
               peer->address, why ? why : "");
     if (!is_up) /* it may have said goodbye: do not wait for the next heartbeat to hear of it */
-        table_refresh(dt);
+        target_table_refresh(dt);
     else if (!dt->driver.running) {
         struct chain_event e = {.kind = CHAIN_EVENT_LINK_UP, .u.target = peer->target};
         driver_event(dt, &e);
@@ -234,7 +234,7 @@ static void on_reply(void *arg, struct rpc_reply *reply)
     else if (status == 0)
         status = take_strain(call, reply);
     if (reply->table_version > dt->table.version && !dt->closing)
-        table_refresh(dt);
+        target_table_refresh(dt);
     call->action.done.status = status;
     driver_done(dt, &call->action);
 }
@@ -258,7 +258,7 @@ static void call_send(struct disk_target *dt, const struct chain_work *w, uint16
     call->code = code;
     struct peer *peer = peer_get(dt, w->target);
     if (!peer) {
-        table_refresh(dt);
+        target_table_refresh(dt);
         call->action.done.status = -ERR_UNREACHABLE;
         driver_done(dt, &call->action);
         return;

@@ -18,7 +18,7 @@ struct pending *pending_create(struct disk_target *dt, struct rpc_request *take_
     p->magic = PENDING_MAGIC;
     p->dt = dt;
     p->rpc = take_request;
-    p->reply = reply_done;
+    p->reply = reply_empty;
     list_append(&dt->pendings, &p->node);
     if (take_request && take_request->payload) {
         p->payload = buf_ref(take_request->payload);
@@ -179,7 +179,7 @@ void reply_write(struct pending *p, struct chunk_version version, const struct s
     rpc_reply(p->rpc, MSG_chunk_write_r, bytes_slice(&p->dt->body), NULL, 0);
 }
 
-void reply_done(struct pending *p, struct chunk_version version, const struct store_action *a)
+void reply_empty(struct pending *p, struct chunk_version version, const struct store_action *a)
 {
     (void)version;
     (void)a;

@@ -24,7 +24,7 @@ static void on_answer(void *arg, struct rpc_reply *reply)
     if (dt->closing)
         return;
     if (reply->status == 0)
-        table_refresh(dt);
+        target_table_refresh(dt);
     send_soon(&dt->reports);
 }
 

@@ -24,7 +24,7 @@ void pending_read(struct disk_target *dt, const struct msg_chunk_read *read, pen
 void pending_look(struct disk_target *dt, const struct chunk_id *id,
                   const struct wire_shardref *shard, pending_fn *done, void *arg);
 void pendings_assert(const struct disk_target *dt); /* part of disk_target_assert */
-pending_reply_fn reply_done, reply_write, reply_read, reply_witness, reply_inventory, reply_crcs;
+pending_reply_fn reply_empty, reply_write, reply_read, reply_witness, reply_inventory, reply_crcs;
 
 /* ---- checks.c ---- */
 
@@ -119,13 +119,13 @@ bool deletes_may_hit(const struct disk_target *dt, const struct chunk_id *id, ui
 
 /* ---- table.c ---- */
 
-void table_refresh(struct disk_target *dt);
-void table_start(struct disk_target *dt);
-void table_stop(struct disk_target *dt);
+void target_table_refresh(struct disk_target *dt);
+void target_table_start(struct disk_target *dt);
+void target_table_stop(struct disk_target *dt);
 /* Applies a shard table reply, and gives the new views to the core. Exposed for tests. */
-int table_take(struct disk_target *dt, const struct msg_shard_table_r *m);
+int target_table_take(struct disk_target *dt, const struct msg_shard_table_r *m);
 /* A line for the changes since the last one, once a second. */
-void table_log(struct disk_target *dt);
+void target_table_log(struct disk_target *dt);
 /* True if all slots are in sync and up, none moves, and no disk of the shard went back. */
 bool table_shard_is_whole(const struct disk_target *dt, const struct shard *s, unsigned layout);
 /* True if no absent server can have bytes of the shard. Any target may hold a stray (D31). */

@@ -54,7 +54,7 @@ bool table_lacks_no_source(const struct disk_target *dt, struct wire_shardref sh
     return s && s->move.incoming == 0 && !shard_proof(s).went_back;
 }
 
-void table_log(struct disk_target *dt)
+void target_table_log(struct disk_target *dt)
 {
     if (dt->table_fetch.changed == 0)
         return;
@@ -130,7 +130,7 @@ static void reallocate_shards_for_asan(struct shard_table *t)
     }
 }
 
-int table_take(struct disk_target *dt, const struct msg_shard_table_r *m)
+int target_table_take(struct disk_target *dt, const struct msg_shard_table_r *m)
 {
     struct rec_shard_slots row;
     struct slice at = m->shards.raw;
@@ -177,7 +177,7 @@ static void on_table(void *arg, struct rpc_reply *reply)
     if (status == 0)
         status = decode_shard_table_r(reply->body, &m);
     if (status == 0)
-        status = table_take(dt, &m);
+        status = target_table_take(dt, &m);
     if (status != 0)
         log_warn("table.failed", "error=%s detail=\"%s\"", err_name(status), reply->detail);
     if (f->again || status != 0)
@@ -185,7 +185,7 @@ static void on_table(void *arg, struct rpc_reply *reply)
     f->again = false;
 }
 
-void table_refresh(struct disk_target *dt)
+void target_table_refresh(struct disk_target *dt)
 {
     struct table_fetch *f = &dt->table_fetch;
     if (f->fetching || loop_timer_is_running(&f->again_timer)) {
@@ -208,15 +208,15 @@ static void on_refetch_timer(void *arg)
 {
     struct disk_target *dt = arg;
     dt->table_fetch.again = false;
-    table_refresh(dt);
+    target_table_refresh(dt);
 }
 
-void table_start(struct disk_target *dt)
+void target_table_start(struct disk_target *dt)
 {
     loop_timer_init(&dt->table_fetch.again_timer, dt->loop, on_refetch_timer, dt);
 }
 
-void table_stop(struct disk_target *dt)
+void target_table_stop(struct disk_target *dt)
 {
     loop_timer_stop(&dt->table_fetch.again_timer);
 }

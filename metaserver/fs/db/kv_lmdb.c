@@ -183,7 +183,7 @@ static uint64_t lmdb_bytes_used(struct kv *kv)
 
 static void view_destroy(struct lmdb_view *v)
 {
-    pair_close(&v->at);
+    kv_pair_close(&v->at);
     mdb_txn_abort(v->txn);
     free(v);
 }
@@ -199,7 +199,7 @@ static int view_create(struct lmdb *s, unsigned flags, struct lmdb_view **ret)
     if (code == 0)
         code = mdb_txn_begin(s->env, NULL, flags, &v->txn);
     if (code == 0)
-        code = pair_open(&v->at, v->txn, s->rows, s->crcs);
+        code = kv_pair_open(&v->at, v->txn, s->rows, s->crcs);
     if (code == 0)
         code = top_check(s, v->txn, mdb_txn_id(v->txn) - writes, least);
     step();
@@ -257,7 +257,7 @@ static int lmdb_commit(struct kv *kv)
     CHECK(v != NULL);
     uint64_t stamp = mdb_txn_id(v->txn);
     step();
-    pair_close(&v->at);
+    kv_pair_close(&v->at);
     int code = stamp_write(s, v->txn);
     if (code == 0) {
         code = mdb_txn_commit(v->txn);
@@ -292,7 +292,7 @@ static int lmdb_put(struct kv *kv, struct slice key, struct slice value)
     s->changes++;
     s->value_bytes += value.size;
     step();
-    int code = pair_put(&s->writer->at, key, value);
+    int code = kv_pair_put(&s->writer->at, key, value);
     step();
     return write_error_of(s, code);
 }
@@ -303,7 +303,7 @@ static int lmdb_remove(struct kv *kv, struct slice key)
     CHECK(s->writer != NULL);
     s->changes++;
     step();
-    int code = pair_remove(&s->writer->at, key);
+    int code = kv_pair_remove(&s->writer->at, key);
     step();
     return code == MDB_NOTFOUND ? -ERR_NO_ENTRY : write_error_of(s, code);
 }
@@ -363,7 +363,7 @@ static void lmdb_read_end(struct kv_view *view)
 static int lmdb_get(struct kv_view *view, struct slice key, struct slice *ret_value)
 {
     step();
-    int code = pair_find(&view_of(view)->at, key, ret_value);
+    int code = kv_pair_find(&view_of(view)->at, key, ret_value);
     step();
     return use_error_of(code);
 }
@@ -374,7 +374,7 @@ static int lmdb_cursor_open(struct kv_view *view, struct kv_cursor **ret_cursor)
     const struct lmdb_view *v = view_of(view);
     c->cursor.ops = view->ops;
     step();
-    int code = pair_open(&c->at, v->txn, v->store->rows, v->store->crcs);
+    int code = kv_pair_open(&c->at, v->txn, v->store->rows, v->store->crcs);
     step();
     if (code) {
         free(c);
@@ -387,7 +387,7 @@ static int lmdb_cursor_open(struct kv_view *view, struct kv_cursor **ret_cursor)
 static void lmdb_cursor_close(struct kv_cursor *cursor)
 {
     struct lmdb_cursor *c = CONTAINER_OF(cursor, struct lmdb_cursor, cursor);
-    pair_close(&c->at);
+    kv_pair_close(&c->at);
     free(c);
 }
 
@@ -396,7 +396,7 @@ static int cursor_move(struct kv_cursor *cursor, struct slice key, MDB_cursor_op
 {
     struct lmdb_cursor *c = CONTAINER_OF(cursor, struct lmdb_cursor, cursor);
     step();
-    int code = pair_move(&c->at, key, how, ret_key, ret_value);
+    int code = kv_pair_move(&c->at, key, how, ret_key, ret_value);
     step();
     return use_error_of(code);
 }

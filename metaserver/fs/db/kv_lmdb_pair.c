@@ -8,20 +8,20 @@
 
 #include "common/base/banned.h"
 
-void pair_close(struct kv_pair *p)
+void kv_pair_close(struct kv_pair *p)
 {
     mdb_cursor_close(p->rows);
     mdb_cursor_close(p->crcs);
     *p = (struct kv_pair){0};
 }
 
-int pair_open(struct kv_pair *p, MDB_txn *txn, MDB_dbi rows, MDB_dbi crcs)
+int kv_pair_open(struct kv_pair *p, MDB_txn *txn, MDB_dbi rows, MDB_dbi crcs)
 {
     int code = mdb_cursor_open(txn, rows, &p->rows);
     if (code == 0)
         code = mdb_cursor_open(txn, crcs, &p->crcs);
     if (code != 0)
-        pair_close(p);
+        kv_pair_close(p);
     return code == MDB_NOTFOUND ? MDB_CORRUPTED : code;
 }
 
@@ -36,8 +36,8 @@ static bool is_row(MDB_val key, MDB_val value, MDB_val crc_key, MDB_val crc)
            checksum_crc32(0, value.mv_data, value.mv_size) == wanted;
 }
 
-int pair_move(struct kv_pair *p, struct slice key, MDB_cursor_op how, struct slice *ret_key,
-              struct slice *ret_value)
+int kv_pair_move(struct kv_pair *p, struct slice key, MDB_cursor_op how, struct slice *ret_key,
+                 struct slice *ret_value)
 {
     MDB_val k = val_of(key), crc_key = k, value, crc;
     int code = mdb_cursor_get(p->rows, &k, &value, how);
@@ -52,10 +52,10 @@ int pair_move(struct kv_pair *p, struct slice key, MDB_cursor_op how, struct sli
 }
 
 /* A key is absent only if both trees have the same next one. */
-int pair_find(struct kv_pair *p, struct slice key, struct slice *ret_value)
+int kv_pair_find(struct kv_pair *p, struct slice key, struct slice *ret_value)
 {
     struct slice found, value;
-    int code = pair_move(p, key, MDB_SET_RANGE, &found, &value);
+    int code = kv_pair_move(p, key, MDB_SET_RANGE, &found, &value);
     if (code == 0 && !slice_equal(found, key))
         return MDB_NOTFOUND;
     if (code == 0)
@@ -77,12 +77,12 @@ static bool may_be_freed(struct slice value)
 
 /* It looks first, so that LMDB does not work with the size of a damaged row. The caller's bytes may
  * lie in "rows", so that tree changes last. */
-int pair_put(struct kv_pair *p, struct slice key, struct slice value)
+int kv_pair_put(struct kv_pair *p, struct slice key, struct slice value)
 {
     struct slice next, old;
     uint32_t sum = checksum_crc32(0, value.data, value.size);
     MDB_val k = val_of(key), crc_key = k, v = val_of(value), crc = {sizeof sum, &sum};
-    int code = pair_move(p, key, MDB_SET_RANGE, &next, &old);
+    int code = kv_pair_move(p, key, MDB_SET_RANGE, &next, &old);
     if (code != 0 && code != MDB_NOTFOUND)
         return code;
     if (code == 0 && !may_be_freed(old))
@@ -93,10 +93,10 @@ int pair_put(struct kv_pair *p, struct slice key, struct slice value)
     return code ? code : mdb_cursor_put(p->rows, &k, &v, flags);
 }
 
-int pair_remove(struct kv_pair *p, struct slice key)
+int kv_pair_remove(struct kv_pair *p, struct slice key)
 {
     struct slice old;
-    int code = pair_find(p, key, &old);
+    int code = kv_pair_find(p, key, &old);
     if (code != 0)
         return code;
     code = may_be_freed(old) ? mdb_cursor_del(p->crcs, 0) : MDB_CORRUPTED;

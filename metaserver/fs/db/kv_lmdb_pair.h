@@ -16,14 +16,14 @@ struct kv_pair {
     MDB_cursor *rows, *crcs;
 };
 
-int pair_open(struct kv_pair *p, MDB_txn *txn, MDB_dbi rows, MDB_dbi crcs); /* `p` is zeroed */
-void pair_close(struct kv_pair *p); /* before a write transaction ends; also if it is not open */
-int pair_move(struct kv_pair *p, struct slice key, MDB_cursor_op how, struct slice *ret_key,
-              struct slice *ret_value);
-int pair_find(struct kv_pair *p, struct slice key, struct slice *ret_value);
+int kv_pair_open(struct kv_pair *p, MDB_txn *txn, MDB_dbi rows, MDB_dbi crcs); /* `p` is zeroed */
+void kv_pair_close(struct kv_pair *p); /* before a write transaction ends; also if it is not open */
+int kv_pair_move(struct kv_pair *p, struct slice key, MDB_cursor_op how, struct slice *ret_key,
+                 struct slice *ret_value);
+int kv_pair_find(struct kv_pair *p, struct slice key, struct slice *ret_value);
 /* After another error than MDB_NOTFOUND the transaction must be aborted. */
-int pair_put(struct kv_pair *p, struct slice key, struct slice value);
-int pair_remove(struct kv_pair *p, struct slice key);
+int kv_pair_put(struct kv_pair *p, struct slice key, struct slice value);
+int kv_pair_remove(struct kv_pair *p, struct slice key);
 
 static inline MDB_val val_of(struct slice s)
 {

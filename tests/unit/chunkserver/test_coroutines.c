@@ -345,7 +345,7 @@ static void update_moves_the_table_under_asan(void)
     struct disk_target *dt = f.servers[0];
     uintptr_t before = (uintptr_t)shard_table_shard(&dt->table, 1, 0);
     shard_table_encode(&f.leader.table, dt->table.version, &body);
-    CHECK(decode_shard_table_r(bytes_slice(&body), &m) == 0 && table_take(dt, &m) == 0);
+    CHECK(decode_shard_table_r(bytes_slice(&body), &m) == 0 && target_table_take(dt, &m) == 0);
     CU_ASSERT_EQUAL((uintptr_t)shard_table_shard(&dt->table, 1, 0) != before, HAS_ASAN);
     CU_ASSERT_TRUE(shard_has_in_sync(shard_table_shard(&dt->table, 1, SHARDS - 1), 1, dt->target));
     bytes_release(&body);

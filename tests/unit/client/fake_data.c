@@ -333,7 +333,7 @@ void delegs_look_for_silence(struct client *c)
     (void)c;
 }
 
-bool delegs_bar_writers(const struct client *c, uint64_t inode)
+bool delegs_block_writers(const struct client *c, uint64_t inode)
 {
     (void)c, (void)inode;
     return false;
