@@ -31,8 +31,10 @@ static uint64_t quiet_us; /* no host with a fault */
 static struct shard_state {
     uint64_t degraded_us;    /* a member was not sound */
     struct past unavailable; /* too few were */
+    struct past full;        /* a member's disk was filled */
 } * shard_states[LAYOUT_END];
 
+static const struct drive *drive_of[TARGET_COUNT_MAX]; /* by target id; NULL if it is gone */
 static int bad_paths[HOSTS_MAX];
 
 static struct quota {
@@ -133,10 +135,13 @@ static void look_at_shard(uint8_t layout, uint32_t number, const unsigned *host_
     unsigned sound = 0;
     for (const struct slot *slot = s->slot; slot < s->slot + layout_copies(layout); slot++) {
         uint32_t absent = slot->instead_of != 0 ? slot->instead_of : slot->target;
+        const struct drive *drive = drive_of[slot->target];
         if (slot->state != SLOT_INSYNC)
             faulty_us[host_of[absent]] = world_now_us();
-        else
+        else if (drive) /* the last slots stay in sync when their disks are gone */
             sound += !is_recent(data_faulty_us[host_of[slot->target]], world_now_us());
+        if (drive && drive->fillers > 0)
+            mark(&state_of(layout, number)->full);
     }
     if (sound < layout_copies(layout))
         state_of(layout, number)->degraded_us = world_now_us();
@@ -170,7 +175,8 @@ static void look(void)
     look_at_quorum();
     for (const struct target *x = t->targets; x < t->targets + t->target_count; x++) {
         host_of[x->id] = host_index_of(x);
-        if (x->state == TARGET_UP && !watch_drive_of(x)) /* it is gone, and was not yet missed */
+        drive_of[x->id] = watch_drive_of(x);
+        if (x->state == TARGET_UP && !drive_of[x->id]) /* it is gone, and was not yet missed */
             data_faulty_us[host_of[x->id]] = faulty_us[host_of[x->id]] = world_now_us();
     }
     TABLE_EACH(layout)
@@ -273,6 +279,14 @@ static uint64_t unavailable_seconds(const struct uses *all)
     return seconds;
 }
 
+static uint64_t full_seconds(const struct uses *all)
+{
+    uint64_t seconds = 0;
+    for (const struct use *u = all->items; u < all->items + all->count; u++)
+        seconds |= seconds_of(&state_of(u->layout, u->shard)->full);
+    return seconds;
+}
+
 static uint64_t file_of(const struct call *call)
 {
     return call->handle.of_client ? call->handle.inode : call->inode;
@@ -322,6 +336,10 @@ static enum count reason_to_time_out(const struct machine *client, const struct 
     uint64_t host = seconds_of(&client_past[client->host->index]),
              quorum = seconds_of(&quorum_past);
     uint64_t shards = unavailable_seconds(uses_of_file(file_of(call)));
+    /* A writer waits for space that is being freed. An outage then has only the rest of its minute.
+     */
+    if (shards != 0 && call->kind != CALL_read)
+        shards |= full_seconds(uses_of_file(file_of(call)));
     if (call->source.of_client)
         shards |= unavailable_seconds(uses_of_file(call->source.inode));
     if (needs_other_files(call))
