@@ -113,7 +113,9 @@ static void see_bundle(struct metaserver *m, const struct msg_bundle_commit *c)
         return;
     uint8_t replicas = made.layout != 0 ? made.layout : c->cold.warm_layout;
     for (struct slice at = c->members.raw; rec_member_next(&at, &member);) {
-        if (member.is_left_out || !chunk_is_sealed(meta_view(m), &member.id))
+        struct sealed now;
+        if (member.is_left_out || !fs_sealed(meta_view(m), &member.id, &now) ||
+            now.packed.bundle != member.bundle) /* the commit leaves these out */
             continue;
         struct rewrite r = rewrite_of(m, &member.id, replicas);
         r.keeps_code = c->job == 0;
