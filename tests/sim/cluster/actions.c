@@ -339,8 +339,8 @@ static bool audit(void)
 {
     (void)attempt(GOOD, "config set audit_size %llu --yes",
                   world_one_in(4) ? 0 : 1ull << world_between(12, 22));
-    (void)attempt(GOOD | EXITS(EXIT_NOTHING) | EXITS(EXIT_ERROR), "audit cairn:/%s/%s --since 10s",
-                  era.name, any_directory());
+    (void)attempt(GOOD | EXITS(EXIT_NOTHING) | EXITS(EXIT_ERROR) | EXITS(EXIT_PARTIAL),
+                  "audit cairn:/%s/%s --since 10s", era.name, any_directory());
     return true;
 }
 

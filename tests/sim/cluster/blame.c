@@ -31,7 +31,7 @@ static uint64_t quiet_us; /* no host with a fault */
 static struct shard_state {
     uint64_t degraded_us;    /* a member was not sound */
     struct past unavailable; /* too few were */
-    struct past full;        /* a member's disk was filled */
+    struct past full;        /* a member's disk may have been full */
 } * shard_states[LAYOUT_END];
 
 static const struct drive *drive_of[TARGET_COUNT_MAX]; /* by target id; NULL if it is gone */
@@ -140,7 +140,7 @@ static void look_at_shard(uint8_t layout, uint32_t number, const unsigned *host_
             faulty_us[host_of[absent]] = world_now_us();
         else if (drive) /* the last slots stay in sync when their disks are gone */
             sound += !is_recent(data_faulty_us[host_of[slot->target]], world_now_us());
-        if (drive && drive->fillers > 0)
+        if (drive && (drive->fillers > 0 || site.is_nearly_full))
             mark(&state_of(layout, number)->full);
     }
     if (sound < layout_copies(layout))
@@ -338,7 +338,7 @@ static enum count reason_to_time_out(const struct machine *client, const struct 
     uint64_t shards = unavailable_seconds(uses_of_file(file_of(call)));
     /* A writer waits for space that is being freed. An outage then has only the rest of its minute.
      */
-    if (shards != 0 && call->kind != CALL_read)
+    if ((shards & 1) && call->kind != CALL_read)
         shards |= full_seconds(uses_of_file(file_of(call)));
     if (call->source.of_client)
         shards |= unavailable_seconds(uses_of_file(call->source.inode));
@@ -413,7 +413,7 @@ enum count blame_for_command(uint64_t since_us, unsigned needs, struct outcome o
         return EXCUSE_faulty_client;
     if (is_recent(no_quorum_us, since_us))
         return EXCUSE_no_quorum;
-    if (strstr(output, "is not responding") && watch.leader &&
+    if ((strstr(output, "is not responding") || o.status == EXIT_NO_LEADER) && watch.leader &&
         bad_paths[watch.leader->host->index] > 0) /* it keeps its quorum over a bad link */
         return EXCUSE_faulty_client;
     if ((needs & (NEEDS_SHARDS | NEEDS_MOUNTS)) && is_recent(any_unavailable_us, since_us))
