@@ -387,7 +387,7 @@ static void print_table(const struct clients *c)
     struct rec_client_info one;
     for (struct slice at = c->list.clients.raw; rec_client_info_next(&at, &one);) {
         struct program_info runs = program_of_client(c, &one);
-        const char *name = fmt_slice(slice_of(one.name.data, one.name.size % TABLE_CELL_MAX));
+        const char *name = fmt_slice(one.name);
         const char *release = runs.release[0] ? runs.release : "-";
         TABLE_ROW(table, {"NAME", name}, {"RIGHTS", rights_text(&one)},
                   {"DIRECTORY", directory_text(&one)}, {"SESSIONS", fmt_count(one.sessions)},

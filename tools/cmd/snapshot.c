@@ -333,7 +333,8 @@ static bool show_versions(const struct arguments *a)
     struct blocking_client *files = NULL;
     const char *path = a->words[0];
     if (strncmp(path, "cairn:", 6) == 0) {
-        if (parse_path(a, &s) != EXIT_GOOD || connect_to(s.cluster, &files) != EXIT_GOOD)
+        exit_if_failed(parse_path(a, &s));
+        if (connect_to(s.cluster, &files) != EXIT_GOOD) /* a key without a session may still list */
             return false;
         path = s.path;
     }
