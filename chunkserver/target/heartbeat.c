@@ -6,7 +6,7 @@
  *     arrival, so the lease ends here before the leader considers it ended.
  *   - The allowlist of a reply is applied before its lease, and the lease counts only once the
  *     target has the reply's shard table (chain/lease.h).
- *   - The highest Raft term seen is stored on the disk, and a reply with a lower term is ignored.
+ *   - The highest Raft term seen is stored on the disk, and a reply below that term is ignored.
  *     Deletes and copy tasks are obeyed only once their term is durable. So a leader with old
  *     metadata, for example after a restore, cannot delete newer data (D4).
  *   - A target whose disk hangs sends no heartbeats, so that the leader replaces it (D22). */
@@ -281,14 +281,17 @@ static void answered(struct disk_target *dt, const struct beat *b, const struct 
     if (!term_take(dt, m->term, m->index, m->level))
         return;
     permits_hear(&dt->permit_requests.permits,
-                 m->permits_from);                       /* before clean_index can rise (F21) */
-    if (m->lease_ms != 0 && m->index >= h->index_told) { /* answers may overtake each other */
+                 m->permits_from);              /* before clean_index can rise (F21) */
+    bool is_newest = m->index >= h->index_told; /* answers may overtake each other */
+    if (is_newest && m->lease_ms != 0) {
         wall_follow(m->time_ns);
         label_hear(dt, m);
         housekeeping_hear(dt, m);
     }
-    h->term_told = m->index_term;
-    h->index_told = m->index;
+    if (is_newest) {
+        h->term_told = m->index_term;
+        h->index_told = m->index;
+    }
     allowlist_take(&dt->allowlist, m); /* before the lease, or ended sessions could write */
     cow_look_again(dt);
     if (m->lease_ms == 0) {
