@@ -31,6 +31,8 @@ struct victim {
 /* The inodes in which a header has rotted; a server has then given the chunk up. */
 static struct map spoilt_headers, given_up;
 static struct map rotten; /* the inodes in which any byte of a replica has rotted */
+static struct map
+    alone; /* those whose good copies are kept offline now, in or out of their shard */
 static struct map ruined; /* those whose good copies will never be taken back */
 
 /* A path is /mnt/dN/cairn/COPIES-SHARD/CHUNK. */
@@ -58,6 +60,11 @@ static bool has_chunk_in(const struct map *inodes, uint64_t inode)
 bool rot_has_hit(uint64_t inode)
 {
     return has_chunk_in(&rotten, inode);
+}
+
+bool rot_is_alone(uint64_t inode)
+{
+    return has_chunk_in(&alone, inode);
 }
 
 bool rot_has_ruined(uint64_t inode)
@@ -316,6 +323,7 @@ bool rot_alone(void)
     }
     world_sleep_us(5 * SECOND); /* until they are offline */
     bool has_rotted = flip(&v);
+    (void)map_put(&alone, inode_of(v.path), &alone);
     (void)CAIRN("scrub %s", v.host->name);
     if (drive_count(server) < DRIVES_MAX)
         (void)site_add_drive(server);
@@ -334,6 +342,8 @@ bool rot_alone(void)
         away[i]->kills--;
         daemon_settle(away[i]);
     }
+    world_sleep_us(15 * SECOND); /* until they have registered */
+    (void)map_remove(&alone, inode_of(v.path));
     rows_hold();
     activate_server(v.host->name);
     for (unsigned i = 0; i < count; i++)

@@ -26,6 +26,8 @@ bool is_old_chunk(const char *path);
 
 /* True if a replica of a chunk has rotted that a mount has used for this file. */
 bool rot_has_hit(uint64_t inode);
+/* True while the good copies of such a chunk are kept offline, even if they have left its shard. */
+bool rot_is_alone(uint64_t inode);
 /* True if such a chunk is lost, although it has a good copy (KNOWN_loss_without_proof). `inode` may
  * also be that of the chunk. */
 bool rot_has_ruined(uint64_t inode);
