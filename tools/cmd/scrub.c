@@ -152,19 +152,12 @@ static int check_files(struct disks *d, bool is_partial)
     return damaged > 0 ? EXIT_ERROR : EXIT_GOOD;
 }
 
-static void close_disks(void *disks)
-{
-    disks_close(disks);
-}
-
 static int run_scrub(const struct arguments *a)
 {
-    struct disks *d = scratch(sizeof *d);
     bool waits = option_given(a, "wait"), is_slow = option_given(a, "slow");
     if (waits && is_slow)
         die(EXIT_USAGE, "--wait and --slow cannot be combined");
-    exit_if_failed(disks_open(command_cluster(a), d));
-    scratch_defer(close_disks, d);
+    struct disks *d = open_disks(command_cluster(a));
     struct scrubs all = choose_targets(d, a);
     if (waits) {
         while (ask_all(d, &all, true))

@@ -69,7 +69,6 @@ static void add_mounts(struct survey *s, struct slice sessions)
     }
 }
 
-/* `ret` is all zero at first. The caller releases it, also after an error. */
 static struct survey take_survey(struct blocking_client *client, const char *cluster)
 {
     struct msg_status_r s;
