@@ -1,4 +1,6 @@
-/* Block checksums of write requests and of read replies. */
+/* Block checksums of write requests and of read replies. Each block has a CRC that is seeded with
+ * the chunk's id and the block's number. A partial block is padded with zeros for it. In a reply,
+ * the CRC 0 marks a block that was never written. */
 #include <string.h>
 
 #include "client/chunk/chunk_io.h"
@@ -35,6 +37,8 @@ static void partial_add(struct partial *p, uint32_t at, const uint8_t *data, uin
     memcpy(p->block + at, data, size);
 }
 
+/* Appends one CRC for each block that the slices touch. They are adjacent, and begin at `offset` of
+ * the chunk. */
 void chunk_crc_of_slices(const struct chunk_id *id, uint32_t offset, const struct net_slice *slices,
                          unsigned slice_count, struct bytes *ret_crcs)
 {
@@ -61,6 +65,8 @@ void chunk_crc_of_slices(const struct chunk_id *id, uint32_t offset, const struc
     partial_close(&partial, id, (at - 1) / BLOCK_SIZE, ret_crcs);
 }
 
+/* Checks the data of a reply, and zeroes its unwritten blocks. With -ERR_CORRUPT, `*ret_block` is
+ * the first bad block. */
 int chunk_crc_check(const struct chunk_id *id, uint32_t first_block, uint8_t *data, uint32_t size,
                     struct slice crcs, uint32_t *ret_block)
 {

@@ -1,4 +1,25 @@
-/* One operation on one chunk, retried until it has a reply or its deadline has passed. */
+/* One operation on one chunk, retried until it has a reply or its deadline has passed (chunk_io.h).
+ * After chunk_io_start it goes round this loop:
+ *
+ * 1. attempt looks up the chunk's shard, and chooses a target: the head for a write or change, and
+ *    a *reader*, a member that may serve reads, for a read or a copy-on-write.
+ * 2. call sends the request. The state is CALLING, and the operation is in `peers->calling`.
+ * 3. on_reply checks the reply, and ends the operation on success or a final error. A read that
+ *    another reader may serve returns to step 1 at once.
+ * 4. Otherwise pause_io waits for a newer shard table or a short time. The state is WAITING, and
+ *    step 1 follows.
+ *
+ * A request in flight is also cancelled and returns to step 1 if a new table or a silent server
+ * makes its target the wrong one, or if its session was reverted (reroute_calls). A session is
+ * *reverted* if the client's virtual machine was set back to a snapshot; its requests must not be
+ * sent.
+ *
+ * The callback never runs from within chunk_io_start. That is why some checks apply only in states
+ * other than IDLE.
+ *
+ * A read remembers the readers that had a `bad` block or have `lost` the chunk, and fails when none
+ * is left. -ERR_LOST_CHUNK also makes the caller fetch a new chunk map, so it is the result, too,
+ * if the chunk may have moved. */
 #include "client/chunk/chunk_io.h"
 
 #include <stdlib.h>
@@ -37,6 +58,7 @@ static bool goes_to_reader(const struct chunk_io *io)
     return io->kind == CHUNK_IO_READ || io->kind == CHUNK_IO_COW;
 }
 
+/* The bytes of data that the operation moves. A read with flags gets only CRCs or hashes. */
 static uint64_t load_bytes(const struct chunk_io *io)
 {
     bool has_data = io->kind == CHUNK_IO_WRITE || (io->kind == CHUNK_IO_READ && io->flags == 0);
@@ -79,7 +101,8 @@ static void on_table(void *arg, int status)
         attempt(io);
 }
 
-/* Until a newer table is here, or for a pause. */
+/* Waits for a newer table, or for a random time that doubles with each try. At the deadline it ends
+ * the operation with `status`, the reason for the wait. */
 static void pause_io(struct chunk_io *io, int status)
 {
     struct client *c = io->c;
@@ -105,6 +128,7 @@ static void pause_io(struct chunk_io *io, int status)
 
 /* ---- replies ---- */
 
+/* Takes the reply to a read of CRCs or hashes. `io->data` stays NULL if it has none. */
 static int take_crcs(struct chunk_io *io, struct slice crcs)
 {
     size_t count = crcs.size / sizeof(uint32_t);
@@ -128,6 +152,8 @@ static int take_read(struct chunk_io *io, struct rpc_reply *reply)
     if (status != 0 || reply->payload_size > chunk_io_size(io))
         return -ERR_PROTOCOL;
     r.chunk_length = chunk_io_length_in(io, r.chunk_length);
+    /* The copy is shorter than an acknowledged write has made the chunk, and the read needs the
+     * missing part. That must not read as zeros. */
     if (r.chunk_length < io->known_length &&
         r.chunk_length < io->offset + io->length - io->unwanted)
         return -ERR_LOST_CHUNK; /* D8: a power cut has taken its end */
@@ -141,6 +167,7 @@ static int take_read(struct chunk_io *io, struct rpc_reply *reply)
         status = chunk_crc_check(&id, first_block, reply->payload->data, reply->payload_size,
                                  r.crcs, &bad_block);
     io->c->counters.crc_errors += status == -ERR_CORRUPT;
+    /* Tell the replica of its bad block. */
     if (status == -ERR_CORRUPT && io->cold.layout == 0) {
         struct bytes body = {0};
         struct chunk_peer *peer = chunk_peer_find(io->c, io->target);
@@ -163,12 +190,15 @@ static int take_read(struct chunk_io *io, struct rpc_reply *reply)
     io->data = reply->payload;
     io->data_size = reply->payload ? reply->payload_size : 0;
     reply->payload = NULL;
+    /* The last block of a packed chunk is padded in its bundle. */
     if (io->packed.bundle != 0 && io->data_size > 0 && io->offset + io->data_size > r.chunk_length)
         io->data_size = r.chunk_length > io->offset ? r.chunk_length - io->offset : 0;
     io->c->counters.bytes_read += io->data_size;
     return 0;
 }
 
+/* A reservation that lacks space is repeated as a new operation if the server is about to free
+ * some, and there is time left. */
 static int take_write(struct chunk_io *io, const struct rpc_reply *reply)
 {
     struct msg_chunk_write_r r;
@@ -186,8 +216,9 @@ static int take_write(struct chunk_io *io, const struct rpc_reply *reply)
     return -ERR_BUSY;
 }
 
-/* The head has flushed what it has. It replies in the epoch of the request, so the table of that
- * epoch tells whether it must have all writes. */
+/* True if a sync has succeeded, but the writes that it is for may be lost: the shard has had a
+ * power cut (`forgot_epoch`) since the oldest of them. The head replies in the epoch of the
+ * request, so the table of that request is the one to check. */
 static bool is_forgotten(const struct chunk_io *io)
 {
     return io->since_epoch != 0 && io->since_epoch < io->forgot_epoch;
@@ -202,6 +233,8 @@ static void remember(uint32_t *ids, unsigned *count, uint32_t id)
         ids[(*count)++] = id;
 }
 
+/* `is_remote`: the status is the server's own, not that of the connection or of this client's
+ * checks. */
 static void failed_read(struct chunk_io *io, int status, bool is_remote)
 {
     struct chunk_peer *peer = chunk_peer_find(io->c, io->target);
@@ -333,7 +366,9 @@ static void encode(struct chunk_io *io, struct wire_shardref shard, struct bytes
     UNREACHABLE("chunk io %d", io->kind);
 }
 
-/* B21: the time on the link does not count. Later tries get no more time, so that all end (P6). */
+/* Time in which data moves does not count towards the deadline, or a slow link would carry
+ * everything twice (B21). That holds only for the first tries, so that every operation ends
+ * (P6). */
 static void on_progress(void *arg)
 {
     struct chunk_io *io = arg;
@@ -345,8 +380,9 @@ static void on_progress(void *arg)
         io->progress(io);
 }
 
-/* A reader of a cold chunk may be waiting for a silent member, or be of release 0.6, which reports
- * no progress. */
+/* A read gives up on one reader after READ_LATE_MS without progress. For a cold chunk each try gets
+ * longer, because its reader may be waiting for a silent member, or be of release 0.6, which
+ * reports no progress. */
 static uint64_t deadline_of_try(const struct chunk_io *io)
 {
     uint64_t late_ms = loop_now_ms() + READ_LATE_MS * (io->cold.layout != 0 ? io->tries + 1ul : 1);
@@ -380,9 +416,9 @@ static void call(struct chunk_io *io, struct chunk_peer *peer, struct wire_shard
     bytes_release(&body);
 }
 
-/* True if the file has moved and no file has its old number of copies any more. An earlier open
- * then looks for a chunk that is gone. A table that the client does not know yet may have been
- * formed since. */
+/* True if a read names a layout that has no shards any more: its file has moved since the chunk map
+ * was fetched. The client's table must be current, because the layout's shards may have been formed
+ * in a newer one. */
 static bool has_moved_away(const struct chunk_io *io)
 {
     const struct client_table *t = &io->c->table;
@@ -390,8 +426,8 @@ static bool has_moved_away(const struct chunk_io *io)
            shard_table_is_gone(t->table, table_of(io));
 }
 
-/* E4: the replicas or parts are out of reach, and a newer chunk map may name other parts, or a
- * bundle. */
+/* True if the caller should fetch a new chunk map instead of waiting: the replicas or parts are out
+ * of reach, and a newer map may name other parts, or a bundle (E4). */
 static bool may_have_moved(const struct chunk_io *io, const struct chain_view *chain)
 {
     const struct shard_table *t = client_shard_table(io->c);
@@ -406,6 +442,7 @@ static void attempt(struct chunk_io *io)
 {
     struct client *c = io->c;
     io->table_version = c->table.version;
+    /* A copy-on-write is sent only once. Its caller retries with a new generation. */
     if (io->kind == CHUNK_IO_COW && io->tries > 0) {
         end(io, -ERR_UNAVAILABLE);
         return;
@@ -458,12 +495,14 @@ static void attempt(struct chunk_io *io)
         target = chain.reader[io->turn % chain.reader_count];
     struct chunk_peer *peer = chunk_peer_get(c, target);
     bool is_avoided = peer && peer->avoid_until_ms > loop_now_ms();
+    /* If a read has just failed and the best reader left has failed recently, too, pause first. */
     if (!peer || (is_avoided && io->kind == CHUNK_IO_READ && io->state == CHUNK_IO_CALLING))
         pause_io(io, io->last_status);
     else
         call(io, peer, shard);
 }
 
+/* A reservation sends its map of blocks in the place of the CRCs. */
 void chunk_io_start(struct chunk_io *io)
 {
     io->began_us = loop_now_us();
@@ -487,7 +526,7 @@ void chunk_io_start(struct chunk_io *io)
     attempt(io);
 }
 
-static void take_back(struct chunk_io *io)
+static void cancel_request(struct chunk_io *io)
 {
     struct chunk_peer *peer = chunk_peer_find(io->c, io->target);
     (void)rpc_cancel(peer->rpc, io->rpc_id);
@@ -516,10 +555,11 @@ static bool may_answer(const struct chunk_io *io, uint64_t unused)
     return false;
 }
 
-typedef bool may_stay_fn(const struct chunk_io *io, uint64_t than);
+typedef bool may_stay_fn(const struct chunk_io *io, uint64_t key);
 
-/* Resends requests whose server is no longer the right one. A callback may cancel others. */
-static void look_through(struct client *c, may_stay_fn *may_stay, uint64_t than)
+/* Cancels each request in flight for which `may_stay` is false, and attempts its operation again.
+ * It works through a separate list, because a callback may cancel or add others. */
+static void reroute_calls(struct client *c, may_stay_fn *may_stay, uint64_t key)
 {
     struct list *calling = &c->peers->calling, round;
     list_init(&round);
@@ -532,9 +572,9 @@ static void look_through(struct client *c, may_stay_fn *may_stay, uint64_t than)
         struct chunk_io *io = CONTAINER_OF(round.next, struct chunk_io, node);
         list_remove(&io->node);
         list_append(calling, &io->node);
-        if (may_stay(io, than))
+        if (may_stay(io, key))
             continue;
-        take_back(io);
+        cancel_request(io);
         io->last_status = -ERR_UNAVAILABLE;
         if (io->kind == CHUNK_IO_READ)
             chunk_peer_find(c, io->target)->avoid_until_ms = loop_now_ms() + AVOID_MS;
@@ -549,7 +589,7 @@ static bool is_elsewhere(const struct chunk_io *io, uint64_t target)
 
 void chunk_io_silent(struct client *c, uint32_t target)
 {
-    look_through(c, is_elsewhere, target);
+    reroute_calls(c, is_elsewhere, target);
 }
 
 static bool is_of_other_session(const struct chunk_io *io, uint64_t session)
@@ -559,13 +599,14 @@ static bool is_of_other_session(const struct chunk_io *io, uint64_t session)
 
 void chunk_io_drop_reverted(struct client *c)
 {
-    look_through(c, is_of_other_session, c->session.reverted);
+    reroute_calls(c, is_of_other_session, c->session.reverted);
 }
 
-/* What arrives late at the former server is of an older epoch, and is refused there. */
+/* Resending is safe: a write that arrives late at the former head has an older epoch, and is
+ * refused there. */
 void chunk_io_table_changed(struct client *c)
 {
-    look_through(c, may_answer, 0);
+    reroute_calls(c, may_answer, 0);
     chunk_peers_drop_removed(c);
 }
 
@@ -587,7 +628,7 @@ void chunk_io_look(void *arg)
 void chunk_io_cancel(struct chunk_io *io)
 {
     if (io->state == CHUNK_IO_CALLING && io->rpc_id != 0)
-        take_back(io);
+        cancel_request(io);
     if (io->wait)
         io->wait->io = NULL;
     io->wait = NULL;

@@ -1,4 +1,16 @@
-/* Connections to chunkservers, and the choice of the replica to read from. */
+/* Connections to chunkservers, and the choice of the replica to read from.
+ *
+ * A *peer* is the connection to one target, made on first use. A new connection carries no change
+ * until it is *admitted*: the client first checks with the leader that its machine was not set back
+ * to a snapshot (client/revert.c).
+ *
+ * A read prefers the replica that a hash of its chunk and MiB selects, so each server caches other
+ * data. It takes the replica with the least *load* instead if the difference is large. The load is
+ * this client's bytes in flight to the target, plus a large penalty if the target is in another
+ * zone, and a larger one if it has just failed.
+ *
+ * For a cold chunk the preferred reader is the target that has the wanted part. Any other must
+ * fetch or decode the data, so it is chosen only after a failure. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -38,8 +50,9 @@ void chunk_peers_admit(struct client *c, uint64_t check)
     }
 }
 
-static unsigned helpers(void *arg, struct rpc_peer *rpc,
-                        char ret_addresses[ROUTE_HELPERS_MAX][SOCK_TEXT_SIZE])
+/* Names other targets through which the connection can be routed if the direct path fails. */
+static unsigned list_helpers(void *arg, struct rpc_peer *rpc,
+                             char ret_addresses[ROUTE_HELPERS_MAX][SOCK_TEXT_SIZE])
 {
     const struct chunk_peer *peer = arg;
     const struct target *others[ROUTE_HELPERS_MAX];
@@ -74,7 +87,7 @@ static void connect_peer(struct chunk_peer *peer, const char *address)
                                                    .identity = &peer->c->identity,
                                                    .role = ROLE_CHUNK,
                                                    .node = peer->target,
-                                                   .helpers = helpers,
+                                                   .helpers = list_helpers,
                                                    .route = on_route,
                                                    .state = on_state,
                                                    .table_version = table_version,
@@ -118,7 +131,7 @@ static bool is_called(const struct client *c, uint32_t target)
     return false;
 }
 
-/* 0 = none. */
+/* Returns a target that has left the shard table and has no request in flight, or 0. */
 static uint32_t first_removed(const struct client *c)
 {
     MAP_EACH(e, &c->peers->map)
@@ -164,6 +177,8 @@ struct chunk_peer *chunk_peer_get(struct client *c, uint32_t target)
     return peer;
 }
 
+/* The holder of the first wanted block comes first, unless it is down or slow (`aside`). The other
+ * members follow in an order that rotates with each MiB, to spread the work of decoding. */
 struct chain_view chunk_peer_cold_readers(const struct chunk_io *io, uint32_t shard)
 {
     const struct shard_table *table = client_shard_table(io->c);
@@ -199,7 +214,7 @@ bool chunk_peer_is_none_left(const struct chunk_io *io, const struct chain_view 
         useless += is_in(io->bad, io->bad_count, chain->reader[i]) ||
                    is_in(io->lost, io->lost_count, chain->reader[i]);
     return useless == chain->reader_count ||
-           (io->cold.layout != 0 && useless >= 2); /* each has asked all parts */
+           (io->cold.layout != 0 && useless >= 2); /* each reader has tried all parts */
 }
 
 static bool is_far(struct client *c, uint32_t target)

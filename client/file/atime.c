@@ -1,6 +1,9 @@
 /* atime, by the relatime rule: a read updates it if it is not newer than the last change, or is a
  * day old. This client shows it at once. The leader gets the times of many files about once a
- * second, and no call waits for that. The next read repeats a lost update. */
+ * second, and no call waits for that. The next read repeats a lost update.
+ *
+ * `reads->times` maps each inode to the atime that the leader does not have yet, which is stored in
+ * place of a pointer. `reads->told` has the times in the one request that may be in flight. */
 #include <stdlib.h>
 #include <sys/stat.h>
 
@@ -13,7 +16,7 @@
 
 enum {
     TELL_MS = 1000,
-    FILES_MAX = 65536, /* that wait; of more nothing is noted */
+    FILES_MAX = 65536, /* whose times wait to be sent; reads of further files are not noted */
 };
 
 #define DAY_NS ((int64_t)86400 * 1000000000)
@@ -30,7 +33,8 @@ static int64_t unpack(const void *value)
 
 /* ---- telling ---- */
 
-/* The leader has these times now, and its replies include them. */
+/* The request has ended. Its times move to the attribute cache, and leave the map unless a later
+ * read has changed them. */
 static void forget_told(struct client_reads *reads, struct client *c)
 {
     for (unsigned i = 0; i < reads->told_count; i++) {
@@ -51,6 +55,7 @@ static void finish_tell(struct meta_op *op, int status, struct rpc_reply *reply)
         loop_timer_start_ms(&c->reads.timer, c->reads.times.count < READ_TIMES_MAX ? TELL_MS : 0);
 }
 
+/* Sends the waiting times now, unless a request is in flight. */
 void read_times_tell(struct client *c)
 {
     struct client_reads *reads = &c->reads;
@@ -88,6 +93,7 @@ void read_times_release(struct client *c)
 
 /* ---- noting ---- */
 
+/* Applies an atime that the leader does not have yet. */
 void read_times_overlay(const struct client *c, struct wire_attr *attr)
 {
     int64_t atime_ns =
@@ -113,7 +119,7 @@ void client_note_read(struct client *c, uint64_t inode)
         now_ns - attr.atime_ns < DAY_NS)
         return;
     if (now_ns <= attr.ctime_ns)
-        now_ns = attr.ctime_ns + 1; /* the leader passes over what was read before a change */
+        now_ns = attr.ctime_ns + 1; /* the leader ignores an atime from before the last change */
     (void)map_put(&c->reads.times, inode, pack(now_ns));
     if (c->reads.told_count == 0 && !loop_timer_is_running(&c->reads.timer))
         loop_timer_start_ms(&c->reads.timer, TELL_MS);

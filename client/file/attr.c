@@ -15,6 +15,9 @@ void meta_answer_attr(struct meta_op *op, const struct wire_attr *attr)
     op->fn.attr(op->arg, 0, &newest);
 }
 
+/* A truncate that has failed may still have taken effect, so the chunk map is then uncertain. A
+ * truncate or a new generation that succeeds has also frozen the file's chunks for any earlier
+ * snapshot, so the file is writable in the snapshot epoch of the request. */
 static void finish_setattr(struct meta_op *op, int status, struct rpc_reply *reply)
 {
     struct msg_meta_entry_r entry;
@@ -53,7 +56,8 @@ void file_send_setattr(struct client *c, const struct client_caller *who, uint64
                                                                    .mtime_ns = set->mtime_ns,
                                                                    .by_handle = by_handle});
     op->call.deadline_ms = deadline_ms;
-    /* D40: in the next session another mount may be writing the file. */
+    /* A new generation must not be requested again in the next session, because another mount may
+     * be writing the file by then (D40). */
     op->call.ends_with_session = (set->valid & SETATTR_GENERATION) && client_is_mount(c);
     meta_op_start(op, META_CHANGE, MSG_meta_setattr);
 }

@@ -1,5 +1,15 @@
-/* Clones a range of a file (docs/internals/snapshots.md, "Clone"). Each try passes the target's
- * gate by itself. So the mount can return that file while it waits for the source (F16). */
+/* Clones a range of one file to the end of another, by sharing its chunks
+ * (docs/internals/snapshots.md, "Clone").
+ *
+ * 1. client_clone checks that the leader could accept the range.
+ * 2. If the source may have unsynced writes, it is synced.
+ * 3. try_once passes the gate of the destination as a struct resize, which flushes that file.
+ * 4. clone_begin sends meta_clone.
+ *
+ * The leader replies ERR_FILE_OPEN while the source has a writer. The clone then pauses, and
+ * repeats steps 3 and 4. The gate is open during the pause, so the mount can return the
+ * destination's delegation, and two clones cannot wait for each other (F16). After about two
+ * seconds the clone ends with ERR_NOT_SUPPORTED, and the caller copies the bytes instead. */
 #include <stdlib.h>
 
 #include "client/core/clock.h"
@@ -33,7 +43,9 @@ static void on_reply(struct meta_op *op, int status, struct rpc_reply *reply)
     status = slots_receive(op, status, reply);
     if (resize_is_abandoned(r))
         return;
-    if (status == 0) /* F3: another mount may have written the source just before */
+    /* Another mount may have written the source just before, so the next fsync covers all chunks
+     * (F3). */
+    if (status == 0)
         file_map(r->f)->may_be_unsynced = true;
     resize_finish(r, status, NULL);
 }
@@ -79,7 +91,8 @@ static void on_tried(void *arg, int status)
 static void try_once(void *arg)
 {
     struct clone *k = arg;
-    if (k->lock_losses != k->to->c->lock_losses) { /* L39 */
+    /* The program may have lost a file lock meanwhile, and must not write without it (L39). */
+    if (k->lock_losses != k->to->c->lock_losses) {
         end(k, -ERR_ASK_AGAIN);
         return;
     }
@@ -107,8 +120,9 @@ static void on_source_synced(void *arg, int status)
         end(arg, status);
 }
 
-/* F3: only this client would know that a power cut has taken its own writes. Those of another mount
- * count, too: a close, a rename and an unmount take a clone for durable (D60, D61). And the leader
+/* True if the source needs a sync first. A clone of this client's unsynced writes would hide their
+ * loss in a power cut, which only this client can detect (F3). Writes of other mounts count too,
+ * because a close, a rename and an unmount treat a clone as durable (D60, D61). And the leader
  * clones no file with an unflushed tail. */
 static bool has_unsynced_writes(const struct client_file *f)
 {
@@ -120,7 +134,8 @@ static bool has_unsynced_writes(const struct client_file *f)
            loss_bits_is_maybe_lost(f->c, f->inode) || loss_bits_is_lost(f->c, f->inode);
 }
 
-/* Saves the leader a request that it would refuse. The rest of a large file may be short. */
+/* Saves the leader a request that it would refuse. A clone takes whole chunks, or the rest of the
+ * source, and puts them at the same offset, which must be the destination's end. */
 static bool may_work(const struct client_file *from, const struct client_file *to, uint64_t offset,
                      uint64_t size)
 {

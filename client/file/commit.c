@@ -1,5 +1,12 @@
 /* The commit: the request that gives the leader a file's new size, time and chunks. flush.c and
- * resize.c decide when. It goes out alone, or at the file's place in the write-behind queue. */
+ * resize.c decide when to send it.
+ *
+ * It lists chunk slots in two parts: first the chunks that this client has created (`made`), then
+ * the older ones whose length or count of blocks has changed (`blocks_new`). For each chunk that
+ * has grown without a sync it also reports an unflushed tail.
+ *
+ * A commit goes out alone, unless the file's close has already returned. That close has reserved a
+ * *place* in the write-behind queue, and the commit then travels in a batch. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -17,6 +24,8 @@
 static void add_slot(const struct client_file *f, struct chunk_state *state, unsigned wanted,
                      struct commit_slots *slots)
 {
+    /* SLOTS_EARLIER leaves out a new chunk that lies wholly beyond the size being committed,
+     * because it may not be stable yet (D36). */
     if (state->made && state->is_growing && state->grown_from == 0 && (wanted & SLOTS_EARLIER))
         return;
     slots->items[slots->count++] = (struct rec_chunk_slot){
@@ -33,6 +42,8 @@ static void add_slot(const struct client_file *f, struct chunk_state *state, uns
     state->blocks_new = false; /* so no chunk is in both parts */
 }
 
+/* Collects the slots for a commit. `wanted` is a set of enum slots_wanted. The caller releases
+ * them. */
 struct commit_slots commit_slots_take(struct file_data *fd, unsigned wanted)
 {
     struct commit_slots slots = {.items = xcalloc(fd->chunks->count + 1, sizeof *slots.items),
@@ -58,7 +69,7 @@ void commit_slots_release(struct commit_slots *slots)
 /* ---- the request ---- */
 
 /* `slots` is the copy of the commit's records in op->name. It may be unaligned. */
-static void slots_are_known(struct client_file *f, struct slice slots)
+static void mark_slots_committed(struct client_file *f, struct slice slots)
 {
     struct rec_chunk_slot slot;
     for (size_t at = 0; at < slots.size; at += sizeof slot) {
@@ -67,9 +78,10 @@ static void slots_are_known(struct client_file *f, struct slice slots)
     }
 }
 
-/* The commit was part of a batch, whose reply has no attributes, so the known ones apply. A reply
- * that was read earlier may still arrive; it is older than this log entry. */
-static void on_queued(void *arg, int status, uint64_t index)
+/* The reply to a batch has no attributes, so the client derives them from those that it knows. They
+ * get the log index as their version, so that an older reply which still arrives cannot replace
+ * them. A data_version of 0 means unknown. */
+static void on_batch_answered(void *arg, int status, uint64_t index)
 {
     struct meta_op *op = arg;
     struct client *c = op->c;
@@ -77,7 +89,7 @@ static void on_queued(void *arg, int status, uint64_t index)
     if (status == 0) {
         struct wire_attr attr = f->attr;
         bool is_known = client_known_attr(c, f->inode) != NULL;
-        slots_are_known(f, op->name);
+        mark_slots_committed(f, op->name);
         file_overlay(c, &attr);
         attr.version = index;
         attr.data_version = 0;
@@ -93,12 +105,14 @@ static void finish_commit(struct meta_op *op, int status, struct rpc_reply *repl
     struct msg_meta_entry_r entry;
     status = meta_entry(reply, status, &entry);
     if (status == 0) {
-        slots_are_known(f, op->name);
+        mark_slots_committed(f, op->name);
         file_absorb(op->c, &entry.attr, op->leased_at);
     }
     op->fn.done(op->arg, status);
 }
 
+/* Sends meta_commit in the name of the file's last writer. It raises the size to `size_min`.
+ * `slots` are only borrowed. */
 void file_commit(struct client_file *f, uint64_t size_min, int64_t mtime_ns,
                  const struct commit_slots *slots, uint64_t deadline_ms, client_done_fn *done,
                  void *arg)
@@ -126,12 +140,15 @@ void file_commit(struct client_file *f, uint64_t size_min, int64_t mtime_ns,
                            .generation = f->dirty ? f->dirty_generation : file_map(f)->generation,
                        });
     op->call.deadline_ms = deadline_ms;
-    if (queue_is_needed(f->place) && !slots->is_synced) /* D63 */
+    /* A rename that is queued behind this place relies on a synced commit. If the sync has failed,
+     * leaving the place takes the rename back (D63), and the commit goes out alone. */
+    if (queue_is_needed(f->place) && !slots->is_synced)
         queue_leave(f->c, f->place);
     if (f->place) {
         struct wire_attr shown = f->attr;
         file_overlay(f->c, &shown);
-        queue_fill(f->c, f->place, MSG_meta_commit, shown.ctime_ns, &op->call.body, on_queued, op);
+        queue_fill(f->c, f->place, MSG_meta_commit, shown.ctime_ns, &op->call.body,
+                   on_batch_answered, op);
     } else {
         meta_op_start(op, META_CHANGE, MSG_meta_commit);
     }

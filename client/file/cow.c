@@ -1,10 +1,18 @@
-/* Gives a file its own copy of a frozen chunk (docs/internals/snapshots.md, "Copy-on-write"). The
- * gate is closed, and the file is flushed. Requests to the leader and copies alternate, until the
- * slot is not frozen.
+/* Gives a file its own copy of a frozen chunk (docs/internals/snapshots.md, "Copy-on-write"). It
+ * runs as a struct resize: the file's gate is closed, and the file is flushed.
+ *
+ * 1. meta_cow makes the leader raise the file's chunk generation (ask_leader).
+ * 2. A *reader*, a target that can read the frozen chunk, copies it under that generation (copy).
+ * 3. meta_cow with `is_copied` makes the file's slot name the copy.
+ *
+ * on_reply handles both replies of the leader, and ends when the slot is not frozen. A failed copy
+ * returns to step 1, which turns the half copy into garbage, and then tries the next reader. If the
+ * copy does not fit, the client asks the leader to unfreeze the chunk *in place*, which succeeds
+ * only if nothing shares it any more.
  *
  * A copy that keeps failing may wait for an offline server until its deadline. Other mounts must
- * not wait as long for the delegation, so it then yields (F33). It does so only after a reply of
- * the leader, which has freed the half copy. */
+ * not wait as long for the delegation, so the copy-on-write then *yields*: it ends unfinished, and
+ * starts again under the next delegation (F33). It does so only after a reply of the leader. */
 #include "client/core/clock.h"
 #include "client/file/deleg_driver.h"
 #include "client/file/resize.h"
@@ -16,6 +24,7 @@ enum { AGAIN_MS = 250 }; /* after each reader has had a try */
 
 /* ---- the leader changes slots ---- */
 
+/* Sends meta_cow, or meta_clone for clone.c. */
 void slots_request(struct resize *r, struct wire_message message, meta_finish_fn *finish)
 {
     struct meta_op *op = meta_op_new(r->f->c, finish, r);
@@ -28,6 +37,7 @@ void slots_request(struct resize *r, struct wire_message message, meta_finish_fn
     meta_op_start(op, META_CHANGE, message.code);
 }
 
+/* Puts the slots and attributes of the reply into the file, and returns the request's status. */
 int slots_receive(const struct meta_op *op, int status, const struct rpc_reply *reply)
 {
     struct client_file *f = op->file;
@@ -41,7 +51,7 @@ int slots_receive(const struct meta_op *op, int status, const struct rpc_reply *
         file_absorb(f->c, &r.attr, op->leased_at);
         file_note_writable(f, r.writable_epoch);
     } else if (!reply || !reply->is_remote || err_retry(status) != RETRY_NEVER) {
-        /* It may still take effect, and raise the generation. */
+        /* The outcome is unknown: the request may still change slots, and raise the generation. */
         f->may_lack_slots = file_map(f)->may_be_stale = true;
         delegs_set_unclean(f->c, f->inode, true);
     }
@@ -70,8 +80,8 @@ static void on_rested(void *arg)
     ask_leader(arg, false);
 }
 
-/* F13: a copy-on-write counts as progress, for the leader's patience and for the calls behind
- * it. */
+/* A finished copy counts as progress (F13). It counts as written bytes, so that the leader keeps
+ * waiting for a recalled delegation, and the calls behind it get a new deadline. */
 static void note_progress(struct resize *r, uint32_t bytes)
 {
     struct client *c = r->f->c;
@@ -81,13 +91,14 @@ static void note_progress(struct resize *r, uint32_t bytes)
         call->deadline_ms = client_deadline(c);
 }
 
-/* True when each reader has had a try, and one more try could keep their damage (F6). */
+/* True when each reader has had a try, and so has the copy that keeps damaged blocks (F6). */
 static bool has_tried_all(const struct resize *r, uint8_t layout)
 {
     return r->cow.tries > layout_copies(layout);
 }
 
-/* Also a final error goes to the leader first, which frees the half copy (F14). */
+/* `r->status` is set only when no further copy will be tried. Even then the leader is asked first,
+ * so that it frees the half copy (F14). */
 static void on_copied(struct chunk_io *io, int status)
 {
     struct chunk_change *change = CONTAINER_OF(io, struct chunk_change, io);
@@ -108,7 +119,8 @@ static void on_copied(struct chunk_io *io, int status)
         ask_leader(r, status == 0);
 }
 
-/* F6: the copy keeps damage only after each reader has reported some. */
+/* A damaged block must not make the chunk unwritable. So after each reader has reported damage, the
+ * copy keeps that block as lost (F6). */
 static void copy(struct resize *r, struct chunk_place place)
 {
     uint64_t start = (uint64_t)r->cow.index * CHUNK_SIZE;
@@ -117,7 +129,8 @@ static void copy(struct resize *r, struct chunk_place place)
     io->kind = CHUNK_IO_COW;
     io->length = (uint32_t)(offset_clamp(r->f->attr.size, start, start + CHUNK_SIZE) - start);
     io->new_generation = r->cow.generation = file_map(r->f)->updated_generation;
-    /* E3: deleted replicas, parts or bundles are no damage. */
+    /* If the chunk has moved, earlier tries have only met its deleted copies. That is no damage
+     * (E3). */
     if (r->cow.cold_layout != place.cold.layout || r->cow.bundle != place.packed.bundle)
         r->cow.damaged = 0;
     r->cow.cold_layout = place.cold.layout;

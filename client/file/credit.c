@@ -1,4 +1,17 @@
-/* Credit of quotas: the client requests it from the leader, spends it, and returns the rest. */
+/* Credit of quotas: the client requests it from the leader, spends it, and returns the rest.
+ *
+ * A *payer* is what a change counts against: a directory's quota, an *ownership* (a user and a
+ * group, if any owner has a limit), or both. The client has one struct credit for each payer that
+ * it has used lately. Growth that is paid for and not yet committed is *owed*.
+ *
+ * Each request (ask) returns all unspent credit of a payer, says what is owed, and may ask for new
+ * credit. So errors do not add up. A call that lacks credit returns GATE_WAIT, and the file's gate
+ * (gate.c) repeats it. Credit goes back after IDLE_MS without use, or when the leader recalls it
+ * because another client needs it.
+ *
+ * Each pause that sets a quota begins a new epoch. Credit from an older epoch is void, and so is
+ * what the client knew about the quota of an inode (participant_trusts). It then asks for that
+ * quota again (ask_quota_of); `quotas.placing` has the inodes for which it is asking. */
 #include "client/file/credit.h"
 
 #include <stdlib.h>
@@ -55,7 +68,7 @@ static bool is_same(struct payer a, struct payer b)
     return a.quota == b.quota && a.ownership == b.ownership && a.export_id == b.export_id;
 }
 
-static bool is_free(struct payer payer)
+static bool needs_no_credit(struct payer payer)
 {
     return payer.quota == 0 && payer.ownership == 0;
 }
@@ -69,7 +82,7 @@ static uint64_t owed_to(const struct client *c, struct payer payer)
     return bytes;
 }
 
-/* As recalled_owner. */
+/* True if a recall for this user or group applies to the payer. Owner 0 recalls all credit. */
 static bool is_recalled(struct payer payer, uint64_t owner)
 {
     enum owner_kind kind = owner_kind(owner);
@@ -80,7 +93,7 @@ static bool is_recalled(struct payer payer, uint64_t owner)
 static void commit_if_paid(struct client_file *f, void *owner)
 {
     struct payer payer = payer_of(f->quota, f->inode, f->paid_ownership);
-    if (!is_free(payer) && is_recalled(payer, *(const uint64_t *)owner))
+    if (!needs_no_credit(payer) && is_recalled(payer, *(const uint64_t *)owner))
         flush_growth(f);
 }
 
@@ -103,6 +116,7 @@ static void credit_free(struct credit *take_credit)
     free(take_credit);
 }
 
+/* Returns the payer's credit for use now. It is emptied if it is from an older epoch. */
 static struct credit *credit_of(struct client *c, struct payer payer)
 {
     struct credit *credit = find_or_add(c, payer);
@@ -114,7 +128,7 @@ static struct credit *credit_of(struct client *c, struct payer payer)
     return credit;
 }
 
-static void finish_place(struct meta_op *op, int status, struct rpc_reply *reply)
+static void finish_quota_query(struct meta_op *op, int status, struct rpc_reply *reply)
 {
     struct client *c = op->c;
     struct msg_meta_entry_r entry;
@@ -136,17 +150,19 @@ static void finish_place(struct meta_op *op, int status, struct rpc_reply *reply
 }
 
 /* Asks which quota the inode has now. */
-static void place(struct client *c, uint64_t inode)
+static void ask_quota_of(struct client *c, uint64_t inode)
 {
     if (map_put(&c->quotas.placing, inode, c) != NULL)
         return;
-    struct meta_op *op = meta_op_new(c, finish_place, NULL);
+    struct meta_op *op = meta_op_new(c, finish_quota_query, NULL);
     op->inode = inode;
     encode_meta_getattr(&op->call.body, &(struct msg_meta_getattr){.inode = inode});
     meta_op_start(op, META_READ, MSG_meta_getattr);
 }
 
-/* Returns the status for the call that has asked; 0 also if it should ask again. */
+/* Returns the status for the call that has asked; 0 also if it should ask again. ERR_QUOTA_HELD
+ * means that only the credit of other clients is in the way. The leader recalls that, so calls
+ * retry for QUOTA_HELD_MS before they fail. */
 static int take_grant(struct credit *credit, const struct msg_meta_credit_r *r)
 {
     uint64_t now_ms = loop_now_ms();
@@ -168,6 +184,8 @@ static int take_grant(struct credit *credit, const struct msg_meta_credit_r *r)
     return now_ms >= credit->give_up_ms ? -ERR_QUOTA : 0;
 }
 
+/* op->payer is the inode that needs credit, or 0 if the request has only returned some. op->flags
+ * says whether anything was owed. */
 static void finish_ask(struct meta_op *op, int status, struct rpc_reply *reply)
 {
     struct client *c = op->c;
@@ -179,11 +197,12 @@ static void finish_ask(struct meta_op *op, int status, struct rpc_reply *reply)
         status = reply->code == MSG_meta_credit_r ? decode_meta_credit_r(reply->body, &r)
                                                   : -ERR_PROTOCOL;
     if (status == 0 && inode == 0)
-        credit->is_held = op->flags != 0; /* something was owed */
+        credit->is_held = op->flags != 0; /* the leader keeps what was owed */
     else if (status == 0 && op->call.session == c->session.id)
         status = take_grant(credit, &r);
+    /* The inode belongs to another quota by now. */
     if (status == -ERR_STALE_HANDLE && !c->closing) {
-        place(c, inode);
+        ask_quota_of(c, inode);
         status = 0;
     }
     gate_retry_all(c, inode, status);
@@ -254,7 +273,7 @@ static int find_quota(struct client_file *f)
         f->quota_epoch = f->attr.quota_epoch;
     }
     if (!participant_trusts(p, f->quota_epoch)) {
-        place(c, f->inode);
+        ask_quota_of(c, f->inode);
         return GATE_WAIT;
     }
     return 0;
@@ -266,7 +285,7 @@ static struct payer payer_of_file(const struct client_file *f)
 }
 
 /* 0 if the credit has so many bytes. Else it asks the leader, and returns GATE_WAIT. */
-static int provide(struct client_file *f, struct credit *credit, uint64_t bytes)
+static int require_bytes(struct client_file *f, struct credit *credit, uint64_t bytes)
 {
     if (credit->bytes >= bytes)
         return 0;
@@ -275,7 +294,8 @@ static int provide(struct client_file *f, struct credit *credit, uint64_t bytes)
     return GATE_WAIT;
 }
 
-/* Q12: a commit names one ownership. So after a chown the new one also pays for what is owed. */
+/* A commit names only one ownership. So after a chown, the new ownership also pays for what the
+ * file already owes (Q12). */
 int credit_pay_growth(struct client_file *f, uint64_t bytes)
 {
     if (bytes == 0)
@@ -286,9 +306,9 @@ int credit_pay_growth(struct client_file *f, uint64_t bytes)
     struct payer payer = payer_of_file(f);
     if (payer.ownership != f->paid_ownership)
         bytes += flush_owed_bytes(f);
-    if (!is_free(payer)) {
+    if (!needs_no_credit(payer)) {
         struct credit *credit = credit_of(f->c, payer);
-        if (provide(f, credit, bytes) != 0)
+        if (require_bytes(f, credit, bytes) != 0)
             return GATE_WAIT;
         credit->bytes -= bytes;
     }
@@ -296,7 +316,9 @@ int credit_pay_growth(struct client_file *f, uint64_t bytes)
     return 0;
 }
 
-/* Q7: a file without a name may get one below any quota. */
+/* A quota counts only sizes, so a reservation beyond the end would evade it (Q7). That also holds
+ * for a file without a name, which may get one below any quota. Epoch 0 means that no quota was
+ * ever set. */
 int credit_allow_space(struct client_file *f, uint64_t bytes, bool *ret_is_hint)
 {
     int status = find_quota(f);
@@ -305,8 +327,8 @@ int credit_allow_space(struct client_file *f, uint64_t bytes, bool *ret_is_hint)
     if (f->quota != 0 || (f->attr.nlink == 0 && f->c->pause.epoch != 0))
         return -ERR_NOT_SUPPORTED;
     struct payer payer = payer_of_file(f);
-    struct credit *credit = is_free(payer) ? NULL : credit_of(f->c, payer);
-    if (credit && provide(f, credit, bytes) != 0)
+    struct credit *credit = needs_no_credit(payer) ? NULL : credit_of(f->c, payer);
+    if (credit && require_bytes(f, credit, bytes) != 0)
         return GATE_WAIT;
     *ret_is_hint = credit && !credit->is_unlimited;
     return 0;
@@ -316,12 +338,12 @@ bool credit_pay_inode(struct client *c, const struct client_caller *who,
                       const struct wire_attr *dir)
 {
     if (!participant_trusts(&c->pause, dir->quota_epoch)) {
-        place(c, dir->inode);
+        ask_quota_of(c, dir->inode);
         return false;
     }
     uint32_t gid = dir->mode & S_ISGID ? dir->gid : who->gid;
     struct payer payer = payer_of(dir->quota, dir->inode, limited_ownership(c, who->uid, gid));
-    if (is_free(payer))
+    if (needs_no_credit(payer))
         return true;
     struct credit *credit = credit_of(c, payer);
     if (credit->files > 0) {

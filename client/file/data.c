@@ -1,4 +1,17 @@
-/* The data of one file: its life, the order of its operations. */
+/* The entry points of the data path, except writes (write.c), and the life of a file's struct
+ * file_data. data.h lists the other files of the data path.
+ *
+ * Reads, flushes, truncates and fallocates are checked here, and then go to the file's gate
+ * (gate.c), which orders them.
+ *
+ * A file is *dirty* from its first write until all is committed. It then holds a reference to
+ * itself, so it outlives its handles, and two timers run: one sends unsent data after a second
+ * without a write, and one commits every 5 s. To *abandon* a file is to drop its unflushed data and
+ * fail all its calls, usually because the session is lost.
+ *
+ * A close normally waits for its flush. For a new private file it returns at once (close_behind).
+ * The file is then *promised*: no program would see a timeout, so its writes get no deadline. Its
+ * commit gets a *place* in the write-behind queue, so that later changes wait for it. */
 #include "client/core/kept.h"
 #include "client/core/queue.h"
 #include "client/core/tail.h"
@@ -66,6 +79,9 @@ void client_data_destroy(struct client *c)
 
 /* ---- of a file ---- */
 
+/* No write has come for IDLE_SEND_MS, so all unsent data leaves (`push`). Nothing can leave without
+ * a session. If there has been none for a whole timeout, since `stalled_ms`, the data is
+ * dropped. */
 static void on_idle(void *arg)
 {
     struct file_data *fd = arg;
@@ -99,6 +115,7 @@ static void on_commit_time(void *arg)
         flush_start(fd, FLUSH_ORDERED, client_deadline(fd->f->c), flush_nobody_waits, NULL);
 }
 
+/* Returns the file's data, which it creates if necessary. */
 struct file_data *file_data_get(struct client_file *f)
 {
     if (f->data)
@@ -137,6 +154,7 @@ void file_data_release(struct client_file *f)
     f->data = NULL;
 }
 
+/* A write was accepted. */
 void file_data_dirty(struct file_data *fd, const struct client_handle *h, uint64_t offset,
                      uint64_t end)
 {
@@ -150,6 +168,7 @@ void file_data_dirty(struct file_data *fd, const struct client_handle *h, uint64
     loop_timer_start_ms(&fd->idle_timer, IDLE_SEND_MS);
 }
 
+/* Every write is committed or given up. */
 void file_data_clean(struct file_data *fd)
 {
     loop_timer_stop(&fd->idle_timer);
@@ -189,6 +208,7 @@ void file_data_forget_made(struct client_file *f)
         chunk_state_unmake(f->data, state);
 }
 
+/* `abandons` tells callbacks that are still under way that their operation has been ended. */
 void file_data_abandon(struct client_file *f, int status)
 {
     struct file_data *fd = f->data;
@@ -278,8 +298,8 @@ static void end_handle_flush(void *arg, int status)
 {
     struct handle_flush *hf = arg;
     int error = file_take_error(hf->h, hf->sync);
-    /* Another flush of this handle may have told the error: of what this one was for, it is told
-     * again. */
+    /* If another flush of this handle has already taken the file's error, `status` still reports
+     * the failure of this one. */
     hf->done(hf->arg, error != 0 ? error : status);
     file_handle_drop(hf->h);
     free(hf);
@@ -315,8 +335,9 @@ static void on_closed_behind(void *arg, int status)
     file_drop(f);
 }
 
-/* L20: the file's current and future requests do not time out while chunkservers are away. */
-static void promise(struct client_file *f)
+/* The close returns before the data is written. So the file's current and future requests must not
+ * time out while chunkservers are away (L20). */
+static void mark_promised(struct client_file *f)
 {
     f->is_promised = true;
     keep_inode(f->c, f->inode);
@@ -327,8 +348,10 @@ static void promise(struct client_file *f)
     }
 }
 
-/* A rename over another file needs a sync first. After the commit, that costs a second log entry.
- * A batch does not report the loss of an earlier commit, so the file must have had none. */
+/* A rename over another file needs a sync first, which costs a second log entry if the commit has
+ * already gone out. So after such a rename, the next `synced_closes` new files are synced with
+ * their close. Only a file without an earlier commit qualifies, because the reply to a write-behind
+ * batch would not report the loss of that commit's data. */
 static enum flush_kind kind_of_close(struct client_file *f)
 {
     if (f->c->behind.synced_closes == 0 || f->attr.size != 0 || file_map(f)->unflushed_news != 0)
@@ -344,6 +367,8 @@ static bool close_behind(struct client_handle *h)
 {
     struct client_file *f = h->file;
     struct client *c = f->c;
+    /* The file must also have no error to report and no other flush, and the buffer must be
+     * small. */
     if (!queue_may_add(c) || !inode_is_made_here(c, f->inode) || f->attr.nlink == 0 || !f->dirty ||
         f->place || f->error_count != h->errors_told || !list_empty(&f->data->flushes) ||
         c->data->buffered_bytes > BEHIND_MAX || c->data->piece_count > BEHIND_PIECES_MAX)
@@ -351,11 +376,12 @@ static bool close_behind(struct client_handle *h)
     if (gate_must_wait(f->data, CALL_FLUSH))
         return false; /* a write at the gate may need credit, whose request waits for the queue */
     queue_place(c, &f->place);
-    promise(f);
+    mark_promised(f);
     file_data_flush(f, kind_of_close(f), client_deadline(c), on_closed_behind, file_hold(f));
     return true;
 }
 
+/* The flush of a close. It is an fsync if the file was truncated and rewritten (rewrite.c). */
 void client_flush(struct client_handle *h, client_done_fn *done, void *arg)
 {
     CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
@@ -377,6 +403,8 @@ void client_fdatasync(struct client_handle *h, client_done_fn *done, void *arg)
     flush_handle(h, FLUSH_FDATASYNC, true, done, arg);
 }
 
+/* Flushes a file without a handle. A clean file needs no flush for a close. It needs one for a sync
+ * only if it may have unsynced chunks. */
 void file_data_flush(struct client_file *f, enum flush_kind kind, uint64_t deadline_ms,
                      client_done_fn *done, void *arg)
 {

@@ -1,14 +1,23 @@
 /* The driver of delegations. It keeps a record for each file, and carries out what the state
  * machine (client/pure/deleg.h) asks for: a request to the leader, an invalidation, a run of the
- * waiting calls, or a write-out.
+ * waiting calls, or a write-out, which flushes the file as the last step of a return.
  *
  * Each event only changes the record, and then calls file_deleg_pump or starts the record's timer.
- * The pump is never nested for one file, so a duty that causes a further event does not disturb the
- * order of a return.
+ * The pump is never nested for one file (`is_busy`), so a duty that causes a further event does not
+ * disturb the order of a return.
  *
- * The record also says whether the leader counts the file as open here. Every request reports
- * that, so the pump frees a record only when the leader knows that this mount has no delegation and
- * no open file. */
+ * There is one request, meta_claim. It returns whatever the mount holds of the file, and asks for a
+ * mode, which may be NONE. A grant takes effect only when the file's chunk map is loaded. Until
+ * then its mode is in `mode_loading`, and a recall is remembered in `is_wanted`. Only
+ * CLIENT_DELEGS_MAX requests for a mode are in flight, and the others wait in `delegs.queued`.
+ *
+ * Each request also tells the leader whether the file is open here, and `is_counted` is what the
+ * leader was told. The pump frees a record only when the leader knows that this mount has no
+ * delegation and no open file.
+ *
+ * Without a recall, the mount returns a delegation when it has too many records, when another mount
+ * goes through its idle files (return_neighbours), and when the leader has not heard it lately
+ * (`was_silent`). */
 #include "client/file/deleg_private.h"
 
 #include <stdlib.h>
@@ -26,7 +35,7 @@ enum {
     AGAIN_MS = 50,   /* something could not be written out yet */
     UNSURE_MS = 200, /* a silent mount has 1 s to invalidate its pages */
     IDLE_RETURNS_MAX = 4096,
-    /* Another mount goes through the idle files of this one: */
+    /* For return_neighbours: */
     IDLE_MS = 2000,
     STREAK_MS = 1000, /* between two recalls */
     NEIGHBOURS = 32,  /* on each side of a recalled file, in the order of their last use */
@@ -61,9 +70,11 @@ struct file_deleg *file_deleg_get(struct client *c, uint64_t inode)
     client_inode_get(c, inode)->deleg = t;
     c->inodes.deleg_count++;
     list_prepend(&c->delegs.used, &t->node);
+    /* Too many records: return the least recently used. That takes a while, so it moves to the
+     * front, and the next new record chooses another one. */
     if (c->inodes.deleg_count > c->cache.entries_max) {
         struct file_deleg *oldest = CONTAINER_OF(c->delegs.used.previous, struct file_deleg, node);
-        list_remove(&oldest->node); /* the next file that comes takes the place of another one */
+        list_remove(&oldest->node);
         list_prepend(&c->delegs.used, &oldest->node);
         deleg_recalled(&oldest->deleg);
         loop_timer_start_ms(&oldest->timer, 0);
@@ -165,6 +176,7 @@ static void on_map_loaded(void *arg, int status)
         refused(t, status);
 }
 
+/* Sends meta_claim. op->flags records whether the request says that the file is open here. */
 static void ask(struct file_deleg *t, uint8_t mode, enum meta_call_kind kind,
                 meta_finish_fn *finish)
 {
@@ -179,34 +191,36 @@ static void ask(struct file_deleg *t, uint8_t mode, enum meta_call_kind kind,
     meta_op_start(op, kind, MSG_meta_claim);
 }
 
-static bool has_room(const struct client *c)
+static bool may_request(const struct client *c)
 {
     return c->calls.count[META_DELEG] < CLIENT_DELEGS_MAX;
 }
 
-static void finish_claim(struct meta_op *op, int status, struct rpc_reply *reply);
+static void finish_request(struct meta_op *op, int status, struct rpc_reply *reply);
 
-static void claim_queued(struct client *c)
+static void request_queued(struct client *c)
 {
-    while (!list_empty(&c->delegs.queued) && has_room(c)) {
+    while (!list_empty(&c->delegs.queued) && may_request(c)) {
         struct file_deleg *t = CONTAINER_OF(c->delegs.queued.next, struct file_deleg, queued);
         list_remove(&t->queued);
-        ask(t, t->deleg.mode_requested, META_DELEG, finish_claim);
+        ask(t, t->deleg.mode_requested, META_DELEG, finish_request);
     }
 }
 
+/* The reply to return_and_queue. A failure does not matter, because the queued request returns the
+ * delegation again. */
 static void finish_giving_back(struct meta_op *op, int status, struct rpc_reply *reply)
 {
     struct file_deleg *t = op->arg;
-    (void)status, (void)reply; /* the request returns it, too */
+    (void)status, (void)reply;
     if (op->c->closing)
         return;
     t->is_closing = false;
     list_append(&op->c->delegs.queued, &t->queued);
-    claim_queued(op->c);
+    request_queued(op->c);
 }
 
-static void finish_claim(struct meta_op *op, int status, struct rpc_reply *reply)
+static void finish_request(struct meta_op *op, int status, struct rpc_reply *reply)
 {
     struct client *c = op->c;
     struct file_deleg *t = op->arg;
@@ -215,9 +229,10 @@ static void finish_claim(struct meta_op *op, int status, struct rpc_reply *reply
     if (c->closing && status != 0)
         return;
     t->is_closing = false;
-    /* The file may have been opened again since, or the leader has not got the request. */
+    /* The leader knows what the request said. After a timeout it may still count the file as
+     * open. */
     t->is_counted = op->flags != 0 || status == -ERR_TIMEOUT;
-    claim_queued(c);
+    request_queued(c);
     if (status == 0 && reply->code != MSG_meta_open_r)
         status = -ERR_PROTOCOL;
     if (status == 0)
@@ -230,6 +245,7 @@ static void finish_claim(struct meta_op *op, int status, struct rpc_reply *reply
     }
     uint8_t mode = reply->deleg_mode;
     t->is_unclean = r.is_unclean != 0;
+    /* Other mounts may have changed the size, so page_cache.c must tell it to the kernel. */
     t->is_shared = t->is_shared || mode != DELEG_MODE_NONE || f;
     /* No recall will come for an unlinked file. */
     t->is_wanted = t->is_wanted || (!f && mode != DELEG_MODE_NONE && r.attr.nlink == 0);
@@ -247,15 +263,16 @@ static void finish_claim(struct meta_op *op, int status, struct rpc_reply *reply
         file_map_load(f, client_deadline(c), on_map_loaded, t);
 }
 
-/* Returns the delegation now, and queues the request until there is capacity. A mount that this one
- * waits for may itself wait for this file. */
-static void queue(struct file_deleg *t)
+/* Returns the delegation now, and queues the request until there is capacity. The return must not
+ * wait, because a mount that this one waits for may itself wait for this file. */
+static void return_and_queue(struct file_deleg *t)
 {
     list_remove(&t->queued);
     ask(t, DELEG_MODE_NONE, META_READ, finish_giving_back);
 }
 
-static void claim(struct file_deleg *t)
+/* The duty DELEG_REQUEST. The old delegation ends, so all that was cached under it goes. */
+static void start_request(struct file_deleg *t)
 {
     struct client *c = t->c;
     struct client_file *f = file_find(c, t->inode);
@@ -270,27 +287,31 @@ static void claim(struct file_deleg *t)
         t->is_counted = f != NULL;
         granted(t, DELEG_MODE_NONE); /* the next keep-alive returns all files at once */
     } else if (mode == DELEG_MODE_NONE)
-        ask(t, mode, META_READ, finish_claim);
-    else if (has_room(c))
-        ask(t, mode, META_DELEG, finish_claim);
+        ask(t, mode, META_READ, finish_request);
+    else if (may_request(c))
+        ask(t, mode, META_DELEG, finish_request);
     else
-        queue(t);
+        return_and_queue(t);
 }
 
 /* ---- writing out, the last step of a return ---- */
 
+/* The pump repeats a write-out that has left the file dirty. After a timeout, or if the metaservers
+ * are full (L44), `late` has the status for the waiting calls whose time is up. Any other error is
+ * kept with the file. */
 static void on_written(void *arg, int status)
 {
     struct file_deleg *t = arg;
     CHECK(t->is_writing && t->deleg.phase == DELEG_WRITING);
-    t->late = status != 0 && err_retry(status) == RETRY_LATER ? status : 0; /* others: file_fail */
-    if (status == -ERR_NO_SPACE) /* L44: repeated, too. Calls with time left may still succeed */
+    t->late = status != 0 && err_retry(status) == RETRY_LATER ? status : 0;
+    if (status == -ERR_NO_SPACE)
         t->late = -ERR_TIMEOUT;
     t->is_writing = false;
     loop_timer_start_ms(&t->timer, status == 0 ? 0 : AGAIN_MS);
 }
 
-/* P6: the commit is repeated until a leader takes it. The calls behind it keep their time. */
+/* The write-out is repeated until a leader accepts its commit. The calls behind it must not wait
+ * for ever (P6), so they fail when their deadlines have passed. */
 static void fail_late_calls(struct file_deleg *t)
 {
     const struct client_file *f = file_find(t->c, t->inode);
@@ -320,8 +341,9 @@ static void write_out(struct file_deleg *t)
 
 /* ---- the pump ---- */
 
-/* A mount that wakes up may have lost its locks, and the leader's next reply says so. A write that
- * ran before that reply would succeed, and then be dropped. */
+/* True if waiting calls must not run yet, for UNSURE_MS at most. A mount that wakes up may have
+ * lost its session and its locks, and the leader's next reply says so. A write that ran before that
+ * reply would succeed, and then be dropped. */
 static bool awaits_leader(const struct file_deleg *t)
 {
     return t->deleg.mode == DELEG_MODE_WRITE && !delegs_are_sure(t->c) &&
@@ -332,7 +354,7 @@ static void carry_out(struct file_deleg *t, enum deleg_duty duty)
 {
     struct client_file *f = file_find(t->c, t->inode);
     if (duty == DELEG_REQUEST)
-        claim(t);
+        start_request(t);
     else if (duty == DELEG_INVAL)
         page_cache_invalidate(t);
     else if (duty == DELEG_BARRIER)
@@ -343,6 +365,8 @@ static void carry_out(struct file_deleg *t, enum deleg_duty duty)
         write_out(t);
 }
 
+/* Carries out all duties that are due, and sets the timer for the next. It may run calls, whose
+ * callbacks may close the file, and it may destroy the record. */
 void file_deleg_pump(struct file_deleg *t)
 {
     struct client *c = t->c;
@@ -369,6 +393,8 @@ void file_deleg_pump(struct file_deleg *t)
         loop_timer_start_ms(&t->timer, wake_ms > now_ms ? wake_ms - now_ms : 0);
     if (t->deleg.phase != DELEG_STEADY || t->deleg.mode != DELEG_MODE_NONE)
         return;
+    /* The mount holds nothing. A request corrects the leader if it is wrong about the file being
+     * open. */
     bool is_open = file_find(c, t->inode) != NULL;
     if (is_open != t->is_counted) {
         deleg_recalled(&t->deleg);
@@ -391,13 +417,14 @@ bool delegs_are_sure(const struct client *c)
     return client_lease_ms() < c->cache.until_ms;
 }
 
-static void ask_back(struct file_deleg *t)
+static void mark_recalled(struct file_deleg *t)
 {
     t->is_wanted = t->is_wanted || t->mode_loading != DELEG_MODE_NONE;
     deleg_recalled(&t->deleg);
 }
 
-/* Only a small file, because the mount loses its pages. */
+/* True for the delegation of a closed file that was not used lately. Only a small file counts,
+ * because a return drops its cached pages. */
 static bool is_idle(const struct file_deleg *t)
 {
     const struct wire_attr *attr = attr_cache_last(&t->c->cache, t->inode);
@@ -406,7 +433,10 @@ static bool is_idle(const struct file_deleg *t)
            !file_find(t->c, t->inode) && attr && attr->size <= SMALL_FILE_BYTES;
 }
 
-/* Each recall costs the other mount three round trips. A reader needs no READ back. */
+/* Two recalls of idle files within STREAK_MS suggest that another mount walks a tree, and each
+ * recall costs it three round trips. So this mount also returns the idle files that it used just
+ * before and after the recalled one. If a WRITE was recalled, the other mount may be only reading,
+ * so READ delegations stay. */
 static void return_neighbours(const struct file_deleg *recalled)
 {
     struct client_delegs *all = &recalled->c->delegs;
@@ -420,7 +450,7 @@ static void return_neighbours(const struct file_deleg *recalled)
                 break;
             struct file_deleg *t = CONTAINER_OF(next, struct file_deleg, node);
             if (t->deleg.mode >= recalled->deleg.mode && is_idle(t)) {
-                ask_back(t);
+                mark_recalled(t);
                 loop_timer_start_ms(&t->timer, 0);
             }
         }
@@ -435,9 +465,9 @@ void delegs_recalled(struct client *c, uint64_t inode)
     if (t && is_idle(t))
         return_neighbours(t);
     t = file_deleg_get(c, inode); /* created if missing, to report mode NONE */
-    if (!list_empty(&t->queued))  /* an open has brought it meanwhile */
-        queue(t);
-    ask_back(t);
+    if (!list_empty(&t->queued))  /* its request is queued, and an open has brought a delegation */
+        return_and_queue(t);
+    mark_recalled(t);
     file_deleg_pump(t);
 }
 
@@ -446,7 +476,7 @@ void client_return_deleg(struct client *c, uint64_t inode)
     struct file_deleg *t = file_deleg_find(c, inode);
     if (!t || t->deleg.mode == DELEG_MODE_NONE)
         return;
-    ask_back(t);
+    mark_recalled(t);
     loop_timer_start_ms(&t->timer, 0);
 }
 
@@ -455,8 +485,8 @@ void delegs_recall_all(struct client *c, bool was_silent)
     LIST_EACH_OF(struct file_deleg, t, &c->delegs.used, node) {
         t->was_silent = t->was_silent || was_silent;
         t->was_lost = t->was_lost || c->session.id == 0;
-        ask_back(t);
-        t->mode_loading = DELEG_MODE_NONE; /* void */
+        mark_recalled(t);
+        t->mode_loading = DELEG_MODE_NONE; /* a grant that waits for its map is void */
         loop_timer_start_ms(&t->timer, 0);
     }
 }
@@ -470,7 +500,7 @@ void delegs_return_idle(struct client *c, uint64_t idle_ms)
         if (t->deleg.mode != DELEG_MODE_WRITE || now_ms < t->deleg.served_ms + idle_ms ||
             (f && file_size(f) > CHUNK_SIZE))
             continue;
-        ask_back(t);
+        mark_recalled(t);
         loop_timer_start_ms(&t->timer, ++count); /* one request in a millisecond */
         if (count == IDLE_RETURNS_MAX)
             return;
@@ -520,6 +550,8 @@ void delegs_hand_over(const struct client *c)
     }
 }
 
+/* The successor does not know which pages the kernel has. So it records a read of the whole file,
+ * and the return invalidates them all. */
 void delegs_inherit(struct client *c, uint64_t inode, const struct kept_deleg *kept)
 {
     struct file_deleg *t = file_deleg_get(c, inode);

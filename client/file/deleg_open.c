@@ -12,8 +12,10 @@
 
 #include "common/base/banned.h"
 
-/* A mount with a writer needs WRITE, also to read. Writing back a dirty mapped page needs WRITE,
- * and under READ that page would block all invalidations. */
+/* Takes the delegation that came with the reply to an open. A mount with a writer ignores READ, and
+ * requests WRITE later: writing back a dirty mapped page needs WRITE, and under READ that page
+ * would block all invalidations. `is_counted`: the leader still knows that the file is open
+ * here. */
 void delegs_opened(struct client *c, uint64_t inode, uint8_t mode, bool is_counted)
 {
     const struct client_file *f = file_find(c, inode);
@@ -21,13 +23,15 @@ void delegs_opened(struct client *c, uint64_t inode, uint8_t mode, bool is_count
         return;
     struct file_deleg *t = file_deleg_get(c, inode);
     t->is_counted = is_counted;
-    if (mode != DELEG_MODE_READ || !f || !file_has_writer(f)) /* else requested when needed */
+    if (mode != DELEG_MODE_READ || !f || !file_has_writer(f))
         deleg_opened(&t->deleg, mode);
     if (!is_counted)
         file_deleg_pump(t);
 }
 
-/* The kernel has checked the caller's permissions. That is not enough if root is squashed. */
+/* True if the file can be opened without a request: the mount has a sufficient delegation that is
+ * certain and not being returned, and still has the attributes and the chunk map. The kernel has
+ * checked the caller's permissions. That is not enough if root is squashed. */
 bool delegs_reopen(struct client_file *f)
 {
     struct client *c = f->c;
@@ -63,6 +67,8 @@ void delegs_closed(const struct client_file *f)
     file_deleg_pump(t);
 }
 
+/* The file's last name was removed here, and it is not open. `is_said`: the request for the removal
+ * has already told the leader so. */
 void delegs_removed(struct client *c, uint64_t inode, bool is_said)
 {
     struct file_deleg *t = file_deleg_find(c, inode);
@@ -76,6 +82,7 @@ void delegs_removed(struct client *c, uint64_t inode, bool is_said)
     file_deleg_pump(t);
 }
 
+/* True if the mount has or requests READ. An open for writing must wait until that is returned. */
 bool delegs_block_writers(const struct client *c, uint64_t inode)
 {
     const struct file_deleg *t = file_deleg_find(c, inode);

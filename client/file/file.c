@@ -1,5 +1,17 @@
-/* Files in use and their handles: references, attributes and errors. A file is a part of its
- * struct client_inode (client/core/inode.h). */
+/* Files in use and their handles (file.h). A struct client_file exists while a handle, a call or
+ * dirty data refers to it. What outlives it, such as the chunk map and the delegation, belongs to
+ * its `owner`, the struct client_inode (client/core/inode.h).
+ *
+ * Attributes: `f->attr` has the newest ones from the leader (file_absorb). Programs see them with
+ * this client's uncommitted writes applied (file_overlay).
+ *
+ * Errors: a write is acknowledged before it is stored, so its failure is reported later. Each
+ * failure raises the file's `error_count`. A handle whose `errors_told` differs reports the error
+ * at each close, until an fsync clears it. The inode also keeps the error for the first fsync
+ * through any handle, even one that is opened later. If no close may be left to report it, the
+ * directory gets the loss, too.
+ *
+ * keep_inode and keep_handle write a change to the ledger, for a successor of the mount. */
 #include <stdlib.h>
 
 #include "client/core/kept.h"
@@ -51,7 +63,8 @@ static bool has_session(const struct client *c)
     return !c->closing && c->session.state == SESSION_UP;
 }
 
-/* The map stays true under the delegation, so the next open needs no message. */
+/* Detaches the file from its inode. Under a delegation the chunk map stays true, so it is kept
+ * (parked), and the next open needs no message. */
 static void leave_inode(struct client_file *f)
 {
     struct client *c = f->c;
@@ -126,8 +139,9 @@ void file_absorb(struct client *c, const struct wire_attr *attr, uint64_t leased
     if (file_size(f) > f->longest_size)
         f->longest_size = file_size(f);
     f->attr = *attr;
-    /* A clone freezes its source without a recall, so write-behind may have built on older ones. An
-     * in-place unfreeze raises data_version. */
+    /* Chunks below the generation `frozen_below` are frozen, and that bound must not fall by
+     * mistake. A clone freezes its source without a recall, so attributes that write-behind has
+     * derived may lack the freeze. A real unfreeze in place also raises data_version. */
     if (attr->frozen_below < old.frozen_below && attr->data_version <= old.version) {
         f->attr.frozen_below = old.frozen_below;
         f->attr.chunk_generation = old.chunk_generation;
@@ -150,9 +164,10 @@ void file_overlay(struct client *c, struct wire_attr *attr)
     if (f->dirty_end > attr->size)
         attr->size = f->dirty_end;
     attr->mtime_ns = f->dirty_mtime_ns; /* also when it had been set to the future */
+    /* ctime does not go back, unless it lies far beyond any time that the client has heard. */
     if (f->dirty_mtime_ns > attr->ctime_ns || attr->ctime_ns - WALL_STEP_NS > c->newest_ns)
         attr->ctime_ns = f->dirty_mtime_ns;
-    /* Rather too much than too little: 0 would mean to some programs that there is no data. */
+    /* Overestimate the blocks, up to the size: 0 would tell some programs that there is no data. */
     uint64_t blocks = attr->blocks + f->blocks_written - f->blocks_told;
     uint64_t most = attr->blocks > blocks_of(attr->size) ? attr->blocks : blocks_of(attr->size);
     attr->blocks = blocks < most ? blocks : most;
@@ -206,6 +221,7 @@ void file_tell_dropped(const struct client_file *f, int status)
                                             .status = status});
 }
 
+/* Records that the file has lost data. */
 void file_lost(struct client *c, uint64_t inode, int status)
 {
     struct client_file *f = file_find(c, inode);
@@ -218,31 +234,33 @@ void file_lost(struct client *c, uint64_t inode, int status)
     keep_inode(c, inode);
 }
 
-static void lose_closed(const struct client_file *f)
+static void report_loss_to_directory(const struct client_file *f)
 {
     queue_directory_lost(f->c, f->owner->directory);
     queue_lost(f->c);
 }
 
+/* `is_promised`: the file's close has already returned. `has_write_backs`: a mapping has written,
+ * perhaps after the last close. In both cases the file itself may never report the error. */
 void file_fail(struct client_file *f, int status)
 {
     file_lost(f->c, f->inode, status);
     if ((f->is_promised || f->has_write_backs) && f->attr.nlink > 0) /* else no program misses it */
-        lose_closed(f);
+        report_loss_to_directory(f);
 }
 
 void file_fail_write_back(struct client_file *f, int status)
 {
     file_lost(f->c, f->inode, status);
     if (f->attr.nlink > 0)
-        lose_closed(f);
+        report_loss_to_directory(f);
     if (!f->has_told_drop)
         file_tell_dropped(f, status);
     f->has_told_drop = true;
 }
 
-/* A mount keeps the error over a close, because fork, exec and dup cause closes whose result is
- * ignored. A tool has no such closes. */
+/* In a mount only a sync clears the error, because fork, exec and dup cause closes whose result is
+ * ignored. A tool (`no_cache`) has no such closes, so the close of a writer clears it, too. */
 int file_take_error(struct client_handle *h, bool is_sync)
 {
     CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
@@ -279,7 +297,9 @@ static void on_written_out(void *arg, int status)
     free(w);
 }
 
-/* The queue alone is not enough: metadata goes ahead of slow data. */
+/* Flushes the dirty files, and waits for the write-behind queue. The queue alone is not enough,
+ * because metadata goes ahead of slow data. Files that are open for writing count only
+ * `with_open`. */
 void client_write_out(struct client *c, bool with_open, client_done_fn *done, void *arg)
 {
     size_t count = 0;

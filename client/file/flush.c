@@ -1,9 +1,29 @@
-/* Flush, fsync and commit: data acknowledged, then stable, then size and chunks committed.
+/* Flushes a file, for a close, an fsync or a recall, or on the client's own initiative. A flush
+ * passes these stages:
  *
- * A flush goes through the stages DATA, SYNC, COMMIT. Those in DATA share it; beyond it one flush
- * at a time works and the next finds what it did done. Writes that are asked for while a flush is
- * in DATA wait, so that it ends and knows which size it commits. The fsync of an
- * overwrite commits while its syncs are under way. */
+ * 1. DATA: it sends all buffered writes, and waits for their replies. New writes wait at the gate
+ *    (gate.c) meanwhile, so the stage ends. The flush then notes the size and time that it will
+ *    commit (flush_resume). All flushes in this stage leave it together.
+ * 2. QUEUED: it waits until it is the file's first flush. Only that one goes further.
+ * 3. SYNC: it makes chunks stable on the chunkservers' disks (start_syncs, flush_sync.c).
+ * 4. COMMIT: it gives the leader the size, the time and the new chunks (commit).
+ * 5. It ends (finish). The file is clean if all is committed, and no write came after stage 1.
+ *
+ * The kind of the flush decides what stage 3 does:
+ * - CLOSE skips it, and so may commit an unflushed tail.
+ * - ORDERED syncs only the chunks that have grown, so that an open file gets no such tail (D36).
+ * - FSYNC and FDATASYNC sync all unsynced chunks. After a pure overwrite, FSYNC runs stages 3 and 4
+ *   in parallel, and FDATASYNC omits stage 4.
+ *
+ * A flush can fail in two ways. If it is `late`, a stage has timed out: nothing is dropped, and the
+ * next flush tries again (B14). Any other failure loses data, and is kept as the file's error
+ * (file_fail), which raises `error_count`.
+ *
+ * Terms: `write_count` counts the writes that the file has accepted, and `committed_count` is its
+ * value at the last commit. A chunk is `made` if this client has created it and not committed it. A
+ * file is *unclean* if its chunks may have bytes beyond its end. `unflushed_news` is not 0 if the
+ * leader may have an unflushed tail of the file. `f->place` is a position that is reserved for the
+ * file's commit in the write-behind queue. */
 #include <stdlib.h>
 
 #include "client/core/clock.h"
@@ -21,8 +41,8 @@
 
 enum {
     SYNCS_MAX = 16,    /* chunk syncs under way per file */
-    LATE_MS = 50,      /* what the data itself says about its end comes first */
-    LAST_MS = 1000,    /* data that failed has used up the time: what did arrive is committed */
+    LATE_MS = 50,      /* a flush times out after its writes, so that it reports their error */
+    LAST_MS = 1000,    /* the least time for a commit, even if failed writes have used it all */
     RECALL_MS = 10000, /* for a sync that a recall waits for: the leader's patience is 30 s (L18) */
 };
 
@@ -48,7 +68,7 @@ static void flush_end(struct flush *flush, int status)
 
 /* ---- commit ---- */
 
-static bool has_made(const struct file_data *fd)
+static bool has_made_chunks(const struct file_data *fd)
 {
     CHUNK_STATES_EACH(state, fd->chunks)
         if (state->made)
@@ -56,8 +76,8 @@ static bool has_made(const struct file_data *fd)
     return false;
 }
 
-/* L44: also a leader without room has done nothing. The file stays dirty, and the next flush asks
- * again. */
+/* True if the leader has not applied the request, but may apply a later one: after a timeout, or
+ * when the metaservers are full (L44). The file stays dirty, and the next flush asks again. */
 static bool is_put_off(int leader_status)
 {
     return is_late(leader_status) || leader_status == -ERR_NO_SPACE;
@@ -80,8 +100,9 @@ static void on_renewed(void *arg, int status, const struct wire_attr *attr)
     finish(flush);
 }
 
-/* D40: chunks may have bytes behind the file's end, and only this mount knows. A new generation
- * makes each later writer zero a gap. The file stays dirty until then, which holds up a recall. */
+/* Raises the chunk generation of an unclean file, which makes each later writer zero a gap before
+ * it extends the file (D40). Only this mount knows that the file is unclean. So the file stays
+ * dirty until the reply, which delays the return of its delegation. */
 static void renew(struct flush *flush)
 {
     struct client_file *f = flush->f;
@@ -91,6 +112,7 @@ static void renew(struct flush *flush)
     file_renew(f, &writer, true, client_deadline(f->c), on_renewed, flush);
 }
 
+/* The last step. `is_last`: the flush has covered every write, so the file becomes clean. */
 static void finish(struct flush *flush)
 {
     struct file_data *fd = flush->fd;
@@ -100,7 +122,7 @@ static void finish(struct flush *flush)
     CHECK(flush->late || flush->todo_next == flush->todo_count);
     CHECK(!is_fsync(flush->kind) || flush->todo); /* it has passed the stage SYNC */
     if (is_last && !flush->has_renewed && delegs_is_unclean(flush->f->c, flush->f->inode) &&
-        !has_made(fd)) {
+        !has_made_chunks(fd)) {
         renew(flush);
         return;
     }
@@ -121,7 +143,9 @@ static void finish(struct flush *flush)
     file_drop(f);
 }
 
-static void leader_knows_sync(const struct flush *flush)
+/* The leader has heard of the fsync, and has ended the file's unflushed tails. A tail that was
+ * reported after the syncs began still counts. */
+static void note_leader_knows_sync(const struct flush *flush)
 {
     CHECK(is_fsync(flush->kind) && flush->sync_count == 0 && flush->todo_next == flush->todo_count);
     if (file_map(flush->f)->unflushed_news == flush->unflushed_news)
@@ -143,6 +167,8 @@ static void on_committed(void *arg, int status)
         file_tell_dropped(flush->f, status);
         file_fail(flush->f, status);
     }
+    /* The commit can never succeed: the leader has refused its chunks as stale, or has cut the
+     * file. */
     bool is_void = status == -ERR_STALE_HANDLE || status == -ERR_FORGOTTEN;
     if (is_void)
         file_data_forget_made(flush->f);
@@ -150,15 +176,15 @@ static void on_committed(void *arg, int status)
         delegs_set_unclean(flush->f->c, flush->f->inode, true);
     for (unsigned i = 0; i < flush->slots.count; i++) {
         const struct rec_chunk_slot *slot = &flush->slots.items[i];
-        /* After any other error the next commit tells of the chunk again: what is written to it
-         * from now on must not be lost with what was (P1). */
+        /* Unless the commit is void, the next one names the chunk again (`blocks_new`). Otherwise
+         * later writes to the chunk would be lost together with this commit (P1). */
         struct chunk_state *state = chunk_state_get(fd->chunks, slot->index);
         CHECK(!is_void || !state->made); /* or the next write would go to a refused chunk */
         if (status == 0 && state->generation == slot->generation)
             state->made = false;
         else if (status != 0 && !is_void)
             state->blocks_new = true;
-        /* The leader takes no length beyond the size. */
+        /* The leader takes no length beyond the file's size, so the next commit repeats it. */
         if ((uint64_t)state->index * CHUNK_SIZE + slot->length > flush->f->attr.size)
             state->blocks_new = true;
     }
@@ -170,7 +196,7 @@ static void on_committed(void *arg, int status)
         unflushed_committed(fd, &flush->slots);
     }
     if (status == 0 && flush->slots.is_synced)
-        leader_knows_sync(flush);
+        note_leader_knows_sync(flush);
     flush->has_committed = true;
     if (flush->sync_count > 0)
         flush->stage = FLUSH_SYNC;
@@ -202,11 +228,12 @@ static void on_told_synced(void *arg, int status)
     else if (status != 0)
         file_fail(flush->f, status);
     else
-        leader_knows_sync(flush);
+        note_leader_knows_sync(flush);
     finish(flush);
 }
 
-/* D44: the leader must hear of an fsync all the same, or it could cut what is synced. */
+/* Ends a flush that sends no commit. If the file has an unflushed tail, a successful fsync must
+ * still tell the leader, which could otherwise cut off synced bytes (D44). */
 static void finish_uncommitted(struct flush *flush)
 {
     if (flush->unflushed_news == 0 || !has_synced_all(flush)) {
@@ -219,16 +246,16 @@ static void finish_uncommitted(struct flush *flush)
                           on_told_synced, flush);
 }
 
-/* P1: neither the file nor a chunk has grown, and all went well. The leader has what it takes to
- * read them, so the order of sync and commit does not matter. */
+/* True if neither the file nor a chunk has grown, and nothing has failed. The leader then already
+ * has all that is needed to read the data, so the order of sync and commit does not matter (P1). */
 static bool is_overwrite(const struct flush *flush)
 {
     const struct client_file *f = flush->f;
     return f->dirty && !f->dirty_has_grown && flush->size <= f->attr.size && f->attr.blocks > 0 &&
-           !flush->late && f->error_count == flush->errors_before && !has_made(flush->fd);
+           !flush->late && f->error_count == flush->errors_before && !has_made_chunks(flush->fd);
 }
 
-/* Times and st_blocks follow with the next commit. */
+/* After an overwrite, fdatasync leaves the times and st_blocks to the next commit. */
 static bool needs_no_commit(const struct flush *flush)
 {
     return flush->kind == FLUSH_FDATASYNC && is_overwrite(flush);
@@ -242,25 +269,29 @@ static bool is_recalled(const struct file_data *fd)
     return false;
 }
 
+/* True if the leader has answered recently enough for the client's leases to be valid. */
 static bool has_leader(const struct flush *flush)
 {
     return client_lease_ms() < flush->f->c->cache.until_ms;
 }
 
-/* D36: the chunkservers are silent, perhaps without power. Only a close or a recall cannot wait for
- * them. If the leader is silent, too, a commit would help neither, and could arrive at any time. */
+/* D36: growth whose sync has timed out is not committed, because its chunkservers may have lost
+ * power. The exception is a close or a recall, which cannot wait for them. But if the leader is
+ * silent too, a commit would help neither, and could arrive at any time. */
 static bool must_not_commit(const struct flush *flush)
 {
     bool is_awaited = flush->kind == FLUSH_CLOSE || is_recalled(flush->fd);
     return flush->late && !(is_awaited && has_leader(flush)) && growth_bytes(flush->fd) > 0;
 }
 
+/* Stage 4. If it must leave growth uncommitted, `is_sync_late` makes the next flush sync first,
+ * even a close. */
 static void commit(struct flush *flush)
 {
     struct file_data *fd = flush->fd;
     CHECK(fd->flushes.next == &flush->node && !flush->has_committed);
     CHECK(flush->stage == FLUSH_QUEUED || flush->stage == FLUSH_SYNC);
-    CHECK(flush->sync_count == 0 || (flush->kind == FLUSH_FSYNC && !has_made(fd))); /* P1 */
+    CHECK(flush->sync_count == 0 || (flush->kind == FLUSH_FSYNC && !has_made_chunks(fd))); /* P1 */
     loop_timer_stop(&flush->timer);
     fd->is_sync_late = must_not_commit(flush);
     flush->stays_dirty = fd->is_sync_late || needs_no_commit(flush);
@@ -272,6 +303,7 @@ static void commit(struct flush *flush)
     flush->stage = FLUSH_COMMIT;
     growth_committed(fd, flush->size > flush->f->attr.size ? flush->size : flush->f->attr.size);
     unsigned wanted = SLOTS_MADE | (has_news ? SLOTS_TOUCHED : 0u);
+    /* Later writes may have created chunks beyond this flush's size. Leave those out. */
     if (fd->write_count != flush->write_count)
         wanted |= SLOTS_EARLIER;
     flush->slots = commit_slots_take(fd, wanted);
@@ -289,6 +321,8 @@ static void commit(struct flush *flush)
 
 /* ---- sync ---- */
 
+/* The data from `end` on is lost. Lowers the file's size and that of each flush, so that no commit
+ * includes the lost range. */
 void flush_end_file(struct file_data *fd, uint64_t end)
 {
     if (fd->f->dirty_end > end)
@@ -298,7 +332,8 @@ void flush_end_file(struct file_data *fd, uint64_t end)
     }
 }
 
-/* The disks of chunkservers and metaservers then work at the same time. */
+/* True if the commit may run in parallel with the syncs. The disks of chunkservers and metaservers
+ * then work at the same time. */
 static bool may_commit_early(const struct flush *flush)
 {
     return flush->kind == FLUSH_FSYNC && is_overwrite(flush) && growth_bytes(flush->fd) == 0 &&
@@ -317,8 +352,10 @@ void flush_sync_more(struct flush *flush)
         commit(flush);
 }
 
-/* To hold up a recall any longer would cost the session, with all its locks and unsent data.
- * Without a leader, nothing could be committed. A close promises no sync, so it has not failed. */
+/* The syncs of a flush that is no fsync have taken RECALL_MS. If a recall waits, the flush gives
+ * them up: a longer wait would cost the session, with all its locks and unsent data. Without a
+ * leader it keeps waiting, because it could commit nothing. A close promises no sync, so it does
+ * not fail. */
 static void on_sync_slow(struct flush *flush)
 {
     if (!is_recalled(flush->fd) || !has_leader(flush)) {
@@ -332,7 +369,9 @@ static void on_sync_slow(struct flush *flush)
     commit(flush);
 }
 
-static void sync_all(struct flush *flush)
+/* Stage 3. It notes what the syncs will cover, and lists their chunks in `todo`. An fsync also
+ * covers chunks that other mounts may have left unsynced. */
+static void start_syncs(struct flush *flush)
 {
     struct file_data *fd = flush->fd;
     flush->stage = FLUSH_SYNC;
@@ -352,6 +391,7 @@ static void sync_all(struct flush *flush)
 
 /* ---- stages ---- */
 
+/* Moves the first flush on from stage 2. */
 static void advance(struct file_data *fd)
 {
     if (list_empty(&fd->flushes))
@@ -361,18 +401,21 @@ static void advance(struct file_data *fd)
         return;
     loop_timer_stop(&first->timer);
     if (first->kind != FLUSH_CLOSE || fd->is_sync_late)
-        sync_all(first);
+        start_syncs(first);
     else
         commit(first);
 }
 
+/* Ends stage 1 for all flushes, if no write is buffered or in flight any more. */
 void flush_resume(struct file_data *fd)
 {
     if (fd->piece_count != 0 || fd->flushes_of_data == 0)
         return;
     fd->flushes_of_data = 0;
     CHECK(fd->request_count == 0 && fd->flying_bytes == 0 && list_empty(&fd->windows_unsent));
-    /* Nothing behind a write that failed is said to be there. What is written from now on is. */
+    /* `fail_floor` is the lowest offset of a failed write. Uncommitted growth ends there, or the
+     * lost bytes would read as zeros. Writes beyond it may have succeeded, so the file is unclean.
+     * Writes from now on are not affected. */
     if (fd->fail_floor < fd->f->dirty_end) {
         if (fd->f->dirty_end > fd->f->attr.size)
             delegs_set_unclean(fd->f->c, fd->f->inode, true);
@@ -399,12 +442,16 @@ void flush_resume(struct file_data *fd)
     file_drop(f);
 }
 
+/* Extends a deadline to one full timeout after the last progress of the file's writes. Much data on
+ * a slow link is no stall. */
 uint64_t flush_deadline(const struct file_data *fd, uint64_t deadline_ms)
 {
     uint64_t moved_ms = fd->moved_ms + fd->f->c->deadline_ms;
     return moved_ms > deadline_ms ? moved_ms : deadline_ms;
 }
 
+/* The flush's timer. In stages 1 and 2 the flush times out, unless its writes still make
+ * progress. */
 static void on_late(void *arg)
 {
     struct flush *flush = arg;
@@ -423,8 +470,10 @@ static void on_late(void *arg)
     }
     struct client_file *f = file_hold(flush->f);
     bool tells_failure = is_data && is_fsync(flush->kind) && fd->fail_floor != UINT64_MAX;
-    /* P11: appends behind a failed one are still under way, and would leave zeros before them. So
-     * new writes wait on, until the file ends at the failure. */
+    /* A write has failed, and this fsync reports an error now. If the file has grown, appends
+     * beyond the failed write may still succeed, and would leave zeros before them (P11). So
+     * another flush takes over: it keeps new writes waiting until it has ended the file at the
+     * failure. */
     if (tells_failure && f->dirty_end > f->attr.size)
         flush_start(fd, FLUSH_FDATASYNC, client_deadline(f->c), flush_nobody_waits, NULL);
     else if (tells_failure)
@@ -437,7 +486,7 @@ static void on_late(void *arg)
     file_drop(f);
 }
 
-/* A guess of is_overwrite before the writes have their replies. */
+/* Predicts is_overwrite before the writes have their replies. */
 static bool ends_in_old_bytes(const struct client_file *f)
 {
     if (f->dirty_end == 0 || f->dirty_end > f->attr.size)
@@ -446,6 +495,9 @@ static bool ends_in_old_bytes(const struct client_file *f)
     return (f->dirty_end - 1) % CHUNK_SIZE < chunk_map_length(file_map(f), id.index, id.generation);
 }
 
+/* Starts a flush, and keeps a reference to the file until `done`. ORDERED and RECALL work like a
+ * CLOSE if the file has no writer, or has grown too much to wait for a sync. If all buffered data
+ * fits into one request, that request carries the sync itself (`sync_next`). */
 void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_ms,
                  client_done_fn *done, void *arg)
 {
@@ -471,7 +523,7 @@ void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_m
     loop_timer_init(&flush->timer, f->c->loop, on_late, flush);
     loop_timer_start_at_ms(&flush->timer, deadline_ms + LATE_MS);
     if (!list_empty(&fd->flushes) && done != flush_nobody_waits)
-        queue_hurry(f->c); /* the commit of the one before may be there */
+        queue_hurry(f->c); /* an earlier flush's commit may wait in the write-behind queue */
     list_append(&fd->flushes, &flush->node);
     fd->flushes_of_data++;
     if (fd->piece_count != 0) {
@@ -483,6 +535,7 @@ void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_m
     flush_resume(fd);
 }
 
+/* Ends all flushes of the file with `status`. */
 void flush_abandon(struct file_data *fd, int status)
 {
     fd->flushes_of_data = 0;
@@ -500,8 +553,10 @@ void flush_abandon(struct file_data *fd, int status)
 
 /* ---- a rename behind the sync of a close ---- */
 
-/* The mount has the bytes of a single write until they are on the disks, so no power cut can make
- * this flush fail. */
+/* True if a rename may be queued behind the close of this file, without waiting for its sync. That
+ * needs a synced commit in the write-behind queue, or a place for one. A place is enough only if
+ * the file is one synced write: the mount has its bytes until they are on the disks, so no power
+ * cut can make that flush fail. */
 bool flush_is_queued(const struct client_file *f)
 {
     const struct file_data *fd = f->data;
@@ -515,6 +570,8 @@ bool flush_is_queued(const struct client_file *f)
     return first->slots.is_synced && fd->queued_count == fd->write_count;
 }
 
+/* Call it after queueing such a rename. The flush loses its deadline, and the queue takes the
+ * rename back if the synced commit does not come (D63). */
 void flush_hold_queue(struct client_file *f, queue_take_back_fn *take_back)
 {
     if (!f->place)
@@ -527,7 +584,8 @@ void flush_hold_queue(struct client_file *f, queue_take_back_fn *take_back)
 
 /* ---- growth that the leader does not know ---- */
 
-/* Bypasses the gate: a call there may wait for the pause that waits for this commit (Q2). */
+/* Starts to commit the file's writes, unless a flush or resize is under way. It bypasses the gate,
+ * because a call there may wait for a pause, and the pause waits for this commit (Q2). */
 void flush_dirty(struct client_file *f)
 {
     struct file_data *fd = f->data;
@@ -535,6 +593,7 @@ void flush_dirty(struct client_file *f)
         flush_start(fd, FLUSH_ORDERED, client_deadline(f->c), flush_nobody_waits, NULL);
 }
 
+/* The same, but only if writes have raised the size since the last commit. */
 void flush_growth(struct client_file *f)
 {
     if (f->growth != f->growth_told)

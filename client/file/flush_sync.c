@@ -1,4 +1,16 @@
-/* The sync of one chunk within a flush, and what its failure means for the file. */
+/* The sync of one chunk within a flush (flush.c), and what its failure means for the file.
+ *
+ * A sync clears the chunk's `unsynced` mark when it starts, so a write that comes meanwhile sets
+ * the mark again. It names the shard's epoch at the oldest unsynced write. If the shard has had a
+ * power cut since, its `forgot_epoch` is higher, and the writes are *forgotten*: they may be lost.
+ * The outcomes are:
+ * - Success, or the chunk has been deleted: nothing is left to do, unless the writes are forgotten.
+ * - The servers do not know the chunk: a new chunk map shows whether it has moved or is lost.
+ * - A timeout: the chunk is unsynced again, and the flush is late.
+ * - Forgotten writes: the file gets an error, once.
+ * - Any other error: the file gets it, and the chunk is unsynced again.
+ *
+ * If the lost writes include uncommitted growth, the file is also shortened to end before it. */
 #include <stdlib.h>
 
 #include "client/file/flush.h"
@@ -12,13 +24,13 @@ struct chunk_sync {
     struct list node;    /* flush->syncs */
     struct flush *flush; /* NULL: cancelled during a refresh, whose callback frees it */
     bool is_refreshing;
-    struct chunk_state was; /* before the sync, like the next */
+    struct chunk_state was; /* the chunk's state and length when the sync began */
     uint32_t length;
     struct chunk_io io;
 };
 
-/* The next sync is for these writes, too. */
-static void put_back(const struct chunk_sync *sync)
+/* Leaves the writes of this sync to the next one. */
+static void mark_unsynced_again(const struct chunk_sync *sync)
 {
     const struct client_file *f = sync->flush->f;
     struct chunk_state *state = chunk_state_get(sync->flush->fd->chunks, sync->was.index);
@@ -34,13 +46,15 @@ static void sync_failed(const struct chunk_sync *sync, int status)
     bool is_forgotten = status == -ERR_FORGOTTEN;
     bool is_growth_lost = state->is_growing && (is_forgotten ? state->grown_epoch < io->forgot_epoch
                                                              : status == -ERR_LOST_CHUNK);
-    /* An ordered flush leaves the loss of older writes to the fsync that asks for them. */
-    bool is_for_fsync = is_forgotten && !is_growth_lost && !is_fsync(flush->kind);
-    if (!is_forgotten || is_for_fsync) /* else no other sync brings it back */
-        put_back(sync);
+    /* Of forgotten writes, a flush that is no fsync reports only lost growth. It leaves the others
+     * to the next fsync. */
+    bool is_left_to_fsync = is_forgotten && !is_growth_lost && !is_fsync(flush->kind);
+    /* No later sync can bring forgotten writes back, so a reported loss is final. */
+    if (!is_forgotten || is_left_to_fsync)
+        mark_unsynced_again(sync);
     if (is_late(status))
         flush->late = status;
-    else if (!is_for_fsync)
+    else if (!is_left_to_fsync)
         file_fail(flush->f, status);
     if (is_growth_lost) {
         flush_end_file(flush->fd, growth_take_back(flush->fd, state));
@@ -54,11 +68,13 @@ static void sync_end(struct chunk_sync *sync, int status)
     struct chunk_io *io = &sync->io;
     struct flush *flush = sync->flush;
     CHECK(flush->stage >= FLUSH_SYNC && flush->sync_count > 0);
-    /* A deleted chunk was truncated away, or copied to other servers and is stable there. But a
-     * copy does not know what its source had lost (D42). */
+    /* ERR_STALE_HANDLE: the chunk was deleted, by a truncate or after a synced copy to other
+     * servers. That is a success. But a copy does not know what its source had lost, so the client
+     * checks the epochs itself (D42). */
     if (status == 0 || status == -ERR_STALE_HANDLE)
         status = unsynced_is_forgotten(io->c, io->inode, &sync->was) ? -ERR_FORGOTTEN : 0;
     struct chunk_state *state = chunk_state_get(flush->fd->chunks, io->id.index);
+    /* Growth that came after the power cut is stable now, even if older writes are lost. */
     if (status == 0 || (status == -ERR_FORGOTTEN && state->unflushed_epoch >= io->forgot_epoch))
         unflushed_synced(flush->fd, state, sync->length);
     if (status != 0)
@@ -69,8 +85,9 @@ static void sync_end(struct chunk_sync *sync, int status)
     flush_sync_more(flush);
 }
 
-/* The servers do not know the chunk, and remember a delete only for a while. It is no loss if the
- * file has got another one in its place, or if it is sealed: only a flushed chunk is (E5). */
+/* The servers did not know the chunk, and they remember a delete only for a while. The chunk is not
+ * lost if the new map has another chunk in its place, or shows it as sealed: only a flushed chunk
+ * can be sealed (E5). */
 static void on_refreshed(void *arg, int status)
 {
     struct chunk_sync *sync = arg;
@@ -109,7 +126,9 @@ void flush_sync_chunk(struct flush *flush, uint32_t index)
         file_fail(f, -ERR_FORGOTTEN); /* the leader has cut it off */
     if (!place.exists)
         return;
-    if (chunk_place_is_sealed(&place) && !unsynced_is_forgotten(f->c, f->inode, state)) { /* E5 */
+    /* A sealed chunk was flushed before, so it needs no sync. But a power cut before that must
+     * still be reported (E5). */
+    if (chunk_place_is_sealed(&place) && !unsynced_is_forgotten(f->c, f->inode, state)) {
         unflushed_synced(flush->fd, state,
                          chunk_map_length(file_map(f), index, place.id.generation));
         return;
@@ -118,6 +137,7 @@ void flush_sync_chunk(struct flush *flush, uint32_t index)
     sync->flush = flush;
     sync->was = *state;
     sync->length = chunk_map_length(file_map(f), index, place.id.generation);
+    /* Epochs of different layouts cannot be compared. UINT64_MAX is never below a forgot_epoch. */
     sync->io = (struct chunk_io){
         .c = f->c,
         .kind = CHUNK_IO_CHANGE,
@@ -140,7 +160,7 @@ void flush_cancel_syncs(struct flush *flush)
     while (!list_empty(&flush->syncs)) {
         struct chunk_sync *sync = CONTAINER_OF(flush->syncs.next, struct chunk_sync, node);
         chunk_io_cancel(&sync->io);
-        put_back(sync);
+        mark_unsynced_again(sync);
         list_remove(&sync->node);
         flush->sync_count--;
         sync->flush = NULL;

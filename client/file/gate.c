@@ -1,6 +1,25 @@
-/* The gate of a file. Every call on its data passes here, in order. A call waits for the delegation
- * and for an exclusive operation before it. A write or resize must then meet the preconditions in
- * `steps`. */
+/* The gate of a file: every call on its data passes here, and waits in `fd->waiting` if it cannot
+ * run yet. A call waits while:
+ * - the mount lacks the delegation that the call needs, or is returning it (deleg_calls.c);
+ * - the gate is *closed*, because a resize runs or the first call waits for a precondition;
+ * - an earlier call waits. Only size queries, write-backs of mapped pages and some reads at the
+ *   file's end may overtake, because the return of a delegation can depend on them;
+ * - for a write or resize: a flush still waits for the replies to earlier writes.
+ *
+ * A *resize* (resize.c) is any operation that needs the file for itself: a truncate, a fallocate, a
+ * clone, or the work for a precondition.
+ *
+ * When its turn has come, a write or resize must meet the preconditions in `steps`. At the first
+ * one that fails, the gate closes with the call first in line. Either the step starts a resize that
+ * makes the precondition true, or the gate retries every RETRY_MS until the deadline. When the gate
+ * opens, the call checks the steps again from the first.
+ *
+ * Example: a write to a chunk that a snapshot shares fails check_frozen. Its step copies the chunk
+ * while later calls wait. The write then passes all steps, and enters the buffer.
+ *
+ * A file is *unclean* if its chunks may have bytes beyond its end. A delegation was *lost* if its
+ * session has ended. The steps then start no renewal, copy or zeroing, and check_loss fails the
+ * call. */
 #include "client/file/data.h"
 
 #include <stdlib.h>
@@ -19,6 +38,7 @@ enum {
     RETRY_MS = 10, /* as often as credit.c may ask the leader */
 };
 
+/* True if a new call of this kind would wait for other calls. */
 bool gate_must_wait(const struct file_data *fd, enum call_kind kind)
 {
     if (fd->gate_closed || !list_empty(&fd->waiting))
@@ -26,6 +46,7 @@ bool gate_must_wait(const struct file_data *fd, enum call_kind kind)
     return fd->flushes_of_data != 0 && (kind == CALL_WRITE || kind == CALL_RESIZE);
 }
 
+/* Ends the call with an error, through the callback of its kind. */
 static void refuse(const struct data_call *call, int status)
 {
     if (call->kind == CALL_READ && call->f->data)
@@ -47,7 +68,8 @@ static void close_gate(struct file_data *fd)
 
 /* ---- the preconditions of a write or resize ---- */
 
-/* The call that has waited is the first one, unless it has failed meanwhile. */
+/* Gives the result of a step to the call that has waited for it. That call is the first in line,
+ * unless it has failed meanwhile. */
 static void on_step_ended(void *arg, int status)
 {
     const struct file_data *fd = arg;
@@ -70,8 +92,9 @@ static bool is_truncate(const struct data_call *call)
     return call->kind == CALL_RESIZE && call->resize->kind == RESIZE_TRUNCATE;
 }
 
-/* A dead writer may have left bytes beyond the end. A new generation marks its chunks as old (D9).
- * A truncate that does not grow the file brings one by itself. */
+/* An unclean file needs a new chunk generation before it changes. That marks its chunks as old, so
+ * the bytes that a dead writer has left beyond the end are zeroed before they can show (D9). A
+ * truncate that does not grow the file raises the generation by itself. */
 static int check_generation(const struct data_call *call)
 {
     const struct client_file *f = call->f;
@@ -89,7 +112,9 @@ static void renew_generation(const struct data_call *call)
     start_resize_for(call, renewal);
 }
 
-/* F12: the snapshot waits for calls that have begun their steps, or none might ever end them. */
+/* Changes wait during the pause for a snapshot, so that none lands in it (F12). But a call that has
+ * already run a step continues until this client has voted for the file. Otherwise frequent
+ * snapshots could keep it from ever finishing. */
 static int check_snapshot(const struct data_call *call)
 {
     const struct participant *p = &call->f->c->pause;
@@ -100,8 +125,10 @@ static int check_snapshot(const struct data_call *call)
     return participant_holds_writes(p) && !has_begun ? GATE_WAIT : 0;
 }
 
-/* The leader freezes a file that is due when it renews, truncates or clones it. But a truncate that
- * grows the file zeroes its gap first. */
+/* After a snapshot, the leader must freeze the file's chunks before their next change. It does so
+ * when it renews the generation, truncates or clones. `writable_epoch` is the last snapshot epoch
+ * for which that is settled. A truncate to 0 needs no renewal. Any other may grow the file, and
+ * would then zero its gap before the leader hears of it. */
 static int check_epoch(const struct data_call *call)
 {
     const struct client_file *f = call->f;
@@ -112,8 +139,9 @@ static int check_epoch(const struct data_call *call)
                : 0;
 }
 
-/* A truncate by name has no map yet. After a clone without a reply the map may lack slots; the
- * renewal has settled that. */
+/* The chunk map must be complete. A truncate by name has no map yet. After a clone or copy-on-write
+ * without a reply the map may lack slots. The renewal above has settled the outcome of that
+ * request, so a new map is right. */
 static int check_map(const struct data_call *call)
 {
     return chunk_map_is_loaded(file_map(call->f)) && !call->f->may_lack_slots ? 0 : GATE_WAIT;
@@ -150,7 +178,7 @@ static int check_frozen(const struct data_call *call)
                                                                                       : 0;
 }
 
-static void cow(const struct data_call *call)
+static void start_cow(const struct data_call *call)
 {
     struct resize *r = resize_new(call->f->data, RESIZE_COW, &(struct client_caller){0});
     (void)meets_frozen(call, &r->cow.index);
@@ -159,7 +187,9 @@ static void cow(const struct data_call *call)
     start_resize_for(call, r);
 }
 
-/* A page that the kernel writes back must be stored before the delegation is returned. */
+/* Asks whether the copy-on-write `r` shall end unfinished, because only it delays the return of the
+ * delegation (F33). If so, its call starts its steps again under the next delegation. A write-back
+ * cannot yield: its page must be stored before the delegation is returned. */
 bool gate_yield(const struct resize *r)
 {
     if (!delegs_awaits_gate(r->f->c, r->f->inode) || list_empty(&r->fd->waiting))
@@ -191,15 +221,17 @@ static void zero_gap(const struct data_call *call)
     start_resize_for(call, gap);
 }
 
-/* The writer does not know that the file has lost its end, and goes on where it was. The lost bytes
- * would become a hole, which reads as zeros. */
+/* True for a write beyond the end by a handle that has an unreported error. The file may have lost
+ * its end, and the program continues at its old offset. The lost bytes would become a hole, which
+ * reads as zeros. */
 static bool hides_loss(const struct data_call *call)
 {
     return call->kind == CALL_WRITE && call->errors_told != call->f->error_count && !call->append &&
            call->offset > file_size(call->f);
 }
 
-/* After the end of the delegation's session, other mounts may have written newer data (L16). */
+/* A change fails if its delegation was lost, because other mounts may have written newer data since
+ * (L16). It also fails if it would hide a loss. */
 static int check_loss(const struct data_call *call)
 {
     const struct client_file *f = call->f;
@@ -228,7 +260,8 @@ static bool reserves_beyond_end(const struct data_call *call)
            call->resize->reserve_end > file_size(call->f);
 }
 
-/* The leader counts on sizes that stand still while the client is prepared (Q1). */
+/* In the prepare phase of a pause for a quota, no file may grow: the leader relies on the sizes
+ * that it has (Q1). check_snapshot handles the pause for a snapshot. */
 static int check_pause(const struct data_call *call)
 {
     if (!participant_is_blocked(&call->f->c->pause) || call->f->c->pause.holds_writes)
@@ -236,6 +269,8 @@ static int check_pause(const struct data_call *call)
     return growth_by(call) != 0 || reserves_beyond_end(call) ? GATE_WAIT : 0;
 }
 
+/* Pays for the call's growth from the credit of its quota. Under the limit of a user or group, a
+ * reservation beyond the end is only a hint, and that part of it is dropped. */
 static int check_credit(const struct data_call *call)
 {
     if (!reserves_beyond_end(call))
@@ -253,9 +288,9 @@ static int check_credit(const struct data_call *call)
 
 struct gate_step {
     int (*check)(const struct data_call *call); /* 0, GATE_WAIT or an error */
-    /* Makes the precondition true, calls on_step_ended and opens the gate. NULL: the gate retries.
-     * Either way it checks the earlier steps again: a flush may fail meanwhile, or a snapshot come.
-     */
+    /* Starts the work that makes the precondition true, and that ends with on_step_ended and
+     * gate_open. NULL: the gate only retries. Either way the earlier steps are checked again,
+     * because a flush may fail meanwhile, or a snapshot may come. */
     void (*start)(const struct data_call *call);
     bool is_once;      /* not checked again after it, or a later step, has run */
     bool prefers_loss; /* if the wait fails after a loss, the call reports that loss */
@@ -268,7 +303,7 @@ static const struct gate_step steps[] = {
     {.check = check_generation, .start = renew_generation, .is_once = true},
     {.check = check_epoch, .start = renew_generation},
     {.check = check_map, .start = load_map},
-    {.check = check_frozen, .start = cow},
+    {.check = check_frozen, .start = start_cow},
     {.check = check_gap, .start = zero_gap, .is_once = true, .prefers_loss = true},
     {.check = check_loss},
     {.check = check_pause, .prefers_loss = true},
@@ -319,6 +354,8 @@ static int pass_steps(const struct data_call *call)
     return 0;
 }
 
+/* Checks the preconditions again for all files whose first call waits for a retry. If `status` is
+ * an error, the call of this inode fails with it. */
 void gate_retry_all(struct client *c, uint64_t inode, int status)
 {
     struct list all;
@@ -336,14 +373,16 @@ void gate_retry_all(struct client *c, uint64_t inode, int status)
 
 /* ---- the order of calls ---- */
 
-/* L39: the program may have lost a lock while its call waited. */
-static bool must_ask_again(const struct data_call *call)
+/* True if the client has lost a file lock while the call waited. The call must not run without its
+ * program's lock, so it ends with ERR_ASK_AGAIN, and is checked anew (L39). */
+static bool may_have_lost_lock(const struct data_call *call)
 {
     return (call->kind == CALL_READ || call->kind == CALL_WRITE || call->kind == CALL_RESIZE) &&
            call->lock_losses != call->f->c->lock_losses;
 }
 
-/* A change has waited for others, and its own time begins now. A read keeps its deadline. */
+/* After a wait for the delegation, a change gets a full timeout again. A read keeps its deadline,
+ * but gets at least READ_GRACE_MS. */
 static uint64_t deadline_after_wait(const struct data_call *call)
 {
     uint64_t least_ms = loop_now_ms() + READ_GRACE_MS;
@@ -352,10 +391,11 @@ static uint64_t deadline_after_wait(const struct data_call *call)
     return call->deadline_ms > least_ms ? call->deadline_ms : least_ms;
 }
 
+/* The call's turn has come. Checks its preconditions, and passes it to the code for its kind. */
 static void run_call(struct data_call *call)
 {
     struct file_data *fd = file_data_get(call->f);
-    if (must_ask_again(call)) {
+    if (may_have_lost_lock(call)) {
         refuse(call, -ERR_ASK_AGAIN);
         return;
     }
@@ -398,18 +438,19 @@ static void run_call(struct data_call *call)
     UNREACHABLE("call %d", call->kind);
 }
 
-static bool overtakes(const struct file_data *fd, const struct data_call *call)
+static bool may_overtake(const struct file_data *fd, const struct data_call *call)
 {
     return !fd->gate_closed && fd->flushes_of_data == 0 && delegs_overtakes(call);
 }
 
-/* These change nothing, so they keep their deadline. */
+/* These calls change nothing, so they can simply time out while they wait. */
 static bool has_timer(const struct data_call *call)
 {
     return call->kind == CALL_READ || call->kind == CALL_SIZE || call->kind == CALL_OPEN;
 }
 
-/* P6: what the call waits for may have begun later, and so end later. */
+/* A waiting call needs a timer of its own, because the request that it waits for may have a later
+ * deadline (P6). */
 static void on_call_late(void *arg)
 {
     struct data_call *call = arg;
@@ -427,13 +468,14 @@ static void stop_timer(struct data_call *call)
         loop_timer_stop(&call->timer);
 }
 
+/* Runs the call at once, or queues a copy of it. */
 void gate_submit(struct data_call *call)
 {
     struct file_data *fd = file_data_get(call->f);
     struct client *c = call->f->c;
     uint64_t inode = call->f->inode;
     call->lock_losses = c->lock_losses;
-    bool is_next = !gate_must_wait(fd, call->kind) || overtakes(fd, call);
+    bool is_next = !gate_must_wait(fd, call->kind) || may_overtake(fd, call);
     if (is_next && delegs_may_run(call)) {
         file_hold(call->f);
         run_call(call);
@@ -445,7 +487,8 @@ void gate_submit(struct data_call *call)
     copy->has_waited = !delegs_may_run(call);
     file_hold(copy->f);
     list_append(&fd->waiting, &copy->node);
-    if (has_timer(copy)) { /* a little late: a request that fails now knows the reason */
+    /* The timer is a little late, so that a delegation request that fails now gives the reason. */
+    if (has_timer(copy)) {
         loop_timer_init(&copy->timer, c->loop, on_call_late, copy);
         loop_timer_start_at_ms(&copy->timer, copy->deadline_ms + OVER_MS);
     }
@@ -480,6 +523,7 @@ static struct data_call *next_call(const struct file_data *fd)
     return NULL;
 }
 
+/* Runs all waiting calls that may run now. */
 void gate_resume(struct file_data *fd)
 {
     struct client_file *f = file_hold(fd->f);
@@ -488,6 +532,8 @@ void gate_resume(struct file_data *fd)
     file_drop(f);
 }
 
+/* Runs the waiting calls that the delegation `mode` allows, although it is being returned. The
+ * kernel's invalidation may be waiting for a page that one of them has locked. */
 void gate_run(struct file_data *fd, uint8_t mode)
 {
     struct client_file *f = file_hold(fd->f);
@@ -506,6 +552,7 @@ void gate_run(struct file_data *fd, uint8_t mode)
     file_drop(f);
 }
 
+/* The same for the first waiting truncate alone. */
 void gate_run_truncate(struct file_data *fd)
 {
     LIST_EACH_OF(struct data_call, call, &fd->waiting, node) {
@@ -518,6 +565,7 @@ void gate_run_truncate(struct file_data *fd)
     }
 }
 
+/* The operation that had closed the gate has ended. */
 void gate_open(struct file_data *fd)
 {
     struct client_file *f = file_hold(fd->f);
@@ -527,6 +575,7 @@ void gate_open(struct file_data *fd)
     file_drop(f);
 }
 
+/* Fails and frees a call that was taken out of `fd->waiting`. */
 void gate_end_call(struct data_call *call, int status)
 {
     stop_timer(call);
@@ -535,17 +584,18 @@ void gate_end_call(struct data_call *call, int status)
     free(call);
 }
 
+/* Fails the waiting calls. If the error is temporary, those with time left keep waiting. */
 static void fail_waiting(struct file_data *fd, int status, bool with_flushes)
 {
     struct client_file *f = file_hold(fd->f);
-    bool may_pass = err_retry(status) != RETRY_NEVER;
+    bool is_temporary = err_retry(status) != RETRY_NEVER;
     uint64_t over_ms = loop_now_ms() + OVER_MS;
     struct list all;
     list_init(&all);
     LIST_EACH(node, &fd->waiting) {
         const struct data_call *call = CONTAINER_OF(node, struct data_call, node);
         if ((call->kind == CALL_FLUSH && !with_flushes) ||
-            (may_pass && call->deadline_ms > over_ms))
+            (is_temporary && call->deadline_ms > over_ms))
             continue;
         list_remove(node);
         list_append(&all, node);
@@ -558,6 +608,7 @@ static void fail_waiting(struct file_data *fd, int status, bool with_flushes)
     file_drop(f);
 }
 
+/* The delegation was not granted. Flushes need none, so they stay. */
 void gate_fail(struct file_data *fd, int status)
 {
     fail_waiting(fd, status, false);
@@ -565,7 +616,7 @@ void gate_fail(struct file_data *fd, int status)
 
 /* ---- a predecessor's file ---- */
 
-/* L47: with size 0 and no chunks, a read would find the end, and an append would land at 0. */
+/* Repeats the request after a temporary error. After any other error, the file's handles fail. */
 static void on_loaded(void *arg, int status)
 {
     struct client_file *f = arg;
@@ -580,6 +631,8 @@ static void on_loaded(void *arg, int status)
     gate_open(f->data);
 }
 
+/* Closes the gate of a file that a successor has inherited, until its size and chunk map are
+ * loaded. Otherwise a read would find an empty file, and an append would land at offset 0 (L47). */
 void gate_await_map(struct client_file *f)
 {
     close_gate(file_data_get(f));

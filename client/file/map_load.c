@@ -1,4 +1,11 @@
-/* Requests for the chunk map of a file: at an open, with a delegation, or when a chunk is gone. */
+/* Gets the chunk map of a file from the leader (map_load.h). There are three ways:
+ * - file_map_install: the reply to an open or a delegation request has brought the whole map.
+ * - file_map_load fetches the map in pieces, and starts again if the pieces may not fit together.
+ * - file_refresh fetches the attributes and then the map, for example when a chunk is gone.
+ *
+ * All end in install, which also acts on what the reply says about power cuts. A *cut* is the
+ * leader's truncation of a file whose unflushed tail was lost. It raises the file's chunk
+ * generation, so a map of a lower generation than `cut_generation` is from before the cut. */
 #include "client/file/map_load.h"
 
 #include <stdlib.h>
@@ -14,38 +21,43 @@
 enum { PAGE_SLOTS = 65536 }; /* of one reply: 1 MiB */
 
 /* What a reply says about power cuts. */
-struct ends {
+struct power_cuts {
     bool is_unflushed;
     uint32_t cut_generation;
     uint64_t forgot_epoch;
 };
 
-/* True if the file's last change may not be on the disks. A version of 0 is unknown. */
+/* True if the file's last change may not be on the disks. The chunkservers have flushed all up to
+ * the log index `clean_index`. A version of 0 is unknown. */
 static bool is_recent(const struct client *c, const struct wire_attr *attr)
 {
     return attr->data_version == 0 || attr->data_version > c->session.clean_index;
 }
 
-/* A program that has the file open for writing hears of a cut, as of any dropped write. */
+/* Replaces the file's map. A program that has the file open for writing hears of a cut, as of any
+ * dropped write. */
 static void install(struct client_file *f, struct chunk_map *take_whole,
-                    const struct wire_attr *as_of, struct ends ends)
+                    const struct wire_attr *as_of, struct power_cuts cuts)
 {
     struct chunk_map *map = file_map(f);
     bool was_cut =
-        chunk_map_is_loaded(map) && map->generation != 0 && map->generation < ends.cut_generation;
+        chunk_map_is_loaded(map) && map->generation != 0 && map->generation < cuts.cut_generation;
     chunk_map_replace(map, take_whole, as_of, f->dirty);
     map->forgot_sum = f->c->table.forgot_sum;
-    /* A new file reads no clock here: its queued create has the last time that was read. */
-    if (map->count > 0 && (is_recent(f->c, as_of) || ends.is_unflushed) &&
+    /* Another client's recent writes may be unsynced, so the next fsync must cover all chunks. The
+     * test of `count` comes first, so that a new file does not read the clock here: its queued
+     * create must keep the last time that was read. */
+    if (map->count > 0 && (is_recent(f->c, as_of) || cuts.is_unflushed) &&
         !client_is_read_only(f->c))
         map->may_be_unsynced = true;
-    if (ends.is_unflushed)
+    if (cuts.is_unflushed)
         unflushed_note(map);
-    unsynced_see_map(f, ends.forgot_epoch, ends.cut_generation);
+    unsynced_see_map(f, cuts.forgot_epoch, cuts.cut_generation);
     if (was_cut)
         file_data_forget_read(f);
+    /* Treat the cut like a failed write, or unsent appends would leave a hole before them. */
     if (was_cut && f->dirty && f->data && f->attr.size < f->data->fail_floor)
-        f->data->fail_floor = f->attr.size; /* or a hole would show before its unsent appends */
+        f->data->fail_floor = f->attr.size;
     if (was_cut && file_has_writer(f)) {
         file_tell_dropped(f, -ERR_FORGOTTEN);
         file_lost(f->c, f->inode, -ERR_FORGOTTEN);
@@ -59,9 +71,9 @@ int file_map_install(struct client_file *f, const struct msg_meta_open_r *reply)
         return 0;
     int status = chunk_map_add(&whole, &reply->chunks);
     if (status == 0)
-        install(
-            f, &whole, &reply->attr,
-            (struct ends){reply->is_unflushed != 0, reply->cut_generation, reply->forgot_epoch});
+        install(f, &whole, &reply->attr,
+                (struct power_cuts){reply->is_unflushed != 0, reply->cut_generation,
+                                    reply->forgot_epoch});
     else
         chunk_map_release(&whole);
     return status;
@@ -74,9 +86,10 @@ struct map_load {
     struct chunk_map map;
     uint32_t next;
     uint32_t made_commits;  /* of the file's map, when the first piece was asked for */
-    struct ends ends;       /* of the first piece */
-    struct wire_attr as_of; /* data_version: when it began, what came later is found by the next
-                               open; copies and chunk_generation: of the first piece */
+    struct power_cuts cuts; /* of the first piece */
+    /* Data_version: from when the load began, so that the next open finds later changes; layout and
+     * chunk_generation: of the first piece. */
+    struct wire_attr as_of;
     uint64_t deadline_ms;
     client_done_fn *done;
     void *arg;
@@ -84,14 +97,15 @@ struct map_load {
 
 static void load_piece(struct map_load *load);
 
-/* The size from before a cut must not meet the map from after it: the rest would read as a hole. */
+/* If the file's attributes are from before a cut, it fetches both again. With the old size and the
+ * new map, the bytes that were cut off would read as a hole. */
 static void load_end(struct map_load *load, int status)
 {
     bool has_old_size =
-        status == 0 && load->ends.cut_generation > load->file->attr.chunk_generation;
+        status == 0 && load->cuts.cut_generation > load->file->attr.chunk_generation;
     if (status == 0 && !has_old_size) {
         load->as_of.ctime_ns = load->file->attr.ctime_ns;
-        install(load->file, &load->map, &load->as_of, load->ends);
+        install(load->file, &load->map, &load->as_of, load->cuts);
     } else {
         chunk_map_release(&load->map);
     }
@@ -116,10 +130,10 @@ static void finish_piece(struct meta_op *op, int status, struct rpc_reply *reply
     if (status == 0 && load->next == 0) {
         load->as_of.layout = r.layout;
         load->as_of.chunk_generation = r.generation;
-        load->ends = (struct ends){r.is_unflushed != 0, r.cut_generation, r.forgot_epoch};
+        load->cuts = (struct power_cuts){r.is_unflushed != 0, r.cut_generation, r.forgot_epoch};
     }
-    /* It has moved in between, or this client has cloned, committed or copied on write some chunks
-     * since the first piece. */
+    /* Start again if the file has moved to another layout since the first piece, or if this client
+     * has cloned, committed or copied on write some chunks. */
     if (status == 0 && (load->as_of.layout != r.layout ||
                         load->made_commits != file_map(load->file)->made_commits ||
                         chunk_map_is_newer(file_map(load->file), load->as_of.chunk_generation))) {

@@ -1,5 +1,22 @@
-/* One read: buffered pieces over holes over what chunkservers hold. The pieces are captured when it
- * begins, so it sees every earlier write whatever happens to them meanwhile. */
+/* Serves one read of a file.
+ *
+ * 1. begin divides the range into *segments*. Each comes from the newest source that has its bytes:
+ *    a buffered write, the file's *tail* (its last bytes, if the client still has them:
+ *    core/tail.h), a hole, or a *fetch* from a chunkserver (read_ahead.c). Segments keep references
+ *    to their buffers, so the read sees every earlier write, whatever happens to that write
+ *    meanwhile.
+ * 2. The read waits for its fetches (read_segment_ready).
+ * 3. finish decides whether the result can be trusted. If not, the read flushes the file or fetches
+ *    the chunk map again, and returns to step 1. Missing data is an error, never zeros.
+ * 4. end_read replies.
+ *
+ * Two mechanisms serve the kernel's page cache:
+ * - The kernel learns of another mount's truncate from a short reply, and takes the size from only
+ *   one of them. So an empty reply waits for short replies at lower offsets (goes_before).
+ * - The kernel repeats a failed read-ahead at once, for the one page that its program needs. That
+ *   *retry* gets only a short deadline, or the program would wait for two timeouts.
+ *
+ * A *cut* is the leader's truncation of a file whose unflushed tail a power cut has taken. */
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -35,14 +52,14 @@ struct read {
     int status;
     bool refreshed, refreshing, has_flushed, abandoned;
     bool is_for_pages; /* of the kernel */
-    bool is_plain_end; /* delegs_is_beyond_known_end */
+    bool is_plain_end; /* beyond any size that the kernel has known, so it shows no truncate */
     bool is_retry;
-    bool may_be_beside; /* a bad block has failed a fetch that had more than this read needs */
-    bool is_short;      /* the file ends before all that was asked for */
+    bool may_be_bad_ahead; /* a bad block has failed a fetch that had more than this read needs */
+    bool is_short;         /* the file ends before all that was asked for */
     struct loop_timer timer;
     struct chunk_misses misses;
     bool is_map_old;     /* a hole, in a map from before the last change that was heard of */
-    uint64_t forgot_sum; /* of the shard table when it began */
+    uint64_t forgot_sum; /* of the shard table when it began; changes with each power cut */
     bool began_at_loss;  /* its end was lost by then, or may have been */
     uint64_t abandons;   /* of the file, before its flush */
     uint64_t deadline_ms;
@@ -74,6 +91,7 @@ static void free_read(struct read *r)
 
 /* ---- the deadline ---- */
 
+/* Sets the deadline of a new read. A read of one page before `retry_until_ms` counts as a retry. */
 void read_set_deadline(struct data_call *call)
 {
     uint64_t now_ms = loop_now_ms();
@@ -84,6 +102,8 @@ void read_set_deadline(struct data_call *call)
         call->deadline_ms = now_ms + READ_GRACE_MS;
 }
 
+/* Returns the status to report for a failed read. After a temporary error it expects the kernel's
+ * retry. A retry that fails, too, reports the error of the first read. */
 int read_note_failure(struct file_data *fd, bool is_retry, int status)
 {
     bool is_damage = status == -ERR_CORRUPT || status == -ERR_LOST_CHUNK;
@@ -103,12 +123,12 @@ static void fail(const struct read *r, int status)
     r->done(r->arg, read_note_failure(r->f->data, r->is_retry, status), NULL, 0, 0);
 }
 
-struct pieces {
+struct slice_list {
     struct slice *slices;
     unsigned count, capacity;
 };
 
-static void add_slice(struct pieces *p, const uint8_t *data, size_t size)
+static void add_slice(struct slice_list *p, const uint8_t *data, size_t size)
 {
     if (size == 0)
         return;
@@ -127,7 +147,7 @@ static void add_slice(struct pieces *p, const uint8_t *data, size_t size)
     p->slices[p->count++] = slice_of(data, size);
 }
 
-static void add_zeros(struct client_data *data, struct pieces *p, uint64_t size)
+static void add_zeros(struct client_data *data, struct slice_list *p, uint64_t size)
 {
     while (size > 0) {
         size_t part = size < ZERO_SIZE ? (size_t)size : ZERO_SIZE;
@@ -136,7 +156,9 @@ static void add_zeros(struct client_data *data, struct pieces *p, uint64_t size)
     }
 }
 
-static void add_segment(struct pieces *p, const struct segment *s)
+/* A fetch has fewer bytes than were asked for if the rest was never written. That reads as
+ * zeros. */
+static void add_segment(struct slice_list *p, const struct segment *s)
 {
     struct client_data *data = s->read->f->c->data;
     if (s->fetch) {
@@ -158,7 +180,7 @@ static void add_segment(struct pieces *p, const struct segment *s)
 /* Copies the pieces together if there are more than a reply may have. */
 static void answer(struct read *r)
 {
-    struct pieces p = {0};
+    struct slice_list p = {0};
     size_t size = (size_t)(r->end - r->offset);
     LIST_EACH(node, &r->segments)
         add_segment(&p, CONTAINER_OF(node, struct segment, node));
@@ -236,19 +258,23 @@ static void on_flushed(void *arg, int status)
     on_refreshed(r, r->f->data->abandons != r->abandons ? status : 0);
 }
 
-/* P11: while the read waited for its shard, another call may have brought the map with the cut, or
- * taken the lost growth back. */
+/* True if the read may have seen bytes that a power cut has torn (P11). The present state is not
+ * enough to tell: while the read waited for its shard, another call may have loaded the map with
+ * the cut, or taken the lost growth back. */
 static bool may_have_met_cut(const struct read *r)
 {
     bool has_met_loss = r->began_at_loss || r->forgot_sum != r->f->c->table.forgot_sum;
     return has_met_loss || unflushed_may_be_cut(r->f);
 }
 
+/* Step 3. A lost chunk is reported only if a map that was fetched after the miss still names the
+ * same chunks (chunk_misses_add). `refreshing` is set while a flush or a refresh holds the read. */
 static void finish(struct read *r)
 {
     bool is_lost = unflushed_is_lost(r->f->data, r->offset, r->end);
     if (is_lost && !r->has_flushed && list_empty(&r->f->data->resizes)) {
-        /* P11: a flush cuts the lost end off, and the rest can be read. */
+        /* A power cut has taken uncommitted growth. A flush ends the file before it, and the rest
+         * can then be read (P11). */
         r->has_flushed = r->refreshing = true;
         r->abandons = r->f->data->abandons;
         drop_segments(r);
@@ -259,11 +285,11 @@ static void finish(struct read *r)
         r->status == -ERR_LOST_CHUNK && !(r->refreshed && chunk_misses_add(&r->misses));
     if (is_lost) {
         r->status = -ERR_FORGOTTEN;
-    } else if (may_have_moved || (r->may_be_beside && !r->refreshed) || may_have_met_cut(r) ||
+    } else if (may_have_moved || (r->may_be_bad_ahead && !r->refreshed) || may_have_met_cut(r) ||
                (r->status == 0 && r->is_map_old && !r->refreshed)) {
-        /* The chunks may have moved to another table, perhaps once more since. Or the leader has
-         * cut a lost end. Or only what was fetched ahead is bad. If not, it stays an error: never
-         * zeros. */
+        /* Try again with a new map. The chunk may have moved; the bad block may lie only in what
+         * was fetched ahead; the leader may have cut the file; or another client may have written
+         * where the old map has a hole or a frozen chunk. */
         r->refreshed = r->refreshing = true;
         drop_segments(r);
         file_refresh(r->f, r->deadline_ms, on_refreshed, r);
@@ -287,7 +313,7 @@ void read_segment_ready(struct segment *s, int status)
     if (status != 0)
         r->status = status;
     uint64_t blocks = (s->offset + s->size - 1) / BLOCK_SIZE - s->offset / BLOCK_SIZE + 1;
-    r->may_be_beside |= status == -ERR_CORRUPT && s->fetch->size > blocks * BLOCK_SIZE;
+    r->may_be_bad_ahead |= status == -ERR_CORRUPT && s->fetch->size > blocks * BLOCK_SIZE;
     if (--r->pending == 0)
         finish(r);
 }
@@ -305,7 +331,8 @@ static struct segment *segment_new(struct read *r, uint64_t offset, uint64_t siz
     return s;
 }
 
-/* [offset, end) is not buffered here and lies in one window. */
+/* Adds segments for [offset, end), which is not buffered here and lies in one window (1 MiB). A new
+ * fetch may read ahead up to `generous_end`. */
 static void add_stored(struct read *r, uint64_t offset, uint64_t end, uint64_t generous_end)
 {
     struct chunk_place place = file_locate(r->f, offset);
@@ -340,7 +367,7 @@ static uint64_t tail_offset(const struct read *r)
     return r->offset > t->offset ? r->offset : t->offset;
 }
 
-/* The kernel caches what it reads, so the tail goes with its last byte. */
+/* The kernel caches what it reads, so the tail is dropped once its last byte has been read. */
 static void add_tail(struct read *r, uint64_t offset)
 {
     const struct tail *t = r->f->owner->tail;
@@ -351,8 +378,8 @@ static void add_tail(struct read *r, uint64_t offset)
         tail_drop(r->f->c, r->f->inode);
 }
 
-/* True if the read reaches growth behind a failed write. The next flush takes that back. Until then
- * the size includes it, and it would read as zeros. */
+/* True if the read reaches uncommitted growth beyond a failed write (`fail_floor`). The next flush
+ * takes that growth back. Until then the size includes it, and it would read as zeros. */
 static bool reaches_dropped_growth(const struct read *r, const struct file_data *fd)
 {
     return r->end > r->offset && r->end > fd->fail_floor && r->end > r->f->attr.size;
@@ -379,7 +406,8 @@ static void begin(struct read *r)
     r->pending = 1;
     if (r->refreshed)
         chunk_misses_try(&r->misses, file_map(f));
-    if (r->refreshed) /* what is lost may lie behind it, in what is fetched ahead */
+    /* A second try fetches only its own blocks, because the damage may lie in the read-ahead. */
+    if (r->refreshed)
         read_ahead_drop(fd, r->offset, r->end);
     else if (r->end > r->offset && fd->f->c->read_ahead_bytes > 1)
         (void)read_ahead_note(fd, r->offset, r->end, &until);
@@ -404,6 +432,7 @@ static void begin(struct read *r)
         finish(r);
 }
 
+/* Starts a read that has passed the gate. */
 void read_start(const struct data_call *call)
 {
     struct read *r = xcalloc(1, sizeof *r);
@@ -424,6 +453,8 @@ void read_start(const struct data_call *call)
     begin(r);
 }
 
+/* Fails all reads of the file. One that waits for a flush or a refresh is freed by that
+ * callback. */
 void read_abandon(struct file_data *fd, int status)
 {
     while (!list_empty(&fd->reads)) {

@@ -1,4 +1,14 @@
-/* Fetches from chunkservers: what reads need now, and what a sequential reader will need. */
+/* Fetches from chunkservers: what reads need now, and what a sequential reader will need.
+ *
+ * A *fetch* is one request for whole blocks within a *window*, an aligned MiB of the file. Reads
+ * share fetches, and `readers` counts their references. A fetch that has more than its first read
+ * needs is `cached`, from its start on, so that later reads find it. It leaves the cache when reads
+ * have taken all its bytes, when its range changes, when it fails, or when the cache needs the
+ * space. It is freed when it is neither cached nor referenced.
+ *
+ * Each file tracks one sequential *stream*. The client reads as far ahead as the stream has come so
+ * far, within AHEAD_FIRST and AHEAD_MAX. So after 2 MiB of sequential reads it fetches the next 2
+ * MiB, and any read elsewhere resets the stream. */
 #include <stdlib.h>
 
 #include "client/file/data.h"
@@ -65,6 +75,8 @@ static bool make_room(struct file_data *fd, uint32_t size)
     return data->fetched_bytes + size <= c->read_ahead_bytes && fd->fetch_count < FETCHES_MAX;
 }
 
+/* A read has taken `size` bytes. Once all bytes within the file are taken, no read will come
+ * again. */
 void fetch_served(struct fetch *fetch, uint32_t size)
 {
     uint64_t file_end = file_size(fetch->fd->f);
@@ -93,13 +105,15 @@ static void on_fetched(struct chunk_io *io, int status)
 
 /* ---- finding and starting ---- */
 
-static struct fetch *find(struct file_data *fd, uint64_t offset, uint64_t *ret_next)
+/* Returns the cached fetch that covers `offset`. If there is none, it lowers `*ret_next` to the
+ * start of the next cached fetch. It also drops fetches that are out of date. */
+static struct fetch *find_cached(struct file_data *fd, uint64_t offset, uint64_t *ret_next)
 {
     uint32_t generation = file_locate(fd->f, offset).id.generation;
     LIST_EACH_OF(struct fetch, fetch, &fd->fetches, node) {
         if (!fetch->cached || fetch->io.id.generation != generation)
             continue;
-        /* Where the file ended then there are bytes now, of another client perhaps. */
+        /* The fetch reaches beyond the file's former end, and the file has grown since. */
         if (fetch->file_end < fetch->offset + fetch->size && file_size(fd->f) > fetch->file_end) {
             uncache(fetch);
             continue;
@@ -117,8 +131,8 @@ static uint64_t block_up(uint64_t at)
     return (at + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
 }
 
-static struct fetch *start(struct file_data *fd, uint64_t offset, uint64_t end, bool keep,
-                           uint64_t deadline_ms)
+static struct fetch *fetch_start(struct file_data *fd, uint64_t offset, uint64_t end, bool keep,
+                                 uint64_t deadline_ms)
 {
     struct client_file *f = fd->f;
     struct chunk_place place = file_locate(f, offset);
@@ -162,21 +176,26 @@ static uint64_t window_end(uint64_t at)
     return (at / WINDOW_SIZE + 1) * WINDOW_SIZE;
 }
 
+/* Returns a referenced fetch that covers `offset`, which lies in no hole. A new fetch stops at the
+ * end of the window, or at the next cached fetch. It is cached if `generous_end` extends it beyond
+ * `end`. */
 struct fetch *read_ahead_fetch(struct file_data *fd, uint64_t offset, uint64_t end,
                                uint64_t generous_end, uint64_t deadline_ms)
 {
     uint64_t stop = window_end(offset);
-    struct fetch *fetch = find(fd, offset, &stop);
+    struct fetch *fetch = find_cached(fd, offset, &stop);
     if (!fetch) {
         bool keep = generous_end > end;
         uint64_t from = offset / BLOCK_SIZE * BLOCK_SIZE;
         uint64_t wanted = keep ? block_up(generous_end) : end;
-        fetch = start(fd, from, wanted < stop ? wanted : stop, keep, deadline_ms);
+        fetch = fetch_start(fd, from, wanted < stop ? wanted : stop, keep, deadline_ms);
     }
     fetch->readers++;
     return fetch;
 }
 
+/* Starts cached fetches for the parts of [from, until) that have none, as far as the cache has
+ * space. */
 void read_ahead_run(struct file_data *fd, uint64_t from, uint64_t until)
 {
     struct client *c = fd->f->c;
@@ -190,7 +209,7 @@ void read_ahead_run(struct file_data *fd, uint64_t from, uint64_t until)
             continue;
         }
         uint64_t stop = window_end(at);
-        const struct fetch *fetch = find(fd, at, &stop);
+        const struct fetch *fetch = find_cached(fd, at, &stop);
         if (fetch) {
             at = fetch->offset + fetch->size;
             continue;
@@ -203,11 +222,13 @@ void read_ahead_run(struct file_data *fd, uint64_t from, uint64_t until)
         }
         if (!make_room(fd, (uint32_t)(stop - at)) || c->closing)
             break;
-        (void)start(fd, at, stop, true, client_deadline(c));
+        (void)fetch_start(fd, at, stop, true, client_deadline(c));
         at = stop;
     }
 }
 
+/* Records a read of [offset, end). True if it continues the stream, or begins one: the caller
+ * should then fetch up to `*ret_until`. */
 bool read_ahead_note(struct file_data *fd, uint64_t offset, uint64_t end, uint64_t *ret_until)
 {
     uint64_t size = end - offset, slack = size >= STREAM_READ ? STREAM_SLACK : 0;
@@ -228,14 +249,15 @@ bool read_ahead_note(struct file_data *fd, uint64_t offset, uint64_t end, uint64
     return true;
 }
 
-/* The end of a delegation and each change drop the fetch, so it is still true. */
+/* If one fetch has the whole file, keeps its bytes beyond the close (core/tail.h). They are
+ * current, because each change and the end of the delegation drop the fetch. */
 void read_ahead_keep(struct client_file *f)
 {
     uint64_t size = file_size(f), next = size;
     if (!f->data || f->dirty || file_data_is_busy(f) || size == 0 ||
         !client_has_deleg(f->c, f->inode))
         return;
-    const struct fetch *fetch = find(f->data, 0, &next);
+    const struct fetch *fetch = find_cached(f->data, 0, &next);
     if (fetch && fetch->ready && fetch->io.data_size >= size)
         tail_fetched(f, slice_of(fetch->io.data->data, size));
 }

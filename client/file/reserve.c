@@ -1,4 +1,14 @@
-/* The step of fallocate that gives a range disk space, on all copies or not at all. */
+/* The step of fallocate (resize.c) that gives a range disk space, on all copies or not at all.
+ *
+ * 1. For more than one chunk's worth, it first asks the leader for the free space ("room"), so that
+ *    a hopeless reservation does not start (ask_room, on_room). These figures come from heartbeats,
+ *    and lag behind. So unless the range surely fits, it asks again for up to ROOM_WAIT_MS.
+ * 2. It sends a reservation for each chunk, which creates the chunk if necessary (reserve_more).
+ * 3. After a failure it releases the chunks that it has created (release_new_chunks).
+ * 4. resize_tell_leader commits the new chunks, or reports the error.
+ *
+ * In steps 1 and 3 the reservation `is_idle`: it does not change the file, so a pause need not wait
+ * for it. */
 #include "client/core/clock.h"
 #include "client/file/resize.h"
 
@@ -9,13 +19,14 @@ enum {
     ROOM_AGAIN_MS = 250,
     MEASURED_MS = 300, /* a heartbeat carries a measurement of about this age */
 };
+/* Spare space that recent writes are unlikely to have taken, besides 0.1% of the cluster. */
 #define ROOM_MARGIN ((uint64_t)4 << 30)
 
 static void on_released(struct chunk_io *io, int status)
 {
     struct chunk_change *change = CONTAINER_OF(io, struct chunk_change, io);
     struct resize *r = change->resize;
-    (void)status; /* the servers find it, as a chunk that no file has */
+    (void)status; /* if this fails, the chunk is later deleted as one that no file has */
     chunk_change_free(change);
     if (r->change_count == 0)
         resize_tell_leader(r);
@@ -23,7 +34,7 @@ static void on_released(struct chunk_io *io, int status)
 
 /* After a failed reservation, the chunks created for it leave the file and release their space.
  * Older chunks keep what they got. */
-static void release(struct resize *r)
+static void release_new_chunks(struct resize *r)
 {
     r->is_idle = true;
     CHUNK_STATES_EACH(state, r->fd->chunks) {
@@ -36,6 +47,7 @@ static void release(struct resize *r)
         place.id.generation = state->generation;
         struct chunk_change *change = chunk_change_new(r, place, on_released);
         change->io.kind = CHUNK_IO_WRITE;
+        /* A reservation without a range releases the chunk's space. */
         change->io.flags = CHUNK_WRITE_RESERVE;
         chunk_io_start(&change->io);
     }
@@ -63,6 +75,8 @@ static void reserve_chunk(struct resize *r, uint32_t index, bool is_again)
     chunk_io_start(&change->io);
 }
 
+/* A reply without `reserved` does not prove that all copies have the space. The request is then
+ * repeated once, and a second such reply counts as a lack of space. */
 static void on_reserved(struct chunk_io *io, int status)
 {
     struct chunk_change *change = CONTAINER_OF(io, struct chunk_change, io);
@@ -80,7 +94,7 @@ static void on_reserved(struct chunk_io *io, int status)
         unflushed_begin(state, 0, io->version_epoch);
         chunk_map_make(file_map(r->f), state->index, state->generation);
     }
-    bool ask_again = is_unsure && !change->is_again; /* it may not have been known */
+    bool ask_again = is_unsure && !change->is_again;
     chunk_change_free(change);
     if (ask_again && r->status == 0)
         reserve_chunk(r, state->index, true);
@@ -89,12 +103,15 @@ static void on_reserved(struct chunk_io *io, int status)
     reserve_more(r);
 }
 
+/* A number that changes with each pause that is committed. */
 static uint64_t epochs_of(const struct client *c)
 {
     return c->pause.epoch + c->pause.snapshot_epoch;
 }
 
-/* F23: a pause does not wait for a long reservation. That begins again at the gate. */
+/* True if the reservation must start again at the gate. A pause does not wait for a long or idle
+ * reservation (F23), and after a pause the gate's checks of quota and frozen chunks are out of
+ * date. */
 static bool meets_pause(const struct resize *r)
 {
     const struct client *c = r->f->c;
@@ -113,7 +130,7 @@ static void reserve_more(struct resize *r)
     if (r->change_count != 0)
         return;
     if (r->status != 0)
-        release(r);
+        release_new_chunks(r);
     else
         resize_tell_leader(r);
 }
@@ -126,7 +143,8 @@ static bool is_room_sure(const struct resize *r, const struct client_statfs *sta
            spare > ROOM_MARGIN + statfs->bytes_total / 1000;
 }
 
-/* D68: disks are down, and the leader does not know their space. */
+/* Disks are down, and the leader does not know their space. That must not pass for a full cluster
+ * (D68), so the reservation asks again until its deadline. */
 static void await_disks(struct resize *r)
 {
     r->room_first_ms = loop_now_ms();
@@ -136,8 +154,9 @@ static void await_disks(struct resize *r)
         resize_finish(r, -ERR_UNAVAILABLE, NULL);
 }
 
-/* T17: a reservation that cannot succeed does not start. It would take all free space for a while,
- * and push out the trash. The blocks that the file has may lie in the range. */
+/* A reservation that cannot succeed does not start: it would take all free space for a while, and
+ * cause a purge of the trash (T17). The file's own blocks count as free, because they may lie in
+ * the range. */
 static void on_room(void *arg, int status, const struct client_statfs *statfs)
 {
     struct resize *r = arg;
@@ -178,7 +197,7 @@ void reserve_begin(struct resize *r)
 {
     loop_timer_init(&r->timer, r->f->c->loop, ask_room, r);
     CHUNK_STATES_EACH(state, r->fd->chunks)
-        state->reserved_new = false; /* of one that was broken off */
+        state->reserved_new = false; /* left over from an abandoned reservation */
     r->next_chunk = (uint32_t)(r->reserve_from / CHUNK_SIZE);
     r->end_chunk = (uint32_t)((r->reserve_end - 1) / CHUNK_SIZE) + 1;
     r->room_first_ms = loop_now_ms();
@@ -190,6 +209,7 @@ void reserve_begin(struct resize *r)
         ask_room(r);
 }
 
+/* Ends the wait of step 1: the next figures decide. */
 void reserve_hurry(struct file_data *fd)
 {
     LIST_EACH_OF(struct resize, r, &fd->resizes, node)

@@ -1,5 +1,26 @@
-/* Truncate and fallocate. Earlier writes are flushed, the chunkservers zero or reserve ranges, and
- * then the leader is told. The gate is closed meanwhile (D9). */
+/* Runs the operations that need a file for themselves. Each is a struct resize, and the file's gate
+ * (gate.c) is closed from its start to its end. The kinds are:
+ * - TRUNCATE, and GROW and ZERO: a fallocate that may extend the file, and one that may not.
+ * - Preconditions of a call at the gate: GAP zeroes the gap before a write beyond the end, RENEW
+ *   raises the chunk generation, and MAP loads the chunk map.
+ * - COW and CLONE, which continue in cow.c and clone.c after step 1.
+ *
+ * The steps, of which each kind skips those that it does not need:
+ * 1. Flush the earlier writes (resize_start, on_flushed).
+ * 2. Zero the requested range and the gap on the chunkservers (zero_begin, zero_more).
+ * 3. Reserve disk space (reserve.c).
+ * 4. Tell the leader (resize_tell_leader).
+ * 5. After a truncate, trim the chunk that has the new end (trim_begin).
+ * 6. Call back, and open the gate (resize_finish).
+ *
+ * The *gap* is the range between the old end and a higher new one. It must read as zeros, but a
+ * chunk of an older generation may still have bytes there (D9). Example: a truncate from 9,000 to
+ * 5,000 bytes raises the file's generation, and trims the chunk only to the block boundary at
+ * 8,192. If the file then grows to 7,000, step 2 zeroes [5,000, 7,000).
+ *
+ * `r->status` has the first error. `at_leader` is set while a request to the leader is under way.
+ * Such a request cannot be cancelled, so its callback frees a resize that was abandoned
+ * meanwhile. */
 #include <stdlib.h>
 
 #include "client/core/kept.h"
@@ -16,7 +37,7 @@
 #include "common/base/banned.h"
 
 enum {
-    TRIM_MS = 2000, /* the truncate is done: servers that are away do not hold it up for long */
+    TRIM_MS = 2000, /* the truncate has already succeeded, so its trim waits only briefly */
 };
 
 struct resize *resize_new(struct file_data *fd, enum resize_kind kind,
@@ -39,7 +60,7 @@ static void resize_free(struct resize *r)
     free(r);
 }
 
-static void tell(struct resize *r, int status, const struct wire_attr *attr)
+static void call_back(struct resize *r, int status, const struct wire_attr *attr)
 {
     if (r->done)
         r->done(r->arg, status, attr);
@@ -47,9 +68,10 @@ static void tell(struct resize *r, int status, const struct wire_attr *attr)
         r->done_plain(r->arg, status);
 }
 
+/* Fails a resize that has not started. */
 void resize_refuse(struct resize *r, int status)
 {
-    tell(r, status, NULL);
+    call_back(r, status, NULL);
     resize_free(r);
 }
 
@@ -61,8 +83,8 @@ void resize_finish(struct resize *r, int status, const struct wire_attr *attr)
     CHECK(list_empty(&r->changes) && !r->at_leader && !r->abandoned);
     list_remove(&r->node);
     read_ahead_drop(fd, 0, UINT64_MAX);
-    keep_inode(f->c, f->inode); /* zeros await a sync, too */
-    tell(r, status, attr);
+    keep_inode(f->c, f->inode); /* a successor must know that the zeros are unsynced */
+    call_back(r, status, attr);
     resize_free(r);
     if (f->data == fd && fd->abandons == abandons)
         gate_open(fd);
@@ -113,6 +135,8 @@ bool resize_is_abandoned(struct resize *r)
 
 static bool trim_begin(struct resize *r, const struct wire_attr *attr);
 
+/* The leader has truncated the file. Chunks beyond the new end need no sync or commit any more, and
+ * with a new generation the file is no longer unclean. */
 static void on_size_set(void *arg, int status, const struct wire_attr *attr)
 {
     struct resize *r = arg;
@@ -199,9 +223,10 @@ static void on_trimmed(struct chunk_io *io, int status)
     resize_finish(r, 0, &r->attr);
 }
 
-/* D9: trims only the version that was read, because the request may arrive after later writes. It
- * trims at a block boundary, so no block is rewritten. It never extends the chunk, which would hide
- * a loss (D8). */
+/* Trims the chunk, but only at the version that was just read, because the request may arrive after
+ * later writes (D9). It trims at a block boundary, so no block is rewritten. It never extends the
+ * chunk, which would hide a loss (D8). If the chunk has no bytes beyond the end, it zeroes that
+ * range instead, which frees reserved space. */
 static void on_version_known(struct chunk_io *io, int status)
 {
     struct chunk_change *asked = CONTAINER_OF(io, struct chunk_change, io);
@@ -225,8 +250,9 @@ static void on_version_known(struct chunk_io *io, int status)
     chunk_io_start(&trim->io);
 }
 
-/* Starts the trim, after the leader has set the new size in `attr`. False if there is nothing to
- * do. A tool does not trim, because it has no delegation. */
+/* Starts the trim, after the leader has set the new size in `attr`. It first reads the chunk's
+ * version. False if there is nothing to trim, or if the chunk is frozen. A tool does not trim,
+ * because it has no delegation. */
 static bool trim_begin(struct resize *r, const struct wire_attr *attr)
 {
     struct chunk_place place = file_locate(r->f, r->size);
@@ -276,6 +302,8 @@ static void on_zeroed(struct chunk_io *io, int status)
 {
     struct chunk_change *zero = CONTAINER_OF(io, struct chunk_change, io);
     struct resize *r = zero->resize;
+    /* A missing chunk may have moved, so step 2 is repeated once with a new map. A chunk that is
+     * deleted even then needs no zeros. */
     if ((status == -ERR_LOST_CHUNK || status == -ERR_STALE_HANDLE) && !r->refreshed)
         r->is_map_old = true;
     else if (status != 0 && status != -ERR_STALE_HANDLE && r->status == 0)
@@ -295,7 +323,7 @@ static void on_zeroed(struct chunk_io *io, int status)
 
 /* True if a truncate or a dead writer may have left bytes in the chunk beyond the file's end. A
  * chunk of the file's present generation has only what was written since. */
-static bool was_cut(const struct client_file *f, struct chunk_place place)
+static bool may_have_old_bytes(const struct client_file *f, struct chunk_place place)
 {
     return place.exists && (place.has_origin || place.id.generation != f->attr.chunk_generation);
 }
@@ -307,14 +335,16 @@ static void zero_chunk(struct resize *r, uint64_t start)
     struct chunk_place place = file_locate(r->f, start);
     uint64_t from = offset_clamp(r->zero_from, start, start + CHUNK_SIZE);
     uint64_t end = offset_clamp(r->zero_end, start, start + CHUNK_SIZE);
-    if (r->gap_from != UINT64_MAX && was_cut(r->f, place)) {
+    if (r->gap_from != UINT64_MAX && may_have_old_bytes(r->f, place)) {
         uint64_t gap = offset_clamp(r->gap_from, start, start + CHUNK_SIZE);
         from = end <= from || gap < from ? gap : from;
         end = offset_clamp(r->size, start, start + CHUNK_SIZE);
     }
     if (!place.exists || end <= from)
         return;
-    if (file_is_frozen_at(r->f, place)) { /* F2: the gate has seen another size, or another map */
+    /* A frozen chunk must never change (F2). The gate copies such chunks first, but has seen
+     * another size or map. So the call starts again. */
+    if (file_is_frozen_at(r->f, place)) {
         r->status = -ERR_ASK_AGAIN;
         return;
     }
@@ -341,6 +371,7 @@ static void on_map_again(void *arg, int status)
     zero_more(r);
 }
 
+/* Keeps up to CHANGES_MAX requests for zeros in flight, and starts the next step after the last. */
 static void zero_more(struct resize *r)
 {
     if (r->status == 0 && resize_has_lost_deleg(r))
@@ -360,24 +391,26 @@ static void zero_more(struct resize *r)
     }
 }
 
+/* True if growth to `size` has a gap that must be zeroed. */
 bool resize_meets_old_bytes(const struct client_file *f, uint64_t size)
 {
     uint64_t old = file_size(f);
     if (size <= old)
         return false;
     for (uint64_t index = old / CHUNK_SIZE; index * CHUNK_SIZE < size; index++)
-        if (was_cut(f, file_locate(f, index * CHUNK_SIZE)))
+        if (may_have_old_bytes(f, file_locate(f, index * CHUNK_SIZE)))
             return true;
     return false;
 }
 
 static void on_map_loaded(void *arg, int status);
 
-/* What a truncate left behind the end of a growing file becomes zeros first. */
+/* Step 2. It finds the chunks to visit. `gap_from` is the old end, or UINT64_MAX if no gap needs
+ * zeros. No write may be in flight, because it could arrive after the zeros (B14). */
 static void zero_begin(struct resize *r)
 {
     uint64_t old = file_size(r->f), from = r->zero_from, end = r->zero_end;
-    CHECK(r->fd->request_count == 0 && r->fd->buffered_bytes == 0); /* B14 */
+    CHECK(r->fd->request_count == 0 && r->fd->buffered_bytes == 0);
     r->gap_from = UINT64_MAX;
     if (r->kind == RESIZE_MAP) {
         r->at_leader = true;
@@ -408,7 +441,8 @@ static void on_map_loaded(void *arg, int status)
     resize_tell_leader(r);
 }
 
-/* F3: a copy must not hide that a power cut has taken writes of the frozen chunk. */
+/* A copy-on-write first syncs its chunk. Otherwise the copy would hide that a power cut has taken
+ * writes of the frozen chunk (F3). */
 static bool must_sync(const struct resize *r)
 {
     return r->kind == RESIZE_COW && chunk_state_get(r->fd->chunks, r->cow.index)->unsynced;
@@ -420,10 +454,13 @@ static void on_flushed(void *arg, int status)
     if (r->fd->abandons != r->abandons)
         return; /* resize_abandon comes next */
     r->deadline_ms = flush_deadline(r->fd, r->deadline_ms);
-    /* Writes under way must not meet ours (B14). Nor may the file grow over a failed one (D40). */
+    /* A failed flush stops the resize in three cases. Its writes may still be in flight, and could
+     * arrive after the resize (B14). Or the file would grow over the remains of a failed write
+     * (D40). */
     bool shows_failed =
         status != 0 && r->size > file_size(r->f) && delegs_is_unclean(r->f->c, r->f->inode);
-    /* L44: a commit that was put off would bring the old size back. */
+    /* Or its commit is still due, and would undo the truncate by bringing the old size back
+     * (L44). */
     bool awaits_commit = status != 0 && r->kind == RESIZE_TRUNCATE && r->f->dirty;
     if (r->fd->piece_count != 0 || shows_failed || awaits_commit) {
         r->status = status;
@@ -434,7 +471,7 @@ static void on_flushed(void *arg, int status)
         else
             (r->kind == RESIZE_COW ? cow_begin : clone_begin)(r);
     } else {
-        zero_begin(r); /* an error is kept with the file */
+        zero_begin(r); /* any other error of the flush is kept with the file */
     }
 }
 
@@ -445,9 +482,10 @@ static enum flush_kind flush_before(const struct resize *r)
     return must_sync(r) ? FLUSH_FSYNC : FLUSH_ORDERED;
 }
 
+/* Step 1. The caller has closed the gate. Takes ownership of `r`. */
 void resize_start(struct resize *r, uint64_t deadline_ms)
 {
-    CHECK(r->fd->gate_closed); /* D9 */
+    CHECK(r->fd->gate_closed);
     r->deadline_ms = deadline_ms;
     r->f = file_hold(r->fd->f);
     r->abandons = r->fd->abandons;
@@ -457,6 +495,7 @@ void resize_start(struct resize *r, uint64_t deadline_ms)
     flush_start(r->fd, flush_before(r), deadline_ms, on_flushed, r);
 }
 
+/* Cancels the file's resizes, and fails them with `status`. The caller opens the gate. */
 void resize_abandon(struct file_data *fd, int status)
 {
     while (!list_empty(&fd->resizes)) {
@@ -468,7 +507,7 @@ void resize_abandon(struct file_data *fd, int status)
             list_remove(&zero->node);
             free(zero);
         }
-        tell(r, status, NULL);
+        call_back(r, status, NULL);
         r->abandoned = true; /* freed at the leader's reply, or now */
         if (r->at_leader)
             continue;

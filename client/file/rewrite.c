@@ -6,8 +6,10 @@
 
 #include "common/base/banned.h"
 
-/* Each truncate raises the chunk generation, which begins at 1 unless the metadata was restored. So
- * the file itself shows the truncate, also one by name, by an earlier open or by another mount. */
+/* Call it before each write or resize. A rewrite begins if the file has no chunks, and has been
+ * truncated. Each truncate raises the chunk generation, which begins at 1 unless the metadata was
+ * restored (`created_generation`). So the file itself shows the truncate, also one by name, by an
+ * earlier open or by another mount. */
 void rewrite_note(struct client_file *f)
 {
     uint32_t generation = f->attr.chunk_generation;
@@ -15,14 +17,16 @@ void rewrite_note(struct client_file *f)
         f->is_rewritten = true;
 }
 
-/* Each close counts, because the kernel does not say which one is the last. */
+/* True if a close must sync the file. Each close counts, because the kernel does not say which one
+ * is the last. */
 bool rewrite_needs_sync(const struct client_file *f)
 {
     return f->is_rewritten && f->attr.nlink > 0 && file_size(f) > 0 &&
            (f->dirty || unsynced_has(f->c, f->inode));
 }
 
-/* A mapping may have written after the last close. */
+/* A handle was released. The rewrite ends with the last writer, and with one more sync, because a
+ * mapping may have written after the last close. */
 void rewrite_release(struct client_file *f)
 {
     if (!f->is_rewritten || file_has_writer(f))

@@ -1,5 +1,15 @@
-/* Where data and holes are. What is buffered here is flushed first; then the chunkservers know all:
- * a block has a CRC when it was ever written. They also make the hashes of a span. */
+/* Finds data and holes (SEEK_DATA, SEEK_HOLE), and gets the hashes of a span of a file.
+ *
+ * The file is flushed first, so that the chunkservers have all its data. search then skips the
+ * chunks that the map lacks, which are holes. For any other chunk it reads only the CRCs, because a
+ * block has a CRC other than 0 exactly if it has data. on_crcs either finds the block, or
+ * continues the search after the range that it has read.
+ *
+ * A request for hashes (`hashed` is set) takes the same path, but asks only once, and the
+ * chunkserver computes the hashes.
+ *
+ * As for a read, a missing chunk may have moved. So the chunk map is fetched again, and the chunk
+ * is lost only if a map from after the miss still names it. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -18,7 +28,7 @@ struct seek {
     struct list node;      /* fd->seeks */
     struct client_file *f; /* a reference */
     enum client_seek what;
-    uint64_t offset; /* there is none before it */
+    uint64_t offset; /* the search has found nothing before it */
     uint32_t span;
     uint64_t abandons; /* of the file's data, at the start */
     bool refreshed, refreshing, abandoned;
@@ -38,7 +48,7 @@ static void seek_free(struct seek *seek)
     file_drop(f);
 }
 
-static void tell(const struct seek *seek, int status, uint64_t offset)
+static void call_back(const struct seek *seek, int status, uint64_t offset)
 {
     static const struct span_hashes hole;
     if (seek->hashed)
@@ -49,11 +59,11 @@ static void tell(const struct seek *seek, int status, uint64_t offset)
 
 static void finish(struct seek *seek, int status, uint64_t offset)
 {
-    tell(seek, status, offset);
+    call_back(seek, status, offset);
     seek_free(seek);
 }
 
-static void go_on(struct seek *seek);
+static void search(struct seek *seek);
 
 static void on_refreshed(void *arg, int status)
 {
@@ -64,7 +74,7 @@ static void on_refreshed(void *arg, int status)
     else if (status != 0)
         finish(seek, status, 0);
     else
-        go_on(seek);
+        search(seek);
 }
 
 /* The chunks may have moved to another table, or are not known yet. */
@@ -74,8 +84,8 @@ static void refresh(struct seek *seek)
     file_refresh(seek->f, seek->deadline_ms, on_refreshed, seek);
 }
 
-/* The first of the blocks asked for that is what is looked for; their number when there is none.
- * Behind the chunk's end nothing was written. */
+/* Returns the index of the first block in the requested range that is data, or a hole, as wanted.
+ * Returns the number of blocks if there is none. The blocks beyond the chunk's end are holes. */
 static uint32_t find_block(const struct seek *seek)
 {
     const struct chunk_io *io = &seek->io;
@@ -125,7 +135,7 @@ static void on_crcs(struct chunk_io *io, int status)
     if (block < io->length / BLOCK_SIZE && seek->offset < file_size(seek->f))
         finish(seek, 0, seek->offset);
     else
-        go_on(seek);
+        search(seek);
 }
 
 static void ask_chunk(struct seek *seek)
@@ -154,7 +164,8 @@ static void ask_chunk(struct seek *seek)
     chunk_io_start(&seek->io);
 }
 
-static void go_on(struct seek *seek)
+/* Continues from `seek->offset`: ends the seek if the map is enough, or else asks a chunkserver. */
+static void search(struct seek *seek)
 {
     struct client_file *f = seek->f;
     uint64_t size = file_size(f);
@@ -198,7 +209,7 @@ static void on_flushed(void *arg, int status)
     if (seek->offset >= file_size(seek->f))
         finish(seek, -ERR_NO_ADDRESS, 0);
     else
-        go_on(seek);
+        search(seek);
 }
 
 static void begin(struct client_handle *h, struct seek like)
@@ -230,6 +241,8 @@ void client_hashes(struct client_handle *h, uint64_t offset, client_hashes_fn *d
                            .arg = arg});
 }
 
+/* Returns the inode under which a shared chunk of this file is stored, as after a clone; 0 if its
+ * first chunks have none. */
 uint64_t client_chunk_origin(const struct client_handle *h)
 {
     enum { LOOKED_AT = 64 };
@@ -247,7 +260,7 @@ void seek_abandon(struct file_data *fd, int status)
     while (!list_empty(&fd->seeks)) {
         struct seek *seek = CONTAINER_OF(fd->seeks.next, struct seek, node);
         list_remove(&seek->node);
-        tell(seek, status, 0);
+        call_back(seek, status, 0);
         seek->abandoned = true; /* freed at the leader's reply, or now */
         if (seek->refreshing)
             continue;

@@ -1,7 +1,12 @@
 /* Makes all writes of this client durable, for an unmount or a sync of the whole mount (D61).
  *
- * The client knows which files it has written without a sync (unsynced.c), and fsyncs each. The
- * chunkservers flush in the background meanwhile, so a long list ends within seconds, too. */
+ * 1. client_write_out flushes and commits all dirty files.
+ * 2. on_written_out lists the files that may have unsynced writes (unsynced.c): those of which only
+ *    a loss bit remains, the closed ones that the client remembers (`aging`), and the open ones.
+ * 3. Each file gets its chunk map, if it has none, and then an fsync. FILES_MAX run at a time.
+ *
+ * The chunkservers flush in the background meanwhile, and such files are skipped. So even a long
+ * list ends within seconds. */
 #include <stdlib.h>
 
 #include "client/core/clock.h"
@@ -33,7 +38,8 @@ struct file_sync {
     struct client_file *file; /* a reference */
 };
 
-/* The kernel and umount(8) may drop the error. So the root keeps a loss for its next fsync. */
+/* Keeps the first error, and skips the remaining files after a timeout. The kernel and umount(8)
+ * may drop the error, so the root directory also keeps a loss for its next fsync. */
 static void note_status(struct sync_all *all, int status)
 {
     if (status != 0 && !is_late(status))
@@ -51,8 +57,8 @@ static void on_synced(void *arg, int status)
     struct file_sync *sync = arg;
     struct sync_all *all = sync->all;
     struct client_file *f = sync->file;
-    /* The chunks may be synced, but the leader can still cut them. The next try must find the file.
-     */
+    /* After a timeout the chunks may be synced, but the leader has not heard so, and can still cut
+     * the file. The loss bit makes the next try find the file. */
     if (is_late(status) && file_map(f)->unflushed_news != 0 && !all->c->closing)
         loss_bits_set_maybe_lost(all->c, f->inode, file_map(f)->layout,
                                  all->c->data->flush_round.number);
@@ -87,6 +93,7 @@ static void start_file(struct sync_all *all, uint64_t inode)
         file_refresh(sync->file, all->deadline_ms, on_map_loaded, sync);
 }
 
+/* A sync may end at once and call this function again. `is_starting` prevents that recursion. */
 static void start_more(struct sync_all *all)
 {
     if (all->is_starting)

@@ -1,6 +1,25 @@
-/* Remembers which chunks of closed files this client wrote and never synced, so that fsync through
- * a later open (`sync FILE`) makes them stable too, or reports that a power cut has taken them.
- * It forgets them when the leader says that their servers have flushed by themselves. */
+/* Remembers the chunks that this client has written and never synced, also after their file is
+ * closed. An fsync through a later open (`sync FILE`) then makes them stable too, or reports that a
+ * power cut has taken them.
+ *
+ * Detecting a loss. Each chunk's state has the epoch of its shard at the oldest unsynced write. A
+ * power cut raises the shard's `forgot_epoch`, and writes of lower epochs are then *forgotten*:
+ * they may be lost. The client checks for that with each new shard table and chunk map, and keeps
+ * the result in `is_forgotten`. `forgot_sum`, the sum over all shards, changes with any such loss.
+ *
+ * Dropping the states. Chunkservers flush by themselves within seconds. So the states of a closed
+ * file *age* in a list, until a *round* proves that they are on the disks. Keep-alive replies drive
+ * the steps of a round:
+ * 1. QUEUED: the commits of the aging files may still be in the write-behind queue.
+ * 2. ANSWERED: the leader has them, so the next reply names a log index that covers them.
+ * 3. FLUSHING: the round waits until the leader's *clean index* reaches that index. All shards have
+ *    then flushed the writes from before it.
+ * 4. end_round drops the states that were aging when the round began, unless they may be lost.
+ *
+ * If too many files age, the oldest is evicted, and only a *loss bit* remains (core/loss_bits.h).
+ * It says that the file has lost writes, or that a power cut in any shard counts as a loss for it.
+ *
+ * keep_inode writes a change to the ledger, for a successor of the mount. */
 #include <stdlib.h>
 
 #include "client/core/kept.h"
@@ -34,7 +53,7 @@ static struct inode_writes *oldest(const struct client *c)
     return CONTAINER_OF(c->inodes.aging.next, struct inode_writes, node);
 }
 
-static void forget(struct client *c, struct inode_writes *w)
+static void drop_writes(struct client *c, struct inode_writes *w)
 {
     CHECK(w->owner->writes == w && (w->chunks.count == 0 || !list_empty(&w->node)));
     stop_aging(c, w);
@@ -50,6 +69,7 @@ static struct chain_view chain_of(const struct shard_table *table, uint64_t inod
     return shard_table_chain(table, layout, ring_shard_of_chunk(inode, index, table->shard_count));
 }
 
+/* True if a power cut has taken the state's writes, by its mark or by the present shard table. */
 bool unsynced_is_forgotten(const struct client *c, uint64_t inode, const struct chunk_state *state)
 {
     struct chain_view chain =
@@ -69,8 +89,8 @@ static void mark_forgotten(struct client *c, struct inode_writes *w)
         keep_inode(c, w->owner->number);
 }
 
-/* D42: a change of replicas copies what the power cut has left, and then the table may go. So the
- * loss is noted while the table shows it. */
+/* Marks the writes that a new shard table shows as lost. That cannot wait for the fsync: a change
+ * of replicas copies what the power cut has left, and the old layout's shards may then go (D42). */
 void unsynced_table_changed(struct client *c)
 {
     const struct shard_table *table = client_shard_table(c);
@@ -100,14 +120,17 @@ static void remember_map(struct inode_writes *w)
     w->was_unflushed = map->unflushed_news != 0;
 }
 
-/* A mount that has slept has not seen that table. Another chunk's shard may cause a false alarm. */
+/* True if the file has moved to another layout, and its old shards have lost writes. A mount that
+ * has slept has not seen that in a shard table, so the leader keeps their `forgot_epoch` with the
+ * file. Another chunk's shard may cause a false alarm. */
 static bool is_left_behind(const struct client_file *f, const struct chunk_state *state,
                            uint64_t forgot_epoch)
 {
     return state->unsynced_layout != file_map(f)->layout && state->unsynced_epoch < forgot_epoch;
 }
 
-/* The file may have grown into that chunk again. */
+/* True if the leader has cut the file since the last map, and the chunk is gone. The file may have
+ * grown again, so another chunk may be in its place. */
 static bool is_cut_off(const struct client_file *f, const struct chunk_state *state,
                        uint32_t cut_generation)
 {
@@ -117,6 +140,8 @@ static bool is_cut_off(const struct client_file *f, const struct chunk_state *st
            (!place.exists || place.has_origin || place.id.generation > known);
 }
 
+/* A new chunk map has come. Marks the writes that it shows as lost. `cut_generation` is the file's
+ * generation after its last cut, or 0. */
 void unsynced_see_map(struct client_file *f, uint64_t forgot_epoch, uint32_t cut_generation)
 {
     struct inode_writes *w = f->owner->writes;
@@ -136,18 +161,20 @@ void unsynced_see_map(struct client_file *f, uint64_t forgot_epoch, uint32_t cut
     keep_inode(f->c, f->inode);
 }
 
-/* D51: the cut of an earlier chunk takes the later ones, also if they are on the disks. Only the
- * next map tells whether it has. */
+/* True if the file had an unflushed tail, a shard has lost writes since, and this client has
+ * written beyond the first chunk. The leader's cut of an earlier chunk takes the later ones, even
+ * if they are on the disks, and only the next map tells whether it has (D51). */
 static bool may_be_cut(const struct client *c, const struct inode_writes *w)
 {
     return w->was_unflushed && w->forgot_sum != c->table.forgot_sum &&
            w->chunks.items[w->chunks.count - 1]->index > 0;
 }
 
-/* D33: what a power cut has taken stays lost. As a precaution, the writes to a shard that has
- * changed during the round, or whose head is down, wait for the next round. */
-static bool has_outlived(const struct shard_table *table, const struct inode_writes *w,
-                         uint64_t table_version)
+/* True if the round that began at `table_version` proves these writes stable. Lost writes stay,
+ * because an fsync must report them (D33). As a precaution, the writes to a shard that has changed
+ * during the round, or whose head is down, wait for the next round. */
+static bool is_proven_stable(const struct shard_table *table, const struct inode_writes *w,
+                             uint64_t table_version)
 {
     if (table->version == 0)
         return true;
@@ -179,8 +206,8 @@ static void end_round(struct client *c, struct flush_round *round)
     CHECK(c->table.heard <= c->table.version); /* an older table could hide a power cut */
     while (c->inodes.aging_count != 0 && oldest(c)->round < round->number) {
         if (!may_be_cut(c, oldest(c)) &&
-            has_outlived(client_shard_table(c), oldest(c), round->table_version))
-            forget(c, oldest(c));
+            is_proven_stable(client_shard_table(c), oldest(c), round->table_version))
+            drop_writes(c, oldest(c));
         else
             start_aging(c, oldest(c));
     }
@@ -189,6 +216,7 @@ static void end_round(struct client *c, struct flush_round *round)
     round->step = ROUND_NONE;
 }
 
+/* Advances the round with the reply to a keep-alive. */
 void unsynced_heard(struct client *c, const struct msg_session_alive_r *r)
 {
     struct flush_round *round = &c->data->flush_round;
@@ -208,6 +236,7 @@ void unsynced_heard(struct client *c, const struct msg_session_alive_r *r)
         round->step = ROUND_ANSWERED;
 }
 
+/* The file is in use again, so its states stop aging. The inode owns them. */
 struct chunk_states *unsynced_open(struct client_file *f)
 {
     struct inode_writes *w = f->owner->writes;
@@ -221,7 +250,7 @@ struct chunk_states *unsynced_open(struct client_file *f)
     return &w->chunks;
 }
 
-/* D52: nothing proves that these writes are flushed. So a loss bit takes their place. */
+/* Nothing proves that these writes are flushed, so a loss bit takes their place (D52). */
 static void evict(struct client *c, struct inode_writes *w)
 {
     uint64_t inode = w->owner->number;
@@ -231,28 +260,32 @@ static void evict(struct client *c, struct inode_writes *w)
         else
             loss_bits_set_maybe_lost(c, inode, state->unsynced_layout, c->data->flush_round.number);
     CHECK(loss_bits_is_lost(c, inode) || loss_bits_is_maybe_lost(c, inode));
-    forget(c, w);
+    drop_writes(c, w);
 }
 
+/* The file is no longer in use. Its unsynced chunks begin to age. */
 void unsynced_close(struct client_file *f)
 {
     struct client *c = f->c;
     struct inode_writes *w = f->owner->writes;
     chunk_states_close(&w->chunks);
     if (w->chunks.count == 0)
-        forget(c, w);
+        drop_writes(c, w);
     else
         start_aging(c, w);
     while (c->inodes.aging_count > INODES_AGING_MAX && !c->closing && c->table.version != 0)
         evict(c, oldest(c));
 }
 
+/* True if a sync has work to do although the file has no struct file_data, perhaps for another
+ * mount's writes. */
 bool unsynced_known(const struct client_file *f)
 {
     return file_map(f)->may_be_unsynced || file_map(f)->unflushed_news != 0 || f->owner->writes ||
            loss_bits_is_maybe_lost(f->c, f->inode);
 }
 
+/* True if this client knows of writes to the file that may not be on the disks. */
 bool unsynced_has(const struct client *c, uint64_t inode)
 {
     const struct client_inode *owner = client_inode_find(c, inode);
@@ -266,8 +299,9 @@ bool unsynced_has(const struct client *c, uint64_t inode)
     return owner->file && (owner->file->dirty || file_data_is_busy(owner->file));
 }
 
-/* The client cannot know which chunks another mount has written, nor in which epoch. A loss bit
- * does not tell either. */
+/* An fsync begins. If another mount may have written the file, or only a loss bit remains, the
+ * client cannot know which chunks are unsynced. So it marks them all, with the epoch UINT64_MAX,
+ * which never counts as forgotten. */
 void unsynced_of_others(struct file_data *fd)
 {
     struct chunk_map *map = file_map(fd->f);
@@ -283,5 +317,5 @@ void unsynced_of_others(struct file_data *fd)
 void unsynced_release(struct client *c)
 {
     while (c->inodes.aging_count != 0)
-        forget(c, oldest(c));
+        drop_writes(c, oldest(c));
 }

@@ -1,4 +1,10 @@
-/* Writes and appends: from the caller to the gate (gate.c), and from there into the buffer. */
+/* Writes and appends. submit_write checks a call, and passes it to the file's gate (gate.c), which
+ * orders it. The gate then calls write_run, which puts the data into the write buffer. The caller
+ * gets its reply as soon as the buffer is within its limits, without waiting for the chunkservers.
+ *
+ * A *write-back* is the kernel's write of a page that a program has changed through a mapping. No
+ * program sees its result, so its failure is kept as the file's error. Each call owns its buffer,
+ * also if it fails. */
 #include <stdlib.h>
 
 #include "client/core/kept.h"
@@ -35,7 +41,9 @@ static void submit_write(const struct client_handle *h, struct data_call *call,
     call->uid = h->uid;
     call->gid = h->gid;
     call->errors_told = h->errors_told;
-    if (delegs_is_late(call)) { /* L66 */
+    /* A write-back that has missed the return of its delegation could overwrite another mount's
+     * data (L66). */
+    if (delegs_is_late(call)) {
         file_fail_write_back(call->f, -ERR_IO);
         buf_unref(call->buf);
         done(arg, -ERR_IO);
@@ -86,7 +94,7 @@ void client_append(struct client_handle *h, struct client_append *append, struct
     submit_write(h, &call, done, arg);
 }
 
-/* Now it is known where its bytes go. */
+/* An append gets its offset only when it runs, because only then is the file's size certain. */
 static int place_append(struct data_call *call)
 {
     struct client_append *a = call->append;
@@ -98,8 +106,8 @@ static int place_append(struct data_call *call)
     return 0;
 }
 
-/* The kernel writes a page back as far as it believes the file to go. Another mount may have
- * truncated it. False: nothing is left. */
+/* A write-back must never extend the file. The kernel writes a page up to the size that it knows,
+ * but another mount may have truncated the file. Returns false if nothing is left. */
 static bool clip_writeback(struct data_call *call)
 {
     uint64_t end = file_size(call->f);

@@ -1,4 +1,17 @@
-/* Unsent data of a file: pieces that never overlap, kept by 1 MiB windows. */
+/* The write buffer of a file.
+ *
+ * A *piece* is a range of written bytes, and refers to a buffer. A *window* has the pieces of one
+ * aligned MiB of the file: the unsent ones in `pieces`, sorted and without overlaps, and the sent
+ * ones in its `requests`. A new write replaces the unsent bytes that it overlaps. Example: a write
+ * of [40, 60) into the piece [0, 100) leaves three pieces, [0, 40), [40, 60) and [60, 100).
+ *
+ * A large write keeps its caller's buffer. A small one is copied into a *gather buffer*, whose free
+ * `room` takes the small writes that follow it.
+ *
+ * A *run* is a series of adjacent pieces that becomes one request (write_send.c). A window is
+ * *full* if its last piece reaches its end; the data that ends there is then sent without waiting
+ * for more. `is_flying` marks the blocks of the requests in flight. A run that touches one of them
+ * must wait, so the writes to a block take effect in order. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -61,6 +74,7 @@ static struct window *window_get(struct file_data *fd, uint64_t index)
     return w;
 }
 
+/* Takes the window out of the lists to which it no longer belongs, and frees it if it is empty. */
 void window_tidy(struct window *w)
 {
     struct file_data *fd = w->fd;
@@ -78,7 +92,7 @@ void window_tidy(struct window *w)
 }
 
 /* Takes [from, end) out of the unsent pieces. Returns the node before which new data belongs. */
-static struct list *cut(struct window *w, uint64_t from, uint64_t end)
+static struct list *remove_range(struct window *w, uint64_t from, uint64_t end)
 {
     struct file_data *fd = w->fd;
     /* From the back: a stream appends. */
@@ -86,6 +100,8 @@ static struct list *cut(struct window *w, uint64_t from, uint64_t end)
     while (node != &w->pieces) {
         struct piece *p = CONTAINER_OF(node, struct piece, node);
         struct list *previous = node->previous;
+        /* The piece lies before the range, lies after it, begins before it, ends after it, or lies
+         * within it. */
         uint64_t p_end = p->offset + p->size;
         if (p_end <= from)
             break;
@@ -117,12 +133,14 @@ static struct list *cut(struct window *w, uint64_t from, uint64_t end)
     return place;
 }
 
-/* Small data goes into a buffer of ours: it would pin a whole receive buffer, or cost a slice. */
+/* True if the data is worth copying. Otherwise a few bytes would pin a whole receive buffer, or use
+ * up one of a request's slices. */
 static bool is_small(const struct buf *buf, uint32_t size)
 {
     return size < GATHER_SIZE / 8 || (size < GATHER_SIZE && buf->capacity / 4 > size);
 }
 
+/* Copies the data to the end of the piece `last`, if it is adjacent and has room. */
 static bool append_copy(struct file_data *fd, struct piece *last, uint64_t offset,
                         const struct buf *buf, size_t at, uint32_t size)
 {
@@ -136,13 +154,14 @@ static bool append_copy(struct file_data *fd, struct piece *last, uint64_t offse
     return true;
 }
 
+/* Data that `continues` a piece is probably part of a stream, so it gets a large gather buffer. */
 static struct piece *copy_small(struct file_data *fd, bool continues, uint64_t offset,
                                 const struct buf *buf, size_t at, uint32_t size)
 {
     size_t capacity = continues ? GATHER_SIZE : (size + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
-    struct buf *behind = buf_create(capacity);
-    memcpy(behind->data, buf->data + at, size);
-    struct piece *piece = piece_new(fd, offset, size, behind, 0);
+    struct buf *gather = buf_create(capacity);
+    memcpy(gather->data, buf->data + at, size);
+    struct piece *piece = piece_new(fd, offset, size, gather, 0);
     piece->room = (uint32_t)(capacity - size);
     return piece;
 }
@@ -151,7 +170,7 @@ static void put_in_window(struct file_data *fd, uint64_t offset, struct buf *buf
                           uint32_t size)
 {
     struct window *w = window_get(fd, offset / WINDOW_SIZE);
-    struct list *place = cut(w, offset, offset + size);
+    struct list *place = remove_range(w, offset, offset + size);
     struct piece *before = NULL, *piece;
     if (place->previous != &w->pieces)
         before = CONTAINER_OF(place->previous, struct piece, node);
@@ -174,6 +193,7 @@ static void put_in_window(struct file_data *fd, uint64_t offset, struct buf *buf
         list_append(&fd->f->c->data->dirty_files, &fd->dirty_node);
 }
 
+/* Buffers a write. It copies the data, or takes its own references to `buf`. */
 void write_buf_put(struct file_data *fd, uint64_t offset, struct buf *buf, size_t at, uint64_t size)
 {
     while (size > 0) {
@@ -203,6 +223,9 @@ static const struct piece *find_in(const struct list *pieces, uint64_t offset, u
     return NULL;
 }
 
+/* Describes the bytes from `offset` on, up to the next change of their source, and at most up to
+ * `end`. `ret->buf` is NULL if they are not buffered. Unsent pieces are newer than sent ones, so
+ * they come first. */
 void write_buf_look(struct file_data *fd, uint64_t offset, uint64_t end, struct stretch *ret)
 {
     uint64_t window_end = (offset / WINDOW_SIZE + 1) * WINDOW_SIZE;
@@ -282,7 +305,7 @@ static struct list *full_run(const struct window *w)
     return node;
 }
 
-static void take(struct piece *first, struct piece *last, struct list *pieces)
+static void move_pieces(struct piece *first, struct piece *last, struct list *pieces)
 {
     for (struct list *n = &first->node, *stop = last->node.next; n != stop;) {
         struct list *next = n->next;
@@ -292,6 +315,9 @@ static void take(struct piece *first, struct piece *last, struct list *pieces)
     }
 }
 
+/* Moves the first run that may be sent now to `ret_pieces`, and marks its blocks as in flight.
+ * Without `push`, only the data that reaches the window's end may be sent. False if there is no
+ * such run. */
 bool write_buf_take_run(struct window *w, bool push, struct list *ret_pieces)
 {
     list_init(ret_pieces);
@@ -303,7 +329,7 @@ bool write_buf_take_run(struct window *w, bool push, struct list *ret_pieces)
         struct blocks blocks = blocks_of(first, last);
         if (!memchr(w->is_flying + blocks.first, 1, blocks.count)) {
             memset(w->is_flying + blocks.first, 1, blocks.count);
-            take(first, last, ret_pieces);
+            move_pieces(first, last, ret_pieces);
             return true;
         }
         node = last->node.next;
@@ -311,6 +337,7 @@ bool write_buf_take_run(struct window *w, bool push, struct list *ret_pieces)
     return false;
 }
 
+/* The run's request has ended. Frees its pieces, and its blocks may be sent again. */
 void write_buf_end_run(struct window *w, struct list *pieces)
 {
     struct blocks blocks = blocks_of(CONTAINER_OF(pieces->next, struct piece, node),
@@ -321,6 +348,7 @@ void write_buf_end_run(struct window *w, struct list *pieces)
         piece_free(w->fd, CONTAINER_OF(node, struct piece, node));
 }
 
+/* True if all buffered data of the file is unsent, and fits into one request. */
 bool write_buf_is_one_run(struct file_data *fd)
 {
     if (fd->request_count != 0 || fd->windows.count != 1)

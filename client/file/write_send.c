@@ -1,4 +1,22 @@
-/* Sends buffered data: pieces become requests, within the limits in flight. */
+/* Sends the buffered writes of files to the chunkservers, and handles the replies.
+ *
+ * A *piece* is a range of written bytes in the buffer. A *window* has the pieces of one aligned MiB
+ * of a file (write_buf.c). A *request* takes a run of adjacent pieces out of one window, and frees
+ * them at its reply. Normally only data that reaches the end of its window is sent. `push` makes a
+ * file send all its pieces: for a flush, after a second without a write, or when the buffer is
+ * full.
+ *
+ * Two limits apply, each to one file and to the whole client:
+ * - Buffered bytes, sent or not. Above this limit a write is buffered all the same, but its caller
+ *   waits in `room_waiters` for the callback.
+ * - Bytes in flight ("flying"). At this limit no request starts. Each reply to a file makes it send
+ *   more. A file that has no request in flight, and so expects no reply, waits in `senders`.
+ *
+ * The program was usually already told that its write has succeeded. So a failed request drops its
+ * data, and leaves an error for the next close or fsync (note_failure).
+ *
+ * `moved_ms` is the time at which the file's writes last made progress. The deadline of a flush
+ * counts from it, so that a slow link causes no timeout (B21). */
 #include <stdlib.h>
 
 #include "client/core/queue.h"
@@ -8,6 +26,7 @@
 
 #include "common/base/banned.h"
 
+/* Removes the chunk from the file, if this client has created it and has not committed it. */
 void chunk_state_unmake(struct file_data *fd, struct chunk_state *state)
 {
     if (state->made)
@@ -15,8 +34,9 @@ void chunk_state_unmake(struct file_data *fd, struct chunk_state *state)
     state->made = false;
 }
 
-/* ---- the budget ---- */
+/* ---- the limit of buffered bytes ---- */
 
+/* A write that is in the buffer, and whose caller waits until the buffer is within its limits. */
 struct room_waiter {
     struct list node;
     struct file_data *fd; /* has a reference to its file */
@@ -31,7 +51,8 @@ static bool is_full(const struct client_data *data)
     return data->buffered_bytes > data->c->write_buffer_bytes || data->piece_count > PIECES_MAX;
 }
 
-/* A write is in the buffer before it waits for space. */
+/* True if the buffer has shrunk to its limit for a pause. Each waiting write is already in the
+ * buffer, so it may exceed that limit by its own size. */
 bool write_buffer_is_small(const struct client_data *data)
 {
     uint64_t most = PAUSE_BUFFERED_MAX;
@@ -55,7 +76,7 @@ static struct room_waiter *next_waiter(const struct client_data *data)
     return NULL;
 }
 
-static void give_room(struct client_data *data)
+static void wake_writers(struct client_data *data)
 {
     for (struct room_waiter *waiter; !is_full(data) && (waiter = next_waiter(data)) != NULL;) {
         list_remove(&waiter->node);
@@ -70,6 +91,8 @@ bool write_must_wait(const struct file_data *fd)
     return is_full(fd->f->c->data) || is_file_full(fd);
 }
 
+/* Calls `done` for a buffered write, as soon as the buffer is within its limits. To get there it
+ * pushes this file, or all files if the client's limit is exceeded. */
 void write_room_wait(struct client_data *data, client_done_fn *done, void *arg,
                      struct file_data *fd)
 {
@@ -89,8 +112,10 @@ void write_room_wait(struct client_data *data, client_done_fn *done, void *arg,
     }
 }
 
-/* Files that wait for capacity take turns. If `has_moved`, they are all nearer to theirs (B21). */
-static void give_turns(struct client_data *data, bool has_moved)
+/* Lets each file in `senders` try again, in order. `has_moved`: a request has succeeded. That
+ * counts as progress for the waiting files too, or their flushes would time out behind the data of
+ * other files (B21). */
+static void resume_senders(struct client_data *data, bool has_moved)
 {
     struct list round;
     uint64_t now_ms = loop_now_ms();
@@ -104,10 +129,11 @@ static void give_turns(struct client_data *data, bool has_moved)
     }
 }
 
+/* Resumes the writers and files that wait for either limit. */
 void write_send_others(struct client_data *data)
 {
-    give_room(data);
-    give_turns(data, false);
+    wake_writers(data);
+    resume_senders(data, false);
 }
 
 /* ---- the end of a request ---- */
@@ -146,7 +172,9 @@ static uint64_t file_offset(const struct write_request *r)
     return (uint64_t)r->io.id.index * CHUNK_SIZE + r->io.offset;
 }
 
-static void written(struct write_request *r)
+/* Records an acknowledged write in the chunk's state, for the next sync and commit, and in the
+ * chunk map, for reads. */
+static void note_success(struct write_request *r)
 {
     struct file_data *fd = r->window->fd;
     struct chunk_state *state = chunk_state_get(fd->chunks, r->io.id.index);
@@ -185,7 +213,7 @@ static void request_end(struct write_request *r, int status)
         lost_from = end < offset ? end : offset;
     }
     if (status == 0) {
-        written(r);
+        note_success(r);
     } else {
         if (is_news) /* once, until the error is reported */
             file_tell_dropped(f, status);
@@ -198,16 +226,17 @@ static void request_end(struct write_request *r, int status)
     read_ahead_drop(fd, offset, offset + r->io.length);
     free_request(r);
     window_tidy(w);
-    give_turns(data, status == 0); /* first, or busy files would keep the capacity */
+    resume_senders(data, status == 0); /* first, or busy files would keep the capacity */
     write_send(fd);
     flush_resume(fd);
     file_drop(f);
     write_send_others(data);
 }
 
-/* D50: a power cut has caught the first try, and left the new chunk without a header. All its
- * blocks then count as lost, and no commit may make them part of the file. */
-static bool has_met_remains(const struct write_request *r)
+/* D50: true if this write was to create its chunk, and a retry has succeeded on what a power cut
+ * left of the first try: a chunk without a header. The server then reports all blocks as used, and
+ * treats them as lost. The write must fail, so that no commit makes them part of the file. */
+static bool has_met_damaged_chunk(const struct write_request *r)
 {
     return r->io.first_epoch < r->io.forgot_epoch && r->io.blocks == CHUNK_BLOCK_COUNT &&
            !file_locate(r->window->fd->f, file_offset(r)).exists;
@@ -217,7 +246,7 @@ static void on_written(struct chunk_io *io, int status)
 {
     struct write_request *r = CONTAINER_OF(io, struct write_request, io);
     account(r, false);
-    request_end(r, status == 0 && has_met_remains(r) ? -ERR_LOST_CHUNK : status);
+    request_end(r, status == 0 && has_met_damaged_chunk(r) ? -ERR_LOST_CHUNK : status);
 }
 
 static void on_progress(struct chunk_io *io)
@@ -242,7 +271,9 @@ static void fill_slices(struct write_request *r)
     }
 }
 
-/* A chunk the metadata does not know comes into being with its first write. */
+/* The first write to a chunk that is not in the map creates it. All requests that race to create it
+ * must name the same generation. `sync_next` makes the only write of an fsync carry its own sync.
+ * If a close has already returned (`is_promised`), the request has practically no deadline. */
 static void start_request(struct write_request *r)
 {
     struct file_data *fd = r->window->fd;
@@ -276,14 +307,15 @@ static void start_request(struct write_request *r)
     chunk_io_start(&r->io);
 }
 
-static bool has_room(const struct file_data *fd)
+static bool may_send(const struct file_data *fd)
 {
     return fd->flying_bytes < FILE_FLYING_MAX && fd->f->c->data->flying_bytes < ALL_FLYING_MAX;
 }
 
-/* A request that the head refuses has carried its data in vain, and pauses before the next try.
- * After a failure the rest leaves at once, or each few would wait for a time limit of their own. */
-static bool chunk_has_room(const struct window *w)
+/* The head refuses too many requests for one chunk, and a refused request has carried its data in
+ * vain. But after a failed write there is no such limit. Otherwise the remaining requests would go
+ * out in batches, and each batch would wait for a timeout of its own. */
+static bool chunk_may_send(const struct window *w)
 {
     if (w->fd->fail_floor != UINT64_MAX)
         return true;
@@ -295,7 +327,7 @@ static void send_window(struct window *w)
 {
     struct file_data *fd = w->fd;
     struct list pieces;
-    while (has_room(fd) && chunk_has_room(w) && write_buf_take_run(w, fd->push, &pieces)) {
+    while (may_send(fd) && chunk_may_send(w) && write_buf_take_run(w, fd->push, &pieces)) {
         struct write_request *r = xcalloc(1, sizeof *r);
         r->window = w;
         list_init(&r->pieces);
@@ -311,6 +343,7 @@ static void send_window(struct window *w)
     window_tidy(w);
 }
 
+/* Starts as many requests for the file as the limits allow. */
 void write_send(struct file_data *fd)
 {
     struct client *c = fd->f->c;
@@ -318,13 +351,13 @@ void write_send(struct file_data *fd)
         return; /* nothing leaves without a session: it is opened again, or the data abandoned */
     if (fd->push)
         LIST_EACH(node, &fd->windows_unsent) {
-            if (!has_room(fd))
+            if (!may_send(fd))
                 break;
             send_window(CONTAINER_OF(node, struct window, node));
         }
     else
         LIST_EACH(node, &fd->windows_full) {
-            if (!has_room(fd))
+            if (!may_send(fd))
                 break;
             send_window(CONTAINER_OF(node, struct window, full_node));
         }
@@ -335,6 +368,7 @@ void write_send(struct file_data *fd)
         list_append(&c->data->senders, &fd->sender_node);
 }
 
+/* Drops all buffered data of the file, cancels its requests, and fails its waiting writers. */
 void write_send_abandon(struct file_data *fd, int status)
 {
     struct client_data *data = fd->f->c->data;

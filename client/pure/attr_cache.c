@@ -1,4 +1,19 @@
-/* The cache's inodes: their leases and attributes. attr_cache_names.c has the directory entries. */
+/* The cache's inodes: their leases and attributes. attr_cache_names.c has the directory entries.
+ *
+ * Leases are numbered in the order of their arrival. An entry is leased if its number is above
+ * `cache->ended`, so one assignment ends all leases. Besides its main `lease`, an entry can have
+ * two smaller ones: `rights` covers only mode, owner and ACL of a directory, and `locks_lease`
+ * covers the locks of a file.
+ *
+ * A lease protects against other clients, but a reply can also be older than this client's own
+ * change. So the cache has a logical clock, `moment`. An entry's `changed` is the moment of its
+ * last local change, and `told` is the moment at which its attributes were requested, or 0 if they
+ * are stale. Example: a query goes out at moment 5, and a chmod at 6. The query's reply has told =
+ * 5, below changed = 6, so the attributes stay unknown until the chmod's reply.
+ *
+ * The kernel's copy of a shown reply expires at `shown_ms`, and a recall must wait for that.
+ * `backoff_ms` stops the showing for a while after a recall, so that further recalls need not
+ * wait. */
 #include "client/pure/attr_cache_private.h"
 
 #include <stdlib.h>
@@ -26,6 +41,8 @@ static void forget_xattrs(struct attr_entry *e)
     e->xattrs = NULL;
 }
 
+/* The kernel may still cache the inode. `dropped_ms` keeps that time for a recall that finds no
+ * entry. */
 static void attr_remove(struct attr_cache *cache, struct attr_entry *e)
 {
     if (e->shown_ms > cache->dropped_ms)
@@ -52,6 +69,7 @@ void attr_cache_release(struct attr_cache *cache)
     map_release(&cache->names);
 }
 
+/* Finds or creates the entry. That may evict another one. */
 struct attr_entry *attr_entry_get(struct attr_cache *cache, uint64_t inode)
 {
     struct attr_entry *e = attr_entry_find(cache, inode);
@@ -75,6 +93,7 @@ static bool is_known(const struct attr_entry *e)
     return e->told != 0 && e->told >= e->changed;
 }
 
+/* Returns the entry, and marks it as used, if its lease is valid now; otherwise NULL. */
 struct attr_entry *attr_entry_use(struct attr_cache *cache, uint64_t inode, uint64_t now_ms)
 {
     struct attr_entry *e = attr_entry_find(cache, inode);
@@ -85,6 +104,7 @@ struct attr_entry *attr_entry_use(struct attr_cache *cache, uint64_t inode, uint
     return e;
 }
 
+/* Starts a new lease, unless the entry has one. What was learned under an earlier lease is void. */
 static void lease(struct attr_cache *cache, struct attr_entry *e)
 {
     if (attr_entry_is_leased(cache, e))
@@ -103,7 +123,7 @@ void attr_cache_lease(struct attr_cache *cache, uint64_t inode)
 
 /* Returns the ms until `end_ms`. A recall that must wait is rarely the last one. So the cache stops
  * showing replies, and the next recalls need not wait. */
-static uint64_t wait_until(struct attr_cache *cache, uint64_t end_ms, uint64_t now_ms)
+static uint64_t note_wait(struct attr_cache *cache, uint64_t end_ms, uint64_t now_ms)
 {
     if (end_ms <= now_ms)
         return 0;
@@ -119,31 +139,33 @@ static uint64_t recall_snap_dirs(struct attr_cache *cache, uint64_t now_ms)
             e->lease = 0;
             shown_ms = e->shown_ms > shown_ms ? e->shown_ms : shown_ms;
         }
-    return wait_until(cache, shown_ms, now_ms);
+    return note_wait(cache, shown_ms, now_ms);
 }
 
+/* `inode` may also be a special key: that of all snapshot directories, or that of an inode's rights
+ * or locks. rights_key maps the latter back to the inode, whose entry is then `owner_entry`. */
 uint64_t attr_cache_recall(struct attr_cache *cache, uint64_t inode, uint64_t now_ms)
 {
     struct attr_entry *e = attr_entry_find(cache, inode),
-                      *part = attr_entry_find(cache, rights_key(inode));
+                      *owner_entry = attr_entry_find(cache, rights_key(inode));
     if (inode == SNAP_DIRS_KEY)
         return recall_snap_dirs(cache, now_ms);
-    if (part)
-        part->rights = part->locks_lease = 0;
-    if (part && !e)
+    if (owner_entry)
+        owner_entry->rights = owner_entry->locks_lease = 0;
+    if (owner_entry && !e)
         return 0; /* the kernel caches nothing under that lease */
     if (!e)
-        return wait_until(cache, cache->dropped_ms, now_ms);
+        return note_wait(cache, cache->dropped_ms, now_ms);
     e->lease = 0;
     attr_entry_forget_listing(e);
     e->backoff_ms = now_ms + ATTR_BACKOFF_MS;
-    return wait_until(cache, e->shown_ms, now_ms);
+    return note_wait(cache, e->shown_ms, now_ms);
 }
 
 uint64_t attr_cache_recall_all(struct attr_cache *cache, uint64_t now_ms)
 {
     cache->ended = cache->leases;
-    return wait_until(cache, cache->shown_ms, now_ms);
+    return note_wait(cache, cache->shown_ms, now_ms);
 }
 
 bool attr_cache_show(struct attr_cache *cache, uint64_t parent, uint64_t inode, uint64_t now_ms)

@@ -1,5 +1,21 @@
-/* The cache's directory entries and listings. Each entry records the lease of its directory, so one
- * recall ends them all. */
+/* The cache's directory entries and listings (attr_cache.h).
+ *
+ * Entries. Each records the number of its directory's lease, and is valid only under that lease, so
+ * one recall ends them all. A reply is cached only if its request (`leased_at`) is not older than
+ * the last local change in the directory (`names_changed`). Both are values of the cache's logical
+ * clock.
+ *
+ * Whole directories. If the cache has all entries of a directory, `whole` equals its lease, and a
+ * name that is not in the cache does not exist. So a name that is being changed cannot simply be
+ * dropped there. It stays, with the inode NAME_UNSURE. `present` counts the entries that are not
+ * negative.
+ *
+ * Listings. A listing has the first entries of a directory in the order of their readdir cookies,
+ * and serves readdir. A cookie is a hash of the name, plus a number for collisions. So the client
+ * can usually put a name of its own into the right place without asking the leader.
+ *
+ * Prefetch. After several lookups in a directory have gone to the leader (`found`), the client
+ * fetches a part of its listing. `guesses` counts those prefetches. */
 #include "client/pure/attr_cache_private.h"
 
 #include <string.h>
@@ -10,6 +26,7 @@
 
 #include "common/base/banned.h"
 
+/* In place of a cookie: the end of the directory. */
 #define LISTED UINT64_MAX
 enum { GUESS_BYTES = 16 << 10, GUESS_DOUBLINGS = 3 };
 /* One large reply has about GAP_LOOK entries. It is cheaper than more than GAPS_MAX small ones. */
@@ -64,6 +81,7 @@ static struct listing *listing_grow(struct attr_entry *dir, uint32_t more)
     return dir->listing;
 }
 
+/* The position of the first entry with a higher cookie. */
 static uint32_t first_after(const struct listing *l, uint64_t cookie)
 {
     uint32_t low = 0, high = l->count;
@@ -83,9 +101,10 @@ static bool is_listed(const struct listing *l, const struct name_entry *e)
     return at > 0 && l->names[at - 1] == e;
 }
 
-/* Keeps the listing in step with an entry that has changed. A name with a hash of its own has the
- * first cookie of that hash. Among names with the same hash only the leader knows the order, so the
- * listing is dropped (L63). */
+/* Keeps the listing in step with an entry that has changed: inserts a new name, or removes one that
+ * is gone. The cookies [first, last] belong to the name's hash, and a name that is alone there has
+ * the first. Among names with the same hash only the leader knows the order, so the listing is then
+ * dropped (L63). */
 static void listing_follow(struct attr_entry *dir, struct name_entry *e)
 {
     struct listing *l = dir->listing;
@@ -109,7 +128,8 @@ static void listing_follow(struct attr_entry *dir, struct name_entry *e)
 
 /* ---- directory entries ---- */
 
-/* Without a positive entry, its directory is neither whole nor listed. */
+/* Evicts an entry. If it is valid and not negative, its directory is no longer whole, and loses its
+ * listing. */
 static void name_remove(struct attr_cache *cache, struct name_entry *e)
 {
     uint64_t parent;
@@ -226,8 +246,8 @@ static void name_drop(struct attr_cache *cache, struct attr_entry *dir, struct s
         name_remove(cache, e);
 }
 
-/* Such an entry is true under its own lease, also if a change of another name has overtaken the
- * reply that repeats it. */
+/* True if the cache already has this entry under the current lease. It then stays valid, even if a
+ * change of another name has made the reply that repeats it too old to be cached. */
 static bool is_known_as(const struct attr_cache *cache, const struct attr_entry *dir,
                         struct slice key, uint64_t inode)
 {
@@ -299,9 +319,10 @@ uint64_t attr_cache_name_changes(const struct attr_cache *cache, uint64_t parent
 
 /* ---- listings ---- */
 
-/* The entries of a reply are known by now. So a name between these cookies that is still unsure
- * does not exist. */
-static void settle(struct attr_entry *dir, uint64_t after, uint64_t last)
+/* A reply has listed all names with cookies in (after, last], and they are known by now. So a name
+ * in that range that is still unsure does not exist. It leaves the listing, and becomes
+ * negative. */
+static void remove_unsure(struct attr_entry *dir, uint64_t after, uint64_t last)
 {
     struct listing *l = dir->listing;
     uint32_t kept = first_after(l, after), end = first_after(l, last);
@@ -334,13 +355,13 @@ void attr_cache_list_put(struct attr_cache *cache, uint64_t parent, uint64_t coo
         if (!e || e->lease != dir->lease || e->inode != r.attr.inode)
             return; /* evicted again */
         if (r.cookie <= last || (r.cookie > l->end && is_listed(l, e)))
-            return; /* S43: out of order, or a name for the second time */
+            return; /* an invalid reply (S43): out of order, or a name twice */
         if (r.cookie <= l->end)
             continue;
         l->end = e->cookie = r.cookie;
         l->names[l->count++] = e;
     }
-    settle(dir, cookie, reply->end ? LISTED : last);
+    remove_unsure(dir, cookie, reply->end ? LISTED : last);
     if (reply->end) {
         l->end = LISTED;
         dir->whole = dir->lease;

@@ -91,7 +91,9 @@ struct chunk_place chunk_map_locate(const struct chunk_map *map, uint64_t inode,
     };
 }
 
-/* Changes with the chunks, and with the code and bundle of each. These leave the data_version. */
+/* A fingerprint of where the file's chunks are stored. data_version changes with the chunks
+ * themselves, but not when the mover packs or encodes one. So the code and the bundle of each slot
+ * are mixed in. */
 static uint64_t news_of(const struct chunk_map *map)
 {
     uint64_t news = map->data_version * FILE_CHUNKS_MAX * LAYOUT_END;
@@ -107,6 +109,8 @@ void chunk_misses_try(struct chunk_misses *misses, const struct chunk_map *map)
         *misses = (struct chunk_misses){.map_news = news};
 }
 
+/* The first miss with a map proves nothing, because the chunk may have moved just after that map
+ * was fetched. A second one does: the map was fetched again in between, and was the same. */
 bool chunk_misses_add(struct chunk_misses *misses)
 {
     return ++misses->count > 1;
@@ -124,6 +128,7 @@ bool chunk_map_find_frozen(const struct chunk_map *map, uint32_t frozen_below, u
     for (uint32_t at = position_of(map, (uint32_t)(from / CHUNK_SIZE));
          from < end && at < map->count && (uint64_t)map->slots[at].index * CHUNK_SIZE < end; at++) {
         *ret_index = map->slots[at].index;
+        /* Frozen: stored under another inode, sealed, or older than the file's last freeze. */
         if (map->slots[at].origin != 0 || map->slots[at].cold.layout != 0 ||
             map->slots[at].packed.bundle != 0 || map->slots[at].generation < frozen_below)
             return true;
@@ -190,7 +195,7 @@ static int put_all(struct chunk_map *map, const struct wire_list *slots)
         if (!rec_chunk_slot_next(&cursor, &r) || r.length > CHUNK_SIZE ||
             (r.cold.layout != 0 && !cold_is_valid(&r.cold)))
             return -ERR_PROTOCOL;
-        if (r.index >= FILE_CHUNKS_MAX) /* forged before the leader refused such commits */
+        if (r.index >= FILE_CHUNKS_MAX) /* only a forged commit to an old leader can cause this */
             return -ERR_FILE_TOO_BIG;
         struct packed packed = slot_packed(&r);
         if (packed.bundle != 0 && !packed_is_valid(&packed))
@@ -230,6 +235,7 @@ void chunk_map_replace(struct chunk_map *map, struct chunk_map *take_whole,
         else if (is_dirty)
             chunk_map_extend(take_whole, old->index, old->generation, old->length);
     }
+    /* These fields are the client's own knowledge, which no reply replaces. */
     take_whole->may_be_unsynced = map->may_be_unsynced;
     take_whole->unflushed_news = map->unflushed_news;
     take_whole->made_commits = map->made_commits;

@@ -33,6 +33,8 @@ struct chunk_state *chunk_state_get(struct chunk_states *states, uint32_t index)
     return *at;
 }
 
+/* Keeps the epoch of the oldest unsynced change. Epochs of different layouts cannot be compared, so
+ * a new layout starts afresh. `is_forgotten` lasts only until a sync has cleared `unsynced`. */
 void chunk_state_unsynced(struct chunk_state *state, uint8_t layout, uint64_t epoch)
 {
     if (!state->unsynced || layout != state->unsynced_layout || epoch < state->unsynced_epoch)

@@ -1,4 +1,19 @@
-/* The state machine of a mount's delegation of one file. */
+/* The state machine of a mount's delegation of one file. deleg.h describes the four steps of a
+ * return. They are these phases:
+ *
+ *   STEADY -> LINGERING (1) -> PAUSING (2) -> INVALIDATING (3) -> AT_BARRIER (3) -> WRITING (4)
+ *          -> REQUESTING -> STEADY
+ *
+ * A mount that holds nothing goes from STEADY straight to REQUESTING, and one that needs a higher
+ * mode skips LINGERING. INVALIDATING and AT_BARRIER are skipped if they have nothing to do.
+ * `has_ended` says that the driver has finished the duty of the present phase.
+ *
+ * The rule is that the delegation goes back only when the kernel has no page of the file, and can
+ * send no further write-back. So `cached` records the pages of each call that runs, and `barrier`
+ * whether a program may have changed a page. If a call leaves a new page during steps 3 or 4, the
+ * return goes back to PAUSING.
+ *
+ * A *size push* tells the kernel the file's size, by a store that locks one page. */
 #include "client/pure/deleg.h"
 
 #include "common/base/check.h"
@@ -14,6 +29,8 @@ static void enter(struct deleg *t, enum deleg_phase phase, uint64_t now_ms)
 
 /* ---- calls ---- */
 
+/* Write-backs and size queries run in every phase in which the mode allows them, because the return
+ * may depend on them. */
 bool deleg_may_run(const struct deleg *t, const struct deleg_call *call)
 {
     bool holds_up_nobody = call->kind == DELEG_WRITEBACK || call->kind == DELEG_SIZE;
@@ -51,9 +68,10 @@ bool deleg_may_be_cached(const struct deleg *t, uint64_t from, uint64_t end)
     return t->phase == DELEG_INVALIDATING;
 }
 
-/* A read-ahead that was refused after a truncate leaves unread pages beyond the end. Each later
- * read of the last bytes fetches one of them, and holds the pages before it meanwhile. If the file
- * grew during that wait, it would return their zeros, although they were invalidated. */
+/* After a truncate, a refused read-ahead leaves unread pages beyond the end. Each later read of the
+ * last bytes fetches one of them, and holds the pages before it meanwhile. If the file grew during
+ * that wait, the read would return the zeros in those pages, although they were invalidated. So the
+ * fetch must not wait for the next delegation. */
 bool deleg_awaits_end_read(const struct deleg *t, const struct deleg_call *call, uint64_t now_ms)
 {
     return t->phase == DELEG_PAUSING && t->truncated_ms != 0 &&
@@ -61,8 +79,9 @@ bool deleg_awaits_end_read(const struct deleg *t, const struct deleg_call *call,
            deleg_may_be_cached(t, call->offset, call->end);
 }
 
-/* The kernel sends no read for a page while it holds a copy of it. So the page of a late write-back
- * is not among the cached ones. Once an invalidation has begun, those are forgotten. */
+/* A write-back is late if its page was not cached under this delegation. The kernel sends no read
+ * for a page while it holds a copy to write back, so a late page is never in `cached`. The test
+ * works only until an invalidation begins, which empties `cached`. */
 bool deleg_is_late(const struct deleg *t, const struct deleg_call *call)
 {
     bool knows_pages =
@@ -94,10 +113,11 @@ void deleg_cleared(struct deleg *t)
     t->is_clearing = false;
 }
 
+/* A program may change a page through a mapping, so the return needs a barrier. */
 static void note_changeable(struct deleg *t, const struct deleg_call *call)
 {
-    /* A running barrier sees the write-backs itself. A later one shows that it has ended too soon.
-     */
+    /* A write-back needs no new barrier, because a running barrier sees it. But one that comes in
+     * step 4 shows that the barrier has ended too soon. */
     if (call->kind != DELEG_WRITEBACK || t->phase == DELEG_WRITING)
         t->barrier = DELEG_BARRIER_DUE;
     /* A write has the inode's lock, so no thread blocks write-backs any more. */
@@ -141,7 +161,8 @@ void deleg_opened(struct deleg *t, uint8_t mode)
         t->mode = mode;
 }
 
-/* L3: a recall that arrives during a request is about the previous delegation. */
+/* A recall that arrives during a request is about the previous delegation, which that request
+ * returns (L3). */
 void deleg_recalled(struct deleg *t)
 {
     t->is_recalled = t->phase != DELEG_REQUESTING;
@@ -183,29 +204,33 @@ static uint64_t earlier(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-static uint64_t truncate_end(const struct deleg *t)
+static uint64_t truncate_wait_end(const struct deleg *t)
 {
     return t->truncated_ms != 0 ? t->truncated_ms + DELEG_TRUNCATE_MS : 0;
 }
 
+/* Step 1 ends when calls have stopped or its time is up, but not while the kernel may still be
+ * learning of a truncate. */
 static uint64_t linger_end(const struct deleg *t)
 {
     return later(earlier(t->served_ms + DELEG_QUIET_MS, t->asked_ms + DELEG_MOST_MS),
-                 earlier(truncate_end(t), t->asked_ms + DELEG_TRUNCATE_MS));
+                 earlier(truncate_wait_end(t), t->asked_ms + DELEG_TRUNCATE_MS));
 }
 
 static uint64_t pause_end(const struct deleg *t)
 {
-    return later(t->since_ms + DELEG_PAUSE_MS, truncate_end(t));
+    return later(t->since_ms + DELEG_PAUSE_MS, truncate_wait_end(t));
 }
 
+/* The time from which an invalidation counts as blocked by a page that a waiting call has locked.
+ * Write-backs show that it is making progress, and postpone that time. */
 static uint64_t blocked_from(const struct deleg *t)
 {
     return later(t->since_ms + DELEG_BLOCKED_MS, earlier(t->written_back_ms + DELEG_WRITING_BACK_MS,
                                                          t->since_ms + DELEG_WRITING_BACK_MOST_MS));
 }
 
-static enum deleg_duty claim(struct deleg *t, uint8_t needs, uint64_t now_ms)
+static enum deleg_duty request(struct deleg *t, uint8_t needs, uint64_t now_ms)
 {
     CHECK(t->phase == DELEG_STEADY ? t->mode == DELEG_MODE_NONE
                                    : t->phase == DELEG_WRITING && t->has_ended &&
@@ -220,7 +245,7 @@ static enum deleg_duty claim(struct deleg *t, uint8_t needs, uint64_t now_ms)
 static enum deleg_duty steady(struct deleg *t, uint8_t needs, uint64_t now_ms)
 {
     if (t->mode == DELEG_MODE_NONE && (needs != DELEG_MODE_NONE || t->is_recalled))
-        return claim(t, needs, now_ms);
+        return request(t, needs, now_ms);
     t->asked_ms = now_ms;
     if (needs > t->mode) /* without WRITE, no write has locked a page */
         enter(t, DELEG_PAUSING, now_ms);
@@ -248,6 +273,8 @@ static enum deleg_duty inval_or_write(struct deleg *t, uint64_t now_ms)
     return is_due ? DELEG_BARRIER : DELEG_NOTHING;
 }
 
+/* If the invalidation is blocked, the waiting calls run, which unlocks their pages. They cache new
+ * pages, so steps 2 and 3 follow again. */
 static enum deleg_duty invalidating(struct deleg *t, uint64_t now_ms)
 {
     if (t->has_ended && t->cached_count == 0)
@@ -283,7 +310,7 @@ enum deleg_duty deleg_next(struct deleg *t, uint8_t needs, uint64_t now_ms)
         return DELEG_NOTHING;
     case DELEG_WRITING:
         if (t->has_ended && t->cached_count == 0 && t->barrier == DELEG_BARRIER_NONE)
-            return claim(t, needs, now_ms);
+            return request(t, needs, now_ms);
         if (t->has_ended) /* a size push has touched a page, or a write-back has come */
             enter(t, DELEG_PAUSING, now_ms);
         return DELEG_NOTHING;
@@ -299,7 +326,7 @@ uint64_t deleg_wake_ms(const struct deleg *t, uint8_t needs)
         return linger_end(t);
     case DELEG_PAUSING:
         return pause_end(t);
-    case DELEG_INVALIDATING: /* L37: only a call that waits can block it */
+    case DELEG_INVALIDATING: /* no timer unless a call waits that could block it (L37) */
         return needs != DELEG_MODE_NONE ? blocked_from(t) : 0;
     default:
         return 0;
@@ -318,6 +345,9 @@ static void sort(struct deleg_range *ranges, unsigned count)
         }
 }
 
+/* Subtracts the waiting reads, rounded out to pages, from the cached ranges. Example: pages 0 to 9
+ * are cached, and a read of pages 4 and 5 waits. The result is pages 0 to 3 and 6 to 9. `from` is
+ * the offset up to which all is handled, and `at` is the first read that may reach beyond it. */
 unsigned deleg_ranges(struct deleg *t, const struct deleg_range *waiting, unsigned count,
                       struct deleg_range *ret_ranges)
 {

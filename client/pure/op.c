@@ -55,6 +55,8 @@ static unsigned pause(struct client_op *op, const struct op_event *ev)
     return OP_WAIT;
 }
 
+/* The server no longer knows the session. A query can safely move to the next session. So can a
+ * change that was sent only once, because this reply proves that it did not run. */
 static unsigned on_no_session(struct client_op *op, const struct op_event *ev)
 {
     bool surely_not_run = !op->is_change || (op->sends == 1 && ev->sent_once);
@@ -75,6 +77,8 @@ static unsigned on_reply(struct client_op *op, const struct op_event *ev)
         return finish(op, 0);
     if (ev->is_remote && ev->status == -ERR_NO_SESSION)
         return on_no_session(op, ev);
+    /* Only the credit of other clients is in the way. The leader recalls it, so retry for a
+     * while. */
     if (ev->status == -ERR_QUOTA_HELD && op->held_until_ms == 0)
         op->held_until_ms = ev->now_ms + QUOTA_HELD_MS;
     if (ev->status == -ERR_QUOTA_HELD && ev->now_ms >= op->held_until_ms)

@@ -1,4 +1,14 @@
-/* The small files of recent listings, and the orders in which programs open them (open_order.h). */
+/* Guesses which small files a program will open next (open_order.h).
+ *
+ * It keeps the small files of recently listed directories in two orders: that of the listing, and
+ * by name. An open *follows* an order if its file comes shortly after the last one opened in its
+ * directory. `run` counts such opens, and any other open divides it by 4. There are two guesses:
+ * - From a run of RUN_MIN on, the next `run * WINDOW_STEP` files in that order, the *window*.
+ *   Example: after opens of files 1, 2 and 3 of a listing, it fetches files 4 to 15.
+ * - At the second open in a small directory, all its files.
+ *
+ * Each fetch costs one credit. An open that a fetch has served earns CREDIT_OF_HIT, and
+ * MISSES_FOR_CREDIT other opens earn one, so that guessing can resume. */
 #include "client/pure/open_order.h"
 
 #include <stdlib.h>
@@ -128,6 +138,7 @@ static void sort(struct listed_dir *d)
 
 /* ---- guesses ---- */
 
+/* Fetches the `count` files from position `from` on, except those opened or fetched lately. */
 static void guess(struct open_order *o, struct listed_dir *d, uint32_t count, uint32_t from,
                   uint64_t now_ms)
 {
@@ -148,6 +159,7 @@ static void guess_window(struct open_order *o, struct listed_dir *d, uint64_t no
     guess(o, d, o->run * WINDOW_STEP, d->next[o->goes_by_name ? BY_NAME : BY_LISTING], now_ms);
 }
 
+/* A run continues into a newly listed directory, before its first open. */
 void open_order_listed(struct open_order *o, uint64_t dir, uint64_t now_ms)
 {
     struct listed_dir *d = map_get(&o->dirs, dir);

@@ -14,6 +14,8 @@ void participant_hear(struct participant *p, struct pause_word word, uint64_t ep
         p->epoch = epoch;
 }
 
+/* enum backlog rises as the backlog shrinks. The prepare phase needs an empty backlog for a vote,
+ * and the phase before it only a small one. */
 struct pause_word participant_vote(struct participant *p, enum backlog backlog)
 {
     if (backlog >= (participant_is_blocked(p) ? BACKLOG_NONE : BACKLOG_SMALL))
