@@ -367,11 +367,13 @@ static bool close_behind(struct client_handle *h)
 {
     struct client_file *f = h->file;
     struct client *c = f->c;
-    /* The file must also have no error to report and no other flush, and the buffer must be
-     * small. */
-    if (!queue_may_add(c) || !inode_is_made_here(c, f->inode) || f->attr.nlink == 0 || !f->dirty ||
-        f->place || f->error_count != h->errors_told || !list_empty(&f->data->flushes) ||
-        c->data->buffered_bytes > BEHIND_MAX || c->data->piece_count > BEHIND_PIECES_MAX)
+    if (!queue_may_add(c) || !inode_is_made_here(c, f->inode) || f->attr.nlink == 0 || !f->dirty)
+        return false;
+    bool has_error = f->error_count != h->errors_told;
+    bool is_flushing = f->place || !list_empty(&f->data->flushes);
+    bool is_buffer_large =
+        c->data->buffered_bytes > BEHIND_MAX || c->data->piece_count > BEHIND_PIECES_MAX;
+    if (has_error || is_flushing || is_buffer_large)
         return false;
     if (gate_must_wait(f->data, CALL_FLUSH))
         return false; /* a write at the gate may need credit, whose request waits for the queue */

@@ -147,24 +147,29 @@ static void free_request(struct write_request *r)
     free(r);
 }
 
-static void account(struct write_request *r, bool begins)
+static void add_flying(struct write_request *r)
 {
     struct file_data *fd = r->window->fd;
     struct client_data *data = fd->f->c->data;
     uint64_t bytes = r->io.length;
     struct chunk_state *state = chunk_state_get(fd->chunks, r->io.id.index);
-    if (begins) {
-        fd->flying_bytes += bytes;
-        data->flying_bytes += bytes;
-        state->flying++;
-        state->creating += (r->io.flags & CHUNK_WRITE_CREATE) != 0;
-    } else {
-        CHECK(state->flying > 0 && fd->flying_bytes >= bytes && data->flying_bytes >= bytes);
-        fd->flying_bytes -= bytes;
-        data->flying_bytes -= bytes;
-        state->flying--;
-        state->creating -= (r->io.flags & CHUNK_WRITE_CREATE) != 0;
-    }
+    fd->flying_bytes += bytes;
+    data->flying_bytes += bytes;
+    state->flying++;
+    state->creating += (r->io.flags & CHUNK_WRITE_CREATE) != 0;
+}
+
+static void subtract_flying(struct write_request *r)
+{
+    struct file_data *fd = r->window->fd;
+    struct client_data *data = fd->f->c->data;
+    uint64_t bytes = r->io.length;
+    struct chunk_state *state = chunk_state_get(fd->chunks, r->io.id.index);
+    CHECK(state->flying > 0 && fd->flying_bytes >= bytes && data->flying_bytes >= bytes);
+    fd->flying_bytes -= bytes;
+    data->flying_bytes -= bytes;
+    state->flying--;
+    state->creating -= (r->io.flags & CHUNK_WRITE_CREATE) != 0;
 }
 
 static uint64_t file_offset(const struct write_request *r)
@@ -198,31 +203,41 @@ static void note_success(struct write_request *r)
     chunk_map_extend(map, state->index, state->generation, end);
 }
 
+/* The request's data is lost. `fail_floor` is the lowest offset of a failed write, or UINT64_MAX.
+ * The next flush commits no growth beyond it, because the lost bytes would read as zeros. A failure
+ * at or beyond `dirty_end` does not count: the file already ends before it, and new appends must
+ * stay. */
+static void note_failure(struct write_request *r, int status)
+{
+    struct file_data *fd = r->window->fd;
+    struct client_file *f = fd->f;
+    uint64_t offset = file_offset(r), lost_from = offset;
+    struct chunk_state *state = chunk_state_get(fd->chunks, r->io.id.index);
+    bool is_first_failure = fd->fail_floor == UINT64_MAX && offset < f->dirty_end;
+    if (status == -ERR_LOST_CHUNK || (state->made && status == -ERR_STALE_HANDLE)) {
+        uint64_t end = growth_take_back(fd, state); /* earlier writes to the chunk are lost, too */
+        flush_end_file(fd, end);
+        lost_from = end < offset ? end : offset;
+    }
+    if (is_first_failure)
+        file_tell_dropped(f, status);
+    file_fail(f, status);
+    file_discard_pages(f); /* the kernel's pages still show the lost data */
+    if (lost_from < fd->fail_floor && lost_from < f->dirty_end)
+        fd->fail_floor = lost_from;
+}
+
 static void request_end(struct write_request *r, int status)
 {
     struct window *w = r->window;
     struct file_data *fd = w->fd;
     struct client_file *f = file_hold(fd->f);
     struct client_data *data = f->c->data;
-    uint64_t offset = file_offset(r), lost_from = offset;
-    struct chunk_state *state = chunk_state_get(fd->chunks, r->io.id.index);
-    bool is_news = fd->fail_floor == UINT64_MAX && offset < f->dirty_end;
-    if (status == -ERR_LOST_CHUNK || (state->made && status == -ERR_STALE_HANDLE)) {
-        uint64_t end = growth_take_back(fd, state); /* earlier writes are lost, too */
-        flush_end_file(fd, end);
-        lost_from = end < offset ? end : offset;
-    }
-    if (status == 0) {
+    uint64_t offset = file_offset(r);
+    if (status == 0)
         note_success(r);
-    } else {
-        if (is_news) /* once, until the error is reported */
-            file_tell_dropped(f, status);
-        file_fail(f, status);
-        file_discard_pages(f); /* pages above us show what is lost */
-        /* If the file ends there already, what is appended from now on stays. */
-        if (lost_from < fd->fail_floor && lost_from < f->dirty_end)
-            fd->fail_floor = lost_from;
-    }
+    else
+        note_failure(r, status);
     read_ahead_drop(fd, offset, offset + r->io.length);
     free_request(r);
     window_tidy(w);
@@ -245,7 +260,7 @@ static bool has_met_damaged_chunk(const struct write_request *r)
 static void on_written(struct chunk_io *io, int status)
 {
     struct write_request *r = CONTAINER_OF(io, struct write_request, io);
-    account(r, false);
+    subtract_flying(r);
     request_end(r, status == 0 && has_met_damaged_chunk(r) ? -ERR_LOST_CHUNK : status);
 }
 
@@ -303,7 +318,7 @@ static void start_request(struct write_request *r)
         r->io.flags |= CHUNK_WRITE_SYNC;
     fill_slices(r);
     fd->sync_next = false;
-    account(r, true);
+    add_flying(r);
     chunk_io_start(&r->io);
 }
 
@@ -377,7 +392,7 @@ void write_send_abandon(struct file_data *fd, int status)
         struct window *w = e->value;
         while (!list_empty(&w->requests)) {
             struct write_request *r = CONTAINER_OF(w->requests.next, struct write_request, node);
-            account(r, false);
+            subtract_flying(r);
             chunk_io_cancel(&r->io);
             free_request(r);
         }
