@@ -28,7 +28,7 @@
 
 /* A replica with so much more to do than another one loses the reads it would get by rule. */
 #define LOAD_SLACK_BYTES ((uint64_t)4 << 20)
-#define FAR_LOAD         ((uint64_t)1 << 36) /* in another zone; never enough to make a reader decode */
+#define FAR_LOAD         ((uint64_t)1 << 36) /* in another zone; never makes a reader decode */
 #define AVOIDED_LOAD     ((uint64_t)1 << 40)
 
 static void on_state(void *arg, struct rpc_peer *rpc, bool is_up, const char *why)

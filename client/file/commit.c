@@ -81,7 +81,7 @@ static void mark_slots_committed(struct client_file *f, struct slice slots)
 /* The reply to a batch has no attributes, so the client derives them from those that it knows. They
  * get the log index as their version, so that an older reply which still arrives cannot replace
  * them. A data_version of 0 means unknown. */
-static void on_batch_answered(void *arg, int status, uint64_t index)
+static void on_batched(void *arg, int status, uint64_t index)
 {
     struct meta_op *op = arg;
     struct client *c = op->c;
@@ -147,8 +147,7 @@ void file_commit(struct client_file *f, uint64_t size_min, int64_t mtime_ns,
     if (f->place) {
         struct wire_attr shown = f->attr;
         file_overlay(f->c, &shown);
-        queue_fill(f->c, f->place, MSG_meta_commit, shown.ctime_ns, &op->call.body,
-                   on_batch_answered, op);
+        queue_fill(f->c, f->place, MSG_meta_commit, shown.ctime_ns, &op->call.body, on_batched, op);
     } else {
         meta_op_start(op, META_CHANGE, MSG_meta_commit);
     }

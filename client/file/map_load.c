@@ -44,9 +44,7 @@ static void install(struct client_file *f, struct chunk_map *take_whole,
         chunk_map_is_loaded(map) && map->generation != 0 && map->generation < cuts.cut_generation;
     chunk_map_replace(map, take_whole, as_of, f->dirty);
     map->forgot_sum = f->c->table.forgot_sum;
-    /* Another client's recent writes may be unsynced, so the next fsync must cover all chunks. The
-     * test of `count` comes first, so that a new file does not read the clock here: its queued
-     * create must keep the last time that was read. */
+    /* Another client's recent writes may be unsynced, so the next fsync must cover all chunks. */
     if (map->count > 0 && (is_recent(f->c, as_of) || cuts.is_unflushed) &&
         !client_is_read_only(f->c))
         map->may_be_unsynced = true;
@@ -87,8 +85,8 @@ struct map_load {
     uint32_t next;
     uint32_t made_commits;  /* of the file's map, when the first piece was asked for */
     struct power_cuts cuts; /* of the first piece */
-    /* Data_version: from when the load began, so that the next open finds later changes; layout and
-     * chunk_generation: of the first piece. */
+    /* Its data_version is from when the load began, so that the next open finds later changes. Its
+     * layout and chunk_generation are those of the first piece. */
     struct wire_attr as_of;
     uint64_t deadline_ms;
     client_done_fn *done;
