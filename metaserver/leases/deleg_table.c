@@ -1,4 +1,24 @@
-/* Open files, their delegations, and the requests that wait. */
+/* Open files, their delegations, and the requests that wait. The table has four kinds of object:
+ * - A *file* (struct held_file) has its holds, and a queue of claims. It exists while it has
+ *   either.
+ * - A *hold* says that one session may have one file open, and with which mode of delegation.
+ *   With DELEG_MODE_NONE the file is only open. `writes` marks a tool that writes without a
+ *   delegation.
+ * - A *holder* lists the holds of one session. Recalled holds come first in that list, so that
+ *   deleg_table_wanted_since can stop at the first hold that is not recalled.
+ * - A *claim* is a request for a delegation. It is in its file's queue (`node`) and in the
+ *   table's list `waiting` (`all`), until it moves to the list `answers`.
+ *
+ * grant_waiting grants a file's claims in order, and recalls the holds that block the first
+ * remaining claim. A session obeys a recall with a claim of its own, which removes its hold.
+ *
+ * A hold has two times, each 0 until it is set: `asked_ms` of its recall, and `wanted_ms` of the
+ * first claim that conflicted with it. The holder's deadline counts from the later of them, and
+ * only while a claim waits. For example, a job recalls a file at 10 s, and a client claims it at
+ * 50 s. The holder is then stuck at 80 s at the earliest, and not at 40 s.
+ *
+ * The leader holds its pins as the session LEADER. An *unknown* session may have delegations of
+ * the last leader, so it blocks each grant that could conflict. */
 #include "metaserver/leases/deleg_table_private.h"
 
 #include <stdlib.h>
@@ -46,7 +66,7 @@ void deleg_table_destroy(struct deleg_table *c)
 
 /* ---- holders ---- */
 
-static struct held_file *file_of(struct deleg_table *c, uint64_t inode)
+static struct held_file *file_find_or_add(struct deleg_table *c, uint64_t inode)
 {
     struct held_file *f = map_get(&c->files, inode);
     if (f)
@@ -59,7 +79,7 @@ static struct held_file *file_of(struct deleg_table *c, uint64_t inode)
     return f;
 }
 
-static void tidy(struct deleg_table *c, struct held_file *f)
+static void file_free_if_unused(struct deleg_table *c, struct held_file *f)
 {
     if (!list_empty(&f->holds) || !list_empty(&f->waiting))
         return;
@@ -67,7 +87,7 @@ static void tidy(struct deleg_table *c, struct held_file *f)
     free(f);
 }
 
-static struct hold *find(const struct held_file *f, uint64_t session)
+static struct hold *hold_find(const struct held_file *f, uint64_t session)
 {
     LIST_EACH_OF(struct hold, h, &f->holds, of_file) {
         if (h->session == session)
@@ -76,9 +96,9 @@ static struct hold *find(const struct held_file *f, uint64_t session)
     return NULL;
 }
 
-static struct hold *get(struct deleg_table *c, struct held_file *f, uint64_t session)
+static struct hold *hold_find_or_add(struct deleg_table *c, struct held_file *f, uint64_t session)
 {
-    struct hold *h = find(f, session);
+    struct hold *h = hold_find(f, session);
     struct holder *own = map_get(&c->sessions, session);
     if (h)
         return h;
@@ -96,7 +116,7 @@ static struct hold *get(struct deleg_table *c, struct held_file *f, uint64_t ses
     return h;
 }
 
-static void take_back(struct hold *h)
+static void hold_remove(struct hold *h)
 {
     h->holder->count--;
     list_remove(&h->of_file);
@@ -105,7 +125,8 @@ static void take_back(struct hold *h)
     free(h);
 }
 
-/* A writer without a delegation conflicts only with the leader. */
+/* True if the hold conflicts with giving `mode` to `session`. A writer without a delegation
+ * conflicts only with the leader. */
 static bool is_against(const struct hold *h, uint64_t session, uint8_t mode)
 {
     if (h->session == session || h->mode == DELEG_MODE_NONE)
@@ -123,7 +144,7 @@ static bool is_free(const struct held_file *f, uint64_t session, uint8_t mode)
 
 /* ---- requests ---- */
 
-static void ask(struct deleg_table *c, struct hold *h, uint64_t now_ms)
+static void recall_hold(struct deleg_table *c, struct hold *h, uint64_t now_ms)
 {
     if (h->asked_ms != 0)
         return;
@@ -133,12 +154,12 @@ static void ask(struct deleg_table *c, struct hold *h, uint64_t now_ms)
     list_prepend(&h->holder->holds, &h->of_session);
 }
 
-static void ask_back(struct deleg_table *c, struct held_file *f, uint64_t session, uint8_t mode,
-                     uint64_t now_ms)
+static void recall_conflicting(struct deleg_table *c, struct held_file *f, uint64_t session,
+                               uint8_t mode, uint64_t now_ms)
 {
     LIST_EACH_OF(struct hold, h, &f->holds, of_file) {
         if (is_against(h, session, mode))
-            ask(c, h, now_ms);
+            recall_hold(c, h, now_ms);
     }
 }
 
@@ -156,6 +177,7 @@ static bool may_conflict(const struct unknown *u, uint64_t inode, uint8_t mode)
            (!u->only_reads || mode == DELEG_MODE_WRITE);
 }
 
+/* False if another session is unknown, and may have a delegation that conflicts. */
 static bool may_grant(const struct deleg_table *c, uint64_t session, uint64_t inode, uint8_t mode)
 {
     size_t cursor = 0;
@@ -170,35 +192,37 @@ static bool is_barred(const struct deleg_table *c, uint64_t inode, uint8_t mode)
     return c->barred.count > 0 && mode == DELEG_MODE_WRITE && map_get(&c->barred, inode);
 }
 
-/* L36: the mount has ignored a recall that came while its request waited. So it gets another. */
+/* A mount ignores a recall that arrives while its own claim waits, because it takes the recall
+ * for one of the delegation that it has just returned. So such a recall is sent again after the
+ * grant (L36). */
 static void grant(struct deleg_table *c, struct held_file *f, struct deleg_claim *claim,
                   uint64_t now_ms)
 {
-    struct hold *h = get(c, f, claim->session);
+    struct hold *h = hold_find_or_add(c, f, claim->session);
     h->mode = claim->mode;
     answer(c, claim, claim->mode);
     if (h->asked_ms == 0)
         return;
     h->asked_ms = 0;
     list_remove(&h->recall);
-    ask(c, h, now_ms);
+    recall_hold(c, h, now_ms);
 }
 
 /* Grants the file's waiting requests in order, and recalls what blocks the first remaining one. */
-static void go_on(struct deleg_table *c, struct held_file *f, uint64_t now_ms)
+static void grant_waiting(struct deleg_table *c, struct held_file *f, uint64_t now_ms)
 {
     while (!list_empty(&f->waiting)) {
         struct deleg_claim *claim = CONTAINER_OF(f->waiting.next, struct deleg_claim, node);
         if (is_barred(c, f->inode, claim->mode))
             return;
         if (!is_free(f, claim->session, claim->mode))
-            ask_back(c, f, claim->session, claim->mode, now_ms);
+            recall_conflicting(c, f, claim->session, claim->mode, now_ms);
         if (!is_free(f, claim->session, claim->mode) ||
             !may_grant(c, claim->session, f->inode, claim->mode))
             return;
         grant(c, f, claim, now_ms);
     }
-    tidy(c, f);
+    file_free_if_unused(c, f);
 }
 
 /* Ends an older request of the session, whose reply the client no longer awaits. Returns the node
@@ -215,7 +239,9 @@ static struct list *give_up_older(struct deleg_table *c, struct held_file *f, ui
     return place;
 }
 
-/* L75: the time outlasts the request, whose client may give up and try again. */
+/* Sets `wanted_ms` of the holds that block the claim. The time stays if the claim is withdrawn.
+ * Else a client that gives up and tries again would restart the holder's deadline each time
+ * (L75). */
 static void note_wanted(struct held_file *f, const struct deleg_claim *claim, uint64_t now_ms)
 {
     LIST_EACH_OF(struct hold, h, &f->holds, of_file) {
@@ -228,13 +254,13 @@ void deleg_table_add(struct deleg_table *c, struct deleg_claim *claim, uint64_t 
 {
     CHECK_OBJ(c, DELEG_TABLE_MAGIC);
     CHECK(claim->mode <= DELEG_MODE_WRITE);
-    struct held_file *f = file_of(c, claim->inode);
-    struct hold *own = find(f, claim->session);
+    struct held_file *f = file_find_or_add(c, claim->inode);
+    struct hold *own = hold_find(f, claim->session);
     struct list *place = give_up_older(c, f, claim->session);
     if (own)
-        take_back(own);
+        hold_remove(own);
     if (claim->is_open)
-        (void)get(c, f, claim->session);
+        (void)hold_find_or_add(c, f, claim->session);
     list_init(&claim->all);
     list_init(&claim->node);
     if (claim->mode == DELEG_MODE_NONE) {
@@ -244,7 +270,7 @@ void deleg_table_add(struct deleg_table *c, struct deleg_claim *claim, uint64_t 
         list_insert_before(place, &claim->node);
         note_wanted(f, claim, now_ms);
     }
-    go_on(c, f, now_ms);
+    grant_waiting(c, f, now_ms);
 }
 
 struct deleg_claim *deleg_table_next_answer(struct deleg_table *c)
@@ -275,10 +301,12 @@ bool deleg_table_next_recall(struct deleg_table *c, uint64_t *ret_session, uint6
 
 /* ---- open files ---- */
 
+/* Records an open, and raises the session's mode if `may` allows it and nothing conflicts or
+ * waits. */
 static uint8_t take(struct deleg_table *c, uint64_t session, uint64_t inode, uint8_t mode, bool may)
 {
-    struct held_file *f = file_of(c, inode);
-    struct hold *own = get(c, f, session);
+    struct held_file *f = file_find_or_add(c, inode);
+    struct hold *own = hold_find_or_add(c, f, session);
     if (own->mode < mode && may && list_empty(&f->waiting) && is_free(f, session, mode))
         own->mode = mode;
     CHECK(own->mode == DELEG_MODE_NONE || session == LEADER ||
@@ -299,7 +327,7 @@ uint8_t deleg_table_made(struct deleg_table *c, uint64_t session, uint64_t inode
 
 void deleg_table_opened(struct deleg_table *c, uint64_t session, uint64_t inode, bool writes)
 {
-    struct hold *own = get(c, file_of(c, inode), session);
+    struct hold *own = hold_find_or_add(c, file_find_or_add(c, inode), session);
     own->writes = own->writes || writes;
 }
 
@@ -312,7 +340,8 @@ uint32_t deleg_table_count(const struct deleg_table *c, uint64_t session)
 bool deleg_table_is_alone(const struct deleg_table *c, uint64_t session, uint64_t inode)
 {
     const struct held_file *f = map_get(&c->files, inode);
-    if (f && (!list_empty(&f->waiting) || f->holds.next != f->holds.previous || !find(f, session)))
+    if (f &&
+        (!list_empty(&f->waiting) || f->holds.next != f->holds.previous || !hold_find(f, session)))
         return false;
     return may_grant(c, session, inode, DELEG_MODE_WRITE);
 }
@@ -320,7 +349,7 @@ bool deleg_table_is_alone(const struct deleg_table *c, uint64_t session, uint64_
 bool deleg_table_may_have_open(const struct deleg_table *c, uint64_t session, uint64_t inode)
 {
     const struct held_file *f = map_get(&c->files, inode);
-    return f && find(f, session);
+    return f && hold_find(f, session);
 }
 
 void deleg_table_ask_all(struct deleg_table *c, uint64_t inode, uint64_t session, uint64_t now_ms)
@@ -329,7 +358,7 @@ void deleg_table_ask_all(struct deleg_table *c, uint64_t inode, uint64_t session
     if (f)
         LIST_EACH_OF(struct hold, h, &f->holds, of_file) {
             if (h->session != session && h->session != LEADER)
-                ask(c, h, now_ms);
+                recall_hold(c, h, now_ms);
         }
 }
 
@@ -347,7 +376,8 @@ uint64_t deleg_table_ask_each(struct deleg_table *c, bool (*matches)(void *arg, 
 
 /* ---- the leader as a holder ---- */
 
-static int in_its_way(const struct held_file *f)
+/* The error that the file's writers cause for a pin; 0 if it has no writer. */
+static int pin_refusal(const struct held_file *f)
 {
     int status = 0;
     LIST_EACH_OF(const struct hold, h, &f->holds, of_file) {
@@ -375,34 +405,34 @@ bool deleg_table_any_written(const struct deleg_table *c, uint64_t session,
 bool deleg_table_has_writer(const struct deleg_table *c, uint64_t inode)
 {
     const struct held_file *f = map_get(&c->files, inode);
-    return f && in_its_way(f) != 0;
+    return f && pin_refusal(f) != 0;
 }
 
 /* The leader never queues a request. A waiting request can end a slow holder's session, and a job
  * must not cause that. */
 int deleg_table_pin(struct deleg_table *c, uint64_t inode, uint64_t now_ms)
 {
-    struct held_file *f = file_of(c, inode);
-    int status = find(f, LEADER) ? 0 : in_its_way(f);
+    struct held_file *f = file_find_or_add(c, inode);
+    int status = hold_find(f, LEADER) ? 0 : pin_refusal(f);
     if (status == -ERR_BUSY)
-        ask_back(c, f, LEADER, DELEG_MODE_READ, now_ms);
-    else if (status == 0 && !find(f, LEADER) &&
+        recall_conflicting(c, f, LEADER, DELEG_MODE_READ, now_ms);
+    else if (status == 0 && !hold_find(f, LEADER) &&
              (!may_grant(c, LEADER, inode, DELEG_MODE_READ) ||
               (!list_empty(&f->waiting) && !is_barred(c, inode, DELEG_MODE_WRITE))))
         status = -ERR_BUSY;
     if (status == 0)
-        get(c, f, LEADER)->mode = DELEG_MODE_READ;
-    tidy(c, f);
+        hold_find_or_add(c, f, LEADER)->mode = DELEG_MODE_READ;
+    file_free_if_unused(c, f);
     return status;
 }
 
 void deleg_table_unpin(struct deleg_table *c, uint64_t inode, uint64_t now_ms)
 {
-    struct held_file *f = file_of(c, inode);
-    struct hold *own = find(f, LEADER);
+    struct held_file *f = file_find_or_add(c, inode);
+    struct hold *own = hold_find(f, LEADER);
     if (own)
-        take_back(own);
-    go_on(c, f, now_ms);
+        hold_remove(own);
+    grant_waiting(c, f, now_ms);
 }
 
 void deleg_table_bar(struct deleg_table *c, uint64_t inode, uint64_t until_ms)
@@ -417,7 +447,7 @@ void deleg_table_unbar(struct deleg_table *c, uint64_t inode, uint64_t now_ms)
     if (!map_get(&c->barred, inode))
         return;
     free(map_remove(&c->barred, inode));
-    go_on(c, file_of(c, inode), now_ms);
+    grant_waiting(c, file_find_or_add(c, inode), now_ms);
 }
 
 void deleg_table_end_bars(struct deleg_table *c, uint64_t now_ms)
@@ -429,8 +459,10 @@ void deleg_table_end_bars(struct deleg_table *c, uint64_t now_ms)
 
 /* ---- sessions ---- */
 
-/* Delegations were returned, perhaps of many files. */
-static void go_on_all(struct deleg_table *c, uint64_t now_ms)
+/* Delegations were returned, perhaps of many files. A grant removes claims from c->waiting, so
+ * each claim moves to `seen` before its file is tried. Those that still wait then move back, in
+ * order. */
+static void grant_waiting_of_all_files(struct deleg_table *c, uint64_t now_ms)
 {
     struct list seen;
     list_init(&seen);
@@ -438,7 +470,7 @@ static void go_on_all(struct deleg_table *c, uint64_t now_ms)
         struct deleg_claim *claim = CONTAINER_OF(c->waiting.next, struct deleg_claim, all);
         list_remove(&claim->all);
         list_append(&seen, &claim->all);
-        go_on(c, file_of(c, claim->inode), now_ms);
+        grant_waiting(c, file_find_or_add(c, claim->inode), now_ms);
     }
     while (!list_empty(&seen)) {
         struct list *node = seen.next;
@@ -467,7 +499,7 @@ bool deleg_table_awaits_unknown(const struct deleg_table *c, uint64_t session)
 }
 
 /* Revokes the session's read delegations. The files still count as open. */
-static void take_back_reads(struct deleg_table *c, uint64_t session, uint64_t now_ms)
+static void revoke_reads(struct deleg_table *c, uint64_t session, uint64_t now_ms)
 {
     struct holder *own = map_get(&c->sessions, session);
     if (own)
@@ -480,7 +512,7 @@ static void take_back_reads(struct deleg_table *c, uint64_t session, uint64_t no
             list_remove(&h->of_session);
             list_append(&own->holds, &h->of_session);
         }
-    go_on_all(c, now_ms);
+    grant_waiting_of_all_files(c, now_ms);
 }
 
 void deleg_table_drop(struct deleg_table *c, uint64_t session, uint64_t now_ms)
@@ -492,22 +524,22 @@ void deleg_table_drop(struct deleg_table *c, uint64_t session, uint64_t now_ms)
             claim->mode = DELEG_MODE_NONE;
     }
     LIST_EACH_OF(struct deleg_claim, claim, &c->waiting, all) {
-        struct held_file *f = file_of(c, claim->inode);
+        struct held_file *f = file_find_or_add(c, claim->inode);
         if (claim->session != session)
             continue;
         answer(c, claim, DELEG_MODE_NONE);
-        tidy(c, f);
+        file_free_if_unused(c, f);
     }
     struct holder *own = map_remove(&c->sessions, session);
     while (own && !list_empty(&own->holds)) {
         struct hold *h = CONTAINER_OF(own->holds.next, struct hold, of_session);
         struct held_file *f = h->file;
-        take_back(h);
-        tidy(c, f);
+        hold_remove(h);
+        file_free_if_unused(c, f);
     }
     free(own);
     free(map_remove(&c->unknown, session));
-    go_on_all(c, now_ms);
+    grant_waiting_of_all_files(c, now_ms);
 }
 
 uint64_t deleg_table_wanted_since(const struct deleg_table *c, uint64_t session)
@@ -552,7 +584,7 @@ bool deleg_table_must_end(struct deleg_table *c, uint64_t session, struct holder
     if (since == 0)
         return false;
     if (is_silent)
-        take_back_reads(c, session, now_ms);
+        revoke_reads(c, session, now_ms);
     bool is_overdue = deleg_table_is_too_silent(since, progress, now_ms);
     is_overdue = is_overdue || deleg_table_is_stuck(since, progress, now_ms);
     return is_overdue && deleg_table_wanted_since(c, session) != 0;
@@ -564,6 +596,6 @@ void deleg_table_forget(struct deleg_table *c, uint64_t inode)
     if (!f || !list_empty(&f->waiting))
         return; /* the waiting request will find that the file is gone */
     LIST_EACH(node, &f->holds)
-        take_back(CONTAINER_OF(node, struct hold, of_file));
-    tidy(c, f);
+        hold_remove(CONTAINER_OF(node, struct hold, of_file));
+    file_free_if_unused(c, f);
 }

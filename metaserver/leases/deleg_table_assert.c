@@ -1,4 +1,7 @@
-/* The invariants of the table of delegations. */
+/* The invariants of the table of delegations (deleg_table.h), for tests. A *hold* records that
+ * one session has one file open, and with which delegation. Each hold must be in the list of its
+ * file and in that of its session. A session has one hold on a file at most, and only a recalled
+ * hold is in the list of recalls. A write delegation excludes all other delegations of its file. */
 #include "common/base/check.h"
 #include "metaserver/leases/deleg_table_private.h"
 

@@ -1,5 +1,8 @@
 /* The holders of each inode's leases (keepers.h). A value of the map is one keeper with the lowest
- * bit set, or the address of a list of several. */
+ * bit set, or the address of a list of several.
+ *
+ * Removal is lazy. A keeper is *forgotten* when it leaves the map `living`. Its entries are then
+ * *dead*: lookups skip them, and keepers_note and keepers_clean remove them when they meet them. */
 #include "metaserver/leases/keepers.h"
 
 #include <stdlib.h>
@@ -93,6 +96,7 @@ static bool has(const struct several *s, uint32_t keeper)
     return false;
 }
 
+/* A full list first drops its dead entries. It doubles if it is still more than half full. */
 static bool note_in(struct keepers *k, uint64_t inode, struct several *s, uint32_t keeper)
 {
     if (has(s, keeper))

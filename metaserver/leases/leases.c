@@ -1,4 +1,23 @@
-/* Leases: sessions with their numbers, recalls, and the changes that wait for them. */
+/* Leases: sessions with their numbers, recalls, and the changes that wait for them.
+ *
+ * A *holder* is a session that may cache. Its leases belong to a *lease number*, which the
+ * leader offers in a keep-alive reply. The client drops its cache, and *echoes* the number in
+ * its next keep-alive. Only then do the old leases end, and new ones are granted. So a new
+ * number revokes all leases of a session with one message. keepers.h records which holder has
+ * leased which inode.
+ *
+ * Recalls travel in keep-alive replies, and are acknowledged by count. For example, the client
+ * has completed 5 recalls, and a reply brings 3 more (recalls_sent = 8). If the next keep-alive
+ * says 7, two of them are complete, and the next reply repeats the third.
+ *
+ * A change waits twice, each time until its count `waits` is 0 and it joins the list `ready`:
+ * 1. After leases_queue, for the earlier changes of its names.
+ * 2. After leases_begin, for its recalls. It is also *early*, and waits, while another session
+ *    is *unknown*: that session may have any lease of an earlier leader.
+ *
+ * A query must get no lease on an inode that has changed since the query arrived. The counter
+ * `moment` rises with the end of each change, and a hash table of *spots* remembers the last
+ * such moment for each inode. is_settled compares the two. */
 #include "metaserver/leases/leases.h"
 
 #include <stdlib.h>
@@ -47,8 +66,9 @@ struct holder {
 /* Tracks the changes of all inodes that hash to one spot. A collision only costs a reply its
  * lease. */
 struct spot {
-    uint64_t session; /* of the pending changes, or the last; 0 = several */
+    uint64_t session; /* of the pending changes, or the last; 0 = several, or the leader */
     uint64_t ended;   /* `moment` when the last change ended */
+    /* Until quiet_ms, other sessions get no lease. Until wanted_ms, no session takes the inode. */
     uint64_t quiet_ms, wanted_ms;
     uint32_t count; /* waiting or under way */
 };
@@ -61,6 +81,8 @@ struct leases {
     struct keepers keepers;
     unsigned unknown_count;
     uint64_t largest; /* the session that make_room last renumbered; 0 = none */
+    /* Changes that wait for unknown sessions; changes that may proceed; holders whose keep-alive
+     * needs a reply. */
     struct list early, ready, asked;
     struct spot *spots;
 };
@@ -119,6 +141,8 @@ static void waits_less(struct leases *l, struct leases_change *change)
         list_append(&l->ready, &change->node);
 }
 
+/* Queues a recall of the lease on `inode`, for which `change` waits. Without a change, it is a
+ * recall of a delegation or of private inodes (`contents`). */
 static void recall(struct leases *l, struct holder *h, uint64_t inode, struct leases_change *change)
 {
     struct recalls *r = &h->recalls;
@@ -138,7 +162,7 @@ static void recall(struct leases *l, struct holder *h, uint64_t inode, struct le
 }
 
 /* The client has completed its first `count` recalls. */
-static void carried_out(struct leases *l, struct holder *h, unsigned count)
+static void complete_recalls(struct leases *l, struct holder *h, unsigned count)
 {
     struct recalls *r = &h->recalls;
     CHECK(count <= r->count);
@@ -172,7 +196,9 @@ static bool is_early(const struct leases *l, const struct leases_change *change)
     return l->unknown_count > 0 && !(own && own->is_unknown);
 }
 
-static void told(struct leases *l, struct holder *h)
+/* The session has no lease of an earlier leader any more. Releases the changes that waited for
+ * that. */
+static void mark_known(struct leases *l, struct holder *h)
 {
     if (!h->is_unknown)
         return;
@@ -197,11 +223,11 @@ static void start_anew(struct leases *l, struct holder *h)
         keepers_forget(&l->keepers, h->keeper, h->count);
     h->keeper = 0;
     h->count = 0;
-    carried_out(l, h, h->recalls.count);
+    complete_recalls(l, h, h->recalls.count);
     h->recalls_done = h->recalls_sent = 0;
     h->due_ms = 0;
     list_remove(&h->asked);
-    told(l, h);
+    mark_known(l, h);
 }
 
 void leases_session_began(struct leases *l, uint64_t session, bool is_known, uint64_t now_ms)
@@ -255,8 +281,10 @@ bool leases_on_alive(struct leases *l, const struct msg_session_alive *alive, ui
         return true;
     bool is_offered =
         alive->leased != 0 && alive->leased == h->number && connection == h->connection;
+    /* A client without a lease number caches nothing. */
     if (alive->leased == 0)
         start_anew(l, h);
+    /* The first echo of the offered number: the client has dropped all that it cached before. */
     if (is_offered && !h->is_echoed) {
         start_anew(l, h);
         h->is_echoed = true;
@@ -273,7 +301,7 @@ bool leases_on_alive(struct leases *l, const struct msg_session_alive *alive, ui
         return true;
     }
     h->heard_ms = now_ms;
-    carried_out(l, h, done);
+    complete_recalls(l, h, done);
     return h->recalls.count > 0;
 }
 
@@ -463,8 +491,11 @@ uint64_t leases_asked(const struct leases *l, uint64_t session, uint64_t connect
     return find_keeper(l, session, connection) ? l->moment : 0;
 }
 
-/* True if the reply may carry a lease on the inode. A reply that was read before a change, and left
- * after its recall, would stay in the client's cache for ever (L15). */
+/* True if the reply may carry a lease on the inode. A reply that was read before a change, and
+ * left after its recall, would stay in the client's cache for ever (L15). So a query needs that
+ * no change is pending, and that none has ended since the query arrived. Replies to changes are
+ * built in log order, so only the changes of other sessions matter for them. After a recall,
+ * only the changing session gets a lease until `quiet_ms`. */
 static bool is_settled(const struct leases *l, uint64_t inode, const struct leases_answer *a,
                        uint64_t now_ms)
 {
@@ -475,8 +506,9 @@ static bool is_settled(const struct leases *l, uint64_t inode, const struct leas
     return spot->count == 0 && spot->ended <= a->since && (is_own || now_ms >= spot->quiet_ms);
 }
 
-/* L10: the session with the most leases gets a new lease number. That costs one message, however
- * many it has. */
+/* The table is full (L10). Removes some dead entries. If there are none, the session with the
+ * most leases gets a new lease number, unless the last such offer is still open. That costs one
+ * message, however many leases the session has. */
 static void make_room(struct leases *l)
 {
     const struct holder *asked = find(l, l->largest);

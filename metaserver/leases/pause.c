@@ -1,4 +1,6 @@
-/* The coordinator of a pause. */
+/* The coordinator of a pause (pause.h). The map `participants` has one of three values for each
+ * session, and `missing` counts those that are NOT_VOTED. Each phase needs new votes. An excused
+ * participant stays excused in the prepare phase, but must vote as soon as it is heard again. */
 #include "metaserver/leases/pause.h"
 
 #include "common/base/check.h"
@@ -78,7 +80,8 @@ void pause_excuse(struct pause *p, uint64_t session)
     p->missing--;
 }
 
-/* After the proposal no time-out counts: the entry may be committed (Q1). */
+/* After the proposal, the pause never aborts by a time-out, because the entry may be committed
+ * (Q1). */
 enum pause_duty pause_next(struct pause *p, uint64_t now_ms)
 {
     if (p->phase == PAUSE_NONE || p->is_proposed)

@@ -1,4 +1,17 @@
-/* Runs queries on the loop, and checks all replies to queries before they leave (answers.h). */
+/* Runs queries on the loop, and checks all replies to queries before they leave (answers.h).
+ *
+ * A query takes these steps:
+ * 1. begin: the node must be sure that it still leads. Either its Raft leader lease is valid, or
+ *    the query waits for a round of Raft, which *confirms* the leadership (`is_confirmed`).
+ * 2. The reply is built, by `run` on the loop or by a helper thread. Unless the leadership was
+ *    confirmed, the leader lease is then checked again.
+ * 3. hold_up_or_lease: a reply that describes another client's private inode is dropped, and the
+ *    query runs again after that inode is recalled. Any other reply gets a metadata lease if
+ *    possible.
+ * 4. reply sends it.
+ *
+ * An open takes the same steps, and also records that the session has the file open. A query is
+ * *early* if it names an inode that its creator may not have sent to the leader yet. */
 #include "metaserver/sessions/answers.h"
 
 #include "metaserver/sessions/changes.h"
@@ -31,15 +44,19 @@ static void reply(struct metaserver *m, const struct query_answer *a)
     bytes_release(&copy);
 }
 
-/* L61: a missing directory gives -ERR_NO_ENTRY, and any other missing inode -ERR_STALE_HANDLE. */
+/* True if the query has not found an inode that may still be in its creator's write-behind
+ * queue. The client must retry, and must not hear that the inode does not exist (L61). A missing
+ * directory gives -ERR_NO_ENTRY, and any other missing inode -ERR_STALE_HANDLE. */
 static bool is_early(struct metaserver *m, const struct query_answer *a)
 {
     return (a->status == -ERR_STALE_HANDLE || a->status == -ERR_NO_ENTRY) &&
            private_is_early(m, a->request);
 }
 
-/* False: the request concerns another client's private inode, and the request is taken. */
-static bool lease(struct metaserver *m, const struct query_answer *a, meta_request_fn *again)
+/* True: the reply may leave, and has its lease if it can get one. False: the request concerns
+ * another client's private inode, and is taken. It has got an error, or goes to `again` later. */
+static bool hold_up_or_lease(struct metaserver *m, const struct query_answer *a,
+                             meta_request_fn *again)
 {
     if (is_early(m, a)) {
         rpc_reply_error(a->request, -ERR_BUSY, NULL, NULL);
@@ -71,13 +88,14 @@ static bool run(struct metaserver *m, struct query_answer *a, struct bytes *out,
     return false;
 }
 
+/* Lists the inodes that the reply describes, and returns the result of hold_up_or_lease. */
 static bool describe_and_lease(struct metaserver *m, struct query_answer a, meta_request_fn *again)
 {
     struct bytes described = {0};
     fs_described(&(struct fs_exchange){a.request->code, a.request->body, a.status, a.body},
                  &described);
     a.described = bytes_slice(&described);
-    bool may_leave = lease(m, &a, again);
+    bool may_leave = hold_up_or_lease(m, &a, again);
     bytes_release(&described);
     return may_leave;
 }
@@ -115,13 +133,14 @@ static int check_open(struct metaserver *m, const struct msg_meta_open *ask, str
     return sessions_check_open(m, ask->caller.session, ask->inode, why);
 }
 
-/* An open of a file in the trash succeeds only when its hold is in the log. Until then the client
- * retries. */
+/* True if the open must be retried. A file in the trash needs a *hold*: a row that says that the
+ * session has the file open, so that a purge does not free the file. This function proposes the
+ * hold, and the open succeeds only when the hold is applied. */
 static bool awaits_hold(struct metaserver *m, const struct msg_meta_open *ask)
 {
     if (!(ask->flags & OPEN_TRASHED) || !sessions_hold_trashed(m, ask->caller.session, ask->inode))
         return false;
-    /* Else the next tick would release the hold. */
+    /* Record the open already, or the next tick would release the hold as unused. */
     deleg_table_opened(m->sessions->deleg_table, ask->caller.session, ask->inode, false);
     return true;
 }
@@ -167,6 +186,8 @@ void answers_on_open(struct metaserver *m, struct rpc_request *take_request)
 
 /* ---- from helper threads ---- */
 
+/* The *moment* counts how often private inodes have been given up. If that count changes while a
+ * helper runs the query, the helper's snapshot may lack their last queued changes. */
 bool answers_begin(struct metaserver *m, struct rpc_request *request, uint64_t *ret_moment)
 {
     *ret_moment = m->sessions->private_ends;
@@ -185,9 +206,9 @@ void answers_send(struct metaserver *m, const struct query_answer *answers, unsi
             meta_refuse(m, a->request);
         else if (!may_answer)
             meta_await_sure(m, a->request, query_when_sure);
-        else if (a->moment != m->sessions->private_ends) /* it may lack changes of private inodes */
-            answer_query(m, a->request, false); /* on the loop, or it might never catch up */
-        else if (lease(m, a, again))
+        else if (a->moment != m->sessions->private_ends) /* the snapshot may be too old */
+            answer_query(m, a->request, false);          /* a helper might be too late each time */
+        else if (hold_up_or_lease(m, a, again))
             reply(m, a);
     }
 }

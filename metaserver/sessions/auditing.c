@@ -1,4 +1,6 @@
-/* The leader's part in the audit log (auditing.h). */
+/* The leader's part in the audit log (auditing.h). It proposes one audit_note entry for each
+ * command of an operator. While the metaservers are short of space, it also sets a *cap*: a size
+ * at which the audit log stops growing, and drops its oldest events instead. */
 #include "metaserver/sessions/auditing.h"
 
 #include <stdio.h>
@@ -22,9 +24,10 @@ static bool sets_audit_size(const struct rpc_request *request)
            slice_equal(set.name, slice_str("audit_size"));
 }
 
-/* One command can send many equal requests, and gets one event for them. A mount and an old tool
- * name no command. Each of their requests then gets one, except for the steps of a snapshot's
- * restore. */
+/* True if the request needs an event of its own. One command can send many requests with the
+ * same code on its connection, and gets one event for them in each term. A mount and an old tool
+ * name no command. Each of their requests then gets an event, except for the repeated steps of a
+ * snapshot's restore. */
 static bool is_new_command(const struct metaserver *m, const struct rpc_request *request)
 {
     const struct rpc_remote *remote = request->remote;
@@ -65,7 +68,7 @@ void auditing_note(struct metaserver *m, const struct rpc_request *request)
     if (remote->has_client_key)
         (void)fs_find_client(meta_view(m), &remote->identity.client, &client);
     if (remote->has_client_key && !(client.rights & CLIENT_ADMIN))
-        return; /* no operator; and nothing would limit the entries that it causes */
+        return; /* a key without admin rights could otherwise cause unlimited entries */
     rpc_remote_set_audited(remote, m->leader_term, request->code);
     propose(m, request, client.name, remote->command);
 }
@@ -78,7 +81,8 @@ static void on_capped(struct metaserver *m, void *arg, int status)
         m->sessions->is_capping = false;
 }
 
-/* Removing events would not make the database's file smaller. So the log only stops growing. */
+/* Sets the cap when space becomes tight, and lifts it when space has returned. The cap is the
+ * log's present size, because removing events would not make the database's file smaller. */
 void auditing_tick(struct metaserver *m)
 {
     struct fs_audit audit = fs_audit(m->fs);

@@ -1,4 +1,19 @@
-/* Turns requests and the leader's own commands into log entries, and their results into replies. */
+/* Turns requests and the leader's own commands into log entries, and their results into replies.
+ *
+ * A request is a struct pending, and takes these steps:
+ * 1. changes_submit checks that the cluster's level allows the request.
+ * 2. leasing_begin (leasing.h) waits for earlier changes of the same names, and recalls other
+ *    clients' private inodes and leases.
+ * 3. propose_request makes the last checks, and proposes the entry.
+ * 4. on_applied gets the result, gives the reply its lease, and replies.
+ *
+ * A command of the leader is a struct command. It takes step 2, and then propose_command and
+ * on_command.
+ *
+ * The *victim* of an unlink or rename is the inode that may lose its last name. The entry lists
+ * the sessions that may have the victim open, so that it stays for them as an orphan. A *repeat*
+ * is a request that a client has sent again with the same sequence number. It must get the reply
+ * of the original (see changes_refuse). */
 #include <stdlib.h>
 
 #include "common/base/check.h"
@@ -10,7 +25,8 @@
 #include "metaserver/sessions/delegs.h"
 #include "metaserver/sessions/state.h"
 
-/* R29: an older metaserver stops at an entry of a later level. */
+/* True if the cluster has reached the level; before cluster_init, if this program has. An older
+ * metaserver exits at an entry of a later level, so no such entry may be proposed (R29). */
 static bool is_within_level(const struct metaserver *m, int level)
 {
     return level > 0 && level <= (fs_level(m->fs) ? fs_level(m->fs) : this_program.level_max);
@@ -72,6 +88,9 @@ static void answer(struct rpc_request *take_request, int status, uint16_t code, 
         rpc_reply_error(take_request, status, NULL, NULL);
 }
 
+/* Raft has applied the request's entry (status 0), or has given up on it. This can happen after
+ * the term of the request. The leases, pins and delegations of that term are gone then, so the
+ * steps that concern them run only if `is_same_term`. */
 static void on_applied(void *arg, int status, uint64_t index)
 {
     struct pending *p = arg;
@@ -82,7 +101,8 @@ static void on_applied(void *arg, int status, uint64_t index)
     bool is_same_term = m->sessions && m->leader_term == p->term;
     if (status == 0)
         rpc_request_charge(p->request, meta_cost_us(m, index));
-    /* S35: the batch needs another entry. The client would repeat it, too, but after a pause. */
+    /* One entry does a limited amount of work (S35), so a batch can end with -ERR_BUSY halfway.
+     * Propose the rest at once: the client would resend the batch, too, but only after a delay. */
     if (status == 0 && is_same_term && p->steps->is_batch &&
         meta_find_result(m, index, &code, &body) == -ERR_BUSY) {
         p->change.propose(&p->change);
@@ -106,6 +126,8 @@ static void on_applied(void *arg, int status, uint64_t index)
         delegs_unpin(m, p->pinned);
     if (status == 0 && is_same_term && p->steps->applied)
         p->steps->applied(m, p->request, body);
+    /* Ask the victim's other holders whether they still have it open. The sender's session is
+     * the first field of the body. */
     if (status == 0 && is_same_term && p->removes)
         deleg_table_ask_all(m->sessions->deleg_table, p->removes,
                             fs_has_caller(p->request->code) ? load_u64(p->request->body.data) : 0,
@@ -204,7 +226,9 @@ static void propose_request(struct leasing_change *c)
     const struct rpc_request *request = p->request;
     struct bytes holders = {0};
     struct err_text why = {""};
-    if (c->is_early) { /* changes_refuse would say that the inode does not exist */
+    /* The request names an inode that may still be in its creator's write-behind queue. So the
+     * client must retry. changes_refuse would say that the inode does not exist. */
+    if (c->is_early) {
         rpc_reply_error(give_up(p), -ERR_BUSY, NULL, NULL);
         return;
     }
@@ -239,7 +263,7 @@ void changes_submit(struct metaserver *m, struct rpc_request *take_request,
                     const struct change_steps *steps)
 {
     int level = fs_command_level(take_request->code, take_request->body);
-    if (level < 0) { /* it would stop all metaservers (R29) */
+    if (level < 0) { /* no valid command: every metaserver would exit at it (R29) */
         rpc_reply_error(take_request, -ERR_PROTOCOL, NULL, NULL);
         return;
     }
@@ -316,6 +340,8 @@ void changes_propose(struct metaserver *m, struct wire_message message, meta_com
 
 /* ---- the end of a term ---- */
 
+/* Fails the requests and commands that still wait for recalls. Those that are proposed end in
+ * their callbacks from Raft. */
 void changes_stop(struct metaserver *m, struct sessions *ended)
 {
     LIST_EACH_OF(struct pending, p, &ended->proposals, node) {

@@ -1,4 +1,18 @@
-/* Delegations at the leader: from the request to the reply. */
+/* Delegations at the leader: from the request to the reply. The table (deleg_table.h) decides.
+ *
+ * A *claim* (meta_claim) returns what the session holds of a file, and names the mode that it
+ * wants. delegs_on_claim queues the claim in the table. Later, delegs_go_on replies to the
+ * claims that the table has decided, and passes its recalls to the keep-alives, but only while
+ * this node is sure to lead. An open or a create can bring a delegation along without a claim.
+ *
+ * A *lease number* names all that a client caches from one leader on one connection. With a new
+ * number, the client returns all its delegations. It gets no more until it has echoed that
+ * number, and has listed its open files. A *tool* is a session that takes no delegations.
+ *
+ * A session is *lost* if it has ended without being closed. Its writes may still be in flight,
+ * so its delegations stay in the table until the chunkservers have fenced it (struct expired).
+ *
+ * The file also counts the users of each pin (struct pin). delegs.h explains pins. */
 #include "metaserver/sessions/delegs.h"
 
 #include <stdio.h>
@@ -22,17 +36,17 @@ struct waiting_claim {
 
 /* True if the session may get delegations. A client that has not echoed its lease number could not
  * tell whether a grant is still valid. */
-static bool is_in_order(const struct metaserver *m, const struct rpc_request *request,
-                        uint64_t session)
+static bool may_get_delegs(const struct metaserver *m, const struct rpc_request *request,
+                           uint64_t session)
 {
     return sessions_take_delegs(m, session, request->remote->connection);
 }
 
-/* A tool says only that it has closed a file. */
+/* A tool may send only the claim that wants nothing, which reports that it has closed a file. */
 static bool may_claim(const struct metaserver *m, const struct rpc_request *request,
                       const struct msg_meta_claim *ask)
 {
-    return is_in_order(m, request, ask->caller.session) ||
+    return may_get_delegs(m, request, ask->caller.session) ||
            (ask->deleg_mode == DELEG_MODE_NONE && sessions_is_tool(m, ask->caller.session));
 }
 
@@ -60,7 +74,9 @@ void delegs_on_claim(struct metaserver *m, struct rpc_request *take_request)
         rpc_reply_error(take_request, status, why.text, NULL);
         return;
     }
-    /* L56: a mount may know a taken file from earlier. */
+    /* The file may be private to another mount under a directory delegation, although the sender
+     * still knows the inode from earlier. The claim then waits for the recall, and comes here
+     * again (L56). */
     if (map_get(&m->sessions->taken, ask.inode) &&
         private_holds_up_query(m, take_request, slice_of(&ask.inode, sizeof ask.inode),
                                delegs_on_claim))
@@ -80,9 +96,10 @@ void delegs_on_claim(struct metaserver *m, struct rpc_request *take_request)
     sessions_go_on(m);
 }
 
-/* The reply shows the file as of the grant, not of the request. A client that has got a new lease
- * number meanwhile must request again: it may report that it holds nothing before this reply
- * reaches it. */
+/* Replies to a claim that the table has decided. The reply shows the file as of the grant, not
+ * of the request. It is -ERR_BUSY, so that the client claims again, in two cases: the table has
+ * not granted the wanted mode, or the client has got a new lease number meanwhile. Such a client
+ * may report that it holds nothing before this reply reaches it. */
 static void answer(struct metaserver *m, struct waiting_claim *take_claim)
 {
     struct rpc_request *request = take_claim->request;
@@ -121,7 +138,7 @@ void delegs_on_open(struct metaserver *m, struct rpc_request *request, uint64_t 
     bool writes = may_write && sessions_is_tool(m, session);
     if (!sessions_exists(m, session))
         return;
-    if (is_in_order(m, request, session))
+    if (may_get_delegs(m, request, session))
         request->deleg_mode = deleg_table_take(m->sessions->deleg_table, session, inode,
                                                may_write ? DELEG_MODE_WRITE : DELEG_MODE_READ);
     else
@@ -145,15 +162,16 @@ void delegs_on_create(struct metaserver *m, struct rpc_request *take_request)
     changes_submit(m, take_request, &steps);
 }
 
-/* A client with another lease number returns all its delegations, including this one. Until then it
- * blocks other clients (L18). */
+/* A client whose lease number is out of date is told that it has no delegation. The table still
+ * records one, because the client may still be writing the file out. So other clients wait until
+ * it has returned all its delegations (L18). */
 void delegs_on_made(struct metaserver *m, struct rpc_request *request, uint64_t inode)
 {
     uint64_t session = load_u64(request->body.data);
     uint8_t deleg_mode = DELEG_MODE_NONE;
     if (private_is_of(m, session, inode))
         deleg_mode = deleg_table_made(m->sessions->deleg_table, session, inode);
-    if (!is_in_order(m, request, session))
+    if (!may_get_delegs(m, request, session))
         deleg_mode = DELEG_MODE_NONE;
     if (deleg_mode < request->deleg_mode)
         request->deleg_mode = deleg_mode;
@@ -165,6 +183,7 @@ void delegs_recall_file(struct metaserver *m, uint64_t inode)
     sessions_go_on(m);
 }
 
+/* A lost session that may still do harm. At `until_ms`, delegs_tick drops its delegations. */
 struct expired {
     struct list node; /* m->sessions->expired */
     uint64_t session, until_ms;
@@ -188,7 +207,7 @@ static uint64_t harmless_at(const struct metaserver *m, uint64_t lost_ms, uint64
     return fenced_ms > heard_ms + HOLDER_SILENT_MS ? fenced_ms : heard_ms + HOLDER_SILENT_MS;
 }
 
-static struct expired *wait_for(struct metaserver *m, uint64_t session, uint64_t until_ms)
+static struct expired *add_expired(struct metaserver *m, uint64_t session, uint64_t until_ms)
 {
     struct expired *e = xcalloc(1, sizeof *e);
     e->session = session;
@@ -199,8 +218,10 @@ static struct expired *wait_for(struct metaserver *m, uint64_t session, uint64_t
 
 void delegs_expired(struct metaserver *m, const struct session_state *s)
 {
-    uint64_t heard_ms = s->keeps && !s->is_abandoned ? s->heard_ms : 0; /* 0: it trusts nothing */
-    struct expired *e = wait_for(m, s->id, harmless_at(m, loop_now_ms(), heard_ms));
+    /* Only a session that caches (`keeps`), and whose process has not crashed, may still trust
+     * its delegations. For other sessions the time is 0. */
+    uint64_t heard_ms = s->keeps && !s->is_abandoned ? s->heard_ms : 0;
+    struct expired *e = add_expired(m, s->id, harmless_at(m, loop_now_ms(), heard_ms));
     e->trusts_ms = heard_ms != 0 ? heard_ms + HOLDER_SILENT_MS : 0;
     e->rights = s->rights;
     e->root = s->root;
@@ -215,7 +236,7 @@ void delegs_began(struct metaserver *m)
     if (m->allowlist_loss_ms == 0 || loop_now_ms() >= until_ms)
         return;
     deleg_table_add_unknown(m->sessions->deleg_table, HOLDER_FORMER, 0, false);
-    struct expired *e = wait_for(m, HOLDER_FORMER, until_ms);
+    struct expired *e = add_expired(m, HOLDER_FORMER, until_ms);
     e->trusts_ms = m->allowlist_loss_ms + HOLDER_SILENT_MS;
     (void)snprintf(e->name, SESSION_NAME_SIZE, "a client of the previous leader");
 }
@@ -266,7 +287,7 @@ static struct pin *pin_of(const struct metaserver *m, uint64_t inode)
     return m->sessions ? map_get(&m->sessions->pins, inode) : NULL;
 }
 
-static void give_back(struct metaserver *m, uint64_t inode)
+static void release_pin(struct metaserver *m, uint64_t inode)
 {
     free(map_remove(&m->sessions->pins, inode));
     deleg_table_unpin(m->sessions->deleg_table, inode, loop_now_ms());
@@ -301,7 +322,7 @@ void delegs_unpin(struct metaserver *m, uint64_t inode)
 {
     struct pin *pin = pin_of(m, inode);
     if (pin && --pin->commands == 0 && (!pin->is_kept || pin->is_wanted))
-        give_back(m, inode);
+        release_pin(m, inode);
 }
 
 void delegs_keep_pin(struct metaserver *m, uint64_t inode)
@@ -318,7 +339,7 @@ void delegs_drop_pin(struct metaserver *m, uint64_t inode)
         return;
     pin->is_kept = false;
     if (pin->commands == 0)
-        give_back(m, inode);
+        release_pin(m, inode);
 }
 
 void delegs_recall_pin(struct metaserver *m, uint64_t inode)
@@ -328,7 +349,7 @@ void delegs_recall_pin(struct metaserver *m, uint64_t inode)
         return;
     pin->is_wanted = true;
     if (pin->commands == 0)
-        give_back(m, inode);
+        release_pin(m, inode);
 }
 
 void delegs_bar_writers(struct metaserver *m, uint64_t inode, uint64_t until_ms)
@@ -359,7 +380,7 @@ bool delegs_is_pin_in_use(const struct metaserver *m, uint64_t inode)
 
 /* ---- replies and recalls ---- */
 
-static void go_on(struct metaserver *m)
+static void send_replies_and_recalls(struct metaserver *m)
 {
     struct deleg_claim *claim;
     uint64_t session, inode;
@@ -367,6 +388,7 @@ static void go_on(struct metaserver *m)
         while ((claim = deleg_table_next_answer(m->sessions->deleg_table)))
             answer(m, CONTAINER_OF(claim, struct waiting_claim, claim));
         while (deleg_table_next_recall(m->sessions->deleg_table, &session, &inode))
+            /* Session 0 is the leader itself, whose delegation is a pin. */
             if (session == 0)
                 delegs_recall_pin(m, inode);
             else
@@ -374,6 +396,7 @@ static void go_on(struct metaserver *m)
     }
 }
 
+/* The round of Raft that delegs_go_on has started to confirm the leadership has ended. */
 static void on_sure(void *arg, int status)
 {
     struct metaserver *m = arg;
@@ -382,7 +405,7 @@ static void on_sure(void *arg, int status)
     m->sessions->awaits_sure = false;
     if (status != 0 || meta_refresh_view(m) != 0)
         return; /* the next tick asks again */
-    go_on(m);
+    send_replies_and_recalls(m);
     sessions_go_on(m);
 }
 
@@ -392,7 +415,7 @@ void delegs_go_on(struct metaserver *m)
     if (m->sessions->awaits_sure || !deleg_table_has_news(m->sessions->deleg_table))
         return;
     if (meta_refresh_view(m) == 0 && raft_driver_may_read(m->driver)) {
-        go_on(m);
+        send_replies_and_recalls(m);
         return;
     }
     m->sessions->awaits_sure = true;

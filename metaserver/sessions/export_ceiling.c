@@ -1,8 +1,13 @@
-/* The ceiling on an export's rows (export_ceiling.h).
+/* The ceiling on the bytes of an export's rows in the metadata database (export_ceiling.h).
+ *
+ * Above the ceiling, an export is treated as if the metaservers were short of space:
+ * - At first its level is SPACE_LOW, which refuses new names.
+ * - After a further GRACE_BYTES it is SPACE_SHORT, which refuses all but removals.
+ * - Changes that a mount has already acknowledged to a program get ACKNOWLEDGED_BYTES instead.
  *
  * The ceiling can fall at any moment, because it follows the free space. So the steps beyond it
- * are measured by growth: from the size that the export had when this leader first found it above
- * the ceiling. An honest mount therefore always has room for what it has acknowledged. */
+ * are measured by growth: from the size that the export had when this leader first found it
+ * above the ceiling. An honest mount therefore always has room for what it has acknowledged. */
 #include "metaserver/sessions/export_ceiling.h"
 
 #include "metaserver/sessions/state.h"
@@ -30,19 +35,22 @@ static bool may_add_held_locks(const struct rpc_request *request)
            lock.type == LOCK_NONE && lock.first != 0 && lock.last != LOCK_END;
 }
 
-/* These must not fail, so they wait. */
+/* True for a write-behind batch, and for a request that gives up locks but may add rows. The
+ * client cannot handle a failure of these, so they get -ERR_BUSY and are retried. */
 static bool is_promised(const struct rpc_request *request)
 {
     return request->code == MSG_meta_many || may_add_held_locks(request);
 }
 
+/* True if the request belongs to something that a program was already told has succeeded. */
 static bool is_acknowledged(const struct rpc_request *request)
 {
     return is_promised(request) || request->code == MSG_meta_commit ||
            request->code == MSG_meta_cow;
 }
 
-/* ops.tbl lets these pass at any level, because they can also remove. */
+/* True if the request sets an extended attribute or a lock. fs_is_refused_at lets these messages
+ * pass at any level (ops.tbl), because the same messages also remove attributes and locks. */
 static bool sets_attribute_or_lock(const struct rpc_request *request)
 {
     struct msg_meta_set_xattr xattr;
@@ -56,6 +64,7 @@ static bool sets_attribute_or_lock(const struct rpc_request *request)
 static enum space_level level_for(struct metaserver *m, uint16_t export_id,
                                   const struct rpc_request *request)
 {
+    /* For each export above the ceiling: its bytes when it was first found there. */
     struct map *firsts = &m->sessions->exports_over;
     uint64_t bytes = fs_export_row_bytes(meta_view(m), export_id);
     if (bytes <= space_export_ceiling(m)) {

@@ -1,4 +1,12 @@
-/* Pins the source of a clone, and runs the pause of a snapshot. */
+/* Clones and snapshots freeze chunks, and no client may be writing to a chunk at that moment.
+ * This file has the leader's checks for four requests:
+ * - A clone pins its source, so that the source has no writer until the entry is applied.
+ * - An *in-place unfreeze* makes a file's chunks writable again without a copy-on-write. It is
+ *   the last resort when the copy does not fit, and requires that no program can still read
+ *   these chunks through a removed snapshot (F27).
+ * - A snapshot runs as a pause (pausing.h): `check` says whether the request needs the pause,
+ *   `propose` logs the entry when the clients have voted, and `reply` reports the result.
+ * - A change of a schedule may reduce the retention only if it comes with a server's key. */
 #include "metaserver/sessions/freezing.h"
 
 #include "metaserver/fs/snapshots/snapshots.h"
@@ -11,8 +19,10 @@
 
 /* ---- clones ---- */
 
-/* F16: not -ERR_BUSY. The mount would repeat that with the target's gate closed, and the source's
- * writer may be waiting for the target. */
+/* Pins the source, unless it is in a snapshot and so has no writer. If the pin fails, the error
+ * is -ERR_FILE_OPEN and not -ERR_BUSY. The mount would retry -ERR_BUSY while it blocks all
+ * operations on the destination file. The source's writer may be waiting for that file, so two
+ * clones could deadlock (F16). */
 static int pin_source(struct metaserver *m, const struct rpc_request *request, uint64_t *ret_pinned,
                       struct err_text *why)
 {
@@ -47,8 +57,13 @@ static bool is_gone(void *view, uint64_t inode)
     return fs_snapshot_is_gone(view, inode);
 }
 
-/* A program may still read a file of a removed snapshot. Mounts that merely cache one give it up
- * when they are asked. The search is long, so its result is kept for a moment. */
+/* Returns 0 if no session may have a file of a removed snapshot open. The search recalls such
+ * files, and mounts that merely cache one give it up. So the result is -ERR_BUSY for the first
+ * ANSWER_MS. A file that stays open for longer has a real reader, and the unfreeze fails with
+ * -ERR_NO_SPACE.
+ *
+ * The search is long, so its result is kept for KEPT_MS. A clear result counts only while no
+ * snapshot has been taken or removed since. */
 static int check_readers(struct metaserver *m)
 {
     enum { KEPT_MS = 250, ANSWER_MS = 2000 };
@@ -63,6 +78,7 @@ static int check_readers(struct metaserver *m)
         r->is_clear =
             deleg_table_ask_each(m->sessions->deleg_table, is_gone, meta_view(m), now_ms) == 0;
         MAP_EACH(e, &m->sessions->by_id)
+            /* A session that has not listed its open files to this leader may have any open. */
             r->is_clear = r->is_clear && ((const struct session_state *)e->value)->reclaimed;
         if (r->is_clear)
             r->since_ms = 0;
@@ -85,7 +101,7 @@ static int check_in_place(struct metaserver *m, const struct rpc_request *reques
     (void)ret_pinned, (void)why;
     if (decode_meta_cow(request->body, &ask) != 0 ||
         (m->is_data_ample && !map_get(&m->tight_exports, export_of(ask.inode))))
-        return -ERR_NO_SPACE; /* a client must not do that at will: see known-issues.md */
+        return -ERR_NO_SPACE; /* allowed only while space for data is short */
     (void)fs_check_request(m->fs, meta_view(m), request->code, request->body, &result);
     return result.status ? result.status : check_readers(m);
 }
@@ -102,7 +118,8 @@ void freezing_on_cow(struct metaserver *m, struct rpc_request *take_request)
 
 /* ---- snapshots ---- */
 
-/* What the state machine would reply now, in words. */
+/* Returns the status that the state machine would give the command now, and explains the errors
+ * that are specific to snapshots. */
 static int try_command(struct metaserver *m, uint16_t code, struct slice body, struct err_text *why)
 {
     struct fs_result result;
@@ -125,6 +142,9 @@ static int try_command(struct metaserver *m, uint16_t code, struct slice body, s
     }
 }
 
+/* The log entry for a snapshot_create request. It names the newest session that the leader
+ * knows, so that the state machine can refuse it if a newer session, which has not voted, may
+ * write. */
 static struct msg_snapshot_take entry_of(const struct metaserver *m, struct slice body,
                                          bool is_paused)
 {
@@ -138,7 +158,8 @@ static struct msg_snapshot_take entry_of(const struct metaserver *m, struct slic
                                       .session_last = m->sessions->newest};
 }
 
-/* L16: a session that was lost during the pause has not voted, and its writes may be in flight. */
+/* A session that was lost during the pause has not voted, and its writes may be in flight until
+ * it is fenced (L16). The entry then does not count as paused. */
 static void propose(struct metaserver *m, struct slice body, bool is_paused)
 {
     struct msg_snapshot_take entry =
@@ -156,6 +177,7 @@ static int check(struct metaserver *m, struct slice body, uint64_t *ret_dir, str
     int status = try_command(m, MSG_snapshot_take, bytes_slice(&encoded), why);
     bytes_release(&encoded);
     *ret_dir = entry.dir;
+    /* -ERR_BUSY means that the snapshot lacks only the pause. */
     if (status != -ERR_BUSY)
         return status;
     if (space_refusal(m, false, MSG_snapshot_take) != 0)
@@ -192,8 +214,9 @@ void freezing_snapshot(struct metaserver *m, const struct msg_snapshot_create *a
     bytes_release(&body);
 }
 
-/* P10: true if the request may cost snapshots. A directory without a schedule may have some of an
- * earlier one. */
+/* True if the new schedule may remove snapshots that would otherwise stay, which no client may
+ * cause (P10). That is so if any count is lower. It is also so if the directory has no schedule
+ * now, but still has snapshots of an earlier schedule. A scheduled snapshot has token 0. */
 static bool may_keep_less(struct metaserver *m, struct slice body)
 {
     struct msg_snapshot_schedule ask;
@@ -227,6 +250,8 @@ void freezing_applied(struct metaserver *m, const struct fs_result *result)
 {
     if (result->snapshot_epoch != 0)
         m->sessions->snapshot_epoch = result->snapshot_epoch;
+    /* If snapshots were lost, or their inode numbers will be used again, all mounts must drop
+     * their caches. A new lease number makes them do so. */
     if (!result->reuses_prefixes && result->snapshots_lost == 0)
         return;
     MAP_EACH(e, &m->sessions->by_id)

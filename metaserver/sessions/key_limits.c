@@ -1,4 +1,10 @@
-/* The rations of each client key (key_limits.h). */
+/* The rate limits of each client key (key_limits.h). A key *earns* its allowance with time: a
+ * block of inode numbers costs BLOCK_MS, and a large commit 1 ms for each CHUNKS_PER_MS chunks.
+ * A key may run ahead of its earnings by a fixed burst. For example, an idle key gets about
+ * BLOCKS_AT_ONCE blocks at once, and then one every 10 s.
+ *
+ * Only client keys are limited. A key that was slow to return a directory delegation also gets
+ * no new one for BARRED_MS. */
 #include "metaserver/sessions/key_limits.h"
 
 #include "common/base/xalloc.h"
@@ -9,8 +15,10 @@
 
 enum {
     BLOCKS_AT_ONCE = 4 * FS_CLIENT_SESSIONS_MAX,
-    BLOCK_MS = 10000,       /* then one key needs half a year for the numbers below 2^53 */
-    CHUNKS_FREE = MANY_MAX, /* in one request: a batch of small files, or 16 GiB */
+    /* At this rate, one key needs half a year to use up the inode numbers below 2^53. */
+    BLOCK_MS = 10000,
+    /* A commit of up to this many chunks costs nothing: a batch of small files, or 16 GiB. */
+    CHUNKS_FREE = MANY_MAX,
     CHUNKS_PER_MS = 8, /* a fiftieth of the leader's time. The largest commit takes 15 s to earn */
     CHUNKS_AHEAD_MS = 2000,
     BARRED_MS = 3600000,
@@ -69,6 +77,7 @@ void key_limits_on_numbers(struct metaserver *m, struct rpc_request *take_reques
 
 void key_limits_bar_delegations(struct metaserver *m, const struct uuid *owner)
 {
+    /* Only the id of a client key is a custom UUID. A server's key is never barred. */
     if (uuid_is_custom(owner))
         limits_of(m, owner)->barred_until_ms = loop_now_ms() + BARRED_MS;
 }

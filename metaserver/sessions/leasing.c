@@ -1,5 +1,21 @@
-/* Metadata leases at the leader (leasing.h): finds the inodes and names that a change touches, and
- * grants leases with replies. */
+/* Metadata leases at the leader (leasing.h): finds the inodes and names that a change touches,
+ * and grants leases with replies.
+ *
+ * A change takes these steps. After a wait in step 1 or 3, leasing_resume continues it.
+ * 1. leasing_begin queues it behind the earlier changes of the same names.
+ * 2. When it is first in line, leasing_take_turn looks the names up, and so finds its inodes. If
+ *    one of them is private to another client, the change waits, and repeats this step.
+ * 3. recall_then_propose recalls the leases of other sessions on these inodes.
+ * 4. c->propose runs. When the change is applied or refused, leasing_end lets the next one go.
+ *
+ * The inodes of a change are in c->few, or in c->many if the message has a list of inodes. Two
+ * leases have keys that are not inode numbers of their own: rights_key names the lease on only
+ * the mode, owner and extended attributes of a directory, and lease_key maps all SNAP_DIR
+ * directories to one lease.
+ *
+ * A reply gets a lease on all the inodes that it describes, or on none. A query gets none if one
+ * of them has changed since the query arrived. request->user holds that moment (`since`); 0
+ * means that the reply gets no lease. */
 #include "metaserver/sessions/leasing.h"
 
 #include <stdlib.h>
@@ -14,7 +30,7 @@
 
 /* ---- what a change touches ---- */
 
-static void add(struct leasing_change *c, uint64_t inode)
+static void add_inode(struct leasing_change *c, uint64_t inode)
 {
     CHECK(c->change.count < LEASING_FEW && !c->many);
     for (unsigned i = 0; i < c->change.count; i++)
@@ -28,13 +44,13 @@ static void add(struct leasing_change *c, uint64_t inode)
 static void add_entry(struct metaserver *m, struct leasing_change *c, unsigned which)
 {
     const struct touched_entry *e = &c->touches.entries[which];
-    add(c, e->parent);
+    add_inode(c, e->parent);
     if (e->kind == ENTRY_NEW)
         return;
     if (fs_find_name(meta_view(m), e->parent, e->name, &c->found[which]) != 0)
         c->found[which] = FS_VICTIM_NONE;
     else if (e->kind != ENTRY_OPENED)
-        add(c, c->found[which]);
+        add_inode(c, c->found[which]);
 }
 
 static bool add_listed(void *arg, uint64_t *inode)
@@ -45,7 +61,8 @@ static bool add_listed(void *arg, uint64_t *inode)
     return true;
 }
 
-/* A mount may have the rights of a directory without a lease on its inode (L52). */
+/* Adds the rights_key of each directory of the change. A mount may cache the rights of a busy
+ * directory without a lease on its inode, so that lease needs its own recall (L52). */
 static void add_rights(struct metaserver *m, struct leasing_change *c)
 {
     struct wire_attr attr;
@@ -55,7 +72,7 @@ static void add_rights(struct metaserver *m, struct leasing_change *c)
     }
     for (unsigned i = c->change.count; i-- > 0;)
         if (fs_get_attr(meta_view(m), c->few[i], &attr) != 0 || S_ISDIR(attr.mode))
-            add(c, rights_key(c->few[i]));
+            add_inode(c, rights_key(c->few[i]));
 }
 
 static void find_inodes(struct metaserver *m, struct leasing_change *c)
@@ -65,7 +82,7 @@ static void find_inodes(struct metaserver *m, struct leasing_change *c)
     if (c->many)
         (void)msg_each_inode(c->code, c->body, add_listed, c, NULL);
     if (c->touches.inode != 0)
-        add(c, c->touches.inode);
+        add_inode(c, c->touches.inode);
     for (unsigned i = 0; i < TOUCHED_ENTRIES && c->touches.entries[i].kind != ENTRY_NONE; i++)
         add_entry(m, c, i);
     if (c->touches.sets_rights)
@@ -89,7 +106,7 @@ static uint64_t changer_of(struct metaserver *m, const struct leasing_change *c)
                : leases_session_at(m->sessions->leases, request->remote->connection);
 }
 
-static void begin(struct metaserver *m, struct leasing_change *c)
+static void recall_then_propose(struct metaserver *m, struct leasing_change *c)
 {
     enum { RECALL_BYTES = 64, RECALLS_COUNTED = 1 << 22 };
     if (leases_begin(m->sessions->leases, &c->change)) {
@@ -109,7 +126,7 @@ void leasing_take_turn(struct metaserver *m, struct leasing_change *c)
     c->has_turn = true;
     find_inodes(m, c);
     if (!private_holds_up_change(m, c))
-        begin(m, c);
+        recall_then_propose(m, c);
 }
 
 void leasing_begin(struct metaserver *m, struct leasing_change *c,
@@ -171,7 +188,8 @@ void leasing_answer(struct metaserver *m, struct rpc_request *request, struct sl
         m->sessions && count > 0 && leases_grant(m->sessions->leases, &answer, loop_now_ms());
 }
 
-/* The client caches the inodes that it has created, also when they are no longer private. */
+/* Leases the inodes that a write-behind batch has created. The client goes on caching them when
+ * they are no longer private. */
 static void leasing_made(struct metaserver *m, struct rpc_request *request)
 {
     uint64_t inodes[MANY_MAX];
@@ -184,7 +202,9 @@ static void leasing_made(struct metaserver *m, struct rpc_request *request)
     while (answer.count < MANY_MAX && rec_change_next(&changes, &change)) {
         uint64_t made = fs_touches(change.code, change.body).made;
         if (made != 0 && !sessions_can_reach(m, answer.session, made))
-            return; /* S23: a create that finds its name taken does not check its number */
+            /* A client gets no lease outside its export (S23). The state machine does not check
+             * the number of a create whose name was taken. */
+            return;
         if (made != 0)
             inodes[answer.count++] = made;
     }
@@ -224,6 +244,8 @@ static bool grant_one(struct metaserver *m, const struct rpc_request *request, u
     return leases_grant(m->sessions->leases, &answer, loop_now_ms());
 }
 
+/* An inode that changes often costs the whole reply its lease. So this leases the inodes of a
+ * lookup one by one, and falls back to the rights of a busy directory. */
 struct slice leasing_found(struct metaserver *m, const struct rpc_request *request,
                            struct slice body, struct bytes *out)
 {

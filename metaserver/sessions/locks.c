@@ -1,6 +1,17 @@
 /* Requests that wait for file locks. The locks themselves are in the replicated state
  * (fs/clients/op_lock.c). Only this leader knows the waiters: after its term, the clients ask the
- * next one. */
+ * next one.
+ *
+ * A client waits for a lock in these steps:
+ * 1. It sends meta_lock_find with a wait number. The leader queues a struct lock_wait.
+ * 2. check_waiter runs at once, after each unlock of the file, and every LOOK_MS.
+ * 3. When no lock conflicts, the leader *wakes* the waiter: it replies, and keeps the struct
+ *    without a request. For TURN_MS the range is now reserved, so that no later request
+ *    overtakes the waiter.
+ * 4. The client sends meta_lock. check_free ends the reservation, and the lock is proposed.
+ *
+ * A *lock delegation* (LOCK_DELEGATED) lets one mount judge all locks of a file itself. It
+ * conflicts with every lock, so a request that meets one recalls it (press_holder). */
 #include <stdlib.h>
 #include <string.h>
 
@@ -61,10 +72,14 @@ void locks_freed(struct metaserver *m, uint64_t inode)
     }
 }
 
-/* `other` is in the way of `wanted`. A lock delegation is recalled, and a holder that is silent or
- * does not return it loses its session. Retries repeat the recall, because a new lease number drops
- * recalls; but not each one, or a flood of requests would pile them up (S32). */
-static void want(struct metaserver *m, const struct fs_lock *wanted, const struct fs_lock *other)
+/* `other` is in the way of `wanted`. Its holder loses its session if it is silent (sessions_want
+ * with 0). A lock delegation is also recalled, and its holder loses its session if it does not
+ * return the delegation in time (sessions_want with the time of the first recall).
+ *
+ * Retries repeat the recall, because a new lease number drops recalls. But they do so once per
+ * tick at most, or a flood of requests would pile recalls up (S32). */
+static void press_holder(struct metaserver *m, const struct fs_lock *wanted,
+                         const struct fs_lock *other)
 {
     if (other->lock.kind != LOCK_DELEGATED) {
         sessions_want(m, other->session, 0);
@@ -83,7 +98,9 @@ static void want(struct metaserver *m, const struct fs_lock *wanted, const struc
         leases_recall_contents(m->sessions->leases, other->session, other->inode);
     sessions_go_on(m);
     sessions_want(m, other->session, r->since_ms);
-    sessions_want(m, other->session, 0); /* L75: `r` does not outlast a pause between requests */
+    /* locks_tick frees `r` when requests pause, which restarts since_ms. So also check the
+     * silence from the first request, or a dead holder might never expire (L75). */
+    sessions_want(m, other->session, 0);
 }
 
 void locks_tick(struct metaserver *m)
@@ -103,7 +120,8 @@ static bool is_same_owner(const struct fs_lock *a, const struct fs_lock *b)
            a->lock.owner == b->lock.owner;
 }
 
-static bool is_promised(const struct metaserver *m, const struct fs_lock *wanted)
+/* True if the lock conflicts with the reservation of a woken waiter. */
+static bool is_reserved(const struct metaserver *m, const struct fs_lock *wanted)
 {
     LIST_EACH_OF(const struct lock_wait, w, &m->sessions->lock_waits, node) {
         if (!w->request && fs_locks_conflict(wanted, &w->wanted))
@@ -134,7 +152,8 @@ static bool closes_circle(struct metaserver *m, const struct lock_wait *w, struc
     return false;
 }
 
-static void answer(struct metaserver *m, struct lock_wait *w)
+/* Replies to the waiter, and begins its reservation. A wait for LOCK_NONE needs no reservation. */
+static void wake(struct metaserver *m, struct lock_wait *w)
 {
     rpc_answer(w->request, MESSAGE(meta_lock_r));
     w->request = NULL;
@@ -142,7 +161,9 @@ static void answer(struct metaserver *m, struct lock_wait *w)
     sessions_go_on(m);
 }
 
-static void look(struct metaserver *m, struct lock_wait *w)
+/* Refuses the waiter, wakes it, or leaves it waiting. fs_find_lock returns 0 if it has found a
+ * conflicting lock, and -ERR_NO_ENTRY if there is none. */
+static void check_waiter(struct metaserver *m, struct lock_wait *w)
 {
     struct fs_lock other;
     int status = fs_find_lock(meta_view(m), &w->wanted, &other);
@@ -150,15 +171,16 @@ static void look(struct metaserver *m, struct lock_wait *w)
     if (status == 0 && closes_circle(m, w, other))
         refuse(w, -ERR_DEADLOCK);
     else if (status == 0)
-        want(m, &w->wanted, &other);
+        press_holder(m, &w->wanted, &other);
     else if (status != -ERR_NO_ENTRY)
         refuse(w, status);
-    else if (!is_promised(m, &w->wanted))
-        answer(m, w);
+    else if (!is_reserved(m, &w->wanted))
+        wake(m, w);
 }
 
-/* A file can have a million locks, so one check can take long. After SLICE_US the walk stops, and
- * resumes in a later turn of the loop. */
+/* Checks the waiters that are due, and ends the reservations that have expired. A file can have
+ * a million locks, so one check can take long. After SLICE_US the walk stops, and resumes in a
+ * later turn of the loop. `is_passed` marks the waiters that this walk has already handled. */
 void locks_go_on(struct metaserver *m)
 {
     if (list_empty(&m->sessions->lock_waits))
@@ -174,7 +196,7 @@ void locks_go_on(struct metaserver *m)
         }
         w->is_passed = true;
         if (w->request) {
-            look(m, w);
+            check_waiter(m, w);
         } else { /* the woken waiter has not taken the lock in time */
             drop(w);
             locks_freed(m, inode);
@@ -223,7 +245,7 @@ static void find_now(struct metaserver *m, struct rpc_request *take_request,
         return;
     }
     rpc_reply_error(take_request, -ERR_BUSY, NULL, NULL);
-    want(m, wanted, &other);
+    press_holder(m, wanted, &other);
 }
 
 void locks_on_find(struct metaserver *m, struct rpc_request *take_request)
@@ -247,7 +269,7 @@ void locks_on_find(struct metaserver *m, struct rpc_request *take_request)
     w->number = ask.wait;
     w->request = take_request;
     w->wanted = FS_LOCK_OF(&ask);
-    look(m, w);
+    check_waiter(m, w);
 }
 
 /* Returns 0, -ERR_LOCKED, or -ERR_BUSY while only a mount knows the file's locks. */
@@ -259,12 +281,14 @@ static int check_free(struct metaserver *m, const struct fs_lock *wanted)
             drop(w); /* the woken waiter takes its lock now */
     }
     if (fs_find_lock(meta_view(m), wanted, &other) != 0)
-        return is_promised(m, wanted) ? -ERR_LOCKED : 0;
-    want(m, wanted, &other);
+        return is_reserved(m, wanted) ? -ERR_LOCKED : 0;
+    press_holder(m, wanted, &other);
     return other.lock.kind == LOCK_DELEGATED ? -ERR_BUSY : -ERR_LOCKED;
 }
 
-/* L64: no recall reaches an evicted mount, so a new lock waits until its leases have run out. */
+/* Mounts cache the list of a file's locks under a lease, which a new lock recalls. No recall
+ * reaches a mount that has lost its session, so a new lock waits until that mount's leases have
+ * expired (L64). */
 static int check_leases(struct metaserver *m, const struct rpc_request *request,
                         uint64_t *ret_pinned, struct err_text *why)
 {

@@ -1,4 +1,19 @@
-/* Remembers the clients that were in the way of a snapshot, and spares or ends their sessions. */
+/* Remembers the clients that were in the way of a snapshot, and spares or ends their sessions.
+ * No client may keep a scheduled snapshot from being taken for more than minutes (P10). But a
+ * short outage of a mount's network should not cost the mount its unsent data (F34).
+ *
+ * - A key is *blamed* for MEMORY_MS after it has missed the vote of a pause, has lost a session,
+ *   or has committed an unflushed tail that was then lost ("lost ends").
+ * - A pause that succeeds *acquits* its participants of their missed votes.
+ * - When a snapshot is overdue, obstacles_remove ends the blamed sessions. Their keys are then
+ *   *held*: they get no new session for HOLD_MS. If a held key is blamed again, all its sessions
+ *   end.
+ * - A mount that is silent, or has just returned, is *spared*: the work waits for it.
+ *   PATIENCE_MAX_MS (five minutes) limits both the key's unbroken *series* of delays and the sum
+ *   of its silences.
+ *
+ * For example, a mount that is silent for two minutes at each hourly snapshot is spared twice.
+ * In the third silence its sum reaches five minutes, and its session ends. */
 #include "metaserver/sessions/obstacles.h"
 
 #include <stdlib.h>
@@ -15,19 +30,21 @@ enum {
     SILENCE_MEMORY_MS = 3600000, /* so it lasts from one hourly snapshot to the next */
 };
 
-#define OWED_FOR_GOOD UINT64_MAX /* no commit ends the series */
+#define OWED_FOR_GOOD UINT64_MAX /* as owed_dir: no pause can acquit the key */
 
 /* One for each client's key, and for each session with a server's key. */
 struct obstacle {
     struct uuid owner;
     uint64_t session, root;
-    uint64_t missed_ms; /* it has not voted; 0 = not since the leader has acted or acquitted it */
-    uint64_t lost_ms;   /* it has lost a session or ends; 0 = not since the leader has acted */
+    uint64_t missed_ms; /* its last missed vote; 0 = none since it was acted on or acquitted */
+    uint64_t lost_ms;   /* its last lost session or tail; 0 = none since it was acted on */
     uint64_t held_until_ms;
     uint64_t first_ms, last_ms; /* of its series of delays, which has no gap of MEMORY_MS */
-    uint64_t owed_dir;          /* the first whose schedule waits in that series; 0 = none */
-    uint64_t silent_ms;         /* the sum of the silences for which work has waited */
-    uint64_t counted_ms;        /* up to when that counts */
+    /* The first directory whose scheduled snapshot this series has delayed; 0 = none. Only a
+     * scheduled snapshot of this directory can acquit the key. */
+    uint64_t owed_dir;
+    uint64_t silent_ms;  /* the sum of the silences for which work has waited */
+    uint64_t counted_ms; /* up to when that counts */
     char name[SESSION_NAME_SIZE];
 };
 
@@ -84,8 +101,10 @@ static void note_delay(struct obstacle *o)
     o->last_ms = loop_now_ms();
 }
 
-/* P10: the client says itself how long it may be silent. So the limits belong to its key, and
- * neither a keep-alive nor a new session renews them. */
+/* True if a pause or a job must wait for this session instead of ending it. The session must be
+ * silent for less than its own timeout (`patience_ms`), or have just returned from a silence.
+ * The client chooses that timeout itself. So the other two limits belong to its key, and neither
+ * a keep-alive nor a new session renews them (P10). */
 bool obstacles_spare(struct metaserver *m, const struct session_state *s)
 {
     uint64_t now_ms = loop_now_ms(), silent_ms = session_silent_ms(m, s);
@@ -97,6 +116,7 @@ bool obstacles_spare(struct metaserver *m, const struct session_state *s)
     if (!is_recent(o->counted_ms, SILENCE_MEMORY_MS))
         o->silent_ms = 0;
     if (is_silent) {
+        /* Add only the part of this silence that is not counted yet. */
         o->silent_ms += silent_ms < now_ms - o->counted_ms ? silent_ms : now_ms - o->counted_ms;
         o->counted_ms = now_ms;
     }
@@ -127,12 +147,16 @@ static struct obstacle *name_culprit(struct metaserver *m, const struct session_
     return o;
 }
 
+/* The session is lost, or has lost an unflushed tail. A read-only session cannot delay a
+ * snapshot. */
 void obstacles_blame(struct metaserver *m, const struct session_state *s)
 {
     if (!(s->rights & CLIENT_READ_ONLY))
         name_culprit(m, s)->lost_ms = loop_now_ms();
 }
 
+/* A pause has failed for lack of this session's vote. `scheduled_dir` is the pause's directory
+ * if it was for a scheduled snapshot, and else 0. */
 void obstacles_miss_vote(struct metaserver *m, const struct session_state *s,
                          uint64_t scheduled_dir)
 {
@@ -143,8 +167,10 @@ void obstacles_miss_vote(struct metaserver *m, const struct session_state *s,
         o->owed_dir = scheduled_dir;
 }
 
-/* P10: a client must not clear its record with other pauses while it blocks a schedule. The sum of
- * its silences stays in any case. */
+/* A pause has succeeded with this session. That clears the key's missed vote and ends its
+ * series, unless the key has delayed a scheduled snapshot, and this pause was not that
+ * snapshot's. Else a client could block a schedule for ever, and clear its record by voting in
+ * other pauses (P10). The sum of its silences stays in any case. */
 void obstacles_acquit(struct metaserver *m, const struct session_state *s, uint64_t scheduled_dir)
 {
     struct obstacle *o = map_get(&m->sessions->obstacles, key_of(&s->owner, s->id));
@@ -152,6 +178,8 @@ void obstacles_acquit(struct metaserver *m, const struct session_state *s, uint6
         o->missed_ms = o->last_ms = 0;
 }
 
+/* Ends the blamed session, or with `ends_all` each session of its key. `is_ousted` keeps that
+ * loss from being blamed on the key again. */
 static void end_sessions(struct metaserver *m, const struct obstacle *o, bool ends_all)
 {
     MAP_EACH(e, &m->sessions->by_id) {
@@ -173,7 +201,9 @@ void obstacles_remove(struct metaserver *m, uint64_t dir)
             continue;
         const struct session_state *s = session_find(m, o->session);
         if (s && obstacles_spare(m, s)) {
-            o->owed_dir = OWED_FOR_GOOD; /* lost ends remove a snapshot after its commit */
+            /* A lost tail removes a snapshot after its pause has succeeded. So from now on such
+             * a success must not end the series. */
+            o->owed_dir = OWED_FOR_GOOD;
             continue;
         }
         log_warn("snapshot.forced", "client=\"%s\": this client is delaying a scheduled snapshot",

@@ -1,5 +1,24 @@
-/* Drives a pause (pausing.h): announces its phases, passes over clients without a stake, and names
- * the clients that are in the way. */
+/* Drives a pause (pausing.h): announces its phases, passes over clients without a stake, and
+ * names the clients that are in the way. Only one request runs at a time:
+ * 1. pausing_run asks the command whether it needs a pause. If so, all sessions that may write
+ *    in the *scope* (below the command's directory) become participants.
+ * 2. In the phase can-commit, each participant shrinks its buffers and votes. No writer is
+ *    blocked.
+ * 3. In the phase prepare, each participant holds its writers, commits what it has, and votes
+ *    again.
+ * 4. pausing_go_on proposes the entry when all votes are in. If a phase times out, it aborts.
+ * 5. end_request reports the result, and tells the participants to continue.
+ *
+ * A mount has a *stake* if it may have unsent changes in the scope. Two kinds of client do not
+ * delay a pause: a *sleeper* (a mount that is silent beyond its leases) without a stake is
+ * excused, and a client with a backlog may vote for all but a list of inodes outside the scope.
+ * A file may move into the scope afterwards, so do_votes_hold checks both kinds again before the
+ * proposal.
+ *
+ * Any other missing vote aborts the pause. A silent participant then loses its session, unless
+ * obstacles.c *spares* it as a mount that may still return. That mount is now *awaited*: further
+ * pauses that need it fail at once. A *tenant* is a client without admin rights that takes
+ * snapshots of its own. */
 #include "metaserver/sessions/pausing.h"
 
 #include <stdlib.h>
@@ -34,6 +53,7 @@ void pausing_join(struct metaserver *m, const struct session_state *s)
         pause_join(&p->pause, s->id);
 }
 
+/* Replies to the waiting keep-alive of each participant. The reply carries the present phase. */
 static void announce(struct metaserver *m)
 {
     size_t cursor = 0;
@@ -41,7 +61,8 @@ static void announce(struct metaserver *m)
         sessions_answer(m, session);
 }
 
-/* The directory of the request, if that is a scheduled snapshot; else 0. */
+/* The directory of the request, if that is a scheduled snapshot; else 0. Only a snapshot holds
+ * all writes, and only a scheduled one has token 0. */
 static uint64_t scheduled_dir(const struct pausing *p)
 {
     struct msg_snapshot_create ask;
@@ -60,12 +81,13 @@ static void acquit_all(struct metaserver *m)
 }
 
 /* The mount stays silent, and keeps its session for now. */
-static void wait_for(struct metaserver *m, struct session_state *s)
+static void mark_awaited(struct metaserver *m, struct session_state *s)
 {
     s->pause_waited_ms = loop_now_ms();
     s->delays_snapshot = m->sessions->pausing.command->holds_writes;
 }
 
+/* True if a pause has lately failed for this session's silence, and it has not been heard since. */
 static bool is_awaited(const struct session_state *s)
 {
     return s->pause_waited_ms > s->heard_ms && loop_now_ms() < s->pause_waited_ms + AWAITED_MS;
@@ -108,7 +130,7 @@ static int name_obstacles(struct metaserver *m, struct err_text *why)
             continue;
         m->sessions->pausing.is_for_silence = p->phase == PAUSE_CAN_COMMIT;
         if (obstacles_spare(m, late)) {
-            wait_for(m, late);
+            mark_awaited(m, late);
             spared++;
         } else if (!late->expiring) {
             session_expire(m, late, "pause");
@@ -153,7 +175,7 @@ void pausing_charge_tenant(struct metaserver *m)
     m->sessions->pausing.is_of_tenant = true;
 }
 
-static void end(struct metaserver *m, int status, const char *why)
+static void end_request(struct metaserver *m, int status, const char *why)
 {
     struct pausing *p = &m->sessions->pausing;
     bool was_paused = p->pause.phase != PAUSE_NONE;
@@ -164,6 +186,8 @@ static void end(struct metaserver *m, int status, const char *why)
             &(struct paused_result){status, why, (uint32_t)waited_ms, p->is_for_silence,
                                     p->is_for_spared});
     p->done = NULL;
+    /* Tenants then wait three times as long as their pause has held the writers, which limits
+     * them to a quarter of the time. */
     keep_tenants_off(p, p->is_of_tenant ? 3 * waited_ms : 0);
     if (status != 0 && (was_paused || p->is_for_silence))
         log_info("pause.aborted", "error=%s why=\"%s\"", err_name(status), why);
@@ -176,13 +200,14 @@ static void end(struct metaserver *m, int status, const char *why)
     map_release_and_free(&p->unsent);
 }
 
-/* Q1: with -ERR_CLOSED the next leader may still commit the entry. This term is ending, and the
- * participants stay blocked until that leader replies. */
+/* Ends the pause when the outcome of its entry is known. With -ERR_CLOSED or -ERR_CANCELLED it
+ * is not: the next leader may still commit the entry. This term is ending then, and the
+ * participants must stay blocked until that leader replies (Q1). */
 static void on_applied(struct metaserver *m, void *term, int status)
 {
     bool is_open = status == -ERR_CLOSED || status == -ERR_CANCELLED;
     if (m->sessions && m->leader_term == (uintptr_t)term && !is_open)
-        end(m, status, "");
+        end_request(m, status, "");
 }
 
 void pausing_commit(struct metaserver *m, struct wire_message entry)
@@ -190,7 +215,7 @@ void pausing_commit(struct metaserver *m, struct wire_message entry)
     changes_propose(m, entry, on_applied, (void *)(uintptr_t)m->leader_term);
 }
 
-/* ---- stakes (Q11, F23) ---- */
+/* ---- stakes ---- */
 
 enum {
     SLEEPER_READS_MAX = 250000, /* rows for one session: a tenth of a second. Then it has a stake */
@@ -209,7 +234,10 @@ static bool is_below(struct metaserver *m, uint64_t inode, uint64_t *reads)
            fs_counts_below(meta_view(m), inode, scope->dir, reads);
 }
 
-/* F11: a file counts in one directory, but any of its names may be in the snapshot. */
+/* True if unsent changes of the inode may matter to the pause: it is below the directory, or the
+ * search has used up its reads. For a snapshot, a file of the same export with several names
+ * always matters. It counts below only one directory, but any of its names may be in the
+ * snapshot (F11). */
 static bool is_at_stake(void *arg, uint64_t inode)
 {
     struct stake_search *s = arg;
@@ -221,8 +249,10 @@ static bool is_at_stake(void *arg, uint64_t inode)
     return s->reads >= s->reads_max || is_below(s->m, inode, &s->reads);
 }
 
-/* A queued change needs a private directory or file that the leader has. The session's numbers may
- * be in use in each export. */
+/* True if one of the session's private inodes is at stake. A queued change always starts from a
+ * private directory or file that the leader already has, so it is enough to check those: the
+ * taken inodes, and the existing inodes from `first` to the end of the session's block of
+ * numbers. An inode number begins with its export, so the walk visits that range in each export. */
 static bool has_private_stake(struct stake_search *s, uint64_t session)
 {
     const struct private_block *p = sessions_private(s->m, session);
@@ -253,8 +283,9 @@ static bool has_stake(struct metaserver *m, uint64_t session)
            deleg_table_any_written(m->sessions->deleg_table, session, is_at_stake, &s);
 }
 
-/* With a new lease number, a mount gets no delegation before a keep-alive has told it of the pause
- * or of its epoch. True if no vote is missing now. */
+/* Excuses the sleepers without a stake from their votes (Q11). Each gets a new lease number, so
+ * it can get no delegation, and thus no stake, before a keep-alive has told it of the pause or
+ * of its result. True if no vote is missing now. */
 static bool excuse_sleepers(struct metaserver *m)
 {
     struct pause *p = &m->sessions->pausing.pause;
@@ -268,8 +299,9 @@ static bool excuse_sleepers(struct metaserver *m)
     return p->missing == 0;
 }
 
-/* Refuses a pause at once that a silent mount has just made fail, and would make fail again. Only
- * one pause runs at a time, so the repeated tries would hold up those of other directories. */
+/* Refuses a pause at once that an awaited mount would make fail again, or else returns
+ * PAUSE_NEEDED. Only one pause runs at a time, so the repeated tries would hold up the pauses of
+ * other directories. */
 static int check_awaited(struct metaserver *m, struct err_text *why)
 {
     struct pausing *p = &m->sessions->pausing;
@@ -278,7 +310,7 @@ static int check_awaited(struct metaserver *m, struct err_text *why)
         if (!is_awaited(s) || !fs_scope_admits(meta_view(m), p->scope, s->rights, s->root) ||
             (sessions_is_asleep(m, s->id) && !has_stake(m, s->id)) || !obstacles_spare(m, s))
             continue;
-        wait_for(m, s);
+        mark_awaited(m, s);
         obstacles_miss_vote(m, s, scheduled_dir(p));
         p->is_for_silence = p->is_for_spared = true;
         return explain_wait(s, why);
@@ -286,6 +318,7 @@ static int check_awaited(struct metaserver *m, struct err_text *why)
     return PAUSE_NEEDED;
 }
 
+/* The inodes that a client has left out of its vote, because it has not sent their changes yet. */
 struct unsent {
     uint32_t count;
     uint64_t inodes[];
@@ -300,7 +333,8 @@ static bool is_elsewhere(struct metaserver *m, const struct unsent *u)
     return true;
 }
 
-/* True if the client votes for all but some inodes, and none of these matters. */
+/* True if the keep-alive votes in the present phase for all but some inodes, and none of these
+ * is at stake (F23). The list of the prepare phase is kept for do_votes_hold. */
 static bool take_vote_but(struct metaserver *m, const struct msg_session_alive *ask)
 {
     struct pausing *p = &m->sessions->pausing;
@@ -355,7 +389,8 @@ bool pausing_holds(struct metaserver *m, const struct rpc_request *request)
     return is_prepared && crosses_border(m, request);
 }
 
-/* F11: another mount may have moved a file with unsent writes into the scope since its vote. */
+/* False if a partial vote or an excused sleeper has a stake now: another mount may have moved a
+ * file with unsent writes into the scope since (F11). The entry then does not count as paused. */
 static bool do_votes_hold(struct metaserver *m)
 {
     const struct pausing *p = &m->sessions->pausing;
@@ -370,7 +405,8 @@ static bool do_votes_hold(struct metaserver *m)
 
 /* ---- the driver ---- */
 
-/* The votes are checked on a state that has the changes from before the prepare phase. */
+/* True while a change that could void a vote is still on its way through the log. It was
+ * proposed before the prepare phase, and do_votes_hold must see its effect. */
 static bool awaits_log(struct metaserver *m)
 {
     const struct pause *p = &m->sessions->pausing.pause;
@@ -390,7 +426,8 @@ void pausing_go_on(struct metaserver *m)
         } else if (duty == PAUSE_COMMIT) {
             p->command->propose(m, bytes_slice(&p->body), do_votes_hold(m));
         } else if (!excuse_sleepers(m)) {
-            end(m, name_obstacles(m, &why), why.text);
+            /* The duty is PAUSE_ABORT, and excusing the sleepers was not enough. */
+            end_request(m, name_obstacles(m, &why), why.text);
         }
     }
 }
@@ -417,7 +454,7 @@ void pausing_run(struct metaserver *m, const struct paused_command *command, str
     if (status == PAUSE_NEEDED)
         status = check_awaited(m, &why);
     if (status < 0) {
-        end(m, status, why.text);
+        end_request(m, status, why.text);
     } else if (status == 0) {
         command->propose(m, body, false);
     } else {

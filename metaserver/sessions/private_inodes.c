@@ -1,4 +1,21 @@
-/* The private inodes of each session, and the requests that wait for their recall. */
+/* The private inodes of each session, and the requests that wait for their recall.
+ *
+ * An inode is private to a session in one of two ways:
+ * - By its number. The session has a *block* of inode numbers, and uses them in order. Those
+ *   from `from` upwards are private, even before the leader has heard of their inodes.
+ * - It is *taken* with a directory delegation. It stays private until `from` rises above the
+ *   value that it had at the delegation (`dir_deleg_from`).
+ *
+ * So a client gives inodes up by sending its queue, and then a higher `from` in a keep-alive.
+ * For example, a mount has created the numbers 100 to 104, and `from` is 100. Another client
+ * looks up 102, so its query becomes a struct waiter, and the mount is recalled. The mount sends
+ * its queue, and reports `from` = 105. private_go_on then runs the query again.
+ *
+ * There are two kinds of recall. private_recall starts a deadline, after which a silent or stuck
+ * owner loses its session. recall_without_deadline is for work that must not cost the owner its
+ * session.
+ *
+ * The last two sections handle the batches of queued changes, and grant directory delegations. */
 #include "metaserver/sessions/private_inodes.h"
 
 #include <stdlib.h>
@@ -44,7 +61,8 @@ bool private_is_of(const struct metaserver *m, uint64_t session, uint64_t inode)
     return p && number_of_inode(inode) >= p->from;
 }
 
-/* A session that has taken an inode has it later than the one that made it. */
+/* A directory delegation counts before the number, because an inode is taken after it was
+ * created. */
 uint64_t private_owner(const struct metaserver *m, uint64_t inode)
 {
     uint64_t holder = (uintptr_t)map_get(&m->sessions->taken, inode);
@@ -77,7 +95,8 @@ static void drop_dir_deleg(struct metaserver *m, uint64_t session, struct privat
     bytes_release(&p->dir_deleg_dirs);
 }
 
-/* L57: of several sessions that have taken an inode, only the last may still have it. */
+/* The state machine lists the directory delegations, but not their ends. Of several sessions
+ * that have taken an inode, only the one with the highest log index may still have it (L57). */
 void private_start(struct metaserver *m)
 {
     struct map newest; /* inode -> log index, as a pointer */
@@ -93,7 +112,9 @@ void private_start(struct metaserver *m)
     map_release(&newest);
 }
 
-static void go_on(struct metaserver *m)
+/* Some inodes are no longer private, so waiters may resume. The count tells answers.c that a
+ * query which a helper thread has begun earlier may lack their last changes. */
+static void note_given_up(struct metaserver *m)
 {
     m->sessions->private_ends++;
     sessions_go_on(m);
@@ -122,11 +143,12 @@ void private_ended(struct metaserver *m, uint64_t session, struct private_block 
         return;
     drop_dir_deleg(m, session, p);
     (void)map_remove(&m->sessions->privates, p->block);
-    go_on(m);
+    note_given_up(m);
 }
 
-/* Changes in flight may touch any inode that was private when they arrived. So `from` does not
- * advance yet. The next keep-alive repeats it. */
+/* Accepts a higher `from` within the session's block, or just behind it. But `from` does not
+ * advance while a batch of the session is on its way through the log, because that batch may
+ * touch any inode that was private when it arrived. The next keep-alive repeats the value. */
 bool private_on_alive(struct metaserver *m, uint64_t session, uint64_t from)
 {
     struct private_block *p = sessions_private(m, session);
@@ -135,13 +157,15 @@ bool private_on_alive(struct metaserver *m, uint64_t session, uint64_t from)
         p->is_asked = false;
         if (from > p->dir_deleg_from)
             drop_dir_deleg(m, session, p);
-        go_on(m);
+        note_given_up(m);
     }
     return p->is_asked && loop_now_ms() < p->asked_ms + PAUSE_MS;
 }
 
-/* A session ends if it is silent, or if it blocks others for too long. It does not matter which
- * inodes it has given up or created meanwhile. */
+/* The deadline counts from the first of an unbroken series of recalls (`since_ms`), with no gap
+ * of PAUSE_MS. So a session ends if it is silent, or if it blocks others for too long, whichever
+ * inodes it has given up or created meanwhile. In the recall, inode 0 stands for all private
+ * inodes. */
 void private_recall(struct metaserver *m, uint64_t session)
 {
     struct private_block *p = sessions_private(m, session);
@@ -171,8 +195,8 @@ static bool is_of_another(const struct metaserver *m, uint64_t session, uint64_t
     return owner != 0 && owner != session;
 }
 
-/* A recall that starts no deadline. */
-static void hurry(struct metaserver *m, uint64_t owner)
+/* Recalls the owner's private inodes, at most once in ASK_AGAIN_MS. */
+static void recall_without_deadline(struct metaserver *m, uint64_t owner)
 {
     struct private_block *p = sessions_private(m, owner);
     if (loop_now_ms() < p->hurried_ms + ASK_AGAIN_MS)
@@ -187,18 +211,21 @@ bool private_puts_off_job(struct metaserver *m, uint64_t inode)
     const struct session_state *s = m->sessions ? session_find(m, private_owner(m, inode)) : NULL;
     if (!s || (session_silent_ms(m, s) >= HOLDER_SILENT_MS && !obstacles_spare(m, s)))
         return false;
-    hurry(m, s->id);
+    recall_without_deadline(m, s->id);
     leases_wanted(m->sessions->leases, inode, loop_now_ms());
     return true;
 }
 
+/* True if the inode is a private number of another session that the log has not seen yet.
+ * Recalls the owner then, but without a deadline, because the owner may never have used the
+ * number (L61). */
 static bool is_unsent(struct metaserver *m, uint64_t session, uint64_t inode)
 {
     uint64_t owner = private_session(m, inode);
     if (owner == session || !private_is_of(m, owner, inode) ||
         !fs_number_may_come(meta_view(m), owner, inode))
         return false;
-    hurry(m, owner); /* L61: the number may be one that its owner has never used */
+    recall_without_deadline(m, owner); /* no request waits for it */
     return true;
 }
 
@@ -230,16 +257,17 @@ static bool is_unattended(const struct metaserver *m, uint64_t session, const st
 
 /* Recalls all of the inodes that are private to other sessions, and queues `as` to wait for the
  * last of them. False if there is none. */
-static bool wait(struct metaserver *m, uint64_t session, const uint64_t *inodes, unsigned count,
-                 struct waiter as)
+static bool recall_and_wait(struct metaserver *m, uint64_t session, const uint64_t *inodes,
+                            unsigned count, struct waiter as)
 {
     as.inode = 0;
     for (unsigned i = 0; m->sessions->privates.count != 0 && i < count; i++) {
         if (!is_of_another(m, session, inodes[i]))
             continue;
         uint64_t owner = private_owner(m, inodes[i]);
+        /* Unattended work waits for a silent mount that may return, and does not end it (F34). */
         if (is_unattended(m, session, &as) && obstacles_spare(m, session_find(m, owner)))
-            hurry(m, owner); /* F34 */
+            recall_without_deadline(m, owner); /* it is spared */
         else
             private_recall(m, owner);
         leases_wanted(m->sessions->leases, inodes[i], loop_now_ms());
@@ -268,7 +296,8 @@ bool private_holds_up_query(struct metaserver *m, struct rpc_request *request,
     const uint64_t *inodes = (const uint64_t *)(const void *)described.data;
     unsigned count = (unsigned)(described.size / sizeof(uint64_t));
     if (!is_guess(request))
-        return wait(m, session, inodes, count, (struct waiter){.request = request, .ask = ask});
+        return recall_and_wait(m, session, inodes, count,
+                               (struct waiter){.request = request, .ask = ask});
     for (unsigned i = 0; i < count; i++)
         if (is_of_another(m, session, inodes[i])) {
             rpc_reply_error(request, -ERR_REFUSED, NULL, NULL);
@@ -288,8 +317,8 @@ bool private_holds_up_change(struct metaserver *m, struct leasing_change *c)
         c->propose(c);
         return true;
     }
-    return wait(m, c->change.session, c->change.inodes, c->change.count, as) ||
-           wait(m, c->change.session, c->found, LEASES_NAMES, as);
+    return recall_and_wait(m, c->change.session, c->change.inodes, c->change.count, as) ||
+           recall_and_wait(m, c->change.session, c->found, LEASES_NAMES, as);
 }
 
 static bool has_dir_deleg_below(struct metaserver *m, const struct private_block *p, uint64_t dir,
@@ -302,7 +331,8 @@ static bool has_dir_deleg_below(struct metaserver *m, const struct private_block
     return false;
 }
 
-/* Recalls those that still have what they had taken. */
+/* True if one of the listed sessions still has the directory delegation that it had when the
+ * list was made. Recalls each such session. */
 static bool awaits_holders(struct metaserver *m, struct slice holders)
 {
     struct wire_in in = wire_in_of(holders);
@@ -317,7 +347,8 @@ static bool awaits_holders(struct metaserver *m, struct slice holders)
     return waits;
 }
 
-/* L60 */
+/* The request names only the top of the tree, so it would miss a removal that is still queued in
+ * a taken directory further down (L60). */
 void private_recall_below(struct metaserver *m, struct rpc_request *take_request, uint64_t dir,
                           meta_request_fn *then)
 {
@@ -339,6 +370,8 @@ void private_recall_below(struct metaserver *m, struct rpc_request *take_request
     list_append(&m->sessions->private_waiters, &w->node);
 }
 
+/* Runs a waiter again when its inode is no longer private, or after ASK_AGAIN_MS, which repeats
+ * the recall. A waiter of private_recall_below has no inode, and waits only for its holders. */
 void private_go_on(struct metaserver *m)
 {
     LIST_EACH_OF(struct waiter, w, &m->sessions->private_waiters, node) {
@@ -382,7 +415,9 @@ static bool is_not_of_another(void *arg, uint64_t *inode)
     return !is_of_another(a->m, a->session, *inode);
 }
 
-/* L57: the state machine believes `from`. A hostile client can tell a new leader an old one. */
+/* A batch waits until the session has reported its `from`, and is refused if it names an inode
+ * that is private to another session. The state machine cannot check that: it believes `from`,
+ * and a hostile client can tell a new leader an old value (L57). */
 static int check_batch(struct metaserver *m, const struct rpc_request *request,
                        uint64_t *ret_pinned, struct err_text *why)
 {
@@ -406,7 +441,9 @@ void private_on_batch(struct metaserver *m, struct rpc_request *take_request)
 
 /* ---- taking ---- */
 
-/* L55, L56: a batch recalls no lease, and keeps no removed file for another client. */
+/* True if the session may take the inode. Its batches will recall no lease, and keep no removed
+ * file for another client. So no other client may be changing or wanting the inode (L55), nor
+ * have the file open (L56). */
 static bool may_delegate(struct metaserver *m, uint64_t session, uint64_t dir, uint64_t inode)
 {
     return !is_of_another(m, session, inode) &&
@@ -425,9 +462,10 @@ static void ask_idle_holders(struct metaserver *m, uint64_t session, uint64_t di
         deleg_table_ask_all(m->sessions->deleg_table, inode, session, loop_now_ms());
 }
 
-/* The inodes are private from now on, before the leases of others are recalled. So no other client
- * can begin to use one. The request loses those that it may not take. False: its directory is one
- * of them. */
+/* Makes the listed inodes private, and removes from the request those that the session may not
+ * take. The first inode is the directory; if that is refused, so is the whole request (false).
+ * The inodes are private before the leases of others are recalled, so no other client can begin
+ * to use one. */
 static bool delegate_inodes(struct metaserver *m, struct rpc_request *request,
                             struct msg_meta_dir_deleg ask)
 {
@@ -453,7 +491,9 @@ static bool delegate_inodes(struct metaserver *m, struct rpc_request *request,
     return count != 0;
 }
 
-/* L57: the session may have given the inodes up during the recall, and another may have them. */
+/* The last check before the entry is proposed. The session may have given the inodes up during
+ * the recall of leases, and another session may have them now. The entry would then revive a
+ * delegation that has ended (L57). */
 static int check_dir_deleg(struct metaserver *m, const struct rpc_request *request,
                            uint64_t *ret_pinned, struct err_text *why)
 {
@@ -463,8 +503,11 @@ static int check_dir_deleg(struct metaserver *m, const struct rpc_request *reque
     return status == 0 && private_from(m, ask.session) != ask.private_from ? -ERR_REFUSED : status;
 }
 
-static bool may_ask(struct metaserver *m, const struct rpc_request *request,
-                    const struct msg_meta_dir_deleg *ask)
+/* True if the session may get delegations at all, its `from` is current and leaves a number in
+ * its block, and the request is within the limits. The request's `from` counts as a report, like
+ * that of a keep-alive. */
+static bool may_ask_for_dir_deleg(struct metaserver *m, const struct rpc_request *request,
+                                  const struct msg_meta_dir_deleg *ask)
 {
     const struct session_state *s = session_find(m, ask->session);
     if (!s || (s->rights & CLIENT_AS) || !key_limits_allow_delegation(m, &s->owner) ||
@@ -484,7 +527,8 @@ void private_on_dir_deleg(struct metaserver *m, struct rpc_request *take_request
     int status = decode_meta_dir_deleg(take_request->body, &ask);
     if (status == 0 && ask.inodes.count == 0)
         status = -ERR_INVALID;
-    if (status == 0 && !(may_ask(m, take_request, &ask) && delegate_inodes(m, take_request, ask)))
+    if (status == 0 &&
+        !(may_ask_for_dir_deleg(m, take_request, &ask) && delegate_inodes(m, take_request, ask)))
         status = -ERR_REFUSED;
     if (status != 0)
         rpc_reply_error(take_request, status, NULL, NULL);

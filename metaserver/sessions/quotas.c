@@ -1,5 +1,12 @@
-/* Quotas at the leader (quotas.h). The state machine counts and refuses; this file does what needs
- * the clients. */
+/* Quotas at the leader (quotas.h). The state machine counts and refuses; this file does what
+ * needs the clients:
+ * - It recalls credit. When a change fails because sessions have reserved the rest of a quota,
+ *   the result names that quota or owner as *held*. Those sessions are told in their keep-alive
+ *   replies.
+ * - It sets a quota. A new or lower limit needs a pause (pausing.h), for which `check` and
+ *   `propose` are the callbacks.
+ * - It pins a file for a restore from the trash and for a chgrp. Both move the file under
+ *   another limit, so its writers must commit its size first. */
 #include "metaserver/sessions/quotas.h"
 
 #include <sys/stat.h>
@@ -32,7 +39,9 @@ void quotas_applied(struct metaserver *m, const struct fs_result *result)
         sessions_go_on(m);
 }
 
-/* As fs_next_credit_holder names it. */
+/* Recalls the credit of the quota, or of the owner; if both are 0, any credit. A keep-alive
+ * reply can name only one owner, so two different recalls for a session merge into one with
+ * owner 0. */
 static void recall_credit(struct metaserver *m, uint64_t quota, uint64_t owner)
 {
     for (uint64_t s = 0; (s = fs_next_credit_holder(meta_view(m), quota, owner, s)) != 0;) {
@@ -106,6 +115,8 @@ static int check(struct metaserver *m, struct slice request, uint64_t *ret_dir,
         return err_set(ERR_REFUSED, why,
                        "the cluster is still counting the files of each user after its upgrade; "
                        "try again when cairn du --users succeeds");
+    /* The pause for an owner's limit covers the whole tree. -ERR_BUSY means that the change
+     * lacks only the pause. */
     *ret_dir = ask.owner != 0 ? ROOT_INODE : ask.dir;
     return result.status == -ERR_BUSY ? PAUSE_NEEDED : result.status;
 }
@@ -119,8 +130,9 @@ void quotas_on_set(struct metaserver *m, struct rpc_request *take_request)
 
 /* ---- restores ---- */
 
-/* Q7: a file without a name grows without credit. So its writer must commit before the restore is
- * checked, and learns of the quota with its next delegation. */
+/* Pins a nameless regular file that is restored below a quota. Such a file grows without credit.
+ * So its writer must commit before the restore is checked, and learns of the quota with its next
+ * delegation (Q7). While a known writer is in the way, the error is -ERR_QUOTA_HELD. */
 static int pin_for_restore(struct metaserver *m, const struct rpc_request *request,
                            uint64_t *ret_pinned, struct err_text *why)
 {
@@ -147,8 +159,10 @@ void quotas_on_restore(struct metaserver *m, struct rpc_request *take_request)
 
 /* ---- chgrp ---- */
 
-/* Q12: a user's chgrp must fit with all that another mount has written. That mount learns of the
- * new group with its next delegation. The sender has committed its own writes. */
+/* Pins a regular file whose owner, other than root, changes its group while another session may
+ * hold the file. The new group's limit must have room for all that another mount has written
+ * (Q12). That mount learns of the new group with its next delegation. The sender has committed
+ * its own writes. The bar keeps a busy writer from getting the file back between two tries. */
 static int pin_for_chgrp(struct metaserver *m, const struct rpc_request *request,
                          uint64_t *ret_pinned, struct err_text *why)
 {
@@ -168,7 +182,7 @@ static int pin_for_chgrp(struct metaserver *m, const struct rpc_request *request
         return status;
     delegs_unbar_writers(m, ask.inode);
     *ret_pinned = status == 0 ? ask.inode : 0;
-    return 0; /* a tool that writes cannot be asked */
+    return 0; /* also without a pin: a tool that writes has no delegation to recall */
 }
 
 void quotas_on_setattr(struct metaserver *m, struct rpc_request *take_request)

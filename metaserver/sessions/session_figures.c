@@ -1,4 +1,7 @@
-/* A session's load, clock and log lines, for the operator (session_figures.h). */
+/* A session's load, clock and log lines, for the operator (session_figures.h).
+ *
+ * A client reports its load as counters that run from the start of its session. The leader adds
+ * only their increase to its total. */
 #include "metaserver/sessions/session_figures.h"
 
 #include <stdio.h>
@@ -33,8 +36,9 @@ void session_figures_end(const struct session_figures *f, bool is_lost)
     log_mount(&f->row, "session.ended", is_lost ? " by=leader" : " by=client");
 }
 
-/* A client can lie. No machine does 100 GB or 10 million calls a second, or has a million calls
- * under way. More would let one message drown the totals for a whole term. */
+/* True if one machine can have caused this load in `ms`. A client can lie. No machine does 100
+ * GB or 10 million calls a second, or has a million calls under way. More would let one message
+ * drown the totals for a whole term. */
 static bool is_plausible(const struct wire_load *l, uint64_t ms)
 {
     bool is = l->read_bytes / 100000000 <= ms && l->write_bytes / 100000000 <= ms &&

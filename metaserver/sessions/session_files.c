@@ -2,7 +2,14 @@
  *
  * An open needs no log entry. So a new leader does not know a session's open files until the
  * session has listed them all (reclaim). Until then the session counts as holding every inode that
- * it can reach, so no open file is freed. Orphans that it did not have open are released later. */
+ * it can reach, so no open file is freed. Orphans that it did not have open are released later.
+ *
+ * An *orphan* is an inode without a name. It stays as long as a session has a *hold* on it,
+ * which is a row in the replicated state. The flag `reconcile` makes the next tick release the
+ * session's holds on files that it no longer has open. The flag `reclaimed` says that its list
+ * is complete.
+ *
+ * The file also limits the number of files that one client key has open. */
 #include <string.h>
 
 #include "metaserver/sessions/changes.h"
@@ -13,8 +20,10 @@
 #include "common/base/banned.h"
 
 enum {
+    /* The holds that one log entry releases. */
     RECONCILE_MAX = 1024,
     FILES_MAX = 1000000, /* open or held, in all sessions of a client: 200 MiB of the leader */
+    /* A session may open this many more files before its client's files are counted again. */
     FILES_STEP = 256,
     SET_HOLDS_MAX = 64, /* log entries that one keep-alive may cause */
 };
@@ -44,6 +53,7 @@ static bool may_have_unlisted(const struct session_state *s, uint64_t inode)
     return !s->reclaimed && can_reach(s, inode);
 }
 
+/* Appends the sessions other than `except` that may have the inode open, as u64 each. */
 void sessions_holders(struct metaserver *m, uint64_t inode, uint64_t except, struct bytes *out)
 {
     size_t cursor = 0;
@@ -82,6 +92,8 @@ void sessions_orphaned(struct metaserver *m)
         ((struct session_state *)e->value)->reconcile = true;
 }
 
+/* The session has the file open. Proposes a hold, and returns true, if the file needs one.
+ * Without the hold, a purge of the trash would free the open file. */
 bool sessions_hold_trashed(struct metaserver *m, uint64_t session, uint64_t inode)
 {
     if (!fs_lacks_hold(meta_view(m), session, inode))
@@ -99,6 +111,7 @@ static void on_released(struct metaserver *m, void *arg, int status)
         s->reconcile = true;
 }
 
+/* Proposes to release the session's holds on orphans that it does not have open. */
 void session_release_unheld(struct metaserver *m, struct session_state *s)
 {
     struct rec_inode_ref refs[RECONCILE_MAX];
@@ -137,6 +150,8 @@ static uint64_t files_of_client(const struct metaserver *m, struct session_state
     return count;
 }
 
+/* False at the client's limit. Its largest session then gets a new lease number, which makes it
+ * return the files that it only caches. An eighth above the limit, that session ends. */
 bool sessions_may_open_more(struct metaserver *m, uint64_t session)
 {
     struct session_state *largest, *s = session_find(m, session);
@@ -167,12 +182,14 @@ int sessions_check_open(struct metaserver *m, uint64_t session, uint64_t inode,
 
 /* ---- the set of a keep-alive ---- */
 
-/* With its set of open files the client says that it holds no delegation. Under a new lease number
- * the leader therefore drops all that it knew. Else the set only adds, because the client may have
- * opened more files since it made the set.
+/* Takes the *set* of a keep-alive: the session's list of its open files. With the set, the
+ * client says that it holds no delegation. The leader drops all that it knew of the session's
+ * files if the lease number is new, or if the session may have had delegations of the last
+ * leader (`may_hold`). Else the set only adds, because the client may have opened more files
+ * since it made the set.
  *
- * Such opens may also have overtaken the set that drops. So the session counts as unlisted until it
- * has sent another one, which it makes after the reply. */
+ * Such opens may also have overtaken a set that drops. So the session counts as unlisted until
+ * it has sent another set, which it makes after the reply. */
 void session_take_set(struct metaserver *m, struct session_state *s,
                       const struct msg_session_alive *ask, uint64_t lease_number)
 {

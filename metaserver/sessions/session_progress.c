@@ -1,11 +1,16 @@
-/* Tells a client how far its session has come, so that it notices a revert of its machine (L76).
- * The client judges, because only it knows what it has sent since it asked. So a late or repeated
- * message cannot end a sound session. */
+/* Tells a client how far its session has come, so that it notices if its virtual machine was
+ * reverted or cloned, and would use sequence numbers twice (L76). The reply has the sequence
+ * number and the CRC of the session's newest change, the highest log index that the client has
+ * reported, and the bytes that it has written.
+ *
+ * The client judges, because only it knows what it has sent since it asked. So a late or
+ * repeated message cannot end a sound session. */
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/sessions/state.h"
 
 #include "common/base/banned.h"
 
+/* Remembers the newest change that this leader has received from the session, applied or not. */
 void sessions_note_change(struct metaserver *m, const struct rpc_request *request)
 {
     struct wire_in in = wire_in_of(request->body);
@@ -19,7 +24,8 @@ void sessions_note_change(struct metaserver *m, const struct rpc_request *reques
     s->top_crc = msg_change_crc(request->body);
 }
 
-/* A deposed leader may not know the newest changes. */
+/* Replies with the newer of the last applied change and the last received one. Runs only when
+ * this node is sure to lead, because a deposed leader may not know the newest changes. */
 static void on_progress_sure(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_session_progress ask;
@@ -43,7 +49,8 @@ static void on_progress_sure(struct metaserver *m, struct rpc_request *take_requ
 
 void sessions_on_progress(struct metaserver *m, struct rpc_request *take_request)
 {
-    if (take_request->body.size >= sizeof(uint64_t)) /* its keep-alive waits behind this */
+    /* The request counts as a sign of life, because the client's keep-alive waits behind it. */
+    if (take_request->body.size >= sizeof(uint64_t))
         session_note_alive(m, load_u64(take_request->body.data));
     if (raft_driver_may_read(m->driver))
         on_progress_sure(m, take_request);

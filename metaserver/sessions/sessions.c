@@ -1,5 +1,24 @@
-/* The leader's unreplicated state of sessions: keep-alives and expiry. session_files.c tracks their
- * open files. */
+/* The leader's unreplicated state of sessions: keep-alives and expiry. session_files.c tracks
+ * their open files.
+ *
+ * A client always has one keep-alive waiting at the leader (`alive`). on_alive_sure takes its
+ * reports. answer_alive replies after ALIVE_HELD_MS, or earlier if there is news: a recall, a
+ * phase of a pause, or a demand for the *set*, which is the list of the session's open files.
+ *
+ * These flags describe a session:
+ * - `keeps`: it caches, with leases and delegations. A session that does not is a *tool*.
+ * - `is_hard`: it is a mount with the option `hard`, which gets more time when it is silent.
+ * - `reclaimed`: it has sent its set to this leader, or has begun in this term.
+ * - `may_hold`: it is *unknown*, because it may still have delegations of the last leader.
+ *
+ * A *lease number* names all that a client caches from one leader on one connection. With a new
+ * number, the client drops its caches, echoes the number, and sends its set again.
+ *
+ * The leader expires a session with a log entry (session_expire), after which sessions_ended
+ * runs. This file does so if the session blocks other clients while it is silent or makes no
+ * progress (is_in_others_way, sessions_want), if it is silent for too long (is_given_up), or if
+ * its process has crashed. Progress is measured from `moved_ms`, the last report of more written
+ * bytes, and from `blocked_ms`, when the leader itself last kept the session from committing. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,10 +39,13 @@
 #include "metaserver/sessions/state.h"
 
 enum {
-    ALIVE_HELD_MS = 1000,  /* well within the 4 s that a client trusts its cache */
-    COURTESY_MS = 3600000, /* a lunch break; so long a dead host keeps its removed files */
+    ALIVE_HELD_MS = 1000, /* well within the 4 s that a client trusts its cache */
+    /* How long a silent mount that blocks no client keeps its session: a laptop's lunch break. A
+     * dead host keeps its removed files from being freed for this long. */
+    COURTESY_MS = 3600000,
 };
 
+/* Adds a session from its row. `reclaimed`: it has begun in this term, and so holds nothing. */
 struct session_state *session_add(struct metaserver *m, const struct fs_session *row,
                                   bool reclaimed)
 {
@@ -68,7 +90,8 @@ void sessions_describe(const struct metaserver *m, struct rec_session_info *info
     session_figures_fill(&s->figures, info);
 }
 
-/* Any client chooses its name, but not its key or its address. */
+/* Names the session for a message. The key and the address come first, because a client chooses
+ * its own name, but not these. */
 void session_name(const struct session_state *s, char ret_name[SESSION_NAME_SIZE])
 {
     const struct fs_session *row = &s->figures.row;
@@ -80,6 +103,7 @@ void session_name(const struct session_state *s, char ret_name[SESSION_NAME_SIZE
     (void)escape_text(slice_str(name), ret_name, SESSION_NAME_SIZE);
 }
 
+/* Adds the session to a list of names. Beyond SESSIONS_NAMED, the list only counts the others. */
 void session_names_add(struct metaserver *m, uint64_t session, struct session_names *names)
 {
     char name[SESSION_NAME_SIZE], *end = names->text + names->size;
@@ -156,7 +180,8 @@ static void on_opened(struct metaserver *m, struct rpc_request *request, struct 
     (void)snprintf(s->address, sizeof s->address, "%s", request->remote->address);
 }
 
-/* S9: the owner decides the session's rights, so it must be the sender. */
+/* The key that the request names as `owner` decides the session's rights, so it must be the
+ * sender's own key (S9). */
 void sessions_on_open(struct metaserver *m, struct rpc_request *take_request)
 {
     static const struct change_steps steps = {.applied = on_opened};
@@ -168,6 +193,8 @@ void sessions_on_open(struct metaserver *m, struct rpc_request *take_request)
         changes_submit(m, take_request, &steps);
 }
 
+/* Removes a session whose end is applied. `is_lost`: its client has not closed it, and may have
+ * writes in flight. */
 void sessions_ended(struct metaserver *m, uint64_t session, bool is_lost)
 {
     struct session_state *s = map_remove(&m->sessions->by_id, session);
@@ -204,7 +231,9 @@ void session_note_alive(struct metaserver *m, uint64_t session)
         return;
     if (session_silent_ms(m, s) >= HOLDER_SILENT_MS) {
         s->woke_ms = loop_now_ms();
-        if (awaited_since(m, s) == 0) /* L75: it only now learns of a withdrawn request */
+        /* If no request waits any more, a session that returns from a silence only now learns of
+         * the recall. So its time to comply starts anew (L75). */
+        if (awaited_since(m, s) == 0)
             s->moved_ms = s->woke_ms;
     }
     s->heard_ms = loop_now_ms();
@@ -297,6 +326,9 @@ static struct holder_progress progress_of(const struct session_state *s)
                                     .is_hard = s->is_hard};
 }
 
+/* Another client waits for a lock or for private inodes of this session. Expires the session if
+ * it is silent, or stuck since the recall at `since_ms`. With `since_ms` 0, there was no recall,
+ * and only silence counts: from the first such request since the session was last heard. */
 void sessions_want(struct metaserver *m, uint64_t session, uint64_t since_ms)
 {
     struct session_state *s = session_find(m, session);
@@ -335,6 +367,7 @@ static void answer_alive(struct metaserver *m, struct session_state *s)
         .want_reclaim = is_behind_with_set(m, s, request->remote->connection),
         .time_ns = meta_time_ns(m),
         .clean_index = m->unflushed.clean_index,
+        /* Whether there is so much free space that the mount may queue changes. */
         .is_ample = m->is_data_ample && !(s->rights & CLIENT_AS) &&
                     (s->root == 0 || is_export_ample(m, export_of(s->root))) &&
                     space_is_for_all(m, sessions_count(m)),
@@ -378,6 +411,8 @@ void sessions_excuse(struct metaserver *m, uint64_t ms)
     }
 }
 
+/* True if the session may get delegations: it has echoed its present lease number on this
+ * connection, and has sent its set under that number. */
 bool sessions_take_delegs(const struct metaserver *m, uint64_t session, uint64_t connection)
 {
     const struct session_state *s = session_find(m, session);
@@ -418,11 +453,15 @@ static bool is_in_others_way(const struct metaserver *m, const struct session_st
            ((is_silent || is_slow) && deleg_table_awaits_unknown(m->sessions->deleg_table, s->id));
 }
 
-/* True if a silent session must end although it blocks no client. A mount may be asleep, with
- * unwritten data and locks, so it stays for COURTESY_MS (L30). But not if its process is gone, or
- * it has not listed its open files: it would hold every removed file, and block replica jobs.
- * Nor a mirror's round, because the next one waits for it. An outage of the network can close a
- * connection, too, or coincide with an election (L73). */
+/* True if a silent session must end although it blocks no client.
+ * - Each session stays for FS_SESSION_TIMEOUT_MS.
+ * - A mount stays for its own timeout (`patience_ms`), because an outage of the network can
+ *   close a connection, or coincide with an election (L73). That does not apply if it has closed
+ *   its connection long ago (`is_gone`) and is not hard.
+ * - Beyond that, a client that caches may be asleep, with unwritten data and locks, so it stays
+ *   for COURTESY_MS (L30). But not if it is gone, or has not sent a keep-alive and its set to
+ *   this leader: it would hold every removed file, and block replica jobs. Nor does a mirror's
+ *   session stay, because the next round waits for it. */
 static bool is_given_up(const struct session_state *s, uint64_t now)
 {
     if (now <= s->heard_ms + FS_SESSION_TIMEOUT_MS)
@@ -439,7 +478,8 @@ static void note_held(void *held, uint64_t connection)
     (void)map_put(held, connection, held);
 }
 
-/* S48: a keep-alive may lie unread behind the other requests of a key that waits for its turn. */
+/* Counts the sessions as heard whose connections the leader is not reading, because their key
+ * has used up its share of the leader's time. A keep-alive may lie unread there (S48). */
 static void excuse_held(struct metaserver *m)
 {
     struct map held;
@@ -452,8 +492,9 @@ static void excuse_held(struct metaserver *m)
     map_release(&held);
 }
 
-/* L74: a mount may need this one, perhaps through others, before it can return what it holds. The
- * wait counts as progress, which has an end (S30). */
+/* Others wait for the hard mount `silent`. Any mount that shares files with it may need it,
+ * perhaps through further mounts, before it can return what it holds itself. So the wait counts
+ * as progress of all these mounts (L74). HOLDER_LONGEST_MS still limits their time (S30). */
 static void excuse_bystanders(struct metaserver *m, const struct session_state *silent)
 {
     MAP_EACH(e, &m->sessions->by_id) {
@@ -469,6 +510,7 @@ void sessions_tick(struct metaserver *m)
     excuse_held(m);
     MAP_EACH(e, &m->sessions->by_id) {
         struct session_state *s = e->value;
+        /* A mount cannot return a file while the leader has no space for its commit. */
         if (!(s->rights & CLIENT_READ_ONLY) && space_refusal(m, s->may_hold, MSG_meta_commit) != 0)
             s->blocked_ms = now;
         if (s->is_hard && session_silent_ms(m, s) >= HOLDER_SILENT_MS && awaited_since(m, s) != 0)
@@ -511,6 +553,7 @@ static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request
     if (s->alive)
         answer_alive(m, s); /* an older one */
     s->alive = take_request;
+    /* The successor of a crashed mount gives the session up. */
     if (ask.is_abandoned) {
         s->is_abandoned = true;
         if (!s->expiring)
@@ -534,8 +577,9 @@ static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request
     uint64_t lease_number = leases_echoed(m->sessions->leases, s->id, connection);
     if (ask.reclaim && (lease_number != 0 || ask.leased == 0))
         session_take_set(m, s, &ask, lease_number);
-    /* A mount may give up private inodes while it still writes out its delegated files. A client
-     * that lists these files does not wait for that (L18). Nor does one that must change one of
+    /* Accept `private_from` even if the set is still missing, because a mount may give up
+     * private inodes while it still writes out its delegated files. A client that lists these
+     * files then does not wait for the data (L18). Nor does a client that must change one of
      * them to return a delegation (L24). */
     is_due = private_on_alive(m, s->id, ask.private_from) || is_due;
     is_due = pausing_on_alive(m, &ask) || s->is_credit_wanted || is_due;

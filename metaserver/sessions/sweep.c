@@ -1,5 +1,7 @@
 /* The leader's part of removing leftovers (metaserver/fs/leftover.h): it proposes one step at a
- * time, so the changes of clients go in between. A new leader finds the rest in the state. */
+ * time, so the changes of clients go in between. A new leader finds the rest in the state. The
+ * same entry, `sweep`, also continues the count of each owner's files after an upgrade, and
+ * shrinks an audit log that is over its size. */
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/sweep.h"
 

@@ -1,5 +1,10 @@
 /* The life of struct sessions: a term begins, log entries change it, waiting work resumes, and the
- * term ends. */
+ * term ends.
+ *
+ * struct sessions holds all that only the leader knows of its clients: leases, delegations,
+ * private inodes, and the requests that wait for them. sessions_start builds it from the
+ * replicated rows. No event resumes a waiting request directly. It calls sessions_go_on, and
+ * on_resume then polls each module at the end of the loop's iteration. */
 #include <stdlib.h>
 
 #include "common/base/check.h"
@@ -16,20 +21,27 @@
 
 #include "common/base/banned.h"
 
-/* The entry's batch is still open, so nothing here may call meta_view. */
+/* Tells each module what a log entry has changed. The entry's batch is still open, so nothing
+ * here may call meta_view, which would commit the batch. */
 static void on_applied(struct metaserver *m, const struct fs_result *result)
 {
     if (result->block)
         private_given(m, result->session, result->block, result->block << NUMBERS_SHIFT);
+    /* An entry that can end many sessions lists them all in `taken_away`. */
     for (size_t at = 0; at < result->taken_away.size; at += sizeof(uint64_t))
         sessions_ended(m, load_u64(result->taken_away.data + at), true);
     if (result->session_ended && result->taken_away.size == 0)
         sessions_ended(m, result->session_ended, result->session_lost);
+    /* A batch has nested directories too deeply. After the recall, the leader can refuse the
+     * next mkdir. */
     if (result->is_too_deep && sessions_exists(m, result->session))
         private_recall(m, result->session);
     if (result->has_lost_ends && sessions_exists(m, result->session))
         obstacles_blame(m,
-                        session_find(m, result->session)); /* the cut removes unflushed snapshots */
+                        /* The session has committed an unflushed tail that is lost. Cutting it
+                         * off removes the snapshots that are not flushed yet, so the session
+                         * counts as an obstacle to snapshots. */
+                        session_find(m, result->session));
     quotas_applied(m, result);
     freezing_applied(m, result);
     if (result->unlocked_inode)
@@ -68,7 +80,8 @@ void sessions_start(struct metaserver *m)
 {
     CHECK(meta_is_ready(m) && !m->sessions);
     struct sessions *all = xcalloc(1, sizeof *all);
-    uint64_t first_number = m->leader_term << 32; /* above all those of earlier leaders */
+    /* Lease numbers and ids of pauses start here, above all those of earlier leaders. */
+    uint64_t first_number = m->leader_term << 32;
     map_init(&all->by_id, m->identity.instance);
     map_init(&all->pins, m->identity.instance);
     map_init(&all->taken, m->identity.instance);

@@ -1,5 +1,9 @@
 /* When each client was last here, and with which release. `cairn upgrade` must name a host that is
- * switched off. The leader notes each request in memory, and logs the news. */
+ * switched off. The leader notes each request in memory, and logs the news.
+ *
+ * A *visit* is the last contact of one client key. It is *refused* if the client's release was
+ * turned away at the hello. It is *news* if the client's row has another release or refusal, or
+ * a time that is more than an hour older. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -64,7 +68,9 @@ void visits_note(struct metaserver *m, const struct rpc_remote *remote, bool is_
     if (!v && fs_find_client(meta_view(m), &remote->identity.client, &c) != 0)
         return;
     v = v ? v : add(m, &c);
-    /* `cairn status` of a release still works when its mounts are refused. */
+    /* A refusal ends when the client connects with another level, or in the role of a mount.
+     * Other requests do not end it, because `cairn status` of a release still works when its
+     * mounts are refused. */
     v->is_refused =
         is_refused || (v->is_refused && v->program.level_max == remote->program.level_max &&
                        remote->identity.role != ROLE_CLIENT);
