@@ -6,7 +6,11 @@
  * would otherwise accept more of them than it can apply, without a limit.
  *
  * If the database has no free space, the driver *stalls*: the entries stay in the log, and a timer
- * retries them. No entry is skipped, because applied_index advances only after a success. */
+ * retries them. No entry is skipped, because applied_index advances only after a success.
+ *
+ * The entries between `applied_index` and `apply_wanted` are waiting. `backlog_max` is how many
+ * of them may be left for later iterations. It is set at a start and at a stall, and otherwise
+ * only shrinks. `answered_index` is the last entry whose outcome was reported to its proposer. */
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "metaserver/driver/raft_driver_private.h"
@@ -54,6 +58,7 @@ static int apply_batch(struct raft_driver *d)
     return count == 0 ? 0 : apply_some(d, d->applied_index + 1, d->applied_index + count);
 }
 
+/* Applies one batch, and then as many more as bring the waiting entries down to backlog_max. */
 void raft_driver_apply_wanted(struct raft_driver *d)
 {
     uint64_t before = d->applied_index;
@@ -102,12 +107,15 @@ void raft_driver_apply(struct raft_driver *d, uint64_t upto)
         loop_timer_start_ms(&d->apply_timer, FOLLOWER_APPLY_MS);
 }
 
+/* The database has rolled back to `index` for lack of space, so the later entries are applied
+ * again. */
 void raft_driver_take_back(struct raft_driver *d, uint64_t index)
 {
     d->applied_index = index;
     stall(d);
 }
 
+/* The state machine was opened or replaced, and has applied `index`. */
 void raft_driver_set_applied(struct raft_driver *d, uint64_t index)
 {
     d->applied_index = d->apply_wanted = index;

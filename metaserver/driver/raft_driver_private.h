@@ -56,7 +56,7 @@ struct meta_peer {
     char *address;
     struct rpc_peer *rpc; /* NULL for ourselves */
     bool is_member;
-    uint64_t heard; /* non_member_count at its last message; the lowest is evicted */
+    uint64_t heard; /* non_member_messages at its last message; the lowest is evicted */
 };
 
 struct snapshot_fetch_state;
@@ -76,7 +76,7 @@ struct raft_driver {
     struct raft *raft;
     struct meta_peer peers[RAFT_MEMBERS_MAX + NON_MEMBERS_MAX];
     unsigned peer_count;
-    uint64_t non_member_count; /* messages of non-members so far */
+    uint64_t non_member_messages; /* messages of non-members so far */
     struct loop_timer timer;
     struct loop_defer defer;
     struct work_pool *writer; /* one thread: the log */

@@ -3,7 +3,12 @@
  * The pieces use their own connection, so that heartbeats and entries never wait behind them (R24),
  * and come no faster than `snapshot_rate`. A worker writes each piece before the next is requested,
  * so memory stays bounded. After a broken connection or a late piece the fetch resumes, unless
- * another node leads. */
+ * another node leads.
+ *
+ * Each piece takes the steps ask_piece, on_piece, piece_run (on the worker) and piece_done.
+ * After the last piece, the worker also verifies the file and builds a database from it. The
+ * fetch ends in fetch_installed or fetch_failed, which tell Raft. The next fetch after a failure
+ * is delayed, for twice as long each time. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -135,7 +140,7 @@ static void piece_done(struct work *work)
 
 /* True if a failed piece is worth a retry. Network errors and -ERR_BUSY are transient. Any other
  * error from the leader is final. */
-static bool may_go_on(const struct snapshot_fetch_state *f, const struct rpc_reply *reply)
+static bool may_retry(const struct snapshot_fetch_state *f, const struct rpc_reply *reply)
 {
     const struct raft_driver *d = f->driver;
     bool is_passing = !reply->is_remote || reply->status == -ERR_BUSY;
@@ -158,13 +163,15 @@ static void on_piece(void *arg, struct rpc_reply *reply)
     struct msg_snapshot_fetch_r m;
     f->call = 0;
     if (reply->status != 0) {
-        if (may_go_on(f, reply))
+        if (may_retry(f, reply))
             piece_again(f, reply->status);
         else
             fetch_failed(f, reply->status, reply->detail);
         return;
     }
     uint64_t offset = f->receiver ? checkpoint_receiver_offset(f->receiver) : 0;
+    /* The piece must be of this checkpoint, not empty, within a total size that never changes,
+     * and match its CRC. */
     if (reply->code != MSG_snapshot_fetch_r || decode_snapshot_fetch_r(reply->body, &m) != 0 ||
         m.index != f->id.index || m.term != f->id.term || reply->payload_size == 0 ||
         m.total < offset || reply->payload_size > m.total - offset ||

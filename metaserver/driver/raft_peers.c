@@ -1,7 +1,11 @@
 /* Connections to the other metaservers: they follow the configuration, and answer non-members.
  *
  * A node may hear from others before its configuration names them: a new one from its first leader,
- * a follower from a candidate that was added since. Each message says where its sender is found. */
+ * a follower from a candidate that was added since. Each message says where its sender is found.
+ *
+ * Only a few such non-members are kept. To make room for another, the one that was heard least
+ * recently is closed. A peer's `heard` is the value of the counter non_member_messages at its
+ * last message. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -96,6 +100,8 @@ static void make_room(struct raft_driver *d)
         close_peer(d, oldest);
 }
 
+/* A message came from `id`, which says that it is found at `address`. A member's address comes
+ * from the configuration, so only that of a non-member is taken. */
 void raft_peers_learn(struct raft_driver *d, uint32_t id, struct slice address)
 {
     struct meta_peer *peer = find(d, id);
@@ -112,7 +118,7 @@ void raft_peers_learn(struct raft_driver *d, uint32_t id, struct slice address)
         make_room(d);
         peer = open_peer(d, id, address, false);
     }
-    peer->heard = ++d->non_member_count;
+    peer->heard = ++d->non_member_messages;
 }
 
 void raft_peers_release(struct raft_driver *d)

@@ -1,7 +1,11 @@
 /* Serves pieces of a checkpoint to another metaserver, or to a backup.
  *
  * A checkpoint stays open until it has been idle for IDLE_MS. Newer checkpoints may replace it on
- * disk meanwhile, and a receiver that had to start over each time would never finish (R24). */
+ * disk meanwhile, and a receiver that had to start over each time would never finish (R24).
+ *
+ * The table `served` has the open checkpoints. For each request, a worker reads the piece
+ * (serve_run), and verifies the whole file first if it is not open yet. serve_done replies. On
+ * the leader, it also tells Raft when a peer has got the last piece, or its fetch has failed. */
 #include <stdlib.h>
 
 #include "common/base/log.h"
@@ -110,6 +114,8 @@ static struct served_checkpoint *served_find(struct raft_driver *d, struct check
     return oldest;
 }
 
+/* Closes the checkpoints that have been idle for IDLE_MS; with `all`, each that no worker is
+ * reading. */
 void raft_serve_close(struct raft_driver *d, bool all)
 {
     for (unsigned i = 0; i < SERVED_MAX; i++) {

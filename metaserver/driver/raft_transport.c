@@ -1,4 +1,8 @@
-/* Encodes and sends Raft's messages, and passes received ones to Raft. */
+/* Encodes and sends Raft's messages, and passes received ones to Raft.
+ *
+ * Messages are one-way frames, and Raft copes with lost ones. Each carries its sender's address,
+ * so that a node can reply to a sender that is not in its configuration yet. A node exits if a
+ * message shows that the leader lacks entries that are committed here. */
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -127,7 +131,7 @@ int raft_driver_decode(struct slice body, struct raft_message *ret_message,
 
 /* Ends a node whose leader lacks committed entries. If it kept running it would pass for a good
  * member, and the operator would not learn that only this directory has those entries. */
-_Noreturn static void end_beside(const struct raft_driver *d, uint32_t leader)
+_Noreturn static void exit_for_other_history(const struct raft_driver *d, uint32_t leader)
 {
     log_error(
         "meta.other_history",
@@ -158,7 +162,7 @@ void raft_driver_on_message(struct raft_driver *d, struct rpc_request *take_requ
         raft_driver_release_entries(entries, message.entry_count);
     }
     if (status == -ERR_OTHER_HISTORY)
-        end_beside(d, message.from);
+        exit_for_other_history(d, message.from);
     if (status == -ERR_PROTOCOL)
         log_warn("raft.bad_message", "from=%s", take_request->remote->address);
     rpc_request_drop(take_request);

@@ -1,7 +1,15 @@
 /* The log writer: one worker writes what raft asked for, many entries per fdatasync.
  *
  * While one batch is being synced the next one gathers. Without free space the batch waits and is
- * tried again by a timer, never on the loop: reads, votes and stepping down go on (R21). */
+ * tried again by a timer, never on the loop: reads, votes and stepping down go on (R21).
+ *
+ * The batch `gathering` becomes `writing` when the previous write has ended. `is_writing` stays
+ * true until that batch is durable, also while it waits for space. `is_write_running` is true
+ * only while the worker has it. write_done then tells Raft.
+ *
+ * A second worker keeps a *spare* segment ready: the preallocated file into which the log
+ * continues. The file also measures the median time of the last flushes, so that status can
+ * report a slow disk. */
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -11,6 +19,8 @@
 #include "common/base/xalloc.h"
 #include "metaserver/driver/raft_driver_private.h"
 
+/* Ends the process after a disk failure. A repeated fsync could seem to succeed with the data
+ * lost (R19). */
 void raft_driver_die(const struct raft_driver *d, const char *what, int status)
 {
     int first = log_store_failure(d->options.log);
@@ -77,8 +87,9 @@ static void spare_done(struct work *work)
 {
     struct raft_driver *d = CONTAINER_OF(work, struct raft_driver, spare_work);
     d->spare_running = false;
-    /* Low space shows in log_store_space_low. Any other error ends the process when the next
-     * segment is needed and cannot be made then, either; but a failed sync is told only once. */
+    /* A failed sync is final, because the kernel reports it only once. Lack of space shows in
+     * log_store_space_low. Any other error is retried, and ends the process only if the segment
+     * still cannot be made when the log needs it. */
     if (log_store_failure(d->options.log) != 0)
         raft_driver_die(d, "log, a new segment", log_store_failure(d->options.log));
     if (work->status != 0 && work->status != -ERR_NO_SPACE && !d->is_stopping) {
@@ -236,6 +247,8 @@ static void drain(struct raft_driver *d)
     batch_clear(&d->gathering);
 }
 
+/* Empties the log after a checkpoint was installed. Waits for the running write, and drops the
+ * queued ones. */
 void raft_writer_reset(struct raft_driver *d, uint64_t index, uint64_t term)
 {
     d->is_resetting = true;

@@ -1,5 +1,17 @@
 /* Writes checkpoints, and trims the log after each. A worker streams the state from a read
- * snapshot, so the loop never blocks. */
+ * snapshot, so the loop never blocks.
+ *
+ * 1. checkpointer_tick finds that a checkpoint is due: by time (`next_ms`), by the growth of the
+ *    log (beyond `kept_bytes`), on request, or because the newest one is damaged. After a
+ *    failure, only the retry timer and requests count.
+ * 2. The checkpoint may have to wait for a *comparison*, in which the metaservers check that the
+ *    hashes of their states agree (awaits_comparison).
+ * 3. The worker writes the file (`run`). Its snapshot is a *walk*, during which the database
+ *    reuses no page, and so grows.
+ * 4. `done` trims the log up to the older of the two checkpoints that are kept, and answers the
+ *    requests.
+ *
+ * checkpointer_create decides when the first checkpoint after a start is due. */
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -47,8 +59,10 @@ struct checkpointer {
     uint64_t free_bytes; /* when the last one began */
     bool has_one;        /* a good one is on the disk */
     int64_t done_ms; /* on the clock of loop_now_ms; below 0 when the machine was booted since */
-    /* On the same clock: when `current_index` became the newest checkpoint, or last had the whole
-     * log. A start begins with done_ms, or restarts would hide that no checkpoint succeeds. */
+    /* Since when the log has had entries that no checkpoint covers, on the same clock.
+     * `current_ms` is when `current_index` became the newest checkpoint, or when that checkpoint
+     * last covered the whole log. A start sets it to done_ms, or restarts would hide that no
+     * checkpoint succeeds. */
     int64_t current_ms;
     uint64_t current_index;
     uint32_t took_ms;
@@ -121,6 +135,7 @@ static void answer_waiting(struct checkpointer *c, int status, const char *why)
     c->waiting_count = kept;
 }
 
+/* Replies when a checkpoint covers all entries that are applied now. */
 void checkpointer_on_request(struct metaserver *m, struct rpc_request *take_request)
 {
     struct checkpointer *c = m->checkpointer;
@@ -186,7 +201,9 @@ static void done(struct work *work)
     raft_driver_compact(m->driver, c->id, trim);
     struct raft_status status;
     raft_driver_status(m->driver, &status);
-    c->kept_bytes = status.log_bytes; /* for slow followers: not a reason for another checkpoint */
+    /* What remains in memory is kept for slow followers, and is no reason for another
+     * checkpoint. */
+    c->kept_bytes = status.log_bytes;
     answer_waiting(c, 0, "");
 }
 
@@ -216,11 +233,12 @@ struct checkpointer *checkpointer_create(struct metaserver *m)
     c->pool = work_pool_create(m->loop, 1, 2);
     c->work = (struct work){.run = run, .done = done};
     find_written(c);
-    /* The checkpoint may have ended the last process. At once it would end this one, too. */
+    /* The last process has crashed or met damage, perhaps in a checkpoint. An immediate
+     * checkpoint could end this process in the same way. */
     if (m->follows_fault)
         c->next_ms = loop_now_ms() + m->options.checkpoint_every;
-    /* R29: the last release may have left a checkpoint that this one refuses. A power cut would
-     * need it, so a start during an upgrade writes one at once. */
+    /* During an upgrade, write a checkpoint at once. The last release may have left one that
+     * this release refuses, and a power cut would make that one necessary (R29). */
     if (m->fs && fs_level(m->fs) != 0 && fs_level(m->fs) < this_program.level_max)
         c->next_ms = loop_now_ms();
     if (m->lacks_checkpoint) /* a power cut would now destroy the only copy of the state */
@@ -244,6 +262,7 @@ void checkpointer_destroy(struct checkpointer *c)
     free(c);
 }
 
+/* Cancels a running checkpoint, and waits until the worker has released the database. */
 void checkpointer_cancel(struct metaserver *m)
 {
     struct checkpointer *c = m->checkpointer;
@@ -255,12 +274,16 @@ void checkpointer_cancel(struct metaserver *m)
     atomic_store(&c->is_cancelled, false);
 }
 
+/* The newest checkpoint was damaged and is removed, so another one is due. */
 void checkpointer_force(struct metaserver *m)
 {
     m->checkpointer->is_forced = true;
 }
 
-/* The worker may finish another checkpoint meanwhile. The log reaches that one, too. */
+/* For a process that ends because its state has diverged. Removes the newest checkpoint, if the
+ * state can be rebuilt without it: from a verified older checkpoint and the log, or from a
+ * complete log. The worker may finish another checkpoint meanwhile. The log reaches that one,
+ * too. */
 void checkpointer_drop_newest(const struct metaserver *m)
 {
     struct checkpoint_info infos[CHECKPOINT_LIST_MAX];
@@ -280,6 +303,7 @@ void checkpointer_drop_newest(const struct metaserver *m)
                  (unsigned long long)infos[0].id.index);
 }
 
+/* There is free space again, so a failed checkpoint is retried at the next tick. */
 void checkpointer_hurry(struct metaserver *m)
 {
     struct checkpointer *c = m->checkpointer;
@@ -296,9 +320,10 @@ static void note_lag(struct checkpointer *c, uint64_t last_index)
     c->current_index = index;
 }
 
-/* R28: a new checkpoint replaces the older of the two. The newer one is then the only way back
- * from a wrong state, so it must be known to be right. That needs a quorum that agrees. Without
- * one, only an urgent checkpoint is written. */
+/* True if the checkpoint must wait until a quorum has agreed on a hash of the state after the
+ * newest checkpoint (`hash_agreed`). A new checkpoint replaces the older of the two. The newer
+ * one is then the only way back from a diverged state, so it must be known to be right (R28). An
+ * urgent checkpoint waits for COMPARISON_MS at most. */
 static bool awaits_comparison(struct checkpointer *c, bool is_urgent)
 {
     struct metaserver *m = c->m;
@@ -327,6 +352,7 @@ void checkpointer_tick(struct metaserver *m)
     bool is_full = status.log_bytes - c->kept_bytes >=
                    checkpoint_due_bytes(m->options.checkpoint_log, c->size_bytes);
     bool is_due = loop_now_ms() >= c->next_ms || c->waiting_count > 0;
+    /* After a failure, a full log or a forced checkpoint must wait for the retry time, too. */
     if (c->error[0] ? !is_due : !is_full && !is_due && !c->is_forced)
         return;
     bool is_new = meta_applied(m) > m->checkpoint.index ||

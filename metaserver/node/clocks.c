@@ -3,7 +3,16 @@
  *
  * A machine has one vote, although it may run a metaserver and many targets. A clock is kept as its
  * distance from this host's uptime, so it stays valid between two reports, whatever happens to this
- * host's own wall clock. */
+ * host's own wall clock.
+ *
+ * In each tick, `votes` gets one value for each machine that was heard in the last minute, and
+ * the process follows their median. The clocks *agree* if more than half of all machines, silent
+ * ones included, are within an hour of the median. For example, if three of five machines are
+ * heard, and show 10:00, 10:01 and 15:00, the cluster time is 10:01. But only two of five are
+ * near it, so nothing may be deleted for its age.
+ *
+ * Two notes in the replicated state give a known earlier date: NOTE_CLOCK, which is renewed
+ * daily, and NOTE_FOUNDED. */
 #include "metaserver/node/clocks.h"
 
 #include <stdlib.h>
@@ -59,7 +68,8 @@ void clocks_destroy(struct clocks *c)
 
 /* ---- hearing ---- */
 
-/* `name` may have a zone and a rack before it, and a domain behind it. Never 0. */
+/* A hash of the bare host name, which identifies the machine; never 0. `name` may have a zone
+ * and a rack before it, and a domain behind it. */
 static uint64_t machine_of(const char *name)
 {
     const char *slash = strrchr(name, '/'), *host = slash ? slash + 1 : name;
@@ -92,7 +102,8 @@ void clocks_hear_target(struct metaserver *m, const struct target *t, int64_t wa
     hear(&m->clocks->hosts, machine_of(t->host), machine_of(t->host), wall_ns);
 }
 
-/* One in each tick is enough. */
+/* Removes one clock that has not been heard for KEPT_NS. One in each tick is enough, because
+ * `vote` skips the others. */
 static void forget_one_silent(struct map *all)
 {
     int64_t since_ns = wall_uptime_ns() - KEPT_NS;
@@ -155,7 +166,8 @@ static size_t host_size(struct slice address)
     return size;
 }
 
-/* By its address, because a metaserver that is down has not told its name. */
+/* True if the target is on the machine of a metaserver. This compares addresses, because a
+ * metaserver that is down has not told its name. */
 static bool is_beside_member(const struct raft_config *config, const struct target *t)
 {
     struct slice host = slice_of(t->address, host_size(slice_str(t->address)));
@@ -167,8 +179,9 @@ static bool is_beside_member(const struct raft_config *config, const struct targ
     return false;
 }
 
-/* A silent machine counts twice if its daemons have different addresses. That makes the test
- * stricter. */
+/* The number of machines in the cluster: the metaservers, and the other hosts of targets. A
+ * silent machine counts twice if its daemons have different addresses. That only makes agreement
+ * harder. */
 static size_t count_machines(const struct metaserver *m)
 {
     const struct shard_table *table = fs_shard_table(m->fs);

@@ -5,7 +5,14 @@
  * through a mapping, so a page that the disk does not give arrives as SIGBUS.
  *
  * A thread of its own does the restart. The one that met the damage may be in a signal handler or
- * in an endless loop, or have a priority that the new process must not inherit. */
+ * in an endless loop, or have a priority that the new process must not inherit.
+ *
+ * kv_lmdb_steps is a counter of each thread that is odd while the thread is inside a call of
+ * LMDB. So a crash with an odd counter is LMDB's. And if the loop's counter stays at one odd
+ * value for CALL_CPU_MAX_MS of processor time, LMDB is in an endless loop.
+ *
+ * The *mark* is the file that lets the next start trust the database. Removing it forces the
+ * rebuild. */
 #include "config.h"
 #include <errno.h>
 #include <pthread.h>
@@ -66,7 +73,8 @@ static uint64_t clock_ms(clockid_t clock)
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
-/* By processor time: a call that waits for a slow disk is no loop. */
+/* Returns the text for the log when a thread reports damage, or when the loop hangs in LMDB. A
+ * hang is measured in processor time, so a call that waits for a slow disk does not count. */
 static const char *wait_for_damage(void)
 {
     for (uint64_t seen = 0, since_ms = 0;;) {
@@ -107,6 +115,7 @@ static void *watch(void *arg)
 
 /* ---- the thread that meets the damage ---- */
 
+/* Wakes the thread that restarts, and never returns. */
 static void end(const char *what)
 {
     fault.what = what;
@@ -120,6 +129,7 @@ static void end(const char *what)
 static void on_crash(int signal_number, siginfo_t *info, void *context)
 {
     (void)context;
+    /* A positive si_code means that the kernel has raised the signal for a fault of this thread. */
     bool is_own = info->si_code > 0 || info->si_pid == getpid();
     if (is_own && signal_number == SIGBUS)
         end("error=SIGBUS: cannot read a database page");
@@ -138,6 +148,8 @@ void meta_end_by_damage(void)
     end("error=ERR_CORRUPT: the database is corrupt");
 }
 
+/* Ends the process if a request has met damage, unless this process has already rebuilt the
+ * database. Then the damage is in the checkpoint or the log too, and restarts would never end. */
 void meta_note_status(const struct metaserver *m, int status)
 {
     if (status == -ERR_CORRUPT && !m->is_built_anew)

@@ -1,9 +1,15 @@
-/* The file database.state: whether the database may be trusted.
+/* The file database.state, the *mark*: it says whether a start may trust the database, which is
+ * written without fsync. Without a valid mark, the database is rebuilt from checkpoint and log.
  *
- * A mark "open" names the kernel whose pages the database lives in: same boot, same mount. A mark
- * "closed" holds the checksum of the whole file, so that a start finds damage before it serves.
+ * - "closed": the last process has flushed and closed the database. The mark holds the checksum
+ *   of the whole file, so that a start finds damage before it serves.
+ * - "open": a process was using the database, so its latest pages may be only in the page cache.
+ *   The mark names the boot, the mount and the file. It is valid if these are still the same,
+ *   and if the kernel has not failed to write a page (is_written, has_stayed_cached).
+ * - "building": a rebuild or a compaction is under way. This mark is never valid.
  *
- * 0.3.0 would misread this database, and writes another. So neither trusts the other's marks. */
+ * Release 0.3.0 would misread this database, and writes another format. "form=2" makes the marks
+ * of the two formats differ. */
 #include "config.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -82,8 +88,10 @@ static int write_mark(const struct metaserver *m, const char *mark)
     return status;
 }
 
-/* The kernel forgets a failed write when it evicts the inode. A write hint goes with the inode, and
- * this one changes no placement (chunkserver/store/store_kill.c does the same). */
+/* Tags the database's inode in memory, so that has_stayed_cached can tell whether the kernel has
+ * evicted the inode since. The kernel forgets a failed write at an eviction, and also forgets
+ * the tag. The tag is a write hint that changes no placement (chunkserver/store/store_kill.c
+ * does the same). */
 static void set_hint(const struct metaserver *m)
 {
     uint64_t hint = RWH_WRITE_LIFE_NONE;
@@ -162,7 +170,8 @@ static int sum_up(const struct metaserver *m, struct sum *ret_sum)
 #define CLEAN "closed "
 #define SUM   "sum="
 
-/* The mark of a large database has no checksum. */
+/* True if the database has the checksum and size that a "closed" mark gives. The mark of a large
+ * database has no checksum, and passes. */
 static bool is_as_vouched(const struct metaserver *m, const char *mark)
 {
     struct sum sum;
@@ -222,6 +231,8 @@ static int sync_data(const struct metaserver *m)
     return result == 0 ? 0 : -ERR_IO;
 }
 
+/* Call it after closing the database. Flushes the file, and writes the mark "closed". If that
+ * flush or the checksum fails, removes the mark. */
 void meta_vouch_for_database(const struct metaserver *m)
 {
     char word[64] = "closed";

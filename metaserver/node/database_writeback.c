@@ -33,6 +33,7 @@ struct writeback {
     struct work_pool *pool;
     struct work work;
     uint64_t index, bytes; /* of the database when the last pass began */
+    /* The earliest time of the next pass. UINT64_MAX while a pass runs, and after an error. */
     uint64_t next_ms;
     atomic_bool is_cancelled;
     bool locks;
@@ -46,6 +47,7 @@ static void run(struct work *work)
     int fd = meta_open_database_file(w->m);
     if (fd < 0)
         return; /* a checkpoint is being installed */
+    /* Lock what the file has grown by, and then write its dirty pages out. */
     while (!w->is_cancelled && locked_file_extend(&w->locked, fd, PIECE_BYTES))
         continue;
     uint64_t end = w->bytes < SMALL_BYTES ? 0 : w->bytes;

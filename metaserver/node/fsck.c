@@ -1,6 +1,11 @@
 /* Serves `cairn fsck`: a worker checks all invariants on a read snapshot, while the leader goes on.
  * Only one check runs at a time. Each keeps old pages of the database from being reused, and takes
- * the memory for one range of inodes. */
+ * the memory for one range of inodes.
+ *
+ * The steps are fsck_on_request, on_read_ready (Raft has confirmed the leadership), `run` on the
+ * worker, and `done`. The snapshot is a *walk*, during which the database grows with each
+ * change. fsck_tick cancels the check if that growth takes too much of the free space
+ * (`is_too_costly`). */
 #include <stdatomic.h>
 #include <stdlib.h>
 
@@ -37,7 +42,7 @@ static void on_finding(void *arg, const char *text)
     f->text_count++;
 }
 
-static bool on_question(void *arg)
+static bool may_continue(void *arg)
 {
     struct fsck *f = arg;
     return !atomic_load(&f->is_cancelled) && !atomic_load(&f->is_too_costly);
@@ -49,7 +54,7 @@ static void run(struct work *work)
     struct fs_check_options options = {.inodes_at_once = fs_check_inodes_for(memory_limit_bytes()),
                                        .findings_max = f->findings_max,
                                        .finding = on_finding,
-                                       .go_on = on_question,
+                                       .go_on = may_continue,
                                        .arg = f};
     work->status = fs_check_view(f->walk.view, &options, &f->counts);
 }
@@ -80,6 +85,7 @@ static void reply(struct fsck *f)
                            .findings = {.count = f->text_count, .raw = bytes_slice(&f->texts)}};
     rpc_answer(f->request, MESSAGE_OF(fsck_r, &r));
     if (c->findings)
+        /* The first text follows its length: a little-endian u16, which is below 256. */
         log_error("fsck.findings", "count=%u first=\"%.*s\"", c->findings,
                   f->texts.size > 2 ? (int)f->texts.data[0] : 0, (const char *)f->texts.data + 2);
     else

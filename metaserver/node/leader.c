@@ -4,6 +4,7 @@
 #include "common/base/xalloc.h"
 #include "metaserver/node/metaserver.h"
 
+/* True if this node leads, and has applied all entries of earlier terms. */
 bool meta_is_ready(const struct metaserver *m)
 {
     return m->is_leader && m->leader_ready_ms != 0;
@@ -16,6 +17,11 @@ uint64_t meta_applied(const struct metaserver *m)
     return status.applied_index;
 }
 
+/* Checks the log position that a client or chunkserver has last seen. False if this log has
+ * another entry at that index, or never had one: the metadata was then rolled back. Term 0
+ * passes, because the sender has seen nothing yet. An entry that is no longer in memory cannot
+ * be compared. It passes if it is applied, and not older than the last restore, whose index is
+ * the `count` of NOTE_RESTORED. */
 bool meta_has_been_at(struct metaserver *m, uint64_t term, uint64_t index)
 {
     struct rec_note restored = {.count = 0};
@@ -26,6 +32,8 @@ bool meta_has_been_at(struct metaserver *m, uint64_t term, uint64_t index)
     return index >= restored.count && index <= meta_applied(m);
 }
 
+/* Replies -ERR_NOT_LEADER, with the address to try next. A leader that is not ready names
+ * itself. */
 void meta_refuse(struct metaserver *m, struct rpc_request *take_request)
 {
     bool leads = raft_driver_is_leader(m->driver);
@@ -52,6 +60,8 @@ static void on_sure(void *arg, int status)
         meta_refuse(w.m, w.request);
 }
 
+/* Calls `fn` once Raft has confirmed that this node leads, and all entries committed so far are
+ * applied. If that fails, replies with an error. */
 void meta_await_sure(struct metaserver *m, struct rpc_request *take_request, meta_request_fn *fn)
 {
     struct waiting *w = xmalloc(sizeof *w);

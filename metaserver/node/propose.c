@@ -90,6 +90,8 @@ uint64_t meta_cost_us(const struct metaserver *m, uint64_t index)
     return index - r->first < r->count ? r->items[index - r->first].cost_us : 0;
 }
 
+/* The cluster time, made strictly increasing. Only if that time has gone back by more than
+ * WALL_STEP_NS does the result follow it. */
 int64_t meta_time_ns(struct metaserver *m)
 {
     int64_t ns = wall_cluster_ns();

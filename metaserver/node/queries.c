@@ -1,4 +1,15 @@
-/* Queries in blocks (queries.h): the loop gathers them, runs them with the helpers, and replies. */
+/* Queries in blocks (queries.h): the loop gathers them, runs them with the helpers, and replies.
+ *
+ * A *block* holds up to QUERIES_BLOCK queries and their replies. It moves through these lists:
+ * 1. queries_add fills `gathering`, and moves each full block to `gathered`.
+ * 2. At the end of the loop's iteration, on_gathered runs a few blocks itself. If there are
+ *    more, it moves them to `ready`, from which both the loop and the helpers take blocks.
+ * 3. A helper puts its finished block into `done`. It wakes the loop, unless the loop is still
+ *    working on blocks and will look there anyway (`is_loop_there`).
+ * 4. block_answer passes the replies to the callback on the loop, and returns the block to
+ *    `free`.
+ *
+ * A long listing gets a block of its own in `longs`, which only helpers take. */
 #include "metaserver/node/queries.h"
 
 #include <pthread.h>
@@ -140,6 +151,7 @@ static void block_run(struct fs *fs, struct fs_view *view, int status, struct bl
         struct item *item = &b->items[i];
         const struct rpc_request *r = item->answer.request;
         item->at = b->out.size;
+        /* The time is measured only for client keys, whose share of the leader is limited. */
         uint64_t began_us = r->remote->has_client_key ? loop_now_us() : 0;
         item->answer.status = status;
         if (status == 0)

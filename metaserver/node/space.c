@@ -6,9 +6,18 @@
  *   SHORT  less than a quarter of the reserve: only changes that free space
  *   NONE   the log has no segment ahead, or the database could not be written: no change at all
  *
- * The log's ballast counts as used, also after it was released. A leader that is low hands over to
- * a metaserver that is not. When space is back, the next check lifts the level without an
- * operator. */
+ * Every LOOK_MS a worker measures the disk (`run`). Then `done` judges the level, and sends it
+ * to the peers. A leader that is low hands over to a metaserver that is not. When space is back,
+ * the next check lifts the level without an operator. The level of the cluster is the worse of
+ * the leader's and of the best majority's, because a commit needs both.
+ *
+ * The *ballast* is a file that only reserves space, and is removed when the disk is full. It
+ * counts as used even then, and is restored when there is plenty of space. The option
+ * database_max is a second limit: when the database nears it, what remains of it counts as the
+ * free space.
+ *
+ * The reports also carry each peer's machine, zone, clock and flush time, for status. The last
+ * functions tell other modules how much space they may use. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/statvfs.h>
@@ -247,6 +256,7 @@ void space_tick(struct metaserver *m)
     s->is_running = work_submit(s->pool, &s->work) == 0;
 }
 
+/* The peer's entry, or else the entry that was heard least recently. */
 static struct space_peer *place_of(struct space *s, uint32_t id)
 {
     struct space_peer *oldest = &s->peers[0];
@@ -312,18 +322,23 @@ enum space_level space_of_cluster(const struct metaserver *m)
     return is_stuck ? SPACE_NONE : level_of_cluster(m->space);
 }
 
+/* Returns 0 if there is space for a change with this code; else -ERR_NO_SPACE, or -ERR_BUSY if
+ * the client should retry. */
 int space_refusal(const struct metaserver *m, bool is_awaited, uint16_t code)
 {
     const struct space *s = m->space;
     enum space_level level = space_of_cluster(m);
-    /* L45: all files wait until this mount has committed what it wrote under the last leader. */
+    /* A mount that has not returned the last leader's delegations (`is_awaited`) may still
+     * commit at SPACE_SHORT, because all other clients' files wait until it has done so (L45). */
     if (level == SPACE_SHORT && is_awaited)
         level = SPACE_LOW;
     if (!fs_is_refused_at(code, level))
         return 0;
-    /* L44: programs were told that these changes are made. A refusal would lose them. */
+    /* A write-behind batch is retried instead. Programs were told that its changes are made, so
+     * a refusal would lose them (L44). */
     if (code == MSG_meta_many)
         return -ERR_BUSY;
+    /* For a while, the client retries if another metaserver with free space may take over. */
     bool is_new = s->level == SPACE_OK || loop_now_ms() < s->low_since_ms + HAND_OVER_FOR_MS;
     return is_new && find_successor(s) != 0 ? -ERR_BUSY : -ERR_NO_SPACE;
 }
@@ -345,6 +360,8 @@ static uint32_t flush_ms_of(const struct metaserver *m, uint32_t id)
     return peer ? peer->flush_ms : 0;
 }
 
+/* The flush time of metaserver `id` if that is slow, and at least half of the other voters are
+ * SLOW_FACTOR times quicker. Else 0. */
 uint32_t space_slow_flush_ms(const struct metaserver *m, uint32_t id)
 {
     const struct raft_config *config = raft_driver_config(m->driver);
@@ -391,11 +408,13 @@ void space_fill(const struct metaserver *m, uint32_t id, struct rec_meta_status 
     }
 }
 
+/* True if this node's database has space for a batch of ordinary size. */
 bool space_is_ample(const struct metaserver *m)
 {
     return m->space->level == SPACE_OK && fs_is_ample(m->fs);
 }
 
+/* The bytes by which this node's database can still grow; UINT64_MAX before the first check. */
 uint64_t space_left_for_database(const struct metaserver *m)
 {
     uint64_t database = database_left(m);
@@ -404,7 +423,8 @@ uint64_t space_left_for_database(const struct metaserver *m)
     return database < m->space->left ? database : m->space->left;
 }
 
-/* A voter that has not reported counts as having as much as the leader. */
+/* The most free bytes that the leader and a majority of the voters all have. A voter that has
+ * not reported counts as having as much as the leader. */
 static uint64_t left_at_majority(const struct metaserver *m)
 {
     const struct raft_config *config = raft_driver_config(m->driver);
@@ -425,7 +445,8 @@ static uint64_t left_at_majority(const struct metaserver *m)
     return best;
 }
 
-/* The database's file never shrinks, so its unused pages count as free. */
+/* The bytes that the rows of one export may take: half of what is free for rows. The database's
+ * file never shrinks, so its unused pages count as free. */
 uint64_t space_export_ceiling(struct metaserver *m)
 {
     struct fs_status counts;
@@ -435,7 +456,8 @@ uint64_t space_export_ceiling(struct metaserver *m)
            (counts.store_bytes > used ? counts.store_bytes - used : 0) / 2;
 }
 
-/* A session's queue holds up to 4,096 changes, or about as many bytes in larger ones. */
+/* True if the leader and a majority have space for the write-behind queues of all sessions. A
+ * session's queue holds up to 4,096 changes, or about as many bytes in larger ones. */
 bool space_is_for_all(const struct metaserver *m, size_t session_count)
 {
     const struct space *s = m->space;
@@ -453,6 +475,9 @@ bool space_is_for_all(const struct metaserver *m, size_t session_count)
     return space_is_ample(m) && s->left >= wanted && with_room > raft_config_voters(config) / 2;
 }
 
+/* True if `more_bytes` would leave the leader, or half of the voters, with less than
+ * TIGHT_RESERVES times the reserve. Also true if the database has reached three quarters of
+ * database_max. */
 bool space_is_tight(const struct metaserver *m, uint64_t more_bytes)
 {
     const struct space *s = m->space;
@@ -467,7 +492,8 @@ bool space_is_tight(const struct metaserver *m, uint64_t more_bytes)
            database_left(m) < m->options.database_max / 4;
 }
 
-/* Tight space already costs the trash and the audit log their oldest entries. The database's file
+/* True if optional work may add rows: the database can grow by half before space is tight. Tight
+ * space already costs the trash and the audit log their oldest entries. The database's file
  * never shrinks, but new rows fill its unused pages first. */
 bool space_has_slack(struct metaserver *m)
 {
@@ -475,7 +501,9 @@ bool space_has_slack(struct metaserver *m)
            !space_is_tight(m, (m->options.database_max - database_left(m)) / 2);
 }
 
-/* An empty place means that the limit is database_max. */
+/* The free bytes that a metaserver's disk needs so that new files are accepted again. 0 unless
+ * the cluster refuses them for lack of disk space. An empty place means that the limit is
+ * database_max, which free disk space would not help. */
 uint64_t space_wanted_bytes(const struct metaserver *m)
 {
     const struct space *s = m->space;

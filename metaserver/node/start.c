@@ -6,7 +6,19 @@
  * replayed on top.
  *
  * A rebuild removes the old database, which may be the only good copy of the state: one failed read
- * is enough to deny it the trust. So nothing is changed until a checkpoint has been verified. */
+ * is enough to deny it the trust. So nothing is changed until a checkpoint has been verified.
+ *
+ * meta_open opens the member file, the log, the checkpoints, and then the database
+ * (open_database):
+ * 1. The *mark*, a file beside the database, says whether the database may be trusted.
+ * 2. A trusted database needs only the Raft configuration from the newest checkpoint. If that
+ *    checkpoint is damaged and nothing else could rebuild the state, a second copy of the
+ *    configuration serves instead.
+ * 3. If the database cannot be opened or does not fit the log, it is rebuilt after all.
+ *    Otherwise it is compacted if more than half of its file is unused.
+ *
+ * A new database is filled in database.new, and then renamed. The same two steps install a
+ * checkpoint from a peer. The file also parses the option `peers`. */
 #include "config.h"
 #include <dirent.h>
 #include <errno.h>
@@ -246,6 +258,7 @@ static int no_good_checkpoint(const struct metaserver *m, struct err_text *why)
 static int check_sources(struct metaserver *m, const struct checkpoint_info *infos, int count,
                          struct err_text *why)
 {
+    /* The first error that does not prove damage, such as a failed read. */
     int unread = 0;
     if (m->recovery.first_index <= 1)
         return 0;
@@ -261,6 +274,10 @@ static int check_sources(struct metaserver *m, const struct checkpoint_info *inf
     return unread != 0 ? unread : no_good_checkpoint(m, why);
 }
 
+/* Builds the database from the newest checkpoint that loads and reaches the log. If there is
+ * none but the log is complete, starts with an empty database. `unread` is the first error that
+ * does not prove damage, such as a failed read. It is reported in preference to "no valid
+ * checkpoint". */
 static int build_anew(struct metaserver *m, const struct checkpoint_info *infos, int count,
                       struct err_text *why)
 {
