@@ -1,4 +1,8 @@
-/* The configuration, a sorted list of members: building, comparing, encoding. */
+/* The configuration, a sorted list of members: building, comparing, encoding.
+ *
+ * The encoding is little-endian: u8 version, u8 count, for each member {u32 id, u8 voter, u8
+ * size, address}, and a CRC-32 of all that. The ids ascend, so equal configurations have equal
+ * bytes. */
 #include "metaserver/raft/raft_state.h"
 
 #include <string.h>
@@ -123,6 +127,7 @@ int raft_config_decode(struct slice bytes, struct raft_config *ret_config)
     return 0;
 }
 
+/* True if a log entry is well formed by itself. A configuration entry must decode. */
 bool raft_entry_valid(const struct raft_entry *entry)
 {
     struct raft_config config;

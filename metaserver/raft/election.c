@@ -1,4 +1,13 @@
-/* Timeouts, pre-votes and votes of a node that would lead (thesis 3.4, 9.6). */
+/* Timeouts, pre-votes and votes of a node that would lead (Ongaro's Raft thesis, 3.4 and 9.6).
+ *
+ * When its election timeout passes, a node first asks for *pre-votes*, which change nothing on
+ * any node. Only with a quorum of them does it begin a new term, and ask for votes. So a node
+ * with a bad link forces no election. After a leadership transfer, the successor skips the
+ * pre-votes.
+ *
+ * A node is *sticky* while it leads or has just heard a leader, and then ignores candidates. A
+ * *silence* is a time of at least election_ms_min in which no leader was heard. Repeated
+ * silences lengthen the timeouts. */
 #include "metaserver/raft/raft_state.h"
 
 #include "common/base/check.h"
@@ -9,12 +18,15 @@
  * longer timeout is always safe: leases and stickiness count by the shortest one. */
 enum { SILENCES_FREE = 2, SILENCES_MAX = SILENCES_FREE + 12, SILENCE_FORGIVEN_MS = 30000 };
 
+/* The count is kept as a time: each silence moves `forgiven_ms` on by SILENCE_FORGIVEN_MS. So
+ * one silence is forgiven in each such period. */
 static unsigned recent_silences(const struct raft *r)
 {
     uint64_t left_ms = r->forgiven_ms > r->now_ms ? r->forgiven_ms - r->now_ms : 0;
     return (unsigned)((left_ms + SILENCE_FORGIVEN_MS - 1) / SILENCE_FORGIVEN_MS);
 }
 
+/* A leader is heard, or this node becomes one. Counts the silence before that, if there was one. */
 void raft_note_leader(struct raft *r)
 {
     if (r->now_ms < r->heard_ms + r->options.election_ms_min || recent_silences(r) >= SILENCES_MAX)
@@ -36,15 +48,17 @@ void raft_election_reset(struct raft *r)
                                  raft_backed_off(r, r->options.election_ms_max));
 }
 
-/* A leader that a quorum answers is not deposed by a node that cannot hear it (R14), and its lease
- * stands on this (R16). A restarted node may have answered a heartbeat just before it died, so it
- * counts from its start. */
+/* Stickiness keeps a node that cannot hear the leader from deposing it (R14). The leader's lease
+ * relies on it, too (R16). A restarted node may have answered a heartbeat just before it died,
+ * so `heard_ms` begins as the time of its start. */
 bool raft_is_sticky(const struct raft *r)
 {
     return r->role == RAFT_LEADER || r->now_ms < r->heard_ms + r->options.election_ms_min;
 }
 
-/* R20, R24: a node that cannot write, or whose state is being replaced, must not lead. */
+/* A node must not lead while it is joining with a new directory (`join`), once it knows that it
+ * is no voter, while a fetched checkpoint replaces its state (R24), or while its disk has failed
+ * or hangs (R20). */
 static bool may_campaign(const struct raft *r)
 {
     return r->join == 0 && raft_may_be_needed(r) && !r->installing && !r->disabled &&
@@ -96,6 +110,7 @@ void raft_campaign(struct raft *r, bool transfer)
     raft_election_count(r);
 }
 
+/* Acts when a quorum has granted its votes or pre-votes, or has refused them. */
 void raft_election_count(struct raft *r)
 {
     unsigned quorum = raft_quorum(r);

@@ -1,5 +1,8 @@
-/* Index and term of the entries in memory: a vector that is appended at one end and dropped at the
- * other. */
+/* The entries of the Raft log that are in memory: a vector that is appended at one end, and
+ * dropped at the other. It holds the indexes base_index + 1 to base_index + count, from
+ * entries[head] on. Of the *base*, the entry before the first, only the term is known.
+ * `durable_index` is the last entry that is on this node's disk. Each entry holds a reference to
+ * the buffer of its payload. */
 #include "metaserver/raft/raft_state.h"
 
 #include <stdlib.h>
@@ -89,6 +92,7 @@ static void forget(struct raft_log *log, const struct raft_entry *entry)
     buf_unref(entry->buf);
 }
 
+/* Drops the entries from `from` to the end. */
 void raft_log_truncate(struct raft_log *log, uint64_t from)
 {
     CHECK(from > log->base_index && from <= raft_log_last_index(log) + 1);
@@ -100,6 +104,7 @@ void raft_log_truncate(struct raft_log *log, uint64_t from)
         log->durable_index = from - 1;
 }
 
+/* Drops the entries up to and including `to`, which becomes the base. */
 void raft_log_drop_prefix(struct raft_log *log, uint64_t to)
 {
     CHECK(to <= raft_log_last_index(log));
@@ -133,6 +138,7 @@ void raft_log_release(struct raft_log *log)
     log->capacity = 0;
 }
 
+/* The largest index up to `limit` whose term is at most `term`; the base if there is none. */
 uint64_t raft_log_find_term(const struct raft_log *log, uint64_t limit, uint64_t term)
 {
     uint64_t last = raft_log_last_index(log);

@@ -1,5 +1,20 @@
 /* Which configuration is in force, how it changes by one server, and how a node joins and leaves
- * (thesis 4; R12, R13). */
+ * (Ongaro's Raft thesis, chapter 4).
+ *
+ * The configuration *in force* is the newest one in the log, committed or not, or else that of
+ * the checkpoint (`snapshot_config`). It is derived again after each truncation (R13). A server
+ * is added as a *learner*, which gets the log but counts in no quorum, and is promoted to a
+ * voter later.
+ *
+ * A node is *joining* if its directory is new. It may have forgotten votes and acknowledged
+ * entries, so it must not count until it has all that was committed with its help:
+ * 1. It sends a random number, `join`, in its replies. The leader counts it for nothing, and
+ *    starts a *round* of heartbeats (raft_note_join).
+ * 2. When a quorum without the node has answered that round, the leader is sure to have every
+ *    such entry. It *grants* the join by sending the number back, with its commit index
+ *    (raft_join_grant).
+ * 3. The node notes that index as `join_index`. It counts again when it has applied that index,
+ *    and a configuration that names it (raft_end_join). */
 #include "metaserver/raft/raft_state.h"
 
 #include <string.h>
@@ -122,9 +137,10 @@ static bool is_voter_as_of(const struct raft *r, uint64_t index)
     return self && self->voter;
 }
 
-/* A server whose removal is not known to be committed may still be needed to elect the leader that
- * commits it (thesis 4.2.2), although it does not count in its own election. After a restart it may
- * not know of several configurations whether they are committed; any of them will do. */
+/* True if this node may campaign as far as the configuration goes. A server whose removal is not
+ * known to be committed may still be needed to elect the leader that commits it (thesis 4.2.2),
+ * although it does not count in its own election. After a restart it may not know of several
+ * configurations whether they are committed; any of them will do. */
 bool raft_may_be_needed(const struct raft *r)
 {
     if (raft_is_voter(r, r->self))
@@ -165,7 +181,8 @@ static int promote(const struct raft *r, uint32_t id, struct raft_config *config
     return 0;
 }
 
-/* Those that stay must be able to commit the change, and to go on. */
+/* Refuses to remove a voter unless a majority of the remaining voters is answering. They must be
+ * able to commit the change, and to continue. */
 static int remove_server(const struct raft *r, uint32_t id, struct raft_config *config)
 {
     unsigned kept = 0, alive = 0;

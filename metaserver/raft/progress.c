@@ -1,4 +1,15 @@
-/* What the leader knows about each follower: a table of states and a window of requests. */
+/* What the leader knows about each follower. `match_index` is the last entry that the follower
+ * has acknowledged, and `next_index` the next one to send. A follower is in one of three states:
+ * - PROBE: the leader looks for the point where the logs agree, with one request at a time.
+ * - REPLICATE: the leader sends appends without waiting. The ring `inflight` has the unanswered
+ *   ones, and limits their number and bytes.
+ * - SNAPSHOT: the entries that the follower needs are gone, so it is told to fetch a checkpoint.
+ *   The leader keeps the log after `held_index` for it meanwhile.
+ *
+ * Each request of a term has a sequence number, which its reply repeats. Three marks let the
+ * leader ignore late replies. `sequence_first` is the first request of the present state.
+ * `sequence_match` is the newest request at the time when match_index last changed. Replies to
+ * requests before `sequence_alive` come from a log that the follower has lost. */
 #include "metaserver/raft/raft_state.h"
 
 #include "common/base/check.h"
@@ -83,7 +94,9 @@ bool raft_progress_is_alive(const struct raft *r, const struct raft_progress *p)
     return r->now_ms - p->heard_ms <= (uint64_t)ELECTIONS * r->options.election_ms_max;
 }
 
-/* A peer that is told of a newer checkpoint first ends the fetch that it has begun. */
+/* Enters SNAPSHOT, or names the newest checkpoint to a peer in that state. A live peer first
+ * ends the fetch that it has begun, so its `held_index` stays while the log still reaches back
+ * to it. */
 void raft_progress_snapshot(struct raft *r, struct raft_progress *p)
 {
     CHECK(r->snapshot_index >= r->log.base_index);
@@ -95,6 +108,7 @@ void raft_progress_snapshot(struct raft *r, struct raft_progress *p)
     p->snapshot_term = r->snapshot_term;
 }
 
+/* The peer no longer has what it acknowledged in this term, because its disk was replaced. */
 void raft_progress_forget(const struct raft *r, struct raft_progress *p)
 {
     p->match_index = 0;
@@ -105,7 +119,7 @@ void raft_progress_forget(const struct raft *r, struct raft_progress *p)
 bool raft_progress_match(const struct raft *r, struct raft_progress *p, uint64_t match_index)
 {
     if (match_index <= p->match_index)
-        return false; /* R8: late and repeated answers take nothing back */
+        return false; /* a late or repeated reply never lowers match_index (R8) */
     p->match_index = match_index;
     p->sequence_match = r->sequence;
     if (p->next_index <= match_index)

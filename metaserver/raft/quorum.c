@@ -1,4 +1,5 @@
-/* Members and majorities of the configuration in force. */
+/* Members and majorities of the configuration in force. Only voters count. A voter is *joining*
+ * (`join` is not 0) if it has a new directory, and has not caught up yet. */
 #include "metaserver/raft/raft_state.h"
 
 #include "common/base/check.h"
@@ -36,6 +37,8 @@ unsigned raft_quorum(const struct raft *r)
     return r->voter_count / 2 + 1;
 }
 
+/* The highest value that a majority of the voters has reached. For example, five voters with the
+ * values 9, 7, 7, 4 and 0 give 7. */
 uint64_t raft_quorum_value(const struct raft *r,
                            uint64_t (*value)(const struct raft *, const struct raft_progress *))
 {

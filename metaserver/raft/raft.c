@@ -1,4 +1,13 @@
-/* raft_step: hands the event to its handler, then collects what is owed into the update. */
+/* raft_step: hands the event to its handler, then collects what is owed into the update.
+ *
+ * A step has three stages:
+ * 1. The handler checks the event, and refuses it before it changes anything. Then it changes
+ *    the state, and notes the driver's duties in `todo` and in the queues of messages.
+ * 2. A leader commits what it can, releases the confirmed reads, and sends new entries.
+ * 3. `collect` fills in the update.
+ *
+ * raft_send puts a message into one of two queues. The driver sends `send_now` at once, and
+ * `send_durable` only when this step's vote and reset of the log are on its disk. */
 #include "metaserver/raft/raft_state.h"
 
 #include <stdlib.h>
@@ -65,7 +74,9 @@ void raft_destroy(struct raft *raft)
     free(raft);
 }
 
-/* Granted votes and acks are promises; so is anything that carries a term not yet durable. */
+/* True if the message belongs in send_durable. Granted votes and acknowledgements are promises,
+ * which must survive a crash. So is any message of a step that changes the term, the vote or the
+ * start of the log. */
 static bool must_wait(const struct raft *r, const struct raft_message *m)
 {
     if (r->todo & (RAFT_PERSIST_VOTE | RAFT_RESET_LOG))
@@ -101,6 +112,8 @@ void raft_append_entry(struct raft *r, const struct raft_entry *entry)
         raft_config_appended(r, entry);
 }
 
+/* Drops the entries from `from` on. Up to `verified_index`, the log is known to equal the
+ * leader's. */
 void raft_truncate(struct raft *r, uint64_t from)
 {
     CHECK(from > r->commit_index); /* R5: a committed entry is never removed */
@@ -137,7 +150,9 @@ static int on_tick(struct raft *r, const struct raft_event *event)
     return 0;
 }
 
-/* R4: an ack goes out here, when the entries it speaks for are durable. */
+/* The log writer reports a flush, with this node's term at the time of the write. `write_term`
+ * is the term of the newest write. Within one term the log only grows, so a report of that term
+ * is still true. A follower acknowledges entries only now, when they are durable (R4). */
 static int on_persisted(struct raft *r, const struct raft_event *event)
 {
     if (event->persisted.term > r->log.write_term)

@@ -1,4 +1,5 @@
-/* All invariants of the state, in one walk. */
+/* All invariants of the Raft state, in one walk, for the simulator and for tests. Each check_
+ * function has a table of rules. The first rule that is false becomes the text of the error. */
 #include "metaserver/raft/raft_state.h"
 
 #include "common/base/check.h"

@@ -1,6 +1,14 @@
 /* Linearizable reads (thesis 6.4): a read waits until this leader has committed in its term and a
  * quorum has confirmed, after the read came, that it still leads. Reads that come while a round is
- * out share the next one. */
+ * out share the next one.
+ *
+ * A *round* is a number that heartbeats carry and replies repeat. A round is confirmed when a
+ * quorum has repeated it. For example, a read that comes while round 7 is out waits for round 8,
+ * because the heartbeats of round 7 left before the read came. Round 8 starts when round 7 is
+ * confirmed.
+ *
+ * The read's index is the commit index at its arrival. The driver serves the read when it has
+ * applied that index. */
 #include "metaserver/raft/raft_state.h"
 
 #include <stdlib.h>
@@ -48,6 +56,8 @@ int raft_on_read(struct raft *r, const struct raft_event *event)
         return -ERR_NOT_LEADER;
     if (r->reads.count >= r->options.reads_max)
         return -ERR_BUSY;
+    /* Until this term's no-op is committed, the commit index may be too low (R15). Index 0 means
+     * that raft_reads_release sets it later. */
     struct raft_read read = {.id = event->read_id,
                              .index = raft_term_committed(r) ? r->commit_index : 0};
     bool idle = raft_round_confirmed(r) == r->round;
@@ -57,6 +67,8 @@ int raft_on_read(struct raft *r, const struct raft_event *event)
     return 0;
 }
 
+/* Moves the reads whose round is confirmed into the update, and starts the next round if others
+ * wait for it. */
 void raft_reads_release(struct raft *r)
 {
     if (r->reads.count == 0)
@@ -66,7 +78,7 @@ void raft_reads_release(struct raft *r)
     while (raft_term_committed(r) && released < count && r->reads.rounds[released] <= confirmed) {
         struct raft_read read = r->reads.items[released++];
         if (read.index == 0)
-            read.index = r->commit_index; /* R15: came before the no-op was committed */
+            read.index = r->commit_index; /* it came before the no-op was committed */
         push(&r->reads_out, read, 0);
         r->todo |= RAFT_READS_READY;
     }

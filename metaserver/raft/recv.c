@@ -1,4 +1,9 @@
-/* What holds for all messages: is it well formed, and of which term (thesis 3.3). */
+/* What holds for all Raft messages (Ongaro's thesis, 3.3). raft_on_recv takes these steps:
+ * 1. It refuses a malformed or impossible message, before anything changes.
+ * 2. It ignores replies from former members, and candidates that this node must not vote for.
+ * 3. It answers a request of an older term with the present term.
+ * 4. It becomes a follower in a newer term, unless the message is part of a pre-vote.
+ * 5. It passes the message to the handler for its kind. */
 #include "metaserver/raft/raft_state.h"
 
 #include "common/base/check.h"
@@ -13,7 +18,8 @@ static bool is_late_answer(const struct raft *r, const struct raft_message *m)
     return answer && !raft_member_const(r, m->from);
 }
 
-/* R26: nothing that another process sends may trip an assertion later. */
+/* Checks the message against all that later code asserts, so that no peer can crash this node
+ * (R26). */
 static int validate(const struct raft *r, const struct raft_message *m)
 {
     if (m->kind <= RAFT_MSG_NONE || m->kind >= RAFT_MSG_MAX || m->to != r->self ||
@@ -33,8 +39,9 @@ static int validate(const struct raft *r, const struct raft_message *m)
     return m->kind == RAFT_MSG_APPEND_REPLY ? raft_append_reply_validate(r, m) : 0;
 }
 
-/* Tells the sender of an old term about the present one; without this a node that moved on could
- * never be won back by the leader it left behind (R14). */
+/* Tells the sender of an old term about the present one. Otherwise a node whose term is ahead
+ * would reject the leader's messages for ever: its own pre-votes fail while the others hear that
+ * leader (R14). */
 static void answer_old_term(struct raft *r, const struct raft_message *m)
 {
     struct raft_message reply = {.to = m->from, .rejected = true};
@@ -115,6 +122,7 @@ int raft_on_recv(struct raft *r, const struct raft_event *event)
     }
     if (m->term > r->term)
         enter_newer_term(r, m);
+    /* Remember for status that this term began with a transfer, and not with a failure. */
     if (m->kind == RAFT_MSG_VOTE && m->transfer)
         r->handover_term = m->term;
     dispatch(r, m);

@@ -1,4 +1,21 @@
-/* Appends and heartbeats on the follower, and their answers on the leader (thesis 3.5). */
+/* Appends and heartbeats on the follower, and their answers on the leader (Ongaro's thesis,
+ * 3.5).
+ *
+ * An append names the entry before its own (log_index, log_term). If the follower has that
+ * entry, it takes the new ones, and its log is then *verified* up to the end of the message:
+ * known to equal the leader's. It acknowledges only what is both verified and durable. So the
+ * reply to new entries is usually owed (`ack_owed`) until raft_ack_persisted.
+ *
+ * Otherwise the follower rejects the append, with a hint: its last earlier entry whose term is
+ * not above the one that was named. The leader searches its own log in the same way, and so
+ * skips whole terms. For example, the leader's terms are 1 1 3 3 3, and the follower's 1 1 2 2.
+ * The follower rejects (5, term 3) with the hint (4, term 2). The leader's last entry of a term
+ * up to 2 is entry 2, so it sends entry 3 next.
+ *
+ * The leader keeps a state for each follower: PROBE (one request at a time, until the logs
+ * agree), REPLICATE (a window of requests) or SNAPSHOT (the follower fetches a checkpoint).
+ * Requests have sequence numbers. `sequence_first` is the first of the present state, and
+ * `sequence_match` the newest at the time when match_index last changed. */
 #include "metaserver/raft/raft_state.h"
 
 #include "common/base/check.h"
@@ -41,6 +58,7 @@ int raft_append_validate(const struct raft *r, const struct raft_message *m)
     return 0;
 }
 
+/* The leader was heard. Keeps the numbers of its request, which each reply repeats. */
 void raft_note_request(struct raft *r, const struct raft_message *m)
 {
     if (r->role != RAFT_FOLLOWER || r->leader != m->from)
@@ -93,7 +111,8 @@ static void take_entries(struct raft *r, const struct raft_message *m)
         if (e->index <= r->commit_index || raft_log_matches(&r->log, e->index, e->term))
             continue;
         if (e->index <= raft_log_last_index(&r->log))
-            raft_truncate(r, e->index); /* R5: only here, at a conflicting term */
+            /* the only truncation, and only at a conflicting term (R5) */
+            raft_truncate(r, e->index);
         raft_append_entry(r, e);
     }
 }
@@ -112,7 +131,9 @@ void raft_on_append(struct raft *r, const struct raft_message *m)
         return;
     }
     take_entries(r, m);
-    uint64_t end = m->log_index + m->entry_count; /* R6, R7: what this message vouches for */
+    /* The follower's entries behind the message were not compared, and may differ from the
+     * leader's. So it acknowledges (R6) and commits (R7) only up to `end`. */
+    uint64_t end = m->log_index + m->entry_count;
     if (end > r->verified_index)
         r->verified_index = end;
     raft_commit_to(r, least(m->commit_index, end));
@@ -176,6 +197,8 @@ static void on_success(struct raft *r, struct raft_progress *p, const struct raf
     raft_inflight_free_to(p, m->match_index);
     switch (p->state) {
     case RAFT_PROGRESS_PROBE:
+        /* The logs agree before next_index: that entry is acknowledged, or the present probe was
+         * accepted. */
         if (p->match_index + 1 == p->next_index ||
             (m->sequence >= p->sequence_first && m->prev_index == p->next_index - 1))
             raft_progress_replicate(r, p);
@@ -197,6 +220,7 @@ void raft_on_append_reply(struct raft *r, const struct raft_message *m)
     if (r->role != RAFT_LEADER)
         return;
     struct raft_progress *p = raft_member(r, m->from);
+    /* The reply is from before the follower lost its log. */
     if (m->sequence < p->sequence_alive)
         return;
     raft_note_join(r, p, m->join);

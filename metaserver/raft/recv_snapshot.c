@@ -1,5 +1,18 @@
-/* Checkpoints: when a follower must fetch one, and what becomes of its log (thesis 5; R9). The
- * driver moves the bytes. */
+/* Checkpoints: when a follower must fetch one, and what becomes of its log (Ongaro's thesis,
+ * chapter 5, which calls them snapshots). The driver moves the bytes.
+ *
+ * 1. The leader sends a *notice* that names its checkpoint, in place of each heartbeat.
+ * 2. A follower that lacks the checkpoint's last entry tells its driver to fetch it. While it is
+ *    `installing`, its log does not change, and it rejects all requests with index 0, which only
+ *    shows that it is alive.
+ * 3. After the install, the follower keeps its log only if that has the checkpoint's last entry
+ *    on disk. Any other log could contradict the checkpoint, and is reset (R9).
+ *
+ * `verified_index` is the last entry that is known to equal the leader's.
+ *
+ * The last functions drop entries from memory after this node has written a checkpoint of its
+ * own. A short tail stays for slow followers. The leader also keeps the entries after the
+ * `held_index` of each peer that is fetching a checkpoint or catching up from one. */
 #include "metaserver/raft/raft_state.h"
 
 #include "common/base/check.h"
@@ -23,7 +36,7 @@ int raft_snapshot_validate(const struct raft *r, const struct raft_message *m)
 void raft_on_snapshot_notice(struct raft *r, const struct raft_message *m)
 {
     raft_note_request(r, m);
-    if (r->installing) { /* one at a time; this one is told again with the next heartbeat */
+    if (r->installing) { /* one at a time; the leader repeats the notice */
         raft_answer_leader(r, true, 0);
         return;
     }
@@ -115,7 +128,8 @@ int raft_on_snapshot_failed(struct raft *r, const struct raft_event *event)
     return 0;
 }
 
-/* While a live peer fetches a checkpoint, and then the entries behind it, these stay, up to a
+/* Returns the index up to which the log may be dropped: `to`, or less for the sake of a peer.
+ * While a live peer fetches a checkpoint, and then the entries behind it, these stay, up to a
  * limit. Otherwise it would need the next checkpoint as soon as it has this one (R9, R24). */
 static uint64_t held_for_peers(struct raft *r, uint64_t to)
 {
@@ -124,6 +138,8 @@ static uint64_t held_for_peers(struct raft *r, uint64_t to)
         return to;
     for (unsigned i = 0; i < r->member_count; i++) {
         struct raft_progress *p = &r->members[i];
+        /* The peer has installed its checkpoint. Its hold follows its progress, and ends at
+         * `to`. */
         if (p->held_index != 0 && p->state != RAFT_PROGRESS_SNAPSHOT &&
             p->match_index > p->held_index)
             p->held_index = p->match_index < to ? p->match_index : 0;

@@ -1,4 +1,10 @@
-/* Votes, pre-votes and the order to start an election (thesis 3.4, 3.6.1, 3.10, 9.6). */
+/* Votes, pre-votes and the order to start an election (Ongaro's thesis, 3.4, 3.6.1, 3.10 and
+ * 9.6).
+ *
+ * A node votes once in a term, and only for a candidate whose log is at least as new as its own.
+ * A pre-vote asks whether it would vote in a term that has not begun (`asked_term`), and changes
+ * nothing. A granted pre-vote carries that term, and a refused one the voter's own. recv.c has
+ * already dropped replies from non-members, and has entered the term of a real vote. */
 #include "metaserver/raft/raft_state.h"
 
 #include "common/base/check.h"

@@ -1,10 +1,22 @@
-/* The leader's work: append, heartbeats, flow windows, the commit rule (thesis 3.5, 3.6.2, 10.2.1).
- */
+/* The leader's work: append, heartbeats, flow windows, the commit rule (Ongaro's thesis, 3.5,
+ * 3.6.2 and 10.2.1).
+ *
+ * A proposal only appends to the log. After each event, raft_leader_flush sends each follower
+ * what its state allows: one request at a time in PROBE, and a window of requests in REPLICATE.
+ * A follower whose entries are no longer in memory is in SNAPSHOT, and gets a *notice* to fetch
+ * a checkpoint.
+ *
+ * The leader steps down if no quorum answers, or if its own disk hangs (raft_leader_tick).
+ *
+ * In a *transfer*, the leader refuses proposals until the successor has the whole log. It then
+ * sends TIMEOUT_NOW, which makes the successor start an election at once. The transfer is given
+ * up after one election timeout. */
 #include "metaserver/raft/raft_state.h"
 
 #include "common/base/check.h"
 #include "common/base/banned.h"
 
+/* True if the no-op that began this leader's term is committed, and with it all earlier entries. */
 bool raft_term_committed(const struct raft *r)
 {
     return r->commit_index >= r->noop_index;
@@ -152,10 +164,11 @@ void raft_leader_flush(struct raft *r)
         flush_transfer(r);
 }
 
-/* The leader counts itself only for entries on its disk, or a crash could lose a committed one. */
+/* The last entry that the member has on its disk (R3). The leader counts itself only for entries
+ * on its disk, or a crash could lose a committed one. */
 static uint64_t match_value(const struct raft *r, const struct raft_progress *p)
 {
-    return p->id == r->self ? r->log.durable_index : p->match_index; /* R3 */
+    return p->id == r->self ? r->log.durable_index : p->match_index;
 }
 
 /* Commits what a majority has, up to an entry of this term. An entry of an earlier term could still
@@ -167,7 +180,7 @@ void raft_leader_commit(struct raft *r)
         return;
     CHECK(raft_log_term_at(&r->log, index, &term));
     if (term != r->term)
-        return; /* R1 */
+        return; /* an earlier term is never committed by counting (R1) */
     raft_commit_to(r, index);
 }
 
@@ -183,9 +196,11 @@ static bool quorum_lost(const struct raft *r)
            raft_backed_off(r, r->options.election_ms_max);
 }
 
-/* R20: a hung disk would block the leader's replies. But if the other disks are as slow, as under
- * one stream on all of them, an election only adds to the wait. It has a limit all the same: a
- * follower may wait for entries that are only on this disk. */
+/* True if the leader should step down, because its hung disk blocks its replies (R20). Its log
+ * writer must be stalled, and the others must have been committing without it for a while:
+ * `abreast_ms` is when its disk last had all committed entries. If the other disks are as slow,
+ * an election would only add to the wait. The leader then stays for PATIENCE times as long, but
+ * not for ever, because a follower may wait for entries that are only on this disk. */
 static bool is_disk_in_the_way(struct raft *r)
 {
     enum { PATIENCE = 5 };
@@ -196,7 +211,9 @@ static bool is_disk_in_the_way(struct raft *r)
                                        r->now_ms - r->persist_since_ms >= PATIENCE * stall_ms);
 }
 
-/* R30: TIMEOUT_NOW has voided the lease for this term, so the leader begins another. */
+/* The successor has not taken over in time. A TIMEOUT_NOW that was sent may still arrive, and
+ * start an election at any moment. So the leader can have no lease in this term, and begins
+ * another (R30). */
 static void give_up_transfer(struct raft *r)
 {
     r->transfer_to = 0;

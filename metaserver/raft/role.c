@@ -1,4 +1,7 @@
-/* Follower, candidate, leader: the only transitions, and the only writers of term and vote. */
+/* Follower, pre-candidate, candidate, leader: the only transitions, and the only writers of term
+ * and vote. The table `roles` lists the roles that may follow each one. A *pre-candidate* asks
+ * whether it could win the term `asked_term`, without beginning that term. Each change of term
+ * or vote sets RAFT_PERSIST_VOTE, so that the driver stores it before any message depends on it. */
 #include "metaserver/raft/raft_state.h"
 
 #include "common/base/check.h"
@@ -116,6 +119,8 @@ void raft_become_leader(struct raft *r)
     for (unsigned i = 0; i < r->member_count; i++)
         raft_progress_reset(&r->members[i], r->noop_index, r->now_ms);
     struct raft_entry noop = {.term = r->term, .index = r->noop_index, .kind = RAFT_ENTRY_NOOP};
-    raft_append_entry(r, &noop); /* R1: nothing older is committed before this */
+    /* A leader commits entries of earlier terms only together with one of its own (R1). So it
+     * appends a no-op at once. */
+    raft_append_entry(r, &noop);
     r->heartbeat_at_ms = r->now_ms + r->options.heartbeat_ms; /* the first append goes at once */
 }

@@ -1,4 +1,9 @@
-/* RAFT_EV_START: what the disk holds becomes the state, if the parts fit together. */
+/* RAFT_EV_START: what the disk holds becomes the state, if the parts fit together.
+ *
+ * The parts are the term and vote, the newest checkpoint (`snapshot_index`), the log, and the
+ * index that the database has applied. The log may begin before the checkpoint's end, but must
+ * leave no gap after it. A log that disagrees with the checkpoint is dropped. All checks come
+ * before the first change of the state. */
 #include "metaserver/raft/raft_state.h"
 
 #include "common/base/check.h"
@@ -73,6 +78,7 @@ static void load_config(struct raft *r, const struct raft_event *event)
     const struct raft_config *config = event->start.config ? event->start.config : &none;
     raft_config_set_snapshot(r, config, event->start.snapshot_index);
     raft_config_recompute(r);
+    /* A joining node names its present life with a random number, which is never 0. */
     if (event->start.joining)
         r->join = prng_next(&r->prng) | 1;
 }
@@ -118,6 +124,7 @@ int raft_on_start(struct raft *r, const struct raft_event *event)
             r->todo |= RAFT_RESET_LOG; /* an empty log too may stand at another index */
     }
     load_config(r, event);
+    /* Only committed entries were applied. The leader tells which later ones are committed. */
     r->commit_index = r->apply_index = applied;
     r->uncommitted_bytes = uncommitted_cost(r);
     r->heard_ms = r->now_ms;

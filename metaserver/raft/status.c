@@ -15,6 +15,9 @@ static uint64_t lease_value(const struct raft *r, const struct raft_progress *p)
     return p->id == r->self ? UINT64_MAX : p->lease_ms;
 }
 
+/* A peer's `lease_ms` is when the leader sent the newest request that the peer has answered. A
+ * transfer voids the lease, because its TIMEOUT_NOW starts an election in which voters do not
+ * wait. */
 bool raft_lease_valid(const struct raft *raft, uint64_t now_ms)
 {
     const struct raft *r = raft;

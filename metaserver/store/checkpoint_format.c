@@ -1,4 +1,10 @@
-/* Pack and unpack of checkpoint files. */
+/* Packs and unpacks the parts of a checkpoint file. All numbers are little-endian, and each part
+ * has its own CRC-32. These are the offsets of the fields:
+ *
+ *   header   0 magic, 8 version, 12 node, 16 cluster, 32 index, 40 term, 48 block size,
+ *            52 zero, 60 CRC
+ *   block    0 raw size, 4 packed size, 8 CRC; the compressed bytes follow
+ *   trailer  0 magic, 8 block count, 16 raw bytes, 24 CRC of the raw stream, 28 zero, 36 CRC */
 #include "metaserver/store/checkpoint_format.h"
 
 #include <string.h>

@@ -1,5 +1,13 @@
 /* Checkpoint files: write, verify, list, load. Sending and receiving is in checkpoint_transfer.c.
- */
+ *
+ * A file has a header, compressed blocks with a CRC each, an empty block as the end mark, and a
+ * trailer with the totals. It is written as checkpoint-INDEX-TERM.tmp. checkpoint_settle then
+ * syncs it, reads it back from the disk, and renames it to .ckpt. So a file with its final name
+ * was once complete. A *scan* reads and checks a whole file, and serves for both verifying and
+ * loading.
+ *
+ * One write and one receive may run at the same time, as the flags `writing` and `receiving`
+ * show. */
 #include "metaserver/store/checkpoint_store.h"
 
 #include <dirent.h>
@@ -182,6 +190,7 @@ struct checkpoint_writer {
     uint8_t packed[CHECKPOINT_BLOCK_HEADER_SIZE + CHECKPOINT_PACKED_SIZE_MAX];
 };
 
+/* Starts the write-back of each step of PACE_BYTES, and waits for the step before it. */
 static int writer_pace(struct checkpoint_writer *w)
 {
     int result = 0;
@@ -278,6 +287,8 @@ static void writing_end(struct checkpoint_store *store)
     CHECK(pthread_mutex_unlock(&store->lock) == 0);
 }
 
+/* Creates the temporary file, and replaces one that a failed attempt has left. -ERR_EXISTS if
+ * both a write and a receive are running, because the other one may be using that file. */
 int checkpoint_create_temporary(struct checkpoint_store *store, const char *name, int *ret_fd)
 {
     const int flags = O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC;
@@ -333,6 +344,9 @@ int checkpoint_store_write(struct checkpoint_store *store, struct checkpoint_id 
     return result;
 }
 
+/* Ends a write or a receive: syncs the temporary file, drops its cached pages so that the scan
+ * reads the disk, renames it, and removes the checkpoints that are too old. An error removes the
+ * file. */
 int checkpoint_settle(struct checkpoint_store *store, int take_fd, struct checkpoint_id id,
                       struct err_text *why)
 {

@@ -1,4 +1,13 @@
-/* Files of a metadata log's directory. */
+/* Files of a metadata log's directory:
+ * - log-NUMBER-FIRSTBATCH is a *segment*, a file of fixed size that holds batches of entries.
+ * - spare-NUMBER is a preallocated file that becomes a segment by a rename.
+ * - `identity` is a short text with the format, cluster, node and segment size, and a CRC.
+ * - `vote` has the Raft term and vote.
+ * - `ballast` only reserves space, which is released when the disk is full.
+ *
+ * Each file is made under a name that ends in .tmp, synced, and then renamed, so a crash leaves
+ * it whole or absent. Recovery drops a file's cached pages before it reads the file, so that it
+ * sees what the disk has. */
 #include "metaserver/store/log_files.h"
 
 #include <dirent.h>
@@ -209,6 +218,7 @@ static int write_zeros(int fd, uint64_t size)
     return result;
 }
 
+/* Writes and syncs a file. With `data` NULL, fills it with zeros. */
 static int make_file(int dir_fd, const char *name, const void *data, uint64_t size)
 {
     int fd = openat(dir_fd, name, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
@@ -264,6 +274,7 @@ int log_file_preallocate(int dir_fd, const char *name, uint64_t size)
     return make_and_rename(dir_fd, name, NULL, size);
 }
 
+/* *ret_size is SIZE_MAX if the file is larger than `size`. */
 int log_file_load(int dir_fd, const char *name, void *ret_data, size_t size, size_t *ret_size)
 {
     int fd = openat(dir_fd, name, O_RDWR | O_CLOEXEC);
@@ -353,6 +364,7 @@ int log_identity_parse(const void *bytes, size_t size, struct log_identity *ret_
                &version, cluster, &identity.node, &identity.segment_size_bytes) != 4 ||
         uuid_parse(cluster, &identity.cluster) != 0)
         return err_set(ERR_FAULTY_LOG, why, "identity: invalid format");
+    /* Formatting the values again checks the CRC and every other byte. */
     (void)identity_format(&identity, version, again);
     if (strlen(again) != size || memcmp(text, again, size) != 0)
         return err_set(ERR_FAULTY_LOG, why, "identity: checksum mismatch");

@@ -1,4 +1,10 @@
-/* Pack and unpack of the metadata log's blocks, batches and entries. */
+/* Pack and unpack of the metadata log's blocks, batches and entries.
+ *
+ * A *stamp* at each end of a block names the block's segment, batch and position. It has a hash
+ * of these three numbers in its low half, and a CRC of that hash in its high half. So recovery
+ * can tell three cases apart: the expected stamp, zeros or the valid stamp of an earlier write
+ * (this write never arrived), and anything else (damage). The AT_ constants are the offsets in a
+ * batch's header. */
 #include "metaserver/store/log_format.h"
 
 #include <string.h>

@@ -1,4 +1,13 @@
-/* Opens a log directory: makes a new one, or checks its identity and recovers what it holds. */
+/* Opens a log directory: makes a new one, or checks its identity and recovers what it holds.
+ *
+ * log_store_open locks the directory, and dir_load takes these steps:
+ * 1. A directory without the file `identity` is formatted, if the options allow that.
+ * 2. The identity must name this cluster and node.
+ * 3. The vote file gives the term, the vote, and the number of the highest segment ever used.
+ * 4. Each segment is read whole, oldest first, and given to recovery (log_recover.h). `adopt`
+ *    takes over its result: the *extents*, which say where each batch of entries lies, and the
+ *    *tail*, the segment in which the next batch goes.
+ * 5. The *spares*, preallocated files for later segments, are kept up to a limit. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -18,6 +27,8 @@ void log_store_options_defaults(struct log_store_options *ret_options)
     };
 }
 
+/* The vote file of a new directory. Both of its slots are valid, with term 0 and consecutive
+ * sequence numbers, so that an invalid slot always means an unfinished write or damage. */
 static void vote_image_first(const struct log_identity *identity, uint8_t *ret_image)
 {
     struct log_vote_record record = {.cluster = identity->cluster, .node = identity->node};
@@ -136,6 +147,8 @@ static void adopt(struct log_store *store, struct log_recover *recover,
     store->next_batch = recover->next_batch;
     store->segment_highest = recover->segment_last;
     store->tail = store->segment_count ? store->segments[store->segment_count - 1] : NULL;
+    /* The log continues in the last segment only if that had no torn write, damage or read
+     * error. */
     store->tail_usable = store->tail && recover->tail_usable && last_whole;
     store->tail_block = recover->tail_block;
     store->tail_written = recover->tail_block > 0;

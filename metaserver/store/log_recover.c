@@ -1,4 +1,21 @@
-/* Decides what a log holds after a crash: clean, torn tail, or faulty. */
+/* Decides what a log holds after a crash: clean, torn tail, or faulty. It walks the batches of
+ * each segment in order, and expects the number `next_batch`. A good batch first cuts the log at
+ * its first index, and then adds its entries. For a place without a good batch, judge_bad
+ * decides:
+ *
+ * - The log ends here if no later batch follows in the segment, and a stamp of the expected
+ *   batch is absent, so that its write never completed. If the write has left traces, the tail
+ *   is *torn*. That batch was never acknowledged, and is cut off.
+ * - Otherwise the batch was written completely, and may have been acknowledged. Its entries are
+ *   *faulty*. Without a readable header, the whole log so far is faulty, because the batch may
+ *   have cut it.
+ *
+ * For example, batch 7 has three blocks, and fails its CRC. If its last block has no stamp, and
+ * no batch 8 follows, the tail is torn. If all stamps are there, or batch 8 follows, the log is
+ * faulty.
+ *
+ * A gap in the numbers of segments or batches is faulty, too. A later batch that resets the log,
+ * or rewrites it from the start of the faulty range, ends the faulty state. */
 #include "metaserver/store/log_recover.h"
 
 #include <inttypes.h>
@@ -71,8 +88,10 @@ static void mark_unknown(struct log_recover *r)
     r->torn = false;
 }
 
-static void note(struct log_recover *r, bool had_reason, const char *what, uint64_t segment,
-                 uint64_t batch, uint64_t block)
+/* Records why the log is faulty, unless it was faulty before (`had_reason`): the first reason
+ * stays. */
+static void note_fault_reason(struct log_recover *r, bool had_reason, const char *what,
+                              uint64_t segment, uint64_t batch, uint64_t block)
 {
     if (!had_reason)
         (void)err_set(ERR_FAULTY_LOG, &r->faulty_reason,
@@ -102,11 +121,13 @@ static void sink_add(const struct log_recover *r, const struct log_header *h)
 static void take_header(struct log_recover *r, const struct log_header *h)
 {
     bool reset = h->flags & LOG_BATCH_RESET;
+    /* The damage of unknown extent ends where this batch begins. */
     if (r->extent_unknown) {
         uint64_t end = h->first_index - 1;
         r->faulty_to = end > r->last_index ? end : r->last_index;
         r->extent_unknown = false;
     }
+    /* The log begins anew with this batch, or else the batch cuts and continues it. */
     if (reset || r->empty || h->first_index <= r->base_index) {
         r->extents.count = 0;
         sink_cut(r, 0);
@@ -118,6 +139,7 @@ static void take_header(struct log_recover *r, const struct log_header *h)
         if (h->first_index > r->last_index + 1)
             mark_faulty(r, r->last_index + 1, h->first_index - 1);
     }
+    /* The batch replaces all faulty entries. */
     if (r->faulty && (reset || h->first_index <= r->faulty_from)) {
         r->faulty = false;
         r->faulty_reason.text[0] = '\0';
@@ -167,8 +189,8 @@ static uint32_t find_later(const struct place *p, uint64_t batch)
     return p->block_count;
 }
 
-/* A whole block of the expected batch beyond the first: a write began here. */
-static bool remnants(const struct log_recover *r, const struct place *p)
+/* True if some block from here on has a stamp of the expected batch, so its write had begun. */
+static bool has_remnants(const struct log_recover *r, const struct place *p)
 {
     for (uint32_t b = p->block; b < p->block_count; b++) {
         uint64_t stamp = log_stamp(p->owner.segment, r->next_batch, b - p->block);
@@ -182,8 +204,8 @@ static bool remnants(const struct log_recover *r, const struct place *p)
 
 /* Did the write of the batch at p never complete? With a header: some block of it was not reached.
  * Without one: the first block was not reached, as a block with both stamps has its header. */
-static bool incomplete(const struct log_recover *r, const struct place *p,
-                       const struct log_header *h)
+static bool is_incomplete(const struct log_recover *r, const struct place *p,
+                          const struct log_header *h)
 {
     uint32_t count = h ? (uint32_t)log_blocks_for(h->payload_size) : 1;
     for (uint32_t i = 0; i < count; i++)
@@ -199,10 +221,10 @@ static uint32_t judge_bad(struct log_recover *r, const struct place *p, const st
 {
     uint32_t later = find_later(p, r->next_batch);
     bool had_reason = r->faulty;
-    if (later == p->block_count && incomplete(r, p, h)) {
+    if (later == p->block_count && is_incomplete(r, p, h)) {
         struct log_block_state first =
             log_block_examine(place_at(p, p->block), log_stamp(p->owner.segment, r->next_batch, 0));
-        bool untouched = !h && !first.rotten && !remnants(r, p);
+        bool untouched = !h && !first.rotten && !has_remnants(r, p);
         if (!untouched) {
             r->torn = true;
             r->cut_index = r->last_index + 1;
@@ -221,14 +243,14 @@ static uint32_t judge_bad(struct log_recover *r, const struct place *p, const st
         take_header(r, h);
         if (h->count > 0)
             mark_faulty(r, h->first_index, r->last_index);
-        note(r, had_reason, "checksum mismatch in an acknowledged batch", p->owner.segment,
-             h->batch, p->block);
+        note_fault_reason(r, had_reason, "checksum mismatch in an acknowledged batch",
+                          p->owner.segment, h->batch, p->block);
         r->next_batch = h->batch + 1;
         return p->block + (uint32_t)log_blocks_for(h->payload_size);
     }
     mark_unknown(r);
-    note(r, had_reason, "header unreadable in an acknowledged batch", p->owner.segment,
-         r->next_batch, p->block);
+    note_fault_reason(r, had_reason, "header unreadable in an acknowledged batch", p->owner.segment,
+                      r->next_batch, p->block);
     r->next_batch++;
     return later;
 }
@@ -241,10 +263,11 @@ static void enter_segment(struct log_recover *r, uint64_t segment, uint64_t firs
         r->next_batch = first_batch;
     } else if (segment != r->segment_last + 1) {
         mark_unknown(r);
-        note(r, had_reason, "the previous segment is missing", segment, first_batch, 0);
+        note_fault_reason(r, had_reason, "the previous segment is missing", segment, first_batch,
+                          0);
     } else if (first_batch != r->next_batch) {
         mark_unknown(r);
-        note(r, had_reason, "earlier batches are missing", segment, first_batch, 0);
+        note_fault_reason(r, had_reason, "earlier batches are missing", segment, first_batch, 0);
     }
     /* A torn batch of the same number was given up by the recovery that began this segment. */
     r->torn = false;
@@ -272,7 +295,8 @@ void log_recover_segment(struct log_recover *r, uint64_t segment, uint64_t first
         if (found && h.batch != r->next_batch) {
             bool had_reason = r->faulty;
             mark_unknown(r);
-            note(r, had_reason, "a batch has the wrong number", segment, h.batch, p.block);
+            note_fault_reason(r, had_reason, "a batch has the wrong number", segment, h.batch,
+                              p.block);
             r->next_batch = h.batch;
             bad_seen = true;
         }
@@ -313,7 +337,8 @@ void log_recover_finish(struct log_recover *r, uint64_t segment_highest,
     if (segment_highest > r->segment_last) {
         bool had_reason = r->faulty;
         mark_unknown(r);
-        note(r, had_reason, "this segment is missing", segment_highest, r->next_batch, 0);
+        note_fault_reason(r, had_reason, "this segment is missing", segment_highest, r->next_batch,
+                          0);
         r->segment_last = segment_highest;
         r->tail_usable = false;
         r->next_batch++;

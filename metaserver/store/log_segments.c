@@ -1,4 +1,15 @@
-/* Segments over time: a spare becomes the one written to, trimmed ones become spares again. */
+/* Segments over time: a spare becomes the one written to, trimmed ones become spares again.
+ *
+ * A *segment* is a log file of fixed size, and the *tail* is the segment that is written to. A
+ * *spare* is a file of that size whose blocks are already allocated and written, so that an
+ * append never needs free space. log_store_rotate renames a spare to be the next tail.
+ * log_store_recycle renames the oldest segments to spares when their entries are no longer
+ * needed. Their old contents do no harm, because each block names the segment that it was
+ * written for.
+ *
+ * An *extent* says which entries one batch of a segment holds. The *ballast* is a file that only
+ * reserves space. files_lock guards the spares and the ballast, and table_lock the segments and
+ * extents. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -64,6 +75,8 @@ static int take_spare(struct log_store *store, uint64_t *ret_number)
     }
 }
 
+/* Stores the number of the newest segment in the vote file, so that recovery notices if that
+ * segment is lost. */
 static int record_highest(struct log_store *store, uint64_t number)
 {
     lock(&store->vote_lock);
@@ -153,7 +166,9 @@ static struct log_segment *detach_oldest(struct log_store *store, uint64_t index
     return oldest;
 }
 
-/* Each removal is durable before the next begins: a gap between segments would look like a loss. */
+/* Drops the oldest segments whose entries all lie at or before `index`; with `all`, whatever
+ * their entries. A segment that is being read (`pins`) stops that. Each removal is durable
+ * before the next begins: a gap between segments would look like a loss. */
 int log_store_recycle(struct log_store *store, uint64_t index, bool all)
 {
     int result = 0;

@@ -1,4 +1,15 @@
-/* The log in use: append, sync, reset, read back, vote. Opening is in log_open.c. */
+/* The log in use: append, sync, reset, read back, vote. Opening is in log_open.c.
+ *
+ * An append only adds to the *pending* batch in memory: the entries from `pending_first` on,
+ * encoded in `payload`, with the start of each in `offsets`. A pending batch without entries is
+ * a pure truncation. log_store_sync writes the batch behind the last one in the *tail* segment.
+ * Nothing is overwritten: a batch whose first index is already in the log replaces the entries
+ * from there on.
+ *
+ * An *extent* says where a synced batch lies, and which of its entries are still part of the
+ * log. Reads look the extents up, and pin the segment meanwhile. table_lock guards all that
+ * readers use, and is never held during I/O. The pending batch and the tail belong to the writer
+ * thread. */
 #include "metaserver/store/log_store.h"
 
 #include <errno.h>
@@ -11,6 +22,7 @@
 #include "metaserver/store/log_store_private.h"
 #include "common/base/banned.h"
 
+/* Records that the disk has failed, and keeps the first such error. Returns -ERR_IO. */
 int log_store_fail(struct log_store *store, int status)
 {
     CHECK(status != 0);
@@ -45,6 +57,8 @@ static int append_check(struct log_store *store, uint64_t truncate_from,
         return -ERR_IO;
     lock(&store->table_lock);
     bool fits = truncate_from > store->base_index && truncate_from <= store->last_appended + 1;
+    /* A faulty log takes entries only if they, or the pending batch, replace the whole faulty
+     * range. */
     bool heals = !store->faulty || truncate_from <= store->faulty_from ||
                  (store->pending && store->pending_first <= store->faulty_from);
     unlock(&store->table_lock);
@@ -61,7 +75,9 @@ static int append_check(struct log_store *store, uint64_t truncate_from,
     return 0;
 }
 
-/* Forgets the gathered entries from `first` on, or all of them when it cuts into the synced log. */
+/* Makes the log end before `first`. A cut within the pending batch shortens that batch. A cut
+ * before it drops the batch, and begins a new one at `first`, which is pending even without
+ * entries if it cuts into the synced log. */
 static void pending_cut(struct log_store *store, uint64_t first)
 {
     if (store->pending && first >= store->pending_first) {
@@ -344,6 +360,8 @@ int log_store_read(struct log_store *store, uint64_t first, uint64_t last, size_
     return 0;
 }
 
+/* Writes the record into the older of the vote file's two slots, and syncs it. The caller holds
+ * vote_lock. */
 int log_vote_store(struct log_store *store, const struct log_vote_record *next)
 {
     struct log_vote_record record = *next;

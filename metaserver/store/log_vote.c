@@ -1,4 +1,9 @@
-/* Pack and unpack of the term and vote record. */
+/* Pack and unpack of the term and vote record.
+ *
+ * Each slot begins and ends with a stamp that names the sequence number of its write. For
+ * example, slot 0 has a good record 6, and slot 1 has none. If slot 1 still has a stamp of write
+ * 5, then write 7 never completed, and record 6 counts. Otherwise slot 1 may have held record 7,
+ * a vote that was sent, and the node must not start. */
 #include "metaserver/store/log_vote.h"
 
 #include <inttypes.h>

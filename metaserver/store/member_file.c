@@ -159,6 +159,7 @@ static bool knows_life(const struct member_file *said, uint32_t self, uint64_t l
     return false;
 }
 
+/* Copies the founding members and their lives from a peer's answer. */
 static void take_beginning(struct member_file *s, const struct member_file *said)
 {
     s->first = said->first;
@@ -166,6 +167,10 @@ static void take_beginning(struct member_file *s, const struct member_file *said
     memcpy(s->lives, said->lives, sizeof s->lives);
 }
 
+/* A peer that is past NEW is a *witness* that the cluster exists; one that knows the founding
+ * members is preferred. This node is a late founding member if the witness lists its present
+ * life, and else joins. Without a witness, it founds the cluster once every peer has answered
+ * NEW in two rounds. */
 enum bootstrap_verdict bootstrap_decide(struct member_file *s, uint32_t self,
                                         const struct raft_config *first,
                                         const struct bootstrap_answer *answers, unsigned count)
