@@ -129,7 +129,9 @@ static void hold_remove(struct hold *h)
  * conflicts only with the leader. */
 static bool is_against(const struct hold *h, uint64_t session, uint8_t mode)
 {
-    if (h->session == session || h->mode == DELEG_MODE_NONE)
+    if (h->session == session)
+        return false;
+    if (h->mode == DELEG_MODE_NONE)
         return h->writes && session == LEADER;
     return h->mode == DELEG_MODE_WRITE || mode == DELEG_MODE_WRITE;
 }
@@ -340,8 +342,8 @@ uint32_t deleg_table_count(const struct deleg_table *c, uint64_t session)
 bool deleg_table_is_alone(const struct deleg_table *c, uint64_t session, uint64_t inode)
 {
     const struct held_file *f = map_get(&c->files, inode);
-    if (f &&
-        (!list_empty(&f->waiting) || f->holds.next != f->holds.previous || !hold_find(f, session)))
+    bool has_several_holds = f && f->holds.next != f->holds.previous;
+    if (f && (!list_empty(&f->waiting) || has_several_holds || !hold_find(f, session)))
         return false;
     return may_grant(c, session, inode, DELEG_MODE_WRITE);
 }
@@ -408,18 +410,30 @@ bool deleg_table_has_writer(const struct deleg_table *c, uint64_t inode)
     return f && pin_refusal(f) != 0;
 }
 
+/* Returns 0 if the leader may have the pin now. Recalls a write delegation that is in the way.
+ * Waiting claims go first, unless writers are barred. */
+static int prepare_pin(struct deleg_table *c, struct held_file *f, uint64_t now_ms)
+{
+    if (hold_find(f, LEADER))
+        return 0;
+    int status = pin_refusal(f);
+    if (status == -ERR_BUSY)
+        recall_conflicting(c, f, LEADER, DELEG_MODE_READ, now_ms);
+    if (status != 0)
+        return status;
+    if (!may_grant(c, LEADER, f->inode, DELEG_MODE_READ))
+        return -ERR_BUSY;
+    if (!list_empty(&f->waiting) && !is_barred(c, f->inode, DELEG_MODE_WRITE))
+        return -ERR_BUSY;
+    return 0;
+}
+
 /* The leader never queues a request. A waiting request can end a slow holder's session, and a job
  * must not cause that. */
 int deleg_table_pin(struct deleg_table *c, uint64_t inode, uint64_t now_ms)
 {
     struct held_file *f = file_find_or_add(c, inode);
-    int status = hold_find(f, LEADER) ? 0 : pin_refusal(f);
-    if (status == -ERR_BUSY)
-        recall_conflicting(c, f, LEADER, DELEG_MODE_READ, now_ms);
-    else if (status == 0 && !hold_find(f, LEADER) &&
-             (!may_grant(c, LEADER, inode, DELEG_MODE_READ) ||
-              (!list_empty(&f->waiting) && !is_barred(c, inode, DELEG_MODE_WRITE))))
-        status = -ERR_BUSY;
+    int status = prepare_pin(c, f, now_ms);
     if (status == 0)
         hold_find_or_add(c, f, LEADER)->mode = DELEG_MODE_READ;
     file_free_if_unused(c, f);
