@@ -1,5 +1,17 @@
-/* The planner: slots move until the load of each target fits its weight. Each class of disks has a
- * balance of its own. */
+/* The planner: moves slots until the load of each target fits its weight. Each class of disks has a
+ * balance of its own.
+ *
+ * Each run of the planner has two steps here:
+ * 1. plan_balance keeps a *placement plan*, which lists the targets of each shard as they were
+ *    (`from`) and as they shall be (`to`). It makes a new one if the inputs have changed, or if the
+ *    shard table no longer fits the old one.
+ * 2. plan_balance_moves starts some of the moves that are still missing. When none is missing, it
+ *    clears the targets' mark `rebalance`.
+ *
+ * The *load* of a target is its number of slots. A *changed* target is one whose load the plan
+ * shall correct: it has the mark, or its disk is overfull. A *closed* target keeps its slots, but
+ * receives none. A *row* is the list of one shard's targets in `from` or `to`. `p->plan` is not the
+ * placement plan, but the commands that this run proposes. */
 #include "metaserver/cluster/balance.h"
 
 #include <stdlib.h>
@@ -50,7 +62,7 @@ void balance_destroy(struct balance *b)
 
 /* ---- the present ---- */
 
-/* The target of a slot when its move has ended. */
+/* The target that the slot will have once the shard's current move has ended. */
 static uint32_t holder(const struct shard *s, unsigned slot)
 {
     CHECK(s);
@@ -74,7 +86,8 @@ static bool is_listed(const uint32_t *row, unsigned copies, uint32_t target)
     return false;
 }
 
-/* Repairs come before balancing, except those that lack space: balancing may free it. */
+/* False while a slot of the class awaits a repair, because repairs come before balancing. A repair
+ * that is stuck on a full disk does not count, since balancing may free the space. */
 static bool is_every_slot_well(const struct planning *p, const struct balance *b)
 {
     const struct shard_table *table = p->view->table;
@@ -104,14 +117,14 @@ static void count_loads(const struct planning *p, const struct balance *b, uint3
 }
 
 /* FNV-1a. */
-static uint64_t add_number(uint64_t digest, uint32_t number)
+static uint64_t digest_number(uint64_t digest, uint32_t number)
 {
     for (unsigned shift = 0; shift < 32; shift += 8)
         digest = (digest ^ (number >> shift & 0xff)) * 0x100000001b3u;
     return digest;
 }
 
-static uint64_t add_text(uint64_t digest, const char *text)
+static uint64_t digest_text(uint64_t digest, const char *text)
 {
     for (; *text; text++)
         digest = (digest ^ (uint8_t)*text) * 0x100000001b3u;
@@ -130,15 +143,15 @@ static void note_target(const struct planning *p, unsigned i, struct inputs *in)
     in->is_changed[i] = is_up && t->admin == TARGET_ACTIVE && in->weights[i] > 0 && is_settled &&
                         (t->rebalance || is_overfull);
     in->changed_count += in->is_changed[i];
-    in->digest = add_number(in->digest, t->id);
-    in->digest = add_number(in->digest, in->weights[i]);
+    in->digest = digest_number(in->digest, t->id);
+    in->digest = digest_number(in->digest, in->weights[i]);
     in->digest =
-        add_number(in->digest, (uint32_t)in->is_closed[i] << 2 | (uint32_t)in->is_changed[i] << 1 |
-                                   (uint32_t)is_overfull);
-    in->digest = add_text(in->digest, t->host);
+        digest_number(in->digest, (uint32_t)in->is_closed[i] << 2 |
+                                      (uint32_t)in->is_changed[i] << 1 | (uint32_t)is_overfull);
+    in->digest = digest_text(in->digest, t->host);
 }
 
-static void gather(const struct planning *p, const struct balance *b, struct inputs *in)
+static void inputs_gather(const struct planning *p, const struct balance *b, struct inputs *in)
 {
     unsigned count = p->view->table->target_count;
     *in = (struct inputs){.loads = calloc(count + 1, sizeof *in->loads),
@@ -151,13 +164,13 @@ static void gather(const struct planning *p, const struct balance *b, struct inp
     count_loads(p, b, in->loads);
     TABLE_EACH_OF(b->disk_class, layout)
         if (layout_set_has(p->view->wide, layout))
-            in->digest = add_number(in->digest, layout);
+            in->digest = digest_number(in->digest, layout);
     for (unsigned i = 0; i < count; i++)
         if (p->view->table->targets[i].disk_class == b->disk_class)
             note_target(p, i, in);
 }
 
-static void release(const struct inputs *in)
+static void inputs_release(const struct inputs *in)
 {
     free(in->loads);
     free(in->weights);
@@ -165,8 +178,10 @@ static void release(const struct inputs *in)
     free(in->is_closed);
 }
 
-/* An overfull target counts for less, so that its limit falls below what it holds; never for less
- * than half, because the next disk is the one that fills. */
+/* Lowers the weight of each overfull target in `in`, so that the plan takes a tenth of its slots
+ * away. A plan allows a target 105 % of its fair share, so the weight is scaled by goal / (1.05 *
+ * fair). For example, with a load and a fair share of 100 slots, the goal is 89, and a weight of
+ * 1,000 becomes 847. A weight never falls below half, or the other disks would fill up instead. */
 static void lower_overfull(const struct planning *p, const struct inputs *in)
 {
     const struct shard_table *table = p->view->table;
@@ -197,7 +212,8 @@ static void read_slots(const struct shard_table *table, unsigned layout, uint32_
             ids[(size_t)shard * copies + i] = holder(&table->shards[layout][shard], i);
 }
 
-static void make(const struct planning *p, const struct inputs *in, struct balance *b)
+/* Replaces the placement plan by a new one, which starts from the present slots. */
+static void make_placement(const struct planning *p, const struct inputs *in, struct balance *b)
 {
     const struct shard_table *table = p->view->table;
     uint32_t *changed = xcalloc((size_t)2 * table->target_count + 1, sizeof *changed);
@@ -238,8 +254,9 @@ static void make(const struct planning *p, const struct inputs *in, struct balan
     free(changed);
 }
 
-/* Whether the shard's slots are those that the plan began with, or wants; what it keeps must be
- * there: a move that was under way when it was made may have failed. */
+/* True if the shard is on its way from its row in `from` to its row in `to`: each of its targets is
+ * in one of the rows, and it still has each target that is in both. That may be false after a
+ * repair, or if a move has failed that was under way when the plan was made. */
 static bool fits_shard(const struct balance *b, const struct shard *s, unsigned layout,
                        uint32_t shard)
 {
@@ -270,15 +287,17 @@ static bool fits(const struct balance *b, const struct shard_table *table)
     return true;
 }
 
+/* Keeps, remakes or drops the placement plan of one class. None is needed unless a target is
+ * changed, or the copies of a shard stand too near. */
 static void balance_class(struct planning *p, uint8_t disk_class)
 {
     struct balance **kept = &p->planner->balances[disk_class], none = {.disk_class = disk_class};
     struct inputs in;
-    gather(p, &none, &in);
+    inputs_gather(p, &none, &in);
     if (in.changed_count == 0 && p->too_near[disk_class] == 0) {
         balance_destroy(*kept);
         *kept = NULL;
-        release(&in);
+        inputs_release(&in);
         return;
     }
     if (!*kept) {
@@ -288,12 +307,12 @@ static void balance_class(struct planning *p, uint8_t disk_class)
     struct balance *b = *kept;
     b->is_usable = is_every_slot_well(p, b);
     if (b->is_usable && (b->digest != in.digest || !fits(b, p->view->table))) {
-        make(p, &in, b);
+        make_placement(p, &in, b);
         b->is_usable = true;
     }
     if (b->is_usable)
         b->fit_version = p->view->table->version;
-    release(&in);
+    inputs_release(&in);
 }
 
 void plan_balance(struct planning *p)
@@ -339,12 +358,13 @@ uint32_t balance_destination(const struct planning *p, unsigned layout, uint32_t
 /* One slot of a shard that the plan wants elsewhere; slots of drained targets go by the drain. */
 struct wanted_move {
     uint32_t outgoing, incoming;
-    unsigned count;   /* of such slots */
-    bool is_complete; /* nothing is missing that the plan wants here, by the drain either */
+    unsigned count;   /* slots of this shard that have yet to move */
+    bool is_complete; /* no move is under way, and none can be made, not even by a drain */
 };
 
-/* D41: only the plan's end keeps the copies apart. So a step must be a pair of targets that brings
- * them no nearer. Sets the pair in `move` if both can begin now. False: there is no such pair. */
+/* Looks for an outgoing and an incoming target whose exchange brings the copies no nearer. Each
+ * step needs this test, because the plan keeps the copies apart only at its end (D41). Returns
+ * false if no such pair exists. Sets the pair in `move` only if both targets can begin now. */
 static bool pair_up(const struct planning *p, const struct shard *s, unsigned layout,
                     const uint32_t *row, struct wanted_move *move)
 {
@@ -380,12 +400,15 @@ static struct wanted_move wanted_move(const struct planning *p, const struct bal
         enter += !holds(s, copies, row[i]);
     }
     if (!s->move.incoming && !pair_up(p, s, layout, row, &move))
-        enter = 0; /* distance outranks load */
+        enter = 0; /* the shard stays as it is, since distance outranks load */
     move.count = leave < enter ? leave : enter;
     move.is_complete = enter == 0 && s->move.incoming == 0;
     return move;
 }
 
+/* Proposes the move, unless no pair can begin now, or the source is not well or at its limit. A
+ * cold shard has no single source, and does not move while deletes are held after a restore
+ * (E13). */
 static void start_move(const struct planning *p, uint8_t layout, uint32_t shard,
                        const struct wanted_move *move)
 {
@@ -409,23 +432,24 @@ static void start_move(const struct planning *p, uint8_t layout, uint32_t shard,
 
 /* Ends a balance: clears the mark of each target that has its share now. An overfull target is
  * judged again in the next run. */
-static void end(struct planning *p, struct balance *b)
+static void end_balance(struct planning *p, struct balance *b)
 {
     const struct shard_table *table = p->view->table;
     struct inputs in;
-    gather(p, b, &in);
+    inputs_gather(p, b, &in);
     for (unsigned i = 0; i < table->target_count; i++) {
         const struct target *t = &table->targets[i];
         if (t->rebalance && in.is_changed[i] && !in.is_closed[i])
             plan_weight_of(p, t)->rebalance = 0;
     }
-    release(&in);
+    inputs_release(&in);
     if (b->planned > 0)
         clear(b);
 }
 
-/* True if the plan leaves the shard as it was. It still is so, or the plan would not fit. */
-static bool stays(const struct balance *b, unsigned layout, uint32_t shard)
+/* True if the plan leaves the shard as it was. The shard then still has those targets, or the plan
+ * would not fit. */
+static bool plan_keeps_shard(const struct balance *b, unsigned layout, uint32_t shard)
 {
     size_t copies = layout_copies(layout), at = shard * copies;
     return memcmp(b->from[layout] + at, b->to[layout] + at, copies * sizeof **b->to) == 0;
@@ -439,7 +463,8 @@ static void move_class(struct planning *p, struct balance *b, bool has_turn, uns
         return;
     TABLE_EACH_OF(b->disk_class, layout)
         for (uint32_t shard = 0; table->shards[layout] && shard < table->shard_count; shard++) {
-            if (stays(b, layout, shard) && !census_is_busy(p->view->census, layout, shard))
+            if (plan_keeps_shard(b, layout, shard) &&
+                !census_is_busy(p->view->census, layout, shard))
                 continue;
             struct wanted_move move = wanted_move(p, b, layout, shard);
             p->plan->balance_left += move.count;
@@ -448,11 +473,13 @@ static void move_class(struct planning *p, struct balance *b, bool has_turn, uns
                 start_move(p, layout, shard, &move);
         }
     if (is_complete && p->plan->weight_count == 0)
-        end(p, b);
+        end_balance(p, b);
 }
 
 void plan_balance_moves(struct planning *p, unsigned limit)
 {
+    /* A balance starts moves only in a run in which no repair or drain starts, or waits for its
+     * turn. */
     bool has_turn = p->plan->waiting == 0 && p->plan->replacement_count == 0;
     for (unsigned i = 0; i < CLASS_COUNT; i++)
         move_class(p, p->planner->balances[i], has_turn, limit);

@@ -1,8 +1,12 @@
-/* The planner: which slots cannot move, why, and which target they wait for. */
+/* The planner: records which slots cannot move, why, and which target they wait for. The status of
+ * a job shows this list (plan->blocked). The reasons are those of enum job_reason, and 0 means
+ * none. */
 #include "common/base/check.h"
 #include "metaserver/cluster/plan_private.h"
 #include "common/base/banned.h"
 
+/* Adds `slots` slots of `target` to the row with this reason and this `waits_for` (0 = no target in
+ * particular). */
 void plan_note_blocked(const struct planning *p, uint32_t target, enum job_reason reason,
                        uint32_t waits_for, uint32_t slots)
 {
@@ -28,7 +32,8 @@ static bool is_in_sync(const struct slot *slot)
     return slot->state == SLOT_INSYNC || slot->state == SLOT_LEAVING;
 }
 
-/* A target that was set aside for being slow still runs, and can be the source of a copy. */
+/* True if the target can be the source of a copy. That includes a target whose heartbeat is late,
+ * and one that was put aside for being slow. */
 bool plan_is_there(const struct planning *p, uint32_t target)
 {
     const struct standing_of *s = standing_of(p, target);
@@ -45,6 +50,10 @@ static uint32_t missing_copy(const struct shard *s, unsigned layout, unsigned dr
     return 0;
 }
 
+/* Why the slot of a drained target cannot begin to move; 0 if it can, or has begun. In this order:
+ * - JOB_NO_SOURCE: no in-sync replica is on a target that runs.
+ * - JOB_HELD: the shard is cold, and deletes are held after a restore.
+ * - JOB_REPAIR: another slot is not in sync, or this one is still being filled. */
 enum job_reason plan_reason_of(const struct planning *p, const struct shard *s, unsigned layout,
                                unsigned slot, uint32_t *ret_waits_for)
 {
@@ -75,6 +84,7 @@ enum job_reason plan_reason_of(const struct planning *p, const struct shard *s, 
     return drained->state == SLOT_SYNCING ? JOB_REPAIR : 0;
 }
 
+/* Records all slots of the drains that are not paused as blocked for `reason`. */
 void plan_block_drains(const struct planning *p, enum job_reason reason)
 {
     const struct shard_table *table = p->view->table;

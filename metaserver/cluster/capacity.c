@@ -1,5 +1,20 @@
-/* The planner: reacts to the sizes that disks report. Weights follow capacities. A full disk
- * receives no more slots, and an overfull one gives some away. */
+/* The planner: reacts to the sizes that disks report.
+ *
+ * Fullness. A disk is *full* above PERCENT_FULL (90 %), and then receives no more slots. It is
+ * *overfull* above PERCENT_OVERFULL, and then gives some slots away (balance.c). The table's mark
+ * `full` steers new files away from a disk; it is set at the higher limit, and cleared at the lower
+ * one.
+ *
+ * Weights. The weight of a target decides its share of the slots, and follows its capacity. A
+ * changed weight moves data, so as few weights as possible change:
+ * 1. weigh computes the *wanted* weights, whose mean is RING_WEIGHT_MEAN (1,000).
+ * 2. typical_ratio finds the factor between the wanted and the present weights of most targets.
+ * 3. propose_weights divides each wanted weight by that factor, and proposes the result if it
+ *    differs from the present weight by more than a tenth.
+ *
+ * For example, three disks of 1 TB weigh 1,000 each, and a disk of 5 TB joins. The wanted weights
+ * are 500, 500, 500 and 2,500, and the typical ratio is 0.5. So the three keep their weights, and
+ * the new disk gets 5,000. */
 #include "common/base/clamp.h"
 #include "metaserver/cluster/balance.h"
 
@@ -19,6 +34,7 @@ enum {
 
 /* ---- which targets may take part ---- */
 
+/* True if the target has been up for settle_ms under this leader, and so is worth filling. */
 bool capacity_is_settled(const struct planning *p, uint32_t target)
 {
     const struct target_view *v = plan_view_of(p->view, target);
@@ -29,7 +45,8 @@ bool capacity_is_settled(const struct planning *p, uint32_t target)
     return p->view->now_ms >= since + p->options->settle_ms;
 }
 
-/* The reserve counts: where only that is left nothing can be written. */
+/* True if more than `percent` of the bytes or inodes are used. The reserve counts as used, because
+ * nothing can be written to it. */
 static bool is_fuller(const struct wire_figures *f, unsigned percent)
 {
     return figures_inodes_percent(f) >= percent ||
@@ -37,6 +54,7 @@ static bool is_fuller(const struct wire_figures *f, unsigned percent)
             (f->bytes_used + f->bytes_reserve) / percent > f->bytes_total / 100);
 }
 
+/* True if the disk is above PERCENT_FULL, or has no space for one more slot. */
 bool capacity_is_full(const struct planning *p, uint32_t target)
 {
     const struct target_view *v = plan_view_of(p->view, target);
@@ -77,7 +95,8 @@ static uint32_t clamp(uint64_t weight)
     return (uint32_t)clamp_u64(weight, WEIGHT_LEAST, WEIGHT_MOST);
 }
 
-/* Weights compare the disks of one class. */
+/* Lists the targets of one class that are well and have reported a size, and computes their wanted
+ * weights. Once the class has a table, a target must also be settled. */
 static void weigh(const struct planning *p, unsigned disk_class, struct weighing *w)
 {
     const struct shard_table *table = p->view->table;
@@ -107,7 +126,8 @@ static uint64_t ratio_of(const struct weighing *w, unsigned i)
 }
 
 /* The median ratio of wanted to present weight. Only proportions matter, so weights are scaled by
- * it. Most targets then keep theirs when a disk of another size joins. */
+ * it. Most targets then keep theirs when a disk of another size joins. Targets with the mark
+ * `rebalance` are left out, unless all have it. The result is in thousandths. */
 static uint64_t typical_ratio(const struct weighing *w)
 {
     unsigned count = 0;
@@ -121,6 +141,7 @@ static uint64_t typical_ratio(const struct weighing *w)
     return w->ratios[count / 2];
 }
 
+/* The target's record in plan->weights. A missing record is added, with the current values. */
 struct rec_target_weight *plan_weight_of(struct planning *p, const struct target *t)
 {
     struct plan *plan = p->plan;
@@ -132,7 +153,8 @@ struct rec_target_weight *plan_weight_of(struct planning *p, const struct target
     return &plan->weights[plan->weight_count++];
 }
 
-/* Also true if these figures will clear the mark, because the disk may fill again at once. */
+/* True if the target will get the mark `full` when it fills up. That is so if it lacks the mark, or
+ * if these figures will clear the mark. A target that is aside is never marked. */
 bool target_may_be_marked_full(const struct target *t, const struct wire_figures *figures)
 {
     return !t->aside && !(t->full && is_fuller(figures, PERCENT_FULL));
@@ -152,8 +174,10 @@ static void mark_full(struct planning *p)
     }
 }
 
-/* When the whole has drifted from the mean by a factor of two all are set again. */
-static void propose(struct planning *p, const struct weighing *w, uint64_t typical)
+/* Proposes the weights that differ by more than a tenth, and marks their targets for a balance. If
+ * the scale has drifted by more than a factor of two, all targets get their wanted weights. That
+ * alone hardly changes the proportions, and so marks no target. */
+static void propose_weights(struct planning *p, const struct weighing *w, uint64_t typical)
 {
     bool has_drifted = typical > 2000 || typical < 500;
     for (unsigned i = 0; i < w->count; i++) {
@@ -184,7 +208,7 @@ void plan_weights(struct planning *p)
     for (unsigned i = 0; i < CLASS_COUNT; i++) {
         weigh(p, i, &w);
         if (w.count > 0)
-            propose(p, &w, typical_ratio(&w));
+            propose_weights(p, &w, typical_ratio(&w));
     }
     mark_full(p);
     free(w.capacities);

@@ -69,7 +69,8 @@ static bool note_targets(struct census *c, const struct shard_table *table)
     return is_same;
 }
 
-/* False if the shard is busy. */
+/* True if the shard is stable. `ret_places` then has the index in the table of each slot's
+ * target. */
 static bool find_places(const struct shard_table *table, const struct shard *s, unsigned copies,
                         uint16_t *ret_places)
 {
@@ -86,6 +87,7 @@ static bool find_places(const struct shard_table *table, const struct shard *s, 
     return true;
 }
 
+/* Takes the shard out of the counts if it was stable, and puts it in if it is stable now. */
 static void recount(struct table_census *t, const struct shard_table *table, unsigned layout,
                     uint32_t shard)
 {

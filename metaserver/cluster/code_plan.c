@@ -1,4 +1,10 @@
-/* Judges an erasure code; see code_plan.h. */
+/* Judges an erasure code before the operator sets a rule with it (code_plan.h). The reply gives the
+ * fault tolerance and the capacity of the code, those of the replicas for comparison, and a better
+ * code if one exists.
+ *
+ * A table is *wide* if the planner spreads the parts of each stripe over as many servers as
+ * possible. Otherwise up to m parts may share a server. A wide table survives more, but may hold
+ * less on servers of unequal size. */
 #include "metaserver/cluster/code_plan.h"
 
 #include <stdlib.h>
@@ -9,6 +15,7 @@
 
 enum { BETTER_PERCENT = 5 }; /* a smaller gain is not worth wider stripes */
 
+/* The disks of one class that are up, stay, and have reported their size. */
 struct site {
     const struct shard_table *table;
     struct tolerances *tolerances;
@@ -17,7 +24,7 @@ struct site {
     struct placement_disk *disks;
     unsigned disk_count;
     uint64_t largest_bytes;
-    struct layout_set wide;    /* the tables that are so already */
+    struct layout_set wide;    /* the tables that are wide already */
     struct tolerance replicas; /* what the rule will ask of its code */
 };
 
@@ -51,6 +58,8 @@ static void site_init(struct site *s, const struct cluster_view *view,
     free(weights);
 }
 
+/* True if the planner would make the code's table wide, because only then does it survive what the
+ * replicas do. */
 static bool will_widen(const struct site *s, uint8_t layout)
 {
     return tolerance_takes_width(s->domains, layout, s->replicas);
@@ -66,7 +75,8 @@ static uint64_t capacity_of(const struct site *s, uint8_t layout)
     return bytes * layout_needed(layout);
 }
 
-/* A new table is formed on the disks that are up. */
+/* What the code would survive: as its table is placed now, or as planned on the disks that are up
+ * if the table has yet to be formed or widened. */
 static struct tolerance tolerance_of(const struct site *s, uint8_t layout)
 {
     bool is_wide = will_widen(s, layout);
@@ -74,7 +84,9 @@ static struct tolerance tolerance_of(const struct site *s, uint8_t layout)
                                                 : tolerance_planned(s->domains, layout, is_wide);
 }
 
-/* The same parity first: a code with less is no better, unless this one is not safe enough. */
+/* Looks for a code that survives `wanted`, and holds over BETTER_PERCENT more than the best so far.
+ * `best` is that capacity, and 0 while no code is safe enough, not even `layout`. Codes with the
+ * parity of `layout` come first. Less parity is tried only while `best` is 0. */
 static void find_better(const struct site *s, uint8_t layout, struct tolerance wanted,
                         struct msg_code_plan_r *r)
 {

@@ -1,4 +1,13 @@
-/* The planner: how far the copies of a shard stand apart. No move may bring them nearer (D41). */
+/* The planner: measures how near the copies of a shard stand to each other. The *nearness* of a
+ * shard grows with the hosts, zones and racks that its copies share; only the order of two values
+ * has a meaning. This file has three parts:
+ * - The rings, which know the failure domains of the targets. They are cached between runs. Each
+ *   class of disks has one, and a *view* of it for each parity m, in which m parts on one host do
+ *   not count as near.
+ * - The tests for one move, which must not bring the copies nearer (D41).
+ * - The count of the shards that are *too near*: the targets that are up would allow more distance.
+ *   Each shard's verdict (its *spread*) is cached, so that a run reads only the shards that have
+ *   changed. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,7 +17,8 @@
 #include "metaserver/cluster/plan_private.h"
 #include "common/base/banned.h"
 
-/* FNV-1a over what the ring is made of. A target that joins again has only a new number. */
+/* FNV-1a over all that the rings are made of. It includes the id, because a target that joins again
+ * may differ in nothing else. */
 static uint64_t digest_targets(const struct shard_table *table)
 {
     uint64_t digest = 0xcbf29ce484222325u;
@@ -26,6 +36,7 @@ static uint64_t digest_targets(const struct shard_table *table)
     return digest;
 }
 
+/* Also drops the cached spreads, which were computed with these rings. */
 void plan_release_rings(struct planner *planner)
 {
     for (unsigned i = 0; i < CLASS_COUNT; i++) {
@@ -39,6 +50,7 @@ void plan_release_rings(struct planner *planner)
     }
 }
 
+/* Rebuilds the rings if a target has changed. Call it before the functions below. */
 void plan_update_ring(const struct planning *p)
 {
     const struct shard_table *table = p->view->table;
@@ -55,6 +67,7 @@ void plan_update_ring(const struct planning *p)
     p->planner->ring_digest = digest;
 }
 
+/* The nearness of the shard with `incoming` in place of `outgoing`. With both 0, as it is now. */
 uint64_t plan_nearness(const struct planning *p, const struct shard *s, unsigned layout,
                        uint32_t outgoing, uint32_t incoming)
 {
@@ -70,6 +83,8 @@ bool plan_brings_nearer(const struct planning *p, const struct shard *s, unsigne
     return plan_nearness(p, s, layout, outgoing, incoming) > plan_nearness(p, s, layout, 0, 0);
 }
 
+/* False if the shard table would refuse the change, because it puts too many parts of a cold shard
+ * on one host (E15). */
 bool plan_admits(const struct planning *p, const struct shard *s, unsigned layout,
                  uint32_t outgoing, uint32_t incoming)
 {
@@ -82,7 +97,7 @@ static uint32_t open_if_up(const void *arg, uint32_t id)
     return standing_of(arg, id)->standing < STANDING_DOWN ? 0 : RING_CLOSED;
 }
 
-/* The best that the targets which are up allow; UINT64_MAX if they are too few. */
+/* The lowest nearness that the targets which are up allow; UINT64_MAX if they are too few. */
 static uint64_t least_nearness(const struct planning *p, unsigned layout)
 {
     uint32_t ids[SLOTS_MAX] = {0};
@@ -110,12 +125,14 @@ static void judge_spread(const struct planning *p, struct spreads *all, unsigned
     if (plan_nearness(p, s, layout, 0, 0) > all->least_nearness)
         spread = SPREAD_TOO_NEAR;
     else if (all->lacks_hosts && shares_a_host(p->view->table, s, layout))
-        spread = SPREAD_SHARES_HOST; /* D58: no balance helps */
+        spread = SPREAD_SHARES_HOST; /* the class has too few hosts, so no balance helps (D58) */
     all->counts[all->of_shard[shard]]--;
     all->counts[spread]++;
     all->of_shard[shard] = (uint8_t)spread;
 }
 
+/* Brings the cached verdicts of one table up to date. If an input of the verdicts has changed, the
+ * cache starts again at version 0, so that all shards count as changed. */
 static const struct spreads *update_spreads(const struct planning *p, unsigned layout)
 {
     const struct shard_table *table = p->view->table;
@@ -140,6 +157,8 @@ static const struct spreads *update_spreads(const struct planning *p, unsigned l
     return all;
 }
 
+/* plan->too_near is for health, and counts both bad spreads. p->too_near counts only the shards
+ * that a balance can improve. */
 void plan_count_too_near(struct planning *p)
 {
     TABLE_EACH(layout) {

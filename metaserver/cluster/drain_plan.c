@@ -1,4 +1,12 @@
-/* Estimates a drain, and checks whether it can succeed; see drain_plan.h. */
+/* Estimates a drain, and checks whether it can succeed. drain_plan.h describes each check. Each
+ * class of disks is treated by itself, in three steps, which are the sections of this file:
+ * 1. What there is. Each target gets a `struct place`, with its role in the drain and its slots. A
+ *    target reports only its total size, so all its slots are taken to be equally large.
+ * 2. Where it would go. A simulation gives each leaving slot to the target that the planner would
+ *    choose, and adds the bytes to that target. The slots of other running drains are placed first,
+ *    because they compete for the space.
+ * 3. The checks. Most of them compare the targets before the drain with those that stay
+ *    *afterwards*. */
 #include "metaserver/cluster/drain_plan.h"
 
 #include <stdlib.h>
@@ -15,7 +23,7 @@
 /* One target, in the order of the table. */
 struct place {
     const struct target *target;
-    const struct target_view *seen; /* NULL: not heard */
+    const struct target_view *seen; /* NULL: it is not up, or has reported no figures */
     bool leaves;
     bool leaves_too; /* by another drain: its slots take space first */
     bool receives;   /* up, active, and it stays */
@@ -34,9 +42,11 @@ struct drain {
     struct place *places;
     uint64_t mean_bytes, mean_chunks;  /* of a slot */
     uint64_t chunk_bytes;              /* of a chunk, on average */
-    struct ring *ring, *ring_of_table; /* the second: a view, while its slots are placed */
+    struct ring *ring, *ring_of_table; /* the second is the view for the layout being placed */
     uint64_t no_room_bytes;            /* of slots whose possible receivers are all full */
     uint64_t no_target_bytes;          /* of slots that no target may take now */
+    /* The last two fields are arguments for pending_of. With heed_room, a target needs free
+     * space. */
     bool heed_room;
     uint64_t moving_bytes; /* of the slot that is being placed */
 };
@@ -47,7 +57,7 @@ static struct place *place_of(const struct drain *d, uint32_t target)
     return t ? &d->places[t - d->table->targets] : NULL;
 }
 
-/* Of one that a slot of the table names. */
+/* As place_of, for a target that must exist because a slot names it. */
 static struct place *place_known(const struct drain *d, uint32_t target)
 {
     struct place *p = place_of(d, target);
@@ -76,6 +86,8 @@ static void count_slots_of(const struct drain *d, unsigned layout, struct drain_
     }
 }
 
+/* Estimates the size of a slot on each target, and adds the data of the leaving targets to `load`.
+ * A target without figures gets the mean of the others. */
 static void size_slots(struct drain *d, struct drain_load *load)
 {
     uint64_t bytes = 0, chunks = 0, slots = 0;
@@ -100,8 +112,8 @@ static void size_slots(struct drain *d, struct drain_load *load)
     }
 }
 
-static void describe(const struct drain *d, const struct target *t, const uint32_t *targets,
-                     unsigned target_count, struct place *ret)
+static void place_init(const struct drain *d, const struct target *t, const uint32_t *targets,
+                       unsigned target_count, struct place *ret)
 {
     const struct target_view *seen = plan_view_of(d->view, t->id);
     bool has_weight = target_ring_weight(t) > 0, is_up = t->state == TARGET_UP;
@@ -114,6 +126,7 @@ static void describe(const struct drain *d, const struct target *t, const uint32
     ret->stays = !ret->leaves && has_weight && (is_up || returns);
 }
 
+/* True if one of the targets is of this class. An unknown target counts for the default class. */
 static bool has_class(const struct shard_table *table, const uint32_t *targets, unsigned count,
                       unsigned disk_class)
 {
@@ -133,7 +146,7 @@ static void drain_init(struct drain *d, const struct cluster_view *view, uint8_t
     d->places = xcalloc(view->table->target_count + 1, sizeof *d->places);
     for (unsigned i = 0; i < view->table->target_count; i++)
         if (view->table->targets[i].disk_class == disk_class)
-            describe(d, &view->table->targets[i], targets, target_count, &d->places[i]);
+            place_init(d, &view->table->targets[i], targets, target_count, &d->places[i]);
     census_update(view->census, view->table);
     TABLE_EACH_OF(disk_class, layout)
         if (plan_counts_table(view, layout))
@@ -147,7 +160,8 @@ static void drain_release(struct drain *d)
     free(d->places);
 }
 
-/* Slots that were given away because their target was gone, and whose data is not there yet. */
+/* Adds the slots that a leaving target has already lost to a replacement, while the replacement
+ * still awaits the data. */
 static void count_owed(const struct drain *d, struct drain_load *load)
 {
     TABLE_EACH_OF(d->disk_class, layout)
@@ -200,6 +214,9 @@ static uint64_t free_bytes(const struct drain *d, const struct place *p)
     return p->added_bytes < left ? left - p->added_bytes : 0;
 }
 
+/* The callback of ring_replacement, which prefers the target with the lowest result. RING_CLOSED
+ * excludes a target. RING_BUSY makes the slot wait, instead of going to a target that is nearer to
+ * the other copies. */
 static uint32_t pending_of(const void *arg, uint32_t id)
 {
     const struct drain *d = arg;
@@ -227,7 +244,12 @@ static unsigned list_taken(const struct shard *s, unsigned layout, unsigned leav
     return count;
 }
 
-/* Slots of the same shard leave one after the other; what the first one took is taken. */
+/* Simulates the moves of one shard: those of the other drains if `others` is set, else those of
+ * this drain. `given` lists the receivers so far, since no target may get two slots of a shard.
+ *
+ * A slot that finds no receiver is tried again without regard to space. If that succeeds, the slot
+ * counts in no_room_bytes, and is still added to that receiver. Otherwise it counts in
+ * no_target_bytes. */
 static void place_shard(struct drain *d, unsigned layout, uint32_t number, bool others)
 {
     const struct shard *s = &d->table->shards[layout][number];
@@ -274,8 +296,8 @@ static void place_all(struct drain *d, bool others)
 
 /* ---- the checks ---- */
 
-static struct rec_job_check *check(struct drain_plan *plan, enum job_check_kind kind, uint64_t need,
-                                   uint64_t have)
+static struct rec_job_check *add_check(struct drain_plan *plan, enum job_check_kind kind,
+                                       uint64_t need, uint64_t have)
 {
     CHECK(plan->check_count < DRAIN_CHECKS_MAX);
     struct rec_job_check *c = &plan->checks[plan->check_count++];
@@ -285,7 +307,8 @@ static struct rec_job_check *check(struct drain_plan *plan, enum job_check_kind 
     return c;
 }
 
-static bool counts(const struct place *p, bool afterwards)
+/* True if the target is part of the cluster before the drain, or `afterwards`. */
+static bool is_present(const struct place *p, bool afterwards)
 {
     return p->stays || (!afterwards && p->leaves);
 }
@@ -295,9 +318,9 @@ static unsigned count_hosts(const struct drain *d, bool afterwards)
     unsigned count = 0;
     for (unsigned i = 0; i < d->table->target_count; i++) {
         const struct place *p = &d->places[i];
-        bool is_new = counts(p, afterwards);
+        bool is_new = is_present(p, afterwards);
         for (unsigned j = 0; j < i && is_new; j++)
-            is_new = !counts(&d->places[j], afterwards) ||
+            is_new = !is_present(&d->places[j], afterwards) ||
                      strcmp(d->places[j].target->host, p->target->host) != 0;
         count += is_new;
     }
@@ -309,7 +332,7 @@ static bool *list_counted(const struct drain *d, bool afterwards)
 {
     bool *is_counted = xcalloc(d->table->target_count + 1, sizeof *is_counted);
     for (unsigned i = 0; i < d->table->target_count; i++)
-        is_counted[i] = counts(&d->places[i], afterwards);
+        is_counted[i] = is_present(&d->places[i], afterwards);
     return is_counted;
 }
 
@@ -322,8 +345,10 @@ static unsigned count_places(const struct drain *d, unsigned layout, bool afterw
     return places;
 }
 
-/* The failure domains that stay: hosts, or targets if the cluster has fewer hosts than copies
- * anyway. */
+/* How many of the layout's slots the remaining targets can keep apart; the result is compared with
+ * layout_copies. For replicas it is the number of hosts. For a code it is the number of parts that
+ * fit with at most m on a host (E14). If the hosts are too few even before the drain, it is the
+ * number of targets. */
 static unsigned servers_for(const struct drain *d, unsigned layout)
 {
     unsigned targets = 0;
@@ -366,21 +391,23 @@ static void check_space(struct drain *d, uint64_t need, struct drain_plan *plan)
                      (!needs_servers(d, layout) || servers_for(d, layout) >= layout_copies(layout));
     /* A lack of servers is reported by the checks SERVERS and COPIES, not here again. */
     uint64_t unplaced = d->no_room_bytes + (are_enough ? d->no_target_bytes : 0);
+    /* The total free space may suffice, but be on the wrong targets. The check must fail then,
+     * too. */
     if (unplaced > 0 && have >= need)
         have = need > unplaced ? need - unplaced : 0;
-    struct rec_job_check *c = check(plan, JOB_CHECK_SPACE, need, have);
+    struct rec_job_check *c = add_check(plan, JOB_CHECK_SPACE, need, have);
     c->target = c->is_good ? 0 : find_maintained(d);
 }
 
 static void check_servers(const struct drain *d, unsigned layout_of_new, struct drain_plan *plan)
 {
     if (layout_class(layout_of_new) == d->disk_class)
-        (void)check(plan, JOB_CHECK_SERVERS, layout_copies(layout_of_new),
-                    servers_for(d, layout_of_new));
+        (void)add_check(plan, JOB_CHECK_SERVERS, layout_copies(layout_of_new),
+                        servers_for(d, layout_of_new));
     TABLE_EACH_OF(d->disk_class, layout)
         if (needs_servers(d, layout))
-            check(plan, JOB_CHECK_COPIES, layout_copies(layout), servers_for(d, layout))->layout =
-                (uint8_t)layout;
+            add_check(plan, JOB_CHECK_COPIES, layout_copies(layout), servers_for(d, layout))
+                ->layout = (uint8_t)layout;
 }
 
 static struct domains *create_domains(const struct drain *d, bool afterwards)
@@ -391,7 +418,9 @@ static struct domains *create_domains(const struct drain *d, bool afterwards)
     return domains;
 }
 
-/* Keeps the table that loses most; of equal ones, the one that survives most. */
+/* Keeps in `worst` the table whose tolerance falls most; of equal ones, the table that survives
+ * most. `need` and `have` are the tolerances plus one. The comparison is of need - have, rearranged
+ * so that no unsigned value becomes negative. */
 static void note_worst(struct rec_job_check *worst, uint8_t layout, int before, int after)
 {
     uint64_t need = before < 0 ? 0 : before + 1u, have = after < 0 ? 0 : after + 1u;
@@ -400,7 +429,9 @@ static void note_worst(struct rec_job_check *worst, uint8_t layout, int before, 
         *worst = (struct rec_job_check){.need = need, .have = have, .layout = layout};
 }
 
-/* No table may survive less than before. A lack of servers has failed another check already. */
+/* No table may survive less than before. Racks and zones are always reported where they matter.
+ * Hosts are reported only if their tolerance falls although enough servers stay, because a lack of
+ * servers has failed another check already. */
 static void check_tolerance(const struct drain *d, unsigned layout_of_new, struct drain_plan *plan)
 {
     static const enum job_check_kind checks[DOMAIN_KINDS] = {[DOMAIN_SERVER] = JOB_CHECK_HOSTS,
@@ -423,7 +454,7 @@ static void check_tolerance(const struct drain *d, unsigned layout_of_new, struc
     }
     for (enum domain_kind kind = DOMAIN_SERVER; kind < DOMAIN_KINDS; kind++)
         if (worst[kind].need > 0 && domain_kind_matters(kind, racks, zones))
-            check(plan, checks[kind], worst[kind].need, worst[kind].have)->layout =
+            add_check(plan, checks[kind], worst[kind].need, worst[kind].have)->layout =
                 worst[kind].layout;
     domains_destroy(before);
     domains_destroy(after);
@@ -436,6 +467,8 @@ static uint64_t per_mille(uint64_t part, uint64_t whole)
     return whole < UINT64_MAX / 4000 ? part * 1000 / whole : part / (whole / 1000);
 }
 
+/* Finds the receiver that would be fullest afterwards. It may fill up to its reserve, or stay as
+ * full as it is today. */
 static void check_fullest(const struct drain *d, struct drain_plan *plan)
 {
     const struct place *fullest = NULL;
@@ -458,10 +491,11 @@ static void check_fullest(const struct drain *d, struct drain_plan *plan)
     }
     if (today > limit)
         limit = today;
-    check(plan, JOB_CHECK_FULLEST, most, limit)->target = fullest ? fullest->target->id : 0;
+    add_check(plan, JOB_CHECK_FULLEST, most, limit)->target = fullest ? fullest->target->id : 0;
 }
 
-/* True if fewer than k parts are in sync, and a target that leaves is away with a further one. */
+/* True if fewer than k parts of a cold shard are in sync, and a leaving target with a further part
+ * is offline. */
 static bool is_needed_part_lost(const struct drain *d, const struct shard *s, unsigned layout)
 {
     bool is_away = false;
@@ -470,6 +504,7 @@ static bool is_needed_part_lost(const struct drain *d, const struct shard *s, un
     return is_away && shard_cold_in_sync(s, layout) < layout_needed(layout);
 }
 
+/* True if all good copies of a replicated shard are on leaving targets that are not up. */
 static bool is_last_copy_lost(const struct drain *d, const struct shard *s, unsigned layout)
 {
     bool leaves = false, went_back = shard_proof(s).went_back;
@@ -495,7 +530,7 @@ static void check_last_copy(const struct drain *d, struct drain_plan *plan)
         for (uint32_t n = 0; plan_counts_table(d->view, layout) && n < d->table->shard_count; n++)
             count += (layout_is_cold(layout) ? is_needed_part_lost : is_last_copy_lost)(
                 d, &d->table->shards[layout][n], layout);
-    (void)check(plan, JOB_CHECK_LAST_COPY, count, 0);
+    (void)add_check(plan, JOB_CHECK_LAST_COPY, count, 0);
 }
 
 void drain_plan_make(const struct cluster_view *view, const uint32_t *targets,

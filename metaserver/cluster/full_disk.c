@@ -1,4 +1,9 @@
-/* Disks that became full while they were to receive copies (D21). */
+/* The planner: finds disks that have become full while they were to receive copies (D21). Such a
+ * resync would never end, so its slot must go elsewhere.
+ *
+ * Being full is not enough for that, because a target that has just returned may already have the
+ * data. So the planner keeps a record (struct filling) for each full target that has slots to
+ * receive. The target is *stuck* when none of these slots has got in sync for stuck_ms. */
 #include <stdlib.h>
 
 #include "metaserver/cluster/plan_private.h"
@@ -7,8 +12,11 @@
 #include "common/base/chunk.h"
 #include "common/base/banned.h"
 
-enum { FULL_BYTES = 4 * CHUNK_SIZE }; /* or a hundredth of the disk: with less free it is full */
+/* A disk is full with less free space than this, or than a hundredth of its size if that is
+ * smaller. */
+enum { FULL_BYTES = 4 * CHUNK_SIZE };
 
+/* True if the target is well, and has almost no space above its reserve. */
 bool plan_is_full(const struct planning *p, uint32_t target)
 {
     const struct target_view *seen = plan_view_of(p->view, target);
@@ -33,6 +41,9 @@ bool plan_is_stuck(const struct planning *p, uint32_t target)
     return f && p->view->now_ms >= f->since_ms + p->options->stuck_ms && plan_is_full(p, target);
 }
 
+/* Renews the records, once in each run. `syncing` has the number of slots that each target is to
+ * receive, in the table's order. A record's clock restarts whenever the target has more slots in
+ * sync than in the last run. */
 void plan_note_fillings(const struct planning *p, const uint32_t *syncing)
 {
     struct planner *planner = p->planner;

@@ -1,6 +1,13 @@
-/* The planner: limits on concurrent resyncs. A shard that is nearly empty takes a round of messages
- * and a heartbeat or two, whatever it holds; with two at a time a drain of 256 of them would take
- * minutes. So large shards go few at a time (D25) and small ones as many as weigh the same. */
+/* The planner: limits on concurrent resyncs, by the size of a slot, by free space, and by the rate
+ * of a drain.
+ *
+ * Few large shards are copied at a time, so that clients keep their bandwidth (D25). But even an
+ * empty shard takes a heartbeat or two, and at two at a time a drain of 256 of them would take
+ * minutes. So the limit rises for small shards. With the defaults, a target receives 2 slots of 32
+ * MiB or more at a time, 8 slots of 8 MiB, and never more than 16. Each class of disks has its own
+ * limits (struct slot_pace).
+ *
+ * A `slot_bytes` of UINT64_MAX means that the size of a slot is not known. */
 #include "metaserver/cluster/plan_private.h"
 
 #include "common/base/check.h"
@@ -10,9 +17,9 @@ enum {
     /* A rate-limited drain has this many seconds of work under way: enough to keep up the rate
      * between moves, and little enough that a lower rate soon takes effect. */
     RATE_WINDOW_S = 10,
-    /* Repairs are urgent, so more small ones run at a time. A slot of 16 MiB spends much of its
-     * time in flushes and in waiting for the next. With 4 the disk did little more, and clients
-     * waited twice as long. */
+    /* Repairs are urgent, so this many times more small slots are repaired at a time. A slot of 16
+     * MiB spends much of its time in flushes and in waiting for the next. With a factor of 4 the
+     * disk did little more, and clients waited twice as long. */
     REPAIR_FACTOR = 2,
 };
 
@@ -38,7 +45,9 @@ static struct resync_limits limits_for(const struct planning *p, uint64_t small_
                                   at_a_time(p, p->options->sends_max, small_bytes, slot_bytes)};
 }
 
-/* Targets tell one sum for all tables. At worst everything is in the one with the fewest slots. */
+/* The space that one slot may need, given the mean `slot_bytes` over all tables. Targets report
+ * only one sum, so at worst all data is in the table with the fewest slots. The result is a
+ * divisor, and so never 0. */
 static uint64_t most_of_a_slot(const struct planning *p, unsigned disk_class, uint64_t slot_bytes)
 {
     uint64_t copies_total = 0, copies_least = 0;
@@ -53,11 +62,13 @@ static uint64_t most_of_a_slot(const struct planning *p, unsigned disk_class, ui
     return slot_bytes * copies_total / copies_least;
 }
 
+/* True if the target's reserve stays free with one more slot than it is receiving now (D21). */
 bool plan_has_room(const struct planning *p, const struct standing_of *s)
 {
     return !plan_is_full(p, s->target) && s->bytes_free / s->pace->room_bytes > s->receptions;
 }
 
+/* Sets each target's bytes_free (UINT64_MAX = not known), and the limits of each class. */
 void plan_set_pace(struct planning *p)
 {
     const struct shard_table *table = p->view->table;
@@ -84,6 +95,8 @@ void plan_set_pace(struct planning *p)
     }
 }
 
+/* True if the drain's rate allows another move. A drain may have as many moves under way as its
+ * rate copies in RATE_WINDOW_S, but at least one. */
 bool plan_may_drain(const struct planning *p, const struct standing_of *drained)
 {
     const struct drain_of *drain = drained->drain;

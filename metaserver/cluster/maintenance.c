@@ -1,4 +1,10 @@
-/* Checks that shards and metaservers stay available during maintenance; see maintenance.h. */
+/* Checks that the cluster stays available if the operator switches off some disks or a machine
+ * (maintenance.h). Two things must hold: each shard stays readable (check_shards), and the
+ * metaservers keep a quorum (check_metas).
+ *
+ * A target is *named* if the request asks for its maintenance, and *resting* if it is in
+ * maintenance already. Neither kind is counted on. A metaserver belongs to the same machine as the
+ * targets whose addresses differ from its own only in the port. */
 #include "metaserver/cluster/maintenance.h"
 
 #include <stdlib.h>
@@ -29,6 +35,8 @@ static size_t index_of(const struct check *c, uint32_t target)
 
 /* ---- shards ---- */
 
+/* True if the target at this index can be counted on: it is not named or resting, is up, and was
+ * heard recently. */
 static bool stays(const struct check *c, size_t at)
 {
     const struct cluster_view *view = c->request->view;
@@ -39,12 +47,15 @@ static bool stays(const struct check *c, size_t at)
     return t->state == TARGET_UP && seen && view->now_ms < seen->heard_ms + SILENT_MS;
 }
 
+/* The shards that the maintenance would make unreadable. */
 struct stranded {
     uint32_t shards;
-    uint32_t always;            /* of these: too few of their slots are on other targets */
-    const struct target *other; /* one that has a slot of the rest */
+    uint32_t always;            /* of these: unreadable even if all other targets were well */
+    const struct target *other; /* an unnamed target of such a shard, which is not available */
 };
 
+/* Adds the shard to `sum` if it loses an in-sync target that is up, and the rest is too little to
+ * read: one replica, or k parts (E14). The incoming target of a move counts once it is in sync. */
 static void check_shard(const struct check *c, unsigned layout, uint32_t number,
                         struct stranded *sum)
 {
@@ -63,7 +74,7 @@ static void check_shard(const struct check *c, unsigned layout, uint32_t number,
         loses = loses || (c->is_named[at] && c->table->targets[at].state == TARGET_UP);
     }
     if (!loses || tolerance_of_shard(c->domains, layout, holders, staying).of[DOMAIN_DISK] >= 0)
-        return; /* E14 */
+        return; /* it loses nothing, or stays readable */
     for (unsigned i = 0; i < layout_copies(layout); i++) {
         size_t at = index_of(c, s->slot[i].target);
         bool is_there = stays(c, at) && s->slot[i].state == SLOT_INSYNC;
@@ -99,6 +110,7 @@ static int check_shards(const struct check *c, struct err_text *why)
 
 /* ---- metaservers ---- */
 
+/* True if the target runs on the host of this "host:port". */
 static bool is_at(const struct target *t, struct slice address)
 {
     size_t size = address.size;
@@ -107,7 +119,8 @@ static bool is_at(const struct target *t, struct slice address)
     return size > 0 && strlen(t->address) >= size && memcmp(t->address, address.data, size) == 0;
 }
 
-/* `is_named`: these count as in maintenance, too; may be NULL. */
+/* True if the machine at `address` is in maintenance: one of its targets is, and no other is up and
+ * active. The targets in `is_named`, which may be NULL, count as in maintenance. */
 static bool covers(const struct shard_table *table, const bool *is_named, struct slice address)
 {
     bool any = false;
@@ -133,6 +146,7 @@ static bool is_resting(const struct shard_table *table, const struct rec_meta_st
     return m->in_maintenance || maintenance_covers(table, m->address);
 }
 
+/* True if the request names a target of this machine, and leaves none of them up and active. */
 static bool names_machine(const struct check *c, struct slice address)
 {
     for (unsigned i = 0; i < c->table->target_count; i++)
@@ -141,7 +155,8 @@ static bool names_machine(const struct check *c, struct slice address)
     return false;
 }
 
-/* Its drain has said that the machine is safe to power off, which may happen at any moment. */
+/* True if all targets of the machine are drained and empty. The operator was then told that it is
+ * safe to power off, which may happen at any moment. */
 static bool is_drained(const struct shard_table *table, struct slice address)
 {
     bool any = false;
@@ -155,7 +170,8 @@ static bool is_drained(const struct shard_table *table, struct slice address)
     return any;
 }
 
-/* A server that was drained and then removed is as safe to power off, and no target shows that. */
+/* True if the metaserver's machine should have disks, but has none left. A server that was drained
+ * and then removed may also be powered off at any moment. */
 static bool has_lost_its_server(const struct shard_table *table, const struct rec_meta_status *m)
 {
     for (const struct target *t = table->targets; t < table->targets + table->target_count; t++)
@@ -177,6 +193,8 @@ static const char *absence(const struct check *c, const struct rec_meta_status *
     return is_drained(c->table, m->address) ? "on a drained server" : NULL;
 }
 
+/* The request is safe if it stops no voter that is up, or if a majority stays. Otherwise the error
+ * says whether the return of a `missing` voter would make it safe. */
 static int check_metas(const struct check *c, struct err_text *why)
 {
     const struct maintenance_request *r = c->request;
@@ -223,6 +241,7 @@ int maintenance_check_removal(const struct shard_table *table, const struct rec_
             is_counted_on |= m->node == node;
         }
     }
+    /* Refuse only if the voters that stay are a majority with `node`, and none without it. */
     if (!going || !is_counted_on || 2 * staying <= voters || 2 * (staying - 1) > voters - 1)
         return 0;
     return err_set(ERR_REFUSED, why,
@@ -232,8 +251,9 @@ int maintenance_check_removal(const struct shard_table *table, const struct rec_
                    is_resting(table, going) ? "in maintenance" : "on a drained server");
 }
 
-/* A target that drains cannot also be in maintenance, but it goes down with its host. Until the
- * drain ends, it may have a shard's last copy. */
+/* Adds to `is_going` each draining target whose host has a target in that set. A draining target
+ * cannot be marked as in maintenance, but it goes down with its host. Until the drain ends, it may
+ * have a shard's last copy. */
 static void add_draining(const struct shard_table *table, bool *is_going)
 {
     const struct target *all = table->targets;

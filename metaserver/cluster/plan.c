@@ -1,6 +1,13 @@
-/* One run of the planner (plan.h). It gives each target a *standing* by its state and its silence,
- * declares the dead ones offline, and forms or removes tables. It calls the other files for the
- * rest.
+/* One run of the planner (plan.h). planner_run, at the end of this file, lists the steps. This file
+ * judges the targets, declares the dead ones offline, forms and removes tables, and detects storms.
+ * The other steps have files of their own.
+ *
+ * Each target first gets a *standing*, which is valid for this run:
+ *   WELL     it is up, and was heard recently
+ *   SUSPECT  it is up, but silent for suspect_ms, or not yet heard by this leader
+ *   EXPIRED  it is up in the table, but its lease has certainly run out
+ *   DOWN     it is down in the table, or was put aside for being slow
+ *   FAILED   its disk has failed, or it was removed
  *
  * A target is declared offline only when its lease and a margin have passed since this leader last
  * heard it, or since this leader became ready if that is later. So it has stopped serving, even if
@@ -37,7 +44,7 @@ struct plan_options plan_options_default(void)
         .stuck_ms = 20000,
         .initial_targets = 1,
         .layouts_wanted = {{1u << 2}},
-        .unused_ms = 300000, /* it shall not come and go with each file */
+        .unused_ms = 300000, /* so that a table does not come and go with each file */
     };
 }
 
@@ -75,6 +82,8 @@ struct standing_of *standing_of(const struct planning *p, uint32_t target)
     return &p->standings[t - p->view->table->targets];
 }
 
+/* The target that fills the shard's new members, which is the last one in sync. NULL if there is
+ * none, as in a cold shard, whose members rebuild their own parts. */
 struct standing_of *plan_source(const struct planning *p, unsigned layout, uint32_t shard)
 {
     struct chain_view chain = shard_table_chain(p->view->table, layout, shard);
@@ -111,8 +120,9 @@ static uint64_t lease_end_ms(const struct planning *p, const struct standing_of 
     return s->silent_since_ms + p->options->lease_ms + p->options->margin_ms;
 }
 
-/* A target that this leader has not heard counts from the moment it took over: the leader before
- * it may have granted a lease until then (docs/internals/placement.md, "Leases"). */
+/* Sets the target's standing, and lists it in the plan if its disk has just failed. The silence of
+ * a target that this leader has not heard counts from the takeover, because the previous leader may
+ * have granted a lease until then (docs/internals/placement.md, "Leases"). */
 static void judge(const struct planning *p, const struct target *t, struct standing_of *s)
 {
     const struct target_view *seen = plan_view_of(p->view, t->id);
@@ -129,7 +139,7 @@ static void judge(const struct planning *p, const struct target *t, struct stand
         s->standing = STANDING_FAILED;
     else if (t->state != TARGET_UP) {
         s->standing = STANDING_DOWN;
-        if (seen && seen->starting_ms > s->silent_since_ms) /* down_out counts from there */
+        if (seen && seen->starting_ms > s->silent_since_ms) /* it is still starting */
             s->silent_since_ms = seen->starting_ms;
     } else if (now >= lease_end_ms(p, s))
         s->standing = STANDING_EXPIRED;
@@ -163,7 +173,9 @@ static void assign_drains(const struct planning *p)
     }
 }
 
-/* E16: with fewer than k in sync, a backfill may wait for long. It then holds up no other. */
+/* Counts the slots of a cold shard that are in sync, and those that are being rebuilt. With fewer
+ * than k slots in sync, a rebuild may wait for long. It is then not counted, so that it holds up no
+ * other repair (E16). */
 static void count_backfills(const struct planning *p, const struct shard *s, unsigned layout,
                             uint32_t *syncing)
 {
@@ -177,6 +189,8 @@ static void count_backfills(const struct planning *p, const struct shard *s, uns
         syncing[standing_of(p, s->move.incoming) - p->standings]++;
 }
 
+/* Adds a busy shard to the counts of its targets: slots, slots in sync, and resyncs sent. `syncing`
+ * counts the resyncs that each target receives, in the table's order. */
 static void count_transfers(const struct planning *p, unsigned layout, uint32_t shard,
                             uint32_t *syncing)
 {
@@ -195,7 +209,7 @@ static void count_transfers(const struct planning *p, unsigned layout, uint32_t 
     for (unsigned i = 0; i < chain.insync_count; i++)
         standing_of(p, chain.member[i])->in_sync++;
     if (shard_proof(s).waits)
-        return; /* nothing is sent, perhaps for a long time */
+        return; /* it waits for a witness or the operator, so no resync runs */
     for (unsigned i = chain.insync_count; i < chain.member_count; i++) {
         syncing[standing_of(p, chain.member[i]) - p->standings]++;
         if (plan_is_stuck(p, chain.member[i]))
@@ -204,6 +218,8 @@ static void count_transfers(const struct planning *p, unsigned layout, uint32_t 
     }
 }
 
+/* Fills p->standings. The census has the counts of the stable shards (in sync, up, and not moving),
+ * so only the other, busy shards are read. */
 static void judge_all(const struct planning *p)
 {
     const struct shard_table *table = p->view->table;
@@ -247,6 +263,8 @@ static void wait_for_suspects(const struct planning *p, unsigned layout, uint32_
     }
 }
 
+/* Lists the expired targets as offline. Also sets wake_at_ms to the next end of a lease or of
+ * down_out. */
 static void plan_offline(const struct planning *p)
 {
     const struct shard_table *table = p->view->table;
@@ -270,7 +288,8 @@ static void plan_offline(const struct planning *p)
             plan->wake_at_ms = out_ms;
         if (s->standing != STANDING_EXPIRED)
             continue;
-        /* Waiting has an end, even when one suspect follows another. */
+        /* Wait for suspects (wait_for_suspects) for one more lease at most, even if one suspect
+         * follows another. */
         if (s->wait && p->view->now_ms < end_ms + p->options->lease_ms)
             continue;
         plan->offline[plan->offline_count++] = (struct rec_target_life){
@@ -332,14 +351,16 @@ static bool may_form_cold(const struct planning *p, unsigned layout)
     return may_form;
 }
 
+/* Proposes one wanted table that is not formed yet, if its class has a well target for each slot.
+ * Only the cluster's first table also waits for initial_targets. */
 static void plan_form(const struct planning *p)
 {
     const struct shard_table *table = p->view->table;
     unsigned well[CLASS_COUNT] = {0}, all_well = 0;
     struct layout_set formed = {0};
-    bool is_first = true; /* later ones need not wait for a cluster that is being set up */
+    bool is_first = true; /* no table is formed yet */
     if (p->plan->weight_count > 0 || p->plan->unform_layout)
-        return; /* not by weights that are about to change */
+        return; /* first let the new weights, or the removal of a table, take effect */
     for (unsigned i = 0; i < table->target_count; i++)
         if (p->standings[i].standing == STANDING_WELL &&
             target_ring_weight(&table->targets[i]) > 0) {
@@ -386,7 +407,7 @@ static void look_for_a_storm(const struct planning *p)
         bool away = s->standing != STANDING_WELL && s->standing != STANDING_FAILED &&
                     !is_not_known_yet(p, s);
         if (away && s->is_maintained)
-            continue; /* it was announced */
+            continue; /* its absence was announced */
         total += s->slots > 0 || s->standing == STANDING_WELL;
         if (!away || s->slots == 0)
             continue;

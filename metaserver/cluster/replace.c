@@ -8,7 +8,12 @@
  *
  * A slot of a replicated shard is replaced only while the shard has a good copy to fill it from. A
  * drained slot that is in sync is *moved*: it stays in sync until its successor is. Each change
- * names the shard's epoch, and is ignored if the shard has changed since. */
+ * names the shard's epoch, and is ignored if the shard has changed since.
+ *
+ * The functions run in this order: find_all_lost lists the slots, replace_slot checks the limits
+ * for one of them, and `choose` picks its target. A `struct lost_slot` is either a repair or, with
+ * is_drained, a move. The *taken* targets are those that the shard has besides that slot. Two
+ * copies are *near* if they share a host, a rack or a zone. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -18,9 +23,11 @@
 
 /* A drained target is itself the source for some of its shards, and its sends are limited. If the
  * other sources ran ahead, this one disk would set the pace at the end, and the time left could not
- * be estimated. So they wait when this many of its slots are held back. */
+ * be estimated. So a drain starts no further move in a run in which this many of its slots wait for
+ * such a source. */
 enum { LEAD_MAX = 8 };
-/* Of a disk, above its reserve. The trash then keeps its time, and users can write for long. */
+/* The part of a disk, above its reserve, that is_spared keeps free. With that much space, the trash
+ * is not purged early, and users can go on writing for long. */
 enum { PERCENT_SPARED = 25 };
 
 struct lost_slot {
@@ -49,10 +56,10 @@ static bool is_out_of_time(const struct planning *p, const struct standing_of *s
     return p->view->now_ms >= s->silent_since_ms + p->options->down_out_ms;
 }
 
-/* True if the target's slot must be replaced now. A target that is down gets down_out to return.
- * There is no wait for a failed or drained disk, nor if one good copy of three or more is left.
- * With two copies the wait applies, or every restart would start a repair
- * (docs/internals/placement.md). So it does with parts, since a restart may leave only k. */
+/* True if the target's slot must be replaced now. A target that is down gets down_out to return,
+ * and one in maintenance gets any time. There is no wait for a failed or drained disk, nor if one
+ * good replica of three or more is left. With two replicas, or with parts, the wait applies even
+ * without redundancy, or every restart would start a repair (docs/internals/placement.md). */
 static bool is_lost(const struct planning *p, const struct standing_of *s, unsigned layout,
                     unsigned good)
 {
@@ -65,7 +72,8 @@ static bool is_lost(const struct planning *p, const struct standing_of *s, unsig
     return s->standing == STANDING_DOWN && (is_urgent || is_out_of_time(p, s));
 }
 
-/* Gone permanently, or on its way to a disk that is full. */
+/* True if the slot needs another target: its own is gone permanently, or is too full to finish the
+ * resync. */
 static bool needs_another(const struct planning *p, const struct slot *slot, unsigned layout,
                           unsigned good)
 {
@@ -80,8 +88,9 @@ static bool needs_another(const struct planning *p, const struct slot *slot, uns
                : slot->state == SLOT_SYNCING && plan_is_stuck(p, slot->target);
 }
 
-/* False for a cold slot that an incoming target is about to take. Without sources only the slot of
- * a removed target may go, and a cold one. */
+/* A replica may be replaced if a good copy is left to fill it from. The same holds for a cold slot,
+ * with two exceptions: it is not replaced while it is moving, and the slot of a removed target is
+ * replaced even without sources. */
 static bool may_be_replaced(const struct planning *p, const struct shard *s, unsigned layout,
                             uint32_t target, unsigned good)
 {
@@ -91,7 +100,7 @@ static bool may_be_replaced(const struct planning *p, const struct shard *s, uns
            (good > 0 || shard_table_target(p->view->table, target)->state == TARGET_OUT);
 }
 
-static void add(struct lost_slots *lost, struct lost_slot slot)
+static void lost_slots_add(struct lost_slots *lost, struct lost_slot slot)
 {
     if (lost->count == lost->capacity) {
         lost->capacity = lost->capacity ? lost->capacity * 2 : 256;
@@ -100,7 +109,8 @@ static void add(struct lost_slots *lost, struct lost_slot slot)
     lost->slots[lost->count++] = slot;
 }
 
-/* The slot of a drained target that may begin to move; counts those that may not. */
+/* Returns a drained target of the shard whose slot may begin to move, or 0. Records the drained
+ * slots that are blocked. `lost` is a target whose slot is already listed for repair, or 0. */
 static uint32_t find_drained(const struct planning *p, const struct shard *s, unsigned layout,
                              uint32_t lost)
 {
@@ -120,8 +130,9 @@ static uint32_t find_drained(const struct planning *p, const struct shard *s, un
     return found;
 }
 
-/* True if a move that is being filled must be given up. Its disk has become full. Or it would take
- * the slot of a copy that has gone meanwhile, and so stand nearer to the others (D41). */
+/* True if a move that is being filled must be cancelled. Either the incoming disk is stuck, or a
+ * replica has gone offline meanwhile. In that case the incoming target would take the offline slot
+ * instead, which must not bring the copies nearer (D41). */
 static bool is_in_vain(const struct planning *p, const struct shard *s, unsigned layout)
 {
     if (!s->move.incoming || s->move.state != SLOT_SYNCING)
@@ -133,6 +144,7 @@ static bool is_in_vain(const struct planning *p, const struct shard *s, unsigned
     return plan_is_stuck(p, s->move.incoming);
 }
 
+/* A change without a new target cancels the move. */
 static void cancel_move(const struct planning *p, const struct shard *s, unsigned layout,
                         uint32_t shard)
 {
@@ -145,7 +157,9 @@ static void cancel_move(const struct planning *p, const struct shard *s, unsigne
         };
 }
 
-/* One slot of a warm shard. Of a cold one all, since E15 may leave some without a place. */
+/* Lists the shard's slots that need a repair, or else one that a drain may move. A warm shard gets
+ * one repair at a time. A cold shard lists all, because the limit of m parts on a host (E15) may
+ * leave the first of them without a target. */
 static void find_lost(const struct planning *p, unsigned layout, uint32_t shard,
                       struct lost_slots *lost)
 {
@@ -162,11 +176,13 @@ static void find_lost(const struct planning *p, unsigned layout, uint32_t shard,
         if (may_be_replaced(p, s, layout, s->slot[i].target, good) &&
             needs_another(p, &s->slot[i], layout, good)) {
             gone = s->slot[i].target;
-            add(lost, (struct lost_slot){shard, gone, (uint8_t)layout, (uint8_t)good, false});
+            lost_slots_add(lost,
+                           (struct lost_slot){shard, gone, (uint8_t)layout, (uint8_t)good, false});
         }
     uint32_t drained = find_drained(p, s, layout, gone);
     if (!gone && drained)
-        add(lost, (struct lost_slot){shard, drained, (uint8_t)layout, (uint8_t)good, true});
+        lost_slots_add(lost,
+                       (struct lost_slot){shard, drained, (uint8_t)layout, (uint8_t)good, true});
 }
 
 static int compare_lost(const void *a, const void *b)
@@ -185,14 +201,15 @@ static int compare_lost(const void *a, const void *b)
 
 /* ---- choosing ---- */
 
+/* The argument of pending_of: the conditions under which a target may receive the slot. */
 struct asking {
     const struct planning *p;
     const struct lost_slot *lost;
     uint32_t receptions_max;
-    uint32_t full; /* what a target without space is: RING_CLOSED, RING_BUSY, or 0 as good as any */
-    bool now;      /* limits of what goes on at a time count */
+    uint32_t full; /* the result for a target without space; 0 = space does not matter */
+    bool now;      /* a target that is at receptions_max counts as busy */
     const uint32_t *taken;
-    unsigned taken_count; /* 0: a server may fill with copies of what it has */
+    unsigned taken_count; /* 0 turns is_spared off */
 };
 
 static const struct resync_limits *limits_of(const struct planning *p, const struct lost_slot *lost)
@@ -201,8 +218,10 @@ static const struct resync_limits *limits_of(const struct planning *p, const str
     return lost->is_drained ? &pace->moves_max : &pace->repairs_max;
 }
 
-/* With as many servers as copies, the copies of a dead server can only go beside the others. They
- * would fill those servers, and stop all writers. So they leave PERCENT_SPARED free. */
+/* True if the target must not get the slot, because its host has another copy of the shard, and the
+ * disk would have less than PERCENT_SPARED free. With as many servers as copies, the copies of a
+ * dead server can only go to such hosts. Without this rule they would fill those hosts, and stop
+ * all writers. */
 static bool is_spared(const struct asking *asking, const struct standing_of *s)
 {
     const struct planning *p = asking->p;
@@ -218,6 +237,9 @@ static bool is_spared(const struct asking *asking, const struct standing_of *s)
     return false;
 }
 
+/* The callback of ring_replacement, which prefers the target with the fewest receptions.
+ * RING_CLOSED excludes a target. RING_BUSY makes the slot wait, instead of going to a nearer
+ * target. */
 static uint32_t pending_of(const void *arg, uint32_t id)
 {
     const struct asking *asking = arg;
@@ -237,10 +259,12 @@ static uint32_t pending_of(const void *arg, uint32_t id)
     return asking->now && s->receptions >= asking->receptions_max ? RING_BUSY : s->receptions;
 }
 
-/* Chooses the slot's new target. -ERR_NO_SPACE: all candidates are too full. A missing copy may go
- * to a target that spreads the copies less well, but never to a full disk, which would refuse the
- * data. A drained copy still exists, so it waits for space in the right place. It prefers the
- * target that a balance would fill. */
+/* Chooses the slot's new target. A missing copy may go to a target that spreads the copies less
+ * well, but never to a full disk, which would refuse the data. A drained copy still exists, so it
+ * waits for space in the right place. It prefers the target that a balance would fill.
+ *
+ * -ERR_BUSY: the candidates are at their limits. -ERR_NO_SPACE: they are too full. -ERR_NO_ENTRY:
+ * there is no candidate. */
 static int choose(const struct planning *p, const struct lost_slot *lost, const uint32_t *taken,
                   unsigned taken_count, uint32_t *ret_target)
 {
@@ -267,6 +291,8 @@ static int choose(const struct planning *p, const struct lost_slot *lost, const 
     int status =
         ring_replacement(ring, lost->shard, taken, taken_count, pending_of, &asking, ret_target);
     uint32_t later;
+    /* After a failure, search again with one condition less, only to learn whether space is the
+     * cause. */
     if (status == -ERR_NO_ENTRY && !lost->is_drained) {
         asking.full = 0;
         if (ring_replacement(ring, lost->shard, taken, taken_count, pending_of, &asking, &later) !=
@@ -287,8 +313,9 @@ struct expecting {
     bool is_drained;
 };
 
-/* A missing copy waits only for a late heartbeat. A drained copy still exists, so it also waits for
- * a target that may return. */
+/* A callback of ring_replacement that admits only the absent targets which are worth a wait. A
+ * missing copy waits only for a target whose heartbeat is late. A drained copy still exists, so it
+ * also waits for a target that may return. */
 static uint32_t open_if_expected(const void *arg, uint32_t id)
 {
     const struct expecting *e = arg;
@@ -300,8 +327,8 @@ static uint32_t open_if_expected(const void *arg, uint32_t id)
                                                                                       : RING_CLOSED;
 }
 
-/* D41: a target that cannot take the slot now, and is worth waiting for, because `chosen` would
- * bring the copies nearer. 0 = none. */
+/* If `chosen` would bring the copies nearer (D41), returns an absent target that would keep them
+ * farther apart, and is worth a wait. Otherwise 0. */
 static uint32_t farther_later(const struct planning *p, const struct lost_slot *lost,
                               const uint32_t *taken, unsigned taken_count, uint32_t chosen)
 {
@@ -348,7 +375,8 @@ static unsigned list_taken(const struct shard *s, const struct lost_slot *lost,
     return count;
 }
 
-/* D41: the repair goes to `target`, and the shard's move would then end beside that copy. */
+/* True if, after a repair to `target`, the shard's running move would bring the copies nearer
+ * (D41). The move is then cancelled first. */
 static bool spoils_move(const struct planning *p, const struct shard *s,
                         const struct lost_slot *lost, uint32_t target)
 {
@@ -360,6 +388,8 @@ static bool spoils_move(const struct planning *p, const struct shard *s,
            plan_brings_nearer(p, &repaired, lost->layout, s->move.outgoing, s->move.incoming);
 }
 
+/* Proposes a new target for the slot. If it cannot, the slot counts as waiting for its turn, or is
+ * recorded as blocked. A slot that waits only for its drain's rate is neither. */
 static void replace_slot(const struct planning *p, const struct lost_slot *lost)
 {
 
@@ -368,8 +398,8 @@ static void replace_slot(const struct planning *p, const struct lost_slot *lost)
     struct drain_of *drain = lost->is_drained ? standing_of(p, lost->target)->drain : NULL;
     uint32_t taken[SLOTS_MAX + 1], target;
     unsigned taken_count = list_taken(s, lost, taken);
-    /* The last good copy does not queue behind resyncs of shards that have more; its source takes
-     * it first, and receptions stay bounded. */
+    /* Obey the source's limit, unless this is the repair of a shard's last good copy. That repair
+     * must not wait behind shards with more copies, and the receiver's limit still bounds it. */
     if (source && (lost->good > 1 || lost->is_drained) &&
         source->sends >= limits_of(p, lost)->sends) {
         p->plan->waiting++;
@@ -419,7 +449,8 @@ static void replace_slot(const struct planning *p, const struct lost_slot *lost)
     };
 }
 
-/* A second change would name an epoch that the first has ended. A shard's slots come in a row. */
+/* True if this plan already changes the shard. A second change would name an epoch that the first
+ * has ended. The sort keeps a shard's slots together, so only the last change is compared. */
 static bool has_just_changed(const struct plan *plan, const struct lost_slot *lost)
 {
     unsigned count = plan->replacement_count;

@@ -1,4 +1,13 @@
-/* How much more fits; see room.h. */
+/* Computes the room of one class of disks: how many more bytes and files fit (room.h).
+ *
+ * The sum of the free space would be too high, because the copies of a shard must stay apart. For
+ * example, servers with 900, 150 and 150 GB free hold only 300 GB with two copies. placement_room
+ * computes this bound from the `free` value of each disk. The code sets `free` anew for each
+ * question: to bytes, to inodes, or to the size of the disk.
+ *
+ * The room in bytes is the larger of two estimates (fit_bytes):
+ * - No slot moves. Each disk gets its slots' part of the new data, until the first disk is full.
+ * - Disks that fill early give slots away, until the others are PERCENT_FULL. */
 #include "metaserver/cluster/room.h"
 
 #include <stdlib.h>
@@ -10,6 +19,7 @@
 #include "common/base/banned.h"
 
 #define SUM_MAX ((uint64_t)1 << 58) /* half of what placement_room takes: the trash is added */
+/* The weight that gives a target one point on the ring. */
 enum { ONE_POINT = RING_WEIGHT_MEAN / RING_POINTS_PER_WEIGHT + 1 };
 
 /* The targets of one class that take new data. */
@@ -17,7 +27,7 @@ struct takers {
     const struct shard_table *table;
     const struct census *census;
     unsigned disk_class;
-    unsigned *by_id; /* index + 1; 0 = it takes nothing */
+    unsigned *by_id; /* by target id: its index in the arrays below, plus 1; 0 = no taker */
     uint32_t id_end;
     struct ring *ring;
     unsigned count;
@@ -84,14 +94,15 @@ static void takers_release(struct takers *all)
     free(all->disks);
 }
 
-/* While there are too few targets, files get as many copies as there are targets. */
+/* How much fits into the disks' current `free` values. While there are too few targets, files get
+ * as many copies as there are targets. */
 static uint64_t fit(const struct takers *all, unsigned copies)
 {
     unsigned stored = copies < all->count ? copies : all->count;
     return stored == 0 ? 0 : placement_room(all->ring, stored, all->disks, all->count);
 }
 
-/* Each disk is taken to have its part of the trash. */
+/* Disk i's part of `amount` bytes of trash, taken to be in proportion to the data that it keeps. */
 static uint64_t part_of(const struct takers *all, unsigned i, uint64_t amount)
 {
     return all->kept == 0 ? 0
@@ -110,7 +121,9 @@ static void set_free(const struct takers *all, uint64_t trash_bytes, unsigned pe
     }
 }
 
-/* Until the first disk is full, if no slot moves. No bound if the table is not formed. */
+/* How much fits until the first disk is full, if no slot moves. A disk with s slots gets s /
+ * shard_count of all new data. No bound if the table is not formed. slots[0] collects the targets
+ * that are no takers. */
 static uint64_t fit_in_slots(const struct takers *all, unsigned copies)
 {
     unsigned layout = layout_of(all->disk_class, copies);
@@ -131,7 +144,7 @@ static uint64_t fit_in_slots(const struct takers *all, unsigned copies)
     return bytes;
 }
 
-/* A disk that fills early gives slots away, but only to disks below PERCENT_FULL. */
+/* The larger of the two estimates, less the data that must still leave drained disks. */
 static uint64_t fit_bytes(const struct takers *all, unsigned copies, uint64_t trash_bytes)
 {
     set_free(all, trash_bytes, 100 - PERCENT_FULL);
@@ -150,7 +163,8 @@ static uint64_t size_of_host(const struct takers *all, unsigned of)
     return bytes;
 }
 
-/* By the sizes of the disks, not by what is free: a balance evens that out. */
+/* Finds the raw bytes that no file can ever use, and the servers to name for it. It goes by the
+ * sizes of the disks, not by their free space, which a balance evens out. */
 static void find_unusable(const struct takers *all, unsigned copies, struct room *room)
 {
     uint64_t sum = 0, largest = 0, smallest = UINT64_MAX;
@@ -175,8 +189,9 @@ static void find_unusable(const struct takers *all, unsigned copies, struct room
     }
 }
 
-/* The figures of targets that are down lack what was written since. So each of their slots is taken
- * to hold the mean of the others, if there are any. */
+/* Estimates the bytes of chunks on all targets. The figures of a target that is down lack what was
+ * written since. So each of its slots is taken to hold the mean of the slots that are up, if there
+ * are any. */
 static uint64_t kept_with_absent(const struct takers *all, unsigned layout)
 {
     const struct shard *shards = all->table->shards[layout];

@@ -1,4 +1,9 @@
-/* Counts of the shard table for people. */
+/* Counts shards and slots for `cairn status` (summary.h). The census already has the counts of the
+ * stable shards, which are in sync, up and not moving. So only the other, busy shards are read.
+ *
+ * Two states come from a full restart (shard_proof). A shard `waits` if its authority may serve
+ * nothing until a witness returns or the operator decides. `went_back` means that the authority's
+ * disk is an older state of itself, so it does not count as a last copy. */
 #include "metaserver/cluster/summary.h"
 
 #include <stdlib.h>
@@ -16,6 +21,7 @@ bool cluster_slot_is_good(const struct shard_table *table, unsigned layout, cons
 {
     const struct target *t = shard_table_target(table, slot->target);
     CHECK(t != NULL);
+    /* held_epoch is 0 only if the target was never in sync in this slot. */
     bool has_parts = layout_is_cold(layout) && slot->held_epoch != 0;
     return (has_parts || is_good(slot->state)) && t->state == TARGET_UP;
 }
@@ -65,6 +71,8 @@ struct cluster_summary cluster_summarize(struct census *census, const struct sha
     return summary;
 }
 
+/* Adds a busy shard to the counts of its targets. A table that is not used (`is_used`) has no last
+ * copies, and no shards that wait. */
 static void count_slots(const struct shard_table *table, unsigned layout, const struct shard *s,
                         bool is_used, struct slot_counts *counts)
 {

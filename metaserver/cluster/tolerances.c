@@ -1,4 +1,12 @@
-/* Measures fault tolerance; see tolerances.h. */
+/* Measures fault tolerance (tolerances.h): how many disks, servers, racks or zones may be lost,
+ * whichever they are, while the data stays readable. The file has three parts:
+ * - The domains give each target a number for its server, its rack and its zone.
+ * - The measure takes the domains with the most slots of a shard away first. For example, a code of
+ *   4+2 can spare 2 slots. With 2, 2, 1 and 1 parts on four servers, it survives two disks, but
+ *   only one server.
+ * - The cache keeps the result of each shard, and a histogram of the results of each table. A table
+ *   is as tolerant as the lowest value in its histogram, so a change of one shard needs no walk
+ *   over the others. */
 #include "metaserver/cluster/tolerances.h"
 
 #include <stdlib.h>
@@ -102,7 +110,9 @@ unsigned domains_count(const struct domains *d, unsigned disk_class, enum domain
 
 /* ---- the measure ---- */
 
-/* The worst case takes the domains with the most slots first. `spare` slots may be lost. */
+/* How many domains of this kind may be lost, if `spare` slots may be lost. slots[i] counts the
+ * slots in the domain whose first holder is i. domains_with[n] counts the domains that have n
+ * slots. */
 static int8_t count_losses(const struct member *const *holders, unsigned count,
                            enum domain_kind kind, unsigned spare)
 {
@@ -133,6 +143,8 @@ struct tolerance tolerance_of_shard(const struct domains *d, unsigned layout,
     int spare = (int)count - layout_needed(layout);
     struct tolerance t;
     CHECK(count <= HOLDERS_MAX);
+    /* Each kind is one byte. `spare` is the result for disks, and for all kinds if it is 0 or
+     * less. */
     memset(&t, spare, sizeof t);
     for (unsigned i = 0; i < count; i++) {
         const struct target *target = shard_table_target(d->table, targets[i]);
@@ -165,6 +177,7 @@ struct tolerance tolerance_planned(struct domains *d, unsigned layout, bool is_w
     return tolerance_of_shard(d, layout, targets, count);
 }
 
+/* Only a code that must survive two or more servers can need a wide table. */
 static bool is_beyond_one_server(unsigned layout, struct tolerance goal)
 {
     return layout_is_cold(layout) && goal.of[DOMAIN_SERVER] > 1;
@@ -179,6 +192,7 @@ bool tolerance_takes_width(struct domains *d, unsigned layout, struct tolerance 
 /* ---- the cache ---- */
 
 enum view { VIEW_NOW, VIEW_PLACED, VIEWS };
+/* The range of a tolerance. A negative value is the number of parts that a reader lacks. */
 enum { VALUE_MIN = -DATA_PARTS_MAX, VALUES = COPIES_MAX - VALUE_MIN };
 
 struct table_tolerances {
@@ -236,7 +250,9 @@ static uint64_t digest_targets(const struct shard_table *table)
     return digest;
 }
 
-static void follow(struct tolerances *c, const struct shard_table *table)
+/* Empties the cache if the targets have changed, or if `table` does not continue the history that
+ * the cache has seen. */
+static void follow_table(struct tolerances *c, const struct shard_table *table)
 {
     /* The version goes back when a transaction is rolled back for lack of space. */
     bool follows = c->domains && c->domains->table == table && table->version >= c->version &&
@@ -253,6 +269,7 @@ static void follow(struct tolerances *c, const struct shard_table *table)
     c->shard_count = table->shard_count;
 }
 
+/* Adds the shard's results to the histograms (`by` is 1), or takes them out (-1). */
 static void tally(struct table_tolerances *t, uint32_t shard, int by)
 {
     for (unsigned view = 0; view < VIEWS; view++)
@@ -324,14 +341,14 @@ struct tolerance tolerance_now(struct tolerances *c, const struct shard_table *t
                                unsigned layout)
 {
     CHECK(table->shards[layout] != NULL);
-    follow(c, table);
+    follow_table(c, table);
     return weakest(c, layout, VIEW_NOW);
 }
 
 struct tolerance tolerance_placed(struct tolerances *c, const struct shard_table *table,
                                   unsigned layout)
 {
-    follow(c, table);
+    follow_table(c, table);
     return table->shards[layout] ? weakest(c, layout, VIEW_PLACED) : planned(c, layout, false);
 }
 
@@ -347,7 +364,7 @@ void tolerances_set_wanted(struct tolerances *c, const struct tolerance wanted[L
     memcpy(c->wanted, wanted, sizeof c->wanted);
 }
 
-/* As tolerance_takes_width. */
+/* As tolerance_takes_width, with the cached plan. */
 static bool takes_width(struct tolerances *c, unsigned layout, struct tolerance goal)
 {
     return is_beyond_one_server(layout, goal) &&
@@ -357,7 +374,7 @@ static bool takes_width(struct tolerances *c, unsigned layout, struct tolerance 
 bool tolerances_take_width(struct tolerances *c, const struct shard_table *table, unsigned layout,
                            struct tolerance goal)
 {
-    follow(c, table);
+    follow_table(c, table);
     return takes_width(c, layout, goal);
 }
 
@@ -392,6 +409,6 @@ bool tolerance_falls(struct tolerances *c, const struct shard_table *table, unsi
 
 const struct domains *tolerances_domains(struct tolerances *c, const struct shard_table *table)
 {
-    follow(c, table);
+    follow_table(c, table);
     return c->domains;
 }

@@ -1,5 +1,17 @@
-/* The choice of the entries that yield. All amounts are shares of what Cairn can use of a disk,
- * so that bytes and inodes of different disks add up. */
+/* Chooses the entries of the trash that one round purges early (trash_round.h). The steps:
+ * 1. Each disk that lacks space gets a `struct shortage`, with the amount that it needs.
+ * 2. The tally adds up how much trash each *account* (a user in an export) has on those disks. That
+ *    sum is the account's *balance*.
+ * 3. trash_round_decide drops the shortages that the trash cannot relieve, and computes the *share*
+ *    that each account may keep.
+ * 4. The second walk chooses the oldest entries of the accounts that are above their share, until
+ *    no shortage is left.
+ *
+ * For example, three accounts have balances of 0.10, 0.04 and 0.01, and 0.08 is needed. The share
+ * is 0.03, so they lose 0.07, 0.01 and nothing.
+ *
+ * All amounts are fractions of what Cairn can use of a disk, so that bytes and inodes of different
+ * disks add up. */
 #include "metaserver/cluster/trash_round.h"
 
 #include <float.h>
@@ -10,15 +22,16 @@
 
 #include "common/base/banned.h"
 
-/* With the usual reserve, a disk of its own is short at 85 % full: just before the planner stops
- * giving it slots (capacity.c). */
+/* A disk is short with less than FREE_MIN free, and a round then aims at FREE_WANTED. With the
+ * usual reserve, a dedicated disk is short at 85 % full, just before the planner stops giving it
+ * slots (capacity.c). */
 #define FREE_MIN     0.11
 #define FREE_WANTED  0.13
 #define REFUSED_STEP 0.10 /* the figures do not say how much a refused write needs */
 #define KEPT         0.01 /* so little trash goes only for a writer that waits */
 
 enum {
-    NAMES = 0,            /* in the place of a target */
+    NAMES = 0,            /* the key of a shortage of names; no target has this id */
     ACCOUNTS_MAX = 65536, /* of one export; further ones share one account */
     BISECTIONS = 50,
 };
@@ -32,15 +45,16 @@ struct shortage {
 
 /* The accounts of one export, or of all files outside the exports. */
 struct group {
-    double balance;      /* first: fair_share takes a group for a double */
+    double balance;      /* must be first: fair_share reads a group as a double */
     double share;        /* what each of its accounts may keep */
     struct map accounts; /* -> double: the balance */
 };
 
 /* ---- shortages ---- */
 
-/* T17: what others keep on the disk is no part of its capacity. Where they have more than Cairn,
- * the trash is not what fills it. */
+/* The fraction that must be freed, or 0. Cairn uses `ours`, and has `left` free. Data of other
+ * programs on the disk is no part of the capacity. If that data takes more than half of the disk,
+ * the trash is not what fills it, and nothing is freed (T17). */
 static double lack_of(uint64_t ours, uint64_t left, uint64_t total)
 {
     double share = ours > 0 ? (double)left / (double)(ours + left) : 1;
@@ -48,7 +62,7 @@ static double lack_of(uint64_t ours, uint64_t left, uint64_t total)
     return total > 0 && share < FREE_MIN && !is_filled_by_others ? FREE_WANTED - share : 0;
 }
 
-static bool add(struct trash_round *r, uint32_t target, struct shortage s)
+static bool add_shortage(struct trash_round *r, uint32_t target, struct shortage s)
 {
     if (s.need <= 0)
         return false;
@@ -87,20 +101,22 @@ bool trash_round_add_disk(struct trash_round *r, const struct trash_disk *disk, 
     } else if (left == 0) {
         s.deficit = (double)(taken - f->bytes_total) / s.capacity;
     }
+    /* A blocked repair or drain does not say which disk lacks space, so each disk that is over half
+     * full counts. */
     bool may_block = is_blocked && left < f->bytes_total / 2;
     if ((s.has_refused || may_block) && s.need < REFUSED_STEP)
         s.need = REFUSED_STEP;
-    return add(r, disk->target, s);
+    return add_shortage(r, disk->target, s);
 }
 
 bool trash_round_add_names(struct trash_round *r, uint64_t names)
 {
     uint64_t left = names < TRASH_NAMES_MAX ? TRASH_NAMES_MAX - names : 0;
     r->is_for_names = lack_of(names, left, TRASH_NAMES_MAX) > 0;
-    return r->is_for_names &&
-           add(r, NAMES,
-               (struct shortage){
-                   .is_of_inodes = true, .capacity = TRASH_NAMES_MAX, .need = REFUSED_STEP});
+    return r->is_for_names && add_shortage(r, NAMES,
+                                           (struct shortage){.is_of_inodes = true,
+                                                             .capacity = TRASH_NAMES_MAX,
+                                                             .need = REFUSED_STEP});
 }
 
 /* ---- the walks ---- */
@@ -164,6 +180,7 @@ static double excess_over(const struct map *balances, double share)
     return sum;
 }
 
+/* Finds, by bisection, the highest share at which the balances together lose `need`. */
 static double fair_share(const struct map *balances, double need)
 {
     double low = 0, high = excess_over(balances, 0);
@@ -174,7 +191,8 @@ static double fair_share(const struct map *balances, double need)
     return low;
 }
 
-/* S51: exports first, so that a client gains nothing by using many uids. */
+/* Sets the share of the accounts in each export. The need is divided among the exports first, so
+ * that a client gains nothing by using many uids (S51). */
 static void divide(struct trash_round *r, double need)
 {
     double share = fair_share(&r->groups, need);
@@ -193,7 +211,9 @@ enum trash_verdict trash_round_decide(struct trash_round *r, bool takes_all)
         double spare = s->trash - (s->has_refused && takes_all ? 0 : KEPT);
         r->helps |= s->has_refused && s->trash > s->deficit;
         r->suffices |= s->has_refused && s->trash > s->deficit + REFUSED_STEP;
-        if (spare <= s->deficit) { /* T17: the trash would go, and the disk stay full */
+        /* Drop a shortage if the disk would stay full even without its trash (T17). The balances
+         * include that disk's trash, so the tally must then be repeated. */
+        if (spare <= s->deficit) {
             is_tally_wrong |= s->trash > 0;
             free(map_remove(&r->shortages, e->key));
             continue;
@@ -217,7 +237,8 @@ bool trash_round_choose(struct trash_round *r, const struct trash_candidate *ent
     struct trash_candidate e = as_counted(r, entry);
     double *balance = balance_of(r, e.account);
     bool helps = false;
-    /* T18: else one user's churn would empty the trash of all. */
+    /* An account within its share loses nothing. Otherwise one user's churn would empty the trash
+     * of all (T18). */
     if (*balance <= group_of(r, e.account)->share)
         return false;
     for (size_t i = 0; i < e.cost_count; i++) {
