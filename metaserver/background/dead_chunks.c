@@ -1,18 +1,22 @@
 /* Inventory checks: a target lists its chunks, and the leader replies with those that are *dead*,
- * which the target then deletes (docs/internals/placement.md, "Dead chunks"). This finds what no
- * garbage row names, such as the chunks of a writer that died before its commit.
+ * which the target then deletes (docs/internals/placement.md, "Dead chunks"). This finds what the
+ * queue of deletes has missed, such as the chunks of a writer that died before its commit.
  *
- * A wrong answer destroys data, so these rules hold:
- * - A chunk is dead only if no file has it and none ever can (fs_chunk_is_dead). The answer
- *   therefore stays true however late it arrives.
- * - The replicas of a cold chunk are dead only while all its parts are known to be good. A new
- *   leader knows that only after it has heard each member of the cold shard.
- * - So are its parts in another code. That answer can become false, because the chunk may get that
- *   code later. A target therefore forgets it when it builds the part (E25).
- * - So are the parts of a warm chunk, once a target has listed a replica of it.
- * - The same holds for what a packed chunk has left, and the copies of its bundle.
- * - As for a query, the leader must be sure to lead, and reads all that is applied.
- * - Nothing is dead while hold_deletes is set, as after the restore of a backup.
+ * A wrong answer destroys data. So a listed replica or part is dead only in these cases, where a
+ * shard is *good* if all its members are in sync, and have told this leader that they have lost
+ * nothing:
+ * - No file has its chunk, and none ever can (fs_chunk_is_dead). This answer stays true however
+ *   late it arrives.
+ * - Its chunk is packed now, and the bundle's shard is good.
+ * - It is a replica of a cold chunk, or a part of another slot, and the cold shard is good.
+ * - It is a part in another code than the chunk has, and the cold shard is good. This answer can
+ *   become false, because the chunk may get that code later. A target therefore forgets the answer
+ *   when it builds the part (E25).
+ * - It is a part of a warm chunk, a target has listed a replica of that chunk, and the warm shard
+ *   is good.
+ *
+ * As for a query, the leader must be sure to lead, and reads all that is applied. Nothing is dead
+ * while hold_deletes is set, as after the restore of a backup.
  *
  * An uncommitted chunk of a file's present generation is not dead, because its writer may still
  * commit it. If the file has no writer, the leader raises the generation, and the next check finds
@@ -68,7 +72,8 @@ static bool are_copies_good(const struct metaserver *m, uint8_t layout, uint32_t
     return are_good;
 }
 
-/* The target had another slot of this shard before. */
+/* True if the target's present slot in the shard holds another part than this one, which is left
+ * from a slot that it had before. */
 static bool is_of_other_slot(const struct metaserver *m, uint32_t target,
                              const struct rec_chunk_ref *part)
 {
@@ -78,7 +83,8 @@ static bool is_of_other_slot(const struct metaserver *m, uint32_t target,
     return slot >= 0 && stripe_part_at(&id, part->layout, (unsigned)slot) != part_number(&part->id);
 }
 
-/* E25: true if a job may be giving chunks this code. It drops its tries when its rule changes. */
+/* True if a running job may be giving chunks this code, so that its parts may be new ones (E25).
+ * Only the job's present rule matters, because a job drops its tries when its rule changes. */
 static bool may_be_new_code(struct metaserver *m, uint8_t layout)
 {
     unsigned count;
@@ -99,6 +105,7 @@ static bool is_bundle_good(struct metaserver *m, const struct sealed *member)
            are_copies_good(m, member->cold.layout != 0 ? member->cold.layout : b.layout, shard);
 }
 
+/* A warm chunk of which a target has listed a part. */
 struct tried_chunk {
     uint8_t layout; /* of a replica that a target has listed since; 0 = none yet */
 };
@@ -108,9 +115,10 @@ static struct tried_chunk *find_tried(const struct metaserver *m, const struct c
     return map_get_bytes(&m->tried_chunks, slice_of(id, sizeof *id));
 }
 
-/* E9: true if the row is a part of this warm chunk that no try needs. A former leader can leave
+/* True if the row is a part of this warm chunk that no try needs (E9). A former leader can leave
  * such parts. The metadata alone does not prove that the replicas exist, because a restore without
- * some disks can take a cold chunk for warm. So a target must have listed one. */
+ * some disks can take a cold chunk for warm. So the proof takes three listings: the part enters the
+ * chunk in m->tried_chunks, a replica sets its layout there, and then the part is dead. */
 static bool is_abandoned_part(struct metaserver *m, const struct chunk_id *id,
                               const struct rec_chunk_ref *row)
 {
@@ -120,7 +128,8 @@ static bool is_abandoned_part(struct metaserver *m, const struct chunk_id *id,
             tried->layout = row->layout;
         return false;
     }
-    /* The packer encodes bundles without a job, and aborts its own. */
+    /* Parts of a bundle are never judged here: the packer makes them without a job, and aborts its
+     * own failed tries. */
     if (chunk_id_is_bundle(id) || !chunk_is_sealed(meta_view(m), id) ||
         may_be_new_code(m, row->layout))
         return false;
@@ -160,9 +169,11 @@ static int is_dead_row(struct metaserver *m, uint32_t target, const struct rec_c
     }
     if (cold.layout == 0)
         return fs_chunk_is_dead(meta_view(m), &id, private_session(m, id.inode), ret_dead);
+    /* The chunk is cold. Is the row something else than the part that this target should have? */
     bool is_other = cold.layout == row->layout ? is_of_other_slot(m, target, row)
                                                : !may_be_new_code(m, row->layout);
-    /* A damaged part of an earlier code would else count as a loss that keeps it alive. */
+    /* A damaged part of an earlier code needs only a shard that is in sync. Its own damage counts
+     * among the target's lost chunks, so the shard would never be good. */
     bool is_own_loss = row->has_lost && layout_is_cold(row->layout) && cold.layout != row->layout;
     *ret_dead =
         is_other && (is_own_loss ? shard_cold_is_whole(shard_table_shard(fs_shard_table(m->fs),
@@ -208,8 +219,8 @@ static void on_renewed(struct metaserver *m, void *take_renewal, int status)
     free(r);
 }
 
-/* S36: a writer that has died, or a hostile one, has left chunks in a file's present generation.
- * The next round finds them dead. */
+/* Raises the generation of each unused file that has an uncommitted chunk in the list. A writer
+ * that has died, or a hostile one, has left that chunk (S36). The next check finds it dead. */
 static void renew_files(struct metaserver *m, struct slice chunks)
 {
     struct rec_chunk_ref row;
@@ -229,6 +240,8 @@ static void renew_files(struct metaserver *m, struct slice chunks)
 
 /* ---- the reply ---- */
 
+/* How long the targets should take to list all their chunks once, so that the leader gets no more
+ * than CHUNKS_PER_MS. */
 static uint64_t round_ms(const struct metaserver *m)
 {
     const struct shard_table *t = fs_shard_table(m->fs);

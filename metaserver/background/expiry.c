@@ -90,8 +90,9 @@ static bool is_held_back(const struct metaserver *m)
     return fs_config(m->fs, CONFIG_hold_deletes) != 0; /* a purge would free nothing */
 }
 
-/* Bytes that clones or snapshots may share are not counted by class, so each class may have them.
- */
+/* The bytes of the trash that a purge may free in this class: all but those known to be in another
+ * class. Bytes that clones or snapshots may share are not counted by class, so each class may have
+ * them. */
 static uint64_t bytes_of(const struct fs_status *counts, unsigned disk_class)
 {
     uint64_t bytes = counts->trash_bytes;
@@ -122,8 +123,9 @@ static bool is_blocked(const struct metaserver *m, unsigned disk_class)
     return false;
 }
 
-/* T8: compaction frees the last eighth of a bundle only for a writer. Until one is refused, these
- * bytes must not cost more of the trash. */
+/* Takes the dead blocks of bundles off a disk's figures. Compaction frees the last of them only
+ * when a writer is refused. Until then they must not count as used, or the trash would be purged
+ * for space that is already free (T8). */
 static void count_as_free(struct wire_figures *f, uint64_t dead_bytes)
 {
     dead_bytes = dead_bytes < f->chunk_bytes ? dead_bytes : f->chunk_bytes;
@@ -132,12 +134,13 @@ static void count_as_free(struct wire_figures *f, uint64_t dead_bytes)
     f->bytes_used -= dead_bytes;
 }
 
-static struct trash_sight look(struct metaserver *m, const struct fs_status *counts,
-                               unsigned disk_class)
+static struct trash_sight make_sight(struct metaserver *m, const struct fs_status *counts,
+                                     unsigned disk_class)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
     bool has_names = disk_class == CLASS_DEFAULT;
-    uint64_t in_checkpoints = 2 * counts->trash_names * TRASH_NAME_BYTES; /* the next two */
+    /* in the next two checkpoints */
+    uint64_t in_checkpoints = 2 * counts->trash_names * TRASH_NAME_BYTES;
     struct trash_sight s = {.now_ms = loop_now_ms(),
                             .names = has_names ? counts->trash_names : 0,
                             .bytes = bytes_of(counts, disk_class),
@@ -204,7 +207,8 @@ static bool expire(struct metaserver *m, const struct fs_status *counts)
     int64_t oldest_ns;
     if (fs_trash_oldest(meta_view(m), &oldest_ns) != 0)
         return false;
-    /* A row from a clock that was ahead would hold back all later ones. */
+    /* If the oldest row has a time in the future, the command gives it a new date. Otherwise that
+     * row, from a clock that was ahead, would hold back the expiry of all later ones. */
     command.dates_rows = fs_level(m->fs) >= LEVEL_TIME_JUMPS && time_may_expire(m) &&
                          oldest_ns > meta_time_ns(m) + CLOCKS_AGREE_NS;
     if (oldest_ns >= command.before_ns && counts->trash_names <= command.names_max &&
@@ -223,7 +227,9 @@ struct placed {
     struct chunk_id at; /* the chunk itself, or its bundle */
 };
 
-/* E18: a cold chunk frees its parts. Each replica and each part has a header of about one block. */
+/* Where one chunk of the file is stored, and what it takes on each target there. A cold chunk
+ * counts with its parts, not its replicas (E18). Unless it is packed, each replica or part also has
+ * a header of about one block. */
 static struct placed place_of(struct metaserver *m, const struct fs_trashed *file,
                               const struct chunk_id *id)
 {
@@ -242,7 +248,8 @@ static struct placed place_of(struct metaserver *m, const struct fs_trashed *fil
     return p;
 }
 
-/* In the tally, the names of a file share its cost. */
+/* Adds a cost on one target. In the tally, a file with several entries in the trash is seen once
+ * for each, so they share its cost. */
 static void add_cost(struct expiry *e, const struct fs_trashed *file, uint32_t target,
                      double chunks, double chunk_bytes)
 {
@@ -294,7 +301,8 @@ struct chosen {
     uint32_t count;
 };
 
-/* A file frees nothing before its last entry goes. So its later entries follow the first. */
+/* True if the entry is to be evicted. A file with hard links frees nothing before its last entry
+ * goes. So once one entry is chosen, r->linked makes the later ones follow. */
 static bool is_chosen(struct rounds *r, const struct fs_trashed *file,
                       const struct trash_candidate *entry)
 {
@@ -315,7 +323,7 @@ static void end_walk(struct rounds *r, uint64_t term)
 }
 
 /* Shows the next entries to the round. False: the walk is over. */
-static bool walk_on(struct metaserver *m, struct chosen *chosen)
+static bool show_entries(struct metaserver *m, struct chosen *chosen)
 {
     struct rounds *r = &m->expiry->of_class[m->expiry->walker];
     struct trash_round *round = &r->plan.round;
@@ -336,14 +344,14 @@ static bool walk_on(struct metaserver *m, struct chosen *chosen)
     return true;
 }
 
-static void walk(struct metaserver *m, const struct fs_status *counts)
+static void continue_walk(struct metaserver *m, const struct fs_status *counts)
 {
     struct rounds *r = &m->expiry->of_class[m->expiry->walker];
     struct chosen chosen = {.count = 0};
     CHECK(r->plan.phase == TRASH_TALLYING || r->plan.phase == TRASH_CHOOSING);
     if (r->last_row == 0)
         r->last_row = counts->trash_last_row;
-    bool goes_on = walk_on(m, &chosen);
+    bool goes_on = show_entries(m, &chosen);
     if (chosen.count > 0)
         propose(m, MESSAGE(trash_evict, .rows = {.count = chosen.count, .items = chosen.rows},
                            .purges = r->plan.round.is_for_names));
@@ -359,10 +367,10 @@ static void walk(struct metaserver *m, const struct fs_status *counts)
                  (unsigned long long)counts->trash_bytes >> 20);
 }
 
-static void step(struct metaserver *m, const struct fs_status *counts, unsigned disk_class)
+static void step_plan(struct metaserver *m, const struct fs_status *counts, unsigned disk_class)
 {
     struct trash_plan *plan = &m->expiry->of_class[disk_class].plan;
-    struct trash_sight sight = look(m, counts, disk_class);
+    struct trash_sight sight = make_sight(m, counts, disk_class);
     bool was_capped = plan->is_capped;
     trash_plan_step(plan, &sight);
     if (!was_capped && plan->is_capped && sight.names > 0)
@@ -400,13 +408,14 @@ void expiry_tick(struct metaserver *m)
     fs_get_status(m->fs, &counts);
     for (unsigned i = 0; i < CLASS_COUNT; i++)
         if (i == CLASS_DEFAULT || shard_table_has_class(fs_shard_table(m->fs), i))
-            step(m, &counts, i);
+            step_plan(m, &counts, i);
     unsigned walker = next_walker(e);
     bool must_walk = walker < CLASS_COUNT;
+    /* While a round must walk, expiry by age and the walk take turns. */
     bool has_expired = (e->has_walked || !must_walk) && expire(m, &counts);
     e->has_walked = must_walk && !has_expired;
     if (!e->has_walked)
         return;
     e->walker = walker;
-    walk(m, &counts);
+    continue_walk(m, &counts);
 }

@@ -1,8 +1,14 @@
-/* Asks for a check of all files, and says whether old copies must stay until then (file_check.h).
+/* Asks for a check of all files (`cairn damage ls`) when data may have been lost unnoticed
+ * (file_check.h). There are three causes, one for each public function: a rebuild from a copy that
+ * has lost power, replicas that differ, and metadata that was rolled back.
  *
- * Both facts are notes in the replicated state, so a change of leader loses neither. That deletes
- * are held because of a rollback is not logged. A new leader learns it from a disk whose label is
- * still ahead of the log. */
+ * The note NOTE_FILES_CHECKED in the replicated state records the last complete check, with the
+ * version of the shard table at that time. To ask for a check, the leader sets that note without a
+ * version, which makes it *void*. Targets keep their strays until the next check, and a change of
+ * leader loses nothing.
+ *
+ * A rollback also sets hold_deletes. That a rollback is the reason (m->is_rolled_back) is not
+ * logged. A new leader learns it from a disk whose label is still ahead of the log. */
 #include "metaserver/background/file_check.h"
 
 #include "common/base/log.h"
@@ -25,8 +31,9 @@ static bool is_void(const struct rec_note *checked)
     return checked->kind != 0 && checked->table_version == 0;
 }
 
-/* True if a slot is filled from a copy that has lost power since the slot's former target was in
- * sync. Nobody compares the two copies then. */
+/* True if a slot is being filled from a copy that has lost power since the slot's former target was
+ * last in sync. The former target may then have bytes that the source has lost, and nothing
+ * compares the two. */
 static bool drops_older_copy(const struct shard *s, unsigned layout)
 {
     for (const struct slot *slot = s->slot; slot < s->slot + layout_copies(layout); slot++)
@@ -68,7 +75,9 @@ void file_check_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *b
     changes_propose(m, MESSAGE(note_set, .kind = NOTE_FILES_CHECKED), NULL, NULL);
 }
 
-/* The old state names replicas that rewrites have deleted since, and calls their copies dead. */
+/* A state that was rolled back names replicas that rewrites have deleted since, and would call the
+ * new copies dead. So all deletes must stop. An index from before the last restore is no sign of a
+ * rollback. */
 void file_check_on_other_history(struct metaserver *m, uint32_t target, uint64_t index)
 {
     if (m->is_rolled_back || index < note_of(m, NOTE_RESTORED).count)

@@ -30,9 +30,10 @@
 
 enum {
     WINDOW_ROWS = 4096,
-    SCAN_ROWS = 65536, /* looked at for one window */
+    SCAN_ROWS = 65536, /* rows that are looked at for one window */
 };
 
+/* One target's batch of deletes. */
 struct part {
     uint32_t target;
     unsigned count, capacity;
@@ -42,6 +43,8 @@ struct part {
 struct garbage {
     unsigned row_count; /* rows of the window; 0 = none open */
     struct rec_garbage_ref rows[WINDOW_ROWS];
+    /* The shard of each row, and its epoch when the window was opened. Layout 0: the row has
+     * nothing to delete. */
     struct {
         uint32_t shard;
         uint8_t layout;
@@ -95,6 +98,7 @@ static void add_chunk(struct garbage *c, uint32_t target, const struct rec_chunk
     p->chunks[p->count++] = *chunk;
 }
 
+/* True if deletes may be sent to the shard now; the preface has the reasons. */
 static bool is_settled(const struct shard_table *t, const struct shard *s, unsigned layout)
 {
     if (layout_is_cold(layout)) /* a member that misses a delete learns it from its inventory */
@@ -138,7 +142,8 @@ static void open_window(struct metaserver *m, struct garbage *c)
         looked_at++;
         uint32_t shard = ring_shard_of_chunk(g.id.inode, g.id.index, t->shard_count);
         const struct shard *s = shard_table_shard(t, g.layout, shard);
-        /* E25: a restore may have found the chunk in the table that its backup had given up. */
+        /* Never delete the parts that the chunk has now. A restore may have found the chunk in the
+         * very code whose delete its backup had queued (E25). */
         if (layout_is_cold(g.layout) && fs_chunk_cold(meta_view(m), &g.id).layout == g.layout)
             s = NULL;
         if (!s || is_settled(t, s, g.layout))

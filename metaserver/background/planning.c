@@ -20,7 +20,7 @@
 enum {
     PLAN_EVERY_MS = 1000,
     PLAN_RETRY_MS = 100,
-    PLAN_REST_TIMES = 9, /* so plans take a tenth of the loop's time */
+    PLAN_REST_TIMES = 9, /* a plan is followed by so many times its duration of rest */
 };
 
 static struct plan_options plan_options_of(const struct metaserver *m)
@@ -52,7 +52,7 @@ static void on_planned(struct metaserver *m, void *arg, int status)
         m->plan_at_ms = 0;
 }
 
-static void command(struct metaserver *m, struct wire_message message)
+static void propose_part(struct metaserver *m, struct wire_message message)
 {
     m->commands_under_way++;
     changes_propose(m, message, on_planned, NULL);
@@ -94,7 +94,7 @@ static void put_aside(struct metaserver *m, const struct plan *plan)
                      t->id, t->name);
     }
     m->moving_until_ms = loop_now_ms() + TARGETS_MOVING_MS;
-    command(m, MESSAGE_OF(target_aside, &aside));
+    propose_part(m, MESSAGE_OF(target_aside, &aside));
 }
 
 /* `seen`: the applied index that the plan was made from. */
@@ -105,14 +105,14 @@ static void carry_out(struct metaserver *m, struct plan *plan, uint64_t seen)
         log_error("target.failed",
                   "target=%u name=%s: the disk has failed; rebuilding its data on other disks",
                   plan->failed[i], targets_name(m, plan->failed[i]));
-        command(m, MESSAGE_OF(target_failed, &failed));
+        propose_part(m, MESSAGE_OF(target_failed, &failed));
     }
     if (plan->offline_count) {
         struct msg_target_offline offline = {
             .targets = {.count = plan->offline_count, .items = plan->offline}};
         for (unsigned i = 0; i < plan->offline_count; i++)
             log_offline(m, plan->offline[i].target);
-        command(m, MESSAGE_OF(target_offline, &offline));
+        propose_part(m, MESSAGE_OF(target_offline, &offline));
     }
     if (plan->aside_count)
         put_aside(m, plan);
@@ -121,27 +121,27 @@ static void carry_out(struct metaserver *m, struct plan *plan, uint64_t seen)
             .targets = {.count = plan->weight_count, .items = plan->weights}};
         for (unsigned i = 0; i < plan->weight_count; i++)
             log_weight(m, &plan->weights[i]);
-        command(m, MESSAGE_OF(target_weights, &weights));
+        propose_part(m, MESSAGE_OF(target_weights, &weights));
     }
     if (plan->unform_layout) {
         struct msg_shards_unform unform = {.layout = (uint8_t)plan->unform_layout, .index = seen};
         log_info(
             "shards.unform", "replicas=%u class=%s: no file or directory uses this layout any more",
             layout_copies(plan->unform_layout), disk_class_name(layout_class(plan->unform_layout)));
-        command(m, MESSAGE_OF(shards_unform, &unform));
+        propose_part(m, MESSAGE_OF(shards_unform, &unform));
     }
     if (plan->form_layout) {
         struct msg_shards_form form = {.layout = (uint8_t)plan->form_layout};
         log_info("shards.form", "replicas=%u class=%s", layout_copies(plan->form_layout),
                  disk_class_name(layout_class(plan->form_layout)));
-        command(m, MESSAGE_OF(shards_form, &form));
+        propose_part(m, MESSAGE_OF(shards_form, &form));
     }
     if (plan->replacement_count) {
         struct msg_shard_change replace = {
             .changes = {.count = plan->replacement_count, .items = plan->replacements}};
         log_info("slots.replace", "count=%u", plan->replacement_count);
         m->moving_until_ms = loop_now_ms() + TARGETS_MOVING_MS;
-        command(m, MESSAGE_OF(shard_change, &replace));
+        propose_part(m, MESSAGE_OF(shard_change, &replace));
     }
 }
 
@@ -163,7 +163,8 @@ void planning_tick(struct metaserver *m)
         m->plan->wake_at_ms < now + PLAN_EVERY_MS ? m->plan->wake_at_ms : now + PLAN_EVERY_MS;
     if (m->plan_at_ms < now + PLAN_RETRY_MS)
         m->plan_at_ms = now + PLAN_RETRY_MS;
-    /* The planner will decide soon. Fast heartbeats spread the new table at once. */
+    /* A lease or a down_out is about to end, so the table may change. Until moving_until_ms, the
+     * targets send heartbeats faster, and so get the new table at once. */
     if (m->plan->wake_at_ms < now + PLAN_EVERY_MS)
         m->moving_until_ms = now + TARGETS_MOVING_MS;
     carry_out(m, m->plan, seen);

@@ -55,6 +55,8 @@ void returns_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *ask)
         uint64_t index;
         if (!t || !h || h->lacked || (t->faults & DISK_LACKED) ||
             fs_chunk_written_at(meta_view(m), &row.id, &index) != 0 ||
+            /* A disk is at fault only if it had flushed the chunk, so a chunk that was written
+             * later is skipped. */
             index > (h->kept_index ? h->kept_index : t->flushed_index))
             continue;
         chunk_id_format(&row.id, chunk);

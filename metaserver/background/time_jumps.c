@@ -1,12 +1,17 @@
-/* The median cannot outvote a bad NTP source that all servers share. So the leader compares the
- * cluster time with its own uptime, which nobody can set.
+/* Notices a jump of the cluster time, and then *holds* all deletion by age for a week
+ * (time_jumps.h).
+ *
+ * The cluster time is the median of the servers' clocks, which cannot outvote a bad NTP source that
+ * all servers share. So the leader compares the cluster time with its own uptime, which nobody can
+ * set. A difference of over an hour is a jump.
  *
  * A new leader has nothing to compare with but the note NOTE_CLOCK, which each leader renews daily
  * (each minute if there are standbys; see mirrors.c). It cannot tell a jump from an outage, so it
- * accepts a week.
+ * accepts a gap of a week.
  *
- * The note also has the end of the hold. Until it is logged, this leader holds by itself; if the
- * leader fails before, its successor sees the same jump against the older note. */
+ * The note's `count` is the end of the hold, in seconds. Until that is logged, this leader holds by
+ * itself (unlogged_until_s; 0 = nothing to log). If the leader fails before, its successor sees the
+ * same jump against the older note. */
 #include "metaserver/background/time_jumps.h"
 
 #include <stdlib.h>

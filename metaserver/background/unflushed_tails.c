@@ -51,8 +51,8 @@ static uint64_t target_clean_index(const struct metaserver *m, const struct targ
     return t->state == TARGET_UP && h && h->incarnation == t->incarnation ? h->clean_index : 0;
 }
 
-/* The log index up to which all in-sync members have flushed the shard. A table that is gone has
- * nothing to lose. */
+/* The log index up to which all in-sync members have flushed the shard. UINT64_MAX for a table that
+ * is gone, which has nothing to lose. */
 static uint64_t clean_index(const struct metaserver *m, unsigned layout, uint32_t shard)
 {
     const struct shard_table *table = fs_shard_table(m->fs);
@@ -83,8 +83,9 @@ static uint64_t least_of_shards(const struct metaserver *m)
     return least;
 }
 
-/* The log index up to which all shards are flushed. The targets tell that more cheaply. But one
- * that is down or aside may never flush, and counts only where it is still in sync. */
+/* The log index up to which all shards are flushed. The minimum over the targets is cheaper to find
+ * than that over the shards. But a target that is down or aside may never flush, and counts only
+ * for the shards in which it is still in sync. If such a target is behind, the shards are read. */
 static uint64_t least_clean_index(const struct metaserver *m)
 {
     const struct shard_table *table = fs_shard_table(m->fs);
@@ -101,7 +102,8 @@ static uint64_t least_clean_index(const struct metaserver *m)
 
 enum shards_state { SHARDS_CLEAN, SHARDS_FLUSHING, SHARDS_DOWN };
 
-/* Of the shards that the walk has found; with NULL, of all. */
+/* Whether the shards are flushed up to `index`: those that the walk `only` has found, or all with
+ * NULL. */
 static enum shards_state state_of(const struct metaserver *m, uint64_t index,
                                   const struct shard_walk *only)
 {
@@ -120,7 +122,9 @@ static enum shards_state state_of(const struct metaserver *m, uint64_t index,
     return state;
 }
 
-/* F23: a shard that is down matters only if the snapshots have a chunk in it. */
+/* True if the shards are flushed up to the newest unflushed snapshot (0 = none). A shard that is
+ * down matters only if the snapshots have a chunk in it (F23). So while one is down, a walk over
+ * many ticks collects the shards that they use. */
 static bool are_snapshots_clean(struct metaserver *m, uint64_t newest)
 {
     enum shards_state state = newest != 0 ? state_of(m, newest, NULL) : SHARDS_FLUSHING;
@@ -146,8 +150,8 @@ struct cut {
     } files[CUT_ROWS]; /* before the cut */
 };
 
-/* The entry has recalled the leases. The delegations go now; until then their holders' commits are
- * refused. */
+/* The entry has recalled the leases of the files. Their delegations are recalled now; until they
+ * are back, their holders' commits are refused. */
 static void on_cut(struct metaserver *m, void *take_cut, int status)
 {
     struct cut *c = take_cut;
@@ -179,8 +183,10 @@ static void propose_cut(struct metaserver *m, struct cut *take_cut)
         on_cut, take_cut);
 }
 
-/* A cut waits for the mount whose private inodes it names. So each block of inode numbers gets its
- * own, and a dead mount holds up no other's files. Returns the cut that is being filled. */
+/* Adds a lost tail to the command `c`, which may be NULL, and returns the command that is being
+ * filled. A cut waits for the mount whose private inodes it names. So each block of inode numbers
+ * gets its own command, and a dead mount holds up no other mount's files. A file that is in another
+ * pending cut is left to a later round. */
 static struct cut *add_to_cut(struct metaserver *m, struct cut *c,
                               const struct rec_unflushed_ref *end)
 {
@@ -228,7 +234,10 @@ static void propose_flushed(struct metaserver *m, const struct msg_unflushed_cle
     changes_propose(m, MESSAGE_OF(unflushed_clear, flushed), on_flushed, NULL);
 }
 
-static void step(struct metaserver *m)
+/* Judges the next STEP_ROWS tails. m->unflushed.last is the cursor; its inode is 0 between rounds.
+ * The last step of a round also declares the snapshot flushed, if m->unflushed.snapshot is still
+ * set. */
+static void step_round(struct metaserver *m)
 {
     struct rec_unflushed_ref *flushed = NULL;
     struct cut *cut = NULL;
@@ -240,7 +249,7 @@ static void step(struct metaserver *m)
         m->unflushed.last = y.ref;
         if (unflushed_is_lost(&y, shard_table_shard(fs_shard_table(m->fs), y.layout, y.shard))) {
             cut = add_to_cut(m, cut, &y.ref);
-            if (y.ref.index < m->unflushed.snapshot) /* it may show this end */
+            if (y.ref.index < m->unflushed.snapshot) /* the snapshot may show this tail */
                 m->unflushed.snapshot = 0;
         } else if (clean_index(m, y.layout, y.shard) >= y.ref.index) {
             flushed = flushed ? flushed : xcalloc(STEP_ROWS, sizeof *flushed);
@@ -269,8 +278,8 @@ void unflushed_tails_start(struct metaserver *m)
     shard_walk_release(&m->unflushed.walk);
 }
 
-/* F20: a snapshot is called flushed at the end of a round. The ends that it shows are gone by then.
- */
+/* A round begins each ROUND_MS, and at once if a snapshot is clean. The snapshot is called flushed
+ * only at the end of that round, when the rows of all tails that it shows are gone (F20). */
 static void begin_round_if_due(struct metaserver *m)
 {
     CHECK(!m->unflushed.is_proposing && m->unflushed.last.inode == 0); /* the last round is done */
@@ -280,10 +289,10 @@ static void begin_round_if_due(struct metaserver *m)
         return;
     m->unflushed.round_at_ms = loop_now_ms() + ROUND_MS;
     if (m->unflushed.next_clean_index >
-        m->unflushed.clean_index) /* D33: only now are its rows gone */
+        m->unflushed.clean_index) /* the last round's rows are gone only now (D33) */
         m->unflushed.clean_index = m->unflushed.next_clean_index;
     m->unflushed.next_clean_index = least_clean_index(m);
-    step(m);
+    step_round(m);
 }
 
 void unflushed_tails_tick(struct metaserver *m)
@@ -292,5 +301,5 @@ void unflushed_tails_tick(struct metaserver *m)
     if (!m->unflushed.is_proposing && m->unflushed.last.inode == 0)
         begin_round_if_due(m);
     while (!m->unflushed.is_proposing && m->unflushed.last.inode != 0 && loop_now_ms() < end_ms)
-        step(m);
+        step_round(m);
 }

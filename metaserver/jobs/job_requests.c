@@ -64,7 +64,7 @@ static int read_targets(const struct metaserver *m, const struct wire_list *list
 
 /* -ERR_BUSY until each target that is up has reported its figures, which a plan needs. The wait is
  * short: a silent target soon goes offline. */
-static int may_reckon(const struct metaserver *m, struct err_text *why)
+static int check_targets_heard(const struct metaserver *m, struct err_text *why)
 {
     const struct target *t = targets_first_unheard(m);
     return t ? err_set(ERR_BUSY, why, "the newly elected leader has not heard from %s yet", t->name)
@@ -91,7 +91,7 @@ void jobs_on_plan(struct metaserver *m, struct rpc_request *take_request)
     if (status == 0)
         status = read_targets(m, &ask.targets, ask.kind, &asked, &why);
     if (status == 0)
-        status = may_reckon(m, &why);
+        status = check_targets_heard(m, &why);
     if (status != 0) {
         rpc_reply_error(take_request, status, why.text, NULL);
         return;
@@ -113,7 +113,8 @@ static bool runs_already(const struct metaserver *m, const struct asked *asked)
            memcmp(j->targets, asked->targets, asked->count * sizeof asked->targets[0]) == 0;
 }
 
-static int may_start(struct metaserver *m, const struct msg_job_start *ask, struct err_text *why)
+static int may_start_drain(struct metaserver *m, const struct msg_job_start *ask,
+                           struct err_text *why)
 {
     struct asked asked;
     struct drain_plan plan;
@@ -130,7 +131,7 @@ static int may_start(struct metaserver *m, const struct msg_job_start *ask, stru
     }
     if (ask->force)
         return 0;
-    status = may_reckon(m, why);
+    status = check_targets_heard(m, why);
     if (status != 0)
         return status;
     make_plan(m, &asked, &plan);
@@ -162,7 +163,7 @@ void jobs_on_code_plan(struct metaserver *m, struct rpc_request *take_request)
     struct err_text why = {""};
     int status = decode_code_plan(take_request->body, &ask);
     if (status == 0)
-        status = is_valid_code_plan(&ask) ? may_reckon(m, &why) : -ERR_INVALID;
+        status = is_valid_code_plan(&ask) ? check_targets_heard(m, &why) : -ERR_INVALID;
     if (status != 0) {
         rpc_reply_error(take_request, status, why.text, NULL);
         return;
@@ -171,12 +172,14 @@ void jobs_on_code_plan(struct metaserver *m, struct rpc_request *take_request)
     rpc_answer(take_request, MESSAGE_OF(code_plan_r, &plan));
 }
 
+/* A new cold rule needs enough disks for its code. Unless it is forced, the code must also survive
+ * the loss of a server. */
 static int may_start_cold(struct metaserver *m, const struct msg_job_start *ask,
                           struct err_text *why)
 {
     if (!layout_is_cold(ask->cold_layout))
         return 0;
-    int status = may_reckon(m, why);
+    int status = check_targets_heard(m, why);
     if (status == 0)
         status = targets_suffice(m, ask->cold_layout, why);
     if (status != 0 || ask->force ||
@@ -187,6 +190,7 @@ static int may_start_cold(struct metaserver *m, const struct msg_job_start *ask,
                    layout_text(ask->cold_layout).text);
 }
 
+/* A job of the kind JOB_COPIES either changes a layout (GOAL_LAYOUT), or applies a cold rule. */
 static int may_start_copies(struct metaserver *m, const struct msg_job_start *ask,
                             struct err_text *why)
 {
@@ -206,8 +210,8 @@ void jobs_on_start(struct metaserver *m, struct rpc_request *take_request)
     struct err_text why = {""};
     int status = decode_job_start(take_request->body, &ask);
     if (status == 0)
-        status =
-            ask.kind == JOB_COPIES ? may_start_copies(m, &ask, &why) : may_start(m, &ask, &why);
+        status = ask.kind == JOB_COPIES ? may_start_copies(m, &ask, &why)
+                                        : may_start_drain(m, &ask, &why);
     if (status != 0)
         rpc_reply_error(take_request, status, why.text, NULL);
     else
@@ -216,9 +220,10 @@ void jobs_on_start(struct metaserver *m, struct rpc_request *take_request)
 
 /* ---- target_remove ---- */
 
-/* A table needs a disk of its class, even if all its data is lost. */
-static int check_heirs(const struct metaserver *m, const struct msg_target_remove *ask,
-                       struct err_text *why)
+/* Refuses a removal that would leave a shard without a disk of its class. A shard needs one even if
+ * all its data is lost. */
+static int check_remaining_disks(const struct metaserver *m, const struct msg_target_remove *ask,
+                                 struct err_text *why)
 {
     const struct shard_table *table = fs_shard_table(m->fs);
     uint32_t targets[JOB_TARGETS_MAX];
@@ -247,7 +252,7 @@ static int check_strays(const struct metaserver *m, const struct target *t, stru
     if (!targets_may_have_lost(m, t))
         return 0;
     if (!targets_may_have_losses(m))
-        return may_reckon(m, why);
+        return check_targets_heard(m, why);
     return err_set(ERR_REFUSED, why,
                    "%s may still have data that the cluster has lost; keep it running until cairn "
                    "damage ls lists no files, or forget it with --data-loss",
@@ -273,7 +278,7 @@ void jobs_on_remove(struct metaserver *m, struct rpc_request *take_request)
             status = check_strays(m, t, &why);
     }
     if (status == 0)
-        status = check_heirs(m, &ask, &why);
+        status = check_remaining_disks(m, &ask, &why);
     if (status != 0)
         rpc_reply_error(take_request, status, why.text, NULL);
     else
@@ -361,6 +366,7 @@ void jobs_on_list(struct metaserver *m, struct rpc_request *take_request)
     struct rec_job_blocked *rows =
         xcalloc(PLAN_BLOCKED_MAX + JOBS_RUNNING_MAX * JOB_REASONS_END, sizeof *rows);
     targets_look(m, &look);
+    /* The infos point into `targets`, so that buffer must not move. */
     bytes_reserve(&targets, (size_t)JOBS_MAX * JOB_TARGETS_MAX * sizeof(uint32_t));
     for (unsigned i = 0; i < count; i++) {
         const struct job *j = &jobs[count - 1 - i];

@@ -31,7 +31,7 @@ struct maintenance {
 
 struct jobs {
     uint64_t look_at_ms, table_version; /* of the last look */
-    unsigned under_way;                 /* proposals */
+    unsigned under_way;                 /* proposals that are pending */
     uint32_t empty_job; /* a drain with no slot left, and the table version at that time */
     uint64_t empty_version;
     struct maintenance *maintenances; /* by the table's order of targets */
@@ -76,11 +76,11 @@ static void on_proposed(struct metaserver *m, void *arg, int status)
         m->jobs->look_at_ms = 0;
 }
 
-/* True if an empty drain may end: each target that is up has reported figures for the table without
- * the drained ones. Before that, no target may count as the head of the last moved shard, and the
- * tool's final report would miss its lost chunks. If there are losses, the drained targets must
- * also know whether their strays are needed. */
-static bool all_know(struct metaserver *m, const struct job *empty)
+/* True if an empty drain may end. Each target that is up must have reported its figures for a table
+ * in which the drained targets have no slot. Only the head of a shard reports its lost chunks.
+ * Until the new head has done so, the tool's final report could miss them. If there are losses,
+ * each drained target must also have learned whether its strays are needed. */
+static bool is_drain_known_to_all(struct metaserver *m, const struct job *empty)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
     struct jobs *j = m->jobs;
@@ -115,7 +115,7 @@ static void end_jobs(struct metaserver *m)
                 m->jobs->empty_job = 0;
             continue;
         }
-        if (!all_know(m, &jobs[i])) {
+        if (!is_drain_known_to_all(m, &jobs[i])) {
             m->jobs->look_at_ms = loop_now_ms() + LOOK_SOON_MS;
             return;
         }
@@ -166,7 +166,7 @@ uint64_t jobs_maintenance_left_ms(const struct metaserver *m, uint32_t target)
     if (!seen || seen->version != t->maintenance_version)
         return t->maintenance_ms;
     uint64_t passed = loop_now_ms() - seen->since_ms;
-    return passed < t->maintenance_ms ? t->maintenance_ms - passed : 1; /* 0 = no end */
+    return passed < t->maintenance_ms ? t->maintenance_ms - passed : 1; /* 1 = it has expired */
 }
 
 static void end_maintenances(struct metaserver *m)
@@ -175,6 +175,7 @@ static void end_maintenances(struct metaserver *m)
     const struct jobs *j = m->jobs;
     unsigned count = 0;
     for (unsigned i = 0; i < j->maintenance_count; i++)
+        /* An expired maintenance has 1 ms left, because 0 stands for one without an end. */
         if (jobs_maintenance_left_ms(m, j->maintenances[i].target) == 1)
             over[count++] = (struct rec_target_ref){.target = j->maintenances[i].target};
     if (count == 0)

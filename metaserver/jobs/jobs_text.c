@@ -30,7 +30,8 @@ static struct size_text size_text(uint64_t bytes)
     return t;
 }
 
-__attribute__((format(printf, 2, 3))) static void add(struct err_text *why, const char *format, ...)
+__attribute__((format(printf, 2, 3))) static void append(struct err_text *why, const char *format,
+                                                         ...)
 {
     size_t size = strlen(why->text);
     va_list arguments;
@@ -45,19 +46,21 @@ static const char *name_of(const struct shard_table *table, uint32_t target)
     return t ? t->name : "?";
 }
 
+/* `need` and `have` are the numbers of failures that make the data unavailable, before and after
+ * the drain. The data survives one less. */
 static void explain_tolerance(const struct rec_job_check *c, enum domain_kind kind,
                               struct err_text *why)
 {
     int need = (int)c->need, have = (int)c->have;
     if (layout_is_cold(c->layout))
-        add(why, "%s survives the loss of %s, but afterwards of %d", layout_text(c->layout).text,
-            domain_count_text(kind, need - 1).text, have > 0 ? have - 1 : 0);
+        append(why, "%s survives the loss of %s, but afterwards of %d", layout_text(c->layout).text,
+               domain_count_text(kind, need - 1).text, have > 0 ? have - 1 : 0);
     else
-        add(why, "the data spans %s, but %d would remain", domain_count_text(kind, need).text,
-            have);
-    add(why, ": add a server");
+        append(why, "the data spans %s, but %d would remain", domain_count_text(kind, need).text,
+               have);
+    append(why, ": add a server");
     if (kind != DOMAIN_SERVER)
-        add(why, " in another %s", domain_kind_name(kind));
+        append(why, " in another %s", domain_kind_name(kind));
 }
 
 static void explain(const struct shard_table *table, const struct rec_job_check *c,
@@ -66,29 +69,30 @@ static void explain(const struct shard_table *table, const struct rec_job_check 
     unsigned long long need = c->need, have = c->have;
     switch ((enum job_check_kind)c->check) {
     case JOB_CHECK_SPACE:
-        add(why, "%s must move, but the other disks can take only %s: ", size_text(c->need).text,
-            size_text(c->have).text);
+        append(why, "%s must move, but the other disks can take only %s: ", size_text(c->need).text,
+               size_text(c->have).text);
         if (c->target)
-            add(why, "wait for %s, which is in maintenance, ", name_of(table, c->target));
-        add(why, "%sadd a server or drain fewer disks at a time", c->target ? "or " : "");
+            append(why, "wait for %s, which is in maintenance, ", name_of(table, c->target));
+        append(why, "%sadd a server or drain fewer disks at a time", c->target ? "or " : "");
         break;
     case JOB_CHECK_SERVERS:
-        add(why,
-            "new files with %llu replicas need as many servers, but %llu would remain: add a "
-            "server",
-            need, have);
+        append(why,
+               "new files with %llu replicas need as many servers, but %llu would remain: add a "
+               "server",
+               need, have);
         break;
     case JOB_CHECK_COPIES:
         if (layout_is_cold(c->layout))
-            add(why,
+            append(
+                why,
                 "%s needs %llu disks, at most %u per server, but %llu would remain: add a server, "
                 "or run cairn storage warm",
                 layout_text(c->layout).text, need, layout_parity(c->layout), have);
         else
-            add(why,
-                "files with %llu replicas need as many servers, but %llu would remain: add a "
-                "server",
-                need, have);
+            append(why,
+                   "files with %llu replicas need as many servers, but %llu would remain: add a "
+                   "server",
+                   need, have);
         break;
     case JOB_CHECK_ZONES:
         explain_tolerance(c, DOMAIN_ZONE, why);
@@ -100,18 +104,19 @@ static void explain(const struct shard_table *table, const struct rec_job_check 
         explain_tolerance(c, DOMAIN_SERVER, why);
         break;
     case JOB_CHECK_FULLEST:
-        add(why, "%s would be %llu.%llu %% full: add a server", name_of(table, c->target),
-            need / 10, need % 10);
+        append(why, "%s would be %llu.%llu %% full: add a server", name_of(table, c->target),
+               need / 10, need % 10);
         break;
     case JOB_CHECK_LAST_COPY:
-        add(why, "the only up-to-date replica of %llu shards is on a server that is down: start it",
-            need);
+        append(why,
+               "the only up-to-date replica of %llu shards is on a server that is down: start it",
+               need);
         break;
     }
 }
 
 /* True for a JOB_CHECK_COPIES that only repeats a failed JOB_CHECK_SERVERS. */
-static bool is_said(const struct drain_plan *plan, const struct rec_job_check *c)
+static bool is_repetition(const struct drain_plan *plan, const struct rec_job_check *c)
 {
     const struct rec_job_check *first = plan->checks;
     for (; c->check == JOB_CHECK_COPIES && !layout_is_cold(c->layout) && first < c; first++)
@@ -127,18 +132,19 @@ void jobs_explain(const struct shard_table *table, const struct drain_plan *plan
     ret_why->text[0] = 0;
     for (unsigned i = 0; i < plan->check_count; i++) {
         const struct rec_job_check *c = &plan->checks[i];
-        if (c->is_good || is_said(plan, c))
+        if (c->is_good || is_repetition(plan, c))
             continue;
         if (ret_why->text[0])
-            add(ret_why, "; ");
+            append(ret_why, "; ");
         if (c->disk_class != CLASS_DEFAULT)
-            add(ret_why, "class %s: ", disk_class_name(c->disk_class));
+            append(ret_why, "class %s: ", disk_class_name(c->disk_class));
         explain(table, c, ret_why);
         if (c->disk_class != CLASS_DEFAULT && c->check != JOB_CHECK_LAST_COPY)
-            add(ret_why, " (it needs a disk of that class)");
+            append(ret_why, " (it needs a disk of that class)");
     }
 }
 
+/* True if the shard cannot be read without this target. */
 static bool is_only_copy(const struct shard *s, unsigned layout, uint32_t target)
 {
     bool here = false;
@@ -173,18 +179,19 @@ int jobs_may_remove(const struct shard_table *table, uint32_t target, bool data_
         }
     ret_why->text[0] = 0;
     if (slots == 0 && shard_table_owes(table, &target, 1) && !data_loss)
-        add(ret_why,
+        append(
+            ret_why,
             "the data of %s is still being rebuilt on other disks; wait for the rebuild to finish",
             t->name);
     else if (slots > 0 && t->state == TARGET_UP && data_loss)
-        add(ret_why, "%s is up, so its data is not lost; drain it, or stop it first", t->name);
+        append(ret_why, "%s is up, so its data is not lost; drain it, or stop it first", t->name);
     else if (slots > 0 && !data_loss)
-        add(ret_why, "%s still holds data of %u shards", t->name, slots);
+        append(ret_why, "%s still holds data of %u shards", t->name, slots);
     else
         return 0;
     if (slots > 0 && !data_loss && only > 0)
-        add(ret_why, ", including the only up-to-date replica of %u", only);
+        append(ret_why, ", including the only up-to-date replica of %u", only);
     if (slots > 0 && !data_loss)
-        add(ret_why, ": drain it first; if it is permanently lost, forget it with --data-loss");
+        append(ret_why, ": drain it first; if it is permanently lost, forget it with --data-loss");
     return -ERR_REFUSED;
 }

@@ -14,7 +14,14 @@
  * - A file is in the hand of at most one run, even if the trees of two jobs overlap.
  * - A run ends its job only when each file in its hand is given up.
  * - The batch of changes belongs to one run, and does not change while it is proposed. Each file in
- *   it is pinned, because a mount may have written chunks that it has not committed yet. */
+ *   it is pinned, because a mount may have written chunks that it has not committed yet.
+ *
+ * A file is *in hand* while it has a `struct moving`: its chunks are being copied, or it waits for
+ * another try. A second walk, the *count*, runs ahead of the first, and only adds up the work for
+ * the progress report.
+ *
+ * The tick and the heartbeats of this file also drive the reconciler and the packer, because all
+ * three share the copy tasks. */
 #include "metaserver/mover/mover.h"
 #include "metaserver/jobs/layout_job.h"
 
@@ -62,7 +69,7 @@ struct layout_jobs *layout_job_create(struct metaserver *m)
 
 /* ---- inodes that change without copying ---- */
 
-static void clear(struct metaserver *m, struct inode_changes *ch)
+static void clear_changes(struct metaserver *m, struct inode_changes *ch)
 {
     for (unsigned i = 0; i < ch->count; i++)
         if (ch->is_pinned[i] && layout_job_is_of_this_term(m, ch->term))
@@ -76,7 +83,7 @@ static void on_changed(struct metaserver *m, void *arg, int status)
     ch->is_proposed = false;
     if (status == 0)
         layout_job_less_left(ch->run, &(struct layout_job_left){.files = ch->files});
-    clear(m, ch);
+    clear_changes(m, ch);
 }
 
 static void propose_changes(struct metaserver *m)
@@ -121,11 +128,12 @@ static void take_item(struct metaserver *m, struct layout_job_run *run, struct m
 {
     struct layout_jobs *c = m->layout_jobs;
     bool copies_chunks = item->chunk_total > 0;
-    /* An inode deep in the tree may need another table than the top, with more disks than there
-     * are. */
+    /* An inode deep in the tree may get another layout than the top, which may need more disks than
+     * there are. */
     int status =
         targets_suffice(m, layout_request_apply(run->walk.wanted.request, item->attr.layout), NULL);
-    /* The whole batch would wait for its owner, and keep its files pinned. */
+    /* A private inode must wait until its mount has returned it. Otherwise the whole batch would
+     * wait for that mount, and keep its files pinned. */
     if (status == 0 && private_puts_off_job(m, item->attr.inode))
         status = -ERR_BUSY;
     if (status == 0 && S_ISREG(item->attr.mode))
@@ -186,6 +194,8 @@ static void tend_files(struct metaserver *m)
         if (c->runs[i].cooling)
             cooling_tend(m, c->runs[i].cooling);
     packer_tend(m);
+    /* The hungry files are those with chunks that have no task yet. A lost pin means that a client
+     * wants to write. */
     LIST_EACH_OF(struct moving, f, &c->files[MOVING_HUNGRY], node) {
         if (!delegs_is_pin_kept(m, f->inode))
             moving_put_off(m, f, -ERR_FILE_OPEN);
@@ -207,7 +217,7 @@ static void tend_files(struct metaserver *m)
     }
 }
 
-static void count(struct metaserver *m, struct layout_job_run *run, unsigned looks)
+static void continue_count(struct metaserver *m, struct layout_job_run *run, unsigned looks)
 {
     struct layout_job_item item;
     if (run->count.is_over)
@@ -248,7 +258,9 @@ static void take_over(struct metaserver *m, struct layout_job_run *run, struct m
         f->given_up = given_up;
 }
 
-static void walk(struct metaserver *m, struct layout_job_run *run, unsigned looks)
+/* Looks at up to `looks` names, and starts on each inode that needs the change. A file that another
+ * running job has in hand is passed over. */
+static void continue_walk(struct metaserver *m, struct layout_job_run *run, unsigned looks)
 {
     struct layout_job_item item;
     while (!run->walk.is_over && looks > 0 && has_room(m->layout_jobs, run)) {
@@ -304,20 +316,24 @@ static void end_job(struct metaserver *m, struct layout_job_run *run, const stru
     changes_propose(m, MESSAGE_OF(job_end, end), on_job_ended, run);
 }
 
-static void cool_on(struct metaserver *m, struct layout_job_run *run)
+static void continue_cooling(struct metaserver *m, struct layout_job_run *run)
 {
     struct msg_job_end end = {.job = run->job};
     if (cooling_go_on(m, run->cooling, &end) && run->is_running)
         end_job(m, run, &end);
 }
 
-static void go_on(struct metaserver *m, struct layout_job_run *run, unsigned looks)
+/* Continues both walks. When the walk is over and its work is done, begins another walk, or ends
+ * the job if this one has found nothing. */
+static void continue_run(struct metaserver *m, struct layout_job_run *run, unsigned looks)
 {
     const struct layout_jobs *c = m->layout_jobs;
-    count(m, run, looks); /* first, so that the count stays ahead of the walk */
-    walk(m, run, looks);
+    continue_count(m, run, looks); /* first, so that the count stays ahead of the walk */
+    continue_walk(m, run, looks);
     if (!run->walk.is_over || (c->changes.count > 0 && c->changes.run == run))
         return;
+    /* If the walk has passed over a file, the next one begins after a pause. Otherwise wait until
+     * each file in hand is finished or given up. */
     if (run->is_passed_over ? loop_now_ms() < run->again_ms : run->in_hand > run->lost)
         return;
     if (run->has_found || run->walk.is_disturbed) {
@@ -343,7 +359,7 @@ static void end_run(struct metaserver *m, struct layout_job_run *run)
                 moving_drop(m, f);
         }
     if (c->changes.run == run && !c->changes.is_proposed)
-        clear(m, &c->changes);
+        clear_changes(m, &c->changes);
     cooling_destroy(m, run->cooling);
     (void)reconciler_wake(c->reconciler);
     layout_job_walk_release(&run->walk);
@@ -429,11 +445,11 @@ void layout_job_tick(struct metaserver *m)
     for (unsigned i = 0; i < JOBS_RUNNING_MAX; i++) {
         struct layout_job_run *run = &c->runs[(c->turn + i) % JOBS_RUNNING_MAX];
         if (run->cooling)
-            cool_on(m, run);
+            continue_cooling(m, run);
         else if (run->job && run->is_running)
-            go_on(m, run, LOOKS_MAX / c->running + 1);
+            continue_run(m, run, LOOKS_MAX / c->running + 1);
         else if (run->job) /* paused: the operator still wants to see what is left */
-            count(m, run, LOOKS_MAX / JOBS_RUNNING_MAX);
+            continue_count(m, run, LOOKS_MAX / JOBS_RUNNING_MAX);
     }
     propose_changes(m);
     moving_feed(m);
@@ -541,7 +557,8 @@ unsigned layout_job_blocked(const struct metaserver *m, uint32_t job, struct rec
         files[JOB_OTHER_JOB] = run->others;
     if (run && run->cooling)
         (void)cooling_count(m, run->cooling, files);
-    /* A new table, a new epoch or a timeout also keeps a file waiting, with no server down. */
+    /* Report a missing source only if a shard really is unavailable. A new table, a new epoch or a
+     * timeout gives the same error with no server down. */
     if (files[JOB_NO_SOURCE] > 0 &&
         cluster_summarize(m->census, fs_shard_table(m->fs), fs_layouts_unused(m->fs)).unavailable ==
             0) {

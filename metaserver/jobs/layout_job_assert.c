@@ -1,12 +1,16 @@
-/* The invariants of layout jobs at the leader. Their counters decide when a job may start a file,
- * and when it is done, so a wrong one stops it or ends it early. */
+/* Checks the counters of the layout jobs at the leader, by computing each from scratch. They decide
+ * when a job may start a file, and when it is done, so a wrong one stops the job or ends it early.
+ *
+ * A *run* is one job. A file is *in hand* of a run while it has a `struct moving`. A *copier* is a
+ * target with its unfinished copy tasks, each of which copies one chunk. */
 #include "common/base/check.h"
 #include "metaserver/jobs/layout_job.h"
 #include "metaserver/mover/layout_run.h"
 
 #include "common/base/banned.h"
 
-/* Each task is of a stripe, a bundle, or a file that is being copied. */
+/* Counts the tasks of files. Asserts that each task belongs to a file that is being copied, or else
+ * to a bundle that the mover is making. */
 static uint64_t count_tasks_of_files(const struct layout_jobs *c)
 {
     uint64_t count = 0;

@@ -42,6 +42,7 @@ enum {
     WAIT_FIRST_MS = 1000, /* after an error; then twice as long each time */
     WAIT_MAX_MS = 60000,
     LOOKS_MAX = 1024, /* slots of one file in one call */
+    /* After the leader has asked a mount to return its delegation. */
     WAIT_ASKED_MS = 50,
     WAIT_OPEN_MS = 1000, /* between checks of a file that a client writes */
     WAIT_TIMES = 4,      /* after a wasted copy, also wait this multiple of its time */
@@ -49,7 +50,7 @@ enum {
     WAIT_LOST_MS = 1000, /* between tries of a file with lost bytes */
     WAIT_GIVEN_UP_MS = 600000,
     WAIT_SOURCE_MS = 10000, /* a begun file is put off if it gets no task for this long */
-    BAR_AFTER_MS = 5000,    /* of a busy file */
+    BAR_AFTER_MS = 5000,    /* writers are barred after they have kept a file busy so long */
     BAR_MS = 2000,
     BAR_AGAIN_MS = 30000, /* then twice as long each time */
     BAR_AGAIN_MAX_MS = 3600000,
@@ -60,6 +61,8 @@ enum {
 
 /* ---- files in hand ---- */
 
+/* Keeps the counters, and the file's list, in step with its state. A file that is copying is
+ * *hungry* until each of its chunks has a task. */
 static void set_state(struct layout_jobs *c, struct moving *f, enum moving_state state)
 {
     c->waiting += (state == MOVING_WAITING) - (f->state == MOVING_WAITING);
@@ -98,6 +101,9 @@ static void forget_chunks(struct metaserver *m, struct moving *f)
                     NULL, NULL);
 }
 
+/* A *bar* makes the file's writers wait for BAR_MS, so that its copy can finish. It is set only if
+ * the job's rate allows the copy in that time, and if the files that are barred together stay below
+ * BAR_BYTES_MAX. The pause between two bars of a file doubles. */
 void moving_insist(struct metaserver *m, struct moving *f, const struct layout_job_item *item)
 {
     struct layout_jobs *c = m->layout_jobs;
@@ -190,6 +196,13 @@ static bool is_removed(struct metaserver *m, uint64_t inode)
     return status == -ERR_NO_ENTRY || (status == 0 && item.attr.nlink == 0);
 }
 
+/* The time of the next try depends on the cause:
+ * - A mount has the delegation, and was asked for it: very soon, but only once unless writers are
+ *   barred.
+ * - A writer has disturbed the try: after a second, plus a multiple of the time that was wasted.
+ *   The first such failure also sets the time for a bar.
+ * - Bytes are lost: see count_lost_try.
+ * - Any other error: after a pause that doubles. */
 void moving_put_off(struct metaserver *m, struct moving *f, int status)
 {
     struct layout_jobs *c = m->layout_jobs;
@@ -279,6 +292,8 @@ void moving_begin(struct metaserver *m, struct moving *f, const struct layout_jo
     f->item = *item;
     f->layout =
         layout_request_apply(m->layout_jobs->runs[f->run].walk.wanted.request, item->attr.layout);
+    /* layout_job_begin raises the file's generation by FS_MOVE_STEP. Writers use the new value, and
+     * the one below it is for the new chunks. */
     f->generation = item->attr.chunk_generation + FS_MOVE_STEP - 1;
     f->next_index = f->given = f->copied = f->cold_count = 0;
     f->cold_marks = 0;
@@ -374,6 +389,8 @@ static void give_chunks(struct metaserver *m, struct moving *f)
                                  .file = f->inode};
         fs_find_source(meta_view(m), &id, &task.ask);
         task.ask.new_inode = task.ask.id.inode != f->inode ? f->inode : 0;
+        /* A cold chunk keeps its place, unless it is a small member of a bundle. cold_marks is a
+         * checksum over the indexes of such chunks, for layout_job_end. */
         bool stays = keeps_cold && task.ask.cold.layout != 0 &&
                      (task.ask.packed_length == 0 || chunk_id_is_single(&task.ask.id));
         if (!stays)

@@ -14,7 +14,12 @@
  * aborts the drafts, and its next pass finds the chunks again.
  *
  * Invariants: a bundling is in layout_jobs.bundlings exactly while it has a number, and has tasks
- * only then. One with a pending command is not freed before that command's callback. */
+ * only then. One with a pending command is not freed before that command's callback.
+ *
+ * A bundling belongs to a *set*, which is that of a cold rule's job (`set->run` is not NULL) or one
+ * of the packer's. A job persists where the packer soon gives up. To *judge* a member is to ask
+ * policy_judge what its chunk needs now; the answer is a *verdict*. The *form* of a bundle is its
+ * layout, its code and its compression, and whether it is a single. */
 #include "metaserver/mover/bundling.h"
 
 #include <stdlib.h>
@@ -37,7 +42,7 @@ enum {
 
 /* ---- life ---- */
 
-static void enter(struct bundling *b, enum step step)
+static void enter_step(struct bundling *b, enum step step)
 {
     b->step = step;
     b->reason = 0;
@@ -52,7 +57,9 @@ static void forget_number(struct metaserver *m, struct bundling *b)
     b->number = 0;
 }
 
-/* Not while a commit is pending: the abort could overtake it. The packer finds what is left. */
+/* Gives up the number and the tasks of the present try, and proposes bundle_abort. It proposes
+ * nothing while a command is pending, because the abort could overtake a commit. The packer later
+ * aborts a draft that is left over. */
 static void abort_try(struct metaserver *m, struct bundling *b)
 {
     uint64_t number = b->number;
@@ -98,7 +105,8 @@ static void propose(struct metaserver *m, struct bundling *b, struct wire_messag
     changes_propose(m, command, done, arg);
 }
 
-/* Releases a context that began with 0 looks, and charges the set for those that it has taken. */
+/* Releases the context, and charges the set's budget for the rows that it has read. The context
+ * began with 0 looks and has counted down, so its value is negative. */
 static void end_judging(struct bundling *b, struct policy_context *context)
 {
     b->set->looks += context->looks;
@@ -120,8 +128,9 @@ static bool is_wanted(const struct member *x, struct policy_context *context, st
            ret->rule.dir == b->set->dir && bundle_form_equal(&ret->form, &b->form);
 }
 
-/* A chunk that has turned out too long for a small member gets a single. One that has moved may
- * show a tail, which the leader could not know while it was loose. */
+/* True if the chunk must be added to the set again. Either it has turned out too long for a small
+ * member, and needs a single. Or its move has revealed bytes behind the file's end, which a second
+ * move trims; the leader cannot know the length of a loose chunk. */
 static bool needs_second_move(const struct member *x, const struct verdict *v)
 {
     const struct bundling *b = x->of;
@@ -140,6 +149,7 @@ void bundling_finish(struct metaserver *m, struct bundling *b)
     unsigned again_count = 0;
     struct verdict v;
     for (const struct member *x = b->members; set->run && x < b->members + b->count; x++) {
+        /* The states from COLD_DUE on are those in which the chunk does not meet its policy. */
         if (!judge(x, &context, &v) || v.rule.dir != set->dir || v.state < COLD_DUE)
             continue;
         if (needs_second_move(x, &v))
@@ -163,20 +173,21 @@ static enum job_reason reason_of_failure(int status)
     return status == -ERR_NOT_SYNCED || status == -ERR_STALE ? JOB_REPAIR : JOB_NO_SOURCE;
 }
 
-/* Each try of a single reads another replica. So its member is damaged only if all have lost bytes.
- * May free `b`. */
+/* Aborts the try, and returns to step 3 after a pause, or gives the bundling up. Each try of a
+ * single reads another replica, so its member counts as damaged only after COPIES_MAX tries have
+ * met lost bytes. May free `b`. */
 static void try_failed(struct metaserver *m, struct bundling *b, int status)
 {
     CHECK(b->pending == 0); /* or the abort could overtake a commit */
     log_info("bundle.failed", "bundle=%llu error=%s: its files stay as they are",
              (unsigned long long)b->number, err_name(status));
     abort_try(m, b);
-    enter(b, STEP_BEGINNING);
+    enter_step(b, STEP_BEGINNING);
     b->reason = (uint8_t)reason_of_failure(status);
     uint64_t pause_ms = (uint64_t)PAUSE_FIRST_MS << (b->tries < 8 ? b->tries : 8);
     b->due_ms = loop_now_ms() + (pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS);
     b->tries++;
-    b->set->given_bytes = 0; /* or one chunk that keeps failing could take all turns */
+    b->set->given_bytes = 0; /* or a chunk that keeps failing could use up the whole rate */
     if (b->form.is_single && b->reason == JOB_LOST && ++b->lost_tries == COPIES_MAX) {
         b->set->lost++;
         bundling_drop(m, b);
@@ -185,7 +196,8 @@ static void try_failed(struct metaserver *m, struct bundling *b, int status)
     }
 }
 
-/* The packer waits only briefly for what blocks it. May free `b`. */
+/* Records what blocks the bundling (0 = nothing), and pauses it. The packer gives up after
+ * PACKER_MS. May free `b`. */
 static void wait_for(struct metaserver *m, struct bundling *b, enum job_reason reason)
 {
     b->reason = (uint8_t)reason;
@@ -222,11 +234,12 @@ static void on_sealed(struct metaserver *m, void *arg, int status)
     (void)is_answered(m, x->of);
 }
 
-/* A bundle must have bytes that no power cut can take back, so all writes of the file must be
- * flushed. Freezing it also needs a pin, since the log does not show uncommitted writes. Returns
- * true if the file is idle, and waits only for that flush. */
-static bool seal(struct metaserver *m, struct bundling *b, struct member *x,
-                 struct policy_context *context)
+/* Proposes bundle_seal for a loose member if it can be sealed now, or leaves the member out. A
+ * bundle must have bytes that no power cut can take back, so all writes of the file must be
+ * flushed. Freezing the file also needs a pin, since the log does not show uncommitted writes.
+ * Returns true only if the file is idle, and waits for nothing but that flush. */
+static bool try_seal(struct metaserver *m, struct bundling *b, struct member *x,
+                     struct policy_context *context)
 {
     if (chunk_is_sealed(meta_view(m), &x->rec.id)) {
         x->state = MEMBER_SEALED;
@@ -236,7 +249,7 @@ static bool seal(struct metaserver *m, struct bundling *b, struct member *x,
     context->view = meta_view(m);
     bool is_there = b->set->run ? is_wanted(x, context, &v) : judge(x, context, &v);
     if (!is_there || v.form.is_single != b->form.is_single ||
-        (!b->form.is_single && !space_has_slack(m))) { /* E46 */
+        (!b->form.is_single && !space_has_slack(m))) { /* E46: the metaservers lack space */
         x->state = MEMBER_OUT;
         return false;
     }
@@ -257,7 +270,9 @@ static bool seal(struct metaserver *m, struct bundling *b, struct member *x,
     return false;
 }
 
-/* A shard that is down holds up all flushes. So a job waits for those without a limit. */
+/* Tries to seal all loose members. After the time limit, the bundling goes on without the busy
+ * ones. But a job waits without a limit if all that is missing is a flush, because one shard that
+ * is down holds up all flushes. */
 static void seal_all(struct metaserver *m, struct bundling *b)
 {
     unsigned loose = 0, unflushed = 0, sealed = 0;
@@ -265,7 +280,7 @@ static void seal_all(struct metaserver *m, struct bundling *b)
     struct policy_context context = reconciler_context(m, 0); /* a seal changes no rule */
     for (struct member *x = b->members; x < b->members + b->count && b->pending < SEALS_MAX; x++) {
         if (x->state == MEMBER_LOOSE)
-            unflushed += seal(m, b, x, &context);
+            unflushed += try_seal(m, b, x, &context);
         loose += x->state == MEMBER_LOOSE;
         sealed += x->state == MEMBER_SEALED;
     }
@@ -281,7 +296,7 @@ static void seal_all(struct metaserver *m, struct bundling *b)
     else if (sealed == 0)
         bundling_finish(m, b);
     else
-        enter(b, STEP_BEGINNING);
+        enter_step(b, STEP_BEGINNING);
 }
 
 /* ---- 3. a number ---- */
@@ -307,9 +322,10 @@ static void on_begun(struct metaserver *m, void *arg, int status)
         m->plan_at_ms = 0;
 }
 
-/* Judges the member of a single again, and notes its blocks and what it frees. False: it is not to
- * move any more, and `b` is freed. */
-static bool confirm(struct metaserver *m, struct bundling *b)
+/* Judges the member of a single again, and notes its blocks and where its move frees space. False:
+ * the chunk is not to move any more, and `b` is freed. Always true for other bundles, and for a
+ * chunk that was added without a file (inode 0). */
+static bool confirm_single(struct metaserver *m, struct bundling *b)
 {
     struct verdict v;
     struct rec_copy_task source = {.layout = b->form.layout};
@@ -333,9 +349,9 @@ static bool confirm(struct metaserver *m, struct bundling *b)
     return true;
 }
 
-static void begin(struct metaserver *m, struct bundling *b)
+static void reserve_number(struct metaserver *m, struct bundling *b)
 {
-    if (!confirm(m, b))
+    if (!confirm_single(m, b))
         return;
     if (b->set->run && b->form.code != 0 && !code_may_form(m, b->set->dir))
         wait_for(m, b, JOB_NO_TARGET);
@@ -348,6 +364,8 @@ static void begin(struct metaserver *m, struct bundling *b)
 
 /* ---- 4. to 6. tasks ---- */
 
+/* What to report when no task could be issued. Busy targets are no obstacle, but a job keeps
+ * showing the reason of its last failure. */
 static enum job_reason reason_of_refusal(const struct bundling *b, int status)
 {
     if (status == -ERR_BUSY) /* the targets have enough work */
@@ -356,7 +374,7 @@ static enum job_reason reason_of_refusal(const struct bundling *b, int status)
 }
 
 /* Issues the tasks of the step. May free `b`. */
-static void give(struct metaserver *m, struct bundling *b, enum step step)
+static void give_tasks(struct metaserver *m, struct bundling *b, enum step step)
 {
     struct bundlings *set = b->set;
     enum job_reason reason = bundling_obstacle(m, b);
@@ -371,7 +389,7 @@ static void give(struct metaserver *m, struct bundling *b, enum step step)
         wait_for(m, b, reason != 0 ? reason : reason_of_refusal(b, status));
         return;
     }
-    enter(b, step);
+    enter_step(b, step);
     if (!b->form.is_single)
         return;
     uint8_t layout = b->form.code != 0 ? b->form.code : b->form.layout;
@@ -388,12 +406,12 @@ static void start_try(struct metaserver *m, struct bundling *b)
         b->since_ms = loop_now_ms();
         return;
     }
-    if (!confirm(m, b))
+    if (!confirm_single(m, b))
         return;
     if (bundling_plan(m, b) == 0)
         bundling_finish(m, b);
     else
-        give(m, b, b->form.is_single && b->form.code != 0 ? STEP_ENCODING : STEP_WRITING);
+        give_tasks(m, b, b->form.is_single && b->form.code != 0 ? STEP_ENCODING : STEP_WRITING);
 }
 
 bool bundling_is_under_way(const struct metaserver *m, uint64_t bundle)
@@ -418,7 +436,7 @@ bool bundling_on_result(struct metaserver *m, uint32_t target, const struct copy
     else if (b->cold.length == 0) /* all were left out */
         bundling_finish(m, b);
     else if (b->step == STEP_WRITING)
-        enter(b, STEP_WRITTEN);
+        enter_step(b, STEP_WRITTEN);
     return true;
 }
 
@@ -445,7 +463,7 @@ static void on_committed(struct metaserver *m, void *arg, int status)
     log_debug("bundle.made", "bundle=%llu chunks=%u", (unsigned long long)b->number, b->count);
     forget_number(m, b);
     bundlings_note_commit(b->set);
-    enter(b, STEP_DONE); /* bundling_tend finishes it, on a view that has the commit */
+    enter_step(b, STEP_DONE); /* bundling_tend finishes it, on a view that has the commit */
 }
 
 /* A job judges each member once more, so a rename, a write or a new clone stops its move. */
@@ -485,13 +503,15 @@ static void commit(struct metaserver *m, struct bundling *b)
     }
     CHECK(b->step == (b->form.code != 0 ? STEP_ENCODING : STEP_WRITTEN) && b->cold.length > 0);
     CHECK(b->number != 0 && copy_tasks_count(&m->layout_jobs->tasks, b->number) == 0);
-    enter(b, STEP_COMMITTING);
+    enter_step(b, STEP_COMMITTING);
     propose(m, b, MESSAGE_OF(bundle_commit, &c), on_committed, b);
     bytes_release(&list);
 }
 
 /* ---- all steps ---- */
 
+/* Takes the next step, if it is due. Without `may_begin`, only work that is complete goes on to its
+ * commit, and the time limit of the present step starts again. */
 void bundling_tend(struct metaserver *m, struct bundling *b, bool may_begin)
 {
     bool is_made = b->form.code == 0 ? b->step == STEP_WRITTEN
@@ -507,9 +527,9 @@ void bundling_tend(struct metaserver *m, struct bundling *b, bool may_begin)
     else if (b->step == STEP_SEALING)
         seal_all(m, b);
     else if (b->step == STEP_BEGINNING && loop_now_ms() >= b->set->rest_end_ms)
-        begin(m, b);
+        reserve_number(m, b);
     else if (b->step == STEP_READY)
         start_try(m, b);
     else if (b->step == STEP_WRITTEN)
-        give(m, b, STEP_ENCODING);
+        give_tasks(m, b, STEP_ENCODING);
 }

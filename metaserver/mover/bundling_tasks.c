@@ -3,7 +3,12 @@
  *   bundle         task                                                  tasks that follow
  *   small members  one target writes it, and its table of contents       with a code: its parts
  *   warm single    a reader of the member copies it, and writes that     none
- *   cold single    each target of the new shard makes its part from the member's present place */
+ *   cold single    each target of the new shard makes its part from the member's present place
+ *
+ * Each try first makes a *plan*, which lists where each member is stored now. The tasks read from
+ * these places, and the commit takes a member only if it is still there. `b->cold` collects what
+ * the tasks have made: the length of the bundle, and with a code the identity of its parts.
+ * `b->set->run` is the job that the bundling works for, and NULL for the packer. */
 #include "common/base/check.h"
 #include "metaserver/mover/bundling.h"
 #include "metaserver/mover/readiness.h"
@@ -19,7 +24,8 @@ static struct chunk_id id_of(const struct bundling *b)
     return (struct chunk_id){b->number, b->form.is_single ? BUNDLE_SINGLE : BUNDLE_OF_SERVER, 0};
 }
 
-/* A task for a single names the member's place, and one for another bundle names that bundle. */
+/* The fields that all tasks of the bundling share. For a single, `ask.id` is the member's present
+ * place. For other bundles it is the new bundle itself. */
 static struct copy_task task_of(struct metaserver *m, const struct bundling *b)
 {
     const struct member *x = b->members;
@@ -54,7 +60,9 @@ enum job_reason bundling_obstacle(struct metaserver *m, const struct bundling *b
 /* ---- the plan ---- */
 
 /* False if the chunk has moved since it was chosen, so that this bundle would be wrong for it. A
- * job judges its chunks again instead. */
+ * loose chunk fits all but a warm single, and any other must stay a single, or a small member. The
+ * packer also never changes a chunk's code, compression or layout (E44), except the layout of a
+ * warm single. A job needs no such test, because it judges each chunk again before the commit. */
 static bool still_fits(const struct bundling *b, const struct sealed *s)
 {
     struct bundle_form form = bundle_form_of(s, b->form.layout);
@@ -65,7 +73,8 @@ static bool still_fits(const struct bundling *b, const struct sealed *s)
                            (form.layout == b->form.layout || (form.is_single && form.code == 0)));
 }
 
-/* The commit takes the member only if it is still in this place. */
+/* Records the member's present place, with its length and version if the metadata has them. It has
+ * neither for a loose chunk. */
 static void note_place(struct member *x, const struct sealed *s)
 {
     x->rec.bundle = s->packed.bundle;
@@ -113,7 +122,10 @@ int bundling_write(struct metaserver *m, struct bundling *b)
     return rewrite_give(m, &task, bundlings_rate(m, b->set));
 }
 
-/* E19, E30, E37: as in rec_copy_task. */
+/* How much of each disk's reserve the parts may use: 0 = none, 1 = half, 2 = seven eighths. A
+ * single gets half if it frees at least its own size (E19), and more if it frees that on a disk
+ * that is full (E30). A bundle of small chunks gets half, and more for a compaction while space is
+ * short (E37). */
 static uint8_t reserve_for(const struct metaserver *m, const struct bundling *b)
 {
     if (!b->form.is_single)
@@ -146,6 +158,8 @@ int bundling_encode(struct metaserver *m, struct bundling *b)
 
 /* ---- results ---- */
 
+/* Remembers a chunk that is too long for a small member, so that its next verdict asks for a
+ * single. This is only a hint, so a full map is simply emptied. */
 static void note_overlong(struct metaserver *m, const struct chunk_id *id)
 {
     struct map *overlong = &m->layout_jobs->overlong;
@@ -154,7 +168,9 @@ static void note_overlong(struct metaserver *m, const struct chunk_id *id)
     (void)map_put(overlong, id->inode, (void *)(uintptr_t)id->generation);
 }
 
-/* The result lists the members of the plan in order, with what the bundle has of each. */
+/* Takes the result of the task that has written a bundle of small chunks. It lists the members of
+ * the plan in order. A length of 0 means that the member was left out, and is_left_out that it was
+ * too long. */
 static int take_contents(struct metaserver *m, struct bundling *b, struct slice contents)
 {
     struct rec_member got;
@@ -175,7 +191,9 @@ static int take_contents(struct metaserver *m, struct bundling *b, struct slice 
     return blocks <= CHUNK_BLOCK_COUNT ? 0 : -ERR_PROTOCOL;
 }
 
-/* E6: all parts must be of the same bytes. Only they tell the length of a loose chunk. */
+/* Takes the result of one part. The first result sets b->cold, and all others must equal it,
+ * because parts of different bytes would decode wrongly (E6). A single takes its member's length
+ * and version from the parts, since the leader does not know those of a loose chunk. */
 static int take_part(struct bundling *b, const struct rec_copy_result *result)
 {
     struct rec_member *member = &b->members->rec;

@@ -1,11 +1,15 @@
-/* A set of bundlings (mover.h): it gathers chunks into them, and paces them.
+/* A set of *bundlings* (mover.h), each of which makes one bundle. This file gathers chunks into
+ * bundlings, and paces them. A set belongs to a cold rule's job (`set->run`), or else to the
+ * packer.
  *
- * Small chunks with the same form share a bundle, and only a few such bundles are in hand. Each
- * other chunk gets a single. Many of those are in hand, so that a shard that is down holds up only
- * its own. But only a *window* of them is written at a time. It begins with one, grows with each
- * commit, and returns to one when a disk is full. So a full cluster holds only the stripes that
- * fit.
- */
+ * Small chunks with the same form (layout, code and compression) share a bundling. It gathers
+ * members until it is *closed*, and only a few closed ones exist at a time. Each other chunk gets a
+ * single. Many singles are in hand, so that a shard that is down holds up only its own. But only a
+ * *window* of them is written at a time. The window begins with one, grows with each commit, and
+ * returns to one when a disk is full. So a full cluster holds only the stripes that fit.
+ *
+ * A full disk also makes the set *rest* for a while. The singles whose move frees space on that
+ * disk are its *relief*, and go first. */
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "metaserver/mover/bundling.h"
@@ -14,10 +18,10 @@
 #include "common/base/banned.h"
 
 enum {
-    CLOSED_MAX = 4, /* one while space is short */
+    CLOSED_MAX = 4, /* closed bundlings of small chunks; only one while space is short */
     SINGLES_MAX = 256,
-    TEND_LOOKS = 20000, /* a deep or much-linked file takes thousands */
-    FULL_MS = 5000,     /* after a disk has refused a bundle of small chunks */
+    TEND_LOOKS = 20000, /* rows in one tick; a deep or much-linked file takes thousands */
+    FULL_MS = 5000,     /* the rest after a disk has refused a bundle of small chunks */
     STUCK_MS = 600000,  /* then a job of the reconciler leaves what is blocked to the next one */
 };
 
@@ -62,6 +66,8 @@ void bundlings_drop(struct metaserver *m, struct bundlings *set)
 
 /* ---- gathering ---- */
 
+/* Lets the bundling start, or drops it if it has both too few members and too few blocks to be
+ * worth a bundle. */
 static void close_one(struct metaserver *m, struct bundling *b)
 {
     unsigned least = b->set->members_min;
@@ -82,8 +88,10 @@ void bundlings_close(struct metaserver *m, struct bundlings *set)
             close_one(m, b);
 }
 
-static struct bundling *find_open(struct metaserver *m, struct bundlings *set,
-                                  struct bundle_form form, uint16_t export_id)
+/* Finds or creates the gathering bundling for this form. Chunks arrive export by export, so it
+ * closes those of other exports on the way. */
+static struct bundling *find_or_create_open(struct metaserver *m, struct bundlings *set,
+                                            struct bundle_form form, uint16_t export_id)
 {
     LIST_EACH_OF(struct bundling, b, &set->all, node) {
         if (b->step == STEP_GATHERING && b->export_id != export_id)
@@ -111,9 +119,10 @@ static bool is_full(const struct metaserver *m, const struct bundling *b)
 
 void bundlings_add(struct metaserver *m, struct bundlings *set, struct bundling_order order)
 {
-    if (map_put_bytes(&set->in_hand, key_of(&order.id), set)) /* for a clone */
+    /* a clone has added this chunk already */
+    if (map_put_bytes(&set->in_hand, key_of(&order.id), set))
         return;
-    struct bundling *b = find_open(m, set, order.form, export_of(order.id.inode));
+    struct bundling *b = find_or_create_open(m, set, order.form, export_of(order.id.inode));
     CHECK(b->step == STEP_GATHERING && b->count < (order.form.is_single ? 1 : BUNDLE_MEMBERS_MAX));
     b->members[b->count++] =
         (struct member){.of = b,
@@ -144,7 +153,9 @@ static bool is_being_written(const struct bundling *b)
     return b->step >= STEP_WRITING && b->step < STEP_DONE;
 }
 
-/* The targets keep the rate only within a task: each begins with a full bucket. */
+/* True if the next single may be written now: the set does not rest, the window has a place, and
+ * the last single's bytes have had their time at the set's rate. The targets cannot enforce that
+ * rate across tasks, because each task begins with a full token bucket. */
 bool bundlings_have_turn(const struct metaserver *m, const struct bundlings *set)
 {
     uint64_t rate = bundlings_rate(m, set), now_ms = loop_now_ms();
@@ -163,8 +174,9 @@ bool bundlings_is_relief(const struct metaserver *m, const struct bundling *b)
            shard_has_in_sync(s, b->frees.layout, target);
 }
 
-/* E30: each stripe may need the full disk, so only a chunk that frees space there can unblock the
- * job. Those go first, and the one that has just failed goes last. */
+/* Reorders the set: the bundlings that free space on the full disk go first, and the one that has
+ * just failed goes last. Each stripe may need the full disk, so only those can unblock the job
+ * (E30). */
 static void put_relief_first(const struct metaserver *m, struct bundling *failed)
 {
     struct list *all = &failed->set->all, *first = NULL; /* of the others */
@@ -202,8 +214,10 @@ void bundlings_note_commit(struct bundlings *set)
 
 /* ---- all of them ---- */
 
-/* The reconciler's jobs must end, or they would keep others from starting. A job of an operator
- * waits. If most places are taken, the blocked yield sooner to those of other shards. */
+/* True if a job of the reconciler should give up this bundling, because it has been blocked for too
+ * long. Such jobs must end, or they would keep others from starting; a job of an operator waits. If
+ * over half of the places for singles are taken, the limit is shorter, so that chunks of other
+ * shards get their turn. Also updates b->unblocked_ms. */
 static bool is_stuck(const struct metaserver *m, struct bundling *b, bool may_begin)
 {
     const struct job *job = b->set->run ? fs_job(m->fs, b->set->run->job) : NULL;
@@ -231,7 +245,7 @@ void bundlings_tend(struct metaserver *m, struct bundlings *set)
         set->writing_count += b->form.is_single && is_being_written(b);
     set->looks = TEND_LOOKS;
     LIST_EACH_OF(struct bundling, b, &set->all, node) {
-        if (set->looks <= 0) { /* this one goes first in the next tick */
+        if (set->looks <= 0) { /* rotate the list, so that `b` goes first in the next tick */
             list_remove(&set->all);
             list_insert_before(&b->node, &set->all);
             break;

@@ -1,8 +1,17 @@
-/* When a bundle is compacted (compaction_need.h).
+/* Decides when a bundle is compacted (compaction_need.h). A compaction copies the *live* blocks of
+ * a bundle into a new one, to free the *dead* blocks of removed members. With an eighth dead, that
+ * copies seven bytes for each one freed (E43). So a bundle is due if it has these dead blocks:
+ * - half of it, while space is ample;
+ * - an eighth, while its class or its export is short of space;
+ * - any, if one of its disks or its export's limit has refused a writer;
+ * - any, if the *sweep* wants it, which erases removed bytes within 30 days.
  *
- * A compaction copies the live blocks to free the dead ones. With an eighth dead, that is seven
- * bytes for each one freed (E43). A smaller gain needs a reason that the compaction removes: a
- * refused writer, a lost block, or the sweep. */
+ * A bundle with a lost block is due even without dead blocks. The loss may be in a removed file, or
+ * in the table of contents. No file would then name it, and health would report it for ever.
+ *
+ * A bundle whose shard lacks a replica or a part is not compacted, because that could lower its
+ * redundancy. The exception is a warm bundle on a nearly full disk that has just refused a write of
+ * the bundle's own export. */
 #include "metaserver/mover/compaction_need.h"
 
 #include "common/ring/ring.h"
@@ -51,7 +60,8 @@ static bool is_recent(uint64_t then_ms)
     return then_ms != 0 && loop_now_ms() < then_ms + TARGETS_REFUSAL_MS;
 }
 
-/* The reserve of a tiny disk can be more than the rest behind CLASS_SHORT_PERCENT. */
+/* The second test is for a tiny disk, whose reserve stops writers before it is CLASS_SHORT_PERCENT
+ * full. */
 bool compaction_disk_is_short(const struct metaserver *m, uint32_t target)
 {
     const struct target_report *h = targets_report(m, target);
@@ -60,8 +70,9 @@ bool compaction_disk_is_short(const struct metaserver *m, uint32_t target)
             h->figures.bytes_used + 2 * h->figures.bytes_reserve >= h->figures.bytes_total);
 }
 
-/* A reservation of a chunk must leave a second reserve (store_check_room). A disk with more space
- * than that refuses only for want of inodes. */
+/* True if the disk has recently refused space, and free bytes would help. A reservation of a chunk
+ * must leave twice the reserve free (store_check_room). A disk with more space than that refuses
+ * only for want of inodes. */
 bool compaction_disk_refuses(const struct metaserver *m, uint32_t target)
 {
     const struct target_report *h = targets_report(m, target);
@@ -77,7 +88,8 @@ bool compaction_refusal_is_known(const struct metaserver *m, uint32_t target)
     return h && is_recent(h->lacked_space_ms) && loop_now_ms() >= h->lacks_since_ms + NEW_MS;
 }
 
-/* P8: the refused writes of one export cost no other export its redundancy. */
+/* True if the disk is nearly full, and has just refused a write of this export. The export must
+ * match, so that one export's writes cost no other export its redundancy (P8). */
 static bool refuses_export(const struct metaserver *m, uint32_t target, uint16_t export_id)
 {
     const struct target_report *h = targets_report(m, target);
@@ -95,14 +107,15 @@ static bool is_sparse(const struct metaserver *m, const struct compaction_sight 
     uint64_t dead = bundle_dead_blocks(b);
     bool is_short =
         d->fullest_percent >= CLASS_SHORT_PERCENT || map_get(&m->tight_exports, export_id);
+    /* Any dead block is enough if the bundle may have a loss that no heartbeat could list, or if
+     * the export's limit refuses writers. */
     if (d->has_unlisted_losses ||
         (exports_is_full(m, export_id) && map_get(&s->limited_exports, export_id)))
         return dead > 0;
     return dead * (is_short ? SHORT_PARTS : AMPLE_PARTS) >= b->blocks;
 }
 
-/* The loss may be in a removed file, or in the table of contents. No file would name it, and health
- * would report it for ever. */
+/* The preface has the rules. */
 struct compaction_need compaction_need_of(struct metaserver *m, const struct compaction_sight *s,
                                           const struct bundle *b)
 {

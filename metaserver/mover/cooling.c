@@ -1,7 +1,12 @@
-/* A job that applies one cold rule (docs/internals/cold.md, "The reconciler"). It waits for a pass
- * that begins after it, and gives the mover each chunk of that pass's worklist that is still due.
- * It visits each file once, so it ends although new files keep coming. It counts what it has to
- * leave, for the command's exit code. */
+/* A job that applies one cold rule (docs/internals/cold.md, "The reconciler"). It has three phases:
+ * 1. WAITING for a pass of the reconciler that begins after the job. That scan of all files yields
+ *    the *worklist*: the ranges of inodes in which the rule has work.
+ * 2. SCANNING the worklist. Each chunk that is still due goes into `hand`, the set of bundles that
+ *    the mover is making for this job.
+ * 3. ENDING, until the mover has finished these bundles.
+ *
+ * The job visits each file once, so it ends although new files keep coming. It counts the chunks
+ * that it has to leave as they are, for the command's exit code. */
 #include "metaserver/mover/cooling.h"
 
 #include <stdlib.h>
@@ -10,14 +15,14 @@
 #include "metaserver/mover/mover.h"
 #include "metaserver/mover/reconciler.h"
 
-enum { LOOKS_MAX = 4000 }; /* in one tick */
+enum { LOOKS_MAX = 4000 }; /* rows that are read in one tick */
 
 struct cooling {
     struct bundlings hand;
     enum { COOLING_WAITING, COOLING_SCANNING, COOLING_ENDING } phase;
     uint64_t pass; /* that it waits for */
     struct worklist work;
-    int64_t set_ns; /* of the rule that it applies */
+    int64_t set_ns; /* when the rule that it applies was set */
 };
 
 static void start(struct reconciler *r, struct cooling *c, struct layout_job_run *run, uint64_t dir)
@@ -67,6 +72,9 @@ struct intake {
     struct bundlings *hand;
 };
 
+/* Called with the verdict on each chunk of the worklist. In the states from COLD_DUE on, the chunk
+ * does not meet its rule; only in COLD_DUE can the job change that. Returns false to pause the
+ * scan. */
 static bool take_chunk(void *arg, const struct verdict *v)
 {
     const struct intake *in = arg;

@@ -48,6 +48,8 @@ const struct copier *copy_tasks_of(const struct copy_tasks *t, uint32_t target,
 
 /* ---- assigning tasks ---- */
 
+/* True if the target may get another task. Under a low rate, its tasks hold only COPY_AHEAD_S of
+ * work. An idle target always gets one. */
 static bool has_room(const struct copier *c, uint32_t length, uint64_t rate)
 {
     bool is_slow = rate != 0 && rate < COPY_TASK_BYTES_MAX / COPY_AHEAD_S;
@@ -67,10 +69,11 @@ static unsigned list_readers(const struct shard_table *table, const struct rec_c
     return count;
 }
 
-/* Chooses the source with the least work. Each retry raises the generation by 1 or FS_MOVE_STEP,
- * and so breaks a tie differently. Otherwise it would read the same bad copy again. */
-static int choose(const struct copy_tasks *t, const struct shard_table *table,
-                  const struct copy_task *task, uint64_t rate, const struct target **ret)
+/* Chooses the reader with the least work. `turn` decides a tie, and differs for each retry, so that
+ * a retry does not read the same bad copy again. It comes from the new generation, which each retry
+ * raises by 1 or by FS_MOVE_STEP. */
+static int choose_reader(const struct copy_tasks *t, const struct shard_table *table,
+                         const struct copy_task *task, uint64_t rate, const struct target **ret)
 {
     const struct rec_copy_task *ask = &task->ask;
     uint32_t shard = ring_shard_of_chunk(ask->id.inode, ask->id.index, table->shard_count);
@@ -125,14 +128,15 @@ int copy_tasks_give(struct copy_tasks *t, const struct shard_table *table, struc
                     uint64_t rate)
 {
     const struct target *target = NULL;
-    int status = choose(t, table, task, rate, &target);
+    int status = choose_reader(t, table, task, rate, &target);
     if (status != 0 || has_old_tasks(t, target))
         return status != 0 ? status : -ERR_BUSY;
     assign(t, target, task);
     return 0;
 }
 
-/* The target that the part builders read from; 0 = none. */
+/* The target that the part builders read from. 0 if too few readers are up, or if a member that
+ * returns after a full restart may still bring newer bytes (E22). */
 static uint32_t source_of_parts(const struct shard_table *table, const struct rec_copy_task *ask,
                                 uint32_t shard, unsigned turn)
 {

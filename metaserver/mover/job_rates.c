@@ -5,7 +5,12 @@
  * from the shard table. A source reports one total for all its resyncs. Each job is credited with
  * its share of that total, by the number of shards that the source sends for it.
  *
- * All this affects only speed and progress reports. A new leader starts measuring from zero. */
+ * All this affects only speed and progress reports. A new leader starts measuring from zero.
+ *
+ * A *run* is the record of one running job. A target gets the lower of two limits: its part of the
+ * jobs' rates, and its part of its server's background_bandwidth. For example, a drain with a limit
+ * of 90 MB/s and three sources allows each 30 MB/s. A limit of 0 means none, so no computed limit
+ * may round down to 0. */
 #include "metaserver/mover/job_rates.h"
 
 #include <stdlib.h>
@@ -134,7 +139,9 @@ static void add_sends(struct pace *p, const struct fs *fs, const struct shard *s
         source->moves[run - p->runs]++;
 }
 
-/* A member of a cold shard backfills itself, so the limits are its own. */
+/* Counts the resyncs of one shard. In a warm shard, the last in-sync member sends to all that are
+ * not in sync. In a cold shard, each member rebuilds its own parts, and so counts as its own
+ * source. */
 static void count_sends(struct pace *p, const struct fs *fs, unsigned layout, uint32_t number)
 {
     const struct shard_table *t = fs_shard_table(fs);
@@ -246,6 +253,8 @@ static bool same_server(const struct target *a, const struct target *b)
     return strcmp(a->host, b->host) == 0 || strcmp(a->address, b->address) == 0;
 }
 
+/* The target's part of background_bandwidth, which the targets of a server share equally. A target
+ * that both resyncs and copies gets half of that for each. */
 static uint64_t allowed_by_policy(const struct pace *p, const struct fs *fs, uint32_t target)
 {
     const struct pace_source *source = source_of(p, target);
@@ -262,7 +271,7 @@ static uint64_t allowed_by_policy(const struct pace *p, const struct fs *fs, uin
     return limit / count > 0 ? limit / count : 1;
 }
 
-/* 0 = no limit. */
+/* The stricter of two limits, where 0 means no limit. */
 static uint64_t lower(uint64_t a, uint64_t b)
 {
     if (a == 0 || b == 0)

@@ -1,4 +1,5 @@
-/* Helpers on the state of layout jobs (layout_run.h). */
+/* Small helpers on the state that the layout jobs, the cold rules' jobs and the mover share
+ * (layout_run.h). */
 #include "metaserver/mover/layout_run.h"
 
 #include "common/base/banned.h"

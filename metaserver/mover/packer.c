@@ -1,11 +1,20 @@
-/* The packer (packer.h). It gives the mover three kinds of work, each over many ticks: the chunks
- * of the reconciler's worklist, those that level 7 has encoded, and the members of sparse bundles.
- * All are only hints: each command checks again, and whatever a scan has missed, the next one
- * finds.
+/* The packer (packer.h). It finds three kinds of work for the mover, each with a scan that takes
+ * many ticks, and with its own sets of bundles in the making (struct bundlings):
+ * 1. Files. The packer rests, waits for a pass of the reconciler over all files, and then scans
+ *    that pass's worklist. It packs small files that are no longer written, and moves packed chunks
+ *    that need another place, such as truncated ones.
+ * 2. Old cold chunks, which level 7 has encoded under their own ids. Each moves into a single.
+ * 3. Compaction. The packer rests, looks at all bundles, and then compacts the *sparse* ones, the
+ *    emptiest first: it moves their members into new bundles, which frees the *dead* blocks of
+ *    removed members. compaction_need.c says which bundles are due. This scan also aborts the
+ *    drafts that no bundling writes any more.
  *
- * It cannot loop. A packed file is found again only if it has a tail, which its new place lacks.
- * And a compacted bundle has no dead blocks. A bundle that has outlived its compaction, because a
- * member cannot be read, rests for an hour. */
+ * All that a scan finds is only a hint: each command checks again, and whatever a scan has missed,
+ * the next one finds.
+ *
+ * The packer cannot loop. A packed file is found again only if it has bytes behind its end, which
+ * its new place lacks. A compacted bundle has no dead blocks. And if a bundle outlives its
+ * compaction, because a member cannot be read, its next try waits for up to an hour. */
 #include "metaserver/mover/packer.h"
 
 #include <stdlib.h>
@@ -37,8 +46,9 @@ enum {
     SPARSE_MAX = 4096, /* of one scan */
 };
 
-/* Removed bytes leave their bundle within 30 days: a *sweep* begins every 25 days, counted from the
- * founding of the cluster. A new leader begins it again during its first 5 days. */
+/* Removed bytes must leave their bundle within 30 days. So a *sweep* compacts each older bundle
+ * that has any dead block. One begins every 25 days, counted from the founding of the cluster. A
+ * new leader begins the sweep again during its first 5 days. */
 #define DAY_NS          (INT64_C(86400) * 1000000000)
 #define SWEEP_EVERY_NS  (25 * DAY_NS)
 #define SWEEP_WITHIN_NS (5 * DAY_NS)
@@ -48,6 +58,7 @@ struct sparse {
     uint32_t live_blocks, blocks;
 };
 
+/* A bundle whose compaction was started. It is not tried again before due_ms. */
 struct tried {
     uint64_t due_ms, pause_ms;
     bool is_found; /* by the present scan */
@@ -140,7 +151,9 @@ void packer_start(struct metaserver *m)
 
 /* ---- files at rest, and packed chunks that need another place ---- */
 
-/* A file with an absent replica could not be compared, so it is not even sealed. */
+/* Called with the verdict on each chunk of the worklist. Chunks in the state COLD_DUE are left to
+ * their rule's job. A loose chunk with an absent replica is skipped, because its replicas could not
+ * be compared. Returns false to pause the scan. */
 static bool take_chunk(void *arg, const struct verdict *v)
 {
     struct metaserver *m = arg;
@@ -170,7 +183,8 @@ static void scan_files(struct metaserver *m, struct packer *p)
     p->files.ended_ms = loop_now_ms();
 }
 
-/* While data may be lost, a copy that is kept could be the wrong one. */
+/* Advances the phases of the work on files. The worklist stays empty while a loss of data is
+ * suspected, because packing keeps only one replica's bytes, and that could be the wrong one. */
 static void tend_files(struct metaserver *m, struct packer *p)
 {
     struct reconciler *r = m->layout_jobs->reconciler;
@@ -196,7 +210,8 @@ static void tend_files(struct metaserver *m, struct packer *p)
 
 /* ---- cold chunks of level 7 ---- */
 
-/* In an outage most tries would fail, and each costs entries of the log. */
+/* True if the chunk's cold shard is ready. In an outage most tries would fail, and each costs
+ * entries of the log. */
 static bool may_convert(struct metaserver *m, const struct sealed *s)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
@@ -210,6 +225,7 @@ static bool may_convert(struct metaserver *m, const struct sealed *s)
 static void tend_old(struct metaserver *m, struct packer *p)
 {
     int64_t looks = LOOKS;
+    /* Of fs_next_old_cold: 1 = it has found a chunk, -ERR_NO_ENTRY = the scan is at its end. */
     int status = 1;
     struct sealed s;
     if (loop_now_ms() < p->old.due_ms || !singles_are_allowed(m) || any_class_is_short(m) ||
@@ -235,6 +251,8 @@ static void tend_old(struct metaserver *m, struct packer *p)
 
 /* ---- compaction ---- */
 
+/* True if the bundle was tried too recently. Also notes that it still exists, which keeps its
+ * record. */
 static bool is_resting(struct packer *p, uint64_t number)
 {
     struct tried *t = map_get(&p->bundles.tried, number);
@@ -260,7 +278,9 @@ static void keep_emptiest(struct packer *p)
     all->size = (count < SPARSE_MAX ? count : SPARSE_MAX) * sizeof(struct sparse);
 }
 
-/* The puts of a client's new bundle may still be arriving, so it waits for the next scan. */
+/* Adds one bundle to the totals, and to the list of sparse bundles if it is due. A bundle without
+ * members is a draft; if abandoned, it is listed as the emptiest, and `compact` aborts it. A
+ * client's new bundle waits for the next scan, because its puts may still be arriving. */
 static void look_at(struct metaserver *m, struct packer *p, const struct compaction_sight *sight,
                     const struct bundle *b)
 {
@@ -293,6 +313,8 @@ static void look_at(struct metaserver *m, struct packer *p, const struct compact
                      sizeof(struct sparse));
 }
 
+/* Looks at the next bundles. At the end of the scan it publishes the totals, and begins to
+ * compact. */
 static void scan_bundles(struct metaserver *m, struct packer *p)
 {
     struct compaction_sight sight;
@@ -339,8 +361,9 @@ static void note_try(struct packer *p, uint64_t number)
     t->due_ms = loop_now_ms() + t->pause_ms;
 }
 
-/* While space is short, each old bundle goes before the next new one is written. That may end the
- * need for the next. */
+/* Gives the bundle's members to the mover if it is still due, or aborts an abandoned draft. While
+ * space is short, each old bundle is finished before the next is begun, because the space that it
+ * frees may end the need. */
 static void compact(struct metaserver *m, struct packer *p, const struct compaction_sight *sight,
                     uint64_t number)
 {
@@ -399,6 +422,9 @@ static bool has_refusal(const struct metaserver *m, unsigned disk_class)
     return false;
 }
 
+/* While space is short: true if a new scan may find work that the last one has not. That one left
+ * work over or ran with ample space, or members were removed since, or a refused writer now makes
+ * any dead block worth a compaction. */
 static bool has_news(const struct metaserver *m, const struct packer *p)
 {
     return p->bundles.has_more || !p->bundles.was_short ||
@@ -406,6 +432,8 @@ static bool has_news(const struct metaserver *m, const struct packer *p)
            (p->bundles.found.dead_blocks > 0 && has_refusal(m, CLASS_COUNT));
 }
 
+/* Begins a sweep when a new period of SWEEP_EVERY_NS has begun, or when this leader's first look
+ * falls within SWEEP_WITHIN_NS of its start. */
 static void look_at_calendar(struct metaserver *m, struct packer *p)
 {
     struct rec_note founded;
@@ -433,7 +461,7 @@ static void begin_scan(struct metaserver *m, struct packer *p, bool is_short)
     bytes_clear(&p->bundles.sparse);
 }
 
-static void tend_bundles(struct metaserver *m, struct packer *p)
+static void tend_compaction(struct metaserver *m, struct packer *p)
 {
     uint64_t rested_ms = loop_now_ms() - p->bundles.ended_ms;
     if (p->bundles.phase == SCAN_RESTING && rested_ms >= BUNDLES_SHORT_MS) {
@@ -466,7 +494,7 @@ void packer_tick(struct metaserver *m)
 {
     if (fs_level(m->fs) == 0 || targets_first_unheard(m))
         return;
-    tend_bundles(m, m->layout_jobs->packer);
+    tend_compaction(m, m->layout_jobs->packer);
     if (!bundles_are_allowed(m))
         return;
     tend_files(m, m->layout_jobs->packer);

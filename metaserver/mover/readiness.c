@@ -1,4 +1,7 @@
-/* Whether disks and tables are ready for a job's data (readiness.h). */
+/* Says whether disks and shard tables are ready for the bundles that a job or the packer would
+ * write (readiness.h). A *code* is the layout of an erasure code. The planner *widens* its table if
+ * the parts of each stripe must be spread over more servers to give the fault tolerance that a rule
+ * requires. */
 #include "metaserver/mover/readiness.h"
 
 #include "metaserver/fs/places/bundles.h"
@@ -10,7 +13,9 @@
 
 #include "common/base/banned.h"
 
-enum { DISK_BUNDLES = 80 }; /* a disk of so many bundles has four in its reserve */
+/* A bundle is at most this fraction of the smallest disk, so that four fit into a reserve of 5
+ * %. */
+enum { DISK_BUNDLES = 80 };
 
 bool code_may_form(struct metaserver *m, uint64_t dir)
 {
@@ -67,10 +72,13 @@ bool singles_are_allowed(const struct metaserver *m)
     return fs_client_level(m->fs) >= LEVEL_SINGLES;
 }
 
+/* JOB_NO_TARGET: a table is not formed yet. JOB_REPAIR: a shard lacks a replica or a part, or the
+ * table is still being widened. */
 enum job_reason bundle_obstacle(struct metaserver *m, const struct copy_task *task, uint8_t code)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
     struct chunk_id id = copy_task_new_id(&task->ask);
+    /* Only a cold single has neither replicas nor a table of contents. */
     bool has_replicas = task->ask.contents_layout != 0;
     if (has_replicas && (!t->shards[task->ask.new_layout] || !t->shards[task->ask.contents_layout]))
         return JOB_NO_TARGET;

@@ -1,7 +1,17 @@
-/* The reconciler; see reconciler.h. A *pass* scans all inodes over many ticks, while files change.
- * So its results are only hints: a job judges each chunk again before each step, and whatever a
- * pass has missed, the next one finds. That is also why a new leader needs nothing from the old
- * one.
+/* The reconciler (reconciler.h). A *pass* scans all inodes over many ticks, and gets a *verdict* on
+ * each chunk: whether it meets the cold rule of its directory, and whether it must move. A pass
+ * collects:
+ * - totals for each rule, for the reports;
+ * - a *worklist* for each rule, and one for the packer: the ranges of inodes that have work;
+ * - the *votes*: for each chunk that clones share, the forms that its files want.
+ *
+ * After a pass, the reconciler starts a job for each rule that has work. It also tells the planner
+ * what fault tolerance the rules ask of each code, so that the planner can *widen* the code's
+ * table, which spreads each stripe over more servers.
+ *
+ * Files change during a pass, so its results are only hints: a job judges each chunk again before
+ * each step, and whatever a pass has missed, the next one finds. That is also why a new leader
+ * needs nothing from the old one.
  *
  * Invariant: `found` is of one complete pass. So a job that gets its work also finds the votes. */
 #include "metaserver/mover/reconciler.h"
@@ -20,12 +30,12 @@
 #include "common/base/banned.h"
 
 enum {
-    PASS_LOOKS = 20000,    /* in one tick: a few ms of the loop */
+    PASS_LOOKS = 20000,    /* rows that are read in one tick: a few ms of the loop */
     EXAMINE_LOOKS = 20000, /* for one request */
     RANGES_MAX = 65536,    /* of one worklist; the last one then grows */
     GAP_SLOTS = 16,        /* so many without work do not end a range */
     JOBS_STARTED_MAX = 4,  /* at a time; the operator needs the other places */
-    REST_MS = 3600000,     /* between two passes, and between two jobs of a rule */
+    REST_MS = 3600000,     /* between two passes; half of it between two jobs of a rule */
     REST_SHORT_MS = 2000,  /* between passes while space is short, plus REST_TIMES the last one */
     REST_TIMES = 4,
     REST_FAILED_MS = 600000, /* while space is short, after a job that has achieved nothing */
@@ -37,7 +47,7 @@ struct inode_range {
 
 struct work_found {
     struct worklist list;
-    uint64_t last_slot; /* of `slots`, when the last work was found */
+    uint64_t last_slot; /* findings.slots when the last work was found */
 };
 
 struct rule_found {
@@ -121,6 +131,8 @@ uint64_t reconciler_passed(const struct reconciler *r)
 
 /* ---- worklists ---- */
 
+/* Adds the chunk's file to the worklist. `slot` counts the chunk slots of the pass. Work that is
+ * near the last range extends it, so that the list stays short. */
 static void add_work(struct work_found *w, uint64_t slot, const struct verdict *v)
 {
     struct bytes *all = &w->list.ranges;
@@ -192,8 +204,9 @@ void reconciler_find_wanted(struct metaserver *m, struct tolerance ret_wanted[LA
     }
 }
 
-/* A chunk that has not got its code yet asks for a wide table, too, if that would let it cool. It
- * has lost no tolerance so far, so health does not count it. */
+/* Raises `wanted` for the chunks that cannot cool yet because their replicas survive more than the
+ * code does, if a wide table would let them cool. Health does not use this part, since these chunks
+ * have lost no tolerance so far. */
 static void add_awaited(struct metaserver *m, struct tolerance wanted[LAYOUT_END])
 {
     const struct shard_table *table = fs_shard_table(m->fs);
@@ -235,7 +248,8 @@ static bool find_short_classes(const struct metaserver *m, bool ret_is_short[CLA
     return is_any;
 }
 
-/* E46: packing stops well before the metaservers are short of space. */
+/* Small files that have not changed since this time are packed. INT64_MIN: none is, because packing
+ * is off, or because the metaservers have little space for its rows (E46). */
 static int64_t rested_ns(struct metaserver *m)
 {
     uint64_t after_ms = fs_config(m->fs, CONFIG_pack_after);
@@ -281,6 +295,8 @@ static struct jobs_of_rule find_jobs(const struct metaserver *m, uint64_t dir)
     return found;
 }
 
+/* True if the rule may get its next job. The pause is half an hour. While space is short there is
+ * none, unless the last job was cancelled or has achieved nothing. */
 static bool has_rested(const struct job *last, bool is_short)
 {
     if (!last)
@@ -315,6 +331,7 @@ static void start_jobs(struct metaserver *m, struct reconciler *r)
     for (const struct job *j = jobs; j < jobs + count; j++)
         running += j->state == JOB_RUNNING && j->of_copies.goal == GOAL_RECONCILE;
     uint64_t turn = r->last_started;
+    /* Round robin: first the rules after the one that got the last job, then the others. */
     for (unsigned half = 0; half < 2; half++) {
         struct fs_cold_rule rule = {.dir = half == 0 ? turn : 0};
         while (running < JOBS_STARTED_MAX &&
@@ -344,8 +361,9 @@ struct stride {
     uint32_t stale_count;
 };
 
-/* No row leads from a chunk to its clones, so only a pass finds those that a move has made smaller.
- */
+/* Lists the file for files_measure if its recorded disk usage, its *footprint*, is out of date.
+ * That happens when a chunk that it shares with another file has moved. No row leads from a chunk
+ * to its clones, so only a pass finds these files. */
 static void note_footprint(struct stride *s, const struct verdict *v)
 {
     bool has_moved = v->chunk.cold.layout != 0 || v->chunk.packed.bundle != 0;
@@ -356,7 +374,9 @@ static void note_footprint(struct stride *s, const struct verdict *v)
         s->stale[s->stale_count++] = (struct rec_inode_ref){.inode = v->inode};
 }
 
-static bool note(void *arg, const struct verdict *v)
+/* Adds one chunk to the findings. The states from COLD_DUE on are those in which it does not meet
+ * its rule. Returns false to end this tick's scan, when the list of stale files is full. */
+static bool note_verdict(void *arg, const struct verdict *v)
 {
     struct stride *s = arg;
     struct findings *f = s->finding;
@@ -396,9 +416,10 @@ static bool continue_pass(struct metaserver *m, struct reconciler *r)
 {
     struct policy_context c = reconciler_context(m, PASS_LOOKS);
     struct stride s = {.finding = &r->finding, .view = c.view, .has_rules = has_rules(c.view)};
+    /* Skip the scan if packing is off, and no rule, cold chunk or bundle exists. */
     bool is_idle = c.rested_ns == INT64_MIN && !s.has_rules && fs_cold_totals(c.view).chunks == 0 &&
                    fs_next_bundle(c.view, 0, &(struct bundle){.members = 0}) == -ERR_NO_ENTRY;
-    bool is_complete = is_idle || policy_scan(&c, &r->at, UINT64_MAX, note, &s);
+    bool is_complete = is_idle || policy_scan(&c, &r->at, UINT64_MAX, note_verdict, &s);
     policy_context_release(&c);
     if (s.stale_count > 0)
         changes_propose(m,
@@ -458,8 +479,8 @@ void reconciler_report(struct metaserver *m, struct msg_status_r *status)
     }
 }
 
-static void answer(struct rpc_request *take_request, const struct policy_totals *t,
-                   struct msg_cold_report_r *reply)
+static void answer_totals(struct rpc_request *take_request, const struct policy_totals *t,
+                          struct msg_cold_report_r *reply)
 {
     struct rec_cold_total list[COLD_STATES_END];
     for (unsigned state = 0; t && state < COLD_STATES_END; state++)
@@ -477,9 +498,9 @@ void reconciler_on_report(struct metaserver *m, struct rpc_request *take_request
     if (status != 0)
         rpc_reply_error(take_request, status, NULL, NULL);
     else
-        answer(take_request, totals_of(r, ask.dir),
-               &(struct msg_cold_report_r){.age_ms = r->passed != 0 ? loop_now_ms() - r->ended_ms
-                                                                    : UINT64_MAX});
+        answer_totals(take_request, totals_of(r, ask.dir),
+                      &(struct msg_cold_report_r){
+                          .age_ms = r->passed != 0 ? loop_now_ms() - r->ended_ms : UINT64_MAX});
 }
 
 static bool add_to_totals(void *arg, const struct verdict *v)
@@ -511,5 +532,5 @@ void reconciler_on_examine(struct metaserver *m, struct rpc_request *take_reques
         reply.index = 0;
     }
     policy_context_release(&c);
-    answer(take_request, &totals, &reply);
+    answer_totals(take_request, &totals, &reply);
 }

@@ -1,8 +1,14 @@
-/* The rules for rewrites (rewrite.h).
+/* Enforces the two rules for rewrites (rewrite.h).
  *
- * Why the checks suffice: a task ends only when all in-sync members of the new shard have flushed
- * its chunk, and a member that joins later becomes in sync only with that chunk. So a shard that is
- * whole just before the commit has all replicas, whatever has happened in between. */
+ * Rule 1: never lower the redundancy. All replicas of the new chunk must be in sync when its task
+ * is issued, and again just before its commit. These two checks suffice: a task ends only when all
+ * in-sync members of the new shard have flushed its chunk, and a member that joins later becomes in
+ * sync only with that chunk. So a shard that is whole just before the commit has all replicas,
+ * whatever has happened in between.
+ *
+ * Rule 2: compare before deleting. Replicas may differ although their CRCs are valid, and the
+ * rewrite keeps only one of them. So the target compares the old replicas first, and the leader
+ * issues no task while an absent replica is expected back. */
 #include "metaserver/mover/rewrite.h"
 
 #include "common/base/bundle.h"
@@ -68,8 +74,10 @@ bool rewrite_is_whole(const struct metaserver *m, uint8_t layout, uint64_t inode
 
 /* ---- rule 2 ---- */
 
-/* A copy that the planner has given up is never read again, with or without this rewrite. And a
- * move off a class with a dead disk must not wait for that disk. */
+/* True if the slot's replica is absent, but worth a wait: it is being resynced, is in maintenance,
+ * or its down_out has not passed. A replica that the planner has given up is never read again, with
+ * or without this rewrite. To wait for it would also block each move off a class with a dead
+ * disk. */
 static bool is_expected_back(const struct metaserver *m, const struct slot *slot)
 {
     const struct target *t = shard_table_target(fs_shard_table(m->fs), slot->target);
