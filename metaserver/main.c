@@ -1,4 +1,16 @@
-/* cairn-metaserver: options, start, stop. */
+/* cairn-metaserver: its options, start and stop, and the tick that drives all periodic work.
+ *
+ * The program has three modes. With `restore` it builds a data directory from a backup, and with
+ * `force_new_cluster` it turns a surviving directory into a cluster of one; both then exit.
+ * Otherwise it serves: it opens the directory, creates the services, listens, and starts the Raft
+ * driver. With a new directory, the bootstrap first decides whether to found a cluster or to join
+ * one, and m->driver is NULL until then.
+ *
+ * This file also has the driver's callbacks for checkpoints and failed disks. server.c follows the
+ * changes of the Raft role, and requests.c dispatches the requests.
+ *
+ * The exit status is 1 if a restart may help, 2 for a wrong configuration, and 3 for a problem with
+ * the data directory. systemd does not restart the service after 2 or 3. */
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -48,7 +60,8 @@ enum { OPTION_COUNT = sizeof option_table / sizeof option_table[0] };
 enum {
     STALL_LOGGED_MS = 1000,
     DESCRIPTORS_KEPT = 256,
-    UNHELLOED_MAX = 4096, /* such connections need no key, and each holds TLS buffers */
+    /* connections before their hello: they need no key, but hold TLS buffers */
+    UNHELLOED_MAX = 4096,
 };
 
 static uint64_t table_version(void *arg)
@@ -57,6 +70,7 @@ static uint64_t table_version(void *arg)
     return m->fs ? fs_shard_table(m->fs)->version : 0;
 }
 
+/* Builds a second database from a checkpoint that the leader has sent. */
 static int load(void *arg, uint64_t index, uint64_t term, struct raft_config *ret_config,
                 struct err_text *why)
 {
@@ -68,6 +82,7 @@ static int load(void *arg, uint64_t index, uint64_t term, struct raft_config *re
     return status;
 }
 
+/* Switches to the database that `load` has built. All readers of the old one must end first. */
 static void install(void *arg, uint64_t index, uint64_t term)
 {
     struct metaserver *m = arg;
@@ -83,7 +98,8 @@ static void install(void *arg, uint64_t index, uint64_t term)
         exit(3);
     }
     m->checkpoint = (struct checkpoint_id){index, term};
-    m->allowlist_loss_ms = loop_now_ms(); /* a checkpoint does not say when a session was lost */
+    /* A checkpoint does not say when a session was lost, so assume that one was lost just now. */
+    m->allowlist_loss_ms = loop_now_ms();
 }
 
 static void checkpoint_lost(void *arg)
@@ -117,9 +133,10 @@ static const struct raft_driver_ops driver_ops = {
 };
 
 /* Detects that this process was stalled: by a signal, a paused virtual machine or a hung disk. The
- * heartbeats of that time are still unread, or their senders gave up. Without this the leader would
- * call all targets dead at once, and each shard would go on with one copy. A part of the time still
- * counts, so that a leader that is always late finds dead targets, too. */
+ * heartbeats of that time are still unread, or their senders gave up. So the stall does not count
+ * as silence of targets and sessions. Otherwise the leader would call all targets dead at once, and
+ * each shard would go on with one copy. A part of the time still counts, so that a leader that is
+ * always late finds dead targets, too. */
 static void excuse_silence(struct metaserver *m)
 {
     uint64_t now = loop_now_ms(), lost_ms = now - meta_listened_ms(m, now);
@@ -243,7 +260,8 @@ static int start_queries(struct metaserver *m, struct err_text *why)
                                  err_text(status));
 }
 
-/* The servers that connections may be relayed to; 0 = the leader. */
+/* Finds the address of a metaserver to which a connection may be relayed. Node 0 means the
+ * leader. */
 static int find_member(void *arg, uint32_t node, char ret_address[SOCK_TEXT_SIZE])
 {
     const struct metaserver *m = arg;
@@ -386,6 +404,7 @@ static void stop(struct metaserver *m, bool is_clean)
     meta_close(m, writeback_destroy(m->writeback) && is_clean);
 }
 
+/* Prints the text, and returns the exit status 1. Callers add 1 for a wrong configuration. */
 static int complain(const char *text)
 {
     (void)fprintf(stderr, "cairn-metaserver: %s\n", text);
@@ -437,6 +456,8 @@ static int check(struct metaserver *m, enum log_level *ret_level, struct key *re
     return status == 0 ? check_times(o, why) : status;
 }
 
+/* Reads and checks the options. Sets *ret_run if the program shall go on, and else returns its exit
+ * status. */
 static int configure(struct metaserver *m, int argc, char **argv, bool *ret_run)
 {
     struct conf_command command;

@@ -1,5 +1,14 @@
-/* The way of each request into a metaserver: finds its row in requests.tbl, checks the sender's
- * rights and limits, and calls its handler. */
+/* The way of each request into a metaserver. Each message has a row in requests.tbl, which names
+ * who serves it, its handler, its limit, and the rights that it needs. meta_dispatch takes these
+ * steps:
+ * 1. It finds the row. Before Raft runs, it serves only the rows for SERVER_ANY.
+ * 2. If the sender has a client's key, it checks that key's rights.
+ * 3. A request for any member goes to its handler. All others need a *ready* leader, which has
+ *    applied all entries of earlier terms.
+ * 4. The leader checks the session, that no snapshot is changed, and the limits. It notes the rows
+ *    for SERVER_AUDITOR in the audit log, and calls the handler.
+ *
+ * Each handler takes over its request, and replies to it. */
 #include <sys/stat.h>
 
 #include "common/base/log.h"
@@ -44,6 +53,7 @@
 
 /* ---- handlers that only pass a request on ---- */
 
+/* Passes the query to a helper thread if it may run there, and else answers it on the loop. */
 static void on_query(struct metaserver *m, struct rpc_request *take_request)
 {
     uint64_t moment;
@@ -53,6 +63,8 @@ static void on_query(struct metaserver *m, struct rpc_request *take_request)
         queries_add(m->queries, take_request, m->leader_term, moment);
 }
 
+/* This handler and the next three concern a whole tree. So they first recall the private inodes
+ * below its top, whose changes the leader has not seen yet. */
 static void on_trash_list(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_trash_list ask = {0};
@@ -153,7 +165,9 @@ struct request_row {
     struct request_needs (*needs)(struct slice body);
 };
 
-/* A body that cannot be decoded counts as all zero here. Its handler refuses it. */
+/* Each row of requests.tbl becomes a request_row, and a function that computes its needs from the
+ * decoded message `m`. A body that cannot be decoded counts as all zero here. Its handler refuses
+ * it. */
 #define REQUEST(name, server, handler, limit, ...)              \
     static struct request_needs needs_##name(struct slice body) \
     {                                                           \
@@ -190,13 +204,15 @@ static const struct request_row *row_of(uint16_t code)
 
 /* ---- dispatch ---- */
 
+/* True if the inode is outside all snapshots, or is the one that the request only reads. */
 static bool is_live(void *only_reads, uint64_t *inode)
 {
     return !inode_is_snapped(*inode) || *inode == *(const uint64_t *)only_reads;
 }
 
-/* F2, F19: no request changes a snapshot, and no client works below the client level. Such a
- * client may have connected before that level rose. */
+/* Refuses a client's request that would change a snapshot (F2), or that the cluster's role in a
+ * mirror forbids. Also refuses a client below the client level, which may have connected before
+ * that level rose (F19). */
 static int check_frozen(struct metaserver *m, const struct request_row *row,
                         const struct rpc_request *request, struct err_text *why)
 {

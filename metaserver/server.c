@@ -140,8 +140,8 @@ void meta_leader_tick(struct metaserver *m)
         propose_down_out(m);
 }
 
-/* For LEADER_UNSTABLE. A leadership transfer is planned, as in a rolling restart, and is left out.
- */
+/* Records the election for the health check LEADER_UNSTABLE. A leadership transfer is planned, as
+ * in a rolling restart, and is left out. */
 static void count_election(struct metaserver *m, uint64_t term)
 {
     struct raft_status raft = {0};

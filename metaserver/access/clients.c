@@ -59,6 +59,8 @@ int clients_key(struct metaserver *m, const struct rpc_request *request, const s
     struct uuid joins_as;
     uint64_t end_s;
     *ret_key = *server;
+    /* A join line for a client contains that client's id. Any other sender that may join gets the
+     * key of the servers. */
     if (!request->remote->has_client_key ||
         !key_is_joiner(&request->remote->identity.client, &joins_as, &end_s) ||
         !uuid_is_custom(&joins_as))

@@ -35,6 +35,7 @@ static bool adds_beyond(const struct msg_meta_commit *commit, uint64_t size)
     return false;
 }
 
+/* True if the request's session is bound to an export. */
 static bool is_confined(const struct metaserver *m, const struct rpc_request *request)
 {
     uint64_t root = 0;
@@ -50,7 +51,8 @@ static int check_chunks(struct metaserver *m, const struct rpc_request *request,
     if (is_confined(m, request) && adds_beyond(&commit, (uint64_t)CONFINED_CHUNKS * CHUNK_SIZE))
         return err_set(ERR_FILE_TOO_BIG, why,
                        "a client that is restricted to an export cannot write beyond 16 TiB");
-    if (adds_beyond(&commit, (uint64_t)FILE_CHUNKS_MAX * CHUNK_SIZE)) /* E17: the id of a part */
+    /* Higher indexes are the ids of parts, which no client may forge (E17). */
+    if (adds_beyond(&commit, (uint64_t)FILE_CHUNKS_MAX * CHUNK_SIZE))
         return err_set(ERR_FILE_TOO_BIG, why, "a file can have at most %d chunks", FILE_CHUNKS_MAX);
     if (!adds_beyond(&commit, commit.size_min))
         return 0;
@@ -59,6 +61,8 @@ static int check_chunks(struct metaserver *m, const struct rpc_request *request,
     if (!adds_beyond(&commit, size) ||
         (uint64_t)file.chunk_count + commit.added.count <= size / CHUNK_SIZE + BEYOND_MAX)
         return 0;
+    /* The count includes slots that a truncate has dropped. The client may try again when they are
+     * swept. */
     if (file.has_leftovers)
         return -ERR_BUSY;
     return err_set(ERR_FILE_TOO_BIG, why, "a file can have at most %d chunks beyond its end",
@@ -115,7 +119,8 @@ static int check_entry(const struct rpc_request *request, struct err_text *why)
     if (request->body.size > ENTRY_MAX)
         return err_set(ERR_FILE_TOO_BIG, why, "a metadata change can be at most %d MiB",
                        ENTRY_MAX >> 20);
-    /* The end of its session would leave the row of this reply behind. */
+    /* The highest sequence number is refused, because the end of the session would not remove the
+     * row of its reply. */
     if (fs_has_caller(request->code) && get_caller(&in, &caller) && caller.sequence == UINT64_MAX)
         return -ERR_INVALID;
     return 0;
@@ -138,8 +143,9 @@ int limit_acl(struct metaserver *m, const struct rpc_request *request, struct er
 
 /* ---- open files ---- */
 
-/* A create is counted, but not refused: the mount may have to send it before it can return
- * anything. The handlers of meta_open and meta_claim refuse. */
+/* Never refuses a create, because the mount may have to send it before it can return any
+ * delegation. But the call makes the leader act on a client with too many open files. The handlers
+ * of meta_open and meta_claim do refuse. The body begins with the session's id. */
 int limit_create(struct metaserver *m, const struct rpc_request *request, struct err_text *why)
 {
     (void)why;
@@ -173,8 +179,9 @@ int limit_job(struct metaserver *m, const struct rpc_request *request, struct er
                          "too many jobs are running; wait for one to finish (see cairn job ls)");
 }
 
-/* S48: a request that waits for a recall is tried again and again, at no cost to its key. The
- * requests that end such a wait have a reserve. */
+/* Limits the unanswered requests of one key. A request that waits for a recall is tried again and
+ * again, at no cost to its key (S48). Requests that can end such a wait have twice the limit, and
+ * keep-alives have none. */
 static bool has_too_many_waiting(const struct rpc_request *request)
 {
     uint16_t code = request->code;

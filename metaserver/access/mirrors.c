@@ -1,5 +1,10 @@
-/* The leader's checks for mirrors (docs/internals/mirror.md): what the cluster's role forbids, and
- * which kind of mirror key may report what. */
+/* The leader's checks for mirrors (docs/internals/mirror.md). A cluster's *role* is primary or
+ * standby, and only a primary takes writes. The file has three parts:
+ * - After a long outage, a primary holds its writers back until it has heard from its standbys.
+ * - The role decides what a session may do.
+ * - Each of the two kinds of mirror key may send only its own reports. One kind is that of a
+ *   standby, at its source. The other, the *receiver*, is that of a standby's own mirror
+ *   service. */
 #include "metaserver/access/mirrors.h"
 
 #include <stdlib.h>
@@ -25,7 +30,8 @@ enum {
     NEW_SESSIONS_WAIT_MS = 120000,
 };
 
-/* While there are standbys, each leader renews NOTE_CLOCK every minute, unless it waits here. */
+/* Detects a long outage by the age of the note NOTE_CLOCK. While there are standbys, each leader
+ * renews that note every minute, unless it is waiting for their reports. */
 void mirrors_start(struct metaserver *m)
 {
     struct rec_note note;
@@ -48,7 +54,8 @@ static bool holds_old_sessions(struct metaserver *m)
     return mirrors_await_report(m) && loop_now_ms() < m->leader_ready_ms + OLD_SESSIONS_WAIT_MS;
 }
 
-/* A mount that may not commit cannot return its delegations. */
+/* A mount that may not commit cannot return its delegations. So the wait does not count against its
+ * session. */
 void mirrors_tick(struct metaserver *m)
 {
     if (holds_old_sessions(m))
@@ -65,7 +72,9 @@ static bool must_wait(struct metaserver *m, const struct rpc_request *request,
 
 /* ---- the role ---- */
 
-/* Half a round must not pass for a backup. Tools without a cache still check and locate files. */
+/* At a standby, a mount may open files only in snapshots. The live files may show half a round,
+ * which must not pass for a backup (M2). Tools, whose sessions cache nothing (`keeps`), may still
+ * open them to check and locate them. */
 static int check_open(struct metaserver *m, const struct rpc_request *request, struct err_text *why)
 {
     struct msg_meta_open ask;
@@ -77,7 +86,8 @@ static int check_open(struct metaserver *m, const struct rpc_request *request, s
     return err_set(ERR_ACCESS, why, "this cluster is a standby; read its files below " SNAP_DIR);
 }
 
-/* A standby's admin still chooses its replicas and disks. */
+/* A read-only session gets no write, except meta_set_copies: the admin of a standby still chooses
+ * its replicas and disks. */
 int mirrors_check_session(struct metaserver *m, const struct rpc_request *request,
                           const struct request_needs *needs, struct err_text *why)
 {
@@ -115,6 +125,8 @@ void mirrors_on_standby(struct metaserver *m, struct rpc_request *take_request)
                          fs_mirror_would_obey(meta_view(m), &report);
     if (stops_writers)
         auditing_note_tenant(m, take_request, key.name, "");
+    /* A report without news needs no log entry, unless this leader waits for one, or it tells of a
+     * failover that must stop the writers here. */
     if (report.is_repeat && !stops_writers && !mirrors_await_report(m))
         rpc_answer(take_request, MESSAGE(done_r));
     else if (meta_is_ready(m)) /* a proposal can end the term */

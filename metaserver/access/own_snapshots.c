@@ -1,9 +1,14 @@
-/* P10 for the keys that take snapshots without being an admin's. Such a key marks its snapshots
- * with its own token, and removes no others.
+/* Confines the keys that may take snapshots without being an admin's, so that they cannot harm
+ * other snapshots (P10). Each snapshot has a *token*, a number that says who has taken it. Such a
+ * key must use its own token, and removes no snapshot with another.
  *
- * A *tenant* is one of these keys at a primary, where a snapshot costs the other clients a pause
- * and a copy-on-write. It also has a prefix for its names that nobody else may use. Otherwise its
- * snapshot of a directory could hide one with the same name further up. */
+ * A *tenant* is one of these keys at a primary: that of a standby, or of the CSI driver
+ * (--volumes). Its snapshots cost the other clients a pause and a copy-on-write, so it has limits.
+ * It also has a prefix for its names that no other key may use. Otherwise its snapshot of a
+ * directory could hide one with the same name further up.
+ *
+ * The *receiver* is the key of a standby's own mirror service, which takes a snapshot after each
+ * round. */
 #include "metaserver/access/own_snapshots.h"
 
 #include <string.h>
@@ -31,7 +36,9 @@ static bool is_volumes(uint64_t token, const struct fs_client *key)
     return token == SNAPSHOT_VOLUME;
 }
 
-/* A token bucket for each lane. A directory without a lane would get the first free one. */
+/* Limits each lane to one snapshot in EVERY_MS, with bursts of BURST, and counts this one. *full_ms
+ * is the time at which the lane's bucket is full again. A directory without a lane counts for the
+ * first free one, which it would get. */
 static bool keeps_pace(struct metaserver *m, uint64_t dir)
 {
     enum { BURST = 6, EVERY_MS = MIRROR_EVERY_MIN_S * 1000 };
@@ -90,6 +97,7 @@ static const struct tenant *tenant_of(const struct fs_client *key)
 
 /* ---- taking one ---- */
 
+/* A tenant must use its own prefix and token, and no other key may use either. */
 static int check_marks(const struct fs_client *key, const struct msg_snapshot_create *ask,
                        struct err_text *why)
 {
@@ -106,7 +114,9 @@ static int check_marks(const struct fs_client *key, const struct msg_snapshot_cr
     return 0;
 }
 
-/* M2: at a standby only the receiver takes snapshots. */
+/* At a standby only the receiver takes snapshots, because any other could show half a round (M2).
+ * The receiver must use its token, which is 0 before LEVEL_FAILOVERS, and no other key may use
+ * SNAPSHOT_RECEIVED. */
 static int check_role(struct metaserver *m, const struct fs_client *key, uint64_t token,
                       struct err_text *why)
 {
@@ -122,7 +132,8 @@ static int check_role(struct metaserver *m, const struct fs_client *key, uint64_
     return 0;
 }
 
-/* A client repeats its request until the snapshot is on the disks. No limit counts that. */
+/* Applies the limits of a tenant. A client repeats its request until the snapshot is on the disks,
+ * so a repetition is exempt from the tenant's own limit. */
 static int admit_tenant(struct metaserver *m, const struct fs_client *key,
                         const struct msg_snapshot_create *ask, struct err_text *why)
 {
@@ -161,7 +172,9 @@ void own_snapshots_on_create(struct metaserver *m, struct rpc_request *take_requ
 
 /* ---- removing one ---- */
 
-/* A hold does not bind a standby, whose rounds would stop. */
+/* A tenant may remove only snapshots with its own token. A --volumes key must also stay in its
+ * export, and obey `cairn snapshot hold`. A standby need not obey it, because its rounds would
+ * stop. */
 static bool may_remove(struct metaserver *m, const struct fs_client *key,
                        const struct fs_snapshot *s)
 {
@@ -195,7 +208,9 @@ void own_snapshots_on_remove(struct metaserver *m, struct rpc_request *take_requ
     (void)decode_snapshot_remove(take_request->body, &ask);
     bool is_server = !take_request->remote->has_client_key;
     bool exists = snapshot_get(meta_view(m), ask.number, &s) == 0;
-    if (!is_server && !exists) /* it may be taken later */
+    /* Nothing is logged, because a snapshot might get this number first, and would then be removed
+     * unchecked. */
+    if (!is_server && !exists)
         rpc_answer(take_request, MESSAGE(done_r));
     else if (!is_server && !may_remove(m, &key, &s))
         rpc_reply_error(take_request, -ERR_REFUSED,

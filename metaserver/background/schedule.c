@@ -1,5 +1,21 @@
-/* The leader takes and removes scheduled snapshots, one at a time, and reports on snapshots.
- * common/base/retention.h decides. A new leader finds all that it needs in the state. */
+/* The leader takes and removes scheduled snapshots, one at a time, and reports on snapshots
+ * (schedule.h). common/base/retention.h decides when one is due, and which is surplus. A new leader
+ * finds all that it needs in the state.
+ *
+ * Each lane gets a *look* once a second. The look removes a snapshot that has expired, or else
+ * takes one that is due. A snapshot's *token* says who has taken it, and so when it expires:
+ * - 0: this cluster's schedule. It expires by the lane's retention.
+ * - SNAPSHOT_RECEIVED: a round of a mirror. It expires by the mirror's retention.
+ * - SNAPSHOT_UNDO: a restore from a snapshot, which saves the state before it. It expires after
+ *   UNDO_KEPT_DAYS.
+ * - A standby's token: it goes when no standby will use it again.
+ *
+ * A snapshot needs a pause of the writers, which a client can obstruct. If a due snapshot has
+ * failed for FORCE_AFTER_MS, the leader *forces* it: it ends the sessions that are in the way
+ * (F24).
+ *
+ * The looks also search for *gaps*, which are exports below a scheduled directory that have no
+ * schedule of their own. Health reports them. */
 #include "metaserver/background/schedule.h"
 
 #include <stdio.h>
@@ -22,7 +38,7 @@ enum {
     LOOK_MS = 1000,          /* between two looks at a lane */
     AGAIN_MS = 60000,        /* after a failure: each try may hold all writers */
     SOON_MS = 5000,          /* after a failure that has held none */
-    BUSY_TRIES = 30,         /* before -ERR_BUSY counts as one */
+    BUSY_TRIES = 30,         /* before -ERR_BUSY counts as a failure */
     FORCE_AFTER_MS = 240000, /* then the clients in the way lose their sessions (F24), */
     FORCE_EVERY_MS = 30000,  /* but not more often */
 };
@@ -33,7 +49,7 @@ struct schedules {
     uint64_t excuse_ms; /* the next look at the shards */
     struct lane_state {
         uint64_t look_ms;
-        uint64_t force_ms; /* 0 = no snapshot is due */
+        uint64_t force_ms; /* when the due snapshot is forced; 0 = none is due */
         bool is_forced;
         unsigned busy_count;
         struct err_text failure; /* of the snapshot that is due; "" = none */
@@ -62,7 +78,8 @@ static void on_taken(struct metaserver *m, void *arg, const struct paused_result
         result->status == -ERR_NO_ENTRY ||
         (result->status == -ERR_BUSY && ++state->busy_count < BUSY_TRIES))
         return;
-    /* No other client is at fault. The next tries come first, also if that mount's time is over. */
+    /* If only silent mounts that may still return are at fault (F34), do not force the snapshot
+     * yet. The next ordinary tries come first, even if the time of those mounts is over. */
     if (result->is_for_spared && state->force_ms != 0 &&
         state->force_ms < loop_now_ms() + FORCE_EVERY_MS)
         state->force_ms = loop_now_ms() + FORCE_EVERY_MS;
@@ -74,8 +91,8 @@ static void on_taken(struct metaserver *m, void *arg, const struct paused_result
         log_warn("snapshot.late", "why=\"%s\": the leader will retry", state->failure.text);
 }
 
-/* While shards are unavailable, honest clients cannot send what they have. So their time begins
- * anew when the shards return. */
+/* While shards are unavailable, honest clients cannot write out their data for a pause. So the time
+ * until a snapshot is forced begins anew when the shards return. */
 static void excuse_clients(struct metaserver *m)
 {
     struct schedules *all = m->schedules;
@@ -103,7 +120,7 @@ static void force_if_late(struct metaserver *m, const struct fs_lane *l, struct 
     obstacles_remove(m, l->dir);
 }
 
-static void take(struct metaserver *m, struct fs_lane *l, struct lane_state *state)
+static void take_snapshot(struct metaserver *m, struct fs_lane *l, struct lane_state *state)
 {
     char name[SNAPSHOT_NAME_MAX];
     struct tm calendar;
@@ -122,7 +139,8 @@ static void on_removed(struct metaserver *m, void *arg, int status)
     m->schedules->is_working = false;
 }
 
-/* Such a snapshot goes if its servers have lost power. So would all that follow it. */
+/* True if a snapshot has been unflushed for a minute. It would be removed if its servers have lost
+ * power, and so would all later ones. So the schedules take no more until it is flushed. */
 static bool has_stuck_snapshot(struct metaserver *m)
 {
     struct fs_snapshot s;
@@ -142,6 +160,8 @@ static bool has_schedule_in(struct metaserver *m, uint16_t export_id)
     return false;
 }
 
+/* Continues the search for the exports below `dir` that have no schedule. g->at is its cursor,
+ * which is 0 again at the end. */
 static void look_for_gaps(struct metaserver *m, struct gaps *g, uint64_t dir)
 {
     enum { STEPS_MAX = 32 };
@@ -163,11 +183,12 @@ struct kept {
     uint64_t numbers[SNAPSHOTS_MAX];
     unsigned count;
     unsigned latest;   /* the place of the one that was taken last */
-    uint64_t old_undo; /* a snapshot of a restore or a mirror whose time is over; 0 = none */
-    bool is_restoring; /* one is less than a day old: its restore may still need its source */
+    uint64_t old_undo; /* an expired undo snapshot, or a standby's unused one; 0 = none */
+    bool is_restoring; /* an undo snapshot is under a day old, so its restore may still run */
 };
 
-/* By time, so that a snapshot from a clock that was behind displaces no newer one. */
+/* Inserts a snapshot by its time, so that one from a clock that was behind displaces no newer one.
+ * The caller adds the latest snapshot first, and k->latest follows its position. */
 static void add_kept(struct kept *k, const struct fs_snapshot *s)
 {
     unsigned at = k->count++;
@@ -180,8 +201,9 @@ static void add_kept(struct kept *k, const struct fs_snapshot *s)
     k->numbers[at] = s->number;
 }
 
-/* A snapshot from the future stays, and displaces none: either its clock was wrong, or today's is.
- */
+/* Lists the lane's snapshots with this token that may expire. One that a mirror still needs is left
+ * out. So is one from the future, which thus stays and displaces none: either its clock was wrong,
+ * or today's is. */
 static void list_kept(struct metaserver *m, unsigned lane, uint64_t token, struct kept *k)
 {
     const int64_t day_ns = INT64_C(86400) * 1000000000, now_ns = meta_time_ns(m);
@@ -200,16 +222,19 @@ static void list_kept(struct metaserver *m, unsigned lane, uint64_t token, struc
     }
 }
 
-/* 0 = none. The latest is surplus if one from a wrong clock has its period. It has newer contents.
- */
-static uint64_t beyond(struct retention r, const struct kept *k)
+/* The oldest snapshot that the retention does not keep; 0 = none. Never the one that was taken
+ * last, which has the newest contents. It can look surplus if a snapshot from a wrong clock has its
+ * period. */
+static uint64_t find_surplus(struct retention r, const struct kept *k)
 {
     unsigned at = retention_surplus(r, k->times_ns, k->count);
     return at < k->count && at != k->latest ? k->numbers[at] : 0;
 }
 
-/* A primary receives no more snapshots, so those that it has inherited expire with time. */
-static uint64_t received_beyond(struct metaserver *m, unsigned lane, const struct fs_lane *l)
+/* The same for the snapshots that this cluster has received as a standby. A primary receives no
+ * more, so its retention for them shrinks with time. When nothing is left of it, the oldest
+ * goes. */
+static uint64_t find_received_surplus(struct metaserver *m, unsigned lane, const struct fs_lane *l)
 {
     struct rec_site site = fs_site(meta_view(m));
     int64_t elapsed_s = (meta_time_ns(m) - site.role_ns) / 1000000000;
@@ -220,17 +245,19 @@ static uint64_t received_beyond(struct metaserver *m, unsigned lane, const struc
     list_kept(m, lane, SNAPSHOT_RECEIVED, &k);
     if (site.role == SITE_PRIMARY && elapsed_s > 0)
         r = retention_after(r, (uint64_t)elapsed_s);
-    return retention_total(r) == 0 && k.count > 0 ? k.numbers[k.count - 1] : beyond(r, &k);
+    return retention_total(r) == 0 && k.count > 0 ? k.numbers[k.count - 1] : find_surplus(r, &k);
 }
 
-/* The snapshot to remove now; 0 = none. A power cut would remove an unflushed one, and a directory
- * that has moved may be an empty shell: neither replaces an older snapshot. */
-static uint64_t surplus_of(struct metaserver *m, unsigned lane, const struct fs_lane *l,
-                           const struct kept *k)
+/* The snapshot to remove now; 0 = none. Nothing goes while the operator holds the lane, or while a
+ * restore may need its source. Nor does anything go while the newer snapshots may be worthless: a
+ * power cut would remove an unflushed one, and a scheduled directory that has moved may be an empty
+ * shell. */
+static uint64_t choose_removal(struct metaserver *m, unsigned lane, const struct fs_lane *l,
+                               const struct kept *k)
 {
-    uint64_t number = beyond(RETENTION_OF(*l), k);
+    uint64_t number = find_surplus(RETENTION_OF(*l), k);
     if (number == 0)
-        number = received_beyond(m, lane, l);
+        number = find_received_surplus(m, lane, l);
     if (number == 0 || !time_may_expire(m))
         number = k->old_undo;
     bool must_keep = number == 0 || l->is_held || k->is_restoring ||
@@ -239,12 +266,12 @@ static uint64_t surplus_of(struct metaserver *m, unsigned lane, const struct fs_
     return must_keep ? 0 : number;
 }
 
-static void look(struct metaserver *m, unsigned lane, struct fs_lane *l)
+static void look_at_lane(struct metaserver *m, unsigned lane, struct fs_lane *l)
 {
     struct lane_state *state = &m->schedules->lanes[lane];
     struct kept kept;
     list_kept(m, lane, 0, &kept);
-    uint64_t surplus = surplus_of(m, lane, l, &kept);
+    uint64_t surplus = choose_removal(m, lane, l, &kept);
     state->look_ms = loop_now_ms() + LOOK_MS;
     if (lane_has_schedule(l))
         look_for_gaps(m, &m->schedules->gaps[lane], l->dir);
@@ -262,7 +289,7 @@ static void look(struct metaserver *m, unsigned lane, struct fs_lane *l)
     } else if (retention_is_due(RETENTION_OF(*l), kept.times_ns + kept.latest, kept.count > 0,
                                 meta_time_ns(m))) {
         force_if_late(m, l, state);
-        take(m, l, state);
+        take_snapshot(m, l, state);
     } else if (fs_unflushed_snapshot(m->fs) == 0) {
         if (state->is_forced)
             obstacles_forgive(m);
@@ -270,7 +297,8 @@ static void look(struct metaserver *m, unsigned lane, struct fs_lane *l)
     }
 }
 
-/* F8: while deletes are held, the operator may still go to another backup. */
+/* Looks at the next lane that is due. Nothing is taken or removed while deletes are held, because
+ * the operator may still restore another backup (F8). */
 void schedules_tick(struct metaserver *m)
 {
     struct schedules *all = m->schedules;
@@ -286,7 +314,7 @@ void schedules_tick(struct metaserver *m)
             all->lanes[all->lane] = (struct lane_state){0};
             all->gaps[all->lane] = (struct gaps){.at = 0};
         } else if (loop_now_ms() >= all->lanes[all->lane].look_ms) {
-            look(m, all->lane, &l);
+            look_at_lane(m, all->lane, &l);
             return;
         }
     }
@@ -301,6 +329,7 @@ static struct slice path_of(struct metaserver *m, unsigned lane, struct fs_lane 
     return slice_str(ret->path);
 }
 
+/* Names the lane whose snapshots hold the most bytes, and its oldest snapshot. */
 static void report_holder(struct metaserver *m, struct snapshot_texts *texts,
                           struct msg_status_r *r)
 {

@@ -1,7 +1,12 @@
 /* Serves dumps of the namespace.
  *
- * A tool reads a dump piece by piece, from a snapshot that the leader keeps for it. A snapshot
- * keeps old pages of the database from being reused, so an idle or costly one is closed. */
+ * A tool reads a dump piece by piece. Its first request has the id 0, and opens a read-only view of
+ * the database, which the leader keeps under a random id. Each further request names that id, and
+ * the position after which to continue. So all pieces show the same moment, and a request may be
+ * repeated.
+ *
+ * An open view keeps old pages of the database from being reused. So at most DUMPS_MAX are open,
+ * and one that is idle or has become too costly is closed. */
 #include <stdlib.h>
 
 #include "common/base/check.h"
@@ -120,7 +125,8 @@ static int open_one(struct metaserver *m, unsigned i)
     return 0;
 }
 
-static void begin(struct metaserver *m, struct rpc_request *take_request)
+/* Opens a dump in a free place, or else in that of the ended dump that was used longest ago. */
+static void begin_dump(struct metaserver *m, struct rpc_request *take_request)
 {
     struct dumper *d = m->dumper;
     unsigned i = DUMPS_MAX;
@@ -145,7 +151,7 @@ static void on_read_ready(void *arg, int status)
 {
     struct waiting_dump *w = arg;
     if (status == 0)
-        begin(w->m, w->request);
+        begin_dump(w->m, w->request);
     else
         meta_refuse(w->m, w->request);
     free(w);

@@ -1,5 +1,11 @@
 /* An old state becomes the first checkpoint of a cluster of one (docs/internals/backup.md). The
- * state is that of a backup (restore.c), or of a surviving metaserver (recover.c). */
+ * state is that of a backup (restore.c), or of a surviving metaserver (recover.c). The steps:
+ * 1. change_state asks the disks what has happened since, adapts the state to that, and checks it.
+ * 2. print_report tells the operator which files may differ.
+ * 3. begin_log writes the state as the checkpoint of a log in which this node is the only member.
+ *
+ * The restore marks files by their ctime, so that `find -newerct` can list them. Files with newer
+ * data get the time of the restore, and those that may have outdated data get 1 ns less. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -53,6 +59,7 @@ static int change_state(struct history *h, const struct raft_config *metaservers
                                  wrong.text);
 }
 
+/* Streams the state into a checkpoint. fs_stream_next returns 1 while more follows. */
 static int produce(void *arg, struct checkpoint_writer *writer)
 {
     struct bytes part = {0};
@@ -87,8 +94,8 @@ int meta_write_checkpoint(struct metaserver *m, const struct raft_config *config
 }
 
 /* Writes vote, checkpoint, log and member file, as if this node had just installed a checkpoint
- * that names it as the only member. The checkpoint decides: after a crash before it, an unused term
- * does no harm. */
+ * that names it as the only member. The checkpoint is the commit point. A crash before it leaves
+ * only a vote for an unused term, which does no harm. */
 static int begin_log(struct history *h, struct err_text *why)
 {
     struct metaserver *m = h->m;

@@ -62,7 +62,7 @@ static uint64_t last_entry(const struct metaserver *m)
                                                         : m->checkpoint.index;
 }
 
-static struct survey look(const struct metaserver *m)
+static struct survey survey_log(const struct metaserver *m)
 {
     struct survey s = {.m = m, .config = m->config, .applied = m->config};
     for (unsigned i = 0; i < m->gathered.count; i++)
@@ -104,8 +104,10 @@ static void choose_address(struct metaserver *m, const struct survey *s)
                        (const char *)own->address);
 }
 
-/* Makes sure that checkpoint and log can rebuild the database. A start that trusts the database has
- * read only the beginning of the checkpoint. */
+/* Makes sure that the checkpoint and the log can rebuild the database, in case the recovery fails.
+ * If the checkpoint is damaged, or the log does not continue it, a new one is written from the
+ * database. The check is needed because a start that trusts the database reads only the beginning
+ * of the checkpoint. */
 static int ensure_checkpoint(struct metaserver *m, const struct survey *s, struct err_text *why)
 {
     struct checkpoint_id id = m->checkpoint;
@@ -117,7 +119,8 @@ static int ensure_checkpoint(struct metaserver *m, const struct survey *s, struc
     return meta_write_checkpoint(m, &s->applied, why);
 }
 
-/* R9: the last process died after it installed a checkpoint, and before it reset the log. */
+/* True if the log contradicts the checkpoint, and so must not be applied. The last process then
+ * died after it installed a checkpoint, and before it reset the log (R9). */
 static bool is_log_overruled(const struct metaserver *m)
 {
     for (unsigned i = 0; i < m->gathered.count; i++)
@@ -166,7 +169,7 @@ int meta_force_new_cluster(struct metaserver *m, struct err_text *why)
 {
     if (m->member.state == MEMBER_NEW)
         return err_set(ERR_REFUSED, why, "%.180s contains no cluster metadata", m->options.data);
-    struct survey survey = look(m);
+    struct survey survey = survey_log(m);
     if (!m->options.yes_i_may_lose_data) {
         print_report(m, &survey);
         return err_set(

@@ -140,11 +140,11 @@ static int build(struct restore *r, struct err_text *why)
     char *data = m->options.data;
     remove_staging(r); /* of a restore that was killed */
     m->options.data = r->staging;
-    m->options.join = true; /* whatever `peers` says, this founds nothing */
+    m->options.join = true; /* so that no cluster is founded, whatever `peers` says */
     int status = load_backup(r, &metaservers, why);
     if (status == 0)
         status = meta_begin_history(m, &metaservers, why);
-    if (status == 0) /* no log continues it, so no start would load it */
+    if (status == 0) /* the backup's checkpoint is of no use any more */
         (void)checkpoint_store_remove(m->checkpoints, r->backup.id);
     meta_close(m, status == 0);
     m->options.data = data;

@@ -1,4 +1,11 @@
-/* Reads the tables of contents of the bundles that a backup does not have (restore_bundles.h). */
+/* Finds the chunks that were packed since a backup, by reading what the new bundles hold
+ * (restore_bundles.h). The steps:
+ * 1. A listing of the disks collects the bundles, and their *holders*: the disks that can name a
+ *    bundle's members. A holder has a replica of the bundle's table of contents. A cold single has
+ *    no such table, but each of its parts has a *label* with the member's id.
+ * 2. READERS readers take one new bundle after the other, and ask its holders until one replies.
+ * 3. A chunk may be in several bundles, because a compaction or a failed try has copied it.
+ *    keep_best chooses one of them. */
 #include "metaserver/backup/restore_bundles.h"
 
 #include <inttypes.h>
@@ -36,7 +43,9 @@ void bundle_search_add_holder(struct bundle_search *s, const struct bundle_holde
 
 /* ---- reading ---- */
 
-/* A client's file has any id that it likes in its own export, but in no other. */
+/* Adds the members of one bundle, each of which begins at the next free block. Impossible ones are
+ * skipped, and so are those of another export than the bundle's. A client can give its own files
+ * any id within its export, but must not claim the chunks of another. */
 static void add_members(struct bundle_search *s, const struct fs_found_bundle *b, struct slice all)
 {
     struct rec_member m;
@@ -55,8 +64,9 @@ static void add_members(struct bundle_search *s, const struct fs_found_bundle *b
     }
 }
 
-/* Skips the holders that speak of another bundle with this number: a restore without some disks may
- * have given it out again. False: none is left. */
+/* Advances to the next holder that fits this bundle: a part with the same identity for a cold
+ * single, and else a table of contents. Other holders belong to another bundle with this number,
+ * which a restore without some disks may have given out again. False: none is left. */
 static bool find_holder(struct reader *r)
 {
     bool has_labels = chunk_id_is_single(&r->bundle->id) && r->bundle->cold.layout != 0;
@@ -135,8 +145,9 @@ static int by_holder(const void *left, const void *right)
                  ((const struct bundle_holder *)right)->bundle);
 }
 
-/* Of one chunk, the newest bytes come first. Then a readable bundle, the longest member, the bundle
- * in the best state, and the newest bundle. */
+/* Sorts by shard and chunk. Of one chunk, the newest bytes come first. Ties go to a readable
+ * bundle, then to one that is not lost, to the longest member, to the bundle in the best state, and
+ * to the newest bundle. The states ascend: LOST, UNREADABLE, DEGRADED, COMPLETE. */
 static int best_first(const void *left, const void *right)
 {
     const struct found_member *a = left, *b = right;

@@ -1,7 +1,25 @@
-/* A restore lists the chunks on the disks, and keeps those that are newer than the backup
- * (docs/internals/backup.md, "Files with newer chunks"). A slot of a file has the same shard number
- * in every table, so one shard number at a time is enough. A first listing finds the bundles, and
- * the second counts their members as copies. */
+/* A restore lists the chunks on the disks, and finds those that are newer than the backup, or
+ * stored elsewhere than it says (docs/internals/backup.md, "Files with newer chunks"). Since the
+ * backup, a chunk may have been written, erasure-coded or packed, and its old copies deleted.
+ *
+ * All shards are listed twice (restore_list_chunks):
+ * 1. The first listing takes only bundles, and judges how complete each is. restore_bundles.c then
+ *    reads which members the new ones hold.
+ * 2. The second listing takes the chunks of files. Each member of a new bundle counts as a further
+ *    copy of its chunk.
+ *
+ * A chunk slot has the same shard number in every table, so one shard number at a time is enough. A
+ * *lister* asks each target that has this shard in any table (advance, ask, on_list, note_row).
+ * end_shard then judges what was found:
+ * - fold_parts combines the parts of each cold chunk into one copy.
+ * - add_members adds the members of new bundles, and decides which place each gets.
+ * - The copy with the highest version stands for its chunk. The copies from the first two steps get
+ *   the highest epoch, so that they beat replicas.
+ *
+ * A disk is *silent* if it does not reply, and the operator has allowed that with --allow-silent. A
+ * *failed try* is a bundle or a set of parts that was written, but never committed. It has the
+ * right bytes, but may be incomplete. A chunk's `seq` begins at the log index of its last write,
+ * which shows whether it is newer than the backup. */
 #include <limits.h>
 #include <stdlib.h>
 
@@ -14,12 +32,12 @@
 
 enum { LISTERS = 32, LIST_MS = 60000 };
 
-/* One member's copy of a chunk. */
+/* One copy of a chunk: a replica, all its parts together, or its place in a new bundle. */
 struct copy {
     struct fs_found chunk;
     struct chunk_version version;
     struct cold cold; /* if chunk.is_cold */
-    unsigned missing; /* the same: parts */
+    unsigned missing; /* if chunk.is_cold: parts that were not found */
 };
 
 /* One of LISTERS parallel series of requests. It lists one shard number after the other. */
@@ -43,8 +61,9 @@ struct listing {
     bool only_bundles;
     struct fs_seen *seen;
     uint64_t seq_of_backup;
-    /* Below all that a restore since would stamp. That steps from what the disks have recorded,
-     * which may lie before this backup. */
+    /* A higher seq was written after another restore since this backup. A restore steps
+     * FS_RESTORE_STEP above the index that the disks have recorded, which may lie before this
+     * backup. So the bound is half a step. */
     uint64_t seq_of_restore;
     uint32_t shard_next;
     unsigned under_way;
@@ -58,10 +77,10 @@ static struct rpc_peer *peer_of(const struct listing *l, const struct target *ta
     return l->peers[target - l->table->targets];
 }
 
-/* Lists the members that may have the shard's chunks. Of a warm one those that are in sync: the
- * last stays so when it dies. */
-static unsigned list_members(const struct listing *l, uint8_t layout, uint32_t shard,
-                             uint32_t ret[SLOTS_MAX + 1])
+/* Lists the targets that may have the shard's chunks: all of a cold shard, and the in-sync ones of
+ * a warm shard. The last in-sync target keeps that state when it dies, so it is listed, too. */
+static unsigned list_shard_targets(const struct listing *l, uint8_t layout, uint32_t shard,
+                                   uint32_t ret[SLOTS_MAX + 1])
 {
     const struct shard *s = shard_table_shard(l->table, layout, shard);
     unsigned count = 0;
@@ -78,7 +97,7 @@ static const struct target *next_member(struct lister *lister)
 {
     const struct listing *l = lister->listing;
     uint32_t members[SLOTS_MAX + 1];
-    unsigned count = list_members(l, lister->ask.layout, lister->ask.shard, members);
+    unsigned count = list_shard_targets(l, lister->ask.layout, lister->ask.shard, members);
     while (lister->member_next < count) {
         const struct target *target = shard_table_target(l->table, members[lister->member_next++]);
         if (target && peer_of(l, target))
@@ -91,7 +110,7 @@ static unsigned count_silent(const struct listing *l, uint8_t layout, uint32_t s
 {
     uint32_t members[SLOTS_MAX + 1];
     unsigned count = 0;
-    for (unsigned i = list_members(l, layout, shard, members); i-- > 0;)
+    for (unsigned i = list_shard_targets(l, layout, shard, members); i-- > 0;)
         count += !peer_of(l, shard_table_target(l->table, members[i]));
     return count;
 }
@@ -137,8 +156,11 @@ static struct replicas find_replicas(const struct copy *all, size_t count, const
     return r;
 }
 
-/* E11. With k parts or more, the chunk may have cooled. But if parts are missing and no replica is,
- * they are rather those of a failed try, which no backfill has looked after. */
+/* True if a chunk of which parts were found is to count as cold (E11). `r` are its replicas.
+ * - Without replicas it is cold if k parts are there, or if no silent disk can have a replica.
+ * - With replicas it needs k flawless parts, which must not be older than the replicas.
+ * - If both have the same bytes, it is cold unless a part is missing and no replica is. Such parts
+ *   are rather those of a failed try, which no repair has completed. */
 static bool is_cold(const struct listing *l, uint32_t shard, const struct folded *parts,
                     struct replicas r)
 {
@@ -149,10 +171,11 @@ static bool is_cold(const struct listing *l, uint32_t shard, const struct folded
                count_silent(l, warm, shard) == 0;
     if (!parts->is_whole || parts->cold.seq != r.seq)
         return parts->is_whole && parts->cold.seq > r.seq;
-    return parts->missing == 0 || r.count < list_members(l, warm, shard, members);
+    return parts->missing == 0 || r.count < list_shard_targets(l, warm, shard, members);
 }
 
-/* E25: true if the chunk may have got another code since the backup, and is better off in that. */
+/* True if the chunk is better off in another code than the backup has (E25): that code has k
+ * flawless parts, or the backup's code lacks k parts even with those of the silent disks. */
 static bool leaves_code(const struct listing *l, uint32_t shard, const struct cold *known,
                         unsigned known_count, const struct folded *best)
 {
@@ -161,7 +184,9 @@ static bool leaves_code(const struct listing *l, uint32_t shard, const struct co
             known_count + count_silent(l, known->layout, shard) < layout_needed(known->layout));
 }
 
-/* Adds a copy for each chunk that is cold. */
+/* Adds a copy for each chunk that its parts show to be cold. A single and a chunk that the backup
+ * has cold always are. Also lists in l->cold each chunk with parts, unless it keeps the code that
+ * the backup has. */
 static void fold_parts(struct lister *lister)
 {
     struct listing *l = lister->listing;
@@ -212,8 +237,15 @@ static bool may_be_on_silent(const struct listing *l, const struct sealed *old, 
            0;
 }
 
-/* True if the chunk is better off in the new bundle than where the backup has it. `r`: the copies
- * under its own id. A bundle that is not complete may be that of a failed try. */
+/* True if the chunk is better off in the new bundle than where the backup has it. `r` are the
+ * replicas under its own id.
+ * - If these replicas, or the backup's bundle, are there too, the new bundle wins only if it is
+ *   complete and has all bytes. An incomplete one may be that of a failed try.
+ * - Otherwise it wins if it can be read, or has k parts, even if one of them is flawed. These are
+ *   preferred to an old place that only silent disks may have. The operator has declared those
+ *   disks lost with --allow-silent, and can repeat the restore if one returns.
+ * - With fewer parts it is the last resort, except for a single whose old place a silent disk may
+ *   have. */
 static bool prefers_bundle(const struct listing *l, const struct found_member *m, struct replicas r)
 {
     struct sealed old;
@@ -226,7 +258,8 @@ static bool prefers_bundle(const struct listing *l, const struct found_member *m
         return m->bundle->state == BUNDLE_COMPLETE && !is_trimmed;
     if (m->bundle->state > BUNDLE_UNREADABLE || m->bundle->has_k_parts)
         return true;
-    /* A single has a label from its first part on, so a few parts prove no commit. */
+    /* Each part of a single names its member, even in a failed try. So a few parts do not prove
+     * that the single was committed. */
     return !packed_is_single(&m->chunk.packed) || !may_be_on_silent(l, &old, m->bundle->layout);
 }
 
@@ -250,7 +283,8 @@ static void add_members(struct lister *lister)
         struct cold cold = fs_chunk_cold(l->m->view, &found.id);
         own.chunk.layout = cold.layout != 0 ? cold.warm_layout : b->layout;
         struct replicas r = find_replicas((void *)lister->found.data, replica_count, &own);
-        if (r.seq > found.seq) /* written after an earlier restore that has not seen the bundle */
+        /* The replicas were written after an earlier restore that has not seen the bundle. */
+        if (r.seq > found.seq)
             continue;
         one.chunk.is_member = true;
         one.chunk.is_cold = packed_is_single(&found.packed);
@@ -258,12 +292,15 @@ static void add_members(struct lister *lister)
         if (prefers_bundle(l, &all[n], r))
             bytes_append(&lister->found, &one, sizeof one);
         else
+            /* It keeps its place, and is only sealed. */
             found.packed = (struct packed){0};
         bytes_append(&l->packed, &found, sizeof found);
     }
 }
 
-/* `best` is the first copy of a bundle in a sorted list. */
+/* Judges the state of a bundle, and passes it to the search. `best` is its first copy in a sorted
+ * list. A cold bundle with fewer than k flawless parts is UNREADABLE if it has k parts together
+ * with those that silent disks may have, and else LOST. */
 static void add_bundle(struct lister *lister, const struct copy *best, const struct copy *end)
 {
     struct listing *l = lister->listing;
@@ -281,12 +318,12 @@ static void add_bundle(struct lister *lister, const struct copy *best, const str
     } else if (best->chunk.is_cold) {
         b.state = best->missing == 0 ? BUNDLE_COMPLETE : BUNDLE_DEGRADED;
     } else {
-        b.state = replicas >= list_members(l, b.layout, shard, members) ? BUNDLE_COMPLETE
-                                                                        : BUNDLE_DEGRADED;
+        b.state = replicas >= list_shard_targets(l, b.layout, shard, members) ? BUNDLE_COMPLETE
+                                                                              : BUNDLE_DEGRADED;
     }
-    /* A cold single has its member's version, which does not show that its number was given out
-     * again. So one that seems discarded is still a last resort. The queued delete spares it (E25).
-     */
+    /* A cold single that the backup seems to have discarded is kept as a last resort. An earlier
+     * restore may have given out its number again, and its version, which is that of its member,
+     * does not show that. The queued delete spares it (E25). */
     if (!b.is_new && chunk_id_is_single(&b.id) && best->chunk.is_cold &&
         !bundle_exists(l->m->view, &b.id)) {
         b.is_new = true;
@@ -296,7 +333,8 @@ static void add_bundle(struct lister *lister, const struct copy *best, const str
         bundle_search_add(&l->bundles, &b);
 }
 
-/* The newest copy stands for its chunk. Any one member may have lost its own (F7). */
+/* Judges all that was found for one shard number. The newest copy stands for its chunk, because any
+ * one target may have lost its own (F7). */
 static void end_shard(struct lister *lister)
 {
     struct listing *l = lister->listing;
@@ -359,8 +397,10 @@ static struct copy copy_of(const struct listing *l, uint8_t layout,
                          .version = {row->version_epoch, row->version_seq}};
 }
 
-/* A part without a header says nothing. Nor does an older form of a chunk that the backup has cold
- * or packed: no reader would ask it, and its delete may be queued (E11). */
+/* Files one row of a listing as a part, as a source of a bundle's contents, or as a replica. A part
+ * without a valid header is ignored. So are the replicas of a chunk that the backup has cold, and
+ * all copies of one that it has packed: no reader would ask them, and their delete may be queued
+ * (E11). */
 static void note_row(struct lister *lister, const struct rec_chunk_inventory *row)
 {
     struct copy one = copy_of(lister->listing, lister->ask.layout, row);
@@ -439,6 +479,8 @@ static void list_all(struct listing *l, bool only_bundles)
     l->only_bundles = only_bundles;
     l->shard_next = 0;
     for (unsigned i = 0; i < LISTERS; i++) {
+        /* Each lister starts behind the last member of the last table, so that `advance` gives it a
+         * shard. */
         listers[i] = (struct lister){
             .listing = l,
             .ask = {.shard = UINT32_MAX,

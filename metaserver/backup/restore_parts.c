@@ -1,5 +1,8 @@
 /* Folds the parts that the disks have into the chunks that they were (docs/internals/cold.md,
- * "Restore"). The rest of a restore then judges a cold chunk as it would its replicas. */
+ * "Restore"). The rest of a restore then judges a cold chunk as it would its replicas.
+ *
+ * The parts of one chunk with the same code and version form a *stripe*. Failed tries and changes
+ * of the code may have left several stripes of a chunk, and only the best one counts. */
 #include <stdlib.h>
 
 #include "metaserver/backup/restore_parts.h"
@@ -20,6 +23,8 @@ void parts_sort(struct found_part *parts, size_t count)
         qsort(parts, count, sizeof *parts, by_chunk_and_stripe);
 }
 
+/* A stripe with k flawless parts is best. Then come the newer bytes, and then the fewer missing
+ * parts. */
 static bool is_better(const struct folded *a, const struct folded *b)
 {
     if (a->is_whole != b->is_whole)
@@ -34,6 +39,7 @@ size_t parts_fold(const struct found_part *parts, size_t count, const struct col
     *ret_known_count = 0;
     while (at < count && chunk_id_equal(&parts[at].chunk, &parts->chunk)) {
         const struct found_part *first = &parts[at];
+        /* One bit for each part, because several disks may have the same one. */
         unsigned found = 0, flawless = 0;
         for (; at < count && by_chunk_and_stripe(first, &parts[at]) == 0; at++) {
             found |= 1u << parts[at].number;

@@ -1,5 +1,14 @@
-/* A restore asks the disks where the copies are (docs/internals/backup.md). It begins with the
- * targets of the backup, and goes on to those of each newer table that it is given. */
+/* A restore asks the disks where the copies are (docs/internals/backup.md). Shards may have moved
+ * since the backup, but each disk keeps the last shard table that it has seen. The steps:
+ * 1. ask_all asks each *place*, which is the address of a disk or of a metaserver. It begins with
+ *    those of the backup, and adds the targets of each newer table that it is given. The table with
+ *    the highest version wins. `seen` collects the highest terms, indexes and numbers, which the
+ *    restored cluster must not use again.
+ * 2. `judge` refuses the restore if the old cluster still runs, or if a disk is *silent*: it does
+ *    not reply, and may have a newer table. With --allow-silent the operator accepts that.
+ * 3. list_chunks has the disks that replied list their chunks (restore_chunks.c).
+ *
+ * Raft does not run, so this file runs the event loop itself until the replies are in. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -33,7 +42,7 @@ struct survey {
     unsigned under_way;
     struct shard_table *newest;
     struct fs_seen *seen;
-    const struct place *alive; /* a metaserver, or a disk that has a lease of one */
+    const struct place *alive; /* a metaserver that replies, or a disk that has a lease */
 };
 
 static void add_place(struct survey *s, struct slice address, bool is_metaserver)
@@ -186,6 +195,7 @@ static void add_first_places(struct survey *s, const struct raft_config *metaser
 
 /* ---- the verdict ---- */
 
+/* True if this very disk has replied at the place. */
 static bool is_at(const struct target *t, const struct place *p)
 {
     return p && p->has_replied && memcmp(&p->uuid, &t->uuid, sizeof t->uuid) == 0;
@@ -252,7 +262,8 @@ static int judge(const struct survey *s, struct err_text *why)
                    replied > 0 ? " If the disk is permanently lost, add --allow-silent" : "");
 }
 
-/* Returns fs_seen.silent. `peers` has NULL for each target that has not replied. */
+/* For each shard number, the layouts whose shard has a silent member; NULL if there is none.
+ * `peers` has NULL for each target that has not replied. */
 static struct layout_set *silent_shards(const struct shard_table *t, struct rpc_peer *const *peers)
 {
     struct layout_set *silent = NULL;
@@ -272,6 +283,7 @@ static struct layout_set *silent_shards(const struct shard_table *t, struct rpc_
     return silent;
 }
 
+/* True if another target than `one` has replied, and has a slot. */
 static bool has_other_member(const struct shard_table *t, struct rpc_peer *const *peers,
                              const struct target *one)
 {

@@ -2,7 +2,12 @@
  *
  * Raft cannot tell a new disk from a wiped one, and the vote of a wiped one can undo committed
  * entries. So before Raft starts, the node asks all initial members (member_file.h has the rule).
- * It founds nothing until each has replied, because any of them may hold the cluster's data. */
+ * It founds nothing until each has replied, because any of them may hold the cluster's data.
+ *
+ * The node asks in *rounds*: `ask` calls all peers, on_answer collects their member files, and
+ * `decide` either ends the bootstrap or starts the timer for another round. A member file has the
+ * state of a directory and its *life*, a random number that tells it from earlier directories of
+ * the same node. An answer is *confirmed* if the round before had the same state and life. */
 #include "metaserver/members/bootstrap.h"
 
 #include <stdio.h>

@@ -1,6 +1,12 @@
-/* Machines that keep only metadata, such as a small third one beside two servers. No target stands
- * for them, so a row has their name and their maintenance. They are slow, so they vote, but lead
- * only while no other can. So does a metaserver whose disk has become slow. */
+/* Metadata-only machines, and the handover of the leadership (machines.h).
+ *
+ * Such a machine has a metaserver and no disks, like a small third one beside two servers. No
+ * target stands for it, so a row in the replicated state has its name and its maintenance. log_news
+ * keeps these rows equal to what the metaservers report.
+ *
+ * These machines are taken to be slow, so they vote, but lead only while no other can. A leader on
+ * such a machine, or with a disk that has become slow, *yields*: it hands over to the fit voter
+ * with the longest log. */
 #include "metaserver/members/machines.h"
 
 #include "common/base/log.h"
@@ -36,6 +42,8 @@ uint32_t machines_successor(struct metaserver *m)
     return best ? best->node : 0;
 }
 
+/* Hands the leadership over, if a successor exists and pause_ms has passed since the last try and
+ * since this leader became ready. */
 static void yield(struct metaserver *m, const char *why)
 {
     uint64_t now_ms = loop_now_ms(), yielded_ms = m->machines.yielded_ms;

@@ -1,4 +1,6 @@
-/* The leader grants a maintenance, or says why not. */
+/* The leader grants a maintenance, or says why not. This file collects what the leader knows of the
+ * targets and metaservers. maintenance_check (metaserver/cluster/maintenance.h) then decides
+ * whether all shards stay readable, and the metaservers keep a quorum. */
 #include "metaserver/members/maintenance.h"
 
 #include "metaserver/cluster/maintenance.h"
@@ -15,6 +17,7 @@ static int check(struct metaserver *m, const struct msg_target_admin *ask, struc
         return err_set(ERR_BUSY, why,
                        "the leader is processing another maintenance request; try again");
     targets_look(m, &look);
+    /* Tables without data must not block a maintenance. */
     look.view.unused = fs_layouts_empty(m->fs);
     struct maintenance_request request = {
         .view = &look.view, .targets = ask->targets.raw, .node = ask->node, .metas = metas};

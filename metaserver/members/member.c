@@ -64,7 +64,9 @@ void member_on_join(struct metaserver *m, struct rpc_request *take_request)
     struct key key;
     struct err_text why = {""};
     int status = clients_key(m, take_request, tls_key(m->identity.tls), &key, &why);
-    if (status == 0 && tls_has_two(m->tls)) /* S15: a thief of the old key can make lines */
+    /* No host may join during a change of the cluster key, because a thief of the old key can make
+     * join lines, and would get the new key (S15). */
+    if (status == 0 && tls_has_two(m->tls))
         status = err_set(ERR_BUSY, &why,
                          "a change of the cluster key is in progress; finish it on a server with "
                          "sudo cairn key change, then run this command again");

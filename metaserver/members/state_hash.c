@@ -6,7 +6,10 @@
  * With two voters no majority can decide, so the leader counts as right.
  *
  * A metaserver also asks for a comparison before it writes a checkpoint (checkpoint.c). The leader
- * then logs a *mark*, at which all keep their hash as at the start of an interval. */
+ * then logs a *mark*, at which all keep their hash as at the start of an interval.
+ *
+ * The index 0 has no hash. In a meta_hash message it asks for a mark, and in a state_hash command
+ * it is the mark. */
 #include "metaserver/members/state_hash.h"
 
 #include <stdlib.h>
@@ -93,10 +96,10 @@ static uint64_t find_confirmed(const struct metaserver *m, unsigned majority)
     return newest;
 }
 
-static void propose(struct metaserver *m, uint64_t index)
+static void propose_hash(struct metaserver *m, uint64_t index)
 {
     struct msg_state_hash command = {.index = index};
-    /* One that does not get into the log is followed by the next one. */
+    /* A hash that does not get into the log is not proposed again. The next one covers it. */
     if (index <= m->hash_proposed || !fs_hash_at(m->fs, index, &command.hash))
         return;
     m->hash_proposed = index;
@@ -122,5 +125,5 @@ void hashes_tick(struct metaserver *m)
                   "decides which is correct",
                   v.differing);
     m->is_difference_logged = v.differing > 0;
-    propose(m, find_confirmed(m, majority));
+    propose_hash(m, find_confirmed(m, majority));
 }

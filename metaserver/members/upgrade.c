@@ -1,4 +1,6 @@
-/* Whether the cluster may go to a higher level (docs/internals/upgrades.md). */
+/* Decides whether the cluster may go to a higher level (docs/internals/upgrades.md). The level of
+ * the servers may rise only if each metaserver and each target is heard, and supports it. The
+ * separate client level may rise only if no session has an older client. */
 #include "metaserver/members/upgrade.h"
 
 #include <stdio.h>
@@ -8,7 +10,8 @@
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/targets/targets.h"
 
-/* A server that is down may come back with any release. */
+/* Refuses unless this server supports `level`. It must be heard, because a server that is down may
+ * come back with any release. */
 static int judge(const char *name, bool is_heard, struct slice release, unsigned level_max,
                  unsigned level, struct err_text *why)
 {
@@ -37,6 +40,7 @@ static int check(struct metaserver *m, struct slice body, struct err_text *why)
         return status;
     struct fs_status counts;
     fs_get_status(m->fs, &counts);
+    /* With snapshots, the step to LEVEL_READERS makes the database grow. */
     if (fs_level(m->fs) < LEVEL_READERS && counts.snapshot_count > 0 &&
         space_is_tight(m, counts.store_bytes / 2))
         return err_set(ERR_REFUSED, why,

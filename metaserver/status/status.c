@@ -1,4 +1,13 @@
-/* What `cairn status` and statfs show. */
+/* Builds the replies to `cairn status` and to statfs (status.h).
+ *
+ * status_answer combines the replicated state with what only the leader knows: the last heartbeat
+ * of each target, and the last plan of the planner. The fill_ functions each set some fields of the
+ * reply, whose texts and lists are borrowed until it is sent. A client that is bound to an export
+ * gets no paths, and none of the parts that concern other exports' work.
+ *
+ * The *room* is how much more data fits with a given layout (metaserver/cluster/room.h). Both
+ * replies use it, so `df` and status agree. A disk that is down counts with its last known figures;
+ * without those, the room may be unknown. */
 #include "metaserver/status/status.h"
 
 #include <stdlib.h>
@@ -55,7 +64,8 @@ static void fill_target(struct metaserver *m, const struct target *t,
                                       .flushed_index = t->flushed_index,
                                       .rebuild_in_ms = targets_rebuild_in_ms(m, t),
                                       .heard_ms = UINT32_MAX};
-    if (t->admin == TARGET_DRAINING) { /* it is not empty before all that it had is elsewhere */
+    /* A drained target is empty only when the slots that it has lost are filled elsewhere, too. */
+    if (t->admin == TARGET_DRAINING) {
         ret->slots += counts->owed;
         ret->slots_moving += counts->owed;
     }
@@ -122,6 +132,7 @@ static uint32_t count_no_room(const struct metaserver *m)
     return slots;
 }
 
+/* A layout that files need, but whose table cannot be formed for lack of disks; 0 = none. */
 static uint8_t layout_unformed(const struct metaserver *m)
 {
     struct layout_set wanted = fs_layouts_wanted(m->fs), unused = fs_layouts_unused(m->fs);
@@ -140,7 +151,8 @@ static uint32_t count_recent_elections(const struct metaserver *m)
     return count;
 }
 
-/* The list points into `rows`. The notes of gateways have the names of clients. */
+/* The notes of the replicated state, such as the time of the last backup. The list points into
+ * `rows`. The notes of gateways contain names of clients, so not every caller gets them. */
 static struct wire_list list_notes(struct metaserver *m, bool with_gateways, struct bytes *rows)
 {
     struct rec_note note;
@@ -202,7 +214,8 @@ static void fill_quotas(struct metaserver *m, bool tells_path, struct fs_quota *
     }
 }
 
-/* Of new files there. Without an inode it is the cluster's default. */
+/* The layout that new files get at this inode. For 0, or an inode in a snapshot, the cluster's
+ * default. */
 static unsigned layout_at(struct metaserver *m, const struct fs_status *counts, uint64_t inode)
 {
     struct wire_attr attr;
@@ -212,13 +225,15 @@ static unsigned layout_at(struct metaserver *m, const struct fs_status *counts, 
     return counts->layout ? counts->layout : 1;
 }
 
+/* The trash and the dead blocks of bundles count as free, unless deletes are held. Trash that
+ * snapshots or clones hold does not count (F15). */
 static struct room compute_room(struct metaserver *m, const struct fs_status *counts,
                                 unsigned layout)
 {
     unsigned disk_class = layout_class(layout);
     struct leader_view look;
     struct room_trash trash = {0};
-    if (!fs_config(m->fs, CONFIG_hold_deletes)) /* F15 */
+    if (!fs_config(m->fs, CONFIG_hold_deletes)) /* else nothing can be freed */
         trash = (struct room_trash){counts->trash_freeable[disk_class] +
                                         fs_freed(m->fs)->dead[disk_class],
                                     counts->trash_files};
@@ -240,6 +255,8 @@ static const struct kept_room *kept_room(const struct metaserver *m, unsigned la
     return kept && loop_now_ms() < kept->until_ms ? kept : NULL;
 }
 
+/* The room of a layout, from the cache if possible. Only a result that was slow to compute is
+ * cached, for ROOM_REUSE_FACTOR times as long as that took. */
 static struct room find_room(struct metaserver *m, const struct fs_status *counts, unsigned layout)
 {
     const struct kept_room *kept = kept_room(m, layout);
@@ -329,7 +346,8 @@ static void answer_with_servers(struct metaserver *m, struct rpc_request *take_r
     free(targets);
 }
 
-/* The shards of an empty table count only while they are whole. */
+/* A table that holds no data (fs_layouts_empty) must raise no alarm. So its shards count among the
+ * full ones, but never as degraded or unavailable. */
 static struct cluster_summary summarize(struct metaserver *m, const struct shard_table *t)
 {
     struct cluster_summary summary = cluster_summarize(m->census, t, fs_layouts_empty(m->fs));
@@ -436,8 +454,8 @@ static uint32_t room_age_ms(const struct metaserver *m)
     return (uint32_t)(now_ms - oldest_ms) + (may_be_reused ? ROOM_REUSE_MAX_MS : 0);
 }
 
-/* A new leader prefers a disk's heartbeat to its last known figures. It waits only until that disk
- * counts as silent. */
+/* True while a new leader still expects the first heartbeat of a disk, which is better than its
+ * last known figures. The wait ends when that disk counts as silent. */
 static bool awaits_figures(const struct metaserver *m)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
@@ -447,7 +465,9 @@ static bool awaits_figures(const struct metaserver *m)
     return false;
 }
 
-/* The room of each layout, for meta_statfs_r. `room` is that of `layout`. */
+/* Appends the room of each class with 1 to COPIES_MAX replicas, for meta_statfs_r. `room` is that
+ * of `layout`. One computation serves a whole class, unless a disk lacks figures: the room may then
+ * be known for some of its layouts only. */
 static void list_rooms(struct metaserver *m, const struct fs_status *counts, unsigned layout,
                        const struct room *room, struct bytes *rooms)
 {
@@ -461,8 +481,9 @@ static void list_rooms(struct metaserver *m, const struct fs_status *counts, uns
     }
 }
 
-/* A mount of 0.8.0 repeats a call after ERR_UNAVAILABLE, and many such calls block its keep-alive.
- * So only a short wait has that error. Newer clients also ask again after ERR_IO. */
+/* The short wait for figures gets ERR_UNAVAILABLE, but an unknown room gets ERR_IO. A mount of
+ * 0.8.0 repeats a call after ERR_UNAVAILABLE, and in a long outage many such calls would block its
+ * keep-alive. Newer clients also ask again after ERR_IO. */
 void status_statfs(struct metaserver *m, struct rpc_request *take_request)
 {
     struct fs_status counts;

@@ -1,4 +1,7 @@
-/* The part of `cairn status` that says what each table survives, and what its policies ask for. */
+/* The part of `cairn status` that reports fault tolerance: how many disks, servers, racks or zones
+ * each shard table can lose. A table has three values: `now`, with the slots that have the data and
+ * are up; `placed`, as if all disks were up; and `wanted`, which the cold rules ask of a code.
+ * cold_spare is how many more disks the weakest cold table can lose now. */
 #include "metaserver/status/status_tolerance.h"
 
 #include "metaserver/cluster/tolerances.h"
