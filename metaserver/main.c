@@ -9,8 +9,9 @@
  * This file also has the driver's callbacks for checkpoints and failed disks. server.c follows the
  * changes of the Raft role, and requests.c dispatches the requests.
  *
- * The exit status is 1 if a restart may help, 2 for a wrong configuration, and 3 for a problem with
- * the data directory. systemd does not restart the service after 2 or 3. */
+ * The exit status is 1 if a restart may help, 2 for a wrong configuration, and 3 if the metaserver
+ * ends itself because of its data or its disk. systemd does not restart the service after 2
+ * or 3. */
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>

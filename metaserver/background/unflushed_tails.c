@@ -237,7 +237,7 @@ static void propose_flushed(struct metaserver *m, const struct msg_unflushed_cle
 /* Judges the next STEP_ROWS tails. m->unflushed.last is the cursor; its inode is 0 between rounds.
  * The last step of a round also declares the snapshot flushed, if m->unflushed.snapshot is still
  * set. */
-static void step_round(struct metaserver *m)
+static void step(struct metaserver *m)
 {
     struct rec_unflushed_ref *flushed = NULL;
     struct cut *cut = NULL;
@@ -292,7 +292,7 @@ static void begin_round_if_due(struct metaserver *m)
         m->unflushed.clean_index) /* the last round's rows are gone only now (D33) */
         m->unflushed.clean_index = m->unflushed.next_clean_index;
     m->unflushed.next_clean_index = least_clean_index(m);
-    step_round(m);
+    step(m);
 }
 
 void unflushed_tails_tick(struct metaserver *m)
@@ -301,5 +301,5 @@ void unflushed_tails_tick(struct metaserver *m)
     if (!m->unflushed.is_proposing && m->unflushed.last.inode == 0)
         begin_round_if_due(m);
     while (!m->unflushed.is_proposing && m->unflushed.last.inode != 0 && loop_now_ms() < end_ms)
-        step_round(m);
+        step(m);
 }

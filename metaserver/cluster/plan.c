@@ -139,7 +139,8 @@ static void judge(const struct planning *p, const struct target *t, struct stand
         s->standing = STANDING_FAILED;
     else if (t->state != TARGET_UP) {
         s->standing = STANDING_DOWN;
-        if (seen && seen->starting_ms > s->silent_since_ms) /* it is still starting */
+        /* down_out counts from the last progress of its start. */
+        if (seen && seen->starting_ms > s->silent_since_ms)
             s->silent_since_ms = seen->starting_ms;
     } else if (now >= lease_end_ms(p, s))
         s->standing = STANDING_EXPIRED;

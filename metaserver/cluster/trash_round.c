@@ -1,7 +1,7 @@
 /* Chooses the entries of the trash that one round purges early (trash_round.h). The steps:
  * 1. Each disk that lacks space gets a `struct shortage`, with the amount that it needs.
- * 2. The tally adds up how much trash each *account* (a user in an export) has on those disks. That
- *    sum is the account's *balance*.
+ * 2. The tally adds up how much trash each *account* (in essence, a user in an export) has on those
+ * disks. That sum is the account's *balance*.
  * 3. trash_round_decide drops the shortages that the trash cannot relieve, and computes the *share*
  *    that each account may keep.
  * 4. The second walk chooses the oldest entries of the accounts that are above their share, until

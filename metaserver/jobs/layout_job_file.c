@@ -389,8 +389,8 @@ static void give_chunks(struct metaserver *m, struct moving *f)
                                  .file = f->inode};
         fs_find_source(meta_view(m), &id, &task.ask);
         task.ask.new_inode = task.ask.id.inode != f->inode ? f->inode : 0;
-        /* A cold chunk keeps its place, unless it is a small member of a bundle. cold_marks is a
-         * checksum over the indexes of such chunks, for layout_job_end. */
+        /* In a change of layout, a cold chunk keeps its place, unless it is a small member of a
+         * bundle. cold_marks is a checksum over the indexes of such chunks, for layout_job_end. */
         bool stays = keeps_cold && task.ask.cold.layout != 0 &&
                      (task.ask.packed_length == 0 || chunk_id_is_single(&task.ask.id));
         if (!stays)

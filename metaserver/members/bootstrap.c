@@ -1,13 +1,16 @@
 /* Decides whether a metaserver with a new directory founds a cluster or joins one.
  *
  * Raft cannot tell a new disk from a wiped one, and the vote of a wiped one can undo committed
- * entries. So before Raft starts, the node asks all initial members (member_file.h has the rule).
- * It founds nothing until each has replied, because any of them may hold the cluster's data.
+ * entries. So before Raft starts, the node asks all initial members for their *member files*. Such
+ * a file has the state of a directory and its *life*, a random number that tells it from earlier
+ * directories of the same node. bootstrap_decide then applies these rules:
+ * - If a cluster exists, the node joins it without a vote, unless its present life is a founder's.
+ * - The node founds a cluster only if all initial members were new at the same moment, because any
+ *   of them may hold the cluster's data. Two equal answers in a row prove that; the second is then
+ *   *confirmed*.
  *
- * The node asks in *rounds*: `ask` calls all peers, on_answer collects their member files, and
- * `decide` either ends the bootstrap or starts the timer for another round. A member file has the
- * state of a directory and its *life*, a random number that tells it from earlier directories of
- * the same node. An answer is *confirmed* if the round before had the same state and life. */
+ * The node asks in rounds: `ask` calls all peers, on_answer collects the replies, and `decide`
+ * either ends the bootstrap or starts the timer for another round. */
 #include "metaserver/members/bootstrap.h"
 
 #include <stdio.h>

@@ -3,7 +3,7 @@
  * status_answer combines the replicated state with what only the leader knows: the last heartbeat
  * of each target, and the last plan of the planner. The fill_ functions each set some fields of the
  * reply, whose texts and lists are borrowed until it is sent. A client that is bound to an export
- * gets no paths, and none of the parts that concern other exports' work.
+ * gets no paths, and nothing about fault tolerance, background work or mirrors.
  *
  * The *room* is how much more data fits with a given layout (metaserver/cluster/room.h). Both
  * replies use it, so `df` and status agree. A disk that is down counts with its last known figures;
