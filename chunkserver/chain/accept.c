@@ -9,14 +9,21 @@
  *   - The head checks the session and the write permit again here, because either may have ended
  *     while the request was queued.
  *   - A replica that a resync has left incomplete accepts no forwarded change. Nor does a syncing
- *     member's replica that an unclean stop may have torn. */
+ *     member's replica that an unclean stop may have torn.
+ *
+ * An accepted change is *pending* until it is acknowledged. op_accept distinguishes four kinds of
+ * request: a read (read.c), a client's change at the head (accept_client), a forwarded change
+ * (accept_peer), and an *exclusive* request. The last is a request of a resync or a local delete.
+ * It has no place in the history, is never forwarded, and has the chunk to itself while the store
+ * runs it. A sync gets no version of its own: its `version` is the latest change that it must
+ * flush. */
 #include "chunkserver/chain/chain_internal.h"
 #include "chunkserver/chain/allowlist.h"
 #include "chunkserver/chain/permits.h"
 
 #include "common/base/banned.h"
 
-static void refuse(struct chain *c, struct chain_op *op, int status)
+static void answer_and_destroy(struct chain *c, struct chain_op *op, int status)
 {
     op_answer(c, op, status);
     op_destroy(c, op);
@@ -44,7 +51,7 @@ static void attach(struct chain *c, struct chain_op *op, struct chain_op *again)
 /* Claims the chunk's id for this table; false if another table has it. The store holds only one
  * chunk per id, and the first table keeps it (S29). The write must be refused before it is
  * forwarded, or the successors would keep a chunk that this member lacks. */
-static bool takes_id(struct chain *c, const struct chain_chunk *k)
+static bool claim_id(struct chain *c, const struct chain_chunk *k)
 {
     struct chain_chunk *others[COPIES_MAX];
     unsigned count = 0;
@@ -61,13 +68,15 @@ static bool takes_id(struct chain *c, const struct chain_chunk *k)
     return true;
 }
 
+/* Appends a change to the chunk's history, and forwards it. order.c stores it. */
 static void enqueue(struct chain *c, struct chain_chunk *k, struct chain_op *op)
 {
     CHECK(version_equal(op->previous, k->latest) && version_compare(op->version, k->latest) > 0);
-    CHECK(op->kind == CHAIN_DELETE || !tombstone_has(c, k)); /* D12 */
+    /* A late write must not create a deleted chunk again (D12). */
+    CHECK(op->kind == CHAIN_DELETE || !tombstone_has(c, k));
     bool creates = !k->exists && op->kind == CHAIN_WRITE;
-    if (creates && !takes_id(c, k)) {
-        refuse(c, op, -ERR_STALE_HANDLE);
+    if (creates && !claim_id(c, k)) {
+        answer_and_destroy(c, op, -ERR_STALE_HANDLE);
         return;
     }
     k->latest = op->version;
@@ -96,8 +105,9 @@ static void enqueue_sync(struct chain *c, struct chain_chunk *k, struct chain_op
     op_forward(c, k, op);
 }
 
-/* True: answered from memory, or joined to the operation under way. */
-static bool is_repeated(struct chain *c, struct chain_chunk *k, struct chain_op *op)
+/* If the op repeats an earlier one, answers it from memory or attaches it to the pending op, and
+ * returns true. */
+static bool handle_repeat(struct chain *c, struct chain_chunk *k, struct chain_op *op)
 {
     const struct op_id *known = memory_find(k, op->session, op->op);
     if (!known)
@@ -108,23 +118,27 @@ static bool is_repeated(struct chain *c, struct chain_chunk *k, struct chain_op 
         attach(c, pending, op);
         return true;
     }
-    if (proof_holds_acks(c, k->shard)) { /* the op may have come during a resync */
-        refuse(c, op, -ERR_STALE);
+    /* This member may have got the op while it was syncing, so the id does not prove an earlier
+     * acknowledgement. The reply must obey the same hold as any other acknowledgement. */
+    if (proof_holds_acks(c, k->shard)) {
+        answer_and_destroy(c, op, -ERR_STALE);
         return true;
     }
     op->version = known->version;
     op->blocks = k->blocks;
-    refuse(c, op, 0);
+    answer_and_destroy(c, op, 0);
     return true;
 }
 
+/* The reason to refuse a client's change or sync, or 0. */
 static int client_error(struct chain *c, struct chain_chunk *k, const struct chain_op *op)
 {
     /* The session may have ended while the request waited. Its write must not land on newer data
      * (S12). */
     if (c->options.allowlist && !allowlist_have(c->options.allowlist, op->session))
         return -ERR_NO_SESSION;
-    /* F21: and a snapshot may have come. The next try waits for a new permit. */
+    /* A snapshot that was taken meanwhile has voided the permit, and the write must not change that
+     * snapshot (F21). The client's next try waits for a new permit. */
     if (c->options.permits && op->kind != CHAIN_SYNC &&
         !permits_allow(c->options.permits, &(struct rec_permit_request){.id = op->id,
                                                                         .layout = op->layout,
@@ -138,6 +152,8 @@ static int client_error(struct chain *c, struct chain_chunk *k, const struct cha
     /* "No such chunk" is a read result. A leaving head may be behind, and must not give one. */
     if (!k->exists && !creates)
         return shard_is_leaving(k->shard) ? -ERR_STALE : -ERR_LOST_CHUNK;
+    /* A client may make its change conditional, by naming in `previous` the version that it
+     * expects. */
     if (!version_is_zero(op->previous) && !version_equal(op->previous, k->latest))
         return -ERR_REFUSED; /* a late trim would remove a newer write (D9) */
     if (op->kind == CHAIN_WRITE && !op->space_ok)
@@ -149,16 +165,18 @@ static void accept_client(struct chain *c, struct chain_chunk *k, struct chain_o
 {
     CHECK(k->shard->self == 0 && shard_is_insync(k->shard));
     CHECK(!k->shard->proof.waits);
-    if (op->kind != CHAIN_SYNC && is_repeated(c, k, op))
+    if (op->kind != CHAIN_SYNC && handle_repeat(c, k, op))
         return;
     int error = client_error(c, k, op);
     if (!error && k->pending_count >= c->options.chunk_pending_max)
         error = -ERR_BUSY;
     if (error) {
-        refuse(c, op, error);
+        answer_and_destroy(c, op, error);
         return;
     }
     op->previous = k->latest;
+    /* While the shard has witnesses, a chunk's first sync in an epoch must give it a new version,
+     * so that the synced copy wins over theirs (D37). */
     if (op->kind == CHAIN_SYNC && proof_versions_sync(k)) {
         op->kind = CHAIN_WRITE; /* without bytes */
         op->flags = CHUNK_WRITE_SYNC;
@@ -169,6 +187,9 @@ static void accept_client(struct chain *c, struct chain_chunk *k, struct chain_o
         enqueue_sync(c, k, op);
         return;
     }
+    /* A client's version is at least seq_min, which follows the leader's log, so that a restore can
+     * tell later writes. Sessions that write drafts are exempt, which marks their chunks as
+     * drafts. */
     op->version = chunk_next_version(k, op->session >= ALLOWLIST_DRAFTS ? 0 : c->seq_min);
     if (c->options.permits) {
         op->permits_from = c->options.permits->from;
@@ -177,6 +198,8 @@ static void accept_client(struct chain *c, struct chain_chunk *k, struct chain_o
     enqueue(c, k, op);
 }
 
+/* True while a change is under way whose permit has become void. The oldest change is the first in
+ * the list, and has the oldest permit. */
 bool chain_has_void_changes(const struct chain *c)
 {
     return !list_empty(&c->permitted) &&
@@ -185,7 +208,7 @@ bool chain_has_void_changes(const struct chain *c)
 }
 
 /* A chunk left incomplete by a resync (version 0) or torn by an unclean stop follows nothing. */
-static bool is_unfit(const struct chain_chunk *k)
+static bool is_incomplete_or_torn(const struct chain_chunk *k)
 {
     if (k->exists && version_is_zero(k->latest))
         return true;
@@ -195,9 +218,9 @@ static bool is_unfit(const struct chain_chunk *k)
 static void accept_peer_sync(struct chain *c, struct chain_chunk *k, struct chain_op *op)
 {
     if (!k->exists)
-        refuse(c, op, -ERR_LOST_CHUNK);
-    else if (is_unfit(k) || version_compare(op->version, k->latest) > 0)
-        refuse(c, op, -ERR_GAP);
+        answer_and_destroy(c, op, -ERR_LOST_CHUNK);
+    else if (is_incomplete_or_torn(k) || version_compare(op->version, k->latest) > 0)
+        answer_and_destroy(c, op, -ERR_GAP);
     else
         enqueue_sync(c, k, op);
 }
@@ -206,7 +229,7 @@ static void accept_peer(struct chain *c, struct chain_chunk *k, struct chain_op 
 {
     CHECK(k->shard->self > 0 && op->sender == shard_predecessor(k->shard));
     if (op->kind != CHAIN_DELETE && tombstone_has(c, k) && !pending_find(k, op->version)) {
-        refuse(c, op, -ERR_STALE_HANDLE);
+        answer_and_destroy(c, op, -ERR_STALE_HANDLE);
         return;
     }
     if (op->kind == CHAIN_SYNC) {
@@ -218,15 +241,16 @@ static void accept_peer(struct chain *c, struct chain_chunk *k, struct chain_op 
         attach(c, pending, op);
         return;
     }
+    /* A delete of a chunk that is already absent needs no predecessor. */
     bool is_gone =
         op->kind == CHAIN_DELETE && !k->exists && !version_equal(op->previous, k->latest);
-    if (is_gone || (!is_unfit(k) && version_compare(op->version, k->latest) <= 0)) {
-        refuse(c, op, 0); /* had it already */
+    if (is_gone || (!is_incomplete_or_torn(k) && version_compare(op->version, k->latest) <= 0)) {
+        answer_and_destroy(c, op, 0); /* had it already */
         return;
     }
-    if (is_unfit(k) || !version_equal(op->previous, k->latest)) {
+    if (is_incomplete_or_torn(k) || !version_equal(op->previous, k->latest)) {
         c->counters.gaps++;
-        refuse(c, op, -ERR_GAP);
+        answer_and_destroy(c, op, -ERR_GAP);
         return;
     }
     enqueue(c, k, op);
@@ -280,13 +304,15 @@ void op_accept(struct chain *c, struct chain_chunk *k, struct chain_op *take_op)
 {
     CHECK(!k->exclusive && !k->locked && !k->reload);
     CHECK(take_op->epoch == k->shard->epoch || take_op->kind == OP_DELETE_LOCAL);
-    CHECK(k->load == CHUNK_READY || take_op->kind == OP_RESYNC_WRITE); /* is_replaced */
+    /* Only a resync write that replaces the whole chunk may come before the chunk is loaded. */
+    CHECK(k->load == CHUNK_READY || take_op->kind == OP_RESYNC_WRITE);
+    /* Apart from reads, the kinds above CHAIN_DELETE are the exclusive requests. */
     if (take_op->kind == OP_READ)
         read_place(c, k->shard, k, take_op);
     else if (take_op->kind > CHAIN_DELETE) {
         bool dead = take_op->kind != OP_DELETE_LOCAL && !take_op->absent && tombstone_has(c, k);
         if (dead)
-            refuse(c, take_op, -ERR_STALE_HANDLE);
+            answer_and_destroy(c, take_op, -ERR_STALE_HANDLE);
         else
             accept_exclusive(c, k, take_op);
     } else if (take_op->from_client)

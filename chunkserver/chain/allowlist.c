@@ -14,8 +14,9 @@ void allowlist_release(struct allowlist *g)
     map_release_and_free(&g->by_session);
 }
 
-/* A partial list may repeat events that an earlier answer has brought. That does no harm: the last
- * event of each session counts. */
+/* A reply without a list has allowlist_end 0. A partial list has only the sessions that have begun
+ * or ended. It may repeat events of an earlier reply, which does no harm, because the last event of
+ * each session counts. */
 void allowlist_take(struct allowlist *g, const struct msg_heartbeat_r *m)
 {
     struct slice cursor = m->allowlist.raw;

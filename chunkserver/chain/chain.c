@@ -4,7 +4,12 @@
  *
  * A write passes through entry.c (admission), order.c (the chunk's queue), accept.c (its version)
  * and send.c (the successors). Reads are in read.c, new epochs in shard.c, and recovery in resync.c
- * and proof.c. check.c lists the invariants of the state. */
+ * and proof.c. check.c lists the invariants of the state.
+ *
+ * Each step ends with the work that the event has made possible: it starts queued resyncs, lets
+ * paced copies continue, and runs the chunks on the `rerun` list. Code puts a chunk on that list
+ * where it cannot call chunk_run directly. Ops that end in a step stay in the *graveyard* until the
+ * next step, because the work items borrow their payloads. */
 #include "chunkserver/chain/chain_internal.h"
 #include "common/base/xalloc.h"
 
@@ -98,6 +103,8 @@ bool chain_has_lease(const struct chain *c)
     return c->now_ms < c->lease_expires_ms;
 }
 
+/* Appends an item to this step's work list. The pointer is valid until the next item is added. `s`
+ * may be NULL. */
 struct chain_work *work_add(struct chain *c, enum chain_work_kind kind, const struct chain_shard *s)
 {
     struct chain_work_list *list = c->work;
@@ -132,6 +139,7 @@ void work_reply(struct chain *c, uint64_t request, int status)
     w->status = status;
 }
 
+/* Asks for a new shard table, at most once in a step. */
 void work_refresh(struct chain *c)
 {
     for (size_t i = 0; i < c->work->count; i++)
@@ -160,6 +168,8 @@ struct chain_action *action_create(struct chain *c, enum action_kind kind, struc
     return a;
 }
 
+/* Hands the result of an action to its owner, and then advances the action's chunk. A pin keeps the
+ * chunk in memory in between. */
 static void on_done(struct chain *c, const struct chain_done *done)
 {
     struct chain_action *a = map_remove(&c->actions, done->id);
@@ -191,6 +201,7 @@ static void on_done(struct chain *c, const struct chain_done *done)
     case ACTION_READ:
         read_done(c, a, done);
         break;
+    /* The store's result answers a peer directly. `step` is not 0 if the reply carries data. */
     case ACTION_PASS:
         work_reply(c, a->request, done->status);
         c->work->items[c->work->count - 1].result = a->step ? done->id : 0;
@@ -209,8 +220,9 @@ static void on_done(struct chain *c, const struct chain_done *done)
         k->pins--;
         chunk_run(c, k);
     }
+    /* An authority's walk with a witness waits for loads of chunks, and this may have been one. */
     if (k && proof_asks(a->shard))
-        resync_go_on(c, a->shard);
+        resync_run_all(c, a->shard);
     free(a);
 }
 
@@ -218,7 +230,9 @@ static void on_tick(struct chain *c)
 {
     tombstones_expire(c);
     own_store_wake(c);
-    if (own_store_hangs(c, &c->watch, 1)) /* soon each shard gives its place up */
+    /* Only shards that are awake get ticks. If the disk hangs, all shards need them, because this
+     * target must soon report itself out of sync in each. */
+    if (own_store_hangs(c, &c->watch, 1))
         MAP_EACH(e, &c->shards)
             shard_wake(c, e->value);
     LIST_EACH_OF(struct chain_shard, s, &c->awake, awake_node) {

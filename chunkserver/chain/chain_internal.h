@@ -295,7 +295,7 @@ void tombstones_expire(struct chain *c);
 void tombstones_release(struct chain *c);
 
 /* shard.c: views */
-struct chain_shard *shard_find(struct chain *c, uint8_t layout, uint32_t number); /* and wakes it */
+struct chain_shard *shard_find_and_wake(struct chain *c, uint8_t layout, uint32_t number);
 /* Before anything is done with a shard: it gets ticks until one finds it quiet. */
 void shard_wake(struct chain *c, struct chain_shard *s);
 bool shard_is_quiet(
@@ -440,8 +440,8 @@ void resync_start_jobs(struct chain *c, struct chain_shard *s); /* after a new v
 void resync_stop_jobs(struct chain *c, struct chain_shard *s);
 void resync_restart(struct chain *c, struct resync *job);
 void resync_run(struct chain *c, struct resync *job);
-void resync_go_on(struct chain *c, struct chain_shard *s); /* all jobs that can */
-void resync_begin_queued(struct chain *c);                 /* as far as there are places */
+void resync_run_all(struct chain *c, struct chain_shard *s); /* all jobs that can */
+void resync_begin_queued(struct chain *c);                   /* as far as there are places */
 void resync_tick(struct chain *c, struct chain_shard *s);
 /* Has the job examine the chunk again after `delay_ms`. A job that is in its final flush, or whose
  * redo list is full, restarts instead. After REPORT_SYNCED the member is accused. */

@@ -1,5 +1,10 @@
 /* chain_check: the invariants of the core's state, as they hold between two steps. The
- * simulators call it; it reads all shards and chunks, so a daemon does not. */
+ * simulators call it; it reads all shards and chunks, so a daemon does not.
+ *
+ * Each function returns a text that names the first broken invariant, or NULL. A chunk's *pending*
+ * ops are accepted but not acknowledged, and its *arrivals* are not yet accepted. A job is the
+ * resync of one member. The texts call that member "complete" once writes wait for its acks
+ * (is_awaited), which is from the job's final flush on. */
 #include "chunkserver/chain/chain_internal.h"
 
 #include "common/base/banned.h"
@@ -30,8 +35,11 @@ static const char *chunk_check(const struct chain_chunk *k)
     }
     if (locked != k->locked)
         return "a chunk is locked but has no lock holder";
+    /* A chunk is on the list for eviction exactly while it is idle. */
     if ((k->lru_node.next != &k->lru_node) != chunk_is_idle(k))
         return "the list of idle chunks is wrong";
+    /* A change at the front of the queue must have been accepted, unless something blocks the
+     * chunk. */
     if (k->load == CHUNK_READY && !k->reload && !k->exclusive && !k->locked &&
         !list_empty(&k->arrivals) &&
         CONTAINER_OF(k->arrivals.next, struct chain_op, node)->kind <= CHAIN_DELETE)

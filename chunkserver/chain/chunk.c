@@ -49,6 +49,7 @@ static void evict(struct chain *c, struct chain_chunk *k)
     chunk_free(c, k);
 }
 
+/* Puts the chunk at the end of the list for eviction if it is idle, and takes it off otherwise. */
 void chunk_note_idle(struct chain *c, struct chain_chunk *k)
 {
     list_remove(&k->lru_node);
@@ -56,13 +57,17 @@ void chunk_note_idle(struct chain *c, struct chain_chunk *k)
         list_append(&c->idle, &k->lru_node);
 }
 
+/* Finds the chunk's state, or creates it without loading it. NULL if all states are busy, or if the
+ * id is busy in another shard. */
 struct chain_chunk *chain_chunk_get(struct chain *c, struct chain_shard *s,
                                     const struct chunk_id *id)
 {
     struct chain_chunk *k = chunk_find(c, s->layout, id);
     if (k && (k->shard == s || !chunk_is_idle(k)))
         return k->shard == s ? k : NULL;
-    if (k) /* one of the two is misplaced (S28) */
+    /* The id has an idle state in another shard. A chunk belongs to only one shard, so one of the
+     * two requests has named a wrong one (S28). */
+    if (k)
         evict(c, k);
     if (c->chunks.count >= c->options.chunks_max) {
         if (list_empty(&c->idle))
@@ -82,6 +87,7 @@ struct chain_chunk *chain_chunk_get(struct chain *c, struct chain_shard *s,
     list_init(&k->reads);
     list_init(&k->parked);
     list_init(&k->copies);
+    /* A syncing member gets the chunk's changes if its resync has already passed this id. */
     for (unsigned i = 0; i < s->member_count; i++)
         if (s->members[i].job && resync_covers(s->members[i].job, id))
             k->forwards_to |= member_bit(i);
@@ -89,6 +95,7 @@ struct chain_chunk *chain_chunk_get(struct chain *c, struct chain_shard *s,
     return k;
 }
 
+/* The memory of operation ids is a ring. Its unused entries have version 0. */
 const struct op_id *memory_find(const struct chain_chunk *k, uint64_t session, uint64_t op)
 {
     for (unsigned i = 0; k->memory && i < CHAIN_OP_MEMORY; i++)

@@ -15,8 +15,10 @@ static bool range_is_sane(uint32_t offset, uint32_t length)
     return offset <= CHUNK_SIZE && length <= CHUNK_SIZE - offset;
 }
 
-/* A write brings its bytes and one CRC per block touched. */
-static bool write_is_whole(const struct chain *c, const struct chain_op *op)
+/* A write brings its bytes, and one CRC for each block that it touches. A write without bytes uses
+ * the field of the CRCs for something else: a struct chunk_clone, a map of blocks to reserve, or
+ * nothing. */
+static bool write_is_sane(const struct chain *c, const struct chain_op *op)
 {
     if (!range_is_sane(op->offset, op->length))
         return false;
@@ -39,6 +41,8 @@ static void op_refuse(struct chain *c, struct chain_op *take_op, int status)
     op_destroy(c, take_op);
 }
 
+/* A client's write, or another change. CHANGE_LOSE marks a range as lost, and travels down the
+ * chain as a flagged CHAIN_ZERO. */
 void entry_client(struct chain *c, const struct chain_event *event)
 {
     static const uint8_t kinds[] = {[CHANGE_TRUNCATE] = CHAIN_TRUNCATE,
@@ -60,7 +64,7 @@ void entry_client(struct chain *c, const struct chain_event *event)
         op->flags = m->flags & (CHUNK_WRITE_CREATE | CHUNK_WRITE_SYNC | CHUNK_WRITE_RESERVE |
                                 CHUNK_WRITE_CLONE | CHUNK_WRITE_UNPACKS);
         op_set_crcs(op, m->crcs);
-        sane = write_is_whole(c, op);
+        sane = write_is_sane(c, op);
     } else {
         const struct msg_chunk_change *m = event->u.change;
         sane = m->kind >= CHANGE_TRUNCATE && m->kind <= CHANGE_LOSE &&
@@ -81,6 +85,7 @@ void entry_client(struct chain *c, const struct chain_event *event)
         op_refuse(c, op, -ERR_INVALID);
 }
 
+/* A change that the predecessor has forwarded, with the version that the head gave it. */
 void entry_chain_op(struct chain *c, const struct chain_event *event)
 {
     const struct msg_chain_op *m = event->u.chain_op;
@@ -98,7 +103,7 @@ void entry_chain_op(struct chain *c, const struct chain_event *event)
     op_set_crcs(op, m->crcs);
     bool sane = m->kind >= CHAIN_WRITE && m->kind <= CHAIN_DELETE && !version_is_zero(op->version);
     if (sane && m->kind == CHAIN_WRITE)
-        sane = write_is_whole(c, op);
+        sane = write_is_sane(c, op);
     if (sane && range_is_sane(m->offset, m->length))
         entry_op(c, op);
     else
@@ -122,12 +127,14 @@ void entry_read(struct chain *c, const struct chain_event *event)
         op_refuse(c, op, -ERR_INVALID);
 }
 
+/* The leader has declared a chunk dead. Each member gets its own order, so this delete is local,
+ * and needs no epoch. `absent` makes the store keep the file in trash/. */
 void entry_delete(struct chain *c, const struct chain_event *event)
 {
     struct chain_op *op = op_create(c, OP_DELETE_LOCAL, event);
     op->id = event->u.delete.id;
     op->absent = event->u.delete.quarantine;
-    struct chain_shard *s = shard_find(c, event->u.delete.layout, event->u.delete.shard);
+    struct chain_shard *s = shard_find_and_wake(c, event->u.delete.layout, event->u.delete.shard);
     struct chain_chunk *k = chunk_find(c, event->u.delete.layout, &op->id);
     if (k && s && k->shard != s) {
         op_refuse(c, op, 0); /* the chunk with this id is in another shard, and stays */
@@ -172,10 +179,12 @@ static int peer_check(const struct chain_shard *s, const struct chain_op *op)
     return op->sender != 0 && op->sender == shard_predecessor(s) ? 0 : -ERR_STALE;
 }
 
+/* Checks the epoch and this target's role, and queues the op at its chunk. A held op comes here
+ * again when a new epoch arrives. */
 void entry_op(struct chain *c, struct chain_op *take_op)
 {
     struct chain_op *op = take_op;
-    struct chain_shard *s = shard_find(c, op->layout, op->shard);
+    struct chain_shard *s = shard_find_and_wake(c, op->layout, op->shard);
     if (!s || op->epoch > s->epoch) {
         op_hold(c, s, op);
         return;
@@ -184,6 +193,7 @@ void entry_op(struct chain *c, struct chain_op *take_op)
         op_refuse(c, op, -ERR_STALE);
         return;
     }
+    /* After a full restart, the shard serves nothing while its authority waits for a witness. */
     if (s->proof.waits) {
         op_refuse(c, op, -ERR_UNAVAILABLE);
         return;

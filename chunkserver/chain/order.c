@@ -10,7 +10,22 @@
  *   - An in-sync member acknowledges nothing while a former member may still serve reads under its
  *     lease (the *fence*, shard.c), or while proof.c holds the acknowledgements back.
  *   - A member whose store fails a change reports itself out of sync. Only the last remaining
- *     in-sync member fails the change instead, and it never uses that version again. */
+ *     in-sync member fails the change instead, and it never uses that version again.
+ *
+ * The state of a chunk:
+ *   - `arrivals` are the requests that are not accepted yet. `pending` are the accepted changes
+ *     that are not acknowledged yet, and `syncs` the same for syncs.
+ *   - `exclusive` is a request of a resync or a local delete. It starts only when the store is
+ *     idle, and blocks all arrivals until it ends. So does a resync that has `locked` the chunk.
+ *   - `load` goes from CHUNK_UNKNOWN through CHUNK_LOADING to CHUNK_READY. The only in-sync member
+ *     *resolves* a suspect or damaged copy in between: it repairs what it can, under a new version.
+ *   - `reload` means that memory may differ from the store, so the state must be loaded again.
+ *     `look` asks for that load although no request waits.
+ *   - Version 0 of an existing chunk marks a copy that a resync has not completed.
+ *
+ * Each syncing member has a resync (`job`), of which `copies` are the parts that are copying this
+ * chunk. Once a job has reported its member SYNCED, the leader may have made that member in sync,
+ * so nothing that the member has stored can be taken back in this epoch. */
 #include "chunkserver/chain/chain_internal.h"
 
 #include "common/base/banned.h"
@@ -26,7 +41,8 @@ bool chunk_store_is_idle(const struct chain_chunk *k)
            CONTAINER_OF(k->pending.previous, struct chain_op, node)->stored;
 }
 
-/* Local deletes survive a new epoch and another delete: they do not depend on the chain. */
+/* Fails the requests that are not accepted yet. Local deletes do not depend on the chain, so they
+ * stay queued if the cause is a new epoch or another delete. */
 void chunk_fail_arrivals(struct chain *c, struct chain_chunk *k, int status)
 {
     CHECK(status != 0);
@@ -41,7 +57,9 @@ void chunk_fail_arrivals(struct chain *c, struct chain_chunk *k, int status)
     }
 }
 
-/* What an acknowledgement promises. */
+/* Asserts what an acknowledgement promises. For an in-sync member, that includes that no former
+ * member is still marked as having all writes, or its old copy could count after a full restart
+ * (H3). */
 static void ack_assert(const struct chain *c, const struct chain_chunk *k,
                        const struct chain_op *op)
 {
@@ -52,7 +70,7 @@ static void ack_assert(const struct chain *c, const struct chain_chunk *k,
         return;
     CHECK(shard_is_last(s) || (op->acked & member_bit((unsigned)s->self + 1)));
     CHECK(c->now_ms >= s->fence_until_ms);
-    CHECK(!s->proof.has_complete); /* H3 */
+    CHECK(!s->proof.has_complete);
 }
 
 static void pending_remove(struct chain *c, struct chain_chunk *k, struct chain_op *op, int status)
@@ -94,8 +112,9 @@ void chunk_delete_local(struct chain *c, struct chain_chunk *k, struct chain_op 
     list_append(&k->arrivals, &take_op->node);
 }
 
-/* A peer's word is enough, because ids are never reused. The same reply means that a chunk of
- * another table has the id (S29). The copy stays in trash/ for a day. */
+/* Deletes the local copy after -ERR_STALE_HANDLE from a peer or from the store. That error means
+ * that the chunk was deleted, or that a chunk of another table has its id (S29). A peer's word is
+ * enough, because ids are never reused. `absent` keeps the copy in trash/ for a day. */
 void chunk_bury(struct chain *c, struct chain_chunk *k)
 {
     struct chain_event none = {0};
@@ -107,7 +126,7 @@ void chunk_bury(struct chain *c, struct chain_chunk *k)
 }
 
 /* True if the next request replaces the whole chunk, which then needs no load. */
-static bool is_replaced(const struct chain_chunk *k)
+static bool next_replaces_chunk(const struct chain_chunk *k)
 {
     if (k->load != CHUNK_UNKNOWN || list_empty(&k->arrivals))
         return false;
@@ -118,9 +137,10 @@ static bool is_replaced(const struct chain_chunk *k)
 static bool arrivals_are_blocked(const struct chain_chunk *k)
 {
     if (list_empty(&k->arrivals) || k->reload || k->exclusive || k->locked ||
-        (k->load != CHUNK_READY && !is_replaced(k)))
+        (k->load != CHUNK_READY && !next_replaces_chunk(k)))
         return true;
     const struct chain_op *op = CONTAINER_OF(k->arrivals.next, struct chain_op, node);
+    /* An exclusive request waits until the store is idle. */
     return op->kind > CHAIN_DELETE && op->kind != OP_READ && !chunk_store_is_idle(k);
 }
 
@@ -133,6 +153,8 @@ static bool syncs_are_idle(const struct chain_chunk *k)
     return true;
 }
 
+/* Starts a load if the state is unknown, the store is not working on the chunk, and a request, a
+ * resync or `look` needs the state. An authority also asks its witnesses. */
 static void load_if_needed(struct chain *c, struct chain_chunk *k)
 {
     if (k->reload && !k->store_busy && !k->exclusive && k->load == CHUNK_READY) {
@@ -143,8 +165,9 @@ static void load_if_needed(struct chain *c, struct chain_chunk *k)
         return;
     if (list_empty(&k->arrivals) && list_empty(&k->copies) && !k->look)
         return;
+    /* A request that can proceed in this state replaces the whole chunk, and needs no load. */
     if (!arrivals_are_blocked(k))
-        return; /* is_replaced */
+        return;
     k->reload = k->look = false;
     k->load = CHUNK_LOADING;
     if (proof_asks(k->shard) && !tombstone_has(c, k)) {
@@ -155,6 +178,8 @@ static void load_if_needed(struct chain *c, struct chain_chunk *k)
     work_action(c, CHAIN_WORK_STORE_LOAD, k->shard, a)->listed = !list_empty(&k->copies);
 }
 
+/* After an unexpected error: has the chunk loaded again at the end of this step, unless a load or a
+ * change is under way. */
 void chunk_look(struct chain *c, struct chain_chunk *k)
 {
     if (k->load == CHUNK_LOADING || k->load == CHUNK_RESOLVING || !list_empty(&k->pending))
@@ -164,12 +189,15 @@ void chunk_look(struct chain *c, struct chain_chunk *k)
     list_append(&c->rerun, &k->rerun_node);
 }
 
+/* A shard's *floor* is the highest seq that has failed here, and that a syncing member may have
+ * stored. New versions lie above it. The low seqs of drafts have a floor of their own. */
 static uint64_t *floor_of(struct chain_shard *s, uint64_t seq)
 {
     return chunk_seq_is_draft(seq) ? &s->draft_floor : &s->seq_floor;
 }
 
-/* F7: a floor near the first stamp would stamp every new draft. Half of their seqs stay free. */
+/* Seqs from chunk_seq_at(1) on mark a chunk as finished. The floor of drafts stops at half of that
+ * value, or a new draft would soon count as finished, and a restore would trust it (F7). */
 static void raise_floor(struct chain_shard *s, uint64_t seq)
 {
     if (chunk_seq_is_draft(seq) && seq > chunk_seq_at(1) / 2)
@@ -201,7 +229,10 @@ static void resolve(struct chain *c, struct chain_chunk *k)
     struct chain_shard *s = k->shard;
     CHECK(shard_is_insync(s) && s->insync_count == 1 && !s->proof.waits);
     CHECK(k->exists && !k->reload);
-    /* H11: a member that became the authority later would replace its good copy by this one. */
+    /* An offline member that is marked as having all writes may become the authority later. It
+     * would then replace its good copy by this one, which gets a higher version. So unless the
+     * shard has witnesses, the leader must first clear that mark (H11), which proof_holds_acks
+     * requests. */
     if (s->proof.has_heir && s->proof.present + s->proof.away == 0 && proof_holds_acks(c, s)) {
         load_failed(c, k, -ERR_UNAVAILABLE);
         return;
@@ -226,7 +257,7 @@ static bool is_being_copied(const struct chain_chunk *k, const struct resync *jo
 
 /* Makes all resyncs examine this chunk again, since they may have passed it. False: a member was
  * already reported SYNCED, and may be in sync by now. The next epoch decides. */
-static bool jobs_look_again(struct chain *c, struct chain_chunk *k)
+static bool redo_in_all_resyncs(struct chain *c, struct chain_chunk *k)
 {
     struct chain_shard *s = k->shard;
     for (unsigned i = 0; i < s->member_count; i++)
@@ -256,7 +287,7 @@ static void loaded_damaged(struct chain *c, struct chain_chunk *k)
         load_failed(c, k, -ERR_CORRUPT);
         return;
     }
-    if (s->insync_count == 1 && jobs_look_again(c, k)) {
+    if (s->insync_count == 1 && redo_in_all_resyncs(c, k)) {
         resolve(c, k);
         return;
     }
@@ -290,8 +321,8 @@ void chunk_load_done(struct chain *c, const struct chain_action *a, const struct
     k->lost = done->exists && done->lost;
     k->latest = done->exists ? done->version : (struct chunk_version){0};
     k->load = CHUNK_READY;
-    /* A resync that ended with its table leaves a partial copy, which has no version. It becomes
-     * in sync if that table is formed again. */
+    /* A copy with version 0 counts as damaged. A resync leaves one if its shard table is removed,
+     * and this member may be in sync when that table is formed again. */
     if (done->exists && (done->damaged || version_is_zero(done->version))) {
         loaded_damaged(c, k);
         return;
@@ -373,6 +404,8 @@ static bool waits_for_sync(const struct chain_chunk *k, const struct chain_op *c
     return false;
 }
 
+/* Hands the first unstored change to the store, and each sync whose earlier changes are all
+ * stored. */
 static void store_next(struct chain *c, struct chain_chunk *k)
 {
     if (k->load != CHUNK_READY || k->reload || k->exclusive)
@@ -399,7 +432,9 @@ static void store_next(struct chain *c, struct chain_chunk *k)
     }
 }
 
-static bool settle(struct chain *c, struct chain_chunk *k)
+/* Acknowledges the changes at the front of the queue, and the syncs, that are stored here and at
+ * the successors. True if there were any. */
+static bool acknowledge_finished(struct chain *c, struct chain_chunk *k)
 {
     bool progress = false;
     if (k->shard->fenced && shard_is_insync(k->shard))
@@ -410,6 +445,7 @@ static bool settle(struct chain *c, struct chain_chunk *k)
         struct chain_op *op = CONTAINER_OF(k->pending.next, struct chain_op, node);
         if (!op->stored || !op_remote_is_done(k->shard, op))
             break;
+        /* If a delete is the last pending change, the chunk's history ends with it. */
         if (op->kind == CHAIN_DELETE && k->pending.next == k->pending.previous && !k->exists)
             k->latest = (struct chunk_version){0};
         pending_remove(c, k, op, 0);
@@ -442,7 +478,7 @@ void chunk_run(struct chain *c, struct chain_chunk *k)
             op_accept(c, k, op);
         }
         store_next(c, k);
-        while (settle(c, k))
+        while (acknowledge_finished(c, k))
             ;
         reads_unpark(c, k);
         reads_settle(c, k);
@@ -516,7 +552,8 @@ static void op_stored(struct chain_chunk *k, struct chain_op *op, const struct c
     if (op->kind == CHAIN_SYNC)
         return;
     CHECK(op->node.previous == &k->pending ||
-          CONTAINER_OF(op->node.previous, struct chain_op, node)->stored); /* D48 */
+          /* A change counts as stored only after the one before it (D48). */
+          CONTAINER_OF(op->node.previous, struct chain_op, node)->stored);
     k->blocks = done->blocks;
     LIST_EACH(node, &k->copies) {
         copy_mark(CONTAINER_OF(node, struct chunk_copy, node), op);
@@ -534,7 +571,8 @@ void chunk_store_done(struct chain *c, const struct chain_action *a, const struc
     struct chain_op *op = op_by_serial(is_sync ? &k->syncs : &k->pending, a->serial);
     if (!op)
         return; /* it has failed meanwhile, and so have all behind it */
-    /* D48: the store has not begun the writes behind a failed one. */
+    /* The action had 1 + a->joined writes, and the store has begun 1 + done->joined of them. The
+     * status is that of the last one begun. The writes behind it must not count as stored (D48). */
     uint32_t stored_count = done->joined + (done->status == 0);
     for (uint32_t i = 0; i <= a->joined; i++) {
         op = i == 0 ? op : next_pending(k, op);
@@ -547,11 +585,16 @@ void chunk_store_done(struct chain *c, const struct chain_action *a, const struc
         chunk_bury(c, k);
     } else if (done->status) {
         if (stored_count > 0)
-            (void)settle(c, k); /* these must not get the error */
+            /* Acknowledge the stored writes first if possible, so that they do not get the
+             * error. */
+            (void)acknowledge_finished(c, k);
         store_failed(c, k, done->status);
     }
 }
 
+/* Answers an exclusive request. Unless it only listed CRCs, it has changed or deleted the local
+ * copy, and the state in memory follows. A resync's request has a version only if it completes the
+ * copy. */
 void chunk_exclusive_done(struct chain *c, const struct chain_action *a,
                           const struct chain_done *done)
 {

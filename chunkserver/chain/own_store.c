@@ -1,9 +1,14 @@
 /* Detects that the local disk hangs. A predecessor notices that from missing acks. But the head has
- * no predecessor, so each member also watches its own store. */
+ * no predecessor, so each member also watches its own store.
+ *
+ * A *watch* counts the store actions that are under way, and records when the last one completed
+ * (`moved_ms`). There is one watch for the whole target, one for each shard, one for all changes
+ * and one for all syncs. */
 #include "chunkserver/chain/chain_internal.h"
 
 #include "common/base/banned.h"
 
+/* A gap of this length between two ticks means that the process was suspended. */
 enum { ASLEEP_MS = 1000 };
 
 /* True for the store actions that a client's change waits for. */
@@ -54,6 +59,9 @@ static int64_t silent_ms(const struct chain *c, const struct store_watch *watch)
     return watch->count > 0 ? c->now_ms - since_ms : 0;
 }
 
+/* True if nothing has completed for successor_ms times `members`. With the number of in-sync
+ * members, that is longer than any member waits for its successor, so the head is the last to leave
+ * when several disks hang. */
 bool own_store_hangs(const struct chain *c, const struct store_watch *watch, unsigned members)
 {
     return silent_ms(c, watch) >= (int64_t)c->options.successor_ms * (int64_t)members;
@@ -72,9 +80,9 @@ int64_t chain_store_stalled_ms(const struct chain *c)
     return part_ms > all_ms ? part_ms : all_ms;
 }
 
-/* If the store completes nothing at all, this target reports itself in all shards. Otherwise a
- * client of each shard would first wait for the full time. A leaving member has reported
- * already. */
+/* Reports this target out of sync if the store hangs for this shard, or as a whole. The second test
+ * spares the clients of each other shard the full wait. The only in-sync member always stays, and a
+ * leaving member has reported already. */
 void own_store_tick(struct chain *c, struct chain_shard *s)
 {
     if (s->insync_count < 2 || shard_is_leaving(s))

@@ -1,13 +1,19 @@
-/* Paces the resyncs that this target sends. There are two limits.
+/* Paces the resyncs that this target sends. A *copy* is the resync of one chunk, and a *run* is a
+ * range of its blocks in one message. There are two limits.
  *
- * Clients first: while clients are active, the resyncs of slots that merely move share a window of
- * runs in flight. A run that ends widens it by one, once in WIDEN_MS. It is halved instead while
- * this target or the receiver is strained: work for clients takes twice its usual time there. At a
+ * Clients first: a resync *yields* (resync_gives_way) if it merely moves a slot, and clients are
+ * active. The yielding resyncs share a window of runs in flight, which `yielding` counts. A run
+ * that ends widens the window by one, once in WIDEN_MS. The window is halved instead while this
+ * target or the receiver is *strained*: work for clients takes twice its usual time there. At a
  * window of one, the resyncs rest after each run for as long as it took, up to REST_MS_MAX. A final
  * flush, which makes the copied chunks durable, counts as a run.
  *
- * Rate limit: the leader may set bytes a second. A run is never split. Waiting copies rotate, so
- * that a small chunk does not wait for all of a large one. */
+ * Rate limit: the leader may set bytes a second, which a token bucket enforces. A run is never
+ * split.
+ *
+ * A copy that either limit stops joins the `waiting` list. At the end of each step, pace_serve lets
+ * waiting copies send one run each (`granted`). They then queue again, so that a small chunk does
+ * not wait for all of a large one. */
 #include "chunkserver/chain/chain_internal.h"
 
 #include "common/base/banned.h"
@@ -37,6 +43,9 @@ static struct client_delay *delay_of(struct chain *c, enum action_kind kind)
     return NULL;
 }
 
+/* Updates two moving means of the time that this kind of action takes: the recent and the usual
+ * one. `count` is the number of samples in the usual mean, up to USUAL_COUNT. The recent mean is
+ * valid until `until_ms`. */
 void pace_measure(struct chain *c, const struct chain_action *a, const struct chain_done *done)
 {
     struct client_delay *d = delay_of(c, a->kind);
@@ -51,7 +60,8 @@ void pace_measure(struct chain *c, const struct chain_action *a, const struct ch
     d->until_ms = c->now_ms + STRAIN_MS;
 }
 
-/* The first actions count as late, so that the usual time is learned beside a narrow window. */
+/* True if any kind of work for clients has recently taken twice its usual time. A kind with too few
+ * samples counts as strained, so that its usual time is learned while the window is narrow. */
 bool chain_is_strained(const struct chain *c)
 {
     for (const struct client_delay *d = c->pace.delays; d < c->pace.delays + DELAY_KINDS; d++)
@@ -61,6 +71,7 @@ bool chain_is_strained(const struct chain *c)
     return false;
 }
 
+/* True if an action for a client has ended within GENTLE_MS. It ended at until_ms - STRAIN_MS. */
 bool chain_has_clients(const struct chain *c)
 {
     for (const struct client_delay *d = c->pace.delays; d < c->pace.delays + DELAY_KINDS; d++)
@@ -87,6 +98,7 @@ static bool may_go(const struct chain *c, const struct chunk_copy *copy)
     return bucket_allows(&p->bucket);
 }
 
+/* True if the copy may send a run now. Otherwise it waits, and pace_serve runs it again. */
 bool pace_grants(struct chain *c, struct chunk_copy *copy)
 {
     struct resync_pace *p = &c->pace;
@@ -108,6 +120,7 @@ void pace_take(struct chain *c, uint32_t bytes)
     bucket_take(&c->pace.bucket, bytes);
 }
 
+/* A yielding run has ended: adjusts the window, or starts a rest. */
 void pace_end_run(struct chain *c, const struct chain_action *a, const struct chain_done *done)
 {
     struct resync_pace *p = &c->pace;

@@ -1,4 +1,14 @@
-/* The cache of write permits: two direct-mapped tables, for chunks and for blocks of numbers. */
+/* The cache of write permits. It has two direct-mapped tables, in which a new permit replaces
+ * whatever has the same hash:
+ *   - A *chunk permit* covers one chunk.
+ *   - A *block permit* covers new files of one session. A session gets inode numbers in blocks of 1
+ *     << NUMBERS_SHIFT, and the permit covers those from `first` to the end of the block, which the
+ *     leader knew to be unused. So the writes to new files need no request each. It also covers
+ *     PERMIT_GENERATIONS further generations, because a client may truncate a private file without
+ *     telling the leader.
+ *
+ * Each permit has the log index at which it was given, and is void if that is below permits.from.
+ * While `from` is 0, no write needs a permit. */
 #include "chunkserver/chain/permits.h"
 
 #include <stdlib.h>

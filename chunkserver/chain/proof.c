@@ -1,15 +1,28 @@
 /* The authority after a full restart (docs/internals/authority.md). Its disk may be old or damaged,
- * so it takes the highest version of each chunk from its witnesses: when a client needs the chunk,
- * and in one walk with each of them. This file also keeps the mark "complete" true: the chain
- * acknowledges nothing without such a slot until the leader has cleared the mark. */
+ * so it takes the highest version of each chunk from its witnesses: when a client needs the chunk
+ * (proof_load), and in one *walk* through the inventory of each witness (proof_look). When all
+ * walks have ended, it reports REPORT_COMPARED, and only then do resyncs begin.
+ *
+ * The shard table marks a slot that is no longer in sync as *complete* while nothing was
+ * acknowledged without it. Witnesses are chosen by that mark, so it must stay true. Before its
+ * first acknowledgement, the chain therefore asks the leader to clear the mark (REPORT_WRITES), and
+ * waits for the new epoch. `wants_writes` is set during that wait.
+ *
+ * chain_shard.proof summarizes the marks. `present` and `away` count the witnesses that are up and
+ * down. `waits` means that the shard serves nothing until a witness returns. `went_back` means that
+ * this disk is known to be in an older state, so it keeps only chunks that a witness vouches
+ * for. */
 #include "chunkserver/chain/chain_internal.h"
 
 #include "common/base/banned.h"
 
+/* A report is repeated after this many times retry_ms. */
 enum { REPORT_REPEAT = 5 };
 
 /* ---- which copy wins ---- */
 
+/* True if their copy shall replace ours. The higher version wins. At equal versions, any usable
+ * copy beats a damaged one, and a clean copy beats a suspect. */
 bool chain_copy_is_better(const struct chain_copy *theirs, const struct chain_copy *ours)
 {
     int order = version_compare(theirs->version, ours->version);
@@ -25,12 +38,14 @@ bool chain_copy_is_better(const struct chain_copy *theirs, const struct chain_co
     return order == 0 && ours->suspect && !theirs->suspect && !theirs->lost;
 }
 
+/* True if their copy, usable or not, shows that ours is not old. */
 bool chain_copy_is_vouched(const struct chain_copy *theirs, const struct chain_copy *ours)
 {
     return theirs->exists && !version_is_zero(theirs->version) &&
            version_compare(theirs->version, ours->version) <= 0;
 }
 
+/* True if our copy is gone or damaged, although theirs is better, and was flushed. */
 bool chain_copy_is_lacking(const struct chain_copy *theirs, const struct chain_copy *ours)
 {
     return (!ours->exists || ours->damaged) && chain_copy_is_better(theirs, ours) &&
@@ -39,6 +54,7 @@ bool chain_copy_is_lacking(const struct chain_copy *theirs, const struct chain_c
 
 /* ---- loads ---- */
 
+/* True if each load of a chunk must ask the witnesses. */
 bool proof_asks(const struct chain_shard *s)
 {
     return s->proof.present > 0 && !s->proof.waits;
@@ -67,18 +83,23 @@ static struct chain_copy copy_of(const struct chain_inventory *entry)
         .exists = true, .suspect = entry->suspect, .version = entry->version};
 }
 
+/* Examines one chunk of a walk; NULL = that side has none. True if the chunk must be loaded, which
+ * compares it in full with the witnesses. */
 bool proof_look(struct chain *c, const struct resync *job, const struct chain_inventory *own,
                 const struct chain_inventory *peer)
 {
     const struct chain_shard *s = job->shard;
     struct chain_copy ours = copy_of(own), theirs = copy_of(peer);
+    /* Here the roles are swapped: the witness lacks a chunk that this target has had since before
+     * its start. The leader is told, because that disk may be faulty. */
     if (own && own->version.epoch < s->first_epoch && chain_copy_is_lacking(&ours, &theirs)) {
         struct chain_work *w = work_add(c, CHAIN_WORK_LACKING, s);
         w->target = s->members[job->member].target;
         w->chunk = own->id;
     }
+    /* A disk that went back must check each chunk for which the listing may not vouch. */
     if (own && s->proof.went_back && (!peer || peer->suspect || version_is_zero(peer->version)))
-        return true; /* chain_copy_is_vouched */
+        return true;
     return peer && (ours.suspect || chain_copy_is_better(&theirs, &ours));
 }
 
@@ -95,13 +116,15 @@ void proof_walked(struct chain *c, struct resync *job)
 
 /* ---- acknowledgements ---- */
 
+/* True if writes are waiting for the walks to end. */
 bool proof_is_urgent(const struct chain_shard *s)
 {
     return s->wants_writes && proof_asks(s);
 }
 
-/* A witness misses this sync. After a power cut it may have the same or a later header over older
- * blocks, and its copy would win (D37). A version of this epoch beats all of the witness's. */
+/* True if a client's sync must give the chunk a new version. The witnesses miss the sync. After a
+ * power cut, a witness may have the same or a later header over older blocks, and its copy would
+ * win (D37). A version of this epoch beats all versions of the witnesses. */
 bool proof_versions_sync(const struct chain_chunk *k)
 {
     const struct chain_shard *s = k->shard;
@@ -121,6 +144,8 @@ static void report_writes(struct chain *c, struct chain_shard *s)
     s->writes_report_ms = c->now_ms + REPORT_REPEAT * (int64_t)c->options.retry_ms;
 }
 
+/* Call it before an acknowledgement. True if that must wait, because a slot is still marked
+ * complete. The first such call asks the leader to clear the mark. */
 bool proof_holds_acks(struct chain *c, struct chain_shard *s)
 {
     if (!s->proof.has_complete)

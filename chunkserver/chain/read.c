@@ -5,7 +5,12 @@
  *   - Its reply waits until every in-sync member has the version that it shows. So no later read
  *     can return older data, wherever it is served.
  *   - The lease and the membership are checked again just before the reply (D13). A member that has
- *     been removed from the chain meanwhile may have missed writes. */
+ *     been removed from the chain meanwhile may have missed writes.
+ *
+ * The steps: chain_read_start admits a read. read_place *parks* it while the first rule makes it
+ * wait, and read_emit hands it to the store. read_done replies, or keeps the result in the chunk's
+ * `reads` list while the second rule makes it wait. A chunk's `pending` list has the changes that
+ * are accepted but not acknowledged. A chunk without state in memory (k is NULL) has none. */
 #include "chunkserver/chain/chain_internal.h"
 #include "common/base/xalloc.h"
 
@@ -76,6 +81,9 @@ void chain_read_start(struct chain *c, struct chain_shard *s, struct chain_op *t
     if (!error && c->read_count >= c->options.reads_max)
         error = -ERR_BUSY;
     struct chain_chunk *k = chunk_find(c, s->layout, &take_op->id);
+    /* Usually a read needs no state of the chunk. But a suspect chunk must first be repaired, and
+     * an authority must first ask its witnesses. Loading the chunk does both, so the read then goes
+     * through the chunk's queue, which calls read_place. */
     bool loads = c->options.has_suspects || proof_asks(s) || (k && k->load == CHUNK_RESOLVING);
     if (!error && loads) {
         k = chain_chunk_get(c, s, &take_op->id);
@@ -93,6 +101,7 @@ void chain_read_start(struct chain *c, struct chain_shard *s, struct chain_op *t
         read_place(c, s, k && k->shard == s ? k : NULL, take_op);
 }
 
+/* `result` is the id of the store action whose data the driver sends, or drops on an error. */
 static void reply(struct chain *c, const struct chain_shard *s, uint64_t request, uint64_t result,
                   int status)
 {
@@ -117,12 +126,13 @@ void read_done(struct chain *c, const struct chain_action *a, const struct chain
 {
     struct chain_chunk *k = a->chunk ? a->chunk : chunk_find(c, a->shard->layout, &a->chunk_id);
     int status = done->status;
+    /* The chunk's file or header is gone. A new load has it repaired, or reports this target. */
     if (status && done->damaged && shard_is_insync(a->shard)) {
         k = k ? k : chain_chunk_get(c, a->shard, &a->chunk_id);
         if (k && k->shard == a->shard)
             chunk_look(c, k);
-        /* The client has no other copy to read. It must retry: a syncing member may have the
-         * data. */
+        /* If this is the only in-sync member, the client has no other copy to read. It must retry,
+         * because a syncing member may have the data. */
         if (a->shard->insync_count == 1 && a->shard->member_count > 1)
             status = -ERR_UNAVAILABLE;
     }

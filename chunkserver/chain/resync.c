@@ -11,7 +11,23 @@
  *
  * A chunk is skipped only if both sides have the same version, and neither is suspect. A failure
  * puts the chunk on the redo list or restarts the resync. A restart gives the job a new serial
- * number, so that the replies to its earlier requests are ignored. */
+ * number, so that the replies to its earlier requests are ignored.
+ *
+ * A *job* (struct resync) has these states:
+ *   1. RESYNC_WAITING: for one of resync_jobs_max *places*, or for the time of its retry.
+ *   2. RESYNC_LISTING: for the next batch of both inventories, `own` and `peer`.
+ *   3. RESYNC_COPYING: it merges both lists up to the id `window`, and copies those chunks and the
+ *      ones on the redo list. Then `cursor` moves to `window`, and step 2 follows again, until the
+ *      whole shard is `walked`.
+ *   4. RESYNC_FLUSHING: it waits for the member's flush, and for the `outstanding` forwards.
+ *   5. RESYNC_REPORTED: it waits for the next epoch.
+ *
+ * For example, if the batches are {1, 4, 9} and {1, 5}, and both inventories continue, the window
+ * is 5. Chunks 1, 4 and 5 are examined, and both next batches begin after 5.
+ *
+ * The walk with a witness (`compares`) only loads the chunks that may be better there. It sends
+ * nothing, and ends after step 3. A chunk's `forwards_to` has a bit for each member to which it is
+ * forwarded. */
 #include "chunkserver/chain/chain_internal.h"
 #include "common/base/xalloc.h"
 
@@ -36,6 +52,8 @@ static bool is_copying(const struct resync *job, const struct chunk_id *id)
     return false;
 }
 
+/* True if the job is done with this chunk, so that its changes must be forwarded. `cursor` is valid
+ * only once `started` is set. */
 bool resync_covers(const struct resync *job, const struct chunk_id *id)
 {
     if (!resync_is_active(job) || job->compares || map_get_bytes(&job->redo_map, chunk_key(id)) ||
@@ -113,6 +131,8 @@ void resync_stop_jobs(struct chain *c, struct chain_shard *s)
     }
 }
 
+/* After a new view, the source starts a job for each syncing member. While the authority has
+ * witnesses to compare, only those get a job. */
 void resync_start_jobs(struct chain *c, struct chain_shard *s)
 {
     if (!shard_is_last(s) || s->proof.waits)
@@ -133,6 +153,9 @@ void resync_start_jobs(struct chain *c, struct chain_shard *s)
     }
 }
 
+/* Has the job examine the chunk again after `delay_ms`. A job that is in its final flush, or whose
+ * redo list is full, restarts instead. If the member is already reported as synced, it is now
+ * reported out of sync. */
 void resync_redo(struct chain *c, struct resync *job, const struct chunk_id *id, int64_t delay_ms)
 {
     if (!resync_is_active(job))
@@ -157,7 +180,8 @@ void resync_redo(struct chain *c, struct resync *job, const struct chunk_id *id,
     (void)map_put_bytes(&job->redo_map, chunk_key(id), r);
 }
 
-/* A chunk that the walk may have seen before this change, or will not see. */
+/* True if the listing that covers this chunk has been requested already, so that it may lack a
+ * change that is made now. */
 static bool walk_may_miss(const struct resync *job, const struct chunk_id *id)
 {
     if (job->walked || job->state == RESYNC_LISTING)
@@ -167,6 +191,9 @@ static bool walk_may_miss(const struct resync *job, const struct chunk_id *id)
     return job->window_end || chunk_id_compare(id, &job->window) <= 0;
 }
 
+/* A change of the chunk was accepted. Makes sure that each syncing member gets it: through a
+ * running copy, by forwarding, by the redo list, or because the walk has yet to list the chunk. A
+ * chunk that this change `creates` is forwarded from its first write on. */
 void resync_touch(struct chain *c, struct chain_chunk *k, const struct chain_op *op, bool creates)
 {
     struct chain_shard *s = k->shard;
@@ -185,6 +212,8 @@ void resync_touch(struct chain *c, struct chain_chunk *k, const struct chain_op 
     }
 }
 
+/* The chunk is deleted locally, which is not forwarded. So each job that may have passed the chunk
+ * examines it again. */
 void resync_touch_deleted(struct chain *c, struct chain_chunk *k)
 {
     struct chain_shard *s = k->shard;
@@ -240,6 +269,8 @@ static void list_next(struct chain *c, struct resync *job)
     (void)job_call(c, job, CHAIN_WORK_RESYNC_INVENTORY, STEP_PEER);
 }
 
+/* Starts a waiting job, or queues it for a place. A walk with a witness needs no free place if
+ * writes are waiting for it. */
 static void job_begin(struct chain *c, struct resync *job)
 {
     bool has_place = c->job_count < c->options.resync_jobs_max || proof_is_urgent(job->shard);
@@ -297,8 +328,9 @@ static const struct chain_inventory *entry_at(const struct resync *job,
     return &list[next];
 }
 
-/* The next chunk of the batch that has to be looked at; false at its end. `ret_new_length`: as for
- * copy_start. */
+/* Finds the next chunk of the batch that must be examined; false at the end. `ret_new_length` is
+ * the chunk's length if the member lacks it and it is not suspect here, and 0 otherwise. A short
+ * new chunk can be sent in one message. */
 static bool walk_next(struct chain *c, struct resync *job, struct chunk_id *ret_id,
                       uint32_t *ret_new_length)
 {
@@ -362,7 +394,7 @@ static void begin_flush(struct chain *c, struct resync *job)
     /* Pending ops that a copy has carried over were never forwarded. Now they need an ack. */
     shard_resend(c, job->shard, job->member);
     (void)job_call(c, job, CHAIN_WORK_RESYNC_FLUSH, STEP_FLUSH);
-    /* The target flushes each of its copies. */
+    /* The flush loads the member's disk, so it counts in the window of a resync that yields. */
     job->flush_gives_way = resync_gives_way(c, job);
     c->pace.yielding += job->flush_gives_way;
 }
@@ -396,6 +428,8 @@ bool resync_gives_way(const struct chain *c, const struct resync *job)
            c->now_ms - c->client_ms < GENTLE_MS;
 }
 
+/* Starts copies up to the limit, from the redo list first, and then from the walk. Ends the batch
+ * when no copy is left. */
 static void copy_some(struct chain *c, struct resync *job)
 {
     struct chunk_id id;
@@ -415,6 +449,7 @@ static void copy_some(struct chain *c, struct resync *job)
             continue;
         if (!copy_start(c, job, &id, new_length))
             resync_redo(c, job, &id, (int64_t)c->options.retry_ms);
+        /* The calls above may have restarted the job. */
         if (job->serial != serial)
             return;
     }
@@ -447,6 +482,7 @@ void resync_run(struct chain *c, struct resync *job)
     }
 }
 
+/* Copies a batch of an inventory. False if it is too long, not sorted, or empty before the end. */
 static bool list_take(struct chain_inventory *to, uint32_t *ret_count, const struct chain_done *d)
 {
     if (d->entry_count > BATCH_MAX || (d->entry_count == 0 && !d->end))
@@ -509,7 +545,7 @@ void resync_tick(struct chain *c, struct chain_shard *s)
     }
 }
 
-void resync_go_on(struct chain *c, struct chain_shard *s)
+void resync_run_all(struct chain *c, struct chain_shard *s)
 {
     for (unsigned i = 0; i < s->member_count; i++)
         if (s->members[i].job)

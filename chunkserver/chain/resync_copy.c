@@ -1,17 +1,31 @@
 /* Copies one chunk from the source of a resync (this target) to a syncing member (the *peer*),
  * while clients keep writing. Like a live migration, it sends dirty blocks until few are left. It
  * then locks the chunk against new requests, sends the rest, and gives the peer the chunk's
- * version. enum copy_state lists the steps. resync_copy_run takes the next step, and copy_done
- * records the result of each I/O. A *run* is a range of consecutive blocks in one message.
+ * version. resync_copy_run takes the next step, and copy_done records the result of each I/O. A
+ * *run* is a range of consecutive blocks in one message. The states:
+ *
+ *   1. COPY_LOADING: waits for the chunk's state. A short chunk that the peer lacks (`whole_blocks`
+ *      is not 0) is then sent in one message, and continues at step 5. A chunk that does not exist
+ *      here continues at step 4, which makes the peer delete it.
+ *   2. COPY_LISTING: waits for the CRC lists of both sides.
+ *   3. COPY_HEALING: at most once, repairs bad local blocks from the peer, and returns to step 1.
+ *   4. COPY_RUNNING: sends runs of the *due* blocks, which are dirty and not in flight.
+ *   5. COPY_FINISHING: waits until the peer has stored the version. If the lock has timed out
+ *      meanwhile, the copy returns to step 4.
  *
  * The copies are equal at the end, because each block starts dirty unless it is a hole on both
  * sides, each write makes its blocks dirty again, and the version is sent only while the chunk is
  * locked and no block is dirty or in flight. The CRC lists serve only to find holes. Equal CRCs
  * prove nothing: a record that ends with its own CRC-32 never changes that of its block (D59).
  *
- * A block that both sides have written is first *compared* by a strong hash, and is sent only if
- * that differs. A comparison stands in for a send: the block is in flight meanwhile, and a write
- * makes it dirty again. Nothing but this copy changes the peer's chunk. */
+ * A block that both sides have written is *comparable*: it is first compared by a strong hash, and
+ * is sent only if that differs. A comparison stands in for a send: the block is in flight
+ * meanwhile, and a write makes it dirty again. Nothing but this copy changes the peer's chunk.
+ *
+ * A copy that fails is *abandoned*: the resync of the shard (`job`) copies the chunk again later.
+ * The calls that it leaves in flight count as the chunk's `late_sends`, and no new copy starts
+ * before they have ended. A resync *yields* to clients (resync_gives_way) if it merely moves a
+ * slot; pace.c then limits its runs. */
 #include "chunkserver/chain/chain_internal.h"
 #include "common/base/xalloc.h"
 
@@ -80,6 +94,8 @@ void copy_abandon(struct chain *c, struct chunk_copy *copy, int64_t delay_ms)
     resync_redo(c, job, &id, delay_ms);
 }
 
+/* Starts to copy a chunk. `new_length` is its length if the peer lacks it, and 0 otherwise. False
+ * if that is not possible now; the caller retries later. */
 bool copy_start(struct chain *c, struct resync *job, const struct chunk_id *id, uint32_t new_length)
 {
     uint32_t blocks = (new_length + BLOCK_SIZE - 1) / BLOCK_SIZE;
@@ -157,8 +173,9 @@ static void send_run(struct chain *c, struct chunk_copy *copy, uint32_t first)
     start_run(c, copy, CHAIN_WORK_RESYNC_COPY, STEP_COPY, first * BLOCK_SIZE, length);
 }
 
-/* After any error all blocks are sent, which meets that error again and deals with it. The rate
- * limit also protects the disks, so the equal blocks count for it. */
+/* Marks the blocks that differ as dirty again, so that they are sent. After an error that is all of
+ * them: the send then meets the same error, and handles it. The equal blocks count for the rate
+ * limit, because that also protects the disks. */
 static void end_comparison(struct chain *c, struct chunk_copy *copy, const struct chain_action *a,
                            const struct chain_done *done)
 {
@@ -223,9 +240,12 @@ static void advance_running(struct chain *c, struct chunk_copy *copy)
     uint32_t lock_blocks = locked_blocks_max(c, copy);
     if (!k->exists)
         copy_clear_dirty(copy);
+    /* The lock is due when few blocks are dirty, none waits for a comparison, and the pause after a
+     * lock that timed out has ended (relock_ms is 0). */
     if (!copy->locked && copy->dirty_count <= lock_blocks && copy->comparable_count == 0 &&
         copy->relock_ms == 0) {
-        /* No further run starts. A steady writer would otherwise always keep one in flight. */
+        /* Wait for the runs in flight, and start no more. A steady writer would otherwise always
+         * keep one in flight. */
         if (copy->inflight > 0 || (copy->dirty_count > 0 && !pace_grants(c, copy)))
             return;
         lock(c, copy);
@@ -371,6 +391,9 @@ static void send_in_runs(struct chunk_copy *copy)
     unlock(copy);
 }
 
+/* Handles a failed step, by the first remedy that applies: send in runs, repair a local block, send
+ * it as lost, delete a chunk that the peer knows to be dead, restart the whole resync after a
+ * broken connection or a new epoch, or abandon this copy. */
 static void on_error(struct chain *c, struct chunk_copy *copy, const struct chain_action *a,
                      int status)
 {
@@ -499,6 +522,7 @@ void resync_copies_tick(struct chain *c, struct resync *job)
         }
         unlock(copy);
         copy->relock_ms = c->now_ms + c->options.retry_ms;
+        /* The limit of the next lock doubles, up to LOCK_DOUBLINGS_MAX times. */
         copy->lock_doublings += copy->lock_doublings < LOCK_DOUBLINGS_MAX;
         rerun(c, k);
     }

@@ -1,5 +1,14 @@
-/* The *dirty* blocks of a chunk that is being resynced: those that the peer may lack. resync_copy.c
- * says why they make the copies equal. */
+/* The bitmaps of a chunk that is being resynced to a peer (resync_copy.c), with one bit for each
+ * block:
+ *   - `dirty`: the peer may lack the block. At first these are all blocks that are not holes on
+ *     both sides (copy_mark_written), and each change by a client adds its blocks (copy_mark).
+ *   - `comparable`: a dirty block that both sides have written, and that has not changed during the
+ *     copy. It is compared by a hash before it is sent.
+ *   - `sending`: the block is in flight.
+ *
+ * A block is *due* if it is dirty and not in flight. copy_take_run clears the dirty bits before the
+ * blocks are read, so a write during the send makes them dirty again. Ranges of blocks go from
+ * `first` up to, but not including, `end`. In the CRC lists of both sides, 0 is a hole. */
 #include "chunkserver/chain/chain_internal.h"
 
 #include <stdlib.h>
@@ -42,6 +51,7 @@ void copy_mark_dirty(struct chunk_copy *copy, uint32_t first, uint32_t end)
     }
 }
 
+/* The largest length, in blocks, that the chunk is known to have had on either side. */
 uint32_t copy_blocks_known(const struct chunk_copy *copy)
 {
     uint32_t count = copy->own_count > copy->peer_count ? copy->own_count : copy->peer_count;
@@ -58,7 +68,8 @@ static void mark_truncated(struct chunk_copy *copy, uint32_t block)
         copy->truncated_block = block;
 }
 
-/* A write without bytes changes no block, unless it commits a clone. */
+/* For a write without bytes: the number of blocks, from block 0 on, that it changes. That is 0
+ * unless it commits a clone, whose description travels in place of the CRCs. */
 static uint32_t blocks_committed(const struct chain_op *op)
 {
     const struct chunk_clone *clone = (const void *)op->crcs;
@@ -67,6 +78,8 @@ static uint32_t blocks_committed(const struct chain_op *op)
     return ((clone->end < CHUNK_SIZE ? clone->end : CHUNK_SIZE) + BLOCK_SIZE - 1) / BLOCK_SIZE;
 }
 
+/* Marks the blocks that a change touches. `grown_count` follows the end of the writes during this
+ * copy, and `written_blocks` counts the blocks that changes have made dirty. */
 void copy_mark(struct chunk_copy *copy, const struct chain_op *op)
 {
     if (copy->state == COPY_LOADING || copy->state == COPY_HEALING)
@@ -94,6 +107,7 @@ void copy_mark(struct chunk_copy *copy, const struct chain_op *op)
     copy->written_blocks += copy->dirty_count - dirty_before;
 }
 
+/* Sets the first dirty blocks, once both CRC lists are known, and frees the lists. */
 void copy_mark_written(struct chunk_copy *copy)
 {
     CHECK(copy->own_known && copy->peer_known && copy->inflight == 0);
@@ -132,8 +146,9 @@ static uint64_t due(const struct chunk_copy *copy, uint32_t word)
     return copy->dirty[word] & ~copy->sending[word];
 }
 
-/* The lock waits for all comparisons, so a block that is written again and again must not go before
- * them. Without a writer the order is that of the disk. */
+/* Finds the next block to compare or send, usually the first due one. But while clients write, the
+ * comparable blocks go first. The copy cannot finish before all comparisons, so a block that is
+ * written again and again must not keep them waiting. */
 bool copy_has_due(const struct chunk_copy *copy, uint32_t *ret_first)
 {
     bool only_compares = copy->comparable_count > 0 && copy->written_blocks > 0;
@@ -147,6 +162,8 @@ bool copy_has_due(const struct chunk_copy *copy, uint32_t *ret_first)
     return false;
 }
 
+/* Takes consecutive due blocks off the dirty ones, and returns their end. Either all of them are
+ * comparable, or none. */
 uint32_t copy_take_run(struct chunk_copy *copy, uint32_t first, uint32_t blocks_max)
 {
     bool is_comparable = copy_is_comparable(copy, first);

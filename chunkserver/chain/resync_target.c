@@ -3,7 +3,13 @@
  * A resync overwrites and deletes chunks, so its requests are fenced twice. They must come from the
  * source of the current epoch, to a member that is syncing. And they must belong to the latest job
  * of that source: a late block of an abandoned job could overwrite a newer one. The member lists
- * its chunks only when no change of an earlier job is still on its way to the disk. */
+ * its chunks only when no change of an earlier job is still on its way to the disk.
+ *
+ * The *source* is the last in-sync member, and a *job* is one attempt of its resync. Job numbers
+ * rise, and a request for the inventory makes its job the latest (`source_job`). For each chunk
+ * that differs, the source then asks for the CRCs, writes blocks, and finishes with the version.
+ * Those three requests go through the chunk's queue (on_change). A flush of the shard ends the
+ * job. */
 #include "chunkserver/chain/chain_internal.h"
 
 #include "common/base/banned.h"
@@ -30,8 +36,10 @@ static int job_check(const struct chain_shard *s, uint64_t job)
     return job == s->source_job ? 0 : -ERR_STALE;
 }
 
-static struct chain_work *pass(struct chain *c, struct chain_shard *s, uint64_t request,
-                               enum chain_work_kind kind, bool keep)
+/* Hands a request directly to the store, whose result is the reply. `keep`: the reply carries
+ * data. */
+static struct chain_work *pass_to_store(struct chain *c, struct chain_shard *s, uint64_t request,
+                                        enum chain_work_kind kind, bool keep)
 {
     struct chain_action *a = action_create(c, ACTION_PASS, s, NULL);
     a->request = request;
@@ -44,9 +52,11 @@ static struct chain_work *pass(struct chain *c, struct chain_shard *s, uint64_t 
 /* True if a change of an earlier source or an abandoned resync is not stored yet. A listing would
  * then show a state that is about to change. Before a resync's first listing, every write counts:
  * it was sent for an earlier resync, and its chunk may have been deleted since. */
-static bool has_leftovers(const struct chain_shard *s, bool is_first)
+static bool has_earlier_changes(const struct chain_shard *s, bool is_first)
 {
     LIST_EACH_OF(const struct chain_chunk, k, &s->chunks, shard_node) {
+        /* `exclusive` is a resync's request or a delete in the store. A busy store with `reload` is
+         * storing a change that has already been failed. */
         if (k->exclusive || (k->store_busy && (k->reload || is_first)) ||
             (is_first && !list_empty(&k->arrivals)))
             return true;
@@ -54,7 +64,8 @@ static bool has_leftovers(const struct chain_shard *s, bool is_first)
     return false;
 }
 
-/* Without this check, a target with equal chunks would become in sync while its disk hangs. */
+/* False if the local disk hangs. A resync in which all chunks are equal would not notice that, and
+ * would make this target in sync. */
 static bool store_answers(const struct chain *c)
 {
     return !own_store_hangs(c, &c->watch, INSYNC_LEAST);
@@ -63,18 +74,18 @@ static bool store_answers(const struct chain *c)
 static void on_inventory(struct chain *c, const struct chain_event *event)
 {
     const struct msg_resync_inventory *m = event->u.inventory;
-    struct chain_shard *s = shard_find(c, m->shard.layout, m->shard.shard);
+    struct chain_shard *s = shard_find_and_wake(c, m->shard.layout, m->shard.shard);
     int error = source_check(c, s, &m->shard, m->sender);
     if (!error && m->job < s->source_job)
         error = -ERR_STALE;
-    if (!error && (has_leftovers(s, m->job != s->source_job) || !store_answers(c)))
+    if (!error && (has_earlier_changes(s, m->job != s->source_job) || !store_answers(c)))
         error = -ERR_BUSY;
     if (error) {
         work_reply(c, event->request, error);
         return;
     }
     s->source_job = m->job;
-    struct chain_work *w = pass(c, s, event->request, CHAIN_WORK_STORE_LIST, true);
+    struct chain_work *w = pass_to_store(c, s, event->request, CHAIN_WORK_STORE_LIST, true);
     w->after = m->after;
     w->count_max = m->count_max < INVENTORY_MAX ? m->count_max : INVENTORY_MAX;
 }
@@ -82,7 +93,7 @@ static void on_inventory(struct chain *c, const struct chain_event *event)
 static void on_flush(struct chain *c, const struct chain_event *event)
 {
     const struct msg_resync_flush *m = event->u.flush;
-    struct chain_shard *s = shard_find(c, m->shard.layout, m->shard.shard);
+    struct chain_shard *s = shard_find_and_wake(c, m->shard.layout, m->shard.shard);
     int error = source_check(c, s, &m->shard, m->sender);
     if (!error)
         error = job_check(s, m->job);
@@ -91,14 +102,14 @@ static void on_flush(struct chain *c, const struct chain_event *event)
     if (error)
         work_reply(c, event->request, error);
     else
-        (void)pass(c, s, event->request, CHAIN_WORK_STORE_SYNC_SHARD, false);
+        (void)pass_to_store(c, s, event->request, CHAIN_WORK_STORE_SYNC_SHARD, false);
 }
 
 /* Verified blocks for a member whose own are bad; it checks their version and CRCs. */
 static void on_repair_read(struct chain *c, const struct chain_event *event)
 {
     const struct msg_repair_read *m = event->u.repair_read;
-    struct chain_shard *s = shard_find(c, m->shard.layout, m->shard.shard);
+    struct chain_shard *s = shard_find_and_wake(c, m->shard.layout, m->shard.shard);
     bool member = false;
     for (unsigned i = 0; s && i < s->member_count; i++)
         member = member || s->members[i].target == m->sender;
@@ -106,7 +117,7 @@ static void on_repair_read(struct chain *c, const struct chain_event *event)
         work_reply(c, event->request, -ERR_STALE);
         return;
     }
-    struct chain_work *w = pass(c, s, event->request, CHAIN_WORK_STORE_READ, true);
+    struct chain_work *w = pass_to_store(c, s, event->request, CHAIN_WORK_STORE_READ, true);
     w->chunk = m->id;
     w->offset = m->offset;
     w->length = m->length;
@@ -117,7 +128,7 @@ static void on_repair_read(struct chain *c, const struct chain_event *event)
 static void on_witness_read(struct chain *c, const struct chain_event *event)
 {
     const struct msg_witness_read *m = event->u.witness_read;
-    struct chain_shard *s = shard_find(c, m->shard.layout, m->shard.shard);
+    struct chain_shard *s = shard_find_and_wake(c, m->shard.layout, m->shard.shard);
     const struct chain_chunk *k = chunk_find(c, m->shard.layout, &m->id);
     int error = source_check(c, s, &m->shard, m->sender);
     if (!error && k && !chunk_store_is_idle(k))
@@ -126,7 +137,7 @@ static void on_witness_read(struct chain *c, const struct chain_event *event)
         work_reply(c, event->request, error);
         return;
     }
-    struct chain_work *w = pass(c, s, event->request, CHAIN_WORK_STORE_EXPORT, true);
+    struct chain_work *w = pass_to_store(c, s, event->request, CHAIN_WORK_STORE_EXPORT, true);
     w->skips_holes = m->skips_holes != 0;
     w->chunk = m->id;
     w->offset = m->offset;
@@ -171,6 +182,7 @@ static struct chain_op *change_op(struct chain *c, const struct chain_event *eve
     return op;
 }
 
+/* Checks the ranges and sizes. A write with a version carries the whole chunk. */
 static bool change_is_sane(const struct chain *c, const struct chain_op *op)
 {
     if (op->kind == OP_RESYNC_FINISH)
@@ -189,7 +201,7 @@ static bool change_is_sane(const struct chain *c, const struct chain_op *op)
 static void on_change(struct chain *c, const struct chain_event *event)
 {
     struct chain_op *op = change_op(c, event);
-    struct chain_shard *s = shard_find(c, op->layout, op->shard);
+    struct chain_shard *s = shard_find_and_wake(c, op->layout, op->shard);
     struct wire_shardref ref = {op->layout, op->shard, op->epoch};
     int error = source_check(c, s, &ref, op->sender);
     if (!error)

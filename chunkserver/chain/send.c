@@ -8,13 +8,27 @@
  * A member never skips an in-sync successor on its own. It keeps each operation until that
  * successor has acknowledged it, or until the leader has changed the chain in a new epoch. Acks of
  * an earlier epoch are ignored. A resend is harmless, because the receiver knows an operation by
- * its version. */
+ * its version.
+ *
+ * What happens after a failed forward depends on the member:
+ *   - For a syncing member, its resync (`job`) copies the chunk again, or restarts.
+ *   - For an in-sync member, trouble with the link starts a *hold-off*: nothing is sent for
+ *     retry_ms, and then all unacknowledged ops are resent. A *gap* means that the member lacks an
+ *     earlier op, so the chunk's ops are resent at once. After most other errors the member is
+ *     *accused*: reported to the leader as out of sync.
+ *
+ * Each member and each chunk counts its resends in `attempt`, so that the errors of forwards from
+ * before the last resend are ignored. -ERR_CANCELLED only means that a resend has replaced the
+ * forward. -ERR_STALE_HANDLE means that the chunk is deleted, so chunk_bury deletes it here,
+ * too. */
 #include "chunkserver/chain/chain_internal.h"
 
 #include "common/base/banned.h"
 
+/* A report is repeated after REPORT_REPEAT times retry_ms. */
 enum { GAPS_MAX = 3, REPORT_REPEAT = 5 };
 
+/* True if all successors whose ack is needed have acknowledged the op. */
 bool op_remote_is_done(const struct chain_shard *s, const struct chain_op *op)
 {
     if (!shard_is_insync(s))
@@ -103,10 +117,11 @@ static void report_emit(struct chain *c, struct chain_shard *s, struct chain_pee
     m->report_at_ms = c->now_ms + REPORT_REPEAT * (int64_t)c->options.retry_ms;
 }
 
-/* REPORT_SYNCED is never replaced. The leader may have accepted it already, and the member has all
- * acknowledged writes. The leader may also ignore an accusation of a syncing member. So an
- * accusation is sent once, and SYNCED is repeated: a new epoch comes either way. In that epoch the
- * member can be accused again. */
+/* Sends a report on the member, which members_tick repeats until the next epoch. A new kind of
+ * report replaces the old one, except that REPORT_SYNCED is never replaced: the leader may have
+ * accepted it already, and may ignore an accusation of a member that it knows as syncing. So such
+ * an accusation is sent only once, while SYNCED is still repeated. A new epoch comes either way,
+ * and the member can then be accused again. */
 void member_report(struct chain *c, struct chain_shard *s, unsigned member,
                    enum shard_report_kind kind)
 {
@@ -233,6 +248,7 @@ void forward_done(struct chain *c, const struct chain_action *a, const struct ch
     if (a->epoch != s->epoch || !shard_is_insync(s))
         return;
     struct resync *job = s->members[a->member].job;
+    /* A forward to a syncing member counts only for the start of the resync that sent it. */
     if (a->job) {
         if (!job || job->serial != a->job)
             return;

@@ -1,16 +1,26 @@
 /* Shards in the core: this target's role in each chain, and what a new epoch does to the work under
- * way. The leader raises a shard's epoch with each change of its members.
+ * way. The leader raises a shard's epoch with each change of its members. A *view* is the chain of
+ * one epoch. Its members are in write order: first the in-sync ones, and then the *syncing* ones,
+ * which a resync is filling. `self` is this target's index among them, or -1. A *leaving* member
+ * still takes part in writes, but serves no reads.
  *
+ * shard_set_view applies a view by these rules:
  *   - A shard's epoch only rises, and views that were made for an earlier process of this target
  *     are ignored.
- *   - Requests that are queued but not yet accepted fail with -ERR_STALE; their senders repeat
- *     them.
- *   - A member that is in sync in the new epoch keeps its accepted operations, and sends them down
- *     the new chain, because a reader may have seen them. Any other member drops them, and loads
- *     its chunks from the store again. So does an authority that has witnesses to ask (proof.c).
+ *   - Requests that are queued at a chunk but not yet accepted (*arrivals*) fail with -ERR_STALE;
+ *     their senders repeat them.
+ *   - A member that is in sync in the new epoch keeps its accepted (*pending*) operations, and
+ *     sends them down the new chain, because a reader may have seen them. Any other member drops
+ *     them, and loads its chunks from the store again. So does an authority that has witnesses to
+ *     ask.
  *   - A member that was removed may serve reads until its lease ends. The view then has a *fence*:
  *     no write is acknowledged until that time has passed.
- *   - All resyncs start again. */
+ *   - All resyncs start again.
+ *   - *Held* requests are admitted again. They named an epoch that this target did not have yet,
+ *     and fail if that epoch does not arrive in time.
+ *
+ * A target may be in thousands of shards, so only the *awake* ones get ticks. Each use of a shard
+ * wakes it, and it stays awake until a tick finds it *quiet*: with nothing to wait for. */
 #include "chunkserver/chain/chain_internal.h"
 #include "common/base/xalloc.h"
 
@@ -23,6 +33,7 @@ static uint64_t shard_key(uint8_t layout, uint32_t number)
     return (uint64_t)layout << 32 | number;
 }
 
+/* Adds the shard to those that get ticks. Call it before anything is done with the shard. */
 void shard_wake(struct chain *c, struct chain_shard *s)
 {
     if (!list_empty(&s->awake_node))
@@ -32,6 +43,10 @@ void shard_wake(struct chain *c, struct chain_shard *s)
         s->members[i].progress_ms = c->now_ms;
 }
 
+/* True if a tick would do nothing. No member has a report to repeat, a forward to retry, or a
+ * resync that needs ticks (one that is queued for its turn needs none). The shard has no fence to
+ * lift, no failed change to store again, no REPORT_WRITES to repeat, no held request, no
+ * unacknowledged operation, and no work in the store. */
 bool shard_is_quiet(const struct chain_shard *s)
 {
     for (unsigned i = 0; i < s->member_count; i++) {
@@ -43,7 +58,7 @@ bool shard_is_quiet(const struct chain_shard *s)
            s->pending_count == 0 && s->watch.count == 0;
 }
 
-struct chain_shard *shard_find(struct chain *c, uint8_t layout, uint32_t number)
+struct chain_shard *shard_find_and_wake(struct chain *c, uint8_t layout, uint32_t number)
 {
     struct chain_shard *s = map_get(&c->shards, shard_key(layout, number));
     if (s)
@@ -61,6 +76,7 @@ bool shard_is_leaving(const struct chain_shard *s)
     return s->self >= 0 && s->members[s->self].state == SLOT_LEAVING;
 }
 
+/* True for the last in-sync member, which is the source of resyncs. */
 bool shard_is_last(const struct chain_shard *s)
 {
     return shard_is_insync(s) && (unsigned)s->self + 1 == s->insync_count;
@@ -71,11 +87,14 @@ bool shard_is_syncing(const struct chain_shard *s)
     return s->self >= 0 && (unsigned)s->self >= s->insync_count;
 }
 
+/* True if too few members are in sync. False if a resync merely moves a slot. */
 bool shard_lacks_copies(const struct chain_shard *s)
 {
     return s->insync_count < layout_copies(s->layout);
 }
 
+/* The target from which this member accepts changes; 0 = none. For all syncing members, that is the
+ * last in-sync member. */
 uint32_t shard_predecessor(const struct chain_shard *s)
 {
     if (s->self < 0 || s->self == 0)
@@ -118,8 +137,8 @@ static struct chain_shard *shard_create(struct chain *c, const struct chain_shar
     return s;
 }
 
-/* Fails the shard's pending requests and distrusts its chunk states. The remembered operation ids
- * go, too: they may not be in the history that the shard continues with. */
+/* Fails all of the shard's requests, and has its chunks loaded from the store again. The remembered
+ * operation ids go, too: they may not be in the history that the shard continues with. */
 void shard_lose_place(struct chain *c, struct chain_shard *s)
 {
     resync_stop_jobs(c, s);
@@ -158,7 +177,10 @@ static void shard_continue(struct chain *c, struct chain_shard *s)
     LIST_EACH_OF(struct chain_chunk, k, &s->chunks, shard_node) {
         k->forwards_to = 0;
         k->gap_count = 0;
-        /* A partial copy is not fit for a member that is in sync (chunk_load_done). */
+        /* Load the chunk again if that was due anyway, if a resync request or a local delete is
+         * changing it in the store (`exclusive`), or if a resync has left it incomplete (version
+         * 0). An in-sync member must not use an incomplete copy, and the load treats it as
+         * damaged. */
         k->reload = k->reload || k->exclusive || (k->exists && version_is_zero(k->latest));
         LIST_EACH(pending, &k->pending) {
             CONTAINER_OF(pending, struct chain_op, node)->acked = 0;
@@ -171,6 +193,7 @@ static void shard_continue(struct chain *c, struct chain_shard *s)
         shard_resend(c, s, (unsigned)s->self + 1);
 }
 
+/* True if the view has no offline member, and all syncing members come last. */
 static bool view_is_sane(const struct chain_shard_view *view)
 {
     if (view->member_count > CHAIN_MEMBERS_MAX)
@@ -192,6 +215,8 @@ static void shard_run_all(struct chain *c, struct chain_shard *s)
     }
 }
 
+/* Admits the held requests again. Takes them off the list first, because entry_op holds those again
+ * whose epoch is still too new. */
 static void held_replay(struct chain *c, struct chain_shard *s)
 {
     struct list take;
@@ -209,7 +234,7 @@ static void held_replay(struct chain *c, struct chain_shard *s)
 
 void shard_set_view(struct chain *c, const struct chain_shard_view *view)
 {
-    struct chain_shard *s = shard_find(c, view->layout, view->shard);
+    struct chain_shard *s = shard_find_and_wake(c, view->layout, view->shard);
     if (view->incarnation != c->options.incarnation || !view_is_sane(view))
         return;
     if (s && view->epoch <= s->epoch)
@@ -230,13 +255,17 @@ void shard_set_view(struct chain *c, const struct chain_shard_view *view)
     LIST_EACH(node, &s->chunks) {
         chunk_fail_arrivals(c, CONTAINER_OF(node, struct chain_chunk, shard_node), -ERR_STALE);
     }
-    /* What is in memory was not compared with the witnesses of this view. */
+    /* An authority must compare each chunk with the witnesses of this view, and does that when it
+     * loads the chunk. So it drops what is in memory if it has witnesses to ask, or if the shard
+     * waits or has waited for one. */
     bool loads_anew = has_waited || s->proof.waits || proof_asks(s);
     if (was_member && shard_is_insync(s) && !loads_anew)
         shard_continue(c, s);
     else
         shard_lose_place(c, s);
-    if (shard_is_leaving(s)) /* from here on no read is begun */
+    /* A leaving member begins no more reads. It reports that, so that its removal needs no
+     * fence. */
+    if (shard_is_leaving(s))
         member_report(c, s, (unsigned)s->self, REPORT_LEFT);
     resync_start_jobs(c, s);
     shard_run_all(c, s);

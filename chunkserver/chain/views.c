@@ -1,5 +1,9 @@
 /* Makes the core's view of a shard from the shard table (views.h), and decides whether it needs
- * a fence. */
+ * a fence.
+ *
+ * A *fence* is a time in which the members acknowledge no write, because a former member may still
+ * serve old data. A *move* hands a slot from one target to another, which is `incoming` until the
+ * move ends. An *incarnation* identifies one process of a target. */
 #include "chunkserver/chain/views.h"
 
 #include <string.h>
@@ -25,7 +29,9 @@ void view_remember(const struct shard_table *table, uint8_t layout, uint32_t num
     ret_before->incarnation[COPIES_MAX] = incarnation_of(table, s->move.incoming);
 }
 
-/* True if the target has left the in-sync set, and its process may still serve reads. */
+/* True if the target has left the in-sync set, and its process may still serve reads. It cannot if
+ * it is down or has restarted, or if it is the `outgoing` target of a finished move, which has
+ * reported that it stopped reading. */
 static bool may_still_read(const struct shard_table *table, const struct shard *now,
                            const struct view_before *before, uint32_t target, uint64_t incarnation)
 {
