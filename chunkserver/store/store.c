@@ -1,4 +1,21 @@
-/* A target: opening and closing, failure, space, figures. */
+/* A target's directory as a whole: opening and closing, failure, the names of files, free space,
+ * and small queries.
+ *
+ * The directory has a *label* with its identity and the state of its last stop, an *intent log*
+ * that names the chunks that are being changed, an *index* of all chunks, trash/, and one directory
+ * of chunk files for each shard. store_open takes these steps:
+ *   1. open_label locks and checks the label, or creates a new target.
+ *   2. start recovers from the last stop (store_recover.c), and counts the chunks.
+ *   3. start then writes the label with a new incarnation, and as not clean. Only store_close marks
+ *      it clean again.
+ *
+ * After a mere kill, the kernel still has all unflushed writes. A start believes that only if the
+ * machine's boot and the mount are the same (`instance`), and the last process has left its *note*
+ * in /dev/shm (store_kill.c). Each failure removes that note.
+ *
+ * The first failed write or flush fails the target for the rest of the process. A full disk is no
+ * failure. A part of the disk is a *reserve*, which ordinary writes leave free. To save a statvfs
+ * for each write, one measurement grants a *credit* of bytes, which later writes use up. */
 #define _GNU_SOURCE
 #include "chunkserver/store/store.h"
 
@@ -30,7 +47,8 @@ enum { RESERVE_INODES_MIN = 64 };
 int store_fail(struct store *s, const char *what, int errno_value)
 {
     lock_mutex(&s->told_lock);
-    kill_note_remove(&s->note); /* the kernel will not tell the next process */
+    /* The kernel reports an error only once, so only the missing note tells the next process. */
+    kill_note_remove(&s->note);
     if (!atomic_load(&s->failed)) {
         (void)err_set(ERR_TARGET_FAILED, &s->failure, "%s: %s", what, strerror(errno_value));
         s->has_lacked_memory = errno_value == ENOMEM;
@@ -45,6 +63,7 @@ bool store_lacks_descriptor(int errno_value)
     return errno_value == EMFILE || errno_value == ENFILE;
 }
 
+/* The status for a failed write: -ERR_NO_SPACE on a full disk. Any other error fails the target. */
 int store_write_error(struct store *s, const char *what, int errno_value)
 {
     if (errno_value == ENOSPC || errno_value == EDQUOT) {
@@ -69,6 +88,7 @@ bool store_has_lacked_memory(struct store *s)
     return atomic_load(&s->failed) && s->has_lacked_memory;
 }
 
+/* "LAYOUT-SHARD/ID", relative to the target's directory. */
 void store_file_name(const struct store_entry *e, char ret_name[FILE_NAME_SIZE])
 {
     char id[CHUNK_ID_TEXT_SIZE];
@@ -76,6 +96,8 @@ void store_file_name(const struct store_entry *e, char ret_name[FILE_NAME_SIZE])
     (void)snprintf(ret_name, FILE_NAME_SIZE, "%u-%04x/%s", e->layout, e->shard & 0xffffu, id);
 }
 
+/* Copies the directory of such a name, and returns the rest. A '~' also ends the directory: it
+ * marks one that is being moved (store_names.c). */
 const char *store_split_name(const char *name, char ret_dir[DIR_NAME_SIZE])
 {
     size_t size = strcspn(name, "/~");
@@ -83,6 +105,7 @@ const char *store_split_name(const char *name, char ret_dir[DIR_NAME_SIZE])
     return name + size + (name[size] != '\0');
 }
 
+/* True for the name of a shard's directory, such as "2-03ff", followed by `suffix`. */
 bool store_parse_dir(const char *name, const char *suffix, struct store_entry *ret_place)
 {
     size_t digits = strspn(name, "0123456789");
@@ -104,7 +127,8 @@ static int measure(struct store *s, struct store_space *ret_space)
     if (fstatvfs(s->root, &f) != 0)
         return err_from_errno(errno);
     uint64_t total = (uint64_t)f.f_blocks * f.f_frsize, avail = (uint64_t)f.f_bavail * f.f_frsize;
-    /* F31: a repair or a drain writes each chunk whole, and so may a client. */
+    /* Chunks that share blocks count with their full sizes, because a repair, a drain or a client
+     * may write each of them whole (F31). */
     uint64_t unused = avail, chunks = s->shares_blocks ? atomic_load(&s->sizes.bytes) : 0;
     if (chunks > total - avail)
         avail = chunks < total ? total - chunks : 0;
@@ -126,12 +150,15 @@ static int measure(struct store *s, struct store_space *ret_space)
     return 0;
 }
 
-/* E37, E45. The head of the chain refuses such a write earlier, so its members stay in sync. */
+/* As store_take_space, but two kinds of write may use a part of the reserve. A new bundle of a
+ * compaction may use 15/16, so that a full cluster can still free space (E37). A write with
+ * STORE_WRITE_USES_RESERVE may use 10/16, so that a packed file can still be overwritten (E45). The
+ * head of the chain refuses such writes earlier, so that its members stay in sync. */
 int store_take_space_for(struct store *s, const struct store_write *w, uint64_t bytes)
 {
     struct store_space space = {0};
     bool is_new_bundle = chunk_id_compacts(&w->id) && chunk_seq_is_draft(w->version.seq);
-    /* Sixteenths of the reserve. A burst of copies must leave room for their compaction. */
+    /* The sixteenths of the reserve that must stay free. */
     unsigned kept = is_new_bundle ? 1 : 6;
     if ((is_new_bundle || (w->flags & STORE_WRITE_USES_RESERVE)) && measure(s, &space) == 0 &&
         space.bytes_used + bytes + space.bytes_reserve / 16 * kept <= space.bytes_total) {
@@ -141,6 +168,7 @@ int store_take_space_for(struct store *s, const struct store_write *w, uint64_t 
     return store_take_space(s, bytes);
 }
 
+/* Accounts for `bytes` of new data. -ERR_NO_SPACE if they would use the reserve. */
 int store_take_space(struct store *s, uint64_t bytes)
 {
     struct store_space space = {0};
@@ -155,7 +183,7 @@ int store_take_space(struct store *s, uint64_t bytes)
         COUNT(s, no_space);
         return -ERR_NO_SPACE;
     }
-    /* An eighth of what is left: others write to the same disk. */
+    /* The credit is only an eighth of what is left, because others may write to the same disk. */
     int64_t credit = (int64_t)((space.bytes_free - bytes) / 8);
     atomic_store(&s->space_credit_bytes,
                  credit < SPACE_CREDIT_BYTES_MAX ? credit : SPACE_CREDIT_BYTES_MAX);
@@ -185,7 +213,7 @@ bool store_has_inode(struct store *s, const struct chunk_id *id)
 
 /* ---- open ---- */
 
-static bool may_be_there(const char *name)
+static bool is_allowed_before_init(const char *name)
 {
     static const char *const names[] = {".",       "..",    "lost+found", "label.new",
                                         "intents", "index", "trash"};
@@ -205,7 +233,7 @@ static int check_empty(int root, const char *path, struct err_text *why)
     struct dirent *d;
     int status = 0;
     while (status == 0 && (errno = 0, d = readdir(dir)) != NULL)
-        if (!may_be_there(d->d_name))
+        if (!is_allowed_before_init(d->d_name))
             status = err_set(ERR_CONFIG, why,
                              "cannot initialize %s: the directory is not empty (it contains %s)",
                              path, d->d_name);
@@ -252,8 +280,8 @@ static int check_label(const struct label *l, const struct store_options *o, con
     return 0;
 }
 
-static int take_target(struct store *s, const char *path, const struct store_options *o,
-                       bool *ret_new, struct err_text *why)
+static int open_label(struct store *s, const char *path, const struct store_options *o,
+                      bool *ret_new, struct err_text *why)
 {
     int status = label_open(s->root, &s->label_fd, why);
     *ret_new = false;
@@ -286,7 +314,7 @@ static uint64_t next_incarnation(uint64_t last)
 
 /* Publishes the position. It must be durable, or after a power cut an older leader would be
  * obeyed. */
-static void tell_position(struct store *s)
+static void publish_position(struct store *s)
 {
     lock_mutex(&s->told_lock);
     s->position = s->label.position;
@@ -325,6 +353,7 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
     if (is_new)
         *ret_start = STORE_START_NEW;
     memcpy(s->label.instance, instance, INSTANCE_SIZE);
+    /* If the cluster knows a later process than the label does, the disk may lack its writes. */
     bool is_behind = o->incarnation_above > s->label.incarnation;
     s->label.incarnation =
         next_incarnation(is_behind ? o->incarnation_above : s->label.incarnation);
@@ -333,7 +362,8 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
     s->label.clean = false;
     s->label.index_good = s->label.index_is_durable = true;
     s->label.logs_overwrites = true;
-    /* Both notes exist while the label changes. */
+    /* Each incarnation has its own note. Both exist while the label changes, so that after a kill
+     * the next start finds the note of whichever label it reads. */
     struct kill_note last = s->note;
     kill_note_create(&s->note, &s->label);
     mark_file(s->intents.fd);
@@ -344,14 +374,14 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
         error = errno;
     kill_note_remove(error == 0 ? &last : &s->note);
     kill_note_close(&last);
-    tell_position(s);
+    publish_position(s);
     atomic_store(&s->flushed_index, s->label.flushed_index);
     return error == 0
                ? 0
                : err_set((enum err)(-err_from_errno(error)), why, "label: %s", strerror(error));
 }
 
-static void let_go(struct store *s)
+static void store_free(struct store *s)
 {
     index_close(s);
     kill_note_close(&s->note);
@@ -398,12 +428,12 @@ int store_open(const char *path, const struct store_options *options, struct sto
     int status = s->root < 0 ? err_set(ERR_CONFIG, why, "%s: %s", path, strerror(errno)) : 0;
     s->shares_blocks = status == 0 && disk_may_share(s->root);
     if (status == 0)
-        status = take_target(s, path, options, &is_new, why);
+        status = open_label(s, path, options, &is_new, why);
     if (status == 0)
         status = start(s, options, is_new, &how, why);
     s->progress = NULL;
     if (status != 0) {
-        let_go(s);
+        store_free(s);
         return status;
     }
     if (ret_info)
@@ -440,14 +470,14 @@ int store_close(struct store *s)
             status = -ERR_IO;
         kill_note_remove(&s->note);
     }
-    let_go(s);
+    store_free(s);
     return status;
 }
 
 void store_abandon(struct store *s)
 {
     CHECK_OBJ(s, STORE_MAGIC);
-    let_go(s);
+    store_free(s);
 }
 
 /* ---- small answers ---- */
@@ -465,7 +495,7 @@ int store_see_position(struct store *s, struct store_position position)
             seen->index = position.index;
         int error = label_write(s->label_fd, &s->label);
         if (error == 0)
-            tell_position(s);
+            publish_position(s);
         else
             status = store_fail(s, "write of the label", error);
     }
@@ -559,6 +589,8 @@ int store_suspects(struct store *s, struct store_cursor *cursor, struct store_en
     return list_everywhere(s, true, cursor, ret_entries, capacity, ret_count);
 }
 
+/* A file's name in trash/ begins with the second at which it arrived. Files that are kept for the
+ * operator have a prefix, and so never match. */
 int store_trash_purge(struct store *s, uint64_t before_s, uint32_t *ret_count)
 {
     uint32_t count = 0;

@@ -111,10 +111,11 @@ struct store_info {
 
 /* Opens `path`. The directory is locked against other processes until store_close.
  * Refuses, each with its own text in `why` (may be NULL):
- *   -ERR_CONFIG           no label and no init: a missing or unmounted disk (hazards D16, D17); or
- *                         no such directory, or the directory is not empty although init was asked
- * for -ERR_NOT_EMPTY_STATE  init, but the directory already is a target -ERR_WRONG_CLUSTER    label
- * of another cluster or another target -ERR_VERSION          label of an unknown format version
+ *   -ERR_CONFIG           no label and no init: a missing or unmounted disk (hazards D16, D17);
+ *                         no such directory; or init, but the directory is not empty
+ *   -ERR_NOT_EMPTY_STATE  init, but the directory already is a target
+ *   -ERR_WRONG_CLUSTER    label of another cluster or another target
+ *   -ERR_VERSION          label of an unknown format version
  *   -ERR_CORRUPT          both copies of the label are damaged
  *   -ERR_BUSY             locked by another process
  *   -ERR_IO               a directory cannot be read to its end: its chunks would be missing

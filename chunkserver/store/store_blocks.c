@@ -1,4 +1,16 @@
-/* Moving whole blocks between memory and a chunk's file, and writing its header back. */
+/* Moves whole blocks between memory and a chunk's file, and writes its CRCs and header back.
+ *
+ * The file has a header page with the CRCs of the first blocks, then the data, and then the *tail
+ * table* with the remaining CRCs. Both are kept in memory, as `page` and `tail`. header.tail_pages
+ * has a bit for each page of that table that is in use. (The `tail` of a struct block_source is
+ * something else: the last block of a write.)
+ *
+ * A block whose CRC is 0 is a *hole*, whatever the file holds there. A block *has a place* if it is
+ * written or reserved, so that a write to it needs no free space. The *pieces* of an uncommitted
+ * clone are data that lies under the holes of an empty chunk (store_clone.c).
+ *
+ * A write calls chunk_want_tail, source_write, chunk_set_crcs and chunk_write_header, in that
+ * order. So a full disk refuses it before any content has changed. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -41,7 +53,7 @@ int source_parts(const struct block_source *source, uint32_t first, uint32_t las
 }
 
 /* Frees the space that a failed write has taken in holes. */
-static void empty_holes(const struct chunk *c, uint32_t first, uint32_t last)
+static void punch_unplaced(const struct chunk *c, uint32_t first, uint32_t last)
 {
     for (uint32_t block = first; block <= last; block++)
         if (!chunk_has_place(c, block))
@@ -64,7 +76,7 @@ static int write_runs(struct store *s, struct chunk *c, const struct block_sourc
         if (error == 0)
             continue;
         if (holes)
-            empty_holes(c, source->first, next - 1);
+            punch_unplaced(c, source->first, next - 1);
         /* A full disk cannot refuse blocks that have their place. If it does, the old content is
          * gone and the CRCs no longer tell. */
         return holes ? store_write_error(s, "write of a chunk", error)
@@ -108,6 +120,7 @@ void chunk_drop_pieces(struct chunk *c)
     c->pieces = NULL;
 }
 
+/* Counts a block that fails its CRC, describes it in `ret_fault`, and returns -ERR_CORRUPT. */
 int chunk_bad_block(struct store *s, const struct chunk *c, uint32_t block,
                     struct store_fault *ret_fault)
 {
@@ -131,8 +144,8 @@ int chunk_read_block(struct store *s, struct chunk *c, uint32_t block, uint8_t *
     return status == -ERR_CORRUPT ? chunk_bad_block(s, c, block, ret_fault) : status;
 }
 
-/* Memory and disk space for the CRCs of the blocks, so that the later write cannot fail for
- * lack of them. A page counts as written only once chunk_set_crcs has put something in it. */
+/* Allocates memory and disk space for the CRCs of these blocks, so that writing them cannot fail
+ * for lack of space. A page counts as in use only once chunk_set_crcs has put something in it. */
 int chunk_want_tail(struct store *s, struct chunk *c, struct block_range range)
 {
     int page = header_tail_page(range.last);
@@ -158,6 +171,9 @@ void chunk_count_blocks(struct chunk *c, uint32_t end)
         c->placed_blocks += chunk_has_place(c, block);
 }
 
+/* Sets CRCs in memory only. The first CRC in a page of the tail table brings that page into use.
+ * The header records the generation of the intent log for it, so that a recovery knows which pages
+ * may not have reached the disk. */
 void chunk_set_crcs(struct chunk *c, uint32_t first, uint32_t count, const uint32_t *crcs)
 {
     CHECK(first <= CHUNK_BLOCK_COUNT && count <= CHUNK_BLOCK_COUNT - first);
@@ -178,6 +194,7 @@ void chunk_set_crcs(struct chunk *c, uint32_t first, uint32_t count, const uint3
         header_checksum(&c->id, c->page, c->tail, first, first + count - 1);
 }
 
+/* Writes the pages of the tail table that are in use and hold CRCs of the changed blocks. */
 static int write_tail(struct store *s, struct chunk *c, struct block_range changed)
 {
     int first = header_tail_page(changed.first), last = header_tail_page(changed.last);
@@ -196,13 +213,15 @@ static int write_tail(struct store *s, struct chunk *c, struct block_range chang
     return 0;
 }
 
+/* Writes the CRCs of the `changed` blocks, and then the header page. It does not flush. */
 int chunk_write_header(struct store *s, struct chunk *c, struct block_range changed)
 {
     CHECK(chunk_id_equal(&c->header.id, &c->id));
     CHECK(changed.first <= changed.last && changed.last < CHUNK_BLOCK_COUNT);
     if (c->state == CHUNK_PRESENT) /* else it is the draft of an import */
         intent_assert_covered(s, c);
-    if (c->header.length > 0) /* F32: no commit can follow */
+    /* Only an empty chunk can commit a clone, so the pieces would now just take space (F32). */
+    if (c->header.length > 0)
         chunk_drop_pieces(c);
     lost_settle(c, changed);
     int status = write_tail(s, c, changed);
@@ -214,17 +233,17 @@ int chunk_write_header(struct store *s, struct chunk *c, struct block_range chan
     return error == 0 ? 0 : store_write_error(s, "write of a header", error);
 }
 
-static bool has_room(struct store *s)
+static bool log_has_room(struct store *s)
 {
     return atomic_load(&s->intents.used) < INTENT_HIGH_WATER && changes_count(s) < CHANGES_MAX;
 }
 
 int store_intent_room(struct store *s)
 {
-    if (has_room(s))
+    if (log_has_room(s))
         return 0;
     lock_mutex(&s->chores);
-    int status = has_room(s) ? 0 : store_checkpoint(s);
+    int status = log_has_room(s) ? 0 : store_checkpoint(s);
     unlock_mutex(&s->chores);
     /* On a full disk the index may refuse its pending changes for a long time. */
     return status == 0 && changes_count(s) >= CHANGES_MAX ? -ERR_LIMIT : status;

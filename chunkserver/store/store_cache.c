@@ -1,5 +1,18 @@
 /* The cache of open chunks: their locks, headers and descriptors. Evicts the least recently used
- * chunk first, and never one with unflushed writes. */
+ * chunk first, and never one with unflushed writes.
+ *
+ * An operation calls chunk_acquire, which references the chunk, locks it, and loads its header if
+ * needed. It ends with chunk_let_go. cache.lock guards the map, the references, the counts of
+ * writes and the entries. Each chunk's own lock guards its state, file and header.
+ *
+ *   - A chunk is unflushed while `write_count` is ahead of `synced_count`. It is *idle*, and may be
+ *     evicted, if it is flushed and has no reference.
+ *   - Absent chunks are cached, too (CHUNK_ABSENT). CHUNK_DAMAGED has a file without a usable
+ *     header, and CHUNK_LOST is in the index without a file. CHUNK_INDEXED is only known from the
+ *     index, which is enough for a removal.
+ *   - A chunk's *entry* is the summary of its header that listings and the index use. To *publish*
+ *     a change is to update that entry, the totals of the shard, and the pending changes of the
+ *     index. Other threads can thus read the entry without the chunk's lock. */
 #define _GNU_SOURCE
 #include <fcntl.h>
 #include <stdlib.h>
@@ -64,7 +77,7 @@ static struct slice key_of(const struct chunk_id *id)
 }
 
 /* Under cache.lock, after anything that may have changed whether the chunk can be let go. */
-static void settle(struct store *s, struct chunk *c)
+static void update_idle_list(struct store *s, struct chunk *c)
 {
     list_remove(&c->node);
     if (c->references > 0 || c->write_count != c->synced_count)
@@ -88,7 +101,7 @@ static struct chunk *chunk_create(const struct chunk_id *id)
     return c;
 }
 
-static struct chunk *find(struct store *s, const struct chunk_id *id)
+static struct chunk *find_and_ref(struct store *s, const struct chunk_id *id)
 {
     struct chunk *c = map_get_bytes(&s->cache.chunks, key_of(id));
     if (c) {
@@ -117,8 +130,9 @@ static struct chunk *evict(struct store *s)
     return victim;
 }
 
-/* Eviction alone may never free one: it takes absent chunks first, and a failed create leaves one.
- */
+/* The process has run out of descriptors: closes all idle chunks. Ordinary eviction may never free
+ * a descriptor, because it takes absent chunks first, and each failed create leaves one. Returns
+ * -ERR_LIMIT, upon which callers try again. */
 int cache_shed_descriptors(struct store *s)
 {
     struct list victims;
@@ -177,13 +191,15 @@ static int make_room(struct store *s)
     return status;
 }
 
+/* Returns the chunk with a reference. If the cache is full and nothing is idle, flushes it once. If
+ * that does not help, the cache may grow to OVERFLOW_FACTOR times its limit. */
 static int find_or_add(struct store *s, const struct chunk_id *id, struct chunk **ret_chunk)
 {
     bool room_made = false;
     for (;;) {
         struct chunk *victim = NULL, *c;
         lock_mutex(&s->cache.lock);
-        c = find(s, id);
+        c = find_and_ref(s, id);
         size_t count = s->cache.chunks.count;
         bool full = count >= s->cache.count_max && list_empty(&s->cache.idle);
         if (!c && (!full || (room_made && count < (size_t)s->cache.count_max * OVERFLOW_FACTOR))) {
@@ -213,7 +229,7 @@ void chunk_unref(struct store *s, struct chunk *c)
     lock_mutex(&s->cache.lock);
     CHECK(c->references > 0);
     c->references--;
-    settle(s, c);
+    update_idle_list(s, c);
     unlock_mutex(&s->cache.lock);
 }
 
@@ -222,6 +238,8 @@ void chunk_unlock(struct chunk *c)
     CHECK(pthread_rwlock_unlock(&c->lock) == 0);
 }
 
+/* The blocks that the file takes: its header, its map of reservations, its pages of CRCs, the
+ * pieces of an uncommitted clone, and its written or reserved blocks. */
 static uint16_t blocks_of(const struct chunk *c)
 {
     uint32_t pages =
@@ -247,7 +265,8 @@ static struct store_entry entry_of(const struct chunk *c)
     return e;
 }
 
-static void note_entry(struct store *s, struct chunk *c, bool for_index)
+/* Under cache.lock. `for_index`: the index must learn the new entry, too. */
+static void update_entry(struct store *s, struct chunk *c, bool for_index)
 {
     struct store_entry now = entry_of(c);
     bool was_present = c->entry_known && c->entry_present;
@@ -259,6 +278,7 @@ static void note_entry(struct store *s, struct chunk *c, bool for_index)
         store_changes_note(&s->cache.changes, &c->entry, c->entry_present);
 }
 
+/* Under the chunk's write lock. `changed`: something was written, so the chunk is unflushed. */
 void chunk_publish(struct store *s, struct chunk *c, bool changed)
 {
     intent_end_overwrite(s, c);
@@ -270,17 +290,18 @@ void chunk_publish(struct store *s, struct chunk *c, bool changed)
         }
         c->write_count++;
     }
-    note_entry(s, c, changed);
+    update_entry(s, c, changed);
     unlock_mutex(&s->cache.lock);
 }
 
+/* The chunk was deleted, so it has nothing left to flush. */
 void chunk_publish_gone(struct store *s, struct chunk *c)
 {
     CHECK(c->state == CHUNK_ABSENT && c->fd < 0);
     lock_mutex(&s->cache.lock);
     atomic_store(&s->has_deleted, true);
     c->synced_count = c->name_synced_count = c->write_count;
-    note_entry(s, c, true);
+    update_entry(s, c, true);
     unlock_mutex(&s->cache.lock);
 }
 
@@ -345,7 +366,9 @@ static int load(struct store *s, struct chunk *c, enum chunk_access access)
         reserved_load(c);
         chunk_count_blocks(c, c->reserved ? CHUNK_BLOCK_COUNT
                                           : (c->header.length + BLOCK_SIZE - 1) / BLOCK_SIZE);
-        if (c->header.length == 0 && e.blocks > blocks_of(c)) /* F32: forgotten pieces */
+        /* If an empty chunk is larger in the index, it has pieces of a clone that was never
+         * committed. Free their space (F32). */
+        if (c->header.length == 0 && e.blocks > blocks_of(c))
             chunk_punch_holes(c);
     } else if (status == -ERR_LOST_CHUNK || status == -ERR_CORRUPT || status == -ERR_VERSION) {
         c->state = status == -ERR_LOST_CHUNK ? CHUNK_LOST : CHUNK_DAMAGED;
@@ -358,9 +381,9 @@ static int load(struct store *s, struct chunk *c, enum chunk_access access)
     lock_mutex(&s->cache.lock);
     c->entry = e; /* the shard's totals have counted this entry so far */
     c->entry_known = c->entry_present = true;
-    note_entry(s, c,
-               now.flags != e.flags || now.length != e.length || now.blocks != e.blocks ||
-                   chunk_version_compare(&now.version, &e.version) != 0);
+    update_entry(s, c,
+                 now.flags != e.flags || now.length != e.length || now.blocks != e.blocks ||
+                     chunk_version_compare(&now.version, &e.version) != 0);
     unlock_mutex(&s->cache.lock);
     return 0;
 }
@@ -390,7 +413,7 @@ int chunk_acquire(struct store *s, const struct chunk_id *id, enum chunk_access 
     } else {
         COUNT(s, cache_hits);
     }
-    /* A reader keeps the write lock for its first read only. */
+    /* A reader that had to load the chunk keeps the write lock for this one read. */
     if (status != 0)
         chunk_let_go(s, c, false);
     else
@@ -398,12 +421,13 @@ int chunk_acquire(struct store *s, const struct chunk_id *id, enum chunk_access 
     return status;
 }
 
+/* As chunk_acquire for reading, but -ERR_BUSY instead of any wait or load. */
 int chunk_try_acquire(struct store *s, const struct chunk_id *id, struct chunk **ret_chunk)
 {
     if (atomic_load(&s->failed))
         return -ERR_TARGET_FAILED;
     lock_mutex(&s->cache.lock);
-    struct chunk *c = find(s, id);
+    struct chunk *c = find_and_ref(s, id);
     unlock_mutex(&s->cache.lock);
     if (!c)
         return -ERR_BUSY;
@@ -432,6 +456,7 @@ bool cache_peek(struct store *s, const struct chunk_id *id, bool *ret_present,
     return known;
 }
 
+/* The cached chunks, each with a reference. The caller unrefs them, and frees the array. */
 struct chunk **cache_all(struct store *s, bool dirty_only, uint32_t *ret_count)
 {
     lock_mutex(&s->cache.lock);

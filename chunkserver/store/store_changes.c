@@ -1,6 +1,11 @@
 /* Pending changes of the index. A checkpoint commits them, thousands per transaction, so that a
  * page of the tree is written once and not for each chunk. The intent log names the same chunks, so
- * the next start can repair the index after an unclean stop. */
+ * the next start can repair the index after an unclean stop.
+ *
+ * Each chunk has at most one pending change: its latest entry, or that it is no longer `present`. A
+ * change is found by the chunk's id, and through a list for its shard. Changes are numbered, so
+ * that a commit can work on a copy without cache.lock, and afterwards drop only those that were not
+ * replaced meanwhile. The listing of a shard merges the index with that shard's changes. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -143,17 +148,17 @@ static struct index_change *copy_all(struct store *s, uint32_t *ret_count)
 }
 
 /* Drops the committed changes, except for chunks that have changed again meanwhile. */
-static void forget(struct store *s, const struct index_change *told, uint32_t count)
+static void drop_committed(struct store *s, const struct index_change *committed, uint32_t count)
 {
     struct store_changes *m = &s->cache.changes;
     lock_mutex(&s->cache.lock);
     for (uint32_t i = 0; i < count; i++) {
-        struct change *c = map_get_bytes(&m->by_id, key_of(&told[i].entry.id));
-        CHECK(!c || c->it.number >= told[i].number);
-        if (!c || c->it.number != told[i].number)
+        struct change *c = map_get_bytes(&m->by_id, key_of(&committed[i].entry.id));
+        CHECK(!c || c->it.number >= committed[i].number);
+        if (!c || c->it.number != committed[i].number)
             continue;
         leave_shard(m, c);
-        free(map_remove_bytes(&m->by_id, key_of(&told[i].entry.id)));
+        free(map_remove_bytes(&m->by_id, key_of(&committed[i].entry.id)));
         (void)atomic_fetch_sub(&m->count, 1);
     }
     unlock_mutex(&s->cache.lock);
@@ -164,13 +169,14 @@ int index_commit(struct store *s)
     uint32_t count;
     lock_mutex(&s->index.lock);
     struct index_change *all = copy_all(s, &count);
-    /* The index gets ahead of unflushed files. A start must then be led to them (D62). */
+    /* The index may now get entries whose files are not flushed. After a power cut only the intent
+     * log leads a start to those files, so it must be durable first (D62). */
     int status = count > 0 ? intent_flush(s) : 0;
     for (uint32_t at = 0, some; at < count && status == 0; at += some) {
         some = count - at < TRANSACTION_CHANGES_MAX ? count - at : TRANSACTION_CHANGES_MAX;
         status = index_put_batch(s, all + at, some);
         if (status == 0)
-            forget(s, all + at, some);
+            drop_committed(s, all + at, some);
     }
     unlock_mutex(&s->index.lock);
     free(all);
@@ -223,7 +229,8 @@ static uint32_t drop_changed(struct store *s, struct store_entry *entries, uint3
     return kept;
 }
 
-/* Under index.lock, so that nothing goes from the changes to the index meanwhile. */
+/* Lists the chunks of the index that have no pending change. The caller holds index.lock, so that
+ * no change moves into the index meanwhile. */
 static int list_unchanged(struct store *s, struct store_cursor at, uint8_t layout, uint32_t shard,
                           struct store_entry *ret_entries, uint32_t capacity, uint32_t *ret_count)
 {
@@ -239,7 +246,8 @@ static int list_unchanged(struct store *s, struct store_cursor at, uint8_t layou
     return status;
 }
 
-/* Both in order. What does not fit comes with the next call. */
+/* Merges the changed chunks into `entries`; both are sorted. What does not fit comes with the next
+ * call. */
 static uint32_t merge(struct store_entry *entries, uint32_t count, uint32_t capacity,
                       const struct index_change *changed, uint32_t changed_count)
 {

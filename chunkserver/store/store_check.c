@@ -1,5 +1,11 @@
-/* Walks all invariants of a target. store_check reports faults on the disk: in files, index,
- * headers, CRC tables, on request in every block. store_assert_invariants finds bugs in memory. */
+/* Three checks of a target:
+ *   - store_check reports faults on the disk. It first compares each entry of the index with its
+ *     file's header and CRC table, and on request reads every block. Then it looks for files that
+ *     the index lacks.
+ *   - store_find_missing finds the chunks of one shard whose files are gone.
+ *   - store_assert_invariants finds bugs in the structs in memory.
+ *
+ * A block whose CRC is 0 is a hole. Blocks that the header records as lost are no new fault. */
 #define _GNU_SOURCE
 #include <stdarg.h>
 #include <stdio.h>
@@ -102,7 +108,8 @@ static void check_chunk(struct checker *k, const struct store_entry *e, uint8_t 
     (void)close(fd);
 }
 
-/* Called for each entry, in the order of the shards, and with NULL at the end. */
+/* Compares the totals that the store keeps for each shard with the sum of its entries. Called for
+ * each entry, in the order of the shards, and with NULL at the end. */
 static void check_size(struct checker *k, const struct store_entry *e)
 {
     if (k->listed.chunks > 0 &&
@@ -175,7 +182,8 @@ static int note_name(void *names, const struct store_entry *found)
     return 0;
 }
 
-/* The directory may change meanwhile, or be unreadable. So only the attempt to open decides. */
+/* The listing of the directory only selects candidates, because it may fail or be out of date. A
+ * read of 0 bytes then opens each candidate, and marks the chunk as damaged if its file is gone. */
 int store_find_missing(struct store *s, uint8_t layout, uint32_t shard, uint32_t *ret_count)
 {
     struct store_cursor cursor = {.started = false};

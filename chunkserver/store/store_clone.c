@@ -1,5 +1,17 @@
 /* Fills a chunk from another generation of it. XFS and btrfs share the blocks, and all other file
- * systems get a copy. A shared block needs space when it is overwritten, in either chunk (F30). */
+ * systems get a copy. A shared block needs space when it is overwritten, in either chunk (F30).
+ *
+ * A clone has two phases, so that all members of a chain end with the same content:
+ *   1. store_clone adds one *piece*, a range of the source, to an empty chunk. The data goes into
+ *      the file, but its CRCs stay in memory (chunk.pieces). A block whose CRC in the header is 0
+ *      is a hole, so no read sees the piece, and a member may refuse a piece without harm.
+ *   2. store_commit_clone moves these CRCs into the header, which makes the pieces the content.
+ *
+ * A shared block is not read. Its CRC is seeded with the chunk's id, and a CRC is linear, so one
+ * XOR with `delta` gives the CRC for the new id. A block that has rotted thus stays bad. Because 0
+ * marks a hole, a computed CRC of 0 is stored as 1.
+ *
+ * The file begins with the checks that keep enough space free for overwrites of shared blocks. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <linux/fiemap.h>
@@ -44,7 +56,9 @@ static bool is_shared(const struct chunk *c, uint32_t block)
     return is;
 }
 
-/* It measures each time: a write that the disk refuses half-way fails the target. */
+/* -ERR_NO_SPACE if the range has a shared block, and an overwrite would leave less than 1 / `keep`
+ * of the reserve. It measures the disk each time, because an overwrite that the disk refuses
+ * halfway fails the target. */
 int chunk_check_shared(struct store *s, const struct chunk *c, struct block_range range,
                        enum reserve_part keep)
 {
@@ -59,6 +73,7 @@ int chunk_check_shared(struct store *s, const struct chunk *c, struct block_rang
     return 0;
 }
 
+/* The same for the blocks that the bytes [from, to) cover only in part. */
 int chunk_check_shared_edges(struct store *s, const struct chunk *c, uint32_t from, uint32_t to,
                              enum reserve_part keep)
 {
@@ -97,8 +112,9 @@ struct cloning {
     uint32_t *crcs; /* the new ones */
 };
 
-/* False if the new CRC does not follow from the old one. A stored 1 may stand for 0. */
-static bool crc_follows(const struct cloning *k, uint32_t block)
+/* False if the block must be read to compute its new CRC: a stored 1 may stand for 0, CRC_LOST is
+ * no real CRC, and the last block changes if its end is cut off. */
+static bool can_derive_crc(const struct cloning *k, uint32_t block)
 {
     uint32_t crc = chunk_crc(k->from, block);
     return crc != 1 && crc != CRC_LOST && !(k->cut != 0 && block == k->end - 1);
@@ -110,7 +126,8 @@ static void derive_crc(struct cloning *k, uint32_t block)
     k->crcs[block] = crc != 0 ? crc : 1;
 }
 
-/* The difference for a block of zeros, whose own CRCs must not be a 1. */
+/* The XOR of the CRCs that one block has under the two ids. Any block will do, unless one of its
+ * CRCs is the ambiguous 1. */
 static uint32_t delta_of(const struct chunk_id *a, const struct chunk_id *b)
 {
     static const uint8_t zeros[BLOCK_SIZE];
@@ -146,7 +163,7 @@ static int copy_blocks(struct cloning *k, uint32_t first, uint32_t count, uint8_
             return -ERR_CORRUPT;
         if (k->cut != 0 && block == k->end - 1)
             memset(bytes + k->cut, 0, BLOCK_SIZE - k->cut);
-        if (crc_follows(k, block))
+        if (can_derive_crc(k, block))
             derive_crc(k, block);
         else
             k->crcs[block] = chunk_block_crc(&k->to->id, block, bytes);
@@ -166,26 +183,29 @@ static int copy_run(struct cloning *k, uint32_t first, uint32_t end)
     return status;
 }
 
-/* Skips holes. The file may have old bytes there. */
+/* Shares each run of written blocks if possible, and copies it otherwise. Skips holes, because the
+ * source's file may have old bytes there. */
 static int take_runs(struct cloning *k)
 {
     int status = 0;
     for (uint32_t first = k->first, end; status == 0 && first < k->end; first = end) {
-        bool follows = crc_follows(k, first);
+        bool can_derive = can_derive_crc(k, first);
         end = first + 1;
         if (chunk_crc(k->from, first) == 0)
             continue;
-        while (end < k->end && chunk_crc(k->from, end) != 0 && crc_follows(k, end) == follows)
+        while (end < k->end && chunk_crc(k->from, end) != 0 && can_derive_crc(k, end) == can_derive)
             end++;
         status = chunk_want_tail(k->store, k->to, (struct block_range){first, end - 1});
-        if (status == 0 && !(follows && share_run(k, first, end)))
+        if (status == 0 && !(can_derive && share_run(k, first, end)))
             status = copy_run(k, first, end);
     }
     return status;
 }
 
-/* F28: only then has each member the same bytes. */
-static bool is_fit(const struct chunk *from, const struct chunk *to, const struct chunk_clone *ask)
+/* The source must be a sound copy of the requested version, in the same shard. Otherwise the
+ * members could clone different bytes (F28). */
+static bool is_source_fit(const struct chunk *from, const struct chunk *to,
+                          const struct chunk_clone *ask)
 {
     const struct chunk_header *h = &from->header;
     if (from->state != CHUNK_PRESENT || h->layout != to->header.layout ||
@@ -198,8 +218,9 @@ static bool is_fit(const struct chunk *from, const struct chunk *to, const struc
     return h->length >= ask->end;
 }
 
-/* Any other change between two pieces may have written or punched their blocks. */
-static bool is_next(const struct chunk *to, const struct chunk_clone *ask)
+/* True if the piece is the first of an empty chunk, or continues the last piece with the very next
+ * version. Any other change in between may have written or punched the blocks of earlier pieces. */
+static bool is_next_piece(const struct chunk *to, const struct chunk_clone *ask)
 {
     const struct pieces *p = to->pieces;
     if (ask->offset == 0)
@@ -245,7 +266,7 @@ static int fill(struct cloning *k, uint32_t length)
 static int clone_locked(struct store *s, struct chunk *from, struct chunk *to,
                         const struct chunk_clone *ask)
 {
-    if (!is_fit(from, to, ask) || !is_next(to, ask))
+    if (!is_source_fit(from, to, ask) || !is_next_piece(to, ask))
         return -ERR_REFUSED;
     if (ask->offset == 0) {
         chunk_drop_pieces(to);
@@ -284,7 +305,9 @@ int store_clone(struct store *s, const struct chunk_id *id, const struct chunk_c
     return status;
 }
 
-/* F29: whether the commit counts depends on versions alone, so all members decide alike. */
+/* The commit counts only if the last piece was the chunk's last change. Otherwise the pieces are
+ * dropped, and only the version changes. That depends on versions alone, so all members decide
+ * alike (F29). */
 static int commit_locked(struct store *s, struct chunk *c, struct chunk_version version,
                          const struct chunk_clone *ask, bool *ret_is_done)
 {

@@ -1,4 +1,15 @@
-/* Changes to a chunk other than writing: truncate, zero, version, delete, repair. */
+/* Changes to a chunk other than writes: truncating and zeroing, setting the version, clearing a
+ * suspect, repairing blocks, and deleting.
+ *
+ * A change lies between edit_begin and edit_end. edit_begin locks the chunk, and names it durably
+ * in the *intent log*, so that a start after a crash knows that it may be torn. Before a truncate
+ * or a zeroing changes bytes, the log also names their blocks (intent_cover_overwrite).
+ *
+ * A block whose CRC is 0 is a *hole*, and reads as zeros whatever the file holds. So zeroing a
+ * whole block only clears its CRC. An *edge* is a block that a range covers only in part. It is
+ * read, checked and written again, and a bad edge refuses the change, because new CRCs must not
+ * cover damage. A *lost* block is one whose bytes no member has any more. A *reserved* block has
+ * disk space, and may lie beyond the chunk's length. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -65,7 +76,7 @@ static int zero_edge(struct store *s, struct chunk *c, uint32_t from, uint32_t t
     return 0;
 }
 
-/* The last block's edge is checked before the first one is changed: a refusal changes nothing. */
+/* Checks the CRC of an edge, and changes nothing. */
 static int check_edge(struct store *s, struct chunk *c, uint32_t from, uint32_t to,
                       struct store_fault *ret_fault)
 {
@@ -76,10 +87,12 @@ static int check_edge(struct store *s, struct chunk *c, uint32_t from, uint32_t 
     return chunk_read_block(s, c, block, data, ret_fault);
 }
 
-/* Makes [from, to) zeros and writes CRCs and header, then gives the space back: the CRCs decide, so
- * a stop in between leaves holes with bytes under them that no read returns. */
-static int clear(struct store *s, struct chunk *c, uint32_t from, uint32_t to,
-                 struct store_fault *ret_fault)
+/* Makes [from, to) zeros. The range has up to three parts: the edge [from, head_end), the whole
+ * blocks [whole_first, whole_end), and the edge [tail_from, to). The second edge is checked before
+ * the first is changed, so that a refusal changes nothing. The space is freed after the header is
+ * written: a stop in between leaves holes with bytes under them, which no read returns. */
+static int zero_range(struct store *s, struct chunk *c, uint32_t from, uint32_t to,
+                      struct store_fault *ret_fault)
 {
     static const uint32_t none[64];
     uint32_t whole_first = (from + BLOCK_SIZE - 1) / BLOCK_SIZE, whole_end = to / BLOCK_SIZE;
@@ -105,6 +118,7 @@ static int clear(struct store *s, struct chunk *c, uint32_t from, uint32_t to,
         chunk_set_crcs(c, block, count, none);
         block += count;
     }
+    /* The header is written even for an empty range, and needs a valid range of blocks. */
     struct block_range changed = {from / BLOCK_SIZE,
                                   to > from ? (to - 1) / BLOCK_SIZE : from / BLOCK_SIZE};
     if (changed.last >= CHUNK_BLOCK_COUNT)
@@ -125,13 +139,14 @@ static uint32_t block_end(uint32_t length)
 
 /* Where zeroing from `from` on must begin. The bytes behind the end are zeros already, so a lost
  * last block need not be read for them. */
-static uint32_t spare_lost_end(const struct chunk *c, uint32_t from)
+static uint32_t skip_lost_end(const struct chunk *c, uint32_t from)
 {
     bool is_lost = from < CHUNK_SIZE && header_is_lost(&c->header, from / BLOCK_SIZE);
     return is_lost && from >= c->header.length ? block_end(from) : from;
 }
 
-/* The bytes from `from` on become zeros; that is at or behind `length`. */
+/* Sets the version and the length, and zeroes the bytes from `from`, which is not below `length`,
+ * to the old end. A chunk that shrinks also loses all reservations behind its new end. */
 static int resize(struct store *s, struct chunk *c, struct chunk_version version, uint32_t length,
                   uint32_t from, struct store_fault *ret_fault)
 {
@@ -140,7 +155,7 @@ static int resize(struct store *s, struct chunk *c, struct chunk_version version
     CHECK(from >= length);
     c->header.version = version;
     c->header.length = length;
-    int status = clear(s, c, from, from < end ? end : from, ret_fault);
+    int status = zero_range(s, c, from, from < end ? end : from, ret_fault);
     if (status != 0) {
         c->header.version = before.version;
         c->header.length = before.length;
@@ -157,7 +172,7 @@ int store_truncate(struct store *s, const struct chunk_id *id, struct chunk_vers
     int status = edit_begin(s, id, &c, ret_fault);
     if (status != 0)
         return status;
-    return edit_end(s, c, resize(s, c, version, length, spare_lost_end(c, length), ret_fault));
+    return edit_end(s, c, resize(s, c, version, length, skip_lost_end(c, length), ret_fault));
 }
 
 int store_end_copy(struct store *s, const struct chunk_id *id, uint32_t length,
@@ -173,8 +188,8 @@ int store_end_copy(struct store *s, const struct chunk_id *id, uint32_t length,
     c->header.lost_version = lost_version;
     if (c->header.length != length)
         status = resize(s, c, none, length, length, ret_fault);
-    /* The last block is lost, or has rotted here. It keeps the source's CRC, which a later repair
-     * checks a good copy against (D34). */
+    /* If the last block is lost or has rotted here, leave its bytes alone. It keeps the source's
+     * CRC, against which a later repair checks a good copy (D34). */
     if (status == -ERR_CORRUPT)
         status = resize(s, c, none, length, block_end(length), ret_fault);
     return edit_end(s, c, status);
@@ -191,11 +206,13 @@ int store_zero(struct store *s, const struct chunk_id *id, struct chunk_version 
         return status;
     struct chunk_version before = c->header.version;
     uint32_t to = offset + size, end = block_end(c->header.length);
-    if (to >= c->header.length) /* zeros already, but reservations may be freed */
+    /* The bytes behind the length are zeros already. So the range ends with the last block, unless
+     * it has reservations to free beyond that. */
+    if (to >= c->header.length)
         to = c->reserved && to > end ? to : end;
-    offset = spare_lost_end(c, offset);
+    offset = skip_lost_end(c, offset);
     c->header.version = version;
-    status = clear(s, c, offset < to ? offset : to, to, ret_fault);
+    status = zero_range(s, c, offset < to ? offset : to, to, ret_fault);
     if (status != 0)
         c->header.version = before;
     return edit_end(s, c, status);
@@ -226,7 +243,7 @@ static int clear_behind_length(struct store *s, struct chunk *c)
         return 0;
     int status = store_read_place(s, c->fd, data, BLOCK_SIZE, DATA_AT + length - used, &size);
     if (status == 0 && size > used && memcmp(data + used, zeros, size - used) != 0)
-        status = clear(s, c, length, block_end(length), NULL);
+        status = zero_range(s, c, length, block_end(length), NULL);
     return status == -ERR_CORRUPT ? 0 : status;
 }
 
@@ -262,6 +279,7 @@ int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t bloc
     int status = edit_begin(s, id, &c, NULL);
     if (status != 0)
         return status;
+    /* Only a suspect's block may be accepted, and never one that is known to be lost. */
     bool allowed = (c->header.flags & HEADER_SUSPECT) != 0;
     allowed = allowed && (block >= CHUNK_BLOCK_COUNT || !header_is_lost(&c->header, block));
     if (!allowed || block >= CHUNK_BLOCK_COUNT || chunk_crc(c, block) == 0) {
@@ -286,6 +304,7 @@ int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t bloc
     return edit_end(s, c, chunk_write_header(s, c, (struct block_range){block, block}));
 }
 
+/* Writes a run of good blocks, or punches a run of holes; crcs[0] says which. */
 static int repair_run(struct store *s, struct chunk *c, uint32_t first, uint32_t count,
                       const uint8_t *data, const uint32_t *crcs)
 {
@@ -362,6 +381,7 @@ int store_repair_blocks(struct store *s, const struct chunk_id *id, uint32_t fir
     return edit_end(s, c, status);
 }
 
+/* The name of a chunk file in trash/: the prefix, the time in seconds, the directory and the id. */
 void store_trash_name(const char *prefix, const char *name, char ret_name[TRASH_NAME_SIZE])
 {
     char dir[DIR_NAME_SIZE];
@@ -390,7 +410,8 @@ static int remove_file(struct store *s, const struct chunk *c, enum removal how)
     struct store_entry e = {.id = c->id, .shard = c->header.shard, .layout = c->header.layout};
     char name[FILE_NAME_SIZE];
     CHECK(c->entry_present && c->entry.layout == e.layout && c->entry.shard == e.shard);
-    intent_assert_covered(s, c); /* D62 */
+    /* After a power cut, the log must lead the start to the index entry of this file (D62). */
+    intent_assert_covered(s, c);
     store_file_name(&e, name);
     int status = -ERR_NO_SPACE; /* a final removal skips the trash, as if that were full */
     if (how != REMOVAL_FINAL)
@@ -406,7 +427,7 @@ static bool is_elsewhere(const struct chunk *c, const struct store_entry *place)
     return place && (c->header.layout != place->layout || c->header.shard != place->shard);
 }
 
-/* `place`: only if it is there; NULL = wherever it is. */
+/* With `place`, deletes the chunk only if it is in that layout and shard. */
 static int delete_chunk(struct store *s, const struct chunk_id *id, const struct store_entry *place,
                         enum removal how)
 {

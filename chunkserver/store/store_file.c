@@ -1,7 +1,14 @@
-/* Reading and writing chunks.
+/* Writes to a chunk, and creates it at its first write. store_write takes these steps:
+ *   1. make_plan computes the new blocks and their CRCs in memory. An *edge* is a block that the
+ *      write covers only in part: its old bytes are read, checked and merged.
+ *   2. create_chunk makes the file of a new (`fresh`) chunk.
+ *   3. write_plan checks the space, and makes the entries in the *intent log*, which tell a start
+ *      after a crash what may be torn. It then writes the data, the pages of CRCs, and the header
+ *      page.
+ *   4. With the chunk unlocked, it flushes, or starts the write-out of a completed window.
  *
- * Order within a write: intent (when due), data, CRC pages, header page. Holes are written before
- * blocks that have content: only they can meet a full disk, and then nothing has changed yet. */
+ * A block whose CRC is 0 is a *hole*. Holes are written before blocks that have content: only holes
+ * can meet a full disk, and then no content has changed yet. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -52,7 +59,9 @@ static int merge_edge(struct store *s, struct chunk *c, const struct plan *p, ui
     return 0;
 }
 
-static int check_whole(struct store *s, struct plan *p, struct store_fault *ret_fault)
+/* Fills in the CRCs of the blocks that the write covers wholly. Checks the writer's CRCs against
+ * the data, unless the caller has done that. 0 would mark a hole, so it is never a valid CRC. */
+static int take_whole_crcs(struct store *s, struct plan *p, struct store_fault *ret_fault)
 {
     const struct store_write *w = p->w;
     uint32_t first = p->source.first;
@@ -107,7 +116,7 @@ static int make_plan(struct store *s, struct chunk *c, struct plan *p,
     if (status == 0 && p->whole_count > 0) {
         source->middle = w->data.data + ((uint64_t)p->whole_first * BLOCK_SIZE - w->offset);
         source->middle_first = p->whole_first;
-        status = check_whole(s, p, ret_fault);
+        status = take_whole_crcs(s, p, ret_fault);
     }
     return status;
 }
@@ -166,6 +175,7 @@ static int create_chunk(struct store *s, struct chunk *c, const struct store_wri
     header_checksum(&c->id, c->page, NULL, 0, HEADER_CRC_COUNT - 1);
     c->state = CHUNK_PRESENT;
     lock_mutex(&s->cache.lock);
+    /* The flush that covers the coming write must also flush the file's name. */
     c->created_count = c->write_count + 1;
     unlock_mutex(&s->cache.lock);
     return 0;
@@ -194,7 +204,7 @@ static int write_joined(struct store *s, struct chunk *c, const struct plan *p)
     return error == 0 ? 0 : store_write_error(s, "write of a chunk", error);
 }
 
-static void take_plan(struct chunk *c, const struct plan *p)
+static void apply_plan_in_memory(struct chunk *c, const struct plan *p)
 {
     const struct store_write *w = p->w;
     uint32_t end = w->offset + (uint32_t)w->data.size;
@@ -205,26 +215,32 @@ static void take_plan(struct chunk *c, const struct plan *p)
     c->header.version = w->version;
 }
 
+/* Step 3. Counts the blocks that are holes, and those that need new space because they are neither
+ * written nor reserved. If holes <= range.last - range.first, at least one block has content, so
+ * the write is an overwrite, up to `last_written`. */
 static int write_plan(struct store *s, struct chunk *c, const struct plan *p, bool fresh)
 {
     const struct block_source *source = &p->source;
     struct block_range range = {source->first, source->last};
-    uint32_t holes = 0, homeless = 0, last_written = 0;
+    uint32_t holes = 0, unplaced = 0, last_written = 0;
     int status = 0;
     if (p->w->data.size == 0) {
-        take_plan(c, p);
+        apply_plan_in_memory(c, p);
         return chunk_write_header(s, c, (struct block_range){0, 0});
     }
     for (uint32_t block = range.first; block <= range.last; block++) {
         holes += chunk_crc(c, block) == 0;
         last_written = chunk_crc(c, block) != 0 ? block : last_written;
-        homeless += !chunk_has_place(c, block);
+        unplaced += !chunk_has_place(c, block);
     }
-    if (homeless > 0)
-        status = store_take_space_for(s, p->w, (uint64_t)homeless * BLOCK_SIZE);
+    if (unplaced > 0)
+        status = store_take_space_for(s, p->w, (uint64_t)unplaced * BLOCK_SIZE);
     if (status == 0 && holes <= range.last - range.first)
         status = chunk_check_shared(s, c, range, RESERVE_QUARTER);
-    /* A suspect may have bytes under its holes, so a missed write there leaves no zeros (D35). */
+    /* After a crash, a bad block counts as torn only if the log names it as overwritten, or if it
+     * is all zeros (D35). So an overwrite names its blocks, and a write into holes names only the
+     * chunk. A suspect may have old bytes under its holes, so each write to it names all its
+     * blocks. A fresh chunk is named already. */
     if (status == 0 && (c->header.flags & HEADER_SUSPECT))
         status = intent_cover_overwrite(s, c, range);
     else if (status == 0 && holes <= range.last - range.first)
@@ -237,9 +253,13 @@ static int write_plan(struct store *s, struct chunk *c, const struct plan *p, bo
         return status;
     if (holes <= range.last - range.first)
         intent_assert_overwrite(c, (struct block_range){range.first, last_written});
+    /* One system call is enough if the data follows the header page, and that page has all its
+     * CRCs. That path changes the header first, so a full disk must be harmless: the chunk is fresh
+     * and can be removed, or the write needs no space. It also cannot update the record of lost
+     * blocks. */
     if (range.first == 0 && range.last < HEADER_CRC_COUNT && (fresh || holes == 0) &&
         !header_has_losses(&c->header)) {
-        take_plan(c, p);
+        apply_plan_in_memory(c, p);
         c->header.generation = c->intent_generation;
         header_pack(&c->header, c->page);
         status = write_joined(s, c, p);
@@ -249,19 +269,21 @@ static int write_plan(struct store *s, struct chunk *c, const struct plan *p, bo
     status = source_write(s, c, source);
     if (status != 0)
         return status;
-    take_plan(c, p);
+    apply_plan_in_memory(c, p);
     return chunk_write_header(s, c, range);
 }
 
-/* A chunk is in one shard for ever: what lies in another one's directory is not it (D14). */
-static int put_away_stray(struct store *s, struct chunk *c, const struct store_write *w)
+/* A chunk belongs to one shard for ever. So if a write would create it, a file of that id in
+ * another shard is not this chunk, and goes to trash/ (D14). */
+static int trash_misplaced(struct store *s, struct chunk *c, const struct store_write *w)
 {
     struct store_entry e = {.id = c->id, .shard = c->header.shard, .layout = c->header.layout};
     char name[FILE_NAME_SIZE];
     if (c->state == CHUNK_ABSENT || !(w->flags & STORE_WRITE_CREATE) ||
         (e.shard == w->shard && e.layout == w->layout))
         return 0;
-    if (e.layout != w->layout) /* S29: nothing here says which of the two is the file's */
+    /* In two tables, either chunk may be the file's real one, so the first keeps the id (S29). */
+    if (e.layout != w->layout)
         return -ERR_STALE_HANDLE;
     int status = intent_cover(s, c, true);
     store_file_name(&e, name);
@@ -279,7 +301,7 @@ static int write_locked(struct store *s, struct chunk *c, const struct store_wri
                         struct store_fault *ret_fault, bool *ret_changed)
 {
     struct plan p = {.w = w};
-    int status = put_away_stray(s, c, w);
+    int status = trash_misplaced(s, c, w);
     if (status != 0)
         return status;
     bool fresh = c->state == CHUNK_ABSENT && (w->flags & STORE_WRITE_CREATE);

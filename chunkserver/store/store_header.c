@@ -1,4 +1,8 @@
-/* The chunk file's header page and CRC table: pack and unpack. */
+/* Packs and unpacks the header page and the CRC table of a chunk file (store_header.h).
+ *
+ * The file has the header page, then the data, and then the *tail table*, which holds the CRCs that
+ * do not fit into the header page. The constants that end in _AT are byte offsets;
+ * docs/reference/disk-formats.md lists all fields. */
 #include "chunkserver/store/store_header.h"
 
 #include <string.h>

@@ -1,6 +1,11 @@
 /* A whole copy of a chunk goes from one target to another as it is, torn blocks included. It is
  * built in trash/, and gets its name when it is on the disk: a crash leaves the old copy or the new
- * one, never a part that would read as holes (H6). */
+ * one, never a part that would read as holes (H6).
+ *
+ * The source calls store_export, which classifies each block as good, *torn* (it fails its CRC, and
+ * an interrupted write explains that) or bad. The last two are *flawed*. A block whose CRC is 0 is
+ * a hole. The receiver calls store_import_begin, store_import_put for each range, and
+ * store_import_end. `made` is the name of the new file in trash/, and `name` is its final name. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -100,6 +105,9 @@ int store_import_begin(struct store *s, const struct chunk_id *id, const struct 
                                       .flags = copy->suspect ? HEADER_SUSPECT : 0u,
                                       .length = copy->length,
                                       .label = copy->label};
+    /* Blocks may turn out to be lost during the import. lost_version is the version from which a
+     * peer may restore them. It is known only if the source is no suspect, and has no older
+     * losses. */
     if (!copy->suspect && !copy->has_lost)
         c->header.lost_version = copy->version;
     header_checksum(id, c->page, NULL, 0, HEADER_CRC_COUNT - 1);
@@ -108,9 +116,10 @@ int store_import_begin(struct store *s, const struct chunk_id *id, const struct 
 }
 
 /* Reads the old local copy of a block that is flawed at the source (H7). True if it is the same
- * block: by its version, or by the bytes that the source still has (D59). */
-static bool take_own(struct store_import *im, uint32_t block, uint32_t crc, const uint8_t *flawed,
-                     uint8_t *into)
+ * block. An equal CRC does not prove that (D59), so the version must be equal, too, or the flawed
+ * bytes must be nearly the same. */
+static bool read_own_if_same(struct store_import *im, uint32_t block, uint32_t crc,
+                             const uint8_t *flawed, uint8_t *into)
 {
     struct store_read read;
     uint32_t own = 0;
@@ -131,7 +140,7 @@ static uint32_t count_good(const struct store_blocks *b, uint32_t from)
     return end - from;
 }
 
-/* One write for all of them. */
+/* Checks the good blocks [from, end) of `b`, and writes them with one call. */
 static int put_good_run(struct store_import *im, const struct store_blocks *b, uint32_t from,
                         uint32_t end)
 {
@@ -149,6 +158,8 @@ static int put_good_run(struct store_import *im, const struct store_blocks *b, u
     return error == 0 ? 0 : store_write_error(im->store, "write of a chunk", error);
 }
 
+/* Takes the block from the old local copy if that is the same. Otherwise a torn block is stored as
+ * it is, and a bad one is recorded as lost. */
 static int put_flawed_block(struct store_import *im, const struct store_blocks *b, uint32_t i)
 {
     struct chunk *c = &im->chunk;
@@ -160,7 +171,7 @@ static int put_flawed_block(struct store_import *im, const struct store_blocks *
     if (status != 0)
         return status;
     chunk_set_crcs(c, block, 1, &b->crcs[i]);
-    if (take_own(im, block, b->crcs[i], data, own)) {
+    if (read_own_if_same(im, block, b->crcs[i], data, own)) {
         data = own;
     } else if (b->states[i] != STORE_BLOCK_TORN) {
         uint32_t crc = chunk_block_crc_of_loss(&c->id, block, b->crcs[i]);
@@ -168,8 +179,10 @@ static int put_flawed_block(struct store_import *im, const struct store_blocks *
         header_set_lost(&c->header, block, true);
         return 0;
     }
+    /* A torn block of zeros is a write that never reached the source's disk, so it stays unwritten
+     * here, too. */
     if (data != own && memcmp(data, zeros, BLOCK_SIZE) == 0)
-        return 0; /* store_accept_block looks whether it was ever written */
+        return 0;
     int error = io_write(c->fd, data, BLOCK_SIZE, DATA_AT + (uint64_t)block * BLOCK_SIZE);
     return error == 0 ? 0 : store_write_error(im->store, "write of a chunk", error);
 }
@@ -204,14 +217,16 @@ void store_import_drop(struct store_import *take_import)
     free(take_import);
 }
 
-/* `c` is the chunk of that name, locked. */
-static int take_place(struct store *s, struct chunk *c, struct store_import *im)
+/* Gives the imported file its name, and moves its state into `c`, the locked chunk in the cache. If
+ * the new copy has losses, the old file stays in trash/ until the operator removes it. */
+static int replace_chunk(struct store *s, struct chunk *c, struct store_import *im)
 {
     struct chunk *made = &im->chunk;
     CHECK(chunk_id_equal(&c->id, &made->id) && made->fd >= 0);
     if (c->state == CHUNK_ABSENT) /* the intent names its directory */
         c->header = (struct chunk_header){
             .id = c->id, .shard = made->header.shard, .layout = made->header.layout};
+    /* Force a new entry in the intent log. */
     c->intent_generation = 0;
     int status = intent_cover(s, c, true);
     if (status == 0)
@@ -247,7 +262,7 @@ int store_import_end(struct store_import *take_import)
     if (status == 0)
         status = chunk_acquire(s, &h->id, CHUNK_WRITE, &c);
     if (status == 0)
-        status = chunk_end_renamed(s, c, take_place(s, c, take_import));
+        status = chunk_end_renamed(s, c, replace_chunk(s, c, take_import));
     store_import_abort(take_import);
     return status;
 }

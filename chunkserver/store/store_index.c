@@ -1,9 +1,21 @@
-/* The index: chunk -> directory, version, length, in LMDB. It saves reading all headers at a
- * start, and can be rebuilt from them. A commit flushes its pages, but not the meta page that names
- * them. So a power cut leaves a whole index, which may lack the last commit. Three tables:
- *   chunks    id (16 bytes, big-endian)                -> version, length, shard, copies, flags
- *   shards    copies, shard, id (19 bytes, big-endian) -> nothing; the order of listings
- *   suspects  the same key, chunks that are suspect */
+/* The index: chunk -> directory, version, length, in LMDB. It saves reading all headers at a start,
+ * and can be rebuilt from them. A commit flushes its pages, but not the meta page that names them.
+ * So a power cut leaves a whole index, which may lack the last commit. Three tables:
+ *   chunks    id (16 bytes, big-endian)                -> version, length, shard, layout, flags
+ *   shards    layout, shard, id (19 bytes, big-endian) -> nothing; the order of listings
+ *   suspects  the same key, for chunks that are suspect
+ * A key of the last two tables is called a *place*.
+ *
+ * LMDB has no checksums, and a damaged index must never make a chunk seem absent. So:
+ *   - Each record of `chunks` has a CRC, which also covers its key. A place is checked against its
+ *     record.
+ *   - A search that finds nothing is trusted only if the keys on both sides are sound
+ *     (is_search_right).
+ *   - A start reads all three tables, and compares them (index_is_whole).
+ *   - Damage that appears later may also crash LMDB, or raise SIGBUS in the mapping. In all these
+ *     cases on_bad_page removes the index and ends the process, and the next start rebuilds it.
+ *
+ * The file is locked in memory as far as allowed, and its disk space is allocated ahead. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -20,8 +32,8 @@
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
-/* Address space, not memory: about 60 million chunks. */
 enum { INDEX_READERS_MAX = 1024, FAULT_PAUSE_S = 10, READ_PIECE_BYTES = 1 << 20 };
+/* INDEX_MAP_BYTES is address space, not memory, and is enough for about 60 million chunks. */
 #define INDEX_FILE      "index/data.mdb"
 #define INDEX_MAP_BYTES ((size_t)8 << 30)
 /* The file's blocks are allocated this far ahead, so that deletes can be noted on a full disk. */
@@ -29,7 +41,7 @@ enum { INDEX_READERS_MAX = 1024, FAULT_PAUSE_S = 10, READ_PIECE_BYTES = 1 << 20 
 
 /* ---- pages that cannot be read, or are not what was written ---- */
 
-static _Thread_local const struct store *user; /* the store whose index this thread uses */
+static _Thread_local const struct store *current_store; /* the store whose index this thread uses */
 /* While LMDB follows the pages of an index. A crash there could recur at each start. */
 static _Thread_local volatile sig_atomic_t is_in_lmdb;
 static void (*fault_end)(void);
@@ -41,10 +53,10 @@ static struct sigaction actions_before[FAULT_SIGNAL_COUNT];
 static void on_bad_page(void)
 {
     static atomic_flag is_ending = ATOMIC_FLAG_INIT;
-    const struct store *s = user;
+    const struct store *s = current_store;
     if (!fault_end)
         return;
-    user = NULL; /* a nested fault kills the process */
+    current_store = NULL; /* a nested fault kills the process */
     while (atomic_flag_test_and_set(&is_ending)) {
         (void)pause(); /* the first thread ends the process */
     }
@@ -53,9 +65,11 @@ static void on_bad_page(void)
     fault_end();
 }
 
+/* A fault belongs to the index if this thread is inside LMDB. So does any SIGBUS of a thread that
+ * has used the index. Any other fault goes to the handler that was installed before. */
 static void on_fault(int signal_number)
 {
-    if (user && (is_in_lmdb || signal_number == SIGBUS))
+    if (current_store && (is_in_lmdb || signal_number == SIGBUS))
         on_bad_page();
     for (unsigned i = 0; i < FAULT_SIGNAL_COUNT; i++) /* it has nothing to do with an index */
         (void)sigaction(fault_signals[i], &actions_before[i], NULL);
@@ -92,7 +106,7 @@ static int status_of(int error)
 
 static int begin(struct store *s, unsigned flags, MDB_txn **ret_txn)
 {
-    user = s;
+    current_store = s;
     int error = mdb_txn_begin(s->index.env, NULL, flags, ret_txn);
     if (error == MDB_MAP_RESIZED) /* nothing resizes the map: the file's head is damaged */
         on_bad_page();
@@ -153,9 +167,9 @@ static void lock_in_memory(struct store_index *x)
     atomic_store(&x->unlocked_bytes, size > x->locked.size ? size - x->locked.size : 0);
 }
 
-/* In the order of the file: the mapping would read page by page, with a seek for most. Each piece
- * is locked at once, or other reads could evict it before the end. Errors show in the
- * verification. */
+/* Reads the whole file into the page cache sequentially, because the mapping would read it page by
+ * page, with a seek for most. Each piece is locked at once, or other reads could evict it before
+ * the end. Read errors show later, in index_is_whole. */
 static void read_in_order(struct store *s, int fd)
 {
     uint8_t *piece = xmalloc(READ_PIECE_BYTES);
@@ -177,7 +191,7 @@ int index_open(struct store *s)
     struct store_index *x = &s->index;
     char path[64];
     unsigned flags = index_exists(s) ? 0 : MDB_CREATE;
-    user = s;
+    current_store = s;
     (void)mkdirat(s->root, "index", 0700);
     (void)snprintf(path, sizeof path, "/proc/self/fd/%d/index", s->root);
     int error = mdb_env_create(&x->env);
@@ -245,7 +259,7 @@ void index_defer_flushes(struct store *s)
 uint64_t index_last_commit(const struct store *s)
 {
     MDB_envinfo info;
-    user = s;
+    current_store = s;
     CHECK(mdb_env_info(s->index.env, &info) == 0);
     return info.me_last_txnid;
 }
@@ -260,8 +274,9 @@ int index_flush(struct store *s, uint64_t *ret_commit)
     return error == 0 ? store_failed(s, NULL) : store_fail(s, "flush of the index", error);
 }
 
-/* After a failed write-out the kernel still serves pages that the disk lacks. So an error does not
- * matter here: what remains is what a power cut would have left. */
+/* Before index_open: writes the file out, and drops it from the page cache. After a failed
+ * write-out, the kernel would otherwise serve pages that the disk lacks. An error does not matter
+ * here, because what remains is what a power cut would have left. */
 void index_evict(struct store *s)
 {
     int fd = openat(s->root, INDEX_FILE, O_RDONLY | O_CLOEXEC);
@@ -274,7 +289,8 @@ void index_evict(struct store *s)
 
 /* ---- reading ---- */
 
-/* What a key of `shards` or `suspects` stands for. */
+/* Gets the entry that a key of `shards` or `suspects` stands for. False if its record is missing or
+ * damaged, or names another place. */
 static bool unpack_place(const struct store_index *x, MDB_txn *txn, const MDB_val *place,
                          struct store_entry *ret_entry)
 {
@@ -296,7 +312,7 @@ static bool is_whole(const struct store_index *x, MDB_txn *txn, MDB_dbi table, c
     return table == x->chunks ? unpack_record(key, value, &e) : unpack_place(x, txn, key, &e);
 }
 
-/* A table seems to be empty when it is not found by its name. */
+/* Checks that the list of tables is readable. If it is damaged, a table seems to be empty. */
 static bool has_tables(const struct store_index *x, MDB_txn *txn)
 {
     char text[] = "chunks";
@@ -339,6 +355,7 @@ static int find(const struct store_index *x, MDB_txn *txn, MDB_val *id,
     return error;
 }
 
+/* A pending change (store_changes.c) is newer than the index, so it is looked up first. */
 int index_get(struct store *s, const struct chunk_id *id, struct store_entry *ret_entry)
 {
     uint8_t raw[ID_KEY_SIZE];
@@ -370,6 +387,8 @@ static int remove_key(MDB_txn *txn, MDB_dbi table, MDB_val *key)
     return error == MDB_NOTFOUND ? 0 : error;
 }
 
+/* Updates the three tables for one chunk, or removes it from them. `known` means that `shards` has
+ * the chunk's place already. */
 static int put_one(struct store_index *x, MDB_txn *txn, const struct store_entry *e, bool present)
 {
     uint8_t id[ID_KEY_SIZE], place[SHARD_KEY_SIZE], record[RECORD_SIZE];
@@ -459,6 +478,8 @@ static int list_some(const struct store_index *x, MDB_cursor *at, const struct s
     return error == MDB_NOTFOUND ? 0 : error;
 }
 
+/* Lists entries after the cursor, from `suspects` or from `shards`. A negative `only_shard` means
+ * all shards. It ignores pending changes. */
 int index_list(struct store *s, bool suspects, struct store_cursor *cursor, int64_t only_shard,
                uint8_t only_layout, struct store_entry *ret_entries, uint32_t capacity,
                uint32_t *ret_count)
@@ -577,11 +598,11 @@ static bool sum_place(void *context, const MDB_val *key, const MDB_val *value)
 bool index_is_whole(struct store *s)
 {
     const struct store_index *x = &s->index;
-    struct sums told = {0, 0}, found = {0, 0};
+    struct sums expected = {0, 0}, found = {0, 0};
     is_in_lmdb = true;
-    bool is_read = walk(s, x->chunks, sum_chunk, &told) == 0 &&
+    bool is_read = walk(s, x->chunks, sum_chunk, &expected) == 0 &&
                    walk(s, x->shards, sum_place, &found.all) == 0 &&
                    walk(s, x->suspects, sum_place, &found.suspects) == 0;
     is_in_lmdb = false;
-    return is_read && found.all == told.all && found.suspects == told.suspects;
+    return is_read && found.all == expected.all && found.suspects == expected.suspects;
 }

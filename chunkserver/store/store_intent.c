@@ -1,17 +1,24 @@
-/* The intent log: names each chunk before its first change in a generation, so that after an
- * unclean stop it is known which chunks may hold a torn write (hazard D5). A second kind of entry
- * precedes an overwrite. Without it a bad block has rotted, and must not be taken as it is (D35).
- * The entries also name each chunk in which the index and the files may differ (store_recover.c).
+/* The intent log: names each chunk before its first change in a *generation*, which is the time
+ * between two checkpoints. After an unclean stop it thus tells which chunks may hold a torn write
+ * (hazard D5), and in which the index and the files may differ (store_recover.c). To *cover* a
+ * change is to make sure that the log has its entries. There are three kinds:
+ *   - A plain entry names a chunk and its directory. chunk.intent_generation is the last generation
+ *     that has one. intent_announce writes many at once, so that a batch of deletes needs one
+ *     flush.
+ *   - An *overwrite* entry names blocks whose existing bytes change. Without it a bad block has
+ *     rotted, and must not be taken as it is (D35).
+ *   - An *in-flight record* names an overwrite only while that is under way. A kill tears no other
+ *     blocks. The records fill the file's last page, and no write waits for their flush, so they
+ *     count only after a kill.
  *
- * A preallocated file of two areas; generation g writes into area g % 2. A checkpoint starts
- * generation g + 1, flushes everything changed in g, then notes in the label that g is clean, which
- * frees g's area. Entries are 32 bytes, never across a 512-byte sector, so each is whole or absent.
+ * The log is a preallocated file of two areas; generation g writes into area g % 2. A checkpoint
+ * starts generation g + 1, flushes everything changed in g, then notes in the label that g is
+ * clean, which frees g's area. Entries are 32 bytes, never across a 512-byte sector, so each is
+ * whole or absent. The seed of an entry's CRC tells its kind.
  *
- * A kill tears only the overwrites that are under way. The file's last page names these.
- *
- * Why not double entries {old, new} per block CRC: they survive one overwrite in flight, but the
- * kernel may write pages back in any order over many overwrites; the log says "any mixture" about
- * few chunks for a bounded time, and costs no flush per write. */
+ * Keeping the old and the new CRC of each block would not do: that survives one overwrite in
+ * flight, but the kernel may write pages back in any order over many overwrites. The log allows any
+ * mixture, for few chunks and a bounded time, and costs no flush per write. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -137,7 +144,8 @@ void intent_next_generation(struct intent_log *log, uint64_t generation)
     unlock_mutex(&log->lock);
 }
 
-/* Group commit: if no flush is running, this thread flushes all entries written so far. */
+/* Waits until the first `entry` entries are durable. The caller holds the log's lock. This is a
+ * group commit: if no flush is running, this thread flushes all entries written so far. */
 static int wait_durable(struct store *s, uint64_t entry)
 {
     struct intent_log *log = &s->intents;
@@ -214,15 +222,18 @@ static int cover(struct store *s, struct chunk *c, struct intent *overwrite, boo
     return status;
 }
 
-/* The entry of a chunk that was created in this generation may not be durable yet. It need not be:
- * the log is flushed before that chunk counts as flushed, and before the index gets it. */
+/* Names the chunk in this generation, unless that is done. It then returns at once, even with
+ * `durable`, although the entry of a chunk that was created in this generation may not be durable
+ * yet. That is safe: the log is flushed before such a chunk counts as flushed, and before the index
+ * gets it. */
 int intent_cover(struct store *s, struct chunk *c, bool durable)
 {
     bool is_covered = c->intent_generation == atomic_load(&s->intents.generation);
     return is_covered ? 0 : cover(s, c, NULL, durable);
 }
 
-/* Stops at half of the log: the rest is for clients. */
+/* Durably names chunks that are about to be deleted, and remembers them in `announced`. Stops when
+ * the log is half full, because the rest is for clients. */
 int intent_announce(struct store *s, const struct store_entry *entries, uint32_t count)
 {
     struct intent_log *log = &s->intents;
@@ -255,8 +266,9 @@ int intent_cover_delete(struct store *s, struct chunk *c)
     return intent_cover(s, c, true);
 }
 
-/* Each entry costs a flush. So one that follows another reaches further, by twice its length, in
- * the direction in which the writes have moved. */
+/* The range for a further overwrite entry of a chunk. Each entry costs a flush, so the range grows
+ * by twice its length in the direction in which the writes have moved. After blocks 0 to 9, a write
+ * to block 10 logs 0 to 32. */
 static struct block_range widened(struct block_range old, struct block_range blocks)
 {
     struct block_range r = range_around(old, blocks);
@@ -286,7 +298,8 @@ static int log_overwrite(struct store *s, struct chunk *c, struct block_range bl
 
 /* ---- in-flight records ---- */
 
-/* Record 0 is the signature: an entry whose generation is the incarnation. */
+/* Empties the in-flight records. Record 0 is the *signature*: its generation is the incarnation of
+ * the process, so that a start can tell whose records it reads. */
 int intent_reset_inflight(const struct intent_log *log, uint64_t incarnation)
 {
     uint8_t raw[INFLIGHT_SIZE] = {0};
@@ -294,6 +307,8 @@ int intent_reset_inflight(const struct intent_log *log, uint64_t incarnation)
     return io_write(log->fd, raw, sizeof raw, INFLIGHT_AT);
 }
 
+/* The overwrites that the process `incarnation` had under way. False if the records are not its
+ * own. */
 bool intent_read_inflight(const struct intent_log *log, uint64_t incarnation,
                           struct intent ret_intents[INFLIGHT_COUNT], uint32_t *ret_count)
 {
@@ -318,6 +333,8 @@ static int write_inflight(struct store *s, unsigned record, const uint8_t raw[IN
     return error == 0 ? 0 : store_fail(s, "write to the intent log", error);
 }
 
+/* Logs the overwrite durably, and writes an in-flight record for it. chunk.inflight is the number
+ * of that record; 0 = none. -ERR_BUSY: all records are in use. */
 int intent_cover_overwrite(struct store *s, struct chunk *c, struct block_range blocks)
 {
     uint8_t raw[INTENT_SIZE];
@@ -333,7 +350,8 @@ int intent_cover_overwrite(struct store *s, struct chunk *c, struct block_range 
     return write_inflight(s, c->inflight, raw);
 }
 
-/* A change that has failed the target may be half done, so its record stays. */
+/* Frees the chunk's in-flight record. If the target has failed, the change may be half done, so the
+ * record stays. */
 void intent_end_overwrite(struct store *s, struct chunk *c)
 {
     static const uint8_t empty[INTENT_SIZE];
@@ -342,7 +360,8 @@ void intent_end_overwrite(struct store *s, struct chunk *c)
     c->inflight = 0;
 }
 
-/* A checkpoint may have begun the next generation. It then waits for the chunk's lock. */
+/* The chunk must be named in this generation, or in the one before: a checkpoint may have begun a
+ * new one meanwhile, and then waits for the chunk's lock. */
 void intent_assert_covered(const struct store *s, const struct chunk *c)
 {
     CHECK(atomic_load(&s->intents.generation) - c->intent_generation <= 1);

@@ -7,7 +7,10 @@
  * - The *note* is a file in /dev/shm. It exists while no flush has failed. Its length is 1 during a
  *   syncfs, and 0 otherwise.
  * - The *mark* of a file is a write hint that changes no placement. It goes with the cached inode,
- *   and is off during a wait. So a marked file still has each error that it has met. */
+ *   and is off during a wait. So a marked file still has each error that it has met.
+ *
+ * The next start calls kill_judge, which checks the intent log and each chunk file that the log
+ * names. Without a note, the kill counts as a power cut. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -81,6 +84,7 @@ static void note_syncfs(const struct kill_note *n, bool is_under_way)
         kill_note_remove(n);
 }
 
+/* Flushes the whole file system, or fails the target. One call at a time. */
 int store_syncfs(struct store *s)
 {
     note_syncfs(&s->note, true);
@@ -97,6 +101,7 @@ static void set_hint(int fd, uint64_t hint)
     (void)fcntl(fd, F_SET_RW_HINT, &hint);
 }
 
+/* The mark is the hint RWH_WRITE_LIFE_NONE. Hint 0 takes it off. */
 void mark_file(int fd)
 {
     set_hint(fd, RWH_WRITE_LIFE_NONE);
@@ -115,6 +120,7 @@ static int end_wait(int fd, int error)
     return error;
 }
 
+/* An fdatasync, with the mark off meanwhile. Returns 0 or an errno. */
 int wait_for_file(int fd)
 {
     set_hint(fd, 0);
@@ -129,7 +135,9 @@ int wait_for_range(int fd, uint64_t offset, uint64_t size)
 
 /* ---- the verdict ---- */
 
-/* Keeps the file's mark as it is, in case this start is killed, too. */
+/* Asks the kernel whether a write-out of this file has failed. With `needs_mark`, a file without an
+ * error is proven good only if it is still marked. Restores the mark, in case this start is killed,
+ * too. */
 static enum kill_verdict ask_file(struct store *s, const char *name, bool needs_mark)
 {
     int fd = openat(s->root, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
@@ -153,8 +161,10 @@ static enum kill_verdict worse(enum kill_verdict a, enum kill_verdict b)
     return a > b ? a : b;
 }
 
-/* Outside a syncfs the superblock still has its record, and the next syncfs fails. The files are
- * asked then, too: another program's syncfs may have taken that record. */
+/* Decides whether the killed process has lost writes. If it died inside a syncfs, it may have taken
+ * the superblock's record, so each file needs its mark. Otherwise the superblock still has any
+ * record, and this start's own syncfs will fail. The files are asked in that case, too, because
+ * another program's syncfs may have taken the record. */
 enum kill_verdict kill_judge(struct store *s, const struct intent *intents, uint32_t count)
 {
     struct stat st;

@@ -1,5 +1,12 @@
 /* The label of a target: its identity, and how it was last closed. Two slots written in turn, so
- * that one of them is whole whenever the power goes. */
+ * that one of them is whole whenever the power goes.
+ *
+ * The slot with the higher `sequence` counts. A lock on the label's file keeps other processes out
+ * of the directory.
+ *
+ * The label also serves as a probe of the disk. If it can be read past the page cache, an EIO
+ * elsewhere means a bad sector. If it cannot, the whole disk is away, and nothing is known to be
+ * damaged (store_disk_answers, store_read_place). */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -125,6 +132,7 @@ static int unpack(const uint8_t slot[SLOT_SIZE], struct label *ret_label)
     return 0;
 }
 
+/* Writes the older slot, durably. Returns 0 or an errno. */
 int label_write(int fd, struct label *l)
 {
     uint8_t slot[SLOT_SIZE];
@@ -136,6 +144,7 @@ int label_write(int fd, struct label *l)
     return error;
 }
 
+/* For changes that a later start must see even if one slot is damaged. */
 int label_write_both(int fd, struct label *l)
 {
     int error = 0;
@@ -144,6 +153,9 @@ int label_write_both(int fd, struct label *l)
     return error;
 }
 
+/* Computes a name for the page cache of this directory, from the machine's boot and the mount.
+ * Unflushed writes can survive only while it stays the same. If the kernel gives the mount no
+ * number, the incarnation stands in, so that the name changes with each start. */
 void label_instance(int root, const char *boot_id, uint64_t incarnation,
                     uint8_t ret_instance[INSTANCE_SIZE])
 {
@@ -241,6 +253,8 @@ bool store_disk_answers(struct store *s)
     return label_read(s->label_fd, &l, NULL) == 0;
 }
 
+/* Fails the target if its label was deleted. After `rm -r`, the open label and index would still
+ * answer for chunks that are gone. */
 int store_check_present(struct store *s)
 {
     struct stat st;
@@ -249,6 +263,8 @@ int store_check_present(struct store *s)
     return store_failed(s, NULL);
 }
 
+/* Checks that the disk responds. -ERR_IO: it does not. If the last probe has failed, too (`again`),
+ * a write of the label decides whether the target fails. */
 int store_probe(struct store *s, bool again)
 {
     int status = store_check_present(s);
@@ -264,6 +280,8 @@ int store_probe(struct store *s, bool again)
     return error == 0 ? 0 : store_fail(s, "uncached read of the label", error);
 }
 
+/* Reads from a chunk's file. -ERR_CORRUPT: that range has a bad sector. -ERR_IO: any other failure,
+ * which says nothing about the data. */
 int store_read_place(struct store *s, int fd, void *into, size_t size, uint64_t offset,
                      size_t *ret_size)
 {

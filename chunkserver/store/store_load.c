@@ -1,4 +1,7 @@
-/* Reads a chunk's header and CRC table from its file. */
+/* Reads a chunk's header and CRC table from its file.
+ *
+ * The header page has the CRCs of the first blocks. The others are in the *tail table* behind the
+ * data, and `tail_pages` has a bit for each of its pages that was written. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -49,6 +52,9 @@ static int handle_failed_open(struct store *s, int error)
     return err_from_errno(error);
 }
 
+/* Opens the file of an index entry. Returns its descriptor, header, header page and tail table
+ * (NULL if it has none); the caller owns them. -ERR_LOST_CHUNK: there is no file. -ERR_CORRUPT: the
+ * header is damaged, or belongs to another chunk or shard. */
 int load_header(struct store *s, const struct store_entry *entry, bool will_read, int *ret_fd,
                 struct chunk_header *ret_header, uint8_t page[HEADER_SIZE], uint8_t **ret_tail)
 {
@@ -75,10 +81,11 @@ int load_header(struct store *s, const struct store_entry *entry, bool will_read
         (void)close(fd);
         return status;
     }
-    /* A newly lost CRC may belong to a block written after lost_version, which then proves
-     * nothing. */
+    /* lost_version is the version from which a peer may restore lost blocks. A damaged sector of
+     * CRCs adds blocks that may have been written later, so that version is no longer a proof. */
     if (header_check_crcs(&h, page, tail) > 0)
         h.lost_version = (struct chunk_version){0};
+    /* The mark lets a start after a kill trust this file (store_kill.c). */
     mark_file(fd);
     *ret_fd = fd;
     *ret_header = h;

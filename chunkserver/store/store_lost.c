@@ -1,7 +1,17 @@
 /* Losses: blocks, or whole chunks, of which no member has the bytes any more. The chunk stays, with
  * its length and a CRC for each lost block that nothing here matches, so that reading one fails for
  * ever, through restarts and copies, and the others are as good as before. The header remembers
- * where they are. */
+ * where they are.
+ *
+ *   - The header has one bit for each *group* of LOST_GROUP blocks. So header_is_lost only says
+ *     that the group has a loss, and is_good tells whether a block itself is sound. A CRC of 0 is a
+ *     hole, and CRC_LOST stands for an unknown CRC.
+ *   - header.lost_version is the version whose bytes belong into the lost blocks, so that a peer
+ *     with that version can restore them. Zero means unknown.
+ *   - A change that covers only a part of a lost block is refused, because no CRC could be computed
+ *     for the result.
+ *   - A chunk without a usable file is replaced by one in which all blocks are lost. That file is
+ *     built as a *draft* in trash/, and then renamed. Imports use the same functions. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -29,6 +39,8 @@ static bool is_good(const struct chunk *c, uint32_t block)
     return chunk_block_crc(&c->id, block, data) == chunk_crc(c, block);
 }
 
+/* Before a header is written: clears the bit of each changed group whose blocks are all good
+ * again. */
 void lost_settle(struct chunk *c, struct block_range changed)
 {
     if (!header_has_losses(&c->header))
@@ -43,6 +55,7 @@ void lost_settle(struct chunk *c, struct block_range changed)
     }
 }
 
+/* True if a write of [offset, end) replaces all bytes of a lost block, up to the chunk's end. */
 bool lost_is_covered(const struct chunk *c, uint32_t block, uint32_t offset, uint32_t end)
 {
     return header_is_lost(&c->header, block) && offset <= block * BLOCK_SIZE &&
@@ -62,6 +75,8 @@ static bool cuts_lost_block(const struct chunk *c, uint32_t offset, uint32_t end
     return false;
 }
 
+/* -ERR_LOST_CHUNK if a write, or with `clears` a zeroing, would cover only a part of a lost
+ * block. */
 static int check_edges(struct store *s, const struct chunk_id *id, uint32_t offset, uint32_t size,
                        bool clears)
 {
@@ -90,6 +105,8 @@ int store_clear_check(struct store *s, const struct chunk_id *id, uint32_t offse
 
 /* ---- blocks ---- */
 
+/* Adopts another member's losses: the blocks get its CRCs, and no bytes. Refuses if one of them is
+ * good here. */
 static int take_losses(struct store *s, struct chunk *c, uint32_t first, uint32_t count,
                        const uint32_t *crcs)
 {
@@ -127,7 +144,8 @@ int store_lose_blocks(struct store *s, const struct chunk_id *id, uint32_t first
         header_set_lost(&c->header, i, true);
         new_count++;
     }
-    if (new_count > 0 && !crcs) /* a lost block stays as it is, whatever raises the version later */
+    /* The lost bytes are those of the present version, even if later changes raise the version. */
+    if (new_count > 0 && !crcs)
         c->header.lost_version = c->header.version;
     if (status == 0 && (crcs || new_count > 0))
         status = chunk_write_header(s, c, (struct block_range){first, first + count - 1});
@@ -204,6 +222,7 @@ static void fill_lost(struct chunk *c, const struct chunk_header *was)
         c->header.lost_version = was->version;
 }
 
+/* Creates a file in trash/ that will become the chunk file `name`. `ret_made` is its name there. */
 int store_open_draft(struct store *s, const char *name, char ret_made[TRASH_NAME_SIZE], int *ret_fd)
 {
     store_trash_name("", name, ret_made);
@@ -216,11 +235,15 @@ int store_open_draft(struct store *s, const char *name, char ret_made[TRASH_NAME
         mark_file(*ret_fd);
     if (store_lacks_descriptor(error))
         return cache_shed_descriptors(s);
-    if (error != 0 && names_is_bad_inode(s, error)) /* of a bad trash/, when the disk is there */
+    /* A damaged trash/ on a disk that otherwise works counts as full. */
+    if (error != 0 && names_is_bad_inode(s, error))
         error = ENOSPC;
     return error == 0 ? 0 : store_write_error(s, "create of a chunk", error);
 }
 
+/* Flushes the draft, and renames it over the chunk file. The old file is first linked into trash/,
+ * with `prefix`. The name thus never vanishes: after a power cut, the chunk would seem never to
+ * have existed. */
 int store_take_name(struct store *s, int fd, const char *made, const char *name, const char *prefix)
 {
     char kept[TRASH_NAME_SIZE];
@@ -242,6 +265,7 @@ int store_take_name(struct store *s, int fd, const char *made, const char *name,
     return error == 0 ? 0 : store_write_error(s, "rename from trash", error);
 }
 
+/* Replaces a damaged chunk, which is locked. On failure its state in memory is as before. */
 static int make_lost(struct store *s, struct chunk *c)
 {
     struct store_entry e = {.id = c->id, .shard = c->header.shard, .layout = c->header.layout};
@@ -280,6 +304,8 @@ static int make_lost(struct store *s, struct chunk *c)
     return status;
 }
 
+/* Unlocks and unrefs the chunk. With `status` 0 a draft has replaced its file, so the change is
+ * published, and flushed with its new name. */
 int chunk_end_renamed(struct store *s, struct chunk *c, int status)
 {
     if (status == 0) {

@@ -7,7 +7,11 @@
  * shows that there was a chunk.
  *
  * trash/ itself may have a bad block, and refuse names. That counts as lack of space, and causes no
- * move. */
+ * move.
+ *
+ * Each operation holds the lock `names` for reading, and a move holds it for writing. An operation
+ * that fails calls free_name, and is repeated once if that succeeds. Functions that return an int
+ * return 0 or an errno. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -38,11 +42,13 @@ static void unlock(struct store *s)
     CHECK(pthread_rwlock_unlock(&s->names) == 0);
 }
 
+/* True if this errno means a bad inode, and not a missing disk. */
 bool names_is_bad_inode(struct store *s, int error)
 {
     return (error == EIO || error == EUCLEAN || error == EBADMSG) && store_disk_answers(s);
 }
 
+/* The same, or the inode has turned into a directory or a symbolic link. */
 bool names_is_bad_file(struct store *s, int error)
 {
     return error == EISDIR || error == ELOOP || names_is_bad_inode(s, error);
@@ -65,9 +71,9 @@ static int leave_mark(int to, const char *name)
     return error;
 }
 
-/* Moves chunk files until a pass moves none. Closes `from`. `wanted` gets no mark: it must be
- * free. */
-static int move_all(int from, int to, const char *wanted)
+/* Moves chunk files until a pass moves none, and closes `from`. Each file with a bad inode gets a
+ * mark in `to`, except for the one called `unmarked`, whose name must become free. */
+static int move_all(int from, int to, const char *unmarked)
 {
     DIR *dir = fdopendir(from);
     int error = dir ? 0 : errno;
@@ -87,7 +93,7 @@ static int move_all(int from, int to, const char *wanted)
                 has_moved = true;
             else if (errno != EIO && errno != EUCLEAN && errno != EBADMSG)
                 error = errno;
-            else if (strcmp(d->d_name, wanted) != 0)
+            else if (strcmp(d->d_name, unmarked) != 0)
                 error = leave_mark(to, d->d_name);
         }
         if (error == 0)
@@ -108,7 +114,7 @@ static int put_aside(struct store *s, const char *aside, const char *gone)
 
 /* Completes a move after the rename to DIRECTORY~. `name` only labels the old directory in
  * trash/. */
-static int finish_move(struct store *s, const char *aside, const char *name, const char *wanted)
+static int finish_move(struct store *s, const char *aside, const char *name, const char *unmarked)
 {
     char dir[DIR_NAME_SIZE], gone[TRASH_NAME_SIZE];
     (void)store_split_name(aside, dir);
@@ -117,7 +123,7 @@ static int finish_move(struct store *s, const char *aside, const char *name, con
         return errno;
     int to = openat(s->root, dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int from = to < 0 ? -1 : openat(s->root, aside, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int error = from < 0 ? errno : move_all(from, to, wanted);
+    int error = from < 0 ? errno : move_all(from, to, unmarked);
     if (error == 0 && fsync(to) != 0)
         error = errno;
     if (error == 0)
@@ -129,7 +135,7 @@ static int finish_move(struct store *s, const char *aside, const char *name, con
     return error;
 }
 
-/* A move that ends halfway for lack of space takes the target out. */
+/* True if the disk has space for a move. A move that stops halfway would fail the target. */
 static bool has_room(struct store *s, const char *dir)
 {
     struct statvfs disk;
@@ -140,7 +146,7 @@ static bool has_room(struct store *s, const char *dir)
            disk.f_bavail * disk.f_frsize >= (uint64_t)st.st_size + MOVE_BYTES;
 }
 
-/* Whether another move has been here meanwhile, which has left a mark, or nothing. */
+/* True if `name` is gone or is a mark, as it is after another thread has moved the directory. */
 static bool is_moved(struct store *s, const char *name)
 {
     struct stat st;
@@ -173,7 +179,8 @@ static int free_name(struct store *s, const char *name, bool marked, int error)
     return error;
 }
 
-/* Matches "2-03ff~", but not an operator's "backup~". */
+/* At a start: completes the moves that the last process left unfinished. It matches "2-03ff~", but
+ * not an operator's "backup~". */
 int names_resume(struct store *s)
 {
     int fd = openat(s->root, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC), error = 0;
@@ -225,6 +232,8 @@ static int rename_once(struct store *s, int from, const char *name, int to, cons
     return error;
 }
 
+/* After a failed rename or link between `name` and trash/: true if trash/ is the damaged side,
+ * because `name` itself can be opened. */
 bool names_is_bad_trash(struct store *s, const char *name, int error)
 {
     int fd;
@@ -234,6 +243,7 @@ bool names_is_bad_trash(struct store *s, const char *name, int error)
     return true;
 }
 
+/* Renames a chunk file to `kept` in trash/. A missing file is a success. */
 int names_to_trash(struct store *s, const char *name, const char *kept)
 {
     int error = rename_once(s, s->root, name, s->trash, kept);
@@ -252,6 +262,8 @@ int names_to_trash(struct store *s, const char *name, const char *kept)
     return names_is_bad_trash(s, name, error) ? ENOSPC : error;
 }
 
+/* Renames the file `kept` in trash/ over a chunk file. If that has a bad inode, a mark holds its
+ * name until the rename, so that a crash in between does not forget the chunk. */
 int names_from_trash(struct store *s, const char *kept, const char *name)
 {
     int error = rename_once(s, s->trash, kept, s->root, name);

@@ -1,4 +1,9 @@
-/* Reading a chunk's blocks with their stored CRCs. */
+/* Reads a chunk's blocks with their stored CRCs, and answers other queries about one chunk.
+ *
+ * A block whose CRC is 0 is a hole, and reads as zeros. A read takes all its blocks with one system
+ * call. If that fails, it reads them one by one, so that a bad sector costs only its own block. Two
+ * kinds of prefetch save seeks: of a whole window for a reader that copies the chunk, and of the
+ * neighbours of a small file in a bundle. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -25,10 +30,11 @@ static int read_bytes(struct chunk *c, uint32_t offset, uint32_t size, bool nowa
     return 0;
 }
 
-/* The kernel cuts one request to the device's read-ahead, so it gets several. They reach the disk
- * together. */
+/* The size of one prefetch request. The kernel cuts a request to the device's read-ahead, so a
+ * larger range needs several. They reach the disk together. */
 enum { PIECE = 128 << 10 };
 
+/* If a STORE_COPY_WINDOW begins in this range, prefetches all of that window. */
 static void read_ahead(const struct chunk *c, uint32_t offset, uint32_t size)
 {
     uint32_t from = (offset + STORE_COPY_WINDOW - 1) / STORE_COPY_WINDOW * STORE_COPY_WINDOW;
@@ -54,8 +60,8 @@ static int verify(struct store *s, const struct chunk *c, const struct blocks *b
     return 0;
 }
 
-/* One sector that cannot be read says nothing about the blocks beside it. Its own block is a bad
- * one like others: zeros stand for it, which its CRC does not match. */
+/* Reads block by block. With STORE_READ_VERIFY, the first bad block is an error. Otherwise an
+ * unreadable block is returned as zeros, with a CRC that these do not match. */
 static int read_singly(struct store *s, struct chunk *c, const struct blocks *b, unsigned flags,
                        struct store_fault *ret_fault)
 {
@@ -87,6 +93,7 @@ static int read_locked(struct store *s, struct chunk *c, uint32_t offset, uint32
     uint32_t end = (length + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
     uint32_t available = offset < end ? end - offset : 0;
     uint32_t filled = size < available ? size : available;
+    /* `data_count` leaves out the holes at the end, which need no read. */
     uint32_t count = filled / BLOCK_SIZE, data_count = 0;
     for (uint32_t i = 0; i < count; i++) {
         ret_crcs[i] = chunk_crc(c, first + i);

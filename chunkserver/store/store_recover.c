@@ -1,13 +1,29 @@
 /* Recovery in store_open. After an unclean stop it *repairs* the index: it visits the chunks that
  * the intent log names. Without a usable index it *scans*: it visits all files. Either way the
  * chunks that may hold a torn write are marked suspect in their headers before the log is reused.
+ * The steps:
+ *   1. read_log reads the entries of all *generations* (periods between checkpoints) after the
+ *      label's generation_clean.
+ *   2. judge_stop decides whether the stop was a mere kill, after which the kernel has kept all
+ *      writes, or counts as a power cut.
+ *   3. recover_index repairs or scans.
+ *   4. The suspects leave the page cache, the index is flushed, and the log is *retired*: its
+ *      generations count as clean.
  *
  * A repair suffices, because on the disk the log names each chunk in which the index and the files
  * may differ (D62):
  *   - An indexed chunk's entry is durable before the chunk is changed or removed.
  *   - A new chunk's entry is durable before the chunk counts as flushed, or the index gets it.
  *   - The label retires a generation only when its files, removals and index are durable.
- * That leaves new files that were never flushed. Those are orphans (store_walk.c).
+ * That leaves new files that were never flushed. Those are *orphans* (store_walk.c). The label's
+ * cut_generation records the generations of the last power cut, by which they are recognized.
+ *
+ * A suspect's header also records what may be torn (struct header_torn), so that rot elsewhere is
+ * not accepted as a torn write. Its fields are, in order: whether the record is known; whether any
+ * block of zeros may be a missed write; and the first and the last block that may be torn, where
+ * first > last means none. After a kill these are only the overwrites that were under way. After a
+ * power cut they are all overwrites in the log. A *suspicion* is the same record in memory, for the
+ * chunks that this start has marked.
  *
  * A repair may be interrupted at any point, and repeated: the label retires the log only after it.
  * Only a scan tells the label that the index is unusable. */
@@ -43,7 +59,7 @@ struct recovery {
 
 /* ---- one chunk ---- */
 
-/* The index gets it with the next commit. */
+/* Records a pending change, which the index gets with the next commit. */
 static int note_change(struct recovery *r, const struct store_entry *e, bool present)
 {
     lock_mutex(&r->store->cache.lock);
@@ -52,7 +68,8 @@ static int note_change(struct recovery *r, const struct store_entry *e, bool pre
     return 0;
 }
 
-/* The chunk may have been deleted in this directory, and created in another. */
+/* The chunk has no file in this directory. Removes it from the index, unless the index has it in
+ * another directory, where it may have been created since. */
 static int note_absence(struct recovery *r, const struct store_entry *e)
 {
     struct store_entry known;
@@ -119,6 +136,7 @@ static struct header_torn torn_by_stop(const struct recovery *r, const struct ch
     for (uint32_t i = 0; by_kill && i < r->under_way_count; i++)
         if (chunk_id_equal(&r->under_way[i].id, id))
             e = &r->under_way[i];
+    /* Without a record of the overwrites, any block may be torn. */
     if (r->lacks_log || !r->store->label.logs_overwrites)
         return (struct header_torn){true, true, 0, CHUNK_BLOCK_COUNT - 1};
     return (struct header_torn){true, !by_kill, e ? e->blocks.first : 1, e ? e->blocks.last : 0};
@@ -132,8 +150,9 @@ static void note_suspicion(struct recovery *r, struct chunk_header *h)
     h->torn = n->torn;
 }
 
-/* A suspect was written again, or the start that marked it did not end. The record of a power cut
- * stays one, so a kill then counts as a power cut. */
+/* Adds what this stop may have torn to the record of a chunk that was a suspect already. It was
+ * written again, or the start that marked it did not end. If the old record is that of a power cut,
+ * this stop counts as one, too. */
 static void widen_suspicion(const struct recovery *r, struct chunk_header *h)
 {
     struct header_torn old = h->torn;
@@ -157,8 +176,9 @@ static const struct suspicion *suspicion_of(const struct store *s, const struct 
     return n && chunk_version_compare(&n->version, version) == 0 ? n : NULL;
 }
 
-/* A write into a hole that the disk has missed leaves the hole, since a file system maps a new
- * block only once it is written. */
+/* True if an unclean stop may have interrupted a write to this block: it is in the torn range, or
+ * it is all zeros after a power cut. A missed write into a hole leaves zeros, because a file system
+ * maps a new block only once it is written. */
 static bool may_lack_a_write(const struct store *s, const struct chunk *c, uint32_t block,
                              const uint8_t data[BLOCK_SIZE])
 {
@@ -173,13 +193,15 @@ static bool may_lack_a_write(const struct store *s, const struct chunk *c, uint3
            (t.may_lack_blocks && memcmp(data, zeros, BLOCK_SIZE) == 0);
 }
 
+/* For a block that fails its CRC: true if a stop explains that. Otherwise it has rotted. */
 bool chunk_may_be_torn(const struct store *s, const struct chunk *c, uint32_t block,
                        const uint8_t data[BLOCK_SIZE])
 {
     return !header_is_lost(&c->header, block) && may_lack_a_write(s, c, block, data);
 }
 
-/* After a mere kill, the kernel has kept all writes. Only the first start after it knows that. */
+/* For a block that passes its CRC: true if it may be older than the chunk's version. After a mere
+ * kill it is not, but only the first start after the kill knows that. */
 bool chunk_may_be_old(const struct store *s, const struct chunk *c, uint32_t block,
                       const uint8_t data[BLOCK_SIZE])
 {
@@ -197,7 +219,7 @@ void store_recover_release(struct store *s)
 }
 
 /* Fills in a file's index entry from its header, and marks the header if the chunk is suspect. */
-static int judge(struct recovery *r, int fd, struct store_entry *e)
+static int examine_header(struct recovery *r, int fd, struct store_entry *e)
 {
     uint8_t page[HEADER_SIZE];
     struct chunk_header h;
@@ -215,7 +237,8 @@ static int judge(struct recovery *r, int fd, struct store_entry *e)
     }
     bool was_written = r->unclean && (r->lacks_log || is_named(r, &e->id) ||
                                       h.generation > r->store->label.generation_clean);
-    /* A repair has marked each chunk of that power cut, unless the log did not name it. */
+    /* The recovery after the last power cut has marked each chunk that the log named. So an
+     * unmarked header of that time belongs to an orphan, of which any block may be torn. */
     bool is_orphan = !(h.flags & HEADER_SUSPECT) && label_was_cut(&r->store->label, h.generation);
     bool suspect = was_written || is_orphan || (h.flags & HEADER_SUSPECT);
     if (h.generation > r->generation_max)
@@ -228,6 +251,7 @@ static int judge(struct recovery *r, int fd, struct store_entry *e)
     int status = r->unclean ? settle_tail(r, fd, &h) : 0;
     if (status != 0)
         return status;
+    /* Only orphans, and suspects after an unclean stop, need a new header. */
     if (!is_orphan && (!suspect || !r->unclean))
         return 0;
     if (is_orphan)
@@ -246,7 +270,7 @@ static int judge(struct recovery *r, int fd, struct store_entry *e)
 
 /* True for a file whose creation stopped before its header was written. A header of zeros counts as
  * that only if the intent log names the chunk; otherwise it is damage. */
-static bool is_unborn(const struct recovery *r, int fd, const struct chunk_id *id)
+static bool is_unfinished(const struct recovery *r, int fd, const struct chunk_id *id)
 {
     static const uint8_t zeros[HEADER_SIZE];
     uint8_t page[HEADER_SIZE];
@@ -275,23 +299,23 @@ static int visit_file(void *context, const struct store_entry *found)
     if (error != 0)
         return error == ENOENT ? note_absence(r, &e) : err_from_errno(error);
     if (is_misplaced(fd, &e)) {
-        /* It must not pass for the one in the right directory; where trash/ does not take it, it is
-         * nothing that the index knows. */
+        /* This file must not be taken for the chunk in the right directory, so it goes to trash/.
+         * If trash/ is full, it stays, but gets no entry in the index. */
         (void)close(fd);
         int status = store_move_to_trash(r->store, "", name);
         return status == -ERR_NO_SPACE ? 0 : status;
     }
-    bool unborn = is_unborn(r, fd, &e.id);
-    CHECK(!unborn || !r->store->label.clean);
+    bool unfinished = is_unfinished(r, fd, &e.id);
+    CHECK(!unfinished || !r->store->label.clean);
     int status = 0;
-    if (!unborn)
-        status = judge(r, fd, &e);
+    if (!unfinished)
+        status = examine_header(r, fd, &e);
     else if (unlinkat(r->store->root, name, 0) != 0)
         status = err_from_errno(errno);
     (void)close(fd);
     if (status != 0)
         return status;
-    return unborn ? note_absence(r, &e) : note_change(r, &e, true);
+    return unfinished ? note_absence(r, &e) : note_change(r, &e, true);
 }
 
 /* ---- the last stop ---- */
@@ -302,7 +326,8 @@ static int read_log(struct recovery *r)
     struct store *s = r->store;
     int status =
         s->intents.fd < 0 ? 0 : intent_read(&s->intents, s->label.generation_clean, &r->log);
-    if (status != 0 && (status != -ERR_IO || !store_disk_answers(s))) /* else a bad sector */
+    /* A bad sector in the log is no error: the recovery then works without the log. */
+    if (status != 0 && (status != -ERR_IO || !store_disk_answers(s)))
         return status;
     r->lacks_log = r->log.items == NULL;
     CHECK(r->log.items || r->log.count == 0);
@@ -321,22 +346,26 @@ static int read_log(struct recovery *r)
     return 0;
 }
 
-/* Decides what an unclean stop may have lost. Only the intent log names the chunks to ask. A bad
- * verdict must outlast this start, which takes the kernel's records, and may fail or be killed. */
+/* Decides what an unclean stop may have lost. `was_killed`: the boot and the mount are the same,
+ * and the last process has left its note (store_kill.c). kill_judge then asks the files that the
+ * log names for write errors. The kernel reports each error only once, and this start may fail,
+ * too, so a bad verdict is made durable at once. */
 static int judge_stop(struct recovery *r, bool was_killed)
 {
     struct store *s = r->store;
     enum kill_verdict verdict =
         was_killed && !r->lacks_log ? kill_judge(s, r->log.items, r->log.count) : KILL_LOST_WRITES;
     r->kept_all = verdict == KILL_KEPT_ALL;
-    /* A loss that is only possible excuses no rot (D35). */
+    /* Unless a write is known to be lost, only the overwrites under way count as torn. Otherwise
+     * rot could be accepted as a torn write (D35). */
     r->knows_inflight =
         verdict != KILL_LOST_WRITES &&
         intent_read_inflight(&s->intents, s->label.incarnation, r->under_way, &r->under_way_count);
     if (r->kept_all)
         return 0;
     kill_note_remove(&s->note);
-    memset(s->label.instance, 0, INSTANCE_SIZE); /* for a note that it cannot open */
+    /* Without its instance, the label proves no kill, even if a note remains. */
+    memset(s->label.instance, 0, INSTANCE_SIZE);
     int error = label_write(s->label_fd, &s->label);
     return error == 0 ? 0 : err_from_errno(error);
 }
@@ -456,7 +485,8 @@ static int drop_cached_suspects(struct recovery *r)
     return status;
 }
 
-/* Only now: with an empty log, a repeated start would take all chunks for untouched. */
+/* Replaces a missing or damaged log. This must come last: with an empty log, a repeated start would
+ * take all chunks for untouched. */
 static int replace_log(struct store *s)
 {
     intent_release(&s->intents);
@@ -464,7 +494,7 @@ static int replace_log(struct store *s)
     return error == 0 ? intent_open(s->root, &s->intents) : err_from_errno(error);
 }
 
-/* The caller writes the label. */
+/* Declares all generations so far clean, and begins the next. The caller writes the label. */
 static void retire_log(struct recovery *r)
 {
     struct label *l = &r->store->label;

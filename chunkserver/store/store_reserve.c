@@ -1,5 +1,10 @@
 /* Reservations: disk space for blocks that may be written later. Their map lies behind the chunk
- * file's CRC table. */
+ * file's CRC table.
+ *
+ * The map has a bit for each reserved block, and header.has_reserved says that it exists. A block
+ * *has a place* if it is written (its CRC is not 0) or reserved. store_reserve allocates the wanted
+ * blocks that have no place, and then writes the map and the header. If the allocation fails, it
+ * frees them all again. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -57,6 +62,8 @@ static int set_map(struct store *s, struct chunk *c, const struct block_map *map
     return 0;
 }
 
+/* Removes the blocks [first, end) from the map. The caller frees their space, and writes the
+ * header. */
 int reserved_drop(struct store *s, struct chunk *c, uint32_t first, uint32_t end)
 {
     if (!c->reserved)
@@ -66,21 +73,22 @@ int reserved_drop(struct store *s, struct chunk *c, uint32_t first, uint32_t end
     if (memcmp(&map, c->reserved, sizeof map) == 0)
         return 0;
     int status = set_map(s, c, &map);
-    /* A file system that copies on write may have no space for it. It has promised nothing. */
+    /* A file system that copies on write may have no space for the new map. It cannot keep
+     * reservations anyway, so drop them all. */
     return status == -ERR_NO_SPACE ? set_map(s, c, &(struct block_map){0}) : status;
 }
 
 /* ---- places ---- */
 
 /* The blocks of `map` that have no place yet; returns how many. */
-static uint32_t find_homeless(const struct chunk *c, const struct block_map *map,
-                              struct block_map *ret_homeless)
+static uint32_t find_unplaced(const struct chunk *c, const struct block_map *map,
+                              struct block_map *ret_unplaced)
 {
     uint32_t count = 0;
-    *ret_homeless = (struct block_map){0};
+    *ret_unplaced = (struct block_map){0};
     for (uint32_t block = 0; block < CHUNK_BLOCK_COUNT; block++)
         if (block_map_has(map, block) && !chunk_has_place(c, block)) {
-            block_map_set(ret_homeless, block, block + 1, true);
+            block_map_set(ret_unplaced, block, block + 1, true);
             count++;
         }
     return count;
@@ -94,8 +102,9 @@ static void punch_all(const struct chunk *c, const struct block_map *map)
     }
 }
 
-/* Reservations must not fill the disk, so twice the reserve must stay free. A small one is probably
- * written soon, and needs less. */
+/* Reservations must not fill the disk. So beyond the disk's reserve, a request must leave MARGIN
+ * times its own size free, or a second reserve if that is less. A small request is probably written
+ * soon, and so needs less. */
 int store_check_room(struct store *s, uint64_t bytes)
 {
     struct store_space space;
@@ -117,13 +126,13 @@ static int allocate(struct store *s, struct chunk *c, uint32_t first, uint32_t e
     return errno == EOPNOTSUPP ? 0 : store_write_error(s, "reserving space for a chunk", errno);
 }
 
-static int give_back(struct store *s, struct chunk *c)
+static int release_reservations(struct store *s, struct chunk *c)
 {
     struct block_map was = c->reserved ? *c->reserved : (struct block_map){0}, unwritten;
     int status = reserved_drop(s, c, 0, CHUNK_BLOCK_COUNT);
     if (status == 0)
         status = chunk_write_header(s, c, (struct block_range){0, 0});
-    if (status == 0 && find_homeless(c, &was, &unwritten) > 0)
+    if (status == 0 && find_unplaced(c, &was, &unwritten) > 0)
         punch_all(c, &unwritten);
     return status;
 }
@@ -131,13 +140,13 @@ static int give_back(struct store *s, struct chunk *c)
 int store_reserve(struct store *s, const struct chunk_id *id, const struct block_map *wanted)
 {
     struct chunk *c;
-    struct block_map homeless;
+    struct block_map unplaced;
     int status = edit_begin(s, id, &c, NULL);
     if (status != 0)
         return status;
     if (!wanted)
-        return edit_end(s, c, give_back(s, c));
-    uint32_t count = find_homeless(c, wanted, &homeless);
+        return edit_end(s, c, release_reservations(s, c));
+    uint32_t count = find_unplaced(c, wanted, &unplaced);
     if (count == 0) {
         chunk_let_go(s, c, false);
         return 0;
@@ -145,7 +154,7 @@ int store_reserve(struct store *s, const struct chunk_id *id, const struct block
     struct block_map all = c->reserved ? *c->reserved : (struct block_map){0};
     status = store_check_room(s, (uint64_t)count * BLOCK_SIZE);
     for (uint32_t first, end = 0;
-         status == 0 && block_map_next_run(&homeless, end, &first, &end);) {
+         status == 0 && block_map_next_run(&unplaced, end, &first, &end);) {
         block_map_set(&all, first, end, true);
         status = allocate(s, c, first, end);
     }
@@ -154,6 +163,6 @@ int store_reserve(struct store *s, const struct chunk_id *id, const struct block
     if (status == 0)
         status = chunk_write_header(s, c, (struct block_range){0, 0});
     else
-        punch_all(c, &homeless);
+        punch_all(c, &unplaced);
     return edit_end(s, c, status);
 }

@@ -1,5 +1,10 @@
-/* How much is there of each shard: counted once from the index at start, then kept up to date with
- * every change of an entry in the cache. */
+/* The totals of chunks and bytes for each shard, each export and the whole target. They are counted
+ * once from the index at the start, and then follow each change of an entry in the cache. Writers
+ * hold cache.lock; readers take no lock.
+ *
+ * `newest` is a filter that saves the lookup in the index for most chunks of new files. Inode
+ * numbers mostly rise. For each hash of an inode number, the filter has the highest low half of a
+ * number that has had a chunk here. A chunk with a higher one is certainly absent. */
 #include <stdlib.h>
 
 #include "chunkserver/store/store_private.h"
@@ -89,6 +94,8 @@ static void total_replace(atomic_uint_fast64_t *total, uint64_t before, uint64_t
     CHECK(atomic_fetch_add(total, after - before) >= before);
 }
 
+/* An entry has changed; NULL means absent. Within one shard, each total changes in one step, so
+ * that a reader without the lock never misses the chunk or its loss (D31). */
 void sizes_replace(struct store *s, const struct store_entry *before,
                    const struct store_entry *after)
 {

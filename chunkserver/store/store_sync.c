@@ -1,4 +1,18 @@
-/* Durability: flushing chunks, retiring the intent log. The first failed flush fails the target. */
+/* Durability: flushing chunks, retiring the intent log. The first failed flush fails the target.
+ *
+ * Each cached chunk counts its writes in `write_count`. It is *dirty* while `synced_count` is
+ * behind that. A flush first notes the count as its *goal*, then flushes without the chunk's lock,
+ * and finally records the goal as reached. So a write during the flush leaves the chunk dirty. The
+ * name of a new file is dirty, too, until its directory and the intent log are flushed. Many chunks
+ * are flushed with one syncfs.
+ *
+ * The intent log names the chunks that change in each *generation*. A checkpoint begins a new
+ * generation, and makes all of the old one durable, so that a start need not examine its chunks.
+ * The lock `chores` allows one checkpoint at a time.
+ *
+ * `log_index` is something else: the newest index of the metaservers' log that this target has
+ * heard of. A dirty chunk's `dirty_index` is that value at its oldest unflushed write. The lowest
+ * of these, after a round of flushes, is the target's `clean_index`. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -29,7 +43,7 @@ static struct flush_goal goal_of(struct store *s, struct chunk *c)
     return goal;
 }
 
-static void reached(struct store *s, struct chunk *c, const struct flush_goal *goal)
+static void note_goal_reached(struct store *s, struct chunk *c, const struct flush_goal *goal)
 {
     lock_mutex(&s->cache.lock);
     CHECK(goal->write_count <= c->write_count);
@@ -46,8 +60,9 @@ static void reached(struct store *s, struct chunk *c, const struct flush_goal *g
     unlock_mutex(&s->cache.lock);
 }
 
-/* Writers go on while the disk works: a duplicate keeps the file open should the chunk be deleted
- * meanwhile. One whose file is gone has nothing left to flush. */
+/* Sets the goal, and flushes the chunk's file. Writers continue meanwhile, and a duplicate of the
+ * descriptor keeps the file open if the chunk is deleted. A chunk without a file has nothing to
+ * flush. */
 static int flush_data(struct store *s, struct chunk *c, struct flush_goal *ret_goal)
 {
     if (atomic_load(&s->failed))
@@ -99,12 +114,13 @@ int chunk_flush(struct store *s, struct chunk *c)
     if (status == 0 && goal.name_dirty)
         status = sync_dir(s, &goal);
     if (status == 0)
-        reached(s, c, &goal);
+        note_goal_reached(s, c, &goal);
     unlock_mutex(&c->flushing);
     return status;
 }
 
-/* Each directory once, after the files. Nothing counts as flushed before its name is, too. */
+/* Flushes the files one by one, and then each directory with a new name once. No chunk counts as
+ * flushed before its name is. */
 static int flush_each(struct store *s, struct chunk **chunks, struct flush_goal *goals,
                       uint32_t count)
 {
@@ -123,7 +139,7 @@ static int flush_each(struct store *s, struct chunk **chunks, struct flush_goal 
                 goals[j].name_dirty = false;
     }
     for (uint32_t i = 0; i < count && status == 0; i++)
-        reached(s, chunks[i], &goals[i]);
+        note_goal_reached(s, chunks[i], &goals[i]);
     return status;
 }
 
@@ -139,21 +155,22 @@ static int flush_by_syncfs(struct store *s, struct chunk **chunks, struct flush_
     COUNT(s, disk_syncs);
     unlock_mutex(&s->flushing);
     for (uint32_t i = 0; i < count && status == 0; i++) {
-        reached(s, chunks[i], &goals[i]);
+        note_goal_reached(s, chunks[i], &goals[i]);
         COUNT(s, flushes);
     }
     return status;
 }
 
-/* One syncfs is the least work, but every other flush of the disk waits for it. */
+/* One syncfs is the least work for many chunks, but every other flush of the disk waits for it. So
+ * chunks of background writes do not count, and the kernel must report the errors of a syncfs. */
 static bool is_for_syncfs(struct store *s, struct chunk **chunks, uint32_t count)
 {
-    uint32_t in_hurry = 0;
+    uint32_t foreground_count = 0;
     lock_mutex(&s->cache.lock);
     for (uint32_t i = 0; i < count; i++)
-        in_hurry += !chunks[i]->written_gently;
+        foreground_count += !chunks[i]->written_gently;
     unlock_mutex(&s->cache.lock);
-    return in_hurry >= SYNCFS_FROM && kernel_syncfs_reports_errors(s->root);
+    return foreground_count >= SYNCFS_FROM && kernel_syncfs_reports_errors(s->root);
 }
 
 static int flush_these(struct store *s, struct chunk **chunks, uint32_t count)
@@ -183,7 +200,8 @@ int flush_all(struct store *s)
     return status;
 }
 
-/* Waits for the change under way on each chunk that was covered by the generation before. */
+/* Waits until the changes that began in the old generation have ended, by taking each chunk's lock
+ * once. */
 static void wait_for_changes(struct store *s)
 {
     uint32_t count;
@@ -204,13 +222,16 @@ int store_checkpoint(struct store *s)
     uint64_t old = atomic_load(&s->intents.generation), heard = atomic_load(&s->heard_index);
     if (atomic_load(&s->failed))
         return -ERR_TARGET_FAILED;
+    /* Begin a new generation, unless an interrupted checkpoint has done that. Either way, `old` is
+     * then the generation to retire. */
     if (s->label.generation_clean + 1 == old)
         intent_next_generation(&s->intents, old + 1);
     else
         old--;
     wait_for_changes(s);
     int status = flush_all(s);
-    /* Or a power cut could bring a deleted file back, which neither index nor log would name. */
+    /* Deletes must be durable, too. Otherwise a power cut could bring a deleted file back, which
+     * neither the index nor the log would name. */
     if (status == 0 && atomic_exchange(&s->has_deleted, false))
         status = flush_by_syncfs(s, NULL, NULL, 0);
     if (status != 0)
@@ -308,6 +329,8 @@ uint64_t store_clean_index(struct store *s)
     return atomic_load(&s->clean_index);
 }
 
+/* Flushes the chunks that have been dirty for FLUSH_AGE_MS, or since before the wanted log index;
+ * or all, if they fill half of the cache. The chunks that stay dirty limit the new clean index. */
 static int flush_due(struct store *s, uint64_t now_ms)
 {
     uint64_t clean = atomic_load(&s->log_index), wanted = atomic_load(&s->clean_wanted);

@@ -1,5 +1,11 @@
 /* Lists the directories of a target and their files, and removes files that the index does not
- * know. A readdir error fails a walk: otherwise the remaining chunks would be forgotten (D8). */
+ * know. A readdir error fails a walk: otherwise the remaining chunks would be forgotten (D8).
+ *
+ * Those files are *orphans*. A power cut leaves one if a new, unflushed file survives without its
+ * entry in the intent log. A *sweep* lists the directories (store_begin_sweep), moves the orphans
+ * of each to trash/ (store_put_away_orphans), and notes in the label that none is left
+ * (store_end_sweep). An orphan that may hold acknowledged data stays in trash/ until the operator
+ * removes it. */
 #define _GNU_SOURCE
 #include <dirent.h>
 #include <errno.h>
@@ -76,9 +82,9 @@ struct sweep {
     uint32_t count;
 };
 
-/* False if the orphan may hold acknowledged data. One that the last power cut has interrupted does
- * not: a flush would have made its entry in the intent log durable, and the start would have
- * indexed it. Nor does one without a header. */
+/* True if the orphan cannot hold flushed data: it has no header, or its header was written just
+ * before the last power cut. In the second case, a flush would have made its entry in the intent
+ * log durable, and the start would have indexed it. */
 static bool was_never_flushed(struct store *s, int fd)
 {
     static const uint8_t zeros[SECTOR_SIZE];
