@@ -1,4 +1,16 @@
-/* A placement plan: an assignment follows the cluster with as few moves as possible. */
+/* A placement plan: an assignment follows the cluster with as few moves as possible. placement_plan
+ * runs the five steps that placement.h lists, and the sections here have the same numbers. Step 3
+ * is in plan_claim.c.
+ *
+ * The plan names a target by its index in the ring, and calls it a *member*. slots[shard * copies +
+ * slot] is the member that holds a slot, or NOBODY. A member's *standing* has its fair `share` of
+ * slots, its `limit`, which is a little higher, and its present `load`. *Nearness* measures the
+ * failure domains that copies share; lower is better.
+ *
+ * A *demand* restricts who may receive a slot. From the strictest to the weakest:
+ *   - DEMAND_WANTS: a changed target that is below its share.
+ *   - DEMAND_ROOM: any target that is below its limit.
+ *   - DEMAND_NONE: any target that has weight and is not closed. */
 #include "common/ring/placement.h"
 
 #include <stdlib.h>
@@ -13,7 +25,9 @@
  * times what must move. */
 enum { BALANCE_PART = 5 };
 
-static void mark(const struct plan_state *s, const uint32_t *ids, unsigned count, bool closed)
+/* Marks these targets as closed, or else as changed. */
+static void mark_members(const struct plan_state *s, const uint32_t *ids, unsigned count,
+                         bool closed)
 {
     for (unsigned i = 0; i < count; i++) {
         uint32_t member = ring_member_of(s->ring, ids[i]);
@@ -54,13 +68,15 @@ static void init(struct plan_state *s, const uint32_t *ids)
         s->standing[i].limit = ring_share_limit(shares[i]);
     }
     free(shares);
-    mark(s, s->in->changed, s->in->changed_count, false);
-    mark(s, s->in->closed, s->in->closed_count, true);
+    mark_members(s, s->in->changed, s->in->changed_count, false);
+    mark_members(s, s->in->closed, s->in->closed_count, true);
     read_slots(s, ids);
 }
 
 /* ---- 1: slots of targets that leave ---- */
 
+/* Finds the least possible nearness first, and then the strictest demand that a target at that
+ * nearness meets. So distance outranks load. The slot stays empty if no target may receive. */
 static void fill_slot(struct plan_state *s, uint32_t shard, unsigned slot)
 {
     uint32_t others[COPIES_LIMIT], member = 0;
@@ -75,7 +91,7 @@ static void fill_slot(struct plan_state *s, uint32_t shard, unsigned slot)
     }
 }
 
-static void fill(struct plan_state *s)
+static void fill_empty_slots(struct plan_state *s)
 {
     for (uint64_t i = 0; i < s->slot_count; i++)
         if (s->slots[i] == NOBODY)
@@ -99,7 +115,10 @@ static bool move_away(struct plan_state *s, uint32_t shard, unsigned slot, enum 
     return true;
 }
 
-static void relieve(struct plan_state *s, bool changed, enum demand demand, uint64_t budget)
+/* Moves up to `budget` slots away from targets that are above their limit. With `changed`, only
+ * from changed targets. */
+static void relieve_overloaded(struct plan_state *s, bool changed, enum demand demand,
+                               uint64_t budget)
 {
     for (uint64_t i = 0; i < s->slot_count && budget > 0; i++) {
         const struct standing *m = s->slots[i] == NOBODY ? NULL : &s->standing[s->slots[i]];
@@ -120,8 +139,10 @@ static uint64_t shard_nearness(const struct plan_state *s, uint32_t shard)
     return sum;
 }
 
-/* Moves the copy that gains most distance from the others; on a tie, that of the busiest target. */
-static bool part(struct plan_state *s, uint32_t shard, enum demand demand)
+/* Moves the copy that gains most distance from the others; on a tie, that of the busiest target.
+ * `most` is the best gain so far, `from` its slot, and `nearness` the nearness after that move.
+ * False if no move gains anything. */
+static bool separate_one_copy(struct plan_state *s, uint32_t shard, enum demand demand)
 {
     uint64_t most = 0, nearness = 0;
     unsigned from = 0, count;
@@ -153,11 +174,11 @@ static void spread(struct plan_state *s)
     uint64_t least = ring_least_nearness(s->ring, s->copies);
     for (uint32_t shard = 0; shard < s->in->shard_count; shard++) {
         for (unsigned i = 0; i < s->copies && shard_nearness(s, shard) > least; i++)
-            if (!part(s, shard, DEMAND_ROOM))
+            if (!separate_one_copy(s, shard, DEMAND_ROOM))
                 break;
         /* A target above its limit is better than copies that die together. */
         for (unsigned i = 0; i < s->copies && shard_nearness(s, shard) > least; i++)
-            if (!part(s, shard, DEMAND_NONE))
+            if (!separate_one_copy(s, shard, DEMAND_NONE))
                 break;
     }
 }
@@ -197,12 +218,12 @@ int placement_plan(const struct placement *p, uint32_t *ids, struct placement_re
     if (ring_least_nearness(p->ring, p->copies) == UINT64_MAX)
         return -ERR_NO_SPACE;
     init(&s, ids);
-    fill(&s);
-    relieve(&s, true, DEMAND_WANTS, UINT64_MAX);
-    relieve(&s, true, DEMAND_ROOM, UINT64_MAX);
+    fill_empty_slots(&s);
+    relieve_overloaded(&s, true, DEMAND_WANTS, UINT64_MAX);
+    relieve_overloaded(&s, true, DEMAND_ROOM, UINT64_MAX);
     plan_claims(&s);
     spread(&s);
-    relieve(&s, false, DEMAND_ROOM, p->balance ? UINT64_MAX : s.moves / BALANCE_PART);
+    relieve_overloaded(&s, false, DEMAND_ROOM, p->balance ? UINT64_MAX : s.moves / BALANCE_PART);
     finish(&s, ids, ret_report);
     free(s.slots);
     free(s.standing);

@@ -1,8 +1,21 @@
-/* A step of the placement plan: chooses the target for a slot. */
+/* A step of the placement plan (placement.h): chooses the target for a slot.
+ *
+ * A *member* is a target, by its index in the ring. Its *standing* has its fair `share` (in slots
+ * << SHARE_BITS), its `limit`, its `load`, and the slots that it has `received` in this plan. A
+ * *closed* member receives nothing, and a *changed* one has joined, returned or got another weight.
+ * *Nearness* measures the failure domains that a member shares with the shard's other copies; lower
+ * is better. A *demand* restricts the receivers further: to changed members below their share
+ * (DEMAND_WANTS), to members below their limit (DEMAND_ROOM), or not at all.
+ *
+ * A caller first asks plan_least_nearness for the best distance. plan_choose then follows the
+ * shard's *walk*, clockwise on the ring, and compares the first few members at that distance.
+ * plan_put assigns the slot. */
 #include "common/base/check.h"
 #include "common/ring/plan_private.h"
 #include "common/base/banned.h"
 
+/* Gets the members of a shard's slots, without slot `except` and empty ones. Returns their
+ * count. */
 unsigned plan_others(const struct plan_state *s, uint32_t shard, unsigned except,
                      uint32_t ret_members[COPIES_LIMIT])
 {
@@ -31,7 +44,9 @@ static bool may_receive(const struct plan_state *s, uint32_t member, enum demand
     return demand != DEMAND_WANTS || plan_wants(s, member);
 }
 
-/* E21: a wide code has many slots, and each meets many members. So the others are counted once. */
+/* Counts the shard's other copies by host, zone and rack: `by` is 1 to add them, and -1 to clear
+ * the tally again. Each candidate then costs one lookup instead of a loop over all slots. With a
+ * wide erasure code, the plan would otherwise outlast an election (E21). */
 static void tally_others(const struct plan_state *s, const uint32_t *others, unsigned count, int by)
 {
     for (unsigned i = 0; i < count; i++) {
@@ -43,7 +58,8 @@ static void tally_others(const struct plan_state *s, const uint32_t *others, uns
     }
 }
 
-/* To the tallied others. UINT64_MAX if it is one of them, or does not meet the demand. */
+/* The member's nearness to the tallied copies. UINT64_MAX if it is one of them, or does not meet
+ * the demand. */
 static uint64_t nearness_of(const struct plan_state *s, uint32_t member, enum demand demand)
 {
     const struct ring_member *m = &s->ring->members[member];
@@ -79,6 +95,8 @@ bool plan_is_busier(const struct plan_state *s, uint32_t a, uint32_t b)
     return is_less(y->load, y->share, x->load, x->share);
 }
 
+/* Chooses among the first REPLACEMENT_CANDIDATES members on the walk that meet the demand and have
+ * this nearness. The winner has received least for its share. False if there is none. */
 bool plan_choose(const struct plan_state *s, uint32_t shard, const uint32_t *others, unsigned count,
                  enum demand demand, uint64_t nearness, uint32_t *ret_member)
 {
@@ -89,8 +107,10 @@ bool plan_choose(const struct plan_state *s, uint32_t shard, const uint32_t *oth
     if (nearness == UINT64_MAX)
         return false;
     tally_others(s, others, count, 1);
+    /* Count the candidates first, so that the walk knows when to stop. */
     for (uint32_t i = 0; i < r->member_count && wanted < REPLACEMENT_CANDIDATES; i++)
         wanted += nearness_of(s, i, demand) == nearness;
+    /* `starts` caches the first point of each walk, plus 1. */
     if (wanted > 0 && s->starts[shard] == 0)
         s->starts[shard] = ring_shard_start(r, shard) + 1;
     for (uint32_t at = s->starts[shard] - 1; seen_count < wanted;

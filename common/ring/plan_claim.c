@@ -1,4 +1,14 @@
-/* A placement plan: targets that joined, came back or grew take slots up to their share. */
+/* A step of the placement plan (placement.h): targets that joined, came back or grew take slots up
+ * to their share. Such a target is a *claimant* while plan_wants is true for it. Targets are named
+ * by their index in the ring, and shares are in slots << SHARE_BITS.
+ *
+ * A claimant takes at most one slot of a shard, and never so that the copies share more failure
+ * domains (their *nearness*). It looks in this order:
+ *   1. In the shards on whose *walk*, clockwise on the ring, it is among the first hosts. That is
+ *      where consistent hashing would place it. The window of hosts widens from `copies` to
+ *      `copies` + 2.
+ *   2. In any shard, from holders that are above their share.
+ *   3. In any shard, from holders that are busier than the claimant, relative to their shares. */
 #include <stdlib.h>
 
 #include "common/base/check.h"
@@ -18,7 +28,9 @@ static bool may_give(const struct plan_state *s, uint32_t holder, uint32_t claim
     return (uint64_t)h->load << SHARE_BITS > h->share;
 }
 
-/* The slot whose copies gain most in distance; of equal ones that of the busiest holder. */
+/* Chooses the slot that the claimant takes: the one that gains most distance, and of equal ones
+ * that of the busiest holder. Other claimants give nothing. False if there is none, or if the
+ * claimant has a slot of this shard already. */
 static bool slot_to_give(const struct plan_state *s, uint32_t shard, uint32_t claimant,
                          enum giver giver, unsigned *ret_slot)
 {
@@ -94,13 +106,12 @@ static unsigned count_hosts_with_points(const struct ring *r)
 
 void plan_claims(struct plan_state *s)
 {
-    /* Limits the window. A walk that looked for more hosts than exist would go round the whole ring
-     * for each shard. That outlasts an election, and the next leader makes the same plan. */
+    /* The window must not exceed the number of hosts, or each shard's walk would go round the whole
+     * ring. That would outlast an election, and the next leader would make the same plan. */
     unsigned hosts = count_hosts_with_points(s->ring);
     bool any = false;
     for (uint32_t i = 0; i < s->ring->member_count; i++)
         any = any || plan_wants(s, i);
-    /* Beyond its natural place a claimant fills up a little further down the walks. */
     for (unsigned window = s->copies; any && window <= s->copies + 2; window++)
         for (uint32_t shard = 0; shard < s->in->shard_count; shard++)
             claim_on_walk(s, shard, window < hosts ? window : hosts);

@@ -1,4 +1,13 @@
-/* Chooses a new target for a single slot (ring_replacement), without a whole placement plan. */
+/* Chooses a new target for a single slot (ring_replacement), without a whole placement plan:
+ *   1. Find the least *nearness* to the shard's other copies (`taken`) that any open target has.
+ *      Nearness measures the shared failure domains. A target is *open* if it has weight, holds no
+ *      copy, and is not RING_CLOSED.
+ *   2. The candidates are the open targets at that nearness that are not RING_BUSY.
+ *   3. Follow the shard's walk, clockwise on the ring. Of the first REPLACEMENT_CANDIDATES
+ *      candidates, take the one that is receiving the fewest slots; on a tie, the first.
+ *
+ * A *member* is a target by its index in the ring. The callback `pending` gives the number of slots
+ * that a target is receiving, or one of the two special values. */
 #include "common/base/check.h"
 #include "common/base/err.h"
 #include "common/ring/ring_private.h"

@@ -1,4 +1,9 @@
-/* The consistent-hash ring. */
+/* Builds the consistent-hash ring (ring.h), and finds where a shard's walk begins.
+ *
+ * The *members* are the targets, sorted by uuid, so that the ring does not depend on the order of
+ * its input. `points` has their hash values in ascending order. `buckets` is an index into it by
+ * the top bits of a hash, so that a lookup needs no binary search. Zones, racks and hosts get
+ * numbers, so that comparing two failure domains is cheap. */
 #include "common/ring/ring.h"
 
 #include <stdio.h>
@@ -93,7 +98,8 @@ static bool is_same_name(const char *a, const char *b)
     return strcmp(a ? a : "", b ? b : "") == 0;
 }
 
-static uint32_t number_of(struct domain *domains, unsigned *count, uint32_t above, const char *name)
+static uint32_t find_or_add_domain(struct domain *domains, unsigned *count, uint32_t above,
+                                   const char *name)
 {
     for (unsigned i = 0; i < *count; i++)
         if (domains[i].above == above && is_same_name(domains[i].name, name))
@@ -108,9 +114,9 @@ static void number_domains(struct ring *r, const struct ring_target *const *sort
     struct domain *racks = domains + r->member_count, *hosts = racks + r->member_count;
     for (uint32_t i = 0; i < r->member_count; i++) {
         struct ring_member *m = &r->members[i];
-        m->zone = number_of(domains, &r->zone_count, 0, sorted[i]->zone);
-        m->rack = number_of(racks, &r->rack_count, m->zone, sorted[i]->rack);
-        m->host = number_of(hosts, &r->host_count, m->rack, sorted[i]->host);
+        m->zone = find_or_add_domain(domains, &r->zone_count, 0, sorted[i]->zone);
+        m->rack = find_or_add_domain(racks, &r->rack_count, m->zone, sorted[i]->rack);
+        m->host = find_or_add_domain(hosts, &r->host_count, m->rack, sorted[i]->host);
     }
     free(domains);
 }
@@ -170,6 +176,7 @@ struct ring *ring_view(const struct ring *r, unsigned layout, bool is_wide)
     struct ring *view = xmalloc(sizeof *view);
     *view = *r;
     view->is_view = true;
+    /* A host may have m parts, so a slot tolerates m - 1 others there before it counts as near. */
     view->host_spare = layout_is_cold(layout) && !is_wide ? layout_parity(layout) - 1u : 0;
     return view;
 }
@@ -187,6 +194,7 @@ void ring_destroy(struct ring *r)
 
 /* ---- walking ---- */
 
+/* The first point at or after the hash `at`, wrapping round at the end. */
 static uint32_t first_point(const struct ring *r, uint64_t at)
 {
     uint32_t point = r->buckets[at >> r->bucket_shift];

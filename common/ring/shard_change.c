@@ -1,5 +1,23 @@
-/* The shard table's changes: one function per row of the rule table in docs/internals/placement.md.
- */
+/* The shard table's changes: one function for each row of the rule table in
+ * docs/internals/placement.md. They run in the replicated state machine, so they must be
+ * deterministic.
+ *
+ * A slot is INSYNC (it has every acknowledged write), SYNCING (a resync is filling it), OFFLINE, or
+ * LEAVING (in sync, but about to be replaced by a move). slot_is_good means INSYNC or LEAVING. Each
+ * target has a *rank*: up, put aside because it is slow, or down. In each shard, only the in-sync
+ * targets of the highest rank stay in sync. So the last good copy is never given up, however slow
+ * it is, and if all are down, all stay in sync.
+ *
+ * Most commands follow one pattern:
+ *   1. Change the target, or the slot that the command names.
+ *   2. shard_settle makes the states of all slots fit the ranks of their targets.
+ *   3. If anything has changed, shard_changed raises the shard's epoch. So during a change,
+ *      s->epoch + 1 is the new epoch.
+ *
+ * A target that registers is described by a struct comeback. If it is in sync and no other in-sync
+ * target is up, it becomes the authority. The functions proof_* and marks_* (shard_return.c) keep
+ * the marks that choose its witnesses, move_* (shard_move.c) handle a slot that is moving, and
+ * cold_* have the rules of erasure-coded shards. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,16 +28,18 @@
 
 /* ---- the only places where slots and epochs are written ---- */
 
-static const uint8_t moves[4] = {
+static const uint8_t allowed_transitions[4] = {
     [SLOT_OFFLINE] = 1u << SLOT_SYNCING,
     [SLOT_SYNCING] = 1u << SLOT_INSYNC | 1u << SLOT_OFFLINE,
     [SLOT_INSYNC] = 1u << SLOT_SYNCING | 1u << SLOT_OFFLINE | 1u << SLOT_LEAVING,
     [SLOT_LEAVING] = 1u << SLOT_INSYNC,
 };
 
+/* A slot that falls out of sync remembers the epoch, and is marked complete: so far nothing was
+ * acknowledged without it. */
 void slot_set(const struct shard *s, struct slot *slot, enum slot_state to)
 {
-    CHECK(moves[slot->state] & 1u << to);
+    CHECK(allowed_transitions[slot->state] & 1u << to);
     if (slot->state == SLOT_INSYNC && to != SLOT_LEAVING) {
         slot->held_epoch = s->epoch;
         slot->marks = SLOT_COMPLETE;
@@ -55,14 +75,17 @@ static void epoch_at_least(struct shard *s, unsigned layout, uint32_t member, ui
         s->epoch = epoch;
 }
 
+/* Records for the caller of the command that a slot has finally left `target`, with its size. Call
+ * it before shard_changed. */
 void shard_left(struct shard *s, uint32_t target, uint64_t chunks, uint64_t bytes)
 {
     s->left = (struct shard_left){
         .epoch = s->epoch + 1, .target = target, .chunks = chunks, .bytes = bytes};
 }
 
-/* If a slot is given away several times, `instead_of` keeps its first target. The later ones never
- * had all the data. */
+/* Gives a slot that is not in sync to another target, as SYNCING. `instead_of` and `left_epoch`
+ * remember its former target. If a slot is given away several times, they keep the first, because
+ * the later ones never had all the data. */
 void slot_give(const struct shard *s, struct slot *slot, uint32_t to)
 {
     CHECK(!slot_is_good(slot));
@@ -108,6 +131,7 @@ bool target_may_receive(const struct shard_table *t, unsigned layout, uint32_t i
            target->disk_class == layout_class(layout);
 }
 
+/* The highest rank among the in-sync members other than `target`; with 0, among all of them. */
 enum target_rank shard_best_other(const struct shard_table *t, const struct shard *s,
                                   unsigned layout, uint32_t target)
 {
@@ -130,6 +154,8 @@ struct slot *shard_slot_of(struct shard *s, unsigned layout, uint32_t target)
     return NULL;
 }
 
+/* Moves a slot that has become in sync behind the other in-sync slots. In a chain, a member may
+ * hold operations that its successors lack, but never the reverse. */
 void shard_move_behind(struct shard *s, unsigned layout, struct slot *joined)
 {
     struct slot moved = *joined;
@@ -142,8 +168,10 @@ void shard_move_behind(struct shard *s, unsigned layout, struct slot *joined)
     s->slot[to] = moved;
 }
 
-/* An in-sync slot goes OFFLINE if another in-sync target has a higher rank. If all are down, all
- * stay in sync: they are the last good copies. */
+/* Makes the states of the slots fit their targets. Each slot needs a rank: an in-sync slot the best
+ * rank of all in-sync members, a witness any but down, and every other slot a target that is up. A
+ * slot whose target lacks that rank goes OFFLINE. An OFFLINE witness that has it becomes SYNCING;
+ * other OFFLINE slots return only through shard_register. */
 bool shard_settle(const struct shard_table *t, struct shard *s, unsigned layout)
 {
     if (layout_is_cold(layout))
@@ -206,7 +234,9 @@ static bool become_authority(const struct shard_table *t, struct shard *s, unsig
                              const struct comeback *c)
 {
     bool changed = others_go_offline(s, layout, c->target);
-    for (unsigned i = 0; i < layout_copies(layout); i++) { /* the proof may give new versions */
+    /* The authority may give chunks new versions, so no offline copy is known to be as good any
+     * more. */
+    for (unsigned i = 0; i < layout_copies(layout); i++) {
         changed = changed || s->slot[i].is_intact;
         s->slot[i].is_intact = false;
     }
@@ -218,11 +248,12 @@ static bool become_authority(const struct shard_table *t, struct shard *s, unsig
     return (c->was_away && proof_begin(t, s, layout, c)) || changed;
 }
 
-/* H11: true if the returning target has all that the in-sync targets have, and these are all down.
- * It is complete, so nothing was acknowledged without it. It has lost nothing, because it stopped
- * cleanly, and no resync has touched its copy. */
-static bool is_as_good(const struct shard_table *t, const struct shard *s, unsigned layout,
-                       const struct slot *slot, const struct comeback *c)
+/* True if a returning target that is not in sync may become the authority, because the in-sync
+ * targets are all down (H11). It must be complete, so that nothing was acknowledged without it. It
+ * must have lost nothing: it stopped cleanly, no resync has touched its copy, and its disk is the
+ * same. And the shard must have no move, and no unfinished comparison. */
+static bool may_become_authority(const struct shard_table *t, const struct shard *s,
+                                 unsigned layout, const struct slot *slot, const struct comeback *c)
 {
     if (!slot || !slot->is_intact || slot->marks != SLOT_COMPLETE || c->went_back ||
         c->has_forgotten)
@@ -246,13 +277,14 @@ static bool shard_register(struct shard_table *t, struct shard *s, unsigned layo
         return cold_register(t, s, layout, c);
     if (!slot && s->move.incoming != id)
         return marks_register(s, layout, c);
-    if (c->is_new_process && is_as_good(t, s, layout, slot, c)) {
+    if (c->is_new_process && may_become_authority(t, s, layout, slot, c)) {
         slot_set(s, slot, SLOT_SYNCING);
         slot_set(s, slot, SLOT_INSYNC);
     }
     if (shard_has_in_sync(s, layout, id) && shard_best_other(t, s, layout, id) == RANK_DOWN) {
         changed = become_authority(t, s, layout, c) || changed;
-    } else if (!slot) { /* on its way into the shard */
+        /* The target is the incoming one of a move. A new process must be filled again. */
+    } else if (!slot) {
         if (s->move.state == SLOT_INSYNC && c->is_new_process)
             move_revert(s, layout, true);
     } else if (slot->state == SLOT_OFFLINE && target_is_up(t, id)) {
@@ -313,8 +345,8 @@ int shard_table_register(struct shard_table *t, uint64_t version,
                          .has_forgotten = found && r->memory_since > target->incarnation};
     disk_register(t, target, version, r->flushed_index, &c);
     c.is_new_process = !found || target->incarnation != r->incarnation || c.went_back;
-    /* Also the same process may have lost writes: a virtual machine can be rolled back with its
-     * memory (H8). */
+    /* Even the same process may have lost writes while it was away, because a virtual machine can
+     * be rolled back with its memory (H8). */
     c.was_away = c.is_new_process || target->state != TARGET_UP;
     known.flushed_index = target->flushed_index;
     known.right_from = target->right_from;
@@ -348,7 +380,7 @@ int shard_table_register(struct shard_table *t, uint64_t version,
 
 /* ---- offline ---- */
 
-static bool apply_offline(struct shard_table *t, uint64_t version)
+static bool settle_all_shards(struct shard_table *t, uint64_t version)
 {
     TABLE_EACH(layout)
         for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++)
@@ -369,7 +401,7 @@ bool shard_table_offline(struct shard_table *t, uint64_t version, const uint32_t
         target_changed(t, target, version);
         any = true;
     }
-    return any && apply_offline(t, version);
+    return any && settle_all_shards(t, version);
 }
 
 bool shard_table_goodbye(struct shard_table *t, uint64_t version, uint32_t target,
@@ -381,6 +413,7 @@ bool shard_table_goodbye(struct shard_table *t, uint64_t version, uint32_t targe
         for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++) {
             struct shard *s = &t->shards[layout][i];
             struct slot *slot = shard_slot_of(s, layout, target);
+            /* Only a slot that has fallen out of sync by this very command is intact. */
             if (slot && s->changed_version == version && slot->state == SLOT_OFFLINE &&
                 slot->held_epoch + 1 == s->epoch && slot->held_epoch != 0)
                 slot->is_intact = true;
@@ -395,7 +428,7 @@ bool shard_table_failed(struct shard_table *t, uint64_t version, uint32_t id)
         return false;
     target->state = TARGET_FAILED;
     target_changed(t, target, version);
-    return apply_offline(t, version);
+    return settle_all_shards(t, version);
 }
 
 bool shard_table_set_aside(struct shard_table *t, uint64_t version, const uint32_t *targets,
@@ -410,8 +443,9 @@ bool shard_table_set_aside(struct shard_table *t, uint64_t version, const uint32
         target_changed(t, target, version);
         any = true;
     }
+    /* Targets that are taken back return to their shards as if they had registered. */
     if (!any || aside)
-        return any && apply_offline(t, version);
+        return any && settle_all_shards(t, version);
     TABLE_EACH(layout)
         for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++) {
             bool changed = false;
@@ -494,8 +528,10 @@ struct shard *shard_at_epoch(struct shard_table *t, unsigned layout, uint32_t sh
     return s && s->epoch == epoch && epoch > 0 ? &t->shards[layout][shard] : NULL;
 }
 
-static bool synced(const struct shard_table *t, struct shard *s, struct slot *slot,
-                   const struct rec_shard_report *report)
+/* REPORT_SYNCED: makes a SYNCING slot in sync. Only its source, the last in-sync member, may report
+ * that. */
+static bool apply_synced(const struct shard_table *t, struct shard *s, struct slot *slot,
+                         const struct rec_shard_report *report)
 {
     struct chain_view chain = shard_table_chain(t, report->layout, report->shard);
     CHECK(chain.insync_count > 0);
@@ -503,8 +539,9 @@ static bool synced(const struct shard_table *t, struct shard *s, struct slot *sl
     if (slot->state != SLOT_SYNCING || !by_source ||
         target_rank(t, report->reporter) == RANK_DOWN || !target_is_up(t, slot->target))
         return false;
-    /* An in-sync incoming target is last in the chain until it takes its slot. This slot would come
-     * before it, and may lack writes that it has. The source repeats its report. */
+    /* While a move's incoming target is in sync, it is last in the chain. This slot would come
+     * before it, and may lack writes that the incoming target has. So the report is ignored, and
+     * the source repeats it. */
     if (s->move.incoming && s->move.state == SLOT_INSYNC)
         return false;
     slot_set(s, slot, SLOT_INSYNC);
@@ -515,8 +552,10 @@ static bool synced(const struct shard_table *t, struct shard *s, struct slot *sl
     return true;
 }
 
-static bool out_of_sync(const struct shard_table *t, struct shard *s, struct slot *slot,
-                        const struct rec_shard_report *report)
+/* REPORT_OUT_OF_SYNC or REPORT_SILENT: takes a slot out of sync, if another in-sync target is
+ * up. */
+static bool apply_out_of_sync(const struct shard_table *t, struct shard *s, struct slot *slot,
+                              const struct rec_shard_report *report)
 {
     if (slot->state != SLOT_INSYNC ||
         shard_best_other(t, s, report->layout, report->target) == RANK_DOWN)
@@ -525,6 +564,8 @@ static bool out_of_sync(const struct shard_table *t, struct shard *s, struct slo
     return true;
 }
 
+/* No slot becomes in sync while the shard waits, or has a witness to compare. Reports about the two
+ * targets of a move go to move_report. */
 bool shard_table_report(struct shard_table *t, uint64_t version,
                         const struct rec_shard_report *report)
 {
@@ -541,10 +582,10 @@ bool shard_table_report(struct shard_table *t, uint64_t version,
     else if (report->kind == REPORT_SYNCED && (proof.waits || proof.present > 0))
         changed = false;
     else if (slot && slot->state != SLOT_LEAVING && report->kind == REPORT_SYNCED)
-        changed = synced(t, s, slot, report);
+        changed = apply_synced(t, s, slot, report);
     else if (slot && slot->state != SLOT_LEAVING &&
              (report->kind == REPORT_OUT_OF_SYNC || report->kind == REPORT_SILENT))
-        changed = out_of_sync(t, s, slot, report);
+        changed = apply_out_of_sync(t, s, slot, report);
     else
         changed = move_report(t, s, report);
     if (!changed)
@@ -552,7 +593,9 @@ bool shard_table_report(struct shard_table *t, uint64_t version,
     (void)shard_settle(t, s, report->layout);
     shard_changed(t, s, report->layout, version);
     if (report->kind == REPORT_LEFT)
-        s->move.outgoing = report->target; /* it serves no reads, so the others need no fence */
+        /* For one epoch, the shard names the target that has left. That target serves no reads, so
+         * the others need not wait for the end of its lease. */
+        s->move.outgoing = report->target;
     return true;
 }
 
@@ -567,7 +610,8 @@ bool shard_table_replace(struct shard_table *t, uint64_t version, unsigned layou
         return false;
     if (shard_proof(s).waits || ((slot->marks & SLOT_WITNESS) && slot->state == SLOT_SYNCING))
         return false;
-    /* A SYNCING target is replaced for lack of space, so it must not get its share back. */
+    /* A target that loses an OFFLINE slot shall get its share back when it returns. A SYNCING
+     * target is replaced for lack of space, so it shall not. */
     bool was_lost = slot->state == SLOT_OFFLINE;
     slot_give(s, slot, new_target);
     shard_target_of(t, old_target)->rebalance =

@@ -1,4 +1,17 @@
-/* The shard table as bytes: what servers send and what the database keeps. */
+/* The shard table as bytes: what servers send and what the database keeps.
+ *
+ * A packed shard has these parts:
+ *   1. For each slot, its target, and one byte with its state and marks.
+ *   2. The move, if there is one.
+ *   3. forgot_epoch, if it is not 0.
+ *   4. Only in a row of the database, and only if it is not empty: the *past*. It has the sizes of
+ *      the move, and for each slot its former target and the epoch in which it was last in sync.
+ * No flag says which parts are present: each combination has another total size.
+ *
+ * shard_table_encode makes a reply with what has changed since the asker's version, and
+ * shard_table_update applies it. The update validates the whole reply first, so that a bad one
+ * changes nothing. A table that was given up is *gone*. The reply lists the layouts up to
+ * COPIES_MAX in the bits of `gone`, and the others in `gone_layouts`. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -9,7 +22,8 @@
 #include "common/wire/prim.h"
 #include "common/base/banned.h"
 
-enum { ROW_INTACT = 0x80 }; /* the highest bit of the epoch in the past of a slot */
+/* slot.is_intact is stored as the highest bit of the epoch in the past of a slot. */
+enum { ROW_INTACT = 0x80 };
 
 /* The whole table must fit into one reply. These are the largest sizes of its records in
  * messages.tbl. */
@@ -115,7 +129,7 @@ size_t shard_pack_row(const struct shard *s, unsigned layout, uint8_t ret_bytes[
     return any ? size + past_size(layout) : size;
 }
 
-/* Each combination of the optional parts has another size, so the size says which are present. */
+/* The size says whether the row has a past. */
 int shard_unpack_row(struct slice bytes, unsigned layout, struct shard *ret_shard)
 {
     size_t slots_size = (size_t)layout_copies(layout) * SLOT_PACKED_SIZE, past = past_size(layout);
@@ -277,6 +291,8 @@ static int take_target(struct shard_table *t, const struct rec_target_info *info
     return shard_table_put_target(t, &target);
 }
 
+/* `leaving` is the number of LEAVING slots. There must be one exactly while the incoming target of
+ * a move is in sync. */
 static bool move_is_sane(const struct shard_table *t, const struct shard *s, unsigned layout,
                          unsigned leaving)
 {
@@ -319,7 +335,8 @@ static int take_shard(struct shard_table *t, const struct rec_shard_slots *row, 
     struct shard s = {.epoch = row->epoch, .changed_version = version};
     const struct shard *old = shard_table_shard(t, row->layout, row->shard);
     int status = read_shard(t, row, &s);
-    /* A cold shard changes within an epoch, too. */
+    /* Skip a row that is not newer. A cold shard also changes within an epoch, so for it an equal
+     * epoch counts as newer. */
     if (status != 0 || (old && old->epoch >= row->epoch + layout_is_cold(row->layout)))
         return status;
     return shard_table_put_shard(t, row->layout, row->shard, &s);

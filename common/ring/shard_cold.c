@@ -1,6 +1,14 @@
 /* The rules of a cold shard (docs/internals/cold.md, "Shards"). Each slot holds other parts, so
  * slots never change places. Parts never change, so there is no chain and no authority. INSYNC says
- * that the target is up, and has a part of each cold chunk of the shard. */
+ * that the target is up, and has a part of each cold chunk of the shard.
+ *
+ * A slot is OFFLINE exactly while its target is not up. When the target returns, the slot is
+ * SYNCING, until the target itself reports that its *backfill* has rebuilt the missing parts. A
+ * move fills the incoming target in the same way, and ends with that report. Cold slots have no
+ * marks, and are never LEAVING.
+ *
+ * layout_copies is k + m here, layout_needed is k, and layout_parity is m. A host must not hold
+ * more than m parts, or its failure would lose the data. */
 #include <string.h>
 
 #include "common/ring/shard_private.h"
@@ -35,7 +43,8 @@ static bool is_same_host(const struct shard_table *t, uint32_t a, uint32_t b)
     return x && y && strcmp(x->host, y->host) == 0;
 }
 
-/* The slots on the host of `target`, or on their way there, without that of `except`. */
+/* Counts the slots that are on the host of `target`, or are moving there. The slot of `except` does
+ * not count. */
 static unsigned count_beside(const struct shard_table *t, const struct shard *s, unsigned layout,
                              uint32_t target, uint32_t except)
 {
@@ -79,6 +88,7 @@ static void leave_sync(const struct shard *s, struct slot *slot, enum slot_state
     slot->marks = 0;
 }
 
+/* Makes the slots fit their targets, and drops a move whose incoming target is not up. */
 bool cold_settle(const struct shard_table *t, struct shard *s, unsigned layout)
 {
     bool changed = s->move.incoming && !target_is_up(t, s->move.incoming);
@@ -105,8 +115,9 @@ bool cold_register(const struct shard_table *t, struct shard *s, unsigned layout
            (c->is_new_process && shard_cold_slot(s, layout, c->target) >= 0);
 }
 
-/* The report of a target that has merely returned leaves the epoch. So it voids no other target's
- * report, and a restart of all servers takes one round of backfills. */
+/* Applies REPORT_SYNCED, which a target sends about itself. The epoch rises only if the slot has
+ * changed its target. The report of a target that has merely returned keeps the epoch, so that it
+ * voids no other target's report, and a restart of all servers takes one round of backfills. */
 bool cold_report(struct shard_table *t, uint64_t version, struct shard *s,
                  const struct rec_shard_report *report)
 {
@@ -128,15 +139,18 @@ bool cold_report(struct shard_table *t, uint64_t version, struct shard *s,
         shard_changed(t, s, report->layout, version);
         return true;
     }
-    if (s->changed_version != version) /* it was counted */
+    /* s->left would still match the unchanged epoch. Clear it if an earlier command has set it, so
+     * that it is not counted twice. */
+    if (s->changed_version != version)
         s->left = (struct shard_left){0};
     shard_set_version(t, s, report->layout, version);
     t->version = version;
     return true;
 }
 
-/* With fewer than k in sync, the slot's own target may have what the others need. Only an operator
- * gives that up. */
+/* With fewer than k slots in sync, nothing can be rebuilt, and the slot's own target may have the
+ * parts that the others need. So the slot is then given away only if the operator has removed that
+ * target. */
 static bool may_replace(const struct shard_table *t, const struct shard *s, unsigned layout,
                         const struct slot *slot)
 {
@@ -144,6 +158,7 @@ static bool may_replace(const struct shard_table *t, const struct shard *s, unsi
            shard_table_target(t, slot->target)->state == TARGET_OUT;
 }
 
+/* Gives a slot to another target: by a move if it is in sync, and at once otherwise. */
 bool cold_change(struct shard_table *t, uint64_t version, const struct rec_slot_change *c)
 {
     struct shard *s = shard_at_epoch(t, c->layout, c->shard, c->epoch);

@@ -1,4 +1,9 @@
-/* The ring of a table's targets, and the first assignment of its slots. */
+/* Builds the ring of a table's targets, *forms* the table of a layout by assigning its slots for
+ * the first time, and gives an unused table up again.
+ *
+ * Epochs must keep rising across these steps, or a late message about an old table could apply to a
+ * new one. So `unformed` remembers an epoch that no shard of the old table has exceeded, and a new
+ * table begins above it. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -63,8 +68,9 @@ static int assign(const struct shard_table *t, unsigned layout, uint32_t *ids)
     return status;
 }
 
-/* Marks the targets of its class that took no part in the new table, so that they get their share
- * later. */
+/* Marks the targets of the class that took no part in the new table, so that they get their share
+ * later. If this is the only table of its class, the others have their share now, and lose the
+ * mark. */
 static void note_shares(struct shard_table *t, unsigned layout)
 {
     bool is_first = true;

@@ -1,6 +1,15 @@
 /* Moves an in-sync slot to another target. The incoming target is filled, and becomes an additional
  * in-sync member. The outgoing target leaves when it reports that it serves no more reads. So no
- * write waits for a lease to expire, and the number of good copies never drops. */
+ * write waits for a lease to expire, and the number of good copies never drops.
+ *
+ * A move has two phases, which move.state tells:
+ *   1. SLOT_SYNCING, *filling*: a resync fills the incoming target, and the outgoing slot is
+ *      INSYNC. REPORT_SYNCED from the last in-sync member ends this phase.
+ *   2. SLOT_INSYNC, *leaving*: both targets get all writes, and the outgoing slot is LEAVING.
+ *      REPORT_LEFT from the outgoing target ends the move (move_finish).
+ *
+ * The move_settle_* functions adapt a move to failures, and return true if they have changed it.
+ * They compare the *ranks* of targets: up, put aside as slow, or down. */
 #include "common/base/check.h"
 #include "common/ring/shard_private.h"
 #include "common/base/banned.h"
@@ -50,6 +59,7 @@ static struct slot *outgoing_slot(struct shard *s, unsigned layout)
     return slot;
 }
 
+/* The incoming target takes the slot, as the last in-sync member. */
 void move_finish(struct shard *s, unsigned layout)
 {
     struct slot *slot = outgoing_slot(s, layout);
@@ -61,6 +71,8 @@ void move_finish(struct shard *s, unsigned layout)
     s->move = (struct shard_move){0};
 }
 
+/* The outgoing target keeps its slot, in sync. With `again` the incoming one is filled again;
+ * otherwise the move ends. */
 void move_revert(struct shard *s, unsigned layout, bool again)
 {
     slot_set(s, outgoing_slot(s, layout), SLOT_INSYNC);
@@ -70,6 +82,8 @@ void move_revert(struct shard *s, unsigned layout, bool again)
         s->move = (struct shard_move){0};
 }
 
+/* Ends the leaving phase if either target ranks below the best in-sync member. The other target
+ * keeps or takes the slot. */
 bool move_settle_in_sync(const struct shard_table *t, struct shard *s, unsigned layout)
 {
     enum target_rank best = shard_best_other(t, s, layout, 0);
@@ -84,7 +98,8 @@ bool move_settle_in_sync(const struct shard_table *t, struct shard *s, unsigned 
     return true;
 }
 
-static struct slot *slot_without_copy(struct shard *s, unsigned layout)
+/* An OFFLINE slot, else a SYNCING one, else NULL. */
+static struct slot *find_slot_out_of_sync(struct shard *s, unsigned layout)
 {
     struct slot *found = NULL;
     for (unsigned i = 0; i < layout_copies(layout); i++)
@@ -93,9 +108,12 @@ static struct slot *slot_without_copy(struct shard *s, unsigned layout)
     return found;
 }
 
+/* No target may leave a shard that lacks a copy. So if another slot is not in sync in the leaving
+ * phase, the incoming target takes that slot, and the outgoing target stays. A target that was
+ * being filled in that slot becomes the incoming one of a new move. */
 bool move_settle_short(const struct shard_table *t, struct shard *s, unsigned layout)
 {
-    struct slot *slot = slot_without_copy(s, layout);
+    struct slot *slot = find_slot_out_of_sync(s, layout);
     if (!s->move.incoming || s->move.state != SLOT_INSYNC || !slot ||
         shard_best_other(t, s, layout, 0) == RANK_DOWN)
         return false;
@@ -116,6 +134,8 @@ bool move_settle_short(const struct shard_table *t, struct shard *s, unsigned la
     return true;
 }
 
+/* In the filling phase: drops the move if the incoming target is not up. If the outgoing slot is no
+ * longer in sync, the incoming target takes it at once, as SYNCING. */
 bool move_settle_filling(const struct shard_table *t, struct shard *s, unsigned layout)
 {
     if (!s->move.incoming || s->move.state != SLOT_SYNCING)
@@ -130,13 +150,15 @@ bool move_settle_filling(const struct shard_table *t, struct shard *s, unsigned 
     return true;
 }
 
+/* Applies a report about the incoming or the leaving target. If one of the two is reported out of
+ * sync in the leaving phase, the other keeps or takes the slot. */
 bool move_report(const struct shard_table *t, struct shard *s,
                  const struct rec_shard_report *report)
 {
     bool is_incoming = s->move.incoming && s->move.incoming == report->target;
     bool is_leaving =
         s->move.incoming && s->move.state == SLOT_INSYNC && s->move.outgoing == report->target;
-    bool others = shard_best_other(t, s, report->layout, report->target) != RANK_DOWN;
+    bool has_other_up = shard_best_other(t, s, report->layout, report->target) != RANK_DOWN;
     struct chain_view chain;
     switch (report->kind) {
     case REPORT_SYNCED:
@@ -153,7 +175,7 @@ bool move_report(const struct shard_table *t, struct shard *s,
         return true;
     case REPORT_OUT_OF_SYNC:
     case REPORT_SILENT:
-        if (!others || (!is_leaving && !(is_incoming && s->move.state == SLOT_INSYNC)))
+        if (!has_other_up || (!is_leaving && !(is_incoming && s->move.state == SLOT_INSYNC)))
             return false;
         if (is_incoming)
             move_revert(s, report->layout, true);

@@ -1,7 +1,13 @@
 /* Removes targets from the table permanently. An empty target goes at once. A lost target's slots
  * are given up only on the operator's command. Only here can a copy that is not in sync become the
  * authority (D19), or a shard start again without its data. Reading a missing chunk is then an
- * error, never zeros (D8). */
+ * error, never zeros (D8).
+ *
+ * A removed target is TARGET_OUT. For each shard of replicas, remove_from has three outcomes:
+ *   1. An in-sync slot remains, and nothing is lost.
+ *   2. Otherwise the copy that was in sync last becomes the authority (best_copy).
+ *   3. Without any copy, the shard gets new targets (begin_anew).
+ * The last two set forgot_epoch, so that the clients' next fsync reports the loss. */
 #include <string.h>
 
 #include "common/base/check.h"
@@ -24,7 +30,8 @@ static bool is_listed(const struct shard_removal *r, uint32_t id)
 
 /* ---- checks ---- */
 
-static bool has_heir(const struct shard_table *t, unsigned layout, const struct shard_removal *r)
+static bool has_other_receiver(const struct shard_table *t, unsigned layout,
+                               const struct shard_removal *r)
 {
     for (unsigned i = 0; i < t->target_count; i++)
         if (target_may_receive(t, layout, t->targets[i].id) && !is_listed(r, t->targets[i].id))
@@ -32,6 +39,7 @@ static bool has_heir(const struct shard_table *t, unsigned layout, const struct 
     return false;
 }
 
+/* True if the removal leaves the shard without any target. */
 static bool loses_all(const struct shard_table *t, const struct shard *s, unsigned layout,
                       const struct shard_removal *r)
 {
@@ -54,7 +62,7 @@ int shard_table_check_removal(const struct shard_table *t, const struct shard_re
     }
     TABLE_EACH(layout)
         for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++)
-            if (loses_all(t, &t->shards[layout][i], layout, r) && !has_heir(t, layout, r))
+            if (loses_all(t, &t->shards[layout][i], layout, r) && !has_other_receiver(t, layout, r))
                 return -ERR_NO_SPACE;
     return 0;
 }
@@ -67,8 +75,9 @@ struct candidate {
     uint64_t held_epoch;
 };
 
-static void prefer(const struct shard_table *t, struct candidate *best, uint32_t target,
-                   uint64_t held_epoch)
+/* Replaces `best` by this copy if that was in sync later; on a tie, if only this one is up. */
+static void consider(const struct shard_table *t, struct candidate *best, uint32_t target,
+                     uint64_t held_epoch)
 {
     if (is_out(t, target))
         return;
@@ -79,25 +88,26 @@ static void prefer(const struct shard_table *t, struct candidate *best, uint32_t
 }
 
 /* Chooses the copy that was in sync last, since it lacks the fewest writes. A copy that was never
- * in sync is only partial. A target whose slot was given away counts while that slot is not filled,
- * because it keeps its strays until the shard is whole; but not if its disk has failed. */
+ * in sync (held_epoch 0) is only partial, and ranks last. The former target of a slot
+ * (`instead_of`) counts, too, unless its disk has failed: it keeps its copy until the slot is
+ * filled. */
 static struct candidate best_copy(const struct shard_table *t, const struct shard *s,
                                   unsigned layout)
 {
     struct candidate best = {0};
     for (unsigned i = 0; i < layout_copies(layout); i++)
-        prefer(t, &best, s->slot[i].target, s->slot[i].held_epoch);
+        consider(t, &best, s->slot[i].target, s->slot[i].held_epoch);
     for (unsigned i = 0; i < layout_copies(layout); i++) {
         const struct slot *slot = &s->slot[i];
         const struct target *left = shard_table_target(t, slot->instead_of);
         if (slot->left_epoch != 0 && left && left->state != TARGET_FAILED)
-            prefer(t, &best, left->id, slot->left_epoch);
+            consider(t, &best, left->id, slot->left_epoch);
     }
     return best;
 }
 
-/* The slot for the new authority: its own, else preferably that of a removed target, so that a
- * target that is being filled stays a member. */
+/* The slot for the new authority: its own, if it has one. Otherwise it prefers that of a removed
+ * target to its former slot, so that the target that is being filled there stays a member. */
 static struct slot *slot_for(const struct shard_table *t, struct shard *s, unsigned layout,
                              uint32_t id)
 {
@@ -174,7 +184,7 @@ static void replace_authority(const struct shard_table *t, struct shard *s, unsi
 static bool remove_from(const struct shard_table *t, struct shard *s, unsigned layout,
                         uint32_t number)
 {
-    bool changed = false, authority = false;
+    bool changed = false, keeps_in_sync_slot = false;
     if (layout_is_cold(layout))
         return cold_settle(t, s, layout);
     if (s->move.incoming && s->move.state == SLOT_INSYNC) {
@@ -189,7 +199,7 @@ static bool remove_from(const struct shard_table *t, struct shard *s, unsigned l
     for (unsigned i = 0; i < layout_copies(layout); i++) {
         struct slot *slot = &s->slot[i];
         if (slot_is_good(slot) && !is_out(t, slot->target)) {
-            authority = true;
+            keeps_in_sync_slot = true;
         } else if (slot->state == SLOT_INSYNC) {
             slot_set(s, slot, SLOT_OFFLINE);
             changed = true;
@@ -197,7 +207,7 @@ static bool remove_from(const struct shard_table *t, struct shard *s, unsigned l
     }
     changed = move_settle_filling(t, s, layout) || changed;
     changed = marks_remove(t, s, layout) || changed;
-    if (!authority)
+    if (!keeps_in_sync_slot)
         replace_authority(t, s, layout, number);
     return changed;
 }

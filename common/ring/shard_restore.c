@@ -1,4 +1,8 @@
-/* The table with which restored metadata begins (docs/internals/backup.md). */
+/* The shard table with which restored metadata begins (docs/internals/backup.md).
+ *
+ * Slots may have moved since the backup, so the table `t` comes from a target's disk. The table in
+ * the `backup` only supplies what the targets do not know. The result looks like the table after a
+ * power cut of all servers: all targets are down, and unflushed writes may be lost. */
 #include <string.h>
 
 #include "common/ring/shard_private.h"
@@ -40,6 +44,8 @@ static void restore_shard(struct shard_table *t, struct shard *s, unsigned layou
                           uint64_t epoch_min)
 {
     for (unsigned i = 0; i < layout_copies(layout); i++)
+        /* A target's table has no held_epoch. A complete slot lacks no write, so it counts as in
+         * sync until now. */
         if (s->slot[i].marks & SLOT_COMPLETE)
             s->slot[i].held_epoch = s->epoch;
     if (s->epoch < epoch_min)
@@ -58,6 +64,8 @@ void shard_table_restore(struct shard_table *t, const struct shard_table *backup
         restore_target(t, backup, &t->targets[i]);
     TABLE_EACH(layout) {
         bool was_formed = t->unformed[layout] || backup->unformed[layout] || backup->shards[layout];
+        /* A table that once existed and is absent now counts as given up. If it is formed again,
+         * its epochs begin above epoch_min. */
         t->unformed[layout] = was_formed && !t->shards[layout] ? epoch_min : 0;
         for (uint32_t i = 0; t->shards[layout] && i < t->shard_count; i++)
             restore_shard(t, &t->shards[layout][i], layout, version, epoch_min);

@@ -1,7 +1,23 @@
 /* Which copy counts when all in-sync members of a shard were down (docs/internals/authority.md).
  * The first one to return is the authority, but its disk proves nothing: it compares its chunks
  * with those of the witnesses, and the highest version wins. Sources: Ceph's up_thru, and Kafka's
- * eligible leader replicas (KIP-966), for SLOT_COMPLETE. */
+ * eligible leader replicas (KIP-966), for SLOT_COMPLETE.
+ *
+ * The marks of the slots (enum slot_marks) keep track of this:
+ *   1. A slot that falls out of sync is marked complete. Before the chain acknowledges anything
+ *      without it, the chain sends REPORT_WRITES, which clears that mark.
+ *   2. When the authority returns, proof_begin makes the complete slots witnesses, and marks the
+ *      authority as early. The shard waits while it is early and a witness is away.
+ *   3. shard_table_end_wait clears that mark after return_wait.
+ *   4. REPORT_COMPARED clears the marks of the witnesses that are up. A second in-sync copy clears
+ *      all of them.
+ *
+ * A disk *went back* if it registers with a lower log index in its label than it has reported
+ * before, as an old image of it does. Such a target is complete nowhere. Where it is the authority,
+ * the shard waits for a witness, for the *right disk* to return, or for the operator
+ * (shard_table_accept).
+ *
+ * The functions that return a bool return true if they have changed something. */
 #include "common/base/check.h"
 #include "common/ring/shard_private.h"
 #include "common/base/banned.h"
@@ -56,6 +72,7 @@ static bool unmark_all(struct shard *s, unsigned marks)
     return had;
 }
 
+/* Part of each change of a shard: clears the marks that no longer apply. */
 void marks_settle(struct shard *s)
 {
     unsigned in_sync = s->move.incoming && s->move.state == SLOT_INSYNC;
@@ -76,6 +93,7 @@ void marks_settle(struct shard *s)
     }
 }
 
+/* A target has returned. Updates the marks of the slots in which it was last in sync. */
 bool marks_register(struct shard *s, unsigned layout, const struct comeback *c)
 {
     bool changed = false;
@@ -93,6 +111,7 @@ bool marks_register(struct shard *s, unsigned layout, const struct comeback *c)
     return changed;
 }
 
+/* Clears the marks of removed targets, so that the shard does not wait for them. */
 bool marks_remove(const struct shard_table *t, struct shard *s, unsigned layout)
 {
     bool changed = false;
@@ -105,11 +124,16 @@ bool marks_remove(const struct shard_table *t, struct shard *s, unsigned layout)
 
 /* ---- the authority returns ---- */
 
+/* Compares the label of a target that registers with what the log knows of it, and sets
+ * c->went_back and c->is_restored. For example, the log knows index 500, and at version 900 a disk
+ * registers with 300. That disk went back, and the right disk's index must lie in [500, 900), which
+ * right_from and right_before record. */
 void disk_register(const struct shard_table *t, struct target *target, uint64_t version,
                    uint64_t flushed_index, struct comeback *c)
 {
     /* Only the right disk has an index in this range. The older disk came with a lower one, and has
-     * since seen only entries beyond the range. */
+     * since seen only entries beyond the range. The right disk counts as went_back, too, because it
+     * lacks what was written to the older disk meanwhile. */
     c->is_restored = flushed_index >= target->right_from && flushed_index < target->right_before;
     c->went_back = c->is_restored || flushed_index < target->flushed_index;
     if (c->is_restored) {
@@ -128,17 +152,20 @@ void disk_register(const struct shard_table *t, struct target *target, uint64_t 
         target->flushed_index = flushed_index;
 }
 
-/* H5: a complete target whose slot was given away still has its copy, since no chunkserver removes
- * a shard before it is whole again. It gets its slot back, so that it can be asked. */
-static bool give_one_back(const struct shard_table *t, struct shard *s, unsigned layout)
+/* Returns one slot to a complete target from which it was given away, so that this target can be a
+ * witness (H5). It still has its copy, since no chunkserver removes a shard before it is whole
+ * again. False if there is no such slot. */
+static bool return_one_slot(const struct shard_table *t, struct shard *s, unsigned layout)
 {
     for (unsigned i = 0; i < layout_copies(layout); i++) {
         struct slot *slot = &s->slot[i];
         uint32_t holder = slot->instead_of;
         struct slot *other = shard_slot_of(s, layout, holder);
+        /* A holder that has a slot of its own has its marks there. One that is merely filling
+         * another target's slot swaps places. */
         if (!(slot->marks & SLOT_COMPLETE) || !may_return(t, holder) ||
             (other && !other->instead_of))
-            continue; /* in a slot of its own it has marks of its own */
+            continue;
         if (other)
             slot_give(s, other, slot->target);
         if (s->move.incoming == holder)
@@ -149,13 +176,14 @@ static bool give_one_back(const struct shard_table *t, struct shard *s, unsigned
     return false;
 }
 
+/* The target has just become the authority. Makes the complete members its witnesses. */
 bool proof_begin(const struct shard_table *t, struct shard *s, unsigned layout,
                  const struct comeback *c)
 {
     struct slot *authority = shard_slot_of(s, layout, c->target);
     bool changed = c->went_back;
     CHECK(authority != NULL && slot_is_good(authority));
-    while (give_one_back(t, s, layout))
+    while (return_one_slot(t, s, layout))
         changed = true;
     /* The authority's previous process may have written chunks that this one does not find. Its
      * witnesses may hold old copies of them, so only complete members are asked (H3). */
@@ -178,6 +206,8 @@ bool proof_begin(const struct shard_table *t, struct shard *s, unsigned layout,
     return changed;
 }
 
+/* Applies REPORT_WRITES or REPORT_COMPARED. A comparison with a witness also vouches for a disk
+ * that went back. */
 bool proof_report(struct shard *s, enum shard_report_kind kind)
 {
     bool changed = false;
@@ -223,7 +253,7 @@ bool shard_table_end_wait(struct shard_table *t, uint64_t version, uint32_t id,
 
 /* No complete copy is available. Members that were in sync earlier become witnesses, since they may
  * be newer than the disk that went back. */
-static void take_what_is_left(const struct shard_table *t, struct shard *s)
+static void accept_loss(const struct shard_table *t, struct shard *s)
 {
     s->forgot_epoch = s->epoch + 1;
     (void)unmark_all(s, SLOT_EARLY);
@@ -253,7 +283,7 @@ bool shard_table_accept(struct shard_table *t, uint64_t version, uint32_t id)
         return false;
     target->faults = 0;
     target->right_from = target->right_before = 0;
-    (void)change_marked(t, version, id, SLOT_WENT_BACK, take_what_is_left);
+    (void)change_marked(t, version, id, SLOT_WENT_BACK, accept_loss);
     return true;
 }
 

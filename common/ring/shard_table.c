@@ -1,4 +1,8 @@
-/* The shard table: look-ups and invariants. */
+/* The shard table: look-ups and invariants.
+ *
+ * shard_table_check at the end of the file states the invariants. It uses the *rank* of a target:
+ * up, put aside because it is slow, or down. slot_is_good means that a slot is INSYNC or LEAVING,
+ * and so has every acknowledged write. */
 #include "common/ring/shard_private.h"
 
 #include <stdlib.h>
@@ -185,7 +189,8 @@ bool shard_has_member(const struct shard *s, unsigned layout, uint32_t target,
     return false;
 }
 
-static bool has(const uint32_t *targets, unsigned count, uint32_t id)
+/* A binary search in ascending ids. 0 is never found. */
+static bool has_id(const uint32_t *targets, unsigned count, uint32_t id)
 {
     unsigned low = 0, high = count;
     while (id && low < high) {
@@ -202,9 +207,9 @@ static bool has(const uint32_t *targets, unsigned count, uint32_t id)
 
 static bool holds(const struct shard *s, unsigned layout, const uint32_t *targets, unsigned count)
 {
-    bool any = has(targets, count, s->move.incoming);
+    bool any = has_id(targets, count, s->move.incoming);
     for (unsigned i = 0; i < layout_copies(layout); i++)
-        any = any || has(targets, count, s->slot[i].target);
+        any = any || has_id(targets, count, s->slot[i].target);
     return any;
 }
 
@@ -212,7 +217,7 @@ static bool owes(const struct shard *s, unsigned layout, const uint32_t *targets
 {
     bool any = false;
     for (unsigned i = 0; i < layout_copies(layout); i++)
-        any = any || has(targets, count, s->slot[i].instead_of);
+        any = any || has_id(targets, count, s->slot[i].instead_of);
     return any;
 }
 
@@ -243,6 +248,7 @@ bool shard_has_in_sync(const struct shard *s, unsigned layout, uint32_t target)
            (state == SLOT_INSYNC || state == SLOT_LEAVING);
 }
 
+/* The outgoing slot is INSYNC while the incoming target is filled, and LEAVING afterwards. */
 static int check_move(const struct shard_table *t, unsigned layout, uint32_t number,
                       struct err_text *why)
 {
@@ -269,6 +275,9 @@ static int check_move(const struct shard_table *t, unsigned layout, uint32_t num
     return 0;
 }
 
+/* Checks each slot: its target is known and unique; only a slot that is not in sync has a former
+ * target or an old epoch; its marks fit its state; and a slot that is not in sync is SYNCING
+ * exactly while its target is up. For a witness, a target that is put aside counts as up. */
 static int check_slots(const struct shard_table *t, unsigned layout, uint32_t number,
                        struct err_text *why)
 {
@@ -323,6 +332,7 @@ static int check_shard(const struct shard_table *t, unsigned layout, uint32_t nu
     if (status != 0)
         return status;
     struct chain_view chain = shard_table_chain(t, layout, number);
+    /* All in-sync members have the same rank. */
     for (unsigned i = 0; i < chain.insync_count; i++)
         if (target_rank(t, chain.member[i]) != shard_best_other(t, s, layout, 0))
             return err_set(ERR_CORRUPT, why, "shard %u-%x: waits for target %u, which is down",

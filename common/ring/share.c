@@ -1,4 +1,17 @@
-/* Fair shares: proportional to weights, as far as the failure domains allow. */
+/* Fair shares of slots, proportional to weights as far as the failure domains allow, and the room
+ * that is left on the disks. A *member* is a target, by its index in the ring.
+ *
+ * Both use a tree: the root, zones, racks, hosts and members. Each node may hold only so many
+ * copies of one shard, if the copies are to be spread as well as possible.
+ *
+ * Shares come from *progressive filling*. All members grow at the same *rate* for each unit of
+ * weight, until some node is full. The members below that node are then *settled*, and the rest
+ * continue. For example, take 100 shards with 2 copies, and three hosts of weights 3, 1 and 1. By
+ * weight they would get 120, 40 and 40 slots. But a host holds only one copy of each shard, so the
+ * first is settled at 100, and the others grow to 50 each.
+ *
+ * Shares are in slots << SHARE_BITS, and rates have RATE_BITS more. Integers give every machine the
+ * same result. */
 #include <stdlib.h>
 
 #include "common/base/check.h"
@@ -83,16 +96,19 @@ static uint32_t most_copies(const struct ring *r, unsigned copies, enum kind kin
     return inside;
 }
 
+/* Sets `copies` of the nodes [from, end). `is_apart`: no two copies need to share a domain of this
+ * kind. A host may then still hold host_spare further parts of an erasure code. */
 static void allot_kind(const struct tree *t, unsigned copies, uint32_t from, uint32_t end,
-                       enum kind kind, bool one)
+                       enum kind kind, bool is_apart)
 {
     uint32_t spare = kind == KIND_HOST ? t->ring->host_spare : 0;
     for (uint32_t i = from; i < end; i++)
-        t->nodes[i].copies = one ? 1 + spare : most_copies(t->ring, copies, kind, i - from);
+        t->nodes[i].copies = is_apart ? 1 + spare : most_copies(t->ring, copies, kind, i - from);
 }
 
-/* Where copies can stand without any nearness each domain that counts holds one of them; that is
- * the usual case, and quick. A host holds m parts. */
+/* Sets how many copies of a shard each node may hold. Usually the copies need not share any domain,
+ * and the search in most_copies is not needed. That shortcut does not apply to zones if there is
+ * only one, nor to racks if each zone has only one. */
 static void allot_copies(const struct tree *t, unsigned copies)
 {
     const struct ring *r = t->ring;
@@ -105,7 +121,8 @@ static void allot_copies(const struct tree *t, unsigned copies)
 
 /* ---- progressive filling ---- */
 
-/* Updates the sums of all nodes from a member up to the root. */
+/* Adds `fixed` to a node and to all nodes above it. Adds `weight`, too, or subtracts it with
+ * `remove`. */
 static void add_up(const struct tree *t, uint32_t node, uint64_t fixed, uint64_t weight,
                    bool remove)
 {
@@ -138,7 +155,7 @@ static bool is_full(const struct tree *t, uint32_t node, uint64_t rate)
 
 /* Settles the shares of the members below the nodes that fill up first. False if all were
  * settled. */
-static bool fill_once(const struct tree *t, bool *settled, bool *now, uint64_t *shares)
+static bool fill_once(const struct tree *t, bool *settled, bool *settles_now, uint64_t *shares)
 {
     uint64_t rate = UINT64_MAX;
     for (uint32_t node = 0; node < t->end; node++) {
@@ -148,10 +165,10 @@ static bool fill_once(const struct tree *t, bool *settled, bool *now, uint64_t *
     if (rate == UINT64_MAX)
         return false;
     for (uint32_t i = 0; i < t->ring->member_count; i++)
-        now[i] = !settled[i] && is_full(t, t->members + i, rate);
+        settles_now[i] = !settled[i] && is_full(t, t->members + i, rate);
     for (uint32_t i = 0; i < t->ring->member_count; i++) {
         uint32_t weight = t->ring->members[i].weight;
-        if (!now[i])
+        if (!settles_now[i])
             continue;
         settled[i] = true;
         shares[i] = (rate * weight) >> RATE_BITS;
@@ -203,9 +220,11 @@ int placement_shares(const struct ring *r, uint32_t shard_count, unsigned copies
 
 /* ---- room ---- */
 
-/* Sets `fixed` of each node to what it takes of a file of `size`. True if all copies have a place.
- * Each node stands behind its parent. `weight` is what a member has free. */
-static bool pour(const struct tree *t, uint64_t size)
+/* True if data of this size fits with all its copies. Here a member's `weight` is its free space,
+ * and `fixed` becomes what the nodes below a node can take. Each node passes at most `size` for
+ * each copy that it may hold to its parent. Children come after their parents in the array, so one
+ * backward pass is enough. */
+static bool size_fits(const struct tree *t, uint64_t size)
 {
     for (uint32_t i = 0; i < t->end; i++)
         t->nodes[i].fixed = t->nodes[i].weight;
@@ -238,11 +257,12 @@ uint64_t placement_room(const struct ring *r, unsigned copies, struct placement_
         t.nodes[t.members + member].weight = disks[i].free;
         too_much += disks[i].free;
     }
+    /* A binary search for the largest size that fits. */
     while (fits + 1 < too_much) {
         uint64_t size = fits + (too_much - fits) / 2;
-        *(pour(&t, size) ? &fits : &too_much) = size;
+        *(size_fits(&t, size) ? &fits : &too_much) = size;
     }
-    (void)pour(&t, fits);
+    (void)size_fits(&t, fits);
     for (unsigned i = 0; i < disk_count; i++)
         disks[i].has_spare = has_spare(&t, t.members + ring_member_of(r, disks[i].id), fits);
     free(t.nodes);

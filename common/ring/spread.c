@@ -1,4 +1,11 @@
-/* How far the copies of a shard stand apart. */
+/* How far the copies of a shard stand apart. A *member* is a target, by its index in the ring, and
+ * has_points means that it has weight.
+ *
+ * The *nearness* of a copy to others is one number with three digits in base PAIRS: how many of
+ * them share its host, its zone, and its rack. So one shared host outweighs all shared zones, and a
+ * zone all racks. A shard's nearness is the sum over its pairs, and 0 is best. What cannot be
+ * avoided does not count: zones if there is only one, and racks if each zone has only one. For an
+ * erasure code, the first host_spare other parts on a host do not count either. */
 #include <stdlib.h>
 
 #include "common/base/check.h"
@@ -31,7 +38,9 @@ uint64_t ring_nearness_to(const struct ring *r, uint32_t member, const uint32_t 
     return ring_nearness_of(r, n);
 }
 
-/* Greedy is best here: the sum is separable and convex over a tree of domains. */
+/* The nearness of a shard that is spread as well as possible; UINT64_MAX if fewer targets than
+ * copies have weight. A greedy choice is optimal, because the sum is separable and convex over a
+ * tree of domains. */
 uint64_t ring_least_nearness(const struct ring *r, unsigned copies)
 {
     uint32_t chosen[COPIES_LIMIT];
@@ -69,9 +78,11 @@ uint64_t placement_nearness(const struct ring *r, const uint32_t *ids, unsigned 
     return sum;
 }
 
+/* Of the shards with the least nearness, builds one with the most slots on one host. */
 unsigned placement_weakest(const struct ring *r, unsigned copies, uint32_t *ret_ids)
 {
-    /* By host: its targets with weight. A chosen one outweighs all that are not. */
+    /* On a tie, the host with the higher `pull` wins: one that was chosen before, and otherwise the
+     * one with more targets. */
     uint64_t *pull = xcalloc(r->host_count + 1, sizeof *pull);
     uint32_t chosen[COPIES_LIMIT];
     unsigned count = 0;

@@ -56,6 +56,7 @@ void placement_weights(const uint64_t *capacities, unsigned count, uint32_t *ret
                                   (double)with_capacity / (double)sum
                             : 0;
         uint32_t rounded = (uint32_t)(weight + 0.5);
+        /* A target with any capacity must get at least one point on the ring. */
         ret_weights[i] = capacities[i] && rounded < LEAST_WEIGHT ? LEAST_WEIGHT : rounded;
     }
 }
