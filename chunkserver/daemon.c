@@ -1,4 +1,15 @@
-/* Opens, retries, reloads and closes the targets of one process, each independently. */
+/* Opens, retries, reloads and closes the targets of one process, each independently. A *unit* is
+ * one configured target, with one of these states:
+ *
+ *   - UNIT_OPENING ends in on_opened, with UNIT_SERVING, or after an error with UNIT_CLOSING.
+ *   - UNIT_SERVING ends in on_ended, when the target was stopped or has ended by itself.
+ *   - UNIT_CLOSING ends in on_closed, with UNIT_DOWN or UNIT_UNLABELLED. A target that has asked
+ *     for a restart is opened again at once.
+ *   - UNIT_UNLABELLED: the directory has no label. unlabelled_decide either initializes it, or
+ *     takes it for an unmounted disk.
+ *   - UNIT_DOWN: if the opening has failed, it is tried again every RETRY_MS.
+ *
+ * The daemon ends when all units are down, or when a hung disk keeps the last ones from closing. */
 #include "chunkserver/daemon.h"
 
 #include <stdio.h>
@@ -44,6 +55,7 @@ struct unit {
     bool failed, refused;    /* ended by itself; no retry */
     bool retired;            /* removed from the cluster; opening it would make it join again */
     bool unclean;
+    /* The cluster knows this incarnation, so the next one must be higher. */
     uint64_t incarnation_above;
     bool removed; /* not in the configuration any more */
 };
@@ -59,7 +71,9 @@ struct daemon {
     /* The metaservers as a target has learnt them. Those of the configuration may be long gone. */
     char learnt[CHUNKSERVER_METASERVERS_MAX][SOCK_TEXT_SIZE];
     unsigned learnt_count;
-    bool settled; /* at least one of the directories was a target, or they have been made */
+    /* It is decided that this is not the server's first start, or its directories have been
+     * initialized. From now on, no directory without a label is initialized. */
+    bool settled;
     bool stopping, has_ended;
     bool is_misfit;    /* its release does not fit the cluster */
     bool is_shut_down; /* by cairn cluster stop */
@@ -101,7 +115,8 @@ static enum daemon_exit exit_of(const struct daemon *d)
             worst = DAEMON_STARTUP;
         has_retired |= u->retired;
     }
-    /* After a failure systemd would start it again, and so undo the removal or the stop. */
+    /* A removal or a stop of the cluster must exit with success. Otherwise systemd would start the
+     * process again, and so undo it. */
     if (has_retired || (d->is_shut_down && worst != DAEMON_UNCLEAN))
         return DAEMON_GOOD;
     return d->is_misfit ? DAEMON_MISFIT : worst;
@@ -146,7 +161,7 @@ static void on_close_limit(void *arg)
 
 /* Call after each change of a unit. Ends the daemon when all targets are down, and limits the wait
  * for the last ones to close. */
-static void settle(struct daemon *d)
+static void end_if_all_down(struct daemon *d)
 {
     unsigned serving = count_of(d, UNIT_SERVING), opening = count_of(d, UNIT_OPENING);
     if (is_all_down(d))
@@ -207,6 +222,7 @@ static void learn_metaservers(const struct unit *u)
     }
 }
 
+/* Adds the metaservers that this process's targets have learnt to those of the configuration. */
 static void add_learnt(struct daemon *d, struct disk_target_config *c)
 {
     EACH_UNIT(d, u)
@@ -221,12 +237,14 @@ static void add_learnt(struct daemon *d, struct disk_target_config *c)
     }
 }
 
-static void unit_open(struct unit *u, bool make)
+/* `initializes`: a directory without a label becomes a new target. Otherwise the opening ends with
+ * -ERR_NO_ENTRY. */
+static void unit_open(struct unit *u, bool initializes)
 {
     struct disk_target_config config = config_of(u->d->config, &u->target);
     config.incarnation_above = u->incarnation_above;
     add_learnt(u->d, &config);
-    config.keep_out = !make;
+    config.keep_out = !initializes;
     u->state = UNIT_OPENING;
     u->failed = u->refused = u->unclean = false;
     u->dt = disk_target_begin(u->d->loop, &config, on_opened, on_ended, u);
@@ -242,7 +260,7 @@ static void unit_down(struct unit *u, int status, const char *text)
         log_error("target.down", "name=%s why=\"%s\"", u->target.name, u->why.text);
 }
 
-static void unlabelled(struct unit *u)
+static void unit_down_unlabelled(struct unit *u)
 {
     struct err_text text;
     unsigned number = u->target.number ? u->target.number : 1;
@@ -259,8 +277,9 @@ static void unlabelled(struct unit *u)
  * --init. */
 static void unlabelled_decide(struct daemon *d)
 {
-    bool make = !d->settled && !d->stopping;
-    if (make && count_of(d, UNIT_OPENING) + count_of(d, UNIT_CLOSING) > 0)
+    bool initializes = !d->settled && !d->stopping;
+    /* Wait for all directories, because one with a label shows that this is no first start. */
+    if (initializes && count_of(d, UNIT_OPENING) + count_of(d, UNIT_CLOSING) > 0)
         return;
     EACH_UNIT(d, u)
     {
@@ -269,10 +288,10 @@ static void unlabelled_decide(struct daemon *d)
         d->settled = true;
         if (u->removed)
             unit_free(u);
-        else if (make)
+        else if (initializes)
             unit_open(u, true);
         else
-            unlabelled(u);
+            unit_down_unlabelled(u);
     }
 }
 
@@ -282,6 +301,7 @@ static void unit_close_soon(struct unit *u)
     loop_timer_start_ms(&u->close, 0);
 }
 
+/* The name of a serving target with the same uuid, or NULL. */
 static const char *twin_of(const struct unit *u)
 {
     EACH_UNIT(u->d, other)
@@ -336,7 +356,7 @@ static void on_opened(void *arg, int status, const struct err_text *why)
         unit_close_soon(u);
     }
     unlabelled_decide(d);
-    settle(d);
+    end_if_all_down(d);
 }
 
 /* ---- closing ---- */
@@ -365,7 +385,7 @@ static void on_ended(void *arg, enum disk_target_end how)
     if (u->failed || u->refused)
         log_error("target.down", "name=%s why=\"%s\" still_serving=%u", u->target.name, u->why.text,
                   count_of(u->d, UNIT_SERVING));
-    settle(u->d);
+    end_if_all_down(u->d);
 }
 
 static void on_close(void *arg)
@@ -393,7 +413,7 @@ static void on_closed(void *arg, int status)
     } else if (!d->stopping && u->status == 0 && !u->failed && !u->refused && !u->retired)
         unit_open(u, false); /* it asked for a restart, or was removed and added again */
     unlabelled_decide(d);
-    settle(d);
+    end_if_all_down(d);
 }
 
 static void on_retry(void *arg)
@@ -503,7 +523,7 @@ void daemon_stop(struct daemon *d)
             disk_target_cancel_begin(u->dt);
     }
     unlabelled_decide(d);
-    settle(d);
+    end_if_all_down(d);
 }
 
 void daemon_destroy(struct daemon *d)

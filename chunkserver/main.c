@@ -1,4 +1,7 @@
-/* cairn-chunkserver: options, start, signals, end. */
+/* cairn-chunkserver: options, start, signals, end. SIGHUP reloads the list of targets, and any
+ * other watched signal stops the daemon. With --init, the program only initializes one disk, and
+ * exits. If the index of a disk turns out to be corrupt, the store removes it, and the process
+ * executes itself again to rebuild it. */
 #include "config.h"
 
 #include <grp.h>
@@ -98,7 +101,7 @@ static char own_path[4096]; /* for exec: the process takes its name from this pa
 
 /* Restarts the process, so that one bad index page does not keep all its targets down. May run in a
  * signal handler. */
-static void begin_anew(void)
+static void restart_process(void)
 {
     sigset_t none;
     log_error(
@@ -120,7 +123,7 @@ static int serve(struct program *p)
     own_argv = p->argv;
     if (readlink("/proc/self/exe", own_path, sizeof own_path - 1) < 0)
         own_path[0] = '\0';
-    store_catch_faults(begin_anew);
+    store_catch_faults(restart_process);
     loop_watch_signals(p->loop, on_signal, p);
     p->options->config.serves = on_serving;
     p->tls = p->options->config.common.tls = tls_create(&p->options->key);
@@ -141,8 +144,8 @@ static int serve(struct program *p)
     return p->exit_status;
 }
 
-/* Only the owner of the key can read it, so that is the daemon's user. Root hands over the new
- * directory, and goes on as that user. */
+/* For --init as root: creates the directory, gives it to the daemon's user, and continues as that
+ * user. The daemon's user is the owner of the key file, because only the owner can read it. */
 static int become_daemon_user(const struct options *o, struct err_text *why)
 {
     struct stat key;
@@ -206,7 +209,9 @@ int main(int argc, char **argv)
         (void)printf("cairn-chunkserver %s\n", PACKAGE_VERSION);
     else if (status != 0) {
         (void)complain(why.text);
-        bool may_come = status == -ERR_UNAVAILABLE && !command.check_only; /* its disk */
+        /* The data directory may be on a disk that is mounted later, so that is no error of
+         * usage. */
+        bool may_come = status == -ERR_UNAVAILABLE && !command.check_only;
         exit_status = may_come ? EXIT_STARTUP : EXIT_USAGE;
     } else if (!command.check_only)
         exit_status = run(&p);

@@ -1,4 +1,8 @@
-/* Options of cairn-chunkserver: loading and checking. */
+/* Options of cairn-chunkserver: loading and checking.
+ *
+ * Each disk is a target with a number. `data` in [node] defines the target 0, which has the
+ * server's own name and address, and takes the place of disk 1. A line "N = DIRECTORY" in [targets]
+ * defines a target that is called NAME.N, and listens on the server's port plus N - 1. */
 #include "chunkserver/options.h"
 
 #include <limits.h>
@@ -48,17 +52,17 @@ static int addresses_load(struct options *o, struct err_text *why)
 static int address_check(const struct options *o, struct err_text *why)
 {
     const struct disk_target_config *c = &o->config.common;
-    const char *told = o->values.address[0] ? o->values.address : o->values.listen;
+    const char *advertised = o->values.address[0] ? o->values.address : o->values.listen;
     struct sock_address address;
-    if (sock_parse_numeric(told, &address, NULL) != 0 || !sock_is_wildcard(&address))
-        return sock_check(told, why);
-    for (unsigned i = 0; i < c->metaserver_count && told == o->values.listen; i++)
+    if (sock_parse_numeric(advertised, &address, NULL) != 0 || !sock_is_wildcard(&address))
+        return sock_check(advertised, why);
+    for (unsigned i = 0; i < c->metaserver_count && advertised == o->values.listen; i++)
         if (sock_parse_numeric(c->metaservers[i], &address, NULL) == 0)
             return 0;
     return err_set(ERR_CONFIG, why,
                    "%.40s is a wildcard address: set address = HOST:PORT in [net] to the address "
                    "that other hosts connect to",
-                   told);
+                   advertised);
 }
 
 /* ---- targets ---- */
@@ -181,7 +185,8 @@ static int targets_take(struct options *o, struct err_text *why)
         return err_set(ERR_CONFIG, why,
                        "data is not set: set data in [node] to the data directory, or list one "
                        "directory per disk in [targets]");
-    /* Of several, one may be on a disk that is mounted later. */
+    /* Only a single directory is checked now. Of several, one may be on a disk that is mounted
+     * later. */
     if (status == 0 && c->target_count == 1)
         status = dir_check_place("data", c->targets[0].data, why);
     for (unsigned i = 1; status == 0 && i < c->target_count; i++)

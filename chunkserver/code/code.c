@@ -1,6 +1,9 @@
 /* Computes the blocks of one part from k other parts, with the Reed-Solomon code of code.h.
  * Encoding and decoding are the same operation, because each part is a linear combination of any k
- * others. Consecutive rows that have the same good parts are computed together. */
+ * others. Consecutive rows that have the same good parts are computed together.
+ *
+ * A *row* is the block at one position in each of the k + m parts. Parts below k hold data, and the
+ * others parity. layout_needed is k, and layout_copies is k + m. */
 #include "chunkserver/code/code.h"
 
 #include <isa-l/erasure_code.h>
