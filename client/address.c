@@ -1,4 +1,7 @@
-/* Parses the text that identifies a cluster: addresses, or the directory of a local cluster. */
+/* Parses the text that identifies a cluster, and finds the key for it. The text is a list of
+ * addresses, or a directory that has the files `metaservers` and `key`. For a list of addresses,
+ * the key comes from the variable CAIRN_KEY, else from the file that CAIRN_KEY_FILE names, else
+ * from the default key file. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -27,7 +30,7 @@ static int read_key(const char *dir, struct client_cluster *cluster, struct err_
     char path[CLIENT_PATH_MAX] = KEY_FILE_DEFAULT;
     const char *named = getenv("CAIRN_KEY_FILE"), *line = getenv("CAIRN_KEY");
     struct err_text problem = {""};
-    if (!dir && line && *line) { /* of a container: cairn client add --print-key */
+    if (!dir && line && *line) { /* as `cairn client add --print-key` prints it */
         const char *slash = strrchr(line, '/');
         if (key_parse(slash ? slash + 1 : line, &cluster->key, &problem) != 0)
             return err_set(ERR_CONFIG, why, "the value of CAIRN_KEY %s", problem.text);

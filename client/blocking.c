@@ -1,4 +1,10 @@
-/* The thread of a blocking client, and how a call sleeps until it ends. */
+/* The core of the blocking client, which tools use in place of callbacks. The client's event loop
+ * runs on a thread of its own. Each blocking call takes three steps:
+ *   1. blocking_run posts a `start` function to the loop, and sleeps.
+ *   2. On the loop, `start` begins the asynchronous operation.
+ *   3. The operation's callback stores the results, and calls blocking_done to wake the caller.
+ * The arguments and the results can lie on the caller's stack, because the caller sleeps until step
+ * 3. */
 #include "client/api/blocking.h"
 
 #include <pthread.h>

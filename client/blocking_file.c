@@ -1,4 +1,7 @@
-/* Blocking forms of reading directories and links, of files and of raw requests. */
+/* Blocking forms of the calls on links, directories, open files and layouts, and of raw requests.
+ * Each blocking_x function has blocking_run call start_x on the client's loop, and sleeps. The
+ * callback of the operation copies the results, which it only borrows, and then wakes the caller
+ * with blocking_done. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -16,7 +19,7 @@ struct file_args {
     struct blocking_call *call;
     const struct client_caller *who;
     uint64_t inode, offset;
-    struct slice name;
+    struct slice body; /* of a raw request */
     uint32_t flags;
     uint16_t code;
     struct client_handle *handle;
@@ -234,27 +237,27 @@ static void start_leader_call(struct blocking_call *call, struct client *c, void
 {
     struct file_args *a = arg;
     a->call = call;
-    client_leader_call(c, a->code, a->name, on_reply, a);
+    client_leader_call(c, a->code, a->body, on_reply, a);
 }
 
 static void start_trash(struct blocking_call *call, struct client *c, void *arg)
 {
     struct file_args *a = arg;
     a->call = call;
-    client_trash(c, a->who, a->inode, a->code, a->name, on_reply, a);
+    client_trash(c, a->who, a->inode, a->code, a->body, on_reply, a);
 }
 
 int blocking_trash(struct blocking_client *b, const struct client_caller *who, uint64_t top,
                    uint16_t code, struct slice body, struct bytes *out)
 {
-    struct file_args a = {.who = who, .inode = top, .code = code, .name = body, .out = out};
+    struct file_args a = {.who = who, .inode = top, .code = code, .body = body, .out = out};
     return blocking_run(b, start_trash, &a);
 }
 
 int blocking_leader_call(struct blocking_client *b, uint16_t code, struct slice body,
                          uint16_t *ret_code, struct bytes *out, struct err_text *why)
 {
-    struct file_args a = {.code = code, .name = body, .out = out, .why = why};
+    struct file_args a = {.code = code, .body = body, .out = out, .why = why};
     int status = blocking_run(b, start_leader_call, &a);
     if (status == 0)
         *ret_code = a.code;

@@ -1,4 +1,5 @@
-/* Blocking forms of the metadata operations. */
+/* Blocking forms of the metadata operations. blocking_run calls a start_ function on the client's
+ * loop, and sleeps until the callback of the operation calls blocking_done. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,4 +1,16 @@
-/* A client from create to close. */
+/* The life of a client, from client_create to client_close. Its small accessors are at the end.
+ *
+ * Start. client_create opens a session and fetches the shard table, in parallel. Each of them calls
+ * client_progress when it is done, and the client is ready when both are. A timer ends a start that
+ * takes too long or is refused. A successor does not wait for either: it finds its session in the
+ * ledger.
+ *
+ * Close. client_close takes these steps, and reports the first error:
+ *   1. Flush each dirty file, and wait for the write-behind queue. The limit is one deadline.
+ *   2. A mount then syncs all that it has written, for LAST_SYNC_MS at most.
+ *   3. Say *goodbye*: close the session, and wait GOODBYE_MS at most for the reply.
+ *   4. Destroy the client.
+ * One timer limits each step in turn. If step 1 times out, steps 2 and 3 are skipped. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -29,7 +41,7 @@
 enum {
     WHY_SIZE = 2048,
     GOODBYE_MS = 2000,
-    LAST_SYNC_MS = 10000, /* by then each chunkserver that runs has flushed by itself */
+    LAST_SYNC_MS = 10000, /* by then each running chunkserver has flushed by itself */
 };
 
 #define WRITE_BUFFER_BYTES ((uint64_t)256 << 20)
@@ -43,7 +55,7 @@ struct client_start {
     struct loop_timer timer;
     client_ready_fn *done;
     void *arg;
-    int status; /* it was refused, and why */
+    int status; /* not 0: the start was refused, and `why` has the reason */
     char why[256];
 };
 
@@ -69,7 +81,8 @@ static void on_bad_list(void *arg, const char *why)
     client_tell(arg, &(struct client_news){.event = CLIENT_BAD_LIST, .text = why});
 }
 
-/* On a server the list is a link, and the chunkserver maintains it. */
+/* True if this client rewrites its file of metaserver addresses when they change. On a server, that
+ * file is a symbolic link, and the chunkserver maintains it. */
 static bool keeps_list(const struct client *c)
 {
     struct stat st;
@@ -77,7 +90,8 @@ static bool keeps_list(const struct client *c)
            lstat(c->cluster.list_file, &st) == 0 && S_ISREG(st.st_mode);
 }
 
-/* The mount point tells the mounts of a host apart, and the process id its tools. */
+/* The name under which the leader lists this client. A tool is HOST.PID. A mount is only HOST,
+ * because its mount point tells it from the other mounts of that host. */
 static char *default_name(const char *mount)
 {
     char host[64] = "", name[96];
@@ -177,6 +191,7 @@ static void start_end(struct client_start *start, int status, const char *why)
 
 static void destroy(struct client *c);
 
+/* Makes client_create fail with this error, from the next run of the timer. */
 void client_fail_start(struct client *c, int status, const char *why)
 {
     struct client_start *start = c->start;
@@ -185,6 +200,7 @@ void client_fail_start(struct client *c, int status, const char *why)
     loop_timer_start_ms(&start->timer, 0); /* outside the caller's stack frames */
 }
 
+/* The start has been refused, or its time is over. */
 static void on_start_timeout(void *arg)
 {
     struct client_start *start = arg;
@@ -204,6 +220,7 @@ static void on_start_timeout(void *arg)
     destroy(c);
 }
 
+/* Ends the start if both the session and a reply to the fetch of the shard table are there. */
 void client_progress(struct client *c)
 {
     if (!c->start || (c->session.state != SESSION_UP && !c->no_session) || !c->table.answered)
@@ -221,6 +238,7 @@ void client_create(struct loop *loop, const struct client_options *options, clie
         done(arg, status, NULL, why.text);
         return;
     }
+    /* A successor prefers the addresses and the key that its predecessor last knew. */
     kept_addresses(options->ledger, &cluster);
     kept_key(options->ledger, &cluster);
     struct client *c = make(loop, options, &cluster);
@@ -232,18 +250,21 @@ void client_create(struct loop *loop, const struct client_options *options, clie
                         options->connect_ms ? options->connect_ms : CLIENT_CONNECT_MS);
     if (!c->no_session)
         session_start(c);
-    client_heard_table(c, 1); /* any version is newer than none */
+    client_heard_table(c, 1); /* starts the first fetch of the shard table */
+    /* A successor serves at once, because the kernel's waiting calls must end by their deadlines
+     * even while the cluster is unreachable. */
     if (c->ledger && ledger_find(c->ledger, KEPT_SESSION, 0, NULL))
-        start_end(start, 0, ""); /* the kernel has calls, which must end by their deadlines */
+        start_end(start, 0, "");
 }
 
 /* ---- close ---- */
 
 struct client_end {
     struct client *c;
-    unsigned waiting; /* flushes under way, and one for the loop that starts them */
+    unsigned waiting; /* callbacks of on_last_flush that are still to come */
     int status;
-    bool is_syncing, said_goodbye;
+    bool is_syncing;   /* step 2 has begun */
+    bool said_goodbye; /* step 3 has begun, or is skipped */
     struct loop_timer timer;
     client_done_fn *done;
     void *arg;
@@ -264,6 +285,7 @@ static void forget_lock_deleg(struct client_file *f, void *arg)
     lock_deleg_forget(f);
 }
 
+/* Step 4. Cancels all operations that still run, and then frees what they have used. */
 static void destroy(struct client *c)
 {
     c->closing = true;
@@ -272,7 +294,7 @@ static void destroy(struct client *c)
     queue_release(c);
     files_each(c, forget_lock_deleg, NULL);
     puts_abandon(c, -ERR_CANCELLED);
-    table_stop(c); /* a read that it ends may ask the leader for a new chunk map */
+    table_stop(c); /* first: a read that this ends may start a call to the leader */
     /* A callback may start another call; each ends at once, so this comes to an end. */
     while (!meta_calls_cancel_all(c))
         ;
@@ -282,7 +304,7 @@ static void destroy(struct client *c)
     open_ahead_release(c);
     files_each(c, release_file, NULL);
     client_data_destroy(c);
-    table_release(c); /* a sync that is cancelled reads it */
+    table_release(c); /* only now, because a cancelled sync reads the table */
     CHECK(c->inodes.file_count == 0);
     rpc_leader_destroy(c->leader);
     tls_destroy(c->identity.tls);
@@ -310,7 +332,8 @@ static void on_goodbye(void *arg, int status, uint16_t code, struct slice body, 
 {
     (void)status, (void)code, (void)body, (void)detail;
     struct client_end *closing = arg;
-    /* Runs outside the caller's stack frames, and not at all if the timer fired first. */
+    /* Step 4 must not run inside this callback, so the timer starts it. If the timer has fired
+     * first, this is the cancellation from destroy, and nothing is left to do. */
     if (closing->c->magic == CLIENT_MAGIC && !closing->c->closing)
         loop_timer_start_ms(&closing->timer, 0);
 }
@@ -321,8 +344,8 @@ static void note_dirty(struct client_file *f, void *arg)
     *is_any_dirty = *is_any_dirty || f->dirty;
 }
 
-/* D40: a mount that leaves uncommitted bytes in chunks lets its session expire, as if it had been
- * killed. That tells the next writers. */
+/* A mount that leaves uncommitted bytes in chunks must let its session expire, as if it had been
+ * killed. Only an expired session tells the next writer to make such bytes invalid (D40). */
 static bool may_close_session(struct client *c)
 {
     bool is_any_dirty = false;
@@ -331,6 +354,7 @@ static bool may_close_session(struct client *c)
     return c->session.state == SESSION_UP && !is_any_dirty;
 }
 
+/* Step 3. A loss that no program has been told of becomes the result of the close. */
 static void say_goodbye(struct client_end *closing)
 {
     struct client *c = closing->c;
@@ -351,6 +375,7 @@ static void say_goodbye(struct client_end *closing)
     bytes_release(&body);
 }
 
+/* After step 2, the timer leads to step 3. After step 1 or 3, it leads to step 4. */
 static void on_end_timer(void *arg)
 {
     struct client_end *closing = arg;
@@ -366,6 +391,8 @@ static void on_end_timer(void *arg)
     end(closing);
 }
 
+/* A flush or the queue of step 1 has ended, or the sync of step 2. The last one starts the next
+ * step. */
 static void on_last_flush(void *arg, int status)
 {
     struct client_end *closing = arg;
@@ -378,7 +405,9 @@ static void on_last_flush(void *arg, int status)
         say_goodbye(closing);
         return;
     }
-    closing->is_syncing = true; /* D61: not every unmount has waited for a sync */
+    /* Step 2. An unmount must leave all writes on the disks, and not every kind of unmount has
+     * waited for a sync (D61). */
+    closing->is_syncing = true;
     closing->waiting++;
     loop_timer_start_ms(&closing->timer, LAST_SYNC_MS);
     client_sync_all(c, on_last_flush, closing);
@@ -388,7 +417,7 @@ static void flush_last(struct client_file *f, void *arg)
 {
     struct client_end *closing = arg;
     const struct client *c = f->c;
-    if (!f->dirty && !file_data_is_busy(f)) /* busy: a write may wait */
+    if (!f->dirty && !file_data_is_busy(f)) /* a busy file may have a waiting write */
         return;
     closing->waiting++;
     if (c->session.over) { /* there is nowhere to write it to */
@@ -408,7 +437,7 @@ void client_close(struct client *c, client_done_fn *done, void *arg)
     loop_timer_start_ms(&closing->timer, c->deadline_ms);
     read_times_tell(c);
     files_each(c, flush_last, closing);
-    queue_wait(c, 0, on_last_flush, closing);
+    queue_wait(c, 0, on_last_flush, closing); /* the initial 1 in `waiting` stands for this */
 }
 
 /* ---- accessors ---- */
@@ -468,6 +497,8 @@ void client_counters(const struct client *c, struct client_counters *ret_counter
     *ret_counters = c->counters;
 }
 
+/* How long the kernel may cache the inode's attributes, and its entry in `parent`; 0 = not at
+ * all. */
 unsigned client_valid_ms(struct client *c, uint64_t parent, uint64_t inode)
 {
     return delegs_may_show(c, inode) && attr_cache_show(&c->cache, parent, inode, client_lease_ms())
@@ -484,11 +515,13 @@ unsigned client_valid_name_ms(struct client *c, uint64_t parent, struct slice na
     return is_known ? client_valid_ms(c, parent, inode) : 0;
 }
 
+/* Replaces `attr` by the newest version that the client knows, with its uncommitted writes. */
 void client_newest_attr(struct client *c, struct wire_attr *attr)
 {
     const struct client_file *f = file_find(c, attr->inode);
     const struct wire_attr *last = attr_cache_last(&c->cache, attr->inode);
-    /* Queued changes have not raised the version yet. */
+    /* A known copy also wins with an equal version, because queued changes do not raise the
+     * version. */
     if (f && f->attr.version >= attr->version)
         *attr = f->attr;
     if (last && last->version >= attr->version)

@@ -1,4 +1,8 @@
-/* A reverted client would use its sequences, inode numbers and delegations a second time. The data
+/* The *check* that finds out whether this machine was reverted to a snapshot of its memory. The
+ * client asks the leader how far its session has come (session_progress), and compares the reply
+ * with its own counters. If the leader is ahead, the client abandons the session.
+ *
+ * A reverted client would use its sequences, inode numbers and delegations a second time. The data
  * of a new file would then land in the chunk of a file that was synced before the revert.
  *
  * Each TCP connection that was used after the snapshot breaks at the revert, because the peer is
@@ -9,11 +13,15 @@
  *
  * The check does not depend on the level, because the client's memory of that is reverted, too.
  *
- * A client may also have merely returned a delegation, and another may have changed that file. Its
- * keep-alives have then named a log index that it has forgotten.
+ * Checks are numbered. A new connection sets `check_wanted` to the number of the next check that
+ * will be sent, and carries changes once `check_passed` has reached that number.
  *
- * A program may have made changes between the revert and the check, which reuse the lost sequences.
- * These have no reply yet, and the leader's CRC tells them from the lost ones. */
+ * Two kinds of revert do not show in the count of changes or of written bytes. In the first, the
+ * client has only returned a delegation since the snapshot, and another client has changed that
+ * file. The lost keep-alives have then named a higher log index than the client remembers.
+ *
+ * In the second, a program has made changes between the revert and the check, which reuse the lost
+ * sequences. These have no reply yet, and the leader's CRC tells them from the lost ones. */
 #include "client/revert.h"
 
 #include "client/chunk/chunk_io.h"
@@ -26,6 +34,8 @@ enum { RETRY_MS = 200 };
 
 static void send_check(struct client *c);
 
+/* True if the leader remembers more than this client has sent, or another request under the same
+ * sequence. A CRC of 0 is unknown. */
 static bool has_gone_back(const struct client *c, const struct msg_session_progress_r *r)
 {
     if (r->sequence >= c->calls.next_sequence || r->lowest > meta_calls_lowest_unanswered(c) ||
@@ -50,6 +60,8 @@ static void end_session(struct client *c)
         chunk_io_drop_reverted(c);
 }
 
+/* The check with this number has found no revert, so the connections that waited for it may be
+ * used. */
 static void pass(struct client *c, uint64_t check)
 {
     c->session.check_passed = check;
@@ -75,10 +87,10 @@ static void finish_check(struct meta_op *op, int status, struct rpc_reply *reply
         /* That session has ended meanwhile. */
     } else if (status == 0 && has_gone_back(c, &r)) {
         end_session(c);
-    } else if (status == 0 || status == -ERR_NOT_SUPPORTED) { /* from release 0.8 */
+    } else if (status == 0 || status == -ERR_NOT_SUPPORTED) { /* release 0.8 has no check */
         pass(c, s->checks_sent);
     } else if (status == -ERR_NO_SESSION) {
-        rpc_leader_send_only(c->leader, 0); /* the keep-alive learns what has become of it */
+        rpc_leader_send_only(c->leader, 0); /* lets a keep-alive find out what has happened */
         session_want_reclaim(c);
         loop_timer_start_ms(&s->check_timer, RETRY_MS);
         return;
@@ -89,6 +101,7 @@ static void finish_check(struct meta_op *op, int status, struct rpc_reply *reply
     send_check(c);
 }
 
+/* Sends a check if one is wanted and none is in flight. */
 static void send_check(struct client *c)
 {
     struct client_session *s = &c->session;
@@ -101,7 +114,7 @@ static void send_check(struct client *c)
     }
     s->checks_sent++;
     struct meta_op *op = meta_op_new(c, finish_check, NULL);
-    op->inode = s->id;
+    op->inode = s->id; /* not an inode: tells finish_check which session was checked */
     s->is_checking = true;
     encode_session_progress(&op->call.body, &(struct msg_session_progress){.session = s->id});
     meta_op_start(op, META_PLAIN, MSG_session_progress);
@@ -112,7 +125,8 @@ static void on_timer(void *arg)
     send_check(arg);
 }
 
-/* From the timer, because the callers are inside the callbacks of connections. */
+/* Asks for a check that is sent after this call, and returns its number. The timer sends it,
+ * because the callers are inside the callbacks of connections. */
 uint64_t revert_want_check(struct client *c)
 {
     c->session.check_wanted = c->session.checks_sent + 1;
@@ -126,7 +140,7 @@ void revert_leader_lost(struct client *c)
     if (c->session.state != SESSION_UP || c->closing)
         return;
     rpc_leader_send_only(c->leader, MSG_session_progress);
-    if (!c->session.is_checking) /* else it is sent again, and its reply proves as much */
+    if (!c->session.is_checking) /* a check in flight is resent on the new connection */
         (void)revert_want_check(c);
 }
 

@@ -1,4 +1,18 @@
-/* The session with the metaservers: open, keep alive, reclaim, replace when it is lost. */
+/* The client's session at the metaservers: its opening, its keep-alives, and its loss.
+ *
+ * The state goes from NONE to OPENING to UP. A lost session drops all that depended on it, and goes
+ * back to NONE, from where the client opens a new session. Only an error in `over` ends this cycle.
+ * A successor after a crash, and a client whose machine was reverted, first *abandon* the old
+ * session: they ask the leader to let it expire.
+ *
+ * One keep-alive is in flight at a time. While the client has leases, the leader holds each
+ * keep-alive until it has news. Besides figures and the vote in a pause, keep-alives carry three
+ * things:
+ *   - The *lease number*, `leased`. A reply with a new number ends all leases and delegations. The
+ *     client echoes that number when its kernel no longer caches the leased metadata.
+ *   - Recalls, which the leader numbers. It repeats each until `recalls_done` includes it.
+ *   - A *reclaim*: the complete set of open files, which replaces what the leader knew. It is due
+ *     after each new connection, session or lease number, and when the leader asks for it. */
 #include <stdlib.h>
 
 #include "client/core/load.h"
@@ -33,7 +47,7 @@ enum {
     META_LEASE_MS = 4000, /* the leader revokes leases after 5 s (docs/internals/coherence.md) */
     SET_MAX = LIST_COUNT_MAX, /* the set of open files goes in one frame */
     SET_ROW = 12,             /* inode and writers of each */
-    FILES_MAX = 1000000,      /* less: creates under way are not counted */
+    FILES_MAX = 1000000,      /* below SET_MAX, because creates in flight are not counted */
 };
 _Static_assert((int)FILES_MAX < (int)SET_MAX && SET_MAX * SET_ROW + 64 <= (int)FRAME_BODY_MAX,
                "all open files must fit a frame");
@@ -49,6 +63,7 @@ static uint64_t alive_ms(const struct client *c)
     return clamp_u64(c->session.timeout_ms / ALIVE_PARTS, ALIVE_MS_MIN, ALIVE_MS_MAX);
 }
 
+/* Takes the next step for the state: a keep-alive, or another try to get a session. */
 static void on_timer(void *arg)
 {
     struct client *c = arg;
@@ -62,7 +77,8 @@ static void on_timer(void *arg)
         open_session(c);
 }
 
-/* D4: inode numbers may mean other files now, or this host was removed. So the client sends no more
+/* Ends the session, and opens no other: this host was removed, may have no further session, or the
+ * metadata was restored, so that inode numbers may mean other files (D4). The client sends no more
  * requests. */
 void session_end_for_good(struct client *c, int status, const char *why)
 {
@@ -121,13 +137,16 @@ static void finish_open(struct meta_op *op, int status, struct rpc_reply *reply)
     pause_driver_reset(c, r.quota_epoch);
     c->pause.snapshot_epoch = r.snapshot_epoch;
     keep_session(c);
+    /* term_seen is 0 until a keep-alive of any session has had a reply. */
     s->reclaim_wanted = c->inodes.file_count != 0 || s->term_seen != 0;
-    loop_timer_start_ms(&s->timer, 0); /* also a tool: a pause may wait for its vote */
+    loop_timer_start_ms(&s->timer, 0); /* a tool, too, because a pause may wait for its vote */
     meta_calls_session_up(c);
     revert_session_up(c);
     client_progress(c);
 }
 
+/* The byte that tells the leader whether this client caches, and its timeout. A tool, which has no
+ * mount point, names its timeout only if that is longer than the default. */
 static uint8_t keeps_of(const struct client *c)
 {
     if (c->no_cache || (c->mount[0] == '\0' && c->deadline_ms <= CLIENT_DEADLINE_MS))
@@ -149,6 +168,8 @@ static void open_session(struct client *c)
 
 /* ---- the session of a predecessor, or of a reverted machine ---- */
 
+/* Any reply of the leader shows that it has heard of the abandonment. Without one, the client tries
+ * again. */
 static void finish_abandon(struct meta_op *op, int status, struct rpc_reply *reply)
 {
     struct client *c = op->c;
@@ -165,8 +186,9 @@ static void finish_abandon(struct meta_op *op, int status, struct rpc_reply *rep
     loop_timer_start_ms(&s->timer, s->abandoned != 0 ? REOPEN_MS : 0);
 }
 
-/* L46: writes of the crashed process may still arrive. So its session must expire, which fences
- * them; a close would not. A leader that ignores the flag waits for 5 s of silence. */
+/* Sends a keep-alive that abandons the old session. Writes of that session may still arrive at the
+ * chunkservers. So it must expire, which fences them; a close would not (L46). A leader that
+ * ignores the flag waits for 5 s of silence. */
 static void abandon(struct client *c)
 {
     struct client_session *s = &c->session;
@@ -219,11 +241,15 @@ static struct rec_inode_ref *open_set(struct client *c, uint32_t *ret_count)
     return set;
 }
 
+/* A wanted reclaim waits for three things. An O_TMPFILE create in flight (`nameless`) would be
+ * missing from the set, so the leader would delete its file. And the set must follow the return of
+ * old delegations, and the completion of all recalls. */
 static bool may_reclaim(const struct client_session *s)
 {
     return s->reclaim_wanted && s->nameless == 0 && !s->is_returning && !s->recalls_wait;
 }
 
+/* The leader recalls the file's delegations: those of its locks and of its contents. */
 static void return_file(struct client *c, uint64_t inode)
 {
     struct client_file *f = file_find(c, inode);
@@ -240,9 +266,11 @@ static void return_all_files(struct client *c)
     delegs_recall_all(c, false);
 }
 
-/* The client drops recalled inodes at once, but the kernel may cache them a little longer. Until
- * then keep-alives report the recall as not done, and the leader repeats it. So the client still
- * hears further recalls meanwhile, perhaps of a delegation. */
+/* Handles the lease number and the recalls of a keep-alive's reply, and renews the leases.
+ *
+ * The client drops recalled inodes at once, but the kernel may cache them a little longer. Until
+ * then `recalls_wait` is set, keep-alives report the recall as not done, and the leader repeats it.
+ * So the client still hears further recalls meanwhile, perhaps of a delegation. */
 static void hear_leases(struct client *c, const struct msg_session_alive_r *r)
 {
     struct client_session *s = &c->session;
@@ -260,6 +288,9 @@ static void hear_leases(struct client *c, const struct msg_session_alive_r *r)
         s->recalls_wait = attr_cache_recall_all(&c->cache, now_ms) > 0;
     if (r->leased != s->leased && s->leased != 0)
         return_all_files(c);
+    /* A recall is of a metadata lease, or with `contents` of a file's delegations, or with
+     * `contents` and inode 0 of all private inodes. The last two are started only once, when their
+     * number is new. */
     while (rec_recall_next(&cursor, &recall)) {
         bool is_news = (int32_t)(number++ - s->recalls_heard) >= 0;
         uint64_t inode = recall.inode == s->root ? ROOT_INODE : recall.inode;
@@ -278,7 +309,9 @@ static void hear_leases(struct client *c, const struct msg_session_alive_r *r)
     s->recalls_done = r->recall_count;
 }
 
-/* While something may be leased to us, one keep-alive always waits at the leader. */
+/* The time until the next keep-alive. It is short while the leader waits for something that the
+ * client cannot report yet. It is 0 while the client has leases or expects news, so that one
+ * keep-alive always waits at the leader. */
 static uint64_t pause_ms(struct client *c, bool is_answered)
 {
     const struct client_session *s = &c->session;
@@ -292,9 +325,12 @@ static uint64_t pause_ms(struct client *c, bool is_answered)
     return s->leased != 0 || expects_news ? REOPEN_MS : alive_ms(c);
 }
 
-/* A mount that falls asleep with taken inodes loses its session to the next client that looks at
- * one. With write delegations, it loses it to a snapshot (F11). And another mount that has waited
- * for a private inode may not take it for a while. */
+/* Gives up what this mount has not used for a while, because holding it is a risk if the host falls
+ * asleep:
+ *   - Private inodes. A silent mount loses its session to the next client that looks at one. And
+ *     another mount that has waited for a private inode may not take it for a while.
+ *   - Write delegations, if the cluster has snapshots. A silent holder loses its session to the
+ *     next snapshot (F11). */
 static void return_idle(struct client *c)
 {
     enum { DIR_DELEG_IDLE_MS = 2000, PRIVATE_IDLE_MS = 5000, IDLE_MS = 60000, LOOK_MS = 5000 };
@@ -322,7 +358,7 @@ static void finish_alive(struct meta_op *op, int status, struct rpc_reply *reply
     struct client_session *s = &c->session;
     struct msg_session_alive_r r;
     uint64_t session = op->inode;
-    if (s->state != SESSION_UP || s->id != session) /* the next one has its own */
+    if (s->state != SESSION_UP || s->id != session) /* a reply for an earlier session */
         return;
     s->alive_sent = false;
     if (status == -ERR_OTHER_HISTORY) {
@@ -347,7 +383,7 @@ static void finish_alive(struct meta_op *op, int status, struct rpc_reply *reply
         pause_driver_hear(c, &r);
         return_idle(c);
         unsynced_heard(c, &r);
-        if (r.keys.size > 0) /* what cannot be taken now comes again */
+        if (r.keys.size > 0) /* a new key that cannot be stored now comes again */
             (void)tls_take(c->identity.tls, r.keys, NULL);
         if (r.term != 0) {
             s->term_seen = r.term;
@@ -358,7 +394,7 @@ static void finish_alive(struct meta_op *op, int status, struct rpc_reply *reply
         if (r.want_reclaim)
             s->reclaim_wanted = true;
     } else if (op->flags) {
-        s->reclaim_wanted = true; /* the set may not have arrived */
+        s->reclaim_wanted = true; /* this was a reclaim, which may not have arrived */
     }
     loop_timer_start_ms(&s->timer, pause_ms(c, status == 0));
 }
@@ -370,7 +406,7 @@ static void send_alive(struct client *c)
         return;
     s->is_returning = s->is_returning && !delegs_hold_nothing(c);
     bool reclaims = may_reclaim(s);
-    keep_key(c); /* before the leader hears of it, and revokes the old one */
+    keep_key(c); /* a successor needs a new key before the leader revokes the old one */
     struct msg_session_alive alive = {
         .session = s->id,
         .term_seen = s->term_seen,
@@ -393,6 +429,7 @@ static void send_alive(struct client *c)
         s->reclaim_wanted = false;
     }
     struct meta_op *op = meta_op_new(c, finish_alive, NULL);
+    /* For finish_alive: the session of this keep-alive, and whether it is a reclaim. */
     op->inode = s->id;
     op->flags = alive.reclaim;
     encode_session_alive(&op->call.body, &alive);
@@ -425,7 +462,7 @@ static void abandon_file(struct client_file *f, void *arg)
     (void)arg;
     f->c->session.reclaim_wanted = true;
     if (!client_is_mount(f->c))
-        f->may_lack_slots = true; /* a clone may freeze it now */
+        f->may_lack_slots = true; /* another client may now clone it, unnoticed */
     if (f->dirty) {
         file_tell_dropped(f, -ERR_IO);
         file_fail(f, -ERR_IO);
@@ -435,13 +472,17 @@ static void abandon_file(struct client_file *f, void *arg)
     file_data_forget_read(f);
 }
 
-/* D28: caches dropped, unflushed data failed with an error that stays until it is reported. */
+/* Drops all that depended on this session, and starts to open the next one (D28). Locks count as
+ * lost, caches are dropped, and unflushed data fails with an error that stays until it is reported.
+ * Does nothing if that session has already been replaced. */
 void session_lost(struct client *c, uint64_t session)
 {
     struct client_session *s = &c->session;
     if (s->state != SESSION_UP || s->id != session)
         return;
-    if (c->has_one_session && !s->over && !c->closing && !c->start) { /* which comes back here */
+    /* Such a client ends with its first session. session_end_for_good sets `over`, and then calls
+     * this function again. */
+    if (c->has_one_session && !s->over && !c->closing && !c->start) {
         session_end_for_good(c, -ERR_NO_SESSION, "the session has ended");
         return;
     }
@@ -451,7 +492,7 @@ void session_lost(struct client *c, uint64_t session)
     s->alive_sent = false;
     c->counters.sessions_lost++;
     client_tell(c, &(struct client_news){.event = CLIENT_SESSION_LOST, .address = ""});
-    files_each(c, lose_locks, NULL); /* before any call fails: its end asks about them (L41) */
+    files_each(c, lose_locks, NULL); /* first: the error of a failed call depends on it (L41) */
     attr_cache_clear(&c->cache);
     delegs_recall_all(c, true);
     write_behind_lost(c);
@@ -459,7 +500,7 @@ void session_lost(struct client *c, uint64_t session)
     credits_reset(c);
     pause_driver_reset(c, 0);
     files_each(c, abandon_file, NULL);
-    queue_abandon(c, -ERR_IO); /* when no file goes on with a commit that was in it */
+    queue_abandon(c, -ERR_IO); /* last, so that no file continues after its queued commit */
     if (s->state == SESSION_NONE && !s->over) {
         s->client = uuid_make();
         if (s->abandoned != 0)

@@ -1,5 +1,13 @@
-/* A client hands its state over, or rebuilds that of its predecessor
- * (docs/internals/succession.md). */
+/* The client's part in a succession (docs/internals/succession.md).
+ *
+ * In a handover, the predecessor first *comes to rest*: it has no dirty data, no queued change, and
+ * no change in flight. It then adds a handover record to the ledger, with which the successor
+ * continues the same session. After a crash there is no such record. The successor then abandons
+ * the old session, and reports its locks, dirty data and queued changes as lost.
+ *
+ * In both cases, client_restore rebuilds the state from the ledger's records, in this order: the
+ * session, the loss bits, the files, their handles, and their lock owners. It then resumes each
+ * file, and records the loss of each queued change. */
 #include "client/core/loss_bits.h"
 #include "client/core/queue.h"
 #include "client/file/credit.h"
@@ -13,6 +21,7 @@
 
 #include "common/base/banned.h"
 
+/* A hash of the cluster and the client of the key. A successor must have the same origin. */
 uint64_t client_origin(const struct client *c)
 {
     const struct key *key = &c->cluster.key;
@@ -22,12 +31,13 @@ uint64_t client_origin(const struct client *c)
 
 /* ---- the predecessor ---- */
 
+/* Starts what brings this file to rest, and clears the flag in `arg` if it is not at rest yet. */
 static void settle_file(struct client_file *f, void *arg)
 {
     bool *is_at_rest = arg;
     bool is_busy = file_data_is_busy(f) || (f->data && f->data->gate_closed);
     *is_at_rest = *is_at_rest && !f->dirty && !is_busy && !f->lock_deleg;
-    lock_deleg_return(f); /* the ledger has no types of locks */
+    lock_deleg_return(f); /* the ledger cannot tell shared locks from exclusive ones */
     if (f->data)
         reserve_hurry(f->data);
     if (f->dirty && f->data && !f->data->gate_closed && list_empty(&f->data->flushes))
@@ -39,6 +49,8 @@ static bool has_calls(const struct client *c, enum meta_call_kind kind)
     return c->calls.count[kind] != 0 || !list_empty(&c->calls.queued[kind]);
 }
 
+/* Starts all that is needed for a handover. True if the client is at rest; else call it again
+ * later. */
 bool client_come_to_rest(struct client *c)
 {
     bool is_at_rest = true;
@@ -52,6 +64,7 @@ bool client_come_to_rest(struct client *c)
            !participant_is_in_pause(&c->pause) && !write_behind_is_awaited(c);
 }
 
+/* Writes the records that only a handover has. The client must be at rest. */
 void client_hand_over(struct client *c)
 {
     struct kept_handover kept = {.next_sequence = c->calls.next_sequence,
@@ -72,6 +85,7 @@ void client_hand_over(struct client *c)
     bytes_release(&load);
 }
 
+/* Removes those records, so that a later successor does not continue the session from them. */
 void client_void_handover(struct ledger *ledger)
 {
     ledger_drop_all(ledger, KEPT_HANDOVER);
@@ -80,7 +94,8 @@ void client_void_handover(struct ledger *ledger)
 
 /* ---- the successor: its session ---- */
 
-/* The new connection gets a new lease number, upon which all delegations go back (rule 13). */
+/* After a handover: takes the old session up again. The new connection gets a new lease number,
+ * upon which the client returns all delegations (coherence.md, rule 13). */
 static void continue_session(struct client *c, const struct ledger_record *record)
 {
     struct client_session *s = &c->session;
@@ -100,8 +115,8 @@ static void continue_session(struct client *c, const struct ledger_record *recor
                                              .end = kept.private_end,
                                              .generation = (uint32_t)kept.generation,
                                              .is_unleased = true};
-    c->dir_delegs.asked_from =
-        kept.private_from; /* so it soon gives up what the predecessor has taken */
+    /* The predecessor may have had directory delegations. This makes the mount return them soon. */
+    c->dir_delegs.asked_from = kept.private_from;
     c->newest_ns = kept.newest_ns;
     c->load.began_ms = kept.began_ms;
     c->load.faded_ms = loop_now_ms();
@@ -114,6 +129,7 @@ static void restore_session(struct client *c)
     struct ledger_record handover;
     struct kept_session kept;
     CHECK(ledger_get(c->ledger, KEPT_SESSION, 0, &kept, sizeof kept));
+    /* The old session is to be abandoned, unless continue_session takes it up. */
     s->abandoned = kept.id;
     s->term_seen = kept.term_seen;
     s->index_seen = kept.index_seen;
@@ -125,7 +141,8 @@ static void restore_session(struct client *c)
     s->is_returning = true;
     c->identity.client = kept.owner;
     c->pause.epoch = kept.quota_epoch;
-    /* Until the leader says otherwise: needless credit does no harm. */
+    /* The ledger does not say whether users or groups have quotas. If any quota exists, assume so
+     * until the leader replies, because needless credit does no harm. */
     c->quotas.limits_owners = kept.quota_epoch != 0;
     c->pause.snapshot_epoch = kept.snapshot_epoch;
     c->queue.losses = kept.losses;
@@ -141,12 +158,13 @@ static void restore_session(struct client *c)
 
 struct restoring {
     struct client *c;
-    bool has_session;
+    bool has_session;   /* true after a handover, false after a crash */
     struct map handles; /* number -> struct client_handle */
     uint64_t changes_lost;
 };
 
-/* Leaves a reference to the file, which resume_file drops. */
+/* Rebuilds a file with its errors and its unsynced chunks. Leaves a reference to the file, which
+ * resume_file drops. */
 static void restore_inode(void *arg, const struct ledger_record *record)
 {
     const struct restoring *r = arg;
@@ -206,13 +224,17 @@ static void restore_locker(void *arg, const struct ledger_record *record)
         keep_no_more(r->c, KEPT_LOCKER, record->key);
 }
 
-/* The successor may die, too. So each loss is recorded before the record that shows it changes. */
+/* Gives a restored file its delegation and its chunk map, and records what the crash has lost of
+ * it. The successor may die, too. So each loss is recorded before the record that shows it
+ * changes. */
 static void resume_file(void *arg, const struct ledger_record *record)
 {
     const struct restoring *r = arg;
     struct client *c = r->c;
     struct client_file *f = file_find(c, record->key);
-    /* Only under WRITE does the return end each call that has locked a page. */
+    /* The kernel may have pages of the file, which the return of a delegation invalidates. Without
+     * a record of the delegation, assume a lost WRITE, because only under WRITE does the return end
+     * each call that has locked a page. */
     struct kept_deleg deleg = {.mode = DELEG_MODE_WRITE, .was_lost = true};
     struct kept_inode kept;
     bool is_unsynced = record->tail.size > 0 || loss_bits_is_maybe_lost(c, f->inode);
@@ -221,6 +243,8 @@ static void resume_file(void *arg, const struct ledger_record *record)
         (void)ledger_get(c->ledger, KEPT_DELEG, f->inode, &deleg, sizeof deleg);
     if (kept.may_have_pages)
         delegs_inherit(c, f->inode, &deleg);
+    /* A close has returned before its data was written, so only a directory's fsync may be left to
+     * report the loss. */
     if (kept.is_promised) {
         queue_directory_lost(c, kept.directory);
         queue_lost(c);
@@ -231,13 +255,17 @@ static void resume_file(void *arg, const struct ledger_record *record)
     }
     if (!list_empty(&f->handles)) {
         CHECK(file_map_install(f, &(struct msg_meta_open_r){.attr = f->attr}) == 0);
-        /* Else the next grant brings the map. But a clone syncs its source without one (F3). */
+        /* An open file needs a map, so it got an empty one. Calls must wait for the true map if
+         * they could run under the inherited delegation (L47). Otherwise the next grant brings the
+         * map. Unsynced writes need it in any case, because a clone syncs its source without a
+         * delegation (F3). */
         if (deleg.mode != DELEG_MODE_NONE || is_unsynced)
             gate_await_map(f);
     }
     file_drop(f);
 }
 
+/* A change was in the write-behind queue at the crash. The next fsync of its inodes fails. */
 static void lose_queued(void *arg, const struct ledger_record *record)
 {
     struct restoring *r = arg;
@@ -253,6 +281,7 @@ static void lose_queued(void *arg, const struct ledger_record *record)
     keep_no_more(r->c, KEPT_QUEUED, record->key);
 }
 
+/* Rebuilds the predecessor's state from the ledger, and calls `adopt` for each open handle. */
 void client_restore(struct client *c, client_adopt_fn *adopt, void *arg)
 {
     restore_session(c);

@@ -1,4 +1,6 @@
-/* The client's clocks. */
+/* The client's clocks. The cluster time is this machine's uptime plus `clock_ns`, an offset that
+ * the leader's replies set. `newest_ns` is the latest time of a change that this client has made or
+ * seen, and the next timestamp lies after it. */
 #include "client/core/clock.h"
 
 #include "common/base/wall.h"
@@ -24,7 +26,8 @@ void client_heard_time(struct client *c, int64_t leader_ns)
 
 void client_heard_change(struct client *c, int64_t ctime_ns)
 {
-    /* Further ahead it comes from a clock that was wrong once. */
+    /* A time more than WALL_STEP_NS ahead comes from a clock that was wrong once, and is
+     * ignored. */
     if (ctime_ns > c->newest_ns && ctime_ns < wall_uptime_ns() + c->clock_ns + WALL_STEP_NS)
         c->newest_ns = ctime_ns;
 }

@@ -1,4 +1,9 @@
-/* The table of inodes: their life, their unreported errors, and their invariants. */
+/* The table of inodes: their life, their unreported errors, and their invariants. An inode exists
+ * while it has a *part*: a file in use, a delegation, unsynced writes, or an error.
+ *
+ * An error stays until an fsync takes it. When INODES_ERRORS_MAX inodes have one, further errors
+ * become *loss bits*, which need little memory and are reported as -ERR_IO. keep_inode copies an
+ * inode to the ledger, for a successor. */
 #include "client/core/inode.h"
 
 #include "client/core/kept.h"

@@ -1,4 +1,6 @@
-/* Writes the client's records. client/succession.c and client/session.c read them. */
+/* Writes the client's records to the ledger, from which a successor rebuilds the client. A record
+ * has a kind, a key, a *head* of fixed size, and a *tail* of any size. The two kept_ functions read
+ * the addresses and the key back. client/succession.c reads the other records. */
 #include "client/core/kept.h"
 
 #include <stdio.h>
@@ -8,6 +10,7 @@
 
 #include "common/base/banned.h"
 
+/* Drops a record. */
 void keep_no_more(const struct client *c, enum kept_kind kind, uint64_t key)
 {
     if (c->ledger)
@@ -144,6 +147,7 @@ void keep_handle(const struct client_handle *h)
         LEDGER_PUT(f->c->ledger, KEPT_HANDLE, h->number, &kept);
 }
 
+/* Gives the handle the number under which a successor finds it, and records it with its inode. */
 void client_handle_keep(struct client_handle *h, uint64_t number)
 {
     h->number = number;

@@ -1,4 +1,9 @@
-/* The figures that a client tells the leader with each keep-alive. */
+/* The figures that a client tells the leader with each keep-alive, for `cairn top`: the totals of
+ * its calls, and its *busiest* user and file.
+ *
+ * A mount counts the calls of programs, and a tool counts its own requests to the servers. Each
+ * call adds a weight to its user and its file: its bytes, plus a fixed amount. The weights *fade*:
+ * they halve each second, so the busiest ones are those of the last few seconds. */
 #include "client/core/load.h"
 
 #include <errno.h>
@@ -54,6 +59,9 @@ void client_load_request(struct client *c, struct client_call call, uint64_t beg
     client_count_call(c, &call);
 }
 
+/* Builds the inode's path from the cached names, backwards from its last component. The path begins
+ * with "..." if its start is unknown or does not fit, and is "inode N" if no name is known. It may
+ * be stale. */
 void client_cached_path(const struct client *c, uint64_t inode, char ret_path[BUSIEST_FILE_MAX + 1])
 {
     char path[BUSIEST_FILE_MAX + 1];
@@ -88,7 +96,8 @@ static const char *busiest_path(struct client *c, uint64_t now_ms)
     uint64_t inode;
     if (!busiest_find(&l->inodes, &inode))
         return "";
-    /* A mount sends many keep-alives a second while others recall its leases. */
+    /* The search is costly, and a mount sends many keep-alives a second while others recall its
+     * leases. So even the path of another file is searched only once in FADE_MS. */
     if (l->named_inode == 0 ||
         now_ms >= l->named_ms + (inode == l->named_inode ? PATH_KEPT_MS : FADE_MS)) {
         client_cached_path(c, inode, l->path);

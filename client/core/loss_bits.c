@@ -1,4 +1,14 @@
-/* The loss bits, in records for groups of neighbours: a mount numbers its files in a row. */
+/* The loss bits. A mount numbers its files in a row, so 64 neighbouring inodes share one *group*,
+ * which has two bits for each:
+ *   - `lost`: the inode's next fsync must fail.
+ *   - `maybe_lost`: the inode has writes that may not be on the disks yet.
+ *
+ * A power cut that loses writes raises the `forgot_epoch` of its shard. The *forgot sum* of a shard
+ * table is the sum of these epochs, so it changes with each such loss. A group remembers which
+ * tables its maybe-lost writes went to, and their forgot sum at that time. loss_bits_settle then
+ * finds one of two outcomes. If the sum has changed, all maybe-lost bits of the group become
+ * losses. If the servers have flushed the writes first, the bits are cleared. The client tracks
+ * these flushes in numbered *rounds* (client/file/unsynced.c). */
 #include "client/core/loss_bits.h"
 
 #include <stdlib.h>
@@ -35,7 +45,7 @@ static struct group *get_group(struct client *c, uint64_t key)
     return g;
 }
 
-/* Frees an empty group. */
+/* Copies a changed group to the ledger, or frees it if it is empty. */
 static void keep_group(struct client *c, uint64_t key, struct group *g)
 {
     if (g->bits.lost == 0 && g->bits.maybe_lost == 0) {
@@ -96,7 +106,7 @@ bool loss_bits_take(struct client *c, uint64_t inode)
 
 /* ---- writes that may be lost ---- */
 
-/* In kept_bits.tables. */
+/* The bit of a layout's shard table in the `tables` of a group. */
 static uint64_t bit_of_table(uint8_t layout)
 {
     return UINT64_C(2) << layout_index(layout);
@@ -111,7 +121,8 @@ static uint64_t forgot_sum_of(const struct client *c, uint64_t tables)
     return sum;
 }
 
-/* Only the new table's share is added, so a loss that is not yet settled still shows. */
+/* The group's forgot sum grows only by the sum of a table that is new to it. Computing the whole
+ * sum again would hide a loss that has happened since an earlier mark, and is not settled yet. */
 void loss_bits_set_maybe_lost(struct client *c, uint64_t inode, uint8_t layout, uint64_t round)
 {
     struct group *g = get_group(c, key_of(inode));

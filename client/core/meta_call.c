@@ -1,4 +1,18 @@
-/* Drives the operations of client/pure/op.c over rpc_leader. */
+/* Sends one request to the leader, and repeats it until it has a result. The pure state machine in
+ * client/pure/op.c decides about retries, and `step` carries out its decisions.
+ *
+ * A call passes these stages:
+ *   1. It is *queued* while its kind has too many calls in flight, or while it must wait for
+ *      earlier changes in the write-behind queue. `after` is its position in that other queue.
+ *   2. It is *started*, and has one of the *places* of its kind. Each try writes the current
+ *      session into the request. A change also gets a sequence number, which stays the same within
+ *      one session, so that the metaservers apply it only once.
+ *   3. It finishes, and the next queued call of its kind gets the place.
+ *
+ * The table `rows` lists the requests that are exceptions to these rules.
+ *
+ * A client that is bound to an export calls the export's root ROOT_INODE, as the kernel does. This
+ * file translates that number in requests and replies. */
 #include "client/core/meta_call.h"
 
 #include <limits.h>
@@ -17,10 +31,10 @@
 
 #include "common/base/banned.h"
 
-/* Places in an encoded wire_caller (prim.c: put_caller). */
+/* Offsets in an encoded wire_caller (put_caller in prim.c). */
 enum { AT_SESSION = 0, AT_SEQUENCE = 8, AT_LOWEST = 16 };
 
-/* In meta_call.after: what it waited for is lost. */
+/* In meta_call.after: the queued changes that the call waited for are lost. */
 #define AFTER_LOSS UINT64_MAX
 
 static void step(struct meta_call *call, struct op_event *ev, struct rpc_reply *reply);
@@ -31,13 +45,13 @@ static bool session_is_up(const struct client *c)
     return c->session.state == SESSION_UP;
 }
 
-/* ---- what differs between the changes ---- */
+/* ---- requests with special rules ---- */
 
 enum trait {
     /* It depends on the state of its session, so it never moves to the next one. */
     OF_SESSION = 1 << 0,
-    /* It is no change that a program has asked for under a lock, so a lost lock does not stop it.
-     */
+    /* The loss of a lock does not stop it, because no program can have asked for it under that
+     * lock's protection. */
     NEEDS_NO_LOCK = 1 << 1,
     /* It does not wait for the write-behind queue. */
     PASSES_QUEUE = 1 << 2,
@@ -49,11 +63,12 @@ enum trait {
 static const struct request_row {
     uint16_t code;
     unsigned traits;
-    /* It may start with so many calls above the limit of its kind. Changes that wait for other
-     * clients must not block what those clients wait for (L24). */
+    /* The request may start although its kind is this many calls above its limit. Changes that wait
+     * for other clients must not block what those clients wait for (L24). */
     unsigned spare;
-    /* It leaves so many places of its kind to others, and twice as many once it has been refused.
-     * It may wait for a whole outage, and must block neither the keep-alive nor new calls then. */
+    /* The request starts only if this many places of its kind stay free, or twice as many once it
+     * has been refused. It may wait for a whole outage, and must block neither the keep-alive nor
+     * new calls then. */
     unsigned leaves;
 } rows[] = {
     {MSG_meta_many, OF_SESSION | NEEDS_NO_LOCK | PASSES_QUEUE, INT_MAX, 0},
@@ -86,8 +101,9 @@ static bool has_lost_its_session(const struct meta_call *call)
            (has(call, OF_SESSION) || call->ends_with_session);
 }
 
-/* L39: a program's change that is about to be sent in a session for the first time. The program may
- * have lost a lock since it asked. */
+/* True for a program's change that has not been sent in this session, if a lock was lost since the
+ * program asked. The program may be that lock's holder, so the change must not take effect
+ * unchecked (L39). It ends with -ERR_ASK_AGAIN, and the mount checks its caller again. */
 static bool must_ask_again(const struct meta_call *call)
 {
     return call->kind == META_CHANGE && call->session != call->c->session.id &&
@@ -96,6 +112,8 @@ static bool must_ask_again(const struct meta_call *call)
 
 /* ---- one try ---- */
 
+/* Builds an event for op_step. If the call cannot outlive its session, and that has ended, each
+ * event but a reply becomes a cancellation with -ERR_IO. */
 static struct op_event event_of(const struct meta_call *call, enum op_event_kind kind)
 {
     return (struct op_event){
@@ -106,7 +124,8 @@ static struct op_event event_of(const struct meta_call *call, enum op_event_kind
     };
 }
 
-/* Calls of an older session do not count: no window waits for them. */
+/* The list of started changes is in the order of their sequences. Calls of an older session do not
+ * count, because the metaservers keep no replies for them. */
 uint64_t meta_calls_lowest_unanswered(const struct client *c)
 {
     LIST_EACH_OF(const struct meta_call, call, &c->calls.started[META_CHANGE], node) {
@@ -116,7 +135,9 @@ uint64_t meta_calls_lowest_unanswered(const struct client *c)
     return c->calls.next_sequence;
 }
 
-static void number(struct meta_call *call)
+/* Writes the session and the sequence numbers into the encoded request. A change gets a new
+ * sequence at its first try in each session. */
+static void write_numbers(struct meta_call *call)
 {
     struct client *c = call->c;
     if (call->kind == META_PLAIN)
@@ -144,8 +165,8 @@ static bool put_root(void *arg, uint64_t *inode)
     return true;
 }
 
-/* Everything here calls it ROOT_INODE, as the kernel does. */
-static void translate(struct meta_call *call)
+/* Replaces ROOT_INODE in the request by the metaservers' number for the export's root. */
+static void translate_root(struct meta_call *call)
 {
     struct bytes body = {0};
     if (call->c->session.root == 0)
@@ -157,9 +178,9 @@ static void translate(struct meta_call *call)
     }
 }
 
-/* The root's attributes come back only in a reply about the root alone. They begin with its
- * number. */
-static void translate_back(const struct client *c, const struct rpc_reply *reply)
+/* The reverse, for a reply. The root's attributes come back only in a reply about the root alone,
+ * and they begin with its number. */
+static void translate_root_back(const struct client *c, const struct rpc_reply *reply)
 {
     if (c->session.root != 0 && reply->status == 0 && reply->code == MSG_meta_entry_r &&
         reply->body.size >= sizeof(uint64_t) && load_u64(reply->body.data) == c->session.root)
@@ -168,8 +189,12 @@ static void translate_back(const struct client *c, const struct rpc_reply *reply
 
 /* ---- replies ---- */
 
-/* Q14: while a create waits for a quota, the kernel keeps its directory locked for all users. So a
- * user who has just waited in vain waits no more, except briefly for the end of a closed orphan. */
+/* The leader has replied that other clients hold the rest of a quota as credit. A change then
+ * retries until `held_until_ms`, which op_step sets if it is still 0.
+ *
+ * While a create waits like that, the kernel keeps its directory locked for all users (Q14). So a
+ * user whose wait has ended without success does not wait again for VAIN_MS. The exception is a
+ * short wait if this client has just closed an unlinked file, whose space is about to be free. */
 static void shorten_wait_for_quota(struct meta_call *call, uint64_t now_ms)
 {
     enum { VAIN_MS = 30000, ORPHAN_MS = 100 };
@@ -191,14 +216,16 @@ static void on_rpc(void *arg, struct rpc_reply *reply)
     struct meta_call *call = arg;
     struct client *c = call->c;
     call->rpc_id = 0;
-    translate_back(c, reply);
+    translate_root_back(c, reply);
     client_heard_table(c, reply->table_version);
     struct op_event ev = event_of(call, OP_EV_REPLY);
     ev.status = reply->status;
-    /* The space is not known. The error is a final one only for the sake of 0.8.0. */
+    /* The leader does not know the free space yet, so the call should retry. The leader says that
+     * with a final error only for the sake of clients of release 0.8.0. */
     if (call->code == MSG_meta_statfs && reply->is_remote && reply->status == -ERR_IO)
         ev.status = -ERR_UNAVAILABLE;
-    /* What a plain request says about sessions is its caller's business. */
+    /* ERR_NO_SESSION in the reply to a plain request is for its caller to handle. It must not make
+     * op_step give up the client's session. */
     ev.is_remote =
         reply->is_remote && !(call->kind == META_PLAIN && reply->status == -ERR_NO_SESSION);
     ev.sent_once = !reply->is_repeated;
@@ -210,7 +237,7 @@ static void on_rpc(void *arg, struct rpc_reply *reply)
 static void send(struct meta_call *call)
 {
     struct client *c = call->c;
-    number(call);
+    write_numbers(call);
     c->counters.metadata_calls++;
     if (call->op.sends > 1)
         c->counters.metadata_repeats++;
@@ -224,7 +251,8 @@ static void send(struct meta_call *call)
 
 static bool start_next(struct client *c, enum meta_call_kind kind);
 
-/* A call that was refused gives up its place, and makes its next try from the end of the queue. */
+/* For a refused request that `leaves` places to others: it gives up its place, and makes its next
+ * try from the end of the queued calls. */
 static void queue_again(struct meta_call *call)
 {
     struct client *c = call->c;
@@ -242,7 +270,7 @@ static void queue_again(struct meta_call *call)
 static void on_timer(void *arg)
 {
     struct meta_call *call = arg;
-    if (!call->started) { /* it has not got its turn in time, or the queue has lost something */
+    if (!call->started) { /* no place before the deadline, or AFTER_LOSS */
         call->op.status = call->after == AFTER_LOSS ? -ERR_IO : -ERR_TIMEOUT;
         finish(call, NULL);
         return;
@@ -266,12 +294,13 @@ static void finish(struct meta_call *call, struct rpc_reply *reply)
     if (call->started)
         c->calls.count[call->kind]--;
     bytes_release(&call->body);
-    if (kind == META_READ || kind == META_CHANGE) /* the others may wait on purpose */
+    if (kind == META_READ || kind == META_CHANGE) /* the other kinds may wait on purpose */
         client_load_request(c, (struct client_call){0}, call->began_us, call->op.status);
     call->fn(call, c->session.over ? c->session.over : call->op.status, reply);
     (void)start_next(c, kind);
 }
 
+/* Passes an event to the state machine, and does what that returns. May free the call. */
 static void step(struct meta_call *call, struct op_event *ev, struct rpc_reply *reply)
 {
     unsigned todo = op_step(&call->op, ev);
@@ -286,7 +315,7 @@ static void step(struct meta_call *call, struct op_event *ev, struct rpc_reply *
     }
     if (todo & OP_TELL_LOST) {
         session_lost(call->c, call->session);
-        if (!(todo & OP_FINISH) && session_is_up(call->c)) { /* replaced while this was under way */
+        if (!(todo & OP_FINISH) && session_is_up(call->c)) { /* the next session is already up */
             struct op_event up = event_of(call, OP_EV_SESSION_UP);
             step(call, &up, NULL);
         }
@@ -300,7 +329,7 @@ static void begin(struct meta_call *call)
     struct client *c = call->c;
     c->calls.count[call->kind]++;
     call->started = true;
-    translate(call);
+    translate_root(call);
     list_append(&c->calls.started[call->kind], &call->node);
     struct op_event ev = event_of(call, OP_EV_START);
     step(call, &ev, NULL);
@@ -308,9 +337,12 @@ static void begin(struct meta_call *call)
 
 /* ---- waiting for the write-behind queue (queue.h) ---- */
 
-/* `rm -r` lists each directory while the removals of the previous one are in flight. The client
- * patches the changed attributes of its files into the reply (write_behind_is_newer). */
-static bool is_told(void *arg, uint64_t *inode)
+/* True if the leader has all of this client's changes that a query about the inode depends on. For
+ * a directory that this mount has made, these are the changes of the directory and its entries. So
+ * `rm -r` can list a directory while the removals in the previous one are in flight. If attributes
+ * of the listed files have changed, the client patches them into the reply
+ * (write_behind_is_newer). */
+static bool is_known_to_leader(void *arg, uint64_t *inode)
 {
     const struct client *c = arg;
     return inode_is_made_here(c, *inode)
@@ -328,8 +360,8 @@ static uint64_t after_of(const struct meta_call *call)
     bool is_behind =
         c->queue.added != c->queue.answered && !has(call, PASSES_QUEUE) && call->kind != META_PLAIN;
     if (is_behind && call->kind != META_CHANGE)
-        is_behind =
-            msg_each_inode(call->code, bytes_slice(&call->body), is_told, c, NULL) == -ERR_REFUSED;
+        is_behind = msg_each_inode(call->code, bytes_slice(&call->body), is_known_to_leader, c,
+                                   NULL) == -ERR_REFUSED;
     return is_behind ? c->queue.added : c->queue.answered;
 }
 
@@ -344,6 +376,7 @@ static bool has_room(const struct client *c, enum meta_call_kind kind, unsigned 
     return c->calls.count[kind] + leaves < most[kind] + spare;
 }
 
+/* Starts the first queued call of this kind that may start. False if there is none. */
 static bool start_next(struct client *c, enum meta_call_kind kind)
 {
     if (c->closing || !has_room(c, kind, 0, 0))
@@ -359,7 +392,7 @@ static bool start_next(struct client *c, enum meta_call_kind kind)
     return false;
 }
 
-void meta_calls_go_on(struct client *c)
+void meta_calls_resume(struct client *c)
 {
     for (unsigned kind = 0; kind < CALL_KINDS; kind++)
         while (start_next(c, kind))
@@ -426,7 +459,8 @@ void caller_release(struct client_caller *kept)
     free((void *)(uintptr_t)kept->groups);
 }
 
-/* Moves the calls to a separate list first, because their callbacks start new ones. */
+/* Delivers an event to each call of the list. Moves the calls to a separate list first, because
+ * their callbacks start new ones. */
 static void each_call(struct list *from, enum op_event_kind kind)
 {
     struct list all;

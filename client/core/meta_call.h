@@ -46,7 +46,7 @@ void meta_call_cancel(struct meta_call *call);
 
 void meta_calls_init(struct client *c);
 /* Starts the calls that waited for queued changes which now have a reply. */
-void meta_calls_go_on(struct client *c);
+void meta_calls_resume(struct client *c);
 /* Queued changes are lost. Fails the changes that waited for them with -ERR_IO, because they may
  * depend on them. */
 void meta_calls_stop_behind(struct client *c);

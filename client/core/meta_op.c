@@ -1,5 +1,13 @@
 /* What all operations on metadata share: the request, its reply, and what the cache learns from
- * them. */
+ * them. The file ends with three operations that do not use the cache: usage, statfs and raw calls.
+ *
+ * An operation fills in a struct meta_op, and calls meta_op_start. For a change, that marks the
+ * inode and the names as unknown in the cache. When the reply arrives, on_call updates the
+ * directories, and calls the operation's `finish` function.
+ *
+ * The cache counts its local changes; that count is its *moment*. A request notes the moment in
+ * `asked_at`. If the reply has a lease, `leased_at` gets that value, and the cache can tell whether
+ * a local change has made the reply stale. A `leased_at` of 0 means that the reply has no lease. */
 #include "client/core/meta_op.h"
 
 #include <stdlib.h>
@@ -80,7 +88,7 @@ static void on_call(struct meta_call *call, int status, struct rpc_reply *reply)
     answer_dir(op, op->new_parent, op->new_name, call->kind == META_CHANGE && !is_refused);
     op->finish(op, status, reply);
     meta_op_free(op);
-    opens_go_on(c);
+    opens_resume(c);
 }
 
 uint64_t meta_leased_at(const struct meta_op *op, bool has_part)
@@ -88,6 +96,8 @@ uint64_t meta_leased_at(const struct meta_op *op, bool has_part)
     return has_part && op->c->session.leased != 0 ? op->asked_at : op->leased_at;
 }
 
+/* True if one of these changes may remove the inode's last name, and reports the inode as
+ * closed. */
 static bool removes(struct list *calls, uint64_t inode)
 {
     LIST_EACH_OF(struct meta_call, call, calls, node) {
@@ -186,6 +196,7 @@ static void finish_usage(struct meta_op *op, int status, struct rpc_reply *reply
     op->fn.done(op->arg, status);
 }
 
+/* Asks for the sums below an inode. */
 void client_usage(struct client *c, const struct client_caller *who, uint64_t inode,
                   struct client_usage *ret_usage, client_done_fn *done, void *arg)
 {
@@ -225,6 +236,7 @@ static void send_statfs(void *take_op, int status)
         meta_op_start(take_op, META_PLAIN, MSG_meta_statfs);
 }
 
+/* Asks for the space that is available at an inode. `who` may be NULL. */
 void client_statfs(struct client *c, const struct client_caller *who, uint64_t inode,
                    client_statfs_fn *done, void *arg)
 {
@@ -234,8 +246,10 @@ void client_statfs(struct client *c, const struct client_caller *who, uint64_t i
         &op->call.body,
         &(struct msg_meta_statfs){.inode = inode,
                                   .ownership = who ? ownership_of(who->uid, who->gid) : 0});
+    /* With quotas (an epoch other than 0), the answer depends on the inode. The leader does not
+     * know a new private inode until the write-behind queue is sent. */
     if (c->pause.epoch != 0 && inode_is_made_here(c, inode))
-        client_sync(c, send_statfs, op); /* the leader may not know it yet */
+        client_sync(c, send_statfs, op);
     else
         send_statfs(op, 0);
 }
@@ -249,6 +263,7 @@ static void finish_leader_call(struct meta_op *op, int status, struct rpc_reply 
                      reply ? reply->detail : err_text(status));
 }
 
+/* Sends an encoded request that has no caller, and passes the reply on undecoded. */
 void client_leader_call(struct client *c, uint16_t code, struct slice body, client_reply_fn *done,
                         void *arg)
 {

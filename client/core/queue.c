@@ -117,7 +117,7 @@ static void wake_waiters(struct client *c, int status)
             break;
         end_waiter(w, status);
     }
-    meta_calls_go_on(c);
+    meta_calls_resume(c);
 }
 
 /* False for a file that the lost entries have created, unless it is open. It does not exist, so

@@ -10,6 +10,7 @@ bool client_is_squashed(const struct client *c)
     return (c->session.rights & CLIENT_SQUASH_ROOT) != 0;
 }
 
+/* True if the client is bound to an export. */
 bool client_is_bound(const struct client *c)
 {
     return c->session.root != 0;
@@ -25,6 +26,7 @@ bool client_is_read_only(const struct client *c)
     return (c->session.rights & CLIENT_READ_ONLY) != 0;
 }
 
+/* Passes news to the client's user, such as the mount, which logs it. */
 void client_tell(const struct client *c, const struct client_news *news)
 {
     if (c->news && !c->closing)
@@ -40,17 +42,20 @@ void client_tell_route(const struct client *c, enum rpc_route_event event, const
         client_tell(c, &(struct client_news){.event = events[event], .address = address});
 }
 
+/* True if one more file may be opened, or if this one is open already. Inode 0 = a new file. */
 bool session_may_open(const struct client *c, uint64_t inode)
 {
     return c->inodes.file_count < c->session.files_max || (inode != 0 && file_find(c, inode));
 }
 
+/* Sends a keep-alive soon, unless one is in flight. */
 void session_hurry(struct client *c)
 {
     if (c->session.state == SESSION_UP && !c->session.alive_sent)
         loop_timer_start_ms(&c->session.timer, 0);
 }
 
+/* Has a keep-alive carry the complete set of open files. */
 void session_want_reclaim(struct client *c)
 {
     c->session.reclaim_wanted = true;

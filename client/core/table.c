@@ -1,4 +1,7 @@
-/* The shard table: fetched at the start, again when any frame tells of a newer one. */
+/* The client's copy of the shard table. Each reply of a server carries that server's table version,
+ * and `heard` is the highest so far. The client fetches the table from the leader while its own
+ * version is lower, or while a *waiter* needs a newer table. One fetch is in flight at a time. If
+ * it brings nothing newer, the next one follows after RETRY_MS. */
 #include "client/core/table.h"
 
 #include <stdlib.h>
@@ -49,7 +52,8 @@ static void waiter_end(struct table_waiter *w, int status)
     free(w);
 }
 
-/* A waiter's callback may add waiters, which belong to the next round. */
+/* Ends the waiters whose table has arrived, or all of them if `status` is an error. A callback may
+ * add waiters, so those that end now are first moved to a separate list. */
 static void wake(struct client *c, int status)
 {
     struct list round;
@@ -73,6 +77,7 @@ static void fetch_if_behind(struct client *c)
         fetch(c);
 }
 
+/* Takes over the table in a reply, if it is newer. */
 static int apply(struct client *c, const struct rpc_reply *reply)
 {
     struct client_table *t = &c->table;
@@ -84,7 +89,7 @@ static int apply(struct client *c, const struct rpc_reply *reply)
         status = -ERR_PROTOCOL;
     if (status != 0)
         return status;
-    t->answered = true; /* version 0: too few targets have registered so far */
+    t->answered = true; /* also with version 0, while too few targets have registered */
     if (r.version <= t->version)
         return 0;
     status = shard_table_update(t->table, &r);

@@ -29,12 +29,15 @@ void tail_drop(struct client *c, uint64_t inode)
     drop(c, owner ? owner->tail : NULL);
 }
 
+/* The kernel has dropped the file's pages, and the tail stands for one of them. */
 void client_pages_dropped(struct client *c, uint64_t inode)
 {
     tail_drop(c, inode);
 }
 
-/* Returns the partial block in which the write ends, or NULL if its first bytes are unknown. */
+/* Builds the tail after a write: the partial block in which the write ends. If the write begins
+ * inside that block, the `kept` bytes before it come from the old tail. Returns NULL if the old
+ * tail lacks them, or if the write ends at a block boundary. */
 static struct tail *make(struct client_inode *owner, uint64_t offset, struct slice data)
 {
     const struct tail *old = owner->tail;
@@ -50,7 +53,8 @@ static struct tail *make(struct client_inode *owner, uint64_t offset, struct sli
     return t;
 }
 
-/* `take_t` may be NULL. */
+/* Replaces the file's tail, and drops the oldest tails if all together are too large. `take_t` may
+ * be NULL. */
 static void replace(struct client_file *f, struct tail *take_t)
 {
     struct client_inodes *all = &f->c->inodes;
@@ -68,6 +72,8 @@ static void replace(struct client_file *f, struct tail *take_t)
     }
 }
 
+/* A write that ends before the tail leaves it alone. A write that reaches the end of the file makes
+ * a new tail. Any other write drops the tail. */
 void tail_write(struct client_file *f, uint64_t size, uint64_t offset, struct slice data)
 {
     struct client_inode *owner = f->owner;

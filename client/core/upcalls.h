@@ -19,7 +19,7 @@ uint64_t revert_want_check(struct client *c);
 /* ---- to ops/ ---- */
 
 /* A reply has come: opens that waited for the removal or the close of their file continue. */
-void opens_go_on(struct client *c);
+void opens_resume(struct client *c);
 
 /* ---- to file/ ---- */
 

@@ -1,5 +1,18 @@
-/* Directory delegations: when to ask for one, its listing and its request, and the changes that
- * wait for it. */
+/* Decides when to ask for a directory delegation, asks for it, and holds changes meanwhile.
+ *
+ * A *miss* is a change that write-behind has declined, so that it would wait for the leader. An
+ * inode is *public* if it is not private. After a miss, these steps follow:
+ *   1. dir_deleg_first finds the directory whose delegation would help, and decides whether to try.
+ *      The change then waits, as do further changes that need the same directory.
+ *   2. on_listed reads the whole directory into the cache. If the change concerns an existing file,
+ *      it also collects the directory's public files.
+ *   3. `ask` requests the directory and these files from the leader.
+ *   4. finish_dir_deleg marks the granted inodes as private.
+ *   5. The waiting changes run again, also after a failure or after WAIT_MS. Write-behind now takes
+ *      them, or else they go to the leader.
+ *
+ * A mount gives up all its private inodes at once, by raising behind.from. So a delegation is valid
+ * only while behind.from has the value that it had at the request. */
 #include "client/ops/dir_deleg.h"
 
 #include <stdlib.h>
@@ -14,7 +27,7 @@
 #include "common/base/banned.h"
 
 enum {
-    STREAK_MS = 1000, /* a change that comes alone takes nothing */
+    STREAK_MS = 1000, /* a miss tries a delegation only so soon after another miss */
     WAIT_MS = 1000,   /* for the grant, whose recalls may wait for an unrelated slow client */
     COUNT_MS = 10000, /* then the misses of all directories are forgotten */
     MISSES_MAX = 64,
@@ -23,12 +36,13 @@ enum {
     RUNNING_MAX = 16,
 };
 
+/* One try to get a directory delegation, from step 1 to step 5. */
 struct dir_deleg {
     struct client *c;
-    uint64_t dir, from;
-    bool has_files;
-    uint32_t listed, listed_max;
-    struct bytes inodes; /* struct rec_inode_ref */
+    uint64_t dir, from;          /* `from`: behind.from at the request */
+    bool has_files;              /* it asks for the directory's files, too */
+    uint32_t listed, listed_max; /* entries so far; at listed_max the try is given up */
+    struct bytes inodes;         /* struct rec_inode_ref */
     struct list waiters;
     struct loop_timer timer; /* runs while changes may wait */
 };
@@ -74,7 +88,9 @@ static void run(struct client *c, const struct client_caller *who, const struct 
         client_setattr(c, who, x->inode, NULL, &x->set, x->done, x->arg);
 }
 
-/* L39: a program may have lost a lock while it waited. */
+/* Step 5 for one change. If a lock was lost while it waited, its program may be the holder. It then
+ * ends with -ERR_ASK_AGAIN, so that the mount checks the caller again (L39). is_resuming keeps the
+ * change from waiting a second time. */
 static void resume(struct client *c, const struct waiter *w)
 {
     const struct change *x = &w->change;
@@ -116,8 +132,10 @@ static void end(struct dir_deleg *take_t)
     free(take_t);
 }
 
-/* L58: replies to queries from before the last recall have come by now, so the mount may forget
- * what it had taken then. A recall since the request has ended this delegation, too. */
+/* Step 4. The grant is void if the mount has given up its private inodes since the request.
+ *
+ * The map of an earlier delegation stays until now, because it shows which replies lack a queued
+ * change (L58). Replies to queries from before that delegation's end have arrived by now. */
 static void finish_dir_deleg(struct meta_op *op, int status, struct rpc_reply *reply)
 {
     struct dir_deleg *t = op->arg;
@@ -133,17 +151,21 @@ static void finish_dir_deleg(struct meta_op *op, int status, struct rpc_reply *r
         all->from = t->from;
         while (rec_inode_ref_next(&r.inodes.raw, &ref))
             if (!map_get(&all->inodes, ref.inode))
-                (void)map_put(&all->inodes, ref.inode, (void *)(uintptr_t)1);
+                (void)map_put(&all->inodes, ref.inode, (void *)(uintptr_t)1); /* no change yet */
     }
     end(t);
 }
 
+/* True if the cache has all names of the directory. */
 static bool is_whole(struct dir_deleg *t)
 {
     return attr_cache_is_whole_since(&t->c->cache, t->dir, UINT64_MAX);
 }
 
-/* Without all names of the directory, each lookup would wait for the queue. */
+/* Step 3. It asks only if the cache has all names of the directory, because each lookup would
+ * otherwise wait for the write-behind queue. It does not ask if the list has only the directory,
+ * and that is private already. A mount that would hold too many inodes gives up all of them
+ * instead. */
 static void ask(struct dir_deleg *t)
 {
     struct client *c = t->c;
@@ -224,8 +246,9 @@ static bool has_public_file(struct client *c, uint64_t dir, struct slice name)
            is_public_file(c, inode);
 }
 
-/* Returns the directory whose delegation the change lacks; 0 = none. Files are taken only for a
- * change of one, because that recalls their leases from other mounts. */
+/* Returns the directory whose delegation the change lacks; 0 = none. `ret_has_files` says whether
+ * to ask for its files, too. That is done only for a change of a public file, because it recalls
+ * the files' leases from other mounts. */
 static uint64_t find_lack(struct client *c, const struct change *x, bool *ret_has_files)
 {
     bool is_rename = x->code == MSG_meta_rename;
@@ -254,14 +277,18 @@ static uint32_t count_miss(struct client_dir_delegs *all, uint64_t dir)
     return (uint32_t)count;
 }
 
-/* Only the 1st, 2nd, 4th ... miss tries a directory delegation, each of a larger directory. So a
- * directory that is shared or huge costs at most about twice its misses. */
+/* Step 1. A try needs a sign that more changes will follow: another miss just before, or a
+ * delegation that the mount has already asked for.
+ *
+ * Only the 1st, 2nd, 4th ... miss in a directory tries, and each may list MISS_ENTRIES entries for
+ * each miss. For example, a directory with 1,500 entries is taken at its 4th miss, which may list
+ * 2,048. So a directory that is shared or huge costs at most about twice its misses. */
 bool dir_deleg_first(struct client *c, const struct client_caller *who, const struct change *change)
 {
     struct client_dir_delegs *all = &c->dir_delegs;
     bool has_files, is_streak = all->missed_ms != 0 && loop_now_ms() < all->missed_ms + STREAK_MS;
     all->missed_ms = loop_now_ms();
-    if (all->is_resuming || c->behind.next == 0)
+    if (all->is_resuming || c->behind.next == 0) /* 0: write-behind has no inode numbers */
         return false;
     uint64_t dir = find_lack(c, change, &has_files);
     if (dir == 0 || dir == ROOT_INODE || inode_is_snapped(dir) || !write_behind_suits(c, who, dir))

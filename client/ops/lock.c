@@ -1,6 +1,21 @@
-/* File locks. The judge (lock_deleg.h) refuses a lock if another owner has a
- * conflicting lock. A waiter asks the leader to report when the lock is free, and then tries again.
- * So a waiter can always be interrupted, and never has a lock without knowing it. */
+/* File locks (flock and fcntl), as the mount's programs see them. The *judge* grants or refuses
+ * each lock. It is the leader, or this mount while it has the file's lock delegation
+ * (lock_deleg.h).
+ *
+ * A call (struct lock_call) takes these steps:
+ *   1. `start` waits for this mount's pending unlocks in the file, and then asks the judge.
+ *   2. on_taken records a granted lock in the owner's struct locker.
+ *   3. If the lock is refused and the call may wait, `wait` asks the leader to reply when the lock
+ *      is free, and the call goes back to step 1. That reply grants nothing. So a waiter can always
+ *      be interrupted, and never has a lock without knowing it.
+ *
+ * A close unlocks through a struct unlocking. If that fails, it continues in the background,
+ * because other hosts may wait for the lock.
+ *
+ * An owner's locks are *lost* when the session ends, or when the outcome of a change is unknown.
+ * The program still believes that it has them. So its handle fails with -ERR_IO, as do its further
+ * locks in the file, until it gives the lost bytes up: by unlocking all of them, or by locking all
+ * of them again through another handle. */
 #include <stdlib.h>
 
 #include "client/core/kept.h"
@@ -18,7 +33,7 @@
 enum {
     PAUSE_MS = 100,         /* between the tries of a waiter that the leader does not notify */
     PATIENCE_MS = 86400000, /* the leader may be away: a background unlock is tried for a day */
-    WAIT_MS = 86400000,
+    WAIT_MS = 86400000,     /* a waiter asks the leader again after a day */
 };
 
 /* An owner that has, or may have, a lock in a file. */
@@ -26,10 +41,10 @@ struct locker {
     struct list node; /* f->lockers */
     enum lock_kind kind;
     uint64_t owner;
-    struct client_handle *handle; /* by which it did so last */
-    uint64_t index;               /* of the log, where it did */
-    uint32_t pid;                 /* who did */
-    uint64_t taken_ms;            /* when, by client_lease_ms */
+    struct client_handle *handle; /* through which it has last taken a lock */
+    uint64_t index;               /* the log index of that change */
+    uint32_t pid;                 /* of the process that made it */
+    uint64_t taken_ms;            /* when that call began, by client_lease_ms */
     struct byte_set bytes;        /* that it has locked; never empty */
     struct list lost_node;        /* in c->lost_lockers while its locks are lost */
     uint64_t kept;                /* the key of its record in the ledger; or 0 */
@@ -40,14 +55,15 @@ struct lock_call {
     struct client_handle *h; /* a reference */
     struct client_lock lock;
     uint64_t began_ms;    /* by client_lease_ms */
-    uint64_t lock_losses; /* of the client, then */
+    uint64_t lock_losses; /* the client's count of lost locks at that time */
     bool waits, is_interrupted;
-    bool is_behind;           /* something is being unlocked in this file */
-    struct meta_op *question; /* the leader will say when it is free */
-    uint64_t number;          /* of that */
+    bool is_behind; /* it waits for pending unlocks in this file */
+    /* the request that the leader answers when the lock is free; or NULL */
+    struct meta_op *question;
+    uint64_t number; /* identifies that request at the leader */
     struct loop_timer pause;
     client_done_fn *done;
-    client_lock_fn *found; /* in its place: the call only looks */
+    client_lock_fn *found; /* for F_GETLK, in place of `done` */
     void *arg;
 };
 
@@ -61,7 +77,8 @@ static struct rec_lock record_of(const struct client_lock *l)
                              .pid = l->pid};
 }
 
-static struct msg_meta_lock_find question(const struct client_file *f, const struct client_lock *l)
+static struct msg_meta_lock_find find_message(const struct client_file *f,
+                                              const struct client_lock *l)
 {
     struct rec_lock lock = record_of(l);
     return lock_find_message(f, &lock);
@@ -121,8 +138,10 @@ static void drop_locker(struct locker *take_l)
     free(take_l);
 }
 
-/* Replies may arrive out of log order. `index` as in struct lock_verdict. */
-static void note(const struct lock_call *call, uint64_t index)
+/* Records a successful lock or unlock in the owner's bytes. Replies may arrive out of log order, so
+ * an unlock counts only if its log index is above that of the owner's last lock. Index 0 is a
+ * verdict of this mount, which follows all earlier ones. */
+static void record_verdict(const struct lock_call *call, uint64_t index)
 {
     struct client_file *f = call->h->file;
     struct locker *l = find_locker(f, call->lock.kind, call->lock.owner);
@@ -135,7 +154,7 @@ static void note(const struct lock_call *call, uint64_t index)
             keep_locker(l);
         return;
     }
-    if (is_lost(l)) { /* it has taken all of it again */
+    if (is_lost(l)) { /* this lock covers all lost bytes (see builds_on_lost) */
         drop_locker(l);
         l = NULL;
     }
@@ -161,6 +180,7 @@ static void lose(struct client *c, struct locker *l)
     keep_locker(l);
 }
 
+/* The session has ended, so all locks of the file are lost. */
 void locks_lost(struct client_file *f)
 {
     LIST_EACH(node, &f->lockers)
@@ -168,6 +188,7 @@ void locks_lost(struct client_file *f)
     lock_deleg_forget(f);
 }
 
+/* Rebuilds a predecessor's lock owner from the ledger. Without its session, the locks are lost. */
 void locks_restore(struct client_handle *h, const struct ledger_record *record, bool has_session)
 {
     struct kept_locker kept;
@@ -184,7 +205,8 @@ void locks_restore(struct client_handle *h, const struct ledger_record *record, 
         lose(h->file->c, l);
 }
 
-/* True if the call would add to a lock that its owner wrongly believes to have. */
+/* True if the call would add to a lock that its owner wrongly believes to have. Only a lock through
+ * another handle, which covers all lost bytes, is a fresh start. */
 static bool builds_on_lost(const struct lock_call *call)
 {
     const struct locker *l = find_locker(call->h->file, call->lock.kind, call->lock.owner);
@@ -192,8 +214,8 @@ static bool builds_on_lost(const struct lock_call *call)
            (l->handle == call->h || !byte_set_is_within(&l->bytes, range_of(&call->lock)));
 }
 
-/* L39: true if another owner may have lost a lock in the file while the call was under way. The
- * caller may be a holder of that lock. */
+/* True if another owner may have lost a lock in the file while the call was under way. The calling
+ * process may be a holder of that lock, so the mount must check it again (L39). */
 static bool has_met_loss(const struct lock_call *call)
 {
     const struct client_file *f = call->h->file;
@@ -206,6 +228,7 @@ static bool has_met_loss(const struct lock_call *call)
     return false;
 }
 
+/* Lists the lost locks of one file, or with inode 0 of all files. The caller frees the array. */
 unsigned client_lost_locks(const struct client *c, uint64_t inode,
                            struct client_lost_lock **ret_locks)
 {
@@ -227,7 +250,7 @@ uint64_t client_lock_losses(const struct client *c)
     return c->lock_losses;
 }
 
-/* ---- unlocking behind the caller's back ---- */
+/* ---- unlocks that continue in the background ---- */
 
 struct unlocking {
     struct client_file *f;   /* a reference */
@@ -239,6 +262,7 @@ struct unlocking {
 
 static void start(struct lock_call *call);
 
+/* The file's last pending unlock lets the calls start that have waited for it. */
 static void finish_unlocking(struct unlocking *take_u)
 {
     struct client_file *f = take_u->f;
@@ -300,6 +324,8 @@ static void unlock_all(struct client_file *f, struct locker *take_l, struct clie
     unlock(f, &all, h, done, arg);
 }
 
+/* Drops the owner's record from the ledger before a close unlocks. If the process dies in between,
+ * the lock does not count as lost, because that close would not come again to give it up. */
 void client_will_unlock(const struct client_handle *h, enum lock_kind kind, uint64_t owner)
 {
     const struct locker *l = find_locker(h->file, kind, owner);
@@ -307,6 +333,7 @@ void client_will_unlock(const struct client_handle *h, enum lock_kind kind, uint
         keep_no_more(h->file->c, KEPT_LOCKER, l->kept);
 }
 
+/* Releases all locks of this owner in the file, as a close does. */
 void client_unlock(struct client_handle *h, enum lock_kind kind, uint64_t owner,
                    client_done_fn *done, void *arg)
 {
@@ -318,6 +345,7 @@ void client_unlock(struct client_handle *h, enum lock_kind kind, uint64_t owner,
         done(arg, 0);
 }
 
+/* A handle is released: unlocks for each owner that has last locked through it. */
 void locks_release(const struct client_handle *h)
 {
     struct client_file *f = h->file;
@@ -333,7 +361,7 @@ void locks_release(const struct client_handle *h)
 
 /* ---- locking ---- */
 
-/* `other`: for a call that looks. */
+/* `other` is the conflicting lock, for a call with `found`. */
 static void end_with(struct lock_call *take_call, int status, const struct client_lock *other)
 {
     struct lock_call call = *take_call;
@@ -352,6 +380,8 @@ static void end(struct lock_call *take_call, int status)
     end_with(take_call, status, &(struct client_lock){.type = LOCK_NONE});
 }
 
+/* The timer is the deadline of a call that does not wait, and else the pause before the next
+ * try. */
 static void on_pause(void *arg)
 {
     struct lock_call *call = arg;
@@ -361,6 +391,7 @@ static void on_pause(void *arg)
         start(call);
 }
 
+/* The wait at the leader has ended. With status 0, the lock was free. */
 static void on_free(struct meta_op *op, int status, struct rpc_reply *reply)
 {
     struct lock_call *call = op->arg;
@@ -377,8 +408,9 @@ static void on_free(struct meta_op *op, int status, struct rpc_reply *reply)
         loop_timer_start_ms(&call->pause, PAUSE_MS);
 }
 
-/* Waiters have a limit of their own, so that they do not use up the capacity for other calls. Only
- * the leader orders waiters and finds deadlocks, so it needs the locks back. */
+/* Step 3. Only the leader orders waiters and finds deadlocks, so the mount first returns its lock
+ * delegation. Waiters have a limit of their own, so that they do not use up the capacity for other
+ * calls. Those beyond the limit poll. */
 static void wait(struct lock_call *call)
 {
     struct client_file *f = call->h->file;
@@ -388,7 +420,7 @@ static void wait(struct lock_call *call)
         loop_timer_start_ms(&call->pause, PAUSE_MS);
         return;
     }
-    struct msg_meta_lock_find m = question(f, &call->lock);
+    struct msg_meta_lock_find m = find_message(f, &call->lock);
     m.wait = call->number = ++c->lock_waits;
     call->question = meta_op_new(f->c, on_free, call);
     f->lock_rpcs++;
@@ -401,8 +433,9 @@ static void on_refused(struct lock_call *call)
 {
     struct client_file *f = call->h->file;
     struct locker *l = find_locker(f, call->lock.kind, call->lock.owner);
-    bool gives_up = l && call->lock.kind == LOCK_FLOCK; /* its old lock, as on a local file system:
-                                                           two that want more would wait for ever */
+    /* A refused flock conversion drops the owner's old lock, as on a local file system. Otherwise
+     * two owners that both upgrade a shared lock would wait for ever. */
+    bool gives_up = l && call->lock.kind == LOCK_FLOCK;
     if (gives_up)
         unlock_all(f, l, NULL, NULL, NULL);
     if (!call->waits || call->is_interrupted)
@@ -413,23 +446,24 @@ static void on_refused(struct lock_call *call)
         wait(call);
 }
 
-/* The outcome of a lock change is unknown, or it must not stand. It is taken back, perhaps with a
- * part of what the owner had before. */
+/* The outcome of a lock change is unknown, or the lock must not stand. So its range is unlocked in
+ * the background. That may include bytes that the owner had locked before, so after a failed lock,
+ * its earlier locks count as lost. */
 static void give_up(const struct lock_call *call)
 {
     struct client_file *f = call->h->file;
     struct locker *l = find_locker(f, call->lock.kind, call->lock.owner);
     if (call->lock.type == LOCK_NONE)
-        note(call, UINT64_MAX);
+        record_verdict(call, UINT64_MAX);
     else if (l)
         lose(f->c, l);
     unlock(f, &call->lock, NULL, NULL, NULL);
 }
 
-/* Ends the call if it unlocks a lost lock. A part is unlocked without an error: SQLite would not
- * unlock the rest after one. The leader may still have the lock, if only the outcome of a change
- * was unknown. */
-static bool unlocks_lost(struct lock_call *call)
+/* If the call unlocks a lost lock, ends it and returns true. Only the unlock of the last lost byte
+ * reports -ERR_IO, because SQLite would not unlock the rest after an error. That unlock also goes
+ * to the judge, which may still have the lock if only the outcome of a change was unknown. */
+static bool end_if_unlock_of_lost(struct lock_call *call)
 {
     struct client_file *f = call->h->file;
     struct locker *l = find_locker(f, call->lock.kind, call->lock.owner);
@@ -450,12 +484,14 @@ static void on_taken(void *arg, const struct lock_verdict *verdict)
     struct lock_call *call = arg;
     const struct client *c = call->h->file->c;
     int status = verdict->status;
-    if (unlocks_lost(call))
+    if (end_if_unlock_of_lost(call))
         return;
     if (status == -ERR_LOCKED) {
         on_refused(call);
         return;
     }
+    /* A granted lock is taken back if its session has ended, or if a lock was lost meanwhile. An
+     * error that is not final means that the judge may have the lock. */
     bool is_final = verdict->is_final;
     bool has_ended = verdict->session != c->session.id; /* the reply came late */
     if (status == 0 && call->lock.type != LOCK_NONE && (has_ended || builds_on_lost(call))) {
@@ -466,7 +502,7 @@ static void on_taken(void *arg, const struct lock_verdict *verdict)
         is_final = false;
     }
     if (status == 0)
-        note(call, verdict->index);
+        record_verdict(call, verdict->index);
     else if (!is_final && !c->closing)
         give_up(call);
     if (call->h->released)
@@ -483,12 +519,13 @@ static void on_found(void *arg, const struct lock_verdict *verdict)
             .type = (enum lock_type)l->type, .first = l->first, .last = l->last, .pid = l->pid});
 }
 
-/* This host's pending unlocks of the file go first, or they would conflict with the new lock. */
+/* Step 1. This host's pending unlocks of the file go first, or they would conflict with the new
+ * lock. A query needs no judge if the leased list of the file's locks shows no conflict. */
 static void start(struct lock_call *call)
 {
     struct client_file *f = call->h->file;
     call->is_behind = f->unlocks > 0 && call->lock.type != LOCK_NONE;
-    if (unlocks_lost(call))
+    if (end_if_unlock_of_lost(call))
         return;
     if (builds_on_lost(call)) {
         end(call, -ERR_IO);
@@ -520,6 +557,7 @@ static void begin(struct lock_call as)
     loop_timer_init(&call->pause, c->loop, on_pause, call);
     list_append(&c->lock_calls, &call->node);
     file_handle_hold(call->h);
+    /* A call that does not wait gets a deadline for step 1. */
     if (!call->waits) /* an unlock before it may be tried for a day */
         loop_timer_start_ms(&call->pause, c->deadline_ms);
     start(call);
@@ -537,25 +575,26 @@ void client_lock_find(struct client_handle *h, const struct client_lock *lock, c
     begin((struct lock_call){.h = h, .lock = *lock, .found = done, .arg = arg});
 }
 
-/* ---- giving up ---- */
+/* ---- interrupts ---- */
 
 static void on_left(struct meta_op *op, int status, struct rpc_reply *reply)
 {
     (void)op, (void)status, (void)reply;
 }
 
-/* Tells the leader that the waiter has left. Otherwise it would get its head start, and delay
- * others. */
+/* Tells the leader that the waiter has left. Otherwise the leader would reserve the free lock for
+ * it for a second, and delay other waiters. */
 static void leave(const struct client_file *f, const struct client_lock *lock, uint64_t number)
 {
     struct meta_op *op = meta_op_new(f->c, on_left, NULL);
-    struct msg_meta_lock_find m = question(f, lock);
+    struct msg_meta_lock_find m = find_message(f, lock);
     m.type = LOCK_NONE;
     m.wait = number;
     encode_meta_lock_find(&op->call.body, &m);
     meta_op_start(op, META_READ, MSG_meta_lock_find);
 }
 
+/* A call that is at the judge does not end here, because it may be granted. on_taken ends it. */
 static void interrupt(struct lock_call *call)
 {
     call->is_interrupted = true;
@@ -567,6 +606,7 @@ static void interrupt(struct lock_call *call)
     }
 }
 
+/* Interrupts the call that was started with this callback argument, if it still runs. */
 void client_lock_interrupt(struct client *c, const void *arg)
 {
     LIST_EACH_OF(struct lock_call, call, &c->lock_calls, node) {

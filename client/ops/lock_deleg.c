@@ -1,6 +1,13 @@
-/* Takes and returns a file's lock delegation, and judges locks under it. The locks have one judge
- * at a time: the mount takes the delegation only while no question is at the leader, and questions
- * wait while it moves. */
+/* Takes and returns a file's lock delegation, and judges locks under it.
+ *
+ * A *question* is a lock, an unlock, or a query for a conflict. Normally the leader judges it.
+ * After TAKE_AFTER changes in a file that no other mount uses, the mount *takes* the delegation,
+ * and receives the file's locks as one *row*. It then judges questions by that row, without a
+ * message. It *returns* the delegation with the changed row when lock_deleg_return asks for that,
+ * or when it is no longer sure to be the file's only user. A take or a return is a *move*.
+ *
+ * The locks have one judge at a time: the mount takes the delegation only while no question is at
+ * the leader, and questions are *pending* while it moves. */
 #include "client/ops/lock_deleg.h"
 
 #include <stdlib.h>
@@ -22,14 +29,14 @@ enum {
 };
 
 struct lock_deleg {
-    struct client_file *f;  /* a reference */
-    struct meta_op *moving; /* the take or the return in flight; NULL = the mount is the judge */
-    bool is_wanted;         /* it is to be returned */
-    bool awaits_queue;
-    struct bytes row;    /* common/wire/lock_row.h */
-    struct list pending; /* in order; at most one for each call and each background unlock */
-    struct loop_defer go_on;
-    struct loop_timer again;
+    struct client_file *f;   /* a reference */
+    struct meta_op *moving;  /* the take or the return in flight; NULL = the mount is the judge */
+    bool is_wanted;          /* it is to be returned */
+    bool awaits_queue;       /* a queue_wait is under way */
+    struct bytes row;        /* common/wire/lock_row.h */
+    struct list pending;     /* in order; at most one for each call and each background unlock */
+    struct loop_defer go_on; /* calls run_steps outside the caller's stack frames */
+    struct loop_timer again; /* runs after a refused return */
 };
 
 struct pending {
@@ -56,6 +63,7 @@ static void conclude(struct pending *take_p, const struct lock_verdict *verdict)
 
 /* ---- the leader as the judge ---- */
 
+/* True if the leader itself has refused the request with an error that allows no retry. */
 static bool is_refusal(int status, const struct rpc_reply *reply)
 {
     return reply && reply->is_remote && reply->status == status && status != 0 &&
@@ -158,7 +166,7 @@ void lock_deleg_forget(struct client_file *f)
     f->lock_deleg = NULL;
     f->lock_backoff_ms = loop_now_ms() + BACKOFF_MS;
     if (d->moving)
-        d->moving->arg = NULL;
+        d->moving->arg = NULL; /* finish_move ignores the reply */
     while (!list_empty(&d->pending))
         ask_leader(CONTAINER_OF(d->pending.next, struct pending, node));
     loop_defer_cancel(&d->go_on);
@@ -168,9 +176,14 @@ void lock_deleg_forget(struct client_file *f)
     file_drop(f);
 }
 
-/* A move has no deadline. If its outcome stays unknown all the same, so does the judge, and only
- * the end of the session settles that. A late copy of a refused return may still take effect. So
- * the mount judges nothing more, and its next try then gets -ERR_INVALID. */
+/* A move has four outcomes:
+ *   - A take succeeds. The mount is the judge.
+ *   - A return succeeds, or a take is refused. The leader is the judge.
+ *   - A return is refused. The mount tries again, and judges nothing meanwhile, because a late copy
+ *     of the request may still take effect. The next try then gets -ERR_INVALID, which counts as
+ *     success.
+ *   - The outcome is unknown, although a move has no deadline. Then the judge is unknown, too, and
+ *     only the end of the session settles that. */
 static void finish_move(struct meta_op *op, int status, struct rpc_reply *reply)
 {
     struct lock_deleg *d = op->arg;
@@ -213,7 +226,8 @@ static void on_queue_sent(void *take_file, int status)
     file_drop(f);
 }
 
-/* What a program has changed under a lock is in the log before the lock is free, whoever judges. */
+/* True if the question must wait for the write-behind queue. What a program has changed under a
+ * lock must be in the log before the lock is free, whoever judges. */
 static bool waits_for_queue(struct lock_deleg *d, const struct pending *p)
 {
     if (p->after <= d->f->c->queue.answered)
@@ -225,8 +239,9 @@ static bool waits_for_queue(struct lock_deleg *d, const struct pending *p)
     return true;
 }
 
-/* Does one thing that is due, and returns false if there is none. A mount that the leader has not
- * heard lately may have lost its session, and another one may have the lock (L49). */
+/* Starts the return if it is due, or else judges the first pending question. True if it should be
+ * called again. A mount that the leader has not heard lately must not judge: it may have lost its
+ * session, and another mount may have the lock (L49). */
 static bool step(struct lock_deleg *d)
 {
     if (d->moving)
@@ -248,7 +263,7 @@ static bool step(struct lock_deleg *d)
     return true;
 }
 
-static void go_on(void *arg)
+static void run_steps(void *arg)
 {
     struct client_file *f = file_hold(arg);
     while (f->lock_deleg && step(f->lock_deleg))
@@ -265,8 +280,10 @@ void lock_deleg_return(struct client_file *f)
     loop_defer_schedule(&f->lock_deleg->go_on);
 }
 
-/* A mount judges only with the write delegation. That outlasts an eviction, and another mount's
- * lock call waits for it (L53). It also shows that no other mount uses the file. */
+/* A mount judges only while it has the write delegation of the file's contents (delegs_is_alone).
+ * An evicted mount loses its locks at once, but that delegation only later, and another mount's
+ * lock call waits for it (L53). The write delegation also shows that no other mount uses the
+ * file. */
 static bool should_take(const struct client_file *f)
 {
     const struct client *c = f->c;
@@ -280,8 +297,8 @@ static void take(struct client_file *f)
     struct lock_deleg *d = xcalloc(1, sizeof *d);
     d->f = file_hold(f);
     list_init(&d->pending);
-    loop_defer_init(&d->go_on, f->c->loop, go_on, f);
-    loop_timer_init(&d->again, f->c->loop, go_on, f);
+    loop_defer_init(&d->go_on, f->c->loop, run_steps, f);
+    loop_timer_init(&d->again, f->c->loop, run_steps, f);
     f->lock_deleg = d;
     f->lock_changes = 0;
     move(d, MESSAGE(meta_lock_take, .inode = f->inode));

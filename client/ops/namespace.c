@@ -1,4 +1,13 @@
-/* Metadata operations: each one's request, its reply, and what the cache learns from it. */
+/* The operations on names: lookup and getattr, the creation of entries, their removal, and the last
+ * step of a put. Each has a client_ function that sends the request, and a finish_ function that
+ * updates the cache from the reply and runs the callback.
+ *
+ * A query is answered from the cache if that has a lease. A change is first offered to
+ * write-behind, and most changes then to dir_deleg_first. If one of these returns true, it has
+ * taken over the call. Otherwise the change goes to the leader.
+ *
+ * The cache stores a reply as valid only if its `leased_at` is not 0. A reply about an inode that
+ * other clients are changing may still lease some of its parts (enum leased_parts). */
 #include "client/core/meta_op.h"
 #include "common/base/xalloc.h"
 
@@ -31,7 +40,8 @@ static bool answer_from_cache(struct client *c, uint64_t inode, client_attr_fn *
     return true;
 }
 
-/* A path walk needs only the rights of a busy directory. The kernel may not cache this reply
+/* A directory that other clients keep changing has no lease, but its *rights* may have one: its
+ * mode and its owner. A path walk needs no more. The kernel may not cache this reply
  * (client_valid_ms), so a stat asks again for the times. */
 static bool answer_from_rights(struct client *c, uint64_t inode, client_attr_fn *done, void *arg)
 {
@@ -43,11 +53,13 @@ static bool answer_from_rights(struct client *c, uint64_t inode, client_attr_fn 
     return true;
 }
 
+/* Caches the name and the rights from a lookup's reply, each by its own lease. Sets op->leased_at
+ * for the attributes, which the caller caches. */
 static void keep_found(struct meta_op *op, const struct msg_meta_entry_r *entry)
 {
     struct attr_cache *cache = &op->c->cache;
     uint64_t name_leased_at = meta_leased_at(op, entry->leased & LEASED_PARENT);
-    if (op->parent == 0) /* the cache has no entry for it */
+    if (op->parent == 0) /* "." and ".." are not cached */
         return;
     if (name_leased_at != 0)
         attr_cache_lease(cache, op->parent);
@@ -67,6 +79,7 @@ static void finish_lookup(struct meta_op *op, int status, struct rpc_reply *repl
         keep_found(op, &entry);
     else if (status == -ERR_NO_ENTRY)
         attr_cache_name_put(&op->c->cache, op->parent, op->name, 0, op->leased_at);
+    /* If the reply lacks a queued change of the inode, a getattr finds the newer attributes. */
     if (status == 0 && write_behind_is_newer(op, entry.attr.inode))
         client_getattr(op->c, &(struct client_caller){0}, entry.attr.inode, op->fn.attr, op->arg);
     else if (status == 0)
@@ -84,7 +97,7 @@ void client_lookup(struct client *c, const struct client_caller *who, uint64_t p
         return;
     }
     if (parent == ROOT_INODE && slice_equal(name, slice_str("..")))
-        name = slice_str("."); /* S23: also where the metaservers know something above it */
+        name = slice_str("."); /* a client never leaves the root of its export (S23) */
     bool is_uncached = slice_equal(name, slice_str(".")) || slice_equal(name, slice_str(".."));
     enum name_found found =
         is_uncached ? NAME_UNKNOWN
@@ -105,8 +118,9 @@ void client_lookup(struct client *c, const struct client_caller *who, uint64_t p
     encode_meta_lookup(
         &op->call.body,
         &(struct msg_meta_lookup){.caller = meta_caller(who), .parent = parent, .name = name});
-    if (!is_uncached &&
-        !inode_is_snap_dir(parent)) /* the listing then arrives before the program's next lookup */
+    /* Repeated misses prefetch the directory's listing. It is requested first, so that it arrives
+     * before the program's next lookup. */
+    if (!is_uncached && !inode_is_snap_dir(parent))
         meta_guess_list(c, parent);
     meta_op_start(op, META_READ, MSG_meta_lookup);
 }
@@ -163,8 +177,9 @@ static void finish_made(struct meta_op *op, int status, struct rpc_reply *reply)
     meta_answer_attr(op, &entry.attr);
 }
 
-static struct meta_op *op_made(struct client *c, uint64_t parent, struct slice name,
-                               client_attr_fn *done, void *arg)
+/* A change of one directory entry. A caller that creates no entry replaces `finish`. */
+static struct meta_op *entry_op_new(struct client *c, uint64_t parent, struct slice name,
+                                    client_attr_fn *done, void *arg)
 {
     struct meta_op *op = meta_op_new_named(c, finish_made, arg, name, slice_of(NULL, 0));
     op->fn.attr = done;
@@ -172,6 +187,7 @@ static struct meta_op *op_made(struct client *c, uint64_t parent, struct slice n
     return op;
 }
 
+/* If the name is too long, runs the callback with that error, and returns true. */
 bool name_refuse_long(struct slice name, client_attr_fn *done, void *arg)
 {
     if (name.size <= NAME_LENGTH_MAX)
@@ -185,7 +201,7 @@ void client_mknod(struct client *c, const struct client_caller *who, uint64_t pa
 {
     if (name_refuse_long(name, done, arg))
         return;
-    struct meta_op *op = op_made(c, parent, name, done, arg);
+    struct meta_op *op = entry_op_new(c, parent, name, done, arg);
     encode_meta_mknod(&op->call.body, &(struct msg_meta_mknod){.caller = meta_caller(who),
                                                                .parent = parent,
                                                                .name = name,
@@ -204,7 +220,7 @@ void client_mkdir(struct client *c, const struct client_caller *who, uint64_t pa
             c, who,
             &(struct change){MSG_meta_mkdir, parent, name, .mode = mode, .done = done, .arg = arg}))
         return;
-    struct meta_op *op = op_made(c, parent, name, done, arg);
+    struct meta_op *op = entry_op_new(c, parent, name, done, arg);
     encode_meta_mkdir(&op->call.body,
                       &(struct msg_meta_mkdir){.caller = meta_caller(who),
                                                .parent = parent,
@@ -229,7 +245,7 @@ void client_symlink(struct client *c, const struct client_caller *who, uint64_t 
                         &(struct change){MSG_meta_symlink, parent, name, .new_name = link_target,
                                          .done = done, .arg = arg}))
         return;
-    struct meta_op *op = op_made(c, parent, name, done, arg);
+    struct meta_op *op = entry_op_new(c, parent, name, done, arg);
     encode_meta_symlink(&op->call.body, &(struct msg_meta_symlink){.caller = meta_caller(who),
                                                                    .parent = parent,
                                                                    .name = name,
@@ -245,15 +261,15 @@ static void send_link(void *take_op, int status)
         meta_op_start(take_op, META_CHANGE, MSG_meta_link);
 }
 
-/* A file without a name counts for no quota. The leader checks its size when it gets one, and so
- * must know all of it. */
+/* A file without a name counts for no quota, so the leader checks its size when it gets a name. If
+ * the cluster has quotas (pause.epoch is not 0), such a file is therefore flushed first. */
 void client_link(struct client *c, const struct client_caller *who, uint64_t inode, uint64_t parent,
                  struct slice name, client_attr_fn *done, void *arg)
 {
     if (name_refuse_long(name, done, arg) ||
         write_behind_link(c, who, inode, parent, name, done, arg))
         return;
-    struct meta_op *op = op_made(c, parent, name, done, arg);
+    struct meta_op *op = entry_op_new(c, parent, name, done, arg);
     op->inode = inode;
     encode_meta_link(&op->call.body, &(struct msg_meta_link){.caller = meta_caller(who),
                                                              .inode = inode,
@@ -268,8 +284,9 @@ void client_link(struct client *c, const struct client_caller *who, uint64_t ino
 
 /* ---- removing entries ---- */
 
-/* A program may still query the inode: the client has no handle for a directory, a pipe or
- * O_PATH. */
+/* Updates the cache after the inode has lost its last name. A regular file that is not open here is
+ * forgotten, with its delegation. Any other inode keeps its attributes, because a program may still
+ * query it: the client has no handle for a directory, a pipe or O_PATH. */
 void name_note_removed(const struct meta_op *op, const struct wire_attr *attr)
 {
     struct client *c = op->c;
@@ -285,7 +302,7 @@ void name_note_removed(const struct meta_op *op, const struct wire_attr *attr)
     attr_cache_put(&c->cache, &last, op->leased_at);
 }
 
-static void finish_gone(struct meta_op *op, int status, struct rpc_reply *reply)
+static void finish_removed(struct meta_op *op, int status, struct rpc_reply *reply)
 {
     struct client *c = op->c;
     struct msg_meta_entry_r entry;
@@ -302,6 +319,8 @@ static void finish_gone(struct meta_op *op, int status, struct rpc_reply *reply)
         name_note_removed(op, &entry.attr);
 }
 
+/* Returns the entry's inode if it is cached and not open here; else 0. A removal names it as
+ * `closed`, so that the leader need not keep the file for this client. */
 uint64_t name_closed_file(struct client *c, uint64_t parent, struct slice name)
 {
     uint64_t inode = 0;
@@ -317,8 +336,8 @@ void client_unlink(struct client *c, const struct client_caller *who, uint64_t p
         dir_deleg_first(c, who,
                         &(struct change){MSG_meta_unlink, parent, name, .done = done, .arg = arg}))
         return;
-    struct meta_op *op = op_made(c, parent, name, done, arg);
-    op->finish = finish_gone;
+    struct meta_op *op = entry_op_new(c, parent, name, done, arg);
+    op->finish = finish_removed;
     op->inode = name_closed_file(c, parent, name);
     const struct client_removal *by = &who->removal;
     encode_meta_unlink(&op->call.body,
@@ -337,8 +356,8 @@ void client_rmdir(struct client *c, const struct client_caller *who, uint64_t pa
     if (name_refuse_long(name, done, arg) ||
         write_behind_remove(c, who, parent, name, true, done, arg))
         return;
-    struct meta_op *op = op_made(c, parent, name, done, arg);
-    op->finish = finish_gone;
+    struct meta_op *op = entry_op_new(c, parent, name, done, arg);
+    op->finish = finish_removed;
     const struct client_removal *by = &who->removal;
     encode_meta_rmdir(&op->call.body, &(struct msg_meta_rmdir){.caller = meta_caller(who),
                                                                .parent = parent,
@@ -370,10 +389,12 @@ static void finish_put(struct meta_op *op, int status, struct rpc_reply *reply)
     op->fn.attr(op->arg, 0, &r.moved);
 }
 
+/* Has the leader create a file whose bytes are already on the chunkservers. `m` says where they
+ * are. The reserved inode number belongs to the session, so the request ends with it. */
 void meta_send_put(struct client *c, const struct client_put *file, struct msg_meta_put m,
                    client_attr_fn *done, void *arg)
 {
-    struct meta_op *op = op_made(c, file->parent, file->name, done, arg);
+    struct meta_op *op = entry_op_new(c, file->parent, file->name, done, arg);
     op->finish = finish_put;
     op->inode = name_closed_file(c, file->parent, file->name);
     op->call.ends_with_session = true;

@@ -1,4 +1,19 @@
-/* Files are opened: from memory, or by the leader. */
+/* Open, create and release of files.
+ *
+ * An open is a struct opening, which passes these steps:
+ *   1. Wait while this client removes the file, or reports its close to the leader (start_open).
+ *   2. If the mount still has the file's delegation, reopen the file without a message, and go to
+ *      step 4. Otherwise ask the leader.
+ *   3. Take the attributes, the chunk map and the delegation from the reply (opened). Fetch the
+ *      chunk map if the reply has only a part of it.
+ *   4. Wait until the mount's delegation allows the open.
+ *   5. Truncate the file, for O_TRUNC.
+ *   6. Make the handle, and run the callback.
+ * opening_continue does steps 4 to 6. Each wait ends in a new call of it, as does each error.
+ *
+ * A create is first offered to write-behind, possibly after a wait for a directory delegation.
+ * Otherwise it goes to the leader, and its reply continues at step 3. A *nameless* create is one
+ * with O_TMPFILE. */
 #include "client/core/kept.h"
 #include "client/core/meta_op.h"
 #include "common/base/xalloc.h"
@@ -20,18 +35,20 @@
 
 /* ---- open ---- */
 
-/* From the request to the handle: also lives while a long chunk map is being fetched. */
+/* One open or create, from the call to the handle. */
 struct opening {
     struct list node; /* in c->opens_waiting */
     struct client *c;
     struct client_file *file; /* a reference; NULL until a create has its reply */
-    struct client_caller who; /* kept */
+    struct client_caller who; /* a copy, from caller_keep */
     uint32_t flags;
-    bool may_write;  /* counted in writes_pending of the file */
-    bool truncate;   /* still to do: an open is not logged, so the size is set behind it */
-    bool is_counted; /* no set of open files was made while it was in flight */
+    bool may_write; /* counted in writes_pending of the file */
+    bool truncate;  /* step 5 is still to do: the leader's open does not truncate */
+    /* The leader knows that the file is open here. False if a keep-alive has listed the open files
+     * while the create was in flight, because that list lacks the new file. */
+    bool is_counted;
     uint64_t deadline_ms;
-    uint64_t lock_losses; /* of the client, at the start */
+    uint64_t lock_losses; /* the client's count of lost locks, at the start */
     struct client_opened opened;
     client_open_fn *done;
     void *arg;
@@ -55,26 +72,32 @@ static struct opening *opening_new(struct client *c, const struct client_caller 
 }
 
 static void on_truncated(void *arg, int status, const struct wire_attr *attr);
-static void opening_end(struct opening *o, int status);
+static void opening_continue(struct opening *o, int status);
 
 static void on_deleg(void *arg, int status)
 {
-    opening_end(arg, status);
+    opening_continue(arg, status);
 }
 
-static void opening_end(struct opening *o, int status)
+static void opening_continue(struct opening *o, int status)
 {
-    bool is_barred = status == 0 && o->may_write && delegs_block_writers(o->c, o->file->inode);
-    if (is_barred || (status == 0 && delegs_may_be_revoked(o->c, o->file->inode))) {
-        gate_submit(&(struct data_call){.kind = is_barred ? CALL_OPEN : CALL_SIZE,
+    /* Step 4 has two cases. A writer waits with CALL_OPEN until the mount has given up a read
+     * delegation. Otherwise a write would wait with a locked page, which blocks that return. And
+     * any open waits if the leader may have revoked the delegation, because the kernel may have
+     * stale pages. CALL_SIZE does nothing but wait for a valid delegation. */
+    bool holds_read = status == 0 && o->may_write && delegs_block_writers(o->c, o->file->inode);
+    if (holds_read || (status == 0 && delegs_may_be_revoked(o->c, o->file->inode))) {
+        gate_submit(&(struct data_call){.kind = holds_read ? CALL_OPEN : CALL_SIZE,
                                         .f = o->file,
                                         .deadline_ms = o->deadline_ms,
                                         .done = on_deleg,
                                         .arg = o});
         return;
     }
+    /* A lock was lost during the open, perhaps the caller's. The truncate must not run before the
+     * mount has checked the caller again (L39). */
     if (status == 0 && o->truncate && o->lock_losses != o->c->lock_losses)
-        status = -ERR_ASK_AGAIN; /* L39 */
+        status = -ERR_ASK_AGAIN;
     if (status == 0 && o->truncate) {
         o->truncate = false;
         file_data_truncate(o->file, &o->who, 0, true, o->deadline_ms, on_truncated, o);
@@ -98,16 +121,16 @@ static void opening_end(struct opening *o, int status)
 static void on_truncated(void *arg, int status, const struct wire_attr *attr)
 {
     (void)attr;
-    opening_end(arg, status);
+    opening_continue(arg, status);
 }
 
 static void on_map_loaded(void *arg, int status)
 {
-    opening_end(arg, status);
+    opening_continue(arg, status);
 }
 
-/* The delegation in the reply is useless without the chunk map. A call that needs it requests
- * both. */
+/* Step 3. The delegation in the reply is useless without the whole chunk map, so it is ignored
+ * then. A later call that needs it requests both. */
 static void opened(struct opening *o, const struct msg_meta_open_r *r, uint64_t leased_at,
                    uint8_t deleg_mode)
 {
@@ -124,10 +147,10 @@ static void opened(struct opening *o, const struct msg_meta_open_r *r, uint64_t 
     delegs_opened(o->c, r->attr.inode, is_whole && status == 0 ? deleg_mode : DELEG_MODE_NONE,
                   o->is_counted);
     if (is_whole)
-        opening_end(o, status);
+        opening_continue(o, status);
     else if (chunk_map_is_loaded(file_map(o->file)) &&
              file_map(o->file)->data_version == r->attr.data_version)
-        opening_end(o, 0);
+        opening_continue(o, 0);
     else
         file_map_load(o->file, o->deadline_ms, on_map_loaded, o);
 }
@@ -155,11 +178,12 @@ static void finish_open(struct meta_op *op, int status, struct rpc_reply *reply)
         opened(o, &r, op->leased_at, reply->deleg_mode);
         return;
     }
-    opening_end(o, status);
+    opening_continue(o, status);
 }
 
-/* The leader takes a file that is removed here for closed, so an open must not overtake that. Nor
- * may it overtake the report of a close, which a reconnect can delay. */
+/* Steps 1 and 2. A removal in flight has told the leader that the file is closed here, so an open
+ * must not overtake it. Nor may an open overtake the report of a close, which a reconnect can
+ * delay. */
 static void start_open(struct opening *o)
 {
     struct client *c = o->c;
@@ -169,7 +193,7 @@ static void start_open(struct opening *o)
         return;
     }
     if (!(o->flags & OPEN_NAMELESS) && delegs_reopen(o->file)) {
-        opening_end(o, 0);
+        opening_continue(o, 0);
         return;
     }
     struct meta_op *op = meta_op_new(c, finish_open, o);
@@ -179,7 +203,8 @@ static void start_open(struct opening *o)
     meta_op_start(op, META_READ, MSG_meta_open);
 }
 
-void opens_go_on(struct client *c)
+/* Runs after each reply of the leader: the opens that wait in step 1 try again. */
+void opens_resume(struct client *c)
 {
     struct list all;
     list_take_all(&all, &c->opens_waiting);
@@ -190,6 +215,7 @@ void opens_go_on(struct client *c)
     }
 }
 
+/* Opens a file without telling open-ahead, which uses this function for its own opens. */
 void file_open(struct client *c, const struct client_caller *who, uint64_t inode, uint32_t flags,
                client_open_fn *done, void *arg)
 {
@@ -213,7 +239,7 @@ void client_open(struct client *c, const struct client_caller *who, uint64_t ino
 
 /* ---- create ---- */
 
-/* The directory stays as it is. */
+/* The reply to a create with O_TMPFILE, which changes no directory. */
 static void finish_nameless(struct meta_op *op, int status, struct rpc_reply *reply)
 {
     struct client *c = op->c;
@@ -221,10 +247,10 @@ static void finish_nameless(struct meta_op *op, int status, struct rpc_reply *re
     struct msg_meta_open_r r;
     c->session.nameless--;
     if (c->session.reclaim_wanted)
-        session_want_reclaim(c); /* it waited for this */
+        session_want_reclaim(c); /* no list of open files was sent during the create */
     status = decode_open(reply, status, &r);
     if (status != 0) {
-        opening_end(o, status);
+        opening_continue(o, status);
         return;
     }
     o->file = file_get(c, r.attr.inode);
@@ -239,7 +265,7 @@ static void finish_create(struct meta_op *op, int status, struct rpc_reply *repl
     struct msg_meta_open_r r;
     status = decode_open(reply, status, &r);
     if (status != 0) {
-        opening_end(o, status);
+        opening_continue(o, status);
         return;
     }
     attr_cache_name_put(&c->cache, op->parent, op->name, r.attr.inode, op->leased_at);
@@ -289,6 +315,8 @@ void client_create_file(struct client *c, const struct client_caller *who, uint6
     meta_op_start(op, META_CHANGE, MSG_meta_create);
 }
 
+/* Ends a handle, with its locks. The last handle of a dirty file starts a flush. If a flush still
+ * uses the handle, the end of that flush frees it. */
 void client_release(struct client_handle *h)
 {
     CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);

@@ -1,4 +1,9 @@
-/* Small files of listed directories are opened and read before a program asks for them. */
+/* Opens and reads small files of listed directories before a program asks for them.
+ *
+ * Listings and the opens of programs are reported to client/pure/open_order.c, which predicts the
+ * next files and calls `hold` for each. A *held* file is opened, waits for its delegation, and is
+ * then fetched. The mount lets it go when a program opens it. After HOLD_MS without such an open,
+ * the mount closes it, and keeps only its bytes in a cache (client/core/tail.h). */
 #include "client/ops/open_ahead.h"
 
 #include <stdlib.h>
@@ -15,8 +20,8 @@
 #include "common/base/banned.h"
 
 enum {
-    RECENT_S = 3,   /* its writer may go on, and would have to wait for us */
-    HOLD_MS = 1000, /* a file is kept open for so long. Then its bytes become its tail */
+    RECENT_S = 3, /* skips files changed so recently: their writer would have to wait for us */
+    HOLD_MS = 1000,
     HELD_MAX = 512,
 };
 
@@ -25,7 +30,7 @@ struct held {
     uint64_t inode;
     struct client_handle *handle; /* NULL while it is being opened */
     bool is_busy;                 /* a callback is to come */
-    bool is_unwanted;
+    bool is_unwanted; /* let_go was called while it was busy, so the callback frees it */
     struct loop_timer timer;
 };
 
@@ -75,7 +80,8 @@ static void on_opened(void *arg, int status, const struct client_opened *opened)
         on_deleg(h, status != 0 ? status : -ERR_CANCELLED);
 }
 
-/* Not a file that is in use here, or was: the kernel has its pages, most likely. */
+/* Starts to open and fetch a file. False if it is skipped. A file that is in use here, or still has
+ * its delegation, is skipped because the kernel most likely has its pages. */
 static bool hold(void *arg, uint64_t inode)
 {
     struct client *c = arg;
@@ -86,7 +92,7 @@ static bool hold(void *arg, uint64_t inode)
     *h = (struct held){.c = c, .inode = inode, .is_busy = true};
     loop_timer_init(&h->timer, c->loop, on_expired, h);
     (void)map_put(&c->ahead.held, h->inode, h);
-    /* A program gets the bytes only through its own open. */
+    /* This open needs no permission check: a program gets the bytes only through its own open. */
     file_open(c, &(struct client_caller){.flags = CALLER_CHECKED}, h->inode, OPEN_READ, on_opened,
               h);
     return true;

@@ -2,7 +2,14 @@
  * leader make the file (docs/internals/client.md, "Put").
  *
  * Puts that arrive while a write is in flight wait for it, and then go out together as one bundle.
- * So a lone put never waits, and many need no timer (as in Nagle's algorithm, RFC 896). */
+ * So a lone put never waits, and many need no timer (as in Nagle's algorithm, RFC 896).
+ *
+ * A put is *waiting* until it has a number, and then *running*: first its write (on_written), then
+ * its request to the leader (on_named). An empty file has no data, and skips the write.
+ *
+ * The numbers come from a block that the leader has reserved for the session. Puts overtake each
+ * other, so the leader accepts a number until it has seen one that is PUT_WINDOW higher. That range
+ * is its *window*. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -19,16 +26,16 @@ struct put {
     struct list node; /* puts.waiting or puts.running */
     struct client *c;
     const struct client_put *file;
-    struct msg_meta_put place; /* see meta_send_put */
+    struct msg_meta_put place; /* the fields that say where the bytes are */
     struct put *next_member;   /* of the same bundle */
-    struct chunk_io io;        /* of a bundle, only its first put has this, and `bundle` */
+    struct chunk_io io;        /* in a bundle, only the first put uses `io` and `bundle` */
     struct buf *bundle;
     bool is_writing;
     client_attr_fn *done;
     void *arg;
 };
 
-static void go_on(struct client *c);
+static void start_waiting(struct client *c);
 
 static struct put *first_of(const struct list *puts)
 {
@@ -50,7 +57,7 @@ static void on_named(void *take_put, int status, const struct wire_attr *attr)
     struct put *p = take_put;
     struct client *c = p->c;
     end(p, status, attr);
-    go_on(c);
+    start_waiting(c);
 }
 
 static void on_written(struct chunk_io *io, int status)
@@ -69,7 +76,7 @@ static void on_written(struct chunk_io *io, int status)
         else
             end(p, status, NULL);
     }
-    go_on(c);
+    start_waiting(c);
 }
 
 static uint16_t export_of_put(const struct put *p)
@@ -82,7 +89,7 @@ static uint64_t take_number(const struct put *p)
     return (uint64_t)export_of_put(p) << EXPORT_SHIFT | p->c->puts.next++;
 }
 
-/* Takes the first put that waits. */
+/* Gives the first waiting put its number, and makes it running. */
 static struct put *admit(struct client_puts *all)
 {
     struct put *p = first_of(&all->waiting);
@@ -147,7 +154,9 @@ static struct batch next_batch(const struct client_puts *all)
     return b;
 }
 
-/* The bundle's number follows those of its files, so the leader's window passes it last. */
+/* Copies the batch's files into one buffer, each padded to whole blocks, and writes that. The
+ * bundle has a number of its own. It follows those of its files, so the leader's window passes it
+ * last. */
 static void begin_bundle(struct client *c, struct batch b)
 {
     struct buf *data = buf_create(b.blocks * BLOCK_SIZE);
@@ -189,10 +198,11 @@ static void finish_numbers(struct meta_op *op, int status, struct rpc_reply *rep
     }
     while (status != 0 && !list_empty(&c->puts.waiting))
         end(first_of(&c->puts.waiting), status, NULL);
-    go_on(c);
+    start_waiting(c);
 }
 
-/* The leader would give up the number of a put that PUT_WINDOW later ones have overtaken. */
+/* True if `count` numbers are left, and using them keeps the oldest running put inside the leader's
+ * window. */
 static bool has_numbers(const struct client_puts *all, uint32_t count)
 {
     return all->end - all->next >= count &&
@@ -201,7 +211,8 @@ static bool has_numbers(const struct client_puts *all, uint32_t count)
                 PUT_WINDOW);
 }
 
-/* False: the first put has to wait. */
+/* Starts the first waiting puts, as a bundle or alone. False if they must wait: for numbers, or for
+ * the write in flight while their batch can still grow. */
 static bool begin_next(struct client *c)
 {
     struct batch b = next_batch(&c->puts);
@@ -215,8 +226,9 @@ static bool begin_next(struct client *c)
     return true;
 }
 
-/* A new block of numbers ends the last one, so it waits for all running puts. */
-static void go_on(struct client *c)
+/* Starts all puts that can start. If some still wait although none runs, they lack numbers, so it
+ * asks for a new block. That ends the old block, which is why no put may be running. */
+static void start_waiting(struct client *c)
 {
     struct client_puts *all = &c->puts;
     while (!list_empty(&all->waiting) && begin_next(c))
@@ -229,9 +241,11 @@ static void go_on(struct client *c)
     meta_op_start(op, META_CHANGE, MSG_meta_numbers);
 }
 
-/* ---- */
+/* ---- the interface ---- */
 
-/* A number decides a file's placement, and only the leader knows which ones avoid a full disk. */
+/* Puts are for tools that may write, and whose root is not squashed. They stop while a disk is
+ * nearly full (has_room): a number decides a file's placement, and only the leader knows which
+ * numbers avoid that disk. */
 bool client_may_put(const struct client *c)
 {
     return c->behind.has_room && !client_is_mount(c) && !client_is_squashed(c) &&
@@ -250,11 +264,13 @@ void client_put(struct client *c, const struct client_put *file, client_attr_fn 
     *p = (struct put){.c = c, .file = file, .done = done, .arg = arg};
     if (file->data)
         list_append(&c->puts.waiting, &p->node);
-    else /* it must not split a bundle */
+    else /* an empty file between the others would split their bundle */
         list_prepend(&c->puts.waiting, &p->node);
-    go_on(c);
+    start_waiting(c);
 }
 
+/* The session or the client has ended. Fails all puts but those that wait for the leader's reply,
+ * which end with their calls. */
 void puts_abandon(struct client *c, int status)
 {
     c->puts.next = c->puts.end = 0;
@@ -263,7 +279,7 @@ void puts_abandon(struct client *c, int status)
     LIST_EACH_OF(struct put, p, &c->puts.running, node) {
         if (!p->is_writing)
             continue;
-        if (p->io.c) {
+        if (p->io.c) { /* it owns the write, unlike the later members of a bundle */
             chunk_io_cancel(&p->io);
             c->puts.writes--;
         }

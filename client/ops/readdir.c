@@ -1,5 +1,13 @@
-/* Queries that leave nothing in an open file: readlink and readdir. A mount serves listings from
- * its cache, and prefetches those that a walk will need. */
+/* readlink and readdir. A mount serves listings from its cache, and prefetches listings in two
+ * cases:
+ *   - Lookups keep missing in one directory (meta_guess_list).
+ *   - A program *walks* a tree, as `find` does. Each listing pushes its subdirectories on a stack.
+ *     Once WALK_MISSES listings in quick succession were not cached, the mount prefetches from the
+ *     top of that stack. Each prefetch uses one *credit*, and each listing by a program earns some,
+ *     so the prefetches stop soon after the program.
+ *
+ * A *guess* is a listing for which no program waits. The leader refuses it if it would recall
+ * another mount's private inodes. A prefetch is a guess without a callback. */
 #include "client/core/meta_op.h"
 
 #include <stdlib.h>
@@ -41,11 +49,11 @@ void client_readlink(struct client *c, const struct client_caller *who, uint64_t
 /* ---- walks ---- */
 
 enum {
-    WALK_MISSES = 3,      /* so many listings from the leader, */
-    WALK_PAUSE_MS = 1000, /* each so soon after the last, are a walk */
-    WALK_LEVELS = 2,      /* below a listed directory: the program may skip a subtree */
-    WALK_CREDIT = 8,      /* prefetches for each listing: they end soon after the program */
-    WALK_AHEAD = 64,
+    WALK_MISSES = 3,      /* uncached listings that make a walk */
+    WALK_PAUSE_MS = 1000, /* a longer pause between two listings ends the walk */
+    WALK_LEVELS = 2,      /* to prefetch below a listed directory; the program may skip a subtree */
+    WALK_CREDIT = 8,      /* prefetches that each listing earns */
+    WALK_AHEAD = 64,      /* the limit of the credit, and of the prefetches in flight */
     WALK_BYTES = 64 << 10,
 };
 
@@ -82,7 +90,7 @@ static void walk_push(struct client_walk *w, const struct client_dirent *entries
     }
 }
 
-static void walk_go_on(struct client *c)
+static void walk_prefetch(struct client *c)
 {
     struct client_walk *w = &c->walk;
     while (w->misses >= WALK_MISSES && w->count > 0 && w->credit > 0 && w->flying < WALK_AHEAD &&
@@ -102,7 +110,8 @@ static void walk_go_on(struct client *c)
 
 /* ---- readdir ---- */
 
-/* S43: a program would take any other name for a path. */
+/* True for a valid component of a path. A hostile cluster could list "../x", which a program would
+ * follow (S43). */
 static bool is_one_name(struct slice name)
 {
     return name.size > 0 && name.size <= NAME_LENGTH_MAX && !memchr(name.data, '/', name.size) &&
@@ -110,6 +119,8 @@ static bool is_one_name(struct slice name)
            !slice_equal(name, slice_str(".."));
 }
 
+/* Fills `entries` from the reply, and caches their names and attributes. If write-behind has
+ * changed an inode since the request, the cached attributes win. */
 static int decode_entries(struct meta_op *op, const struct msg_meta_readdir_r *r,
                           struct client_dirent *entries)
 {
@@ -127,6 +138,8 @@ static int decode_entries(struct meta_op *op, const struct msg_meta_readdir_r *r
         else if ((newer = attr_cache_last(&c->cache, record.attr.inode)) != NULL)
             record.attr = *newer;
         attr_cache_name_put(&c->cache, op->parent, record.name, record.attr.inode, op->leased_at);
+        /* Chains the inodes that have extended attributes, so that xattr.c can prefetch those in
+         * the order of the listing. */
         if (record.attr.extras != 0) {
             (void)attr_cache_swap_next(&c->cache, with_xattrs, record.attr.inode);
             with_xattrs = record.attr.inode;
@@ -146,10 +159,11 @@ static void prefetch_around(struct client *c, uint64_t dir, const struct client_
 {
     open_ahead_listed(c, dir, entries, count);
     walk_push(&c->walk, entries, count, WALK_LEVELS);
-    walk_go_on(c);
+    walk_prefetch(c);
 }
 
-/* A prefetch that is refused is not made again. op->flags has the levels of struct walk_dir. */
+/* A prefetch has ended, and the walk continues below its entries. op->flags has the levels of
+ * struct walk_dir. A failed prefetch passes `is_end`, so that it is not made again. */
 static void end_guess(const struct meta_op *op, const struct client_dirent *entries, unsigned count,
                       bool is_end)
 {
@@ -158,7 +172,7 @@ static void end_guess(const struct meta_op *op, const struct client_dirent *entr
     c->walk.flying--;
     open_ahead_note(c, op->parent, entries, count);
     walk_push(&c->walk, entries, count, op->flags);
-    walk_go_on(c);
+    walk_prefetch(c);
 }
 
 static void finish_readdir(struct meta_op *op, int status, struct rpc_reply *reply)
@@ -170,6 +184,7 @@ static void finish_readdir(struct meta_op *op, int status, struct rpc_reply *rep
         status = -ERR_PROTOCOL;
     if (status == 0)
         status = decode_meta_readdir_r(reply->body, &r);
+    /* The listing of a snapshot has found nothing yet, and continues at the cookie `resume`. */
     if (status == 0 && r.resume != 0) {
         if (op->fn.readdir)
             client_readdir(c, &(struct client_caller){0}, op->parent, r.resume, op->bytes_max,
@@ -182,6 +197,7 @@ static void finish_readdir(struct meta_op *op, int status, struct rpc_reply *rep
         entries = calloc(r.entries.count, sizeof *entries);
         status = entries ? decode_entries(op, &r, entries) : -ERR_NO_MEMORY;
     }
+    /* The listing is not cached if it may lack one of this mount's own changes (L51). */
     if (status == 0 && client_is_mount(c) && !meta_is_changing(c, op->parent) &&
         !write_behind_is_newer(op, op->parent))
         attr_cache_list_put(&c->cache, op->parent, op->cookie, &r, op->leased_at);
@@ -217,6 +233,7 @@ static bool list_from_cache(struct client *c, const struct msg_meta_readdir *m,
     struct client_dirent *entries = (void *)list.data;
     for (size_t i = 0, at = 0; i < count; at += entries[i++].name.size)
         entries[i].name.data = names.data + at;
+    /* NAME_ABSENT means that the cache knows the end of the directory. */
     bool is_served = count > 0 || found == NAME_ABSENT;
     if (is_served) {
         prefetch_around(c, m->inode, entries, count);
@@ -236,6 +253,7 @@ void client_readdir(struct client *c, const struct client_caller *who, uint64_t 
     walk_note_listing(&c->walk);
     if (list_from_cache(c, &m, done, arg))
         return;
+    /* If the cache lacks only a few entries here, a small reply closes the gap. */
     if (bytes_max > GAP_BYTES &&
         attr_cache_lacks_little(&c->cache, inode, cookie, client_lease_ms()))
         m.bytes_max = GAP_BYTES;
@@ -245,6 +263,7 @@ void client_readdir(struct client *c, const struct client_caller *who, uint64_t 
     meta_op_start(op, META_READ, MSG_meta_readdir);
 }
 
+/* Like client_readdir, but as a guess. A directory delegation lists its directory with it. */
 void meta_guess_readdir(struct client *c, uint64_t dir, uint64_t cookie, uint32_t bytes_max,
                         client_readdir_fn *done, void *arg)
 {
@@ -257,6 +276,8 @@ void meta_guess_readdir(struct client *c, uint64_t dir, uint64_t cookie, uint32_
     meta_op_start(op, META_READ, MSG_meta_readdir);
 }
 
+/* A lookup in `dir` has missed the cache. Prefetches a part of the listing, if the cache finds that
+ * worthwhile. */
 void meta_guess_list(struct client *c, uint64_t dir)
 {
     struct msg_meta_readdir m = {.inode = dir, .is_guess = 1};

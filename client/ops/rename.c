@@ -32,7 +32,9 @@
 
 #include "common/base/banned.h"
 
-enum { SYNCED_CLOSES = 4 }; /* a program that replaces one file goes on, as rsync does */
+/* A program that replaces one file with a new one will replace more, as rsync does. So the mount
+ * syncs this many of the next new files at their close, in the background. */
+enum { SYNCED_CLOSES = 4 };
 
 /* A rename that may replace a file, from step 2 to step 7. */
 struct rename {
@@ -144,7 +146,8 @@ static int unreported_loss(const struct rename *r)
     return client_inode_error(r->c, r->source);
 }
 
-/* Runs at once, so the file's place is still before the rename. */
+/* Ties the queued rename to the file's sync: if that fails, the rename is taken back. Write-behind
+ * calls this at once, so the rename is still the last entry of the queue. */
 static void on_queued_behind_sync(void *arg, int status, const struct wire_attr *attr)
 {
     const struct rename *r = arg;
@@ -152,7 +155,10 @@ static void on_queued_behind_sync(void *arg, int status, const struct wire_attr 
     end_try(arg, status, attr);
 }
 
-/* D63: the leader gets the rename only behind the file's synced commit. */
+/* If the write-behind queue already has the file's synced commit, or a place for it, queues the
+ * rename behind that, and returns true. The leader then never has the rename before the bytes are
+ * on the disks (D63). This is only for the first try of a plain rename, if no data or lock was
+ * lost, and if the name still leads to that file. */
 static bool queue_behind_sync(struct rename *r)
 {
     const struct rename_args *a = &r->args;

@@ -1,5 +1,12 @@
-/* Layouts: set at once, or for a file with data by a job of the service, which copies the
- * data without us (docs/internals/replicas.md). */
+/* Changes the layout of an inode, and reports where the copies of an open file are
+ * (docs/internals/replicas.md).
+ *
+ * The leader sets the layout at once, unless the inode is a file with data. In that case
+ * client_set_copies fails, and client_change_copies continues:
+ *   1. It starts a job at the leader, which has the chunkservers copy the data.
+ *   2. It polls the list of jobs, and *rests* for POLL_MS between two polls.
+ *   3. When the job is done, it fetches the new attributes. If the job stays blocked, it cancels
+ *      the job, and reports the reason. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,18 +24,18 @@
 
 enum {
     POLL_MS = 200,
-    BLOCKED_MAX = 10, /* looks: what was closed a moment ago may still count as open */
+    BLOCKED_MAX = 10, /* polls; a file that was just closed may still count as open */
 };
 
 struct client_change {
     struct list node; /* c->changes */
     struct client *c;
-    struct client_caller who; /* without groups: the owner may, and root */
+    struct client_caller who; /* without groups, because only the owner and root may do this */
     uint64_t inode;
     struct layout_request request;
-    bool may_copy;
+    bool may_copy; /* it may start a job */
     uint32_t job;
-    unsigned blocked; /* looks in a row at which the job could not go on */
+    unsigned blocked; /* polls in a row that found the job blocked */
     int status;       /* of a change that was given up */
     struct loop_timer timer;
     bool is_resting; /* the timer runs, and no call */
@@ -111,7 +118,8 @@ static void on_jobs(void *arg, int status, uint16_t code, struct slice body, con
         job = other.job == ch->job ? other : job;
     while (rec_job_blocked_next(&rows, &row))
         blocked = row.job == ch->job ? row : blocked;
-    /* For another job it can wait, and from what is lost its own job recovers, or ends. */
+    /* Two reasons do not count as blocked. Another job ends by itself. And after a lost chunk, this
+     * job either recovers or ends. */
     bool is_blocked =
         blocked.reason && blocked.reason != JOB_OTHER_JOB && blocked.reason != JOB_LOST;
     ch->blocked = is_blocked ? ch->blocked + 1 : 0;
@@ -230,7 +238,9 @@ static void add_name(struct client_places *p, const struct target *t)
         (void)snprintf(p->servers[p->server_count++], CLIENT_PLACE_SIZE, "%.63s", t->name);
 }
 
-/* A last copy stays in sync in the table while its server is away, but it is no copy now. */
+/* Returns how many in-sync replicas of the chunk are on targets that are up, and adds their servers
+ * to `p`. The table keeps the last replica in sync while its server is down, but that one does not
+ * count. */
 static unsigned count_chunk(const struct client_file *f, uint32_t index, struct client_places *p)
 {
     const struct shard_table *table = client_shard_table(f->c);
@@ -249,6 +259,8 @@ static unsigned count_chunk(const struct client_file *f, uint32_t index, struct 
     return good;
 }
 
+/* The same for a cold chunk. `cold_spare` is the least number of further parts that any cold chunk
+ * of the file can lose. */
 static void count_cold(const struct client_file *f, struct chunk_place place,
                        struct client_places *p)
 {
@@ -265,6 +277,7 @@ static void count_cold(const struct client_file *f, struct chunk_place place,
     p->cold_layout = layout;
 }
 
+/* Reports the servers that hold the file, and the redundancy of its worst chunk. */
 void client_places(const struct client_handle *h, struct client_places *ret_places)
 {
     const struct client_file *f = h->file;

@@ -1,4 +1,8 @@
-/* Changing attributes: what must be flushed first, and sizes through the data path. */
+/* setattr. A call takes the first of these paths that applies:
+ *   1. A new size goes through the data path, as a truncate. Other attributes follow it.
+ *   2. Write-behind takes the change, possibly after a wait for a directory delegation.
+ *   3. A dirty file is flushed first, if the change depends on its commit.
+ *   4. The request goes to the leader at once. */
 #include "client/core/meta_op.h"
 #include "common/base/xalloc.h"
 
@@ -18,7 +22,7 @@ struct setattr_steps {
     struct client *c;
     struct client_caller who;
     struct client_file *file; /* a reference */
-    bool by_handle;
+    bool by_handle;           /* the call came through a handle that is open for writing */
     struct client_setattr set;
     uint64_t deadline_ms;
     client_attr_fn *done;
@@ -81,8 +85,10 @@ static void on_flushed(void *arg, int status)
         send_rest(s);
 }
 
-/* A later commit would put the time of the last write over the one asked for. And the leader must
- * know the whole size of a file that is to fit another group's quota. */
+/* True if a dirty file must be committed before this change. That holds for a new mtime, which a
+ * later commit would replace by the time of the last write. It also holds for a new group, because
+ * the leader must know the whole size to check that group's quota. Root is exempt from that
+ * check. */
 static bool needs_commit(const struct client_file *f, const struct client_caller *who,
                          const struct client_setattr *set)
 {

@@ -1,4 +1,7 @@
-/* Requests about the trash and quotas, passed on in the name of a caller. */
+/* Passes requests about the trash and quotas on to the leader, in the name of a caller. A program
+ * encodes the request itself, and sends it through a mount. The request begins with a caller and
+ * with the *top*, the directory that it concerns. The program is not trusted, so both are replaced
+ * by the true ones. */
 #include "client/core/meta_op.h"
 #include "common/wire/prim.h"
 
@@ -12,7 +15,8 @@ static void finish(struct meta_op *op, int status, struct rpc_reply *reply)
         op->fn.reply(op->arg, status, 0, slice_of(NULL, 0), reply ? reply->detail : "");
 }
 
-/* A listing shows what this client has just changed. */
+/* The write-behind queue is sent, so the reply will show what this client has just changed.
+ * op->flags has the request's code. */
 static void on_synced(void *arg, int status)
 {
     struct meta_op *op = arg;
@@ -35,7 +39,8 @@ void client_trash(struct client *c, const struct client_caller *who, uint64_t to
     struct wire_in in = wire_in_of(body);
     struct wire_caller claimed;
     uint64_t claimed_top;
-    /* T3: a mount passes on no other request, and none in another name. */
+    /* Any other request is refused, because a program could send it with the mount's rights
+     * (T3). */
     if ((!is_change && !client_trash_only_reads(code)) || !get_caller(&in, &claimed) ||
         !get_u64(&in, &claimed_top)) {
         done(arg, -ERR_INVALID, 0, slice_of(NULL, 0), "");

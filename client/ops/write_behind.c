@@ -1,4 +1,19 @@
-/* Metadata write-behind: changes of private inodes. */
+/* Metadata write-behind for names: mkdir, symlink, create, link, removal and rename. This file also
+ * manages the inode numbers, and ends the privacy of inodes.
+ *
+ * An inode is private if the mount has *made* it, or has *taken* it with a directory delegation.
+ * Each operation checks that all its inodes are private, and that the leader would accept it. It
+ * then changes the cache as the leader will change the database, queues the request, and runs the
+ * callback.
+ *
+ * The leader reserves a block of inode numbers for the mount. In c->behind, the numbers below
+ * `next` are used, and the block ends at `end`. The made inodes in [from, next) are private. A
+ * recall ends all privacy, also of taken inodes, in three steps:
+ *   1. write_behind_recalled stops write-behind, and waits until the queue is sent.
+ *   2. on_queue_sent raises `from` to `next`.
+ *   3. From the time `gone_ms` on, keep-alives report the new `from`, which is then `said`.
+ * For example, a mount with the block [1000, 2000) has created three files, so from = 1000 and next
+ * = 1003. After a recall both are 1003, and only later files are private. */
 #include "client/ops/write_behind_private.h"
 
 #include <stdlib.h>
@@ -18,7 +33,7 @@
 
 enum {
     BACKOFF_MS = 1000, /* after two recalls within this time, nothing becomes private for as long */
-    VICTIM_BYTES = 1 << 30,
+    VICTIM_BYTES = 1 << 30, /* see find_victim */
 };
 
 /* ---- numbers ---- */
@@ -40,7 +55,9 @@ void write_behind_heard(struct client *c, bool has_room)
 {
     struct client_write_behind *behind = &c->behind;
     behind->has_room = has_room;
-    bool is_used_up = behind->said == behind->end; /* by the kernel, too; or there was none yet */
+    /* A new block is due when the leader was told that no number of the old one is private. Before
+     * the first block, both fields are 0. */
+    bool is_used_up = behind->said == behind->end;
     if (!is_used_up || behind->is_asked || !client_is_mount(c) || c->waits ||
         client_is_read_only(c))
         return;
@@ -50,7 +67,8 @@ void write_behind_heard(struct client *c, bool has_room)
     meta_op_start(op, META_CHANGE, MSG_meta_numbers);
 }
 
-/* False if the reserved numbers are used up. New ones come when all queued changes are sent. */
+/* True if a reserved number is left. Otherwise the mount gives up its private inodes, because it
+ * gets a new block only after that. */
 static bool provide_number(struct client *c)
 {
     struct client_write_behind *behind = &c->behind;
@@ -59,7 +77,8 @@ static bool provide_number(struct client *c)
     return behind->next != behind->end;
 }
 
-/* The directory that a client is bound to is the root here, and has another number. */
+/* An inode number begins with that of its export. ROOT_INODE stands for the root of the client's
+ * export, so the export is taken from that directory's true number. */
 static uint64_t take_number(struct client *c, uint64_t parent)
 {
     uint64_t dir = parent == ROOT_INODE ? c->session.root : parent;
@@ -76,7 +95,8 @@ uint64_t write_behind_number(struct client *c, uint64_t parent)
     return may_choose && provide_number(c) ? take_number(c, parent) : 0;
 }
 
-/* A recall ends all that is private by raising `from` to `next`. So they must differ. */
+/* A recall ends a directory delegation by raising `from` to `next`. So the two must differ, and one
+ * number is skipped if they are equal. */
 bool write_behind_prepare_dir_deleg(struct client *c)
 {
     struct client_write_behind *behind = &c->behind;
@@ -95,19 +115,24 @@ bool write_behind_suits(struct client *c, const struct client_caller *who, uint6
     bool is_plain = dir && S_ISDIR(dir->mode) && dir->nlink > 0 && !attr_has_special_xattrs(dir);
     if (!is_plain || write_behind_is_squashed(c, who))
         return false;
+    /* Only cases that the leader cannot refuse: root, an owner with write and search permission, or
+     * a caller that the kernel has checked. In a sticky directory, the leader would check even that
+     * caller. */
     bool is_owner = who->uid == dir->uid && (dir->mode & 0300) == 0300;
     bool is_checked = (who->flags & CALLER_CHECKED) && !(dir->mode & S_ISVTX);
     return who->uid == 0 || is_owner || is_checked;
 }
 
-/* NULL: the leader must decide. */
-static const struct wire_attr *dir_of(struct client *c, const struct client_caller *who,
-                                      uint64_t parent)
+/* Returns the directory's attributes if write-behind may change its entries for this caller. NULL:
+ * the leader must decide. */
+static const struct wire_attr *changeable_dir(struct client *c, const struct client_caller *who,
+                                              uint64_t parent)
 {
     bool may = inode_is_private(c, parent) && write_behind_suits(c, who, parent);
     return may ? client_known_attr(c, parent) : NULL;
 }
 
+/* True if the name is valid, and the cache knows that the directory has no such entry. */
 static bool is_free(struct client *c, uint64_t parent, struct slice name)
 {
     uint64_t inode;
@@ -115,20 +140,23 @@ static bool is_free(struct client *c, uint64_t parent, struct slice name)
            attr_cache_name(&c->cache, parent, name, client_lease_ms(), &inode) == NAME_ABSENT;
 }
 
-static uint64_t file_of(const struct wire_attr *attr)
+static uint64_t regular_inode_of(const struct wire_attr *attr)
 {
     return S_ISREG(attr->mode) ? attr->inode : 0;
 }
 
-/* ---- what is known from now on ---- */
+/* ---- changing the cache ---- */
 
-/* L58: a query about a taken inode waits for the change that is queued next. */
+/* For a taken inode, records the queue position of the change that is queued next, so that a query
+ * about the inode waits for it (L58). That position is added + 1, and the map stores positions plus
+ * 1. */
 static void note_change(struct client *c, uint64_t inode)
 {
     if (map_get(&c->dir_delegs.inodes, inode))
         (void)map_put(&c->dir_delegs.inodes, inode, (void *)(uintptr_t)(1 + c->queue.added + 1));
 }
 
+/* Caches the attributes that the next queued change gives to an inode. */
 void write_behind_know(struct client *c, const struct wire_attr *attr)
 {
     note_change(c, attr->inode);
@@ -161,9 +189,10 @@ static void dir_changed(struct client *c, uint64_t inode, int links)
     write_behind_know(c, &attr);
 }
 
-/* A new inode in the directory, as the state machine makes it. */
-static struct wire_attr make(struct client *c, const struct client_caller *who,
-                             const struct wire_attr *dir, struct slice name, uint32_t mode)
+/* Makes a new inode and its entry in the cache, with the attributes that the leader will give
+ * it. */
+static struct wire_attr make_inode(struct client *c, const struct client_caller *who,
+                                   const struct wire_attr *dir, struct slice name, uint32_t mode)
 {
     int64_t now_ns = client_time_ns(c);
     uint64_t parent = dir->inode;
@@ -194,12 +223,12 @@ static struct wire_attr make(struct client *c, const struct client_caller *who,
 bool write_behind_mkdir(struct client *c, const struct client_caller *who, uint64_t parent,
                         struct slice name, uint32_t mode, client_attr_fn *done, void *arg)
 {
-    const struct wire_attr *dir = dir_of(c, who, parent);
+    const struct wire_attr *dir = changeable_dir(c, who, parent);
     struct bytes body = {0};
     if (!dir || !is_free(c, parent, name) || !provide_number(c) || !credit_pay_inode(c, who, dir))
         return false;
     struct wire_attr attr =
-        make(c, who, dir, name, S_IFDIR | (mode & MODE_BITS & ~(who->umask & 0777)));
+        make_inode(c, who, dir, name, S_IFDIR | (mode & MODE_BITS & ~(who->umask & 0777)));
     attr_cache_is_new(&c->cache, attr.inode, c->cache.moment);
     encode_meta_mkdir(&body, &(struct msg_meta_mkdir){.caller = meta_caller(who),
                                                       .parent = parent,
@@ -216,12 +245,12 @@ bool write_behind_symlink(struct client *c, const struct client_caller *who, uin
                           struct slice name, struct slice link_target, client_attr_fn *done,
                           void *arg)
 {
-    const struct wire_attr *dir = dir_of(c, who, parent);
+    const struct wire_attr *dir = changeable_dir(c, who, parent);
     struct bytes body = {0};
     if (!dir || !is_free(c, parent, name) || !provide_number(c) || link_target.size == 0 ||
         !credit_pay_inode(c, who, dir))
         return false;
-    struct wire_attr attr = make(c, who, dir, name, S_IFLNK | 0777);
+    struct wire_attr attr = make_inode(c, who, dir, name, S_IFLNK | 0777);
     attr.size = link_target.size;
     write_behind_know(c, &attr);
     encode_meta_symlink(&body, &(struct msg_meta_symlink){.caller = meta_caller(who),
@@ -238,16 +267,16 @@ bool write_behind_create(struct client *c, const struct client_caller *who, uint
                          struct slice name, uint32_t mode, uint32_t flags, client_open_fn *done,
                          void *arg)
 {
-    const struct wire_attr *dir = dir_of(c, who, parent);
+    const struct wire_attr *dir = changeable_dir(c, who, parent);
     struct bytes body = {0};
     /* While delegations are being returned, each new file would add one, and the return would never
      * end. */
     if (c->session.is_returning || !dir || (flags & OPEN_NAMELESS) || !is_free(c, parent, name) ||
-        (mode & S_ISGID) /* the leader may take it away */ || !provide_number(c) ||
+        (mode & S_ISGID) /* the leader may clear it */ || !provide_number(c) ||
         !credit_pay_inode(c, who, dir))
         return false;
     struct wire_attr attr =
-        make(c, who, dir, name, S_IFREG | (mode & MODE_BITS & ~(who->umask & 0777)));
+        make_inode(c, who, dir, name, S_IFREG | (mode & MODE_BITS & ~(who->umask & 0777)));
     struct client_file *f = file_get(c, attr.inode);
     file_note_writable(f, c->pause.snapshot_epoch);
     f->attr = attr;
@@ -270,18 +299,19 @@ bool write_behind_create(struct client *c, const struct client_caller *who, uint
     return true;
 }
 
-/* git gives each object its name with a link and an unlink. */
+/* Only the second name of a regular file that was made here, which is what git needs: it names each
+ * object with a link and an unlink. */
 bool write_behind_link(struct client *c, const struct client_caller *who, uint64_t inode,
                        uint64_t parent, struct slice name, client_attr_fn *done, void *arg)
 {
-    const struct wire_attr *dir = dir_of(c, who, parent);
+    const struct wire_attr *dir = changeable_dir(c, who, parent);
     bool may = dir && inode_is_made_here(c, inode) && export_of(inode) == export_of(parent) &&
                is_free(c, parent, name);
     const struct wire_attr *known = may ? client_known_attr(c, inode) : NULL;
     const struct client_file *f = file_find(c, inode);
     struct bytes body = {0};
     if (!known || !S_ISREG(known->mode) || known->nlink != 1 ||
-        (f && queue_is_needed(f->place)) /* it may yet lose its name */ ||
+        (f && queue_is_needed(f->place)) /* its queued rename may be taken back */ ||
         !credit_is_same_quota(c, known, dir))
         return false;
     struct wire_attr attr = *known;
@@ -309,8 +339,9 @@ static const struct wire_attr *find_private(struct client *c, uint64_t parent, s
     return is_known && inode_is_private(c, inode) ? client_known_attr(c, inode) : NULL;
 }
 
-/* The same, if it goes with this name: it has no other one, and is not in use here. Large ones go
- * by themselves, for the leader carries out many changes at a stretch. */
+/* The same, if write-behind may delete that inode with its name: it is no directory, has no other
+ * name, and is not in use here. A large file needs a log entry of its own, because a batch of such
+ * removals would keep the leader busy for too long. */
 static const struct wire_attr *find_victim(struct client *c, uint64_t parent, struct slice name)
 {
     const struct wire_attr *attr = find_private(c, parent, name);
@@ -318,7 +349,9 @@ static const struct wire_attr *find_victim(struct client *c, uint64_t parent, st
     return goes && attr->size <= VICTIM_BYTES ? attr : NULL;
 }
 
-/* L59: a taken directory may have snapshots, which the mount cannot see. */
+/* The entry's inode, if write-behind may remove the entry: an empty directory that was made here,
+ * one of several names of a file that was made here, or a victim. A taken directory may have
+ * snapshots, which the mount cannot see, and for which the leader would refuse the rmdir (L59). */
 static const struct wire_attr *find_removable(struct client *c, uint64_t parent, struct slice name)
 {
     const struct wire_attr *attr = find_private(c, parent, name);
@@ -333,7 +366,8 @@ static const struct wire_attr *find_removable(struct client *c, uint64_t parent,
 bool write_behind_remove(struct client *c, const struct client_caller *who, uint64_t parent,
                          struct slice name, bool is_dir, client_attr_fn *done, void *arg)
 {
-    const struct wire_attr *known = dir_of(c, who, parent) ? find_removable(c, parent, name) : NULL;
+    const struct wire_attr *known =
+        changeable_dir(c, who, parent) ? find_removable(c, parent, name) : NULL;
     struct bytes body = {0};
     if (!known || (S_ISDIR(known->mode) != 0) != is_dir)
         return false;
@@ -361,19 +395,22 @@ bool write_behind_remove(struct client *c, const struct client_caller *who, uint
                                                             .removal = by->id,
                                                             .program = slice_str(by->program)});
     queue_add(c, is_dir ? MSG_meta_rmdir : MSG_meta_unlink, &body,
-              (struct kept_queued){{file_of(&attr)}, {parent}});
+              (struct kept_queued){{regular_inode_of(&attr)}, {parent}});
     file_overlay(c, &attr);
     done(arg, 0, &attr);
     return true;
 }
 
-/* Of files (L9), and within one export and one quota. A taken file replaces none: only the leader
- * knows whether its last writer has synced it (D43). */
+/* Renames only within one export and one quota. It moves no directory, because two mounts could
+ * move directories into each other (L9). The new name must be free, or belong to a victim. A taken
+ * file replaces no other, because only the leader knows whether its last writer has synced it
+ * (D43). */
 bool write_behind_rename(struct client *c, const struct client_caller *who, uint64_t parent,
                          struct slice name, uint64_t new_parent, struct slice new_name,
                          client_attr_fn *done, void *arg)
 {
-    const struct wire_attr *from = dir_of(c, who, parent), *to = dir_of(c, who, new_parent);
+    const struct wire_attr *from = changeable_dir(c, who, parent),
+                           *to = changeable_dir(c, who, new_parent);
     bool may = export_of(parent) == export_of(new_parent) && from && to &&
                credit_is_same_quota(c, from, to);
     const struct wire_attr *known = may ? find_private(c, parent, name) : NULL;
@@ -407,14 +444,16 @@ bool write_behind_rename(struct client *c, const struct client_caller *who, uint
                                                         .removal = by->id,
                                                         .program = slice_str(by->program)});
     queue_add(c, MSG_meta_rename, &body,
-              (struct kept_queued){{file_of(&attr), replaced}, {parent, new_parent}});
+              (struct kept_queued){{regular_inode_of(&attr), replaced}, {parent, new_parent}});
     done(arg, 0, &attr);
     return true;
 }
 
-/* D63. Removing the old name leaves the same names as the rename would, so later changes by name
- * stay valid. The mount keeps the new file's delegation, so that lives on as an orphan, and later
- * changes of its attributes stay valid, too. The cache is wrong from now on, and is dropped. */
+/* The sync of the moved file has failed, so its queued rename must not replace the good file (D63).
+ * The rename becomes an unlink of the old name. That leaves the same names as the rename would, so
+ * later changes by name stay valid. The mount keeps the moved file's delegation, so the file lives
+ * on as an orphan, and later changes of its attributes stay valid, too. The cache is wrong from now
+ * on, and the recall drops it. */
 uint16_t write_behind_take_back_rename(struct client *c, struct bytes *body)
 {
     struct bytes rename = *body;
@@ -435,9 +474,10 @@ uint16_t write_behind_take_back_rename(struct client *c, struct bytes *body)
 
 /* ---- recalls ---- */
 
-/* The inodes created so far are no longer private. They are leased like any other. If not all are,
- * the client drops its cache, and reports the recall as done when the kernel's copy has expired. */
-static void on_told(void *arg, int status)
+/* Step 2 of a recall. The inodes are leased like any other from now on. If the leader has not
+ * leased all of them (is_unleased), the client drops its cache, and step 3 waits until the kernel's
+ * copy has expired. */
+static void on_queue_sent(void *arg, int status)
 {
     struct client *c = arg;
     struct client_write_behind *behind = &c->behind;
@@ -458,7 +498,7 @@ void write_behind_recalled(struct client *c)
     if (c->behind.is_recalled)
         return;
     c->behind.is_recalled = true;
-    queue_wait(c, 0, on_told, c);
+    queue_wait(c, 0, on_queue_sent, c);
 }
 
 uint64_t write_behind_say_from(struct client *c)
@@ -473,14 +513,16 @@ bool write_behind_is_awaited(const struct client *c)
     return c->behind.is_recalled || c->behind.said != c->behind.from;
 }
 
-/* Numbers that were asked for may come in the next session. */
+/* Keeps is_asked, because a request for numbers that is in flight moves to the next session. */
 void write_behind_lost(struct client *c)
 {
     c->behind = (struct client_write_behind){.is_asked = c->behind.is_asked};
 }
 
-/* This includes inodes that were recalled meanwhile: the leader leases what it has read before the
- * queued changes arrived. */
+/* True if changes were queued since the request, and the inode was private then or is now. It may
+ * have been recalled meanwhile, and the reply may even have a lease, although the leader has read
+ * the inode before these changes arrived. For a taken inode, the position of its last change
+ * decides. */
 bool write_behind_is_newer(const struct meta_op *op, uint64_t inode)
 {
     uint64_t number = number_of_inode(inode);

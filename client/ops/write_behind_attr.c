@@ -1,4 +1,9 @@
-/* Metadata write-behind: changes of the attributes of private inodes. */
+/* Metadata write-behind for the attributes of private inodes: setattr, an ACL that only restates a
+ * mode, and small extended attributes in "user.".
+ *
+ * A queued change must never fail at the leader. So each function accepts only cases whose result
+ * it can predict. It then changes the cache, queues the request, and returns true. Otherwise it
+ * changes nothing and returns false, and its caller sends the request to the leader. */
 #include <string.h>
 #include <sys/stat.h>
 
@@ -14,19 +19,23 @@ enum {
                SETATTR_ATIME_NOW | SETATTR_MTIME_NOW | SETATTR_KILL_SUID,
 };
 
-static struct kept_queued only_inode(const struct wire_attr *attr)
+/* The inode whose fsync must report the loss of this change, as a file or as a directory. */
+static struct kept_queued loss_reporters(const struct wire_attr *attr)
 {
     return (struct kept_queued){{S_ISREG(attr->mode) ? attr->inode : 0},
                                 {S_ISDIR(attr->mode) ? attr->inode : 0}};
 }
 
-/* The leader would allow it, and would change no more than was asked for. */
+/* True if the leader would allow the change, and would change no more than was asked for. So a
+ * set-id file is left to the leader, because a chown clears those bits. A caller other than root
+ * must be the owner, and must not set a set-gid bit that the leader may clear. Unless the kernel
+ * has checked the caller (CALLER_CHECKED), the owner must stay, and a new group must be the
+ * caller's own. */
 static bool may_set(const struct client *c, const struct wire_attr *attr,
                     const struct client_caller *who, const struct client_setattr *set)
 {
-    bool has_rights =
-        !S_ISDIR(attr->mode) && (attr->mode & (S_ISUID | S_ISGID)); /* go with chown */
-    if ((set->valid & ~(uint32_t)SET_BITS) != 0 || attr_has_special_xattrs(attr) || has_rights)
+    bool is_set_id = !S_ISDIR(attr->mode) && (attr->mode & (S_ISUID | S_ISGID));
+    if ((set->valid & ~(uint32_t)SET_BITS) != 0 || attr_has_special_xattrs(attr) || is_set_id)
         return false;
     if (who->uid == 0)
         return true;
@@ -41,8 +50,11 @@ static bool may_set(const struct client *c, const struct wire_attr *attr,
            (gid == who->gid || (gid == attr->gid && !sets_sgid));
 }
 
-/* A commit that has no place in the queue would put the time of the last write over this one. And
- * of a commit the leader takes no time that is ahead of its clock. */
+/* True if the change must wait for the file's commit, in two cases:
+ *   - The file is dirty, and the new mtime lies in the future. Its commit would have to carry that
+ *     time, but the leader takes no time from a commit that is ahead of its clock.
+ *   - A flush is under way whose commit has no place in the queue. That commit would replace the
+ *     new time by that of the last write. */
 static bool needs_commit(struct client *c, const struct client_file *f,
                          const struct client_setattr *set)
 {
@@ -87,7 +99,7 @@ bool write_behind_setattr(struct client *c, const struct client_caller *who, uin
                                                           .gid = set->gid,
                                                           .atime_ns = set->atime_ns,
                                                           .mtime_ns = set->mtime_ns});
-    queue_add(c, MSG_meta_setattr, &body, only_inode(&attr));
+    queue_add(c, MSG_meta_setattr, &body, loss_reporters(&attr));
     file_overlay(c, &attr);
     done(arg, 0, &attr);
     return true;
@@ -115,12 +127,15 @@ static void on_acl_set(void *arg, int status, const struct wire_attr *attr)
     (void)arg, (void)status, (void)attr; /* write_behind_setattr has reported success */
 }
 
+/* `cp -a` sets an ACL on each file. If that ACL equals a mode, the call is a chmod. The removal of
+ * an ACL is a setattr that changes only ctime, because write_behind_setattr refuses an inode that
+ * has one. */
 bool write_behind_set_acl(struct client *c, const struct client_caller *who, uint64_t inode,
                           struct slice name, struct slice value, uint32_t flags)
 {
     const struct wire_attr *known = inode_is_private(c, inode) ? client_known_attr(c, inode) : NULL;
     bool is_access = slice_equal(name, slice_str(XATTR_ACL));
-    struct client_setattr set = {.valid = 0}; /* to remove an ACL that is not there moves ctime */
+    struct client_setattr set = {.valid = 0};
     if (!known || S_ISLNK(known->mode) ||
         (!is_access && !slice_equal(name, slice_str(XATTR_DEFAULT_ACL))))
         return false;
@@ -128,12 +143,13 @@ bool write_behind_set_acl(struct client *c, const struct client_caller *who, uin
         if (!is_access || (flags & ~(uint32_t)XATTR_KILL_SGID) || !acl_is_mode(value, &set.mode))
             return false;
         set.valid = SETATTR_MODE;
+        /* The only flag that gets here is XATTR_KILL_SGID. */
         set.mode |= known->mode & (S_ISUID | S_ISVTX | (flags ? 0 : S_ISGID));
     }
     return write_behind_setattr(c, who, inode, &set, on_acl_set, NULL);
 }
 
-static bool is_below(struct slice name, const char *space)
+static bool has_prefix(struct slice name, const char *space)
 {
     return name.size > strlen(space) && memcmp(name.data, space, strlen(space)) == 0;
 }
@@ -154,6 +170,8 @@ static bool list_with(struct slice list, struct rec_xattr new, uint32_t flags,
            (flags == 0 || flags == (exists ? XATTR_REPLACE_ONLY : XATTR_CREATE_ONLY));
 }
 
+/* Samba gives each file a small attribute in "user.". The mount must have the inode's whole list in
+ * its cache. */
 bool write_behind_set_xattr(struct client *c, const struct client_caller *who, uint64_t inode,
                             struct slice name, struct slice value, uint32_t flags)
 {
@@ -164,8 +182,8 @@ bool write_behind_set_xattr(struct client *c, const struct client_caller *who, u
     if (!known || known->nlink == 0 || attr_has_special_xattrs(known) ||
         !(S_ISREG(known->mode) || S_ISDIR(known->mode)))
         return false;
-    bool may = (who->flags & CALLER_CHECKED) && is_below(name, "user.") &&
-               !is_below(name, "user.cairn.") &&
+    bool may = (who->flags & CALLER_CHECKED) && has_prefix(name, "user.") &&
+               !has_prefix(name, "user.cairn.") &&
                attr_cache_xattrs(&c->cache, inode, client_lease_ms(), &old) &&
                list_with(old, (struct rec_xattr){.name = name, .value = value}, flags, &list);
     if (may) {
@@ -177,7 +195,7 @@ bool write_behind_set_xattr(struct client *c, const struct client_caller *who, u
         encode_meta_set_xattr(
             &body, &(struct msg_meta_set_xattr){
                        .caller = meta_caller(who), .inode = inode, .name = name, .value = value});
-        queue_add(c, MSG_meta_set_xattr, &body, only_inode(&attr));
+        queue_add(c, MSG_meta_set_xattr, &body, loss_reporters(&attr));
     }
     bytes_release(&list);
     return may;

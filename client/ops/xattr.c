@@ -57,7 +57,9 @@ static void fetch(struct client *c, const struct client_caller *who, uint64_t in
     meta_op_start(op, META_READ, MSG_meta_xattrs);
 }
 
-/* Samba reads an attribute of each listed name, one after the other. */
+/* Prefetches the lists of the inodes that follow this one in a listing, because Samba reads an
+ * attribute of each listed name in turn. readdir.c has chained these inodes. Each link is cleared
+ * here, so it is followed only once. */
 static void fetch_ahead(struct client *c, const struct client_caller *who, uint64_t inode)
 {
     struct slice known;
@@ -121,6 +123,7 @@ void client_set_xattr(struct client *c, const struct client_caller *who, uint64_
         done(arg, 0);
         return;
     }
+    /* Storing a list without a lease drops the cached one. finish_set does so again. */
     attr_cache_xattrs_put(&c->cache, inode, slice_of(NULL, 0), 0);
     struct client_file *f = file_find(c, inode);
     struct meta_op *op = meta_op_new(c, finish_set, arg);
@@ -133,8 +136,8 @@ void client_set_xattr(struct client *c, const struct client_caller *who, uint64_
                                                        .value = value,
                                                        .flags = flags,
                                                        .by_handle = f && file_may_write(f)});
-    /* Writing takes the capabilities of a program away, also a commit of what was written before.
-     */
+    /* A write removes a file's capabilities, and the leader does that at the commit. So earlier
+     * writes are committed first, or they would remove the new capabilities. */
     if (f && f->dirty && slice_equal(name, slice_str(XATTR_CAPABILITY))) {
         op->file = file_hold(f);
         op->call.deadline_ms = client_deadline(c);
