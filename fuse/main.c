@@ -1,4 +1,20 @@
-/* cairn-mount: connects, mounts, reports to its parent, and serves until it is unmounted. */
+/* cairn-mount: connects, mounts, reports to its parent, and serves until it is unmounted.
+ *
+ * A mount in the background starts as three processes. The command forks the *supervisor*, which
+ * forks the process that serves. That process reports through a pipe when it is mounted or has
+ * failed, and the command then exits. If the serving process dies, the supervisor forks a
+ * successor.
+ *
+ * The *inheritance* is what a successor gets: the ledger, and the *anchor*, which keeps the
+ * kernel's connection open. The anchor is *full* from the mount until an end on purpose.
+ *
+ * Besides --replace, its trial and a remount, main has three ways to start:
+ *   - start_first: from the command line.
+ *   - start_after_exec: as a successor that has executed the installed program.
+ *   - start_as_supervisor: a running mount has replaced its dead supervisor.
+ * Each leads to `run`, whose callbacks follow in this order: on_client mounts or takes the
+ * connection over, on_mounted reports, on_unmounted closes the client, and on_closed ends the loop.
+ * If the metadata was restored, `run` is repeated with a new mount. */
 #include "config.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -29,13 +45,13 @@
 #include "common/base/banned.h"
 
 enum {
-    READ_AHEAD_KB = 4096, /* hides the round trip; 10 to 15 % less CPU than 128 KiB */
+    READ_AHEAD_KB = 4096, /* the kernel's read-ahead: 10 to 15 % less CPU than with 128 KiB */
     REPORT_SIZE = 2400,
     EXIT_USAGE = 2,
     EXIT_NO_CLUSTER = 5,
     AGAIN_MS = 1000, /* between two tries to mount again */
     TELL_AGAIN_MS = 10000,
-    LAST_WRITES_MS = 10000, /* after a signal; as long as the last sync may take */
+    LAST_WRITES_MS = 10000, /* the wait for write-backs after a signal */
 };
 
 struct program {
@@ -47,8 +63,8 @@ struct program {
     struct mount *mount;
     int report_fd; /* where the parent waits; -1 in the foreground */
     int exit_code;
-    bool again; /* mount again when this mount has ended */
-    struct loop_timer pause, last_writes;
+    bool again;                           /* mount again when this mount has ended */
+    struct loop_timer pause, last_writes; /* for AGAIN_MS and LAST_WRITES_MS */
     struct supervisor_watch supervisor;
     bool was_mounted;
     bool is_successor; /* it goes on with the connection of an earlier process */
@@ -150,7 +166,7 @@ static void on_closed(void *arg, int status)
     loop_stop(p->loop);
 }
 
-/* The kernel let go: all files are closed there; what is dirty here goes out now. */
+/* The mount has ended, and the kernel sends no more requests. client_close writes what is dirty. */
 static void on_unmounted(void *arg)
 {
     struct program *p = arg;
@@ -172,6 +188,7 @@ static void force_end(void *arg)
     "written data is still saved and a pending fsync can still succeed, but new operations on " \
     "open files will fail"
 
+/* Runs on a thread of its own, because an unmount may wait for replies of the loop. */
 static void *unmount_then_end(void *arg)
 {
     struct program *p = arg;
@@ -180,7 +197,8 @@ static void *unmount_then_end(void *arg)
                  p->mount_point);
     else if (unmount_path(p->mount_point))
         log_warn("mount.busy", "path=%s detached; " OPEN_FILES_TEXT, p->mount_point);
-    /* A detached mount with open files gives no sign: end all the same. */
+    /* The kernel keeps the connection of a detached mount while files are open, so end it from
+     * here. */
     loop_post(p->loop, force_end, p);
     return NULL;
 }
@@ -204,11 +222,13 @@ static void on_signal(void *arg, int number)
         _exit(p->was_mounted ? 0 : 1); /* nothing is mounted, so nothing is unsaved */
     p->signalled = true;
     loop_timer_start_ms(&p->last_writes, LAST_WRITES_MS);
-    write_backs_await_all(p->mount, unmount, p); /* an unmount would discard them */
+    /* first the kernel's write-backs, which an unmount discards */
+    write_backs_await_all(p->mount, unmount, p);
 }
 
-/* The kernel's directory entries, pages and open files belong to a newer state, or this host may no
- * longer see them. Only a new mount, or none, makes the kernel forget them all. */
+/* The client gets no further session: the metadata was restored to an older state, or this host was
+ * removed. The kernel's entries, pages and open files are invalid in both cases, and only an
+ * unmount makes it forget them all. After a restore, the program mounts again. */
 static void on_over(void *arg, int status, const char *why)
 {
     struct program *p = arg;
@@ -316,6 +336,7 @@ static void on_mounted(void *arg)
     report(p, 0, "");
 }
 
+/* Saves the mount's flags for a successor. */
 static void on_remount(void *arg)
 {
     struct program *p = arg;
@@ -335,6 +356,7 @@ static _Noreturn void fail_to_follow(const struct program *p, const char *why)
     _exit(1);
 }
 
+/* Returns the descriptor of /dev/fuse that a successor serves, or exits. */
 static int inherit_device(const struct program *p)
 {
     int served = succession_device(&p->inheritance);
@@ -348,6 +370,7 @@ static int inherit_device(const struct program *p)
     return served;
 }
 
+/* The client has started, or has failed to. Creates the mount. */
 static void on_client(void *arg, int status, struct client *client, const char *why)
 {
     struct program *p = arg;
@@ -358,7 +381,7 @@ static void on_client(void *arg, int status, struct client *client, const char *
     if (status != 0) {
         char message[REPORT_SIZE];
         snprintf(message, sizeof message, "cannot mount %s: %s", p->options.cluster, why);
-        if (p->was_mounted) { /* it was there a moment ago */
+        if (p->was_mounted) { /* it is mounting again, so it keeps trying */
             p->again = true;
             report(p, EXIT_NO_CLUSTER, message);
             loop_timer_start_ms(&p->pause, AGAIN_MS);
@@ -400,6 +423,8 @@ static void on_client(void *arg, int status, struct client *client, const char *
     }
     p->inheritance.process.origin = client_origin(client);
     on_remount(p);
+    /* After a crash, start_first of a repeated mount command recognizes this mount by the
+     * digest. */
     if (p->is_successor && p->inheritance.served < 0)
         p->mount->survived_as = options_digest(&p->options);
     succession_start(p->mount, &p->inheritance);
@@ -407,6 +432,7 @@ static void on_client(void *arg, int status, struct client *client, const char *
         succession_restore(p->mount);
 }
 
+/* Runs one client and one mount, from start to end. */
 static void run(struct program *p)
 {
     struct mount_args *o = &p->options;
@@ -454,7 +480,8 @@ static void detach_supervisor(void *arg)
     leave_terminal();
 }
 
-/* Else a pipe or socket gets a number that leave_terminal overwrites. */
+/* Opens /dev/null on any closed standard descriptor. Otherwise a pipe or socket would get such a
+ * number, which leave_terminal overwrites. */
 static void fill_standard_descriptors(void)
 {
     for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++)
@@ -468,12 +495,15 @@ static _Noreturn void refuse_start(const char *why)
     exit(1);
 }
 
-/* `has_failed`: the last successor could not start. */
+/* Runs in each new serving process, which is a successor if the anchor is full. A successor that
+ * the supervisor has forked has the supervisor's code, which may be older than the ledger. So it
+ * executes the installed program if it cannot read the ledger, or if a handover has taken place.
+ * `has_failed`: the last successor could not start. */
 static void take_inheritance(struct program *p, bool has_failed)
 {
     p->is_successor = anchor_is_full(&p->inheritance.anchor);
     bool is_readable = inheritance_open(&p->inheritance);
-    /* If the installed program is gone or broken, the old code is better than none. */
+    /* If the installed program is gone or broken, this process continues with the old code. */
     if (p->is_successor && (!is_readable || (p->inheritance.process.was_replaced && !has_failed)))
         (void)inheritance_exec(&p->inheritance, -1);
     if (!is_readable)
@@ -491,6 +521,7 @@ static void start_first(struct program *p)
     (void)snprintf(process->cluster, sizeof process->cluster, "%s", o->cluster);
     options_resolve_cluster(o, process->cluster);
     int status = options_check_mount_point(o, process->mount_point, &why);
+    /* A service manager may mount again after a crash, although a successor already serves. */
     if (status == -ERR_BUSY && !o->foreground &&
         replace_has_happened(o->mount_point, options_digest(o))) {
         fprintf(stderr, "cairn-mount: %s is still mounted: a new process has taken over\n",

@@ -1,4 +1,15 @@
-/* The FUSE session on the client's loop. */
+/* The FUSE session on the client's loop: it mounts, carries requests and replies between the kernel
+ * and libfuse, and passes the client's invalidations to the notifier.
+ *
+ * This file reads /dev/fuse itself, and libfuse writes through write_reply. So it sees each
+ * message:
+ *   1. handle_one reads a request into a *block*, a buffer that a large WRITE keeps for its data.
+ *   2. `handle` records its start, for the statistics and the barriers.
+ *   3. The *lock filter* holds it back if its process may have lost a lock, and later calls
+ *      mount_process or mount_refuse.
+ *   4. mount_process has libfuse call the handler in mount_ops. If that does not reply at once, the
+ *      lock filter keeps the request, so that it can be run again.
+ *   5. write_reply records the end, and sends the reply. */
 #define _GNU_SOURCE /* statx, dup3 */
 #include "fuse/mount.h"
 
@@ -40,11 +51,12 @@ static void on_init(void *arg, struct fuse_conn_info *conn)
     conn->max_write = MOUNT_WRITE_MAX;
     conn->max_background = TUNING_BACKGROUND;
     conn->congestion_threshold = TUNING_BACKGROUND * 3 / 4;
-    /* Splice costs 1.5 to 5 times what copying does; pages are dropped when we say so, and when the
-     * size is another one than the kernel knows, but not whenever a time stamp moved. (With
-     * EXPLICIT_INVAL_DATA they would stay when another mount has made the file longer, and the last
-     * one show zeros behind the old end.) No writeback cache: the kernel would own sizes and times.
-     */
+    /* Four features stay off:
+     *   - Splice costs 1.5 to 5 times as much as copying.
+     *   - AUTO_INVAL_DATA would drop a file's pages whenever its mtime changes.
+     *   - EXPLICIT_INVAL_DATA would keep the pages when another mount has made the file longer. The
+     *     last page would then show zeros behind the old end.
+     *   - With the writeback cache, the kernel would own sizes and times. */
     conn->want &= ~(unsigned)(FUSE_CAP_SPLICE_READ | FUSE_CAP_SPLICE_WRITE | FUSE_CAP_SPLICE_MOVE |
                               FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_EXPLICIT_INVAL_DATA |
                               FUSE_CAP_WRITEBACK_CACHE);
@@ -80,7 +92,7 @@ static const struct fuse_lowlevel_ops mount_ops = {
     .readdirplus = ops_readdirplus,
     .releasedir = ops_releasedir,
     .fsyncdir = ops_fsyncdir,
-    .access = ops_syncfs,
+    .access = ops_syncfs, /* protocol_translate turns SYNCFS into ACCESS */
     .open = ops_open,
     .create = ops_create,
     .read = ops_read,
@@ -114,6 +126,8 @@ static void count_reply(void *arg, void *take_call)
 static ssize_t write_reply(int fd, struct iovec *iov, int count, void *arg)
 {
     struct mount *m = arg;
+    /* The kernel's INIT is saved in the ledger. A successor replays it to libfuse, and drops the
+     * reply. */
     if (!m->init_done) {
         m->init_done = protocol_patch_init(m->request, m->request_size, iov, count, &m->kernel);
         if (ledger_find(m->ledger, KEPT_INIT, 0, NULL))
@@ -122,10 +136,13 @@ static ssize_t write_reply(int fd, struct iovec *iov, int count, void *arg)
             ledger_put(m->ledger, KEPT_INIT, 0, slice_of(m->device, sizeof m->device),
                        slice_of(m->request, m->request_size));
     }
+    /* The lock filter takes a reply that asks for the request to be checked and run again. */
     if (lock_filter_takes_reply(m->lock_filter, iov))
         return 0;
     struct timed_call *t = timing_end(&m->calls, iov, count);
-    if (t && t->is_direct_read && m->mappable_count > 0) { /* L71 */
+    /* The buffer of a direct read may be a mapped file of this mount. Writing the reply can then
+     * block on a page lock that only the loop releases, so a worker writes it (L71). */
+    if (t && t->is_direct_read && m->mappable_count > 0) {
         barriers_before_reply(&m->barriers, &t->barrier);
         side_replies_send(m->side_replies, iov, count, t);
         return 0;
@@ -169,12 +186,14 @@ static void mount_process(struct mount *m, struct buf *block, const uint8_t *req
     }
 }
 
-/* The bytes of a WRITE may be in the kernel's pages already, so ops_write must fail it. */
+/* Fails a request whose process has lost a lock. A read gets ENOLCK, because SQLite would take EIO
+ * for a malformed database (L41). The bytes of a WRITE may be in the kernel's pages already, so
+ * ops_write must fail that request, and invalidate them. */
 static void mount_refuse(struct mount *m, struct buf *block, const uint8_t *request, size_t size)
 {
     struct fuse_in_header in;
     memcpy(&in, request, sizeof in);
-    int error = in.opcode == FUSE_READ ? ENOLCK : EIO; /* L41 */
+    int error = in.opcode == FUSE_READ ? ENOLCK : EIO;
     struct fuse_out_header out = {.len = sizeof out, .error = -error, .unique = in.unique};
     m->is_refusing = in.opcode == FUSE_WRITE;
     if (m->is_refusing)
@@ -195,6 +214,7 @@ static void handle(struct mount *m, const uint8_t *request, size_t size)
 {
     struct fuse_in_header header;
     memcpy(&header, request, sizeof header);
+    /* Tells a handover that its trial process uses this mount. */
     if ((pid_t)header.pid == m->watched)
         m->watched = 0;
     if (write_backs_take_marker(m, request, size))
@@ -275,8 +295,9 @@ bool mount_is_in_place(const struct mount *m)
            device[1] == m->device[1];
 }
 
-/* fuse_session_unmount detaches whatever is at the path, unless /dev/fuse says that the mount has
- * ended. One that was never mounted says the same. */
+/* Unmounts, but never another mount that has taken this one's path. fuse_session_unmount detaches
+ * whatever is at the path, unless its descriptor shows that the mount has ended. A fresh descriptor
+ * of /dev/fuse shows the same, so it replaces the real one in that case. */
 static void unmount_own(struct mount *m)
 {
     if (!mount_is_in_place(m)) {
@@ -295,7 +316,7 @@ static void on_discard(void *arg, uint64_t inode)
 {
     struct mount *m = arg;
     invalidate_inode(m->invalidations,
-                     inode); /* before the next grant, which may push a new size */
+                     inode); /* before the next delegation, which may push a new size */
 }
 
 static void on_invalidated(void *arg, uint64_t inode, int status)
@@ -307,10 +328,11 @@ static void on_invalidated(void *arg, uint64_t inode, int status)
     client_invalidated(m->client, inode);
 }
 
+/* The client returns a delegation, and needs the kernel to drop these pages. */
 static void on_inval(void *arg, uint64_t inode, const struct deleg_range *ranges, unsigned count)
 {
     struct mount *m = arg;
-    if (m->ended) { /* the kernel has none */
+    if (m->ended) { /* the kernel has no pages any more */
         client_invalidated(m->client, inode);
         return;
     }
@@ -325,7 +347,8 @@ static void crash(void *arg, int status)
     abort();
 }
 
-/* The kernel would go on serving old pages. A successor may have more luck. */
+/* No notifier can be started, so the kernel would keep serving stale pages. The process writes its
+ * data out and crashes, because a successor may be able to start one. */
 static void on_no_notifier(void *arg)
 {
     struct mount *m = arg;
@@ -440,7 +463,7 @@ void mount_destroy(struct mount *m)
     loop_watch_release(&m->watch);
     invalidations_destroy(m->invalidations);
     write_backs_release(m);
-    unmount_own(m); /* never waits for us */
+    unmount_own(m); /* waits for no reply of this process */
     side_replies_destroy(m->side_replies);
     fuse_session_destroy(m->session);
     lock_filter_destroy(m->lock_filter);

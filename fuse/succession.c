@@ -1,4 +1,17 @@
-/* The mount's side of succession. client/succession.c has the client's. */
+/* The mount's side of succession. client/succession.c has the client's.
+ *
+ * A handover takes these steps, which a timer checks every LOOK_MS:
+ *   1. `cairn-mount --replace` sends an ioctl (on_replace).
+ *   2. A child process runs the installed program as a *trial*, which must reach the cluster.
+ *   3. The mount stops reading requests, and waits until it is *at rest*: nothing is dirty, and
+ *      only waits for locks and the ioctl lack a reply.
+ *   4. hand_over writes these requests and some caches to the ledger, and executes the program.
+ *   5. The successor rebuilds its state, and runs the saved requests again (succession_restore).
+ *      That answers the ioctl.
+ * If one of steps 2 to 4 fails or times out, give_up fails the ioctl, and this process continues.
+ *
+ * After a crash, the successor gets the connection from the *anchor*, a socket in which a clone of
+ * /dev/fuse waits. It then takes only step 5, without saved requests. */
 #include "fuse/succession.h"
 
 #include <errno.h>
@@ -25,12 +38,12 @@ enum {
 struct handover {
     struct mount *m;
     struct inheritance *inheritance;
-    fuse_req_t req; /* the ioctl; NULL = no handover is under way */
-    pid_t trial;    /* 0 = it has ended */
-    uint64_t until_ms;
+    fuse_req_t req;    /* the ioctl; NULL = no handover is under way */
+    pid_t trial;       /* 0 = it has ended */
+    uint64_t until_ms; /* the deadline of step 2 or 3 */
     struct loop_timer look;
     bool was_invalidating, is_reading; /* since the last look */
-    bool is_restoring;
+    bool is_restoring;                 /* step 5 runs the saved requests */
 };
 
 /* ---- the connection ---- */
@@ -63,6 +76,7 @@ int succession_device(const struct inheritance *inheritance)
 
 /* ---- the predecessor ---- */
 
+/* Drops the records that are valid only for one handover. */
 static void void_handover(struct ledger *ledger)
 {
     client_void_handover(ledger);
@@ -84,6 +98,7 @@ static void give_up(struct handover *h, int error, const char *why)
     h->req = NULL;
 }
 
+/* Step 4. It returns only if the exec fails. */
 static void hand_over(struct handover *h)
 {
     struct mount *m = h->m;
@@ -112,12 +127,16 @@ static void look_at_trial(struct handover *h)
     h->until_ms = loop_now_ms() + STEP_MS;
     if (status != 0)
         give_up(h, ENOEXEC, "the program is missing, or failed its test run");
-    else if (h->m->watched == 0) /* the successor would wait for itself */
+    /* The trial has sent a request to this mount, so the successor would wait for itself. */
+    else if (h->m->watched == 0)
         give_up(h, EDEADLK, "the program uses files on this mount");
 }
 
-/* An invalidation that lasts may wait for the page of an unread request, so the mount reads on.
- * It hands over only after a turn without reading: an interrupt comes once, and acts by a timer. */
+/* Step 3. The mount resumes reading in two cases: if an invalidation lasts for two looks, because
+ * it may wait for the page of an unread request, and for a regular break.
+ *
+ * It hands over only after an interval without reading. The kernel sends an interrupt only once,
+ * and the mount acts on it from a timer, which must have run before the exec. */
 static void look_for_rest(struct handover *h)
 {
     enum { STILL_MS = 3000, BREAK_MS = 500 };
@@ -130,7 +149,8 @@ static void look_for_rest(struct handover *h)
         hand_over(h);
         return;
     }
-    /* One file on a stuck chunkserver must not stop all other calls for the whole STEP_MS. */
+    /* A break of BREAK_MS follows each STILL_MS, so that one file on a stuck chunkserver does not
+     * stop all other calls for the whole STEP_MS. */
     bool is_break = (loop_now_ms() + STEP_MS - h->until_ms) % (STILL_MS + BREAK_MS) >= STILL_MS;
     h->is_reading = is_break || (is_invalidating && h->was_invalidating);
     h->was_invalidating = is_invalidating;
@@ -219,6 +239,8 @@ static void restore_name(void *arg, const struct ledger_record *record)
     moved_put(&m->names, record->key, parent, (const char *)record->tail.data);
 }
 
+/* *Hints* are the tables of estale.h and removers.h. A successor does without them if their format
+ * has changed. */
 static void restore_hints(struct mount *m)
 {
     struct ledger_record hints;
@@ -239,8 +261,9 @@ static void on_unlocked(void *arg, int status)
     (void)arg, (void)status; /* the lock has ended with its session */
 }
 
-/* L48: the kernel never repeats a close. Its lock would stay lost, and block its process for ever.
- */
+/* Completes a close that the predecessor had read, but perhaps not handled, when it died. The start
+ * of its last request is in the ledger's scratch area. The kernel never repeats a close, so a lock
+ * would otherwise stay lost, and block its process for ever (L48). */
 static void finish_close(struct mount *m)
 {
     struct {

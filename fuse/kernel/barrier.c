@@ -1,5 +1,20 @@
-/* Waits until the kernel holds no more write-backs of a file. barrier.h says why that is correct.
- */
+/* Waits until the kernel holds no more write-backs of a file. barrier.h says why that is correct,
+ * and numbers the four places where a write-back can be.
+ *
+ * There are two kinds of barrier. That of a *waiter* covers only the write-backs that the kernel
+ * holds now. That of a *return* of a delegation must leave none at all. `step` advances both:
+ *   1. A return waits while the file is busy: a write-back or a truncate lacks its reply, or has
+ *      had it only just now (places 1 and 4). Any new write-back brings it back to this step.
+ *   2. A *try* sends a marker (place 2). When that arrives, the barrier has *passed* if a slot was
+ *      free (place 3).
+ *   3. Otherwise the barrier is *stalled*, and tries again. It also passes when a *streak* that
+ *      began later is complete, and a return passes at its deadlock limit. A long stall calls
+ *      free_slots.
+ *   4. The barrier ends when the write-backs that were read by then have their replies.
+ *
+ * In the names of counters, "read" means read from the device. For example, a connection has 128
+ * slots, and 990 requests have had their replies when the marker is sent. When the marker arrives,
+ * 1,030 have been read. At most 40 can have had a slot, so the barrier has passed. */
 #include "fuse/kernel/barrier.h"
 
 #include <stdlib.h>
@@ -13,13 +28,13 @@ enum { MARKERS_PER_MS = 1 << 16 }; /* more than a process can send */
 
 struct barrier_file {
     unsigned handle_count;
-    uint64_t read_count, reply_count; /* of write-backs */
+    uint64_t read_count, reply_count; /* write-backs read from the device, and their replies */
     uint64_t busy_ms;                 /* since when one of them has been without a reply */
-    uint64_t truncate;                /* the number of the request without a reply; 0 = none */
-    uint64_t truncate_count;          /* that have their replies */
-    uint64_t released_ms;             /* until then a thread may block its write-backs */
+    uint64_t truncate;       /* the kernel's number of a truncate without a reply; 0 = none */
+    uint64_t truncate_count; /* truncates that have their replies */
+    uint64_t released_ms;    /* until then a thread may block its write-backs */
     bool is_invalidating;
-    struct barrier *returning;
+    struct barrier *returning; /* the barrier of its return; or NULL */
 };
 
 /* A caller of barriers_await. */
@@ -40,11 +55,11 @@ struct barrier {
     bool is_over;            /* the file's last handle was released */
 
     /* One try. */
-    uint64_t marker;      /* its first one; 0 = none was sent */
-    uint64_t mark_ms;     /* when the next one is due */
-    uint64_t reply_count; /* of all files, when the first one was sent */
+    uint64_t marker;      /* the try's first marker; 0 = none was sent */
+    uint64_t mark_ms;     /* when the next marker is due */
+    uint64_t reply_count; /* of all files, when the first marker was sent */
     uint64_t read_count;  /* the file's, at that time. For a waiter, when the marker arrived */
-    bool has_passed;      /* it has arrived, and a slot was free */
+    bool has_passed;      /* see steps 2 and 3 */
 };
 
 void barriers_init(struct barriers *d, barrier_duty_fn *act, void *arg, uint64_t now_ms)
@@ -116,12 +131,15 @@ static bool may_have_slot(const struct barrier_request *request)
     return request->kind == BARRIER_BACKGROUND || request->kind == BARRIER_WRITE_BACK;
 }
 
+/* The file of a write-back, a truncate or an fsync, if it is registered; else NULL. */
 static struct barrier_file *file_of(const struct barriers *d, const struct barrier_request *request)
 {
     return request->kind > BARRIER_BACKGROUND ? map_get(&d->files, request->inode) : NULL;
 }
 
-/* A streak: requests that one thread has in flight at once. */
+/* A streak is a series of reads or writes that one thread has in flight at once; a reply ends it.
+ * One of BARRIER_STREAK requests proves that the kernel's background queue was empty at some time
+ * after its first request was read. `admitted_count` records that point. */
 static void extend_streak(struct barriers *d, const struct barrier_request *request)
 {
     struct barrier_streak *s = &d->streaks[request->thread % BARRIER_THREADS];
@@ -147,7 +165,8 @@ void barriers_on_request(struct barriers *d, const struct barrier_request *reque
         f->read_count++;
     else if (request->kind == BARRIER_TRUNCATE)
         f->truncate = request->unique;
-    else if (request->kind == BARRIER_FSYNC) /* it has the inode's lock, which blocking needs */
+    /* An fsync holds the inode's lock, so no other thread can be blocking the write-backs. */
+    else if (request->kind == BARRIER_FSYNC)
         f->released_ms = 0;
 }
 
@@ -205,7 +224,9 @@ static void mark(struct barriers *d, struct barrier *x, const struct barrier_fil
     d->act(d->arg, BARRIER_MARK, x->inode, marker);
 }
 
-/* Programs that keep storing can keep all slots taken. So can reads that wait for this return. */
+/* Asks the mount to end what keeps all slots taken. If files are being written back, the return of
+ * their delegations stops the programs that store into them. Otherwise the slots may belong to
+ * reads that wait for this very return, so those are run. */
 static void free_slots(struct barriers *d, const struct barrier *x)
 {
     bool has_write_backs = false;
@@ -220,7 +241,8 @@ static void free_slots(struct barriers *d, const struct barrier *x)
         d->act(d->arg, BARRIER_RUN_CALLS, x->inode, 0);
 }
 
-/* A later truncate blocks nothing: the first one has released all copies, and no page is left. */
+/* True if a return must wait for the file's truncate. Only the first truncate counts: it releases
+ * all write-backs, and no page is left for a later one to block. */
 static bool awaits_truncate(const struct barrier *x, const struct barrier_file *f)
 {
     return !x->waiter && f->truncate != 0 && f->truncate_count == x->truncate_count;
@@ -231,6 +253,7 @@ static bool is_done(const struct barrier *x, const struct barrier_file *f)
     return x->has_passed && f->reply_count >= x->read_count;
 }
 
+/* True if a streak has begun and completed since the stall, or a return has reached its limit. */
 static bool ends_stall(const struct barriers *d, const struct barrier *x, uint64_t now_ms)
 {
     return d->admitted_count >= x->stalled_count || (!x->waiter && now_ms >= x->deadlock_ms);

@@ -1,4 +1,9 @@
-/* What the mount remembers in order to reply ESTALE. */
+/* What the mount remembers in order to reply ESTALE: one row for each thread, as estale.h
+ * describes.
+ *
+ * A second table has the owner that the kernel last saw for each name. The kernel checks a removal
+ * in a sticky directory by that owner, but the name may lead to another file by now. So the mount
+ * tells the leader whether the kernel has allowed the removal of another user's file (L31). */
 #include "fuse/kernel/estale.h"
 
 #include <fcntl.h>
@@ -58,6 +63,7 @@ bool estale_found_twice(struct estale *e, pid_t thread, uint32_t name, const str
     return true;
 }
 
+/* A missing entry is stored under another hash, so that estale_is_foreign does not find it. */
 void estale_note_owner(struct estale *e, uint32_t name, const struct wire_attr *attr)
 {
     e->owners[name % ESTALE_NAMES].name = attr ? name : ~name;

@@ -1,4 +1,11 @@
-/* Invalidations of the kernel's caches, on their way to the notifier and back. */
+/* Invalidations of the kernel's caches, on their way to the notifier and back.
+ *
+ * Each is a *notice* in a struct pending. It is in the list `unsent` until the socket takes it, and
+ * then in `sent` until the notifier returns its id. The caller's callback runs then, or earlier at
+ * its time limit.
+ *
+ * If the notifier dies, this file starts a new one, and sends all unfinished notices again. After
+ * RESTARTS_MAX failed starts in a row, it calls on_failure. */
 #include "fuse/kernel/invalidate.h"
 
 #include <errno.h>
@@ -39,8 +46,9 @@ struct invalidations {
     struct loop_watch watch;
     struct loop_timer restart;
     struct list unsent, sent;
-    /* Those that invalidate_await_name may still find. Each lookup asks, and the other two lists
-     * can have an entry for each delegation (L37). */
+    /* The notices of names that invalidate_await_name may still find. Each lookup searches this
+     * list. The other two are too long for that: they can have an entry for each delegation
+     * (L37). */
     struct list names;
 };
 
@@ -225,7 +233,7 @@ void invalidate_ranges(struct invalidations *n, uint64_t inode, const struct del
         p->notice.offset = (off_t)ranges[i].from;
         p->notice.size = (off_t)(ranges[i].end - ranges[i].from);
     }
-    wait_begin(p, wait); /* the last one ends last */
+    wait_begin(p, wait); /* the notices of one inode end in order */
     send_unsent(n);
 }
 

@@ -1,4 +1,15 @@
-/* The process that invalidates the kernel's caches. */
+/* The process that invalidates the kernel's caches.
+ *
+ * Its main thread receives notices and queues them. *Workers* pass them to the kernel, where each
+ * may block for long. So a timer starts one more worker whenever no worker has taken a notice for
+ * STUCK_MS, although one could run. Workers end while more than IDLE_MAX are idle.
+ *
+ * An *urgent* notice goes to the front of the queue, and does not wait for other notices of its
+ * inode. Its id goes back as soon as its worker sleeps in the kernel, which /proc shows.
+ *
+ * When the socket closes, the mount has ended or died. The notifier then exits as soon as no worker
+ * is in the kernel. If no successor can come, it refuses the kernel's requests meanwhile, because a
+ * worker may wait for a lock that one of them holds. */
 #define _GNU_SOURCE /* close_range, closefrom, gettid */
 #include "fuse/kernel/notifier.h"
 
@@ -58,7 +69,7 @@ struct notifier {
     struct loop *loop;
     struct loop_watch watch;
     struct loop_timer look;
-    bool is_dismissed;
+    bool is_dismissed;    /* the mount has said that it gets no successor */
     uint64_t seen;        /* `taken` at the last look */
     pthread_mutex_t lock; /* of the fields below */
     pthread_cond_t changed;
@@ -78,7 +89,8 @@ static bool is_in_work(const struct notifier *n, uint64_t inode)
 
 static bool is_asleep(pid_t thread);
 
-/* The kernel takes the size before the thread can sleep. */
+/* True if a worker has a NOTICE_SIZE of this inode that may not have taken effect. The kernel takes
+ * the size before the thread can sleep. */
 static bool is_pushing_size(const struct notifier *n, uint64_t inode)
 {
     LIST_EACH_OF(const struct worker, w, &n->workers, node)
@@ -87,7 +99,9 @@ static bool is_pushing_size(const struct notifier *n, uint64_t inode)
     return false;
 }
 
-static struct queued *next(const struct notifier *n)
+/* The first notice that may run now, or NULL. NOTICE_END_SIZES waits while a worker may still be
+ * about to give the kernel a size of that file. */
+static struct queued *next_notice(const struct notifier *n)
 {
     LIST_EACH_OF(struct queued, q, &n->queue, node) {
         if (q->notice.kind == NOTICE_END_SIZES && is_pushing_size(n, q->notice.inode))
@@ -98,7 +112,7 @@ static struct queued *next(const struct notifier *n)
     return NULL;
 }
 
-static void *run(void *arg);
+static void *run_worker(void *arg);
 
 /* Where the system has no thread left, on_look tries again. */
 static void start_worker(struct notifier *n)
@@ -110,15 +124,16 @@ static void start_worker(struct notifier *n)
     list_append(&n->workers, &w->node);
     CHECK(pthread_attr_init(&small) == 0 && pthread_attr_setstacksize(&small, STACK_BYTES) == 0 &&
           pthread_attr_setdetachstate(&small, PTHREAD_CREATE_DETACHED) == 0);
-    if (pthread_create(&thread, &small, run, w) != 0) {
+    if (pthread_create(&thread, &small, run_worker, w) != 0) {
         list_remove(&w->node);
         free(w);
     }
     (void)pthread_attr_destroy(&small);
 }
 
-/* Most notices take some us, so one worker does thousands of them. */
-static void go_on(struct notifier *n)
+/* Starts a worker only if there is none. Most notices take microseconds, so one worker does
+ * thousands of them. */
+static void wake_worker(struct notifier *n)
 {
     if (list_empty(&n->queue))
         return;
@@ -128,7 +143,7 @@ static void go_on(struct notifier *n)
         start_worker(n);
 }
 
-/* It fails when the mount has ended. */
+/* Returns a notice's id to the mount. Does nothing if the mount has ended. */
 static void tell_mount(uint64_t id)
 {
     while (send(SOCKET_FD, &id, sizeof id, MSG_NOSIGNAL) < 0 &&
@@ -136,7 +151,8 @@ static void tell_mount(uint64_t id)
         ;
 }
 
-/* True also if /proc does not say: a read that waits for ever would be worse. */
+/* True if the worker sleeps in the kernel (state D or S). True also if /proc does not say, because
+ * a read of the mount would otherwise wait for ever. */
 static bool is_asleep(pid_t thread)
 {
     char text[128];
@@ -151,7 +167,8 @@ static bool is_asleep(pid_t thread)
     return !state || strchr("DS", state[strlen(NOTIFIER_NAME ") ")]);
 }
 
-/* Returns whether an urgent notice is still on its way into the kernel. */
+/* Returns the ids of the urgent notices whose workers sleep. True if another urgent notice is still
+ * on its way into the kernel. */
 static bool tell_of_sleepers(struct notifier *n)
 {
     bool has_more = false;
@@ -165,22 +182,22 @@ static bool tell_of_sleepers(struct notifier *n)
     return has_more;
 }
 
-/* All workers wait for pages: another one goes on with the other files. */
+/* The timer. If all workers are stuck, starts another one for the notices of other files. */
 static void on_look(void *arg)
 {
     struct notifier *n = arg;
     CHECK(pthread_mutex_lock(&n->lock) == 0);
-    if (n->idle == 0 && n->taken == n->seen && next(n))
+    if (n->idle == 0 && n->taken == n->seen && next_notice(n))
         start_worker(n);
     else if (n->idle > 0)
-        go_on(n);
+        wake_worker(n);
     n->seen = n->taken;
     if (tell_of_sleepers(n) || !list_empty(&n->queue))
         loop_timer_start_ms(&n->look, STUCK_MS);
     CHECK(pthread_mutex_unlock(&n->lock) == 0);
 }
 
-/* NULL = the worker ends. */
+/* Waits for the worker's next notice. NULL = the worker ends. */
 static struct queued *take(struct worker *w)
 {
     struct notifier *n = w->n;
@@ -188,7 +205,7 @@ static struct queued *take(struct worker *w)
     CHECK(pthread_mutex_lock(&n->lock) == 0);
     w->inode = w->urgent_id = 0;
     n->idle++;
-    while (!n->stop && (q = next(n)) == NULL && n->idle <= IDLE_MAX)
+    while (!n->stop && (q = next_notice(n)) == NULL && n->idle <= IDLE_MAX)
         CHECK(pthread_cond_wait(&n->changed, &n->lock) == 0);
     n->idle--;
     if (q) {
@@ -197,7 +214,7 @@ static struct queued *take(struct worker *w)
         w->inode = q->notice.inode;
         w->pushes_size = q->notice.kind == NOTICE_SIZE;
         w->urgent_id = q->notice.is_urgent ? q->notice.id : 0;
-        go_on(n);
+        wake_worker(n);
     } else {
         list_remove(&w->node);
     }
@@ -233,11 +250,12 @@ static void on_told(void *take_queued)
     free(q);
 }
 
-static void *run(void *take_worker)
+static void *run_worker(void *take_worker)
 {
     struct worker *w = take_worker;
     w->thread = gettid();
-    /* A worker that waits in the kernel survives SIGKILL. It must not keep the socket open. */
+    /* A worker that waits in the kernel survives SIGKILL, and must not keep the socket open then.
+     * So it takes a private table of descriptors, without the socket and the lifeline. */
     if (close_range(SOCKET_FD, SOCKET_FD, CLOSE_RANGE_UNSHARE) == 0)
         close(LIFELINE_FD);
     for (struct queued *q; (q = take(w)) != NULL;) {
@@ -250,6 +268,7 @@ static void *run(void *take_worker)
 
 /* ---- the main thread ---- */
 
+/* For a NOTICE_END_SIZES: ends the queued pushes of a larger size, without passing them on. */
 static void cancel_sizes(struct notifier *n, const struct notice *end)
 {
     LIST_EACH_OF(struct queued, q, &n->queue, node) {
@@ -261,7 +280,7 @@ static void cancel_sizes(struct notifier *n, const struct notice *end)
     }
 }
 
-/* False: the last notice in the queue does the same. */
+/* Queues a notice. False if it is dropped, because the last notice in the queue does the same. */
 static bool add(struct notifier *n, const struct notice *notice)
 {
     CHECK(pthread_mutex_lock(&n->lock) == 0);
@@ -275,7 +294,7 @@ static bool add(struct notifier *n, const struct notice *notice)
         struct queued *q = xmalloc(sizeof *q);
         q->notice = *notice;
         (notice->is_urgent ? list_prepend : list_append)(&n->queue, &q->node);
-        go_on(n);
+        wake_worker(n);
     }
     CHECK(pthread_mutex_unlock(&n->lock) == 0);
     if (!loop_timer_is_running(&n->look))

@@ -1,4 +1,6 @@
-/* The parts of the kernel's protocol that libfuse 3.14 does not pass on. */
+/* The parts of the kernel's protocol that libfuse 3.14 does not pass on. In this order: patches of
+ * INIT and of newer requests, the notifications that the notifier writes to the device, and
+ * functions that read single fields from a raw request. */
 #include "fuse/kernel/protocol.h"
 
 #include <errno.h>
@@ -123,7 +125,7 @@ void protocol_inval_entry(int fd, uint64_t parent, const char *name)
 }
 
 /* The kernel takes the size of a store first, and copies the bytes afterwards. The copy from a null
- * address fails. A real byte would overwrite what a mapping has put there
+ * address fails, so only the size changes. A real byte would overwrite what a mapping has put there
  * (L26). */
 void protocol_store_nothing(int fd, uint64_t inode, uint64_t offset, uint32_t size)
 {

@@ -11,7 +11,7 @@
 
 #include "common/base/banned.h"
 
-/* The others get no reply, or no program has caused them. */
+/* True for a request that a program has caused, and that gets a reply. */
 static bool is_call(uint32_t opcode)
 {
     return opcode != FUSE_FORGET && opcode != FUSE_BATCH_FORGET && opcode != FUSE_INTERRUPT &&
@@ -94,8 +94,8 @@ struct timed_call *timing_end(struct map *calls, const struct iovec *message, in
     t->call.error = -header->error;
     if (t->opcode == FUSE_LOOKUP && count > 1 &&
         ((const struct fuse_entry_out *)message[1].iov_base)->nodeid == 0)
-        t->call.error = ENOENT;   /* in the form that the kernel may cache */
-    if (t->opcode != FUSE_SETLKW) /* the program has asked to wait */
+        t->call.error = ENOENT;   /* a negative entry, which the kernel may cache */
+    if (t->opcode != FUSE_SETLKW) /* a wait for a lock is no latency */
         t->call.duration_us = loop_now_us() - t->began_us;
     if (t->opcode == FUSE_READ)
         t->call.read_bytes = header->len - (uint32_t)sizeof *header;

@@ -34,8 +34,9 @@ static bool has_kill(pid_t pid, const char *key)
     return (strtoull(status_of(pid, key, space), NULL, 16) >> (SIGKILL - 1) & 1) != 0;
 }
 
-/* An exiting thread sets its exit code, drops its memory, and then closes its files. The code is
- * field 52 of its stat, which must not be read earlier: that waits while the process execs. */
+/* True if a signal has killed the thread, and it is now closing its files. An exiting thread sets
+ * its exit code, drops its memory (VmSize), and then closes its files. The code is field 52 of its
+ * stat, which must not be read earlier: that read waits while the process execs. */
 static bool exits_by_signal(pid_t pid)
 {
     enum { STAT_SIZE = 1536, FIELD_NAME = 2, FIELD_EXIT_CODE = 52 };
@@ -137,8 +138,9 @@ struct caller_rights caller_rights(pid_t pid, uint32_t uid)
                                   .over_groups = (held & 1u << CAP_FSETID) != 0};
 }
 
-/* A new user namespace gives all capabilities, but none over the ids that it does not map. Uid 1
- * stands for the other users. */
+/* Root is confined if it lacks CAP_DAC_OVERRIDE, or runs in a user namespace of its own. Such a
+ * namespace gives all capabilities, but none over the ids that it does not map. Uid 1 stands for
+ * the other users in that test. */
 bool caller_is_confined_root(pid_t pid, uint32_t uid)
 {
     char space[LINE_SIZE];

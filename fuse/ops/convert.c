@@ -1,4 +1,4 @@
-/* Between the client's words and the kernel's. */
+/* Converts attributes, inode numbers and flags between the client's forms and the kernel's. */
 #include "fuse/ops/convert.h"
 
 #include <fcntl.h>
@@ -32,8 +32,13 @@ static int64_t convert_ns(struct timespec t)
     return ns;
 }
 
-/* The numbers below 2^53 are 32 ranges, one for each of the first prefixes. Live numbers stay in
- * the first quarter of a range. The rest has a place for each prefix of a snapshot. */
+/* An inode number is a prefix of 16 bits, for its export or snapshot, and a number of 48 bits. Only
+ * the first 32 prefixes give values below 2^53. These are the 32 *ranges*:
+ *   - A live inode keeps a prefix below 32, and loses any other. Its number is unique without the
+ *     prefix, and lies in the first quarter of the range (below ENTRANCE_FLAG).
+ *   - The other three quarters of each range are divided into 1,024 *places*, one for each prefix
+ *     of a snapshot. An inode of a snapshot is its number within that place. If the number is too
+ *     large for that, the inode keeps its prefix. */
 uint64_t convert_inode(uint64_t inode)
 {
     enum { RANGES = 1 << (53 - EXPORT_SHIFT), PLACES = PREFIX_SNAPSHOTS / RANGES };

@@ -1,4 +1,6 @@
-/* Replies to reads that wait for a push of the size. */
+/* Replies to reads that wait for a *push* of the size, which the notifier makes. The first such
+ * read of a file starts the push. Later reads of that file are held behind it, and all get their
+ * replies when the push ends. */
 #include "fuse/ops/held_reads.h"
 
 #include <stdlib.h>
@@ -54,6 +56,7 @@ bool held_reads_take(struct request *r, const struct slice *pieces, unsigned cou
     uint64_t pushed_size = 0;
     if (!holds_file(m, r->inode) && !client_size_precedes_pages(m->client, r->inode, &pushed_size))
         return false;
+    /* A pushed_size of 0 means that this read starts no push. */
     pushed_size = request_shown_size(m, r->inode, pushed_size);
     if (pushed_size == 0 && !holds_file(m, r->inode))
         return false;

@@ -1,4 +1,14 @@
-/* Whether a process holds a lock. */
+/* Finds out whether a process holds a lock, by the rules in holder.h.
+ *
+ * The *locker* is the process that took the lock, and the *opener* the one that opened its
+ * descriptor. A process's *line* is the process, its parent, and so on, and `holds` walks up that
+ * line.
+ *
+ * /proc does not show which descriptor has a lock, so this file counts. The mount knows who has
+ * made each open of the file. If a process has more opens than it can have made or inherited
+ * without the lock's, it has the lock's, too. For example, a process has two opens of the file. It
+ * has made one itself, and its ancestors have made no other than the lock's. So the second is the
+ * lock's. */
 #define _GNU_SOURCE /* statx */
 #include "fuse/ops/holder.h"
 
@@ -85,7 +95,7 @@ static pid_t process_of(struct holder_thread thread)
 }
 
 /* True if the process can have inherited the lock's descriptor. */
-static bool is_later(const struct process *p, const struct holder_lock *lock)
+static bool may_have_inherited(const struct process *p, const struct holder_lock *lock)
 {
     return p->started_ms + tick_ms() > lock->opener.at_ms;
 }
@@ -140,7 +150,8 @@ static bool are_apart(const struct opens *one, const struct opens *other)
     return true;
 }
 
-/* How many other descriptors of the file line[0] has opened, or can have inherited. */
+/* How many opens of the file, besides the lock's, line[0] has made or can have inherited. It can
+ * inherit an ancestor's open if that ancestor's child in the line was started after the open. */
 static unsigned count_others(const struct process *line, unsigned count,
                              const struct holder_lock *lock)
 {
@@ -160,7 +171,8 @@ static unsigned count_others(const struct process *line, unsigned count,
     return found;
 }
 
-/* True if line[0] has the lock's descriptor. `witness`: a process that had it; 0 = none is left. */
+/* True if line[0] has the lock's descriptor. `witness` is a process that had it; 0 = none is left.
+ * A process that shares no open with the witness does not have it. */
 static bool has_descriptor(const struct process *line, unsigned count, pid_t witness,
                            const struct holder_lock *lock, const uint32_t device[2])
 {
@@ -173,6 +185,9 @@ static bool has_descriptor(const struct process *line, unsigned count, pid_t wit
     return own.count > count_others(line, count, lock);
 }
 
+/* True if line[0] is a holder: by itself, or through an ancestor where children count. They count
+ * for flock, for a lock that has outlived its locker, and for a new lock in the file. The walk ends
+ * at the first process that is older than the lock's descriptor. */
 static bool holds(const struct process *line, unsigned count, const struct holder_lock *lock,
                   const uint32_t device[2])
 {
@@ -185,7 +200,7 @@ static bool holds(const struct process *line, unsigned count, const struct holde
             return true;
         /* An earlier process can have received the descriptor through a socket. But init keeps
          * descriptors for services, and must not make holders of all its children. */
-        bool is_earlier = !is_later(&line[i], lock);
+        bool is_earlier = !may_have_inherited(&line[i], lock);
         if (is_earlier && ((i > 0 && line[i].id == 1) || line[i].id == process_of(lock->opener)))
             return false;
         if (has_descriptor(line + i, count - i, locker ? locker : opener, lock, device))
@@ -222,6 +237,8 @@ bool holder_holds(pid_t thread, const struct holder_lock *locks, unsigned lock_c
     for (pid_t id = caller_process(thread);
          count < ANCESTORS_MAX && read_process(id, &line[count]);)
         id = line[count++].parent;
+    /* Thread 0 is invisible from here, and counts as the holder of each lock whose locker is
+     * invisible. A thread without a line has ended, and counts as a holder. */
     for (const struct holder_lock *lock = locks; lock < locks + lock_count; lock++)
         if (thread == 0 ? lock->locker.id == 0 : count == 0 || holds(line, count, lock, device))
             return true;

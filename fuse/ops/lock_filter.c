@@ -1,4 +1,15 @@
-/* The lock filter refuses requests of processes that have lost a lock. */
+/* The lock filter refuses requests of processes that have lost a lock. A *holder* is a process that
+ * believes that it has such a lock.
+ *
+ * A request takes these steps:
+ *   1. locks_against finds the lost locks that matter to it. If there is none, it passes.
+ *   2. It joins the list `waiting`. For one request at a time, a worker thread makes an *inquiry*:
+ *      it finds out from /proc whether the request's thread is a holder.
+ *   3. on_inquired refuses the request, or lets it pass. If another lock was lost meanwhile, the
+ *      inquiry is repeated. If an inquiry takes longer than PATIENCE_MS, all waiting requests are
+ *      refused.
+ *   4. The request is kept in the map `running` until its reply. The reply -ERR_ASK_AGAIN sends it
+ *      back to step 2. A handover also takes the unanswered requests from that map. */
 #include "fuse/ops/lock_filter.h"
 
 #include <fcntl.h>
@@ -18,13 +29,13 @@
 #include "common/base/banned.h"
 
 enum {
-    /* The worker may wait for a process in exec, and that for a request which waits here. A look at
-     * /proc takes less than a millisecond. */
+    /* The limit of an inquiry, which normally takes less than a millisecond. It breaks a deadlock:
+     * the worker may wait for a process in exec, and that exec for a request which waits here. */
     PATIENCE_MS = 10000,
-    CLEARED_MAX = 256, /* threads that have held nothing; a new one displaces another */
+    CLEARED_MAX = 256, /* see struct cleared; a new thread displaces another */
 };
 
-/* The kernel bounds the number of requests. */
+/* A request that waits or runs. The kernel bounds their number. */
 struct kept {
     struct list node; /* lock_filter.waiting */
     struct buf *block;
@@ -42,6 +53,7 @@ struct inquiry {
     uint64_t losses; /* client_lock_losses when `locks` was made */
     bool is_all;     /* `locks` has all lost locks */
     bool holds;
+    /* Threads that were no holders of any lock at this count of losses. */
     struct cleared {
         pid_t thread;
         uint64_t started_ms, losses;
@@ -134,7 +146,8 @@ static enum harm harm_of(const uint8_t *request, size_t size)
     }
 }
 
-/* Every process may unlock. The client judges the owner of a lost lock, who may take it again. */
+/* True for a lock request that needs no inquiry: an unlock, or a request by the owner of a lost
+ * lock. The client itself decides whether that owner may take the lock again. */
 static bool is_for_client(const uint8_t *request, size_t size, const struct client_lost_lock *lost,
                           unsigned count)
 {
@@ -164,6 +177,8 @@ static unsigned locks_against(const struct lock_filter *f, const uint8_t *reques
 
 /* ---- the worker ---- */
 
+/* Runs on the worker. A cleared thread needs only a quick test: until the next loss, it can become
+ * a holder only by getting a descriptor of a locked file. */
 static void inquire(struct work *work)
 {
     struct inquiry *q = CONTAINER_OF(work, struct inquiry, work);
@@ -196,6 +211,7 @@ static void on_inquired(struct work *work)
     struct lock_filter *f = CONTAINER_OF(work, struct lock_filter, inquiry.work);
     struct inquiry *q = &f->inquiry;
     struct kept *k = f->asked;
+    /* Neighbouring locks of one file share their array of openers. */
     for (unsigned i = 0; i < q->lock_count; i++)
         if (i + 1 == q->lock_count || q->locks[i + 1].inode != q->locks[i].inode)
             free(q->locks[i].openers);

@@ -1,4 +1,7 @@
-/* copy_file_range: a clone, or EOPNOTSUPP, upon which the kernel copies the bytes. */
+/* copy_file_range. It is a clone, which shares chunks and moves no data. Where that is not
+ * possible, the reply is EOPNOTSUPP, upon which the kernel copies the bytes. A kernel before Linux
+ * 5.16 does not take the file's new size from the reply, so the mount pushes the size to it
+ * first. */
 #include <errno.h>
 
 #include "client/api/page_cache.h"
@@ -35,7 +38,8 @@ static void on_cloned(void *arg, int status, uint64_t size)
     }
 }
 
-/* The reply counts in 32 bits. */
+/* The size is limited because the reply counts in 32 bits. The request sets `is_unwanted` if its
+ * caller is killed, which cancels the clone. */
 void ops_copy_range(fuse_req_t req, fuse_ino_t from_inode, off_t from_offset,
                     struct fuse_file_info *from, fuse_ino_t to_inode, off_t to_offset,
                     struct fuse_file_info *to, size_t size, int flags)

@@ -1,4 +1,12 @@
-/* Requests about directories. */
+/* Requests about open directories: opendir, readdir, release and fsync, and also syncfs.
+ *
+ * The kernel reads a directory in small pieces. So each open directory keeps a large *batch* of
+ * entries for DIRECTORY_BATCH_MS, or until this mount changes a name in it. The kernel's offset is
+ * 1 behind ".", 2 behind "..", and behind an entry its *cookie* plus 2. The cookie is the entry's
+ * stable position at the leader.
+ *
+ * The fsync of a directory waits for the write-behind queue and for the data of closed files, and
+ * reports their loss. The fsync of the root syncs the whole mount. */
 #include "fuse/ops/ops.h"
 
 #include <stdlib.h>
@@ -199,6 +207,8 @@ void ops_releasedir(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
     fuse_reply_err(req, 0);
 }
 
+/* Three losses fail the sync: any lost change that this descriptor has not reported, a loss in this
+ * directory, and for a sync of the whole mount a loss that is recorded at the root. */
 static void on_synced(void *arg, int status)
 {
     struct request *r = arg;
@@ -222,8 +232,9 @@ static void sync_mount(void *arg)
         client_sync_all(r->m->client, on_synced, r);
 }
 
-/* D61: the mount of a subdirectory is a bind mount, and its root looks like any other directory. So
- * the programs that sync before an unmount get the whole mount from each directory. */
+/* True if this fsync must sync the whole mount, although its directory is not the root. The mount
+ * of a subdirectory is a bind mount, whose root looks like any other directory. So in such a mount,
+ * the programs that sync before an unmount get the whole mount from each directory (D61). */
 static bool stands_for_root(fuse_req_t req)
 {
     pid_t thread = fuse_req_ctx(req)->pid;
@@ -244,7 +255,8 @@ void ops_fsyncdir(fuse_req_t req, fuse_ino_t inode, int datasync, struct fuse_fi
         client_write_out(r->m->client, false, on_synced, r);
 }
 
-/* The kernel may not pass an error on. So a loss stays for the fsync of a directory. */
+/* The kernel may not pass an error of syncfs on. So this does not clear a loss, and the next fsync
+ * of a directory still reports it. */
 void ops_syncfs(fuse_req_t req, fuse_ino_t inode, int unused)
 {
     (void)inode, (void)unused;

@@ -1,4 +1,22 @@
-/* Requests about the data of open files. */
+/* Requests about the data of open files: read, write, close, fsync and fallocate.
+ *
+ * A write is of one of three kinds. A *buffered* write has gone through the kernel's pages. A
+ * *write-back* brings a page that a mapping has changed. A *direct* write bypasses the pages; the
+ * mount chooses that for O_APPEND and O_DIRECT, and must then do some of the kernel's work.
+ *
+ * A write takes these steps, each of which may wait:
+ *   1. ops_write has the kernel give up pages that are in the way: dirty ones in the range of a
+ *      direct write, and the page with the old end of the file before a buffered one.
+ *   2. learn_mode and clear_setid clear set-id bits, and drop_capability removes capabilities.
+ *   3. write_now passes the data to the client.
+ *   4. After a direct write, drop_pages invalidates the range, and on_pages_dropped syncs for
+ *      O_DSYNC.
+ *   5. answer_write replies. An error in steps 2 and 3 goes to fail_write instead.
+ *
+ * While a request waits, its caller may be killed; r->req is then NULL, and the handle may be gone.
+ * And if any lock is lost meanwhile, the caller may be its holder. The request then ends with
+ * -ERR_ASK_AGAIN, upon which the lock filter checks the caller, and runs the request again
+ * (L39). */
 #define _GNU_SOURCE /* O_DIRECT */
 #include "fuse/ops/ops.h"
 
@@ -29,12 +47,15 @@ static void on_read(void *arg, int status, const struct slice *pieces, unsigned 
 {
     const struct request *r = arg;
     bool is_wanted = r->req && !r->m->ended;
-    /* L41. Also after a success: the bytes may be from after the loss. */
+    /* A read through a handle whose lock is lost fails with ENOLCK, because SQLite would take EIO
+     * for a malformed database (L41). It fails also after a success: the bytes may be from after
+     * the loss. */
     if (is_wanted && client_handle_is_lost(r->file->handle))
         status = -ERR_NO_LOCKS;
+    /* The reader may have lost a lock through another handle, which the lock filter finds out. */
     else if (is_wanted && status != 0 && r->lock_losses != client_lock_losses(r->m->client))
-        status =
-            -ERR_ASK_AGAIN; /* the lock filter knows whether the reader has lost a lock elsewhere */
+        status = -ERR_ASK_AGAIN;
+    /* The reply may have to wait until the kernel has the file's size. */
     if (is_wanted && status == 0 && !r->is_direct && held_reads_take(arg, pieces, count, size))
         return;
     fuse_req_t req = request_end(arg);
@@ -121,8 +142,10 @@ static void on_cleared(void *arg)
     on_pages_dropped(arg);
 }
 
-/* It went past the kernel's pages. One that others have read has zeros behind the old end: it is
- * dropped before the kernel hears of the new end. */
+/* Step 4. The write has bypassed the kernel's pages, so those in its range are stale. After an
+ * append, the last page has zeros behind the old end, and must go before the kernel hears of the
+ * new end. The client may widen the range to all cached pages, so that later writes need no
+ * invalidation. That is a *clearing*. */
 static void drop_pages(struct request *r)
 {
     struct deleg_range range = {r->offset, r->offset + r->size};
@@ -159,8 +182,9 @@ static void fail_buffered_write(struct request *r)
                       request_wait(r, answer_failed, LOCKED_PAGE_MS));
 }
 
-/* L27: after an asynchronous direct write has failed, the kernel truncates the file to its cached
- * size. So it gets the true size first, unless the write has failed for lack of time. */
+/* Ends a failed write. After an asynchronous direct write has failed, the kernel truncates the file
+ * to its cached size (L27). So it gets the true size first, unless the write has failed for lack of
+ * time, or its caller has lost a lock. */
 static void fail_write(struct request *r, int status)
 {
     struct mount *m = r->m;
@@ -186,6 +210,7 @@ static void on_written(void *arg, int status)
         fail_write(r, status);
         return;
     }
+    /* The client chooses the offset of an append, because another mount may have moved the end. */
     if (r->append.is_placed)
         r->offset = r->append.offset;
     bool is_moved = r->offset != believed;
@@ -201,6 +226,7 @@ static void on_written(void *arg, int status)
 static void write_now(struct request *r)
 {
     r->append.offset = r->offset;
+    /* The kernel must not learn the new size before step 4 has ended (L70). */
     if (r->appends && r->is_direct)
         request_hide_append(r);
     if (r->is_writeback)
@@ -213,13 +239,13 @@ static void write_now(struct request *r)
         client_write(r->file->handle, r->offset, r->block, r->at, r->size, on_written, r);
 }
 
-/* False if the write has ended. An interrupted request may outlive its handle. */
-static bool may_go_on(struct request *r, int status)
+/* Checks the write after a wait. If it must not continue, fails it and returns false. */
+static bool may_write(struct request *r, int status)
 {
     if (status == 0 && (!r->req || r->m->ended))
         status = -ERR_CANCELLED;
     if (status == 0 && r->lock_losses != client_lock_losses(r->m->client))
-        status = -ERR_ASK_AGAIN; /* L39 */
+        status = -ERR_ASK_AGAIN;
     if (status == 0)
         return true;
     buf_unref(r->block);
@@ -229,16 +255,17 @@ static bool may_go_on(struct request *r, int status)
 
 static void on_capability_dropped(void *arg, int status)
 {
-    if (may_go_on(arg, status))
+    if (may_write(arg, status))
         write_now(arg);
 }
 
-/* L43: only before a write through its pages does the kernel remove a program's capabilities. */
+/* A write removes a program's capabilities. The kernel does that only for a buffered write, so the
+ * mount does it for a direct one (L43). */
 static void drop_capability(void *arg)
 {
     struct request *r = arg;
     struct wire_attr attr = {.inode = r->inode};
-    if (!may_go_on(r, 0))
+    if (!may_write(r, 0))
         return;
     if (r->is_direct)
         client_newest_attr(r->m->client, &attr);
@@ -251,11 +278,12 @@ static void drop_capability(void *arg)
                      XATTR_REMOVE, on_capability_dropped, r);
 }
 
-/* L43: a direct write leaves the kernel's cached mode as it is, and exec would go by that. */
+/* A direct write leaves the kernel's cached mode as it is, and exec would still grant the set-id
+ * bits. So the mount invalidates the attributes (L43). */
 static void on_setid_cleared(void *arg, int status, const struct wire_attr *attr)
 {
     struct request *r = arg;
-    if (!may_go_on(r, status))
+    if (!may_write(r, status))
         return;
     bool has_changed = attr->mode != r->file->mode;
     r->file->mode = attr->mode;
@@ -270,7 +298,7 @@ static void clear_setid(void *arg)
 {
     struct request *r = arg;
     struct wire_attr attr = {.inode = r->inode};
-    if (!may_go_on(r, 0))
+    if (!may_write(r, 0))
         return;
     attr.mode = r->file->mode;
     if (r->kills_setid) /* they may have been set since the open */
@@ -288,15 +316,16 @@ static void clear_setid(void *arg)
 static void on_mode(void *arg, int status, const struct wire_attr *attr)
 {
     (void)attr;
-    if (may_go_on(arg, status))
+    if (may_write(arg, status))
         clear_setid(arg);
 }
 
-/* Another host's chmod recalls the metadata lease, but not the delegation. */
+/* Refreshes the file's mode if the write must clear set-id bits. The delegation does not protect
+ * the mode: another host's chmod recalls only the metadata lease. */
 static void learn_mode(void *arg)
 {
     struct request *r = arg;
-    if (!may_go_on(r, 0))
+    if (!may_write(r, 0))
         return;
     if (!r->kills_setid || client_attr_is_current(r->m->client, r->inode)) {
         clear_setid(r);
@@ -320,8 +349,9 @@ static struct buf *take_data(struct mount *m, const char *data, size_t size, siz
     return block;
 }
 
-/* Before Linux 5.11 only direct writes have the flag. For others the kernel clears the bits itself,
- * but it goes by a mode that it may have cached before another host set them. */
+/* True if the write must clear set-id bits, which the kernel says by a flag. Before Linux 5.11 only
+ * direct writes have that flag. For others the kernel clears the bits itself, but by a mode that it
+ * may have cached before another host set them. So there it is true for each user but root. */
 static bool kills_setid(fuse_req_t req, const struct fuse_file_info *fi)
 {
     const struct mount *m = request_mount(req);
@@ -378,7 +408,7 @@ static void on_unlocked(void *arg, int status)
     request_end_status(arg, r->status);
 }
 
-/* close(2) by one process: what it had locked in the file is free, by whatever descriptor. */
+/* A close releases all fcntl locks that the process has in the file, through any descriptor. */
 static void on_closed(void *arg, int status)
 {
     struct request *r = arg;
@@ -403,6 +433,7 @@ static void on_fsynced(void *arg, int status)
     request_end_status(arg, status != 0 ? status : r->status);
 }
 
+/* The wait for the delegation has ended. The sync runs even if that has failed. */
 static void on_fsync_turn(void *arg, int status)
 {
     struct request *r = arg;
@@ -428,9 +459,11 @@ static void answer_allocated(void *arg)
     request_end_status(arg, 0);
 }
 
+/* The kernel gets the true size before the reply. It would otherwise zero its cached page from a
+ * stale size on, where another mount's bytes may be (L54). */
 static void tell_allocated(void *arg)
 {
-    request_tell_size(arg, answer_allocated); /* L54: or the kernel zeroes from a stale size */
+    request_tell_size(arg, answer_allocated);
 }
 
 static void on_allocated(void *arg, int status)
@@ -448,13 +481,13 @@ static void allocate(struct request *r)
     client_fallocate(r->file->handle, &who, r->how, r->offset - r->size, r->size, on_allocated, r);
 }
 
-/* False if the request has ended. */
+/* The same check as may_write. False if the request has ended. */
 static bool may_allocate(struct request *r, int status)
 {
     if (request_end_if_over(r))
         return false;
     if (status == 0 && r->lock_losses != client_lock_losses(r->m->client))
-        status = -ERR_ASK_AGAIN; /* L39 */
+        status = -ERR_ASK_AGAIN;
     if (status != 0)
         request_end_status(r, status);
     return status == 0;
@@ -467,7 +500,8 @@ static void on_setid_gone(void *arg, int status, const struct wire_attr *attr)
         allocate(arg);
 }
 
-/* L43: the kernel has gone by its cached mode, and another host may have set the bits since. */
+/* fallocate clears set-id bits, unless root calls it. The kernel has gone by its cached mode, and
+ * another host may have set the bits since (L43). */
 static void on_mode_to_allocate(void *arg, int status, const struct wire_attr *attr)
 {
     struct request *r = arg;
@@ -497,7 +531,7 @@ void ops_fallocate(fuse_req_t req, fuse_ino_t inode, int mode, off_t offset, off
     struct client_caller who = request_anybody(req);
     struct request *r = request_new(req);
     r->inode = inode;
-    r->offset = (uint64_t)offset + (uint64_t)size;
+    r->offset = (uint64_t)offset + (uint64_t)size; /* the end, as request_drop_old_end needs it */
     r->size = (size_t)size;
     r->how = how;
     r->file = open_file_of(req, fi);

@@ -1,5 +1,6 @@
-/* Locks of files, for all mounts: flock, and fcntl with its locks of open files. The kernel keeps
- * none itself. */
+/* Lock requests: flock, and fcntl with its locks of open file descriptions. They hold across all
+ * mounts, and the kernel keeps none itself. After a lock is granted, the mount waits for the file's
+ * delegation and gives the kernel the current size. Only then does it reply. */
 #include "fuse/ops/ops.h"
 
 #include <fcntl.h>

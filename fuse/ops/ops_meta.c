@@ -1,4 +1,16 @@
-/* Requests about metadata. */
+/* Requests about names and attributes. Most handlers make one call of the client, and reply with
+ * its result. Four do more:
+ *   - Lookup helps the kernel with a rename that races with another host's. If it finds a directory
+ *     that was moved, it first invalidates the old entry. If one rename finds the same file under
+ *     both names, it replies ESTALE, so that the kernel starts again.
+ *   - Getattr of an open file waits for the delegation, and *pushes* the size to the kernel through
+ *     the notifier, because the kernel may discard the size in a reply.
+ *   - Setattr recognizes the requests by which the kernel clears set-id bits, and finds a handle
+ *     where the kernel names none.
+ *   - Rename first has the kernel write back the mappings of the files that it moves.
+ *
+ * A change that has waited here ends with -ERR_ASK_AGAIN if any lock was lost meanwhile. The lock
+ * filter then checks whether its caller held that lock, and runs it again if not (L39). */
 #include "fuse/ops/ops.h"
 
 #include <stdlib.h>
@@ -24,6 +36,8 @@ static bool is_dots(const char *name)
     return strcmp(name, ".") == 0 || strcmp(name, "..") == 0;
 }
 
+/* Records what the kernel now knows of this name: its owner, and for a directory the name itself.
+ * `attr` is NULL if there is no such entry. */
 static void note_name(const struct request *r, const struct wire_attr *attr)
 {
     estale_note_owner(&r->m->estale, r->name, attr);
@@ -36,6 +50,8 @@ static void on_entry(void *arg, int status, const struct wire_attr *attr)
 {
     struct request *r = arg;
     unsigned valid_ms = 0;
+    /* .snap and the names in it can end without a recall. So the kernel may cache such a name only
+     * if the client's cache has it. */
     if (strcmp(r->text, SNAP_DIR) == 0 || inode_is_snap_dir(r->parent))
         valid_ms = status == 0 ? client_valid_name_ms(r->m->client, r->parent, slice_str(r->text),
                                                       attr->inode)
@@ -56,10 +72,14 @@ static void on_entry(void *arg, int status, const struct wire_attr *attr)
     }
 }
 
-/* ---- a directory that another host has moved (moved.h) ---- */
+/* ---- a directory that another host has moved ----
+ *
+ * The kernel gives a directory only one entry, and moves that entry when a lookup finds the
+ * directory in another parent. During a rename it cannot get the locks for that, and returns
+ * ESTALE. So the lookup first *drops* the old entry, and is then repeated. */
 
-/* The rename may hold the lock of the old parent, too. Then the name is dropped when the kernel has
- * given up, before it tries once more. */
+/* The drop needs the lock of the old parent, which the rename may hold. So the lookup waits only
+ * DROP_MS. The drop then happens when the kernel has given up, before its second try. */
 enum { DROP_MS = 200, RETRY_MS = 2000 };
 
 static void on_found(void *arg, int status, const struct wire_attr *attr);
@@ -79,8 +99,8 @@ static void look_again(void *arg)
         request_end_status(r, -ERR_CANCELLED);
 }
 
-/* A rename of any program may hold the kernel's lock: one that is under way, or the next of a
- * series. Of a thread in another pid namespace nothing is known. */
+/* True if a rename may hold the kernel's lock: one that is under way, the next of a series, or one
+ * of this thread. Thread 0 is in another pid namespace, so nothing is known of it. */
 static bool meets_rename(const struct request *r)
 {
     pid_t thread = fuse_req_ctx(r->req)->pid;
@@ -88,7 +108,7 @@ static bool meets_rename(const struct request *r)
            estale_is_renaming(thread);
 }
 
-/* True: the look-up goes on later. */
+/* Starts the drop, once for each lookup. True if it has, and the lookup is repeated later. */
 static bool drop_old_name(struct request *r, uint64_t inode)
 {
     const struct moved_name *old = moved_from(&r->m->names, inode, r->parent);
@@ -117,12 +137,12 @@ static void on_found(void *arg, int status, const struct wire_attr *attr)
     struct request *r = arg;
     if (status == 0 && r->req && !is_dots(r->text) && drop_old_name(r, attr->inode))
         return;
-    bool is_old = status == 0 && r->req &&
-                  estale_found_twice(&r->m->estale, fuse_req_ctx(r->req)->pid, r->name, attr);
-    on_entry(arg, is_old ? -ERR_STALE_HANDLE : status, is_old ? NULL : attr);
+    bool is_stale = status == 0 && r->req &&
+                    estale_found_twice(&r->m->estale, fuse_req_ctx(r->req)->pid, r->name, attr);
+    on_entry(arg, is_stale ? -ERR_STALE_HANDLE : status, is_stale ? NULL : attr);
 }
 
-/* The kernel takes a made name's absence for an error only. */
+/* The reply to a request that creates a name. Unlike for a lookup, ENOENT is a plain error here. */
 static void on_made(void *arg, int status, const struct wire_attr *attr)
 {
     if (status == 0)
@@ -140,8 +160,8 @@ static struct request *request_in(fuse_req_t req, uint64_t parent, const char *n
     return r;
 }
 
-/* Linux 6.1 caches the reply to a setattr even if an invalidation has come in between. The size of
- * an open file would then be stale. */
+/* Replies with attributes. After a setattr of an open file, the kernel may not cache them. Linux
+ * 6.1 would do so even if an invalidation has come in between, and the size would then be stale. */
 static void on_attr(void *arg, int status, const struct wire_attr *attr)
 {
     const struct request *r = arg;
@@ -195,8 +215,8 @@ static void on_getattr(void *arg, int status, const struct wire_attr *attr)
 static void answer_attr(void *arg)
 {
     struct request *r = arg;
-    struct wire_attr attr = r->opened.attr; /* the request goes first */
-    if (r->m->ended)                        /* and perhaps the client */
+    struct wire_attr attr = r->opened.attr; /* a copy, because on_attr frees the request */
+    if (r->m->ended)                        /* the client may be gone */
         request_end_status(r, -ERR_CANCELLED);
     else
         on_attr(r, 0, &attr);
@@ -213,7 +233,8 @@ static void on_size(void *arg, int status)
     request_tell_size(r, answer_attr);
 }
 
-/* The size comes last, under the delegation, which could end while the leader is queried. */
+/* For an open file, the size comes last, under the delegation. That could end during a wait for the
+ * other attributes. */
 static void on_attr_before_size(void *arg, int status, const struct wire_attr *attr)
 {
     struct request *r = arg;
@@ -225,8 +246,8 @@ static void on_attr_before_size(void *arg, int status, const struct wire_attr *a
     client_await_size(r->m->client, r->inode, on_size, r);
 }
 
-/* The kernel asks for a read at the end of a file, a seek, and fstat. A program that has heard a
- * size may map that much. */
+/* The kernel sends it for fstat, for a seek, and for a read at the end of a file. The kernel must
+ * have the size that a program gets, because the program may map that many bytes. */
 void ops_getattr(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
 {
     struct client_caller who = request_anybody(req);
@@ -251,7 +272,8 @@ static void on_attr_set(void *arg, int status, const struct wire_attr *attr)
                          request_wait(r, answer_attr, 0));
 }
 
-/* For what is asked without a handle though it is done through one. */
+/* Any handle of the inode that is open for writing, or NULL. It is for requests that a program has
+ * made through a descriptor, but in which the kernel names none. */
 static struct client_handle *open_for_writing(struct mount *m, uint64_t inode)
 {
     LIST_EACH(node, &m->files) {
@@ -262,7 +284,8 @@ static struct client_handle *open_for_writing(struct mount *m, uint64_t inode)
     return NULL;
 }
 
-/* overlayfs copies a file up into one of O_TMPFILE, and truncates that as if by a name. */
+/* The same, if the file was made with O_TMPFILE. overlayfs copies a file up into such a file, and
+ * truncates that without a handle. */
 static struct client_handle *open_without_name(struct mount *m, uint64_t inode)
 {
     struct client_handle *handle =
@@ -294,7 +317,7 @@ static void set_times_now(void *arg)
     struct request *r = arg;
     if (request_end_if_over(r))
         return;
-    if (r->lock_losses != client_lock_losses(r->m->client)) { /* L39 */
+    if (r->lock_losses != client_lock_losses(r->m->client)) {
         request_end_status(r, -ERR_ASK_AGAIN);
         return;
     }
@@ -313,13 +336,15 @@ void ops_setattr(fuse_req_t req, fuse_ino_t inode, struct stat *st, int to_set,
     bool is_for_writer = is_chmod_for_writer(m, inode, &who, &set);
     if (is_for_writer)
         set.valid &= ~(uint32_t)SETATTR_MODE;
-    /* Nothing to set: the kernel announces a write that takes the set-id bits away. (To root also
-     * for capabilities, which it removes by themselves.) */
+    /* With a setattr that sets nothing, the kernel announces a write that takes the set-id bits
+     * away. It also sends one for root, but only for capabilities, which it removes itself. */
     bool is_announced = set.valid == 0 && who.uid != 0;
     if (is_announced) /* the kernel has checked nothing: any user's chown(-1, -1) looks the same */
         who.flags = 0;
     if (is_announced || is_for_writer || protocol_setattr_kills_setid(m->request, m->request_size))
         set.valid |= SETATTR_KILL_SUID;
+    /* A refusal shows that this is the kernel's repeat after ESTALE, without a new lookup. The
+     * program then means an unlinked file that it has open, as through /proc/self/fd. */
     if (is_announced || estale_take_refusal(&m->estale, fuse_req_ctx(req)->pid, inode))
         handle = open_for_writing(m, inode);
     else if (!handle && (set.valid & SETATTR_SIZE))
@@ -333,9 +358,10 @@ void ops_setattr(fuse_req_t req, fuse_ino_t inode, struct stat *st, int to_set,
         client_setattr(m->client, &who, inode, handle, &set, on_attr_set, r);
         return;
     }
+    /* A new mtime waits for the write-backs that munmap has started, or they would replace it. */
     r->set = set;
     r->lock_losses = client_lock_losses(m->client);
-    write_backs_await(r, inode, set_times_now); /* or what munmap has written back replaces them */
+    write_backs_await(r, inode, set_times_now);
 }
 
 static void on_link_target(void *arg, int status, struct slice target)
@@ -369,7 +395,9 @@ void ops_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
                  request_in(req, parent, name));
 }
 
-/* L31: `flag` if the kernel has allowed the caller to take this name from another user's file. */
+/* Returns `flag` if the kernel has checked this removal against a file of another user; else 0.
+ * Without the flag, the leader applies the rule of sticky directories itself, because the name may
+ * lead to another file by now (L31). */
 static uint8_t saw_foreign(fuse_req_t req, const struct client_caller *who, uint64_t parent,
                            const char *name, uint8_t flag)
 {
@@ -425,12 +453,12 @@ static void rename_now(void *arg)
     const char *name = r->old_text;
     if (request_end_if_over(r))
         return;
-    if (r->lock_losses != client_lock_losses(r->m->client)) { /* L39 */
+    if (r->lock_losses != client_lock_losses(r->m->client)) {
         request_end_status(r, -ERR_ASK_AGAIN);
         return;
     }
     struct client_caller who = remover_of(r->req, r->old_parent, name);
-    who.removal.id &= ~(uint64_t)REMOVAL_OF_SCRATCH; /* the trash gets what it replaces */
+    who.removal.id &= ~(uint64_t)REMOVAL_OF_SCRATCH; /* the replaced file is no scratch file */
     who.flags |= saw_foreign(r->req, &who, r->parent, r->text, CALLER_SAW_FOREIGN_NEW);
     if (r->rename_flags & RENAME_FLAG_EXCHANGE)
         moved_forget(&r->m->names, moved_find(&r->m->names, r->parent, r->text));
@@ -439,7 +467,9 @@ static void rename_now(void *arg)
                   r->rename_flags, on_renamed, r);
 }
 
-/* The rename itself reports a missing name. */
+/* If the file that a lookup has found may be mapped for writing, has the kernel write its pages
+ * back. Then calls then(r). A failed lookup is ignored, because the rename reports the error
+ * itself. */
 static void flush_found(struct request *r, int status, const struct wire_attr *attr, loop_fn *then)
 {
     r->file = status == 0 && !r->m->ended ? write_backs_find_mappable(r->m, attr->inode) : NULL;

@@ -52,8 +52,10 @@ static void sync_for_umount(void *arg)
         client_sync_all(r->m->client, on_written_for_umount, r);
 }
 
-/* The kernel does not wait for the mount at an unmount. But umount(8) first asks statfs for the
- * type. With a reply it would assume a generic FUSE mount, and skip umount.fuse.cairn (L29). */
+/* The statfs of umount(8) is special. The kernel does not wait for the mount at an unmount, so
+ * unsent changes could be lost (L29). But umount first asks statfs for the type, so the mount syncs
+ * everything then. It then refuses the request: with a reply, umount would assume a generic FUSE
+ * mount, and skip the helper umount.fuse.cairn. */
 void ops_statfs(fuse_req_t req, fuse_ino_t inode)
 {
     const struct fuse_ctx *context = fuse_req_ctx(req);
@@ -72,6 +74,13 @@ static void on_written_out(void *arg, int status)
         fuse_reply_ioctl(req, 0, NULL, 0);
 }
 
+/* The commands, in this order:
+ *   - TRASH and TRACE: requests of `cairn trash` and `cairn trace`.
+ *   - WRITE_OUT: waits for the queued changes and the data of closed files, and reports no error.
+ *   - REPLACE: starts a handover.
+ *   - SURVIVED: succeeds if this process follows a crash, and the argument is the digest of its
+ *     options.
+ *   - REMOUNT: root reports the mount's new flags, which the kernel does not pass on. */
 void ops_ioctl(fuse_req_t req, fuse_ino_t inode, unsigned command, void *argument,
                struct fuse_file_info *fi, unsigned flags, const void *in, size_t in_size,
                size_t out_size)

@@ -1,4 +1,11 @@
-/* Requests that open, create and release files. */
+/* Requests that open, create and release files. Each open file gets a number, by which the kernel
+ * names it, and a record in the ledger for a successor.
+ *
+ * An open takes these steps:
+ *   1. ops_open calls the client.
+ *   2. After O_TRUNC, on_open waits for the write-backs that the kernel still holds.
+ *   3. invalidate_before_open makes the kernel drop attributes that may be stale.
+ *   4. answer_open registers the file, and replies. */
 #define _GNU_SOURCE /* O_DIRECT */
 #include "fuse/ops/ops.h"
 
@@ -27,10 +34,11 @@ void ops_close_file(struct mount *m, struct open_file *take_file)
     free(take_file);
 }
 
-/* An append past the kernel's pages comes in one piece, and leaves none in the wrong place: the
- * kernel puts it where it believes the end to be (docs/internals/coherence.md). And when an
- * ordinary write with O_DIRECT fails, the kernel truncates the file to that end, with all that
- * others wrote (L27). */
+/* True if the descriptor must bypass the kernel's pages. That holds for two kinds of writer:
+ *   - O_APPEND. The kernel would split an append at page boundaries, and cache it where it believes
+ *     the end to be, although another mount may have moved the end.
+ *   - O_DIRECT. After a failed write, the kernel would truncate the file to that stale end, and so
+ *     cut off what other mounts have written (L27). */
 static bool wants_direct(const struct fuse_file_info *fi)
 {
     return (fi->flags & (O_APPEND | O_DIRECT)) != 0 && (fi->flags & O_ACCMODE) != O_RDONLY;
@@ -66,7 +74,8 @@ static struct open_file *file_make(struct request *r, const struct client_opened
     return ops_add_file(r->m, number, opened->handle, &kept);
 }
 
-/* The mount invalidated its pages before another mount could change the file. */
+/* The kernel may keep its cached pages at an open, because the mount invalidates them before
+ * another mount can change the file. */
 static struct fuse_file_info file_info(const struct open_file *file)
 {
     return (struct fuse_file_info){
@@ -90,8 +99,9 @@ static void answer_open(void *arg)
         ops_close_file(m, file);
 }
 
-/* A snapshot keeps a program whose bug has been fixed since. stat must show its bits to a
- * backup, and the kernel would then grant them. */
+/* True for a set-id program in a snapshot, or one with capabilities, which must not be executed.
+ * Its bugs may have been fixed since. The bits cannot be hidden instead, because a backup must see
+ * them. */
 static bool is_stale_privilege(const struct mount *m, const struct wire_attr *attr)
 {
     return inode_is_snapped(attr->inode) && !(m->flags & MS_NOSUID) &&
@@ -99,8 +109,11 @@ static bool is_stale_privilege(const struct mount *m, const struct wire_attr *at
             (attr->extras & ATTR_HAS_CAPABILITY));
 }
 
-/* The kernel reads by the size that it knows. And a size push in flight must not arrive after a
- * truncate. */
+/* Step 3, for three cases:
+ *   - Another mount writes the file (is_elsewhere), and the kernel would read by its old size.
+ *   - O_TRUNC may have cleared set-id bits.
+ *   - A new size is on its way to the kernel, and must not arrive after this truncate. The
+ *     invalidation ends after it. */
 static void invalidate_before_open(void *arg)
 {
     struct request *r = arg;
@@ -129,8 +142,8 @@ static void on_open(void *arg, int status, const struct client_opened *opened)
         return;
     }
     r->opened = *opened;
-    if (r->truncates) /* older write-backs must arrive while the file is empty, so that they vanish
-                       */
+    /* Older write-backs must arrive while the file is empty, so that they are dropped. */
+    if (r->truncates)
         write_backs_await(r, r->inode, invalidate_before_open);
     else
         invalidate_before_open(r);
@@ -138,13 +151,15 @@ static void on_open(void *arg, int status, const struct client_opened *opened)
 
 enum { KERNEL_OPENS_TO_EXECUTE = 0x20 }; /* __FMODE_EXEC */
 
+/* True if a read through this descriptor updates atime. */
 bool ops_notes_read(const struct mount *m, const struct fuse_file_info *fi)
 {
     return !(m->flags & (MS_RDONLY | MS_NOATIME)) && (fi->flags & O_ACCMODE) != O_WRONLY &&
            !(fi->flags & O_NOATIME);
 }
 
-/* L43: O_TRUNC clears these bits, but leaves the kernel's cached mode as it is. */
+/* True if the file has set-id bits, or its mode is unknown (0). O_TRUNC clears these bits, but
+ * leaves the kernel's cached mode as it is (L43). */
 static bool may_have_setid(struct client *c, uint64_t inode)
 {
     struct wire_attr attr = {.inode = inode};
@@ -164,6 +179,9 @@ void ops_open(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
     r->kills_setid = r->truncates && may_have_setid(r->m->client, inode);
     r->executes = (fi->flags & KERNEL_OPENS_TO_EXECUTE) != 0;
     r->notes_read = ops_notes_read(r->m, fi);
+    /* After ESTALE for an unlinked file, the kernel tries once more. If it does so without a
+     * lookup, the program means that very file, as through /proc/self/fd. After a lookup, the open
+     * takes the file that was found, even if that is in the trash by now. */
     if (estale_take_refusal(&r->m->estale, fuse_req_ctx(req)->pid, inode))
         flags |= OPEN_NAMELESS;
     if (estale_take_retry(&r->m->estale, fuse_req_ctx(req)->pid, inode))
@@ -184,8 +202,8 @@ static void on_create(void *arg, int status, const struct client_opened *opened)
     estale_note_owner(&r->m->estale, r->name, &opened->attr);
     unsigned valid_ms = client_valid_ms(r->m->client, r->parent, opened->attr.inode);
     struct fuse_entry_param entry = request_entry(r->m, &opened->attr, valid_ms);
-    /* Such an entry has no name that could become stale, or be looked up again. The overlayfs of
-     * Linux 6.1 keeps using it for a file that it has copied up. */
+    /* The entry of an O_TMPFILE never expires: it has no name that could become stale, or be looked
+     * up again. The overlayfs of Linux 6.1 keeps using it for a file that it has copied up. */
     if (client_handle_flags(opened->handle) & OPEN_NAMELESS)
         entry.entry_timeout = UINT32_MAX;
     fuse_req_t req = request_end(r);

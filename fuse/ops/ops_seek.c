@@ -1,4 +1,6 @@
-/* lseek for data and holes. */
+/* lseek for data and holes. The client finds the answer under the file's delegation. But a mapping
+ * may have dirty pages in what the client takes for a hole. So if the file can be mapped for
+ * writing, the mount has the kernel write that hole back, and seeks again. */
 #define _GNU_SOURCE /* SEEK_DATA */
 #include "fuse/ops/ops.h"
 
@@ -13,8 +15,8 @@
 
 static void seek(void *arg);
 
-/* The bytes that the answer calls a hole. For SEEK_HOLE that is only its first page, but each
- * further try takes twice as much. */
+/* The bytes that the answer `found` calls a hole. For SEEK_HOLE that is only its first page, but
+ * each further try takes twice as much. */
 static struct deleg_range claimed_hole(const struct request *r, uint64_t found)
 {
     if (r->whence == SEEK_DATA)
@@ -22,8 +24,9 @@ static struct deleg_range claimed_hole(const struct request *r, uint64_t found)
     return (struct deleg_range){found, found + (r->size ? 2 * r->size : BLOCK_SIZE)};
 }
 
-/* A store through a mapping may have filled that hole. `r->offset` and `r->size` are the bytes that
- * were last written back. False if the answer stands. */
+/* Starts the write-back of the claimed hole, and then the next seek. False if the answer stands.
+ * `r->offset` and `r->size` are the bytes that were last written back. SEEK_DATA needs only one
+ * write-back. SEEK_HOLE needs them until its answer lies within those bytes. */
 static bool flush_hole(struct request *r, uint64_t found)
 {
     struct deleg_range hole = claimed_hole(r, found);

@@ -1,4 +1,5 @@
-/* The trash, for programs without a key (client/api/trash_ioctl.h). */
+/* The ioctl by which programs without a key use the trash. It carries an encoded request, which the
+ * mount passes to the leader in the caller's name (client/api/trash_ioctl.h). */
 #include "fuse/ops/ops.h"
 
 #include <errno.h>
@@ -14,6 +15,9 @@
 
 enum { HEAD_SIZE = offsetof(struct trash_ioctl, body) };
 
+/* Allows changes through the descriptors of this directory that the calling thread has opened. The
+ * kernel passes an ioctl on even in a read-only mount, but refuses setxattr there. So a program
+ * proves that it may write by setting a special attribute, which calls this function. */
 void ops_mark_writable(fuse_req_t req, fuse_ino_t inode)
 {
     const struct fuse_ctx *ctx = fuse_req_ctx(req);
@@ -59,8 +63,10 @@ void ops_trash(fuse_req_t req, fuse_ino_t inode, const struct directory *d, stru
         reply(req, -ERR_READ_ONLY, 0, slice_of(NULL, 0));
         return;
     }
+    /* The leader shows uid 0 all names, also those that the modes hide from a root without its
+     * capabilities (T4). */
     if (caller_is_confined_root(fuse_req_ctx(req)->pid, fuse_req_ctx(req)->uid)) {
-        reply(req, -ERR_ACCESS, 0, slice_of(NULL, 0)); /* T4: the leader would show it all */
+        reply(req, -ERR_ACCESS, 0, slice_of(NULL, 0));
         return;
     }
     struct client_caller who = request_caller_with_groups(req);

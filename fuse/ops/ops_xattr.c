@@ -103,6 +103,8 @@ static void on_values(void *arg, int status, const struct client_xattr *list, un
             value = list[i].value;
             status = 0;
         }
+    /* Records that the kernel caches this ACL, so that request_entry makes it fetch the ACL again
+     * (L32). */
     if (status == 0 && slice_equal(name, slice_str(XATTR_ACL)))
         ledger_put(r->m->ledger, KEPT_ACL, r->inode, slice_of(NULL, 0), slice_of(NULL, 0));
     buf_unref(r->block);
@@ -113,8 +115,9 @@ static void on_values(void *arg, int status, const struct client_xattr *list, un
         fuse_reply_err(req, err_errno(status));
 }
 
-/* The kernel asks for the capabilities of each file that is written to, and for ACLs again and
- * again. */
+/* False if the inode's `extras` show that it has no attribute of this kind. That saves most
+ * requests: the kernel asks for the capabilities of each file that is written, and often for
+ * ACLs. */
 static bool may_have(const struct wire_attr *attr, const char *name)
 {
     static const struct {
@@ -140,6 +143,8 @@ static void on_extras(void *arg, int status, const struct wire_attr *attr)
     }
 }
 
+/* Gets a real attribute in two steps: on_extras checks whether the inode can have it, and on_values
+ * picks it from the inode's list. r->block holds the name. */
 static void get_stored(fuse_req_t req, fuse_ino_t inode, const char *name, size_t size)
 {
     struct client_caller who = request_anybody(req);
@@ -200,6 +205,8 @@ void ops_setxattr(fuse_req_t req, fuse_ino_t inode, const char *name, const char
                   size_t size, int flags)
 {
     struct client_caller who = setter(req, inode, name);
+    /* An older kernel does not say whether the ACL clears the set-gid bit. So the caller counts as
+     * unchecked, and the leader decides by its groups. */
     if (!request_mount(req)->kernel.has_long_setxattr && strcmp(name, XATTR_ACL) == 0)
         who.flags = 0;
     if (strcmp(name, TRASH_XATTR_WRITABLE) == 0)
@@ -216,7 +223,7 @@ void ops_setxattr(fuse_req_t req, fuse_ino_t inode, const char *name, const char
         set_replicas(req, inode, (uint8_t)(value[0] - '0'));
 }
 
-/* Of the replicas: back to the number of the cluster. */
+/* Removing user.cairn.replicas sets the cluster's default number. */
 void ops_removexattr(fuse_req_t req, fuse_ino_t inode, const char *name)
 {
     struct client_caller who = setter(req, inode, name);

@@ -1,4 +1,13 @@
-/* From a thread to the command that it removes names for. */
+/* Finds the *command* for which a thread removes a name. All names of one command get the same
+ * random id, and so form one removal in the trash.
+ *
+ * A command is a process, or the children of one *job*, such as xargs or find, that run the same
+ * program. `identify` looks for a job among the thread's ancestors. A command ends with its
+ * process, or after a long rest unless it is a job. The ledger has a copy of each command, and a
+ * slot for each thread caches the result.
+ *
+ * A program's own journals and lock files are *scratch* files. Their id has one more bit, so they
+ * form a removal of their own, which a restore skips. */
 #include "fuse/ops/removers.h"
 
 #include <errno.h>
@@ -41,7 +50,7 @@ struct thread_slot {
     bool has_locked; /* since it last listed a directory */
     unsigned created_count;
     struct {
-        uint64_t parent;    /* 0 = it has listed that since */
+        uint64_t parent;    /* 0 = the thread has listed that directory since */
         uint64_t name;      /* by estale_name */
     } created[CREATED_MAX]; /* a ring */
 };
@@ -69,7 +78,9 @@ static bool is_among(const char *name, const char *const *names)
     return *names != NULL;
 }
 
-/* Not the process group: a script shares that with the database that it has run before. */
+/* Finds the thread's command: its topmost ancestor that is a job, with only wrappers in between, or
+ * else its own process. The process group would not do: a script shares that with a database that
+ * it has run before. */
 static struct command_at_work identify(pid_t thread)
 {
     struct caller_family at = caller_family(thread);
@@ -104,13 +115,16 @@ static bool is_same(const struct command_at_work *a, const struct command_at_wor
            (strcmp(one, other) == 0 || (is_among(one, like_rm) && is_among(other, like_rm)));
 }
 
-/* A command may go on through a crash of the mount without any error. With a new id, a restore
- * would bring back only its last names, and call that whole. */
+/* Copies the command to the ledger, because it may continue through a crash of the mount without
+ * any error. With a new id, a restore would bring back only its last names, and call that
+ * complete. */
 static void keep(const struct removers *r, struct ledger *ledger, const struct command_at_work *c)
 {
     LEDGER_PUT(ledger, KEPT_REMOVER, (uint64_t)(c - r->commands), c);
 }
 
+/* Returns the removal of the thread's command, and adds the command if it is new. Frees the
+ * commands that are over on the way. */
 static struct client_removal removal_of(struct removers *r, struct ledger *ledger, pid_t thread,
                                         uint64_t now_ms)
 {
@@ -142,9 +156,13 @@ static struct thread_slot *slot_of(struct removers *r, pid_t thread)
     return slot;
 }
 
-/* T15: a program may commit to a database, and then remove its directory. The last journal must not
- * come back with that, but a write-ahead log that the program has found there must. So the name
- * alone does not decide. */
+/* True for a temporary name that the thread has created, or for a journal if the thread has taken a
+ * write lock. Both stop counting when the thread lists the directory, because it may then be
+ * removing a tree.
+ *
+ * The name alone must not decide (T15). A program may commit to a database, and then remove its
+ * directory. A restored journal would roll that commit back, but a write-ahead log that the program
+ * has only found there must be restored. */
 static bool is_scratch(const struct thread_slot *slot, uint64_t parent, const char *name)
 {
     for (unsigned i = 0; i < slot->created_count && i < CREATED_MAX; i++)

@@ -1,4 +1,9 @@
-/* One kernel request from its arrival to its reply. */
+/* One kernel request from its arrival to its reply, and what the handlers of requests share. In
+ * this order: its life and its interrupts, its waits for invalidations, the size and the attributes
+ * that the kernel is shown, and the identity of its caller.
+ *
+ * The mount *pushes* a size when it has the notifier raise the kernel's size of a file. A *slot* is
+ * one of the kernel's limited places for background requests. */
 #include "fuse/ops/request.h"
 
 #include <stdlib.h>
@@ -13,6 +18,7 @@
 #include "common/base/banned.h"
 #include "client/api/page_cache.h"
 
+/* Replies early if the caller is being killed. The request itself runs on, with r->req NULL. */
 static void on_interrupt_timer(void *arg)
 {
     struct request *r = arg;
@@ -20,11 +26,12 @@ static void on_interrupt_timer(void *arg)
         return;
     if (!caller_is_dying(fuse_req_ctx(r->req)->pid)) {
         loop_timer_start_ms(&r->timer,
-                            REQUEST_INTERRUPT_MS); /* the kernel tells of one signal only */
+                            REQUEST_INTERRUPT_MS); /* the kernel sends no second interrupt */
         return;
     }
     r->m->dying = fuse_req_ctx(r->req)->pid;
-    /* It waits for buffer space or an invalidation. A flush reports later errors. */
+    /* An append that has its offset will happen, and only waits for buffer space or an
+     * invalidation. So it counts as written. A flush reports later errors. */
     if (r->append.is_placed && !r->syncs) {
         fuse_reply_write(r->req, r->size);
     } else {
@@ -85,7 +92,8 @@ void request_note_refusal(struct request *r)
         estale_note_refusal(&r->m->estale, fuse_req_ctx(r->req)->pid, r->inode);
 }
 
-/* After a cancel, a reply of success would let the program go on with a stale cache. */
+/* An invalidation has ended. If it was cancelled, the request fails, because a reply of success
+ * would let the program continue with a stale cache. */
 static void on_waited(void *arg, uint64_t inode, int status)
 {
     struct request *r = arg;
@@ -109,6 +117,8 @@ bool request_has_last_slot(const struct request *r)
     return r->is_direct && r->m->slot_waits + 1 >= r->m->slots;
 }
 
+/* `slot_waits` counts the direct calls that wait, each of which may hold a slot. `lacks_slots` is
+ * set when one has timed out, and stays set while more than half of the slots wait. */
 static void on_invalidated(void *arg, uint64_t inode, int status)
 {
     const struct request *r = arg;
@@ -147,7 +157,8 @@ void request_show_append(struct request *r)
     list_remove(&r->append_node);
 }
 
-/* After an early reply, the kernel has the new size. A lower one would discard dirty pages. */
+/* An append that has had an early reply no longer hides anything. The kernel has its size, and a
+ * lower one would discard dirty pages. */
 uint64_t request_shown_size(const struct mount *m, uint64_t inode, uint64_t size)
 {
     LIST_EACH_OF(const struct request, r, &m->appends, append_node)
@@ -165,8 +176,8 @@ static void on_size_told(void *arg, uint64_t inode, int status)
     on_waited(r, inode, status);
 }
 
-/* A reply is not enough: the kernel discards its size if pages were invalidated since the
- * request. */
+/* Pushes the size, which is kept in r->offset meanwhile. A reply is not enough: the kernel discards
+ * the size in a reply if pages were invalidated since the request. */
 void request_tell_size(struct request *r, loop_fn *then)
 {
     bool is_news = !r->m->ended && client_size_is_news(r->m->client, r->inode, &r->offset);
@@ -214,7 +225,8 @@ uint64_t request_shown_inode(const struct mount *m, uint64_t inode)
     return is_plain ? number_of_snapped(inode) : convert_inode(inode);
 }
 
-/* tar -S reads nothing of a file without blocks, although a mapping may have dirty pages. */
+/* A file with dirty mapped pages must show at least one block, because tar -S reads nothing of a
+ * file without blocks. */
 static bool may_have_dirty_pages(const struct mount *m, uint64_t inode)
 {
     return client_may_be_cached(m->client, inode, 0, INT64_MAX) &&
@@ -231,13 +243,14 @@ struct stat request_stat(const struct mount *m, const struct wire_attr *attr)
     return st;
 }
 
-/* L32: the kernel forgets a cached ACL when it asks for attributes, but not when it finds the inode
- * by a new name. */
+/* An inode with an ACL gets a timeout of 0 for its attributes. The kernel forgets a cached ACL when
+ * it asks for attributes, but not when it finds the inode by a new name (L32). */
 struct fuse_entry_param request_entry(const struct mount *m, const struct wire_attr *attr,
                                       unsigned valid_ms)
 {
     struct fuse_entry_param entry = convert_entry(attr, valid_ms);
-    entry.generation += client_promotion(m->client); /* M11 */
+    /* After the failover of a mirror, NFS handles of the other site must be stale (M11). */
+    entry.generation += client_promotion(m->client);
     entry.attr = request_stat(m, attr);
     client_attr_replaced(m->client, attr->inode);
     if ((attr->extras & ATTR_HAS_ACL) || ledger_find(m->ledger, KEPT_ACL, attr->inode, NULL))
@@ -286,9 +299,11 @@ struct client_caller request_owner(fuse_req_t req, uint64_t inode)
     if (who.uid == 0 || !(who.flags & CALLER_CHECKED) ||
         (who.uid == last.uid && who.gid == last.gid))
         return who;
+    /* With a capability over owners, the caller acts as root if its user namespace maps the host's
+     * root, and else as the file's owner if it maps that. The same holds for the file's group. */
     struct caller_rights rights = caller_rights(thread, who.uid);
     if (rights.over_owners && caller_maps(thread, "uid_map", 0))
-        who.uid = 0; /* it is of the host's own namespace */
+        who.uid = 0;
     else if (rights.over_owners && caller_maps(thread, "uid_map", last.uid))
         who.uid = last.uid;
     if (rights.over_groups && caller_maps(thread, "gid_map", last.gid))

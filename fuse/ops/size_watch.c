@@ -1,4 +1,6 @@
-/* Keeps the kernel's size of a file fresh. */
+/* Keeps the kernel's size of a file fresh. Each *look* finds the size in one of two ways: from the
+ * client if the mount has the file's delegation, and else from the attributes. If the size may be
+ * new, the look *pushes* it: the notifier raises the kernel's size. */
 #include "fuse/ops/size_watch.h"
 
 #include <stdlib.h>
@@ -53,7 +55,8 @@ static void on_size(void *arg, int status)
         end_look(w);
 }
 
-/* To the kernel this is like the reply to a look-up. */
+/* Pushes the size if the attributes have a new version. The push has the same effect on waiting
+ * reads as the reply to a lookup, so the client is told of it. */
 static void on_attr(void *arg, int status, const struct wire_attr *attr)
 {
     struct size_watch *w = arg;
@@ -73,7 +76,7 @@ static void look(void *arg)
     if (w->m->ended)
         return;
     w->is_looking = true;
-    if (client_has_deleg(w->m->client, w->inode)) /* a direct call has brought it, but no size */
+    if (client_has_deleg(w->m->client, w->inode)) /* a direct call gets it without a push */
         client_await_size(w->m->client, w->inode, on_size, w);
     else
         client_getattr(w->m->client, &(struct client_caller){0}, w->inode, on_attr, w);

@@ -1,4 +1,6 @@
-/* The trace of a mount's operations (trace.h). */
+/* The trace of a mount's operations. The first ioctl of `cairn trace` starts it. Each finished call
+ * then appends a record to a buffer, and each further ioctl takes records from it. There is one
+ * reader at a time. While the buffer is full, records are dropped and counted. */
 #include "fuse/ops/trace.h"
 
 #include <errno.h>

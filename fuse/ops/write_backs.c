@@ -1,4 +1,9 @@
-/* Runs the barriers of a mount. */
+/* Runs the barriers of a mount, and lets requests wait for what programs have stored through
+ * mappings. To *flush* a range takes two steps: an invalidation makes the kernel write its dirty
+ * pages back, and a barrier then waits until those write-backs have arrived.
+ *
+ * A *slot* is one of the kernel's limited places for background requests. Write-backs and
+ * asynchronous direct calls each take one. */
 #include "fuse/ops/write_backs.h"
 
 #include "client/api/page_cache.h"
@@ -165,7 +170,8 @@ static void on_passed(void *arg)
     r->after_flush(r);
 }
 
-/* L69: a direct call may have a slot, and a barrier needs a free one. */
+/* The second step of a flush. A waiting direct call may hold a slot, and a barrier needs a free
+ * one. So direct calls skip the barrier while half of the slots are held by such waits (L69). */
 static void on_flushed(void *arg)
 {
     struct request *r = arg;

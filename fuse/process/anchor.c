@@ -63,7 +63,7 @@ bool anchor_is_full(const struct anchor *a)
 void anchor_clear(const struct anchor *a)
 {
     char byte;
-    (void)recv(a->holder, &byte, 1, 0); /* the kernel closes what finds no room */
+    (void)recv(a->holder, &byte, 1, 0); /* without a control buffer, this closes the descriptor */
 }
 
 void anchor_dismiss_supervisor(const struct anchor *a)

@@ -1,4 +1,11 @@
-/* Passes ledger and anchor from one program to the next. */
+/* Passes the ledger and the anchor from one program to the next. The anchor is a pair of sockets
+ * that keeps the kernel's connection open (anchor.h).
+ *
+ * This file starts three kinds of process:
+ *   - A *trial* of the installed program before a handover, with a small ledger of its own.
+ *   - A successor, by exec. It gets the original arguments, and a last one with the numbers of the
+ *     inherited descriptors: "--follow=LEDGER HOLDER LIFELINE SERVED".
+ *   - A new supervisor, in the same way with "--supervise=". */
 #define _GNU_SOURCE /* F_GET_SEALS */
 #include "fuse/process/inheritance.h"
 
@@ -14,10 +21,11 @@
 
 #include "common/base/banned.h"
 
-/* An argument, because a release without succession refuses that. It would overlook a variable, and
- * wait for its own mount point. */
+/* The descriptors are in an argument, because a release without succession then refuses to start.
+ * It would overlook an environment variable, and wait for its own mount point. */
 #define FOLLOW "--follow="
-/* The same descriptors, but the last one is a pidfd. Then the mount point: the ledger is in use. */
+/* Like FOLLOW, but the last descriptor is a pidfd of the mount's process. The mount point follows,
+ * because the supervisor cannot read it from a ledger that is in use. */
 #define SUPERVISE "--supervise="
 
 static void set_inherited(const struct inheritance *e, int served, bool is_inherited)
@@ -142,7 +150,7 @@ int inheritance_exec(const struct inheritance *e, int served)
     return error;
 }
 
-/* Not the installed program, which may be broken, or older. */
+/* It runs /proc/self/exe, because the installed program may be broken, or older. */
 pid_t inheritance_start_supervisor(const struct inheritance *e)
 {
     char last[64 + OPTIONS_PATH_SIZE];

@@ -1,4 +1,5 @@
-/* What stands on the command line of cairn-mount, and what the mount point must be. */
+/* Parses the command line of cairn-mount, turns it into options for libfuse, and checks the mount
+ * point. */
 #include "fuse/process/options.h"
 
 #include <errno.h>
@@ -55,8 +56,8 @@ const char options_usage[] =
 
 /* ---- values ---- */
 
-/* The cache must hold the inodes of a full write-behind queue. The leader has leases for few mounts
- * of the largest size. */
+/* The minimum lets the cache hold the inodes of a full write-behind queue. The maximum protects the
+ * leader, which has leases for only a few mounts of that size. */
 static int parse_inodes(const char *text, unsigned *ret_count)
 {
     struct err_text why;
@@ -102,7 +103,8 @@ static bool is_among(const char *word, const char *const *list)
     return *list != NULL;
 }
 
-/* For other readers of fstab, or what the kernel shows of a mount, or without effect on FUSE. */
+/* True for an option that is accepted without effect: it is meant for other readers of fstab, or
+ * the kernel adds it when it lists a mount, or it means nothing for FUSE. */
 static bool is_ignored(const char *word)
 {
     static const char *const words[] = {
@@ -154,7 +156,8 @@ static int set_value(struct mount_args *o, const char *key, const char *value, s
     return status == 0 ? 0 : err_set(ERR_CONFIG, why, "invalid value: %s=%s", key, value);
 }
 
-/* The kernel's. Of two words for one flag the later one counts. */
+/* Sets or clears one of the kernel's MS_ flags. False if the word names none. Of two words for one
+ * flag, the later one counts. */
 static bool set_flag(struct mount_args *o, const char *word)
 {
     static const struct {
@@ -212,7 +215,7 @@ static int set_word(struct mount_args *o, const char *word, struct err_text *why
     return err_set(ERR_CONFIG, why, "unknown mount option: %s", word);
 }
 
-/* Up to the next comma that is not between quotes. */
+/* The length of the first option: up to the next comma that is not between quotes. */
 static size_t item_size(const char *list)
 {
     size_t size = 0;

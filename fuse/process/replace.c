@@ -1,4 +1,6 @@
-/* The two short-lived processes of a handover. */
+/* The two short-lived processes of a handover. The command `cairn-mount --replace` sends an ioctl
+ * to each mount, and prints the results. The mount then starts the installed program as a *trial*,
+ * which proves that it can read the ledger and reach the cluster. */
 #define _GNU_SOURCE /* statx */
 #include "fuse/process/replace.h"
 
@@ -54,7 +56,7 @@ static const char *reason_of(int error)
 }
 
 /* 0 or an errno value. */
-static int ask(const char *path)
+static int ask_for_handover(const char *path)
 {
     uid_t owner;
     int fd = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
@@ -69,7 +71,7 @@ static int ask(const char *path)
     return error;
 }
 
-static bool tell(const char *path, int error)
+static bool print_result(const char *path, int error)
 {
     if (error != 0)
         fprintf(stderr, "cairn-mount: %s was not replaced: %s\n", path, reason_of(error));
@@ -93,50 +95,52 @@ static uint64_t device_of(const char *path)
     return is_known ? (uint64_t)st.stx_dev_major << 32 | st.stx_dev_minor : 0;
 }
 
-/* Asks each mount once. A bind mount of a subdirectory may come before its mount in the table, so
- * its path stays in `left` until that is met. */
-static bool replace_listed(struct map *devices, struct map *left, const char *path)
+/* Asks each mount once, by its device, although bind mounts list it several times. Only a mount's
+ * root accepts the ioctl, and a bind mount of a subdirectory gives EXDEV. That root may come later
+ * in the table, so the path waits in `subdirectories`, and is an error only if it is still there at
+ * the end. */
+static bool replace_listed(struct map *devices, struct map *subdirectories, const char *path)
 {
     uint64_t device = device_of(path);
     if (device != 0 && map_get(devices, device))
         return true;
-    int error = ask(path);
+    int error = ask_for_handover(path);
     if (error == EXDEV) {
-        free(map_put(left, device, xstrdup(path)));
+        free(map_put(subdirectories, device, xstrdup(path)));
         return true;
     }
-    free(map_remove(left, device));
+    free(map_remove(subdirectories, device));
     (void)map_put(devices, device, devices);
-    return tell(path, error);
+    return print_result(path, error);
 }
 
 int replace_mounts(const char *path)
 {
     if (path)
-        return !tell(path, ask(path));
+        return !print_result(path, ask_for_handover(path));
     FILE *table = setmntent("/proc/self/mounts", "r");
-    struct map devices, left;
-    bool is_whole = true;
+    struct map devices, subdirectories;
+    bool are_all_replaced = true;
     if (!table) {
         perror("cairn-mount: /proc/self/mounts");
         return 1;
     }
     map_init(&devices, 0);
-    map_init(&left, 0);
+    map_init(&subdirectories, 0);
     for (const struct mntent *entry; (entry = getmntent(table)) != NULL;) {
         if (strcmp(entry->mnt_type, "fuse.cairn") != 0)
             continue;
         if (!is_own(entry))
             printf("%s: skipped, because another user mounted it\n", entry->mnt_dir);
         else
-            is_whole &= replace_listed(&devices, &left, entry->mnt_dir);
+            are_all_replaced &= replace_listed(&devices, &subdirectories, entry->mnt_dir);
     }
-    MAP_EACH(e, &left)
-        is_whole &= tell(e->value, EXDEV);
-    map_release_and_free(&left);
+    MAP_EACH(e, &subdirectories)
+        are_all_replaced &= print_result(e->value, EXDEV);
+    map_release_and_free(&subdirectories);
     map_release(&devices);
     (void)endmntent(table);
-    return !is_whole;
+    return !are_all_replaced;
 }
 
 bool replace_has_happened(const char *path, uint32_t digest)

@@ -30,7 +30,8 @@ struct failures {
     bool is_of_start; /* the last child has exited early: it lacks a library or its key, say */
 };
 
-/* Exits, unless the child shall have a successor. */
+/* Waits for the child to end, and exits unless it shall have a successor. A death within EARLY_MS
+ * of the start counts as a failure, except by SIGKILL, which comes from outside. */
 static void await_death(pid_t child, const struct anchor *anchor, const char *path,
                         struct failures *f)
 {
@@ -53,7 +54,8 @@ static void await_death(pid_t child, const struct anchor *anchor, const char *pa
         (void)sleep(1u << (f->count - 1)); /* a package manager may be at work */
 }
 
-/* The supervisor locks the ledger's file. No child inherits such a lock. */
+/* The supervisor holds a lock on the ledger's file, which no child inherits. So there is only one
+ * supervisor, and the mount can tell when it has died. */
 static struct flock whole_file(void)
 {
     return (struct flock){.l_type = F_WRLCK, .l_whence = SEEK_SET};
@@ -107,11 +109,12 @@ bool supervisor_run(const struct inheritance *inheritance, const struct supervis
 /* ---- in the mount ---- */
 
 enum {
-    LOOK_MS = 300,   /* it takes two looks, so that one command can kill both processes */
+    /* The mount replaces a supervisor only after two looks, so that one command can kill both. */
+    LOOK_MS = 300,
     RETRY_MS = 10000 /* after a supervisor could not start */
 };
 
-/* A supervisor of release 0.4.0 has no lock. */
+/* A supervisor of release 0.4.0 has no lock, so it is recognized by its title. */
 static bool is_parent_supervisor(void)
 {
     char path[64], title[sizeof OLD_TITLE] = "";
