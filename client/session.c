@@ -11,7 +11,7 @@
  *   - The *lease number*, `leased`. A reply with a new number ends all leases and delegations. The
  *     client echoes that number when its kernel no longer caches the leased metadata.
  *   - Recalls, which the leader numbers. It repeats each until `recalls_done` includes it.
- *   - A *reclaim*: the complete set of open files, which replaces what the leader knew. It is due
+ *   - A *reclaim*: the complete set of open files, which the leader must not delete. It is due
  *     after each new connection, session or lease number, and when the leader asks for it. */
 #include <stdlib.h>
 

@@ -50,8 +50,8 @@ static bool session_is_up(const struct client *c)
 enum trait {
     /* It depends on the state of its session, so it never moves to the next one. */
     OF_SESSION = 1 << 0,
-    /* The loss of a lock does not stop it, because no program can have asked for it under that
-     * lock's protection. */
+    /* A lost lock does not stop it, because it is not a program's direct request to change a file
+     * (see must_ask_again). */
     NEEDS_NO_LOCK = 1 << 1,
     /* It does not wait for the write-behind queue. */
     PASSES_QUEUE = 1 << 2,

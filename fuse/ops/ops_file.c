@@ -14,9 +14,9 @@
  *   5. answer_write replies. An error in steps 2 and 3 goes to fail_write instead.
  *
  * While a request waits, its caller may be killed; r->req is then NULL, and the handle may be gone.
- * And if any lock is lost meanwhile, the caller may be its holder. The request then ends with
- * -ERR_ASK_AGAIN, upon which the lock filter checks the caller, and runs the request again
- * (L39). */
+ * And if any lock is lost meanwhile, the caller may be its holder. A write or fallocate then ends
+ * with -ERR_ASK_AGAIN. The lock filter checks the caller, and runs the request again unless the
+ * caller is a holder (L39). */
 #define _GNU_SOURCE /* O_DIRECT */
 #include "fuse/ops/ops.h"
 
