@@ -37,6 +37,28 @@ static struct sample fill_disks(const char *path)
 
 /* ---- E42 ---- */
 
+/* A bundle and its table of contents have different shards, and an outage hits only some shards.
+ * rewrites.c judges the replicas of each bundle that is committed. */
+static void packing_avoids_degraded_shards(void)
+{
+    char directory[NAME_SIZE];
+    unsigned packed = 0;
+    insist(GOOD, "server maintenance s2");
+    server_leaves(site.servers[1]);
+    for (unsigned round = 0; round < 12; round++) {
+        (void)snprintf(directory, sizeof directory, "r%u", round);
+        make_directory(directory);
+        struct sample *f = make_files_in(directory, 2 * FILES, 100);
+        insist(GOOD, "config set pack_after 1s");
+        world_sleep_us(15 * SECOND);
+        insist(GOOD, "config set pack_after forever");
+        for (unsigned i = 0; i < 2 * FILES; i++)
+            packed += replicas_of(f[i].inode).count == 0;
+    }
+    EXPECT(packed > 0);
+    server_returns(site.servers[1]);
+}
+
 /* The other tenant is refused by a full disk, and its own files are compacted. */
 static void an_outage_stops_rewrites(void)
 {
@@ -409,6 +431,7 @@ static void packing_resumes_after_a_cleanup(void)
 
 const struct drill rewrite_drills[] = {
     DRILL(an_outage_stops_rewrites, 2, 1, 2),
+    DRILL(packing_avoids_degraded_shards, 5, 1, 2),
     DRILL(an_outage_stops_a_move, 3, 1, 2),
     DRILL(removal_frees_space_in_an_outage, 2, 1, 2),
     DRILL(only_a_full_cluster_degrades, 2, 1, 2),
