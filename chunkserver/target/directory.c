@@ -1,6 +1,11 @@
 /* A target's directory: makes it, checks it, and opens its store. Only an empty directory is
  * ever initialized, so a wrong path destroys nothing. Each error says what the operator can do
- * about it. */
+ * about it.
+ *
+ * Two marker files in the directory concern cloned disks. COPY_FILE says that the leader has found
+ * this disk to be a copy of one that another server serves. Such a disk stays out of the cluster,
+ * because it lacks the original's later writes (H10). An operator creates REJOIN_FILE to let a copy
+ * or a retired disk register again. Opening the store removes that file, so it counts only once. */
 #include <dirent.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -86,7 +91,8 @@ static const char *user_name(uid_t user, char ret_name[USER_NAME_SIZE])
     return ret_name;
 }
 
-/* "Permission denied" alone would send the operator to a disk that is well. */
+/* Fails if the path `data` + `below` is inaccessible and belongs to another user. "Permission
+ * denied" alone would send the operator to a disk that is healthy. */
 static int owner_check(const char *data, const char *below, struct err_text *why)
 {
     char path[PATH_MAX], owner[USER_NAME_SIZE], self[USER_NAME_SIZE];
@@ -101,12 +107,15 @@ static int owner_check(const char *data, const char *below, struct err_text *why
         user_name(st.st_uid, owner), user_name(geteuid(), self));
 }
 
-/* D69: the store relies on an overwrite needing no space. NULL if the file system is fit. */
+/* Returns the name of the file system if it copies on write, as btrfs and ZFS do; else NULL. The
+ * store relies on an overwrite needing no space (D69). A new disk of that kind is refused, and an
+ * existing one is reported to the leader. */
 static const char *unfit_file_system(const struct disk_target_config *config)
 {
     return config->any_file_system ? NULL : kernel_copy_on_write_name(config->data);
 }
 
+/* Checks the directory, initializes it if it is empty, and opens its store. */
 static int dir_open(const struct disk_target_config *config, struct store_progress *progress,
                     struct store **ret_store, struct store_info *ret_info, struct err_text *why)
 {
@@ -139,6 +148,7 @@ static int dir_open(const struct disk_target_config *config, struct store_progre
     return status == 0 ? 0 : store_refused(config, status, why);
 }
 
+/* Opens dt->store, and reads the marker files. Blocks on the disk, so it may run on a worker. */
 int directory_open_store(struct disk_target *dt, struct err_text *why)
 {
     static const char *const starts[] = {"new", "clean", "repaired", "scanned"};
@@ -164,6 +174,7 @@ int directory_open_store(struct disk_target *dt, struct err_text *why)
     log_info("store.open", "name=%s target=%s incarnation=%llu start=%s page_cache=%s suspects=%s",
              dt->config.name, target, (unsigned long long)dt->info.incarnation,
              starts[dt->info.start],
+             /* memory_since is the start since which no page cache was lost. */
              dt->info.memory_since == dt->info.incarnation ? "lost" : "kept",
              dt->has_suspects ? "yes" : "no");
     if (!dt->info.can_prove_kill)
@@ -174,6 +185,7 @@ int directory_open_store(struct disk_target *dt, struct err_text *why)
     return status == 0 ? housekeeping_start(dt) : status;
 }
 
+/* Initializes a missing or empty directory as a new target, without serving it. */
 int disk_target_make(const struct disk_target_config *config, struct uuid *ret_target,
                      struct err_text *why)
 {
@@ -196,7 +208,7 @@ int disk_target_make(const struct disk_target_config *config, struct uuid *ret_t
                : err_set(ERR_IO, why, "data directory %.150s is not writable", config->data);
 }
 
-/* ---- copies ---- */
+/* ---- marking the disk as a copy ---- */
 
 static void mark_run(struct work *work)
 {
@@ -216,7 +228,7 @@ static void mark_done(struct work *work)
 
 void directory_mark_as_copy(struct disk_target *dt)
 {
-    if (dt->heartbeat.copy_work.run)
+    if (dt->heartbeat.copy_work.run) /* it was marked before */
         return;
     dt->is_copy = true;
     log_error("target.copy",

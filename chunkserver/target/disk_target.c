@@ -6,7 +6,13 @@
  * and all calls are ended; from then on callbacks only free memory, and the waits of coroutines
  * fail. The store is closed only when the workers and the coroutines have ended, so nothing can use
  * a closed store. One disk that hangs must not stop the others of the process, so the daemon opens
- * and closes a store on a worker. */
+ * and closes a store on a worker.
+ *
+ * dt->life has the steps of a clean stop: LIFE_SERVING; LIFE_DRAINING, while requests finish;
+ * LIFE_LEAVING, during the goodbye; and LIFE_ENDED, after which the owner closes the target.
+ *
+ * A target has two pools of workers. `pool` serves clients, and `behind` does background work such
+ * as resyncs and the scrub, so that clients never queue behind that. */
 #include "chunkserver/target/disk_target.h"
 
 #include <stdlib.h>
@@ -26,7 +32,7 @@ enum { WORKERS_DEFAULT = 16, WORKERS_BEHIND = 8, DRAIN_MS = 2000, CLOSING_POLL_M
 struct passage {
     struct disk_target *dt;
     struct work work;
-    bool running;
+    bool running;              /* `work` is opening or closing the store */
     struct starting *starting; /* while the store is being opened */
     struct err_text why;
     disk_target_opened_fn *opened;
@@ -94,7 +100,8 @@ void disk_target_stop(struct disk_target *dt)
 
 /* ---- making and ending ---- */
 
-static const char *keep(struct disk_target *dt, const char *text)
+/* Returns a copy that lasts as long as the target. NULL gives "". */
+static const char *keep_string(struct disk_target *dt, const char *text)
 {
     char *copy = strdup(text ? text : "");
     CHECK(copy != NULL && dt->string_count < sizeof dt->strings / sizeof dt->strings[0]);
@@ -105,14 +112,15 @@ static const char *keep(struct disk_target *dt, const char *text)
 static void config_copy(struct disk_target *dt, const struct disk_target_config *from)
 {
     dt->config = *from;
-    dt->config.name = keep(dt, from->name);
-    dt->config.host = keep(dt, from->host);
-    dt->config.data = keep(dt, from->data);
-    dt->config.listen = keep(dt, from->listen);
-    dt->config.address = from->address ? keep(dt, from->address) : NULL;
-    dt->config.metaserver_file = from->metaserver_file ? keep(dt, from->metaserver_file) : NULL;
+    dt->config.name = keep_string(dt, from->name);
+    dt->config.host = keep_string(dt, from->host);
+    dt->config.data = keep_string(dt, from->data);
+    dt->config.listen = keep_string(dt, from->listen);
+    dt->config.address = from->address ? keep_string(dt, from->address) : NULL;
+    dt->config.metaserver_file =
+        from->metaserver_file ? keep_string(dt, from->metaserver_file) : NULL;
     for (unsigned i = 0; i < from->metaserver_count; i++)
-        dt->config.metaservers[i] = keep(dt, from->metaservers[i]);
+        dt->config.metaservers[i] = keep_string(dt, from->metaservers[i]);
 }
 
 static struct disk_target *allocate(struct loop *loop, const struct disk_target_config *config)
@@ -145,6 +153,7 @@ static uint64_t server_table_version(void *arg)
     return dt->table.version;
 }
 
+/* A peer may have connected through a relay, so the route back to it may need a test. */
 static void server_event(void *arg, enum rpc_server_event event, const struct rpc_remote *remote,
                          int status, const char *why)
 {
@@ -224,6 +233,8 @@ static int store_end(struct disk_target *dt, bool abandon)
     return store && !abandon ? store_close(store) : 0;
 }
 
+/* Frees the target, and returns the result of closing its store. Blocks until the workers have
+ * ended. With `abandon` the store is dropped without a flush. */
 static int release(struct disk_target *dt, bool abandon)
 {
     if (!dt->closing)
@@ -258,8 +269,9 @@ static int release(struct disk_target *dt, bool abandon)
     return status;
 }
 
-static struct disk_target *prepare(struct loop *loop, const struct disk_target_config *config,
-                                   disk_target_end_fn *ended, void *arg)
+static struct disk_target *create_unopened(struct loop *loop,
+                                           const struct disk_target_config *config,
+                                           disk_target_end_fn *ended, void *arg)
 {
     CHECK(config->metaserver_count > 0 && config->metaserver_count <= CHUNKSERVER_METASERVERS_MAX);
     struct disk_target *dt = allocate(loop, config);
@@ -276,7 +288,7 @@ static struct disk_target *prepare(struct loop *loop, const struct disk_target_c
 }
 
 /* The store is open: from here on it is a member of the cluster. */
-static int serve(struct disk_target *dt, struct err_text *why)
+static int start_serving(struct disk_target *dt, struct err_text *why)
 {
     int status = network_start(dt, why);
     if (status != 0)
@@ -297,10 +309,10 @@ int disk_target_create(struct loop *loop, const struct disk_target_config *confi
                        struct err_text *why)
 {
     *why = (struct err_text){""};
-    struct disk_target *dt = prepare(loop, config, ended, arg);
+    struct disk_target *dt = create_unopened(loop, config, ended, arg);
     int status = directory_open_store(dt, why);
     if (status == 0)
-        status = serve(dt, why);
+        status = start_serving(dt, why);
     if (status != 0) {
         (void)release(dt, false);
         return status;
@@ -327,7 +339,7 @@ static void open_done(struct work *work)
     struct disk_target *dt = of_passage(work);
     dt->passage->running = false;
     starting_end(dt->passage->starting);
-    int status = work->status == 0 ? serve(dt, &dt->passage->why) : work->status;
+    int status = work->status == 0 ? start_serving(dt, &dt->passage->why) : work->status;
     dt->passage->opened(dt->passage->arg, status, &dt->passage->why);
 }
 
@@ -335,7 +347,7 @@ struct disk_target *disk_target_begin(struct loop *loop, const struct disk_targe
                                       disk_target_opened_fn *opened, disk_target_end_fn *ended,
                                       void *arg)
 {
-    struct disk_target *dt = prepare(loop, config, ended, arg);
+    struct disk_target *dt = create_unopened(loop, config, ended, arg);
     dt->passage->opened = opened;
     dt->passage->work = (struct work){.run = open_run, .done = open_done};
     dt->passage->running = true;

@@ -1,12 +1,21 @@
-/* The target's exchange with the leader: registration, heartbeats and the goodbye. A heartbeat
- * reports the disk's state. Its reply grants the *target lease*, without which the target serves no
- * client, and brings the leader's orders: the allowlist, deletes and copy tasks.
+/* The target's exchange with the leader: registration, heartbeats and the goodbye.
  *
+ *   1. The target registers, and gets its target number. on_register lists the possible replies.
+ *   2. It sends a heartbeat every HEARTBEAT_MS, which reports the disk's state (beat_send). The
+ *      reply grants the *target lease*, without which the target serves no client. It also brings
+ *      the *allowlist* of live client sessions, and the leader's orders: deletes, copy tasks and
+ *      rate limits (take_reply). After a reply without a lease, the target returns to step 1.
+ *   3. At a clean stop it drops its lease and says goodbye, so that the leader need not wait for
+ *      the lease to expire. A failed disk is reported in one last heartbeat instead.
+ *
+ * The *core* is the replication state machine (chunkserver/chain). The *label* is the superblock of
+ * the target's directory. An *incarnation* numbers one start of the target. These rules keep the
+ * exchange safe:
  *   - A lease counts from the moment when the heartbeat was sent. The leader counts from its
  *     arrival, so the lease ends here before the leader considers it ended.
  *   - The allowlist of a reply is applied before its lease, and the lease counts only once the
  *     target has the reply's shard table (chain/lease.h).
- *   - The highest Raft term seen is stored on the disk, and a reply below that term is ignored.
+ *   - The highest Raft term seen is stored in the label, and a reply below that term is ignored.
  *     Deletes and copy tasks are obeyed only once their term is durable. So a leader with old
  *     metadata, for example after a restore, cannot delete newer data (D4).
  *   - A target whose disk hangs sends no heartbeats, so that the leader replaces it (D22). */
@@ -25,16 +34,20 @@
 enum { REGISTER_DEADLINE_MS = 3000, GOODBYE_MS = 1000 };
 enum { OUTSTANDING_MAX = 4, BEAT_MS_MIN = 20, BEAT_SOON_MS = 20, RELAYS_MAX = 256 };
 
+/* One heartbeat that waits for its reply. */
 struct beat {
     struct disk_target *dt;
     int64_t sent_ms;
+    /* How many missing chunks, and how many bad blocks or headers, had been found when it was sent.
+     * A reply with a lease acknowledges these, and later heartbeats do not repeat them. */
     uint64_t lacking_end, rot_found;
-    bool failed, has_waiters; /* the second: requests wait for the reply's allowlist */
+    bool failed;      /* it reports a failed disk, so the target ends when the call does */
+    bool has_waiters; /* requests wait for the reply's allowlist */
 };
 
-/* ---- the metaservers we obey (D4) ---- */
+/* ---- the leader's term and the cluster's level, which the label keeps ---- */
 
-static void see_run(struct work *work)
+static void persist_term_run(struct work *work)
 {
     struct heartbeat *h = CONTAINER_OF(work, struct heartbeat, see_work);
     struct disk_target *dt = CONTAINER_OF(h, struct disk_target, heartbeat);
@@ -44,7 +57,7 @@ static void see_run(struct work *work)
         work->status = store_raise_level(dt->store, h->level_wanted);
 }
 
-static void see_done(struct work *work)
+static void persist_term_done(struct work *work)
 {
     struct heartbeat *h = CONTAINER_OF(work, struct heartbeat, see_work);
     struct disk_target *dt = CONTAINER_OF(h, struct disk_target, heartbeat);
@@ -58,9 +71,11 @@ static void see_done(struct work *work)
     h->level = h->level_wanted;
 }
 
-/* Starts to make a newer term or level durable. False: the term is older than one that this disk
- * has seen, and the caller must ignore the reply. */
-static bool term_take(struct disk_target *dt, uint64_t term, uint64_t index, uint16_t level)
+/* Returns false if the term is older than one that this disk has seen. The caller must then ignore
+ * the reply. Otherwise starts to write a newer term or level to the label. One such write runs at a
+ * time (`seeing`), and a later reply makes up for a skipped one. h->term rises only after the
+ * write. */
+static bool term_accept(struct disk_target *dt, uint64_t term, uint64_t index, uint16_t level)
 {
     struct heartbeat *h = &dt->heartbeat;
     if (term < h->term) {
@@ -74,7 +89,7 @@ static bool term_take(struct disk_target *dt, uint64_t term, uint64_t index, uin
         h->level_wanted = level > h->level ? level : h->level;
         h->term_wanted = term;
         h->index_wanted = index;
-        h->see_work = (struct work){.run = see_run, .done = see_done};
+        h->see_work = (struct work){.run = persist_term_run, .done = persist_term_done};
         h->seeing = work_submit(dt->pool, &h->see_work) == 0;
     }
     return true;
@@ -104,20 +119,20 @@ static const char *own_address(struct disk_target *dt)
     return NULL;
 }
 
-static void number_run(struct work *work)
+static void persist_number_run(struct work *work)
 {
     struct disk_target *dt = CONTAINER_OF(work, struct disk_target, heartbeat.number_work);
     work->status = store_set_number(dt->store, dt->target);
 }
 
-static void number_done(struct work *work)
+static void persist_number_done(struct work *work)
 {
     struct disk_target *dt = CONTAINER_OF(work, struct disk_target, heartbeat.number_work);
     if (!dt->closing)
         store_status_note(dt, work->status);
 }
 
-static void registered(struct disk_target *dt, const struct msg_target_register_r *m)
+static void on_registered(struct disk_target *dt, const struct msg_target_register_r *m)
 {
     struct heartbeat *h = &dt->heartbeat;
     if (m->target == 0 || (dt->target != 0 && m->target != dt->target)) {
@@ -129,13 +144,15 @@ static void registered(struct disk_target *dt, const struct msg_target_register_
     dt->may_rejoin = false;
     h->first_version = 0;
     h->is_disk_right = false;
+    /* Holds the label's index until label_advance_index lets it move. */
     store_hear_index(dt->store, 0);
     log_info("register.done", "target=%u incarnation=%llu term=%llu", m->target,
              (unsigned long long)dt->info.incarnation, (unsigned long long)m->term);
+    /* This is the first registration since the store was opened. */
     if (dt->target == 0) {
         dt->target = dt->identity.node = m->target;
         driver_start(dt, m->target);
-        h->number_work = (struct work){.run = number_run, .done = number_done};
+        h->number_work = (struct work){.run = persist_number_run, .done = persist_number_done};
         if (dt->info.number != m->target)
             (void)work_submit(dt->pool, &h->number_work);
     }
@@ -143,13 +160,29 @@ static void registered(struct disk_target *dt, const struct msg_target_register_
     heartbeat_now(dt);
 }
 
-/* Each other refusal of a registration gives a reason. */
+/* True if the disk was removed from the cluster. That is the only ERR_REFUSED of a registration
+ * that has no text of its own. */
 static bool says_removed(const struct rpc_reply *reply)
 {
     return reply->status == -ERR_REFUSED && reply->is_remote &&
            strcmp(reply->detail, err_text(-ERR_REFUSED)) == 0;
 }
 
+/* Acts on the reply to a registration:
+ *
+ *   success            Heartbeats begin.
+ *   incarnation_above  The cluster knows a later start of this disk. The target stops, and the
+ *                      daemon reopens it with a higher incarnation.
+ *   ERR_OTHER_HISTORY  The disk has chunks, but the metadata does not know it. The target ends.
+ *   ERR_EXISTS         The disk is a copy of another server's disk. It is marked as a copy, and
+ *                      keeps asking, so that health can name it.
+ *   removed            The operator has removed the disk. The target ends.
+ *   any other error    The heartbeat timer tries again.
+ *
+ * An operator can let a removed disk or a copy *rejoin*, by creating the file REJOIN_FILE in it
+ * (may_rejoin). The target still sends an ordinary registration first, because a cluster at a lower
+ * level does not take the field is_rejoining. Only if that one is refused as removed or as a copy
+ * does the next one set the field (asks_to_rejoin). A second refusal then has its usual effect. */
 static void on_register(void *arg, struct rpc_reply *reply)
 {
     struct disk_target *dt = arg;
@@ -157,7 +190,6 @@ static void on_register(void *arg, struct rpc_reply *reply)
     dt->heartbeat.registering = false;
     if (dt->closing || dt->life >= LIFE_LEAVING)
         return;
-    /* Only after a refusal, because a cluster at a lower level does not take that field. */
     bool says_copy = reply->status == -ERR_EXISTS && reply->is_remote;
     dt->asks_to_rejoin =
         dt->may_rejoin && !dt->asks_to_rejoin && (says_removed(reply) || says_copy);
@@ -172,8 +204,8 @@ static void on_register(void *arg, struct rpc_reply *reply)
                  dt->config.name);
         dt->incarnation_above = m.incarnation_above;
         disk_target_end(dt, DISK_TARGET_STOPPED);
-    } else if (status == 0 && term_take(dt, m.term, 0, 0)) {
-        registered(dt, &m);
+    } else if (status == 0 && term_accept(dt, m.term, 0, 0)) {
+        on_registered(dt, &m);
     } else if (status == -ERR_OTHER_HISTORY) {
         log_error("register.refused",
                   "name=%s data=%s: this disk contains chunks, but the cluster has no record of "
@@ -206,6 +238,8 @@ static void register_send(struct disk_target *dt)
         log_warn("register.failed", "error=UNREACHABLE detail=\"no route to a metaserver\"");
         return;
     }
+    /* A disk with chunks names its number, so that the leader can refuse a number that it never
+     * gave to this disk (D4). */
     uint32_t number = dt->target ? dt->target : dt->info.number;
     struct msg_target_register m = {.uuid = dt->info.target,
                                     .incarnation = dt->info.incarnation,
@@ -232,7 +266,8 @@ static void register_send(struct disk_target *dt)
 
 /* ---- heartbeats ---- */
 
-static void lease_tell(struct disk_target *dt)
+/* Gives the core the present end of the lease. */
+static void lease_tell_core(struct disk_target *dt)
 {
     struct heartbeat *h = &dt->heartbeat;
     int64_t expires_ms = h->lease.expires_ms;
@@ -245,18 +280,26 @@ static void lease_tell(struct disk_target *dt)
     h->has_lease = has;
 }
 
+/* A new shard table has been applied. Activates a lease that was waiting for it. */
 void heartbeat_table_taken(struct disk_target *dt)
 {
     if (lease_table_taken(&dt->heartbeat.lease, dt->table.version))
-        lease_tell(dt);
+        lease_tell_core(dt);
 }
 
-/* H9: while shards wait because this disk went back, its label keeps its old number. Else it would
- * overtake the right disk, and pass for it next time. Only a registration sets that mark.
- *
- * D4: metaservers that were rolled back tell a lower index. While a backup may still be restored,
- * the label keeps the higher one, or that backup would find that the disk went back. */
-static void label_hear(struct disk_target *dt, const struct msg_heartbeat_r *m)
+/* The label holds a log index, flushed_index, which rises with the leader's index as the disk is
+ * flushed. The leader remembers it. So a disk that registers with a lower index *went back*: it was
+ * replaced by an older image of itself. This function gives the store the index for its next label,
+ * with two exceptions:
+ *   - While the table marks a shard as waiting because this disk went back, the label keeps its old
+ *     index. Otherwise the old image would soon have a higher index than the up-to-date disk, and
+ *     would not be detected at its next registration (H9). Only a registration sets that mark. So
+ *     the first table since then (first_version) that has no mark settles the matter
+ *     (is_disk_right).
+ *   - Metaservers that were rolled back tell a lower index. While a backup may still be restored
+ *     (keeps_index), the label keeps the higher one, or that backup would find that the disk went
+ *     back (D4). */
+static void label_advance_index(struct disk_target *dt, const struct msg_heartbeat_r *m)
 {
     struct heartbeat *h = &dt->heartbeat;
     if (h->first_version == 0)
@@ -267,7 +310,8 @@ static void label_hear(struct disk_target *dt, const struct msg_heartbeat_r *m)
         store_hear_index(dt->store, m->index);
 }
 
-static void answered(struct disk_target *dt, const struct beat *b, const struct msg_heartbeat_r *m)
+static void take_reply(struct disk_target *dt, const struct beat *b,
+                       const struct msg_heartbeat_r *m)
 {
     struct heartbeat *h = &dt->heartbeat;
     struct err_text why = {""};
@@ -278,14 +322,14 @@ static void answered(struct disk_target *dt, const struct beat *b, const struct 
         disk_target_end(dt, DISK_TARGET_MISFIT);
         return;
     }
-    if (!term_take(dt, m->term, m->index, m->level))
+    if (!term_accept(dt, m->term, m->index, m->level))
         return;
-    permits_hear(&dt->permit_requests.permits,
-                 m->permits_from);              /* before clean_index can rise (F21) */
+    /* Void the write permits from before a snapshot first, before clean_index can rise (F21). */
+    permits_hear(&dt->permit_requests.permits, m->permits_from);
     bool is_newest = m->index >= h->index_told; /* answers may overtake each other */
     if (is_newest && m->lease_ms != 0) {
         wall_follow(m->time_ns);
-        label_hear(dt, m);
+        label_advance_index(dt, m);
         housekeeping_hear(dt, m);
     }
     if (is_newest) {
@@ -312,7 +356,7 @@ static void answered(struct disk_target *dt, const struct beat *b, const struct 
     struct lease_offer offer = {.expires_ms = b->sent_ms + m->lease_ms,
                                 .version = m->table_version};
     if (dt->life != LIFE_LEAVING && lease_offered(&h->lease, offer, dt->table.version))
-        lease_tell(dt);
+        lease_tell_core(dt);
     if (m->table_version > dt->table.version)
         target_table_refresh(dt);
     driver_set_pace(dt, m->background_rate, m->hurry != 0);
@@ -328,7 +372,7 @@ static void answered(struct disk_target *dt, const struct beat *b, const struct 
 
 /* The metadata was restored to an older state (D4). The table and the core's state belong to a
  * history that is gone. The target stops, and the daemon reopens it. */
-static void begin_anew(struct disk_target *dt)
+static void restart_after_rollback(struct disk_target *dt)
 {
     log_warn("metaserver.other_history",
              "name=%s: the metadata was rolled back to an older state; restarting this disk",
@@ -346,16 +390,17 @@ static void on_heartbeat(void *arg, struct rpc_reply *reply)
     if (!dt->closing && b->failed)
         disk_target_end(dt, DISK_TARGET_FAILED);
     else if (!dt->closing && reply->status == -ERR_OTHER_HISTORY)
-        begin_anew(dt);
+        restart_after_rollback(dt);
     else if (!dt->closing) {
         if (reply->status == 0 && decode_heartbeat_r(reply->body, &m) == 0)
-            answered(dt, b, &m);
+            take_reply(dt, b, &m);
         if (b->has_waiters)
             session_check_resume(dt);
     }
     free(b);
 }
 
+/* For how long the disk has had work, and has completed none. */
 static uint32_t disk_silent_ms(const struct disk_target *dt)
 {
     uint64_t chain_ms = (uint64_t)chain_store_stalled_ms(dt->driver.chain);
@@ -363,7 +408,9 @@ static uint32_t disk_silent_ms(const struct disk_target *dt)
     return ms < UINT32_MAX ? (uint32_t)ms : UINT32_MAX;
 }
 
-/* F21: a snapshot is not taken while a write from before it may still land in its chunks. */
+/* The *clean index* tells the leader that all which this target had stored when it heard of that
+ * log index is flushed. A new snapshot waits for it. The target reports 0, which promises nothing,
+ * while a write under a permit that is now void may still land in the snapshot's chunks (F21). */
 static uint64_t clean_index(const struct disk_target *dt)
 {
     return chain_has_void_changes(dt->driver.chain) ? 0 : store_clean_index(dt->store);
@@ -455,9 +502,10 @@ static void beat_send(struct disk_target *dt, bool failed)
     (void)rpc_leader_call(dt->leader, &options, on_heartbeat, b);
 }
 
-/* D22: a disk that hangs returns no error. Its copies are rebuilt elsewhere only when the target
- * counts as dead, so heartbeats stop until the disk answers. */
-static bool is_silent(struct disk_target *dt)
+/* Returns whether the disk hangs, and logs each change of that. A disk that hangs returns no error.
+ * Its copies are rebuilt elsewhere only when the target counts as dead, so heartbeats stop until
+ * the disk answers (D22). */
+static bool note_disk_hang(struct disk_target *dt)
 {
     struct heartbeat *h = &dt->heartbeat;
     uint32_t hang_ms = dt->config.hang_ms ? dt->config.hang_ms : HANG_MS;
@@ -474,12 +522,13 @@ static bool is_silent(struct disk_target *dt)
     return hangs;
 }
 
+/* Sends a heartbeat, or a registration if one is needed, and restarts the timer. */
 void heartbeat_now(struct disk_target *dt)
 {
     struct heartbeat *h = &dt->heartbeat;
     if (dt->life >= LIFE_LEAVING || h->failing)
         return;
-    bool speaks = !is_silent(dt);
+    bool speaks = !note_disk_hang(dt);
     if (speaks && !h->registered)
         register_send(dt);
     else if (speaks && h->outstanding < OUTSTANDING_MAX)
@@ -487,6 +536,7 @@ void heartbeat_now(struct disk_target *dt)
     loop_timer_start_ms(&h->timer, HEARTBEAT_MS);
 }
 
+/* As heartbeat_now, but no sooner than BEAT_SOON_MS after the last heartbeat. */
 void heartbeat_soon(struct disk_target *dt)
 {
     struct heartbeat *h = &dt->heartbeat;
@@ -499,6 +549,7 @@ static void on_timer(void *arg)
     heartbeat_now(arg);
 }
 
+/* Notices that the lease has expired. The requests that wait for an allowlist then end. */
 void heartbeat_tick(struct disk_target *dt)
 {
     struct heartbeat *h = &dt->heartbeat;
@@ -512,6 +563,8 @@ void heartbeat_tick(struct disk_target *dt)
     }
 }
 
+/* The store has failed, so the target ends. If only memory was short, the daemon reopens it.
+ * Otherwise a target that has registered first tells the leader. */
 void heartbeat_fail(struct disk_target *dt)
 {
     struct heartbeat *h = &dt->heartbeat;
@@ -556,7 +609,7 @@ void heartbeat_goodbye(struct disk_target *dt)
     }
     /* Drop the lease first: after the goodbye the leader may reassign the slots at once. */
     h->lease = (struct lease){0};
-    lease_tell(dt);
+    lease_tell_core(dt);
     struct msg_target_goodbye m = {.target = dt->target, .incarnation = dt->info.incarnation};
     bytes_clear(&dt->body);
     encode_target_goodbye(&dt->body, &m);
@@ -580,6 +633,7 @@ void heartbeat_stop(struct disk_target *dt)
     loop_timer_stop(&dt->heartbeat.timer);
 }
 
+/* Takes the result of any store call, and ends the target if the disk has failed. */
 void store_status_note(struct disk_target *dt, int status)
 {
     if (status == -ERR_TARGET_FAILED)

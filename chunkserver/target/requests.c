@@ -1,7 +1,12 @@
 /* The way of each request into a target: finds its row in requests.tbl, admits the sender, and
  * calls its handler. A request that needs a registered target passes two gates first: a client's
  * session must be on the allowlist (serve/session_check.c), and a change needs a write permit
- * (serve/permit_requests.c). A request that has waited at a gate passes both again. */
+ * (serve/permit_requests.c). A request that has waited at a gate passes both again.
+ *
+ * A row has one of two forms. REQUEST names a handler. CHAIN is a request for the *core*, the
+ * replication state machine in chunkserver/chain. Its macro generates the handler, which decodes
+ * the message into an event, and makes a struct pending that stands for the request until its
+ * reply. */
 #include "chunkserver/target/cold/cold.h"
 #include "chunkserver/target/private.h"
 #include "chunkserver/target/serve/hashes.h"
@@ -41,6 +46,7 @@ static void start_read(struct pending *p, struct chain_event *e)
     pending_submit(p, e);
 }
 
+/* The core knows only the shards that this target is a member of, so it cannot read a stray. */
 static void start_repair_read(struct pending *p, struct chain_event *e)
 {
     const struct msg_repair_read *m = e->u.repair_read;
@@ -51,8 +57,9 @@ static void start_repair_read(struct pending *p, struct chain_event *e)
 }
 
 /* `status` is that of the decoding. NULL: the request is refused. */
-static struct pending *begin(struct disk_target *dt, struct rpc_request *take_request, int status,
-                             const struct chain_event *e, pending_reply_fn *reply)
+static struct pending *begin_core_request(struct disk_target *dt, struct rpc_request *take_request,
+                                          int status, const struct chain_event *e,
+                                          pending_reply_fn *reply)
 {
     if (status == 0)
         status = limits_check(dt, e);
@@ -65,6 +72,7 @@ static struct pending *begin(struct disk_target *dt, struct rpc_request *take_re
     return p;
 }
 
+/* The operator shuts down the whole cluster. */
 static void on_stop(struct disk_target *dt, struct rpc_request *take_request)
 {
     log_info("stop.asked", "from=%s: the whole cluster stops", take_request->remote->address);
@@ -76,26 +84,30 @@ static void on_stop(struct disk_target *dt, struct rpc_request *take_request)
 /* ---- the table ---- */
 
 struct request_row {
+    /* What the target must be: anything; not ended; or also registered with the leader. */
     enum { STATE_ANY, STATE_OPEN, STATE_REGISTERED } state;
+    /* Whose key may send it: any; that of a server, or of the mirror service at a standby, which
+     * checks for damaged files; or only that of a server. */
     enum { KEY_ANY, KEY_CHECKER, KEY_SERVER } key;
     void (*handler)(struct disk_target *dt, struct rpc_request *take_request);
 };
 
 #define REQUEST(name, state, key, handler) \
     static const struct request_row row_##name = {STATE_##state, KEY_##key, handler};
-#define CHAIN(name, event, member, start, reply)                                 \
-    static void on_##name(struct disk_target *dt, struct rpc_request *q)         \
-    {                                                                            \
-        struct msg_##name m;                                                     \
-        struct chain_event e = {.kind = CHAIN_EVENT_##event, .u.member = &m};    \
-        struct pending *p = begin(dt, q, decode_##name(q->body, &m), &e, reply); \
-        if (p)                                                                   \
-            start(p, &e);                                                        \
-    }                                                                            \
+#define CHAIN(name, event, member, start, reply)                                              \
+    static void on_##name(struct disk_target *dt, struct rpc_request *q)                      \
+    {                                                                                         \
+        struct msg_##name m;                                                                  \
+        struct chain_event e = {.kind = CHAIN_EVENT_##event, .u.member = &m};                 \
+        struct pending *p = begin_core_request(dt, q, decode_##name(q->body, &m), &e, reply); \
+        if (p)                                                                                \
+            start(p, &e);                                                                     \
+    }                                                                                         \
     REQUEST(name, REGISTERED, ANY, on_##name)
 #include "chunkserver/target/requests.tbl"
 
-/* NULL: no target serves it. */
+/* Returns NULL for a message that no target serves. messages.tbl generates a case for each message
+ * that chunkservers serve, so a missing row does not compile. */
 static const struct request_row *row_of(uint16_t code)
 {
     switch (code) {
