@@ -1,15 +1,25 @@
 /* Adoption (CHAIN_WORK_STORE_ADOPT; docs/internals/authority.md). After all members of a shard were
  * down, the first to return is the *authority*. Its disk may have lost writes that the other
- * members, its *witnesses*, still have. So before it uses a chunk, it asks them for their versions,
- * and fetches the best copy if that is better than its own. `adopt`, below, has the order.
+ * members, its *witnesses*, still have. So before the *core* (the state machine in
+ * chunkserver/chain) uses a chunk, the coroutine `adopt` takes these steps:
  *
+ *   1. It looks at the local copy, and asks each witness to describe its copy.
+ *   2. If a witness has a better copy, that witness is the *winner*. Its copy is fetched in
+ *      *pieces* of up to 1 MiB. The witness's side of this is adopt_export.
+ *   3. Otherwise the local copy stays. But if this disk *went back* to an older image, it keeps
+ *      only a copy that a witness *vouches* for, by having the chunk in a version that is not
+ *      higher.
+ *
+ * This is safe for these reasons:
  *   - Every witness must answer, or the adoption fails: a silent one may have the newest copy.
  *   - The core lets nothing change the chunk here meanwhile. Each piece must come with the version
  *     and the length that won, so the result is no mix of two states.
  *   - The copy is a store import. It replaces the local one durably and at once, or not at all.
- *   - The witness names long holes instead of sending them, since a write may wait for the copy.
  *
- * This file also keeps the sample of missing chunks that heartbeats report to the leader. */
+ * The witness names long holes instead of sending them, since a write may wait for the copy.
+ *
+ * This file also keeps dt->lacking, a sample of the chunks that a disk came back without.
+ * Heartbeats report it to the leader, so that health can name that disk. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -53,7 +63,8 @@ void lacking_note(struct disk_target *dt, uint32_t target, const struct chunk_id
         l->rows[l->count++] = (struct rec_chunk_lacking){.target = target, .id = *id};
 }
 
-/* A resync flushes its copies at its end. So an unclean stop before that may leave one without a
+/* Notes an unusable copy on this disk, unless it is a suspect at a member that is not in sync. A
+ * resync flushes its copies at its end. So an unclean stop before that may leave a copy without a
  * header, however old the chunk is. That is no fault of the disk. */
 void lacking_note_own(struct disk_target *dt, const struct chain_work *w, bool is_suspect)
 {
@@ -62,6 +73,8 @@ void lacking_note_own(struct disk_target *dt, const struct chain_work *w, bool i
         lacking_note(dt, dt->target, &w->chunk);
 }
 
+/* Drops the rows that the leader has acknowledged. Rows are numbered since the start: l->first is
+ * the number of rows[0], and `end` that of the first row which the heartbeat did not have. */
 void lacking_told(struct disk_target *dt, uint64_t end)
 {
     struct lacking *l = &dt->lacking;
@@ -76,8 +89,8 @@ void lacking_told(struct disk_target *dt, uint64_t end)
 
 /* ---- at a witness ---- */
 
-/* Ends `blocks` before the first long hole, and counts the holes behind them. The count is true of
- * the version `*ret_version`. */
+/* Ends `blocks` before the first run of at least HOLE_BLOCKS_MIN holes. Sets a->hole_count to the
+ * number of holes (CRC 0) that directly follow the blocks. That count holds for `*ret_version`. */
 static int cut_at_hole(struct store_action *a, struct store_blocks *blocks,
                        struct chunk_version *ret_version)
 {
@@ -95,7 +108,9 @@ static int cut_at_hole(struct store_action *a, struct store_blocks *blocks,
     return status;
 }
 
-/* A copy in another shard counts as absent. */
+/* Serves witness_read, on a worker: describes the local copy, and reads the blocks that were asked
+ * for. An absent copy is no error, and leaves a->copy zero. A copy in another shard counts as
+ * absent. */
 int adopt_export(struct store_action *a)
 {
     const struct chain_work *w = &a->item;
@@ -132,8 +147,8 @@ static struct chain_copy copy_of(const struct store_copy *copy)
                                .version = copy->version};
 }
 
-/* The file is opened: the index alone would not know that it is gone. */
-static int look(struct adoption *a, struct chain_copy *ret_copy)
+/* Opens the file, because the index alone would not know that it is gone. */
+static int describe_own_copy(struct adoption *a, struct chain_copy *ret_copy)
 {
     struct store_copy copy;
     int status = store_export(a->dt->store, &a->id, &(struct store_blocks){0}, &copy);
@@ -142,6 +157,7 @@ static int look(struct adoption *a, struct chain_copy *ret_copy)
     return status == -ERR_LOST_CHUNK ? 0 : status;
 }
 
+/* Sets the result for the core: the copy that this target has now. */
 static void set_loaded(struct adoption *a, const struct chain_copy *copy)
 {
     struct chain_done *done = &a->action.done;
@@ -149,7 +165,8 @@ static void set_loaded(struct adoption *a, const struct chain_copy *copy)
     done->damaged = copy->damaged;
     done->lost = copy->lost;
     done->version = copy->version;
-    /* Another witness may have what was bad at the winner: resolving asks them all (H7). */
+    /* An adopted copy with lost blocks counts as a suspect. The core then has it repaired from all
+     * witnesses, of which another may have those blocks (H7). */
     done->suspect = copy->suspect || (a->winner && copy->lost);
 }
 
@@ -164,6 +181,7 @@ static bool is_last_piece(const struct adoption *a)
     return (uint64_t)next_block(a) * BLOCK_SIZE >= a->best.length;
 }
 
+/* Stores the piece. The first piece begins the import, and the last one completes it. */
 static int put_piece(void *arg)
 {
     struct adoption *a = arg;
@@ -181,7 +199,7 @@ static int put_piece(void *arg)
     if (status == 0 && !block_map_is_empty(&a->reserved)) /* best effort: the copy matters more */
         (void)store_reserve(store, &a->id, &a->reserved);
     if (status == 0)
-        status = look(a, &now);
+        status = describe_own_copy(a, &now);
     if (status == 0)
         set_loaded(a, &now);
     return status;
@@ -190,7 +208,7 @@ static int put_piece(void *arg)
 static int look_at_own(void *arg)
 {
     struct adoption *a = arg;
-    return look(a, &a->own);
+    return describe_own_copy(a, &a->own);
 }
 
 /* Drops a copy that no witness vouches for: the chunk was deleted, or the witnesses have lost it.
@@ -204,7 +222,7 @@ static int drop_own(void *arg)
 
 /* ---- on the loop ---- */
 
-static void tell(struct adoption *a, int status)
+static void log_adoption(struct adoption *a, int status)
 {
     char chunk[CHUNK_ID_TEXT_SIZE];
     struct chain_copy theirs = copy_of(&a->best);
@@ -226,8 +244,9 @@ static void tell(struct adoption *a, int status)
 
 /* Asks a witness to describe its copy, and for `block_count` blocks from a->blocks.first on. The
  * results borrow from co->reply. */
-static int ask(struct co *co, const struct adoption *a, uint32_t target, uint32_t block_count,
-               struct msg_witness_read_r *ret_r, struct store_copy *ret_copy)
+static int ask_witness(struct co *co, const struct adoption *a, uint32_t target,
+                       uint32_t block_count, struct msg_witness_read_r *ret_r,
+                       struct store_copy *ret_copy)
 {
     struct msg_witness_read m = {.id = a->id,
                                  .shard = a->shard,
@@ -256,7 +275,7 @@ static int compare_witness(struct co *co, struct adoption *a, uint32_t witness)
 {
     struct msg_witness_read_r r;
     struct store_copy copy;
-    int status = ask(co, a, witness, 0, &r, &copy);
+    int status = ask_witness(co, a, witness, 0, &r, &copy);
     if (status != 0)
         return status;
     struct chain_copy theirs = copy_of(&copy), best = a->winner ? copy_of(&a->best) : a->own;
@@ -268,8 +287,9 @@ static int compare_witness(struct co *co, struct adoption *a, uint32_t witness)
     return 0;
 }
 
-/* The link's window counts what is asked for (B20), and a piece of a sparse chunk is much shorter
- * than PIECE_BLOCKS. So each request asks for twice what the last one has brought. */
+/* Each request asks for twice the blocks that the last one has brought. The connection's flow
+ * control counts what is asked for (B20), and a piece of a sparse chunk is much shorter than
+ * PIECE_BLOCKS. */
 static uint32_t blocks_to_ask(const struct adoption *a)
 {
     uint32_t count = next_block(a) == 0 ? PIECE_BLOCKS : 2 * a->blocks.count;
@@ -283,7 +303,7 @@ static int fetch_piece(struct co *co, struct adoption *a)
     struct store_copy copy;
     uint32_t asked_count = blocks_to_ask(a);
     a->blocks.first = next_block(a);
-    int status = ask(co, a, a->winner, asked_count, &r, &copy);
+    int status = ask_witness(co, a, a->winner, asked_count, &r, &copy);
     if (status != 0)
         return status;
     if (chunk_version_compare(&copy.version, &a->best.version) != 0 ||
@@ -321,7 +341,7 @@ static int import_best(struct co *co, struct adoption *a)
     } while (status == 0 && !is_last_piece(a));
     CHECK(status != 0 || !a->import);
     co_abort_import(co, a->dt->pool, a->import);
-    tell(a, status);
+    log_adoption(a, status);
     return status;
 }
 

@@ -2,7 +2,11 @@
  *
  * The test file has no name while it is used, so not even a crash leaves its bytes behind. It takes
  * a quarter of the free space at most. Its errors are only reported: the store has its own checks.
- */
+ *
+ * Each measurement is a coroutine, and lasts as long as the request says. The disk gets three in
+ * turn: sequential writes, sequential reads, and flushes. The link gets empty calls for its round
+ * trip, and then large calls for its rate. The other target only acknowledges these
+ * (bench_sink). */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -52,7 +56,7 @@ static int io_status(bool is_good)
     return is_good ? 0 : err_from_errno(errno);
 }
 
-static int put(const struct disk_bench *b, size_t size, uint64_t at)
+static int write_at(const struct disk_bench *b, size_t size, uint64_t at)
 {
     errno = ENOSPC; /* of a short write */
     return io_status(pwrite(b->fd, b->piece->data, size, (off_t)at) == (ssize_t)size);
@@ -72,7 +76,7 @@ static int measure_writes(void *arg)
     struct disk_bench *b = arg;
     uint64_t began_us = loop_now_us();
     do {
-        int status = put(b, PIECE_BYTES, b->bytes);
+        int status = write_at(b, PIECE_BYTES, b->bytes);
         int error = status == 0 ? write_out(b->fd, b->bytes, PIECE_BYTES, false) : 0;
         if (status == 0 && error == 0 && b->bytes > 0)
             error = write_out(b->fd, b->bytes - PIECE_BYTES, PIECE_BYTES, true);
@@ -109,7 +113,7 @@ static int measure_flushes(void *arg)
     int status = 0;
     for (uint64_t end_us = loop_now_us() + b->limit_us, began_us;
          status == 0 && (began_us = loop_now_us()) < end_us && all.count < LATENCIES_MAX;) {
-        status = put(b, BLOCK_SIZE, random_u64() % (b->bytes / BLOCK_SIZE) * BLOCK_SIZE);
+        status = write_at(b, BLOCK_SIZE, random_u64() % (b->bytes / BLOCK_SIZE) * BLOCK_SIZE);
         status = status != 0 ? status : io_status(fdatasync(b->fd) == 0);
         latencies_add(&all, loop_now_us() - began_us);
     }

@@ -3,7 +3,11 @@
  *
  * The core must not be entered again from inside a step. So an action that ends at once, such as a
  * read from the page cache, waits in driver.done until the step is over. The result of a read is
- * kept in driver.kept until the core says that its reply may be sent. */
+ * kept in driver.kept until the core says that its reply may be sent.
+ *
+ * An *action* is a work item whose end the core waits for: a store operation, or a call to a peer.
+ * It ends with driver_done, which turns it into a CHAIN_EVENT_DONE. d->running is set while the
+ * core is being stepped. */
 #include <stdlib.h>
 #include <time.h>
 
@@ -13,10 +17,12 @@
 #include "common/base/check.h"
 #include "common/base/banned.h"
 
-/* Many shards are small or empty, so many jobs; few chunks each, so at most 64 MiB of blocks in
- * memory: jobs x chunks x 4 runs of 256 KiB, or a whole one of 1 MiB. */
+/* Shards that are resynced from here at a time, and chunks of each. Many shards are small or empty,
+ * so there are many jobs with few chunks each. A chunk has at most 1 MiB in flight, so all together
+ * hold at most 64 MiB. */
 enum { RESYNC_JOBS_MAX = 16, RESYNC_CHUNKS_MAX = 4 };
 
+/* The clock of leases and of the core. It keeps running while the machine sleeps. */
 int64_t clock_now_ms(void)
 {
     struct timespec now;
@@ -29,6 +35,7 @@ bool target_has_lease(const struct disk_target *dt)
     return clock_now_ms() < dt->heartbeat.lease.expires_ms;
 }
 
+/* A resync has paused for the sake of clients, and may now continue. */
 static void on_rested(void *arg)
 {
     struct disk_target *dt = arg;
@@ -37,6 +44,7 @@ static void on_rested(void *arg)
         driver_event(dt, &event);
 }
 
+/* Creates the core, once the first registration has given this target its number. */
 void driver_start(struct disk_target *dt, uint32_t target)
 {
     struct driver *d = &dt->driver;
@@ -54,8 +62,8 @@ void driver_start(struct disk_target *dt, uint32_t target)
     loop_timer_init(&d->rest, dt->loop, on_rested, dt);
 }
 
-/* A member usually fails in many shards at once. That gets one line for each version of the table.
- */
+/* Logs a report that a member is silent or out of sync. A member usually fails in many shards at
+ * once, so only the first report for each version of the table is logged above the debug level. */
 static void log_accusation(struct disk_target *dt, const struct chain_work *w)
 {
     struct driver *d = &dt->driver;
@@ -72,7 +80,8 @@ static void log_accusation(struct disk_target *dt, const struct chain_work *w)
                   err_name(w->status));
 }
 
-static void report(struct disk_target *dt, const struct chain_work *w)
+/* Logs a report of the core on one shard, and queues it for the leader. */
+static void send_report(struct disk_target *dt, const struct chain_work *w)
 {
     struct rec_shard_report m = {.layout = w->layout,
                                  .shard = w->shard,
@@ -97,7 +106,9 @@ static void report(struct disk_target *dt, const struct chain_work *w)
     report_send(dt, &m);
 }
 
-static void reply(struct disk_target *dt, const struct chain_work *w)
+/* Answers a request. w->request is the address of its struct pending. w->result, unless it is 0, is
+ * the id of the kept action that has the data. */
+static void send_reply(struct disk_target *dt, const struct chain_work *w)
 {
     struct pending *p = (struct pending *)(uintptr_t)w->request;
     struct driver_action *result = w->result ? map_remove(&dt->driver.kept, w->result) : NULL;
@@ -114,10 +125,10 @@ static void carry_out(struct disk_target *dt, const struct chain_work *w)
 {
     switch (w->kind) {
     case CHAIN_WORK_REPLY:
-        reply(dt, w);
+        send_reply(dt, w);
         break;
     case CHAIN_WORK_REPORT:
-        report(dt, w);
+        send_report(dt, w);
         break;
     case CHAIN_WORK_REFRESH:
         target_table_refresh(dt);
@@ -167,7 +178,7 @@ static void step(struct disk_target *dt, struct chain_event *event)
 }
 
 /* Gives the core the actions that have ended meanwhile. A read from memory ends at once. */
-static void drain(struct disk_target *dt)
+static void deliver_done_actions(struct disk_target *dt)
 {
     struct driver *d = &dt->driver;
     while (!list_empty(&d->done)) {
@@ -183,6 +194,7 @@ static void drain(struct disk_target *dt)
     }
 }
 
+/* Gives the core one event, and then the actions that have ended meanwhile. */
 void driver_event(struct disk_target *dt, struct chain_event *event)
 {
     struct driver *d = &dt->driver;
@@ -191,10 +203,12 @@ void driver_event(struct disk_target *dt, struct chain_event *event)
         return;
     d->running = true;
     step(dt, event);
-    drain(dt);
+    deliver_done_actions(dt);
     d->running = false;
 }
 
+/* Passes on the leader's limit for resyncs, in bytes a second; 0 = none. With `hurry`, resyncs do
+ * not pause for clients. */
 void driver_set_pace(struct disk_target *dt, uint64_t rate, bool hurry)
 {
     struct chain_event e = {.kind = CHAIN_EVENT_PACE, .u.pace = {rate, hurry}};
@@ -217,7 +231,7 @@ void driver_done(struct disk_target *dt, struct driver_action *take_action)
     if (d->running)
         return;
     d->running = true;
-    drain(dt);
+    deliver_done_actions(dt);
     d->running = false;
 }
 

@@ -1,14 +1,27 @@
-/* Checks a client's write or change before the core sees it. Once the head has accepted a change,
- * each member must be able to store it, or that member has to leave the chain. So the head refuses
- * beforehand what it knows will fail or do harm:
- *   - a payload that does not match its CRCs;
- *   - a change that covers only part of a lost block, whose other bytes nobody has;
- *   - a write that needs new space on a full disk or in a full export (the core refuses that one);
- *   - for a moment, a new chunk on a disk that has filled faster than the leader could react;
- *   - a write behind the end of a replica that is shorter than the client knows it to be. The lost
- *     bytes would become a hole, and read as zeros (D8).
+/* Checks a client's write or *change* (a truncate, or the zeroing of a range) before the *core*,
+ * the replication state machine in chunkserver/chain, sees it. Once the head has accepted an
+ * operation, each member must be able to store it, or that member has to leave the chain. So the
+ * head refuses beforehand what it knows will fail or do harm.
  *
- * Small writes are checked on the loop, and anything that may wait for the disk on a worker. */
+ * A write takes up to three steps:
+ *   1. checks_start_write sets a flag in struct pending for each risk that it cannot rule out from
+ *      memory.
+ *   2. check_write compares the payload with its CRCs, and asks the store about each flagged risk.
+ *      It runs on a worker, unless the write is small and has no flag.
+ *   3. If may_hide_loss is still set, ask_length has the core confirm the chunk's length. If the
+ *      chunk is long enough after all, step 2 is repeated without that flag.
+ *
+ *   flag             the write is refused if
+ *   meets_loss       it covers only part of a *lost* block, whose other bytes no replica has.
+ *   may_hide_loss    it begins behind the end of a replica that is shorter than the client knows it
+ *                    to be. The lost bytes would become a hole, and read as zeros (D8).
+ *   lacks_room       it needs new space, and the disk or its export is full. If the flag is still
+ *                    set after step 2, the core refuses the write.
+ *   counts_inodes    it needs an inode, and the disk has none left. That sets lacks_room.
+ *   may_outrun_mark  it may create a chunk on a disk that has filled faster than the leader could
+ *                    mark it as full. The client tries again.
+ *
+ * The *reserve* is the part of a disk that ordinary writes leave free. */
 #include <stdlib.h>
 
 #include "chunkserver/target/serve/serve.h"
@@ -24,7 +37,8 @@ enum {
     PERCENT_UNMARKED = 4,
 };
 
-/* True if the disk would be well past the leader's mark after using so much more. */
+/* True if less than PERCENT_UNMARKED of the bytes or of the inodes would be free after using so
+ * many more. The disk is then well past the point at which the leader marks it as full. */
 static bool is_past_mark(const struct store_space *s, uint64_t bytes, uint64_t inodes)
 {
     return s->bytes_free < s->bytes_total / 100 * PERCENT_UNMARKED + bytes ||
@@ -42,7 +56,8 @@ static bool must_await_mark(struct pending *p)
            is_past_mark(&space, 0, 0);
 }
 
-/* D8: the copy has lost its end, and the write would turn that into a hole. */
+/* True if a replica of `length` bytes has lost its end, and the write would turn the missing bytes
+ * into a hole (D8). */
 static bool hides_loss(const struct msg_chunk_write *m, uint32_t length)
 {
     return m->length > 0 && length < m->known_length && length < m->offset;
@@ -56,7 +71,9 @@ static uint32_t stored_length(struct store *store, const struct chunk_id *id, un
     return read.length;
 }
 
-static int pending_check(struct pending *p)
+/* Step 2. Returns the error of the write, or 0. Clears may_hide_loss and lacks_room if the store
+ * shows that they do not apply. */
+static int check_write(struct pending *p)
 {
     struct msg_chunk_write m;
     int status = decode_chunk_write(p->rpc->body, &m);
@@ -75,6 +92,8 @@ static int pending_check(struct pending *p)
         status = store_merge_check(p->dt->store, &m.id, m.offset, m.length);
     if (status == 0 && p->may_hide_loss)
         p->may_hide_loss = hides_loss(&m, stored_length(p->dt->store, &m.id, 0));
+    /* A write into blocks that are already written or reserved needs no new space. But a clone
+     * always counts as growth, and so does a reservation in an export that is over its limit. */
     bool is_growth =
         (m.flags & CHUNK_WRITE_CLONE) || (p->over_limit && (m.flags & CHUNK_WRITE_RESERVE));
     if (status == 0 && p->lacks_room && !is_growth)
@@ -108,7 +127,7 @@ static void note_damaged(struct disk_target *dt, const struct rpc_request *q)
 
 /* Ends the checks of a client's write or change: refuses it with `status`, or gives it to the core.
  */
-static void checked(struct pending *p, int status)
+static void end_checks(struct pending *p, int status)
 {
     struct disk_target *dt = p->dt;
     struct msg_chunk_write write;
@@ -127,10 +146,12 @@ static void checked(struct pending *p, int status)
         return;
     }
     if (p->payload)
+        /* The store action need not compare this payload with its CRCs again. */
         (void)map_put(&dt->driver.checked, (uint64_t)(uintptr_t)p->payload, p->payload);
     pending_submit(p, &e);
 }
 
+/* The core has read the chunk's length. Refuses the write, or repeats step 2. */
 static void on_length(void *arg, int status, const struct store_action *result)
 {
     struct pending *p = arg;
@@ -161,7 +182,7 @@ static void ask_length(struct pending *p)
 
 static void check_run(struct work *work)
 {
-    work->status = pending_check(CONTAINER_OF(work, struct pending, check));
+    work->status = check_write(CONTAINER_OF(work, struct pending, check));
 }
 
 static void check_done(struct work *work)
@@ -172,7 +193,7 @@ static void check_done(struct work *work)
     else if (work->status == 0 && p->may_hide_loss)
         ask_length(p);
     else
-        checked(p, work->status);
+        end_checks(p, work->status);
 }
 
 static void check_start(struct pending *p, void (*run)(struct work *))
@@ -182,7 +203,7 @@ static void check_start(struct pending *p, void (*run)(struct work *))
         pending_reply(p, -ERR_BUSY, (struct chunk_version){0}, NULL);
 }
 
-/* True if the disk then keeps less than one of so many parts of its reserve. */
+/* True if, after all pending writes, less than 1/`parts` of the reserve would be free. */
 static bool exceeds_reserve(const struct pending *p, unsigned parts)
 {
     const struct store_space *space = &p->dt->housekeeping.space;
@@ -190,7 +211,9 @@ static bool exceeds_reserve(const struct pending *p, unsigned parts)
            space->bytes_total;
 }
 
-/* Neither a resync nor a member of 0.8.0 uses the reserve, so they could not follow. */
+/* True if every replica can store a write that goes into the reserve. Neither a resync nor a server
+ * of release 0.8.0 uses the reserve. So all replicas must be in sync, and all servers must know the
+ * flag CHUNK_WRITE_UNPACKS. */
 static bool may_use_reserve(const struct disk_target *dt, const struct wire_shardref *shard)
 {
     return dt->heartbeat.all_know_unpacks &&
@@ -198,13 +221,15 @@ static bool may_use_reserve(const struct disk_target *dt, const struct wire_shar
                layout_copies(shard->layout);
 }
 
-/* This write is among the pending bytes already.
- *
- * E37: only a new bundle frees the space of removed members. So it may use most of the reserve, and
- * pass its export's limit. Its refusal must not cost any trash.
- *
- * E45: a file could be overwritten on a full disk before it was packed. Its copy may therefore use
- * half of the reserve. That leaves a dead member, which compaction frees. */
+/* Sets p->lacks_room if there is no new space for this write, which space_bytes_pending includes
+ * already. Sets p->over_limit if a refusal is to have that error, and must not make the leader
+ * purge the trash. An ordinary write must stay below its export's limit, and leave the reserve
+ * free. There are two exceptions:
+ *   - A server's bundle of small files may use seven eighths of the reserve, and pass the export's
+ *     limit. Only a new bundle frees the space of removed members (E37).
+ *   - The copy-on-write of a packed file (`unpacks`) may use half of the reserve. The file could be
+ *     overwritten on a full disk before it was packed, and that must remain so (E45). The copy
+ *     leaves a dead member, which compaction frees. */
 static void check_space(struct pending *p, const struct msg_chunk_write *m)
 {
     bool unpacks = (m->flags & CHUNK_WRITE_UNPACKS) != 0;
@@ -224,6 +249,7 @@ void checks_start_write(struct pending *p, struct chain_event *e)
 {
     const struct msg_chunk_write *m = e->u.write;
     const struct store_space *space = &p->dt->housekeeping.space;
+    /* Ask the store only if the write would hide a loss in an empty replica. */
     p->may_hide_loss =
         hides_loss(m, 0) && hides_loss(m, stored_length(p->dt->store, &m->id, STORE_READ_NOWAIT));
     p->export_id = export_of(m->id.inode);
@@ -235,12 +261,14 @@ void checks_start_write(struct pending *p, struct chain_event *e)
     check_space(p, m);
     if (p->payload_size <= CHECK_INLINE_MAX && !p->meets_loss && !p->lacks_room &&
         !p->may_hide_loss && !p->counts_inodes && !p->may_outrun_mark) {
-        checked(p, pending_check(p));
+        end_checks(p, check_write(p));
         return;
     }
     check_start(p, check_run);
 }
 
+/* On a worker: checks the range that a change clears. A truncate clears all behind the new
+ * length. */
 static void clear_check_run(struct work *work)
 {
     struct pending *p = CONTAINER_OF(work, struct pending, check);
@@ -253,7 +281,8 @@ static void clear_check_run(struct work *work)
         work->status = -ERR_NO_SPACE;
 }
 
-/* True if the change may cover part of a lost block, or of a shared one on a full disk. */
+/* True if the change may cover part of a lost block. Also true on a full disk with reflinks, where
+ * clearing part of a shared block needs new space. */
 static bool needs_clear_check(struct pending *p, const struct msg_chunk_change *m)
 {
     const struct store_space *space = &p->dt->housekeeping.space;

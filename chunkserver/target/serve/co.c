@@ -1,5 +1,13 @@
-/* Implements the coroutines of a target (co.h) with tasks (common/net/task.h). A callback only
- * stores its result and wakes the coroutine, which continues at the end of the loop's iteration. */
+/* Implements the coroutines of a target (co.h) with tasks (common/net/task.h), which provide the
+ * stacks and switch between them.
+ *
+ * Each wait has the same form. The coroutine starts an operation, and yields until is_answered is
+ * set. The operation's callback only stores its result and calls co_answer. The coroutine then
+ * continues at the end of the loop's iteration, so it never runs inside a callback. A cancel wakes
+ * it, too, but ends only a sleep early.
+ *
+ * A struct co_queue limits how many coroutines of one kind run. Each that ends begins the oldest
+ * one that waits. The *core* is the replication state machine in chunkserver/chain. */
 #include "chunkserver/target/serve/co.h"
 
 #include <stdlib.h>
@@ -197,6 +205,7 @@ int co_throttle(struct co *co, struct bucket *bucket, uint32_t bytes)
 
 /* ---- workers ---- */
 
+/* One function that a worker runs for a coroutine. It lives on the coroutine's stack. */
 struct errand {
     struct work work;
     struct co *co;
@@ -215,9 +224,10 @@ static void errand_done(struct work *work)
     co_answer(CONTAINER_OF(work, struct errand, work)->co);
 }
 
-/* `id` NULL: in no order. */
-static int work(struct co *co, struct work_pool *pool, const struct chunk_id *id, task_block_fn *fn,
-                void *arg)
+/* Runs fn(arg) on a worker, and waits for it. Unless `id` is NULL, it runs in order with the
+ * changes of that chunk. */
+static int run_on_worker(struct co *co, struct work_pool *pool, const struct chunk_id *id,
+                         task_block_fn *fn, void *arg)
 {
     struct errand e = {{.run = errand_run, .done = errand_done}, co, fn, arg};
     if (co_status(co) != 0)
@@ -232,12 +242,12 @@ static int work(struct co *co, struct work_pool *pool, const struct chunk_id *id
 
 int co_work(struct co *co, struct work_pool *pool, task_block_fn *fn, void *arg)
 {
-    return work(co, pool, NULL, fn, arg);
+    return run_on_worker(co, pool, NULL, fn, arg);
 }
 
 int co_work_on_chunk(struct co *co, const struct chunk_id *id, task_block_fn *fn, void *arg)
 {
-    return work(co, co->dt->pool, id, fn, arg);
+    return run_on_worker(co, co->dt->pool, id, fn, arg);
 }
 
 static int abort_import(void *arg)
@@ -259,6 +269,7 @@ void co_abort_import(struct co *co, struct work_pool *pool, struct store_import 
 
 /* ---- calls ---- */
 
+/* Keeps the reply beyond this callback: copies its body, and takes over its payload. */
 static void on_reply(void *arg, struct rpc_reply *reply)
 {
     struct co *co = arg;
@@ -349,7 +360,8 @@ void co_on_read(void *arg, int status, const struct store_action *result)
     co_answer(got->co);
 }
 
-/* A closing target does not answer its own requests (pending_read), so this wait ends without. */
+/* Waits for a request to this target's own core. A closing target does not answer such requests, so
+ * the wait also ends when the target closes. */
 static int await_read(struct co *co, const struct co_read *got)
 {
     while (!co->is_answered && !co->dt->closing)

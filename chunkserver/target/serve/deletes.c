@@ -7,7 +7,19 @@
  * succeeds.
  *
  * A delete costs a hard disk a seek, and nobody waits for it. So a few coroutines each do one at a
- * time, and a client's request never finds more than these before it. */
+ * time, and a client's request never finds more than these before it.
+ *
+ * These coroutines are the *deleters*. A batch starts with one. Each deleter takes the next row,
+ * and starts another deleter or ends, so that their number follows deleters_wanted. The last one
+ * ends the batch. d->batch is the number of the batch under way, or 0, and heartbeats report
+ * batch_done.
+ *
+ * The store flushes its intent log before each delete. So the deleters *announce* many rows at
+ * once, which then share one flush.
+ *
+ * The *core* is the replication state machine in chunkserver/chain. It does not know the parts of
+ * cold chunks, so those are deleted directly in the store. This file also removes single parts that
+ * the leader has found to belong to no file (deletes_dead_part). */
 #include <stdlib.h>
 
 #include "chunkserver/target/serve/co.h"
@@ -31,7 +43,7 @@ struct part_delete {
     part_deleted_fn *done;
 };
 
-/* On a worker. */
+/* On a worker. With `quarantine` the file goes to the disk's directory trash/. */
 static int delete_if_present(struct store *store, const struct chunk_id *id, bool quarantine)
 {
     struct store_entry e;
@@ -59,6 +71,7 @@ static void dead_part_done(struct work *work)
     free(d);
 }
 
+/* Moves a part to trash/. Then calls `done`, unless the target closes. */
 void deletes_dead_part(struct disk_target *dt, const struct rec_chunk_ref *part,
                        part_deleted_fn *done)
 {
@@ -68,6 +81,8 @@ void deletes_dead_part(struct disk_target *dt, const struct rec_chunk_ref *part,
     CHECK(work_submit(dt->behind, &d->work) == 0);
 }
 
+/* True if a delete that is under way may remove a part of this chunk, so that none may be built now
+ * (E25). Dead parts are only counted, so any of them may be the one. */
 bool deletes_may_hit(const struct disk_target *dt, const struct chunk_id *id, uint8_t layout)
 {
     const struct deletes *d = &dt->deletes;
@@ -82,7 +97,7 @@ struct cold_delete {
     const struct rec_chunk_ref *chunk;
 };
 
-/* On a worker. */
+/* On a worker. Deletes whichever parts of the chunk this disk has. */
 static int delete_all_parts(void *arg)
 {
     const struct cold_delete *d = arg;
@@ -114,7 +129,7 @@ static void batch_end(struct disk_target *dt)
         heartbeat_now(dt);
 }
 
-/* On a nearly full disk, clients wait for the space. */
+/* Deletes yield to clients, except on a nearly full disk, where the clients wait for the space. */
 static unsigned deleters_wanted(const struct disk_target *dt)
 {
     bool yields = chain_has_clients(dt->driver.chain) && !housekeeping_is_crowded(dt);
@@ -153,7 +168,7 @@ static int delete_row(struct co *co, const struct deletes *d, uint32_t index)
     if (index % ANNOUNCED_COUNT == 0)
         (void)co_work(co, dt->behind, announce,
                       &(struct announcement){dt->store, row, d->rows + end});
-    CHECK(layout_is_table(row->layout) && !chunk_id_is_part(&row->id)); /* E17 */
+    CHECK(layout_is_table(row->layout) && !chunk_id_is_part(&row->id)); /* see deletes_take */
     if (layout_is_cold(row->layout))
         return co_work(co, dt->behind, delete_all_parts, &(struct cold_delete){dt->store, row});
     return co_delete(co, row);
@@ -190,6 +205,7 @@ static bool is_elsewhere(const struct disk_target *dt, const struct msg_heartbea
            !shard_has_member(s, row->layout, dt->target, &state);
 }
 
+/* Starts the batch of a heartbeat reply, unless it is done already or a batch is under way. */
 void deletes_take(struct disk_target *dt, const struct msg_heartbeat_r *m)
 {
     struct deletes *d = &dt->deletes;
@@ -202,8 +218,8 @@ void deletes_take(struct disk_target *dt, const struct msg_heartbeat_r *m)
     d->rows = xcalloc(m->deletes.count + 1, sizeof *d->rows);
     struct slice at = m->deletes.raw;
     while (d->count < m->deletes.count && rec_chunk_ref_next(&at, &row))
-        /* E17: the store knows a file by its id alone, and a forged slot may have that of a part.
-         */
+        /* Skip a row that has the id of a part. A client may have forged it in a chunk slot, and
+         * the store, which knows a file by its id alone, would delete that part (E17). */
         if (layout_is_table(row.layout) && !chunk_id_is_part(&row.id) && !is_elsewhere(dt, m, &row))
             d->rows[d->count++] = row;
     d->deleter_count = 1;

@@ -1,5 +1,13 @@
-/* Hashes of a chunk's pieces (hashes.h). They are computed on the workers of the resyncs, straight
- * from the store. Version and bytes come from one read, so they belong together. */
+/* Hashes of a chunk's pieces (hashes.h). The sections of this file serve three kinds of users:
+ *   - The scrub and the mover compare replicas with co_hashes. The hashes are computed on the
+ *     background workers, straight from the store. Version and bytes come from one read, so they
+ *     belong together.
+ *   - A client, such as the mirror, reads the hashes of a *span* of up to SPAN_BYTES instead of its
+ *     bytes. An ordinary read fetches the bytes, and its reply is then replaced. These hashes have
+ *     a form of their own (span_hash).
+ *   - A resync asks which blocks the receiver has already, so that it need not send them.
+ *
+ * In an array of CRCs, 0 stands for a hole. */
 #include "chunkserver/target/serve/hashes.h"
 
 #include <stdlib.h>
@@ -14,7 +22,8 @@
 enum { RESYNC_PIECE_BYTES = 16 << 10 }; /* a page of InnoDB; its hash is 0.2 % of it */
 _Static_assert(CHAIN_COMPARE_BLOCKS_MAX *BLOCK_SIZE <= HASHED_PIECES_MAX * RESYNC_PIECE_BYTES, "");
 
-/* Each block that is not all zeros counts with its number. */
+/* Hashes the number and the bytes of each block that is not all zeros. A block that fails its CRC
+ * gives the zero hash, which means "none". */
 struct piece_hash hash_piece(const struct chunk_id *id, uint32_t first, uint32_t count,
                              const uint8_t *data, const uint32_t *crcs)
 {
@@ -80,7 +89,8 @@ static void hash_pieces(const struct hashing *h, uint32_t size, const uint8_t *d
     }
 }
 
-/* On a worker. The header of a suspect may be newer or older than its blocks. */
+/* On a worker. A suspect copy gets no version, because its header may be newer or older than its
+ * blocks. */
 static int read_hashes(void *arg)
 {
     const struct hashing *h = arg;
@@ -160,7 +170,7 @@ struct span_read {
     struct span_hashes hashes;
 };
 
-/* On a worker. */
+/* On a worker. A piece with a block that fails its CRC is marked as unknown. */
 static int hash_span(void *arg)
 {
     struct span_read *s = arg;
@@ -221,12 +231,14 @@ struct comparison {
     uint32_t peer;
 };
 
+/* Sets bit i of equal_blocks if block i of the range is in a piece that is equal at both ends. */
 static void run_comparison(struct co *co, void *arg)
 {
     struct comparison *c = arg;
     struct chain_done *done = &c->action.done;
     struct hashes own, theirs = {.is_strained = false};
-    /* Those for a member that has been removed must not hold up the queue. */
+    /* A comparison from an earlier epoch may be for a member that has been removed. It fails at
+     * once, so that it does not hold up the queue. */
     bool is_stale =
         shard_table_chain(&co->dt->table, c->shard.layout, c->shard.shard).epoch != c->shard.epoch;
     done->status = is_stale ? -ERR_STALE : co_hashes(co, co->dt->target, &c->ask, &own);

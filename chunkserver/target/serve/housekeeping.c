@@ -1,7 +1,16 @@
 /* A target's periodic work: flushes changed chunks, measures free space, probes the disk, purges
  * trash/, frees pooled memory, and logs totals. Each kind of disk work has at most one request
  * on a worker, so a hung disk causes no backlog. trash/ is purged only while the target has a
- * lease and the leader allows deletes. */
+ * lease and the leader allows deletes.
+ *
+ * Three works go to a worker, each at its own interval:
+ *   - The *sync* work flushes some changed chunks, and purges trash/ when that is due. trash/ is
+ *     the disk's own directory for quarantined chunk files, not the users' trash.
+ *   - The *space* work measures into space_new, which the loop then copies to `space`.
+ *   - The *probe* reads the disk's label, to see whether the disk still answers.
+ *
+ * This file also adds up the latency of the disk, and tells for how long it has been silent.
+ * Heartbeats report both, and the leader puts a slow disk *aside*, so that clients avoid it. */
 
 #include "common/base/wall.h"
 #include "chunkserver/target/serve/co.h"
@@ -18,7 +27,7 @@ enum {
     TRASH_KEPT_CROWDED_S = 3600, /* while less than a tenth of the disk is free */
 };
 
-static struct disk_target *server_of(struct housekeeping *k)
+static struct disk_target *target_of(struct housekeeping *k)
 {
     return CONTAINER_OF(k, struct disk_target, housekeeping);
 }
@@ -43,6 +52,7 @@ static int purge(struct disk_target *dt)
     return status;
 }
 
+/* Records the latency of a disk operation that began at `since_us`. Any thread. */
 void housekeeping_worked(struct disk_target *dt, uint64_t since_us)
 {
     uint64_t took_us = loop_now_us() - since_us;
@@ -50,6 +60,8 @@ void housekeeping_worked(struct disk_target *dt, uint64_t since_us)
     metric_add(&dt->housekeeping.work_counts[latency_bucket(took_us)], 1);
 }
 
+/* Fills in a heartbeat. disk_ms is the mean latency since the last one. It is rounded up, because 0
+ * means that there was no operation. */
 void housekeeping_tell_work(struct disk_target *dt, struct msg_heartbeat *m)
 {
     struct housekeeping *h = &dt->housekeeping;
@@ -65,8 +77,9 @@ void housekeeping_tell_work(struct disk_target *dt, struct msg_heartbeat *m)
 
 static void sync_run(struct work *work)
 {
-    struct disk_target *dt = server_of(CONTAINER_OF(work, struct housekeeping, sync_work));
+    struct disk_target *dt = target_of(CONTAINER_OF(work, struct housekeeping, sync_work));
     uint64_t began_us = loop_now_us();
+    /* A disk that is aside gets no work from clients, so a probe must supply its latency. */
     if (dt->housekeeping.is_aside && store_probe(dt->store, false) == 0)
         housekeeping_worked(dt, began_us);
     work->status = store_sync_some(dt->store, loop_now_ms());
@@ -77,7 +90,7 @@ static void sync_run(struct work *work)
 
 static void sync_done(struct work *work)
 {
-    struct disk_target *dt = server_of(CONTAINER_OF(work, struct housekeeping, sync_work));
+    struct disk_target *dt = target_of(CONTAINER_OF(work, struct housekeeping, sync_work));
     dt->housekeeping.sync_running = false;
     if (dt->housekeeping.purge_more)
         dt->housekeeping.purge_due_ms = loop_now_ms();
@@ -93,7 +106,7 @@ static void sync_done(struct work *work)
 static void space_run(struct work *work)
 {
     struct housekeeping *k = CONTAINER_OF(work, struct housekeeping, space_work);
-    work->status = store_space(server_of(k)->store, &k->space_new);
+    work->status = store_space(target_of(k)->store, &k->space_new);
 }
 
 static void space_done(struct work *work)
@@ -108,14 +121,14 @@ static void probe_run(struct work *work)
 {
     struct housekeeping *k = CONTAINER_OF(work, struct housekeeping, probe_work);
     atomic_store(&k->asked_ms, loop_now_ms());
-    work->status = store_probe(server_of(k)->store, k->is_unanswered);
+    work->status = store_probe(target_of(k)->store, k->is_unanswered);
     atomic_store(&k->asked_ms, 0);
 }
 
 static void probe_done(struct work *work)
 {
     struct housekeeping *k = CONTAINER_OF(work, struct housekeeping, probe_work);
-    struct disk_target *dt = server_of(k);
+    struct disk_target *dt = target_of(k);
     k->probe_running = false;
     if (dt->closing)
         return;
@@ -170,6 +183,8 @@ void housekeeping_tick(struct disk_target *dt)
     uint64_t now_ms = loop_now_ms();
     if (!k->sync_running && now_ms >= k->sync_due_ms) {
         k->crowded = housekeeping_is_crowded(dt);
+        /* Files are purged by their age. While the leader is not sure of the time (lacks_time),
+         * only a crowded disk purges. */
         k->purge = now_ms >= k->purge_due_ms && dt->may_delete && target_has_lease(dt) &&
                    (k->crowded || !k->lacks_time);
         if (k->purge)
@@ -194,6 +209,8 @@ void housekeeping_tick(struct disk_target *dt)
     }
 }
 
+/* Takes a heartbeat reply. If a snapshot waits for the writes up to the log index clean_wanted to
+ * be flushed, the sync work starts at once, and an early heartbeat reports its end (is_awaited). */
 void housekeeping_hear(struct disk_target *dt, const struct msg_heartbeat_r *m)
 {
     dt->housekeeping.lacks_time = m->level >= LEVEL_TIME_JUMPS && m->time_ns == 0;

@@ -1,15 +1,21 @@
-/* Lets the new chunks of a bulk copy share flushes. A worker that writes and flushes in one go
- * keeps the writes behind it out of that flush. So when many wait, the flush goes to the end of the
- * queue. The action ends only after it, and until then the core starts no other change of the
- * chunk. */
+/* Lets the new chunks of a bulk copy share flushes. A write that creates a chunk and asks for a
+ * flush is normally one work. But a worker that writes and flushes in one go keeps the writes
+ * behind it out of that flush. So when many works wait, such a write is split in two:
+ *
+ *   1. late_flush_arrange clears its `sync` flag, and saves its callback in a->flushed.
+ *   2. After the write, on_written submits the same work again, as a flush at the end of the queue.
+ *   3. After the flush, on_flushed calls the saved callback.
+ *
+ * So the write is still acknowledged only after its flush. Until then the chain starts no other
+ * change of the chunk. */
 #include "chunkserver/target/serve/serve.h"
 #include "common/base/check.h"
 #include "common/base/banned.h"
 
 enum { CROWD = 8 }; /* works; with fewer, a second hand-over to a worker costs more than it saves */
 
-/* Late flushes from which on one syncfs serves all. It delays every other flush of the disk, so a
- * few programs that call fsync must not cause it. */
+/* With so many late flushes under way, one syncfs serves them all. A syncfs delays every other
+ * flush of the disk, so a few programs that call fsync must not cause it. */
 enum { SHARED_FROM = 32 };
 
 static void flush_by(struct work *work, int (*sync)(struct store *, const struct chunk_id *))

@@ -4,7 +4,16 @@
  * There is one connection to each target, at the address that the shard table gives. So forwards
  * arrive in the order in which the core has made them, as the chain requires. The core's calls have
  * no time limit. They end with their reply or with their connection, which is closed when the table
- * shows the target as down, gone, or at another address. */
+ * shows the target as down, gone, or at another address.
+ *
+ * The *core* is the replication state machine in chunkserver/chain. A resync makes these calls to
+ * its receiver: resync_inventory lists the chunks; then, for each chunk, resync_crcs asks what is
+ * there, resync_write sends blocks, and resync_finish sets length and version; resync_flush at last
+ * makes the shard durable.
+ *
+ * Repairs and other background jobs use the same connections, through peers_call. If a direct route
+ * breaks, the RPC layer relays the connection through a third server, which this file helps to
+ * find. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -40,8 +49,9 @@ static void on_state(void *arg, struct rpc_peer *rpc, bool is_up, const char *wh
     }
 }
 
-static unsigned helpers(void *arg, struct rpc_peer *rpc,
-                        char ret_addresses[ROUTE_HELPERS_MAX][SOCK_TEXT_SIZE])
+/* Names other servers that could relay the connection to this peer. */
+static unsigned list_relays(void *arg, struct rpc_peer *rpc,
+                            char ret_addresses[ROUTE_HELPERS_MAX][SOCK_TEXT_SIZE])
 {
     const struct peer *peer = arg;
     const struct target *others[ROUTE_HELPERS_MAX];
@@ -67,6 +77,8 @@ static void on_route(void *arg, struct rpc_peer *rpc, enum rpc_route_event event
                  peer->target, peer->address);
 }
 
+/* `target` has connected to this one. If `from` is not its host, it may have needed a relay, so the
+ * route back to it is tested. */
 void peers_suspect_route(struct disk_target *dt, uint32_t target, const char *from)
 {
     const struct peer *peer = map_get(&dt->peers.by_target, target);
@@ -75,7 +87,7 @@ void peers_suspect_route(struct disk_target *dt, uint32_t target, const char *fr
         rpc_peer_suspect_route(peer->rpc);
 }
 
-/* The servers that connections may be relayed to. */
+/* For this server as a relay: finds the address of the target that a caller wants to reach. */
 int peers_find(void *arg, uint32_t node, char ret_address[SOCK_TEXT_SIZE])
 {
     const struct disk_target *dt = arg;
@@ -123,7 +135,7 @@ static struct peer *peer_get(struct disk_target *dt, uint32_t target)
                                        .identity = &dt->identity,
                                        .role = ROLE_CHUNK,
                                        .node = target,
-                                       .helpers = helpers,
+                                       .helpers = list_relays,
                                        .route = on_route,
                                        .state = on_state,
                                        .table_version = table_version,
@@ -210,6 +222,8 @@ static int take_ack(struct call *call, const struct rpc_reply *reply)
     return 0;
 }
 
+/* The receiver of a resync says whether its clients are being slowed down. The core then copies
+ * more slowly. */
 static int take_strain(struct call *call, const struct rpc_reply *reply)
 {
     struct msg_done_r m;
@@ -357,8 +371,10 @@ static void finish_done(struct work *work)
     free(f);
 }
 
-/* The chunk is locked by the core: its length stays. */
-static void finish(struct disk_target *dt, const struct chain_work *w)
+/* Reads the chunk's length and reservations on a worker, and then sends resync_finish. The core has
+ * locked the chunk, so they cannot change in between. `absent` says that the source has no such
+ * chunk. */
+static void finish_start(struct disk_target *dt, const struct chain_work *w)
 {
     if (w->absent) {
         finish_send(&(struct finish){.dt = dt, .item = *w});
@@ -375,6 +391,7 @@ static void finish(struct disk_target *dt, const struct chain_work *w)
     }
 }
 
+/* Makes the call that a work item of the core asks for. */
 void peers_start(struct disk_target *dt, const struct chain_work *item)
 {
     const struct chain_work *w = item;
@@ -407,13 +424,15 @@ void peers_start(struct disk_target *dt, const struct chain_work *item)
         break;
     }
     case CHAIN_WORK_RESYNC_FINISH:
-        finish(dt, w);
+        finish_start(dt, w);
         break;
     default:
         UNREACHABLE("call %d", (int)w->kind);
     }
 }
 
+/* A worker has read blocks for a resync. Sends them, and frees the store action. The reply to this
+ * call ends the action for the core. */
 void peers_send_blocks(struct store_action *take_action)
 {
     struct store_action *a = take_action;
@@ -442,6 +461,8 @@ bool peers_can_call(struct disk_target *dt, uint32_t target)
     return peer_get(dt, target) != NULL;
 }
 
+/* Sends the request in dt->body. False: the table has no address of the target, and `fn` is not
+ * called. */
 bool peers_call_untimed(struct disk_target *dt, uint32_t target, struct rpc_call_options options,
                         rpc_reply_fn *fn, void *arg)
 {
@@ -452,6 +473,7 @@ bool peers_call_untimed(struct disk_target *dt, uint32_t target, struct rpc_call
     return peer != NULL;
 }
 
+/* The same, but the call fails after REPAIR_MS without progress. */
 bool peers_call(struct disk_target *dt, uint32_t target, struct rpc_call_options options,
                 rpc_reply_fn *fn, void *arg)
 {

@@ -1,7 +1,14 @@
-/* The requests that are under way in a target (struct pending), and the encoding of their
- * replies. A request comes from the network, or from the target itself, which then gets a
- * callback. Each is answered once, or dropped when the target closes. pendings_assert has the
- * invariants of their accounting. */
+/* The requests that are under way in a target (struct pending), and the encoding of their replies.
+ * A request comes from the network (p->rpc), or from the target itself, which then gets the
+ * callback p->done. Each is answered once, or dropped when the target closes.
+ *
+ * pending_submit gives a request to the *core*, the replication state machine in chunkserver/chain.
+ * The core later ends it through pending_reply. On success, that calls p->reply, one of the reply_
+ * functions below, with the store action that has the data.
+ *
+ * Two records in the target follow the requests, and pendings_assert checks both.
+ * space_bytes_pending is the sum of their payloads, which the checks of free space count as used.
+ * driver.checked is the set of payloads whose CRCs were verified on arrival. */
 #include <stdlib.h>
 
 #include "chunkserver/target/serve/hashes.h"
@@ -59,6 +66,7 @@ void pending_submit(struct pending *p, struct chain_event *e)
     driver_event(dt, e);
 }
 
+/* Reads through the core, as a client would. */
 void pending_read(struct disk_target *dt, const struct msg_chunk_read *read, pending_fn *done,
                   void *arg)
 {
@@ -68,6 +76,8 @@ void pending_read(struct disk_target *dt, const struct msg_chunk_read *read, pen
     pending_submit(own, &(struct chain_event){.kind = CHAIN_EVENT_READ, .u.read = read});
 }
 
+/* Reads only the first CRC, which makes the core load the chunk, and gives its version and
+ * length. */
 void pending_look(struct disk_target *dt, const struct chunk_id *id,
                   const struct wire_shardref *shard, pending_fn *done, void *arg)
 {
@@ -111,6 +121,7 @@ void reply_read(struct pending *p, struct chunk_version version, const struct st
     rpc_reply(p->rpc, MSG_chunk_read_r, bytes_slice(&dt->body), &part, part.size ? 1 : 0);
 }
 
+/* Describes this target's copy to the authority of a full restart. */
 void reply_witness(struct pending *p, struct chunk_version version, const struct store_action *a)
 {
     (void)version;
@@ -189,13 +200,19 @@ void reply_empty(struct pending *p, struct chunk_version version, const struct s
     rpc_reply(p->rpc, MSG_done_r, bytes_slice(&p->dt->body), NULL, 0);
 }
 
+/* Answers and frees the request. A refusal for lack of space is also noted for the next heartbeat,
+ * where an export is given as 1 + its id, and 0 means none. There are two cases:
+ *   - p->over_limit is set, usually because the export has reached its limit. The client gets that
+ *     error. lacks_space stays unset, because the leader would purge the trash of other exports.
+ *   - The disk is full. If the leader has said that it can free space (frees_space), the client
+ *     gets -ERR_BUSY, and tries again meanwhile (T9). */
 void pending_reply(struct pending *take_pending, int status, struct chunk_version version,
                    const struct store_action *result)
 {
     struct pending *p = take_pending;
     CHECK_OBJ(p, PENDING_MAGIC);
     if (status == -ERR_NO_SPACE && p->over_limit != 0) {
-        status = p->over_limit; /* it must not cost the others their trash */
+        status = p->over_limit;
         if (status == -ERR_NO_SPACE && p->export_id != 0)
             p->dt->heartbeat.limited_export = 1u + p->export_id;
     } else if (status == -ERR_NO_SPACE && p->rpc && p->rpc->code == MSG_chunk_write) {
@@ -203,7 +220,7 @@ void pending_reply(struct pending *take_pending, int status, struct chunk_versio
         if (!p->reserves)
             p->dt->heartbeat.refused_export = 1u + p->export_id;
         if (p->dt->heartbeat.frees_space)
-            status = -ERR_BUSY; /* T9: the client tries again while the leader purges the trash */
+            status = -ERR_BUSY;
     }
     if (p->rpc && status != 0)
         rpc_reply_error(p->rpc, status, NULL, NULL);

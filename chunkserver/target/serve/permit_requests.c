@@ -45,7 +45,9 @@ static bool are_equal(const struct rec_permit_request *a, const struct rec_permi
 
 static rpc_reply_fn on_answer;
 
-static void ask(struct disk_target *dt)
+/* Asks for the permits of the oldest waiters. Neighbours that need the same permit share one
+ * row. */
+static void ask_leader(struct disk_target *dt)
 {
     struct permit_requests *all = &dt->permit_requests;
     uint32_t count = 0;
@@ -83,8 +85,8 @@ static void note_refusal(struct disk_target *dt, const struct waiter *w)
              (unsigned long long)w->request.session, w->rpc->remote->address);
 }
 
-/* A try of an earlier epoch may come after its client has written elsewhere, and after a snapshot.
- * That is no attack. */
+/* True if the request names an earlier epoch of its shard. Its client may since have repeated it
+ * elsewhere, before a snapshot was taken. So the refusal of its permit is no sign of an attack. */
 static bool is_late(const struct disk_target *dt, const struct rpc_request *q)
 {
     struct msg_chunk_write w = {0};
@@ -123,8 +125,11 @@ static uint64_t read_permits(const struct permit_requests *all, const struct rpc
     return r.index;
 }
 
-/* Each permit goes into the cache just before its change, so that no other of the reply evicts it.
- */
+/* Ends the wait of all waiters, in order. Each is refused, or dispatched again. A waiter that was
+ * not in this request then finds its permit in the cache, or comes back to the queue.
+ *
+ * Each permit goes into the cache just before its change is dispatched, so that no other permit of
+ * the reply evicts it. */
 static void on_answer(void *arg, struct rpc_reply *reply)
 {
     struct disk_target *dt = arg;
@@ -147,9 +152,10 @@ static void on_answer(void *arg, struct rpc_reply *reply)
         end_wait(dt, w, status);
     }
     all->is_asking = false;
-    ask(dt);
+    ask_leader(dt);
 }
 
+/* True if the request may be served now. False: it was refused, or waits for its permit. */
 bool permit_requests_admit(struct disk_target *dt, struct rpc_request *q)
 {
     struct rec_permit_request request;
@@ -162,7 +168,7 @@ bool permit_requests_admit(struct disk_target *dt, struct rpc_request *q)
     struct waiter *w = xmalloc(sizeof *w);
     *w = (struct waiter){.rpc = q, .request = request};
     list_append(&dt->permit_requests.waiting, &w->node);
-    ask(dt);
+    ask_leader(dt);
     return false;
 }
 

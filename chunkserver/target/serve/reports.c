@@ -55,6 +55,7 @@ void report_send(struct disk_target *dt, const struct rec_shard_report *report)
     if (dt->closing || r->rows.size / sizeof *report == SHARD_REPORTS_MAX)
         return;
     bytes_append(&r->rows, report, sizeof *report);
+    /* Clients may wait for any report, except those that end a resync or a move. */
     r->is_urgent = r->is_urgent || (report->kind != REPORT_SYNCED && report->kind != REPORT_LEFT);
     send_soon(r);
 }

@@ -1,6 +1,10 @@
-/* Admits client requests by the allowlist. A request whose session is newer than the list waits for
- * the next list, which an early heartbeat fetches (S12). A request must also name its chunk's true
- * shard: a misplaced chunk could force a member out of its chain (S28). */
+/* Admits the requests of clients. The *allowlist* is the list of live sessions, with their owners,
+ * rights and exports, which the leader sends in its replies to heartbeats. A request whose session
+ * is newer than the list (-ERR_BUSY) waits for the next list, which an early heartbeat fetches
+ * (S12). It waits only once.
+ *
+ * A request is also refused if it does what only a server may do, or if it does not name its
+ * chunk's true shard: a misplaced chunk could force a member out of its chain (S28). */
 #include "chunkserver/target/serve/serve.h"
 #include "common/ring/ring.h"
 #include "common/base/banned.h"
@@ -43,8 +47,9 @@ bool session_check_is_misplaced(const struct disk_target *dt, uint32_t shard_cou
            shard != ring_shard_of_chunk(id->inode, id->index, shard_count);
 }
 
-/* Only a copier may mark blocks as lost. A client's partial write could race with its own mark, and
- * no member could store that write. */
+/* True for a change that marks blocks as lost, which only a server may send when it copies a
+ * damaged chunk. A client's partial write could race with its own mark, and no member could store
+ * that write. */
 static bool marks_loss(const struct rpc_request *q)
 {
     struct msg_chunk_change m;
@@ -52,8 +57,9 @@ static bool marks_loss(const struct rpc_request *q)
            m.kind == CHANGE_LOSE;
 }
 
-/* Only a cloner may clone. A commit without its pieces would put members out of sync (F29). And
- * only a copier may use the reserve. */
+/* True for a write with a flag that only a server's copy-on-write may set. CLONE: a client could
+ * commit a clone without its pieces, which would put members out of sync (F29). UNPACKS: the write
+ * may use the disk's reserve of free space. */
 static bool has_server_flag(const struct rpc_request *q)
 {
     struct msg_chunk_write m;
@@ -61,7 +67,7 @@ static bool has_server_flag(const struct rpc_request *q)
            (m.flags & (CHUNK_WRITE_CLONE | CHUNK_WRITE_UNPACKS));
 }
 
-static int check(const struct disk_target *dt, const struct rpc_request *q)
+static int check_request(const struct disk_target *dt, const struct rpc_request *q)
 {
     struct named n;
     int status = marks_loss(q) || has_server_flag(q) ? -ERR_INVALID : read_named(q, &n);
@@ -70,9 +76,11 @@ static int check(const struct disk_target *dt, const struct rpc_request *q)
                                  n.writes);
     if (status == 0 && dt->table.shard_count == 0)
         return -ERR_STALE;
+    /* A client may not change a bundle that servers have written (E39); a copy-on-write only reads
+     * it. Nor may a client name a part of a cold chunk directly (E17). */
     bool changes_bundle =
-        status == 0 && n.writes && q->code != MSG_chunk_cow && chunk_id_is_servers(&n.id); /* E39 */
-    if (status == 0 && (changes_bundle || chunk_id_is_part(&n.id) /* E17 */ ||
+        status == 0 && n.writes && q->code != MSG_chunk_cow && chunk_id_is_servers(&n.id);
+    if (status == 0 && (changes_bundle || chunk_id_is_part(&n.id) ||
                         session_check_is_misplaced(dt, dt->table.shard_count, &n.id, n.shard)))
         return -ERR_INVALID;
     return status;
@@ -92,9 +100,10 @@ static void refuse(struct rpc_request *take_request, int status)
         NULL);
 }
 
+/* True if the request may be served now. False: it was refused, or waits for a newer allowlist. */
 bool session_check_admit(struct disk_target *dt, struct rpc_request *q)
 {
-    int status = q->remote->identity.role == ROLE_CLIENT ? check(dt, q) : 0;
+    int status = q->remote->identity.role == ROLE_CLIENT ? check_request(dt, q) : 0;
     if (status == -ERR_BUSY && target_has_lease(dt)) {
         rpc_request_expect(q, READ_SIZE_MAX); /* count its reply now: all waiters run at once */
         q->user = dt->allowlist_waiters;
@@ -105,6 +114,7 @@ bool session_check_admit(struct disk_target *dt, struct rpc_request *q)
     return status == 0;
 }
 
+/* Serves or refuses the waiting requests, after a heartbeat has ended or the lease has expired. */
 void session_check_resume(struct disk_target *dt)
 {
     struct rpc_request *next, *q = dt->allowlist_waiters;
@@ -112,7 +122,7 @@ void session_check_resume(struct disk_target *dt)
     for (; q; q = next) {
         next = q->user;
         q->user = NULL;
-        int status = check(dt, q);
+        int status = check_request(dt, q);
         if (status == 0)
             requests_dispatch(dt, q);
         else

@@ -1,10 +1,12 @@
-/* Schedules the core's store actions, and reports their end; store_work.c says what each does. An
- * action runs at once if memory has its answer, and otherwise on a worker. Resync work has its own
- * pool of workers, so that clients never queue behind it.
+/* Schedules *store actions*, and reports their end; store_work.c says what each does. A store
+ * action is a disk operation that the *core*, the replication state machine in chunkserver/chain,
+ * has asked for. It runs at once if memory has its answer, and otherwise on a worker. Resync work
+ * has its own pool of workers (dt->behind), so that clients never queue behind it. Either way
+ * action_end then logs any fault, and tells the core.
  *
- * The core never has two changes of one chunk under way. But a repair works beside the core, so
- * changes are submitted in the chunk's *strand* (work_submit_ordered), as the steps of a repair
- * are. */
+ * The core never has two changes of one chunk under way. But a repair works beside the core. So
+ * changes and the steps of a repair are submitted in the chunk's *strand*: a key, of whose works
+ * the pool runs one at a time, in order. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -20,6 +22,7 @@ uint64_t chunk_strand(const struct chunk_id *id)
     return (h ^ h >> 29) * 0xbf58476d1ce4e5b9ull + id->generation;
 }
 
+/* False for the kinds in that range which call a peer first; other files handle those. */
 bool store_action_is_ours(enum chain_work_kind kind)
 {
     return kind >= CHAIN_WORK_STORE_WRITE && kind <= CHAIN_WORK_RESYNC_COPY &&
@@ -42,7 +45,8 @@ static void action_free(struct driver_action *take_action)
     free(a);
 }
 
-/* The core keeps asking for an unusable copy to be rebuilt. This logs it once. */
+/* Logs a copy whose file or header is gone, and notes it for the leader. The core meets such a copy
+ * again and again until it is rebuilt, so a repeat in the same epoch is skipped. */
 static void log_damaged(struct disk_target *dt, const struct store_action *a)
 {
     const struct chain_work *w = &a->item;
@@ -97,7 +101,7 @@ static void log_fault(struct disk_target *dt, const struct store_action *a, int 
 /* A change has failed because it covers part of a bad block. The only in-sync member starts a
  * repair, so that the retry meets a good or a lost block. Any other member reports itself and is
  * resynced: its peers may have the change already, and so no longer have the missing block. */
-static void repair_in_the_way(struct disk_target *dt, const struct store_action *a, int status)
+static void repair_blocking_block(struct disk_target *dt, const struct store_action *a, int status)
 {
     const struct chain_work *w = &a->item;
     struct wire_shardref shard = {w->layout, w->shard, w->epoch};
@@ -108,7 +112,7 @@ static void repair_in_the_way(struct disk_target *dt, const struct store_action 
         repair_block(dt, &w->chunk, &shard, a->fault.block);
 }
 
-static void finished(struct store_action *a, int status)
+static void action_end(struct store_action *a, int status)
 {
     struct disk_target *dt = a->dt;
     a->action.done.status = status;
@@ -122,7 +126,8 @@ static void finished(struct store_action *a, int status)
     if (a->lacks_space)
         dt->heartbeat.lacks_space = true;
     log_fault(dt, a, status);
-    repair_in_the_way(dt, a, status);
+    repair_blocking_block(dt, a, status);
+    /* The blocks of a resync are now read. That action ends only when the receiver has replied. */
     if (a->item.kind == CHAIN_WORK_RESYNC_COPY && status == 0)
         peers_send_blocks(a);
     else
@@ -131,7 +136,7 @@ static void finished(struct store_action *a, int status)
 
 /* Work of a resync, at its source and at its target. The core lets none of it run beside a change
  * of the same chunk, so the two pools need no common order. */
-static bool is_behind(enum chain_work_kind kind)
+static bool is_resync_work(enum chain_work_kind kind)
 {
     return kind == CHAIN_WORK_RESYNC_COPY || kind == CHAIN_WORK_STORE_LIST ||
            kind == CHAIN_WORK_STORE_CRCS || kind == CHAIN_WORK_STORE_RESYNC_WRITE ||
@@ -143,7 +148,7 @@ static void on_worker(struct work *work)
     struct store_action *a = CONTAINER_OF(work, struct store_action, work);
     uint64_t began_us = loop_now_us();
     work->status = store_work_run(a);
-    if (!is_behind(a->item.kind))
+    if (!is_resync_work(a->item.kind))
         housekeeping_worked(a->dt, began_us);
     if (work->status == 0 && changes_chunk(a->item.kind))
         a->action.done.blocks = store_placed_blocks(a->dt->store, &a->item.chunk);
@@ -151,9 +156,11 @@ static void on_worker(struct work *work)
 
 static void on_loop(struct work *work)
 {
-    finished(CONTAINER_OF(work, struct store_action, work), work->status);
+    action_end(CONTAINER_OF(work, struct store_action, work), work->status);
 }
 
+/* Copies or references all that a worker needs, because `item` is only borrowed, and a worker must
+ * not read the shard table. `verify` marks a read for a peer's repair. */
 struct store_action *store_action_create(struct disk_target *dt, const struct chain_work *item)
 {
     struct store_action *a = xcalloc(1, sizeof *a);
@@ -184,7 +191,7 @@ struct store_action *store_action_create(struct disk_target *dt, const struct ch
 static int submit(struct disk_target *dt, struct store_action *a)
 {
     const struct chain_work *item = &a->item;
-    if (is_behind(item->kind))
+    if (is_resync_work(item->kind))
         return work_submit(dt->behind, &a->work);
     return changes_chunk(item->kind)
                ? work_submit_ordered(dt->pool, chunk_strand(&item->chunk), &a->work)
@@ -198,15 +205,17 @@ void store_action_start(struct disk_target *dt, const struct chain_work *item)
     if (item->kind == CHAIN_WORK_STORE_READ && !item->verify && is_short) {
         int status = store_work_try_read(a);
         if (status != -ERR_BUSY) {
-            finished(a, status);
+            action_end(a, status);
             return;
         }
     }
-    /* The index entry is probably in memory. A worker would take ten times as long. */
+    /* A load looks the chunk up in the index. If a resync has just listed it, the entry is probably
+     * in memory, and a worker would take ten times as long. A chunk that the store knows to be
+     * absent needs no lookup. */
     if (item->kind == CHAIN_WORK_STORE_LOAD && item->listed)
-        finished(a, store_work_run(a));
+        action_end(a, store_work_run(a));
     else if (item->kind == CHAIN_WORK_STORE_LOAD && store_is_new(dt->store, &item->chunk))
-        finished(a, 0);
+        action_end(a, 0);
     else if (submit(dt, a) != 0)
-        finished(a, -ERR_BUSY);
+        action_end(a, -ERR_BUSY);
 }

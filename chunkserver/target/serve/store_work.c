@@ -1,11 +1,23 @@
-/* What each of the core's store actions does to the store. It usually runs on a worker, so it must
- * not read the target's shard table or other state of the loop; store_actions.c copies what it
- * needs.
+/* What each *store action* does to the store. The *core*, the replication state machine in
+ * chunkserver/chain, asks for these actions. a->item is its order, and a->action.done the result
+ * for it. An action usually runs on a worker, so it must not read the target's shard table or other
+ * state of the loop; store_actions.c copies what it needs. store_work_run lists all actions.
+ *
+ * Half of this file serves the resync, in which an in-sync *source* copies a shard to a *receiver*:
+ *   1. Both list their chunks (run_list).
+ *   2. For a chunk that may differ, both say which of its blocks are written (run_crcs).
+ *   3. The source reads a range of blocks (run_copy_read), and the receiver stores it
+ *      (run_resync_write).
+ *   4. The receiver sets the chunk's length and version (finish_copy).
+ *
+ * A short chunk goes *whole*: one message has all blocks and the version, and so includes step 4.
+ * In an array of CRCs, 0 stands for a hole. A *lost* block is one of which no good copy was found,
+ * and it is copied as lost. A *damaged* chunk has lost its file or its header.
  *
  * Two rules protect data here. A chunk that a resync writes in several steps has the version zero,
  * "incomplete", until the last one, so a crash in between leaves no replica that seems current. And
- * whatever a resync deletes or puts aside goes to trash/, because it may rest on old metadata
- * (D4). */
+ * whatever a resync deletes or puts aside goes to the disk's directory trash/, because that
+ * decision may rest on old metadata (D4). */
 #include <stdlib.h>
 #include <string.h>
 
@@ -15,17 +27,25 @@
 #include "common/wire/prim.h"
 #include "common/base/banned.h"
 
-/* STREAM_FROM: bytes of a run. A shorter one mostly carries a client's write, under the source's
- * lock. That would not last for a seek each, so it neither prefetches nor waits for the disk. */
+/* A resync treats a run of at least STREAM_FROM bytes as part of a stream: it reads ahead, and may
+ * wait for the disk to take its writes. A shorter run mostly repeats a client's write while the
+ * source has locked the chunk, and that lock is too short for a seek for each run. */
 enum { LIST_MAX = 1024, STREAM_FROM = 64 << 10 };
 
-/* An action without bytes has a map of blocks in the place of their CRCs, or none. */
+/* The blocks to reserve, or NULL. An action without bytes carries that map in its field for
+ * CRCs. */
 static const struct block_map *map_of(const struct store_action *a)
 {
     bool has_map = a->crc_count * sizeof *a->crcs == sizeof(struct block_map);
     return has_map ? (const struct block_map *)a->crcs : NULL;
 }
 
+/* Stores a write. A write without bytes may instead carry, in its field for CRCs, a map of blocks
+ * to reserve, or a struct chunk_clone. The latter is a step of a copy-on-write: it takes a piece
+ * from the old chunk, or commits all pieces.
+ *
+ * A reservation or a piece that fails changes no content, so it does not fail the action.
+ * done.reserved says whether it has succeeded. */
 static int run_write(struct store_action *a)
 {
     const struct chain_work *w = &a->item;
@@ -40,6 +60,8 @@ static int run_write(struct store_action *a)
     if (clone && clone->is_commit)
         return store_commit_clone(a->dt->store, &w->chunk, w->version, clone,
                                   &a->action.done.reserved);
+    /* The message has a CRC for each block that it touches, but the store takes them from the first
+     * whole block on. */
     uint32_t first = w->offset / BLOCK_SIZE;
     uint32_t whole_first = (w->offset + BLOCK_SIZE - 1) / BLOCK_SIZE;
     struct store_write write = {
@@ -74,6 +96,8 @@ static int stat_here(const struct store_action *a, struct store_entry *ret_entry
     return is_elsewhere ? -ERR_LOST_CHUNK : status;
 }
 
+/* Tells the core what the index has of the chunk. is_taken: a chunk of another layout has its
+ * id. */
 static int run_load(struct store_action *a)
 {
     struct store_entry e = {.layout = a->item.layout};
@@ -104,10 +128,13 @@ static int run_read(struct store_action *a, unsigned flags)
     return status;
 }
 
-/* Reads for a client, or with verification for a repairing member. That member gets -ERR_LOST_CHUNK
- * for a damaged chunk, so that it asks for no further blocks. It gets version 0 for a block that
- * may lack a write which the shard has kept. */
-static int run_serve(struct store_action *a)
+/* Reads for a client, or, with `verify`, for a member that repairs its copy. That member gets
+ * -ERR_LOST_CHUNK for a damaged chunk, so that it asks for no further blocks.
+ *
+ * After a power cut a block may be older than the chunk's version (may_be_old). The member then
+ * gets version 0, which proves nothing. But if all members have lost their page caches since that
+ * version (forgot_epoch), the shard has given up such writes, and the version is sent. */
+static int run_read_request(struct store_action *a)
 {
     int status = run_read(a, a->item.verify ? STORE_READ_VERIFY : 0);
     if (status == 0 && a->read.may_be_old && a->read.version.epoch >= a->forgot_epoch)
@@ -128,13 +155,15 @@ static void clear_bad_blocks(struct store_action *a)
     }
 }
 
-/* A short chunk that goes in one piece. */
+/* True if the action covers a whole chunk. Only such an action has a version. */
 static bool is_whole(const struct chain_work *w)
 {
     return w->version.epoch != 0;
 }
 
-static int trim(struct store_action *a)
+/* Shortens the action to the blocks that the chunk has. -ERR_LIMIT: the chunk cannot go whole.
+ * -ERR_BUSY: it has changed since the core has looked. */
+static int fit_to_whole_chunk(struct store_action *a)
 {
     struct chain_work *w = &a->item;
     if (a->read.length > w->length)
@@ -149,7 +178,8 @@ static int trim(struct store_action *a)
     return 0;
 }
 
-/* Reads blocks for a resync. Those beyond the chunk's end are sent as holes. */
+/* Reads blocks at the source of a resync. Those beyond the chunk's end are sent as holes. A bad
+ * block fails the read, unless the core expects lost blocks (item.lost). */
 static int run_copy_read(struct store_action *a)
 {
     unsigned ahead = a->item.length >= STREAM_FROM ? STORE_READ_AHEAD : 0u;
@@ -160,13 +190,14 @@ static int run_copy_read(struct store_action *a)
     if (a->item.lost)
         clear_bad_blocks(a);
     if (is_whole(&a->item))
-        return trim(a); /* nothing lies behind its end */
+        return fit_to_whole_chunk(a); /* nothing lies behind its end */
     for (uint32_t block = a->read.size / BLOCK_SIZE; block < a->item.length / BLOCK_SIZE; block++)
         a->read_crcs[block] = 0;
     memset(a->data->data + a->read.size, 0, a->item.length - a->read.size);
     return 0;
 }
 
+/* Lists the chunks of the shard behind the id `after`. The zero id means from the start. */
 static int run_list(struct store_action *a)
 {
     const struct chain_work *w = &a->item;
@@ -200,13 +231,18 @@ static int run_list(struct store_action *a)
     return status;
 }
 
+/* Gives the chunk's version, and for each block 0 for a hole or else CHAIN_CRC_WRITTEN. The true
+ * CRCs are withheld, because a source of release 0.6.0 would skip blocks with equal CRCs, and those
+ * do not prove equal bytes (D59).
+ *
+ * w->keep is set at the receiver, which answers the source. There an unusable copy goes to trash/
+ * and counts as absent, so that the source sends it again. */
 static int run_crcs(struct store_action *a)
 {
     const struct chain_work *w = &a->item;
     struct store_entry e;
     int status = stat_here(a, &e);
     if (status == 0 && (e.flags & STORE_ENTRY_DAMAGED) && w->keep) {
-        /* The resync source asks. Drop the damaged copy, so that the source sends it again. */
         a->was_damaged = true;
         a->was_suspect = (e.flags & STORE_ENTRY_SUSPECT) != 0;
         status = store_delete(a->dt->store, &w->chunk, true);
@@ -240,8 +276,8 @@ static int run_crcs(struct store_action *a)
 
 static int run_delete(struct store_action *a)
 {
-    /* Deletes of a resync or an inventory go to trash/, since they may rest on old metadata (D4).
-     * Other deletes are final. */
+    /* With item.absent the file goes to trash/. That is set for the deletes of a resync and of dead
+     * chunks, since they may rest on old metadata (D4). Other deletes are final. */
     struct store_entry e;
     int status = stat_here(a, &e);
     if (status == 0)
@@ -249,8 +285,11 @@ static int run_delete(struct store_action *a)
     return status == -ERR_LOST_CHUNK ? 0 : status;
 }
 
+/* What the receiver does with a block. Neighbours of one kind form a *run*, which is one store
+ * call. */
 enum run_kind { RUN_DATA, RUN_HOLE, RUN_LOST, RUN_PRESENT };
 
+/* A lost block arrives as zeros that do not match their CRC. */
 static enum run_kind kind_of(const struct store_action *a, uint32_t i)
 {
     static const uint8_t zeros[BLOCK_SIZE];
@@ -311,6 +350,7 @@ static int write_run(struct store_action *a, enum run_kind kind, uint32_t first,
         return store_write(store, &write, &a->fault);
     int status = store_lose_blocks(store, &w->chunk, offset / BLOCK_SIZE, count, a->crcs + first,
                                    &new_count);
+    /* The store refuses to mark a good block as lost. */
     if (status != -ERR_REFUSED)
         return status;
     /* The local blocks may be of another version, and must not be read as this one (D2). But they
@@ -363,6 +403,7 @@ static int write_whole(struct store_action *a)
     return status == 0 ? store_write(a->dt->store, &write, &a->fault) : status;
 }
 
+/* True if the chunk is absent here, and the message has no hole and no lost block. */
 static bool is_new_and_solid(const struct store_action *a)
 {
     struct store_entry e;
@@ -372,8 +413,8 @@ static bool is_new_and_solid(const struct store_action *a)
     return a->crc_count > 0 && store_stat(a->dt->store, &a->item.chunk, &e) == -ERR_LOST_CHUNK;
 }
 
-/* Runs of blocks, of holes and of losses, without a version: the chunk is incomplete until it is
- * finished. */
+/* Stores the blocks of one message at the receiver, run by run. The first, empty write creates the
+ * chunk, and sets its version to zero. */
 static int run_resync_write(struct store_action *a)
 {
     const struct chain_work *w = &a->item;
@@ -417,7 +458,7 @@ int store_work_run(struct store_action *a)
     case CHAIN_WORK_STORE_LOAD:
         return run_load(a);
     case CHAIN_WORK_STORE_READ:
-        return run_serve(a);
+        return run_read_request(a);
     case CHAIN_WORK_STORE_EXPORT:
         return adopt_export(a);
     case CHAIN_WORK_STORE_LIST:

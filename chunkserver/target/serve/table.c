@@ -26,6 +26,8 @@ struct wire_shardref table_shard_of_chunk(const struct disk_target *dt, const st
                                   shard_table_chain(&dt->table, layout, shard).epoch};
 }
 
+/* True if all slots are in sync and up, no slot moves, and the shard's authority is not a disk that
+ * went back to an older state. */
 bool table_shard_is_whole(const struct disk_target *dt, const struct shard *s, unsigned layout)
 {
     if (s->move.incoming != 0 || shard_proof(s).went_back)
@@ -38,7 +40,10 @@ bool table_shard_is_whole(const struct disk_target *dt, const struct shard *s, u
     return true;
 }
 
-/* Targets that are TARGET_OUT are ignored. Such a target never returns, but it keeps its slots
+/* True if no absent server can have bytes of the shard, so that a block which no target supplies is
+ * really lost. All targets of the cluster must be up, because any of them may hold a stray (D31).
+ *
+ * Targets that are TARGET_OUT are ignored. Such a target never returns, but it keeps its slots
  * until other targets can take them. */
 bool table_lacks_no_source(const struct disk_target *dt, struct wire_shardref shard)
 {
@@ -73,7 +78,10 @@ void target_table_log(struct disk_target *dt)
     dt->table_fetch.changed = dt->table_fetch.fenced = 0;
 }
 
-/* Gives the chain the new view of one shard, if this target is or was a member. */
+/* Gives the chain the new view of one shard, if this target is or was a member.
+ *
+ * If a member was removed, it may still serve reads until its lease ends. The view then has a
+ * *fence*: for fence_ms the chain acknowledges no newer write. */
 static void send_view_to_chain(struct disk_target *dt, const struct view_before *before)
 {
     struct chain_event e = {.kind = CHAIN_EVENT_VIEW};
@@ -130,6 +138,8 @@ static void reallocate_shards_for_asan(struct shard_table *t)
     }
 }
 
+/* Applies a reply of the leader. A reply that changes a shard whose strays are being removed is
+ * ignored. That removal stops, and the table is then fetched again. */
 int target_table_take(struct disk_target *dt, const struct msg_shard_table_r *m)
 {
     struct rec_shard_slots row;

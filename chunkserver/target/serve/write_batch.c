@@ -20,7 +20,8 @@ struct write_batch {
     struct store_action *writes[];
 };
 
-/* D48: a write behind a failed one would give the chunk a version whose content it lacks. */
+/* Stops at a failure, because a later write would give the chunk a version whose content it lacks
+ * (D48). */
 static void on_worker(struct work *work)
 {
     struct write_batch *b = CONTAINER_OF(work, struct write_batch, work);
@@ -35,7 +36,9 @@ static void on_worker(struct work *work)
     }
 }
 
-/* The last write that has begun reports for all. */
+/* The last write that has begun reports for all. The chain knows the batch by the id of its first
+ * write, and `joined` says how many further ones have begun. `blocks`, the chunk's number of
+ * blocks, is taken from the last write that succeeded. */
 static void on_loop(struct work *work)
 {
     struct write_batch *b = CONTAINER_OF(work, struct write_batch, work);
