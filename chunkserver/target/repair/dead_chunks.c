@@ -5,7 +5,11 @@
  *
  * A verdict counts only while the target has a lease, and only from a leader that is not behind
  * this disk: restored metadata would call newer files dead (D4). The shard must be whole, so that
- * no resync brings the chunk back. First verdicts are kept only in memory. */
+ * no resync brings the chunk back. First verdicts are kept only in memory.
+ *
+ * A *verdict* is one answer of the leader that a chunk is dead. A shard is *whole* if all its slots
+ * are in sync and up, and none moves. The *core* is the replication state machine in
+ * chunkserver/chain, and trash/ is the disk's own directory for quarantined files. */
 #include <stdlib.h>
 
 #include "chunkserver/target/cold/cold.h"
@@ -65,6 +69,7 @@ static void first_verdict_drop(struct dead_chunks *v, struct first_verdict *d)
     free(d);
 }
 
+/* Voids the first verdict on a part that is about to be built again (E25). */
 void dead_chunks_forget(struct disk_target *dt, const struct chunk_id *part)
 {
     free(map_remove_bytes(&dt->repair->dead_chunks.first_verdicts, id_key(part)));
@@ -72,7 +77,8 @@ void dead_chunks_forget(struct disk_target *dt, const struct chunk_id *part)
 
 /* ---- an answer ---- */
 
-/* Since the verdict, this target may have got the part's slot. */
+/* Since the verdict, this target may have got the part's slot. Its backfill then rebuilds the
+ * part. */
 static void on_part_deleted(struct disk_target *dt, const struct rec_chunk_ref *part)
 {
     backfills_tell(dt, part->layout, &part->id, PART_MISSED);
@@ -81,6 +87,7 @@ static void on_part_deleted(struct disk_target *dt, const struct rec_chunk_ref *
 static void delete_chunk(struct disk_target *dt, const struct rec_chunk_ref *row)
 {
     struct chain_event e = {.kind = CHAIN_EVENT_DELETE,
+                            /* True: to trash/. */
                             .u.delete = {row->id, row->layout, row->shard, true}};
     const struct shard *s = shard_table_shard(&dt->table, row->layout, row->shard);
     /* D14: no resync may bring the chunk back. */
@@ -117,12 +124,14 @@ static void tell_members(struct disk_target *dt, const struct rec_chunk_ref *row
             (void)peers_call(dt, chain.member[i], options, on_told, NULL);
 }
 
+/* True if a verdict from this position of the Raft log counts: see the top of this file. */
 static bool is_believed(const struct disk_target *dt, uint64_t term, uint64_t index)
 {
     return target_has_lease(dt) &&
            stray_position_is_good(dt, (struct store_position){.term = term, .index = index});
 }
 
+/* Serves chunk_dead, in which another member passes on a second verdict. */
 void dead_chunks_on_told(struct disk_target *dt, struct rpc_request *take_request)
 {
     struct msg_chunk_dead m;
@@ -168,7 +177,7 @@ static void take_answer(const struct batch *b, const struct msg_inventory_check_
     struct slice at = r->dead.raw;
     bool more = rec_chunk_ref_next(&at, &dead);
     uint32_t said = 0, deleted = 0;
-    CHECK(r->term == dt->heartbeat.term); /* D4 */
+    CHECK(r->term == dt->heartbeat.term); /* no leader with old metadata deletes (D4) */
     for (uint32_t i = 0; i < b->asked_count; i++) {
         const struct rec_chunk_ref *row = &b->asked[i];
         struct first_verdict *d = map_get_bytes(&v->first_verdicts, id_key(&row->id));
@@ -236,6 +245,8 @@ static void round_end(struct disk_target *dt)
     v->round++;
 }
 
+/* Lists the next chunks of the index, and asks about those in settled shards. Then rests for
+ * REST_TIMES as long as that has taken, but for one round at most. */
 static void run_batch(struct co *co, void *arg)
 {
     struct disk_target *dt = arg;

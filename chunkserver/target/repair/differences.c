@@ -1,20 +1,27 @@
-/* Replicas that have the same version and different bytes (docs/internals/scrub.md). Only a defect
- * causes that, and nothing can tell which is right. So this file changes no chunk. It keeps a
- * durable list of such chunks, which health and `cairn damage ls` show.
+/* Finds replicas that have the same version and different bytes (docs/internals/scrub.md). Only a
+ * defect causes that, and nothing can tell which is right. So this file changes no chunk. It keeps
+ * a durable *list* of such chunks, which health and `cairn damage ls` show. All members list the
+ * chunk, so the entry outlives the loss of a disk.
  *
- * A version stands for one content, so two hashes can be compared whenever their versions are
- * equal, whatever is written meanwhile. Any other outcome proves nothing, and changes no entry.
+ * Replicas are compared by the SHA-256 of a *piece* of up to 1 MiB. A version stands for one
+ * content, so two hashes can be compared whenever their versions are equal, whatever is written
+ * meanwhile. The outcome is an enum likeness, here from the best to the worst:
  *
- * All members list the chunk, so the entry outlives the loss of a disk. It goes only when its chunk
- * has left this target, or has been written since and all of its replicas are equal. Equal replicas
- * alone are not enough: a rebuild may have copied the wrong one. Nor is a write in another epoch of
- * the shard, because the resync that follows it may have done so. A target that has left the shard
- * passes its entry to a member.
+ *   EQUAL      Versions and hashes are equal.
+ *   UNKNOWN    A copy is missing, bad or a suspect; or another member does the comparing.
+ *   WRITTEN    The versions differ, because the chunk is being written.
+ *   UNASKED    A replica is out of sync, or does not answer.
+ *   DIFFERENT  The versions are equal, and the hashes or lengths are not.
  *
- * A rewrite by the leader deletes all replicas, and so both the right bytes and the entry. Each one
- * therefore begins with differences_rule_out. A copy-on-write cannot be refused, so it lists its
- * new chunk. If that has equal replicas, no later comparison can show that the wrong bytes were
- * overwritten. Such an entry has no version, and goes only with its chunk. */
+ * Four jobs use the list, all in coroutines:
+ *   1. The scrub compares each piece that it has read (differences_check).
+ *   2. A *rewrite* by the leader, such as packing, copies one replica and then deletes all. That
+ *      would destroy both the right bytes and the entry. So it first calls differences_rule_out.
+ *   3. A copy-on-write cannot be refused, so it lists its new chunk (differences_pass_on). If that
+ *      has equal replicas, no later comparison can show that the wrong bytes were overwritten. Such
+ *      an entry has version zero, and goes only with its chunk.
+ *   4. The *review* examines each entry every few seconds, and drops those that no longer apply
+ *      (may_drop_entry). */
 #include <stdlib.h>
 
 #include "chunkserver/target/repair/repair.h"
@@ -45,7 +52,9 @@ struct difference {
     uint8_t layout;
     uint32_t offset;              /* of the MiB in which it was last seen */
     struct chunk_version version; /* of the replicas at that time; or zero, see above */
-    uint64_t shard_epoch; /* in which they last had that version; 0 = unknown. Not in the file */
+    /* The epoch of the shard in which the replicas were last seen with `version`. It is not saved,
+     * so it is 0 after a restart. */
+    uint64_t shard_epoch;
 };
 
 static struct slice key_of(const struct chunk_id *id)
@@ -118,7 +127,9 @@ static void run_load(struct co *co, void *arg)
     all->is_file_busy = false;
 }
 
-/* True if the present entries are on the disk. After a failure the next review tries again. */
+/* Writes the list, and returns true if the present entries are on the disk. After a failure the
+ * next review tries again. is_file_busy is a lock between the coroutines that read or write the
+ * file. */
 static bool save(struct co *co)
 {
     struct differences *all = &co->dt->repair->differences;
@@ -146,7 +157,9 @@ static struct chain_view chain_of(const struct disk_target *dt, uint8_t layout,
     return shard_table_chain(&dt->table, layout, shard);
 }
 
-/* The member with the lowest weight. Unlike the head, it stays the same after a restart. */
+/* True if this target is the one member that compares the shard's replicas in a scrub. That is the
+ * member with the lowest hash of its id and the shard. Unlike the head, it stays the same after a
+ * restart. */
 static bool is_comparer(const struct disk_target *dt, const struct chain_view *chain,
                         uint32_t shard)
 {
@@ -171,6 +184,8 @@ static struct msg_chunk_hashes ask_for(const struct difference *at)
                                      .piece_length = HASHED_BYTES_MAX};
 }
 
+/* Compares two replicas of one piece. A suspect copy has version zero, and a piece with a bad block
+ * has no hash. */
 static enum likeness judge(const struct hashes *a, const struct hashes *b)
 {
     if (a->version.epoch == 0 || b->version.epoch == 0 || !piece_hash_exists(a->pieces) ||
@@ -206,7 +221,8 @@ static enum likeness compare_with_peers(struct co *co, const struct msg_chunk_ha
     return worst;
 }
 
-/* Reads this copy again, too. `ret_own`: its hashes; not set with LIKENESS_UNKNOWN. */
+/* Hashes the local piece afresh, and compares it with the other members. `ret_own` gets the local
+ * hashes, which must not be used after LIKENESS_UNKNOWN. */
 static enum likeness compare_at(struct co *co, const struct difference *at, struct hashes *ret_own)
 {
     struct msg_chunk_hashes ask = ask_for(at);
@@ -215,18 +231,19 @@ static enum likeness compare_at(struct co *co, const struct difference *at, stru
     return compare_with_peers(co, &ask, ret_own);
 }
 
-static int tell(struct co *co, uint32_t target, const struct difference *d)
+static int tell_member(struct co *co, uint32_t target, const struct difference *d)
 {
     return co_call(co, target,
                    MESSAGE(chunk_differs, .id = d->id, .layout = d->layout, .offset = d->offset,
                            .version_epoch = d->version.epoch, .version_seq = d->version.seq));
 }
 
-/* True if the entry is on this disk. */
-static bool list(struct co *co, const struct difference *d)
+/* Adds the entry to this target's list. True if it is on this disk then. Entries with version zero
+ * get more room, because no scrub would find them again. */
+static bool list_here(struct co *co, const struct difference *d)
 {
     struct differences *all = &co->dt->repair->differences;
-    size_t room = d->version.epoch != 0 ? LISTED_MAX : 2 * LISTED_MAX; /* no scrub finds it again */
+    size_t room = d->version.epoch != 0 ? LISTED_MAX : 2 * LISTED_MAX;
     if (!differences_has(co->dt, &d->id)) {
         if (all->by_chunk.count >= room)
             return false;
@@ -238,8 +255,8 @@ static bool list(struct co *co, const struct difference *d)
     return (!all->is_unsaved && !all->is_file_busy) || save(co);
 }
 
-/* True if at least one member has the entry on its disk. */
-static bool record(struct co *co, const struct difference *d)
+/* Has all in-sync members list the chunk. True if at least one has the entry on its disk. */
+static bool list_at_members(struct co *co, const struct difference *d)
 {
     bool is_kept = false;
     char chunk[CHUNK_ID_TEXT_SIZE];
@@ -253,12 +270,14 @@ static bool record(struct co *co, const struct difference *d)
     struct chain_view chain = chain_of(co->dt, d->layout, &d->id);
     for (unsigned i = 0; i < chain.insync_count; i++) {
         bool is_own = chain.member[i] == co->dt->target;
-        is_kept |= is_own ? list(co, d) : tell(co, chain.member[i], d) == 0;
+        is_kept |= is_own ? list_here(co, d) : tell_member(co, chain.member[i], d) == 0;
     }
     return is_kept;
 }
 
-/* A scrub often causes a short resync. One that lasts longer is waited for only once. */
+/* Waits while the shard lacks a replica that is being resynced, because the scrub's own findings
+ * often cause a short resync. After a wait of SYNC_WAIT_MS in vain, has_waited turns the waiting
+ * off, until a piece is met whose shard is not being resynced. */
 static void await_resync(struct co *co, const struct scrubbed_piece *piece)
 {
     struct differences *all = &co->dt->repair->differences;
@@ -272,7 +291,8 @@ static void await_resync(struct co *co, const struct scrubbed_piece *piece)
     }
 }
 
-/* True if the piece may be compared in a moment. */
+/* True if the shard has all its replicas, so that another try may succeed. Always false until
+ * patient_from_ms, which compare_patiently sets when its retries were in vain. */
 static bool is_worth_a_retry(struct co *co, const struct scrubbed_piece *piece)
 {
     const struct disk_target *dt = co->dt;
@@ -282,8 +302,9 @@ static bool is_worth_a_retry(struct co *co, const struct scrubbed_piece *piece)
     return chain_of(dt, piece->layout, &piece->id).insync_count >= layout_copies(piece->layout);
 }
 
-/* A call can fail although the shard is whole, for example if its connection breaks, or the member
- * has just been restarted. */
+/* Repeats the comparison for up to ASK_WAIT_MS while a member does not answer. A call can fail
+ * although all replicas are in sync, for example if its connection breaks, or the member has just
+ * been restarted. */
 static enum likeness compare_patiently(struct co *co, const struct scrubbed_piece *piece,
                                        const struct msg_chunk_hashes *ask, const struct hashes *own)
 {
@@ -298,6 +319,8 @@ static enum likeness compare_patiently(struct co *co, const struct scrubbed_piec
     }
 }
 
+/* Compares a piece that the scrub has read, and lists its chunk if the replicas differ. The scrub's
+ * hash may be that of a suspect copy, so a difference is first confirmed with a fresh hash. */
 enum likeness differences_check(struct co *co, const struct scrubbed_piece *piece)
 {
     struct difference at = {piece->id, piece->layout, piece->offset, piece->version, 0};
@@ -318,10 +341,11 @@ enum likeness differences_check(struct co *co, const struct scrubbed_piece *piec
     at.version = own.version;
     CHECK(likeness != LIKENESS_DIFFERENT || at.version.epoch != 0); /* or no write would clear it */
     if (likeness == LIKENESS_DIFFERENT)
-        (void)record(co, &at);
+        (void)list_at_members(co, &at);
     return likeness;
 }
 
+/* Serves chunk_differs: another member asks this one to list a chunk. */
 static void run_told(struct co *co, void *arg)
 {
     struct rpc_request *request = arg;
@@ -331,8 +355,8 @@ static void run_told(struct co *co, void *arg)
         (!layout_is_valid(m.layout) || m.offset >= CHUNK_SIZE || m.offset % HASHED_BYTES_MAX != 0))
         status = -ERR_INVALID;
     if (status == 0 &&
-        !list(co,
-              &(struct difference){m.id, m.layout, m.offset, {m.version_epoch, m.version_seq}, 0}))
+        !list_here(co, &(struct difference){
+                           m.id, m.layout, m.offset, {m.version_epoch, m.version_seq}, 0}))
         status = -ERR_BUSY;
     co_reply(co, request, status, MESSAGE(done_r));
 }
@@ -361,8 +385,8 @@ struct comparison {
     unsigned bad_count; /* replicas with a bad block in the last piece */
 };
 
-/* The versions do not prove that the bytes should be equal. A read has each member resolve a
- * suspect copy, so the next try can tell. */
+/* The hashes differ, but so do the versions, or a copy is a suspect. That proves nothing. A read
+ * makes each member resolve a suspect copy, so the caller's next try can tell. */
 static int resolve_versions(struct co *co, const struct comparison *a)
 {
     const struct replica_range *r = a->range;
@@ -374,7 +398,8 @@ static int resolve_versions(struct co *co, const struct comparison *a)
     return -ERR_UNAVAILABLE;
 }
 
-/* A replica that is missing or bad has no say: the copy checks the CRCs of what it reads. */
+/* Compares one piece of all readable replicas, and returns as differences_rule_out does. A replica
+ * that is missing or bad is ignored, because the rewrite checks the CRCs of what it reads. */
 static int compare_piece(struct co *co, struct comparison *a, uint32_t offset, uint32_t length)
 {
     const struct replica_range *r = a->range;
@@ -401,9 +426,9 @@ static int compare_piece(struct co *co, struct comparison *a, uint32_t offset, u
         } else if (!piece_hashes_match(first.pieces, its.pieces)) {
             if (judge(&first, &its) != LIKENESS_DIFFERENT)
                 return resolve_versions(co, a);
-            (void)record(co,
-                         &(struct difference){r->id, r->layout, offset - offset % HASHED_BYTES_MAX,
-                                              its.version, 0});
+            (void)list_at_members(co, &(struct difference){r->id, r->layout,
+                                                           offset - offset % HASHED_BYTES_MAX,
+                                                           its.version, 0});
             return -ERR_LOST_CHUNK;
         }
     }
@@ -420,7 +445,12 @@ static int compare_blocks(struct co *co, struct comparison *a, uint32_t offset, 
     return status;
 }
 
-/* A single replica, or an empty range, is still asked whether the chunk is listed. */
+/* Compares a range of a chunk that nobody writes. This target need not have a replica. Returns:
+ *   0                 No two replicas have different good blocks there.
+ *   -ERR_LOST_CHUNK   They do, and the chunk is listed now; or it was listed before.
+ *   -ERR_UNAVAILABLE  A replica cannot be compared now.
+ * With a single replica, or an empty range, one block is still asked for, because the reply says
+ * whether the chunk is listed. */
 int differences_rule_out(struct co *co, const struct replica_range *range)
 {
     struct comparison a = {.range = range, .chain = chain_of(co->dt, range->layout, &range->id)};
@@ -443,6 +473,8 @@ int differences_rule_out(struct co *co, const struct replica_range *range)
 
 /* ---- after a copy-on-write ---- */
 
+/* If the old chunk is listed here, lists the new one, too. If no member could list it, the
+ * copy-on-write fails, unless the new replicas differ, which the scrub will find again. */
 int differences_pass_on(struct co *co, const struct chunk_id *old_id, const struct chunk_id *new_id,
                         uint8_t layout)
 {
@@ -451,12 +483,13 @@ int differences_pass_on(struct co *co, const struct chunk_id *old_id, const stru
     struct hashes own;
     if (!old)
         return 0;
+    /* A member of a bundle of small files lies in the first MiB of its new chunk. */
     bool has_same_offsets = !chunk_id_is_bundle(old_id) || chunk_id_is_single(old_id);
     struct difference d = {
         .id = *new_id, .layout = layout, .offset = has_same_offsets ? old->offset : 0};
     if (compare_at(co, &d, &own) == LIKENESS_DIFFERENT) /* each member has cloned its own */
         d.version = own.version;
-    return co_result(co, record(co, &d) || d.version.epoch != 0 ? 0 : -ERR_UNAVAILABLE);
+    return co_result(co, list_at_members(co, &d) || d.version.epoch != 0 ? 0 : -ERR_UNAVAILABLE);
 }
 
 /* ---- the review of the list ---- */
@@ -472,8 +505,15 @@ static int stat_chunk(void *arg)
     return store_stat(p->store, &p->id, &(struct store_entry){.length = 0});
 }
 
-/* Begins with the known difference, so a chunk that has not been repaired costs one MiB. */
-static bool is_settled(struct co *co, struct difference *d)
+/* True if the entry may be dropped. Otherwise it may update `*d`. An entry goes in three cases:
+ *   - The chunk is no longer on this disk.
+ *   - This target has left the shard, and a member has taken the entry, or there is none.
+ *   - The chunk was written since, within one epoch of the shard, and all its replicas are equal
+ *     now. Equal replicas alone are not enough: a rebuild may have copied the wrong one. Nor is a
+ *     new version in another epoch, because a resync may have done so.
+ *
+ * The comparison begins at the known difference, so a chunk that still differs costs one MiB. */
+static bool may_drop_entry(struct co *co, struct difference *d)
 {
     struct disk_target *dt = co->dt;
     struct hashes own;
@@ -484,13 +524,13 @@ static bool is_settled(struct co *co, struct difference *d)
     struct chain_view chain = chain_of(dt, d->layout, &d->id);
     if (stray_is(dt, d->layout,
                  ring_shard_of_chunk(d->id.inode, d->id.index, dt->table.shard_count)))
-        return chain.insync_count == 0 || tell(co, chain.member[0], d) == 0;
+        return chain.insync_count == 0 || tell_member(co, chain.member[0], d) == 0;
     if (d->version.epoch == 0)
         return false;
     enum likeness likeness = compare_at(co, d, &own);
     if (likeness != LIKENESS_DIFFERENT && likeness != LIKENESS_EQUAL)
         return false;
-    /* In another epoch, a resync may have made the version. So only a later write counts. */
+    /* It still differs, the epoch has changed, or there was no write. Only a later write counts. */
     if (likeness == LIKENESS_DIFFERENT || chain.epoch != d->shard_epoch ||
         chunk_version_compare(&own.version, &d->version) == 0) {
         d->version = own.version;
@@ -505,6 +545,7 @@ static bool is_settled(struct co *co, struct difference *d)
     return chain_of(dt, d->layout, &d->id).epoch == chain.epoch;
 }
 
+/* Works on a copy of the list, because entries may be added while it waits. */
 static void run_review(struct co *co, void *arg)
 {
     struct differences *all = arg;
@@ -515,7 +556,7 @@ static void run_review(struct co *co, void *arg)
     for (struct wire_in in = wire_in_of(bytes_slice(&listed));
          decode_next(&in, &d) && co_sleep_ms(co, REVIEW_REST_MS) == 0;) {
         d = *(const struct difference *)map_get_bytes(&all->by_chunk, key_of(&d.id));
-        if (is_settled(co, &d)) {
+        if (may_drop_entry(co, &d)) {
             CHECK(differences_has(co->dt, &d.id));
             free(map_remove_bytes(&all->by_chunk, key_of(&d.id)));
             all->is_unsaved = true;
@@ -535,7 +576,7 @@ void differences_tick(struct disk_target *dt)
     if ((all->by_chunk.count == 0 && !all->is_unsaved) || loop_now_ms() < all->review_due_ms ||
         dt->life != LIFE_SERVING || !target_has_lease(dt))
         return;
-    all->review_due_ms = UINT64_MAX;
+    all->review_due_ms = UINT64_MAX; /* until this review has ended */
     (void)co_start(dt, run_review, all);
 }
 

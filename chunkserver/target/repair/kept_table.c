@@ -1,7 +1,11 @@
 /* Keeps a copy of the shard table on this disk, and gives it to a restore that asks for it
  * (docs/internals/backup.md). The target itself never reads the file: it is for the day on which
  * the metaservers are lost. The file is replaced atomically, and only while the target has a
- * lease. stray.c deletes a shard's chunks only once this copy shows that the shard has left. */
+ * lease. stray.c deletes a shard's chunks only once this copy shows that the shard has left.
+ *
+ * The restore's request, restore_survey, also asks for the highest ids, term and log index that
+ * this disk has seen, so that the restored cluster reuses none of them. A worker reads the file and
+ * the index of chunks (survey_run), and the loop then replies (survey_reply). */
 #include <stdlib.h>
 #include <string.h>
 
@@ -51,7 +55,10 @@ static void write_done(struct work *work)
     k->due_ms = loop_now_ms() + (work->status == 0 ? WRITE_EVERY_MS : RETRY_MS);
 }
 
-/* Without a lease the table may be that of a follower that lags, or of another history. */
+/* Starts a write if the table is newer than the file. k->version is the table version that this
+ * process has made durable. version_writing is the one under way, or 0. A lease is needed, because
+ * without one the table may be that of a follower that lags, or of metadata that was rolled
+ * back. */
 void kept_table_tick(struct disk_target *dt)
 {
     struct kept_table *k = &dt->repair->kept_table;
@@ -74,7 +81,7 @@ struct survey {
     struct work work;
     struct disk_target *dt;
     struct rpc_request *request;
-    uint64_t since;
+    uint64_t since; /* the restore wants a table only if it is newer than this version */
     struct msg_restore_survey_r reply;
     struct bytes table;
 };
@@ -154,7 +161,8 @@ static void survey_done(struct work *work)
 void kept_table_on_survey(struct disk_target *dt, struct rpc_request *take_request)
 {
     struct msg_restore_survey ask;
-    /* H10: a restore must list the chunks of the original. */
+    /* A disk that is marked as a copy of another refuses, because a restore must list the chunks of
+     * the original (H10). */
     int status = dt->is_copy ? -ERR_REFUSED : decode_restore_survey(take_request->body, &ask);
     if (status != 0) {
         rpc_reply_error(take_request, status, NULL, NULL);

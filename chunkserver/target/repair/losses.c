@@ -14,7 +14,11 @@
  *   - Only an in-sync member replies, and any failure of the walk is an error, not a partial list.
  *   - A list that was cut short has no `end`. The holder then keeps everything.
  *   - The walk first looks for files that are gone, of which the index does not know (E23).
- * A cold shard has no list. Its backfill does the repairs, and says whether strays are needed. */
+ * A cold shard has no list. Its backfill does the repairs, and says whether strays are needed.
+ *
+ * In a replicated shard, a walk also has the chain replace each *damaged* chunk, whose file or
+ * header is gone. A *backfill* is the job that rebuilds the parts of a cold shard. Each walk is a
+ * coroutine. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -36,6 +40,7 @@ struct loss_walk {
     struct rpc_request *offer; /* to be answered; NULL: none */
     uint8_t layout;
     uint32_t shard;
+    /* False: it only lists the chunks with lost blocks, and repairs only damaged ones. */
     bool repairs;
     uint32_t missing_count; /* files that it has found gone */
     struct store_cursor cursor;
@@ -43,7 +48,7 @@ struct loss_walk {
     uint32_t row_count;
     struct bytes lost; /* struct rec_chunk_inventory */
     uint32_t lost_count;
-    bool has_more;
+    bool has_more; /* `lost` was cut short; or, of a cold shard, the strays are needed */
 };
 
 /* ---- holders ---- */
@@ -54,6 +59,7 @@ struct holders losses_holders(const struct disk_target *dt, uint8_t layout, uint
     return h ? *h : (struct holders){{0}};
 }
 
+/* Moves the sender to the front of the shard's holders. If they are too many, the last one goes. */
 static void holder_note(struct disk_target *dt, const struct msg_stray_offer *m)
 {
     struct holders *h = map_get(&dt->repair->losses.holders, shard_key(m->layout, m->shard));
@@ -106,8 +112,9 @@ static int list_rows(void *arg)
                       &w->row_count);
 }
 
-/* The core must load the chunk before a repair, for the reasons given at repair_fault in
- * scrub.c. */
+/* Repairs one chunk if it has losses, and lists it if some remain. co_look first has the chain load
+ * the chunk. The chain refuses a copy that is not in sync, takes a better one after a full restart,
+ * and resolves a suspect, whose torn blocks a repair would take for lost. */
 static int visit_chunk(struct co *co, struct loss_walk *w, const struct store_entry *e)
 {
     struct wire_shardref shard = shard_of(w);
@@ -144,9 +151,10 @@ static int walk(struct co *co, struct loss_walk *w)
     return status;
 }
 
+/* The caller has made sure that a cold shard has no other walk (must_wait). */
 static struct loss_walk *walk_create(struct disk_target *dt, uint8_t layout, uint32_t shard)
 {
-    LIST_EACH_OF(const struct loss_walk, other, &dt->repair->losses.walks, node) /* must_wait */
+    LIST_EACH_OF(const struct loss_walk, other, &dt->repair->losses.walks, node)
         CHECK(!layout_is_cold(layout) || other->layout != layout || other->shard != shard);
     struct loss_walk *w = xcalloc(1, sizeof *w);
     w->dt = dt;
@@ -197,7 +205,9 @@ static const struct shard *shard_in_sync(const struct disk_target *dt, uint8_t l
     return s && shard_has_in_sync(s, layout, dt->target) ? s : NULL;
 }
 
-/* Only the walk that finds a part missing tells the backfill, so no second one may overtake it. */
+/* True if no further walk may start. A cold shard has one at a time: only the walk that finds a
+ * part missing tells the backfill, so a second one could reply before that, and call the strays
+ * spare. */
 static bool must_wait(const struct losses *l, uint8_t layout, uint32_t shard)
 {
     LIST_EACH_OF(const struct loss_walk, w, &l->walks, node)
@@ -206,6 +216,7 @@ static bool must_wait(const struct losses *l, uint8_t layout, uint32_t shard)
     return l->walk_count >= WALKS_MAX;
 }
 
+/* Serves stray_offer. A replicated shard without chunks needs no walk. */
 void losses_on_offer(struct disk_target *dt, struct rpc_request *take_request)
 {
     struct msg_stray_offer m;
@@ -230,7 +241,9 @@ void losses_on_offer(struct disk_target *dt, struct rpc_request *take_request)
         walk_start(dt, m.layout, m.shard, m.repairs != 0, take_request);
 }
 
-/* A cold shard that is not in sync needs nothing: its backfill looks for itself. */
+/* Looks for chunks of the shard whose files are gone, and has them replaced. After an error the
+ * caller tries again later. A cold shard that is not in sync needs nothing, because its backfill
+ * looks for itself. */
 int losses_look_for_missing(struct co *co, uint8_t layout, uint32_t shard)
 {
     struct disk_target *dt = co->dt;
@@ -246,6 +259,7 @@ int losses_look_for_missing(struct co *co, uint8_t layout, uint32_t shard)
     return status;
 }
 
+/* True if a walk that losses_tick has started is under way. */
 static bool has_own_walk(const struct losses *l)
 {
     LIST_EACH_OF(const struct loss_walk, w, &l->walks, node)
@@ -256,7 +270,10 @@ static bool has_own_walk(const struct losses *l)
 
 /* After each change of the table, walks the replicated shards that have lost blocks, have changed,
  * and are whole again; one at a time. What a walk fails to repair is left to readers and to the
- * scrub. */
+ * scrub.
+ *
+ * l->at is the cursor of this pass over the shards, and has layout 0 between passes. The last
+ * complete pass has covered all changes up to the table version walked_version. */
 void losses_tick(struct disk_target *dt)
 {
     struct losses *l = &dt->repair->losses;

@@ -34,6 +34,7 @@ static int search_shard(void *arg)
     return status;
 }
 
+/* Rebuilds the list. The next search waits REST_TIMES as long as this one took, plus EVERY_MS. */
 static void run_search(struct co *co, void *arg)
 {
     struct disk_target *dt = arg;
@@ -66,7 +67,7 @@ void lost_bundles_tick(struct disk_target *dt)
         all->due_ms = loop_now_ms() + EVERY_MS;
         return;
     }
-    all->due_ms = UINT64_MAX;
+    all->due_ms = UINT64_MAX; /* until the search has ended */
     (void)co_start(dt, run_search, dt);
 }
 

@@ -1,10 +1,15 @@
-/* After a power cut, moves the orphaned chunk files to trash/ (store.h). No other job would meet
- * them, because the index does not know them. After that, and after each new mount of the file
- * system, it looks for the opposite: chunks whose files a file system check has removed.
+/* Two background checks after the start of a target, which compare the chunk files with the store's
+ * index of chunks:
+ *   - The *sweep* finds *orphans*: new files that have survived a power cut, although the index
+ *     does not know them. No other job would meet them. It moves them to the disk's directory
+ *     trash/.
+ *   - The *search* finds the opposite: chunks of the index whose files a file system check has
+ *     removed. It runs after each sweep, and after each new mount of the file system.
  *
  * Each of the two lists all directories. That takes a hard disk with ten million chunks about 20
- * minutes. Nothing waits for it, so it uses a fifth of the disk's time. The label and the file
- * `searched` say that they are due until they have succeeded, so a restart repeats them. */
+ * minutes. Nothing waits for it, so it uses a fifth of the disk's time. The store's label says that
+ * a sweep is due, and the file `searched` that a search is, until they have succeeded. So a restart
+ * repeats them. */
 #include <stdlib.h>
 
 #include "chunkserver/store/store_orphans.h"
@@ -14,7 +19,8 @@
 
 enum { FIRST_DELAY_MS = 10000, REST_TIMES = 4, RETRY_MS = 10000 };
 
-/* It holds the instance (store.h) in which the last search for missing files has ended. */
+/* It holds the *instance* in which the last search has ended. That id changes with each boot and
+ * each mount of the file system. */
 static const struct small_file searched = {"searched", "searched.new",
                                            UINT64_C(0x4145534e52494143)}; /* "CAIRNSEA" */
 
@@ -67,8 +73,8 @@ static int note_searched(void *arg)
     return small_file_write(dt->data_fd, &searched, slice_of(dt->info.instance, INSTANCE_SIZE));
 }
 
-/* Returns when all shards are done, or the target closes. One that fails does not hold up the rest.
- */
+/* The search. Returns when all shards are done, or the target closes. A shard that fails stays in
+ * the array for the next round, so it does not hold up the rest. */
 static void look_for_missing(struct co *co)
 {
     struct bytes list = {0};

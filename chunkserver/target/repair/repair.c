@@ -1,17 +1,24 @@
-/* Repairs bad blocks of this target's replicas (docs/internals/data-path.md, "Losses"). A repair
- * scans a range until a block fails its CRC. It asks the peers for that block in turn: the shard's
- * other members, then the holders of strays. It stores the first copy that is provably right, and
- * continues the scan. A block that no peer has is recorded as lost. repair_blocks has this order.
+/* Repairs bad blocks of this target's replicas (docs/internals/data-path.md, "Losses"). A repair is
+ * a coroutine (repair_blocks), which repeats these steps until the end of its range:
+ *
+ *   1. `scan` reads until a block fails its CRC.
+ *   2. ask_next_peer asks the peers for that block in turn: the shard's other members, and then the
+ *      *holders*, which are targets that have offered strays of the shard.
+ *   3. store_peer_block stores the first copy that is provably right.
+ *   4. If no peer has one, the store records the block as *lost*. Reads of it fail, and a later
+ *      repair may still restore it. The store remembers the chunk's version at the time of the
+ *      loss.
  *
  * A *resolve* is the repair of a whole chunk by the only in-sync member, after an unclean stop or
- * after damage to its file or header. It accepts a block that the stop may have torn as it is,
- * treats all blocks of a damaged chunk as bad, and gives the chunk a new version.
+ * when the chunk is *damaged*, that is, has lost its file or header. It accepts a block that the
+ * stop may have torn as it is, treats all blocks of a damaged chunk as bad, and gives the chunk a
+ * new version. The *core*, the replication state machine in chunkserver/chain, orders it.
  *
  * Clients may write to the chunk during a repair. That is safe because:
- *   - Each step on the store runs in order with the chunk's changes, and `put` checks the block
+ *   - Each step on the store runs in order with the chunk's changes, and step 3 checks the block
  *     again. So it never replaces a block that a write has made good meanwhile.
  *   - A peer's block must be proved to be the one that was here: peer_is_right.
- *   - A silent peer does not count as one that lacks the block: nobody_has_it.
+ *   - A silent peer does not count as one that lacks the block: accept_or_lose_block.
  *   - Repaired blocks are flushed before a repair succeeds, since their source may be deleted. */
 #include <stdlib.h>
 #include <string.h>
@@ -24,12 +31,13 @@
 
 enum {
     SCAN_SIZE = 1 << 20,
-    SUSPECTS_MAX = 64, /* REPAIR_SUSPECT repairs at a time; no single block starts beyond */
+    SUSPECTS_MAX = 64, /* with so many REPAIR_SUSPECT repairs under way, repair_block starts none */
     CRC_LOST = -1,     /* what the store gives for a CRC that is itself lost */
 };
 
-/* RESOLVE and RANGE are the core's CHAIN_WORK_STORE_RESOLVE and CHAIN_WORK_STORE_REPAIR. SUSPECT is
- * any other repair: a client, the scrub or another part of this target has found bad blocks. */
+/* The core orders RESOLVE, and RANGE when a resync meets a bad block at its source. SUSPECT is any
+ * other repair: a client, the scrub or another part of this target has found bad blocks. It has
+ * nothing to do with a suspect copy. */
 enum repair_kind { REPAIR_RESOLVE, REPAIR_RANGE, REPAIR_SUSPECT };
 
 struct repair {
@@ -39,19 +47,19 @@ struct repair {
     enum repair_kind kind;
     struct chunk_id id;
     struct wire_shardref shard;
-    struct chunk_version version; /* RESOLVE: the chunk's new version */
-    unsigned target_count, target_next;
-    uint32_t at, end; /* the byte range that is still to be scanned */
-    bool found;       /* `block` is bad */
+    struct chunk_version version;       /* RESOLVE: the chunk's new version */
+    unsigned target_count, target_next; /* of `targets`: all, and the next to ask for `block` */
+    uint32_t at, end;                   /* the byte range that is still to be scanned */
+    bool found;                         /* `block` is bad */
     uint32_t block;
     struct chunk_version found_version; /* of the chunk then; no later write has covered `block` */
     struct buf *data; /* the block from the last peer asked; NULL = it sent none */
     uint32_t crc;
     struct chunk_version peer_version;
-    bool is_stray, is_in_sync; /* the peer is no member; is an in-sync member */
-    uint32_t repaired, accepted, lost;
-    bool lacks_reply;    /* a peer that may have the block gave no usable reply */
-    bool has_witnesses;  /* witnesses are present: a silent peer must be waited for */
+    bool is_stray, is_in_sync;         /* the peer is no member; is an in-sync member */
+    uint32_t repaired, accepted, lost; /* blocks: replaced, kept although torn, and left as lost */
+    bool lacks_reply;                  /* a peer that may have the block gave no usable reply */
+    bool has_witnesses;                /* witnesses are present: a silent peer must be waited for */
     bool is_last_chance; /* the caller will make a loss final, so each target must reply */
     bool known;          /* `block` was lost before */
     bool is_new;         /* this repair has recorded a new loss */
@@ -67,7 +75,7 @@ static void repair_free(struct driver_action *take_action)
 }
 
 /* True if a later attempt may succeed: a peer was silent, or the chunk was busy or has changed. */
-static bool is_put_off(int status)
+static bool is_transient(int status)
 {
     return status == -ERR_UNREACHABLE || status == -ERR_UNAVAILABLE || status == -ERR_BUSY;
 }
@@ -82,7 +90,7 @@ static void repair_log(const struct repair *r, int status)
         log_error("chunk.lost",
                   "chunk=%s shard=%u-%x blocks=%u: no server has a good copy of these blocks",
                   chunk, r->shard.layout, r->shard.shard, r->lost);
-    } else if (r->lost > 0 || is_put_off(status) || is_absent) {
+    } else if (r->lost > 0 || is_transient(status) || is_absent) {
         log_debug("repair.none", "chunk=%s lost=%u error=%s", chunk, r->lost, err_name(status));
     } else if (status != 0) {
         metric_add(&r->dt->metrics.blocks_unrepaired, 1);
@@ -95,7 +103,7 @@ static void repair_log(const struct repair *r, int status)
         log_debug("repair.none", "chunk=%s", chunk);
 }
 
-/* ---- on a worker, in the chunk's strand: no client's change runs meanwhile ---- */
+/* ---- on a worker, while no client's change of the chunk runs ---- */
 
 static int finish_resolve(struct repair *r)
 {
@@ -105,8 +113,12 @@ static int finish_resolve(struct repair *r)
 }
 
 /* Stops the scan at a bad block. But skips one that is known to be lost if no peer is left to ask:
- * a chunk can have thousands of these. */
-static int bad_block(struct repair *r, uint32_t block)
+ * a chunk can have thousands of these.
+ *
+ * If a peer was silent, the scan stops all the same, so that the repair fails and is tried again. A
+ * resolve is the exception, because it does not wait for a peer for a block that is lost
+ * already. */
+static int note_bad_block(struct repair *r, uint32_t block)
 {
     int status = store_lost_block(r->dt->store, &r->id, block, &r->known);
     bool may_ask = r->target_count > 0 || (r->lacks_reply && r->kind != REPAIR_RESOLVE);
@@ -141,7 +153,7 @@ static int scan_blocks(struct repair *r, uint32_t end)
         if (status == 0)
             r->at += size;
         else if (status == -ERR_CORRUPT && !fault.header)
-            status = bad_block(r, fault.block);
+            status = note_bad_block(r, fault.block);
     }
     buf_unref(page);
     return status;
@@ -196,6 +208,7 @@ static int own_state(struct repair *r, struct own *ret_own)
     return status;
 }
 
+/* True if not even the block's CRC is left, and the peer has exactly the version that was lost. */
 static bool has_what_was_lost(const struct repair *r, const struct own *own)
 {
     return own->crc == (uint32_t)CRC_LOST &&
@@ -210,11 +223,13 @@ static bool peer_has_reached(const struct repair *r, const struct chunk_version 
            chunk_version_compare(&r->peer_version, version) >= 0;
 }
 
+/* True if the peer is not behind the version that the chunk had when the scan found the block. */
 static bool peer_is_current(const struct repair *r)
 {
     return peer_has_reached(r, &r->found_version);
 }
 
+/* True if the peer's block differs from the bad one in only one byte. */
 static bool peer_corrects_one_byte(const struct repair *r)
 {
     uint8_t bad[BLOCK_SIZE];
@@ -252,13 +267,15 @@ static bool peer_is_right(const struct repair *r, const struct own *own)
     return r->kind == REPAIR_RESOLVE && order >= 0 && !r->is_stray;
 }
 
-/* No peer has supplied the block. A resolve accepts it if it may be torn. Otherwise it is recorded
- * as lost.
- *
- * If a peer was silent, the repair fails instead, to be tried again. A resolve does so only while
- * witnesses are present, because the only in-sync member cannot wait for ever. A peer that returns
- * can still restore a lost block. */
-static int nobody_has_it(struct repair *r)
+/* No peer has supplied the block. The first case that applies decides:
+ *   1. A peer was silent while witnesses are present, and the block was not lost before. The repair
+ *      fails, to be tried again.
+ *   2. This is a resolve, and the block may be torn. It is accepted as it is. The store says
+ *      -ERR_REFUSED if no write can have torn it.
+ *   3. A peer was silent, and this is no resolve. The repair fails, to be tried again. A resolve
+ *      continues, because the only in-sync member cannot wait for ever.
+ *   4. The block is recorded as lost. A peer that returns can still restore it. */
+static int accept_or_lose_block(struct repair *r)
 {
     uint32_t new_count = 0;
     int status = -ERR_REFUSED;
@@ -279,7 +296,8 @@ static int nobody_has_it(struct repair *r)
     return status;
 }
 
-static int take_over(struct repair *r, const struct own *own)
+/* Writes the peer's block. The assertions restate what peer_is_right has proved. */
+static int replace_block(struct repair *r, const struct own *own)
 {
     const struct store_seen seen = {own->version, &own->crc};
     if (r->crc != own->crc) { /* other bytes than were here, so only a version can prove them */
@@ -293,7 +311,7 @@ static int take_over(struct repair *r, const struct own *own)
 
 /* Stores the peer's block if it is right. Rereads the local block first, since a write may have
  * replaced it. -ERR_CORRUPT: ask the next peer. */
-static int put(void *arg)
+static int store_peer_block(void *arg)
 {
     struct repair *r = arg;
     uint8_t page[BLOCK_SIZE];
@@ -305,12 +323,12 @@ static int put(void *arg)
     if (status == -ERR_CORRUPT) {
         status = own_state(r, &own);
         if (status == 0 && peer_is_right(r, &own)) {
-            status = take_over(r, &own);
+            status = replace_block(r, &own);
             r->repaired += status == 0;
         } else if (status == 0) {
             /* An in-sync member is behind only by writes in flight, so a later try will succeed. */
             r->lacks_reply = r->lacks_reply || (r->data && r->is_in_sync && !peer_is_current(r));
-            status = r->target_next < r->target_count ? -ERR_CORRUPT : nobody_has_it(r);
+            status = r->target_next < r->target_count ? -ERR_CORRUPT : accept_or_lose_block(r);
         }
     }
     return status;
@@ -330,11 +348,13 @@ static void drop_target(struct repair *r)
 
 /* Handles a peer's error. Only a peer with -ERR_CORRUPT is asked for further blocks. A peer that is
  * silent, or whose disk is (-ERR_IO), may still have the block: its reply counts as missing. */
-static void pass_by(struct repair *r, const struct rpc_reply *reply)
+static void note_peer_error(struct repair *r, const struct rpc_reply *reply)
 {
     bool answered =
         reply->is_remote && (reply->status == -ERR_CORRUPT || reply->status == -ERR_LOST_CHUNK);
-    bool refuses = r->is_stray && reply->is_remote && reply->status == -ERR_STALE; /* downgraded */
+    /* A holder that was downgraded to an older release refuses to serve strays. Only a repair that
+     * makes a loss final waits for it. */
+    bool refuses = r->is_stray && reply->is_remote && reply->status == -ERR_STALE;
     refuses = refuses && !r->is_last_chance;
     r->lacks_reply = r->lacks_reply || (!answered && !refuses);
     if (!answered || reply->status == -ERR_LOST_CHUNK)
@@ -379,13 +399,13 @@ static void ask_next_peer(struct co *co, struct repair *r)
         if (co_call(co, target, MESSAGE_OF(repair_read, &m)) == 0)
             take_block(r, &co->reply);
         else
-            pass_by(r, &co->reply);
+            note_peer_error(r, &co->reply);
         return;
     }
 }
 
-/* Deals with the bad block that the scan has found. After the last peer, `put` decides without
- * one. */
+/* Deals with the bad block that the scan has found. If no peer is left, store_peer_block still runs
+ * once, without data, and decides what becomes of the block. */
 static int repair_found(struct co *co, struct repair *r)
 {
     char chunk[CHUNK_ID_TEXT_SIZE];
@@ -397,7 +417,7 @@ static int repair_found(struct co *co, struct repair *r)
     r->target_next = 0;
     do {
         ask_next_peer(co, r);
-        status = co_work_on_chunk(co, &r->id, put, r);
+        status = co_work_on_chunk(co, &r->id, store_peer_block, r);
         buf_unref(r->data);
         r->data = NULL;
     } while (status == -ERR_CORRUPT && r->target_next < r->target_count);
@@ -467,6 +487,7 @@ static void run_for_core(struct co *co, void *arg)
     driver_done(r->dt, &r->action);
 }
 
+/* Starts a repair that the core has ordered. */
 void repair_start(struct disk_target *dt, const struct chain_work *item)
 {
     struct wire_shardref shard = {item->layout, item->shard, item->epoch};
@@ -490,9 +511,9 @@ static void run_for_suspect(struct co *co, void *arg)
     repair_free(&r->action);
 }
 
-static void suspect(struct disk_target *dt, const struct chunk_id *id,
-                    const struct wire_shardref *shard, uint32_t block,
-                    struct rpc_request *take_request)
+static void start_block_repair(struct disk_target *dt, const struct chunk_id *id,
+                               const struct wire_shardref *shard, uint32_t block,
+                               struct rpc_request *take_request)
 {
     struct repair *r = repair_create(dt, REPAIR_SUSPECT, id, shard);
     r->rpc = take_request;
@@ -508,6 +529,7 @@ static bool is_in_sync(const struct disk_target *dt, const struct wire_shardref 
     return s && shard_has_in_sync(s, shard->layout, dt->target);
 }
 
+/* Serves chunk_suspect: a client has read a bad block here. Replies after the repair. */
 void repair_suspect(struct disk_target *dt, struct rpc_request *take_request)
 {
     struct msg_chunk_suspect m;
@@ -523,17 +545,19 @@ void repair_suspect(struct disk_target *dt, struct rpc_request *take_request)
         rpc_reply_error(take_request, status, NULL, NULL);
         return;
     }
-    suspect(dt, &m.id, &m.shard, m.block, take_request);
+    start_block_repair(dt, &m.id, &m.shard, m.block, take_request);
 }
 
+/* Repairs a bad block that this target has found, unless too many repairs are under way. */
 void repair_block(struct disk_target *dt, const struct chunk_id *id,
                   const struct wire_shardref *shard, uint32_t block)
 {
     if (dt->repair->repair_count < SUSPECTS_MAX)
-        suspect(dt, id, shard, block, NULL);
+        start_block_repair(dt, id, shard, block, NULL);
 }
 
-/* A holder is up some time before it has offered its strays. */
+/* Adds every target of the cluster, because a holder is up for some time before it has offered its
+ * strays. A target that is down, and may return, counts as silent. */
 static void add_all_targets(struct repair *r)
 {
     const struct shard_table *t = &r->dt->table;
@@ -544,6 +568,8 @@ static void add_all_targets(struct repair *r)
             r->lacks_reply = true;
 }
 
+/* Repairs a range within the caller's coroutine. -ERR_CORRUPT with result->lost > 0: so many blocks
+ * are lost, and the others are good now. */
 int repair_range(struct co *co, const struct chunk_id *id, const struct wire_shardref *shard,
                  uint32_t offset, uint32_t size, enum repair_reach reach, struct repaired *result)
 {

@@ -1,13 +1,23 @@
 /* The scrub: this target reads all its blocks from the disk, round after round, and verifies their
  * CRCs. One member of each shard also compares them with the other replicas (differences.c;
- * docs/internals/scrub.md). It works in short *steps*, which are paced so that a round takes
- * nine tenths of the configured interval. run_steps has the order.
+ * docs/internals/scrub.md). The coroutine run_steps works in short *steps*:
+ *
+ *   1. plan_step sets a budget of bytes.
+ *   2. read_step, on a worker, reads *pieces* of 1 MiB until the budget is spent or a piece fails.
+ *   3. compare_pieces has the good pieces compared with the other replicas.
+ *   4. repair_fault deals with a failed piece. If it cannot, try_later has the piece read again,
+ *      until PATIENCE_MS have passed.
+ *
+ * The steps are paced by a *credit* of bytes, which grows with time and pays for each step. So a
+ * round takes nine tenths of the configured interval. A round that `cairn scrub` has begun is
+ * *hurried*, and needs no credit.
  *
  * The scrub itself changes no chunk. It hands each fault to the code that would get it from a
- * client: an unusable copy to the core, a bad block to repair.c, and a bad part to its backfill. So
- * it needs no safety rules of its own. It must only be thorough:
+ * client. A copy without a file or header goes to the *core*, the replication state machine in
+ * chunkserver/chain. A bad block goes to repair.c, and a bad part to the *backfill* that rebuilds
+ * the parts of its shard. So the scrub needs no safety rules of its own. It must only be thorough:
  *   - It drops a chunk from the page cache before it reads it, or it would verify the cache.
- *   - Its place is saved on the disk, and never passes a chunk that it has not dealt with. So a
+ *   - Its *place* is saved on the disk, and never passes a chunk that it has not dealt with. So a
  *     restart repeats some work, but skips none.
  *   - A fault that cannot be repaired is logged and counted, and does not stop the round. */
 #include <stdlib.h>
@@ -35,11 +45,14 @@ struct walk {
     struct store_scrub place; /* its cursor is the last chunk that is done */
     struct store_entry rows[ROWS_MAX];
     uint32_t row_count, row_next;
-    uint32_t at;      /* bytes of rows[row_next] that are done */
-    uint64_t counted; /* that chunk's part of place.bytes */
-    uint64_t budget, spent, now_s;
-    bool saves, has_peeked, is_at_end;
-    bool is_faulty; /* the step's error is about rows[row_next] */
+    uint32_t at;            /* bytes of rows[row_next] that are done */
+    uint64_t counted;       /* that chunk's part of place.bytes */
+    uint64_t budget, spent; /* bytes of this step */
+    uint64_t now_s;
+    bool saves;      /* this step first writes `place` to the disk */
+    bool has_peeked; /* peek_at_headers has checked these rows */
+    bool is_at_end;  /* this step has ended the round */
+    bool is_faulty;  /* the step's error is about rows[row_next] */
     struct store_fault fault;
     struct scrubbed_piece pieces[PIECES_MAX]; /* that this step has read, to be compared */
     uint32_t piece_count;
@@ -51,14 +64,15 @@ struct scrub {
     struct disk_target *dt;
     struct walk walk;
     bool is_busy;             /* its coroutine runs */
-    enum scrub_action wanted; /* by a tool; it takes effect between two steps */
+    enum scrub_action wanted; /* by a tool, for the next step; SCRUB_ASK = nothing */
     struct store_scrub shown; /* walk.place after the last step */
     struct msg_scrub_r found; /* since a tool began a round */
-    uint64_t every_ms, held_bytes;
+    uint64_t every_ms;        /* the interval; 0 until the leader has told it */
+    uint64_t held_bytes;      /* of all chunks on the disk */
     double credit_bytes;
-    uint64_t credit_ms, due_ms, save_ms;
-    uint64_t give_up_ms; /* for the present fault; 0 = there is none */
-    uint64_t hopeless;   /* the last shard that exceeded PATIENCE_MS, or 0; it gets no retries */
+    uint64_t credit_ms, due_ms, save_ms; /* last credit; earliest next step; next save */
+    uint64_t give_up_ms;                 /* for the present fault; 0 = there is none */
+    uint64_t hopeless; /* the last shard that exceeded PATIENCE_MS, or 0; it gets no retries */
 };
 
 static uint64_t wall_s(void)
@@ -77,7 +91,9 @@ static void next_chunk(struct walk *w)
     w->counted = 0;
 }
 
-/* Holes cost nothing, and a header costs a block: the unit is that of the figure chunk_bytes. */
+/* Moves past one piece of a chunk of `length` bytes, and counts the progress. The unit is space on
+ * the disk, as in held_bytes: holes cost nothing, and a header costs a block. A chunk's space is
+ * spread evenly over its length. */
 static void next_piece(struct walk *w, uint32_t length)
 {
     CHECK(w->row_next < w->row_count && w->at % PIECE_SIZE == 0);
@@ -103,6 +119,8 @@ static void begin_round(struct walk *w, bool is_hurried)
 
 /* ---- on a worker ---- */
 
+/* Lists the next chunks behind the place: of the same shard, or else of the next one that has
+ * any. */
 static int list_more(struct store *store, struct walk *w)
 {
     struct store_cursor cursor = w->place.cursor;
@@ -133,6 +151,7 @@ static void peek_at_headers(struct store *store, struct walk *w)
     w->has_peeked = true;
 }
 
+/* Keeps the hash of a good piece for compare_pieces, if the chunk has other replicas. */
 static void note_piece(struct walk *w, const struct store_entry *e, const struct store_read *read)
 {
     if (layout_is_cold(e->layout) || layout_copies(e->layout) == 1)
@@ -174,7 +193,8 @@ static int read_piece(struct store *store, struct walk *w)
 }
 
 /* Reads until the step's budget is spent, the round ends, or a piece fails. The pieces are compared
- * afterwards. So the place is saved before they are read, and a step with pieces ends no round. */
+ * only afterwards, and the saved place must not pass them before that. So the place is saved before
+ * they are read, and a step with pieces ends no round. */
 static int read_step(void *arg)
 {
     struct scrub *s = arg;
@@ -204,16 +224,18 @@ static void compare_pieces(struct co *co, struct scrub *s)
 
 /* ---- a fault ---- */
 
-static const struct store_entry *faulty(const struct scrub *s)
+static const struct store_entry *faulty_chunk(const struct scrub *s)
 {
     CHECK(s->walk.is_faulty && s->walk.row_next < s->walk.row_count);
     return &s->walk.rows[s->walk.row_next];
 }
 
-/* The next step reads the same piece again. A shard that does not heal must not stop the round. */
+/* The fault is not repaired yet, so the next step reads the same piece again. But a shard that does
+ * not heal must not stop the round. After PATIENCE_MS the chunk is skipped, and so are further
+ * faulty chunks of that shard, without a wait. */
 static void try_later(struct scrub *s, int status)
 {
-    const struct store_entry *e = faulty(s);
+    const struct store_entry *e = faulty_chunk(s);
     uint64_t now_ms = loop_now_ms(), shard = (uint64_t)e->layout << 32 | e->shard;
     char chunk[CHUNK_ID_TEXT_SIZE];
     if (s->give_up_ms == 0)
@@ -236,16 +258,16 @@ static void try_later(struct scrub *s, int status)
 
 static struct wire_shardref shard_of(const struct scrub *s)
 {
-    const struct store_entry *e = faulty(s);
+    const struct store_entry *e = faulty_chunk(s);
     return (struct wire_shardref){e->layout, e->shard,
                                   shard_table_chain(&s->dt->table, e->layout, e->shard).epoch};
 }
 
-/* The backfill reads the part, and makes it again. Only a round that a tool has begun waits for
- * that, to report the result. */
+/* Has the backfill verify the part, and make it again. Only a hurried round waits for that, to
+ * report the result, and only for a newly found bad block. */
 static void repair_part(struct co *co, struct scrub *s)
 {
-    const struct store_entry *e = faulty(s);
+    const struct store_entry *e = faulty_chunk(s);
     const struct store_fault *fault = &s->walk.fault;
     uint64_t shard = (uint64_t)e->layout << 32 | e->shard;
     struct made made;
@@ -266,7 +288,7 @@ static void repair_part(struct co *co, struct scrub *s)
 /* Leaves the fault to others, and returns true, if it is in a stray or in a part. */
 static bool pass_fault_on(struct co *co, struct scrub *s)
 {
-    const struct store_entry *e = faulty(s);
+    const struct store_entry *e = faulty_chunk(s);
     const struct shard *shard = shard_table_shard(&s->dt->table, e->layout, e->shard);
     enum slot_state state;
     bool is_stray = !shard || !shard_has_member(shard, e->layout, s->dt->target, &state);
@@ -281,7 +303,7 @@ static bool pass_fault_on(struct co *co, struct scrub *s)
  * full restart, and resolves a suspect, whose torn blocks repair.c would take for lost. */
 static int repair_fault(struct co *co, struct scrub *s, int status)
 {
-    const struct store_entry *e = faulty(s);
+    const struct store_entry *e = faulty_chunk(s);
     const struct store_fault *fault = &s->walk.fault;
     struct wire_shardref shard = shard_of(s);
     struct repaired r;
@@ -317,7 +339,10 @@ static uint64_t step_bytes(const struct scrub *s)
     return part < PIECE_SIZE ? part : PIECE_SIZE;
 }
 
-/* The wall clock only chooses between two paces, so a wrong one does no harm. */
+/* Adds the credit for the time since the last call. It is capped at one step plus one second. A
+ * round is *late* if its age exceeds its progress by more than 5 % of a round and a second. For
+ * example, a round that has read 40 % of the bytes is late once 45 % of its time has passed. The
+ * wall clock only chooses between two paces, so a wrong one does no harm. */
 static void earn_credit(struct scrub *s, uint64_t now_ms)
 {
     double round_ms = (double)s->every_ms * ROUND_SHARE, held = (double)s->held_bytes;
@@ -328,10 +353,13 @@ static void earn_credit(struct scrub *s, uint64_t now_ms)
     double most = (double)step_bytes(s) + per_ms * 1000;
     s->credit_bytes += per_ms * (double)(now_ms - s->credit_ms);
     s->credit_bytes = s->credit_bytes < most ? s->credit_bytes : most;
-    s->credit_bytes = s->credit_bytes > -held ? s->credit_bytes : -held; /* after a drain */
+    /* The debt never exceeds one round, which matters after a drain has emptied the disk. */
+    s->credit_bytes = s->credit_bytes > -held ? s->credit_bytes : -held;
     s->credit_ms = now_ms;
 }
 
+/* Does what a tool has asked for: START begins a hurried round, and SLOW returns to the usual
+ * pace. */
 static void apply_request(struct scrub *s)
 {
     struct walk *w = &s->walk;
@@ -376,6 +404,8 @@ static void plan_step(struct scrub *s)
     w->is_at_end = w->is_faulty = false;
 }
 
+/* Pays for the step. The end of a round costs a whole budget, so that an empty disk is paced,
+ * too. */
 static void count_step(struct scrub *s)
 {
     struct walk *w = &s->walk;
@@ -426,6 +456,7 @@ void scrub_tick(struct disk_target *dt)
 
 /* ---- the leader and the tools ---- */
 
+/* Adds the scrub's progress to a heartbeat's figures, and learns held_bytes from them. */
 void scrub_tell(struct disk_target *dt, struct wire_figures *figures)
 {
     struct scrub *s = dt->repair->scrub;
@@ -440,7 +471,7 @@ void scrub_set_every(struct disk_target *dt, uint64_t every_ms)
 }
 
 /* Carries out the message `scrub`, and appends its reply. */
-static int answer(struct disk_target *dt, struct slice body, struct bytes *out)
+static int answer_request(struct disk_target *dt, struct slice body, struct bytes *out)
 {
     struct scrub *s = dt->repair->scrub;
     struct msg_scrub m;
@@ -460,7 +491,7 @@ static int answer(struct disk_target *dt, struct slice body, struct bytes *out)
 void scrub_on_request(struct disk_target *dt, struct rpc_request *take_request)
 {
     bytes_clear(&dt->body);
-    int status = answer(dt, take_request->body, &dt->body);
+    int status = answer_request(dt, take_request->body, &dt->body);
     if (status != 0)
         rpc_reply_error(take_request, status, NULL, NULL);
     else

@@ -1,17 +1,24 @@
-/* Strays: the chunks of shards that this target has left. Counts them, and moves them to trash/, a
- * batch at a time on a worker. They are not deleted at once, because a stray may turn out to be the
- * last good copy of a block (losses.c).
+/* Strays: the chunks of shards that this target has left. Counts them, and moves them to the disk's
+ * directory trash/, a *batch* at a time on a worker. They are not deleted at once, because a stray
+ * may turn out to be the last good copy of a block (losses.c). stray_offer.c therefore *offers*
+ * each stray shard to its members. The shard is *spare* once all have said that they need none of
+ * it.
  *
  * A shard's files go only when all of these hold (docs/internals/placement.md, "What is left
  * behind"):
- *   - a leader that may give leases, with a position not behind the highest this disk has seen
- *     (D4), has said so in a table as new as its own, and holds no deletes;
- *   - the table on this disk says so too, and a restore would not look for the shard here;
- *   - all copies of the shard are in sync and up, and no slot of it moves; or its table is gone;
- *   - each of these copies has just said that it has lost no chunk which is here (D31);
- *   - it has been gone for a while, unless space is short.
- * When the shard comes back, the new table waits until the removal has stopped: what a resync finds
- * here must not vanish afterwards. */
+ *   - This target has a lease, and a table as new as the leader's. The leader's log position is not
+ *     behind the highest that this disk has seen, so its metadata is no old backup
+ *     (table_is_current; D4).
+ *   - The leader holds no deletes (dt->may_delete).
+ *   - The copy of the table on this disk (kept_table) also shows that the shard has left, so a
+ *     restore would not look for it here (may_remove).
+ *   - All copies of the shard are in sync and up, and no slot of it moves (may_remove).
+ *   - The shard was found spare in its present epoch, within the last SPARE_FOR_MS (next_due; D31).
+ *   - It has been gone for a grace period, unless space is short (next_due).
+ *
+ * If the shard's whole table was removed, it has no members, and the two rules about them do not
+ * apply. When a shard comes back, the new table waits until the removal has stopped: what a resync
+ * finds here must not vanish afterwards (stray_holds_table). */
 #include <stdlib.h>
 
 #include "chunkserver/target/repair/repair.h"
@@ -40,12 +47,15 @@ bool stray_is(const struct disk_target *dt, unsigned layout, uint32_t shard)
     return s->epoch != 0 && !shard_has_member(s, layout, dt->target, &state);
 }
 
+/* True if this target reports the shard's losses. Of a replicated shard only the head does, so that
+ * the leader counts each chunk once. Of a cold shard each member reports its own parts. */
 static bool is_head(const struct disk_target *dt, const struct store_shard *at)
 {
     struct chain_view chain = shard_table_chain(&dt->table, at->layout, at->shard);
     return layout_is_cold(at->layout) || (chain.insync_count > 0 && chain.member[0] == dt->target);
 }
 
+/* Whether the members need these strays: SPARE, UNASKED or NEEDED, in ascending order. */
 static enum stray_worth worth_of(const struct disk_target *dt, const struct store_shard *at)
 {
     const struct stray_shard *ls =
@@ -55,7 +65,8 @@ static enum stray_worth worth_of(const struct disk_target *dt, const struct stor
     return ls ? ls->worth : STRAYS_UNASKED;
 }
 
-/* The shards come in the order of their layouts. */
+/* Adds a shard of this target to the sums of its layout. The shards come in the order of their
+ * layouts, so only the last sum can be the right one. */
 static void add_to_table(struct held *held, const struct store_shard *at)
 {
     if (!layout_is_table(at->layout))
@@ -68,6 +79,7 @@ static void add_to_table(struct held *held, const struct store_shard *at)
             .layout = at->layout, .shard = at->shard, .count = (uint32_t)at->size.lost};
 }
 
+/* Adds up what the disk holds, for a heartbeat: of this target's own shards, and of strays. */
 struct held stray_held(const struct disk_target *dt)
 {
     struct held held = {0};
@@ -87,6 +99,7 @@ struct held stray_held(const struct disk_target *dt)
 
 /* ---- the rules ---- */
 
+/* Records a heartbeat reply, whose term is durable on this disk. */
 void stray_heard(struct disk_target *dt, const struct msg_heartbeat_r *m)
 {
     dt->repair->stray.heard = (struct store_position){.term = m->term, .index = m->index};
@@ -94,6 +107,8 @@ void stray_heard(struct disk_target *dt, const struct msg_heartbeat_r *m)
     dt->may_delete = !m->holds_deletes;
 }
 
+/* True if a position in the Raft log is of the current term, and not behind what this disk has
+ * seen. */
 bool stray_position_is_good(const struct disk_target *dt, struct store_position heard)
 {
     struct store_position seen = store_position(dt->store);
@@ -109,6 +124,8 @@ static bool table_is_current(const struct disk_target *dt)
            stray_position_is_good(dt, l->heard);
 }
 
+/* The rules that concern one shard. spare_ms is when it was last found spare, or 0. That finding
+ * counts only for the epoch offer_epoch, and not while another offer is under way. */
 static bool may_remove(const struct disk_target *dt, const struct stray_shard *ls)
 {
     const struct shard *s = shard_table_shard(&dt->table, ls->layout, ls->shard);
@@ -130,7 +147,7 @@ static bool is_hurried(const struct disk_target *dt)
 
 /* ---- one batch ---- */
 
-static struct disk_target *server_of(struct stray *l)
+static struct disk_target *target_of(struct stray *l)
 {
     return CONTAINER_OF(l, struct repair_state, stray)->dt;
 }
@@ -139,7 +156,7 @@ static struct disk_target *server_of(struct stray *l)
 static void batch_run(struct work *work)
 {
     struct stray *l = CONTAINER_OF(work, struct stray, work);
-    struct store *store = server_of(l)->store;
+    struct store *store = target_of(l)->store;
     work->status = store_see_position(store, l->position);
     if (work->status == 0)
         work->status =
@@ -149,7 +166,7 @@ static void batch_run(struct work *work)
 static void batch_done(struct work *work)
 {
     struct stray *l = CONTAINER_OF(work, struct stray, work);
-    struct disk_target *dt = server_of(l);
+    struct disk_target *dt = target_of(l);
     CHECK(l->running && l->count <= l->count_max);
     l->running = false;
     if (dt->closing)
@@ -170,15 +187,16 @@ static void batch_done(struct work *work)
     }
 }
 
+/* The assertions restate the rules at the top of this file. */
 static void batch_start(struct disk_target *dt, const struct stray_shard *ls)
 {
     struct stray *l = &dt->repair->stray;
     const struct shard *s = shard_table_shard(&dt->table, ls->layout, ls->shard);
     CHECK(!l->running && dt->may_delete && stray_is(dt, ls->layout, ls->shard));
-    CHECK(l->heard.term == dt->heartbeat.term && dt->table.version >= l->heard_table); /* D4 */
+    CHECK(l->heard.term == dt->heartbeat.term && dt->table.version >= l->heard_table);
     if (s) {
         CHECK(dt->repair->kept_table.version >= s->changed_version);     /* for a restore */
-        CHECK(ls->worth == STRAYS_SPARE && ls->offer_epoch == s->epoch); /* D31 */
+        CHECK(ls->worth == STRAYS_SPARE && ls->offer_epoch == s->epoch); /* no member needs it */
         CHECK(s->move.incoming == 0);
         for (unsigned i = 0; i < layout_copies(ls->layout); i++)
             CHECK(s->slot[i].state == SLOT_INSYNC);
@@ -197,6 +215,8 @@ static void batch_start(struct disk_target *dt, const struct stray_shard *ls)
     l->running = work_submit(dt->pool, &l->work) == 0;
 }
 
+/* True if the new table `m` changes the shard that is being removed, and must not be applied yet.
+ * The batch is told to stop, and batch_done fetches the table again. */
 bool stray_holds_table(struct disk_target *dt, const struct msg_shard_table_r *m)
 {
     struct stray *l = &dt->repair->stray;
@@ -217,7 +237,7 @@ bool stray_holds_table(struct disk_target *dt, const struct msg_shard_table_r *m
 /* ---- what is to be done ---- */
 
 /* Records new stray shards, and forgets those that are empty or belong to this target again. */
-static void look(struct disk_target *dt)
+static void update_shard_list(struct disk_target *dt)
 {
     struct stray *l = &dt->repair->stray;
     struct store_shard at = {.layout = 0};
@@ -246,6 +266,8 @@ static void look(struct disk_target *dt)
     }
 }
 
+/* Returns a shard of which a batch may be removed now, or NULL. A shard whose finding of "spare" is
+ * too old is offered again instead. */
 static const struct stray_shard *next_due(struct disk_target *dt)
 {
     bool hurry = is_hurried(dt);
@@ -273,7 +295,7 @@ void stray_tick(struct disk_target *dt)
         return;
     if (loop_now_ms() >= l->look_due_ms) {
         l->look_due_ms = loop_now_ms() + LOOK_EVERY_MS;
-        look(dt);
+        update_shard_list(dt);
     }
     if (table_is_current(dt))
         stray_offer_tick(dt);

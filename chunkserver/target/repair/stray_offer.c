@@ -4,7 +4,12 @@
  * it, and reply with the chunks that stay lost (losses.c).
  *
  * The strays count as *spare*, which lets stray.c delete them, only if every member has replied
- * with a complete list, and no stray may have more than that member. Any doubt means "needed". */
+ * with a complete list, and no stray may have more than that member. Any doubt means "needed".
+ *
+ * A *round* offers the shard to each member in turn. The first REPAIR_ROUNDS successful rounds of
+ * an epoch ask the members to repair, and later ones only to list their losses. Rounds are
+ * repeated, with a pause that doubles, until the shard is spare. Heartbeats report the result, its
+ * `worth`. */
 #include <stdlib.h>
 
 #include "chunkserver/target/repair/repair.h"
@@ -33,12 +38,14 @@ struct offer {
 
 static void start_due(struct disk_target *dt);
 
-/* Records the result, and when to offer again. The shard may have been forgotten meanwhile. */
+/* Records the result of a round, and when to offer again. A spare shard is not offered again until
+ * its epoch changes or stray.c asks for it. Any other counts as needed once the result is *final*:
+ * the repair rounds are over, or a member still fails after the longest pause. */
 static void note_result(const struct offer *o, int status)
 {
     struct stray_shard *ls =
         map_get(&o->dt->repair->stray.shards, shard_key(o->ask.layout, o->ask.shard));
-    if (!ls || ls->offer != o)
+    if (!ls || ls->offer != o) /* the shard was forgotten meanwhile */
         return;
     CHECK((o->ask.repairs != 0) == (ls->rounds < REPAIR_ROUNDS)); /* no new epoch has reset it */
     ls->offer = NULL;
@@ -59,8 +66,8 @@ static void note_result(const struct offer *o, int status)
     ls->pause_ms = ls->pause_ms < PAUSE_MAX_MS / 2 ? 2 * ls->pause_ms : PAUSE_MAX_MS;
 }
 
-/* False if the stray has the same version and losses of its own: the member has taken all it
- * has. */
+/* True if the stray may have blocks of a chunk that a member lists as lost. It has none if it has
+ * the same version and losses of its own, because the member has then taken all that it has. */
 static bool may_have_more(const struct store_entry *own, const struct rec_chunk_inventory *lost)
 {
     struct chunk_version version = {lost->version_epoch, lost->version_seq};
@@ -98,8 +105,9 @@ static int ask_member(struct co *co, struct offer *o, uint32_t member)
     return 0;
 }
 
-/* No offer succeeds without a reply: a formed shard always has an in-sync member, also while all
- * are down (shard_table.h). Of a cold shard all slots are asked (E16). */
+/* One round. It cannot succeed without any reply, because a formed shard always has an in-sync
+ * member, also while all are down (shard_table.h). Of a cold shard all slots are asked, because
+ * each has different parts (E16). */
 static void run_offer(struct co *co, void *arg)
 {
     struct offer *o = arg;
@@ -138,6 +146,8 @@ static void offer_start(struct disk_target *dt, struct stray_shard *ls)
     (void)co_start(dt, run_offer, o);
 }
 
+/* Continues the pass over the stray shards, and starts the offers that are due. A new epoch voids
+ * all earlier results. */
 static void start_due(struct disk_target *dt)
 {
     struct stray *l = &dt->repair->stray;

@@ -1,8 +1,16 @@
-/* Serves requests that only read: an operator's tools list the chunks of a shard or check one
- * copy, and a repairing member reads blocks of a stray. They use the background workers, so that
- * they do not delay clients. But a check must see what a client's read would see. So that of a
- * replica has the core load the chunk first, which may repair it. And that of a cold chunk's data
- * is an ordinary cold read, on the clients' workers. */
+/* Serves four requests that only read:
+ *   - chunk_list: an operator's tool lists the chunks of a shard.
+ *   - bundle_contents: a restore asks which members a bundle has.
+ *   - chunk_check: a tool checks one copy of a chunk.
+ *   - repair_read of a stray: a member fetches blocks from a target that has left the shard.
+ *
+ * They use the background workers, so that they do not delay clients. Three are a struct survey:
+ * one function on a worker, after which survey_done replies.
+ *
+ * chunk_check is a coroutine instead, because it must see what a client's read would see. So for a
+ * replica it first has the *core* (the state machine in chunkserver/chain) load the chunk, which
+ * may repair it. For a cold chunk's data it makes an ordinary cold read, on the clients'
+ * workers. */
 #include <stdlib.h>
 
 #include "chunkserver/target/cold/cold.h"
@@ -30,6 +38,7 @@ struct survey {
     struct net_slice payload;
 };
 
+/* A row is marked as `suspect` for any flaw: a flag in the index, or replicas that differ. */
 static void encode_list(struct survey *v)
 {
     struct bytes list = {0};
@@ -85,6 +94,7 @@ static void survey_submit(struct survey *take_survey, struct pending *take_pendi
 
 /* ---- the chunks of a shard, by the index ---- */
 
+/* Lists until it has at least one row, because an empty reply means the end. */
 static void list_run(struct work *work)
 {
     struct survey *v = CONTAINER_OF(work, struct survey, work);
@@ -116,7 +126,8 @@ void survey_on_list(struct disk_target *dt, struct rpc_request *take_request)
 
 /* ---- the table of contents of a bundle ---- */
 
-/* -ERR_LOST_CHUNK: it is not here, or was never finished. */
+/* Reads the chunk that lists a bundle's members: a size of 4 bytes, and then the records. It has no
+ * holes, so a CRC of 0 is damage. -ERR_LOST_CHUNK: it is not here, or was never finished. */
 static int read_contents(struct store *store, uint64_t bundle, struct bytes *ret_members)
 {
     struct chunk_id id = bundle_contents_id(bundle);
@@ -137,7 +148,8 @@ static int read_contents(struct store *store, uint64_t bundle, struct bytes *ret
     return status;
 }
 
-/* A cold single has no such chunk. Each part names the member, and its version has the rest. */
+/* A cold single has no table of contents. Instead, the header of each part has the member's id, as
+ * its *label*, and the part's version encodes the member's length and seq. */
 static int read_label(struct store *store, const struct chunk_id *part, struct bytes *ret_members)
 {
     struct store_entry e;
@@ -257,7 +269,8 @@ void survey_on_check(struct disk_target *dt, struct rpc_request *take_request)
 
 /* ---- blocks of a stray ---- */
 
-/* Sends version 0 if the header may be newer than the blocks. */
+/* Sends version 0, which proves nothing, if a power cut may have left the header newer than the
+ * blocks. */
 static void stray_run(struct work *work)
 {
     struct survey *v = CONTAINER_OF(work, struct survey, work);
