@@ -1,15 +1,22 @@
 /* A *backfill* gives this target a good part of each cold chunk of one shard
  * (docs/internals/cold.md, "Repair"). It runs when the target joins the shard, and when a reader or
- * the scrub finds a part missing or bad. One *pass* (run_pass) lists the shard's chunks at the
- * leader, and builds each part that is missing, of another version, or suspected of damage.
+ * the scrub finds a part missing or bad. It works in *passes*, one at a time. A pass is a coroutine
+ * (run_pass), which repeats three steps until it has seen the whole shard:
+ *
+ *   1. list_chunks fetches the next chunks of the shard from the leader.
+ *   2. sift_rows keeps those whose part is missing, flawed, of another version, or unverified.
+ *   3. make_part builds each of these parts from other disks.
+ *
+ * Each pass leaves two sets of chunk ids for the next. A part is *unverified* if a reader or the
+ * scrub suspects damage, or its last build has failed. The next pass then reads it, although the
+ * store's index shows no flaw. A chunk is *hopeless* if its sources have lacked bytes.
  *
  *   - A backfill deletes nothing.
  *   - A new member reports the shard as synced only after a pass without any failure, and only for
- *     the epoch in which that pass began (E2).
+ *     the epoch in which that pass began. The leader relies on that when it deletes replicas (E2).
  *   - A pass does not trust the store's index alone. It first looks for files that are gone (E23).
  *   - If the sources lack bytes of a chunk, it may just have been deleted. So these bytes are
- *     stored as lost only if the leader still lists the chunk in a later pass.
- *   - A shard has at most one pass at a time. */
+ *     stored as lost only if the chunk is hopeless already, and the leader still lists it. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -19,7 +26,8 @@
 #include "common/base/xalloc.h"
 
 enum {
-    /* More than the planner starts: a pass that finds all must not queue behind them. */
+    /* Of all shards. It is above the number of repairs that the planner starts, so that a quick
+     * pass, which finds all parts present, need not queue behind those. */
     PASSES_MAX = 64,
     PART_BUILDS_MAX = 4,
     UNVERIFIED_MAX = 1024, /* of one shard; readers and the scrub repeat the others */
@@ -35,7 +43,7 @@ struct pass {
     unsigned slot;
     struct rec_cold_chunk *rows; /* of the last reply; then those whose part is to be made */
     uint32_t row_count;
-    struct chunk_id after;
+    struct chunk_id after; /* the last chunk that the leader has listed */
     bool is_last, has_failed, has_seen_files;
     struct map unverified, hopeless; /* those of the backfill, at its start */
 };
@@ -44,15 +52,15 @@ struct backfill {
     struct disk_target *dt;
     uint8_t layout;
     uint32_t shard;
-    bool is_due;
+    bool is_due; /* a pass has been asked for; it starts at due_ms or later */
     uint64_t due_ms, pause_ms, report_ms;
     uint64_t backfilled_epoch; /* of the last pass without a failure */
-    struct map unverified;     /* chunk id -> the backfill: its part must be read, not only found */
-    /* The same: its sources have lacked bytes in the last pass. */
-    struct map hopeless;
-    struct pass *pass; /* under way */
+    struct map unverified;     /* a set of chunk ids; the values mean nothing */
+    struct map hopeless;       /* likewise */
+    struct pass *pass;         /* under way */
 };
 
+/* The one part for whose repair the scrub waits (backfills_repair). */
 struct awaited_part {
     struct chunk_id chunk;
     uint8_t layout;
@@ -83,7 +91,7 @@ static bool is_syncing(const struct disk_target *dt, const struct shard *s, uint
     return s && shard_has_member(s, layout, dt->target, &state) && state == SLOT_SYNCING;
 }
 
-static struct backfill *backfill_get(struct disk_target *dt, uint8_t layout, uint32_t shard)
+static struct backfill *backfill_find_or_add(struct disk_target *dt, uint8_t layout, uint32_t shard)
 {
     struct backfill *f = map_get(&dt->parts->backfills, key_of(layout, shard));
     if (!f) {
@@ -148,8 +156,9 @@ static int sift_rows(void *arg)
     return status;
 }
 
-/* With fewer than k in sync, a member that is away is worth the wait. With k it is not: what they
- * lack is rot, and the shard must become whole for all its other chunks. */
+/* True if blocks that no source has may be stored as lost. With fewer than k members in sync, the
+ * backfill waits instead for a member that is away. With k it does not: what they lack is bit rot,
+ * and the shard must become whole for all its other chunks. */
 static bool may_keep_losses(const struct disk_target *dt, const struct shard *s, uint8_t layout)
 {
     bool is_any_away = false;
@@ -177,7 +186,8 @@ static int wait_for_turn(struct co *co, const struct pass *p)
     return check_slot(co, p);
 }
 
-/* A failure does not end the pass. It is noted for the next one. */
+/* Builds one part. A failure does not end the pass, but leaves the part unverified for the next
+ * one. */
 static void make_part(struct co *co, struct pass *p, const struct rec_cold_chunk *row)
 {
     struct backfill *f = p->backfill;
@@ -212,6 +222,7 @@ static void make_part(struct co *co, struct pass *p, const struct rec_cold_chunk
         p->has_failed = true;
         (void)map_put_bytes(&f->unverified, id_key(&row->id), f);
     }
+    /* The chunk is hopeless if this build has lacked bytes. Another error leaves that as it was. */
     if (status == -ERR_LOST_CHUNK || (status == 0 ? made.has_lost : was_hopeless))
         (void)map_put_bytes(&f->hopeless, id_key(&row->id), f);
 }
@@ -247,12 +258,13 @@ static void run_pass(struct co *co, void *arg)
             (void)map_put_bytes(&f->hopeless, slice_of(e->bytes, e->key), f);
     }
     CHECK(f->pass == p && f->dt->parts->passes > 0);
-    CHECK(p->has_failed || (p->is_last && p->has_seen_files)); /* E2, E23 */
+    CHECK(p->has_failed || (p->is_last && p->has_seen_files)); /* it has left nothing out */
     if (p->has_failed)
         f->is_due = true;
     else
         f->backfilled_epoch = p->epoch;
-    /* The leader has not listed the chunk, so the part is garbage and needs no repair. */
+    /* The wait for a part that this pass was to verify ends now. If it was not built, the leader
+     * has not listed its chunk, so the part is garbage and needs no repair. */
     struct awaited_part *awaited = f->dt->parts->awaited;
     if (!p->has_failed && awaited && awaited->layout == f->layout &&
         map_get_bytes(&p->unverified, id_key(&awaited->chunk)))
@@ -269,6 +281,7 @@ static void run_pass(struct co *co, void *arg)
     free(p);
 }
 
+/* The pass takes over both sets. The backfill collects new ones for the next pass. */
 static void pass_start(struct backfill *f, const struct shard *s)
 {
     CHECK(!f->pass && f->dt->parts->passes < PASSES_MAX);
@@ -296,7 +309,7 @@ static void backfill_free(struct backfill *f)
     free(f);
 }
 
-static void report(struct backfill *f)
+static void report_synced(struct backfill *f)
 {
     struct disk_target *dt = f->dt;
     struct store_size size = store_shard_size(dt->store, f->layout, f->shard);
@@ -312,7 +325,13 @@ static void report(struct backfill *f)
                                                .bytes = size.bytes});
 }
 
-/* A backfill is kept until its pause is over, so that readers of a lost block start few passes. */
+/* Does one of three things, unless a pass is under way:
+ *   - Frees the backfill if this target has left the shard, or has long had nothing to do. Until
+ *     then it keeps its pause, so that readers of a lost block start few passes.
+ *   - Repeats the report of a new member whose pass has succeeded, until the table shows it in
+ *     sync.
+ *   - Starts a pass: one that was asked for, after the pause; or else that of a new member, at
+ *     once. */
 static void backfill_tick(struct backfill *f, uint64_t now_ms)
 {
     const struct shard *s = own_shard(f->dt, f->layout, f->shard);
@@ -324,13 +343,14 @@ static void backfill_tick(struct backfill *f, uint64_t now_ms)
         backfill_free(f);
     } else if (is_new && f->backfilled_epoch == s->epoch) {
         if (now_ms >= f->report_ms)
-            report(f);
+            report_synced(f);
     } else if ((f->is_due ? now_ms >= f->due_ms : is_new) && f->dt->parts->passes < PASSES_MAX) {
         pass_start(f, s);
     }
 }
 
-/* A part with losses is tried again when its shard changes: a member may have returned. */
+/* Looks at the cold shards that have changed. A new member gets a backfill. Parts with losses are
+ * tried again, because a member may have returned. */
 static void follow_table(struct disk_target *dt)
 {
     TABLE_EACH(layout)
@@ -339,9 +359,9 @@ static void follow_table(struct disk_target *dt)
             if (!layout_is_cold(layout) || !own_shard(dt, layout, n))
                 continue;
             if (is_syncing(dt, s, layout))
-                backfill_get(dt, layout, n)->due_ms = 0;
+                backfill_find_or_add(dt, layout, n)->due_ms = 0;
             else if (store_shard_size(dt->store, layout, n).lost > 0)
-                backfill_get(dt, layout, n)->is_due = true;
+                backfill_find_or_add(dt, layout, n)->is_due = true;
         }
     dt->parts->table_version = dt->table.version;
 }
@@ -365,6 +385,8 @@ void backfills_set_rate(struct disk_target *dt, uint64_t rate)
         bucket_set(&dt->parts->bucket, rate, (int64_t)loop_now_ms());
 }
 
+/* Asks for a pass, because the part is missing here (PART_MISSED) or may be damaged
+ * (PART_UNVERIFIED). Does nothing unless this target is a member of the part's shard. */
 void backfills_tell(struct disk_target *dt, uint8_t layout, const struct chunk_id *part,
                     enum part_need need)
 {
@@ -372,12 +394,13 @@ void backfills_tell(struct disk_target *dt, uint8_t layout, const struct chunk_i
     if (need == PART_FINE || dt->table.shard_count == 0 ||
         !own_shard(dt, layout, cold_shard_number(dt, &id)))
         return;
-    struct backfill *f = backfill_get(dt, layout, cold_shard_number(dt, &id));
+    struct backfill *f = backfill_find_or_add(dt, layout, cold_shard_number(dt, &id));
     f->is_due = true;
     if (need == PART_UNVERIFIED && f->unverified.count < UNVERIFIED_MAX)
         (void)map_put_bytes(&f->unverified, id_key(&id), f);
 }
 
+/* Has a part verified and rebuilt, and waits for that, but for `patience_ms` at most. */
 int backfills_repair(struct co *co, uint8_t layout, const struct chunk_id *part,
                      uint64_t patience_ms, struct made *ret_made)
 {
@@ -394,13 +417,15 @@ int backfills_repair(struct co *co, uint8_t layout, const struct chunk_id *part,
     return co_result(co, awaited.is_made ? 0 : -ERR_TIMEOUT);
 }
 
-/* E8: any part of a stray may help. So the strays are needed while anything is lost or
- * unverified. */
+/* A former member offers its strays of this shard, and deletes them unless they are needed. Any
+ * part among them may help (E8), so they are needed while any part here has lost blocks.
+ * -ERR_NOT_SYNCED: this target does not know yet, because it is not in sync, or a pass is due or
+ * under way. `has_missed`: the store has just found parts missing. */
 int backfills_judge_offer(struct disk_target *dt, const struct msg_stray_offer *m, bool has_missed,
                           bool *ret_is_needed)
 {
     if (has_missed)
-        backfill_get(dt, m->layout, m->shard)->is_due = true;
+        backfill_find_or_add(dt, m->layout, m->shard)->is_due = true;
     const struct shard *s = own_shard(dt, m->layout, m->shard);
     const struct backfill *f = map_get(&dt->parts->backfills, key_of(m->layout, m->shard));
     bool has_lost = store_shard_size(dt->store, m->layout, m->shard).lost > 0;
@@ -408,7 +433,7 @@ int backfills_judge_offer(struct disk_target *dt, const struct msg_stray_offer *
         (!has_lost && f && (f->pass || f->is_due)))
         return -ERR_NOT_SYNCED;
     if (has_lost && m->repairs)
-        backfill_get(dt, m->layout, m->shard)->is_due = true;
+        backfill_find_or_add(dt, m->layout, m->shard)->is_due = true;
     CHECK(has_lost || (!has_missed && (!f || f->unverified.count == 0)));
     *ret_is_needed = has_lost;
     return 0;

@@ -1,14 +1,33 @@
-/* Gets a *window*, a run of blocks, of one part of an erasure-coded chunk. It first asks those that
- * should have the part itself. For blocks that are still missing it asks as many other parts as the
- * worst row needs, and decodes.
+/* Gets a *window*, a run of blocks, of one part of an erasure-coded chunk, and then calls
+ * order.done.
+ *
+ * A chunk is cut into k *pieces*, and m pieces of parity follow. A part is one piece behind a
+ * *head*, which has the chunk's CRCs and is the same in all parts. Block r of all pieces is *row*
+ * r, and any k blocks of a row give the others. The *holder* of a part is the member that should
+ * have it.
+ *
+ *   1. list_sources ranks the *sources*, each of which is a target and a part.
+ *   2. `advance` starts an *ask*, the read of one source, for as many as are needed. That is one
+ *      while the wanted part itself is being read, and else as many as the worst row lacks.
+ *   3. Each ask passes through a worker, which reads the local part or verifies the reply. ask_end
+ *      adds its good blocks to the window, and calls `advance` again.
+ *   4. If blocks of the wanted part are still missing at the end, `solve` decodes them.
+ *
+ * For example, the code is 4+2, and part 1 is wanted. Its holder sends all rows but row 7. Four
+ * other parts are then asked, and row 7 is decoded from them.
+ *
+ * When a chunk is first encoded, order.replica is set, and no part exists yet. The sources are then
+ * ranges of the old chunk: one piece for a part with data, and all k for parity. They are read from
+ * that replica, or from the parts of the chunk's old code (order.source).
  *
  * Each block is verified against its CRC before it is used, so a bad source costs time but gives no
  * wrong bytes. The result says which blocks are good, and whether a source was silent. The caller
  * decides from that whether a block is lost or only unavailable.
  *
- * Several sources are asked in parallel, so this is no coroutine. A source that is late does not
- * count, so that a disk that hangs delays a read only once, by HEDGE_MS. One that makes progress on
- * a slow link is not late: asking others would multiply the load (B21). */
+ * Several sources are asked in parallel, so this is no coroutine. An ask is *late* after HEDGE_MS
+ * without progress, and further sources are then asked in its place. So a disk that hangs delays a
+ * read only once. An ask that makes progress on a slow link is not late: asking others would
+ * multiply the load (B21). */
 #include <stdlib.h>
 #include <string.h>
 
@@ -26,7 +45,7 @@ struct source {
 struct fetch {
     struct disk_target *dt;
     struct fetch_order order;
-    bool is_head;         /* all parts have the same blocks there */
+    bool is_head;         /* the window is in the head, so any part can supply it */
     struct bytes sources; /* struct source, the best first */
     size_t source_next;
     struct list asks;
@@ -45,9 +64,9 @@ struct ask {
     struct disk_target *dt;
     struct source source;
     struct cold cold;
-    bool is_own, is_late;
-    uint64_t moved_ms;   /* when it last made progress; 0 = never */
-    enum part_need need; /* of an own part */
+    bool is_own, is_late; /* the first: it reads a part on this disk */
+    uint64_t moved_ms;    /* when it last made progress; 0 = never */
+    enum part_need need;  /* of an own part */
     int status;
     struct work work;
     struct buf *data;
@@ -65,6 +84,7 @@ static void submit(const struct fetch *f, struct work *work)
 
 /* ---- the sources ---- */
 
+/* Skips a source that is listed already, or whose target is down. */
 static void add_source(struct fetch *f, uint32_t target, unsigned part, bool is_in_sync)
 {
     const struct target *t = shard_table_target(&f->dt->table, target);
@@ -76,13 +96,13 @@ static void add_source(struct fetch *f, uint32_t target, unsigned part, bool is_
         bytes_append(&f->sources, &(struct source){target, (uint8_t)part, is_in_sync}, sizeof *all);
 }
 
-static void add_holder(struct fetch *f, const struct shard *s, unsigned part)
+static void add_member_with_part(struct fetch *f, const struct shard *s, unsigned part)
 {
     const struct slot *slot = &s->slot[stripe_slot_of(&f->order.id, f->order.cold.layout, part)];
     add_source(f, slot->target, part, slot->state == SLOT_INSYNC);
 }
 
-/* This disk, the others in sync, and then those that are being filled. */
+/* Adds the holders of the other parts: first this disk, then those in sync, and then the rest. */
 static void add_others(struct fetch *f, const struct shard *s)
 {
     uint8_t layout = f->order.cold.layout;
@@ -91,10 +111,13 @@ static void add_others(struct fetch *f, const struct shard *s)
             const struct slot *slot = &s->slot[stripe_slot_of(&f->order.id, layout, part)];
             unsigned its = slot->target == f->dt->target ? 0 : slot->state == SLOT_INSYNC ? 1 : 2;
             if (its == rank && part != f->order.part)
-                add_holder(f, s, part);
+                add_member_with_part(f, s, part);
         }
 }
 
+/* The order is: for a repair, the old part on this disk; the holder of the wanted part; the holders
+ * of the other parts; and for a repair, all disks of the class, which may have strays. With
+ * avoids_holder, the holder comes after the others, because it has just failed the client. */
 static void list_sources(struct fetch *f)
 {
     const struct fetch_order *o = &f->order;
@@ -110,10 +133,10 @@ static void list_sources(struct fetch *f)
     if (o->is_repair)
         add_source(f, f->dt->target, o->part, false);
     if (s && !o->avoids_holder)
-        add_holder(f, s, o->part);
+        add_member_with_part(f, s, o->part);
     if (s) {
         add_others(f, s);
-        add_holder(f, s, o->part);
+        add_member_with_part(f, s, o->part);
     }
     for (unsigned i = 0; o->is_repair && i < t->target_count; i++)
         if (t->targets[i].disk_class == layout_class(o->cold.layout))
@@ -131,6 +154,8 @@ static void abandon_asks(struct fetch *f)
     }
 }
 
+/* Reports the result, and frees the fetch. `gained` counts the good blocks that this disk
+ * lacked. */
 static void finish(struct fetch *f, int status)
 {
     struct fetched *r = &f->result;
@@ -172,6 +197,8 @@ static void solve(struct fetch *f)
 
 /* ---- one source ---- */
 
+/* Adds the good blocks of an ask to the window. window.good has, for each row, a bit for each part.
+ * The first ask of a part supplies its buffer, and later ones fill the gaps. */
 static void take_blocks(struct fetch *f, struct ask *a)
 {
     struct window *w = &f->window;
@@ -193,6 +220,9 @@ static void take_blocks(struct fetch *f, struct ask *a)
     f->result.has_any = true;
 }
 
+/* An in-sync member has its own part rebuilt if that is missing or bad. A failed ask
+ * counts in the result: as `lacking` if an in-sync member has no such part, and as has_silent after
+ * any other error. Silence of a non-member counts only with needs_all. */
 static void ask_end(struct ask *a, int status)
 {
     struct fetch *f = a->fetch;
@@ -270,7 +300,8 @@ static int take_reply(struct ask *a, struct rpc_reply *reply)
     return take_payload(a, reply, part.crcs);
 }
 
-/* Also an error takes the way over a worker: the table may be changing under this callback. */
+/* Even an error passes through a worker, because the shard table may be in the middle of an update
+ * while this callback runs. */
 static void on_reply(void *arg, struct rpc_reply *reply)
 {
     struct ask *a = arg;
@@ -297,6 +328,8 @@ static bool call_source(struct ask *a, uint16_t code)
     return peers_call(a->dt, a->source.target, options, on_reply, a);
 }
 
+/* Asks a target for its part. A non-member may send any part of which the window still lacks a
+ * block. False if no call was made. */
 static bool call_member(struct fetch *f, struct ask *a)
 {
     struct msg_part_read m = {
@@ -335,7 +368,9 @@ static bool call_old_parts(struct fetch *f, struct ask *a)
     return call_source(a, MSG_cold_read);
 }
 
-/* False if the window lies behind the chunk's end, or the target is unknown. */
+/* Reads the range of the old chunk that corresponds to the window of this piece. False if no call
+ * was made: the target is unknown, or the window lies behind the chunk's end, and so is all
+ * zeros. */
 static bool call_replica(struct fetch *f, struct ask *a)
 {
     const struct fetch_order *o = &f->order;
@@ -398,7 +433,9 @@ static bool is_complete(const struct window *w)
     return true;
 }
 
-/* How many more sources are needed, if those under way answer well. */
+/* How many more sources are needed, if the asks that are not late answer well. One ask for the
+ * wanted part, or for a head, is enough. Each other ask supplies one of the parts that the worst
+ * row lacks. */
 static unsigned count_needed(const struct fetch *f)
 {
     unsigned lacks = window_lacks(&f->window);

@@ -1,12 +1,17 @@
 /* Reads blocks of the erasure-coded parts on this disk, for this target and for its peers
- * (part_read). It decompresses packed groups (chunkserver/code/group.h), so callers see only plain
- * blocks.
+ * (part_read).
  *
- * The caller names the version that it wants, and a part of any other version counts as missing. So
- * parts of different versions are never decoded together. A block that fails its CRC is marked as
- * bad in the result. That is not an error, because other parts can replace the block.
+ * A part begins with a *head*, which has the CRCs of the whole chunk. Its *piece* of data or parity
+ * follows, in *groups* of GROUP_BLOCKS blocks. A group is *plain*, or *packed*: compressed, with
+ * holes behind the compressed bytes. The group's CRCs tell its form (chunkserver/code/group.h).
+ * This file decompresses packed groups, so callers see only plain blocks.
  *
- * This file changes no part. It tells the backfill about parts that need repair. */
+ * The caller names the version that it wants (struct cold), and a part of any other version counts
+ * as missing. So parts of different versions are never decoded together. A block that fails its CRC
+ * is marked as bad in the result. That is not an error, because other parts can replace the block.
+ *
+ * This file changes no part. It tells the *backfill*, which rebuilds parts, about those that need
+ * repair. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -94,6 +99,7 @@ static int load_in_group(struct store *store, const struct cold *cold, struct pa
                                                                                 : status;
 }
 
+/* Reads and verifies blocks that lie either all in the head or all behind it, group by group. */
 int part_load(struct store *store, const struct cold *cold, const struct part_blocks *into)
 {
     uint32_t head = cold_head_blocks(cold), end = head + cold_piece_blocks(cold);
@@ -119,6 +125,8 @@ int part_load(struct store *store, const struct cold *cold, const struct part_bl
     return status;
 }
 
+/* Says what the result of part_load calls for: PART_MISSED if the part is not here in that version,
+ * PART_UNVERIFIED if it may be damaged, and else PART_FINE. */
 enum part_need part_need_of(struct store *store, const struct cold *cold,
                             const struct part_blocks *loaded, int status)
 {

@@ -1,8 +1,16 @@
-/* Makes one erasure-coded part on this disk, window by window: from a replica or the parts of
- * another code, from the same part elsewhere, or by decoding k other parts. Cooling, repairs,
- * drains and the scrub all come here. part_build, at the end of this file, has the order. A part
- * begins with its *head*, the CRCs of all blocks of the chunk. One piece of the chunk's data or
- * parity follows.
+/* Makes one erasure-coded part on this disk. A part begins with its *head*, the CRCs of all blocks
+ * of the chunk, which this file keeps in `table`. One *piece* of the chunk's data or parity
+ * follows. The order (`ask`) is of one of two kinds:
+ *   - An *encoding* (ask.replica names a target) makes the part of a new cold chunk. Its *source*
+ *     is the chunk source_id: a replica on that target, or, if ask.source is set, parts of another
+ *     code.
+ *   - A *repair* (ask.replica is 0) copies the part from another disk, or decodes it from k others.
+ *     Drains and the scrub use that, too.
+ *
+ * The coroutine part_build, at the end of this file, takes these steps:
+ *   1. An encoding reads the source's CRCs, which become the head (describe_source).
+ *   2. A repair verifies the part that is here already, and ends if it is good (look_at_old).
+ *   3. write_part fetches and stores one *window* of blocks after the other, the head first.
  *
  * It is safe to try this at any time, also for a part that exists:
  *   - The new part is a store import. It replaces the old one only when it is whole and flushed.
@@ -10,7 +18,8 @@
  *     writer has computed (E6). Only where the head itself is lost is there nothing to compare.
  *   - A block is stored as lost only if the caller allows it, and no source was silent. A part with
  *     known losses is replaced only by one that has gained a block.
- *   - Only one build of a part runs at a time (parts.making), and none beside its delete (E25). */
+ *   - Only one build of a part runs at a time (parts.making). No encoding starts while a delete of
+ *     an earlier try is under way (E25). */
 #include <stdlib.h>
 #include <string.h>
 
@@ -28,14 +37,14 @@ struct part_build {
     struct chunk_version replica_version;
     uint32_t *table; /* the head: the CRCs of the chunk */
     bool table_good[HEAD_BLOCKS_MAX];
-    struct store_entry old; /* the part that was here; zero if none of this version was */
+    struct store_entry old; /* the part that was here; layout 0 = none of this version */
     bool is_old_good;
     struct store_import *import;
     uint32_t at; /* the next block of the part */
     struct fetched window;
     int fetch_status;
-    bool has_no_source; /* no disk has any part, so nobody is asked again */
-    uint32_t gained, lost;
+    bool has_no_source;    /* no disk has any part, so nobody is asked again */
+    uint32_t gained, lost; /* blocks: good ones that the old part lacked, and those that stay bad */
     uint64_t bytes;
 };
 
@@ -89,7 +98,9 @@ static int look_at_old(void *arg)
     return status == -ERR_LOST_CHUNK ? 0 : status;
 }
 
-/* E6: each block of data must match the CRC that its writer has computed. */
+/* True if block `row` of the piece matches the CRC that its writer has computed (E6). A hole, and a
+ * block behind the chunk's end, must be zeros. Parity has no such CRC, and neither has a block
+ * whose CRC lies in a lost block of the head, so these always pass. */
 static bool fits_table(const struct part_build *k, uint32_t row, const uint8_t *data)
 {
     static const uint8_t zeros[BLOCK_SIZE];
@@ -104,6 +115,7 @@ static bool fits_table(const struct part_build *k, uint32_t row, const uint8_t *
     return chunk_block_crc(&k->ask.id, block, data) == k->table[block];
 }
 
+/* Keeps the head in k->table, checks it against the digest, and begins the import. */
 static int prepare_head(struct part_build *k, const struct part_blocks *b)
 {
     const struct cold *cold = &k->ask.cold;
@@ -122,6 +134,7 @@ static int prepare_head(struct part_build *k, const struct part_blocks *b)
     return store_import_begin(k->dt->store, &k->part, &copy, &k->import);
 }
 
+/* Checks a window of the piece, and turns it into its stored form, which may be compressed. */
 static int prepare_body(const struct part_build *k, const struct part_blocks *b)
 {
     uint32_t row = b->first - cold_head_blocks(&k->ask.cold);
@@ -167,7 +180,7 @@ static int end_import(void *arg)
     return status;
 }
 
-/* ---- the source, when a chunk moves ---- */
+/* ---- the source of an encoding ---- */
 
 static struct wire_shardref source_shard(const struct part_build *k)
 {
@@ -197,8 +210,9 @@ static int read_source(const struct part_build *k, uint32_t target, uint32_t off
     return status != 0 ? status : decode_chunk_read_r(k->co->reply.body, r);
 }
 
-/* E24: a file that shares the chunk may need more of it than the slot that cools. So the source
- * must be as long as each other replica. */
+/* Raises cold.length, which the source must have at least, to the length of the longest other
+ * replica. A file that shares the chunk may need more of it than the file that is being cooled. So
+ * a source that has lost its end must not pass, even if it is long enough for this file (E24). */
 static int learn_longest(struct part_build *k)
 {
     for (unsigned i = 0;; i++) {
@@ -237,7 +251,9 @@ static int convert_by_reading(struct part_build *k, uint32_t first, uint32_t cou
     return 0;
 }
 
-/* A block's CRC depends on the id of its chunk. So the writer's CRCs get the bundle's id. */
+/* Converts the writer's CRCs to the id of the new chunk, because a block's CRC depends on that id.
+ * This needs no bytes, except for the value CRC_AMBIGUOUS, which also stands in for a true CRC of
+ * 0. */
 static int convert_table(struct part_build *k)
 {
     uint32_t blocks = cold_blocks(&k->ask.cold);
@@ -275,6 +291,7 @@ static int describe_source(struct part_build *k)
     if (source->layout != 0 && cold_digest(k->table, r.chunk_length) != source->digest)
         return -ERR_CORRUPT;
     k->replica_version = (struct chunk_version){r.version_epoch, r.version_seq};
+    /* With packed_length, the source is a single, of which only so many bytes are kept. */
     cold->length = k->ask.packed_length != 0 ? k->ask.packed_length : r.chunk_length;
     cold->seq = k->ask.packed_length != 0 ? k->ask.member_seq : r.version_seq;
     memset(k->table + cold_blocks(cold), 0, r.crcs.size - (size_t)cold_blocks(cold) * CRC_SIZE);
@@ -319,7 +336,8 @@ static int fetch_window(struct part_build *k, uint32_t count)
     return 0;
 }
 
-/* A window that needs no fetch: the head as the replica has given it, or blocks that are lost. */
+/* Makes a window that needs no fetch. With `is_known` it is the head of an encoding, from k->table.
+ * Otherwise all its blocks are lost. */
 static void make_window(struct part_build *k, uint32_t count, bool is_known)
 {
     k->window.data = buf_create((size_t)count * BLOCK_SIZE);
@@ -347,8 +365,9 @@ static int copy_window(struct part_build *k)
 
 /* ---- the part ---- */
 
-/* E19: a new part leaves the disk's reserve free; half of it if the part will free space; an eighth
- * if that is on a full disk (E30). The repair of one that is here may use all. */
+/* True if the part fits. A new part leaves the disk's reserve free (E19). With may_use_reserve 1 it
+ * leaves half, because the part replaces something larger. With 2 it leaves an eighth, because that
+ * larger thing is on a full disk (E30). The repair of a part that is here may use all. */
 static bool has_space(const struct part_build *k, uint32_t bytes)
 {
     const struct store_space *space = &k->dt->housekeeping.space;
@@ -360,7 +379,8 @@ static bool has_space(const struct part_build *k, uint32_t bytes)
            (needed <= space->bytes_total && has_inode);
 }
 
-static void tell(const struct part_build *k)
+/* Also counts bit rot, if the old part was bad although the store knew of no loss. */
+static void log_repair(const struct part_build *k)
 {
     char part[CHUNK_ID_TEXT_SIZE];
     bool was_flawless = k->old.layout != 0 && !(k->old.flags & STORE_ENTRY_LOST);
@@ -391,6 +411,7 @@ static int write_part(struct part_build *k)
         status = copy_window(k);
     if (status == 0 && (k->gained > 0 || !(k->old.flags & STORE_ENTRY_LOST)))
         status = co_work(k->co, k->dt->behind, end_import, k);
+    /* The new part was not kept: the build has failed, or has gained nothing. */
     if (k->import)
         k->bytes = 0;
     co_abort_import(k->co, k->dt->behind, k->import);
@@ -402,7 +423,7 @@ static int write_part(struct part_build *k)
         space->bytes_free -= k->bytes < space->bytes_free ? k->bytes : space->bytes_free;
     }
     if (status == 0 && k->ask.replica == 0)
-        tell(k);
+        log_repair(k);
     return status;
 }
 
@@ -424,8 +445,10 @@ int part_build(struct co *co, const struct part_build_order *order, struct made 
     (void)map_put_bytes(&dt->parts->making, key, &k);
     k.table = xcalloc(HEAD_BLOCKS_MAX, BLOCK_SIZE);
 
+    /* Only an encoding from a chunk's own replicas compares lengths. The leader needs all parts,
+     * so it is enough that part 0 does. */
     if (order->replica != 0 && order->source.layout == 0 && order->packed_length == 0 &&
-        order->part == 0) /* it is enough that one part asks */
+        order->part == 0)
         status = learn_longest(&k);
     if (status == 0 && order->replica != 0)
         status = describe_source(&k);
@@ -436,7 +459,7 @@ int part_build(struct co *co, const struct part_build_order *order, struct made 
 
     /* The leader deletes the source if such a build succeeds. */
     CHECK(status != 0 || order->replica == 0 || (k.at == part_blocks(&k) && k.gained > 0));
-    CHECK(k.ask.cold.length >= order->cold.length); /* D8 */
+    CHECK(k.ask.cold.length >= order->cold.length); /* no lost end is hidden (D8) */
     free(k.table);
     (void)map_remove_bytes(&dt->parts->making, key);
     *made = (struct made){k.ask.cold, k.lost > 0, k.bytes, k.gained, k.lost};

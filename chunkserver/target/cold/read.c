@@ -1,10 +1,22 @@
-/* Reads a cold (erasure-coded) chunk. Any target can: it fetches the CRCs from the head of a part,
- * and the blocks from the parts that hold them (fetch.c). The reader checks the blocks against
- * these CRCs, which the chunk's writer has computed, so a wrong decoding cannot go unnoticed. A
- * cold chunk never changes, so a read needs no order with writes.
+/* Reads a cold (erasure-coded) chunk. The chunk is cut into k *pieces*, and part i holds piece i
+ * behind a *head*, which has the CRCs of all blocks of the chunk. Any target can serve a read:
  *
- * A block is reported as lost only if no absent member can return with it (judge). Otherwise the
- * error is -ERR_UNAVAILABLE, and the reader tries again. */
+ *   1. read_start fetches the CRCs of the range from the head of any part, and on_head keeps them.
+ *   2. fetch_next_piece fetches the blocks that lie in one piece, and on_piece keeps them. That is
+ *      repeated for each piece that the range touches. fetch.c decodes where that is needed.
+ *   3. reading_end calls `done`.
+ *
+ * The reader checks the blocks against these CRCs, which the chunk's writer has computed, so a
+ * wrong decoding cannot go unnoticed. A CRC of 0 stands for a hole. A cold chunk never changes, so
+ * a read needs no order with writes.
+ *
+ * A block is reported as lost only if no absent member can return with it. Otherwise the error is
+ * -ERR_UNAVAILABLE, and the reader tries again.
+ *
+ * The *reach* says whom to ask: COLD_MEMBERS; COLD_HOLDER_LAST, because the member with the first
+ * block has just failed; or COLD_ALL_DISKS, which includes strays, because the caller will make a
+ * loss final. This file serves the clients' cold_read, the tools' chunk_check, and this target's
+ * own copies. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -41,7 +53,9 @@ static int own_part(const struct disk_target *dt, const struct chunk_id *id, uin
     return slot < 0 ? -1 : (int)stripe_part_at(id, layout, (unsigned)slot);
 }
 
-static void end(struct reading *r, int status)
+/* With status 0 the caller gets a result. Its status is then r->loss, which is not 0 if a block of
+ * the result is lost. */
+static void reading_end(struct reading *r, int status)
 {
     struct store_action result = {.data = r->data,
                                   .read = {.version = cold_version(&r->ask.cold),
@@ -54,9 +68,13 @@ static void end(struct reading *r, int status)
     free(r);
 }
 
-/* A block that no source has is lost only if no member can return with it. But a chunk that was
- * deleted must say so also then: its reader has an old chunk map (E4). */
-static int judge(const struct reading *r, const struct fetched *f)
+/* The error for a block that no source has supplied. f->lacking counts the in-sync members that
+ * have no part of the chunk, and has_any says that some target has one.
+ *   - -ERR_LOST_CHUNK: more than m members lack their parts, or some do and no target has any. The
+ *     chunk was probably deleted, and its reader has an old chunk map (E4). So this comes first.
+ *   - -ERR_UNAVAILABLE: a member was silent or is not in sync, and may return with the block.
+ *   - -ERR_CORRUPT: the block is lost. */
+static int error_of_bad_block(const struct reading *r, const struct fetched *f)
 {
     uint8_t layout = r->ask.cold.layout;
     const struct shard *s = shard_of(r->dt, &r->ask.id, layout);
@@ -69,19 +87,21 @@ static int judge(const struct reading *r, const struct fetched *f)
     return !may_return ? -ERR_CORRUPT : -ERR_UNAVAILABLE;
 }
 
-/* False: the reading has ended. A copy-on-write may keep the damage, so a loss that a silent member
- * may undo comes without a result. So does that of a chunk of which no disk knows: a client may
- * have made it up (E17). */
+/* Records a bad block. Returns true if the read continues, to give a result with that block marked
+ * as bad. A copy-on-write may make the losses of a result final. So in two cases the read ends
+ * without a result, and this returns false: an absent or silent member may undo the loss; or, with
+ * COLD_ALL_DISKS, no disk knows the chunk, which a client may then have made up (E17). */
 static bool note_loss(struct reading *r, const struct fetched *f)
 {
-    r->loss = judge(r, f);
+    r->loss = error_of_bad_block(r, f);
     if (r->loss != -ERR_UNAVAILABLE && !f->has_silent && (f->has_any || r->reach != COLD_ALL_DISKS))
         return true;
-    end(r, r->loss);
+    reading_end(r, r->loss);
     return false;
 }
 
-/* B21: else the client would ask the next target, too, and both would reply. */
+/* Tells the client that a slow read is moving. Otherwise it would ask the next target, too, and
+ * both would reply (B21). */
 static void on_progress(void *arg)
 {
     const struct reading *r = arg;
@@ -91,13 +111,13 @@ static void on_progress(void *arg)
 
 static fetch_fn on_piece;
 
-static void read_on(struct reading *r)
+static void fetch_next_piece(struct reading *r)
 {
     const struct cold *cold = &r->ask.cold;
     uint32_t block = r->first + r->got, piece = cold_piece_blocks(cold);
     uint32_t left = r->count - r->got, rest = piece - block % piece;
     if (left == 0 || (r->ask.flags & CHUNK_READ_CRCS))
-        end(r, 0);
+        reading_end(r, 0);
     else
         fetch_start(r->dt, &(struct fetch_order){.id = r->ask.id,
                                                  .cold = *cold,
@@ -113,9 +133,9 @@ static void read_on(struct reading *r)
                                                  .arg = r});
 }
 
-/* Fills a hole or a lost block. A lost one must not match its CRC, even if that is the CRC of
- * zeros: other bytes have it, too. */
-static void blank(const struct reading *r, uint32_t i, uint8_t block[BLOCK_SIZE])
+/* Fills a hole or a lost block with zeros. The reader must see that a lost block fails its CRC. So
+ * if that happens to be the CRC of zeros, one byte is changed. */
+static void fill_missing_block(const struct reading *r, uint32_t i, uint8_t block[BLOCK_SIZE])
 {
     memset(block, 0, BLOCK_SIZE);
     if (r->crcs[i] != 0 && r->crcs[i] == chunk_block_crc(&r->ask.id, r->first + i, block))
@@ -128,13 +148,13 @@ static void on_piece(void *arg, int status, struct fetched *f)
     uint32_t piece = cold_piece_blocks(&r->ask.cold), left = r->count - r->got;
     uint32_t rest = piece - (r->first + r->got) % piece, count = left < rest ? left : rest;
     if (status != 0) {
-        end(r, -ERR_UNAVAILABLE);
+        reading_end(r, -ERR_UNAVAILABLE);
         return;
     }
     for (uint32_t i = 0; i < count; i++) {
         if (f->good[i])
             continue;
-        blank(r, r->got + i, f->data->data + (size_t)i * BLOCK_SIZE);
+        fill_missing_block(r, r->got + i, f->data->data + (size_t)i * BLOCK_SIZE);
         if (r->crcs[r->got + i] != 0 && !note_loss(r, f)) /* a hole needs no bytes */
             return;
     }
@@ -146,22 +166,23 @@ static void on_piece(void *arg, int status, struct fetched *f)
                (size_t)count * BLOCK_SIZE);
     }
     r->got += count;
-    read_on(r);
+    fetch_next_piece(r);
 }
 
 static void on_head(void *arg, int status, struct fetched *f)
 {
     struct reading *r = arg;
     if (status != 0) {
-        end(r, -ERR_UNAVAILABLE);
+        reading_end(r, -ERR_UNAVAILABLE);
         return;
     }
     if (f->bad_count > 0 && !note_loss(r, f))
         return;
+    /* A CRC in a lost block of the head is given as UINT32_MAX. */
     for (uint32_t i = 0, at = r->first % CRCS_IN_BLOCK; i < r->count; i++, at++)
         r->crcs[i] = f->good[at / CRCS_IN_BLOCK] ? load_u32(f->data->data + (size_t)at * CRC_SIZE)
                                                  : UINT32_MAX;
-    read_on(r);
+    fetch_next_piece(r);
 }
 
 /* `done` is called once, never from this call, and also while the target closes. */
@@ -196,6 +217,7 @@ static void read_start(struct disk_target *dt, const struct msg_cold_read *m, en
                         .arg = r});
 }
 
+/* Reads for a coroutine of this target, and waits for the result. */
 int cold_read(struct co *co, const struct msg_cold_read *m, enum cold_reach reach,
               struct co_read *got)
 {
@@ -216,7 +238,8 @@ static void on_read(void *arg, int status, const struct store_action *result)
         pending_reply(p, status, (struct chunk_version){0}, result);
 }
 
-/* A reader's table may be newer or older; only ours must not lack a member that it knows. */
+/* The reader's table may be older than this target's. It must not be newer, or this target might
+ * not know a member that has the bytes. */
 static int check_shard(const struct disk_target *dt, const struct chunk_id *id,
                        const struct cold *cold, uint64_t epoch)
 {
@@ -238,7 +261,9 @@ static int check_read(const struct disk_target *dt, const struct msg_cold_read *
     return check_shard(dt, &m->id, &m->cold, m->shard.epoch);
 }
 
-/* A client asks the member that has the bytes. So if that is another one, it has failed. */
+/* Serves cold_read. A client first asks the member that has the first block. So if this target is
+ * another one, that member has failed, and this one will probably decode. Decoding reads k parts,
+ * so it counts k times against the client's budget of memory (E17). */
 void cold_on_read(struct disk_target *dt, struct rpc_request *take_request)
 {
     struct msg_cold_read m;
@@ -252,8 +277,7 @@ void cold_on_read(struct disk_target *dt, struct rpc_request *take_request)
     int part = (int)(m.offset / BLOCK_SIZE / cold_piece_blocks(&m.cold));
     bool decodes = part != own_part(dt, &m.id, m.cold.layout);
     uint32_t bytes = m.flags & CHUNK_READ_CRCS ? HEAD_BLOCKS_MAX * BLOCK_SIZE : m.length;
-    rpc_request_expect(take_request,
-                       bytes * (decodes ? layout_needed(m.cold.layout) : 1u)); /* E17 */
+    rpc_request_expect(take_request, bytes * (decodes ? layout_needed(m.cold.layout) : 1u));
     struct pending *p = pending_create(dt, take_request);
     p->reply = reply_read;
     read_start(dt, &m, decodes ? COLD_HOLDER_LAST : COLD_MEMBERS, p->rpc, on_read, p);
@@ -310,6 +334,7 @@ static int check_part(struct co *co, const struct msg_chunk_check *m, unsigned p
     return status == -ERR_LOST_CHUNK ? 0 : status;
 }
 
+/* Serves chunk_check: with `verify` for all data of the chunk, and else for this target's part. */
 int cold_check_chunk(struct co *co, const struct msg_chunk_check *m,
                      struct msg_chunk_check_r *reply, struct block_map *bad)
 {
