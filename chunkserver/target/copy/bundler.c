@@ -7,7 +7,13 @@
  *   - Both chunks are durable and finished, the bundle first. So a restore that finds a finished
  *     table of contents may use it.
  * Nothing is written twice: after a change of the shard's epoch the task fails, and the leader
- * begins another bundle. */
+ * begins another bundle.
+ *
+ * bundler_run, at the end of this file, reads each member in turn, and appends it to the bundle at
+ * the next block. A member comes from a chunk of its own, or, if m->bundle is not 0, from an older
+ * bundle. That bundle is cold if m->cold.layout is not 0. The *table of contents* is a second
+ * chunk, with the id, length and version of each member. Both are written as drafts (draft.h), and
+ * a draft is *finished* when a last write has given it an ordinary version. */
 #include "chunkserver/target/copy/bundler.h"
 
 #include <stdlib.h>
@@ -38,7 +44,8 @@ struct bundler {
     struct co *co;
     struct output out;
     struct retries retries;
-    bool compares_all; /* of the task */
+    /* A member counts only if all its replicas are in sync, and can be compared. */
+    bool compares_all;
 };
 
 /* ---- writing ---- */
@@ -79,7 +86,8 @@ static int append(struct output *o, struct slice data)
     return status;
 }
 
-static int finish(struct output *o)
+/* Writes the rest, syncs the draft, and finishes it. START_OVER says that the epoch has changed. */
+static int finish_output(struct output *o)
 {
     int status = send_piece(o);
     CHECK(status != 0 || o->draft.bytes == (uint64_t)o->written * BLOCK_SIZE);
@@ -99,8 +107,8 @@ struct source {
     struct co_read got;
 };
 
-/* Zeroes the holes. */
-static int verify(const struct source *s, uint32_t length)
+/* Checks the member's blocks against their CRCs. Zeroes the holes, which have the CRC 0. */
+static int verify_member(const struct source *s, uint32_t length)
 {
     for (uint32_t i = 0; i < member_blocks(length); i++) {
         uint8_t *block = s->got.data->data + (size_t)i * BLOCK_SIZE;
@@ -116,7 +124,7 @@ static int verify(const struct source *s, uint32_t length)
 
 /* Sets m->length and m->seq to what the bundle gets. A chunk of its own is taken whole, because a
  * snapshot may have more of it than the file. */
-static int accept(const struct source *s, struct rec_member *m)
+static int accept_member(const struct source *s, struct rec_member *m)
 {
     const struct store_read *r = &s->got.read;
     uint32_t length = m->bundle != 0 ? m->length : r->length;
@@ -124,7 +132,7 @@ static int accept(const struct source *s, struct rec_member *m)
         return -ERR_FILE_TOO_BIG;
     if (length < m->length || r->size < length || length == 0)
         return -ERR_LOST_CHUNK;
-    int status = verify(s, length);
+    int status = verify_member(s, length);
     if (status != 0)
         return status;
     m->length = length;
@@ -160,7 +168,9 @@ static int read_replica(struct co *co, struct source *s, uint32_t target, uint8_
     return 0;
 }
 
-/* Asks each in-sync replica in turn, this target's own first. */
+/* Asks each in-sync replica in turn, this target's own first. If all fail, a transient error is
+ * returned in preference to a permanent one, so that the caller tries again. A chunk of its own is
+ * not read while a witness of a full restart may still bring newer bytes (E22). */
 static int read_warm(struct co *co, struct source *s, struct rec_member *m, uint8_t layout)
 {
     struct wire_shardref shard = table_shard_of_chunk(co->dt, &s->id, layout);
@@ -176,12 +186,13 @@ static int read_warm(struct co *co, struct source *s, struct rec_member *m, uint
         co_read_release(&s->got);
         status =
             read_replica(co, s, chain.reader[(own + i) % chain.reader_count], layout, m->length);
-        status = status == 0 ? accept(s, m) : status;
+        status = status == 0 ? accept_member(s, m) : status;
         worst = worst == 0 || err_retry(status) != RETRY_NEVER ? status : worst;
     }
     return status == 0 ? 0 : worst;
 }
 
+/* Reads a member with replicas, unless they differ from each other. */
 static int read_compared(const struct bundler *b, struct source *s, struct rec_member *m)
 {
     uint8_t layout = b->out.draft.layout;
@@ -197,7 +208,7 @@ static int read_cold(struct co *co, struct source *s, struct rec_member *m)
         .id = s->id, .cold = m->cold, .offset = s->first * BLOCK_SIZE, .length = s->size};
     co_read_release(&s->got);
     int status = cold_read(co, &ask, COLD_MEMBERS, &s->got);
-    return status == 0 ? accept(s, m) : status;
+    return status == 0 ? accept_member(s, m) : status;
 }
 
 static bool is_damage(int status)
@@ -205,8 +216,9 @@ static bool is_damage(int status)
     return status == -ERR_LOST_CHUNK || status == -ERR_CORRUPT || err_retry(status) == RETRY_NEVER;
 }
 
-/* Sets m->length to 0 if it is left out, and m->is_left_out if that is for its length. Errors are
- * those of the bundle. */
+/* Reads one member, with retries, and appends it. A member that cannot be read or does not fit is
+ * left out: m->length becomes 0. m->is_left_out is set only if the member itself is too long for
+ * such a bundle. An error is returned only if the whole bundle fails. */
 static int copy_member(struct bundler *b, struct rec_member *m)
 {
     bool is_packed = m->bundle != 0;
@@ -263,7 +275,7 @@ static int write_members(struct bundler *b, struct slice members, struct bucket 
                                                       .seq = m.seq,
                                                       .is_left_out = m.is_left_out});
     }
-    return status == 0 && b->out.written + b->out.filled > 0 ? finish(&b->out) : status;
+    return status == 0 && b->out.written + b->out.filled > 0 ? finish_output(&b->out) : status;
 }
 
 /* The size of the records stands before them, because the last block is padded. */
@@ -276,7 +288,7 @@ int bundler_write_contents(struct co *co, uint64_t bundle, uint8_t layout, struc
     bytes_append(&all, contents.data, contents.size);
     int status = append(o, bytes_slice(&all));
     if (status == 0)
-        status = finish(o);
+        status = finish_output(o);
     bytes_release(&all);
     buf_unref(o->piece);
     free(o);

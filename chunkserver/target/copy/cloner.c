@@ -6,7 +6,14 @@
  * But a member must not decline the commit, or the replicas would differ (F29). So every member
  * must have seen every piece: the shard must be whole, all requests name that one epoch, and no
  * request is repeated. A request without a reply may still arrive, so it fails the copy-on-write,
- * and no copy follows (F1). */
+ * and no copy follows (F1).
+ *
+ * The cloner sends the head of the chain these requests, none of which carries data:
+ *   1. A write for each *piece* of PIECE_SIZE. Its field for CRCs holds a struct chunk_clone. The
+ *      reply has `reserved` set if all members have taken the piece.
+ *   2. One more such write as the commit.
+ *   3. A sync.
+ *   4. A synced write, which *finishes* the chunk: it is no draft any more. */
 #include "chunkserver/target/copy/copier.h"
 
 #include "common/base/check.h"
@@ -23,6 +30,8 @@ struct cloner {
     uint32_t head;
 };
 
+/* The new chunk must be of the same file, and so in the same shard. Cold and damaged chunks need a
+ * copy. */
 static bool may_clone(const struct disk_target *dt, const struct copier_order *order)
 {
     const struct chunk_id *id = &order->id;
@@ -34,7 +43,8 @@ static bool may_clone(const struct disk_target *dt, const struct copier_order *o
     return s && table_shard_is_whole(dt, s, order->layout);
 }
 
-/* The chunk is a draft until it is finished (F7). */
+/* All requests but the last use a session of drafts. The head then gives the chunk versions that
+ * tell a restore not to use it (F7). */
 static int send_write(const struct cloner *c, uint32_t flags, struct slice piece)
 {
     struct disk_target *dt = c->co->dt;
@@ -54,7 +64,9 @@ static int send_sync(const struct cloner *c)
                            .kind = CHANGE_SYNC));
 }
 
-/* Sends a piece or the commit. If all members take it, sets `after_seq` for the next one. */
+/* Sends a piece or the commit. If all members take it, sets `after_seq` for the next one.
+ * CLONE_DECLINED lets the caller copy instead, so it is returned only if the new chunk is surely
+ * still empty, and no request is on its way. Any other failure is -ERR_UNAVAILABLE. */
 static int send_piece(const struct cloner *c, struct chunk_clone *piece)
 {
     const struct rpc_reply *reply = &c->co->reply;
@@ -81,7 +93,7 @@ static int clone_pieces(const struct cloner *c, const struct copier_order *order
     if (status != 0 || old.read.length == 0 || old.read.length < order->known_length)
         return CLONE_DECLINED; /* the copier deals with all damage, and with a lost end (D8) */
     uint32_t length = old.read.length < order->length ? old.read.length : order->length;
-    CHECK(length > 0 && length >= order->known_length); /* D8 */
+    CHECK(length > 0 && length >= order->known_length); /* no lost end is hidden */
     struct chunk_clone piece = {.version = old.read.version, .generation = order->id.generation};
     while (status == 0 && !piece.is_commit) { /* the commit follows the last piece */
         piece.offset = piece.end;

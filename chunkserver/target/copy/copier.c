@@ -11,7 +11,15 @@
  *     request is under way at a time, and one without a reply ends the copy.
  *   - It has a lost block only if no server can supply that block (F6).
  * Until it is finished, the new chunk is a *draft*: its version tells a restore not to use it
- * (F7). */
+ * (F7).
+ *
+ * A *lost* block is one of which no good copy was found. It normally fails the copy. But a damaged
+ * chunk must remain writable, so a client's last try sets keeps_damage. Lost blocks are then marked
+ * as lost in the new chunk, and a short chunk stays short. That makes the loss final, so prove_lost
+ * and prove_longest first ask all servers that could undo it.
+ *
+ * Two positive results control the loops: TRY_AGAIN repeats the read of a piece, and START_OVER
+ * repeats the whole draft. */
 #include "chunkserver/target/copy/copier.h"
 
 #include "chunkserver/target/cold/cold.h"
@@ -64,7 +72,8 @@ static uint32_t block_end(uint32_t size)
     return (size + BLOCK_SIZE - 1) / BLOCK_SIZE * BLOCK_SIZE;
 }
 
-/* The length of the old chunk, if the one that was read has `stored` bytes. */
+/* The length of the old chunk, if the stored chunk has `stored` bytes. For a packed chunk the
+ * stored one is its bundle, in which it begins at `base`. */
 static uint32_t length_of(const struct copier *c, uint32_t stored)
 {
     uint32_t rest = stored > c->ask->base ? stored - c->ask->base : 0;
@@ -72,15 +81,18 @@ static uint32_t length_of(const struct copier *c, uint32_t stored)
                                                                       : rest;
 }
 
-/* ---- losses (F6) ---- */
+/* ---- with keeps_damage: proving that a loss cannot be undone ---- */
 
+/* True if no absent server can have bytes of the old chunk. */
 static bool are_all_present(const struct copier *c)
 {
     return table_lacks_no_source(c->dt, old_shard(c));
 }
 
 /* Has a repair ask all targets for the piece's lost blocks. The store's mark alone proves too
- * little: it covers a group of blocks, and a peer may have returned since. */
+ * little: it covers a group of blocks, and a peer may have returned since.
+ *
+ * Returns 0 if exactly these blocks stay lost, and TRY_AGAIN if the repair has found otherwise. */
 static int prove_lost(const struct copier *c, const struct piece *p)
 {
     struct wire_shardref shard = old_shard(c);
@@ -95,8 +107,9 @@ static int prove_lost(const struct copier *c, const struct piece *p)
     return r.repaired > 0 || r.lost != p->lost_count ? TRY_AGAIN : 0;
 }
 
-/* 0 if no member has more than this short copy. A member with a longer copy may have failed the
- * client for a single block. */
+/* Returns 0 if no member has more than this short copy. A member may have a longer one, although
+ * the client has tried it in vain, because a single bad block fails a copy. This runs after each
+ * piece, so asked_count keeps it from asking a member twice in one epoch. */
 static int prove_longest(struct copier *c)
 {
     for (; are_all_present(c); c->asked_count++) {
@@ -169,7 +182,8 @@ static int convert_crcs(void *arg)
     return status;
 }
 
-/* TRY_AGAIN: a repair has changed the piece. */
+/* Verifies the piece, and starts the repair of a bad block. TRY_AGAIN: a repair has changed the
+ * piece. */
 static int verify_piece(struct copier *c, struct piece *p)
 {
     int status = co_work(c->co, c->dt->pool, convert_crcs, p);
@@ -196,29 +210,33 @@ static int read_stored(const struct copier *c, struct piece *p, uint32_t size)
 }
 
 /* True if a retry here is useless. The next try may choose another member. */
-static bool is_final_read(int status)
+static bool is_final_read_error(int status)
 {
     return err_retry(status) == RETRY_NEVER || status == -ERR_LOST_CHUNK ||
            status == -ERR_CORRUPT || status == -ERR_NOT_SYNCED || status == -ERR_TARGET_FAILED;
 }
 
-/* One attempt to read and verify the piece at p->at. */
+/* One attempt to read and verify the piece at p->at. Sets p->size and p->is_last. */
 static int read_piece(struct copier *c, struct piece *p, uint32_t size, struct retries *retries)
 {
     const struct copier_order *ask = c->ask;
     int status = read_stored(c, p, size);
+    /* The chunk is missing here, and the client accepts damage. If only its file or header is gone,
+     * the chain will restore it or give it up, and the client tries again. If no earlier piece was
+     * read, it counts as a short chunk of no bytes. */
     bool keeps = status == -ERR_LOST_CHUNK && ask->keeps_damage && p->got.has_result;
     if (keeps && p->got.fault.header)
-        return -ERR_CORRUPT; /* only its file is gone: the core restores it, or gives it up */
+        return -ERR_CORRUPT;
     if (keeps && c->own_length == 0) {
         c->is_short = p->is_last = true;
         p->size = 0;
         return 0;
     }
     if (status != 0)
-        return is_final_read(status) ? status : retries_pause(c->co, retries, status);
+        return is_final_read_error(status) ? status : retries_pause(c->co, retries, status);
     c->own_length = length_of(c, p->got.read.length);
-    c->is_short = c->own_length < ask->known_length && !is_cold(c); /* or it had stayed warm */
+    /* A cold chunk is never short, because a short replica would not have been encoded. */
+    c->is_short = c->own_length < ask->known_length && !is_cold(c);
     if (c->is_short && !ask->keeps_damage)
         return -ERR_LOST_CHUNK;
     uint32_t length = c->own_length < ask->length ? c->own_length : ask->length;
@@ -246,7 +264,7 @@ static int write_piece(struct copier *c, const struct piece *p)
 {
     const uint32_t *crcs = p->got.crcs, count = block_end(p->size) / BLOCK_SIZE;
     int status = 0;
-    CHECK(p->size == 0 || p->at + p->size <= c->own_length); /* D8 */
+    CHECK(p->size == 0 || p->at + p->size <= c->own_length); /* not longer than the old one */
     CHECK(p->at + p->size <= c->ask->length);
     for (uint32_t first = 0, end; status == 0 && first < count; first = end + 1) {
         for (end = first; end < count && crcs[end] != 0;)
@@ -285,7 +303,8 @@ static int copy_piece(struct copier *c, struct piece *p)
     while (status == TRY_AGAIN);
     if (status == 0)
         status = write_piece(c, p);
-    if (status == 0 && c->ask->bucket) /* holes cost nothing */
+    /* The rate limit was charged for the whole piece. Refund what was not written. */
+    if (status == 0 && c->ask->bucket)
         bucket_take(c->ask->bucket,
                     (int64_t)block_end((uint32_t)(c->to.bytes - bytes_before)) - size);
     co_read_release(&p->got);
@@ -298,7 +317,7 @@ static int make_draft(struct copier *c)
 {
     struct piece p = {.copier = c};
     int status = 0;
-    c->to.epoch = 0;
+    c->to.epoch = 0; /* 0 until the first write is acknowledged */
     for (; status == 0 && !p.is_last && p.at < c->ask->length; p.at += PIECE_SIZE) {
         status = draft_may_be_lost(&c->to) ? START_OVER : copy_piece(c, &p);
         if (status == 0 && c->is_short)
@@ -307,6 +326,8 @@ static int make_draft(struct copier *c)
     CHECK(status != 0 || c->ask->keeps_damage || (!c->is_short && block_map_is_empty(&c->lost)));
     CHECK(c->hole_end <= c->ask->length);
     CHECK(status != 0 || p.at >= c->own_length || p.at >= c->ask->length || p.size < PIECE_SIZE);
+    /* After the data come the reservations, the length if the chunk ends in a hole, and the
+     * losses. */
     if (status == 0 && (c->to.epoch == 0 || !block_map_is_empty(&c->reserved)))
         status = send_reservation(c);
     if (status == 0 && c->hole_end != 0)

@@ -1,12 +1,23 @@
-/* Copy tasks: this target's part in a change of a file's replicas (docs/internals/replicas.md). A
- * task copies one chunk, which is in sync here, into the table of the new number of replicas. Or it
- * makes a bundle, or one part of it. For a leader of release 0.8 it also makes a part under the
- * chunk's own id.
+/* *Copy tasks*: the work that the leader gives this target for the mover, and for changes of layout
+ * (docs/internals/mover.md, replicas.md). Each task is a coroutine. The fields of its order (`ask`)
+ * tell its kind:
  *
- * Each heartbeat reply lists all of this target's tasks whose result the leader lacks. A process
- * starts a task only once. When a late reply arrives, the file may already use the new chunk, and a
- * second copy would overwrite newer writes. So a task that was dropped and is listed again fails
- * with -ERR_CANCELLED. */
+ *   `members` is not empty  Pack small chunks into a bundle (bundler_run).
+ *   `replica` is not 0      Make one part of a cold chunk, read from that target (make_part).
+ *   `member` is not zero    Copy a chunk into a single with replicas (make_warm_single).
+ *   otherwise               Copy a chunk into the table of another layout (make_copy).
+ *
+ * The source is cold if ask.cold.layout is not 0, and lies in a bundle if packed_length is not 0.
+ * For a leader of release 0.8, a part is made under the chunk's own id, and not a bundle's.
+ *
+ * Each heartbeat reply lists all of this target's tasks whose result the leader lacks. A task
+ * waits, runs, and ends. Heartbeats then repeat its result until the leader no longer lists it. A
+ * task that leaves the list earlier is cancelled.
+ *
+ * A process starts a task only once. When a late reply arrives, the file may already use the new
+ * chunk, and a second copy would overwrite newer writes. Task numbers ascend, and all->last is the
+ * highest seen. So a task that was dropped and is listed again is recognized, and fails with
+ * -ERR_CANCELLED. */
 #include <stdlib.h>
 
 #include "chunkserver/target/cold/cold.h"
@@ -40,7 +51,7 @@ struct taken_task {
     uint64_t bytes; /* written to the new chunk */
 };
 
-static void copy_free(struct taken_task *c)
+static void task_free(struct taken_task *c)
 {
     CHECK(!c->co);
     list_remove(&c->node);
@@ -50,7 +61,7 @@ static void copy_free(struct taken_task *c)
 }
 
 /* The next tick, which comes at once, reports the result and starts other tasks. */
-static void end(struct taken_task *c, int status)
+static void task_end(struct taken_task *c, int status)
 {
     struct target_copy_tasks *all = &c->dt->copying->tasks;
     char chunk[CHUNK_ID_TEXT_SIZE];
@@ -65,6 +76,8 @@ static void end(struct taken_task *c, int status)
     loop_timer_start_ms(&c->dt->tick, 1);
 }
 
+/* Describes the cold chunk that the task makes a part of, as far as that is known before the
+ * build. */
 static struct cold cold_of(const struct rec_copy_task *ask)
 {
     uint8_t warm_layout = ask->cold.layout != 0 ? ask->cold.warm_layout : ask->layout;
@@ -72,7 +85,9 @@ static struct cold cold_of(const struct rec_copy_task *ask)
         .layout = ask->new_layout, .warm_layout = warm_layout, .length = ask->length};
 }
 
-/* E41: the leader deletes all replicas of the source once the task has succeeded. */
+/* Fails if the replicas of the source differ. The leader deletes them all once the task has
+ * succeeded, and the copy might have the wrong bytes (E41). A cold source has no replicas to
+ * compare. */
 static int compare_source(struct co *co, const struct rec_copy_task *ask, uint32_t length)
 {
     struct replica_range range = {ask->id, ask->layout, ask->base, length, ask->compares_all != 0};
@@ -86,7 +101,8 @@ static int compare_source(struct co *co, const struct rec_copy_task *ask, uint32
     return status;
 }
 
-/* A commit needs all parts, so it is enough that one compares. */
+/* The leader commits only when all parts exist, so it is enough that part 0 compares the
+ * replicas. */
 static int make_part(struct co *co, struct taken_task *c)
 {
     struct part_build_order order = {.id = copy_task_new_id(&c->ask),
@@ -131,7 +147,8 @@ static int make_copy(struct co *co, struct taken_task *c)
     return status == 0 ? copy_chunk(co, &order, &c->bytes) : status;
 }
 
-/* Its source is cold or packed, so the leader knows the member's length and version. */
+/* Copies the chunk, and writes a table of contents with that one member. The source is cold or
+ * packed, so the leader knows the member's length and version. */
 static int make_warm_single(struct co *co, struct taken_task *c)
 {
     struct bytes contents = {0};
@@ -164,11 +181,12 @@ static void run_task(struct co *co, void *arg)
     c->co = NULL;
     c->dt->copying->tasks.running--;
     if (c->is_unasked || c->dt->closing)
-        copy_free(c);
+        task_free(c);
     else
-        end(c, status);
+        task_end(c, status);
 }
 
+/* Starts waiting tasks, and sends an early heartbeat if there are new results. */
 void copy_tasks_tick(struct disk_target *dt)
 {
     struct target_copy_tasks *all = &dt->copying->tasks;
@@ -190,7 +208,7 @@ void copy_tasks_tick(struct disk_target *dt)
 
 /* ---- the leader ---- */
 
-static struct taken_task *find(const struct target_copy_tasks *all, uint64_t task)
+static struct taken_task *task_find(const struct target_copy_tasks *all, uint64_t task)
 {
     LIST_EACH_OF(struct taken_task, c, &all->tasks, node) {
         if (c->ask.task == task)
@@ -216,7 +234,7 @@ static bool is_valid(const struct rec_copy_task *ask)
            copier_source_is_valid(&ask->id, ask->base, ask->packed_length);
 }
 
-static void add(struct disk_target *dt, const struct rec_copy_task *ask)
+static void task_add(struct disk_target *dt, const struct rec_copy_task *ask)
 {
     struct target_copy_tasks *all = &dt->copying->tasks;
     struct taken_task *c = xcalloc(1, sizeof *c);
@@ -227,12 +245,14 @@ static void add(struct disk_target *dt, const struct rec_copy_task *ask)
     list_append(&all->tasks, &c->node);
     bool is_old = ask->task <= all->last;
     if (is_old)
-        end(c, -ERR_CANCELLED);
+        task_end(c, -ERR_CANCELLED);
     else if (!is_valid(ask))
-        end(c, -ERR_INVALID);
+        task_end(c, -ERR_INVALID);
     all->last = ask->task > all->last ? ask->task : all->last;
 }
 
+/* Takes the full list from a heartbeat reply: adds the new tasks, and drops those that are
+ * missing. */
 void copy_tasks_on_heartbeat(struct disk_target *dt, const struct msg_heartbeat_r *m)
 {
     struct target_copy_tasks *all = &dt->copying->tasks;
@@ -247,17 +267,17 @@ void copy_tasks_on_heartbeat(struct disk_target *dt, const struct msg_heartbeat_
     LIST_EACH(node, &all->tasks)
         CONTAINER_OF(node, struct taken_task, node)->is_unasked = true;
     while (rec_copy_task_next(&at, &ask)) {
-        struct taken_task *c = find(all, ask.task);
+        struct taken_task *c = task_find(all, ask.task);
         if (c)
             c->is_unasked = false;
         else
-            add(dt, &ask);
+            task_add(dt, &ask);
     }
     LIST_EACH_OF(struct taken_task, c, &all->tasks, node) {
         if (c->is_unasked && c->co)
             co_cancel(c->co, -ERR_CANCELLED);
         else if (c->is_unasked)
-            copy_free(c);
+            task_free(c);
     }
     if (!list_empty(&all->tasks))
         loop_timer_start_ms(&dt->tick, 1);
@@ -281,7 +301,7 @@ uint32_t copy_tasks_report(struct disk_target *dt,
 void copy_tasks_drop_all(struct disk_target *dt)
 {
     LIST_EACH(node, &dt->copying->tasks.tasks)
-        copy_free(CONTAINER_OF(node, struct taken_task, node));
+        task_free(CONTAINER_OF(node, struct taken_task, node));
 }
 
 void copy_tasks_assert(const struct disk_target *dt)

@@ -79,11 +79,15 @@ static struct cow *next_in_turn(const struct cow_queue *all)
 
 static void start_next(struct disk_target *dt);
 
+/* The copy stays in the old chunk's table. Only a single may lie in another table than its file, so
+ * the request then names the new one. */
 static uint8_t new_layout_of(const struct msg_chunk_cow *m)
 {
     return chunk_id_is_single(&m->id) ? m->new_layout : m->shard.layout;
 }
 
+/* Tries a clone, in which each member copies its own replica, and else copies over the network. If
+ * the old chunk's replicas are known to differ, the new chunk inherits that record. */
 static void run_cow(struct co *co, void *arg)
 {
     struct cow *t = arg;
@@ -129,22 +133,25 @@ static void start_next(struct disk_target *dt)
     t->co = co_start(dt, run_cow, t);
 }
 
-/* session_check_admit has checked the old chunk's export and shard. */
-static int check(const struct disk_target *dt, const struct msg_chunk_cow *m,
-                 const struct uuid *client)
+/* Checks the new chunk; session_check_admit has checked the old chunk's export and shard. The
+ * client chooses the new id, so it must not be able to forge that of a bundle, which has generation
+ * 0 (E39), or of a part, which has an index beyond FILE_CHUNKS_MAX (E17). Only the copy of a single
+ * names its index. A member of any other bundle is a small file, and so has index 0. */
+static int check_request(const struct disk_target *dt, const struct msg_chunk_cow *m,
+                         const struct uuid *client)
 {
     int status = allowlist_check(&dt->allowlist, m->session, client, m->new_inode, true);
     if (status != 0)
         return status;
     bool is_same = m->new_inode == m->id.inode && m->new_generation == m->id.generation;
-    if (is_same || m->new_generation == 0 /* E39 */ ||
+    if (is_same || m->new_generation == 0 ||
         !copier_source_is_valid(&m->id, m->base, m->packed_length) ||
         inode_is_snapped(m->new_inode) || m->length > CHUNK_SIZE ||
         (m->cold.layout != 0 && !cold_is_valid(&m->cold)))
         return -ERR_INVALID;
-    bool has_place = chunk_id_is_single(&m->id) ? m->new_index < FILE_CHUNKS_MAX &&
-                                                      layout_is_valid(m->new_layout) /* E17 */
-                                                : m->new_index == 0;
+    bool has_place = chunk_id_is_single(&m->id)
+                         ? m->new_index < FILE_CHUNKS_MAX && layout_is_valid(m->new_layout)
+                         : m->new_index == 0;
     if (!has_place)
         return -ERR_INVALID;
     if (shard_table_chain(&dt->table, m->shard.layout, m->shard.shard).epoch == 0 ||
@@ -160,7 +167,7 @@ void cow_on_request(struct disk_target *dt, struct rpc_request *take_request)
     struct msg_chunk_cow m;
     int status = decode_chunk_cow(take_request->body, &m);
     if (status == 0)
-        status = check(dt, &m, client_of(take_request));
+        status = check_request(dt, &m, client_of(take_request));
     if (status != 0) {
         rpc_reply_error(take_request, status, NULL, NULL);
         return;
@@ -171,6 +178,7 @@ void cow_on_request(struct disk_target *dt, struct rpc_request *take_request)
     start_next(dt);
 }
 
+/* After a new allowlist: stops the requests whose sessions have ended. */
 void cow_look_again(struct disk_target *dt)
 {
     LIST_EACH_OF(struct cow, t, &dt->copying->cow_queue.waiting, node) {

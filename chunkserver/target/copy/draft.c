@@ -1,4 +1,9 @@
-/* Writes a new chunk to the head of its chain, as a client would (draft.h). */
+/* Writes a new chunk to the head of its chain, as a client would (draft.h). The caller sends its
+ * writes and changes, then draft_sync, and then draft_finish.
+ *
+ * The session number of a request tells the head what it is. Under ALLOWLIST_DRAFTS the chunk gets
+ * the versions of a draft. Only the final write uses ALLOWLIST_SERVERS, and so gives it an ordinary
+ * version. A retry of a write or a change keeps its operation id, so the head applies it once. */
 #include "chunkserver/target/copy/draft.h"
 
 #include "common/base/check.h"
@@ -32,10 +37,12 @@ bool draft_may_be_lost(const struct draft *d)
     return d->epoch != 0 && shard_of(d).epoch != d->epoch;
 }
 
-/* One attempt to send `m` to the head of the new chain. `data` may be NULL.
+/* One attempt to send `m` to the head of the new chain. `data` may be NULL. Returns TRY_AGAIN if
+ * the caller is to repeat it.
  *
- * D12, F1: a change without a reply may still be on its way. If a retry completed the copy, that
- * change could land on a client's writes: the head remembers only the last operation ids. */
+ * A write or a change that was sent and got no reply is never repeated, because it may still be on
+ * its way. If a retry completed the copy, the first attempt could later land on a client's writes:
+ * the head remembers only the last operation ids (D12, F1). */
 static int send(const struct draft *d, struct wire_message m, const struct net_slice *data,
                 bool is_sync, struct retries *retries)
 {
@@ -133,6 +140,6 @@ int draft_sync(struct draft *d)
  * may write the header before the blocks. */
 int draft_finish(struct draft *d)
 {
-    CHECK(d->is_synced); /* F7: a restore trusts a finished chunk */
+    CHECK(d->is_synced); /* a restore trusts a finished chunk (F7) */
     return draft_write(d, (struct msg_chunk_write){.flags = CHUNK_WRITE_SYNC}, NULL);
 }
