@@ -65,7 +65,8 @@ static void read_rows(struct metaserver *m, struct allowed_list *g)
     }
 }
 
-/* Numbers of sessions only rise: the new ones are at the end. */
+/* Reads the sessions again, and turns the differences from the old rows into events. Session
+ * numbers only rise, so the new ones are at the end. */
 static void update(struct metaserver *m, struct allowed_list *g)
 {
     struct rec_allowed *old = g->rows;
@@ -82,6 +83,8 @@ static void update(struct metaserver *m, struct allowed_list *g)
     free(old);
 }
 
+/* m->allowlist_index is the last log entry that has changed the sessions. The target has the list
+ * as of index_seen, or none if term_seen is 0. It gets nothing, the events, or the whole list. */
 void allowlist_fill(struct metaserver *m, const struct msg_heartbeat *ask,
                     struct msg_heartbeat_r *r)
 {

@@ -39,8 +39,9 @@
 
 enum { BEAT_SOON_MS = 100 };
 
-/* The time until the next heartbeat in ms; 0 = the usual. It is short while data moves. A moving
- * slot waits for two new tables to arrive, and a busy file must be copied between two writes. */
+/* The time until the next heartbeat in ms; 0 = the usual. It is short while data moves: a moving
+ * slot waits for two new tables to arrive, and a busy file must be copied between two writes. Each
+ * target adds a millisecond, which limits the load on the leader of a large cluster. */
 static uint32_t next_beat(const struct metaserver *m)
 {
     bool soon = layout_job_any_running(m) || loop_now_ms() < m->moving_until_ms;
@@ -61,7 +62,13 @@ static void keep_lost_bundles(struct target_report *h, struct slice list)
         h->lost_bundles[h->lost_bundle_count++] = bundle.inode;
 }
 
-/* E42: a refusal that the trash can cure must not cost other files their redundancy. */
+/* Records when the target last refused a write: because its disk is full (lacks_space, and
+ * refused_export), or because an export has reached its limit (limited_export). The heartbeat gives
+ * an export as 1 + its id, and 0 for none. lacks_since_ms is the start of the latest series of
+ * refusals.
+ *
+ * A recent refused_ms allows compaction into a shard that lacks a replica. So it is cleared while a
+ * purge of the trash can free space instead, and for one heartbeat after that (E42). */
 static void keep_refusal(const struct metaserver *m, struct target_report *h,
                          const struct msg_heartbeat *ask)
 {
@@ -85,6 +92,8 @@ static void keep_refusal(const struct metaserver *m, struct target_report *h,
     }
 }
 
+/* True if each target that is up knows CHUNK_WRITE_UNPACKS, which lets the copy-on-write of a
+ * packed file use a disk's reserve. Release 0.8.0 does not. */
 static bool all_know_unpacks(const struct metaserver *m)
 {
     const struct shard_table *table = fs_shard_table(m->fs);
@@ -96,6 +105,7 @@ static bool all_know_unpacks(const struct metaserver *m)
     return true;
 }
 
+/* Copies the heartbeat into the target's report, which all background work reads. */
 static void take_figures(struct metaserver *m, struct target_report *h,
                          const struct msg_heartbeat *ask)
 {
@@ -104,12 +114,13 @@ static void take_figures(struct metaserver *m, struct target_report *h,
         pace_sent(m->pace, h->target, ask->figures.resync_bytes - h->figures.resync_bytes);
         m->moving_until_ms = loop_now_ms() + TARGETS_MOVING_MS;
     }
-    /* A second bad block of a bundle hits another file, but the same chunk. */
+    /* Count each new loss. A second bad block of a bundle hits another file, but leaves lost_chunks
+     * as it is. So a new CRC error counts, too, at a target that has losses. */
     m->losses_found +=
         ask->figures.lost_chunks > h->figures.lost_chunks ||
         (ask->figures.lost_chunks > 0 && ask->figures.crc_errors != h->figures.crc_errors);
     if (!h->has_figures)
-        m->returns.news_at_ms = 0; /* its place may be news */
+        m->returns.news_at_ms = 0; /* its directory or device may have changed, so look at once */
     h->has_figures = true;
     h->incarnation = ask->incarnation;
     h->heard_ms = loop_now_ms();
@@ -139,7 +150,8 @@ static void take_figures(struct metaserver *m, struct target_report *h,
     h->stray_worth = ask->stray_worth < STRAYS_NEEDED ? ask->stray_worth : STRAYS_NEEDED;
 }
 
-/* F21: each snapshot ends all write permits. So does each term, which may follow a restore. */
+/* Write permits with a lower log index than this are void. Each snapshot ends all permits, so that
+ * no late write changes its chunks (F21). So does each term, which may follow a restore. */
 static uint64_t permits_from(const struct metaserver *m)
 {
     uint64_t epoch = fs_snapshot_epoch(m->fs);
@@ -162,6 +174,7 @@ void chunkservers_on_heartbeat(struct metaserver *m, struct rpc_request *take_re
         meta_refuse(m, take_request);
         return;
     }
+    /* The target has seen a log entry that this leader lacks, so the metadata was rolled back. */
     if (!meta_has_been_at(m, ask.term_seen, ask.index_seen)) {
         file_check_on_other_history(m, ask.target, ask.index_seen);
         rpc_reply_error(take_request, -ERR_OTHER_HISTORY, NULL, NULL);
@@ -179,9 +192,12 @@ void chunkservers_on_heartbeat(struct metaserver *m, struct rpc_request *take_re
     r.client_level = fs_client_level(m->fs);
     r.clean_wanted = fs_unflushed_snapshot(m->fs);
     r.permits_from = permits_from(m);
+    /* Targets keep their strays and quarantined files while these may be the last good copies. */
     r.keeps_index = fs_config(m->fs, CONFIG_hold_deletes) != 0;
     r.holds_deletes = r.keeps_index || fs_suspects_loss(meta_view(m)) || ask.differing_chunks > 0;
-    /* H10: a clone that was made with its memory has the same incarnation. */
+    /* Only the registered process counts. The *incarnation* numbers the starts of a target. A
+     * virtual machine that was cloned with its memory has the same one, so the address must match,
+     * too (H10). */
     if (target && target->incarnation == ask.incarnation &&
         (ask.address.size == 0 || slice_equal(ask.address, slice_str(target->address)))) {
         struct target_report *h = targets_report_to_fill(m, ask.target);
@@ -210,7 +226,7 @@ void chunkservers_on_heartbeat(struct metaserver *m, struct rpc_request *take_re
         }
         if (ask.failed && !h->failed) {
             h->failed = true;
-            m->plan_at_ms = 0;
+            m->plan_at_ms = 0; /* run the planner at once */
         }
     }
     rpc_answer(take_request, MESSAGE_OF(heartbeat_r, &r));

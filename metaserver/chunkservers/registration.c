@@ -1,16 +1,25 @@
 /* Registers the process of a target. A target registers when it starts, and again when a heartbeat
  * gets no lease. The log entry gives it its place in the shard table; this file only decides when
- * that entry may be proposed.
+ * that entry may be proposed (may_register).
+ *
+ * A disk is known by its uuid, and each start of it has a higher *incarnation*. Its flushed_index
+ * is a log index that the disk stores and the log remembers, so a lower one shows an older image of
+ * the disk. The target's *report* (`h`) is what this leader has heard from it.
  *
  * There are two reasons to wait, and both end by themselves:
- * - The target may still hold a lease at another address. Two processes must not serve it at once.
- * - The target has restarted, and this leader does not know yet which other targets are alive.
+ *   - The target may still hold a lease at another address. Two processes must not serve it at
+ *     once.
+ *   - The target has restarted, and this leader does not know yet which other targets are alive.
  *
- * If the first reason lasts, two live processes have this disk, so the second has a copy (H10). It
- * is told so, and marks its disk. Else it would take over at the next reboot of the original.
+ * If the first reason lasts, two live processes have this disk. The second one, the *rival*, then
+ * has a copy (H10). It is told so, and marks its disk. Else it would take over at the next reboot
+ * of the original.
  *
  * A new leader has not seen the leases of its predecessor, so it measures both waits from the
  * moment when it became ready.
+ *
+ * Before it registers, a target that takes long to open its disk reports its progress
+ * (target_starting). That delays the rebuild of its copies.
  *
  * Invariant: once a new process has registered, its report has no figures (has_figures) until its
  * first heartbeat. */
@@ -57,8 +66,9 @@ static bool is_served_elsewhere(const struct metaserver *m, const struct target 
     return loop_now_ms() < since_ms + m->options.lease + LEASE_MARGIN_MS;
 }
 
-/* True if the registered process has outlived the first try of this one by a whole lease. Of
- * several rivals one is watched at a time. */
+/* Records this try of a rival. True if the registered process was still heard a whole lease after
+ * the rival's first try, so that both are alive. One rival is watched at a time, until it has not
+ * tried for TARGETS_RETRY_MS. */
 static bool is_proven_copy(struct metaserver *m, const struct target *known,
                            const struct msg_target_register *ask)
 {
@@ -74,8 +84,10 @@ static bool is_proven_copy(struct metaserver *m, const struct target *known,
     return h->has_figures && h->heard_ms > h->rival_since_ms + m->options.lease;
 }
 
-/* A disk that has moved is as new as it was. One that is older is a copy, also while the original
- * is off, unless the operator wants it. */
+/* True if the disk is a copy of a registered one. That is so if it says so itself, or if the
+ * original stays alive at another address. It is also so if it comes from a new address with a
+ * lower flushed_index, even while the original is off: a disk that was merely moved would not be
+ * older. The operator can override that last case (is_rejoining). */
 static bool is_copy(struct metaserver *m, const struct target *known,
                     const struct msg_target_register *ask)
 {
@@ -87,7 +99,7 @@ static bool is_copy(struct metaserver *m, const struct target *known,
            ask->flushed_index < known->flushed_index && !ask->is_rejoining;
 }
 
-/* For health. */
+/* Records the copy's address, so that health can name it. */
 static void note_copy(struct metaserver *m, const struct target *known,
                       const struct msg_target_register *ask)
 {
@@ -96,9 +108,14 @@ static void note_copy(struct metaserver *m, const struct target *known,
     h->copy_ms = loop_now_ms();
 }
 
-/* A restarted target yields to in-sync members that are up. A new leader does not know yet
- * which are, and could prefer one that died in the same power cut. So the registration waits for
- * one lease, unless the leader has heard all other targets. */
+/* True if the registration may be proposed. Otherwise the request has been answered:
+ *   - ERR_EXISTS if the disk is a copy.
+ *   - ERR_BUSY while another address may hold its lease.
+ *   - incarnation_above if the disk must be reopened with a higher incarnation.
+ *   - ERR_BUSY if it has restarted, and this leader is too new. A restarted target yields to
+ *     in-sync members that are up. A new leader does not know yet which are, and could prefer one
+ *     that died in the same power cut. So it waits for one lease, unless it has heard this target
+ *     before, or all the others. */
 static bool may_register(struct metaserver *m, struct rpc_request *request)
 {
     struct msg_target_register ask;
@@ -127,12 +144,14 @@ static bool may_register(struct metaserver *m, struct rpc_request *request)
                         NULL);
         return false;
     }
-    /* The disk has gone back, and a clock is or was wrong. No newer process of it is alive. */
+    /* The incarnation is too low, because the disk went back to an older image and a clock is or
+     * was wrong. No newer process of it is alive, so it may start again with a higher one. */
     if (known && ask.incarnation < known->incarnation && known->state != TARGET_UP &&
         fs_level(m->fs) >= LEVEL_COPIES) {
         rpc_answer(request, MESSAGE(target_register_r, .incarnation_above = known->incarnation));
         return false;
     }
+    /* The disk is ahead of the log, so the metadata was rolled back. */
     if (known && ask.flushed_index > meta_applied(m) && raft_driver_may_read(m->driver))
         file_check_on_other_history(m, known->id, ask.flushed_index);
     if (known && ask.flushed_index < known->flushed_index)
@@ -157,6 +176,7 @@ static bool may_register(struct metaserver *m, struct rpc_request *request)
     return true;
 }
 
+/* The entry is applied. Resets the target's report for the new process. */
 static void on_registered(struct metaserver *m, struct rpc_request *request, struct slice reply)
 {
     struct msg_target_register ask;
@@ -175,11 +195,13 @@ static void on_registered(struct metaserver *m, struct rpc_request *request, str
     h->flushed_index = h->clean_index = 0;
     h->silent_ms = 0;
     h->starting_ms = h->start_reached = 0;
-    /* A machine that lost power may lack what it had not flushed. Any other may lack a write that
-     * nobody had acknowledged, and that its client repeats and commits from now on. */
+    /* The target should have all that was written before the entry kept_index. If this start has
+     * lost the page cache (memory_since), that is only what it had flushed. Otherwise it is all
+     * that is committed so far. It may still lack a write that was never acknowledged, but its
+     * client repeats and commits that one later. */
     h->kept_index = ask.memory_since == ask.incarnation ? ask.flushed_index : meta_applied(m);
     h->deleted_batch = 0;
-    m->plan_at_ms = 0;
+    m->plan_at_ms = 0; /* run the planner at once */
 }
 
 void chunkservers_on_register(struct metaserver *m, struct rpc_request *take_request)
@@ -206,7 +228,7 @@ static void note_start(struct target_report *h, const struct msg_target_starting
     h->scan_percent = ask->scan_percent;
 }
 
-/* It grants nothing, so it needs no log entry, and no proof of leadership. */
+/* This request grants nothing, so it needs no log entry, and no proof of leadership. */
 void chunkservers_on_starting(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_target_starting ask;

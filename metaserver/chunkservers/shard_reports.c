@@ -24,7 +24,8 @@ static void on_reports_done(struct metaserver *m, void *take_request, int status
         rpc_reply_error(take_request, status, NULL, NULL);
 }
 
-/* False if the report is of another epoch, or is an accusation that no probe supports yet. */
+/* False if the report is of another epoch. A report that a member is silent also counts only after
+ * the leader has probed both servers, because the reporter may be the slow one (B13). */
 static bool may_count(struct metaserver *m, const struct rec_shard_report *report)
 {
     const struct shard *s = shard_table_shard(fs_shard_table(m->fs), report->layout, report->shard);

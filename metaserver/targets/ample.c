@@ -17,7 +17,9 @@ static bool is_ample(const struct target *t, const struct wire_figures *f, uint6
            f->bytes_total >= f->bytes_used + f->bytes_reserve + wanted;
 }
 
-/* A disk that is down refuses nothing, unless writes must wait for its return. */
+/* A disk that is down refuses no write, so its space normally does not count. But while a shard is
+ * unavailable, writes may have to wait for that disk. Its last known figures must then be ample,
+ * too. */
 bool targets_have_ample_space(const struct metaserver *m, size_t session_count)
 {
     const struct shard_table *table = fs_shard_table(m->fs);

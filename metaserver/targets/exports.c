@@ -4,7 +4,14 @@
  *
  * The limit is approximate. The sums are renewed every SUM_EVERY_MS, and count only the targets
  * that are up and that this leader has heard. So an export seems smaller while a target is down,
- * and for a moment after a change of leader. */
+ * and for a moment after a change of leader.
+ *
+ * A limit comes from the keys of the clients that are bound to the export. An operator may set it
+ * on a key (`space`), and the lowest one holds. Without that, an export with a quota gets an
+ * *unexplained* limit, which only a client that ignores the quota can reach (add_limit).
+ *
+ * The *room* is a target's share. For example, with a limit of 100 GB, 70 GB used and 6 targets,
+ * each target may add 5 GB until its next heartbeat. */
 #include "metaserver/targets/exports.h"
 
 #include <stdlib.h>
@@ -22,8 +29,8 @@ struct export
 {
     uint64_t used, limit; /* limit 0: none */
     bool is_unexplained;  /* no operator has set the limit */
-    uint64_t rows_over;   /* the bytes of its rows, if they are above the ceiling; else 0 */
-    char client[FS_CLIENT_NAME_MAX + 1];
+    uint64_t rows_over;   /* the bytes of its metadata, if they are above their own limit; else 0 */
+    char client[FS_CLIENT_NAME_MAX + 1]; /* the key from which the limit comes */
 };
 
 struct exports {
@@ -55,6 +62,7 @@ void exports_release(struct metaserver *m)
     free(m->exports);
 }
 
+/* Finds the value, or adds a zeroed one of `size` bytes. */
 static void *value_of(struct map *map, uint64_t key, size_t size)
 {
     if (!map_get(map, key))
@@ -67,6 +75,7 @@ struct disks {
     uint64_t bytes_free; /* in the class that has least: a hostile client writes into any */
 };
 
+/* Adds the last reports of all targets that are up to each export's `used`. */
 static struct disks add_reports(struct metaserver *m)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
@@ -92,7 +101,9 @@ static struct disks add_reports(struct metaserver *m)
     return up;
 }
 
-/* The most that honest clients can store below a quota. 0: it has no limit of bytes. */
+/* The most bytes that honest clients can store on the targets under the quota of the directory
+ * `root`; 0 if it has no quota of bytes. It allows two extra blocks for each file, the highest
+ * number of replicas, and all of the cluster's trash and snapshots. */
 static uint64_t explained_by(struct metaserver *m, uint64_t root)
 {
     struct fs_quota q;
@@ -105,8 +116,11 @@ static uint64_t explained_by(struct metaserver *m, uint64_t root)
            all.trash_bytes + all.snapshot_bytes;
 }
 
-/* The lowest limit of an export's clients holds. Without one, an export may go beyond what its
- * quota explains only while it takes less than is free. */
+/* Applies the key `c` to its export. A limit that is set on the key replaces a higher or an
+ * unexplained one. A key without one gives an export that has no limit yet the unexplained limit.
+ * That is what its quota explains, but at least half of the sum of its bytes and the free bytes. So
+ * an export may go beyond its quota only while it takes less than is free. Without a quota there is
+ * no limit. */
 static void add_limit(struct metaserver *m, const struct fs_client *c, uint64_t bytes_free)
 {
     struct export *e = value_of(&m->exports->by_id, export_of(c->root), sizeof *e);
@@ -119,7 +133,9 @@ static void add_limit(struct metaserver *m, const struct fs_client *c, uint64_t 
     memcpy(e->client, c->name, sizeof e->client);
 }
 
-/* A standby's history is its own, so it does not count towards a limit that the source has set. */
+/* In a cluster that has been a standby, raises each operator's limit by the bytes of the snapshots
+ * that the mirror has made. That history is the standby's own, so it does not count towards a limit
+ * that was set at the source. */
 static void add_inherited(struct metaserver *m)
 {
     for (struct fs_snapshot s = {0}; fs_next_snapshot(meta_view(m), s.number, &s) == 0;) {
@@ -130,7 +146,8 @@ static void add_inherited(struct metaserver *m)
     }
 }
 
-/* Only for the report: sessions/export_ceiling.c enforces it. */
+/* Notes an export whose metadata takes more than `ceiling` bytes of the database. This is only for
+ * status: sessions/export_ceiling.c enforces it. */
 static void note_rows(struct metaserver *m, const struct fs_client *c, uint64_t ceiling)
 {
     struct export *e = map_get(&m->exports->by_id, export_of(c->root));
@@ -138,7 +155,9 @@ static void note_rows(struct metaserver *m, const struct fs_client *c, uint64_t 
     e->rows_over = bytes > ceiling ? bytes : 0;
 }
 
-/* Each target gets a share of the room, so that all together stay within it. */
+/* Renews the sums, the limits and the rooms. A room is what is left below the limit, divided by the
+ * number of targets and rounded up, so it is 0 only for a full export. Exports at three quarters of
+ * their limit go into the set m->tight_exports. */
 static void sum_up(struct metaserver *m)
 {
     struct exports *all = m->exports;
@@ -150,11 +169,11 @@ static void sum_up(struct metaserver *m)
     struct rec_site site = fs_site(meta_view(m));
     for (bool is_first = true; fs_next_client(meta_view(m), is_first ? NULL : &c.id, &c) == 0;
          is_first = false)
-        if (c.root != 0 && site.role != SITE_STANDBY) { /* no limit binds the receiver */
+        if (c.root != 0 && site.role != SITE_STANDBY) { /* no limit stops a standby's mirror */
             add_limit(m, &c, up.bytes_free);
             note_rows(m, &c, ceiling);
         }
-    if (site.work != 0)
+    if (site.work != 0) /* this cluster has received a mirror */
         add_inherited(m);
     bytes_clear(&all->rooms);
     all->room_count = 0;

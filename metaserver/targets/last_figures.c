@@ -5,7 +5,20 @@
  * because it changes all the time, and no command depends on it.
  *
  * Files can be removed while their disks are away. The figures follow that, or a program that
- * removes files until enough is free would never stop. */
+ * removes files until enough is free would never stop.
+ *
+ * So `known` can show less use than the disk itself reports. A disk passes through these states:
+ *   1. While it is away, follow_deletes takes its share of all removals off `known`.
+ *   2. After its return it is *behind*: it still has the removed chunks. Only what it gains counts,
+ *      until it is in sync and has made the queued deletes (keep_deletes, follow_returns).
+ *   3. Its resync has moved some of those chunks to its directory trash/. These bytes are
+ *      *quarantined*, and count as free until the disk purges them (keep_quarantined).
+ *
+ * For example, a disk goes down with 100 GB used, and its share of the removals is then 30 GB.
+ * `known` says 70 GB. It returns and reports 100 GB, and `known` stays at 70 GB. After 5 GB of new
+ * writes `known` says 75 GB. So df does not take back space that it has shown as free.
+ *
+ * The last section gives df the figures of all disks, and estimates those that are not known. */
 #include "config.h"
 #include "metaserver/targets/last_figures.h"
 
@@ -44,9 +57,10 @@ struct disk {
      * that `known` already shows. */
     struct wire_figures heard; /* in its last heartbeat; zero = none in this term */
     bool is_behind;
-    uint64_t garbage_made, unsynced_ms; /* when it was last away or out of sync */
-    uint64_t deleting_ms;               /* when that garbage was last seen in the queue */
-    uint64_t quarantined; /* of the bytes that df has shown as free: still in its trash/ */
+    uint64_t unsynced_ms;  /* when it was last away or out of sync */
+    uint64_t garbage_made; /* the deletes that the cluster had ever queued by then */
+    uint64_t deleting_ms;  /* when one of those deletes was last seen in the queue */
+    uint64_t quarantined;  /* of the bytes that df has shown as free: still in its trash/ */
 };
 
 struct last_figures {
@@ -116,20 +130,20 @@ static void save(struct last_figures *all, const struct msg_meta_disks *report)
         UNREACHABLE("one work at a time");
 }
 
-static void put(struct last_figures *all, const struct rec_disk_figures *d)
+static void put_disk(struct last_figures *all, const struct rec_disk_figures *d)
 {
     if (!map_get(&all->disks, d->target))
         (void)map_put(&all->disks, d->target, xcalloc(1, sizeof(struct disk)));
     ((struct disk *)map_get(&all->disks, d->target))->known = *d;
 }
 
-static void take(struct last_figures *all, struct slice list)
+static void replace_all(struct last_figures *all, struct slice list)
 {
     struct rec_disk_figures d;
     map_release_and_free(&all->disks);
     map_init(&all->disks, 0);
     while (rec_disk_figures_next(&list, &d))
-        put(all, &d);
+        put_disk(all, &d);
 }
 
 static void load(struct last_figures *all)
@@ -144,7 +158,7 @@ static void load(struct last_figures *all)
         size <= FILE_BYTES_MAX &&
         load_u32(bytes + size - CRC_BYTES) == checksum_crc32(0, bytes, size - CRC_BYTES) &&
         decode_meta_disks(slice_of(bytes, size - CRC_BYTES), &report) == 0)
-        take(all, report.disks.raw);
+        replace_all(all, report.disks.raw);
     free(bytes);
     (void)close(fd);
 }
@@ -173,7 +187,7 @@ void last_figures_on_report(struct metaserver *m, struct rpc_request *take_reque
 {
     struct msg_meta_disks report;
     if (!m->is_leader && decode_meta_disks(take_request->body, &report) == 0) {
-        take(m->last_figures, report.disks.raw);
+        replace_all(m->last_figures, report.disks.raw);
         save(m->last_figures, &report);
     }
     rpc_request_drop(take_request);
@@ -181,8 +195,9 @@ void last_figures_on_report(struct metaserver *m, struct rpc_request *take_reque
 
 /* ---- the leader ---- */
 
-/* After a restore, another disk may have the number. */
-static struct disk *find(const struct metaserver *m, const struct target *t)
+/* NULL if nothing is known. The uuid must match, because after a restore another disk may have the
+ * target's number. */
+static struct disk *find_disk(const struct metaserver *m, const struct target *t)
 {
     struct disk *d = map_get(&m->last_figures->disks, t->id);
     bool is_its = d && memcmp(&d->known.uuid, &t->uuid, sizeof t->uuid) == 0;
@@ -191,7 +206,7 @@ static struct disk *find(const struct metaserver *m, const struct target *t)
 
 const struct wire_figures *last_figures_of(const struct metaserver *m, const struct target *t)
 {
-    const struct disk *d = find(m, t);
+    const struct disk *d = find_disk(m, t);
     return d ? &d->known.figures : NULL;
 }
 
@@ -201,6 +216,7 @@ static uint64_t scaled(uint64_t amount, double factor)
     return product < (double)INT64_MAX ? (uint64_t)product : INT64_MAX;
 }
 
+/* Takes the fraction `part`, from 0 to 1, of the disk's chunks off its figures. */
 static void delete_part(struct wire_figures *f, double part)
 {
     uint64_t bytes = scaled(f->chunk_bytes, part), chunks = f->chunks - scaled(f->chunks, 1 - part);
@@ -211,7 +227,8 @@ static void delete_part(struct wire_figures *f, double part)
     f->inodes_free += chunks;
 }
 
-/* Each disk is taken to lose the same part of its chunks. Its next heartbeat corrects that. */
+/* Takes the bytes that have become garbage since the last call off the disks of one class. Each
+ * disk is taken to lose the same fraction of its chunks. Its next heartbeat corrects that. */
 static void follow_deletes(struct metaserver *m, unsigned disk_class)
 {
     const struct shard_table *table = fs_shard_table(m->fs);
@@ -223,17 +240,18 @@ static void follow_deletes(struct metaserver *m, unsigned disk_class)
     if (bytes == 0 || fs_config(m->fs, CONFIG_hold_deletes))
         return;
     for (const struct target *t = table->targets; t < end; t++) {
-        const struct disk *disk = t->disk_class == disk_class ? find(m, t) : NULL;
+        const struct disk *disk = t->disk_class == disk_class ? find_disk(m, t) : NULL;
         kept += disk ? (double)disk->known.figures.chunk_bytes : 0;
     }
     for (const struct target *t = table->targets; t < end; t++) {
-        struct disk *disk = t->disk_class == disk_class ? find(m, t) : NULL;
+        struct disk *disk = t->disk_class == disk_class ? find_disk(m, t) : NULL;
         if (disk)
             delete_part(&disk->known.figures, bytes < kept ? bytes / kept : 1);
     }
 }
 
-/* Earlier deletes may be a replay of the log, which the figures already show. */
+/* Follows only the deletes from now on. Earlier ones may be a replay of the log, which the figures
+ * already show. */
 void last_figures_start(struct metaserver *m)
 {
     struct last_figures *all = m->last_figures;
@@ -241,13 +259,16 @@ void last_figures_start(struct metaserver *m)
     all->send_at_ms = loop_now_ms() + SEND_EVERY_MS;
 }
 
-/* A figure of a disk that is behind: what it gains counts, but what it loses has been counted. */
+/* The new value of one figure of a disk that is behind, which has reported `before` and then `now`.
+ * A rise is added to `known`. A fall is not subtracted, because follow_deletes has done so. The
+ * result never exceeds what the disk reports. */
 static uint64_t without_deletes(uint64_t known, uint64_t before, uint64_t now)
 {
     known += now > before ? now - before : 0;
     return known < now ? known : now;
 }
 
+/* Adjusts the figures `f` of a heartbeat of a disk that is behind. */
 static void keep_deletes(const struct disk *d, struct wire_figures *f)
 {
     const struct wire_figures *known = &d->known.figures;
@@ -259,7 +280,8 @@ static void keep_deletes(const struct disk *d, struct wire_figures *f)
     f->chunks = chunks;
 }
 
-/* D4: what a resync deletes stays in trash/ for an hour or more. */
+/* Counts the quarantined bytes as free. What a resync deletes stays in trash/ for an hour or more
+ * (D4). They shrink with the reported size of trash/, once that has had time to be measured. */
 static void keep_quarantined(struct disk *d, uint64_t in_trash, struct wire_figures *f)
 {
     if (loop_now_ms() >= d->deleting_ms + TRASH_MEASURED_MS && in_trash < d->quarantined)
@@ -270,7 +292,7 @@ static void keep_quarantined(struct disk *d, uint64_t in_trash, struct wire_figu
 void last_figures_on_heartbeat(struct metaserver *m, const struct target *t,
                                const struct wire_figures *figures)
 {
-    struct disk *d = find(m, t);
+    struct disk *d = find_disk(m, t);
     struct rec_disk_figures now = {.target = t->id,
                                    .uuid = t->uuid,
                                    .figures = {.bytes_total = figures->bytes_total,
@@ -284,17 +306,22 @@ void last_figures_on_heartbeat(struct metaserver *m, const struct target *t,
     if (figures->bytes_total == 0) /* it has not measured yet */
         return;
     if (!d)
-        m->last_figures->send_at_ms = 0;
+        m->last_figures->send_at_ms = 0; /* a new disk: tell the followers at once */
     else if (d->is_behind)
         keep_deletes(d, &now.figures);
     else
         keep_quarantined(d, figures->moved_bytes, &now.figures);
-    put(m->last_figures, &now);
+    put_disk(m->last_figures, &now);
     ((struct disk *)map_get(&m->last_figures->disks, t->id))->heard = *figures;
 }
 
 /* A disk that returns makes the deletes that it has missed in its resync, or from the queue of
- * garbage. Until then, its heartbeats would take back space that df has shown as free. */
+ * garbage. Until then, its heartbeats would take back space that df has shown as free.
+ *
+ * A disk becomes behind if it is not heard, and its figures were adjusted or it has sent none in
+ * this term. That ends MEASURED_MS after it is in sync and the earlier deletes have left the queue,
+ * or at the latest DELETES_MAX_MS after it is in sync. What it then reports beyond `known` is
+ * quarantined. */
 static void follow_returns(struct metaserver *m)
 {
     const struct shard_table *table = fs_shard_table(m->fs);
@@ -303,7 +330,7 @@ static void follow_returns(struct metaserver *m)
     uint64_t now_ms = loop_now_ms();
     fs_get_status(m->fs, &counts);
     for (unsigned i = 0; i < table->target_count; i++) {
-        struct disk *d = find(m, &table->targets[i]);
+        struct disk *d = find_disk(m, &table->targets[i]);
         bool is_heard = targets_is_heard(m, &table->targets[i]);
         if (d && !is_heard && d->known.figures.chunk_bytes != d->heard.chunk_bytes)
             d->is_behind = true;
@@ -338,8 +365,8 @@ void last_figures_tick(struct metaserver *m)
         return;
     all->send_at_ms = loop_now_ms() + SEND_EVERY_MS;
     for (const struct target *t = table->targets; t < table->targets + table->target_count; t++)
-        if (find(m, t)) {
-            put_rec_disk_figures(&rows, &find(m, t)->known);
+        if (find_disk(m, t)) {
+            put_rec_disk_figures(&rows, &find_disk(m, t)->known);
             report.disks.count++;
         }
     report.disks.raw = bytes_slice(&rows);
@@ -352,14 +379,15 @@ void last_figures_tick(struct metaserver *m)
 
 /* ---- disks that are away ---- */
 
-/* NULL unless the leader hears the disk now. */
+/* NULL unless the leader hears the disk now. Otherwise the figures of its last heartbeat, or
+ * `known` if that is adjusted, or if there was no heartbeat yet. */
 static const struct wire_figures *present_figures(const struct metaserver *m,
                                                   const struct target *t)
 {
     const struct target_report *h = targets_report(m, t->id);
     if (!h || !targets_is_heard(m, t))
         return NULL;
-    const struct disk *d = find(m, t);
+    const struct disk *d = find_disk(m, t);
     bool is_adjusted = d && (d->is_behind || d->quarantined > 0);
     return is_adjusted || (d && !h->has_figures) ? &d->known.figures : &h->figures;
 }
@@ -372,7 +400,8 @@ static bool has_table(const struct shard_table *table, unsigned disk_class)
     return false;
 }
 
-/* A disk whose slots have all gone to others is no part of the capacity any more. `slots` is filled
+/* A disk whose slots have all gone to others is no part of the capacity any more, so it is not
+ * away. But before its class has a shard table, no disk has slots, and all count. `slots` is filled
  * when it is first needed, and the caller frees it. */
 static bool is_away(struct metaserver *m, const struct target *t, struct slot_counts **slots)
 {
@@ -422,6 +451,7 @@ static bool derive_from_weights(const struct shard_table *table, struct leader_v
     return weights > 0;
 }
 
+/* True if a shard of this layout is unavailable. */
 static bool lacks_shards(const struct metaserver *m, unsigned layout)
 {
     struct layout_set ignored = fs_layouts_empty(m->fs);
@@ -443,7 +473,8 @@ struct absence last_figures_look(struct metaserver *m, unsigned layout,
     follow_deletes(m, disk_class);
     for (const struct target *t = table->targets; t < table->targets + table->target_count; t++) {
         const struct wire_figures *f = present_figures(m, t);
-        /* What a drained disk had is rebuilt, so it would count twice. */
+        /* Of the absent disks, only those count that are away and not being drained (weight 0).
+         * What a drained disk had is rebuilt, so it would count twice. */
         if (t->disk_class != disk_class ||
             (!f && (target_ring_weight(t) == 0 || !is_away(m, t, &slots))))
             continue;
@@ -457,7 +488,8 @@ struct absence last_figures_look(struct metaserver *m, unsigned layout,
     *ret_look = (struct leader_view){
         .targets = views,
         .view = {.table = table, .census = m->census, .targets = views, .target_count = count}};
-    /* P5: while all shards of the layout work, no call may wait for a disk that is down. */
+    /* While all shards of the layout work, no call may wait for a disk that is down (P5). So
+     * missing figures are then estimated. */
     absence.is_unknown =
         absence.lacks_figures && (lacks_shards(m, layout) || !derive_from_weights(table, ret_look));
     return absence;

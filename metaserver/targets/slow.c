@@ -16,7 +16,16 @@
  * aside (metaserver/cluster/aside.c). Verdicts end with the term. A new leader takes a target that
  * is aside for slow, and probes it after a minute.
  *
- * Invariants: at most one trial runs, and it has at most one target of each server. */
+ * Invariants: at most one trial runs, and it has at most one target of each server.
+ *
+ * For example, five direct probes take 20, 25, 30, 40 and 900 ms. The median is 30 ms, so the limit
+ * is 300 ms. The last server is probed again through two of the others, and is slow if both of
+ * these probes miss the limit, too.
+ *
+ * A server that is *aside* serves only shards that have no other in-sync copy. In a target's report
+ * (`h`), again_ms is the earliest time at which a probe can clear a slow target, and pause_ms the
+ * wait that led to it. quick_ms is when it last passed a probe. disk_slow_ms is since when its disk
+ * has been slow, or 0. */
 #include "metaserver/targets/slow.h"
 
 #include <stdlib.h>
@@ -30,7 +39,7 @@
 #include "common/base/banned.h"
 
 enum {
-    TRIED_MAX = 8,
+    TRIED_MAX = 8,       /* servers in one trial */
     TRIED_AGAIN_MAX = 3, /* for a slow server: so many probes are quick also at 10 Mbit/s */
     QUICK_MS = 300,      /* a probe within this time is never slow */
     TIMES = 10,          /* nor is one within this multiple of the median */
@@ -44,8 +53,8 @@ enum {
     DISK_SLOW_MS = 10000,        /* if that lasts this long */
     STALL_MS = SLOW_HANG_MS / 2, /* heartbeats are not in step: this disk may be the next to hang */
     HANG_AGAIN_MS = 5000,        /* a disk that has stalled once is soon tried again */
-    HURRY_MS = 2000,
-    NOT_BACK = UINT32_MAX,
+    HURRY_MS = 2000,             /* heartbeats are frequent for so long after a disk has stalled */
+    NOT_BACK = UINT32_MAX,       /* as took_ms: no probe has returned */
 };
 
 struct leg {
@@ -54,6 +63,7 @@ struct leg {
     uint64_t began_ms;
 };
 
+/* One server of a trial. took_ms is the time of its fastest leg. */
 struct tried {
     struct trial *trial;
     uint32_t target, took_ms;
@@ -65,9 +75,9 @@ struct tried {
 struct trial {
     struct metaserver *m;
     uint64_t began_ms;
-    bool is_second; /* in the second round, through relays */
-    unsigned count, running;
-    uint32_t limit_ms;
+    bool is_second;          /* in the second round, through relays */
+    unsigned count, running; /* of `tried`; legs under way */
+    uint32_t limit_ms;       /* set after the first round; 0 = no server can be called slow */
     struct tried tried[TRIED_MAX];
     struct loop_timer timer;
 };
@@ -116,7 +126,9 @@ static void start_leg(struct tried *tried, const struct target *target, const ch
 
 /* ---- verdicts ---- */
 
-/* Marks a target as slow. Each relapse doubles the time until its next probe. */
+/* Marks a target as slow, and sets the time of its next probe. The first wait is first_pause_ms.
+ * Each relapse doubles it, unless the target was good for AGAIN_MAX_MS in between. A target that is
+ * still slow at its probe waits AGAIN_MIN_MS more. A new verdict has the planner run at once. */
 static void note_slow(struct metaserver *m, struct target_report *h, const struct target *t,
                       uint64_t first_pause_ms)
 {
@@ -138,8 +150,9 @@ static void note_slow(struct metaserver *m, struct target_report *h, const struc
     m->plan_at_ms = is_new ? 0 : m->plan_at_ms;
 }
 
-/* Records a verdict for all targets of the probed server: they share its network path. */
-static void note(struct trial *trial, unsigned i, bool is_slow)
+/* Records a verdict for all targets of the probed server: they share its network path. A good probe
+ * clears a slow target only if its wait is over, and its disk is not slow. */
+static void note_verdict(struct trial *trial, unsigned i, bool is_slow)
 {
     struct metaserver *m = trial->m;
     const struct shard_table *t = fs_shard_table(m->fs);
@@ -161,12 +174,12 @@ static void note(struct trial *trial, unsigned i, bool is_slow)
     }
 }
 
-static bool is_back(const struct trial *trial, unsigned i)
+static bool is_in_time(const struct trial *trial, unsigned i)
 {
     return trial->tried[i].took_ms <= (trial->limit_ms ? trial->limit_ms : QUICK_MS);
 }
 
-static int compare(const void *a, const void *b)
+static int compare_u32(const void *a, const void *b)
 {
     const uint32_t *x = a, *y = b;
     return *x < *y ? -1 : *x > *y;
@@ -187,8 +200,9 @@ static bool is_local(const struct trial *trial, unsigned i)
     return is_beside(trial, i, (uint32_t)trial->m->options.id);
 }
 
-/* B24: true if a server is silent together with the metaserver of its machine. The leader still
- * hears a quorum, so the path to that machine is cut, and its own link is not the cause. */
+/* True if a server is silent together with the metaserver of its machine. The leader still hears a
+ * quorum, so the path to that machine is cut, and its own link is not the cause. Servers on the
+ * leader's machine may then serve as the measure (B24). */
 static bool has_cut_path(const struct trial *trial)
 {
     const struct raft_config *config = raft_driver_config(trial->m->driver);
@@ -217,7 +231,7 @@ static uint32_t limit_of(const struct trial *trial)
             took[back++] = trial->tried[i].took_ms;
     if (back == 0)
         return 0;
-    qsort(took, back, sizeof took[0], compare);
+    qsort(took, back, sizeof took[0], compare_u32);
     uint32_t limit_ms = took[back / 2] * TIMES;
     if (limit_ms > LIMIT_MAX_MS)
         return 0;
@@ -231,7 +245,7 @@ static bool try_through_others(struct trial *trial, unsigned i)
     for (unsigned k = 0; t && k < trial->count && trial->tried[i].leg_count <= ROUTE_HELPERS_MAX;
          k++) {
         const struct target *other = target_of(trial, k);
-        if (!other || !is_back(trial, k) || target_is_same_place(t, other) ||
+        if (!other || !is_in_time(trial, k) || target_is_same_place(t, other) ||
             target_is_same_place(first, other))
             continue;
         first = other;
@@ -246,13 +260,16 @@ static bool has_open_verdict(const struct trial *trial)
 {
     for (unsigned i = 0; i < trial->count; i++) {
         const struct target_report *h = targets_report(trial->m, trial->tried[i].target);
-        if (!is_back(trial, i) && trial->tried[i].leg_count > 1 && h &&
+        if (!is_in_time(trial, i) && trial->tried[i].leg_count > 1 && h &&
             h->heard_ms <= trial->began_ms)
             return true;
     }
     return false;
 }
 
+/* Ends a round, when all its legs are back or its time is up. After the second round, or if none is
+ * needed, gives the verdicts. A server is called slow only if it was also probed through a relay
+ * (leg_count > 1). */
 static void on_timer(void *arg)
 {
     struct trial *trial = arg;
@@ -261,25 +278,28 @@ static void on_timer(void *arg)
         trial->is_second = true;
         trial->limit_ms = limit_of(trial);
         for (unsigned i = 0; trial->limit_ms && i < trial->count; i++)
-            if (!is_back(trial, i))
+            if (!is_in_time(trial, i))
                 waits = try_through_others(trial, i) || waits;
     }
     if (waits) {
         loop_timer_start_ms(&trial->timer, trial->limit_ms);
         return;
     }
+    /* Count the trials in a row that found no limit. slow_on_late then waits longer. */
     unsigned *blind = &trial->m->blind_trials;
     *blind = trial->limit_ms != 0 ? 0 : *blind + (*blind < BLIND_MAX);
     bool is_open = has_open_verdict(trial);
     for (unsigned i = 0; i < trial->count; i++)
-        if (is_back(trial, i) || (trial->tried[i].leg_count > 1 && !is_open))
-            note(trial, i, !is_back(trial, i));
+        if (is_in_time(trial, i) || (trial->tried[i].leg_count > 1 && !is_open))
+            note_verdict(trial, i, !is_in_time(trial, i));
     trial_end(trial);
 }
 
 /* ---- starting a trial ---- */
 
-static void add(struct trial *trial, const struct target *t)
+/* Adds a target, unless it is not heard, the trial is full, or its server is in the trial
+ * already. */
+static void trial_add(struct trial *trial, const struct target *t)
 {
     const struct target_report *h = t ? targets_report(trial->m, t->id) : NULL;
     if (!h || trial->count == TRIED_MAX || !targets_is_heard(trial->m, t))
@@ -303,11 +323,11 @@ static void trial_begin(struct metaserver *m, const uint32_t *targets, unsigned 
     trial->began_ms = m->tried_ms = loop_now_ms();
     loop_timer_init(&trial->timer, m->loop, on_timer, trial);
     for (unsigned i = 0; i < count; i++)
-        add(trial, shard_table_target(t, targets[i]));
+        trial_add(trial, shard_table_target(t, targets[i]));
     for (unsigned i = 0; i < t->target_count; i++) {
         const struct target *other = &t->targets[(m->tried_ms + i) % t->target_count];
         if (!other->aside && trial->count < most)
-            add(trial, other);
+            trial_add(trial, other);
     }
     loop_timer_start_ms(&trial->timer, QUICK_MS);
     for (unsigned i = 0; i < trial->count; i++)
@@ -359,14 +379,15 @@ static uint32_t typical_disk_ms(const struct metaserver *m, unsigned disk_class)
         if (h && h->disk_ms && !t->targets[i].aside && t->targets[i].disk_class == disk_class)
             took[count++] = h->disk_ms;
     }
-    qsort(took, count, sizeof *took, compare);
+    qsort(took, count, sizeof *took, compare_u32);
     uint32_t typical_ms = count > 1 ? took[(count - 1) / 2] : 0;
     free(took);
     return typical_ms;
 }
 
-/* Marks a target as slow if its disk is. One that is aside only tests its disk, and has no work to
- * compare, so DISK_MS alone judges it. */
+/* Marks a target as slow if its disk has been slow for DISK_SLOW_MS. disk_ms 0 means that the disk
+ * had no work. A target that is aside only tests its disk, and has no work to compare, so DISK_MS
+ * alone judges it. */
 static void judge_disk(struct metaserver *m, struct target_report *h, const struct target *t,
                        uint32_t typical_ms)
 {
@@ -382,7 +403,8 @@ static void judge_disk(struct metaserver *m, struct target_report *h, const stru
         note_slow(m, h, t, AGAIN_MIN_MS);
 }
 
-/* B3: when disks of several servers stall together, the cause is one that they share. */
+/* True if disks of several servers stall together. The cause is then one that they share, and none
+ * is blamed (B3). */
 static bool do_several_stall(const struct metaserver *m)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
@@ -398,7 +420,9 @@ static bool do_several_stall(const struct metaserver *m)
     return false;
 }
 
-/* D22: a disk that hangs is slow, and is not tried again before it has worked for a while. */
+/* Marks a target as slow if its disk has completed nothing for SLOW_HANG_MS (D22), provided that no
+ * other server's disk stalls (`is_alone`). While the stall lasts, its next probe is put off, so
+ * that the disk must first work for a while. */
 static void judge_silence(struct metaserver *m, struct target_report *h, const struct target *t,
                           bool is_alone)
 {

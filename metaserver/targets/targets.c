@@ -137,6 +137,8 @@ void targets_look_end(struct leader_view *look)
     free(look->drains);
 }
 
+/* The wait, down_out, counts from when a slow target was put aside. For a target that is down it
+ * counts from the last sign of life: a heartbeat, or the progress of a long start. */
 uint32_t targets_rebuild_in_ms(const struct metaserver *m, const struct target *t)
 {
     const struct target_report *h = targets_report(m, t->id);
@@ -159,7 +161,8 @@ bool targets_is_heard(const struct metaserver *m, const struct target *t)
     return t->state == TARGET_UP && loop_now_ms() < since_ms + SILENT_MS;
 }
 
-/* This extends no lease. The leader only waits longer before it calls a target dead, which is
+/* The leader itself was stalled for `ms`, so that time does not count as silence of any target.
+ * This extends no lease. The leader only waits longer before it calls a target dead, which is
  * safe. */
 void targets_excuse(struct metaserver *m, uint64_t ms)
 {

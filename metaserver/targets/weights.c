@@ -1,6 +1,9 @@
-/* How much data is in the shards that lack copies. A hash spreads the chunks over the shards of a
- * table, so each shard is taken to hold the mean of its table. That also works for a shard whose
- * disks have never reported to this leader. */
+/* Turns the counts of shards in `cairn status` into bytes: how much data lacks copies, is
+ * unavailable, and so on. A hash spreads the chunks over the shards of a table, so each shard is
+ * taken to hold the mean of its table. That also works for a shard whose disks have never reported
+ * to this leader.
+ *
+ * This file also corrects the number of lost chunks, in which each part of a cold chunk counts. */
 #include "metaserver/targets/weights.h"
 
 #include <string.h>
@@ -32,7 +35,12 @@ static const struct target_report *report_of(const struct metaserver *m, uint32_
     return h && h->has_figures ? h : NULL;
 }
 
-/* The bytes of one copy of a mean shard. The census must be up to date. */
+/* The bytes of data in a mean shard, without redundancy. That is the bytes which the targets report
+ * for this table, divided by their filled slots, times k for an erasure code.
+ *
+ * The *census* counts each target's slots in *stable* shards, which are in sync, up and not moving.
+ * It must be up to date. The other shards are *busy*, and their slots are counted here. A slot that
+ * is still being filled does not count. */
 static uint64_t shard_bytes(const struct metaserver *m, unsigned layout)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
@@ -58,6 +66,7 @@ static uint64_t shard_bytes(const struct metaserver *m, unsigned layout)
     return slots > 0 ? bytes / slots * layout_needed(layout) : 0;
 }
 
+/* Adds one table to the status. cluster_summarize takes the set of layouts to ignore. */
 static void add_table(struct metaserver *m, uint8_t layout, struct msg_status_r *r)
 {
     struct layout_set others;
@@ -73,8 +82,10 @@ static void add_table(struct metaserver *m, uint8_t layout, struct msg_status_r 
     r->bytes_too_near += bytes * m->plan->too_near_in[table_index(layout)];
 }
 
-/* A lost chunk has lost bytes in several parts. Each member of a shard has one part of each chunk,
- * so the member with most such parts gives the number of chunks, or a lower bound. */
+/* Returns by how much the sum of the targets' lost parts exceeds the number of lost cold chunks. A
+ * lost chunk has lost bytes in several parts. Each member of a shard has one part of each chunk, so
+ * the member with most such parts gives the number of chunks, or a lower bound. For example, counts
+ * of 3, 3 and 2 in one shard are 3 chunks and 5 repeats. */
 static uint64_t count_lost_repeats(const struct metaserver *m)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
