@@ -124,11 +124,16 @@ static uint64_t explained_by(struct metaserver *m, uint64_t root)
 static void add_limit(struct metaserver *m, const struct fs_client *c, uint64_t bytes_free)
 {
     struct export *e = value_of(&m->exports->by_id, export_of(c->root), sizeof *e);
-    if (c->space != 0 ? e->limit != 0 && !e->is_unexplained && e->limit <= c->space : e->limit != 0)
-        return;
-    uint64_t limit = c->space ? c->space : explained_by(m, c->root),
-             half = (e->used + bytes_free) / 2;
-    e->limit = c->space || limit == 0 || limit > half ? limit : half;
+    if (c->space != 0) {
+        if (e->limit != 0 && !e->is_unexplained && e->limit <= c->space)
+            return;
+        e->limit = c->space;
+    } else {
+        if (e->limit != 0)
+            return;
+        uint64_t explained = explained_by(m, c->root), half = (e->used + bytes_free) / 2;
+        e->limit = explained == 0 || explained > half ? explained : half;
+    }
     e->is_unexplained = c->space == 0;
     memcpy(e->client, c->name, sizeof e->client);
 }
