@@ -310,20 +310,24 @@ static void label_advance_index(struct disk_target *dt, const struct msg_heartbe
         store_hear_index(dt->store, m->index);
 }
 
-static void take_reply(struct disk_target *dt, const struct beat *b,
-                       const struct msg_heartbeat_r *m)
+/* Ends the target, and returns false, if this release cannot run at the cluster's level. */
+static bool level_accept(struct disk_target *dt, const struct msg_heartbeat_r *m)
 {
-    struct heartbeat *h = &dt->heartbeat;
     struct err_text why = {""};
     if (program_runs_at(&this_program, m->level, &why) != 0 ||
         (m->level != 0 &&
          program_runs_at_client_level(&this_program, m->client_level, &why) != 0)) {
         log_error("register.refused", "name=%s: %s", dt->config.name, why.text);
         disk_target_end(dt, DISK_TARGET_MISFIT);
-        return;
+        return false;
     }
-    if (!term_accept(dt, m->term, m->index, m->level))
-        return;
+    return true;
+}
+
+/* Takes the leader's time and log position, and which writes and sessions are still allowed. */
+static void follow_leader(struct disk_target *dt, const struct msg_heartbeat_r *m)
+{
+    struct heartbeat *h = &dt->heartbeat;
     /* Void the write permits from before a snapshot first, before clean_index can rise (F21). */
     permits_hear(&dt->permit_requests.permits, m->permits_from);
     bool is_newest = m->index >= h->index_told; /* answers may overtake each other */
@@ -338,12 +342,13 @@ static void take_reply(struct disk_target *dt, const struct beat *b,
     }
     allowlist_take(&dt->allowlist, m); /* before the lease, or ended sessions could write */
     cow_look_again(dt);
-    if (m->lease_ms == 0) {
-        /* The leader does not know this process as up. The lease we have runs out by itself. */
-        h->registered = false;
-        register_send(dt);
-        return;
-    }
+}
+
+/* Takes the settings that come with a lease. The leader has now counted the heartbeat's reports. */
+static void take_settings(struct disk_target *dt, const struct beat *b,
+                          const struct msg_heartbeat_r *m)
+{
+    struct heartbeat *h = &dt->heartbeat;
     h->lease_ms = m->lease_ms;
     h->frees_space = m->frees_space != 0;
     h->may_mark_full = m->may_mark_full != 0;
@@ -352,13 +357,26 @@ static void take_reply(struct disk_target *dt, const struct beat *b,
     lacking_told(dt, b->lacking_end);
     dt->rot.told = b->rot_found;
     scrub_set_every(dt, m->scrub_every_ms);
-    /* Counted from the moment of sending: the leader counts from the later one of receiving. */
+}
+
+/* The lease counts from the sending of the heartbeat. If it needs a newer table, it waits for that
+ * (heartbeat_table_taken). */
+static void take_lease(struct disk_target *dt, const struct beat *b,
+                       const struct msg_heartbeat_r *m)
+{
+    struct heartbeat *h = &dt->heartbeat;
     struct lease_offer offer = {.expires_ms = b->sent_ms + m->lease_ms,
                                 .version = m->table_version};
     if (dt->life != LIFE_LEAVING && lease_offered(&h->lease, offer, dt->table.version))
         lease_tell_core(dt);
     if (m->table_version > dt->table.version)
         target_table_refresh(dt);
+}
+
+/* Takes the rate limits, the work, and the time of the next heartbeat. */
+static void take_orders(struct disk_target *dt, const struct msg_heartbeat_r *m)
+{
+    struct heartbeat *h = &dt->heartbeat;
     driver_set_pace(dt, m->background_rate, m->hurry != 0);
     backfills_set_rate(dt, m->background_rate);
     if (m->term == h->term) { /* durable here: an older leader cannot take it back */
@@ -368,6 +386,23 @@ static void take_reply(struct disk_target *dt, const struct beat *b,
     }
     if (m->beat_ms >= BEAT_MS_MIN && m->beat_ms < HEARTBEAT_MS && dt->life == LIFE_SERVING)
         loop_timer_start_ms(&h->timer, m->beat_ms);
+}
+
+static void take_reply(struct disk_target *dt, const struct beat *b,
+                       const struct msg_heartbeat_r *m)
+{
+    if (!level_accept(dt, m) || !term_accept(dt, m->term, m->index, m->level))
+        return;
+    follow_leader(dt, m);
+    if (m->lease_ms == 0) {
+        /* The leader does not know this process as up. The lease we have runs out by itself. */
+        dt->heartbeat.registered = false;
+        register_send(dt);
+        return;
+    }
+    take_settings(dt, b, m);
+    take_lease(dt, b, m);
+    take_orders(dt, m);
 }
 
 /* The metadata was restored to an older state (D4). The table and the core's state belong to a

@@ -259,8 +259,9 @@ void checks_start_write(struct pending *p, struct chain_event *e)
     p->may_outrun_mark = p->dt->heartbeat.may_mark_full && (m->flags & CHUNK_WRITE_CREATE) &&
                          !chunk_id_compacts(&m->id) && is_past_mark(space, BYTES_FEW, INODES_FEW);
     check_space(p, m);
-    if (p->payload_size <= CHECK_INLINE_MAX && !p->meets_loss && !p->lacks_room &&
-        !p->may_hide_loss && !p->counts_inodes && !p->may_outrun_mark) {
+    bool has_flag = p->meets_loss || p->lacks_room || p->may_hide_loss || p->counts_inodes ||
+                    p->may_outrun_mark;
+    if (p->payload_size <= CHECK_INLINE_MAX && !has_flag) {
         end_checks(p, check_write(p));
         return;
     }
