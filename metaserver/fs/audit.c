@@ -11,7 +11,8 @@
 
 enum {
     ROW_OVERHEAD = 20, /* bytes of a row's key and of its place in a page */
-    /* More than the largest event weighs in smallest ones, so the size holds at each entry. */
+    /* A new event removes at most so many old ones. Together they weigh more than the largest
+     * event, so the log never grows beyond its size. */
     ROTATED_MAX = 64,
     WRITE_AGAIN_S = 3600,
     LIST_BYTES_MAX = 256 << 10, /* in one reply: under a millisecond */
@@ -23,7 +24,8 @@ static bool is_on(const struct fs *fs)
     return fs_config(fs, CONFIG_audit_size) != 0;
 }
 
-/* A log that is switched off keeps its events. */
+/* The limit is the setting audit_size, or the leader's `cap` if that is set and lower. A log that
+ * is switched off keeps its events. */
 static bool is_over_size(const struct fs *fs)
 {
     const struct audit_state *a = &fs->state.audit;
@@ -65,7 +67,8 @@ static struct slice shortened(struct slice text)
     return text.size > AUDIT_TEXT_MAX ? slice_of(text.data, AUDIT_TEXT_MAX) : text;
 }
 
-/* A client must not choose it. */
+/* The leader's time. In a write-behind batch, now_ns comes from the client, which must not choose
+ * the time of an event. */
 static int64_t time_of(const struct op *o)
 {
     return o->block != 0 ? o->batch_ns : o->now_ns;
@@ -143,6 +146,7 @@ void audit_rights(struct op *o, enum audit_kind kind, uint32_t uid, const struct
 
 void audit_write(struct op *o, uint32_t uid, struct inode *i)
 {
+    /* `writer` is a hash of the session, the user and the hour. It is never 0, which means none. */
     const uint64_t odd = 0x9e3779b97f4a7c15u;
     uint64_t hour = (uint64_t)time_of(o) / 1000000000 / WRITE_AGAIN_S;
     uint32_t writer = (uint32_t)(((o->result->session * odd + uid) * odd + hour) * odd >> 32) | 1;
@@ -162,7 +166,8 @@ void audit_restored(struct op *o)
                       .text = slice_str("cairn meta restore (later events were lost)")});
 }
 
-/* Also while the log is off, for the command that switches it on. */
+/* Records an administrative command. It does so even while the log is off, so that the log has the
+ * command that switches it on. */
 int op_audit_note(struct op *o, const struct msg_audit_note *m)
 {
     if (o->check_only)
@@ -186,7 +191,8 @@ int op_audit_cap(struct op *o, const struct msg_audit_cap *m)
 
 /* ---- queries ---- */
 
-/* Events are in the order of their times, unless the clock was set back. */
+/* Bisects the events in [low, high) for the first one at or after since_ns. Events are in the order
+ * of their times, unless the clock was set back. */
 static uint64_t first_since(struct fs_view *v, uint64_t low, uint64_t high, int64_t since_ns)
 {
     while (since_ns != 0 && low < high) {
@@ -228,6 +234,8 @@ int query_audit_list(struct query *q, const struct msg_audit_list *m)
     return q->view->failure;
 }
 
+/* Lists one piece of a directory: its parent, and the name and inode of each entry behind the
+ * cookie m->after. Events have only inode numbers, so a tool needs this to show paths. */
 int query_audit_names(struct query *q, const struct msg_audit_names *m)
 {
     struct inode dir;

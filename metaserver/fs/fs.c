@@ -1,4 +1,20 @@
-/* The state machine from outside: open, batches, dispatch of commands and queries. */
+/* The entry points of the state machine (fs.h): open, batches, commands and queries.
+ *
+ * The metaserver applies log entries in *batches*, each of which is one write transaction.
+ * fs->state has the counters of the open batch, and fs->committed those of the last commit. If a
+ * batch fails, the counters go back, and the caches of the shard table, the jobs and the policy are
+ * reloaded.
+ *
+ * A command takes these steps in `execute`:
+ * 1. If it has a session, session_admit checks its sequence number. A repeated request gets its
+ *    stored reply, and does not run again.
+ * 2. Its function op_NAME runs. ops.tbl generates the dispatch.
+ * 3. The changes of the directory sums are written, and the reply is stored for a repeat.
+ * The leader runs the same steps with `check_only` before it proposes a command. Nothing is written
+ * then.
+ *
+ * Each changed row and each reply is mixed into the *state hash*. The metaservers compare the
+ * hashes of certain log indexes, to find one whose state has diverged (R28). */
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/places/bundles.h"
 #include "metaserver/fs/snapshots/snapshots.h"
@@ -30,6 +46,9 @@
 #undef COMMAND
 #undef QUERY
 
+/* One row of ops.tbl. A command has `run`, and a query has `answer`. `refused_at` is the shortage
+ * of space on the metaservers from which the leader refuses the command, and `since` is the level
+ * that has introduced it. */
 struct row_of_ops {
     uint16_t code, reply_code;
     bool has_caller;
@@ -75,6 +94,7 @@ bool fs_is_command(uint16_t code)
     return row && row->run;
 }
 
+/* The level that the command and its fields need, or a negative error. */
 static int level_of(uint16_t code, struct slice body)
 {
     const struct row_of_ops *row = find_op(code);
@@ -195,6 +215,7 @@ static void finish_result(struct fs *fs, struct fs_result *r, uint16_t code, int
     r->body = bytes_slice(&fs->reply);
 }
 
+/* Makes the result from a stored reply: u16 status, u16 code, and the body. */
 static void stored_answer(struct fs *fs, struct slice row, struct fs_result *r)
 {
     bytes_append(&fs->reply, row.data + 4, row.size - 4);
@@ -215,7 +236,7 @@ static int load_committed(struct fs *fs)
         return status;
     status = state_read(v, &fs->state);
     if (status == -ERR_NO_ENTRY) {
-        /* An empty store is a new state; rows without their M are a load that did not finish. */
+        /* An empty store is a new state. Rows without a COUNTERS row are an unfinished load. */
         status = row_seek(v, key_of_table(0), 0, &key, &value) == 0 ? -ERR_CORRUPT : v->failure;
         fs->state = (struct fs_state){
             .inode_next = ROOT_INODE + 1, .export_next = 1, .session_next = 1, .garbage_next = 1};
@@ -326,8 +347,8 @@ int fs_begin_batch(struct fs *fs)
     return status;
 }
 
-/* The caches follow the store; only an unreadable store leaves them behind, and then the replica
- * stops anyway. */
+/* Undoes the effects of a failed batch on the memory. The reload of the caches fails only if the
+ * store is unreadable, and then the metaserver stops anyway. */
 static void forget_batch(struct fs *fs)
 {
     fs->in_batch = false;
@@ -398,8 +419,9 @@ int fs_commit_batch(struct fs *fs)
     return 0;
 }
 
-/* Keeps the hash as it was before the first entry of a new interval. */
-static void move_to(struct fs *fs, uint64_t index, uint64_t term)
+/* Makes this entry the applied one. If it is the first of a new FS_HASH_INTERVAL, the state hash
+ * from before the entry is kept for comparisons. */
+static void advance_to_entry(struct fs *fs, uint64_t index, uint64_t term)
 {
     struct fs_state *s = &fs->state;
     CHECK(fs->in_batch && index > s->applied_index);
@@ -441,7 +463,8 @@ static int read_caller(struct slice body, struct wire_caller *ret)
     return get_caller(&in, ret) ? 0 : -ERR_PROTOCOL;
 }
 
-/* Runs one command, live or as a check; the result is complete but for the hash. */
+/* Runs one command, or only its checks, and fills in o->result. The caller mixes the result into
+ * the state hash. */
 static void execute(struct op *o, uint16_t code, struct slice body)
 {
     struct fs *fs = o->fs;
@@ -469,6 +492,7 @@ static void execute(struct op *o, uint16_t code, struct slice body)
     int status = row->run(o, body);
     sums_flush(o);
     finish_result(fs, o->result, row->reply_code, status);
+    /* After these two errors the client repeats the request, which must then run again. */
     if (row->has_caller && !o->check_only && status != -ERR_BUSY && status != -ERR_QUOTA_HELD)
         session_remember(fs, &caller, o->result->status, o->result->code, o->result->body);
 }
@@ -480,7 +504,7 @@ int fs_apply(struct fs *fs, uint64_t index, uint64_t term, struct slice envelope
     struct fs_command c;
     struct op o = {
         .fs = fs, .view = &fs->writer, .index = index, .result = ret, .reply = &fs->reply};
-    move_to(fs, index, term);
+    advance_to_entry(fs, index, term);
     *ret = (struct fs_result){0};
     bytes_clear(&fs->reply);
     bytes_clear(&fs->taken_away);
@@ -509,7 +533,7 @@ int fs_apply(struct fs *fs, uint64_t index, uint64_t term, struct slice envelope
 
 int fs_skip(struct fs *fs, uint64_t index, uint64_t term)
 {
-    move_to(fs, index, term);
+    advance_to_entry(fs, index, term);
     return 0;
 }
 

@@ -1,4 +1,13 @@
-/* Makes and removes leftovers; leftover.h says what they are. */
+/* Makes and removes leftovers; leftover.h says what they are.
+ *
+ * The work of one log entry must be bounded (S35), so each removal of a row is paid from a budget
+ * (leftover_spend). What does not fit is marked, and `sweep` entries continue with it.
+ *
+ * For example, a file with 3,000 chunks is truncated to 10. That entry removes the slots 10 to
+ * 1,033, and sets the file's cutoff to 1,034. Readers ignore all rows from the cutoff on. Two
+ * sweeps then remove the rest, and the cutoff. If a commit adds slot 2,000 before that,
+ * cutoff_make_room first removes the rows up to it, because no valid slot may lie behind a
+ * cutoff. */
 #include "metaserver/fs/leftover.h"
 
 #include "metaserver/fs/audit.h"
@@ -44,9 +53,8 @@ uint32_t cutoff_index(struct fs_view *v, uint64_t inode)
     return cutoff_get(v, inode, &f) == 0 ? f.first : UINT32_MAX;
 }
 
-/* NULL removes it. A cutoff counts like a deleted chunk, so that the shard table of its chunks
- * stays.
- */
+/* Stores the file's cutoff, or removes it if `f` is NULL. A cutoff counts as a user of the file's
+ * shard table, so that the table stays until the dropped chunks are deleted. */
 static void cutoff_set(struct fs *fs, const struct inode *i, const struct cutoff *f)
 {
     uint8_t value[CUTOFF_SIZE];
@@ -62,10 +70,11 @@ static void cutoff_set(struct fs *fs, const struct inode *i, const struct cutoff
     row_put(fs, key_of_u64(TABLE_CUTOFFS, i->number), slice_of(value, sizeof value));
 }
 
-/* Turns dropped rows into garbage, the lowest first: a program that writes the file anew begins
- * there. Returns the index of the first row that is left, or UINT32_MAX. */
-static uint32_t advance(struct op *o, struct inode *i, struct cutoff f, uint32_t last,
-                        uint32_t rows_max)
+/* Removes dropped slots up to the index `last`, until the entry has removed `rows_max` rows. It
+ * takes the lowest first, because a program that writes the file anew begins there. Returns the new
+ * cutoff, or UINT32_MAX if no row is left. */
+static uint32_t advance_cutoff(struct op *o, struct inode *i, struct cutoff f, uint32_t last,
+                               uint32_t rows_max)
 {
     struct rec_chunk_slot slot;
     while (slot_seek(o->view, i->number, f.first, &slot) == 0) {
@@ -74,6 +83,7 @@ static uint32_t advance(struct op *o, struct inode *i, struct cutoff f, uint32_t
             cutoff_set(o->fs, i, &f);
             return f.first;
         }
+        /* f.blocks were already taken off the inode's count, and must not be taken off twice. */
         uint64_t uncounted = slot.blocks < f.blocks ? slot.blocks : f.blocks;
         slot_discard(o, i, &slot);
         f.blocks -= uncounted;
@@ -94,13 +104,14 @@ bool cutoff_drop(struct op *o, struct inode *i, uint32_t first)
     if (slot.index >= f.first)
         return false;
     f.first = slot.index;
-    /* A sweep recalls no lease. So st_blocks falls now, to the most that the slots can have. */
+    /* A sweep recalls no lease, so clients would not see st_blocks fall then. It therefore falls
+     * now, to the most that the remaining slots can have. */
     uint64_t blocks_max = (uint64_t)first * CHUNK_BLOCK_COUNT;
     if (i->blocks > blocks_max) {
         f.blocks += i->blocks - blocks_max;
         i->blocks = blocks_max;
     }
-    (void)advance(o, i, f, UINT32_MAX, LEFTOVER_ROWS);
+    (void)advance_cutoff(o, i, f, UINT32_MAX, LEFTOVER_ROWS);
     return true;
 }
 
@@ -109,10 +120,11 @@ int cutoff_make_room(struct op *o, struct inode *i, uint32_t index)
     struct cutoff f;
     if (cutoff_get(o->view, i->number, &f) != 0 || f.first > index)
         return 0;
-    uint32_t first = advance(o, i, f, index, LEFTOVER_COMMIT_ROWS);
+    uint32_t first = advance_cutoff(o, i, f, index, LEFTOVER_COMMIT_ROWS);
     return first > index || first == UINT32_MAX ? 0 : -ERR_BUSY;
 }
 
+/* Continues with the dropped slots of one file. The inode of a removed file is already gone. */
 static int sweep_file(struct op *o, uint64_t number)
 {
     struct cutoff f;
@@ -121,7 +133,7 @@ static int sweep_file(struct op *o, uint64_t number)
         return status;
     struct inode i = {.number = number, .layout = f.layout};
     bool is_alive = inode_get(o->view, number, &i) == 0;
-    (void)advance(o, &i, f, UINT32_MAX, LEFTOVER_ROWS);
+    (void)advance_cutoff(o, &i, f, UINT32_MAX, LEFTOVER_ROWS);
     if (is_alive)
         inode_put(o->fs, &i);
     return o->view->failure;
@@ -152,7 +164,8 @@ void leftover_end_session(struct op *o, uint64_t session)
 {
     bool is_done = drop_each(o, TABLE_HOLDS, session, hold_drop) &&
                    drop_each(o, TABLE_LOCKED_FILES, session, locks_drop);
-    credits_end_of_session(o, session); /* others wait for it; a session has few rows */
+    /* All credit ends at once, because other sessions wait for it. A session has few such rows. */
+    credits_end_of_session(o, session);
     is_done = is_done && drop_each(o, TABLE_ANSWERS, session, answer_drop) &&
               drop_each(o, TABLE_TAKEN, session, taken_drop);
     if (!is_done)
@@ -179,7 +192,9 @@ bool fs_has_leftovers(struct fs_view *view)
            first_of(view, TABLE_CUTOFFS, &number) || history_is_sweeping(view);
 }
 
-/* Sessions come first: each search for a lock reads their rows. */
+/* Does one entry's share of all deferred work: ended sessions, cutoffs, the saved rows of removed
+ * snapshots, the count of owners after an upgrade, and old events of the audit log. Sessions come
+ * first, because each search for a lock must read their rows. */
 int op_sweep(struct op *o, const struct msg_sweep *m)
 {
     uint64_t number;

@@ -1,4 +1,10 @@
-/* Expands touches.tbl, and finds the inodes in the replies to queries. */
+/* Tells the leader which leases an operation concerns (touches.h). A command *touches* the inodes
+ * that it changes, and the leader recalls their leases first. A reply to a query *describes* the
+ * inodes that the client may cache from it, and the leader grants leases on those.
+ *
+ * touches.tbl has one row for each operation, and is expanded into one function or constant each.
+ * The switches below are generated from ops.tbl and use those names. So an operation without a row
+ * does not compile. */
 #include "metaserver/fs/touches.h"
 
 #include "common/wire/lock_row.h"
@@ -26,7 +32,8 @@ static void describe_attr(const struct fs_exchange *x, struct bytes *out)
         describe(out, load_u64(x->reply.data));
 }
 
-/* A client caches "no such name", too. */
+/* A lookup describes the inode that it has found, and the directory. It describes the directory
+ * also if the name is missing, because a client caches that result, too. */
 static void describe_entry(const struct fs_exchange *x, struct bytes *out)
 {
     struct msg_meta_lookup ask;
@@ -50,6 +57,8 @@ static void describe_named(const struct fs_exchange *x, struct bytes *out)
         (void)msg_each_inode(x->code, x->request, describe_one, out, NULL);
 }
 
+/* A listing describes its directory and all entries. It gets no leases if it omits an entry, or if
+ * it lists a .snap, whose entries appear without a recall. */
 static void describe_listing(const struct fs_exchange *x, struct bytes *out)
 {
     struct msg_meta_readdir_r list;
@@ -63,6 +72,7 @@ static void describe_listing(const struct fs_exchange *x, struct bytes *out)
         describe(out, entry.attr.inode);
 }
 
+/* A reply that lists all locks of a file gets a lease on those locks. */
 static void describe_locks(const struct fs_exchange *x, struct bytes *out)
 {
     struct msg_meta_lock_find ask;
@@ -74,8 +84,9 @@ static void describe_locks(const struct fs_exchange *x, struct bytes *out)
 
 /* ---- each row of touches.tbl defines a name ---- */
 
-/* L65: a client takes back a lock that has timed out. That unlock must not overtake the lock, which
- * may still wait for recalls. A collision only delays a command. */
+/* Commands with the same key are proposed in their order of arrival. A client unlocks a lock whose
+ * request has timed out, and that unlock must not overtake the request, which may still wait for
+ * recalls (L65). The key is a hash that is never 0. A collision only delays a command. */
 static uint64_t order_key_of(const struct msg_meta_lock *m)
 {
     const uint64_t odd = 0x9e3779b97f4a7c15u;

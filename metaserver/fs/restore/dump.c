@@ -1,4 +1,13 @@
-/* The namespace as records, for dumps. */
+/* Turns the rows of the namespace into the records of a dump. dump.h says what a dump has.
+ *
+ * It has two kinds of callers. One reads the rows itself, from a checkpoint, and passes each to
+ * fs_dump_add_row. The other has a view of the database, and calls fs_dump_next for one *piece*
+ * after another. A piece is a bounded run of rows in the order of their keys, so that the leader's
+ * loop is never blocked for long. rows.tbl marks the tables that are dumped.
+ *
+ * Each add_ function returns 1 if it has added the row, 0 if the dump leaves the row out, or
+ * -ERR_CORRUPT. A key begins with the byte of its table. So a key of 9 bytes has one inode number,
+ * and a key of 13 bytes also a chunk index, which is the low half of the u64 at offset 5. */
 #include "metaserver/fs/restore/dump.h"
 
 #include "metaserver/fs/places/bundles.h"
@@ -88,6 +97,8 @@ static int add_xattrs(struct slice key, struct slice value, struct fs_dump_rows 
     return 1;
 }
 
+/* The chunk's place in a bundle. It is all zero if the chunk is not packed, and also in a dump
+ * without the trash or without a view. */
 static struct packed place_of(const struct fs_dump_rows *rows, uint64_t inode,
                               const struct rec_chunk_slot *slot)
 {
@@ -98,6 +109,8 @@ static struct packed place_of(const struct fs_dump_rows *rows, uint64_t inode,
     return s.packed;
 }
 
+/* `saved_layout` is 0 for a live slot. For a slot that a snapshot has saved, it is the layout that
+ * the file had then. */
 static int add_slot(uint64_t inode, const struct rec_chunk_slot *slot, uint8_t saved_layout,
                     struct fs_dump_rows *rows)
 {
@@ -228,14 +241,16 @@ uint32_t fs_dump_chunk_index(struct slice key)
 
 /* ---- pieces of a snapshot ---- */
 
-/* An inode that is not there counts as living: a dump shows damage, and does not hide it. */
+/* True if the dump leaves out this inode, because it has no name. A missing inode gives false, so
+ * that the dump shows its other rows, and does not hide the damage. */
 static bool is_orphan(struct fs_view *v, uint64_t number, const struct fs_dump_rows *rows)
 {
     struct inode i;
     return inode_get(v, number, &i) == 0 && !is_dumped(&i, rows);
 }
 
-/* If this is true of a row, it is true of the inode's later rows in that table, too. */
+/* True for a row of an orphan, and for a chunk slot behind its file's cutoff. The same then holds
+ * for the inode's later rows in that table, so the caller may skip them all. */
 static bool is_left_out(struct fs_view *v, struct slice key, const struct fs_dump_rows *rows)
 {
     uint64_t owner = fs_dump_owner(key);
@@ -244,7 +259,8 @@ static bool is_left_out(struct fs_view *v, struct slice key, const struct fs_dum
            (is_orphan(v, owner, rows) || (index != 0 && index >= cutoff_index(v, owner)));
 }
 
-/* An evicted name has inode 0. It counts all the same, so that a piece has an end. */
+/* Adds a name in the trash. If its file was evicted, which means freed for space, the record has
+ * inode 0. */
 static int add_removed(struct fs_view *v, struct slice key, struct slice value,
                        struct fs_dump_rows *rows)
 {

@@ -1,5 +1,22 @@
-/* The state of a backup becomes the beginning of a new history. The disks hold what the lost
- * history wrote, so no number of it may be given out again. */
+/* Turns the state of a backup into the beginning of a new history (docs/internals/backup.md).
+ *
+ * The *lost history* is all that the cluster did after the backup. The disks still hold what it
+ * wrote, and `seen` is what they have reported. So the restore must never issue a number of the
+ * lost history again, and it must find the data that has moved since the backup.
+ *
+ * fs_restore takes these steps. The first is one batch, and the others take as many as they need.
+ * 1. It begins above every log index and term that a disk has seen, and skips their inode numbers.
+ *    It takes the disks' newest shard table, ends all jobs and sessions, and sets hold_deletes, so
+ *    that a newer backup can still be restored instead.
+ * 2. sweep_all removes the backup's leftovers.
+ * 3. follow_cold and follow_packed record which chunks are now cold, or in singles. A change of
+ *    layout does not copy cold chunks, so step 4 must know them.
+ * 4. follow_files gives files the chunks that have replaced theirs (restore_newer.c).
+ * 5. mark_maybe_old changes the ctime of each file with a chunk in the shard of a *silent* disk,
+ *    which is one that has not replied.
+ * 6. renew_files raises the chunk generation of each file above all on the disks, and freezes it.
+ * 7. follow_cold and follow_packed run again, now also for the chunks that step 4 has added, and
+ *    for bundles of small files. */
 #include "metaserver/fs/restore/restore.h"
 
 #include "common/base/check.h"
@@ -14,7 +31,8 @@
 
 #include "common/base/banned.h"
 
-/* A client can give a chunk any id. One such chunk must not use up all numbers. */
+/* A client can give a chunk any id, so the numbers that the disks report may be forged. These two
+ * limits and EXPORT_STEP_MAX keep one such chunk from using up all numbers. */
 #define INODE_STEP_MAX (UINT64_C(1) << 40)
 #define GENERATION_MAX (UINT32_MAX / 4 * 3)
 enum {
@@ -34,7 +52,7 @@ static uint64_t smaller(uint64_t a, uint64_t b)
 
 /* ---- targets and shards ---- */
 
-static void remove_rows(struct fs *fs, const struct shard_table *t)
+static void remove_table_rows(struct fs *fs, const struct shard_table *t)
 {
     for (unsigned i = 0; i < t->target_count; i++)
         row_remove(fs, key_of_u64(TABLE_TARGETS, t->targets[i].id));
@@ -43,6 +61,8 @@ static void remove_rows(struct fs *fs, const struct shard_table *t)
             row_remove(fs, key_of_shard(layout, n));
 }
 
+/* Replaces the backup's shard table by the newest one of the disks, in memory and in the rows. No
+ * target is up afterwards, so each shard goes through a full restart. */
 static void replace_table(struct op *o, struct shard_table *take_newest)
 {
     struct fs *fs = o->fs;
@@ -51,7 +71,7 @@ static void replace_table(struct op *o, struct shard_table *take_newest)
     CHECK(take_newest->version == fs->state.applied_index);  /* the new history has begun */
     for (unsigned i = 0; i < take_newest->target_count; i++) /* a full restart */
         CHECK(take_newest->targets[i].state != TARGET_UP);
-    remove_rows(fs, t);
+    remove_table_rows(fs, t);
     for (unsigned i = 0; i < t->target_count; i++)
         if (!shard_table_target(take_newest, t->targets[i].id))
             place_forget(fs, t->targets[i].id);
@@ -84,7 +104,8 @@ static void cancel_jobs(struct op *o)
 
 /* ---- numbers ---- */
 
-/* Each session takes a log entry, so none has had a number as high as the index. */
+/* Ends all sessions, and numbers the new ones from the log index. Each session takes a log entry,
+ * so no session of the lost history had a number as high as that index. */
 static void end_sessions(struct op *o)
 {
     struct fs_session s = {.id = 0};
@@ -103,7 +124,8 @@ static void skip_numbers(struct fs_state *s, const struct fs_seen *seen)
     s->export_next = (uint32_t)larger(s->export_next, smaller(export_id, PREFIX_SNAPSHOTS));
 }
 
-/* R29: the cluster may have been upgraded since the backup. */
+/* The cluster may have been upgraded since the backup, and the state must not be at a lower level
+ * than the data on the disks (R29). */
 static void raise_level(struct op *o, const struct fs_seen *seen)
 {
     struct msg_level_raise m = {.level = (uint16_t)larger(seen->level, o->fs->state.level)};
@@ -111,21 +133,26 @@ static void raise_level(struct op *o, const struct fs_seen *seen)
         if (chunk_id_is_single(&seen->bundles[n].id)) /* an older client would call it damaged */
             m.client_level = LEVEL_SINGLES;
     m.level = (uint16_t)larger(m.level, m.client_level);
-    (void)op_level_raise(o, &(struct msg_level_raise){.level = m.level}); /* servers go first */
+    /* The client level must not exceed the present level, so the raise takes two steps. */
+    (void)op_level_raise(o, &(struct msg_level_raise){.level = m.level});
     (void)op_level_raise(o, &m);
 }
 
-/* Raises a generation above `least` by a multiple of FS_MOVE_STEP, so that the same backup can be
- * restored again after a move. */
-static uint32_t raised(uint32_t generation, uint32_t least)
+/* Returns a generation above both arguments. It differs from `generation` by a multiple of
+ * FS_MOVE_STEP, as after a change of layout. So if a file changes its layout after this restore, a
+ * second restore of the same backup still recognizes the new chunks (restore_newer.c). */
+static uint32_t generation_above(uint32_t generation, uint32_t least)
 {
     uint64_t steps = (larger(generation, least) - generation) / FS_MOVE_STEP + 1;
     return (uint32_t)smaller(generation + steps * FS_MOVE_STEP, UINT32_MAX);
 }
 
-/* D9, D12: a file may have grown since. Its new chunks, and the bytes behind its end, must not show
- * when it grows again. F8: a newer backup may have a snapshot or a clone of it, so it is frozen.
- * 1: the batch is full, and *next is where to go on. */
+/* Gives each file of one batch a generation above `generation`, and freezes its chunks.
+ * - The lost history may have extended the file. With a new generation, those chunks, and the bytes
+ *   behind the file's end, do not show when the file grows again (D9, D12).
+ * - A newer backup may have a snapshot or a clone of the file, which no write may change (F8).
+ * It also raises *changed_ns to the newest ctime of the backup. Returns 1 if more inodes may follow
+ * from *next on, 0 at the end, or an error. */
 static int raise_generations(struct fs *fs, uint32_t generation, uint64_t *next,
                              int64_t *changed_ns)
 {
@@ -144,7 +171,7 @@ static int raise_generations(struct fs *fs, uint32_t generation, uint64_t *next,
         if (!S_ISREG(i.mode))
             continue;
         uint32_t old = i.chunk_generation;
-        i.chunk_generation = raised(old, generation);
+        i.chunk_generation = generation_above(old, generation);
         CHECK(i.chunk_generation > generation && i.chunk_generation >= old);
         CHECK((i.chunk_generation - old) % FS_MOVE_STEP == 0 || i.chunk_generation == UINT32_MAX);
         i.moving_layout = 0;
@@ -174,7 +201,8 @@ static int renew_files(struct fs *fs, uint32_t generation, int64_t *changed_ns)
     return 0;
 }
 
-/* The chunks of a move are compared with the inode's count, which must be of slots alone. */
+/* Removes all leftovers. follow_files compares the number of a file's new chunks with its
+ * chunk_total, which includes dropped slots until they are swept. */
 static int sweep_all(struct op *o)
 {
     CHECK(fs_config(o->fs, CONFIG_hold_deletes)); /* a newer backup may need what it gives up */
@@ -213,7 +241,8 @@ static int follow_files(struct op *o, const struct fs_seen *seen, struct fs_rest
     return status;
 }
 
-/* A chunk of a move that was under way does not count, because its file may take a newer one. */
+/* True if a file, a snapshot or a bundle's row in the state refers to the chunk. The new chunks of
+ * an unfinished change of layout do not count, because their file may take newer ones. */
 static bool is_named(struct fs_view *v, const struct chunk_id *id)
 {
     struct inode i;
@@ -222,8 +251,10 @@ static bool is_named(struct fs_view *v, const struct chunk_id *id)
              id->generation == i.chunk_generation - 1);
 }
 
-/* E11: each chunk that the state names is cold if the disks have it so. renew_files freezes it.
- * Its replicas are left to the inventories. */
+/* The replicas that the backup names may have been erasure-coded and deleted since (E11). So this
+ * records the code that the disks have for each chunk of the state. An entry with layout 0 only
+ * seals its chunk, and a packed chunk keeps its place. renew_files freezes the files, and the
+ * inventories of the targets later delete any replicas that remain. */
 static int follow_cold(struct op *o, const struct fs_found_cold *found, size_t count)
 {
     int status = 0;
@@ -248,9 +279,12 @@ static int follow_cold(struct op *o, const struct fs_found_cold *found, size_t c
     return status;
 }
 
-/* E34. The replicas and bundles that these chunks leave are left to the inventories.
- * `only_singles`: the files may still drop chunks, and a bundle that loses its last one is
- * discarded. */
+/* The replicas or bundles that the backup names may have been deleted since (E34). So this gives
+ * each chunk of the state its place in a newer bundle. The inventories of the targets later delete
+ * what remains of the old places.
+ *
+ * The call before follow_files takes `only_singles`. Files may still drop chunks then, and a bundle
+ * that lost its last recorded member would be discarded, although it has others. */
 static int follow_packed(struct op *o, const struct fs_seen *seen, bool only_singles)
 {
     int status = 0;
@@ -269,9 +303,10 @@ static int follow_packed(struct op *o, const struct fs_seen *seen, bool only_sin
 
 /* ---- silent disks ---- */
 
-/* The chunk may have cooled since the backup, into any table. */
-static bool is_silent(const struct fs *fs, const struct layout_set *silent, const struct inode *i,
-                      const struct rec_chunk_slot *slot)
+/* True if the chunk's shard has a silent member, in the table of its file or in any cold table. The
+ * chunk may have become cold since the backup, with any code. */
+static bool may_be_on_silent_disk(const struct fs *fs, const struct layout_set *silent,
+                                  const struct inode *i, const struct rec_chunk_slot *slot)
 {
     struct chunk_id id = slot_chunk(i->number, slot);
     struct layout_set its = silent[ring_shard_of_chunk(id.inode, id.index, fs->table.shard_count)];
@@ -287,16 +322,17 @@ static bool is_maybe_old(struct op *o, const struct layout_set *silent, const st
     if (!S_ISREG(i->mode) || i->chunk_total == 0)
         return false;
     struct rec_chunk_slot slot = i->first;
-    if (slot.generation != 0 && is_silent(o->fs, silent, i, &slot))
+    if (slot.generation != 0 && may_be_on_silent_disk(o->fs, silent, i, &slot))
         return true;
     for (uint32_t from = 1; from != 0 && slot_seek(o->view, i->number, from, &slot) == 0;
          from = slot.index + 1)
-        if (is_silent(o->fs, silent, i, &slot))
+        if (may_be_on_silent_disk(o->fs, silent, i, &slot))
             return true;
     return false;
 }
 
-/* 1: the batch is full, and *next is where to go on. */
+/* One batch of mark_maybe_old. Returns 1 if more inodes may follow from *next on, 0 at the end, or
+ * an error. */
 static int mark_some(struct op *o, const struct layout_set *silent, uint64_t *next,
                      struct fs_restored *restored)
 {
@@ -321,7 +357,9 @@ static int mark_some(struct op *o, const struct layout_set *silent, uint64_t *ne
     return 1;
 }
 
-/* P4: the members that have replied may be stale, and only the silent one would know. */
+/* The members of a shard that have replied may be stale, and only the silent one would know. A file
+ * must never be silently wrong (P4), so the operator gets a list of the files in such shards. Their
+ * ctime becomes 1 ns before the restore, which tells them from the files that were written. */
 static int mark_maybe_old(struct op *o, const struct layout_set *silent,
                           struct fs_restored *restored)
 {
@@ -359,6 +397,7 @@ int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_s
                    .now_ns = now_ns,
                    .result = &result,
                    .reply = &fs->reply};
+    /* The new term is above all known terms, and at least the present time in seconds. */
     uint64_t term =
         larger(larger(seen->term, fs->state.applied_term) + 1, (uint64_t)(now_ns / 1000000000));
     uint64_t generation =
@@ -370,7 +409,8 @@ int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_s
     }
     (void)fs_skip(fs, o.index, term);
     cancel_jobs(&o);
-    unflushed_forget_all(&o); /* D45: they may have been synced after the backup */
+    /* A cut could destroy data, because the tails may have been synced after the backup (D45). */
+    unflushed_forget_all(&o);
     replace_table(&o, take_newest);
     end_sessions(&o);
     sums_flush(&o); /* their orphans leave the quotas */
@@ -384,7 +424,7 @@ int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_s
     status = fs_commit_batch(fs);
     if (status == 0)
         status = sweep_all(&o);
-    if (status == 0) /* first, because a move leaves cold chunks; again below, for new ones */
+    if (status == 0)
         status = follow_cold(&o, seen->cold, seen->cold_count);
     if (status == 0)
         status = follow_packed(&o, seen, true);

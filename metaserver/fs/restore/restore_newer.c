@@ -1,6 +1,26 @@
-/* Files whose chunks are newer than the backup. Such a file was written in place, or it was moved
- * or copied on write, and has its bytes under other chunk ids (docs/internals/backup.md, "Files
- * with newer chunks"). */
+/* Decides which chunks a file of a restored backup takes, if the disks have newer ones than the
+ * backup names (docs/internals/backup.md, "Files with newer chunks").
+ *
+ * A slot's *old* chunk is the one that the backup names. Three things can have happened to it:
+ * - It was written in place. It keeps its id, and has the new bytes.
+ * - A *move*, which is a change of the file's layout, has copied all chunks into another shard
+ *   table, under one new generation. Only then has it deleted the old ones.
+ * - A copy-on-write has copied this one chunk under a newer generation.
+ * A *successor* is a finished chunk that may be such a copy, and is long enough for the slot.
+ *
+ * The work has three steps:
+ * 1. fs_keep_newer runs for each shard number. It keeps only the chunks that matter (sift_slot).
+ * 2. restore_sort_newer sorts them, and looks for the old chunks that lie in other shards.
+ * 3. restore_follow_file runs for each file. The file takes the chunks of its last complete move.
+ *    Without one, each slot takes its newest successor, unless the file is *intact*, which means
+ *    that its old chunks are all there and unchanged. A file that has newer chunks and takes none
+ *    is *reverted*. In each case the file keeps the size and the slots of the backup.
+ *
+ * A move raises the file's generation by FS_MOVE_STEP (1,024) at its beginning, and again at its
+ * end. For example, the backup has a file of generation 100 with two slots. A move raises that to
+ * 1,124, and writes its chunks under 1,123. If the disks have both of those, and lack an old chunk,
+ * the file takes both, and their layout. If the disks have only one, the move was not finished and
+ * has deleted nothing, so the file keeps its old chunks. */
 #include <stdlib.h>
 
 #include "common/base/check.h"
@@ -44,6 +64,7 @@ static int by_chunk(const void *left, const void *right)
     return by_move(left, right) != 0 ? by_move(left, right) : by_slot(left, right);
 }
 
+/* The number of chunks from `first` on that compare equal to it. */
 static size_t run_length(const struct fs_found *first, size_t count,
                          int (*compare)(const void *, const void *))
 {
@@ -56,8 +77,8 @@ static size_t run_length(const struct fs_found *first, size_t count,
 
 /* ---- which chunks matter ---- */
 
-/* True if moves alone lead from the backup to this generation. FS_MOVE_STEP truncates look like
- * one. */
+/* True if chunks of this generation are those of a move, and only moves have raised the file's
+ * generation since the backup. FS_MOVE_STEP truncates give the same result as a move. */
 static bool is_of_a_move(const struct inode *i, uint32_t generation)
 {
     uint64_t begun = generation + 1ull; /* the file's generation while it moved */
@@ -66,14 +87,15 @@ static bool is_of_a_move(const struct inode *i, uint32_t generation)
     return begun > i->chunk_generation && (begun - i->chunk_generation) % FS_MOVE_STEP == 0;
 }
 
-/* A freeze or a copy-on-write before a move raises the generation, too. Then only the table shows
- * it. */
+/* True if a move may have made the chunk. A freeze or a copy-on-write before the move shifts its
+ * generation, so that is_of_a_move fails. Then only the other shard table shows the move. */
 static bool may_be_moved(const struct fs_found *chunk, const struct inode *i)
 {
     return is_of_a_move(i, chunk->id.generation) ||
            (chunk->layout != i->layout && chunk->id.generation > i->chunk_generation);
 }
 
+/* True if this is the old chunk of the slot. */
 static bool is_slot_chunk(const struct fs_found *chunk, const struct inode *i,
                           const struct rec_chunk_slot *slot)
 {
@@ -81,13 +103,15 @@ static bool is_slot_chunk(const struct fs_found *chunk, const struct inode *i,
     return chunk_id_equal(&chunk->id, &id) && (chunk->layout == i->layout || chunk->is_cold);
 }
 
-/* E27: a cold chunk needs no table of replicas, so it fits a file of any layout. */
+/* True if a file with this layout can take the chunk. A cold successor is in no table of replicas,
+ * so it fits any layout (E27). */
 static bool fits_table(const struct fs_found *chunk, uint8_t layout)
 {
     return chunk->layout == layout || (chunk->is_cold && !chunk->is_in_backup);
 }
 
-/* F7: a copy-on-write looks like a truncate and a rewrite. */
+/* True if a copy-on-write may have made the chunk (F7). A truncate and a rewrite leave the same
+ * kind of chunk, so the restore treats both alike. */
 static bool may_be_cow(const struct fs_found *chunk, const struct inode *i)
 {
     return !chunk->is_in_backup && fits_table(chunk, i->layout) &&
@@ -101,7 +125,8 @@ static bool is_successor(const struct fs_found *chunk, const struct inode *i,
            !chunk->is_draft && chunk->id.generation < FORGED_FROM;
 }
 
-/* Generation 0 if the backup has no such slot. */
+/* Reads the inode and the slot to which the chunk's id points. The slot's generation is 0 if the
+ * backup has no such slot. */
 static int slot_in_backup(struct fs_view *v, const struct chunk_id *id, struct inode *ret_inode,
                           struct rec_chunk_slot *ret)
 {
@@ -112,7 +137,13 @@ static int slot_in_backup(struct fs_view *v, const struct chunk_id *id, struct i
     return status == -ERR_NO_ENTRY ? 0 : status;
 }
 
-/* `chunks` are those of one slot. `kept` may be the same memory, or lie before it. */
+/* Sets the flags of the chunks of one slot, and appends those that matter to `kept`:
+ * - *news*: the old chunk if it was written since the backup, and each successor. A cold chunk with
+ *   too few parts is no news if a later successor can be read.
+ * - an *origin*: any other shared chunk. Step 2 looks for it on behalf of the file's clones.
+ * - a *trace*: any other newer chunk of a file. No slot takes it, but it shows a later write.
+ * The old chunk counts as missing if it has too few parts (E11), or if it was trimmed below the
+ * slot's length. `kept` may be the same memory as `chunks`, or lie before it. */
 static int sift_slot(struct fs_view *v, const struct fs_found *chunks, size_t count,
                      struct fs_found *kept, size_t *kept_count)
 {
@@ -124,8 +155,7 @@ static int sift_slot(struct fs_view *v, const struct fs_found *chunks, size_t co
     for (size_t n = 0; n < count; n++) {
         CHECK(by_slot(chunks, &chunks[n]) == 0);
         bool is_trimmed = chunks[n].is_member && chunks[n].length < slot.length;
-        has_old |=
-            is_slot_chunk(&chunks[n], &i, &slot) && !chunks[n].is_partial /* E11 */ && !is_trimmed;
+        has_old |= is_slot_chunk(&chunks[n], &i, &slot) && !chunks[n].is_partial && !is_trimmed;
         has_successor |= !chunks[n].is_after_restore && is_successor(&chunks[n], &i, &slot);
         if (!chunks[n].is_partial && is_successor(&chunks[n], &i, &slot) &&
             chunks[n].id.generation > whole)
@@ -164,9 +194,9 @@ int fs_keep_newer(struct fs_view *v, struct fs_found *chunks, size_t *count)
 
 /* ---- which files take them ---- */
 
-/* True if the move has a chunk for each slot, and some of the backup's chunks are missing (D4). An
- * unfinished move has deleted none, so it does not count. */
-static bool replaces(const struct inode *i, const struct fs_found *chunks, size_t count)
+/* True if the move has a chunk for each slot, and an old chunk is missing. An unfinished move has
+ * deleted no old chunk, so a file never takes its partial copies (D4). */
+static bool move_replaces_old(const struct inode *i, const struct fs_found *chunks, size_t count)
 {
     bool is_needed = false;
     for (size_t n = 0; n < count; n++)
@@ -174,8 +204,10 @@ static bool replaces(const struct inode *i, const struct fs_found *chunks, size_
     return is_needed && count == i->chunk_total;
 }
 
-/* The chunk of a slot with an origin lies in another shard, and so does a bundle. So sift_slot has
- * not seen them. */
+/* Step 2. Sorts the chunks by file, with the newest generation first, and corrects `has_old`.
+ * sift_slot has seen only the slot's own shard. But the old chunk lies in another shard if it is
+ * packed, or if it was cloned from another file, the slot's `origin`. Then it removes the chunks
+ * that were kept only for this search, and returns the number of the others. */
 size_t restore_sort_newer(struct fs_view *v, const struct fs_seen *seen)
 {
     struct fs_found *chunks = seen->newer;
@@ -211,7 +243,7 @@ static bool follow_move(struct op *o, struct inode *i, const struct fs_found *ch
     for (size_t at = 0, n; at < count; at += n) {
         const struct fs_found *first = chunks + at;
         n = run_length(first, count - at, by_move);
-        if (first->is_in_backup || !may_be_moved(first, i) || !replaces(i, first, n))
+        if (first->is_in_backup || !may_be_moved(first, i) || !move_replaces_old(i, first, n))
             continue;
         CHECK(n == i->chunk_total && first->id.inode == i->number); /* one for each slot */
         CHECK(first->id.generation < FORGED_FROM &&
@@ -248,9 +280,12 @@ static uint32_t count_own_tables(struct fs_view *v, const struct inode *i)
     return count;
 }
 
-/* True if the file can be whole in this table, and some of the backup's chunks are missing. Each
- * slot needs a chunk that fits, or must be cold: a move does not copy those. But if a cold chunk is
- * gone and has successors, one of them must fit. `chunks` are sorted by slot. */
+/* True if the file has moved into the table `layout`. That needs three things:
+ * - Each slot has a chunk that fits the table, or is one of the `cold_count` slots that a move does
+ *   not copy.
+ * - Each slot whose old chunk is missing, and that has successors, has one that fits.
+ * - At least one slot needs such a chunk, because its old chunk is missing.
+ * `chunks` are sorted by slot. */
 static bool is_whole_in(struct fs_view *v, const struct inode *i, uint8_t layout,
                         const struct fs_found *chunks, size_t count, uint32_t cold_count)
 {
@@ -271,8 +306,9 @@ static bool is_whole_in(struct fs_view *v, const struct inode *i, uint8_t layout
     return is_needed && slots == i->chunk_total;
 }
 
-/* The table that the file has now. Copy-on-write operations after a move leave no whole generation
- * there, and nor does a move that has left cold chunks. */
+/* Returns the layout that the file had last. It serves the moves that follow_move misses because no
+ * single generation has a chunk for each slot: those after which chunks were copied on write, and
+ * those that have skipped cold chunks. It tries each table once, the newest chunk's first. */
 static uint8_t present_table(struct fs_view *v, const struct inode *i,
                              const struct fs_found *chunks, size_t count)
 {
@@ -310,8 +346,10 @@ static bool is_intact(const struct inode *i, const struct fs_found *chunks, size
     return true;
 }
 
-/* Each slot takes the newest chunk that may be its copy, unless the file is intact. It does so also
- * if a snapshot has kept its old chunk, or the file would have two ages. True if any slot does. */
+/* Unless the file is intact and in its old table, each slot takes its newest successor. A slot does
+ * so even if a snapshot has kept its old chunk, because the file would otherwise mix old and new
+ * contents. The newest chunks come first, so the slot then ignores the older ones. It also ignores
+ * the chunks of an abandoned move, if the old chunk is there. True if any slot has changed. */
 static bool follow_cow(struct op *o, struct inode *i, const struct fs_found *chunks, size_t count)
 {
     uint32_t highest = 0;
@@ -340,8 +378,9 @@ static bool follow_cow(struct op *o, struct inode *i, const struct fs_found *chu
 
 /* Moves the chunks that the file may take to the front, in order. Returns their number.
  *
- * F8: a copy-on-write after another restore may have copied a chunk of an older backup. So the file
- * takes such chunks only if one of its slots has no other. */
+ * The disks may have chunks that were written after another restore. That restore may have used an
+ * older backup, so such a chunk may have older bytes than this backup (F8). The file therefore
+ * takes them only if one of its slots has no other chunk. It never takes a trace. */
 static size_t keep_candidates(struct fs_found *chunks, size_t count)
 {
     size_t kept = 0;
@@ -355,8 +394,9 @@ static size_t keep_candidates(struct fs_found *chunks, size_t count)
     return kept;
 }
 
-/* F27: a write has changed a frozen chunk, so the lost history has removed its other readers. The
- * backup has them still. */
+/* True if a chunk was written in place although a snapshot or a clone of the backup may share it.
+ * The lost history must have removed those, and unfrozen the file (F27). They are back now, and may
+ * show the new bytes, so the restore reports such files. */
 static bool has_changed_frozen(struct op *o, const struct inode *i, const struct fs_found *chunks,
                                size_t count)
 {
@@ -367,6 +407,9 @@ static bool has_changed_frozen(struct op *o, const struct inode *i, const struct
     return false;
 }
 
+/* Step 3, for the file of chunks[0]. The file counts as *written* if it may have other bytes than
+ * in the backup, as *moved* if only moves have changed it, and otherwise as reverted. Each gets a
+ * new ctime. Returns the number of its chunks. */
 size_t restore_follow_file(struct op *o, struct fs_found *chunks, size_t count,
                            struct fs_restored *restored)
 {

@@ -7,7 +7,11 @@
  * row, and leaves file 7 as it is.
  *
  * metaserver/backup/restore_chunks.c has chosen among the places of each chunk. Any of them has the
- * right bytes, even that of a failed try, because a chunk is sealed before it is copied. */
+ * right bytes, even that of a failed try, because a chunk is sealed before it is copied.
+ *
+ * The *state* is the metadata that was loaded from the backup, and *found* means on the disks. A
+ * chunk's sealed row holds its place. fs_sealed always fills in its result: for a chunk that is not
+ * sealed it returns false, and the result has only the id. */
 #include <stdlib.h>
 
 #include "metaserver/fs/places/bundles.h"
@@ -25,6 +29,8 @@ int fs_found_bundle_compare(const void *left, const void *right)
     return chunk_id_compare(&a->id, &b->id);
 }
 
+/* Returns the found bundle that this place names. NULL if the disks do not hold that bundle, or if
+ * the place names none. */
 const struct fs_found_bundle *fs_found_bundle(const struct fs_seen *seen, const struct packed *p)
 {
     struct fs_found_bundle key = {.id = packed_bundle(p)};
@@ -33,6 +39,8 @@ const struct fs_found_bundle *fs_found_bundle(const struct fs_seen *seen, const 
     return bsearch(&key, seen->bundles, seen->bundle_count, sizeof key, fs_found_bundle_compare);
 }
 
+/* True if the state has at least `length` bytes of the chunk in a found bundle that can be read.
+ * The states above BUNDLE_UNREADABLE, degraded and complete, are those that can be read. */
 bool fs_is_in_found_bundle(struct fs_view *v, const struct fs_seen *seen, const struct chunk_id *id,
                            uint32_t length)
 {
@@ -42,25 +50,33 @@ bool fs_is_in_found_bundle(struct fs_view *v, const struct fs_seen *seen, const 
     return b && b->state > BUNDLE_UNREADABLE && s.packed.length >= length;
 }
 
+/* A bundle is *new* if a server has made it, and the backup has neither committed nor discarded it.
+ * The restore reads the contents of only the new bundles. A client's bundle is never new, because a
+ * backup either has its rows, or lacks its files, too. */
 bool fs_bundle_is_new(struct fs_view *v, const struct fs_found *found)
 {
     struct bundle b;
     struct fs_state s;
     if (!chunk_id_is_servers(&found->id))
         return false;
+    /* A row without members is a draft, which was being written at the time of the backup. */
     if (fs_bundle(v, &found->id, &b))
-        return b.members == 0; /* it was being written at the time of the backup */
+        return b.members == 0;
     if (view_fail(v, state_read(v, &s)) != 0)
         return false;
-    /* If the backup has given the number out, it has discarded that bundle, and its delete may be
-     * queued. But an earlier restore may have given the number out again. */
+    /* The backup has no row for the bundle. If the backup has not issued the number yet, the bundle
+     * was begun later. Otherwise the backup has discarded the bundle, and its delete may be queued.
+     * The exception is a bundle from after another restore, because that restore may have issued
+     * the number again. */
     return !inode_was_given(&s, found->id.inode) || found->is_after_restore;
 }
 
 /* ---- the members ---- */
 
-/* Returns the bundle's row. For its first member, that is a new one, which the caller must put. */
-static struct bundle adopt(struct op *o, const struct fs_found_bundle *found)
+/* Returns the bundle's row. For the first member it builds a new row, which the caller must put,
+ * and it records the parts of a cold bundle. `layout` is that of the bundle's replicas. A cold
+ * single never has replicas, so its layout is 0. */
+static struct bundle bundle_row_of(struct op *o, const struct fs_found_bundle *found)
 {
     struct bundle b;
     if (fs_bundle(o->view, &found->id, &b) && b.members > 0)
@@ -77,17 +93,22 @@ static struct bundle adopt(struct op *o, const struct fs_found_bundle *found)
     return b;
 }
 
+/* True if the chunk, whose sealed row is `old`, can move to `place`. `found` is the bundle of that
+ * place, or NULL. */
 static bool is_new_place(const struct sealed *old, const struct packed *place,
                          const struct fs_found_bundle *found)
 {
     if (!found || old->packed.bundle == place->bundle)
         return false;
-    if (old->cold.layout != 0 && !packed_is_single(place)) /* such parts move only into a single */
+    /* The mover takes a chunk that has parts under its own id only into a single. */
+    if (old->cold.layout != 0 && !packed_is_single(place))
         return false;
     return place->block + member_blocks(place->length) <= member_blocks(found->length);
 }
 
-/* An earlier restore, which did not see this bundle, may have given its number to another kind. */
+/* True if the state uses the bundle's number for a committed bundle of another kind, which the
+ * index in the id tells. An earlier restore that did not see this bundle may have issued its number
+ * again. The state has only one row for each number. */
 static bool is_number_taken(struct op *o, const struct fs_found_bundle *found)
 {
     struct bundle b;
@@ -95,6 +116,13 @@ static bool is_number_taken(struct op *o, const struct fs_found_bundle *found)
            b.id.index != found->id.index && b.members > 0;
 }
 
+/* Moves a chunk that the state names to the place m->packed. The chunk keeps its old place, and is
+ * only sealed, in these cases:
+ * - No place was chosen for it, or the disks do not hold that bundle.
+ * - The state already has it in that bundle.
+ * - It has parts under its own id, and the bundle is no single. No mover makes such a move.
+ * - The place reaches beyond the end of the bundle, so the bytes are not all there.
+ * - The state uses the bundle's number for another bundle. */
 void restore_follow_member(struct op *o, const struct fs_seen *seen,
                            const struct fs_found_packed *m)
 {
@@ -102,15 +130,19 @@ void restore_follow_member(struct op *o, const struct fs_seen *seen,
     bool is_sealed = fs_sealed(o->view, &m->id, &old);
     const struct fs_found_bundle *found = fs_found_bundle(seen, &m->packed);
     if (!is_new_place(&old, &m->packed, found) || is_number_taken(o, found)) {
-        if (!is_sealed) /* no write may change it, or the bundle would mislead another restore */
+        /* If a write changed the chunk, a later restore would take the old bytes from the
+         * bundle. */
+        if (!is_sealed)
             sealed_put(o->fs, &old);
         return;
     }
-    struct bundle b = adopt(o, found);
+    struct bundle b = bundle_row_of(o, found);
+    /* A single has one member, so a table of contents that names a second one is forged. */
     if (packed_is_single(&m->packed) && b.members > 0)
-        return; /* a forged table of contents */
+        return;
     member_add(o->fs, &b, &(struct sealed){.id = m->id, .packed = m->packed, .seq = m->seq});
     bundle_put(o->fs, &b);
+    /* A single has a shard table of its own, in which the row of a shared chunk must count. */
     if (packed_is_single(&m->packed))
         shared_follow_cold(o->fs, m->id);
     footprint_renew_file(o->fs, m->id.inode);

@@ -106,6 +106,7 @@ struct cover cover_of(struct fs_view *v, const struct history_state *h, const st
     return cover_within(v, h, i, COVER_READS_MAX);
 }
 
+/* The number of the newest snapshot in the cover that still exists; 0 = none. */
 uint64_t cover_reader(struct fs_view *v, const struct history_state *h, struct cover c)
 {
     struct fs_view beside = view_beside(v);
@@ -118,6 +119,7 @@ uint64_t cover_reader(struct fs_view *v, const struct history_state *h, struct c
     return newest > c.since ? newest : 0;
 }
 
+/* False if the live inode is certainly not in the snapshot. A client can name any inode there. */
 bool snapshot_covers(struct op *o, uint64_t inode, uint64_t snapshot)
 {
     struct inode i;
@@ -154,6 +156,8 @@ bool inode_is_due(struct fs_view *v, const struct history_state *h, const struct
     return h->epoch > i->history.frozen_at && cover_of(v, h, i).newest > i->history.frozen_at;
 }
 
+/* inode_is_due says yes for a file that is too deep for its walk. This is exact, but too slow for a
+ * log entry. */
 bool inode_is_surely_due(struct fs_view *v, const struct history_state *h, const struct inode *i)
 {
     return h->epoch > i->history.frozen_at &&

@@ -15,7 +15,16 @@
  * deleted, or listed for its next reader.
  *
  * Below LEVEL_READERS there are no lists, and a sweep visits all saved rows. The raise of the level
- * starts one last such pass, which makes the lists. */
+ * starts one last such pass, which makes the lists.
+ *
+ * For example, a directory has the snapshots 100, 200 and 300. The mode of a file in it changes at
+ * the log indexes 150, 160 and 350. The first change saves version 150, which snapshot 100 reads.
+ * The second saves nothing, because no snapshot shows the mode in between. The third saves version
+ * 350, which 200 and 300 read, and whose reader is 300. When 300 is removed, that version passes to
+ * 200. When 200 is removed too, the version is deleted.
+ *
+ * A saved row that has a chunk slot holds a reference to the chunk (shared.c), which keeps the
+ * chunk from being deleted. */
 #include "common/base/check.h"
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/snapshots/shared.h"
@@ -27,6 +36,7 @@ enum { SAVED_HEAD_SIZE = 25, INDEX_SIZE = 8 };
 
 /* ---- saved rows ---- */
 
+/* The prefix that the keys of all saved versions of a row share. */
 static struct row_key key_of_versions(struct slice key)
 {
     struct row_key k = key_of_table(TABLE_SAVED);
@@ -69,6 +79,7 @@ int saved_unpack(struct slice key, struct slice value, struct saved *ret)
     return 0;
 }
 
+/* True if the saved row names a chunk. A CHUNKS row does, and so does an inode, for chunk 0. */
 bool saved_slot(struct slice key, const struct saved *s, struct rec_chunk_slot *ret)
 {
     struct inode i;
@@ -92,8 +103,9 @@ static int saved_seek(struct fs_view *v, struct row_key from, size_t prefix_size
     return status;
 }
 
-/* Finds the saved row that this snapshot reads, and returns its index; 0 = it reads the live one.
- * F10: the snapshot's own entry saves no row. */
+/* Finds the saved version that this snapshot reads, and returns its index; 0 = it reads the live
+ * row. The search begins above the snapshot's number, because the entry that takes a snapshot saves
+ * no row (F10). */
 static uint64_t find_saved(struct fs_view *v, struct slice key, uint64_t snapshot,
                            struct saved *ret)
 {
@@ -194,6 +206,8 @@ static void save(struct fs *fs, const struct row_key *key, struct saved s)
                    s.cover.newest);
 }
 
+/* Saves the row's present value, unless the newest snapshot of its inode already reads a saved
+ * version. */
 void history_keep(struct fs *fs, const struct row_key *key)
 {
     if (fs->state.history.snapshot_count == 0 || !table_info(key->bytes[0])->is_saved)
@@ -226,6 +240,7 @@ static void forget_absence(struct fs *fs, struct slice key)
         row_remove(fs, key_of_listed(reader, key));
 }
 
+/* A change of an inode or of its hard links can change a cover, so it voids the cached header. */
 void history_changed(struct fs *fs, const struct row_key *key, bool is_removed)
 {
     uint8_t table = key->bytes[0];
@@ -246,6 +261,8 @@ int history_get(struct fs_view *v, const struct row_key *key, struct slice *ret_
     return s.value.size > 0 ? 0 : -ERR_NO_ENTRY;
 }
 
+/* Merges the live rows and the saved ones: it takes the lower of their next keys, and reads that
+ * row as of the snapshot. */
 int history_seek(struct fs_view *v, const struct row_key *key, size_t prefix_size,
                  struct slice *ret_key, struct slice *ret_value)
 {
@@ -328,7 +345,9 @@ void history_make_lists(struct fs *fs)
         begin_pass(fs, TABLE_SAVED);
 }
 
-/* Deletes a saved row, unless its reader reads it. */
+/* Passes a saved row to its present reader, or deletes it if that reader reads another version, or
+ * if no reader is left. If the reader still shows the row's chunk, the chunk's space now counts for
+ * that reader (shared_pass_on). */
 static void sweep_row(struct fs *fs, struct row_key row, const struct saved *s)
 {
     struct slice key = key_slice(&row);
@@ -388,6 +407,8 @@ static bool step_through_lists(struct op *o, struct row_key *next)
     return true;
 }
 
+/* A pass that has ended is followed by the same pass if a snapshot was removed meanwhile. A pass
+ * over all rows is followed by one over the lists, if the level has lists. */
 void history_sweep(struct op *o)
 {
     struct sweep sweep;

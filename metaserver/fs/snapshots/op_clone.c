@@ -53,9 +53,9 @@ static bool has_no_shared_chunks(struct op *o, const struct inode *i)
            cover_reader(o->view, h, cover_of(o->view, h, i)) == 0;
 }
 
-/* E3: a copy is void if the chunk has been encoded or packed meanwhile. The copier may have found
- * the replicas or the old parts deleted, and mistaken that for damage. The copy began at the file's
- * data_version. */
+/* True if the chunk has stayed in its place during the copy, which began at the file's
+ * data_version. Otherwise the copy is void (E3): the chunk was encoded or packed meanwhile, so the
+ * copier may have found its old replicas or parts deleted, and mistaken that for damage. */
 static bool has_same_source(struct op *o, const struct msg_meta_cow *m, const struct inode *i,
                             const struct rec_chunk_slot *slot)
 {
@@ -67,8 +67,12 @@ static bool has_same_source(struct op *o, const struct msg_meta_cow *m, const st
     return s.cold.layout == 0 || (m->was_cold && s.recoded_index < i->data_version);
 }
 
-/* Each call raises the file's generation. So no two copiers write the same chunk, and a late
- * request finds that its copy is out of date (F1). */
+/* Both calls of a copy-on-write; m->generation is 0 in the first. Each call raises the file's
+ * generation. So no two copiers write the same chunk, and a late request finds that its copy is out
+ * of date (F1).
+ *
+ * If the copy does not fit on the disks, the client asks with `in_place` to unfreeze the file
+ * instead. That fails with -ERR_NO_SPACE if anything else may refer to the file's chunks. */
 int op_meta_cow(struct op *o, const struct msg_meta_cow *m)
 {
     struct inode i;
@@ -91,8 +95,9 @@ int op_meta_cow(struct op *o, const struct msg_meta_cow *m)
     else if (m->generation != 0 && fs_find_chunk(o->view, &copy) == -ERR_NO_ENTRY)
         garbage_add(o->fs, copy, i.layout);
     inode_renew(o, &i);
-    /* F22: after a snapshot during the copy-on-write, the new chunk stays frozen. If frozen_below
-     * were lowered for it, a hostile client could unfreeze its other chunks that way. */
+    /* Only this request lowers frozen_below. So after a snapshot during a copy-on-write, the new
+     * chunk stays frozen. If frozen_below were lowered for that chunk, a hostile client could
+     * unfreeze its other chunks that way (F22). */
     if (m->in_place)
         i.history.frozen_below = 0;
     return put_and_reply(o, &i, &slot, has_slot);
@@ -120,6 +125,8 @@ static uint64_t clone_end(const struct msg_meta_clone *m, uint64_t source_size)
     return end >= source_size ? source_size : end / CHUNK_SIZE * CHUNK_SIZE;
 }
 
+/* Reads the source's inode and the slots to share, and leaves the view in the source's snapshot, if
+ * it is in one. Each slot's `origin` becomes the inode in its chunk's id. */
 static int read_source(struct fs_view *v, const struct msg_meta_clone *m, struct clone *c)
 {
     int status = view_enter(v, m->caller.session, m->source, &c->source);
@@ -156,8 +163,9 @@ static bool is_unflushed(struct op *o, uint64_t source, uint64_t snapshot)
     return unflushed_state_of(o->view, source) != UNFLUSHED_NONE;
 }
 
-/* E26: true if the clone would get a code that its own rule does not ask for. For small members,
- * the leader asks fs_clone_takes_foreign_bundle. */
+/* True if a chunk of the source has an erasure code that the target's cold rule does not ask for.
+ * Such a clone is refused, because the files would share one form of the chunk, and so one of them
+ * could lose durability (E26). */
 static bool has_foreign_code(struct op *o, const struct inode *i, const struct clone *c)
 {
     uint8_t code = 0;
@@ -173,6 +181,8 @@ static bool has_foreign_code(struct op *o, const struct inode *i, const struct c
     return false;
 }
 
+/* The same test for a small file in a cold bundle, which has_foreign_code does not see. The leader
+ * calls it before it proposes the clone. */
 bool fs_clone_takes_foreign_bundle(struct fs_view *v, const struct msg_meta_clone *m)
 {
     struct clone c = {.count = 0};
@@ -186,6 +196,7 @@ bool fs_clone_takes_foreign_bundle(struct fs_view *v, const struct msg_meta_clon
            s.cold.layout != fs_cold_rule_of(v, m->inode).layout;
 }
 
+/* After -ERR_NOT_SUPPORTED, the client's kernel copies the bytes instead. */
 static int clone_check(struct op *o, const struct msg_meta_clone *m, struct inode *i,
                        struct clone *c)
 {
@@ -215,7 +226,8 @@ int op_meta_clone(struct op *o, const struct msg_meta_clone *m)
     int status = clone_check(o, m, &i, &c);
     if (status || o->check_only)
         return status;
-    /* A source in a snapshot needs no freeze: the live file is frozen before its next write. */
+    /* A live source is frozen, unless it has not changed since its last freeze. A source in a
+     * snapshot needs no freeze, because the live file is frozen before its next write. */
     if (!inode_is_snapped(m->source) && c.source.data_version >= c.source.history.frozen_at) {
         inode_freeze(o, &c.source);
         inode_put(o->fs, &c.source);

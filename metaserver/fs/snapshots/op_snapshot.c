@@ -1,11 +1,17 @@
-/* The commands that take and remove snapshots, and set their schedules. cover.c defines the terms.
+/* The commands that take and remove snapshots, and set their schedules.
+ *
+ * A snapshot's number is its log index, and the *epoch* is the number of the newest snapshot. A
+ * directory with snapshots or a schedule has a *lane*, and the *stamp* in its inode names that lane
+ * and its newest snapshot (cover.c). A snapshot's *token* says who has asked for it: 0 is the
+ * schedule, and other values stand for one request, a standby of a mirror, or a Kubernetes volume.
  *
  * Taking a snapshot costs the same for a tree of any size. It records the snapshot, stamps its
  * directory, and raises the epoch. Later changes save the old rows (history.c) and freeze the
  * chunks (cover.c). The leader pauses the clients that may write there first, so that their writes
  * are committed. The command returns -ERR_BUSY if a session that began later has missed that pause.
  *
- * Removing a snapshot deletes its record, and starts a sweep that frees its saved rows. */
+ * Removing a snapshot deletes its record, and starts a sweep that frees its saved rows. A snapshot
+ * is *unflushed* until all its data is on the disks. If a power cut comes first, it is removed. */
 #include "common/wire/volumes.h"
 #include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/fs/snapshots/snapshots.h"
@@ -87,6 +93,7 @@ int op_snapshot_schedule(struct op *o, const struct msg_snapshot_schedule *m)
     return reply_done(o);
 }
 
+/* Sets or clears the lane's hold, which the leader's expiry of snapshots obeys. */
 int op_snapshot_hold(struct op *o, const struct msg_snapshot_hold *m)
 {
     struct fs_lane l;
@@ -166,7 +173,8 @@ static void take_snapshot(struct op *o, const struct msg_snapshot_take *m, struc
     h->epoch = o->result->snapshot_epoch = s.number;
 }
 
-/* How many snapshots of the lane the standby with this token has. */
+/* How many snapshots of the lane belong to the standby with this token. The upper half of a
+ * mirror's token identifies its standby. */
 static unsigned count_of_standby(struct fs_view *v, unsigned lane, uint64_t token)
 {
     unsigned count = 0;
@@ -175,7 +183,8 @@ static unsigned count_of_standby(struct fs_view *v, unsigned lane, uint64_t toke
     return count;
 }
 
-/* P10: the snapshots of volumes leave a quarter of the lanes and of the snapshots to others. */
+/* The snapshots of volumes leave a quarter of the lanes and of the snapshots free, so that a tenant
+ * cannot block the operator's schedules (P10). */
 static bool has_room_for_volume(const struct history_state *h, unsigned lane)
 {
     return h->snapshot_count < SNAPSHOTS_MAX / 4 * 3 &&
@@ -224,6 +233,7 @@ static int remove_snapshot(struct op *o, const struct fs_snapshot *s)
     return 0;
 }
 
+/* The removal of a snapshot that does not exist succeeds, so that the command can be repeated. */
 int op_snapshot_remove(struct op *o, const struct msg_snapshot_remove *m)
 {
     struct fs_snapshot s;
@@ -232,11 +242,14 @@ int op_snapshot_remove(struct op *o, const struct msg_snapshot_remove *m)
     return status ? status : reply_done(o);
 }
 
+/* True if a power cut may still remove the snapshot. */
 bool snapshot_is_unflushed(const struct fs *fs, uint64_t number)
 {
     return fs_unflushed_snapshot(fs) != 0 && number > fs->state.history.flushed;
 }
 
+/* Removes the unflushed snapshots above the number `after`, because a power cut has taken data that
+ * they may show. With a `file`, it removes only those whose lanes may contain that file. */
 void snapshots_remove_unflushed(struct op *o, const struct inode *file, uint64_t after)
 {
     uint64_t lanes = file ? cover_of(o->view, &o->fs->state.history, file).lanes : UINT64_MAX;

@@ -6,7 +6,14 @@
  * show may have no saved rows. But each of them hangs below a name that has changed.
  *
  * It also reports rows that have changed back, and inodes that have left the tree. As of n, the
- * rows of these may be those of any later time. */
+ * rows of these may be those of any later time.
+ *
+ * The query has two forms. With a later snapshot `to`, it reports each changed name, inode and
+ * chunk, with its attributes in `to`; a mirror uses that. With `to` 0, it compares with the
+ * present, and reports only the live directories that lead to a change.
+ *
+ * The key of a saved row is TABLE_SAVED, the key of the live row, and the log index of the change.
+ * A live key is the byte of its table, an inode number, and perhaps more. */
 #include "metaserver/fs/snapshots/snapshots.h"
 
 #include "common/wire/mirror.h"
@@ -14,7 +21,8 @@
 
 #include "common/base/banned.h"
 
-/* One reply looks at no more rows, and has no more records, but for those of its last row. */
+/* One reply looks at no more than ROWS_MAX rows, and takes no further row once it has RECORDS_MAX
+ * records. RECENT_DIRS is the size of a cache of the directories that it has reported. */
 enum { ROWS_MAX = 16384, RECORDS_MAX = 1024, RECENT_DIRS = 256 };
 
 struct changes {
@@ -33,7 +41,8 @@ static void add(struct changes *c, struct rec_changed one)
 
 /* ---- up to a later snapshot ---- */
 
-/* The inode is 0 if the name is free. The root of another export has only its live number. */
+/* The attributes of what the name means in the view's snapshot. The inode is 0 if the name is free.
+ * The root of another export has only its live number. */
 static struct wire_attr find_name(struct changes *c, uint64_t dir, struct slice name)
 {
     struct inode i;
@@ -46,7 +55,8 @@ static struct wire_attr find_name(struct changes *c, uint64_t dir, struct slice 
                                                 : (struct wire_attr){.inode = 0};
 }
 
-/* The name that the row has in `s`. */
+/* If snapshot `s` has this NAMES row, reports its name, with what that name means in `to`. The key
+ * has only a hash of the name, so the row may hold different names in the two snapshots. */
 static void add_name(struct changes *c, struct slice key, const struct fs_snapshot *s)
 {
     uint8_t name[NAME_LENGTH_MAX];
@@ -71,6 +81,8 @@ static bool is_same_slot(const struct rec_chunk_slot *a, const struct rec_chunk_
     return a->generation == b->generation && a->origin == b->origin && a->length == b->length;
 }
 
+/* Reports the change of the live row `key`. `old` is the row's inode in `from`. A changed cutoff
+ * means that a truncate has dropped any number of chunks. The slot of chunk 0 is in the inode. */
 static void add_row(struct changes *c, struct slice key, const struct inode *old)
 {
     struct inode now;
@@ -96,6 +108,9 @@ static void add_row(struct changes *c, struct slice key, const struct inode *old
 
 /* ---- up to now: only the directories that lead to a change ---- */
 
+/* Reports the live directories from the changed inode up to the snapshot's directory. The walk ends
+ * early at a directory that is in the cache, because its ancestors were reported with it. It
+ * follows only one name of a file, so `has_links` tells the caller that other paths may exist. */
 static void add_dirs(struct changes *c, const struct inode *old)
 {
     struct inode i = {.nlink = 0};
@@ -115,7 +130,8 @@ static void add_dirs(struct changes *c, const struct inode *old)
 
 /* ---- the scan ---- */
 
-/* Where the rows of this export go on, after a saved row of another one. */
+/* Returns the key at which the scan continues after a saved row of another export. That is the
+ * start of the wanted export in the same table, or in the next table if the scan is beyond it. */
 static struct row_key skip_export(struct slice key, uint16_t export_id)
 {
     struct row_key next = key_of_table(TABLE_SAVED);
@@ -125,8 +141,10 @@ static struct row_key skip_export(struct slice key, uint16_t export_id)
     return next;
 }
 
-/* `last`: the live key of the row that was reported last. */
-static void look_at(struct changes *c, struct slice key, struct slice value, struct row_key *last)
+/* Reports a saved row if it records a change in the wanted period and lane, of an inode that `from`
+ * has. *last is the live key of the previous such row, so that several versions count once. */
+static void report_saved_row(struct changes *c, struct slice key, struct slice value,
+                             struct row_key *last)
 {
     struct saved s;
     struct inode old;
@@ -164,7 +182,7 @@ int query_snapshot_changes(struct query *q, const struct msg_snapshot_changes *m
             status = row_seek(q->view, skip_export(key, export_id), 1, &key, &value);
             continue;
         }
-        look_at(&c, key, value, &last);
+        report_saved_row(&c, key, value, &last);
         status = row_next(q->view, table, 1, &key, &value);
     }
     c.reply.next = status == 0 ? key : slice_of(NULL, 0);

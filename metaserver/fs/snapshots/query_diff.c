@@ -86,8 +86,9 @@ static bool is_same_file(struct diff *d, const struct inode *old, const struct i
            (!S_ISREG(old->mode) || has_same_chunks(d, old, live));
 }
 
-/* True if the metadata knows of no change but the leader's copies. That does not prove equal bytes:
- * a copy is not frozen, so a client may have written to it without a commit (F26). */
+/* True if the file has changed only because the leader has copied its chunks, as for another
+ * layout. That does not prove equal bytes: a copy is not frozen, so a client may have written to it
+ * without a commit (F26). So such a file is still reported as different. */
 static bool is_only_copied(struct diff *d, const struct inode *old, const struct inode *live)
 {
     return S_ISREG(old->mode) && old->number == live->number && old->size == live->size &&
@@ -102,6 +103,8 @@ static bool has_same_rule(struct diff *d, const struct inode *old, const struct 
     return cold_rules_agree(&then, &now);
 }
 
+/* Sets the DIFFERS_ flags of one name, and the quota that the old directory had. An inode with mode
+ * 0 stands for a side that lacks the name. */
 static void compare(struct diff *d, const struct inode *old, const struct inode *live,
                     struct rec_difference *ret)
 {
@@ -116,7 +119,9 @@ static void compare(struct diff *d, const struct inode *old, const struct inode 
     } else if (old->mode != live->mode || !is_same_file(d, old, live)) {
         ret->what |= DIFFERS_INODE | (is_only_copied(d, old, live) ? DIFFERS_STORAGE : 0);
     }
-    if (d->snapshot.token == SNAPSHOT_RECEIVED) /* it does not have the source's quotas */
+    /* A snapshot that a mirror has received lacks the quotas of its source, so they cannot
+     * differ. */
+    if (d->snapshot.token == SNAPSHOT_RECEIVED)
         had = has;
     ret->what |= had.bytes != has.bytes || had.files != has.files ? DIFFERS_QUOTA : 0;
     ret->what |= S_ISDIR(live->mode) && lane_of(&d->live, live->number) >= 0 ? DIFFERS_HAS_LANE : 0;

@@ -48,8 +48,8 @@ static void push(struct shard_walk *w, uint64_t inode, uint64_t next)
     bytes_append(&w->todo, &(struct position){inode, next}, sizeof(struct position));
 }
 
-/* A seek in a snapshot also yields names that the snapshot does not have. Each costs one step. A
- * snapshot does not reach into other exports. */
+/* One step in a directory. A seek in a snapshot also yields names that the snapshot does not have,
+ * and each costs a step. A snapshot does not reach into other exports. */
 static int next_entry(struct shard_walk *w, struct fs_view *v, struct position at)
 {
     struct slice key, value;

@@ -4,7 +4,14 @@
  *
  * Most chunks have one reference, the slot of the file that wrote them, and need no SHARED row. The
  * second reference creates the row. The row is removed when no reference is left, or only that of
- * the original file. */
+ * the original file.
+ *
+ * A chunk that only saved rows refer to is *held*: removing snapshots would free its space. Its
+ * bytes count for its `holder`, the newest snapshot that shows it. Each change of a row first
+ * subtracts the old row from the totals, and then adds the new one.
+ *
+ * *Garbage* is a row in TABLE_DELETED, which makes the leader tell the targets to delete a
+ * chunk. */
 #include "metaserver/fs/snapshots/shared.h"
 
 #include "metaserver/fs/places/bundles.h"
@@ -102,6 +109,8 @@ bool shared_any_of(struct fs_view *v, uint64_t inode)
     return row_first_of(v, TABLE_SHARED, inode, &key, &value) != -ERR_NO_ENTRY;
 }
 
+/* If the chunk has parts or a single of its own, sets z->layout and z->blocks by that place, and no
+ * longer by the replicas of its file. A member of a larger bundle keeps its values. */
 static void follow_cold(struct fs *fs, struct chunk_id id, struct shared *z)
 {
     struct sealed s;
@@ -155,7 +164,8 @@ void shared_drop(struct fs *fs, struct chunk_id id, uint8_t layout, uint32_t blo
     }
     z.slots -= inode != 0;
     z.saved -= inode == 0;
-    /* If the original file is the one that drops its reference, its rows may still show that
+    /* The row is no longer needed if the only slot left is that of the file that wrote the chunk.
+     * That cannot be so if this very file drops its reference, although its rows may still show the
      * slot. */
     bool is_own_again = z.slots == 1 && inode != id.inode && is_in_own_slot(&fs->writer, id);
     if (z.saved > 0 || (z.slots > 0 && !is_own_again)) {
@@ -179,6 +189,7 @@ void shared_pass_on(struct fs *fs, struct chunk_id id, uint64_t snapshot)
     put_and_count(fs, id, &z);
 }
 
+/* A packed chunk has nothing of its own to delete, so it only leaves its bundle. */
 void garbage_add(struct fs *fs, struct chunk_id id, uint8_t layout)
 {
     if (shared_exists(&fs->writer, id) || member_forget(fs, &id))

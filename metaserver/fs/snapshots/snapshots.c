@@ -1,4 +1,12 @@
-/* Reads and writes the rows of snapshots and lanes. */
+/* Reads and writes the rows of snapshots and lanes (snapshots.h). A snapshot's number is the log
+ * index at which it was taken. Four tables lead to it:
+ *
+ *   SNAPSHOTS  number -> the snapshot
+ *   LANES      lane -> its directory and schedule
+ *   ORDER      (lane, ~number) -> nothing. The complement sorts a lane's newest snapshot first
+ *   PREFIXES   prefix -> number. The prefix begins the numbers of the inodes in the snapshot
+ *
+ * No snapshot has the number 0, so a search that yields 0 ends with -ERR_NO_ENTRY. */
 #include "metaserver/fs/snapshots/snapshots.h"
 
 #include "metaserver/fs/state.h"
@@ -34,6 +42,7 @@ int fs_get_lane(struct fs_view *v, unsigned lane, struct fs_lane *ret)
     bool is_sane = get_u64(&in, &ret->dir) && get_u16(&in, &ret->hourly) &&
                    get_u16(&in, &ret->daily) && get_u16(&in, &ret->weekly) &&
                    get_text(&in, ret->path, sizeof ret->path);
+    /* A row of level 3 ends with the path. In later rows, a zero byte and more fields follow. */
     if (is_sane && get_u8(&in, &(uint8_t){0}))
         is_sane = get_u16(&in, &ret->monthly) && get_u8(&in, &ret->is_held) &&
                   get_i64(&in, &ret->changed_ns);
@@ -55,6 +64,8 @@ void lane_put(struct fs *fs, unsigned lane, const struct fs_lane *l)
     put_row(fs, key_of_u64(TABLE_LANES, lane), &row);
 }
 
+/* The directory's own lane is among the lanes of its stamp. The stamp may also have lanes of former
+ * ancestors, so each candidate's row is checked. */
 int lane_of(struct fs_view *v, uint64_t dir)
 {
     struct inode i;
@@ -76,6 +87,7 @@ unsigned fs_lane_for(struct fs_view *v, uint64_t dir)
     return own < 0 ? lane : (unsigned)own;
 }
 
+/* The search for the path of a quota works for any directory, so the lane poses as a quota. */
 void fs_lane_find_path(struct fs_view *v, struct fs_lane *l)
 {
     struct fs_quota q = {.dir = l->dir};
