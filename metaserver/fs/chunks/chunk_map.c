@@ -1,7 +1,18 @@
-/* The chunks a file has: slots (index -> generation).
+/* A file's chunk map: for each chunk index a *slot*, which has the chunk's generation, length and
+ * number of blocks with data. An index without a slot is a hole. A slot with an `origin` names the
+ * chunk of that other inode, from which it was cloned.
  *
  * The slot of chunk 0 is in the inode, so a small file needs no CHUNKS row. chunk_get, chunk_put
- * and slot_walk_next hide that from the operations. */
+ * and slot_walk_next hide that from the operations. Since any change of a slot may thus change the
+ * inode, the caller must put the inode afterwards. The inode also counts its slots and their
+ * blocks.
+ *
+ * Two more things affect what a reader sees. Rows from the file's *cutoff* on were dropped by a
+ * truncate, and only await their removal (leftover.h). And a view in a snapshot also yields the
+ * rows that were added later, as holes with generation 0.
+ *
+ * Each slot holds a reference to its chunk. A slot that is replaced or removed drops that
+ * reference, and the last one queues the chunk for deletion (shared.c). */
 #include "metaserver/fs/places/bundles.h"
 #include "metaserver/fs/chunks/layout_job_walk.h"
 #include "metaserver/fs/leftover.h"
@@ -16,12 +27,15 @@ uint64_t blocks_of(uint64_t size)
     return (size + BLOCK_SIZE - 1) / BLOCK_SIZE;
 }
 
+/* The bytes of this chunk that lie before the end of the file. */
 uint32_t chunk_part(const struct inode *i, uint32_t index)
 {
     uint64_t start = (uint64_t)index * CHUNK_SIZE, rest = i->size > start ? i->size - start : 0;
     return rest < CHUNK_SIZE ? (uint32_t)rest : CHUNK_SIZE;
 }
 
+/* A row has the generation; then the blocks and the length, unless the chunk is full; then the
+ * origin, if there is one. Its size tells which. The caller sets the index. */
 int slot_unpack(struct slice value, struct rec_chunk_slot *ret)
 {
     ret->origin = 0;
@@ -66,11 +80,13 @@ static int slot_read(struct fs_view *v, struct row_key from, bool has_cursor,
     return status;
 }
 
+/* The first CHUNKS row with an index of at least `from`, even if it is behind the cutoff. */
 int slot_seek(struct fs_view *v, uint64_t inode, uint32_t from, struct rec_chunk_slot *ret)
 {
     return view_fail(v, slot_read(v, key_of_chunk(inode, from), false, ret));
 }
 
+/* Reads the slot of one chunk. -ERR_NO_ENTRY: it is a hole, or behind the cutoff. */
 int chunk_get(struct fs_view *v, const struct inode *i, uint32_t index, struct rec_chunk_slot *ret)
 {
     struct slice value;
@@ -107,7 +123,7 @@ struct slot_walk {
     bool has_cursor;   /* it stands at the previous slot */
 };
 
-/* The counter saves a small file the search. */
+/* False if the file has no CHUNKS row, which saves a small file the search. */
 static bool has_slot_rows(const struct inode *i)
 {
     return i->chunk_total > (i->first.generation ? 1u : 0u);
@@ -134,6 +150,8 @@ static int slot_walk_next(struct slot_walk *w, struct rec_chunk_slot *ret)
     return 0;
 }
 
+/* The first slot from this index on that lies before the file's end and cutoff. Its `origin` is
+ * always set, to the inode in the chunk's id. */
 int slot_from(struct fs_view *v, const struct inode *i, uint32_t index, struct rec_chunk_slot *ret)
 {
     struct slot_walk walk = {.view = v, .inode = i, .next = index, .changes_rows = true};
@@ -146,6 +164,9 @@ int slot_from(struct fs_view *v, const struct inode *i, uint32_t index, struct r
     return status;
 }
 
+/* Records the length and the blocks that a writer reports for a chunk. It fills a hole only with
+ * `may_add`, and only with a chunk of the file's present generation. It ignores a report about
+ * another generation than the slot has. */
 void chunk_commit_slot(struct op *o, struct inode *i, const struct rec_chunk_slot *slot,
                        bool may_add)
 {
@@ -171,11 +192,13 @@ void chunk_commit_slot(struct op *o, struct inode *i, const struct rec_chunk_slo
     chunk_put(o, i, &now);
 }
 
+/* A chunk is frozen if it was cloned from another file, or is older than the file's last freeze. */
 bool slot_is_frozen(const struct inode *i, const struct rec_chunk_slot *slot)
 {
     return slot->origin != 0 || slot->generation < i->history.frozen_below;
 }
 
+/* Fills a hole. */
 void slot_add(struct op *o, struct inode *i, const struct rec_chunk_slot *slot)
 {
     i->chunk_total++;
@@ -183,7 +206,8 @@ void slot_add(struct op *o, struct inode *i, const struct rec_chunk_slot *slot)
     chunk_put(o, i, slot);
 }
 
-/* F4: a snapshot takes its reference first. The inode's row changes only later. */
+/* Drops the slot's reference to its chunk. If a snapshot shows the slot, the row is saved first, so
+ * that the snapshot has its own reference before the chunk could be deleted (F4). */
 static void slot_release(struct op *o, const struct inode *i, const struct rec_chunk_slot *slot)
 {
     struct row_key key = slot->index == 0 ? key_of_u64(TABLE_INODES, i->number)
@@ -192,6 +216,7 @@ static void slot_release(struct op *o, const struct inode *i, const struct rec_c
     shared_drop(o->fs, slot_chunk(i->number, slot), i->layout, slot->blocks, i->number);
 }
 
+/* Makes the slot name the file's own chunk of this generation, in place of its present one. */
 void slot_replace(struct op *o, struct inode *i, struct rec_chunk_slot *slot, uint32_t generation)
 {
     slot_release(o, i, slot);
@@ -200,6 +225,8 @@ void slot_replace(struct op *o, struct inode *i, struct rec_chunk_slot *slot, ui
     chunk_put(o, i, slot);
 }
 
+/* True if a snapshot may contain the file, or a clone or a snapshot has one of its first
+ * FS_OPEN_CHUNKS_MAX chunks. */
 bool chunks_may_be_shared(struct fs_view *v, const struct history_state *h, const struct inode *i)
 {
     struct slot_walk walk = {.view = v, .inode = i};
@@ -214,12 +241,14 @@ bool chunks_may_be_shared(struct fs_view *v, const struct history_state *h, cons
     return cover_reader(v, h, cover_of(v, h, i)) != 0;
 }
 
+/* Removes a CHUNKS row and its reference. The caller updates the counts in the inode. */
 void slot_discard(struct op *o, const struct inode *i, const struct rec_chunk_slot *slot)
 {
     row_remove(o->fs, key_of_chunk(i->number, slot->index));
     slot_release(o, i, slot);
 }
 
+/* Makes the chunk a hole. */
 void slot_remove(struct op *o, struct inode *i, const struct rec_chunk_slot *slot)
 {
     i->blocks -= slot->blocks;
@@ -242,6 +271,7 @@ void slot_shorten(struct op *o, struct inode *i, struct rec_chunk_slot *slot, ui
     chunk_put(o, i, slot);
 }
 
+/* Drops all slots from `first` on. False if there were none. */
 bool chunks_drop(struct op *o, struct inode *i, uint32_t first)
 {
     bool drops_first = first == 0 && i->first.generation;
@@ -250,7 +280,9 @@ bool chunks_drop(struct op *o, struct inode *i, uint32_t first)
     return cutoff_drop(o, i, first) || drops_first;
 }
 
-/* D42: the copy has only what a power cut has left, and the shard that tells of it may go. */
+/* A shard's forgot_epoch says when it last lost unsynced writes, and an fsync compares it to notice
+ * such a loss. A copy of the chunk in another shard would hide the loss. So the inode keeps the
+ * highest forgot_epoch of the shards that its chunks have left (D42). */
 static void keep_forgot_epoch(const struct op *o, struct inode *i,
                               const struct rec_chunk_slot *slot)
 {
@@ -261,12 +293,15 @@ static void keep_forgot_epoch(const struct op *o, struct inode *i,
         i->forgot_epoch = s->forgot_epoch;
 }
 
+/* slot_replace for a copy that the servers have made by themselves, without a writer. */
 void slot_relocate(struct op *o, struct inode *i, struct rec_chunk_slot *slot, uint32_t generation)
 {
     keep_forgot_epoch(o, i, slot);
     slot_replace(o, i, slot, generation);
 }
 
+/* Ends a change of layout: each slot gets the chunk of this generation. With `keeps_cold`, the
+ * slots of cold chunks stay, because those were not copied. */
 void chunks_replace(struct op *o, struct inode *i, uint32_t generation, bool keeps_cold)
 {
     struct slot_walk walk = {.view = o->view, .inode = i, .changes_rows = true};
@@ -280,10 +315,13 @@ void chunks_replace(struct op *o, struct inode *i, uint32_t generation, bool kee
         }
         keep_forgot_epoch(o, i, &slot);
         shared_follow_cold(o->fs,
-                           slot_chunk(i->number, &slot)); /* or it would keep the old table */
+                           /* A shared chunk must count in the table of its parts, or it would keep
+                            * the file's old table. */
+                           slot_chunk(i->number, &slot));
     }
 }
 
+/* Counts the file's cold slots. The sum of their slot_mark is a hash of which slots those are. */
 struct slot_count chunks_count_cold(struct fs_view *v, const struct inode *i)
 {
     struct slot_walk walk = {.view = v, .inode = i};
@@ -300,6 +338,9 @@ struct slot_count chunks_count_cold(struct fs_view *v, const struct inode *i)
     return cold;
 }
 
+/* Abandons a change of layout: queues for deletion the copies that it may have made, under
+ * `generation` in the table `layout`, for the slots below `end`. If the entry has no time for all,
+ * the inventories of the targets find the rest. */
 void chunks_forget(struct op *o, const struct inode *i, uint32_t end, uint8_t layout,
                    uint32_t generation)
 {
@@ -311,6 +352,9 @@ void chunks_forget(struct op *o, const struct inode *i, uint32_t end, uint8_t la
             garbage_add(o->fs, (struct chunk_id){i->number, slot.index, generation}, layout);
 }
 
+/* Builds a reply with up to `count_max` slots from `first` on, in `list`. In a snapshot it also
+ * stops after so many holes, and `resume` then says where to continue. A client names a file in a
+ * snapshot by another number, so each slot there gets the inode of its chunk's id as `origin`. */
 int chunks_list(struct fs_view *v, const struct inode *i, uint32_t first, uint32_t count_max,
                 struct bytes *list, struct msg_meta_chunks_r *ret)
 {
@@ -372,6 +416,8 @@ static uint32_t chunks_of(uint64_t size)
     return (uint32_t)((size + CHUNK_SIZE - 1) / CHUNK_SIZE);
 }
 
+/* Truncates or extends a file. It is a *cut* unless the file only grows, and drops no chunk. A file
+ * that a new snapshot may show is frozen first, which raises its generation, too. */
 void file_resize(struct op *o, struct inode *i, uint64_t size)
 {
     bool is_cut = size <= i->size;
@@ -385,6 +431,7 @@ void file_resize(struct op *o, struct inode *i, uint64_t size)
     else if (is_cut)
         generation_raise(i, 1);
     inode_set_size(o, i, size);
+    /* The chunk in which the file now ends keeps only the blocks before that end. */
     struct rec_chunk_slot last;
     uint32_t left = (uint32_t)blocks_of(size % CHUNK_SIZE);
     if (is_cut && left > 0 && chunk_get(o->view, i, (uint32_t)(size / CHUNK_SIZE), &last) == 0) {

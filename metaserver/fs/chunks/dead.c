@@ -1,12 +1,22 @@
-/* Which chunks are part of a file, and which can never be again. */
+/* Decides which of the chunks that a target holds are *dead* (docs/internals/placement.md, "Dead
+ * chunks"). A chunk is dead if nothing refers to it, and no later commit can add it to a file. The
+ * target then deletes it, so any case that is uncertain counts as alive.
+ *
+ * The proof rests on generations. A commit adds only chunks of the file's present generation, which
+ * never falls. So an older chunk that is in no slot stays outside for ever. The exception is a file
+ * whose layout is being changed: its new chunks have the generation just below the present one.
+ *
+ * A chunk of the present generation that is in no slot is *uncommitted*. If its writer has died,
+ * the leader proposes file_renew, which raises the generation, and so makes the chunk dead. */
 #include "common/base/check.h"
 #include "metaserver/fs/places/bundles.h"
 #include "metaserver/fs/snapshots/shared.h"
 
 #include "common/base/banned.h"
 
-/* S36: a client can make chunks with any inode number of its export, also one that is never given
- * out. An export whose last inode is gone gets no other, so removing it frees these chunks. */
+/* True if the inode's export has no inodes left, so that it can never get another. A client can
+ * write chunks under any number of its export, also one that is never issued. Removing the export
+ * is what frees those chunks (S36). */
 static bool is_export_gone(struct fs_view *v, const struct fs_state *s, uint64_t inode)
 {
     struct slice key, value;
@@ -16,16 +26,14 @@ static bool is_export_gone(struct fs_view *v, const struct fs_state *s, uint64_t
            row_seek(v, first, 1 + sizeof export_id, &key, &value) == -ERR_NO_ENTRY;
 }
 
-/* The rule, in docs/internals/placement.md ("Dead chunks"). A commit adds only slots of the file's
- * present generation, which never falls, so what is older and in no slot stays outside for ever.
- * But a file that gets another number of copies is filled under the one before the present. */
+/* `session` owns the block of inode numbers that the chunk's inode is in, or is 0. */
 int fs_chunk_is_dead(struct fs_view *v, const struct chunk_id *id, uint64_t session, bool *ret_dead)
 {
     struct fs_state s;
     struct session_window w;
     struct inode i;
     struct rec_chunk_slot slot;
-    /* F4: its own file may be gone. */
+    /* A bundle has no file, and a shared chunk may outlive its own file (F4). */
     if (chunk_id_is_bundle(id) ? bundle_exists(v, id) : shared_or_behind_cutoff(v, *id)) {
         *ret_dead = false;
         return 0;
@@ -62,13 +70,16 @@ int fs_chunk_is_dead(struct fs_view *v, const struct chunk_id *id, uint64_t sess
     return 0;
 }
 
-/* A move's chunks are in no slot either. */
+/* True if a writer of the file may have made an uncommitted chunk of this generation. The writer of
+ * a private file may be up to PERMIT_GENERATIONS ahead of the leader. It is false during a change
+ * of layout, whose chunks are in no slot either. */
 static bool is_within_reach(const struct inode *i, uint32_t generation)
 {
     return S_ISREG(i->mode) && !i->moving_layout && generation >= i->chunk_generation &&
            generation - i->chunk_generation <= PERMIT_GENERATIONS;
 }
 
+/* True if no file has the chunk, but a writer of its file could still commit it. */
 bool fs_chunk_is_uncommitted(struct fs_view *v, const struct chunk_id *id)
 {
     struct inode i;
@@ -76,6 +87,7 @@ bool fs_chunk_is_uncommitted(struct fs_view *v, const struct chunk_id *id)
            fs_find_chunk(v, id) == -ERR_NO_ENTRY;
 }
 
+/* Raises the file's generation above m->generation, which makes its uncommitted chunks dead. */
 int op_file_renew(struct op *o, const struct msg_file_renew *m)
 {
     struct inode i;
@@ -89,6 +101,9 @@ int op_file_renew(struct op *o, const struct msg_file_renew *m)
     return reply_done(o);
 }
 
+/* Finds a log index at or after the last committed write of the chunk. -ERR_NO_ENTRY: the chunk
+ * need not have replicas, because nothing refers to it, or because it is a draft, cold or
+ * packed. */
 int fs_chunk_written_at(struct fs_view *v, const struct chunk_id *id, uint64_t *ret_index)
 {
     struct inode i;
@@ -96,7 +111,7 @@ int fs_chunk_written_at(struct fs_view *v, const struct chunk_id *id, uint64_t *
     struct shared z;
     struct sealed s;
     struct bundle b;
-    /* E10: its replicas were deleted. */
+    /* The replicas of a cold or packed chunk have been queued for deletion (E10). */
     if (fs_sealed(v, id, &s) && (s.cold.layout != 0 || s.packed.bundle != 0))
         return -ERR_NO_ENTRY;
     if (fs_bundle(v, id, &b)) {

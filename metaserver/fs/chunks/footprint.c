@@ -1,10 +1,20 @@
-/* What the chunks of a file take on the disks (footprint.h). */
+/* Measures a file's *footprint*: the space that its chunks take on the disks (footprint.h).
+ *
+ * A warm chunk takes its blocks once for each replica, which the inode alone tells. A cold chunk
+ * takes the size of its parts, which only the chunk's own row has. So the inode caches two sums in
+ * i->cold: the file's data blocks in cold chunks, and the blocks of their parts. For example, a
+ * file with three replicas has 1,000 blocks, of which 400 are cold in 4+2. It takes 600 * 3 + 600
+ * blocks.
+ *
+ * The cache goes stale if a shared chunk is encoded on behalf of another file. The leader's scan
+ * notices that, and proposes files_measure. */
 #include "metaserver/fs/chunks/footprint.h"
 
 #include "metaserver/fs/places/bundles.h"
 
 #include "common/base/banned.h"
 
+/* For a large file it reads a sample of the slots, and scales the result up to all its blocks. */
 static struct footprint measure(struct fs_view *v, const struct inode *i)
 {
     struct footprint f = {0};
@@ -40,8 +50,8 @@ struct footprint footprint_measure(struct fs *fs, const struct inode *i)
     return (struct footprint){.warm_blocks = i->blocks * layout_copies(i->layout)};
 }
 
-/* True if that is a change. */
-static bool note(struct inode *i, struct footprint f)
+/* Caches the result in i->cold. True if that is a change. */
+static bool store_in_inode(struct inode *i, struct footprint f)
 {
     uint64_t part_blocks = f.cold_data_blocks != 0 ? f.cold_blocks : 0;
     bool is_changed =
@@ -53,7 +63,7 @@ static bool note(struct inode *i, struct footprint f)
 
 bool footprint_renew(struct fs *fs, struct inode *i)
 {
-    return S_ISREG(i->mode) && note(i, footprint_measure(fs, i));
+    return S_ISREG(i->mode) && store_in_inode(i, footprint_measure(fs, i));
 }
 
 void footprint_renew_file(struct fs *fs, uint64_t number)
@@ -66,7 +76,7 @@ void footprint_renew_file(struct fs *fs, uint64_t number)
 bool fs_footprint_is_stale(struct fs_view *v, uint64_t number)
 {
     struct inode i;
-    return inode_get(v, number, &i) == 0 && S_ISREG(i.mode) && note(&i, measure(v, &i));
+    return inode_get(v, number, &i) == 0 && S_ISREG(i.mode) && store_in_inode(&i, measure(v, &i));
 }
 
 int op_files_measure(struct op *o, const struct msg_files_measure *m)
@@ -79,7 +89,8 @@ int op_files_measure(struct op *o, const struct msg_files_measure *m)
     return reply_done(o);
 }
 
-/* A sweep may have dropped blocks since the file was measured. */
+/* If a truncate has left fewer blocks than were cold at the last measurement, all count as cold,
+ * and the parts shrink in proportion. */
 uint64_t footprint_bytes(const struct inode *i)
 {
     if (i->blocks >= i->cold.data_blocks)

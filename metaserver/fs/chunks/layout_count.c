@@ -1,11 +1,19 @@
 /* Counts the users of each layout, and removes a shard table that has none
- * (docs/internals/replicas.md, "Tables"). */
+ * (docs/internals/replicas.md, "Tables").
+ *
+ * Each layout in use has a shard table. Its users are the files and directories that have the
+ * layout. Whatever else still has chunks in the table counts too, by layout_count_garbage: deleted
+ * chunks that are still queued, shared and cold chunks, and bundles.
+ *
+ * The *cluster's own* layout is state.layout, whose table always stays. `layouts_used` has the
+ * other layouts whose tables are wanted. When one of those has no user, the leader proposes
+ * shards_unform. */
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/trash/trash.h"
 
 #include "common/base/banned.h"
 
-/* Links, devices and the like inherit a number that means nothing. */
+/* Links, devices and the like inherit a layout, too, but it means nothing. */
 bool inode_needs_table(uint32_t mode)
 {
     return S_ISREG(mode) || S_ISDIR(mode);
@@ -27,8 +35,9 @@ void layout_count_garbage(struct fs *fs, uint8_t layout, int by)
     count(fs, layout, by);
 }
 
-/* The cluster's own table always stays. It follows the root into another class, or the disks of the
- * first could never be drained. */
+/* Moves the cluster's own layout into the root directory's new class of disks. Otherwise its table
+ * would keep the disks of the old class from ever being drained. The old layout becomes an ordinary
+ * one, which is removed when it has no users. */
 static void follow_root(struct fs *fs, uint8_t disk_class)
 {
     struct fs_state *s = &fs->state;
@@ -40,13 +49,15 @@ static void follow_root(struct fs *fs, uint8_t disk_class)
     layout_use(fs, before);
 }
 
+/* Sets the layout of an inode that is counted, and moves its count. */
 void inode_set_layout(struct fs *fs, struct inode *i, uint8_t layout)
 {
     bool is_other_class = layout_class(layout) != layout_class(i->layout);
     layout_use(fs, layout);
     if (is_other_class && i->number == ROOT_INODE)
         follow_root(fs, layout_class(layout));
-    if (is_other_class) /* it may have been removed while it moved */
+    /* The file may have gone to the trash during its job, and the trash counts bytes by class. */
+    if (is_other_class)
         trash_uncount(fs, i);
     layout_count_inode(fs, i, -1);
     i->layout = layout;
@@ -55,8 +66,8 @@ void inode_set_layout(struct fs *fs, struct inode *i, uint8_t layout)
         trash_count(fs, i);
 }
 
-/* A job uses the table before any inode does: a file gets the number only after its chunks were
- * copied there. */
+/* A job uses the table before any inode does, because a file gets the layout only after its chunks
+ * were copied there. A job that applies a cold rule keeps all cold tables. */
 static bool is_wanted_by_a_job(const struct fs *fs, unsigned layout)
 {
     for (unsigned i = 0; i < fs->jobs.count; i++) {
@@ -70,6 +81,7 @@ static bool is_wanted_by_a_job(const struct fs *fs, unsigned layout)
     return false;
 }
 
+/* The wanted layouts whose tables can be removed. */
 struct layout_set fs_layouts_unused(const struct fs *fs)
 {
     const struct fs_state *s = &fs->state;
@@ -83,7 +95,9 @@ struct layout_set fs_layouts_unused(const struct fs *fs)
     return unused;
 }
 
-/* After an upgrade some directories are not counted yet. Their table then does not look empty. */
+/* The layouts whose tables hold no data: the unused ones, and those with one replica that only
+ * directories have. After an upgrade, one_replica_dirs is too low until all inodes are counted, so
+ * such a table then does not look empty. */
 struct layout_set fs_layouts_empty(const struct fs *fs)
 {
     const struct fs_state *s = &fs->state;
@@ -107,6 +121,7 @@ int op_shards_unform(struct op *o, const struct msg_shards_unform *m)
         return -ERR_INVALID;
     if (!layout_set_has(s->layouts_used, m->layout))
         return reply_done(o); /* a repeat */
+    /* m->index is the log index at which the leader decided. A later use keeps the table. */
     uint64_t wanted_index = s->by_layout[table_index(m->layout)].wanted_index;
     if (!layout_set_has(fs_layouts_unused(o->fs), m->layout) || wanted_index > m->index)
         return -ERR_REFUSED;

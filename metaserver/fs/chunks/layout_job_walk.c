@@ -1,4 +1,10 @@
-/* Walks a tree for a job that changes replicas; see layout_job_walk.h. */
+/* Walks a tree for a job that changes layouts, and yields the inodes that need the change
+ * (layout_job_walk.h). The job's *goal* is a layout (GOAL_LAYOUT), or that the cold chunks of the
+ * files get replicas again (GOAL_WARM).
+ *
+ * `levels` is the stack of directories from the top of the job down to the present one. Each has
+ * the *cookie* of the entry that was visited last, which stays valid while entries come and go. So
+ * the walk can stop after any entry, and continue when the tree has changed. */
 #include "metaserver/fs/chunks/layout_job_walk.h"
 
 #include <stdlib.h>
@@ -57,7 +63,8 @@ bool layout_job_would_warm(struct fs_view *view, const struct job_copies *wanted
     return wanted->goal == GOAL_LAYOUT && fs_is_in_cold_bundle(view, inode);
 }
 
-/* The rule of such a directory would cool again what a job has warmed. */
+/* True if a job that warms must skip this directory, because its own rule names an erasure code.
+ * That rule would encode again what the job has warmed. */
 static bool stays_out(struct layout_job_walk *w, struct fs_view *view, uint64_t directory)
 {
     if (w->wanted.goal != GOAL_WARM || fs_cold_rule_at(view, directory).layout == 0)

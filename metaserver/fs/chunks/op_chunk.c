@@ -1,4 +1,13 @@
-/* Contents: commit of what was written, open and its slots, collected garbage. */
+/* The operations on the contents of a file:
+ * - meta_commit records what a client has written to the chunkservers: the new size, the *added*
+ *   chunks, and the existing ones that it has *touched*. Chunks that have grown without a sync
+ *   become unflushed tails.
+ * - meta_open, meta_claim and meta_chunks return the file's chunk map, or a part of it.
+ * - The *garbage* is the queue of chunks that the targets must delete. The leader reads it with
+ *   fs_next_garbage, and garbage_done removes the rows of those that are deleted.
+ *
+ * A commit must not make a file name chunks that may be deleted. So it is refused if the writer's
+ * chunk map is out of date, and the writer then reports its writes as lost. */
 #include "metaserver/fs/audit.h"
 #include "metaserver/fs/places/bundles.h"
 #include "metaserver/fs/leftover.h"
@@ -10,10 +19,9 @@
 
 /* ---- commit ---- */
 
-/* New chunks are of the file's present generation; one of an older generation is garbage, or will
- * be (dead.c). The writer made it with a chunk map from before a truncate or a move, and must hear
- * that what it wrote is lost. A slot that is there already is one that another writer committed,
- * too. */
+/* An added chunk must have the file's present generation. One of an older generation is garbage, or
+ * will be (dead.c): its writer had a chunk map from before a truncate or a change of layout. If the
+ * slot exists already, another writer has committed the chunk too, and it must be the same one. */
 static int slots_check(struct fs_view *v, const struct inode *i, const struct msg_meta_commit *m)
 {
     struct rec_chunk_slot slot;
@@ -36,7 +44,8 @@ static int commit_check(struct op *o, const struct msg_meta_commit *m, struct in
         return status == -ERR_NO_ENTRY ? -ERR_STALE_HANDLE : status;
     if (!S_ISREG(i->mode))
         return -ERR_INVALID;
-    /* What was written went to chunks that are garbage now: the writer must hear of it. */
+    /* m->generation is that of the writer's chunk map; 0 = unknown. If the file's chunks were
+     * copied elsewhere since, the writes went to chunks that are garbage now. */
     if (m->generation != 0 && m->generation < i->moved_generation)
         return -ERR_STALE_HANDLE;
     if (m->size_min > FS_FILE_SIZE_MAX)
@@ -45,8 +54,10 @@ static int commit_check(struct op *o, const struct msg_meta_commit *m, struct in
     return status ? status : slots_check(o->view, i, m);
 }
 
-/* S35: a slot behind the cutoff would count as dropped. The client repeats the commit after
- * -ERR_BUSY, and each try moves the cutoff. */
+/* After a large truncate, the file's rows from its *cutoff* on are dropped slots that await their
+ * removal (leftover.h), and an added slot there would count as dropped, too. So this first removes
+ * the rows up to the last added slot. One entry may remove only so many (S35). The client repeats
+ * the commit after -ERR_BUSY, and each try moves the cutoff. */
 static int make_room(struct op *o, struct inode *i, const struct msg_meta_commit *m)
 {
     struct rec_chunk_slot slot;
@@ -69,8 +80,9 @@ static void take_slots(struct op *o, struct inode *i, const struct msg_meta_comm
         chunk_commit_slot(o, i, &slot, false);
 }
 
-/* S38: the kernel of such a host takes its root for privileged, and leaves set-id bits alone. */
-static bool acts_as_one(struct op *o)
+/* True if the session's key maps all callers to one user (--as). The kernel of such a host takes
+ * its root for privileged, and does not clear set-id bits on a write. So the commit must (S38). */
+static bool session_maps_all_users(struct op *o)
 {
     struct fs_session s;
     return session_get(o->view, o->result->session, &s) == 0 && (s.rights & CLIENT_AS);
@@ -96,7 +108,7 @@ int op_meta_commit(struct op *o, const struct msg_meta_commit *m)
     take_slots(o, &i, m);
     audit_write(o, m->caller.uid, &i);
     inode_contents_changed(o, &i);
-    if ((i.mode & (S_ISUID | S_ISGID)) && acts_as_one(o))
+    if ((i.mode & (S_ISUID | S_ISGID)) && session_maps_all_users(o))
         i.mode &= ~set_id_rights(&i, &m->caller);
     /* The writer estimates the leader's clock. A time that is ahead is ignored, or a file that is
      * touched next would look older. */
@@ -108,7 +120,12 @@ int op_meta_commit(struct op *o, const struct msg_meta_commit *m)
 
 /* ---- open, chunks ---- */
 
-/* No client gets a chunk map with a lost end: it asks again, and finds the file cut. */
+/* Encodes the reply to an open, with the first slots of the chunk map. If a power cut has taken an
+ * unflushed tail of the file, it returns -ERR_BUSY: the client asks again, and finds the file cut.
+ *
+ * `is_unclean` says that some session was lost since the file last changed, so a dead writer may
+ * have left uncommitted bytes. `writable_epoch` is set only if the file needs no freeze for a
+ * snapshot before its next write. */
 int reply_open(struct fs_view *v, const struct fs_state *s, const struct inode *i, bool created,
                uint64_t index, struct bytes *out)
 {
@@ -143,6 +160,8 @@ static int answer_open(struct query *q, const struct inode *i)
     return status ? status : reply_open(q->view, &s, i, false, i->version, q->out);
 }
 
+/* A file without a name can be opened if the client asks for one in the trash, or if the session
+ * already holds it open. */
 static bool may_open_nameless(struct fs_view *v, const struct msg_meta_open *m,
                               const struct inode *i)
 {
@@ -171,7 +190,8 @@ int query_meta_open(struct query *q, const struct msg_meta_open *m)
     return status ? status : answer_open(q, &i);
 }
 
-/* Checks no rights: they were checked at open. */
+/* Returns a file's present state to a client that requests or returns a delegation. It checks no
+ * rights, because they were checked at the open. */
 int query_meta_claim(struct query *q, const struct msg_meta_claim *m)
 {
     struct inode i;
@@ -242,6 +262,8 @@ int fs_next_garbage(struct fs_view *v, uint64_t after, struct fs_garbage *ret)
     return 0;
 }
 
+/* Returns 0 if a file, a clone, a snapshot or a bundle's row refers to the chunk, and else
+ * -ERR_NO_ENTRY. */
 int fs_find_chunk(struct fs_view *v, const struct chunk_id *id)
 {
     struct inode i;
@@ -255,7 +277,7 @@ int fs_find_chunk(struct fs_view *v, const struct chunk_id *id)
         status = -ERR_NO_ENTRY;
     if (status)
         return status;
-    /* The new chunks of a move are in no slot yet, but are not garbage. */
+    /* The new chunks of a change of layout are in no slot yet, but are not garbage. */
     if (i.moving_layout && id->generation == i.chunk_generation - 1)
         return 0;
     status = chunk_get(v, &i, id->index, &slot);

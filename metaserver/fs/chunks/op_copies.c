@@ -1,11 +1,18 @@
-/* Layouts: records which shard tables are wanted, and changes inodes that have no
- * chunks to copy. op_layout_job.c handles the others (docs/internals/replicas.md). */
+/* Records which layouts are in use, and changes the layout of an inode that has no chunks to copy.
+ * op_layout_job.c handles files with chunks (docs/internals/replicas.md).
+ *
+ * A layout is *wanted* if the planner should keep a shard table for it. The cluster's own layout,
+ * state.layout, always is. Each other one is in state.layouts_used, and has a LAYOUTS row. A
+ * *layout request* names a number of replicas, a class of disks, or both, and leaves the rest as it
+ * is. */
 #include "metaserver/fs/state.h"
 
 #include "common/base/banned.h"
 
 /* ---- which tables are wanted ---- */
 
+/* Marks the layout as wanted. `wanted_index` keeps an earlier decision of the leader from removing
+ * its table. */
 void layout_use(struct fs *fs, uint8_t layout)
 {
     struct fs_state *s = &fs->state;
@@ -48,6 +55,7 @@ struct layout_set fs_layouts_wanted(const struct fs *fs)
 
 /* ---- set ---- */
 
+/* Only root may choose a class of disks. */
 int layout_request_check(struct layout_request request, uint32_t uid)
 {
     if (!layout_request_is_valid(request))
@@ -67,6 +75,7 @@ static int owned_get(struct fs_view *v, uint64_t number, const struct wire_calle
     return c->uid == 0 || c->uid == ret->uid ? 0 : -ERR_PERMISSION;
 }
 
+/* Sets the layout of a directory, or of a file without chunks, and stores the inode. */
 void inode_change_layout(struct op *o, struct inode *i, uint8_t layout)
 {
     inode_set_layout(o->fs, i, layout);

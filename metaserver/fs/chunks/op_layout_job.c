@@ -5,16 +5,32 @@
  * layout_job_end switches the file to them. layout_job_drop abandons a move.
  *
  * The leader proposes these commands (metaserver/jobs/layout_job.c). The file may change
- * before they are applied, so each checks its conditions again. */
+ * before they are applied, so each checks its conditions again.
+ *
+ * For example, a file has the generation 100. layout_job_begin raises it by FS_MOVE_STEP to 1,124,
+ * and sets `moving_layout`. The copies get the generation 1,123, which no writer ever uses. A
+ * commit or a truncate clears `moving_layout`, and so cancels the move. Otherwise layout_job_end
+ * puts 1,123 into all slots, and raises the generation to 2,148. A restore of a backup recognizes
+ * moves by these steps.
+ *
+ * This file also validates the start of each JOB_COPIES. Its *goal* is one of:
+ * - GOAL_LAYOUT: the inodes get another number of replicas, or class of disks.
+ * - GOAL_WARM: the files with erasure-coded chunks get replicas again.
+ * - GOAL_COOL and GOAL_RECONCILE: the mover applies a directory's *cold rule*, which names an
+ *   erasure code. These use none of the commands above.
+ * A job with GOAL_WARM or GOAL_COOL sets or removes the rule of its directory when it starts. */
 #include "metaserver/fs/chunks/layout_job_walk.h"
 #include "common/base/check.h"
 #include "metaserver/fs/leftover.h"
 
 #include "common/base/banned.h"
 
-/* S35: layout_job_end writes five rows for each slot that a snapshot has. This is 8 TiB. */
+/* The largest file that can move while its chunks are shared, 8 TiB. layout_job_end writes five
+ * rows for each slot that a snapshot has, and one entry must not take too long (S35). */
 enum { SHARED_CHUNKS_MAX = 131072 };
 
+/* Only GOAL_LAYOUT takes replicas or disks, and only GOAL_COOL a code. All goals but GOAL_LAYOUT
+ * need root. */
 static int check_goal(const struct msg_job_start *m)
 {
     if (m->goal == GOAL_LAYOUT)
@@ -35,6 +51,8 @@ static struct fs_cold_rule inherited_rule(struct op *o, const struct msg_job_sta
     return fs_cold_rule_of(o->view, dir->parent);
 }
 
+/* Validates the start of a JOB_COPIES, and fills in ret->of_copies. If the command removes a rule,
+ * the job gets the directory and the rate of the rule above, which now applies to those files. */
 int job_read_copies(struct op *o, const struct msg_job_start *m, struct job *ret)
 {
     struct inode i;
@@ -70,6 +88,8 @@ int job_read_copies(struct op *o, const struct msg_job_start *m, struct job *ret
     return 0;
 }
 
+/* Stores or removes the directory's cold rule, as a valid job_start asks. A rule without a code
+ * asks for replicas. */
 void job_set_rule(struct op *o, const struct msg_job_start *m)
 {
     struct inode i;
@@ -94,6 +114,7 @@ void job_set_rule(struct op *o, const struct msg_job_start *m)
                                                 .set_ns = o->now_ns});
 }
 
+/* Gives the job's top directory its layout at once, so that new files inherit it. */
 void job_begin_copies(struct op *o, const struct job_copies *c)
 {
     struct inode i;
@@ -240,6 +261,7 @@ int op_layout_job_drop(struct op *o, const struct msg_layout_job_drop *m)
     return reply_done(o);
 }
 
+/* What a moved file adds to its job's progress: its size, but at most what its chunks can hold. */
 uint64_t fs_copied_bytes(uint64_t size, uint32_t chunk_total)
 {
     uint64_t most = (uint64_t)chunk_total * CHUNK_SIZE;
@@ -258,8 +280,8 @@ int op_layout_job_end(struct op *o, const struct msg_layout_job_end *m)
     if (!i.moving_layout || m->generation != i.chunk_generation - 1 ||
         m->data_version != i.data_version || m->chunk_total != i.chunk_total)
         return -ERR_FILE_OPEN;
-    /* Exactly the skipped chunks must be cold. Meanwhile one may have cooled, and another warmed.
-     */
+    /* The move has skipped the cold chunks, so exactly those must still be cold. Meanwhile one may
+     * have cooled, and another warmed. `marks`, a hash of their indexes, shows that. */
     struct slot_count cold =
         m->cold_count ? chunks_count_cold(o->view, &i) : (struct slot_count){0};
     if (cold.count != m->cold_count || (m->cold_marks != 0 && cold.marks != m->cold_marks))

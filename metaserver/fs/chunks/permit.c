@@ -1,12 +1,26 @@
-/* Write permits: the leader tells a head which chunks may change (docs/internals/snapshots.md).
+/* Answers the heads of chains that ask for a write permit (docs/internals/snapshots.md, "Write
+ * permits"). The aim is that no client, whatever program it runs, changes a chunk that a snapshot
+ * or a clone shows. An honest client is never refused.
  *
- * An honest client is never refused. So a chunk that is dead is permitted: its writer may be late,
- * and the inventory removes it. */
+ * judge_chunk takes the first case that applies:
+ * 1. A bundle may be written only until it has members.
+ * 2. A chunk in a slot of its own file may change, unless it is frozen, or must be for a snapshot.
+ * 3. A chunk that only clones or snapshots still have may not.
+ * 4. Any other chunk of a file is new or dead. It may change, unless its generation is in the
+ *    future. A dead chunk is permitted because its writer may only be late; the target's inventory
+ *    removes it.
+ * 5. A chunk without a file may change if its writer can still create that file, or if the inode
+ *    number was issued before.
+ *
+ * A session has a *block* of inode numbers, for the files that it creates before the leader knows
+ * of them. A permit also covers the unused rest of that block, so such files need no further
+ * request. */
 #include "metaserver/fs/places/bundles.h"
 #include "metaserver/fs/snapshots/shared.h"
 
 #include "common/base/banned.h"
 
+/* One request, and what its answer depends on. */
 struct judge {
     struct fs_view *view;
     struct fs_state state;
@@ -14,7 +28,9 @@ struct judge {
     struct session_window window; /* of the writer, if the file's number is in its block; else 0 */
 };
 
-/* The writer's queue may have truncates that the leader has not seen. Beyond those it waits. */
+/* A generation up to the file's `present` one is permitted. If the file is of the writer's block,
+ * the writer may have queued truncates that the leader has not seen, each of which raises the
+ * generation. It may be PERMIT_GENERATIONS ahead, and beyond that it must wait. */
 static int judge_generation(const struct judge *j, uint32_t present)
 {
     uint64_t generation = j->request.id.generation;
@@ -23,8 +39,10 @@ static int judge_generation(const struct judge *j, uint32_t present)
     return generation <= (uint64_t)present + PERMIT_GENERATIONS ? 0 : -ERR_BUSY;
 }
 
-/* F21: the newest snapshot may be from level 3, where a rename could make a file due behind its
- * writer's back. The next snapshot makes all writers ask again, and sets is_guarded. */
+/* A file that a new snapshot shows is frozen only at its next write, so a file that is *due* for
+ * that gets no permit either (F21). That test applies only with `is_guarded`, which each snapshot
+ * after level 3 sets. At level 3, a rename could make a file due without its honest writer
+ * knowing. */
 static int judge_slot(const struct judge *j, const struct inode *i,
                       const struct rec_chunk_slot *slot)
 {
@@ -34,8 +52,9 @@ static int judge_slot(const struct judge *j, const struct inode *i,
     return j->request.layout == i->layout ? 0 : -ERR_STALE_HANDLE;
 }
 
-/* E39. A chunkserver lets no client ask for a server's bundle. A client's own is written before its
- * first put. */
+/* A bundle with a row is a server's draft until it has members. The chunkserver lets no client ask
+ * for such a bundle. A client writes a bundle of its own before the put that makes the row, and
+ * only under an unused number of its block (E39). */
 static int judge_bundle(const struct judge *j)
 {
     const struct chunk_id *id = &j->request.id;
@@ -68,15 +87,19 @@ static int judge_chunk(const struct judge *j)
         return judge_generation(j, i.chunk_generation);
     if (j->window.number != 0 && number_may_come(&j->window, id->inode))
         return judge_generation(j, j->window.generation);
-    return inode_was_given(&j->state, id->inode) ? 0 : -ERR_STALE_HANDLE; /* S36 */
+    /* A chunk under a number that was never issued would never count as dead (S36). */
+    return inode_was_given(&j->state, id->inode) ? 0 : -ERR_STALE_HANDLE;
 }
 
+/* True if an inode of the export is in this class of disks. */
 bool fs_export_has_class(struct fs_view *v, uint16_t export_id, unsigned disk_class)
 {
     return disk_class < CLASS_COUNT && export_usage_get(v, export_id).inodes[disk_class] > 0;
 }
 
-/* S50: a client in an export keeps to the disk classes that an admin has given to its files. */
+/* True if a client that is bound to an export writes to a class of disks that no inode of the
+ * export has. It could otherwise fill disks that are meant for others (S50). The test is skipped
+ * while the inodes are still being counted after an upgrade. */
 static bool is_foreign_class(const struct judge *j)
 {
     struct fs_session s;
@@ -86,6 +109,8 @@ static bool is_foreign_class(const struct judge *j)
     return !fs_export_has_class(j->view, export_of(s.root), layout_class(j->request.layout));
 }
 
+/* `window.number` is the last number that the session has used of its block. It is set to 0 unless
+ * the chunk's inode is in that block. */
 static struct rec_permit permit_for(struct judge *j)
 {
     uint64_t inode = j->request.id.inode;

@@ -1,4 +1,19 @@
-/* Makes, ends and cuts unflushed tails; unflushed.h says what they are. */
+/* Records, clears and cuts unflushed tails (unflushed.h, docs/internals/power-cuts.md).
+ *
+ * A commit without an fsync lists the chunks that have grown. Each gets a row, keyed by inode,
+ * chunk and log index. The row has the lengths to go back to, and the epoch of the chunk's shard at
+ * the oldest write. It ends in one of three ways:
+ * - An fsync removes it, by its commit or by meta_synced.
+ * - The leader learns that all targets have flushed the chunk, and proposes unflushed_clear.
+ * - The shard loses its page caches, and sets its forgot_epoch to a new epoch. Rows of earlier
+ *   epochs are then *lost*, and the leader proposes unflushed_cut, which shortens their files.
+ *
+ * For example, a file has 10,000 synced bytes, and its shard is in epoch 7. A program appends 3,000
+ * bytes and closes the file, which writes the row (epoch 7, length 10,000). The power fails, and
+ * the shard returns with forgot_epoch 8. The cut takes the file back to 10,000 bytes.
+ *
+ * A snapshot is unflushed too, until the leader has cleared it. If it may show a tail that is cut,
+ * it is removed. */
 #include "metaserver/fs/chunks/unflushed.h"
 
 #include "common/base/check.h"
@@ -10,7 +25,8 @@ enum {
     KEY_SIZE = 25,
     INODE_PREFIX = 9,
     ROW_SIZE = 26,
-    /* S35: of one commit, and of one look at a file. That is 256 GiB of unsynced growth. */
+    /* The most rows that one commit makes, and the most chunks that one look at a file examines, so
+     * that neither takes too long (S35). That is 256 GiB of unsynced growth. */
     CHUNKS_MAX = 4096,
 };
 
@@ -50,7 +66,8 @@ int unflushed_unpack(struct slice key, struct slice value, struct fs_unflushed *
     return !layout_is_valid(ret->layout) || ret->length > CHUNK_SIZE ? -ERR_CORRUPT : 0;
 }
 
-static int get(struct fs_view *v, const struct rec_unflushed_ref *ref, struct fs_unflushed *ret)
+static int tail_get(struct fs_view *v, const struct rec_unflushed_ref *ref,
+                    struct fs_unflushed *ret)
 {
     struct row_key key = key_of_ref(ref);
     struct slice value;
@@ -59,12 +76,13 @@ static int get(struct fs_view *v, const struct rec_unflushed_ref *ref, struct fs
     return status ? status : view_fail(v, unflushed_unpack(key_slice(&key), value, ret));
 }
 
-/* A batch may commit a chunk twice. One row then covers both. */
-static void put(struct op *o, struct fs_unflushed y)
+/* A write-behind batch (o->block != 0) may commit a chunk twice under one log index. One row then
+ * covers both commits, with the earlier epoch and the smaller lengths. */
+static void tail_put(struct op *o, struct fs_unflushed y)
 {
     uint8_t row[ROW_SIZE];
     struct fs_unflushed first;
-    if (o->block == 0 || get(o->view, &y.ref, &first) != 0)
+    if (o->block == 0 || tail_get(o->view, &y.ref, &first) != 0)
         first = y;
     row[0] = y.layout;
     store_u32(row + 1, y.shard);
@@ -76,8 +94,8 @@ static void put(struct op *o, struct fs_unflushed y)
     row_put(o->fs, key_of_ref(&y.ref), slice_of(row, sizeof row));
 }
 
-static int seek(struct fs_view *v, struct row_key from, size_t prefix_size,
-                struct fs_unflushed *ret)
+static int tail_seek(struct fs_view *v, struct row_key from, size_t prefix_size,
+                     struct fs_unflushed *ret)
 {
     struct slice key, value;
     int status = row_seek(v, from, prefix_size, &key, &value);
@@ -88,13 +106,13 @@ static int seek(struct fs_view *v, struct row_key from, size_t prefix_size,
 int fs_next_unflushed(struct fs_view *v, const struct rec_unflushed_ref *after,
                       struct fs_unflushed *ret)
 {
-    return seek(v, key_of(after->inode, after->chunk, after->index + 1), 1, ret);
+    return tail_seek(v, key_of(after->inode, after->chunk, after->index + 1), 1, ret);
 }
 
 /* The file's oldest row of the first chunk from this one on. */
 static bool find_oldest(struct fs_view *v, uint64_t inode, uint64_t chunk, struct fs_unflushed *ret)
 {
-    return seek(v, key_of(inode, chunk, 0), INODE_PREFIX, ret) == 0;
+    return tail_seek(v, key_of(inode, chunk, 0), INODE_PREFIX, ret) == 0;
 }
 
 /* Reads the shard's row, because helper threads must not read the cache. */
@@ -118,8 +136,8 @@ enum unflushed_state unflushed_state_of(struct fs_view *v, uint64_t inode)
 
 /* ---- commits ---- */
 
-static struct fs_unflushed end_of(const struct op *o, const struct inode *i,
-                                  const struct rec_growth *g)
+static struct fs_unflushed tail_of_growth(const struct op *o, const struct inode *i,
+                                          const struct rec_growth *g)
 {
     return (struct fs_unflushed){
         .ref = {.inode = i->number, .chunk = g->index, .index = o->index},
@@ -128,15 +146,17 @@ static struct fs_unflushed end_of(const struct op *o, const struct inode *i,
         .epoch = g->epoch};
 }
 
-/* `generation` is that of the client's chunk map; 0 = unknown. */
+/* -ERR_FORGOTTEN if the file has a lost tail, or was cut after the client fetched its chunk map.
+ * `generation` is that of the map; 0 = unknown. */
 static int check_file(struct op *o, const struct inode *i, uint32_t generation)
 {
     bool was_cut = generation != 0 && generation < i->cut_generation;
     return was_cut || unflushed_state_of(o->view, i->number) == UNFLUSHED_LOST ? -ERR_FORGOTTEN : 0;
 }
 
-/* A batch must not fail (L8). It precedes the cut, which waits for its private inodes. Growth that
- * is lost on arrival is cut like any other, unless the commit calls it synced. */
+/* A write-behind batch is never refused, because its changes were acknowledged (L8). That is safe,
+ * because the cut of a private file waits for its batches. A commit of growth that is already lost
+ * is taken, and then cut like any other, unless it is of an fsync. */
 int unflushed_check_commit(struct op *o, const struct inode *i, const struct msg_meta_commit *m)
 {
     struct rec_growth g;
@@ -145,15 +165,17 @@ int unflushed_check_commit(struct op *o, const struct inode *i, const struct msg
     if (o->block != 0)
         return 0;
     for (struct slice at = m->unsynced.raw; m->is_synced && rec_growth_next(&at, &g);) {
-        struct fs_unflushed y = end_of(o, i, &g);
+        struct fs_unflushed y = tail_of_growth(o, i, &g);
         if (is_lost(o->view, &y))
             return -ERR_FORGOTTEN;
     }
     return check_file(o, i, m->generation);
 }
 
-/* Removes the rows of a range of chunks up to this log index. */
-static int drop(struct op *o, uint64_t inode, uint64_t chunk, uint64_t last_chunk, uint64_t index)
+/* Removes the rows of a range of chunks up to this log index. At a newer row it skips to the next
+ * chunk. -ERR_BUSY: the entry has no time for the rest. */
+static int drop_tails(struct op *o, uint64_t inode, uint64_t chunk, uint64_t last_chunk,
+                      uint64_t index)
 {
     struct fs_unflushed y;
     CHECK(!o->check_only && chunk <= last_chunk);
@@ -168,28 +190,32 @@ static int drop(struct op *o, uint64_t inode, uint64_t chunk, uint64_t last_chun
     return o->view->failure;
 }
 
-/* A sync flushes a whole chunk. So growth that is synced ends the chunk's earlier rows. */
-static void add(struct op *o, const struct inode *i, uint64_t size,
-                const struct rec_chunk_slot *slot, const struct rec_growth *g)
+/* Handles one slot of a commit. `g` is its unsynced growth, or NULL if all of the chunk is synced,
+ * and `size` is the least file size that a cut must leave. A sync flushes a whole chunk. So if the
+ * synced length exceeds the old length, the chunk's earlier rows are obsolete. */
+static void add_tail(struct op *o, const struct inode *i, uint64_t size,
+                     const struct rec_chunk_slot *slot, const struct rec_growth *g)
 {
     struct rec_chunk_slot old = {0};
     bool is_hole = chunk_get(o->view, i, slot->index, &old) != 0;
     uint32_t synced = g ? g->synced_length : slot->length;
     CHECK(!g || g->index == slot->index);
     if (synced > old.length)
-        (void)drop(o, i->number, slot->index, slot->index, UINT64_MAX);
+        (void)drop_tails(o, i->number, slot->index, slot->index, UINT64_MAX);
     if (!g || slot->index >= FILE_CHUNKS_MAX || synced > CHUNK_SIZE)
         return;
-    struct fs_unflushed y = end_of(o, i, g);
+    struct fs_unflushed y = tail_of_growth(o, i, g);
     y.was_hole = is_hole && synced == 0;
     y.length = synced > old.length ? synced : old.length;
     y.size = size;
     y.extends = slot->length > y.length && (uint64_t)slot->index * CHUNK_SIZE + slot->length > size;
-    put(o, y);
+    tail_put(o, y);
     o->result->has_lost_ends |=
         unflushed_is_lost(&y, shard_table_shard(&o->fs->table, y.layout, y.shard));
 }
 
+/* m->unsynced is in the order of the added and touched slots, so one pass over them matches each
+ * growth with its slot. */
 void unflushed_add(struct op *o, const struct inode *i, uint64_t old_size,
                    const struct msg_meta_commit *m)
 {
@@ -203,19 +229,21 @@ void unflushed_add(struct op *o, const struct inode *i, uint64_t old_size,
     while (rec_chunk_slot_next(&added, &slot) || rec_chunk_slot_next(&touched, &slot)) {
         bool is_unflushed = has_growth && g.index == slot.index;
         if (!is_unflushed || rows++ < CHUNKS_MAX)
-            add(o, i, m->is_synced ? i->size : old_size, &slot, is_unflushed ? &g : NULL);
+            add_tail(o, i, m->is_synced ? i->size : old_size, &slot, is_unflushed ? &g : NULL);
         if (is_unflushed)
             has_growth = rec_growth_next(&unsynced, &g);
     }
 }
 
-/* ---- the end of youth ---- */
+/* ---- tails that have reached the disks ---- */
 
 int unflushed_drop(struct op *o, uint64_t inode, uint64_t index)
 {
-    return drop(o, inode, 0, UINT32_MAX, index);
+    return drop_tails(o, inode, 0, UINT32_MAX, index);
 }
 
+/* An fsync that had nothing to commit. The commits up to m->version are on the disks, so their rows
+ * must go, or a later cut would take synced bytes (D44). */
 int op_meta_synced(struct op *o, const struct msg_meta_synced *m)
 {
     struct inode i;
@@ -237,7 +265,7 @@ int op_unflushed_clear(struct op *o, const struct msg_unflushed_clear *m)
     if (o->check_only)
         return 0;
     for (struct slice at = m->ends.raw; rec_unflushed_ref_next(&at, &ref);)
-        if (get(o->view, &ref, &y) == 0)
+        if (tail_get(o->view, &ref, &y) == 0)
             row_remove(o->fs, key_of_ref(&ref));
     h->flushed = m->snapshot > h->flushed ? m->snapshot : h->flushed;
     return reply_done(o);
@@ -258,14 +286,16 @@ int fs_oldest_unflushed_snapshot(const struct fs *fs, struct fs_view *v, struct 
 void unflushed_forget_all(struct op *o)
 {
     struct fs_unflushed y;
-    while (o->view->failure == 0 && seek(o->view, key_of_table(TABLE_UNFLUSHED), 1, &y) == 0)
+    while (o->view->failure == 0 && tail_seek(o->view, key_of_table(TABLE_UNFLUSHED), 1, &y) == 0)
         row_remove(o->fs, key_of_ref(&y.ref));
     o->fs->state.history.flushed = o->index;
 }
 
 /* ---- the cut ---- */
 
-/* Returns whether the chunk has changed. Reserved blocks stay counted. */
+/* Takes the chunk back to the row's length, or makes it a hole again. Returns whether it has
+ * changed. Its block count falls only if it ends the file, and has no blocks reserved by
+ * fallocate. */
 static bool cut_chunk(struct op *o, struct inode *i, const struct fs_unflushed *y)
 {
     struct rec_chunk_slot slot;
@@ -282,11 +312,13 @@ static bool cut_chunk(struct op *o, struct inode *i, const struct fs_unflushed *
     return true;
 }
 
-/* The file ends where the lost growth begins, so a log keeps a prefix of its lines. Growth inside
- * the old size has filled a hole, which returns. A cut inside the last chunk leaves the
- * reservations behind it. The mtime stays, or `rsync --update` would take the short file for the
- * newer one. Returns whether the file has changed. */
-static bool cut(struct op *o, struct inode *i, const struct fs_unflushed *y)
+/* Undoes the growth of one lost row, and returns whether the file has changed.
+ * - If the growth has extended the file, the file ends where that growth began. Later growth goes
+ *   too, so a log keeps a prefix of its lines.
+ * - Growth inside the old size has filled a hole, and the hole returns.
+ * - If the cut is in the file's last chunk, the chunks that fallocate has reserved behind it stay.
+ * The mtime stays, or `rsync --update` would take the short file for the newer one. */
+static bool cut_file(struct op *o, struct inode *i, const struct fs_unflushed *y)
 {
     uint64_t start = (uint64_t)y->ref.chunk * CHUNK_SIZE;
     uint64_t size = start + y->length > y->size ? start + y->length : y->size;
@@ -306,7 +338,8 @@ static bool cut(struct op *o, struct inode *i, const struct fs_unflushed *y)
     return true;
 }
 
-/* A snapshot that has come between the power cut and this entry shows the lost end. */
+/* Cuts the files of those listed rows that are lost. An unflushed snapshot from after a row's
+ * commit shows the lost bytes, so it is removed. */
 int op_unflushed_cut(struct op *o, const struct msg_unflushed_cut *m)
 {
     struct rec_unflushed_ref ref;
@@ -315,10 +348,10 @@ int op_unflushed_cut(struct op *o, const struct msg_unflushed_cut *m)
     if (o->check_only)
         return 0;
     for (struct slice at = m->ends.raw; rec_unflushed_ref_next(&at, &ref);) {
-        if (get(o->view, &ref, &y) != 0 || !is_lost(o->view, &y))
+        if (tail_get(o->view, &ref, &y) != 0 || !is_lost(o->view, &y))
             continue;
         row_remove(o->fs, key_of_ref(&ref));
-        if (inode_get(o->view, ref.inode, &i) == 0 && cut(o, &i, &y) &&
+        if (inode_get(o->view, ref.inode, &i) == 0 && cut_file(o, &i, &y) &&
             ref.index < fs_unflushed_snapshot(o->fs))
             snapshots_remove_unflushed(o, &i, ref.index);
     }

@@ -1,4 +1,13 @@
-/* The rows of bundles and of their members (bundles.h).
+/* The rows of bundles and of their members (bundles.h). Three kinds of rows describe a bundle:
+ * - Its BUNDLES row counts its members and their blocks.
+ * - Each member has a *sealed row* with its place: the bundle, the first block and the length. A
+ *   cold bundle has a sealed row of its own, with its code.
+ * - MEMBERS lists the members of each bundle by their first block, for compaction.
+ *
+ * A member that leaves frees nothing on the disks. Its blocks stay in the bundle as *dead blocks*,
+ * until the last member has left. Each metaserver adds them up in memory, so that `df` can show
+ * them as free. For example, a bundle has three members of 10 blocks. When one is removed, `blocks`
+ * is still 30, and `live_blocks` is 20.
  *
  * Invariant: a bundle's counts are those of the sealed rows that name it. It is garbage only after
  * the last of them is gone, so no packed chunk loses its bytes. fsck recounts them. */
@@ -16,7 +25,8 @@ static struct row_key key_of_bundle(const struct chunk_id *id)
     return key_of_u64(TABLE_BUNDLES, id->inode);
 }
 
-/* The class of a code has enough failure domains for these replicas. */
+/* The table of contents needs one replica more than the code has parity parts. If the bundle's own
+ * layout has too few, it gets them in the class of the code, which has enough failure domains. */
 uint8_t bundle_contents_layout(uint8_t layout, uint8_t code)
 {
     return layout_copies(layout) > layout_parity(code)
@@ -24,6 +34,8 @@ uint8_t bundle_contents_layout(uint8_t layout, uint8_t code)
                : layout_of(layout_class(code), layout_parity(code) + 1u);
 }
 
+/* The *form* says what kind of bundle a chunk needs: its replicas, its code, and whether it is a
+ * single. This returns the form that keeps the chunk as it is. `s` comes from fs_stored. */
 struct bundle_form bundle_form_of(const struct sealed *s, uint8_t layout)
 {
     struct bundle_form form = {layout, s->cold.layout, s->compresses, sealed_is_alone(s), 0};
@@ -36,6 +48,8 @@ struct bundle_form bundle_form_of(const struct sealed *s, uint8_t layout)
 
 /* ---- reading ---- */
 
+/* Byte 20 is the index of the bundle's id, which tells its kind. Bytes 21 to 23 are three layouts.
+ * Only a single may have no replicas, and so the layout 0. */
 int bundle_unpack(struct slice key, struct slice value, struct bundle *ret)
 {
     const uint8_t *p = value.data;
@@ -54,6 +68,8 @@ int bundle_unpack(struct slice key, struct slice value, struct bundle *ret)
     return ret->code == 0 || layout_is_cold(ret->code) ? 0 : -ERR_CORRUPT;
 }
 
+/* The row is found by the inode number alone. So the index of the id must be that of the row's kind
+ * of bundle, or that of a table of contents that the bundle has. */
 bool fs_bundle(struct fs_view *v, const struct chunk_id *id, struct bundle *ret)
 {
     struct row_key key = key_of_bundle(id);
@@ -64,6 +80,7 @@ bool fs_bundle(struct fs_view *v, const struct chunk_id *id, struct bundle *ret)
            (id->index == BUNDLE_CONTENTS ? ret->contents_layout != 0 : ret->id.index == id->index);
 }
 
+/* Also true after a read error, so that an error never deletes a chunk. */
 bool bundle_exists(struct fs_view *v, const struct chunk_id *id)
 {
     return fs_bundle(v, id, &(struct bundle){.members = 0}) || v->failure != 0;
@@ -76,6 +93,7 @@ int fs_next_bundle(struct fs_view *v, uint64_t from, struct bundle *ret)
     return status != 0 ? status : view_fail(v, bundle_unpack(key, value, ret));
 }
 
+/* A MEMBERS row is the member's id. It leaves the chunk index out if that is 0. */
 static int member_unpack(struct slice value, struct chunk_id *ret)
 {
     if (value.size != MEMBER_SIZE && value.size != INDEXED_MEMBER_SIZE)
@@ -92,6 +110,7 @@ int fs_single_member(struct fs_view *v, uint64_t bundle, struct chunk_id *ret)
     return status != 0 ? status : member_unpack(value, ret);
 }
 
+/* Reads the sealed row of the member that begins at this block or behind it. */
 int fs_next_member(struct fs_view *v, uint64_t bundle, uint32_t block, struct sealed *ret)
 {
     struct slice key, value;
@@ -112,7 +131,8 @@ uint64_t fs_members_dropped(const struct fs *fs)
     return fs->members_dropped;
 }
 
-/* A member of a bundle with several gets its share of the parts. */
+/* Gives a member the code of its cold bundle, `whole`. The member of a single gets the bundle's
+ * sizes. Any other gets its share of the parts, by its length, and at least one block. */
 static void take_code(struct sealed *member, const struct sealed *whole)
 {
     uint64_t blocks = member_blocks(member->packed.length), all = cold_blocks(&whole->cold);
@@ -124,6 +144,8 @@ static void take_code(struct sealed *member, const struct sealed *whole)
     member->stored_blocks = is_single ? whole->stored_blocks : (uint32_t)(share + (share == 0));
 }
 
+/* Reads the chunk's sealed row, and adds what a packed chunk gets from its bundle: the code, or the
+ * layout of a warm single. False if the chunk is not sealed. */
 bool fs_stored(struct fs_view *v, const struct chunk_id *id, struct sealed *ret)
 {
     struct sealed whole;
@@ -139,6 +161,7 @@ bool fs_stored(struct fs_view *v, const struct chunk_id *id, struct sealed *ret)
     return true;
 }
 
+/* True if the file has only one chunk, and that is in a cold bundle with others. */
 bool fs_is_in_cold_bundle(struct fs_view *v, uint64_t inode)
 {
     struct inode i;
@@ -149,6 +172,7 @@ bool fs_is_in_cold_bundle(struct fs_view *v, uint64_t inode)
     return fs_stored(v, &id, &s) && !sealed_is_alone(&s) && s.cold.layout != 0;
 }
 
+/* Adds the chunk's code and place to its slot, for a reply to a client. */
 void slot_find_place(struct fs_view *v, const struct inode *i, struct rec_chunk_slot *slot)
 {
     struct chunk_id id = slot_chunk(i->number, slot);
@@ -163,6 +187,7 @@ void slot_find_place(struct fs_view *v, const struct inode *i, struct rec_chunk_
     slot->bundle_layout = s.packed.layout;
 }
 
+/* Tells a task that copies the chunk where to read it. */
 void fs_find_source(struct fs_view *v, const struct chunk_id *id, struct rec_copy_task *task)
 {
     struct sealed s;
@@ -189,6 +214,7 @@ void member_put_source(struct bytes *members, const struct sealed *s, uint32_t l
 
 /* ---- files ---- */
 
+/* The chunk must be the file's first, be small, and have data in at least half of its blocks. */
 bool slot_may_pack(const struct rec_chunk_slot *slot)
 {
     return slot->index == 0 && slot->generation != 0 && slot->length != 0 &&
@@ -196,7 +222,9 @@ bool slot_may_pack(const struct rec_chunk_slot *slot)
            slot->blocks <= member_blocks(slot->length); /* more: it has reserved space */
 }
 
-/* Without a saved row of the inode, each snapshot that has the file shows its present size. */
+/* The blocks behind the file's end can go only if nothing can show them: no clone or saved row may
+ * have the chunk, and no snapshot an older size of the file. Without a saved row of the inode, each
+ * snapshot that has the file shows its present size. */
 uint32_t member_needed_length(struct fs_view *v, const struct inode *i,
                               const struct rec_chunk_slot *slot, const struct packed *place)
 {
@@ -240,8 +268,9 @@ void bundles_count_dead(struct fs *fs)
 
 /* ---- changing ---- */
 
-/* F5: a bundle keeps its tables. */
-static void count(struct fs *fs, const struct bundle *b, int by)
+/* Counts the bundle as a user of each of its shard tables (`by` is 1), or ends that (-1). A table
+ * with users is not removed (F5). */
+static void count_table_users(struct fs *fs, const struct bundle *b, int by)
 {
     if (b->layout != 0)
         layout_count_garbage(fs, b->layout, by);
@@ -270,11 +299,13 @@ void bundle_put(struct fs *fs, const struct bundle *b)
     count_dead(fs, &fs->writer, b, 1);
     if (exists && old.code == b->code && old.contents_layout == b->contents_layout)
         return;
-    count(fs, b, 1);
+    count_table_users(fs, b, 1);
     if (exists)
-        count(fs, &old, -1);
+        count_table_users(fs, &old, -1);
 }
 
+/* Removes a bundle without members, and queues its replicas, parts and table of contents for
+ * deletion. `code` is set only in a draft, whose parts no sealed row names yet. */
 void bundle_discard(struct fs *fs, const struct bundle *b)
 {
     struct bundle old;
@@ -288,9 +319,11 @@ void bundle_discard(struct fs *fs, const struct bundle *b)
         garbage_put(fs, b->id, b->code);
     if (b->contents_layout != 0)
         garbage_put(fs, bundle_contents_id(b->id.inode), b->contents_layout);
-    count(fs, b, -1);
+    count_table_users(fs, b, -1);
 }
 
+/* Removes the member at this place from its bundle, and discards the bundle after its last
+ * member. */
 static void leave_bundle(struct fs *fs, const struct packed *place)
 {
     struct chunk_id id = packed_bundle(place);
@@ -309,6 +342,8 @@ static void leave_bundle(struct fs *fs, const struct packed *place)
         bundle_discard(fs, &b);
 }
 
+/* Makes a chunk a member of *b, whose row the caller then puts. The chunk leaves its former bundle.
+ * If it had replicas of its own, the caller must delete them. */
 void member_add(struct fs *fs, struct bundle *b, const struct sealed *member)
 {
     struct sealed old;
@@ -329,6 +364,7 @@ void member_add(struct fs *fs, struct bundle *b, const struct sealed *member)
         leave_bundle(fs, &old.packed);
 }
 
+/* Removes the rows of a packed chunk that nothing refers to any more. False if it is not packed. */
 bool member_forget(struct fs *fs, const struct chunk_id *id)
 {
     struct sealed s;

@@ -1,4 +1,14 @@
-/* The rows of sealed and cold chunks. */
+/* The rows of sealed and cold chunks (cold.h).
+ *
+ * Each sealed chunk has a SEALED row, and the size of that row tells its form:
+ * - Empty: the chunk still has its own replicas.
+ * - PACKED_SIZE: it is a member of a bundle, and the row has its place.
+ * - Otherwise a struct cold and a flag for compression, for a chunk with parts of its own, such as
+ *   a cold bundle. A *tail* with four more fields may follow.
+ *
+ * A chunk with parts also has a COLD row, which lists it under its layout and shard. A target asks
+ * for that list to learn which parts it should have. One more row, COLD_TOTALS, sums up all these
+ * chunks. sealed_put and chunk_forget_cold keep the three tables consistent. */
 #include "metaserver/fs/places/cold.h"
 #include "metaserver/fs/places/bundles.h"
 #include "common/base/check.h"
@@ -77,6 +87,7 @@ int sealed_unpack(struct slice key, struct slice value, struct sealed *ret)
     return is_good && key.size == 1 + ID_SIZE ? 0 : -ERR_CORRUPT;
 }
 
+/* False if the chunk is not sealed. *ret is then zero, except for its id. */
 bool fs_sealed(struct fs_view *v, const struct chunk_id *id, struct sealed *ret)
 {
     struct row_key key = key_of_sealed(id);
@@ -101,6 +112,8 @@ bool chunk_is_sealed(struct fs_view *v, const struct chunk_id *id)
     return fs_sealed(v, id, &s);
 }
 
+/* True while a delete of earlier parts of the chunk is still queued. s->garbage is 1 more than the
+ * number of that row in the queue, or 0 if there has been none. */
 bool fs_sealed_has_garbage(struct fs_view *v, const struct sealed *s)
 {
     struct slice value;
@@ -108,6 +121,8 @@ bool fs_sealed_has_garbage(struct fs_view *v, const struct sealed *s)
            row_get(v, key_of_u64(TABLE_DELETED, s->garbage - 1), &value) != -ERR_NO_ENTRY;
 }
 
+/* What all parts of a cold chunk take. If their compressed size is not known, it is an upper
+ * bound. */
 uint64_t sealed_part_bytes(const struct sealed *s)
 {
     return s->stored_blocks != 0
@@ -121,8 +136,8 @@ bool sealed_any_of(struct fs_view *v, uint64_t inode)
     return row_first_of(v, TABLE_SEALED, inode, &key, &value) != -ERR_NO_ENTRY;
 }
 
-/* Also a slot that is not frozen may be cold: its file is due, and a clone of its snapshot has
- * cooled. */
+/* It looks up each slot, and not only the frozen ones. A file is frozen only at its first write
+ * after a snapshot. Until then, a clone from that snapshot may make the shared chunk cold. */
 void slot_find_cold(struct fs_view *v, const struct inode *i, struct rec_chunk_slot *slot)
 {
     struct chunk_id id = slot_chunk(i->number, slot);
@@ -142,6 +157,8 @@ bool fs_has_cold(struct fs_view *v, uint64_t inode)
     return false;
 }
 
+/* Lists the cold chunks of one shard behind m->after, at most COLD_LIST_MAX. For a single it also
+ * names the member. */
 int query_cold_list(struct query *q, const struct msg_cold_list *m)
 {
     struct row_key from = key_in_shard(m->layout, m->shard, &m->after);
@@ -172,6 +189,8 @@ int query_cold_list(struct query *q, const struct msg_cold_list *m)
     return status;
 }
 
+/* Advances *at to the next chunk that release 0.8 has encoded under its own id, and returns 1.
+ * Returns 0 if the budget *looks runs out first, and -ERR_NO_ENTRY at the end. */
 int fs_next_old_cold(struct fs_view *v, struct cold_cursor *at, int64_t *looks)
 {
     struct row_key from = key_in_shard(at->layout, at->shard, &at->id);
@@ -214,8 +233,9 @@ void cold_totals_add(struct fs_cold_totals *sum, const struct sealed *s, int by)
     sum->part_bytes += times * sealed_part_bytes(s);
 }
 
-/* E20: a cold chunk keeps its table. */
-static void count(struct fs *fs, const struct sealed *s, int by)
+/* Adds a cold chunk to the totals (`by` is 1), or subtracts it (-1). It also counts as a user of
+ * its shard table, so that the table is not removed while a snapshot has the chunk (E20). */
+static void count_cold_chunk(struct fs *fs, const struct sealed *s, int by)
 {
     struct fs_cold_totals t = fs_cold_totals(&fs->writer);
     uint8_t row[4 * sizeof(uint64_t)];
@@ -230,21 +250,24 @@ static void count(struct fs *fs, const struct sealed *s, int by)
 
 /* ---- changing ---- */
 
-static void unlist(struct fs *fs, const struct sealed *s)
+/* Removes the chunk from its shard's list and from the totals, if it is cold. */
+static void unlist_cold_chunk(struct fs *fs, const struct sealed *s)
 {
     if (s->cold.layout == 0)
         return;
     row_remove(fs, key_of_cold(s, fs->state.shard_count));
-    count(fs, s, -1);
+    count_cold_chunk(fs, s, -1);
 }
 
+/* Writes the rows of a chunk, in place of those that it has. The caller must delete its former
+ * replicas or parts. */
 void sealed_put(struct fs *fs, const struct sealed *s)
 {
     struct bytes row = {0};
     struct sealed old;
     bool has_tail = s->garbage != 0 || s->data_blocks != 0 || s->stored_blocks != 0;
     (void)fs_sealed(&fs->writer, &s->id, &old);
-    unlist(fs, &old);
+    unlist_cold_chunk(fs, &old);
     CHECK(s->packed.bundle == 0 || (s->cold.layout == 0 && !has_tail));
     if (s->packed.bundle != 0)
         put_packed(&row, s);
@@ -263,16 +286,17 @@ void sealed_put(struct fs *fs, const struct sealed *s)
     if (s->cold.layout == 0)
         return;
     row_put(fs, key_of_cold(s, fs->state.shard_count), slice_of("", 0));
-    count(fs, s, 1);
+    count_cold_chunk(fs, s, 1);
     shared_follow_cold(fs, s->id);
 }
 
+/* Removes the chunk's rows. Returns the layout of its parts, or 0 if it had none. */
 uint8_t chunk_forget_cold(struct fs *fs, const struct chunk_id *id)
 {
     struct sealed s;
     if (!fs_sealed(&fs->writer, id, &s))
         return 0;
     row_remove(fs, key_of_sealed(id));
-    unlist(fs, &s);
+    unlist_cold_chunk(fs, &s);
     return s.cold.layout;
 }

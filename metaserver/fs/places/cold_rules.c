@@ -1,4 +1,8 @@
-/* The rules that say which files of a directory become cold. */
+/* Stores and finds the *cold rules* (cold.h). A rule belongs to a directory, and says which erasure
+ * code the files below it should get, and after what time. It applies down to the next rule. A rule
+ * with the layout 0 names no code. This file only keeps the rows; policy.c applies them.
+ *
+ * A missing rule is returned as all zeros, so `dir` is 0. */
 #include "metaserver/fs/places/cold.h"
 #include "metaserver/fs/state.h"
 
@@ -75,6 +79,7 @@ bool cold_rules_agree(const struct fs_cold_rule *a, const struct fs_cold_rule *b
            a->after_s == b->after_s && a->rate_max == b->rate_max;
 }
 
+/* A rule that already agrees is left alone, so that it keeps the time at which it was set. */
 void cold_rule_copy(struct op *o, uint64_t dir, struct fs_cold_rule rule)
 {
     struct fs_cold_rule present = fs_cold_rule_at(o->view, dir);
@@ -89,6 +94,8 @@ void cold_rule_copy(struct op *o, uint64_t dir, struct fs_cold_rule rule)
     cold_rule_put(o->fs, &rule);
 }
 
+/* Climbs from the inode to the nearest rule. A file climbs by the one name that its sums use,
+ * `counted_in`. The climb ends at an inode without a name. */
 struct fs_cold_rule fs_cold_rule_of(struct fs_view *v, uint64_t inode)
 {
     struct fs_cold_rule rule = {0};

@@ -1,9 +1,18 @@
 /* The commands that make a bundle (docs/internals/mover.md, "Steps"). The leader proposes them
  * (metaserver/mover/bundling.c), and each checks its conditions again.
+ * 1. bundle_seal freezes the file of each future member, and seals the chunk.
+ * 2. bundle_begin reserves a number, and writes the bundle's row without members: a *draft*.
+ * 3. The chunkservers write the bundle, and for an erasure code its parts. That needs no command.
+ * 4. bundle_commit gives each member its new place, and queues its old copies for deletion. It
+ *    leaves out a member that has changed meanwhile. After a failure, bundle_abort discards the
+ *    draft instead.
  *
  * Why a commit is safe: each member was sealed before it was read, so its id still stands for the
  * bytes in the bundle. The bundle's row has existed since before its first write, so no inventory
- * has called it dead. And its number is used once, so no delete of an earlier try can meet it. */
+ * has called it dead. And its number is used once, so no delete of an earlier try can meet it.
+ *
+ * To *cool* a chunk is to give it an erasure code, and to *warm* it is the reverse. A *cooling job*
+ * does that for one directory's rule, and this file also counts its progress. */
 #include "metaserver/fs/places/bundles.h"
 #include "common/base/check.h"
 #include "metaserver/fs/chunks/footprint.h"
@@ -12,7 +21,8 @@
 
 #include "common/base/banned.h"
 
-/* E13: after a restore, a newer backup may still be restored over this one. */
+/* Nothing moves while deletes are held. That is so after a restore, when a newer backup may still
+ * be restored instead, and must find its chunks (E13). */
 static int packing_check(const struct op *o)
 {
     return fs_config(o->fs, CONFIG_hold_deletes) ? -ERR_REFUSED : 0;
@@ -23,7 +33,7 @@ bool slot_may_cool(const struct rec_chunk_slot *slot)
     return slot->index < FILE_CHUNKS_MAX && slot->length > 0;
 }
 
-/* E13: after a restore, a newer backup may still be restored over this one. */
+/* Returns 0 if the job is a running cooling job, and chunks may move (see packing_check). */
 int cooling_job_check(const struct op *o, uint32_t number)
 {
     const struct job *j = fs_job(o->fs, number);
@@ -41,6 +51,8 @@ void cooling_job_count(struct op *o, uint32_t number, uint32_t bytes)
     job_put(o->fs, j);
 }
 
+/* Seals the slot's chunk, and freezes the file if needed. `data_version` is the file's version at
+ * which the leader found all its writes flushed. -ERR_FILE_OPEN: it has been written since. */
 int slot_seal(struct op *o, struct inode *i, const struct rec_chunk_slot *slot,
               uint64_t data_version)
 {
@@ -52,7 +64,9 @@ int slot_seal(struct op *o, struct inode *i, const struct rec_chunk_slot *slot,
     if (o->check_only)
         return 0;
     if (!slot_is_frozen(i, slot)) {
-        generation_raise(i, FS_MOVE_STEP - 1); /* so that a restore still knows a later move */
+        /* With the freeze, the generation rises by exactly FS_MOVE_STEP. A restore recognizes a
+         * later change of layout by such steps (restore_newer.c). */
+        generation_raise(i, FS_MOVE_STEP - 1);
         inode_freeze(o, i);
         inode_put(o->fs, i);
     }
@@ -80,11 +94,15 @@ int op_bundle_seal(struct op *o, const struct msg_bundle_seal *m)
     if (!S_ISREG(i.mode) || chunk_get(o->view, &i, m->index, &slot) != 0 ||
         !(m->is_single ? slot_may_cool(&slot) : slot_may_pack(&slot)))
         return -ERR_INVALID;
-    bool is_moving = i.moving_layout != 0 && !m->is_single; /* a move copies a small member out */
+    /* A change of layout would copy a small member out of its bundle again, so packing waits for
+     * it. */
+    bool is_moving = i.moving_layout != 0 && !m->is_single;
     status = is_moving ? -ERR_FILE_OPEN : slot_seal(o, &i, &slot, m->data_version);
     return status != 0 || o->check_only ? status : reply_done(o);
 }
 
+/* A cold single gets only parts. Any other bundle is first written as replicas, and has a table of
+ * contents. */
 int op_bundle_begin(struct op *o, const struct msg_bundle_begin *m)
 {
     int status = packing_check(o);
@@ -121,7 +139,9 @@ static int draft_get(struct op *o, uint64_t number, struct bundle *ret)
     return exists && ret->members == 0 ? 0 : -ERR_NO_ENTRY;
 }
 
-static bool fits(const struct bundle *b, const struct rec_member *m)
+/* True if the bundle may have this member. It must be of the same export. Unless the bundle is a
+ * single, it must also be the first chunk of its file, and small. */
+static bool member_fits(const struct bundle *b, const struct rec_member *m)
 {
     if (export_of(m->id.inode) != export_of(b->id.inode))
         return false;
@@ -130,7 +150,9 @@ static bool fits(const struct bundle *b, const struct rec_member *m)
     return m->length <= MEMBER_BYTES_MAX && m->id.index == 0;
 }
 
-/* Sets b->blocks. -ERR_STALE: the cold shard has changed since its members made the parts (E2). */
+/* Checks the members and the parts, and sets b->blocks. For a code, the cold shard must be whole,
+ * and still in the epoch in which its targets made the parts. Only then is it certain that all
+ * parts exist before the replicas go (E2). Otherwise the result is -ERR_STALE. */
 static int commit_check(const struct op *o, const struct msg_bundle_commit *m, struct bundle *b)
 {
     const struct shard_table *t = &o->fs->table;
@@ -138,7 +160,7 @@ static int commit_check(const struct op *o, const struct msg_bundle_commit *m, s
     struct rec_member member;
     for (struct slice at = m->members.raw; rec_member_next(&at, &member);) {
         b->blocks += member_blocks(member.length);
-        if (!fits(b, &member) || b->blocks > CHUNK_BLOCK_COUNT)
+        if (!member_fits(b, &member) || b->blocks > CHUNK_BLOCK_COUNT)
             return -ERR_INVALID;
     }
     if (m->members.count > (is_single ? 1 : BUNDLE_MEMBERS_MAX) || m->cold.layout != b->code)
@@ -153,7 +175,8 @@ static int commit_check(const struct op *o, const struct msg_bundle_commit *m, s
     return shard_cold_is_whole(s, b->code) && s->epoch == m->epoch ? 0 : -ERR_STALE;
 }
 
-/* True if nothing can show the bytes that the member has lost. */
+/* The bundle has less of the member than its old place. True if no file, clone or snapshot can show
+ * the missing end. */
 static bool may_trim(struct op *o, const struct rec_member *m, const struct packed *place)
 {
     struct inode i;
@@ -166,8 +189,12 @@ static bool may_trim(struct op *o, const struct rec_member *m, const struct pack
            member_needed_length(o->view, &i, &slot, place) <= m->length;
 }
 
-/* False if the chunk is gone, has got another place or another clone (E26) since the leader chose
- * it, or needs its tail after all. */
+/* True if the commit may give the member its new place. *ret_old is its present sealed row. The
+ * member keeps its old place in these cases:
+ * - The mover has left it out, or the chunk is gone.
+ * - It has got another place since it was read.
+ * - More files share it than have agreed to the new form (E26).
+ * - The bundle has too little of it. */
 static bool may_take(struct op *o, const struct rec_member *m, struct sealed *ret_old)
 {
     struct shared z;
@@ -190,13 +217,15 @@ static bool is_overtaken(struct op *o, const struct bundle *b, const struct rec_
            old.cold.layout != 0 && inode_get(o->view, m->inode, &i) == 0 && i.layout != b->layout;
 }
 
+/* Gives one member its place at `block`, if it still qualifies. A member that had replicas or parts
+ * of its own loses them. One that was in another bundle leaves that bundle, in member_add. */
 static void take_member(struct op *o, const struct msg_bundle_commit *commit, struct bundle *b,
                         const struct rec_member *m, uint32_t block)
 {
     struct sealed old;
     if (!may_take(o, m, &old) || is_overtaken(o, b, m))
         return;
-    CHECK(!o->check_only && fits(b, m));
+    CHECK(!o->check_only && member_fits(b, m));
     member_add(o->fs, b,
                &(struct sealed){.id = m->id,
                                 .packed = {b->id.inode, (uint8_t)b->id.index, block, m->length, 0},

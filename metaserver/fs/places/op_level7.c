@@ -1,5 +1,18 @@
 /* The commands by which a leader of release 0.8 encodes or copies one chunk. This release proposes
- * none of them, but must apply them alike until the level is raised. They go with level 7. */
+ * none of them. But during an upgrade it must apply them exactly as 0.8 does, until the level is
+ * raised. From then on they are refused, and they can go when level 7 is no longer supported.
+ *
+ * There are two sequences, each of which ends with a commit or an abort:
+ * - Encoding makes the parts of a chunk under the chunk's own id. cold_seal seals the chunk, the
+ *   targets make the parts, and cold_commit records them and queues the old copies for deletion.
+ *   After a failure, cold_abort queues the new parts for deletion instead.
+ * - Copying replaces a frozen chunk by a copy, like a copy-on-write without a write.
+ *   chunk_copy_begin reserves a generation, a target copies the chunk under it, and chunk_copy_end
+ *   makes the slot name the copy. After a failure, chunk_copy_abort deletes the copy.
+ *
+ * Each try of an encoding uses the same id, so a late delete of an earlier try could remove the new
+ * parts (E25). The chunk's sealed row therefore remembers its last delete in `garbage`. A commit
+ * counts only if that delete is done, and no other was queued since the try began. */
 #include "common/base/check.h"
 #include "metaserver/fs/chunks/footprint.h"
 #include "metaserver/fs/chunks/unflushed.h"
@@ -21,7 +34,8 @@ static int old_job_check(const struct op *o, uint32_t job)
 
 /* ---- encoding under the chunk's own id ---- */
 
-/* -ERR_FILE_OPEN: the file has changed since the leader found all its writes flushed. */
+/* A chunk that is already cold is sealed, and only needs the table of its new code. -ERR_FILE_OPEN:
+ * the file has changed since the leader found all its writes flushed. */
 int op_cold_seal(struct op *o, const struct msg_cold_seal *m)
 {
     struct inode i;
@@ -39,6 +53,8 @@ int op_cold_seal(struct op *o, const struct msg_cold_seal *m)
             layout_use(o->fs, m->layout);
         return reply_done(o);
     }
+    /* A chunk that cannot cool is invalid. But if the file has changed, slot_seal reports that
+     * instead, with -ERR_FILE_OPEN. */
     status = slot_may_cool(&slot) || i.data_version != m->data_version ||
                      unflushed_state_of(o->view, i.number) != UNFLUSHED_NONE
                  ? slot_seal(o, &i, &slot, m->data_version)
@@ -49,7 +65,7 @@ int op_cold_seal(struct op *o, const struct msg_cold_seal *m)
     return reply_done(o);
 }
 
-/* Queues the chunk's parts in this table for deletion, and notes that in *s (E25). */
+/* Queues the chunk's parts in this table for deletion, and remembers that delete in s->garbage. */
 static void discard_parts(struct fs *fs, struct sealed *s, uint8_t layout)
 {
     CHECK(layout_is_cold(layout) && layout != s->cold.layout && s->packed.bundle == 0);
@@ -57,9 +73,16 @@ static void discard_parts(struct fs *fs, struct sealed *s, uint8_t layout)
     garbage_put(fs, s->id, layout);
 }
 
-/* E2: in a whole shard of the tasks' epoch, exactly the targets that have made the parts are the
- * members. Each later member finds the row in its backfill. -ERR_STALE: the shard has changed, the
- * parts may have been deleted (E25), or another file has cloned the chunk (E26). */
+/* Reads the chunk's sealed row into *ret_old.
+ *
+ * -ERR_NO_ENTRY: the chunk is gone or packed. Or it is cold, and either has other bytes than the
+ * new parts, or has their form already.
+ *
+ * -ERR_STALE has three causes:
+ * - The cold shard is not whole, or has changed since its targets made the parts. So some parts may
+ *   be missing, and the replicas must stay (E2).
+ * - A delete may have met the new parts (E25).
+ * - Another file has cloned the chunk, and has not agreed to the code (E26). */
 static int commit_check(struct op *o, const struct msg_cold_commit *m, struct sealed *ret_old)
 {
     const struct shard_table *t = &o->fs->table;
@@ -113,8 +136,9 @@ int op_cold_commit(struct op *o, const struct msg_cold_commit *m)
     return reply_done(o);
 }
 
-/* Does nothing if the try has been committed after all. A row names only one garbage row, so it
- * also leaves the parts to the inventory while there is another. */
+/* Queues the parts of a failed try for deletion, unless the try has been committed after all. A
+ * sealed row can remember only one delete. So while an earlier one is pending, this leaves the
+ * parts to the inventories of the targets. */
 int op_cold_abort(struct op *o, const struct msg_cold_abort *m)
 {
     struct sealed s;
@@ -133,15 +157,18 @@ int op_cold_abort(struct op *o, const struct msg_cold_abort *m)
     return reply_done(o);
 }
 
-/* ---- a copy-on-write without a write. An unchanged generation proves an unchanged slot ---- */
+/* ---- copying ---- */
 
+/* Reads the file and the slot that `copy` is to replace. `job` is 0 for a copy that no job has
+ * asked for, but the packer of small files. */
 static int get_slot(struct op *o, uint32_t job, const struct chunk_id *copy, struct inode *ret_file,
                     struct rec_chunk_slot *ret)
 {
     int status = 0;
+    /* Nothing is copied while deletes are held, as they are after a restore (E13). */
     if (job != 0)
         status = old_job_check(o, job);
-    else if (is_too_late(o) || fs_config(o->fs, CONFIG_hold_deletes)) /* E13, for the packer */
+    else if (is_too_late(o) || fs_config(o->fs, CONFIG_hold_deletes))
         status = -ERR_REFUSED;
     if (status == 0)
         status = inode_get(o->view, copy->inode, ret_file);
@@ -172,6 +199,7 @@ int op_chunk_copy_begin(struct op *o, const struct msg_chunk_copy_begin *m)
     return reply_done(o);
 }
 
+/* An unchanged generation and data_version prove that the slot is still the one that was copied. */
 int op_chunk_copy_end(struct op *o, const struct msg_chunk_copy_end *m)
 {
     struct inode i;

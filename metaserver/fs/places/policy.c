@@ -1,4 +1,24 @@
-/* Decides what a chunk needs to meet the policy of its file; see policy.h.
+/* Decides what a chunk needs to meet the policy of its file (policy.h, docs/internals/cold.md).
+ *
+ * A directory's *rule* names an erasure code for the files below it, or asks for replicas. A file's
+ * *policy* combines the rules of all its names. A chunk's *form* is its layout, warm or cold, and
+ * its compression. A *forced* rule may make data less durable. The *reconciler* is the leader's
+ * scan of all files, and a *pass* is one such scan. `looks` is the budget of rows that it may read
+ * in one go.
+ *
+ * `judge` reaches the *verdict* on one slot in three steps:
+ * 1. judge_alone compares the chunk with its own file's policy. COLD_DUE means that the file wants
+ *    another form.
+ * 2. judge_together asks the others that share a due chunk. No row leads from a chunk to its
+ *    clones. So each file *votes* for a form during a pass (vote_of), and the next pass uses the
+ *    result.
+ * 3. A chunk that keeps its form may still move: a small one into a bundle, a truncated one into a
+ *    shorter place, and a warm single into the shard table of its file.
+ *
+ * For example, files A and B share a chunk with two replicas. A's rule is 4+2, and B's is 4+3. The
+ * first pass only collects both votes. In the second, B's form is the more durable, so the chunk
+ * moves to 4+3. From then on A is reported as COLD_SHARED. If B's rule asked for replicas, B would
+ * veto the code, and the chunk would stay.
  *
  * A verdict can be out of date when it is used, so a job asks again before it commits, and that
  * command checks the rest. These rules hold for each verdict:
@@ -42,7 +62,8 @@ static struct fs_cold_rule *own_rule(struct policy_context *c, uint64_t dir, boo
     return kept;
 }
 
-/* As fs_cold_rule_of. Remembers the result for each directory on the way. */
+/* The nearest rule at or above the directory, or an empty rule, whose `dir` is 0. It caches the
+ * result for each directory on the way. */
 static const struct fs_cold_rule *rule_of(struct policy_context *c, uint64_t dir)
 {
     struct bytes way = {0};
@@ -65,7 +86,8 @@ static const struct fs_cold_rule *rule_of(struct policy_context *c, uint64_t dir
     return rule;
 }
 
-/* A total order, so that the result does not depend on which name came first. */
+/* The precedence among the rules of a hard-linked file. No rule is the lowest. Codes follow, by
+ * more parity and then by fewer data parts. A rule without a code is the highest. */
 static unsigned rank_of(const struct fs_cold_rule *r)
 {
     if (r->dir == 0)
@@ -75,6 +97,9 @@ static unsigned rank_of(const struct fs_cold_rule *r)
     return layout_parity(r->layout) * DATA_PARTS_MAX + DATA_PARTS_MAX - layout_needed(r->layout);
 }
 
+/* The highest rule among the file's names. Of equal ones, that of the lowest directory wins, so the
+ * order of the names does not matter. The policy is forced only if the rule of each name is. A file
+ * without a name has no policy. */
 static struct fs_cold_rule policy_of(struct policy_context *c, const struct inode *i)
 {
     struct slice key, value;
@@ -138,7 +163,8 @@ static bool is_less_safe(const struct trial *t, uint8_t to, uint8_t from)
     return t->c->is_less_safe(t->c->arg, to, from);
 }
 
-static bool weakens(const struct trial *t)
+/* True if the chunk would survive fewer failures in the form that its file wants. */
+static bool would_weaken(const struct trial *t)
 {
     return is_less_safe(t, wanted_layout(t->v), present_layout(t->v));
 }
@@ -165,6 +191,7 @@ static bool is_small(const struct trial *t)
     return t->file->size < COLD_BYTES_MIN;
 }
 
+/* True if the file is mostly holes. A code stores the holes too, so it would waste space. */
 static bool is_too_sparse(const struct trial *t)
 {
     const struct inode *i = t->file;
@@ -175,6 +202,8 @@ static bool is_too_sparse(const struct trial *t)
     return i->blocks * BLOCK_SIZE < (uint64_t)i->chunk_total * DATA_PER_CHUNK_MIN;
 }
 
+/* For a file whose policy names no code. A cold chunk gets replicas only if a rule asks for
+ * that. */
 static enum cold_state judge_without_code(const struct trial *t)
 {
     const struct verdict *v = t->v;
@@ -182,12 +211,12 @@ static enum cold_state judge_without_code(const struct trial *t)
         return COLD_REPLICATED;
     if (!v->rule.warms)
         return COLD_UNRULED;
-    if (!v->rule.is_forced && weakens(t))
+    if (!v->rule.is_forced && would_weaken(t))
         return COLD_SAFER;
     return t->c->is_short[layout_class(v->layout)] ? COLD_NO_SPACE : COLD_DUE;
 }
 
-/* COLD_DUE: the file wants the form of its rule. */
+/* Step 1. COLD_DUE: the file wants the form of its rule, and the chunk does not have it. */
 static enum cold_state judge_alone(const struct trial *t)
 {
     const struct verdict *v = t->v;
@@ -201,12 +230,13 @@ static enum cold_state judge_alone(const struct trial *t)
         return COLD_TOO_SPARSE;
     if (!is_cold(t) && is_too_new(t))
         return COLD_TOO_NEW;
-    return !v->rule.is_forced && weakens(t) ? COLD_SAFER : COLD_DUE;
+    return !v->rule.is_forced && would_weaken(t) ? COLD_SAFER : COLD_DUE;
 }
 
 /* ---- what the others want ---- */
 
-/* The snapshot epoch of the last move of the file, or of a directory between it and its rule. */
+/* When the file came below its rule: the snapshot epoch of the last rename of the file, or of a
+ * directory between the file and the rule. */
 static uint64_t arrival_epoch(const struct trial *t)
 {
     uint64_t epoch = t->file->history.entered;
@@ -221,7 +251,8 @@ static uint64_t arrival_epoch(const struct trial *t)
     return epoch;
 }
 
-/* True if a snapshot from before that move has this chunk. It may be of another directory. */
+/* True if a snapshot from before the file came below its rule has this chunk. That snapshot may be
+ * of another directory, which has never asked for the rule's form. */
 static bool is_in_earlier_snapshot(const struct trial *t)
 {
     struct fs_view *view = t->c->view;
@@ -247,7 +278,8 @@ static uint16_t present_vote(const struct verdict *v)
     return vote_for(present_layout(v), v->chunk.compresses);
 }
 
-/* A file that has asked for replicas keeps them, whatever its clones want. */
+/* A due file votes for the form that it wants, and any other for the present form. A file without a
+ * name abstains, with 0. A file whose rule asks for the replicas that it has vetoes any change. */
 static uint16_t vote_of(const struct trial *t, enum cold_state alone)
 {
     const struct verdict *v = t->v;
@@ -258,8 +290,9 @@ static uint16_t vote_of(const struct trial *t, enum cold_state alone)
     return alone == COLD_REPLICATED && v->rule.warms ? VOTE_VETO : present_vote(v);
 }
 
-/* True if this file's form goes before another. Of two that are equally durable, the present
- * one stays, and else the higher number wins. */
+/* True if the form that this file wants takes precedence over the vote `other`. The more durable
+ * form wins. Of two that are equally durable, the present one stays, and otherwise the higher
+ * number wins. The low byte of a vote is its layout. */
 static bool wins_over(const struct trial *t, uint16_t other)
 {
     uint16_t own = t->v->vote;
@@ -271,15 +304,19 @@ static bool wins_over(const struct trial *t, uint16_t other)
            (other != present_vote(t->v) && own > other);
 }
 
-/* Snapshots follow their own file, and the trash follows any. But only a policy of their own may
- * make them less durable. */
+/* True if the move would make the data of others less durable, who have no vote: files in the
+ * trash, snapshots of the file from which this one was cloned, and snapshots from before this file
+ * came below its rule. Even a forced rule must not do that. */
 static bool harms_bystanders(const struct trial *t, const struct ballot *b)
 {
     bool has_foreign_snapshot = t->shared.saved > 0 && t->slot.origin != 0;
-    return weakens(t) && (b->abstained > 0 || has_foreign_snapshot || is_in_earlier_snapshot(t));
+    return would_weaken(t) &&
+           (b->abstained > 0 || has_foreign_snapshot || is_in_earlier_snapshot(t));
 }
 
-/* E26: for a chunk that is due. Sets v->moves. */
+/* Step 2, for a due chunk (E26). Sets v->moves if this file's form wins against all votes, and
+ * returns COLD_SHARED if it loses. The result of the last pass counts only if each file that has
+ * the chunk now has voted. An unshared chunk needs no votes, but may have bystanders. */
 static enum cold_state judge_together(const struct trial *t)
 {
     struct verdict *v = t->v;
@@ -297,13 +334,15 @@ static enum cold_state judge_together(const struct trial *t)
 
 /* ---- the verdict ---- */
 
+/* True if the mover has found the chunk too long for a bundle of small files, as after a
+ * truncate. */
 static bool is_overlong(const struct trial *t)
 {
     const struct chunk_id *id = &t->v->chunk.id;
     return t->c->overlong && (uintptr_t)map_get(t->c->overlong, id->inode) == id->generation;
 }
 
-/* A packed chunk keeps its kind of bundle. */
+/* True if the chunk needs a bundle of its own. A packed chunk keeps its kind of bundle. */
 static bool needs_single(const struct trial *t)
 {
     if (is_packed(t))
@@ -311,13 +350,15 @@ static bool needs_single(const struct trial *t)
     return is_cold(t) || !is_small(t) || is_overlong(t);
 }
 
-static bool is_at_rest(const struct trial *t)
+/* True for a small, loose chunk whose file has not changed for long, if its class has free
+ * space. */
+static bool is_ready_to_pack(const struct trial *t)
 {
     return !is_packed(t) && !needs_single(t) && slot_may_pack(&t->slot) &&
            t->file->ctime_ns < t->c->rested_ns && !t->c->is_short[layout_class(t->v->layout)];
 }
 
-/* 0 if nothing is to be cut off. */
+/* The length to which a packed chunk can be cut after a truncate; 0 if nothing is to be cut off. */
 static uint32_t trimmed_length(const struct trial *t)
 {
     const struct packed *place = &t->v->chunk.packed;
@@ -327,8 +368,10 @@ static uint32_t trimmed_length(const struct trial *t)
     return needed < place->length ? needed : 0;
 }
 
-/* True if a warm single is in another table than its file, and loses nothing in that one. A clone
- * has warmed it, or the file was restored from the trash or a snapshot. */
+/* True if a warm single should move into the shard table of its file. It is in another table if a
+ * clone has warmed it, or if the file was restored from the trash or a snapshot. The move must not
+ * make it less durable. If it is shared, the move must make it more durable, or its files could
+ * move it back and forth. */
 static bool is_misplaced(const struct trial *t)
 {
     const struct verdict *v = t->v;
@@ -357,10 +400,13 @@ static enum cold_state judge(const struct trial *t)
     }
     if (is_misplaced(t))
         v->form.layout = v->layout;
-    v->moves = t->file->nlink > 0 && (v->trimmed_length != 0 || is_at_rest(t) || is_misplaced(t));
+    v->moves =
+        t->file->nlink > 0 && (v->trimmed_length != 0 || is_ready_to_pack(t) || is_misplaced(t));
     return v->moves && state == COLD_ENCODED ? COLD_DUE : state;
 }
 
+/* True if health should report the chunk: it has been due for more than a day, or it is shared and
+ * less durable than its file wants. */
 static bool is_overdue(const struct trial *t)
 {
     const struct verdict *v = t->v;
@@ -397,6 +443,8 @@ bool policy_frees_space(const struct verdict *v)
     uint8_t from = present_layout(v), to = v->form.code;
     if (to == 0 || layout_class(from) != layout_class(to))
         return false;
+    /* A layout takes layout_copies / layout_needed bytes for each byte: 3 for three replicas, and
+     * 1.5 for 4+2. This compares the two fractions without a division. */
     unsigned before = layout_copies(from) * layout_needed(to),
              after = layout_copies(to) * layout_needed(from);
     if (layout_is_cold(from))
@@ -495,6 +543,7 @@ bool policy_scan(struct policy_context *c, struct policy_cursor *at, uint64_t la
 
 /* ---- totals ---- */
 
+/* A shared chunk counts for each of its files with an equal share of the bytes on the disks. */
 void policy_totals_add(struct policy_totals *t, const struct verdict *v)
 {
     struct rec_cold_total *sum = &t->by_state[v->state];

@@ -1,4 +1,11 @@
-/* Counts the votes on shared chunks; see votes.h. */
+/* Counts the votes on shared chunks (votes.h).
+ *
+ * A *pass* is one scan of all files by the leader. Each file that shares a chunk votes for the form
+ * that it wants, and the votes on one chunk are its *ballot*. The next pass reads the ballots.
+ *
+ * Memory is bounded, so a pass may count only every `turns`-th chunk, and the next pass the
+ * following ones. `turns` doubles after a pass that was full. It halves when a cycle of turns ends
+ * with a pass that has used less than a quarter of the space. */
 #include "metaserver/fs/places/votes.h"
 
 #include "common/base/xalloc.h"
@@ -24,6 +31,8 @@ void votes_release(struct votes *v)
     map_release_and_free(&v->ballots);
 }
 
+/* If the chunk has gained or lost a file between two votes, `slots` becomes 0, which voids the
+ * ballot. */
 void votes_add(struct votes *v, const struct chunk_id *id, uint64_t slots, uint16_t form)
 {
     struct ballot *b = map_get_bytes(&v->ballots, slice_of(id, sizeof *id));

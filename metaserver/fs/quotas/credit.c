@@ -1,5 +1,18 @@
-/* Credit: a part of a quota that is reserved for one session, so that its client can acknowledge
- * changes before the leader has them. */
+/* *Credit* is a part of a quota that is reserved for one session (docs/internals/quotas.md). A
+ * client acknowledges writes and creates before the leader has them, so it must know in advance
+ * that they fit.
+ *
+ * A credit belongs to a session and a *payer*: the nearest quota of a directory, and perhaps a user
+ * and a group, the *owners*. It counts as reserved in that quota, in all quotas around it, and for
+ * the owners. A credit without owners is *plain*. The life of a credit:
+ * 1. meta_credit returns the unspent part of the old credit, and grants a new one.
+ * 2. The client spends it, and acknowledges the changes.
+ * 3. When those changes arrive, credit_pay takes them off the credit. They count as used from then
+ *    on.
+ * 4. The rest ends with the next meta_credit, with the session or the quota, or with a pause.
+ *
+ * For example, a write needs 1 MiB, and 801 MiB are free. The session gets 65 MiB. With 81 MiB free
+ * it would get 11 MiB: its need, and an eighth of the other 80. */
 #include "metaserver/fs/state.h"
 
 #include "common/base/banned.h"
@@ -8,9 +21,9 @@ enum {
     CREDIT_SIZE = 16,
     KEY_PLAIN_SIZE = 17, /* the table, the session and the quota */
     KEY_OWNERS_SIZE = KEY_PLAIN_SIZE + 10,
-    /* Of one session: its end removes them in one entry. A gateway has one for each user who has
-     * written in the last seconds. The sessions of a key share it, down to the minimum. So a key
-     * has at most about 20,000 in all. */
+    /* Limits on a session's credits with owners, because its end removes them all in one entry. A
+     * gateway has one for each user who has written in the last seconds. The sessions of a key
+     * share the maximum, but each gets the minimum. So a key has at most about 20,000 in all. */
     OWNED_CREDITS_MAX = 1024,
     OWNED_CREDITS_MIN = 16,
     /* A grant has this much more than the call needs: one request for each chunk. Near a limit it
@@ -69,7 +82,8 @@ static struct credit credit_get(struct fs_view *v, uint64_t session, struct paye
     return credit;
 }
 
-/* Credit is reserved in its quota, in all around it, and for its user and group. */
+/* Changes a credit to `amount`, and the reserved amounts of its quotas and owners by the
+ * difference. That difference is in modular arithmetic, so it may stand for a decrease. */
 static void credit_set(struct op *o, const struct credit *old, struct quota_amount amount)
 {
     struct quota_amount by = {amount.bytes - old->amount.bytes, amount.files - old->amount.files};
@@ -106,9 +120,12 @@ static bool next_credit(struct fs_view *v, struct credit *at)
 
 /* ---- paying and asking ---- */
 
-/* A client names owners only while it knows that some have limits. Its request for their credit
- * follows all that it has paid for otherwise. So a change is of the plain credit if the owners'
- * credit does not exist yet. */
+/* Takes an acknowledged change in `dir` off the credit of the entry's session, down to zero at
+ * most. It never fails (Q4).
+ *
+ * If the session has no credit for these owners, the plain credit pays. A client uses plain credit
+ * until it learns that owners have limits, and its request for their credit follows those
+ * changes. */
 void credit_pay(struct op *o, uint64_t dir, struct owners owners, struct quota_amount spent)
 {
     struct payer payer = {quota_to_pay(o, dir), owners};
@@ -124,6 +141,7 @@ void credit_pay(struct op *o, uint64_t dir, struct owners owners, struct quota_a
                                          has.files - smaller(has.files, spent.files)});
 }
 
+/* True if the session may get no further credit with owners. */
 static bool has_too_many(struct fs_view *v, uint64_t session)
 {
     struct row_key from = key_of_u64(TABLE_CREDITS, session);
@@ -139,6 +157,8 @@ static bool has_too_many(struct fs_view *v, uint64_t session)
     return count >= OWNED_CREDITS_MIN && (uint64_t)count * client.sessions >= OWNED_CREDITS_MAX;
 }
 
+/* A request that only returns credit is always valid. One that wants credit must name the present
+ * quota of its inode, and a quota or an owner. */
 static int check_request(struct op *o, const struct msg_meta_credit *m)
 {
     if (!m->wants)
@@ -149,6 +169,8 @@ static int check_request(struct op *o, const struct msg_meta_credit *m)
     return has_payer && fs_quota_of(o->view, m->inode) == m->quota ? 0 : -ERR_STALE_HANDLE;
 }
 
+/* Checks whether `need` fits. An orphan that no quota counts at present must fit with its whole
+ * size. */
 static int judge_request(struct op *o, uint64_t inode, struct payer payer, struct quota_amount need,
                          struct quota_amount *ret_left)
 {
@@ -158,8 +180,9 @@ static int judge_request(struct op *o, uint64_t inode, struct payer payer, struc
     return quota_judge(o, payer, need, ret_left);
 }
 
-/* The session's old credit goes back also when it gets no new one. So two sessions that both lack
- * what the other holds do not wait for each other. */
+/* The session keeps only `owed`, which it has spent and not committed yet. The rest goes back even
+ * if it gets no new credit, so that two sessions never wait for what the other holds. The command
+ * succeeds in that case too, and its reply has the error. */
 int op_meta_credit(struct op *o, const struct msg_meta_credit *m)
 {
     int status = check_request(o, m);
@@ -218,6 +241,7 @@ void credits_end_below(struct op *o, uint64_t dir)
 
 /* ---- for the leader ---- */
 
+/* True if the session has credit of a quota at or below the directory. */
 bool fs_has_credit(struct fs_view *v, uint64_t session, uint64_t dir)
 {
     for (struct credit c = {.session = session}; next_credit(v, &c) && c.session == session;)
@@ -226,6 +250,8 @@ bool fs_has_credit(struct fs_view *v, uint64_t session, uint64_t dir)
     return false;
 }
 
+/* The first session above `after` that has credit of this owner, or of this quota or one inside it;
+ * 0 = none. At most one of the two is given. If neither is, any credit counts. */
 uint64_t fs_next_credit_holder(struct fs_view *v, uint64_t quota, uint64_t owner, uint64_t after)
 {
     for (struct credit c = {.session = after + 1}; next_credit(v, &c);) {

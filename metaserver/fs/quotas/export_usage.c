@@ -79,6 +79,8 @@ void export_usage_settle(struct fs *fs)
         row_remove(fs, key);
 }
 
+/* Gathers the changes of one export in memory, so that an entry usually writes its row only
+ * once. */
 void export_usage_add(struct fs *fs, struct export_change change)
 {
     if (change.export_id == 0)
@@ -89,8 +91,10 @@ void export_usage_add(struct fs *fs, struct export_change change)
     add(&fs->export_change.by, &change.by);
 }
 
-/* The export to which a row belongs; 0 = none. The other tables are limited for each client, or
- * are emptied all the time. `value` matters only for the trash. */
+/* The export to which a row belongs, by the inode number in its key; 0 = none. The offset is 1 if
+ * the key begins with that inode, and 9 if a session comes first. The keys of SAVED and READERS
+ * contain the key of another row. The tables that are left out are limited for each client, or are
+ * emptied all the time. `value` matters only for the trash. */
 static uint16_t export_of_row(struct slice key, struct slice value)
 {
     struct trash_row trashed;
@@ -128,6 +132,7 @@ struct export_change export_usage_of_row(struct fs *fs, const struct row_key *ke
     if (fs->state.export_next <= 1)
         return change;
     uint16_t export_id = export_of_row(key_slice(key), value ? *value : old);
+    /* The export of a TRASH row is in its value, so a removal must first read the row. */
     if (export_id == 0 && (value || key->bytes[0] != TABLE_TRASH))
         return change;
     bool exists = row_get_live(&fs->writer, *key, &old) == 0;

@@ -1,5 +1,10 @@
-/* Limits of users and groups: their rows and defaults, the command that sets them, and the list of
- * all owners. quota.c checks changes against them. */
+/* The limits of users and groups: their rows and defaults, the command that sets them, and the list
+ * of all owners. quota.c checks changes against them.
+ *
+ * An owner is one number, which combines an export, a kind (user or group) and an id. A row with
+ * the export 0 also applies in all other exports, and a row with the id OWNER_DEFAULT to all ids.
+ * In a row, a limit of 0 means that it is not set, and QUOTA_UNLIMITED overrides a default with no
+ * limit. */
 #include "metaserver/fs/state.h"
 
 #include "common/base/banned.h"
@@ -47,7 +52,9 @@ static void limit_put(struct fs *fs, uint64_t owner, const struct owner_limit *r
         row_put(fs, key_of_u64(TABLE_OWNER_LIMITS, owner), slice_of(b, LIMIT_FIXED_SIZE + size));
 }
 
-/* The owner's own limit wins over a default, and that of an export over the cluster's. */
+/* Each field comes from the first of four rows that sets it: the owner's own, that of the same id
+ * for the whole cluster, the default of the export, and the default of the cluster. Root has no
+ * limit. In the result, 0 means no limit. */
 struct owner_limit owner_limit_in_force(struct fs_view *v, uint64_t owner)
 {
     enum owner_kind kind = owner_kind(owner);
@@ -74,8 +81,10 @@ bool fs_limits_owners(const struct fs *fs)
 
 /* ---- set and remove ---- */
 
-/* Only the first limit needs a pause: until then, clients acknowledge growth without credit. After
- * it all growth is paid for, so the leader merely recalls the credit. */
+/* Sets or removes the limit of one owner. The cluster's first limit needs a pause of all clients,
+ * because until then they acknowledge growth without credit. After it all growth is paid from
+ * credit, so for later changes the leader merely recalls that credit. -ERR_UNAVAILABLE: the usage
+ * is still being counted after an upgrade. */
 int owner_limit_change(struct op *o, const struct msg_quota_change *m)
 {
     struct fs_state *s = &o->fs->state;

@@ -5,7 +5,11 @@
  * of owners. The bytes on disk in the sums of directories are kept in the same way.
  *
  * Invariant (Q13): the rows are the sum of the shares of all inodes below fs_state.counted_below. A
- * change above that number is left out, because the count will find its result. */
+ * change above that number is left out, because the count will find its result.
+ *
+ * A cluster that was upgraded to level 7 has no such rows at first. So *the count* visits all
+ * inodes in the order of their numbers, some in each `sweep` entry, and raises counted_below to
+ * OWNERS_COUNTED. */
 #include "metaserver/fs/chunks/footprint.h"
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/trash/trash.h"
@@ -15,7 +19,9 @@
 enum {
     USAGE_FIELDS = 9,
     COUNT_INODES = 1000, /* in one log entry: a few milliseconds */
-    /* S35: an inode may read a sample of its chunks, and climb to the root for the sums. */
+    /* One entry of the count also ends after so many rows (S35): an inode may read a sample of its
+     * chunks, and climb to the root for the sums. A climb of up to SHALLOW_LEVELS is not
+     * counted. */
     COUNT_WORK_MAX = 16384,
     SHALLOW_LEVELS = 16,
 };
@@ -86,6 +92,9 @@ void owner_usage_add(struct fs *fs, uint64_t owner, struct owner_usage by)
 
 /* ---- the share of an inode ---- */
 
+/* An inode with a name counts with its size. One without a name counts only as an orphan, and only
+ * while it is *charged*, which means that a session has it open. Its bytes on the disks count for
+ * the trash if it is only there, and else as stored. */
 struct owner_usage owner_usage_of(const struct inode *i)
 {
     struct owner_usage usage = {.trash_bytes = 0};
@@ -105,6 +114,8 @@ bool inode_is_counted(const struct fs_state *s, uint64_t number)
     return number < s->counted_below;
 }
 
+/* Counts the inode in its export's inodes by disk class, and in the directories with one
+ * replica. */
 static void count_class(struct fs *fs, const struct inode *i, int by)
 {
     struct export_change change = {.export_id = export_of(i->number)};
@@ -114,7 +125,8 @@ static void count_class(struct fs *fs, const struct inode *i, int by)
         fs->state.one_replica_dirs[layout_class(i->layout)] += (uint64_t)(int64_t)by;
 }
 
-/* Either may be NULL. */
+/* Takes the share of `old` off its user, group, export and directory, and adds that of `new`.
+ * Either may be NULL. */
 static void replace_share(struct fs *fs, const struct inode *old, const struct inode *new)
 {
     struct owner_usage less = {.trash_bytes = 0}, more = less;
@@ -158,7 +170,8 @@ bool fs_is_counting(const struct fs *fs)
     return fs->state.level != 0 && fs->state.counted_below != OWNERS_COUNTED;
 }
 
-/* Gives the row the parts that older levels have left out. Returns the cost in rows. */
+/* Fills in the fields that levels below 7 did not keep: the size of cold chunks, and where and
+ * whether an orphan is charged. Returns the cost in rows. */
 static uint32_t complete_row(struct op *o, struct inode *i)
 {
     bool is_changed = footprint_renew(o->fs, i);

@@ -1,5 +1,14 @@
-/* Lists of quotas, with the paths that their directories have now. Each query does a bounded amount
- * of work, and says where to go on. */
+/* Lists the quotas, with the paths that their directories have now. Each query does a bounded
+ * amount of work, and says where to continue.
+ *
+ * A quota's row has the path under which it was set, but the directory may have moved since. So
+ * that path is tested first. If it fails, the path is searched upwards, which is slow, because no
+ * row leads from a directory to its name. If the search takes too long, the inode number is shown.
+ *
+ * quota_list is for an admin, and has all quotas with absolute paths. quota_near is for any user of
+ * a mount, who names a directory `top`. It has the quotas above `top`, with paths such as "/../..",
+ * and those below that the user may write to, with paths relative to `top`. It checks the way down
+ * from `top` as the trash does, with a struct trash_scope. */
 #include "metaserver/fs/trash/trash.h"
 
 #include <stdio.h>
@@ -13,6 +22,8 @@ enum {
 
 /* ---- paths ---- */
 
+/* True if the path leads to `dir`, and that is not the root. Adds the names that it reads to
+ * *reads. */
 static bool leads_to(struct fs_view *v, const char *path, uint64_t dir, unsigned *reads)
 {
     uint64_t at = ROOT_INODE;
@@ -25,6 +36,8 @@ static bool leads_to(struct fs_view *v, const char *path, uint64_t dir, unsigned
     return at == dir && at != ROOT_INODE;
 }
 
+/* Builds q->path from the end, by finding each directory's name in its parent. False if the budget
+ * runs out, or the path is too long. */
 static bool search_path(struct fs_view *v, struct fs_quota *q, unsigned *budget)
 {
     char path[QUOTA_PATH_MAX + 1] = "";
@@ -45,12 +58,15 @@ static bool search_path(struct fs_view *v, struct fs_quota *q, unsigned *budget)
 
 #define BY_NUMBER " (inode "
 
+/* Keeps the first `kept` bytes of the path, and appends the directory's inode number. */
 static void name_by_number(struct fs_quota *q, size_t kept)
 {
     (void)snprintf(q->path + kept, sizeof q->path - kept, BY_NUMBER "%llu)",
                    (unsigned long long)q->dir);
 }
 
+/* Brings q->path up to date. False if that has failed; the old path then ends with the inode
+ * number. */
 bool fs_quota_find_path(struct fs_view *v, struct fs_quota *q, unsigned *reads)
 {
     unsigned budget = READS_MAX;
@@ -61,6 +77,7 @@ bool fs_quota_find_path(struct fs_view *v, struct fs_quota *q, unsigned *reads)
     return is_found;
 }
 
+/* True if a path that fs_quota_find_path has found no longer leads to the directory. */
 bool fs_path_is_stale(struct fs_view *v, const char *path, uint64_t dir)
 {
     return dir != ROOT_INODE && path[0] == '/' && !strstr(path, BY_NUMBER) &&
@@ -76,7 +93,9 @@ struct surroundings {
     unsigned count;
 };
 
-static bool is_above(const struct surroundings *s, struct fs_quota *q)
+/* True if the quota is at or above `top`, in the same export. Its path then becomes one "/.." for
+ * each level, so that the caller learns no name above `top`. */
+static bool name_if_above(const struct surroundings *s, struct fs_quota *q)
 {
     unsigned levels = 0;
     while (levels < s->count && s->above[levels] != q->dir)
@@ -89,7 +108,8 @@ static bool is_above(const struct surroundings *s, struct fs_quota *q)
     return true;
 }
 
-/* Of the directory that the scope has entered. Its owner knows it anyway. */
+/* True if the caller may learn the path of scope->dir: it owns that directory, or may read each
+ * directory on the way down from `top`. */
 static bool may_learn_path(const struct trash_scope *scope)
 {
     struct inode at = scope->dir;
@@ -100,8 +120,9 @@ static bool may_learn_path(const struct trash_scope *scope)
     return true;
 }
 
-/* The caller learns no name above `top`. */
-static bool is_below(struct surroundings *s, struct fs_quota *q)
+/* True if the quota is below `top`, and the caller may write to its directory. Its path then loses
+ * the part up to `top`. If the path is unknown or secret, the inode number takes its place. */
+static bool name_if_below(struct surroundings *s, struct fs_quota *q)
 {
     struct trash_scope *scope = &s->scope;
     if (trash_scope_enter(scope, q->dir) != 0 ||
@@ -133,7 +154,7 @@ static int list_quotas(struct query *q, uint64_t after, struct surroundings *nea
            (status = fs_next_quota(q->view, one.dir, &one)) == 0) {
         if (!near)
             (void)fs_quota_find_path(q->view, &one, reads);
-        else if (!is_above(near, &one) && !is_below(near, &one))
+        else if (!name_if_above(near, &one) && !name_if_below(near, &one))
             continue;
         put_rec_quota_info(&rows,
                            &(struct rec_quota_info){.dir = one.dir,

@@ -1,4 +1,24 @@
-/* Quotas: their rows, the check of a change against them, and the command that sets them. */
+/* The quotas of directories: their rows, the check of a change against them, and the command that
+ * sets them (docs/internals/quotas.md).
+ *
+ * A quota limits the bytes and the inodes below its directory. Quotas nest, and a change must fit
+ * into all that are around it, and into the limits of its user and group, its *owners*. Besides
+ * what is used, two things take up a limit:
+ * - *Credit* is reserved for sessions, whose clients acknowledge changes before the leader has
+ *   them.
+ * - An *orphan* is a file without a name. It is *charged* while a session has it open.
+ * Both may be released soon. So a change that fails only because of them gets -ERR_QUOTA_HELD, upon
+ * which the leader recalls the credit, and the client tries again.
+ *
+ * For example, a limit is 100 MB, 70 are used, and sessions have 20 as credit. A change of 10 MB
+ * fits. One of 25 gets -ERR_QUOTA_HELD, and one of 35 gets -ERR_QUOTA.
+ *
+ * A change in a write-behind batch (o->block != 0) was acknowledged already. It is never refused,
+ * but paid from its session's credit.
+ *
+ * Clients cache each inode's quota, and their credit. So a new or lower limit needs a pause. Its
+ * log entry ends the credit below the directory, and begins a new *quota epoch*, which makes the
+ * clients forget what they have cached. */
 #include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/snapshots/snapshots.h"
@@ -67,8 +87,8 @@ static struct sums_state state_of(struct fs_view *v)
 
 /* ---- which quota ---- */
 
-/* A standby must take whatever its source has, also when a failover undoes a round. It keeps its
- * quotas, but they are in no way. */
+/* A standby of a mirror must take whatever its source has, also while a failover undoes a round. So
+ * it keeps its quotas, but does not enforce them. */
 static bool are_suspended(struct fs_view *v)
 {
     struct fs_state s;
@@ -82,7 +102,7 @@ static bool has_quotas(struct fs_view *v)
     return state_of(v).quota_count != 0 && !are_suspended(v);
 }
 
-static uint64_t nearest(struct fs_view *v, uint64_t dir)
+static uint64_t nearest_quota(struct fs_view *v, uint64_t dir)
 {
     for (struct sums s; dir != 0 && !(s = sums_get(v, dir)).has_quota;)
         dir = s.parent;
@@ -91,14 +111,16 @@ static uint64_t nearest(struct fs_view *v, uint64_t dir)
 
 uint64_t quota_at(struct fs_view *v, uint64_t dir)
 {
-    return has_quotas(v) ? nearest(v, dir) : 0;
+    return has_quotas(v) ? nearest_quota(v, dir) : 0;
 }
 
 uint64_t quota_above(struct fs_view *v, uint64_t quota)
 {
-    return nearest(v, sums_get(v, quota).parent);
+    return nearest_quota(v, sums_get(v, quota).parent);
 }
 
+/* quota_at for the changes of a batch. It remembers the last directory and its quota, and a walk
+ * ends when it meets that directory. So a deep tree is not climbed for each change (Q5). */
 uint64_t quota_to_pay(struct op *o, uint64_t dir)
 {
     uint64_t at = dir;
@@ -122,7 +144,7 @@ struct wire_attr quota_attr(struct fs_view *v, const struct inode *i)
     struct sums_state state = state_of(v);
     attr.quota_epoch = state.quota_epoch;
     if (state.quota_count != 0 && !inode_is_snapped(attr.inode) && !are_suspended(v))
-        attr.quota = nearest(v, dir_of(i));
+        attr.quota = nearest_quota(v, dir_of(i));
     else
         attr.quota = 0;
     return attr;
@@ -134,6 +156,8 @@ uint64_t fs_quota_of(struct fs_view *v, uint64_t inode)
     return inode_get(v, inode, &i) == 0 ? quota_at(v, dir_of(&i)) : 0;
 }
 
+/* True if the inode is `dir`, or its sums count below `dir`. Adds the rows that it reads to
+ * *reads. */
 bool fs_counts_below(struct fs_view *v, uint64_t inode, uint64_t dir, uint64_t *reads)
 {
     struct inode i;
@@ -155,6 +179,7 @@ int quota_check_border(struct fs_view *v, uint64_t dir, uint64_t other)
 
 /* ---- does it fit? ---- */
 
+/* What the inodes that have a name take. */
 static struct quota_amount named_in(struct totals t)
 {
     return (struct quota_amount){totals_bytes(t), t.files + t.dirs};
@@ -181,20 +206,20 @@ struct owners owners_of_new(const struct inode *dir, const struct wire_caller *c
     return owners_in(dir->number, ownership_of(c->uid, group_in(dir, c->gid)));
 }
 
-static uint64_t less(uint64_t a, uint64_t b)
+static uint64_t minus_or_zero(uint64_t a, uint64_t b)
 {
     return a > b ? a - b : 0;
 }
 
-/* Of one kind of limit. Lowers *left to what this quota leaves after `need`. */
+/* Checks the limit of either bytes or files; 0 is no limit. Lowers *left to what would remain. */
 static int judge_one(uint64_t limit, uint64_t used, uint64_t reserved, uint64_t need,
                      uint64_t *left)
 {
-    uint64_t unused = less(limit, used), unreserved = less(unused, reserved);
+    uint64_t unused = minus_or_zero(limit, used), unreserved = minus_or_zero(unused, reserved);
     if (limit == 0)
         return 0;
-    if (less(unreserved, need) < *left)
-        *left = less(unreserved, need);
+    if (minus_or_zero(unreserved, need) < *left)
+        *left = minus_or_zero(unreserved, need);
     if (need > unused)
         return -ERR_QUOTA;
     if (need > unreserved)
@@ -202,7 +227,7 @@ static int judge_one(uint64_t limit, uint64_t used, uint64_t reserved, uint64_t 
     return 0;
 }
 
-/* Of one quota. */
+/* Checks both limits of one quota or owner. */
 static int judge_both(struct quota_amount limit, struct totals total, struct quota_amount reserved,
                       struct quota_amount need, struct quota_amount *left)
 {
@@ -270,6 +295,9 @@ int quota_admit_growth(struct op *o, const struct inode *i, uint64_t bytes)
     return quota_admit(o, i->counted_in, owners_of_inode(i), (struct quota_amount){.bytes = bytes});
 }
 
+/* A further name of a file adds no usage, but must be under the same quota. An inode without a name
+ * must fit like a new one. If it is a charged orphan, its owners count it already, and so does the
+ * directory's quota if the orphan is charged there. */
 int quota_admit_name(struct op *o, const struct inode *i, uint64_t dir)
 {
     if (i->nlink > 0)
@@ -284,8 +312,8 @@ int quota_admit_name(struct op *o, const struct inode *i, uint64_t dir)
 
 /* ---- set and remove ---- */
 
-/* NULL removes it. */
-static void set(struct op *o, uint64_t dir, const struct quota_row *row)
+/* Stores the directory's quota, or removes it and its credit if `row` is NULL. */
+static void quota_store(struct op *o, uint64_t dir, const struct quota_row *row)
 {
     struct sums_state state = state_of(o->view);
     struct sums s = sums_get(o->view, dir);
@@ -307,11 +335,11 @@ void quota_dir_removed(struct op *o, uint64_t dir)
         return;
     struct quota_row row = quota_get(o->view, dir);
     row.reserved = (struct quota_amount){0};
-    set(o, dir, NULL);
+    quota_store(o, dir, NULL);
     put_in(o->fs, key_of_u64(TABLE_TRASHED_QUOTAS, dir), &row);
 }
 
-/* No client knows an inode below it, so this needs no pause. */
+/* No client knows an inode below the empty `heir`, so its quota needs no pause. */
 void quota_dir_restored(struct op *o, uint64_t dir, uint64_t heir)
 {
     struct quota_row row = {.path = ""};
@@ -320,7 +348,7 @@ void quota_dir_restored(struct op *o, uint64_t dir, uint64_t heir)
         view_fail(o->view, quota_unpack(value, &row)) != 0)
         return;
     row_remove(o->fs, key_of_u64(TABLE_TRASHED_QUOTAS, dir));
-    set(o, heir, &row);
+    quota_store(o, heir, &row);
 }
 
 bool quota_has_room_for_volume(struct fs_view *v)
@@ -339,7 +367,7 @@ int quota_check_restored(struct op *o, uint64_t dir)
 
 void quota_dir_made(struct op *o, uint64_t dir, uint64_t bytes)
 {
-    set(o, dir, &(struct quota_row){.limit.bytes = bytes});
+    quota_store(o, dir, &(struct quota_row){.limit.bytes = bytes});
 }
 
 int quota_raise(struct op *o, uint64_t dir, uint64_t bytes, uint64_t *ret_bytes)
@@ -365,8 +393,9 @@ static bool is_lower(uint64_t limit, uint64_t old)
     return limit != 0 && (old == 0 || limit < old);
 }
 
-/* Without a pause, clients go on with the credit and the quotas of inodes that they know. That is
- * right when a limit rises, and when a quota goes that has none around it. */
+/* A new or lower limit needs a pause, and so does the removal of a quota inside another. Without
+ * one, clients keep their credit, and the quotas that they know for their inodes. That is correct
+ * only when a limit rises, or when an outermost quota goes. */
 static bool needs_pause(struct fs_view *v, uint64_t dir, struct quota_amount limit,
                         struct quota_amount old)
 {
@@ -404,6 +433,8 @@ int quota_take_change(const struct msg_quota_change *m, struct quota_amount *lim
     return 0;
 }
 
+/* Sets, changes or removes the quota of a directory, or with m->owner the limit of an owner.
+ * -ERR_BUSY: the leader must pause the clients first. */
 int op_quota_change(struct op *o, const struct msg_quota_change *m)
 {
     struct inode dir;
@@ -432,10 +463,11 @@ int op_quota_change(struct op *o, const struct msg_quota_change *m)
         return 0;
     if (pauses)
         quota_begin_epoch(o, m->dir);
+    /* The new epoch may have ended credit, so the reserved amount is read again. */
     row.reserved = quota_get(o->view, m->dir).reserved;
     memset(row.path, 0, sizeof row.path);
     memcpy(row.path, m->path.data, m->path.size);
-    set(o, m->dir, has_limit ? &row : NULL);
+    quota_store(o, m->dir, has_limit ? &row : NULL);
     return reply_done(o);
 }
 
@@ -462,15 +494,17 @@ int fs_next_quota(struct fs_view *v, uint64_t after, struct fs_quota *ret)
     return status ? status : v->failure;
 }
 
-/* The quota that leaves least gives the figures. */
+/* Keeps the figures of the limit that leaves the least. */
 static void narrow(uint64_t limit, uint64_t used, uint64_t *least, uint64_t *ret_used)
 {
-    if (limit != 0 && less(limit, used) < *least) {
-        *least = less(limit, used);
+    if (limit != 0 && minus_or_zero(limit, used) < *least) {
+        *least = minus_or_zero(limit, used);
         *ret_used = used;
     }
 }
 
+/* Lowers the figures of statfs to what the inode's quotas allow, and the limits of the caller's
+ * user and group. `ownership` is 0 if the caller is not known. */
 void fs_quota_statfs(struct fs_view *v, uint64_t inode, uint64_t ownership,
                      struct msg_meta_statfs_r *r)
 {

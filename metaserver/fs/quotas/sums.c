@@ -1,5 +1,22 @@
-/* Sums: each directory knows the bytes, files and directories below it (docs/internals/quotas.md).
- */
+/* Keeps the sums: for each directory, the bytes, files and directories below it
+ * (docs/internals/quotas.md). They are exact after each log entry.
+ *
+ * A change must reach all directories up to the root. So the changes of one entry first gather in
+ * fs->pending, by directory. sums_flush then lets each one *climb*, along the parents in the SUMS
+ * rows. A change that meets another pending one merges into it, so they climb the rest of the way
+ * once.
+ *
+ * A file counts once, in the directory `counted_in`. Each further hard link is a *spare name*,
+ * which takes over when the name that counts is removed. For example, /a/g has 100 bytes. `ln /a/g
+ * /c/h` only adds a spare name. `rm /a/g` then moves the 100 bytes from /a to /c, and / stays the
+ * same.
+ *
+ * An *orphan* is a file that has lost its last name. It counts apart from the others, in the
+ * directory of its quota, while it is *charged*: while a CHARGES row says that some session has it
+ * open.
+ *
+ * Each row also has the *height* of its tree. So the limit on the depth of directories can be
+ * checked at a rename without a walk down the tree. */
 #include "metaserver/fs/chunks/footprint.h"
 #include "metaserver/fs/snapshots/snapshots.h"
 #include "metaserver/fs/state.h"
@@ -109,8 +126,8 @@ static void merge(struct sums_change *into, const struct sums_change *c)
     into->height = c->height > into->height ? c->height : into->height;
 }
 
-/* Ends at the root, or at a directory whose own change is pending. Returns the greatest height that
- * it has given. */
+/* Applies a change to its directory and to those above. It ends at the root, or at a directory
+ * whose own change is pending. Returns the greatest height that it has given. */
 static uint32_t climb(struct fs *fs, struct sums_change c)
 {
     uint32_t height = 0;
@@ -122,6 +139,7 @@ static uint32_t climb(struct fs *fs, struct sums_change c)
         }
         struct sums s = sums_get(&fs->writer, c.dir);
         totals_add(&s.total, c.by);
+        /* The height is an upper bound. It falls only when too few directories are left for it. */
         if ((int64_t)c.by.dirs < 0 && s.total.dirs < s.height)
             s.height = (uint32_t)s.total.dirs;
         s.height = c.height > s.height ? c.height : s.height;
@@ -133,6 +151,8 @@ static uint32_t climb(struct fs *fs, struct sums_change c)
     return height;
 }
 
+/* A write-behind batch (o->block != 0) cannot be refused for its depth, so its result only notes
+ * it. */
 void sums_flush(struct op *o)
 {
     while (o->fs->pending_count > 0) {
@@ -149,6 +169,8 @@ void sums_settle(struct fs *fs)
         (void)climb(fs, fs->pending[--fs->pending_count]);
 }
 
+/* It may be called during a flush or a scan, so it never flushes. If the list is full or has the
+ * directory already, the change climbs at once, which merges it in the second case. */
 void sums_stored(struct fs *fs, uint64_t dir, uint64_t by)
 {
     struct sums_change c = {.dir = dir, .by.stored_bytes = by};
@@ -160,8 +182,8 @@ void sums_stored(struct fs *fs, uint64_t dir, uint64_t by)
         fs->pending[fs->pending_count++] = c;
 }
 
-/* The changes of one log entry gather, and go up together. */
-static void change(struct op *o, struct sums_change c)
+/* Adds a change to the pending ones, and flushes them first if the list is full. */
+static void queue_change(struct op *o, struct sums_change c)
 {
     struct sums_change *waiting = find_pending(o->fs, c.dir);
     if (waiting) {
@@ -175,7 +197,8 @@ static void change(struct op *o, struct sums_change c)
 
 /* ---- directories ---- */
 
-/* 0: it counts in no directory. What is pending for it follows the new parent later. */
+/* Moves the directory with all its sums to another parent; 0 = none. A change that is pending for
+ * the directory is not in those sums yet, and will climb to the new parent. */
 static void set_parent(struct op *o, uint64_t dir, uint64_t parent)
 {
     struct sums s = sums_get(o->view, dir);
@@ -187,9 +210,9 @@ static void set_parent(struct op *o, uint64_t dir, uint64_t parent)
     s.parent = parent;
     sums_put(o->fs, dir, &s);
     if (old != 0)
-        change(o, (struct sums_change){.dir = old, .by = totals_negated(all)});
+        queue_change(o, (struct sums_change){.dir = old, .by = totals_negated(all)});
     if (parent != 0)
-        change(o, (struct sums_change){.dir = parent, .by = all, .height = s.height + 1});
+        queue_change(o, (struct sums_change){.dir = parent, .by = all, .height = s.height + 1});
 }
 
 static uint32_t depth_of(struct fs_view *v, uint64_t dir)
@@ -225,16 +248,16 @@ uint32_t sums_depth_beyond(const struct op *o, uint64_t inode, uint32_t shallow)
 
 /* ---- all other inodes ---- */
 
-/* 0: it counts in no directory. */
+/* Makes the inode count in `dir` instead of its present directory; 0 = in none. */
 static void count_in(struct op *o, struct inode *i, uint64_t dir)
 {
     struct totals its = totals_of_file(i);
     if (i->counted_in == dir)
         return;
     if (i->counted_in != 0)
-        change(o, (struct sums_change){.dir = i->counted_in, .by = totals_negated(its)});
+        queue_change(o, (struct sums_change){.dir = i->counted_in, .by = totals_negated(its)});
     if (dir != 0)
-        change(o, (struct sums_change){.dir = dir, .by = its});
+        queue_change(o, (struct sums_change){.dir = dir, .by = its});
     i->counted_in = dir;
 }
 
@@ -261,8 +284,8 @@ static bool has_spare(struct fs_view *v, const struct inode *i, uint64_t dir)
     return i->nlink > 1 && spare_count(v, i->number, dir) > 0;
 }
 
-/* The name by which it counts goes. A spare one takes over, if there is any. */
-static void hand_over(struct op *o, struct inode *i)
+/* The name by which the inode counts is removed. A spare name takes over, if there is any. */
+static void count_by_spare_name(struct op *o, struct inode *i)
 {
     struct slice key, value;
     uint64_t dir = 0;
@@ -275,11 +298,15 @@ static void hand_over(struct op *o, struct inode *i)
 
 /* ---- what the operations call ---- */
 
-/* Here a directory may be 0, for none. */
+/* `from` is 0 for a new name, and `to` is 0 for a removed one. The name of a file is a spare one if
+ * it is new and the file counts somewhere already, or if the file has a spare name in `from`. Only
+ * the other names move sums. */
 void sums_name_moved(struct op *o, struct inode *i, uint64_t from, uint64_t to)
 {
     if (from == to)
         return;
+    /* Each change of a name passes here, so this also keeps the inode in the snapshots of its old
+     * path. */
     cover_move(o, i, from, to);
     if (S_ISDIR(i->mode)) {
         set_parent(o, i->number, to);
@@ -291,7 +318,7 @@ void sums_name_moved(struct op *o, struct inode *i, uint64_t from, uint64_t to)
     } else if (to != 0) {
         count_in(o, i, to);
     } else {
-        hand_over(o, i);
+        count_by_spare_name(o, i);
     }
 }
 
@@ -315,7 +342,7 @@ void sums_resized(struct op *o, const struct inode *i, uint64_t old_size)
     if (i->nlink == 0)
         by = (struct totals){.orphans.bytes = i->size - old_size};
     if (i->counted_in != 0 && i->size != old_size && (i->nlink > 0 || sums_is_charged(o->view, i)))
-        change(o, (struct sums_change){.dir = i->counted_in, .by = by});
+        queue_change(o, (struct sums_change){.dir = i->counted_in, .by = by});
 }
 
 /* ---- orphans ---- */
@@ -359,7 +386,7 @@ void sums_charge(struct op *o, struct inode *i, uint64_t session)
     if (!sums_lacks_charge(o->view, i, session))
         return;
     if (!sums_is_charged(o->view, i))
-        change(o, (struct sums_change){.dir = i->counted_in, .by = totals_of_orphan(i)});
+        queue_change(o, (struct sums_change){.dir = i->counted_in, .by = totals_of_orphan(i)});
     row_put(o->fs, key_of_pair(TABLE_CHARGES, i->number, session), slice_of(NULL, 0));
     i->is_charged = true;
 }
@@ -371,8 +398,8 @@ void sums_discharge(struct op *o, struct inode *i, uint64_t session)
     row_remove(o->fs, key_of_pair(TABLE_CHARGES, i->number, session));
     if (sums_is_charged(o->view, i))
         return;
-    change(o,
-           (struct sums_change){.dir = i->counted_in, .by = totals_negated(totals_of_orphan(i))});
+    queue_change(
+        o, (struct sums_change){.dir = i->counted_in, .by = totals_negated(totals_of_orphan(i))});
     i->is_charged = false;
 }
 
@@ -386,6 +413,7 @@ void sums_adopt(struct op *o, struct inode *i)
 
 /* ---- cairn du ---- */
 
+/* The sums of one directory, or the size of one file. */
 int query_meta_usage(struct query *q, const struct msg_meta_usage *m)
 {
     struct inode i;
@@ -421,6 +449,7 @@ static int put_usage_entry(struct fs_view *v, const struct dentry *d, struct byt
     return v->failure;
 }
 
+/* The sums of each entry of a directory, behind the cookie m->after. */
 int query_usage_list(struct query *q, const struct msg_usage_list *m)
 {
     enum { ROWS_MAX = 1024 }; /* about a millisecond, and 300 KB at most */
