@@ -1,5 +1,9 @@
-/* Clients: hosts with a key of their own. A client's HOSTS row holds the rights of its key. A key
- * without a row has none. */
+/* Clients: hosts with a key of their own. This file adds and removes them, counts their sessions,
+ * and records their last *visit*: when they last connected, and with which release.
+ *
+ * A client's id is a *custom* uuid, and its HOSTS row holds the rights of its key. A custom id
+ * without a row has been removed, and gets no session. Any other id is that of a server's key,
+ * which needs no row. A client may be bound to an export, which is then created with it. */
 #include "metaserver/fs/state.h"
 
 #include <string.h>
@@ -24,7 +28,8 @@ static bool get_visit(struct wire_in *in, struct fs_client *ret)
     return in->at == in->end;
 }
 
-/* The tail has two parts. A row ends where the rest is all zero. */
+/* A row may end with two optional parts: the mapped user with the limit of space, and then the last
+ * visit. A part is left out if it and all behind it are zero. */
 static bool get_tail(struct wire_in *in, struct fs_client *ret)
 {
     ret->as_uid = ret->as_gid = 0;
@@ -98,6 +103,8 @@ int fs_next_client(struct fs_view *v, const struct uuid *after, struct fs_client
 
 /* ---- sessions ---- */
 
+/* Checks that the key may open another session, and returns its rights in *ret. The key of a
+ * mirror's receiver has only one session at a time, so that two rounds cannot overlap. */
 int client_admit(struct fs_view *v, const struct uuid *owner, struct fs_client *ret)
 {
     *ret = (struct fs_client){.rights = 0};
@@ -135,6 +142,12 @@ static bool is_name(struct slice name)
     return name.size > 0 && name.size <= FS_CLIENT_NAME_MAX;
 }
 
+/* True for the combinations of rights that make sense:
+ * - CLIENT_AS, which maps all users to one, needs an export, CLIENT_SQUASH_ROOT and a user other
+ *   than root.
+ * - The key of a mirror, and a monitoring key (CLIENT_WATCH), have no export and no other rights.
+ * - A key for volumes has an export and no other rights.
+ * - An ordinary key that is bound to an export cannot be an admin. */
 static bool are_rights(const struct msg_client_add *m)
 {
     bool has_export = m->path.size > 0;
@@ -162,6 +175,8 @@ static int answer(struct op *o, const struct fs_client *c)
     return 0;
 }
 
+/* A name that exists gets its old id and rights, so the command can be repeated. Only the limit of
+ * space can change: 0 keeps it, and UINT64_MAX removes it. */
 static int add_again(struct op *o, const struct msg_client_add *m, struct fs_client *c)
 {
     if (m->space != 0 && c->root != 0 && slice_equal(m->path, slice_str(c->path))) {
@@ -205,8 +220,9 @@ int op_client_add(struct op *o, const struct msg_client_add *m)
     status = m->path.size ? export_of_client(o, m, &c.root) : 0;
     if (status || o->check_only)
         return status;
-    /* K1: a volume's quota begins no epoch. But before the first epoch, a mount believes the
-     * attributes of a listing, which name no quota. */
+    /* Volumes get their quotas without a pause, so that a dead host cannot delay them (K1), and so
+     * they begin no quota epoch. But before the cluster's first epoch, a mount trusts the
+     * attributes in a listing, which name no quota. So the first epoch begins here. */
     if ((c.rights & CLIENT_VOLUMES) && fs_quota_epoch(o->view) == 0)
         quota_begin_epoch(o, c.root);
     memcpy(c.name, m->name.data, m->name.size);
@@ -216,6 +232,7 @@ int op_client_add(struct op *o, const struct msg_client_add *m)
     return answer(o, &c);
 }
 
+/* Ends the client's sessions and removes its row. It succeeds if the client is gone already. */
 int op_client_remove(struct op *o, const struct msg_client_remove *m)
 {
     struct fs_client c;

@@ -1,6 +1,14 @@
-/* Locks of files: flock and fcntl. A session's locks in one file are one row; they end with it.
- * While a session has the file's lock delegation, its row holds one record in their place. That
- * conflicts with every lock, so no new leader and no older mount can get past it. */
+/* Locks of files: flock and fcntl. A session's locks in one file are one LOCKS row, and they end
+ * with the session. The rows of an ended session may remain until a sweep, so each search ignores
+ * them. A lock of the type LOCK_NONE is an unlock.
+ *
+ * Two mechanisms save a mount the messages:
+ * - A *lock delegation* lets one session judge all locks of a file by itself. meta_lock_take hands
+ *   it its locks, and meta_lock_return brings back those that it has by then. In between, its row
+ *   holds one record in their place. That conflicts with every lock, so no new leader and no older
+ *   mount can get past it.
+ * - With `wants_lease`, meta_lock_find also lists all fcntl locks of the file, so that the mount
+ *   can answer F_GETLK from its cache. */
 #include "common/wire/lock_row.h"
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/snapshots/snapshots.h"
@@ -33,14 +41,17 @@ static int check_file(struct fs_view *v, const struct fs_lock *wanted)
     return status == -ERR_NO_ENTRY ? -ERR_STALE_HANDLE : status;
 }
 
+/* Finds the conflicting lock with the lowest offset, which may be a delegation. -ERR_NO_ENTRY:
+ * there is none. */
 int fs_find_lock(struct fs_view *v, const struct fs_lock *wanted, struct fs_lock *ret)
 {
     struct slice key, value;
     struct row_key from = key_of_u64(TABLE_LOCKS, wanted->inode);
     if (wanted->lock.type == LOCK_NONE)
         return -ERR_NO_ENTRY;
+    /* The snapshot may be of another export, whose locks the session must not see (F18). */
     if (inode_is_snapped(wanted->inode) && check_file(v, wanted) != 0)
-        return -ERR_STALE_HANDLE; /* F18: it may be in another export */
+        return -ERR_STALE_HANDLE;
     int status = row_seek(v, from, from.size, &key, &value);
     bool is_found = false;
     for (; status == 0; status = row_next(v, from, from.size, &key, &value)) {
@@ -64,7 +75,7 @@ bool fs_locks_conflict(const struct fs_lock *wanted, const struct fs_lock *other
 
 /* Adds a lock to a list with room for LOCKS_LEASED_MAX. When that is full, its last record grows to
  * conflict with all that this lock conflicts with. */
-static void cover(struct rec_lock *all, uint32_t *count, struct rec_lock lock)
+static void add_or_widen(struct rec_lock *all, uint32_t *count, struct rec_lock lock)
 {
     struct rec_lock *rest = &all[LOCKS_LEASED_MAX - 1];
     if (*count < LOCKS_LEASED_MAX)
@@ -76,7 +87,8 @@ static void cover(struct rec_lock *all, uint32_t *count, struct rec_lock lock)
                                   .last = lock.last > rest->last ? lock.last : rest->last};
 }
 
-/* Lists the fcntl locks in the file of `wanted`, as its session may see them. */
+/* Lists the fcntl locks in the file of `wanted`. It hides the process ids, and the owners of other
+ * sessions. */
 static int list_locks(struct fs_view *v, const struct fs_lock *wanted, struct rec_lock *all,
                       uint32_t *count)
 {
@@ -91,7 +103,7 @@ static int list_locks(struct fs_view *v, const struct fs_lock *wanted, struct re
             l.owner = is_own ? l.owner : 0;
             l.pid = 0;
             if (l.kind != LOCK_FLOCK)
-                cover(all, count, l);
+                add_or_widen(all, count, l);
         }
     }
     return status == -ERR_NO_ENTRY ? 0 : status;
@@ -159,6 +171,7 @@ int op_meta_lock(struct op *o, const struct msg_meta_lock *m)
     status = lock_row_replace(old, &wanted.lock, &row);
     if (status == 0 && !o->check_only) {
         put_locks(o, wanted.session, m->inode, old.size == 0, bytes_slice(&row));
+        /* An unlock or a shared lock may have released something that others wait for. */
         o->result->unlocked_inode = wanted.lock.type == LOCK_EXCLUSIVE ? 0 : m->inode;
     }
     bytes_release(&row);
@@ -182,6 +195,7 @@ static int find_only_row(struct fs_view *v, uint64_t session, uint64_t inode, st
     return status == -ERR_NO_ENTRY ? 0 : status;
 }
 
+/* Grants the lock delegation, if no other session has a lock in the file. */
 int op_meta_lock_take(struct op *o, const struct msg_meta_lock_take *m)
 {
     const struct rec_lock all = {.kind = LOCK_DELEGATED, .type = LOCK_EXCLUSIVE, .last = LOCK_END};
@@ -204,7 +218,8 @@ int op_meta_lock_take(struct op *o, const struct msg_meta_lock_take *m)
     return status;
 }
 
-/* No other session has a lock in the file, so these conflict with none. */
+/* Ends the lock delegation. No other session has a lock in the file, so the returned ones conflict
+ * with none. */
 int op_meta_lock_return(struct op *o, const struct msg_meta_lock_return *m)
 {
     struct slice old, rest = m->locks.raw;

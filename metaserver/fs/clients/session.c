@@ -1,5 +1,17 @@
-/* Sessions: their rows, their holds on orphans, and their stored replies, which keep a resent
- * request from running twice (R22). */
+/* Sessions: their rows, their stored replies, and their holds on orphans.
+ *
+ * A session has three rows. SESSIONS has its client and rights. CLIENTS finds it by the client's
+ * uuid, so that a repeated open gets the same session. WINDOWS has what changes with its requests.
+ *
+ * Exactly once (R22): each change has a sequence number, and its reply is stored, so that a resent
+ * request gets that reply and does not run again. Each request also names the lowest sequence whose
+ * reply the client still awaits. The replies below it are dropped, and requests below it are
+ * refused. For example, the replies 5 to 8 are stored, and request 9 names 7. Then 5 and 6 go, a
+ * repeat of 7 gets its reply, and a late copy of 6 is refused.
+ *
+ * An *orphan* is a file that has lost its last name while it was open. Each session that has it
+ * open has a *hold*, which is stored under both the session and the inode. The last hold frees the
+ * file, unless the trash has it. An open orphan is also *charged* to its quota. */
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/fs/trash/trash.h"
@@ -38,6 +50,7 @@ int window_get(struct fs_view *v, uint64_t session, struct session_window *ret)
     return 0;
 }
 
+/* The row ends early if no batch is in progress, and no put has skipped an inode number. */
 void window_put(struct fs *fs, uint64_t session, const struct session_window *w)
 {
     static const uint8_t none[sizeof w->skipped];
@@ -56,6 +69,8 @@ void window_put(struct fs *fs, uint64_t session, const struct session_window *w)
 
 /* ---- exactly once ---- */
 
+/* Returns 0 if the request is to run, and 1 if it is a repeat, whose stored reply is
+ * *ret_answer. */
 int session_admit(struct fs_view *v, const struct wire_caller *c, struct slice *ret_answer)
 {
     struct session_window w;
@@ -86,6 +101,7 @@ static void answers_forget_below(struct fs *fs, uint64_t session, uint64_t lowes
         row_remove(fs, key_of_pair(TABLE_ANSWERS, session, key_u64(key, 9)));
 }
 
+/* Stores the reply to a request, and drops those that the client has received. */
 void session_remember(struct fs *fs, const struct wire_caller *c, int status, uint16_t code,
                       struct slice body)
 {
@@ -138,6 +154,8 @@ int op_session_open(struct op *o, const struct msg_session_open *m)
         return -ERR_UNAVAILABLE;
     if (m->name.size > SESSION_NAME_MAX || m->mount.size > LINK_TARGET_MAX)
         return -ERR_NAME_TOO_LONG;
+    /* A repeated open finds its session. It must succeed even if that session has reached a limit,
+     * so the refusal applies only later. */
     int refusal = client_admit(o->view, &m->owner, &client);
     int status = row_get(o->view, key_of_uuid(TABLE_CLIENTS, &m->client), &value);
     if (status == 0 && value.size != 8)
@@ -157,6 +175,8 @@ int op_session_open(struct op *o, const struct msg_session_open *m)
     put_uuid(&row, m->owner);
     put_str(&row, m->name);
     put_str(&row, m->mount);
+    /* The bits of `rights` are restrictions and roles, and 0 is an ordinary writer. A cluster that
+     * is not the primary of its mirror makes sessions read-only, except that of the failover. */
     put_u8(&row, site_admits_failover(o, m) ? 0 : site_session_rights(o->view, client.rights));
     put_u8(&row, m->keeps);
     put_u64(&row, client.root);
@@ -171,6 +191,8 @@ int op_session_open(struct op *o, const struct msg_session_open *m)
     return answer_open(o, session);
 }
 
+/* Ends a session that its client has not closed, in an entry that may end many. The result lists
+ * them all for the leader. */
 void session_take_away(struct op *o, uint64_t session)
 {
     session_end(o, session);
@@ -179,6 +201,7 @@ void session_take_away(struct op *o, uint64_t session)
     o->result->session_lost = true;
 }
 
+/* `may_link`: the file was made with O_TMPFILE, and this session may give it a name. */
 void hold_put(struct fs *fs, uint64_t session, uint64_t inode, bool may_link)
 {
     const uint8_t yes = 1;
@@ -204,6 +227,7 @@ bool is_held(struct fs_view *v, uint64_t inode)
     return row_first_of(v, TABLE_ORPHANS, inode, &key, &value) != -ERR_NO_ENTRY;
 }
 
+/* Removes all holds of an orphan that gets a name. */
 void holds_forget(struct op *o, uint64_t inode)
 {
     struct slice key, value;
@@ -237,7 +261,8 @@ void hold_drop(struct op *o, uint64_t session, uint64_t inode)
         inode_free(o, &i);
         return;
     }
-    trash_uncount(o->fs, &i); /* its holders may have written to it */
+    /* The trash keeps the file. Its holders may have written to it, so it is measured again. */
+    trash_uncount(o->fs, &i);
     trash_count(o->fs, &i);
     inode_put(o->fs, &i);
 }
@@ -254,6 +279,8 @@ bool fs_lacks_hold(struct fs_view *v, uint64_t session, uint64_t inode)
            (lacks_hold(v, session, &i) || sums_lacks_charge(v, &i, session));
 }
 
+/* The leader has learned that a session has a file without a name open. The session gets a hold if
+ * only the trash kept the file so far, and the file is charged to its quota. */
 int op_orphan_hold(struct op *o, const struct msg_orphan_hold *m)
 {
     struct inode i;
@@ -299,6 +326,7 @@ int op_session_close(struct op *o, const struct msg_session_close *m)
     return reply_done(o);
 }
 
+/* The session's client may have died amid writes. `expired_index` lets later opens know that. */
 int op_session_expire(struct op *o, const struct msg_session_expire *m)
 {
     if (!o->check_only) {
@@ -332,6 +360,8 @@ uint64_t fs_sessions_end(const struct fs *fs)
     return fs->state.session_next;
 }
 
+/* Finds the highest sequence that the session has logged. A client compares it with its own, to
+ * notice that its virtual machine was reverted or cloned. */
 int fs_session_progress(struct fs_view *v, uint64_t session, struct msg_session_progress_r *ret)
 {
     struct session_window w;
@@ -390,6 +420,8 @@ int session_get(struct fs_view *v, uint64_t session, struct fs_session *ret)
     return status ? status : session_unpack(key_slice(&key), value, ret);
 }
 
+/* True if a session with these rights, and bound to this export (`root`; 0 = none), may write in
+ * the directory of a pause. */
 bool fs_scope_admits(struct fs_view *v, struct fs_scope scope, uint8_t rights, uint64_t root)
 {
     if (rights & CLIENT_READ_ONLY)
@@ -398,6 +430,8 @@ bool fs_scope_admits(struct fs_view *v, struct fs_scope scope, uint8_t rights, u
            (scope.has_exports && fs_counts_below(v, root, scope.dir, &(uint64_t){0}));
 }
 
+/* True if a session above the number `last` may write there. It began too late to take part in the
+ * pause, so the pause does not count. An error of the store gives true, too. */
 bool session_is_newer(struct op *o, uint64_t last, struct fs_scope scope)
 {
     struct fs_session s = {.id = last};

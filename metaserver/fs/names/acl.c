@@ -68,6 +68,9 @@ static bool may_follow(uint16_t tag, uint16_t before)
     }
 }
 
+/* Validates an ACL in the kernel's form, and splits it into the mode bits and the *rest*: the
+ * entries of named users, the owning group and named groups. The rest is empty if the mode says it
+ * all. */
 bool acl_split(struct slice acl, uint32_t *ret_mode, struct bytes *ret_rest)
 {
     struct acl_entry e;
@@ -102,6 +105,7 @@ bool acl_split(struct slice acl, uint32_t *ret_mode, struct bytes *ret_rest)
     return true;
 }
 
+/* The reverse of acl_split, for a rest that is not empty. */
 void acl_join(uint32_t mode, struct slice rest, struct bytes *ret_acl)
 {
     bytes_clear(ret_acl);
@@ -112,6 +116,8 @@ void acl_join(uint32_t mode, struct slice rest, struct bytes *ret_acl)
     put_entry(ret_acl, TAG_OTHERS, mode, (uint32_t)ACL_ID_NONE);
 }
 
+/* Validates a stored attribute. `extra` says whether it is an access ACL, a default ACL, or
+ * neither. */
 bool acl_is_sane(uint8_t extra, struct slice value)
 {
     struct bytes acl = {0}, rest = {0};
@@ -128,6 +134,8 @@ bool acl_is_sane(uint8_t extra, struct slice value)
 
 /* ---- rights ---- */
 
+/* Checks the rights of a caller who is not the owner. An entry for the user decides first, then
+ * those of the caller's groups, and only without any of these the bits for others. */
 int acl_access(struct fs_view *v, const struct inode *i, const struct wire_caller *c, unsigned want)
 {
     struct slice row, acl;
@@ -153,6 +161,8 @@ int acl_access(struct fs_view *v, const struct inode *i, const struct wire_calle
 
 /* ---- new inodes ---- */
 
+/* If the directory has a default ACL, it limits the new inode's mode and becomes its access ACL,
+ * and a new directory also inherits it as a default. Otherwise the umask applies. */
 void acl_inherit(struct op *o, const struct inode *parent, struct inode *i, uint32_t umask)
 {
     struct slice row, acl;

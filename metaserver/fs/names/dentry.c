@@ -2,7 +2,10 @@
  *
  * The cookie is 55 bits of hash and 8 bits that tell names of equal hash apart; it fits a positive
  * off_t and is never below 256. It stays with the name, so a reader of the directory goes on behind
- * the last cookie it saw whatever comes and goes. */
+ * the last cookie it saw whatever comes and goes.
+ *
+ * A name's *cookie* is the second half of its key, and its position in a listing. The lookup of a
+ * name reads the rows with its hash, of which there are at most COOKIE_COLLISIONS_MAX. */
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/snapshots/snapshots.h"
 
@@ -27,9 +30,11 @@ int dentry_unpack(struct slice key, struct slice value, struct dentry *ret)
     return 0;
 }
 
-/* The name's entry, and the first free place for it. */
-static int search(struct fs_view *v, uint64_t parent, struct slice name, struct dentry *ret,
-                  uint64_t *ret_free)
+/* Reads the rows with the name's hash. If the name is there, *ret is its entry. If not, the result
+ * is -ERR_NO_ENTRY, and *ret_free is the first free cookie, which is beyond the range if that is
+ * full. */
+static int search_hash_range(struct fs_view *v, uint64_t parent, struct slice name,
+                             struct dentry *ret, uint64_t *ret_free)
 {
     uint64_t first = cookie_first(name), expected = first;
     struct row_key start = key_of_pair(TABLE_NAMES, parent, first);
@@ -60,10 +65,12 @@ static int search(struct fs_view *v, uint64_t parent, struct slice name, struct 
 int dentry_find(struct fs_view *v, uint64_t parent, struct slice name, struct dentry *ret)
 {
     uint64_t unused;
-    return search(v, parent, name, ret, &unused);
+    return search_hash_range(v, parent, name, ret, &unused);
 }
 
-/* A tenant could otherwise keep its export out of all snapshots, and out of the mirror. */
+/* True if the name .snap is reserved in the directory, because it has snapshots or a schedule, or
+ * is the root of an export. A real entry of that name prevents snapshots. So a tenant could
+ * otherwise keep its export out of all snapshots, and out of the mirror. */
 static bool needs_snap_dir(struct fs_view *v, uint64_t dir)
 {
     struct fs_state s;
@@ -73,11 +80,12 @@ static bool needs_snap_dir(struct fs_view *v, uint64_t dir)
             state_read(v, &s) == 0 && s.level >= LEVEL_FAILOVERS);
 }
 
+/* Finds the cookie for a new name. -ERR_EXISTS; -ERR_NO_SPACE if too many names have its hash. */
 int dentry_place(struct fs_view *v, uint64_t parent, struct slice name, uint64_t *ret_cookie)
 {
     struct dentry d;
     uint64_t place;
-    int status = search(v, parent, name, &d, &place);
+    int status = search_hash_range(v, parent, name, &d, &place);
     if (status != -ERR_NO_ENTRY)
         return status ? status : -ERR_EXISTS;
     if (slice_equal(name, slice_str(SNAP_DIR)) && needs_snap_dir(v, parent))
@@ -105,14 +113,18 @@ void dentry_remove(struct fs *fs, uint64_t parent, uint64_t cookie)
     row_remove(fs, key_of_pair(TABLE_NAMES, parent, cookie));
 }
 
+/* True if the directory may be removed. Besides entries, two things prevent that. */
 bool directory_is_empty(struct fs_view *v, uint64_t number)
 {
     struct slice key, value;
     struct sums sums = sums_get(v, number);
+    /* It has snapshots or a schedule, and so a .snap. */
     if (lane_of(v, number) >= 0)
-        return false; /* it has a SNAP_DIR */
+        return false;
+    /* Its quota counts orphans, and there is a quota around it. After the removal, those open files
+     * could grow past the outer quota (Q10). */
     if (sums.total.orphans.files > 0 && quota_at(v, sums.parent) != 0)
-        return false; /* Q10: without it, its orphans could grow past the quota around it */
+        return false;
     return row_first_of(v, TABLE_NAMES, number, &key, &value) == -ERR_NO_ENTRY;
 }
 
@@ -126,6 +138,9 @@ int name_check(struct slice name)
     return 0;
 }
 
+/* Finds the entry of a directory in its parent. No row leads there, so this reads the parent's
+ * entries behind the cookie `after`. -ERR_LIMIT: *budget is used up, and *ret is the last entry
+ * read. */
 int dentry_of_directory(struct fs_view *v, const struct inode *dir, uint64_t after,
                         unsigned *budget, struct dentry *ret)
 {

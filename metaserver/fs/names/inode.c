@@ -1,5 +1,13 @@
-/* The life of an inode, for the operations in op_*.c: its number, times, links and permissions.
- * inode_row.c stores it. */
+/* The steps in the life of an inode that the operations in op_*.c share. inode_row.c stores it.
+ * - Creation: choosing a number, and inheriting from the parent directory.
+ * - Changes: `version` is the log index of the last change, and `data_version` that of the last
+ *   change of the contents or of their place. Clients compare both with their caches.
+ * - The end: when its last name goes, an inode stays if a session has it open, as an *orphan*, or
+ *   if the trash has one of its names. Otherwise it is freed.
+ * - Permissions, by the rules of Linux. With CALLER_CHECKED, the caller's kernel has checked them.
+ *
+ * Most functions change only the struct, and the caller then stores it with inode_put. A *move* is
+ * a job's copy of a file's chunks into another layout, and `moving_layout` is set while it runs. */
 #include "metaserver/fs/state.h"
 
 #include "common/base/check.h"
@@ -12,8 +20,8 @@
 #include "common/base/banned.h"
 
 enum {
-    NUMBERS_TRIED = 64, /* for a new file, while disks are full, */
-    CHUNKS_AHEAD = 8,   /* until so many of its chunks fit */
+    NUMBERS_TRIED = 64, /* inode numbers that number_take compares */
+    CHUNKS_AHEAD = 8,   /* chunks of a new file that should avoid the full disks */
 };
 
 enum inode_type inode_type(uint32_t mode)
@@ -75,6 +83,7 @@ uint32_t first_generation(const struct op *o)
     return (uint32_t)now_s;
 }
 
+/* Raises the file's chunk generation, and returns it. It stops at UINT32_MAX, and never wraps. */
 uint32_t generation_raise(struct inode *i, uint32_t by)
 {
     uint32_t left = UINT32_MAX - i->chunk_generation;
@@ -98,6 +107,9 @@ static bool meets_full_disk(const struct shard_table *t, uint8_t layout, uint64_
     return s && is_full(t, s->move.incoming);
 }
 
+/* Issues an inode number. The number decides in which shards the file's chunks lie. So of the next
+ * few numbers, this takes the one that keeps the longest run of first chunks off the full disks.
+ * The numbers that it skips are never used. */
 uint64_t number_take(struct op *o, uint16_t export_id, uint8_t layout, uint32_t chunks_ahead)
 {
     struct fs_state *s = &o->fs->state;
@@ -116,24 +128,27 @@ uint64_t number_take(struct op *o, uint16_t export_id, uint8_t layout, uint32_t 
     return number;
 }
 
-static uint64_t take_number(struct op *o, const struct inode *parent, uint32_t mode)
+static uint64_t number_for_child(struct op *o, const struct inode *parent, uint32_t mode)
 {
     return number_take(o, o->new_export ? o->new_export : export_of(parent->number), parent->layout,
                        S_ISREG(mode) ? CHUNKS_AHEAD : 0);
 }
 
+/* True if this number has been issued. The inode need not exist. */
 bool inode_was_given(const struct fs_state *s, uint64_t number)
 {
     return (number & (((uint64_t)1 << EXPORT_SHIFT) - 1)) < s->inode_next &&
            export_of(number) < s->export_next;
 }
 
+/* Builds and counts a new inode in `parent`. o->number is not 0 if the client has chosen the
+ * number, and o->new_export if the inode is to be the root of a new export. */
 struct inode inode_make(struct op *o, const struct inode *parent, uint32_t mode, uint32_t umask,
                         const struct wire_caller *caller)
 {
     struct fs_state *s = &o->fs->state;
     struct inode i = {
-        .number = o->number ? o->number : take_number(o, parent, mode),
+        .number = o->number ? o->number : number_for_child(o, parent, mode),
         .mode = mode,
         .layout = parent->layout,
         .nlink = S_ISDIR(mode) ? 2 : 1,
@@ -164,6 +179,10 @@ struct inode inode_make(struct op *o, const struct inode *parent, uint32_t mode,
     return i;
 }
 
+/* The ctime for a change. It must not go back, although the wall clock can (R25). So if the inode's
+ * ctime is ahead, it rises by 1 ns, once in each log entry. Below LEVEL_STAMPS it stays as it is. A
+ * ctime that is more than WALL_STEP_NS ahead of the leader is wrong, and is replaced. In a
+ * write-behind batch, now_ns is the client's time, and batch_ns the leader's. */
 int64_t inode_stamp(const struct op *o, const struct inode *i)
 {
     if (o->now_ns >= i->ctime_ns)
@@ -182,11 +201,15 @@ void inode_changed(struct op *o, struct inode *i)
     i->version = o->index;
 }
 
+/* The data_version without the changes that have only copied the chunks elsewhere. A comparison
+ * with a snapshot needs it. `copied_at` is the data_version that the last such copy has set, and
+ * `written_at` the one from before the copies. */
 uint64_t inode_contents_version(const struct inode *i)
 {
     return i->history.copied_at == i->data_version ? i->history.written_at : i->data_version;
 }
 
+/* Call it before a copy of the chunks raises data_version. */
 void inode_note_copy(struct op *o, struct inode *i)
 {
     const struct fs_state *s = &o->fs->state;
@@ -196,6 +219,8 @@ void inode_note_copy(struct op *o, struct inode *i)
     i->history.copied_at = o->index;
 }
 
+/* Records that the file's chunks have another place now. The contents and the mtime stay. A commit
+ * with a generation below moved_generation is refused from now on. */
 void inode_relocated(struct op *o, struct inode *i)
 {
     inode_note_copy(o, i);
@@ -254,13 +279,18 @@ void inode_free(struct op *o, struct inode *i)
     o->result->freed_inode = i->number;
 }
 
+/* The *victim* is the inode that loses a name. The leader has looked it up before it proposed the
+ * entry, and has listed the sessions that have it open in o->holders. If the name now leads to
+ * another file, which would lose its last link, that list is wrong, and the client must try
+ * again. */
 int inode_check_victim(const struct op *o, const struct inode *i)
 {
     bool is_last = !S_ISDIR(i->mode) && i->nlink == 1;
     return is_last && !o->check_only && o->victim != 0 && o->victim != i->number ? -ERR_BUSY : 0;
 }
 
-/* Gives each live session in o->holders a hold. True if there is any. */
+/* Gives each live session in o->holders a *hold*, which keeps the orphan alive. True if there is
+ * any. */
 static bool put_holds(struct op *o, const struct inode *i)
 {
     unsigned holds = 0;
@@ -274,6 +304,7 @@ static bool put_holds(struct op *o, const struct inode *i)
     return holds > 0;
 }
 
+/* Takes one name from the inode, and stores or frees it. */
 void inode_drop_link(struct op *o, struct inode *i)
 {
     CHECK(i->nlink > 0);
@@ -285,7 +316,9 @@ void inode_drop_link(struct op *o, struct inode *i)
     } else if (!S_ISDIR(i->mode) && put_holds(o, i)) {
         o->fs->state.orphan_count++;
         o->result->orphan_inode = i->number;
-        sums_charge(o, i, o->result->session); /* the other holders are asked first */
+        /* A quota counts the orphan only for sessions that surely have it open. The sender is
+         * charged now if it has a hold, and the other holders after the leader has asked them. */
+        sums_charge(o, i, o->result->session);
         inode_put(o->fs, i);
     } else if (i->trash.names > 0) {
         o->result->freed_inode = i->number;
@@ -325,11 +358,14 @@ bool caller_in_group(const struct wire_caller *c, uint32_t gid)
     return false;
 }
 
+/* True if the caller may give the inode a set-gid bit. On a directory the bit grants no rights. */
 bool caller_keeps_sgid(const struct wire_caller *c, const struct inode *i)
 {
     return c->uid == 0 || caller_in_group(c, i->gid) || (S_ISDIR(i->mode) && caller_is_allowed(c));
 }
 
+/* The set-id bits that a write or a chown by this caller must clear. A set-gid bit without group
+ * execution grants no right, so it stays if the caller is root or in the group. */
 uint32_t set_id_rights(const struct inode *i, const struct wire_caller *c)
 {
     bool takes_group = (i->mode & S_IXGRP) || (c->uid != 0 && !caller_in_group(c, i->gid));
@@ -362,7 +398,9 @@ int directory_get(struct fs_view *v, uint64_t number, struct inode *ret)
         return status;
     if (!S_ISDIR(ret->mode))
         return -ERR_NOT_DIR;
-    return ret->nlink == 0 ? -ERR_NO_ENTRY : 0; /* T1: a program may still have its number */
+    /* A directory in the trash counts as gone, although a program may still have its number
+     * (T1). */
+    return ret->nlink == 0 ? -ERR_NO_ENTRY : 0;
 }
 
 int directory_writable(struct fs_view *v, const struct inode *dir, const struct wire_caller *c)
@@ -370,6 +408,10 @@ int directory_writable(struct fs_view *v, const struct inode *dir, const struct 
     return inode_access(v, dir, c, MAY_WRITE | MAY_EXECUTE);
 }
 
+/* In a sticky directory, only root and the owners of the file and of the directory may remove a
+ * name. The flag `seen` says that the caller's kernel has allowed the removal of another user's
+ * file. Without it, the name may have changed its file since the kernel's check, so
+ * -ERR_STALE_HANDLE makes the kernel look again (L31). */
 int sticky_check(const struct inode *dir, const struct inode *i, const struct wire_caller *c,
                  enum caller_flags seen)
 {

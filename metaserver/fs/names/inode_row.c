@@ -20,7 +20,8 @@ enum {
     PART_HEAD_SIZE = 2,
 };
 
-/* They share a byte with enum attr_extras. */
+/* These share the byte at FLAGS_AT with enum attr_extras. The last two say which parts an untagged
+ * row has. */
 enum row_flags {
     ROW_TAGGED = 0x20,
     UNTAGGED_TRASH = 0x40,
@@ -283,6 +284,7 @@ static bool part_unpack(enum part_tag tag, struct inode *i, struct slice *rest)
         i->history.stamp.since = load_u64(p + 8);
         break;
     case PART_CLASS:
+        /* The shared bytes have only the numbers of replicas. This adds the classes of disks. */
         i->layout = layout_of(p[0] & 0xfu, i->layout);
         i->moving_layout = layout_of(p[0] >> 4, i->moving_layout);
         break;
@@ -326,13 +328,15 @@ static bool unpack_tagged(struct inode *i, unsigned flags, struct slice rest)
     return rest.size == 0 && flags == ROW_TAGGED;
 }
 
+/* An untagged row can have only the first four parts. The flags tell of two. The other two show in
+ * the length that remains, because PART_SPARSE is longer than PART_MOVED. */
 static bool unpack_untagged(struct inode *i, unsigned flags, struct slice rest)
 {
     bool has[PART_LAST + 1] = {[PART_TRASH] = (flags & UNTAGGED_TRASH) != 0,
                                [PART_COUNTED_IN] = (flags & UNTAGGED_COUNTED_IN) != 0};
     size_t known = has[PART_TRASH] * part_size(PART_TRASH, i->mode) +
                    has[PART_COUNTED_IN] * part_size(PART_COUNTED_IN, i->mode);
-    size_t sparse = part_size(PART_SPARSE, S_IFREG); /* longer than PART_MOVED */
+    size_t sparse = part_size(PART_SPARSE, S_IFREG);
     has[PART_SPARSE] = rest.size >= known + sparse;
     has[PART_MOVED] = rest.size > known + has[PART_SPARSE] * sparse;
     for (unsigned tag = 1; tag <= PART_LAST; tag++)
@@ -404,6 +408,7 @@ uint64_t fs_next_inode(struct fs_view *v, uint64_t from)
     return row_seek(v, key_of_u64(TABLE_INODES, from), 1, &key, &value) == 0 ? key_u64(key, 1) : 0;
 }
 
+/* Stores the inode, after saving its old row if a snapshot needs that. */
 void inode_put(struct fs *fs, const struct inode *i)
 {
     struct row_key key = key_of_u64(TABLE_INODES, i->number);
@@ -411,6 +416,8 @@ void inode_put(struct fs *fs, const struct inode *i)
     inode_put_unsaved(fs, i);
 }
 
+/* For a change that snapshots need not show. Each write of an inode passes here, so this also
+ * updates the usage of its user and group. */
 void inode_put_unsaved(struct fs *fs, const struct inode *i)
 {
     uint8_t b[ROW_SIZE_MAX];

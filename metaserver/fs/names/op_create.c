@@ -1,4 +1,15 @@
-/* New names: create, mknod, mkdir, symlink. */
+/* The commands that make a new inode with a name: create, mknod, mkdir and symlink. Two special
+ * kinds of directory are made here, too: a *volume* of Kubernetes, which has a quota from the
+ * start, and the root of an export.
+ *
+ * All take the same steps:
+ * 1. place_admit checks the name, the permissions and the quotas, and finds the name's position.
+ * 2. number_use accepts the inode number, if the client has chosen one from its block.
+ * 3. With `check_only`, the command ends here. Nothing can fail after this point.
+ * 4. inode_make builds the inode, and place_fill stores it with its name.
+ *
+ * A create has two more cases. It opens the file if the name exists, and with O_TMPFILE it makes an
+ * *orphan*: a file without a name, which lives as long as a session holds it. */
 #include "metaserver/fs/audit.h"
 #include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/fs/state.h"
@@ -14,6 +25,8 @@ struct place {
     uint64_t cookie;
 };
 
+/* The order of the checks gives the errors of Linux: an existing name is -ERR_EXISTS even in a
+ * directory that the caller may not write. */
 static int place_check(struct fs_view *v, uint64_t parent, struct slice name,
                        const struct wire_caller *c, struct place *ret)
 {
@@ -57,9 +70,10 @@ static unsigned wanted_access(uint32_t flags)
 }
 
 /* Checks access to a file that a create has found. The caller's kernel thought that the name was
- * free, so it has not checked (L31). If the mode alone does not allow it, -ERR_STALE_HANDLE makes
- * the kernel look again. */
-static int unseen_check(const struct inode *i, const struct wire_caller *c, unsigned want)
+ * free, so it has not checked (L31). This allows only what is certain without the caller's groups:
+ * the owner's rights, or those that both the group and the others have if there is no ACL.
+ * Otherwise -ERR_STALE_HANDLE makes the kernel look again, and check for itself. */
+static int unchecked_file_check(const struct inode *i, const struct wire_caller *c, unsigned want)
 {
     unsigned of_all = i->extras & ATTR_HAS_ACL ? 0 : i->mode & i->mode >> 3;
     unsigned rights = c->uid == i->uid ? i->mode >> 6 : of_all;
@@ -83,7 +97,7 @@ static int existing_check(struct fs_view *v, const struct msg_meta_create *m, st
     if (!S_ISREG(ret->mode))
         return -ERR_EXISTS; /* only the caller's kernel can open it */
     if (m->caller.flags & CALLER_CHECKED)
-        return unseen_check(ret, &m->caller, wanted_access(m->flags));
+        return unchecked_file_check(ret, &m->caller, wanted_access(m->flags));
     return inode_access(v, ret, &m->caller, wanted_access(m->flags));
 }
 
@@ -91,10 +105,13 @@ static int existing_check(struct fs_view *v, const struct msg_meta_create *m, st
 static int open_existing(struct op *o, const struct msg_meta_create *m, struct inode *i)
 {
     if ((m->flags & OPEN_WRITE) && i->moving_layout) {
-        i->moving_layout = 0; /* cancels the move, which would miss the coming writes */
+        /* This cancels a change of the file's layout, whose copies would miss the coming writes. */
+        i->moving_layout = 0;
         inode_put(o->fs, i);
     }
-    if (o->block != 0) /* a batch drops the reply, and must not wait for a cut */
+    /* A write-behind batch has no use for the reply. It also must not get the -ERR_BUSY of a file
+     * that is about to be cut after a power failure. */
+    if (o->block != 0)
         return 0;
     return reply_open(o->view, &o->fs->state, i, false, o->index, o->reply);
 }
@@ -201,7 +218,11 @@ int op_meta_mkdir(struct op *o, const struct msg_meta_mkdir *m)
 
 /* ---- volumes ---- */
 
-/* No client knows the new directory, so its quota needs no pause, and no dead host can delay it. */
+/* Creates a volume in m->root, or raises the quota of one that exists. With m->creates, a volume
+ * that exists keeps its size. Without it, the volume must exist.
+ *
+ * A new quota usually needs a pause of all clients. But no client knows the new directory, so this
+ * one needs none, and no dead host can delay it. */
 int op_volume_set(struct op *o, const struct msg_volume_set *m)
 {
     static const struct wire_caller root = {.groups = {NULL, 0}};
@@ -236,7 +257,8 @@ int op_volume_set(struct op *o, const struct msg_volume_set *m)
 
 /* ---- exports ---- */
 
-/* What is to become an export: the directory of that name, or none. */
+/* Finds the place of a future export. If the name exists, *ret_old is its directory. That must be
+ * an export already, or be empty and have no extended attributes. */
 static int find_export(struct fs_view *v, uint64_t parent, struct slice name,
                        struct place *ret_place, struct inode *ret_old)
 {
@@ -257,6 +279,9 @@ static int find_export(struct fs_view *v, uint64_t parent, struct slice name,
     return is_bare ? 0 : -ERR_NOT_EMPTY;
 }
 
+/* Finds or creates the export of this name in `parent`, which must not lie in an export itself. The
+ * number of an export is part of its inode numbers. So an empty directory cannot become one, but is
+ * replaced by a new inode with its mode, owner, layout, trash setting and quota. */
 int export_get(struct op *o, uint64_t parent, struct slice name, uint64_t *ret_inode)
 {
     static const struct wire_caller root = {.groups = {NULL, 0}};
@@ -280,7 +305,8 @@ int export_get(struct op *o, uint64_t parent, struct slice name, uint64_t *ret_i
         audit_name(o, AUDIT_REMOVE, root.uid, &old, parent, name, slice_of(NULL, 0));
         sums_name_removed(o, &old, parent);
         quota_dir_restored(o, old.number, i.number);
-        if (old.trash.entries > 0) /* its removed names stay outside the export */
+        /* The trash has names from the old directory. They keep it there, outside the export. */
+        if (old.trash.entries > 0)
             trash_add(o, &old, &p.parent, name, &(struct remover){.uid = root.uid});
         inode_drop_link(o, &old);
     } else {

@@ -1,4 +1,9 @@
-/* The commands link, unlink and rmdir. */
+/* The commands link, unlink and rmdir. Each first makes all its checks, and changes nothing with
+ * `check_only`.
+ *
+ * A removed name goes to the trash, if that is on. The *victim* is the inode that loses the name.
+ * After its last name, it lives on as an *orphan* while sessions have it open, which their *holds*
+ * record. Only an orphan that was made with O_TMPFILE can get a name again by a link. */
 #include "metaserver/fs/audit.h"
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/trash/trash.h"
@@ -21,8 +26,9 @@ static int link_check(struct fs_view *v, const struct msg_meta_link *m, struct i
         status = directory_writable(v, dir, &m->caller);
     if (status)
         return status;
+    /* A directory without links is in the trash, and counts as gone (T1). */
     if (S_ISDIR(i->mode))
-        return i->nlink > 0 ? -ERR_PERMISSION : -ERR_NO_ENTRY; /* T1: it is in the trash */
+        return i->nlink > 0 ? -ERR_PERMISSION : -ERR_NO_ENTRY;
     if (export_of(m->inode) != export_of(m->parent))
         return -ERR_CROSS_DEVICE;
     if (i->nlink == 0 && !hold_may_link(v, m->caller.session, i->number))
@@ -40,6 +46,7 @@ int op_meta_link(struct op *o, const struct msg_meta_link *m)
     if (status || o->check_only)
         return status;
     audit_name(o, AUDIT_LINK, m->caller.uid, &i, dir.number, m->name, slice_of(NULL, 0));
+    /* An orphan that gets a name needs no holds, and stops counting as an orphan in its quota. */
     if (i.nlink == 0)
         holds_forget(o, i.number);
     sums_adopt(o, &i);
@@ -53,7 +60,8 @@ int op_meta_link(struct op *o, const struct msg_meta_link *m)
     return reply_entry(o, &i);
 }
 
-/* Looks up a name with its inode and directory, and checks the caller's right to remove it. */
+/* Looks up a name with its inode and directory, and checks the caller's right to remove it. A
+ * write-behind batch may remove only inodes that are private to its session (may_touch). */
 static int victim_check(const struct op *o, uint64_t parent, struct slice name,
                         const struct wire_caller *c, struct inode *dir, struct inode *i,
                         uint64_t *ret_cookie)

@@ -1,5 +1,19 @@
-/* Metadata write-behind: inode numbers in advance, taken inodes, and many changes in one entry
- * (docs/internals/coherence.md). */
+/* The state machine's part of metadata write-behind (docs/internals/coherence.md). A mount
+ * acknowledges changes of its private inodes at once, and sends them later. That needs three
+ * things:
+ * - Inode numbers in advance. A session reserves a *block* of numbers, and uses them in rising
+ *   order. Its *window* row has the last one that it has used. Only puts may overtake each other.
+ * - *Taken* inodes. A directory delegation makes existing inodes private, and TAKEN rows record
+ *   that.
+ * - A *batch*, meta_many, which has many changes in one log entry.
+ *
+ * The leader recalls no leases for a batch, so a batch may touch only private inodes. These are the
+ * numbers of the block from `private_from` on, and the inodes that were taken under at least that
+ * value. That value rises when the mount gives up its private inodes.
+ *
+ * All changes of a batch were acknowledged, so none should fail. If one does, the session ends. But
+ * one entry may lack the time for all of them. It then notes its progress in the window, and
+ * returns -ERR_BUSY, and the same request continues in another entry. */
 #include "metaserver/fs/state.h"
 
 #include "common/base/banned.h"
@@ -18,6 +32,7 @@ static bool is_in_block(const struct session_window *w, uint64_t number, uint64_
            export_of(number) == export_of(parent);
 }
 
+/* Makes the next inode_make use this number. */
 static int accept_number(struct op *o, struct session_window *w, uint64_t number)
 {
     if (o->check_only)
@@ -30,6 +45,9 @@ static int accept_number(struct op *o, struct session_window *w, uint64_t number
     return 0;
 }
 
+/* Accepts the number that a client has chosen for a new inode. It must be of the session's block
+ * and the parent's export, and above all that the session has used. A single request with another
+ * number may just be late, and its inode then gets a number from the leader. */
 int number_use(struct op *o, uint64_t number, uint64_t parent)
 {
     struct session_window w;
@@ -42,6 +60,8 @@ int number_use(struct op *o, uint64_t number, uint64_t parent)
     return accept_number(o, &w, number);
 }
 
+/* True if the session can still create a file with this number of its block. It must be above the
+ * last used one, or be one of the PUT_WINDOW numbers below it that a put has skipped. */
 bool number_may_come(const struct session_window *w, uint64_t number)
 {
     uint64_t plain = number_of_inode(number), bit = plain % PUT_WINDOW;
@@ -55,7 +75,9 @@ bool fs_number_may_come(struct fs_view *view, uint64_t session, uint64_t inode)
     return window_get(view, session, &w) == 0 && number_may_come(&w, inode);
 }
 
-/* A sliding window, as against replays in IPsec (RFC 4303, 3.4.3). */
+/* Like number_use, but puts may come out of order. The bitmap `skipped` is a sliding window, like
+ * that against replays in IPsec (RFC 4303, 3.4.3). For example, after the puts 10 and 13, the bits
+ * of 11 and 12 are set, and each can be used once. */
 int number_use_for_put(struct op *o, uint64_t number, uint64_t parent)
 {
     uint64_t plain = number_of_inode(number);
@@ -100,8 +122,12 @@ int op_meta_numbers(struct op *o, const struct msg_meta_numbers *m)
 
 enum { TAKEN_SIZE = 16 };
 
-/* No root: each path of a client begins there. No deep directory: a batch does not check the depth
- * (S35). No file with another name: a create that opens it by that name would not wait (L56). */
+/* True if a delegation of `dir` may include the inode, which is that directory or a file in it.
+ * These are excluded:
+ * - The root of the cluster or of an export, because each path of a client begins there.
+ * - A deep directory, because a batch does not check the depth of new directories (S35).
+ * - A file with another name, because a create that opens it by that name would not wait for the
+ *   recall (L56). */
 bool fs_may_delegate(struct fs_view *v, uint64_t dir, uint64_t inode)
 {
     struct inode i;
@@ -164,6 +190,8 @@ int op_meta_dir_deleg(struct op *o, const struct msg_meta_dir_deleg *m)
 enum { CLIMBED_LEVELS_MAX = 16384, SHALLOW_LEVELS = 256 };
 _Static_assert(MANY_MAX <= UINT8_MAX, "window.batch_done");
 
+/* False if a batch names an inode that is not private to its session. o->block is 0 outside a
+ * batch. */
 bool may_touch(const struct op *o, uint64_t inode)
 {
     struct slice row;
@@ -213,8 +241,9 @@ static int run_rest(struct op *o, struct slice changes, uint8_t *done)
     return 0;
 }
 
-/* S35: an honest mount obeys the recall for fs_result.is_too_deep before it has queued as many
- * levels again. */
+/* True if the batch has made a directory far below the limit of depth. When a batch passes the
+ * limit, the leader recalls the mount's private inodes, and an honest mount obeys long before it
+ * gets this deep. A deeper tree would make each change too slow (S35). */
 static bool ignores_depth(struct op *o)
 {
     sums_flush(o);

@@ -1,5 +1,14 @@
 /* put: a complete small file gets its inode and its name in one log entry. The client has flushed
- * its chunk before, under a reserved inode number (docs/internals/client.md, "Put"). */
+ * its chunk before, under a reserved inode number (docs/internals/client.md, "Put").
+ *
+ * The put replaces an existing file of that name, as a rename does. The chunk is in one of three
+ * states:
+ * - m->epoch is 0: there is none, and the file is empty or one hole.
+ * - It has replicas of its own, and m->epoch is that of its shard at the write.
+ * - With m->bundle, it is a member of a bundle that the client has written for several puts.
+ *
+ * The inode number, and that of the bundle, come from the block of numbers that the session has
+ * reserved. Each can be used only once (op_many.c). */
 #include "metaserver/fs/audit.h"
 #include "metaserver/fs/places/bundles.h"
 #include "metaserver/fs/state.h"
@@ -51,8 +60,9 @@ static int owner_check(const struct msg_meta_put *m, const struct inode *dir)
     return is_own || c->uid == 0 ? 0 : -ERR_PERMISSION;
 }
 
-/* No inode has kept the chunk's shard table alive. If the leader gave that table up since the
- * write, the chunk is gone, even if there is a new one. */
+/* No inode has kept the chunk's shard table in use. If the leader has removed that table since the
+ * write, the chunk is gone, even if the table was formed again. `unformed` is above all epochs of
+ * the removed table. */
 static int chunk_check(const struct op *o, const struct msg_meta_put *m, const struct inode *dir)
 {
     if (m->size > PUT_BYTES_MAX || (m->size == 0 && m->epoch != 0))
@@ -62,8 +72,10 @@ static int chunk_check(const struct op *o, const struct msg_meta_put *m, const s
     return m->epoch != 0 && m->epoch < o->fs->table.unformed[dir->layout] ? -ERR_STALE_HANDLE : 0;
 }
 
-/* E39. The first put of a bundle uses its number up, so none can name a bundle that was deleted.
- * The number is of the session's block, so the bundle is the client's own. */
+/* Checks the member's place, and reads or builds the bundle's row. The bundle's number must be of
+ * the session's block, so the bundle is the client's own (E39). The first put of a bundle uses that
+ * number up, so no later put can bring back a bundle that was deleted. Later puts must agree with
+ * the row, and must not overlap a member that is there. */
 static int bundle_check(struct op *o, const struct msg_meta_put *m, struct bundle *ret)
 {
     struct packed place = {m->bundle, BUNDLE_OF_CLIENT, m->bundle_block, m->size, 0};
@@ -102,7 +114,8 @@ static void join_bundle(struct op *o, const struct msg_meta_put *m, struct inode
                                 .packed = {m->bundle, BUNDLE_OF_CLIENT, m->bundle_block, m->size},
                                 .seq = chunk_seq_at(o->index)});
     bundle_put(o->fs, b);
-    (void)generation_raise(i, FS_MOVE_STEP - 1); /* as slot_seal does */
+    /* With the freeze, the generation rises by FS_MOVE_STEP, as for any chunk that is sealed. */
+    (void)generation_raise(i, FS_MOVE_STEP - 1);
     inode_freeze(o, i);
 }
 
@@ -140,10 +153,13 @@ int op_meta_put(struct op *o, const struct msg_meta_put *m)
         status = owner_check(m, &p.dir);
     if (status == 0)
         status = chunk_check(o, m, &p.dir);
-    if (status == 0) /* beside the old file, which may live on as an orphan */
+    /* The new file must fit beside the old one, which may live on while it is open. */
+    if (status == 0)
         status = quota_admit(o, m->parent, owners_in(m->parent, ownership_of(m->uid, m->gid)),
                              (struct quota_amount){.bytes = m->size, .files = 1});
-    if (status == 0 && m->bundle != 0) /* after it has passed, the next step cannot fail */
+    /* This may use up the bundle's number. If it passes, the check of the file's number cannot
+     * fail. */
+    if (status == 0 && m->bundle != 0)
         status = bundle_check(o, m, &p.bundle);
     if (status == 0)
         status = number_use_for_put(o, m->number, m->parent);

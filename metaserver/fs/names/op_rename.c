@@ -1,4 +1,13 @@
-/* rename: move, replace, exchange. */
+/* The rename command: a move to a free name, the replacement of an existing name, or with
+ * RENAME_EXCHANGE a swap of two names. RENAME_WHITEOUT also leaves a marker at the old name.
+ *
+ * A *side* is one of the two names, with its directory, and its inode if it exists. All checks come
+ * first, and after them nothing can fail. Beyond the rules of POSIX, a rename must not cross the
+ * border of an export or of a quota. With `if_synced`, it also refuses to replace a file by one
+ * that is not on the disks yet, so that the client syncs first.
+ *
+ * Each side has its own copy of its directory's inode. If both are the same directory, only
+ * from.dir is changed and stored. */
 #include "metaserver/fs/audit.h"
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/trash/trash.h"
@@ -40,8 +49,9 @@ static int side_check(struct fs_view *v, uint64_t parent, struct slice name,
     return inode_get(v, d.inode, &s->inode);
 }
 
-/* Returns `otherwise` if directory `number` is `above` or lies below it; else 0 or an error. */
-static int not_under(struct fs_view *v, uint64_t above, uint64_t number, int otherwise)
+/* Returns the error `otherwise` if the directory `number` is `above` or lies below it, and else
+ * 0. */
+static int refuse_if_under(struct fs_view *v, uint64_t above, uint64_t number, int otherwise)
 {
     struct inode i;
     for (unsigned depth = 0; depth < DEPTH_MAX; depth++) {
@@ -57,14 +67,14 @@ static int not_under(struct fs_view *v, uint64_t above, uint64_t number, int oth
     return -ERR_NAME_TOO_LONG;
 }
 
-/* What is moved into another directory must not become its own ancestor, and a directory changes
- * its "..". */
+/* A directory that moves into another one must not become its own ancestor, or get too deep. The
+ * caller must be allowed to write it, because its ".." changes. */
 static int move_check(const struct op *o, const struct side *moved, const struct side *to,
                       const struct wire_caller *c, bool same_directory)
 {
     if (!S_ISDIR(moved->inode.mode) || same_directory)
         return 0;
-    int status = not_under(o->view, moved->inode.number, to->dir.number, -ERR_INVALID);
+    int status = refuse_if_under(o->view, moved->inode.number, to->dir.number, -ERR_INVALID);
     if (status == 0)
         status = inode_access(o->view, &moved->inode, c, MAY_WRITE);
     return status ? status : sums_check_depth(o, to->dir.number, moved->inode.number);
@@ -126,8 +136,8 @@ static int rename_check(const struct op *o, const struct msg_meta_rename *m, str
     return dentry_place(v, m->new_parent, m->new_name, &r->to.cookie);
 }
 
-/* The directories' records, once when it is one directory. `from_links`, `to_links`: how many
- * subdirectories each gains. */
+/* Stores both directories, or the one. `from_links` and `to_links` are how many subdirectories each
+ * gains. */
 static void put_directories(struct op *o, struct rename *r, int from_links, int to_links)
 {
     struct inode *from = &r->from.dir, *to = r->same_directory ? from : &r->to.dir;
@@ -190,7 +200,7 @@ static void move_apply(struct op *o, struct rename *r, const struct msg_meta_ren
     dentry_put(o->fs, m->new_parent, r->to.cookie, moved->number, moved->mode, m->new_name);
     put_moved(o, &r->from, &r->to);
     if (r->to.exists) {
-        /* The one stored below. */
+        /* trash_add changes the directory, so it needs the copy that put_directories stores. */
         struct inode *dir = r->same_directory ? &r->from.dir : &r->to.dir;
         to_links -= S_ISDIR(r->to.inode.mode) ? 1 : 0;
         sums_name_removed(o, &r->to.inode, r->to.dir.number);
@@ -203,14 +213,15 @@ static void move_apply(struct op *o, struct rename *r, const struct msg_meta_ren
 
 /* True if a write-behind batch may hold this rename. Never for a directory: two mounts could move
  * directories into each other (L9). */
-static bool may_be_one_of_many(const struct op *o, const struct msg_meta_rename *m,
-                               const struct rename *r)
+static bool may_be_in_batch(const struct op *o, const struct msg_meta_rename *m,
+                            const struct rename *r)
 {
     return m->flags == 0 && !S_ISDIR(r->from.inode.mode) && may_touch(o, r->from.inode.number) &&
            (!r->to.exists || may_touch(o, r->to.inode.number));
 }
 
-/* D43: a power cut would leave the name with neither its old nor its new contents. */
+/* Refuses to put a file with an unflushed tail in the place of another. A power cut would leave
+ * that name with neither its old nor its new contents (D43). */
 static int check_synced(struct op *o, const struct inode *i)
 {
     enum unflushed_state state = unflushed_state_of(o->view, i->number);
@@ -223,7 +234,7 @@ int op_meta_rename(struct op *o, const struct msg_meta_rename *m)
 {
     struct rename r = {0};
     int status = rename_check(o, m, &r);
-    if (status == 0 && o->block != 0 && !may_be_one_of_many(o, m, &r))
+    if (status == 0 && o->block != 0 && !may_be_in_batch(o, m, &r))
         status = -ERR_REFUSED;
     if (status == 0 && m->if_synced && r.to.exists)
         status = check_synced(o, &r.from.inode);

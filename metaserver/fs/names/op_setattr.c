@@ -1,4 +1,10 @@
-/* setattr: chmod, chown, truncate, utimens; and times of reading. */
+/* setattr, which is chmod, chown, truncate and utimens in one command; and the update of access
+ * times.
+ *
+ * m->valid says which attributes to set. Two of its bits set none. SETATTR_KILL_SUID clears the
+ * set-id bits, as a write must. SETATTR_GENERATION starts a new chunk generation, so that late
+ * writes of an earlier writer have no effect. With `by_handle`, the request comes through an open
+ * file, whose permissions were checked at the open. */
 #include "metaserver/fs/audit.h"
 #include "metaserver/fs/snapshots/snapshots.h"
 #include "metaserver/fs/state.h"
@@ -15,6 +21,8 @@ enum {
                SETATTR_GENERATION,
 };
 
+/* The rules of chown: only a privileged caller may give a file away, and the owner may choose among
+ * its own groups. `owner` is true for root, too. */
 static int owner_check(const struct inode *i, const struct msg_meta_setattr *m, bool owner)
 {
     const struct wire_caller *c = &m->caller;
@@ -68,8 +76,9 @@ static int setattr_check(struct fs_view *v, const struct msg_meta_setattr *m, st
     return status;
 }
 
-/* The usage moves with the owner. Only root may move it beyond a limit. A client queues no such
- * change of another user while there are limits. */
+/* A chown moves the file's usage to the new user or group, so it must fit their limits. Root may
+ * exceed them. A write-behind batch (o->block != 0) is not checked, because a client queues no such
+ * change of an ordinary user while there are limits. */
 static int admit_new_owners(struct op *o, const struct inode *i, const struct msg_meta_setattr *m)
 {
     uint32_t uid = (m->valid & SETATTR_UID) && m->uid != i->uid ? m->uid : 0;
@@ -111,7 +120,8 @@ int op_meta_setattr(struct op *o, const struct msg_meta_setattr *m)
     int status = setattr_check(o->view, m, &i);
     if (status == 0 && (m->valid & SETATTR_SIZE) && o->block == 0 &&
         unflushed_state_of(o->view, i.number) == UNFLUSHED_LOST)
-        status = -ERR_BUSY; /* the cut comes first */
+        /* A power cut has taken the file's end, and the leader must cut that off first. */
+        status = -ERR_BUSY;
     if (status == 0 && (m->valid & SETATTR_SIZE) && m->size > i.size)
         status = quota_admit_growth(o, &i, m->size - i.size);
     if (status == 0)

@@ -105,7 +105,8 @@ static int right_check(struct fs_view *v, const struct inode *i, const struct ms
 
 /* ---- setting ---- */
 
-/* An access ACL sets the mode; what the mode cannot hold becomes the value. */
+/* An access ACL sets the mode, and *ret_rest gets the entries that the mode cannot hold. A default
+ * ACL is stored whole. */
 static int take_acl(struct inode *i, const struct msg_meta_set_xattr *m, struct bytes *ret_rest)
 {
     uint32_t mode;
@@ -123,8 +124,8 @@ static int take_acl(struct inode *i, const struct msg_meta_set_xattr *m, struct 
 }
 
 /* Builds the new row. An access ACL also changes i->mode. */
-static int change(struct fs_view *v, struct inode *i, const struct msg_meta_set_xattr *m,
-                  struct bytes *ret_row)
+static int build_row(struct fs_view *v, struct inode *i, const struct msg_meta_set_xattr *m,
+                     struct bytes *ret_row)
 {
     struct slice row, old, value = m->value;
     struct bytes rest = {0};
@@ -167,9 +168,10 @@ int op_meta_set_xattr(struct op *o, const struct msg_meta_set_xattr *m)
         return status == -ERR_NO_ENTRY ? -ERR_STALE_HANDLE : status;
     status = right_check(o->view, &i, m);
     if (status == 0)
-        status = change(o->view, &i, m, &row);
+        status = build_row(o->view, &i, m, &row);
+    /* A write-behind batch could rewrite a large row 128 times, which would take too long (S35). */
     if (status == 0 && o->block != 0 && row.size > XATTRS_SMALL)
-        status = -ERR_INVALID; /* S35: one batch would rewrite a large row 128 times */
+        status = -ERR_INVALID;
     if (status == 0 && !o->check_only) {
         if (begins_with(m->name, "system.") || begins_with(m->name, "security."))
             audit_rights(o, AUDIT_XATTR, m->caller.uid, &i, m->name);

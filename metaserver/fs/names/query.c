@@ -1,16 +1,26 @@
-/* Reading the namespace: lookup, getattr, readlink, readdir, statfs. */
+/* The queries that read the namespace: lookup, getattr, readlink, readdir and statfs.
+ *
+ * An inode number may be that of a live inode, of an inode in a snapshot, or of a virtual .snap
+ * directory. view_enter resolves all three. For a snapshot it sets v->as_of, so that all later
+ * reads of the query see the rows as they were. A scan there also yields names that were created
+ * later, as *absent* rows, which a listing must skip.
+ *
+ * A snapshot does not include the exports below its directory, so their roots are *hidden* in it.
+ * An inode that a client names, and that no longer exists, is -ERR_STALE_HANDLE. */
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/snapshots/snapshots.h"
 
 #include "common/base/banned.h"
 
-enum { SKIPPED_MAX = 4096 }; /* names in one reply that are newer than the snapshot (S32) */
+/* One reply skips at most so many absent names, which bounds its time (S32). */
+enum { SKIPPED_MAX = 4096 };
 
 static int stale(int status)
 {
     return status == -ERR_NO_ENTRY ? -ERR_STALE_HANDLE : status;
 }
 
+/* `leased` has flags that restrict what the client may cache of the reply. */
 static int answer_entry(struct query *q, const struct inode *i, uint8_t leased)
 {
     struct msg_meta_entry_r reply = {
@@ -139,6 +149,8 @@ static int add_entry(void *listing, const struct rec_dirent *entry)
     return 0;
 }
 
+/* Adds one name to the listing. The hidden root of an export is left out, except for a mirror,
+ * which must find the exports. */
 static int add_row(struct fs_view *v, struct slice key, struct slice value, struct listing *l)
 {
     struct dentry d;
@@ -174,6 +186,7 @@ static int list_entries(struct fs_view *v, uint64_t dir, uint64_t cookie, struct
         if (!row_is_absent(v, value)) {
             status = add_row(v, key, value, l);
         } else if (++skipped == SKIPPED_MAX) {
+            /* The client continues behind its last entry. Without one, it needs `resume`. */
             l->reply.resume = l->reply.entries.count == 0 ? key_u64(key, 9) : 0;
             return 0;
         }

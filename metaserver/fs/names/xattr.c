@@ -1,5 +1,6 @@
-/* Extended attributes as they are stored: one row for all that an inode has, and the byte in the
- * inode that says which kinds there are. */
+/* Extended attributes as they are stored. One row has all attributes of an inode, as a sequence of
+ * records, and an empty slice stands for no row. The inode's byte `extras` says whether there is a
+ * row, and whether it has ACLs or capabilities, so that most operations need not read it. */
 #include "metaserver/fs/state.h"
 
 #include "common/base/banned.h"
@@ -57,6 +58,8 @@ bool xattr_find(struct slice row, struct slice name, struct slice *ret_value)
     return false;
 }
 
+/* Builds a row with one attribute set, or removed if `value` is NULL. False: it exceeds the
+ * limits. */
 bool xattrs_change(struct slice row, struct slice name, const struct slice *value,
                    struct bytes *ret_row)
 {
@@ -79,6 +82,7 @@ int xattrs_get(struct fs_view *v, const struct inode *i, struct slice *ret_row)
     return status == -ERR_NO_ENTRY ? -ERR_CORRUPT : status;
 }
 
+/* Writes or removes the row, and sets i->extras. The caller then stores the inode. */
 void xattrs_put(struct fs *fs, struct inode *i, struct slice row)
 {
     if (row.size > 0)

@@ -1,4 +1,15 @@
-/* Changes of the trash: restore, purge, expiry, and its setting for a directory. */
+/* The commands that change the trash (docs/internals/trash.md). A removed name waits in a *row*,
+ * which keeps its inode alive, and names the directory that it was in. A row leaves in one of these
+ * ways:
+ * - A *restore* gives the inode its name back, like a link, in the old directory or another one.
+ * - A user's *purge* removes the row, and frees the inode if nothing else keeps it.
+ * - *Expiry* is the leader's purge of the oldest rows.
+ * When space is short, the leader also *evicts* files: it frees the file, but keeps the row.
+ *
+ * A user's request names a directory `top`, and its struct trash_scope hides all rows that are not
+ * below it, or that the user may not see. A directory stays in the trash as long as rows name it,
+ * so that each row has a path. The last command here turns the trash on or off below a
+ * directory. */
 #include "metaserver/fs/audit.h"
 #include "metaserver/fs/trash/trash.h"
 
@@ -12,6 +23,8 @@ enum { REMADE_DEPTH_MAX = 64 };
 
 /* ---- restore ---- */
 
+/* `from` is the directory that the name was removed from, and `to` the one that gets it. `cookie`
+ * is its position there. */
 struct restore {
     struct trash_row row;
     struct inode inode, from, to;
@@ -28,8 +41,10 @@ static int move_check(const struct trash_scope *s, const struct restore *r)
     return inode_access(s->view, &r->inode, &s->caller, MAY_WRITE);
 }
 
-/* T10: a removed name must not lead to what others have put into the file by another name. That
- * would be a new hard link, so the rule of fs.protected_hardlinks holds. */
+/* The file may still have another name, or may have been written after the removal. A restore would
+ * then give the caller a new hard link to what others have put there (T10). So the rule of
+ * fs.protected_hardlinks applies: the caller must own the file, or be allowed to read and write
+ * it. */
 static int link_check(const struct trash_scope *s, const struct restore *r)
 {
     const struct inode *i = &r->inode;
@@ -70,9 +85,10 @@ static int restore_check(struct fs_view *v, const struct msg_trash_restore *m, s
     return status ? status : dentry_place(v, m->parent, m->name, &r->cookie);
 }
 
-/* T10: the program may have been removed to take its rights away. It keeps those that the caller
- * could give to a new file. */
-static void take_rights(struct op *o, struct inode *i, const struct wire_caller *c)
+/* A program may have been removed in order to take its privileges away (T10). So unless root
+ * restores it, it loses its capabilities, and keeps only the set-id bits that the caller could give
+ * to a new file. */
+static void drop_privileges(struct op *o, struct inode *i, const struct wire_caller *c)
 {
     if (c->uid == 0 || i->nlink > 0 || !S_ISREG(i->mode))
         return;
@@ -83,12 +99,15 @@ static void take_rights(struct op *o, struct inode *i, const struct wire_caller 
     capability_drop(o, i);
 }
 
+/* A kernel may remember the removed inode as deleted, and must not use that again (T5). So unless
+ * the file is still open, `restores` rises, which the mount passes to its kernel as a new
+ * generation. */
 static void give_name(struct op *o, struct inode *i, struct inode *dir)
 {
     if (i->nlink == 0 && is_held(o->view, i->number))
         holds_forget(o, i->number);
     else if (i->nlink == 0)
-        i->trash.restores++; /* T5: a kernel that still has the removed inode must not use it */
+        i->trash.restores++;
     i->nlink += S_ISDIR(i->mode) ? 2 : 1;
     if (S_ISDIR(i->mode)) {
         i->parent = dir->number;
@@ -98,8 +117,10 @@ static void give_name(struct op *o, struct inode *i, struct inode *dir)
     inode_put(o->fs, i);
 }
 
-/* If `to` was made in the place of the removed directory `from`, it gets that one's cold rule,
- * unless it has its own. The same holds for the directories above the two. */
+/* A removed directory may have been made again, and now takes the old one's files. It then also
+ * gets the old one's rule for erasure coding, unless it has its own. The loop climbs from `from`
+ * and `to` together, until they meet. At each level, the removed directory must have the owner and
+ * the name of the new one, or no rule is copied. */
 static void keep_cold_rules(struct op *o, struct inode from, struct inode to)
 {
     uint64_t old[REMADE_DEPTH_MAX], remade[REMADE_DEPTH_MAX], named;
@@ -141,7 +162,7 @@ int op_trash_restore(struct op *o, const struct msg_trash_restore *m)
     sums_adopt(o, &r.inode);
     sums_name_added(o, &r.inode, r.to.number);
     quota_dir_restored(o, r.inode.number, r.inode.number);
-    take_rights(o, &r.inode, &m->caller);
+    drop_privileges(o, &r.inode, &m->caller);
     give_name(o, &r.inode, &r.to);
     dentry_put(o->fs, r.to.number, r.cookie, r.inode.number, r.inode.mode, m->name);
     audit_name(o, AUDIT_RESTORE, m->caller.uid, &r.inode, r.to.number, m->name, slice_of(NULL, 0));
@@ -154,8 +175,9 @@ int op_trash_restore(struct op *o, const struct msg_trash_restore *m)
 
 /* ---- purge ---- */
 
-/* A row no longer keeps its inode. */
-static void let_go(struct op *o, struct inode *i, uint64_t *work)
+/* One row less keeps the inode. Frees it if it has no name, no other row, and no session has it
+ * open. */
+static void release_inode(struct op *o, struct inode *i, uint64_t *work)
 {
     *work += i->chunk_total;
     trash_detach(o->fs, i);
@@ -181,10 +203,12 @@ static int purge(struct op *o, const struct trash_row *row, uint64_t *work)
     trash_remove(o->fs, row, &dir, false);
     inode_put(o->fs, &dir);
     if (i.number != 0)
-        let_go(o, &i, work);
+        release_inode(o, &i, work);
     return 0;
 }
 
+/* Purges the listed rows that the caller may see, as many as one entry has time for. `taken` tells
+ * the client where to continue. */
 int op_trash_purge(struct op *o, const struct msg_trash_purge *m)
 {
     struct msg_trash_purge_r reply = {.taken = 0};
@@ -214,7 +238,9 @@ int op_trash_purge(struct op *o, const struct msg_trash_purge *m)
     return 0;
 }
 
-/* A directory's row is younger than the rows in it, so the oldest one can always go. */
+/* Purges the oldest rows while they are too old, or the trash is too large. A directory's row is
+ * younger than the rows in it, so the oldest one can always go. `early_ns` records that a row has
+ * gone before its time. */
 int op_trash_expire(struct op *o, const struct msg_trash_expire *m)
 {
     struct trash_state *t = &o->fs->state.trash;
@@ -235,7 +261,8 @@ int op_trash_expire(struct op *o, const struct msg_trash_expire *m)
     return reply_done(o);
 }
 
-/* T16: the name stays. Without it, a restore would take an older version for the newest. */
+/* Frees the row's file. The row stays, because without it a restore would take an older version of
+ * that name for the newest (T16). */
 static bool evict(struct op *o, struct trash_row *row, uint64_t *work)
 {
     struct inode i;
@@ -244,7 +271,7 @@ static bool evict(struct op *o, struct trash_row *row, uint64_t *work)
     row->flags |= TRASH_EVICTED;
     row->owner = i.uid;
     trash_put(o->fs, row);
-    let_go(o, &i, work);
+    release_inode(o, &i, work);
     return true;
 }
 
@@ -266,7 +293,7 @@ int op_trash_evict(struct op *o, const struct msg_trash_evict *m)
 
 /* ---- on and off ---- */
 
-/* No attribute changes, so no lease is recalled. */
+/* The setting is no attribute that clients cache, so no lease is recalled. */
 int op_trash_set(struct op *o, const struct msg_trash_set *m)
 {
     struct inode dir;

@@ -1,4 +1,13 @@
-/* Reading the trash. Each query does a bounded amount of work, and says where to go on. */
+/* The queries that read the trash (docs/internals/trash.md). Each does a bounded amount of work,
+ * and says where to continue.
+ *
+ * A removed name is a *row*, which has only the number of its directory, and no path. No index
+ * leads from a directory to its rows. So trash_list reads all rows in order, and returns those that
+ * the caller may see below the directory `top`. The client then builds their paths with trash_dir,
+ * which returns the name and the parent of one directory.
+ *
+ * A struct trash_scope makes the permission checks. When it *enters* a directory, it climbs from
+ * there to `top`, and remembers the *branch*: the entry of `top` that leads to that directory. */
 #include "metaserver/fs/trash/trash.h"
 
 #include "common/base/banned.h"
@@ -21,8 +30,10 @@ struct listing {
     uint32_t last_uid;
 };
 
-/* The scope has entered the row's directory. */
-static bool has_name(struct listing *l, const struct trash_row *row)
+/* A request with a name asks only for what has or had that name in `top`, and all below it. The
+ * scope must have entered the row's directory. There are three cases: the row is directly in `top`,
+ * its branch is a live directory, or its branch is in the trash, where a row has its name. */
+static bool is_under_asked_name(struct listing *l, const struct trash_row *row)
 {
     const struct inode *branch = &l->scope.branch;
     struct trash_row its;
@@ -36,6 +47,8 @@ static bool has_name(struct listing *l, const struct trash_row *row)
            slice_equal(its.name, l->ask->name);
 }
 
+/* A *guarded* directory had an ACL or a quota, so its names must not be restored into a new
+ * directory that lacks them. */
 static uint8_t flags_of_directory(struct fs_view *v, const struct inode *dir)
 {
     struct slice quota;
@@ -49,8 +62,10 @@ static int add_entry(struct listing *l, const struct trash_row *row)
 {
     struct inode i;
     int status = trash_scope_see(&l->scope, row, &i);
-    if (status || !has_name(l, row))
+    if (status || !is_under_asked_name(l, row))
         return status == -ERR_NO_ENTRY ? 0 : status;
+    /* Only the first of consecutive entries of one removal describes it. The removal 0 is all
+     * zero. */
     bool is_described = row->removal == l->last_removal && row->uid == l->last_uid;
     struct removal removal = removal_get(l->scope.view, is_described ? 0 : row->removal, row->uid);
     l->last_removal = row->removal;
@@ -116,6 +131,8 @@ int query_trash_list(struct query *q, const struct msg_trash_list *m)
 
 /* ---- their paths ---- */
 
+/* Searches the parent for the name of a live directory. If the parent is too large for one reply,
+ * reply->cookie says where to continue. */
 static int find_name(struct fs_view *v, const struct inode *dir, uint64_t after,
                      struct msg_trash_dir_r *reply)
 {
@@ -129,6 +146,8 @@ static int find_name(struct fs_view *v, const struct inode *dir, uint64_t after,
     return status == -ERR_LIMIT || status == -ERR_NO_ENTRY ? 0 : status; /* renamed meanwhile */
 }
 
+/* The name of the directory that the scope has entered. It stays empty if the caller may not read
+ * the parent. */
 static int get_name(struct trash_scope *s, uint64_t after, struct msg_trash_dir_r *reply)
 {
     struct inode parent;

@@ -1,4 +1,10 @@
-/* The rows of removals. */
+/* The rows of removals (removal.h). A removal's row counts its names that are in the trash, and
+ * those that are `gone`: expired or purged. So a restore can tell the user whether it is complete.
+ *
+ * The row usually ends with its last name. But a purge may take all names of a command that still
+ * runs, whose later names must not pass for the whole removal (T14). So a row that a purge has
+ * emptied stays for a while, if the removal is recent. A *ring* of REMOVAL_RING_SLOTS bounds the
+ * number of such rows. Its slots are in the same table, under the removal id 0. */
 #include "metaserver/fs/trash/removal.h"
 
 #include "metaserver/fs/trash/trash.h"
@@ -52,6 +58,7 @@ void removal_add_name(struct op *o, const struct remover *by)
     if (by->removal == 0)
         return;
     struct removal r = removal_get(o->view, by->removal, by->uid);
+    /* The first name records the program, and the host of the entry's session. */
     if (r.names++ == 0 && fs_next_session(o->view, o->result->session - 1, &session) == 0) {
         keep_text(r.program, REMOVAL_PROGRAM_MAX, by->program);
         keep_text(r.host, REMOVAL_HOST_MAX, slice_str(session.name));
@@ -59,8 +66,8 @@ void removal_add_name(struct op *o, const struct remover *by)
     put(o->fs, by->removal, by->uid, &r);
 }
 
-/* T14: a purge may take all names of a command that still runs. Its later names must not pass for
- * the whole removal. So the emptied row stays, until another one takes its slot in a ring. */
+/* Keeps the emptied row, and gives it a slot in the ring. The row that had this slot is removed,
+ * unless its command has removed further names since. */
 static void keep_emptied(struct fs *fs, const struct trash_row *last, const struct removal *r)
 {
     struct row_key slot = key_of_pair(TABLE_REMOVALS, 0, last->number % REMOVAL_RING_SLOTS);
@@ -70,7 +77,7 @@ static void keep_emptied(struct fs *fs, const struct trash_row *last, const stru
         uint64_t id = load_u64(old.data), gone = load_u64(old.data + 12);
         uint32_t uid = load_u32(old.data + 8);
         struct removal other = removal_get(&fs->writer, id, uid);
-        if (other.names == 0 && other.gone == gone) /* else it has gone on since */
+        if (other.names == 0 && other.gone == gone)
             row_remove(fs, key_of_pair(TABLE_REMOVALS, id, uid));
     }
     store_u64(value, last->removal);
@@ -85,7 +92,7 @@ void removal_drop_name(struct fs *fs, const struct trash_row *row, bool is_resto
     struct removal r = removal_get(&fs->writer, row->removal, row->uid);
     if (r.names == 0)
         return;
-    r.gone += !is_restored; /* T14: a restore of the rest must not pass for whole */
+    r.gone += !is_restored;
     if (--r.names > 0)
         put(fs, row->removal, row->uid, &r);
     else if (!is_restored && fs->state.trash.last_row - row->number < REMOVAL_RING_SLOTS)

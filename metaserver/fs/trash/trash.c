@@ -1,4 +1,11 @@
-/* The rows of the trash, their counters, and who may see them. */
+/* The trash inside the state machine (trash.h). This file has three parts:
+ * - The rows, one for each removed name, numbered in the order of removal. An *evicted* row has
+ *   lost its file, which was freed because space was short.
+ * - The way in and out, and the counters. Each inode counts the rows that lead to it, and each
+ *   directory the rows that were removed from it. The cluster's counters sum up the inodes that
+ *   have no name but in the trash, and their *share*: the space that they take on the disks.
+ * - The *scope*, which decides what one caller may see. The caller names a directory `top`, and a
+ *   row is visible only if the caller may search each directory from there down to the row's. */
 #include "metaserver/fs/trash/trash.h"
 
 #include "common/base/check.h"
@@ -11,8 +18,9 @@ enum {
     ROW_FIXED_SIZE = 36,
     ROW_TAIL_SIZE = 14, /* behind the name, from a zero byte on; left out if it says nothing */
     SETTING_DEPTH_MAX = 4096, /* a setting counts for so many levels: each removal walks them */
-    /* T11: removed directories count for no depth, so moves can stack them without end. This is a
-     * whole removed tree below the deepest directory. */
+    /* The longest climb from a row to `top`. Removed directories count for no limit of depth, so
+     * renames can stack them without end (T11). This allows a whole removed tree below the deepest
+     * directory. */
     CLIMB_MAX = 2 * FS_DEPTH_MAX,
 };
 
@@ -82,6 +90,7 @@ int trash_next(struct fs_view *v, uint64_t after, struct trash_row *ret)
     return status ? status : trash_unpack(key, value, ret);
 }
 
+/* One note stands for all present rows: it has the time, and the number of the last row. */
 void trash_date_all(struct op *o)
 {
     note_put(o->fs, &(struct rec_note){.kind = NOTE_TRASH_DATED,
@@ -111,8 +120,9 @@ bool trash_may_evict(struct fs_view *v, const struct trash_row *row, struct inod
            ret->chunk_total > 0 && trash_is_only_name(ret) && !is_held(v, ret->number);
 }
 
-/* Replaced files have an account of their own. So a job that saves its state all the time does not
- * push out what its user has removed by mistake. */
+/* When space is short, the leader evicts from the largest *accounts* first. A user has two in each
+ * export, for replaced files and for removed ones. So a job that saves its state all the time does
+ * not push out what its user has removed by mistake. */
 static uint64_t account_of(const struct trash_row *row)
 {
     return (uint64_t)(row->flags & TRASH_REPLACED) << 48 |
@@ -145,10 +155,12 @@ uint64_t fs_trash_keep_ms(const struct fs *fs)
     return fs_config(fs, CONFIG_trash_keep);
 }
 
+/* The nearest setting at or above the directory decides. The standby of a mirror has no trash,
+ * because its snapshots keep what is removed. */
 bool trash_is_on(const struct fs *fs, struct fs_view *v, const struct inode *dir)
 {
     struct inode at = *dir;
-    if (fs_trash_keep_ms(fs) == 0 || fs_site(v).role == SITE_STANDBY) /* which has snapshots */
+    if (fs_trash_keep_ms(fs) == 0 || fs_site(v).role == SITE_STANDBY)
         return false;
     for (unsigned depth = 0; depth < SETTING_DEPTH_MAX; depth++)
         if (at.trash.setting != TRASH_INHERIT || at.number == ROOT_INODE ||
@@ -161,7 +173,9 @@ void trash_add(struct op *o, struct inode *i, struct inode *dir, struct slice na
                const struct remover *by)
 {
     struct trash_state *t = &o->fs->state.trash;
-    bool is_needed = i->trash.entries > 0; /* T2: rows of the trash have their path through it */
+    /* A directory gets a row even where the trash is off, if other rows have their path through it
+     * (T2). */
+    bool is_needed = i->trash.entries > 0;
     if (!is_needed && !trash_is_on(o->fs, o->view, dir))
         return;
     struct trash_row row = {.number = ++t->last_row,
@@ -197,7 +211,9 @@ void trash_detach(struct fs *fs, struct inode *i)
     i->trash.row = 0;
 }
 
-/* E18: a cold chunk counts with its parts, in their class. */
+/* Measures the file's space. A cold chunk counts with its parts (E18). If those are in another
+ * class of disks than the file's replicas, they are noted *apart*. `is_shared` means that a purge
+ * may free less than that. */
 static void set_share(struct fs *fs, struct inode *i)
 {
     struct fs_view *v = &fs->writer;
@@ -209,6 +225,7 @@ static void set_share(struct fs *fs, struct inode *i)
     i->trash.apart_bytes = f.cold_class != layout_class(i->layout) ? f.cold_blocks * BLOCK_SIZE : 0;
 }
 
+/* Shared bytes count for no class. The default class is not stored, because it has the rest. */
 void trash_state_add(struct trash_state *sum, const struct inode *i, int by)
 {
     const struct inode_trash *t = &i->trash;
@@ -253,7 +270,9 @@ int trash_scope_init(struct trash_scope *s, struct fs_view *v, const struct wire
     return status ? status : inode_access(v, &s->top, &s->caller, MAY_EXECUTE);
 }
 
-/* T3: the whole way up is walked first, so a directory outside looks like none. */
+/* Climbs from s->dir to `top`, and checks the search permissions. A refusal is returned only after
+ * the climb has reached `top`, so that a directory outside looks like one that does not exist
+ * (T3). */
 static int climb(struct trash_scope *s)
 {
     int refusal = 0;
