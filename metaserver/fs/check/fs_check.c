@@ -1,4 +1,14 @@
-/* The check of all invariants: findings, rows, counters, the cache of the shard table. */
+/* The frame of fsck, which checks all invariants of the state (fs_check.h). The other files in this
+ * directory check one subject each.
+ *
+ * A *walk* is one run of the check. It reads the tables in several *passes*, and rows.tbl names the
+ * pass and the function for each table. Those functions report each *finding* with WRONG, and
+ * recount in struct walk what the rows should add up to. walk_all has the order of the passes. The
+ * global counters come late, when all that they count has been seen. A finding prints such values
+ * as stored/recounted.
+ *
+ * This file itself checks the audit log, the counters and the shard table. fs_check also compares
+ * the caches in memory with their rows. */
 #include "metaserver/fs/audit.h"
 #include "metaserver/fs/check/fs_check_private.h"
 
@@ -13,6 +23,7 @@
 
 enum { ROWS_PER_QUESTION = 4096 };
 
+/* Reports a finding. Returns 0 if the walk may continue, and -ERR_LIMIT after the last finding. */
 int walk_wrong(struct walk *w, const char *format, ...)
 {
     const struct fs_check_options *o = w->options;
@@ -48,6 +59,8 @@ static int each_row(struct walk *w, struct kv_cursor *c, struct row_key from, ui
     return status == -ERR_NO_ENTRY ? 0 : status;
 }
 
+/* Calls `fn` for the rows of the table from this key on, while the key's first number is at most
+ * `last`. A result other than 0 ends the loop. */
 int walk_rows(struct walk *w, struct row_key from, uint64_t last, row_fn *fn)
 {
     struct kv_cursor *c; /* its own: fn may move the view's */
@@ -59,6 +72,8 @@ int walk_rows(struct walk *w, struct row_key from, uint64_t last, row_fn *fn)
     return status;
 }
 
+/* Runs the checks of one pass. A table is checked row by row, or only for the *range* of inodes
+ * that is in memory at present, or by one call for the whole. */
 int walk_pass(struct walk *w, enum pass pass)
 {
     static const struct table_check {
@@ -90,6 +105,7 @@ int walk_pass(struct walk *w, enum pass pass)
     return status;
 }
 
+/* Checks one event of the audit log. w->audit.next counts the events. */
 int check_event(struct walk *w, struct slice key, struct slice value)
 {
     struct rec_audit_event event;
@@ -286,6 +302,8 @@ static int compare_jobs(const struct fs *fs, struct fs_view *view, struct err_te
     return status;
 }
 
+/* Checks the view up to its first finding, and then compares the cached shard table, jobs and
+ * policy with the rows. */
 int fs_check(struct fs *fs, struct fs_view *view, uint64_t memory_bytes, struct err_text *why)
 {
     struct fs_check_options options = {.inodes_at_once = fs_check_inodes_for(memory_bytes),

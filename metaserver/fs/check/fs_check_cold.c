@@ -1,11 +1,21 @@
-/* The check of sealed and cold chunks, and of the rules. */
+/* fsck: sealed chunks, bundles, cold chunks, and the rules of directories. Each check_ function is
+ * called for the rows of one table, and reports a finding with WRONG. check_cold_totals runs last.
+ *
+ * - Each sealed chunk must belong to a file, a snapshot or a bundle, and must not be writable.
+ * - Each packed chunk must lie in its bundle, and each bundle must count exactly its members.
+ * - Each cold chunk must be listed under its shard, and be counted in the totals.
+ *
+ * Two tables are compared in constant memory by *marks*, which are hashes. Each member adds a mark,
+ * and each bundle subtracts those of the members that it claims, so the sum must end at 0.
+ * w->by_layout recounts the users of each shard table. */
 #include <string.h>
 
 #include "metaserver/fs/places/bundles.h"
 #include "metaserver/fs/check/fs_check_private.h"
 #include "metaserver/fs/snapshots/history.h"
 
-/* Sums of these are equal only if each bundle has its own members. */
+/* The mark is linear in the counts. So the marks of a bundle's members add up to that of its
+ * row. */
 static uint64_t mark_bundle(uint64_t number, uint64_t members, uint64_t blocks)
 {
     return (members + (blocks << 24)) * (mark_of(number) | 1);
@@ -32,6 +42,8 @@ static int check_member(struct walk *w, const struct sealed *c)
     return 0;
 }
 
+/* Each member was found in the list by check_member. So equal counts prove that it has no
+ * others. */
 int check_member_row(struct walk *w, struct slice key, struct slice value)
 {
     (void)key, (void)value;

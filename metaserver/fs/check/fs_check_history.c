@@ -1,4 +1,19 @@
-/* The check of snapshots, saved rows and shared chunks. */
+/* fsck: snapshots, saved rows and shared chunks. Each check_ function is called for the rows of one
+ * table, and reports a finding with WRONG.
+ *
+ * A *saved row* is an old version of a row that a snapshot still shows, and its *reader* is the
+ * newest such snapshot. A SHARED row counts the references to a chunk, from slots and from saved
+ * rows. A chunk that only saved rows have is *held*, and its bytes count for one snapshot.
+ *
+ * Tables that must agree are compared in constant memory by *marks*, which are hashes. One side
+ * adds a mark for each item, and the other subtracts it, so each sum must end at 0:
+ *
+ *   reference_marks  the slots and saved rows, against the counts in the SHARED rows
+ *   listing_marks    the saved rows, against the lists of their readers
+ *   held_marks       the held chunks, against the held bytes of each snapshot
+ *
+ * After the removal of a snapshot, a *sweep* deletes or passes on its saved rows. While that runs,
+ * rows without a reader and stale lists are no fault. */
 #include "metaserver/fs/check/fs_check_private.h"
 
 #include "metaserver/fs/snapshots/shared.h"
@@ -12,6 +27,7 @@ static uint64_t mark_of_reference(struct chunk_id id, bool is_saved)
                    is_saved);
 }
 
+/* Counts one reference to a chunk. Only a file's own slot may refer to one without a SHARED row. */
 int walk_reference(struct walk *w, uint64_t inode, const struct rec_chunk_slot *slot, bool is_saved)
 {
     struct chunk_id id = slot_chunk(inode, slot);
@@ -100,6 +116,7 @@ int check_lane(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
+/* A lane lists its snapshots by the complement of their numbers. */
 int check_order(struct walk *w, struct slice key, struct slice value)
 {
     uint64_t number = ~key_u64(key, 9);
@@ -111,6 +128,7 @@ int check_order(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
+/* A prefix with the snapshot 0 is free, and only marked to be skipped once. */
 int check_prefix(struct walk *w, struct slice key, struct slice value)
 {
     uint64_t prefix = key_u64(key, 1);

@@ -1,4 +1,11 @@
-/* fsck: the rows of mirrors. */
+/* fsck: the rows of mirrors. Each function is called for the rows of one table, and reports a
+ * finding with WRONG.
+ *
+ * Each record must be readable, and a standby must have a key. A pair is stored twice, and both
+ * rows must agree:
+ *
+ *   PAIRS    (tree, inode of the source) -> local inode, snapshot, epoch
+ *   ORIGINS  local inode -> tree, inode of the source */
 #include "metaserver/fs/check/fs_check_private.h"
 #include "metaserver/fs/mirror/mirror.h"
 

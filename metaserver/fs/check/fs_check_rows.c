@@ -1,5 +1,12 @@
-/* The check of what is not the tree: sessions with their answers and holds, deleted chunks, jobs.
- */
+/* fsck: the tables outside the tree. These are the sessions with their stored replies, holds and
+ * locks; the queue of deleted chunks; unflushed tails; jobs, notes and the policy.
+ *
+ * Each check_ function is called for the rows of one table, as rows.tbl says, and reports a finding
+ * with WRONG. A key is the byte of its table and its numbers. So a key of 9 bytes has one number,
+ * at offset 1, and a key of 17 bytes has a second at offset 9.
+ *
+ * Holds and locks are stored twice, under the session and under the inode, and each row must have
+ * its *other side*. An ended session may have left rows, which a sweep will remove. */
 #include "metaserver/fs/check/fs_check_private.h"
 #include "metaserver/fs/chunks/unflushed.h"
 
@@ -14,6 +21,7 @@ bool walk_knows_session(struct walk *w, uint64_t session)
     return session_exists(w->view, session) || leftover_has_session(w->view, session);
 }
 
+/* The mark of an ended session that has left rows. */
 int check_ended(struct walk *w, struct slice key, struct slice value)
 {
     uint64_t session = key_u64(key, 1);
@@ -22,6 +30,7 @@ int check_ended(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
+/* (session, inode): the session has a file without a name open. */
 int check_held(struct walk *w, struct slice key, struct slice value)
 {
     if (key.size != 17 ||
@@ -31,6 +40,7 @@ int check_held(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
+/* (session, inode): the session has taken the inode with a directory delegation. */
 int check_taken(struct walk *w, struct slice key, struct slice value)
 {
     if (key.size != 17 || value.size != 16 || !walk_knows_session(w, key_u64(key, 1)))
@@ -39,6 +49,7 @@ int check_taken(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
+/* (inode, session): the session's locks in the file. */
 int check_locks(struct walk *w, struct slice key, struct slice value)
 {
     struct slice row;
@@ -50,6 +61,7 @@ int check_locks(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
+/* (session, inode): the other side of the locks. */
 int check_locked(struct walk *w, struct slice key, struct slice value)
 {
     if (key.size != 17 ||
@@ -77,7 +89,8 @@ int check_session(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
-/* A host with a key of its own. */
+/* A host with a key of its own. check_session has added 1 to w->client_sessions for each session of
+ * such a host, and each host takes off those that it counts. */
 int check_host(struct walk *w, struct slice key, struct slice value)
 {
     struct uuid id;
@@ -92,6 +105,7 @@ int check_host(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
+/* The uuid of a running client, which leads to its session. */
 int check_client(struct walk *w, struct slice key, struct slice value)
 {
     struct slice row;
@@ -101,6 +115,7 @@ int check_client(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
+/* (session, sequence): a stored reply. It must lie in the session's window of sequence numbers. */
 int check_answer(struct walk *w, struct slice key, struct slice value)
 {
     uint64_t session = key_u64(key, 1), sequence = key_u64(key, 9);
@@ -140,6 +155,7 @@ int walk_sessions(struct walk *w)
     return status;
 }
 
+/* A chunk that is queued for deletion must not be in use. */
 int check_garbage(struct walk *w, struct slice key, struct slice value)
 {
     w->counts->garbage++;
@@ -150,7 +166,8 @@ int check_garbage(struct walk *w, struct slice key, struct slice value)
                           load_u32(value.data + 12)};
     w->by_layout[value.data[GARBAGE_SIZE - 1]]++;
     uint8_t layout = value.data[GARBAGE_SIZE - 1];
-    /* The replicas of a cold or packed chunk, or the parts of another code or of a failed try. */
+    /* A chunk in use may have a former form queued: the replicas of a cold or packed chunk, or the
+     * parts of another code or of a failed try. */
     struct sealed s;
     bool is_former_form =
         fs_sealed(w->view, &id, &s) &&
@@ -174,6 +191,7 @@ int check_unflushed(struct walk *w, struct slice key, struct slice value)
 
 /* ---- jobs and policy ---- */
 
+/* Each target of a running job must be draining, and be in no other running job. */
 static int judge_drain(struct walk *w, const struct job_list *jobs, const struct job *j)
 {
     for (unsigned i = 0; i < j->target_count; i++) {

@@ -1,10 +1,24 @@
-/* The recount of the sums. Each directory must have the sum of what counts directly in it, and each
- * inode must count by one of its names. By induction all totals are then right. Also the check of
- * quotas and credit. */
+/* fsck: the sums of directories, the usage of owners, quotas and credit. Each check_ function is
+ * called for the rows of one table, and reports a finding with WRONG.
+ *
+ * Each directory must have the sum of what counts directly in it: its files, and the stored sums of
+ * its subdirectories. Each inode must count by one of its names. By induction, all totals are then
+ * right. Memory holds only one *range* of inodes at a time, and walk_find returns NULL for the
+ * others. So walk_sums reads all inodes and all sums once for each range.
+ *
+ * Other tables that must agree are compared in constant memory by *marks*, which are hashes. One
+ * side adds a mark for each item, and the other subtracts it, so each sum must end at 0:
+ *
+ *   name_marks      an inode's names, against the directory where it counts and its spare names
+ *   owner_marks     the shares of all inodes and all credit, against the rows of users and groups
+ *   class_marks     the inodes of each export by class of disks, against the export's row
+ *   reserved_marks  the credit of all sessions, against what each quota has reserved */
 #include "metaserver/fs/check/fs_check_private.h"
 
 #include "common/base/banned.h"
 
+/* The inode counts in `dir`, with these totals. Either may lie outside the range. The inode is 0
+ * for an orphan, which has no name to account for. */
 static void count_in(struct walk *w, uint64_t inode, uint64_t dir, struct totals its)
 {
     struct seen *itself = walk_find(w, inode), *parent = walk_find(w, dir);
@@ -14,7 +28,7 @@ static void count_in(struct walk *w, uint64_t inode, uint64_t dir, struct totals
         totals_add(&parent->recount, its);
 }
 
-/* A sum of these is the same however the usage of each owner is split. */
+/* The mark is linear in each field. So the marks of an owner's inodes add up to that of its row. */
 static uint64_t mark_usage(uint64_t owner, struct owner_usage u)
 {
     const uint64_t fields[] = {(uint64_t)u.total.bytes, u.total.files,        u.total.orphans.bytes,
@@ -43,7 +57,9 @@ static int count_for_owners(struct walk *w, const struct inode *i)
     return 0;
 }
 
-/* The first pass has reported an unreadable one. */
+/* Adds a file to the recount of its directory. An unreadable inode was reported in the first pass.
+ * After an upgrade, an inode has a share in the stored bytes and for its owners only once it is
+ * *counted*. */
 static int see_file(struct walk *w, struct slice key, struct slice value)
 {
     struct inode i;

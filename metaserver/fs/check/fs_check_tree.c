@@ -1,4 +1,17 @@
-/* The check of the tree: inodes in ranges, and for each range all names that lead to them. */
+/* fsck: the inodes, and all that belongs to them or leads to them. Each check_ function is called
+ * for the rows of one table, and reports a finding with WRONG.
+ *
+ * Memory holds only a *range* of inodes at a time, from w->first to w->last, each as a struct seen.
+ * walk_range takes these steps for each range:
+ * 1. check_inode reads inodes until the memory is full, and notes what each claims to have.
+ * 2. The other functions count what is really there. Chunk slots, attributes, link targets and
+ *    holds are sorted by inode, so only the rows of the range are read. Names are sorted by
+ *    directory, and the trash by time, so those tables are read whole for each range.
+ * 3. `judge` compares both for each inode, and checks that each directory has a path to the root.
+ * 4. walk_sums recounts the sums of the directories.
+ *
+ * A *hold* says that a session has a file without a name open. A *mark* is a hash that one table
+ * adds to a sum and another subtracts, so that the sum is 0 if they agree. */
 #include "metaserver/fs/check/fs_check_private.h"
 
 #include <stdlib.h>
@@ -119,6 +132,8 @@ static int see_name_of(struct walk *w, const struct dentry *d, uint64_t parent)
     return 0;
 }
 
+/* The entry itself is checked in the range of its directory, and it counts as a name in the range
+ * of its inode. */
 int check_name(struct walk *w, struct slice key, struct slice value)
 {
     struct dentry d;
@@ -140,7 +155,8 @@ int check_name(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
-/* A directory in the trash knows its row, which is younger than the rows in it. */
+/* True if the inode and the directory of a row in the trash exist, and agree with it. A directory
+ * in the trash knows its own row, which is younger than the rows in it. */
 static bool has_place(struct walk *w, const struct trash_row *row)
 {
     struct inode i = {.mode = S_IFREG}, dir;
@@ -176,6 +192,7 @@ static int walk_removals(struct walk *w)
     return status;
 }
 
+/* The counts in struct seen begin with what the inode claims, and each row takes one off. */
 int check_trashed_name(struct walk *w, struct slice key, struct slice value)
 {
     struct trash_row row = {.number = key_u64(key, 1)};
@@ -202,8 +219,9 @@ int check_slot(struct walk *w, struct slice key, struct slice value)
     struct seen *s = walk_find(w, number);
     struct rec_chunk_slot slot = {.index = (uint32_t)key_u64(key, 5)};
     bool is_read = key.size == 13 && slot_unpack(value, &slot) == 0;
+    /* The file is gone, and this dropped slot awaits its sweep. */
     if (!s && is_read && slot.index >= cutoff_index(w->view, number))
-        return walk_reference(w, number, &slot, false); /* a leftover */
+        return walk_reference(w, number, &slot, false);
     w->counts->chunks++;
     if (!is_read || !s || !S_ISREG(s->mode))
         return WRONG(w, "chunk slot of %llu, which is no file", (unsigned long long)number);
@@ -215,6 +233,8 @@ int check_slot(struct walk *w, struct slice key, struct slice value)
     return walk_reference(w, number, &slot, false);
 }
 
+/* The inode's count of blocks no longer has f.blocks, but check_slot still counts the dropped
+ * slots. */
 int check_cutoff(struct walk *w, struct slice key, struct slice value)
 {
     uint64_t number = key_u64(key, 1);
@@ -232,6 +252,7 @@ int check_cutoff(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
+/* A symbolic link counts its target in `slots`. */
 int check_link_target(struct walk *w, struct slice key, struct slice value)
 {
     struct seen *s = walk_find(w, key_u64(key, 1));
@@ -264,6 +285,7 @@ int check_hold(struct walk *w, struct slice key, struct slice value)
 
 /* ---- judgement of a range ---- */
 
+/* w->rooted caches the directories that have a path to the root, each at the hash of its number. */
 static uint64_t *rooted_place(const struct walk *w, uint64_t number)
 {
     return &w->rooted[mark_of(number) % w->rooted_count];
@@ -287,8 +309,9 @@ static void note_rooted(struct walk *w, uint64_t number, uint64_t steps)
     }
 }
 
-/* Up the parents; a ring that does not hold the root is found as Brent does it (An improved Monte
- * Carlo factorization algorithm, BIT 1980): the mark moves to where we are at powers of two. */
+/* Climbs the parents. It finds a cycle by Brent's method (An improved Monte Carlo factorization
+ * algorithm, BIT 1980): `mark` moves to the present directory after each power of two of steps, and
+ * meeting it again proves a cycle. */
 static bool reaches_root(struct walk *w, uint64_t number)
 {
     uint64_t at = number, mark = number, steps = 1;

@@ -1,8 +1,16 @@
-/* The ordered store in one LMDB file, whose pages may be damaged and are not trusted (R31;
- * docs/internals/database.md).
+/* The ordered store (kv.h) in one LMDB file. LMDB has no checksums, so its pages may be damaged,
+ * and are not trusted (R31; docs/internals/database.md). Three mechanisms find damage:
+ * - The file has two trees with the same keys, one with the values and one with their CRCs. Each
+ *   access is made in both, and counts only if they agree (kv_lmdb_pair.c).
+ * - The trees share only the *top page*, which names their roots. Each commit writes its number
+ *   into that page, as the *stamp*. Each transaction checks the stamp, so an old top page shows.
+ * - LMDB may crash or hang on a damaged page. Each thread counts its *steps* into and out of LMDB,
+ *   so that a signal handler or a watchdog can tell that this is what has happened.
+ * Damage, and any error that only damage explains, calls `damage_end`, which does not return.
+ * Without that function, the result is -ERR_CORRUPT.
  *
- * The file has two trees, which vouch for each other (kv_lmdb_pair.h). They share only the page
- * that names their roots. That page has a stamp: the number of the transaction that wrote it. */
+ * After each commit, `reserve` allocates disk space ahead, so that the next commit will not find
+ * the disk full. In this file, a `code` is a result of LMDB, and a `status` is one of Cairn. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -120,8 +128,9 @@ static bool may_fill_map(const struct lmdb *s)
     return 3 * s->bytes_used + s->value_bytes + new_bytes + RESERVE_BYTES > s->map_bytes;
 }
 
-/* LMDB calls a write that the file system cut short EIO; on a full disk that is what it means.
- * Elsewhere a damaged page has told a wrong length, or the disk fails: a rebuild will show. */
+/* Translates the error of a write. LMDB reports a short write as EIO, which on a full disk means
+ * that there is no space. Otherwise a damaged page has told a wrong length, or the disk fails, and
+ * a rebuild of the database will show which. */
 static int write_error_of(const struct lmdb *s, int code)
 {
     struct statvfs disk;
@@ -152,9 +161,10 @@ static int stamp_write(const struct lmdb *s, MDB_txn *txn)
     return mdb_put(txn, s->top, &k, &v, 0);
 }
 
-/* Checks the top page. The trees would also agree if both were old, or if LMDB found neither and
- * took them for empty. Call it after opening the transaction's first cursors, which read the
- * roots. */
+/* Checks that the top page names both trees, and has the stamp `wanted`. `least` is the last commit
+ * that the process remembers, and no transaction may see an older one. The two trees would also
+ * agree if both were old, or if LMDB found neither and took them for empty. Call it after opening
+ * the transaction's first cursors, which read the roots. */
 static int top_check(const struct lmdb *s, MDB_txn *txn, uint64_t wanted, uint64_t least)
 {
     MDB_val k = val_of(slice_str(STAMP_KEY)), v;
@@ -200,6 +210,7 @@ static int view_create(struct lmdb *s, unsigned flags, struct lmdb_view **ret)
         code = mdb_txn_begin(s->env, NULL, flags, &v->txn);
     if (code == 0)
         code = kv_pair_open(&v->at, v->txn, s->rows, s->crcs);
+    /* A write transaction has the number of the next commit, and a reader that of the last one. */
     if (code == 0)
         code = top_check(s, v->txn, mdb_txn_id(v->txn) - writes, least);
     step();
@@ -492,6 +503,7 @@ static int open_trees(struct lmdb *s, unsigned flags)
         code = mdb_dbi_open(txn, CRCS_NAME, create, &s->crcs);
     if (code == 0)
         code = create ? stamp_write(s, txn) : top_check(s, txn, last, 0);
+    /* The top tree of this format has three rows: the two trees and the stamp. */
     if (code == MDB_NOTFOUND && mdb_stat(txn, s->top, &top) == 0 && top.ms_entries != TOP_ROWS)
         code = MDB_VERSION_MISMATCH;
     if (code) {

@@ -1,4 +1,6 @@
-/* Steps in two trees that vouch for each other. */
+/* Makes each access in two trees, one with the values and one with their CRCs, and compares the
+ * results (kv_lmdb_pair.h). The trees have different pages, so one damaged page can mislead only
+ * one of them. */
 #include "metaserver/fs/db/kv_lmdb_pair.h"
 
 #include <unistd.h>

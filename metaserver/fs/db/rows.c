@@ -1,4 +1,11 @@
-/* Rows of the store: keys, access, the state hash, and the one row of counters. */
+/* The layer between the operations and the key-value store (rows.h). It has three parts:
+ * - Keys. Each begins with the byte of its table, and its numbers are big-endian, so that they
+ *   sort. rows.tbl lists the tables.
+ * - Access to rows. A read in a snapshot is passed to history.c. Each write saves the old row if a
+ *   snapshot needs it, is mixed into the *state hash*, by which the metaservers compare their
+ *   states, and counts for the size of its export.
+ * - The COUNTERS row, which is struct fs_state. It lives in memory during a batch, and is written
+ *   once, at the commit. The row has grown with the levels, so its later parts may be missing. */
 #include "metaserver/fs/state.h"
 
 #include "common/base/check.h"
@@ -12,6 +19,8 @@ enum { STATE_MARK = 0x4d43 };
 
 enum { SIZE_none = 0, SIZE_u8 = 1, SIZE_u32 = 4, SIZE_u64 = 8, SIZE_uuid = 16, SIZE_chunk = 16 };
 enum { IS_UNSAVED, IS_SAVED };
+/* These macros turn the key column of rows.tbl into the size of the key in bytes, with the byte of
+ * the table. 0 means that the size varies. */
 #define NO_KEY                 1
 #define ANY_KEY                0
 #define KEY(...)               KEY_SIZE(__VA_ARGS__, none, none, none)
@@ -151,7 +160,8 @@ int row_get_live(struct fs_view *v, struct row_key key, struct slice *ret_value)
     return view_fail(v, v->kv->ops->get(v->kv, slice_of(key.bytes, key.size), ret_value));
 }
 
-static int in_table(struct row_key *key, size_t prefix_size, struct slice found)
+/* -ERR_NO_ENTRY if the key that was found no longer begins with the wanted prefix. */
+static int check_prefix_of(struct row_key *key, size_t prefix_size, struct slice found)
 {
     if (found.size < prefix_size || memcmp(found.data, key->bytes, prefix_size) != 0)
         return -ERR_NO_ENTRY;
@@ -164,7 +174,7 @@ int row_seek_live(struct fs_view *v, struct row_key key, size_t prefix_size, str
     int status = v->cursor ? 0 : v->kv->ops->cursor_open(v->kv, &v->cursor);
     if (status == 0)
         status = v->cursor->ops->seek(v->cursor, slice_of(key.bytes, key.size), ret_key, ret_value);
-    return status ? view_fail(v, status) : in_table(&key, prefix_size, *ret_key);
+    return status ? view_fail(v, status) : check_prefix_of(&key, prefix_size, *ret_key);
 }
 
 static bool is_in_history(const struct fs_view *v, const struct row_key *key)
@@ -190,12 +200,13 @@ int row_next(struct fs_view *v, struct row_key key, size_t prefix_size, struct s
 {
     if (is_in_history(v, &key)) {
         key = v->at;
-        key_add_u64(&key, UINT64_MAX); /* behind all its saved rows */
+        /* The next key is above the last one, and above all of its saved versions. */
+        key_add_u64(&key, UINT64_MAX);
         return history_seek(v, &key, prefix_size, ret_key, ret_value);
     }
     CHECK(v->cursor != NULL);
     int status = v->cursor->ops->next(v->cursor, ret_key, ret_value);
-    return status ? view_fail(v, status) : in_table(&key, prefix_size, *ret_key);
+    return status ? view_fail(v, status) : check_prefix_of(&key, prefix_size, *ret_key);
 }
 
 void view_drop_cursor(struct fs_view *v)
@@ -243,6 +254,8 @@ void row_remove(struct fs *fs, struct row_key key)
     export_usage_add(fs, growth);
     history_changed(fs, &key, true);
 }
+
+/* ---- the COUNTERS row ---- */
 
 static bool get_hashes(struct wire_in *in, struct fs_state *s)
 {
@@ -310,7 +323,8 @@ static void put_history(struct bytes *out, const struct fs_state *s)
     put_u8(out, s->history.is_guarded);
 }
 
-/* A row of a lower level is short. It is read before the founding, and to refuse an old state. */
+/* The level that has added these fields. A row of a lower level lacks them. Such a row is read
+ * before the cluster is founded, and in order to refuse an old state. */
 enum { OWNERS_SINCE = 7 };
 
 static bool get_owners_and_audit(struct wire_in *in, struct fs_state *s)
@@ -339,7 +353,8 @@ static void put_owners_and_audit(struct bytes *out, const struct fs_state *s)
     put_u64(out, s->audit.cap);
 }
 
-/* The end of the row. It is left out until a further table is used. */
+/* The end of the row: the trash of each further class of disks, and the use of each layout that is
+ * cold or in such a class. It is left out until one of those layouts is used. */
 static bool get_classes(struct wire_in *in, struct fs_state *s)
 {
     for (unsigned i = CLASS_DEFAULT + 1; in->at != in->end && i < CLASS_COUNT; i++)

@@ -1,9 +1,15 @@
-/* The whole state as a stream, and back (R11: index, term, sessions and config in one piece).
+/* Writes the whole state as a stream of bytes, and loads it back into an empty store. This is the
+ * content of a checkpoint. The log position, the sessions and Raft's configuration are in one
+ * piece, so that no entry is skipped or applied twice after a load (R11).
  *
  *   header  "CRNS", u16 version, u64 index, u64 term, blob config
  *   row     u8 key size (not 0), u32 value size, key, value      ascending keys
  *   end     u8 0, u64 number of rows
- * All little-endian. Blocks, their crcs and compression are the caller's. */
+ *
+ * All numbers are little-endian. The caller adds blocks, CRCs and compression.
+ *
+ * A load takes the stream in pieces of any size, and commits many transactions. It holds the
+ * COUNTERS row back until the end, so a store without that row is known to be incomplete. */
 #include "metaserver/fs/state.h"
 
 #include <stdlib.h>
@@ -79,6 +85,8 @@ int fs_stream_begin(struct fs_view *view, struct slice config, struct fs_stream 
     return 0;
 }
 
+/* Appends about size_max bytes. Returns 1 if more follows, and 0 at the end. -ERR_CORRUPT: the rows
+ * do not ascend, or differ in number from the store's own count. */
 int fs_stream_next(struct fs_stream *s, size_t size_max, struct bytes *out)
 {
     size_t start = out->size;
@@ -152,6 +160,7 @@ static int commit_writing(struct fs_load *l)
     return l->kv->ops->commit(l->kv);
 }
 
+/* -ERR_NOT_EMPTY_STATE unless the store is empty. */
 int fs_load_begin(struct kv *kv, struct fs_load **ret)
 {
     struct kv_view *view;
@@ -203,6 +212,7 @@ static int64_t take_header(struct fs_load *l, struct slice in)
     return used;
 }
 
+/* Finds the configuration in the first piece of a stream, without loading it. */
 int fs_load_peek_config(struct slice piece, struct slice *ret_config)
 {
     int64_t used = parse_header(piece, ret_config);

@@ -1,4 +1,18 @@
-/* The role of the cluster, and the standbys that follow it (mirror.h).
+/* The role of the cluster in a mirror, and the standbys that follow it (docs/internals/mirror.md).
+ *
+ * The *site* row has the role, which only site_set and the reports of standbys change, and a
+ * restore:
+ *
+ *   PRIMARY    clients write
+ *   RELEASED   a switchover has stopped the writers, and has named a standby as `successor`
+ *   DEMOTING   it is becoming a standby
+ *   STANDBY    only the *receiver*, which is the key of the mirror service, writes
+ *   PROMOTING  a failover is making it the primary
+ *   RESTORED   its metadata is from a backup, so it may have forgotten a change of role
+ *
+ * A source has a row for each standby, which that standby's reports update. A standby has a *tree*
+ * for each mirrored directory, whose *base* is the last snapshot that equals one of the source.
+ * Each failover draws a random number, its *promotion*.
  *
  * Why only a primary changes: a session gets its rights when it opens, and keeps them. One that
  * opens in another role is read-only, and the chunkservers know that, too. A role that promises a
@@ -6,7 +20,7 @@
  * at most one session, and the command that promotes.
  *
  * Why there is one primary: a standby becomes primary without force only after its source has
- * logged that it yields to this very cluster. The source does so once, and only while it is
+ * logged that it *yields* to this very cluster. The source does so once, and only while it is
  * released. After that it becomes primary again only by force, or as a standby in its turn.
  *
  * A forced failover cannot ask. But when the standby reports it, the source takes the state of one
@@ -27,6 +41,8 @@ static bool is_same(const struct uuid *a, const struct uuid *b)
 
 /* ---- rows ---- */
 
+/* A cluster without the row is a primary. An unreadable row gives a role in which no client
+ * writes. */
 struct rec_site fs_site(struct fs_view *v)
 {
     struct rec_site site = {.role = SITE_PRIMARY};
@@ -84,12 +100,16 @@ static void forget_standbys_in(struct op *o, const struct uuid *cluster)
 
 /* ---- what the role means for others ---- */
 
+/* The rights of a session that opens now. A mirror's key writes only at a standby, and any other
+ * key only at a primary. */
 uint8_t site_session_rights(struct fs_view *v, uint8_t key_rights)
 {
     enum site_role writes_in = key_rights & CLIENT_MIRROR ? SITE_STANDBY : SITE_PRIMARY;
     return fs_site(v).role == writes_in ? key_rights : key_rights | CLIENT_READ_ONLY;
 }
 
+/* True for the session of `cairn mirror failover`, which must write during the promotion. It needs
+ * a server's key. */
 bool site_admits_failover(struct op *o, const struct msg_session_open *m)
 {
     return o->fs->state.level >= LEVEL_FAILOVERS && !uuid_is_custom(&m->owner) &&
@@ -103,7 +123,9 @@ struct retention fs_mirror_retention(struct fs_view *v, const struct fs_lane *l)
     return retention_of_both(RETENTION_OF(site), RETENTION_OF(*l));
 }
 
-/* A standby takes its next base before it records it. */
+/* True if the snapshot must not expire, because a round may start from it. That is a tree's base.
+ * At a standby it is any newer one, too, because a round takes its next base before it records
+ * it. */
 bool fs_mirror_needs(struct fs_view *v, const struct fs_snapshot *s)
 {
     struct rec_mirror_tree t;
@@ -113,6 +135,7 @@ bool fs_mirror_needs(struct fs_view *v, const struct fs_snapshot *s)
     return s->number == base || (s->number > base && fs_site(v).role == SITE_STANDBY);
 }
 
+/* True if not even an operator may remove the snapshot, because a failover would go back to it. */
 bool fs_mirror_is_base(struct fs_view *v, const struct fs_snapshot *s)
 {
     struct rec_mirror_tree t;
@@ -123,6 +146,8 @@ bool fs_mirror_is_base(struct fs_view *v, const struct fs_snapshot *s)
     return s->number == t.local_base || (t.local_base != 0 && s->token == SNAPSHOT_RECEIVED);
 }
 
+/* True for a snapshot that a standby has taken here, and that no round will use again: this cluster
+ * has become a standby itself, or the key of that standby is gone. */
 bool fs_mirror_has_left(struct fs_view *v, const struct fs_snapshot *s)
 {
     if (!token_is_mirrors(s->token) || fs_mirror_needs(v, s))
@@ -139,14 +164,20 @@ bool fs_mirror_has_left(struct fs_view *v, const struct fs_snapshot *s)
     return !has_owner && fs_site(v).role == SITE_PRIMARY && v->failure == 0;
 }
 
+/* True if the directory does not count against MIRROR_NAMED_MAX: the root, an export, or a tree
+ * that this cluster has received. A mirror of release 0.8 had no limit, and must be able to fail
+ * back. */
 static bool is_top(struct fs_view *v, uint64_t dir)
 {
     struct inode i;
-    struct rec_mirror_tree t; /* a mirror of 0.8 had no limit, and must be able to fail back */
+    struct rec_mirror_tree t;
     return dir == ROOT_INODE || (fs_next_mirror_tree(v, dir - 1, &t) && t.dir == dir) ||
            (inode_get(v, dir, &i) == 0 && export_of(i.parent) != export_of(dir));
 }
 
+/* True if the standby with this key may take a snapshot of the directory. It may if it has one
+ * there already. Otherwise two limits keep it from using up the lanes: on all lanes in use, and on
+ * its own lanes at directories for which is_top is false. */
 bool fs_mirror_may_add(struct fs_view *v, const struct uuid *client, uint64_t dir)
 {
     uint64_t used = 0, named = 0; /* a bit for each lane */
@@ -164,6 +195,8 @@ bool fs_mirror_may_add(struct fs_view *v, const struct uuid *client, uint64_t di
            (is_top(v, dir) || __builtin_popcountll(named) < MIRROR_NAMED_MAX);
 }
 
+/* A step of the restore of a backup. A cluster with a mirror may have forgotten a failover, so it
+ * is read-only until the operator decides. The new epoch voids all pairs. */
 void mirror_restored(struct op *o)
 {
     struct slice key, value;
@@ -203,7 +236,7 @@ static void end_sessions(struct op *o, bool only_writers)
     }
 }
 
-static bool may_follow(enum site_role from, enum site_role to)
+static bool may_change_role(enum site_role from, enum site_role to)
 {
     switch (to) {
     case SITE_PRIMARY:
@@ -226,7 +259,12 @@ static bool is_in_bounds(const struct rec_site *s)
            retention_total(RETENTION_OF(*s)) <= SCHEDULE_KEPT_MAX;
 }
 
-/* The fields of LEVEL_FAILOVERS, which no request sets. */
+/* Sets the fields that the state machine keeps by itself from LEVEL_FAILOVERS on:
+ * - `checked` says which damage a round has repaired. A new epoch of the pairs needs a new check,
+ *   unless the trees are dropped, too.
+ * - `share`, the mirrored part of the source's bytes, is unknown once the paths change.
+ * - A failover takes its `promotion` from the request's random number. It is never 0.
+ * - `wants_standby` is set when a failover ends, until a standby reports. */
 static void carry_over(struct op *o, const struct msg_site_set *m, struct rec_site *site)
 {
     struct rec_site old = fs_site(o->view);
@@ -240,7 +278,9 @@ static void carry_over(struct op *o, const struct msg_site_set *m, struct rec_si
     site->wants_standby = old.role == SITE_PROMOTING && site->role == SITE_PRIMARY;
 }
 
-/* Compare-and-set by role_index, so the tool's reasons for the change still hold. */
+/* Replaces the site's record. It is a compare-and-set by role_index, so the tool's reasons for the
+ * change still hold. The random number `change` identifies a repeated request. With `voids_pairs`,
+ * a new epoch begins, so the next round compares all files. */
 int op_site_set(struct op *o, const struct msg_site_set *m)
 {
     struct rec_site old = fs_site(o->view), site;
@@ -250,9 +290,10 @@ int op_site_set(struct op *o, const struct msg_site_set *m)
         return -ERR_INVALID;
     if (site.role_index != old.role_index)
         return site.change == old.change ? reply_done(o) : -ERR_STALE_HANDLE;
+    /* A primary may also stay a primary, in order to drop its trees. */
     bool ends_mirror =
         is_upgraded && m->forgets_trees && site.role == SITE_PRIMARY && old.role == SITE_PRIMARY;
-    if (!may_follow(old.role, site.role) && !ends_mirror)
+    if (!may_change_role(old.role, site.role) && !ends_mirror)
         return -ERR_INVALID;
     bool is_transition = site.role == SITE_DEMOTING || site.role == SITE_PROMOTING;
     if (!is_transition && site.role != old.role && has_writer(o->view))
@@ -269,11 +310,13 @@ int op_site_set(struct op *o, const struct msg_site_set *m)
         mirror_forget_trees(o);
     if (site.role == SITE_STANDBY)
         forget_standbys_in(o, &site.source);
+    /* The sessions that have opened in the old role would stay read-only. */
     if (is_upgraded && site.role == SITE_PRIMARY && old.role != SITE_PRIMARY)
-        end_sessions(o, false); /* which would stay read-only */
+        end_sessions(o, false);
     return reply_done(o);
 }
 
+/* The standby that a switchover has named says that it becomes the primary. */
 int op_site_yield(struct op *o, const struct msg_site_yield *m)
 {
     struct rec_site site = fs_site(o->view);
@@ -295,7 +338,9 @@ int op_site_yield(struct op *o, const struct msg_site_yield *m)
 
 /* ---- reports ---- */
 
-/* False if the role is one in which nobody writes anyway, and which may still end as primary. */
+/* Stops all writers, and yields to the standby. Returns false, and does nothing, in a role other
+ * than primary or released. No client writes in such a role, but the cluster may still become a
+ * primary, and must obey then. */
 static bool obey_failover(struct op *o, const struct uuid *successor)
 {
     struct rec_site site = fs_site(o->view);
@@ -314,7 +359,8 @@ static bool obey_failover(struct op *o, const struct uuid *successor)
     return true;
 }
 
-/* Release 0.8 sends no promotion. */
+/* True if the report tells of a failover that the standby's row does not have. Release 0.8 sends no
+ * promotion, so its failover is new if the last report was not that of a primary. */
 static bool is_new_failover(const struct rec_standby *s, const struct msg_standby_report *m)
 {
     return m->is_primary && (s->promotion != m->promotion || (m->promotion == 0 && !s->is_primary));
@@ -334,6 +380,7 @@ static void heed_report(struct op *o, const struct msg_standby_report *m, struct
 {
     struct rec_site site = fs_site(o->view);
     s->reported_index = o->index;
+    /* If it was not obeyed, the row gets another value, so that the next report is new again. */
     if (is_new_failover(s, m))
         s->promotion = obey_failover(o, &m->client) ? m->promotion : ~m->promotion;
     if (!m->is_primary && site.wants_standby) {
@@ -342,7 +389,8 @@ static void heed_report(struct op *o, const struct msg_standby_report *m, struct
     }
 }
 
-/* A key serves the first cluster that reports with it. */
+/* Records a standby's report. A key serves only the first cluster that reports with it. `age_ms` is
+ * the age of the standby's newest complete copy, or UINT64_MAX if it has none. */
 int op_standby_report(struct op *o, const struct msg_standby_report *m)
 {
     struct rec_standby s = {.client = m->client, .cluster = m->cluster, .since_ns = o->now_ns};
@@ -383,6 +431,7 @@ int op_standby_report(struct op *o, const struct msg_standby_report *m)
     return reply_done(o);
 }
 
+/* Records the progress of a round at the standby, for its status. */
 int op_mirror_progress(struct op *o, const struct msg_mirror_progress *m)
 {
     struct rec_site site = fs_site(o->view);
@@ -405,7 +454,11 @@ int op_mirror_progress(struct op *o, const struct msg_mirror_progress *m)
 
 /* ---- queries ---- */
 
-/* Fills in the fields that only replies have. */
+/* Reads the site, and fills in the fields that only replies have:
+ * - complete_ns: the time of the oldest base.
+ * - failed: the names that the last rounds could not copy, without exports.
+ * - missing: those exports, the trees without a base, and the named paths that have no tree yet.
+ * - removed: the trees that the source has removed, and that still have a lane here. */
 static void sum_up_trees(struct fs_view *v, struct rec_site *ret)
 {
     uint32_t named = 0;
@@ -428,6 +481,7 @@ static void sum_up_trees(struct fs_view *v, struct rec_site *ret)
         ret->removed += t.removed_index != 0 && lane_of(v, t.dir) >= 0;
 }
 
+/* True if a standby that has not failed over has sent no report after this log index. */
 bool fs_mirror_lacks_report(struct fs_view *v, uint64_t index)
 {
     struct bytes all = {0};

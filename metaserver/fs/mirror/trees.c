@@ -1,8 +1,21 @@
-/* The trees that a standby receives, and their *pairs*: which inode here is the copy of which inode
- * of the source (mirror.h).
+/* The trees that a standby receives, and their pairs (docs/internals/mirror.md). Only the
+ * *receiver*, the session of the mirror service, changes them, or an operator who prepares a
+ * failback.
  *
- * Invariant: PAIRS and ORIGINS mirror each other, so a pair joins one inode with one. It goes when
- * the local inode is freed. It counts only in the epoch in which it was made. */
+ * A *tree* is a mirrored directory, or an export below one. Its record has the progress of the
+ * rounds, which the service writes. When the source no longer has the tree, the record stays as a
+ * *removed* one, with removed_index set.
+ *
+ * Below LEVEL_FAILOVERS, the snapshots that a standby takes of a tree are kept by a schedule of its
+ * directory. From that level on they have the token SNAPSHOT_RECEIVED, and the retention in the
+ * site's record. `has_schedule` stands for the old way.
+ *
+ * A *pair* says which inode here is the copy of which inode of the source, and as of which
+ * snapshot. PAIRS finds it by the source's inode, and ORIGINS by the local one.
+ *
+ * Invariant: PAIRS and ORIGINS have the same pairs, so a pair joins one inode with one. It goes
+ * when the local inode is freed. It counts only in the site's *epoch* in which it was made, so
+ * raising that epoch voids all pairs at once. */
 #include "metaserver/fs/mirror/mirror.h"
 
 #include "metaserver/fs/snapshots/snapshots.h"
@@ -12,7 +25,8 @@
 
 enum { PAIR_SIZE = 24, ORIGIN_SIZE = 16 };
 
-/* The receiver, or an operator who prepares a failback. -ERR_STALE_HANDLE: the epoch is over. */
+/* Admits the receiver at a standby. Session 0 is the operator, who is admitted while the cluster is
+ * becoming a standby. -ERR_STALE_HANDLE: the epoch is over. */
 static int writer_check(struct op *o, uint64_t session, uint64_t epoch)
 {
     struct fs_session s = {.rights = 0};
@@ -36,6 +50,7 @@ bool fs_next_tree_record(struct fs_view *v, uint64_t after, struct rec_mirror_tr
                             : -ERR_CORRUPT) == 0;
 }
 
+/* The next tree that is not removed. */
 bool fs_next_mirror_tree(struct fs_view *v, uint64_t after, struct rec_mirror_tree *ret)
 {
     for (; fs_next_tree_record(v, after, ret); after = ret->dir)
@@ -61,7 +76,9 @@ void mirror_forget_trees(struct op *o)
         row_remove(o->fs, key_of_u64(TABLE_TREES, t.dir));
 }
 
-/* A schedule that equals the site's retention is the one that keep_history has written. */
+/* A step of the raise to LEVEL_FAILOVERS: the scheduled snapshots of the trees get their token. A
+ * schedule that equals the site's retention is the one that keep_history has written, and is
+ * cleared. */
 void mirror_mark_received(struct op *o)
 {
     struct rec_site site = fs_site(o->view);
@@ -106,9 +123,10 @@ static void tree_put(struct fs *fs, const struct rec_mirror_tree *t)
     bytes_release(&row);
 }
 
-/* The record of a removed tree stays while the tree has snapshots, because a failover may go back
- * to one. If it has never had any, the record stays until the next `follow --adopt`. So a hostile
- * source or receiver cannot use up the numbers of exports. */
+/* Marks a tree as removed. Its `local_base` then only says whether it had snapshots. The record
+ * stays while the tree has snapshots, because a failover may go back to one. If it has never had
+ * any, the record stays until the next `follow --adopt`. So a hostile source or receiver cannot use
+ * up the numbers of exports. */
 static void end_tree(struct op *o, uint64_t dir, uint64_t source_dir)
 {
     tree_put(o->fs, &(struct rec_mirror_tree){.dir = dir,
@@ -117,12 +135,14 @@ static void end_tree(struct op *o, uint64_t dir, uint64_t source_dir)
                                               .removed_index = o->index});
 }
 
+/* True for a removed tree that had snapshots, and has lost the last one. */
 static bool has_ended(struct fs_view *v, const struct rec_mirror_tree *t)
 {
     return t->removed_index != 0 && t->local_base != 0 && !has_snapshots(v, t->dir);
 }
 
-/* Each tree needs a lane. */
+/* Each tree needs a lane, so there can be no more trees than lanes. This also drops the records
+ * that have ended. */
 static bool has_room_for_tree(struct op *o)
 {
     unsigned count = 0;
@@ -134,7 +154,8 @@ static bool has_room_for_tree(struct op *o)
     return count < SNAPSHOT_LANES;
 }
 
-/* There is one writer, so a version that is not newer is that of a repeated request. */
+/* Stores the record of a tree, or with source_dir 0 removes the tree. There is one writer, so a
+ * version that is not newer is that of a repeated request. */
 int op_mirror_tree(struct op *o, const struct msg_mirror_tree *m)
 {
     struct rec_mirror_tree t, old;
@@ -166,7 +187,7 @@ int op_mirror_tree(struct op *o, const struct msg_mirror_tree *m)
     return status;
 }
 
-/* The export counts as a removed tree until it gets its record. */
+/* Creates an export for a tree. It counts as a removed tree until it gets its record. */
 int op_mirror_export(struct op *o, const struct msg_mirror_export *m)
 {
     struct rec_mirror_tree t;
@@ -223,6 +244,7 @@ void mirror_forget_pair(struct op *o, uint64_t inode)
     row_remove(o->fs, key_of_u64(TABLE_ORIGINS, inode));
 }
 
+/* True if the local inode is the copy of another inode in this epoch. */
 static bool is_taken(struct fs_view *v, const struct msg_mirror_pair *m)
 {
     uint64_t tree, source;
@@ -231,6 +253,8 @@ static bool is_taken(struct fs_view *v, const struct msg_mirror_pair *m)
            pair_get(v, tree, source, &p) && p.epoch == m->epoch;
 }
 
+/* Pairs the local m->inode with m->source, and ends the earlier pairs of both. With the source 0,
+ * it only ends the pair of the local inode. */
 int op_mirror_pair(struct op *o, const struct msg_mirror_pair *m)
 {
     struct inode i;
@@ -258,6 +282,8 @@ int op_mirror_pair(struct op *o, const struct msg_mirror_pair *m)
     return reply_done(o);
 }
 
+/* Finds a pair by the source's inode, or by the local one if m->inode is set. The reply is all zero
+ * unless the pair is of this epoch, and its local inode has a name. */
 int query_mirror_find(struct query *q, const struct msg_mirror_find *m)
 {
     struct msg_mirror_find_r r = {.as_of = 0};

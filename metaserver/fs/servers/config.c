@@ -2,7 +2,10 @@
  * query.
  *
  * A row keeps the parsed value and its text. Only the value counts, so that a later parser cannot
- * change the meaning of an old row. */
+ * change the meaning of an old row.
+ *
+ * A setting without a row has its default, and its cached text is empty. down_out is special: the
+ * leader proposes the value of its own option, and config_get shows that as the default. */
 #include "metaserver/fs/state.h"
 
 #include "common/base/conf.h"
@@ -110,7 +113,8 @@ static void put(struct fs *fs, struct row_key key, const struct config_value *v)
 
 /* ---- the command and the query ---- */
 
-/* Rows are only appended, so those of a level are the first ones. */
+/* The number of settings that the cluster's level has. New ones are only appended to config.tbl, so
+ * they are the first ones. */
 static unsigned count_at_level(const struct fs *fs)
 {
     unsigned count = 0;
@@ -119,6 +123,8 @@ static unsigned count_at_level(const struct fs *fs)
     return count;
 }
 
+/* The leader's check before it proposes, which can explain a refusal. Errors that it lets pass are
+ * found by op_config_set. */
 int fs_config_check(const struct msg_config_set *m, struct err_text *why)
 {
     enum { DOWN_OUT_MIN_MS = 1000 }; /* not in the table: an old row may have less */
@@ -134,6 +140,7 @@ int fs_config_check(const struct msg_config_set *m, struct err_text *why)
     return status ? err_set((enum err) - status, why, "expected %s", table[key].range) : 0;
 }
 
+/* An empty value restores the default. */
 int op_config_set(struct op *o, const struct msg_config_set *m)
 {
     struct config_value v = {0};

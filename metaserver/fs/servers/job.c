@@ -1,4 +1,8 @@
-/* Rows of jobs, their cache in memory, and what counts as done. */
+/* The rows of jobs, and their cache in memory (job.h). The cache, fs->jobs, is a list by rising
+ * number. It has all running jobs, and the JOBS_ENDED_KEPT that have ended last. A change is made
+ * in the list, and job_put then writes the row.
+ *
+ * This file also counts the progress of a drain: the slots that have left its targets. */
 #include "metaserver/fs/state.h"
 
 #include "common/base/check.h"
@@ -95,6 +99,8 @@ static bool get_targets(struct wire_in *in, struct job *j)
     return get_u64(in, &j->drained_before);
 }
 
+/* Two bytes hold two fields each: the replicas and the class of the request, and the flag
+ * `is_recursive` and the goal. */
 static bool get_copies(struct wire_in *in, struct job_copies *c)
 {
     struct slice path;
@@ -227,8 +233,9 @@ void job_finish(struct fs *fs, struct job *j, enum job_state state, int64_t now_
 
 /* ---- what is done ---- */
 
-/* No slot counts twice, even if commands are repeated or late. A target is in at most one running
- * drain, and s->left is valid for only one epoch of the shard. */
+/* If the shard's last change has taken a slot from a draining target, adds it to that job's
+ * progress. No slot counts twice, even if commands are repeated or late: a target is in at most one
+ * running drain, and s->left is valid for only one epoch of the shard. */
 void jobs_count_left(struct fs *fs, const struct shard *s)
 {
     if (s->left.epoch != s->epoch)

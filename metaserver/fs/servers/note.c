@@ -1,4 +1,6 @@
-/* Notes: when a periodic duty was last done, and with what result. One NOTES row for each kind. */
+/* Notes: when something last happened, and with what result. Each kind has one NOTES row. Most are
+ * about periodic duties, such as the check of all files, a backup or an alert. The meaning of
+ * `count` depends on the kind. */
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/trash/trash.h"
 
@@ -25,7 +27,10 @@ int fs_get_note(struct fs_view *view, enum note_kind kind, struct rec_note *ret)
     return 0;
 }
 
-/* A note without a table version stands for no complete check. */
+/* True if data may be lost, for one of three reasons:
+ * - The last check of all files has found damaged ones, which its `count` says.
+ * - That check was not complete, which a table version of 0 says.
+ * - A shard has lost writes since that check began (NOTE_FORGOT). */
 bool fs_suspects_loss(struct fs_view *view)
 {
     struct rec_note checked, forgot;
@@ -36,7 +41,8 @@ bool fs_suspects_loss(struct fs_view *view)
             forgot.table_version > checked.table_version);
 }
 
-/* The notes about alerts need a machine, and so the level of that field. */
+/* True for the kinds that note_set may write; the state machine writes the others itself. The kinds
+ * from NOTE_ALERT_SENT up to NOTE_GATEWAY are about alerts, and must name their machine. */
 static bool may_be_set(const struct op *o, const struct msg_note_set *m)
 {
     if (m->kind == NOTE_CLOCK)
@@ -57,7 +63,9 @@ int op_note_set(struct op *o, const struct msg_note_set *m)
     struct rec_note old;
     if (m->kind == NOTE_CLOCK && fs_get_note(o->view, NOTE_CLOCK, &old) == 0 &&
         old.count != m->count)
-        trash_date_all(o); /* the time has jumped, or the operator has accepted it */
+        /* NOTE_CLOCK changes when the cluster time has jumped, and when the operator accepts the
+         * jump. The dates in the trash may be wrong then, so all its rows age from now on. */
+        trash_date_all(o);
     note_put(o->fs, &(struct rec_note){.kind = m->kind,
                                        .time_ns = o->now_ns,
                                        .count = m->count,

@@ -8,6 +8,7 @@
 int op_cluster_init(struct op *o, const struct msg_cluster_init *m)
 {
     struct fs_state *s = &o->fs->state;
+    /* The layout is 0 until the cluster is founded. */
     if (s->layout != 0)
         return -ERR_EXISTS;
     if (m->copies < 1 || m->copies > COPIES_MAX || m->shard_count == 0 ||
@@ -46,12 +47,15 @@ int op_cluster_init(struct op *o, const struct msg_cluster_init *m)
     return reply_done(o);
 }
 
+/* Each metaserver keeps its state hash at every FS_HASH_INTERVAL entries. This command brings the
+ * leader's hash for m->index, and a metaserver with another one has diverged. An index that is no
+ * longer kept is ignored. The index 0 instead makes all metaservers keep their present hash. */
 int op_state_hash(struct op *o, const struct msg_state_hash *m)
 {
     struct fs_state *s = &o->fs->state;
     if (o->check_only)
         return 0;
-    /* A mark. At the start of an interval the hash has been kept already. */
+    /* At the start of an interval, the hash has been kept already. */
     if (m->index == 0 && o->index % FS_HASH_INTERVAL != 0)
         s->hashes[s->hash_count++ % FS_HASHES_KEPT] = (struct fs_hash){o->index, s->hash};
     for (unsigned i = 0; i < FS_HASHES_KEPT; i++) {
@@ -65,7 +69,9 @@ int op_state_hash(struct op *o, const struct msg_state_hash *m)
     return reply_done(o);
 }
 
-/* fs_apply stops a program that cannot run at the new level. */
+/* Raises the level of the cluster, or the least level of its clients, which may not exceed the
+ * cluster's present one. Two features convert old rows when their level arrives. fs_apply stops a
+ * program that cannot run at the new level. */
 int op_level_raise(struct op *o, const struct msg_level_raise *m)
 {
     struct fs_state *s = &o->fs->state;

@@ -1,4 +1,7 @@
-/* What each gateway has last reported (docs/internals/gateways.md). It has one NOTES row. */
+/* Stores what each SMB or NFS gateway has last reported (docs/internals/gateways.md). A gateway has
+ * one NOTES row. The kinds of notes from NOTE_GATEWAY on are GATEWAYS_MAX slots for them, and a
+ * gateway is found by its name. The note's `count` is the gateway's state, and its `scope` is 1
+ * more than the number of the gateway's export, or 0 if that is not known. */
 #include "metaserver/fs/state.h"
 
 #include "common/base/banned.h"
@@ -47,6 +50,8 @@ int op_gateway_set(struct op *o, const struct msg_gateway_set *m)
     bool exists, removes = m->state == GATEWAY_REMOVED;
     if (m->state >= GATEWAY_STATES_END || (!removes && !is_address(m->address)))
         return -ERR_INVALID;
+    /* A client's gateway has the name of its key, so that it cannot report for another. Only an
+     * admin may set `is_other`. */
     if (!m->is_other && uuid_is_custom(&m->client)) {
         int status = fs_find_client(o->view, &m->client, &client);
         if (status != 0)

@@ -1,5 +1,13 @@
 /* The commands that start, change and end jobs (job.h). The leader checks whether a job can succeed
- * before it proposes. The checks here must hold even if its knowledge was stale. */
+ * before it proposes. The checks here must hold even if its knowledge was stale.
+ *
+ * A job is a drain of targets, or a JOB_COPIES, which changes the layouts in a tree. A start has
+ * one of three results:
+ * - The same job runs already. It only takes the new rate, so the command can be repeated.
+ * - The start is refused: one of its targets is being drained, a running job is *at odds* with it
+ *   because that wants another layout for the same files, or too many jobs run.
+ * - A new job begins. A drain marks its targets as draining, and a JOB_COPIES changes its top
+ *   directory. */
 #include "metaserver/fs/state.h"
 
 #include <stdlib.h>
@@ -180,7 +188,8 @@ int op_job_start(struct op *o, const struct msg_job_start *m)
     return reply_start(o, j->number, true);
 }
 
-/* What was moved stays where it is; the planner calls off what is still on its way. */
+/* Ends the job. The targets of a drain become active again, except those that were draining before
+ * it. What was moved stays where it is, and the planner cancels the moves that are under way. */
 static void cancel(struct op *o, struct job *j)
 {
     uint32_t active[JOB_TARGETS_MAX];

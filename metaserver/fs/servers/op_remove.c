@@ -1,4 +1,12 @@
-/* Targets that leave the cluster permanently. */
+/* Removes targets from the cluster permanently, and remembers them.
+ *
+ * A removed target stays in the shard table as TARGET_OUT until no shard names it. Its REMOVED row,
+ * keyed by the disk's uuid, keeps its process from registering again. An *incarnation* identifies
+ * one run of that process, and the row has the last one that is refused. So after a restart, the
+ * disk may join as a new target. There are two variants:
+ * - A *retired* disk stays out after a restart, too, unless it asks to rejoin.
+ * - A *forgotten* disk was removed with `data_loss`, because it is dead. Its row also keeps its
+ *   name, so that a new disk of that server does not get the same number. */
 #include "metaserver/fs/state.h"
 
 #include "common/base/check.h"
@@ -11,6 +19,7 @@ enum { NAME_SIZE = sizeof((struct target *)0)->name };
 
 #define RETIRED UINT64_MAX /* as the last refused incarnation */
 
+/* Returns the target, or NULL if it is unknown or removed. */
 const struct target *target_known(const struct fs *fs, uint32_t id)
 {
     const struct target *t = shard_table_target(&fs->table, id);
@@ -24,6 +33,7 @@ bool removed_row_is_sane(struct slice value)
     return value.size >= REMOVED_ROW_SIZE && value.size < REMOVED_ROW_SIZE + NAME_SIZE;
 }
 
+/* -ERR_REFUSED if this process of a removed disk must not register. */
 int removed_check(struct fs_view *v, const struct msg_target_register *m)
 {
     struct slice value;
@@ -46,9 +56,9 @@ void removed_forget(struct fs *fs, const struct uuid *uuid)
 }
 
 /* An incarnation is the time of its start, in microseconds. The process that runs now may not have
- * registered yet. Only a forgotten target keeps its name: a failed `cairn disk add` removes its
- * disk, and needs the same number again. */
-static void remember(struct op *o, const struct target *t, const struct msg_target_remove *m)
+ * registered yet, so all that have started until now are refused. Only a forgotten target keeps its
+ * name: a failed `cairn disk add` removes its disk, and needs the same number again. */
+static void put_removed_row(struct op *o, const struct target *t, const struct msg_target_remove *m)
 {
     uint8_t row[REMOVED_ROW_SIZE + NAME_SIZE];
     uint64_t now_us = o->now_ns > 0 ? (uint64_t)o->now_ns / 1000 : 0;
@@ -82,7 +92,8 @@ static uint32_t disk_number(struct slice name, struct slice server)
     return number;
 }
 
-/* Reads one row for each disk that was ever removed. Only an admin asks, to add a disk. */
+/* Returns the highest number among the forgotten disks of a server. It reads one row for each disk
+ * that was ever removed, but only an admin asks, to add a disk. */
 int query_forgotten_disks(struct query *q, const struct msg_forgotten_disks *m)
 {
     struct msg_forgotten_disks_r r = {.highest = 0};
@@ -102,6 +113,7 @@ int query_forgotten_disks(struct query *q, const struct msg_forgotten_disks *m)
     return 0;
 }
 
+/* Drops the removed targets that no shard names any more from the table. */
 void removed_drop(struct fs *fs)
 {
     struct shard_table *table = &fs->table;
@@ -160,7 +172,7 @@ int op_target_remove(struct op *o, const struct msg_target_remove *m)
     if (r.count == 0)
         return reply_done(o);
     for (unsigned i = 0; i < r.count; i++)
-        remember(o, target_known(o->fs, targets[i]), m);
+        put_removed_row(o, target_known(o->fs, targets[i]), m);
     shard_table_remove(&o->fs->table, o->index, &r);
     table_save(o);
     return reply_done(o);

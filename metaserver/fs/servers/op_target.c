@@ -1,4 +1,14 @@
-/* Targets and shards: the commands that change the shard table, and its rows. */
+/* The shard table in the state machine: its rows, the commands that change it, and the replies that
+ * carry it.
+ *
+ * The table lives in memory, as fs->table, and the functions of common/ring hold all rules for
+ * changing it. So most commands here only unpack their message, and call one of those. If that has
+ * changed something, table_save writes the rows of the targets and shards that differ. A shard's
+ * `changed_version` is the log index of its last change, which is how table_save finds it. At the
+ * start, table_load builds the table from the rows.
+ *
+ * Most commands come from the leader, and may be out of date when they are applied. So those that
+ * concern one run of a target's process name its *incarnation*. */
 #include "metaserver/fs/state.h"
 
 #include "common/base/check.h"
@@ -9,8 +19,11 @@
 
 enum {
     SHARD_FIXED_SIZE = 16,
-    EPOCH_TERM_SHIFT = 20, /* a term counts seconds: no shard changes so often in one */
-    /* Beside enum target_admin, in one byte that is left out when it is 0. */
+    /* See epoch_min. Terms rise with the time in seconds, and no shard changes 2^20 times in
+     * one. */
+    EPOCH_TERM_SHIFT = 20,
+    /* A target's row has one byte for its enum target_admin, these flags, and its class of disks.
+     * The byte is left out when it is 0. */
     ROW_REBALANCE = 0x80,
     ROW_FULL = 0x40,
     ROW_ASIDE = 0x20,
@@ -109,9 +122,11 @@ int shard_get(struct fs_view *v, unsigned layout, uint32_t number, struct shard 
     return status;
 }
 
-/* Acts if the shard's forgot_epoch has changed. Call it before the shard's row is replaced. After
- * a power cut the leader repairs everything by itself (P11). Else health asks for a check of all
- * files. */
+/* A shard sets its forgot_epoch when it may have lost writes. This acts on a new value, so call it
+ * before the shard's row is replaced. The leader must then cut the lost unflushed tails.
+ * - If a returning target has lost its page cache (o->is_return), only unsynced data is lost. The
+ *   unflushed snapshots are removed, and the operator need not act (P11).
+ * - Otherwise synced data may be lost, so a note makes health ask for a check of all files. */
 static void note_forgetting(struct op *o, unsigned layout, uint32_t number, const struct shard *s)
 {
     struct shard was = {0};
@@ -126,6 +141,7 @@ static void note_forgetting(struct op *o, unsigned layout, uint32_t number, cons
                             .kind = NOTE_FORGOT, .time_ns = o->now_ns, .table_version = o->index});
 }
 
+/* Writes this command's changes of fs->table to the rows, and counts the progress of drains. */
 void table_save(struct op *o)
 {
     const struct shard_table *t = &o->fs->table;
@@ -147,6 +163,7 @@ void table_save(struct op *o)
     o->result->table_changed = true;
 }
 
+/* Removes the rows of a layout whose table was dropped from fs->table. */
 void table_forget(struct op *o, unsigned layout)
 {
     for (uint32_t n = 0; n < o->fs->table.shard_count; n++)
@@ -217,16 +234,18 @@ static int table_done(struct op *o, bool changed)
     return reply_done(o);
 }
 
-/* The metadata may have been put back to an older state, whose epochs the disks have seen already:
- * counting on from there would give their versions to other bytes. Terms are never used twice. */
+/* The lowest new shard epoch in this Raft term. Epochs are part of the versions of chunks. If the
+ * metadata has gone back to an older state, the disks have seen its next epochs already, and using
+ * those again would give one version to different bytes. A term is never used twice, so it makes
+ * them unique. */
 uint64_t epoch_min(uint64_t term)
 {
     return term << EPOCH_TERM_SHIFT;
 }
 
-/* D4: true if the disk has chunks under a number that this metadata has not given to it. Its chunks
- * would be taken for strays, or for those of new files. A removed target passes: its number was
- * issued, and is free now. */
+/* True if the disk has a target number that this metadata has not given to it, as after the restore
+ * of an old backup. Its chunks would be taken for strays, or for those of new files (D4). m->target
+ * is 0 for a new disk. A removed target passes: its number was issued, and is free now. */
 static bool is_of_other_history(const struct shard_table *t, const struct msg_target_register *m)
 {
     const struct target *holder = shard_table_target(t, m->target);
@@ -278,6 +297,7 @@ int op_target_register(struct op *o, const struct msg_target_register *m)
     return 0;
 }
 
+/* A target has stopped cleanly. Below LEVEL_GOODBYES, that counts like an expired lease. */
 int op_target_goodbye(struct op *o, const struct msg_target_goodbye *m)
 {
     if (o->check_only)
@@ -288,6 +308,7 @@ int op_target_goodbye(struct op *o, const struct msg_target_goodbye *m)
     return table_done(o, shard_table_goodbye(t, o->index, m->target, m->incarnation));
 }
 
+/* The leases of these targets have expired. */
 int op_target_offline(struct op *o, const struct msg_target_offline *m)
 {
     static const unsigned count_max = TARGET_COUNT_MAX;
@@ -315,6 +336,7 @@ int op_target_failed(struct op *o, const struct msg_target_failed *m)
     return table_done(o, shard_table_failed(&o->fs->table, o->index, m->target));
 }
 
+/* Sets targets aside because they are much slower than the others, or takes them back. */
 int op_target_aside(struct op *o, const struct msg_target_aside *m)
 {
     uint32_t targets[TARGET_COUNT_MAX];
@@ -331,6 +353,7 @@ int op_target_aside(struct op *o, const struct msg_target_aside *m)
         o, shard_table_set_aside(&o->fs->table, o->index, targets, count, m->aside != 0));
 }
 
+/* The time for which the shards wait for the return of these targets is over. */
 int op_target_waited(struct op *o, const struct msg_target_waited *m)
 {
     struct rec_target_life life;
@@ -343,6 +366,7 @@ int op_target_waited(struct op *o, const struct msg_target_waited *m)
     return table_done(o, changed);
 }
 
+/* Records what heartbeats have reported about the disks. */
 int op_target_disks(struct op *o, const struct msg_target_disks *m)
 {
     struct rec_disk_news news;
@@ -357,7 +381,8 @@ int op_target_disks(struct op *o, const struct msg_target_disks *m)
     return table_done(o, changed);
 }
 
-/* Accepts all the targets, or none. */
+/* The operator acknowledges the faults of these disks, all or none. If shards wait because one of
+ * them has gone back to an older state, that needs `data_loss`. */
 int op_target_accept(struct op *o, const struct msg_target_accept *m)
 {
     struct rec_target_ref ref;
@@ -389,6 +414,7 @@ int op_shard_reports(struct op *o, const struct msg_shard_reports *m)
     return table_done(o, changed);
 }
 
+/* Forms the shard table of a layout. */
 int op_shards_form(struct op *o, const struct msg_shards_form *m)
 {
     if (!layout_is_table(m->layout))
@@ -487,6 +513,7 @@ void table_drop_replies(struct fs *fs)
     fs->table_replies = NULL;
 }
 
+/* The reply with the changes since the table version `since`, from the cache if it is there. */
 static const struct bytes *encoded_table(struct fs *fs, uint64_t since)
 {
     if (!fs->table_replies)

@@ -34,6 +34,8 @@ int fs_get_place(struct fs_view *view, uint32_t target, struct fs_place *ret)
     return 0;
 }
 
+/* Stores the directory and device that a target has reported. It ignores a report of an earlier
+ * process of the target, and one without a directory, which means that nothing has changed. */
 void place_note(struct fs *fs, const struct rec_disk_news *news)
 {
     const struct target *t = target_known(fs, news->target);
@@ -89,6 +91,8 @@ static int put_machine(struct op *o, uint32_t node, const struct fs_machine *mac
     return reply_done(o);
 }
 
+/* Records that a metaserver is on a machine without data disks. An empty name removes the record. A
+ * maintenance in progress stays, if the address is the same. */
 int op_meta_machine(struct op *o, const struct msg_meta_machine *m)
 {
     struct fs_machine machine = {.maintenance_end_ns = 0}, was;
@@ -106,6 +110,8 @@ int op_meta_machine(struct op *o, const struct msg_meta_machine *m)
     return put_machine(o, m->node, &machine);
 }
 
+/* Begins or ends the maintenance of such a machine. Without a duration, it lasts until it is
+ * ended. */
 int machine_admin(struct op *o, const struct msg_target_admin *m)
 {
     struct fs_machine machine;
