@@ -173,8 +173,10 @@ void chunk_commit_slot(struct op *o, struct inode *i, const struct rec_chunk_slo
     struct rec_chunk_slot now, old = {0};
     int status = chunk_get(o->view, i, slot->index, &old);
     bool is_new = status == -ERR_NO_ENTRY;
-    if ((status != 0 && !is_new) || (is_new && !may_add) || slot->index == UINT32_MAX ||
-        slot->generation != (is_new ? i->chunk_generation : old.generation))
+    bool is_unreadable = status != 0 && !is_new;
+    if (is_unreadable || (is_new && !may_add) || slot->index == UINT32_MAX)
+        return;
+    if (slot->generation != (is_new ? i->chunk_generation : old.generation))
         return;
     now = *slot;
     now.origin = old.origin;

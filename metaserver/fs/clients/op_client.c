@@ -152,8 +152,8 @@ static bool are_rights(const struct msg_client_add *m)
 {
     bool has_export = m->path.size > 0;
     uint8_t rights = m->rights & (uint8_t)~CLIENT_AS;
-    if ((m->rights & CLIENT_AS) ? !has_export || !(rights & CLIENT_SQUASH_ROOT) || m->as_uid == 0
-                                : m->as_uid != 0)
+    bool may_map_users = has_export && (rights & CLIENT_SQUASH_ROOT) && m->as_uid != 0;
+    if ((m->rights & CLIENT_AS) ? !may_map_users : m->as_uid != 0)
         return false;
     if (rights & CLIENT_MIRROR)
         return !has_export && (rights == RIGHTS_OF_STANDBY || rights == RIGHTS_OF_RECEIVER);

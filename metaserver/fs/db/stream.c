@@ -101,9 +101,10 @@ int fs_stream_next(struct fs_stream *s, size_t size_max, struct bytes *out)
         s->started = true;
         if (status && status != -ERR_NO_ENTRY)
             return status;
-        if (status ? s->rows_left > 0 : !is_next(s, key, value))
+        bool is_at_end = status == -ERR_NO_ENTRY;
+        if (is_at_end ? s->rows_left > 0 : !is_next(s, key, value))
             return -ERR_CORRUPT;
-        if (status) {
+        if (is_at_end) {
             put_u8(out, 0);
             put_u64(out, s->row_count);
             s->ended = true;

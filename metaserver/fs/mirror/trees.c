@@ -33,8 +33,9 @@ static int writer_check(struct op *o, uint64_t session, uint64_t epoch)
     if (session != 0 && session_get(o->view, session, &s) != 0)
         return -ERR_NO_SESSION;
     struct rec_site site = fs_site(o->view);
-    if (session != 0 ? s.rights != RIGHTS_OF_RECEIVER || site.role != SITE_STANDBY
-                     : site.role != SITE_DEMOTING)
+    bool is_receiver = session != 0 && s.rights == RIGHTS_OF_RECEIVER && site.role == SITE_STANDBY;
+    bool is_operator = session == 0 && site.role == SITE_DEMOTING;
+    if (!is_receiver && !is_operator)
         return -ERR_READ_ONLY;
     return site.epoch == epoch ? 0 : -ERR_STALE_HANDLE;
 }
@@ -169,7 +170,8 @@ int op_mirror_tree(struct op *o, const struct msg_mirror_tree *m)
         return status;
     bool has_record = tree_get(o->view, t.dir, &old);
     bool exists = has_record && old.removed_index == 0;
-    if (exists ? t.version <= old.version : t.source_dir == 0)
+    bool is_repeat = exists ? t.version <= old.version : t.source_dir == 0;
+    if (is_repeat)
         return reply_done(o);
     if (t.source_dir == 0) {
         if (!o->check_only && has_schedule)

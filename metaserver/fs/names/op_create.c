@@ -218,6 +218,29 @@ int op_meta_mkdir(struct op *o, const struct msg_meta_mkdir *m)
 
 /* ---- volumes ---- */
 
+/* Makes the directory of a new volume with its quota, unless o->check_only. */
+static int make_volume(struct op *o, const struct msg_volume_set *m, const struct wire_caller *root,
+                       struct place *p, uint64_t *ret_dir)
+{
+    if (!m->creates)
+        return -ERR_NO_ENTRY;
+    if (!quota_has_room_for_volume(o->view))
+        return -ERR_RANGE;
+    if (p->parent.nlink >= FS_LINK_MAX)
+        return -ERR_TOO_MANY_LINKS;
+    int status = place_admit(o, m->root, m->name, root, p);
+    if (status == 0)
+        status = sums_check_depth(o, m->root, 0);
+    if (status != 0 || o->check_only)
+        return status;
+    struct inode i = inode_make(o, &p->parent, S_IFDIR | 0700, 0, root);
+    p->parent.nlink++;
+    place_fill(o, p, m->name, &i, root->uid);
+    quota_dir_made(o, i.number, m->bytes);
+    *ret_dir = i.number;
+    return 0;
+}
+
 /* Creates a volume in m->root, or raises the quota of one that exists. With m->creates, a volume
  * that exists keeps its size. Without it, the volume must exist.
  *
@@ -230,25 +253,15 @@ int op_volume_set(struct op *o, const struct msg_volume_set *m)
     struct place p;
     if (fs_site(o->view).role != SITE_PRIMARY)
         return -ERR_READ_ONLY;
-    int status = (m->creates && m->bytes == 0) || m->bytes > INT64_MAX
-                     ? -ERR_INVALID
-                     : place_check(o->view, m->root, m->name, &root, &p);
-    if (status == -ERR_EXISTS && (status = fs_find_name(o->view, m->root, m->name, &r.dir)) == 0) {
-        status = quota_raise(o, r.dir, m->creates ? 0 : m->bytes, &r.bytes);
+    if ((m->creates && m->bytes == 0) || m->bytes > INT64_MAX)
+        return -ERR_INVALID;
+    int status = place_check(o->view, m->root, m->name, &root, &p);
+    if (status == -ERR_EXISTS) {
+        status = fs_find_name(o->view, m->root, m->name, &r.dir);
+        if (status == 0)
+            status = quota_raise(o, r.dir, m->creates ? 0 : m->bytes, &r.bytes);
     } else if (status == 0) {
-        if (!m->creates)
-            return -ERR_NO_ENTRY;
-        if (!quota_has_room_for_volume(o->view))
-            return -ERR_RANGE;
-        if (p.parent.nlink >= FS_LINK_MAX)
-            return -ERR_TOO_MANY_LINKS;
-        status = place_admit(o, m->root, m->name, &root, &p);
-        if (status != 0 || (status = sums_check_depth(o, m->root, 0)) != 0 || o->check_only)
-            return status;
-        struct inode i = inode_make(o, &p.parent, S_IFDIR | 0700, 0, &root);
-        p.parent.nlink++;
-        place_fill(o, &p, m->name, &i, root.uid);
-        quota_dir_made(o, r.dir = i.number, m->bytes);
+        status = make_volume(o, m, &root, &p, &r.dir);
     }
     if (status == 0 && !o->check_only)
         encode_volume_set_r(o->reply, &r);

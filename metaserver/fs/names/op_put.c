@@ -83,10 +83,12 @@ static int bundle_check(struct op *o, const struct msg_meta_put *m, struct bundl
     uint32_t blocks = member_blocks(m->size);
     uint64_t session = o->result->session;
     struct sealed next;
-    if (!packed_is_valid(&place) || m->epoch == 0 || m->bundle_blocks > PUT_BUNDLE_BLOCKS ||
-        m->bundle_block + blocks > m->bundle_blocks || m->bundle <= m->number ||
-        m->bundle - m->number >= PUT_WINDOW ||
-        block_of_inode(m->bundle) != block_of_inode(m->number))
+    bool is_inside_bundle =
+        m->bundle_blocks <= PUT_BUNDLE_BLOCKS && m->bundle_block + blocks <= m->bundle_blocks;
+    /* The bundle's number follows the file's so closely that using it leaves the file's usable. */
+    bool are_numbers_close = m->bundle > m->number && m->bundle - m->number < PUT_WINDOW &&
+                             block_of_inode(m->bundle) == block_of_inode(m->number);
+    if (!packed_is_valid(&place) || m->epoch == 0 || !is_inside_bundle || !are_numbers_close)
         return -ERR_INVALID;
     if (block_of_inode(m->number) != fs_block_of(o->view, session) ||
         export_of(m->number) != export_of(m->parent) ||
@@ -99,10 +101,10 @@ static int bundle_check(struct op *o, const struct msg_meta_put *m, struct bundl
     }
     bool is_taken = fs_next_member(o->view, m->bundle, m->bundle_block, &next) == 0 &&
                     next.packed.block < m->bundle_block + blocks;
-    return is_taken || ret->layout != m->layout || ret->blocks != m->bundle_blocks ||
-                   ret->live_blocks + blocks > ret->blocks
-               ? -ERR_INVALID
-               : 0;
+    bool agrees_with_row = ret->layout == m->layout && ret->blocks == m->bundle_blocks;
+    if (is_taken || !agrees_with_row || ret->live_blocks + blocks > ret->blocks)
+        return -ERR_INVALID;
+    return 0;
 }
 
 /* A packed chunk is frozen from the start. */

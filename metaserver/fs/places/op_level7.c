@@ -55,10 +55,10 @@ int op_cold_seal(struct op *o, const struct msg_cold_seal *m)
     }
     /* A chunk that cannot cool is invalid. But if the file has changed, slot_seal reports that
      * instead, with -ERR_FILE_OPEN. */
-    status = slot_may_cool(&slot) || i.data_version != m->data_version ||
-                     unflushed_state_of(o->view, i.number) != UNFLUSHED_NONE
-                 ? slot_seal(o, &i, &slot, m->data_version)
-                 : -ERR_INVALID;
+    if (!slot_may_cool(&slot) && i.data_version == m->data_version &&
+        unflushed_state_of(o->view, i.number) == UNFLUSHED_NONE)
+        return -ERR_INVALID;
+    status = slot_seal(o, &i, &slot, m->data_version);
     if (status != 0 || o->check_only)
         return status;
     layout_use(o->fs, m->layout);
@@ -96,9 +96,9 @@ static int commit_check(struct op *o, const struct msg_cold_commit *m, struct se
         return -ERR_NO_ENTRY;
     struct cold same_bytes = ret_old->cold;
     same_bytes.layout = m->cold.layout;
-    if (ret_old->cold.layout != 0 &&
-        (!cold_equal(&same_bytes, &m->cold) ||
-         (ret_old->cold.layout == m->cold.layout && ret_old->compresses == (m->compresses != 0))))
+    bool has_that_form =
+        ret_old->cold.layout == m->cold.layout && ret_old->compresses == (m->compresses != 0);
+    if (ret_old->cold.layout != 0 && (!cold_equal(&same_bytes, &m->cold) || has_that_form))
         return -ERR_NO_ENTRY;
     if (!shard_cold_is_whole(s, m->cold.layout) || s->epoch != m->epoch)
         return -ERR_STALE;

@@ -97,6 +97,13 @@ static unsigned rank_of(const struct fs_cold_rule *r)
     return layout_parity(r->layout) * DATA_PARTS_MAX + DATA_PARTS_MAX - layout_needed(r->layout);
 }
 
+static bool has_precedence(const struct fs_cold_rule *r, const struct fs_cold_rule *other)
+{
+    if (rank_of(r) != rank_of(other))
+        return rank_of(r) > rank_of(other);
+    return r->dir < other->dir;
+}
+
 /* The highest rule among the file's names. Of equal ones, that of the lowest directory wins, so the
  * order of the names does not matter. The policy is forced only if the rule of each name is. A file
  * without a name has no policy. */
@@ -117,7 +124,7 @@ static struct fs_cold_rule policy_of(struct policy_context *c, const struct inod
         is_forced = is_forced && r->is_forced && c->looks > looks_min;
         if (c->looks <= looks_min)
             break;
-        if (rank_of(r) != rank_of(&best) ? rank_of(r) > rank_of(&best) : r->dir < best.dir)
+        if (has_precedence(r, &best))
             best = *r;
     }
     best.is_forced = is_forced;

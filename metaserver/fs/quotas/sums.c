@@ -298,9 +298,14 @@ static void count_by_spare_name(struct op *o, struct inode *i)
 
 /* ---- what the operations call ---- */
 
-/* `from` is 0 for a new name, and `to` is 0 for a removed one. The name of a file is a spare one if
- * it is new and the file counts somewhere already, or if the file has a spare name in `from`. Only
- * the other names move sums. */
+/* True if this name of a file is a spare one. It leaves the directory `from`, or is new if that is
+ * 0. */
+static bool is_spare_name(struct fs_view *v, const struct inode *i, uint64_t from)
+{
+    return from == 0 ? i->counted_in != 0 : has_spare(v, i, from);
+}
+
+/* `from` is 0 for a new name, and `to` is 0 for a removed one. A spare name moves no sums. */
 void sums_name_moved(struct op *o, struct inode *i, uint64_t from, uint64_t to)
 {
     if (from == to)
@@ -310,7 +315,7 @@ void sums_name_moved(struct op *o, struct inode *i, uint64_t from, uint64_t to)
     cover_move(o, i, from, to);
     if (S_ISDIR(i->mode)) {
         set_parent(o, i->number, to);
-    } else if (from == 0 ? i->counted_in != 0 : has_spare(o->view, i, from)) {
+    } else if (is_spare_name(o->view, i, from)) {
         if (from != 0)
             spare_change(o, i->number, from, -1);
         if (to != 0)

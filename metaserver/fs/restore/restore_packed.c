@@ -47,7 +47,8 @@ bool fs_is_in_found_bundle(struct fs_view *v, const struct fs_seen *seen, const 
     struct sealed s;
     (void)fs_sealed(v, id, &s);
     const struct fs_found_bundle *b = fs_found_bundle(seen, &s.packed);
-    return b && b->state > BUNDLE_UNREADABLE && s.packed.length >= length;
+    bool is_readable = b && b->state > BUNDLE_UNREADABLE;
+    return is_readable && s.packed.length >= length;
 }
 
 /* A bundle is *new* if a server has made it, and the backup has neither committed nor discarded it.

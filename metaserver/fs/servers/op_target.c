@@ -86,11 +86,16 @@ int target_unpack(struct slice value, struct target *ret)
         !text_get(&in, ret->host) || !get_u8(&in, &state) || !get_u64(&in, &ret->incarnation) ||
         !get_u32(&in, &ret->weight) || !get_u64(&in, &ret->flushed_index) ||
         !get_u64(&in, &ret->right_from) || !get_u64(&in, &ret->right_before) ||
-        !get_u8(&in, &ret->faults) || (in.at != in.end && !get_u8(&in, &admin)) ||
-        (admin & ~ROW_MARKS) > TARGET_MAINTENANCE ||
-        ((admin & ~ROW_MARKS) == TARGET_MAINTENANCE &&
-         (!get_u64(&in, &ret->maintenance_ms) || !get_u64(&in, &ret->maintenance_version))) ||
-        in.at != in.end || state < TARGET_UP || state > TARGET_FAILED)
+        !get_u8(&in, &ret->faults))
+        return -ERR_CORRUPT;
+    if (in.at != in.end && !get_u8(&in, &admin))
+        return -ERR_CORRUPT;
+    if ((admin & ~ROW_MARKS) > TARGET_MAINTENANCE)
+        return -ERR_CORRUPT;
+    if ((admin & ~ROW_MARKS) == TARGET_MAINTENANCE &&
+        (!get_u64(&in, &ret->maintenance_ms) || !get_u64(&in, &ret->maintenance_version)))
+        return -ERR_CORRUPT;
+    if (in.at != in.end || state < TARGET_UP || state > TARGET_FAILED)
         return -ERR_CORRUPT;
     ret->state = state;
     ret->rebalance = (admin & ROW_REBALANCE) != 0;

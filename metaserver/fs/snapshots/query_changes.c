@@ -152,8 +152,9 @@ static void report_saved_row(struct changes *c, struct slice key, struct slice v
         return;
     uint64_t index = key_u64(key, key.size - sizeof index);
     struct slice live = slice_of(key.data + 1, key.size - 1 - sizeof index);
-    if (index <= c->from.number || (c->to.number != 0 && index > c->to.number) ||
-        !(s.cover.lanes >> c->from.lane & 1) || slice_equal(live, key_slice(last)))
+    bool is_in_period = index > c->from.number && (c->to.number == 0 || index <= c->to.number);
+    bool is_in_lane = s.cover.lanes >> c->from.lane & 1;
+    if (!is_in_period || !is_in_lane || slice_equal(live, key_slice(last)))
         return;
     *last = key_of_slice(live);
     if (snapshot_enter(&c->view, &c->from, key_u64(live, 1), &old) != 0)
