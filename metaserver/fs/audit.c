@@ -235,7 +235,7 @@ int query_audit_list(struct query *q, const struct msg_audit_list *m)
 }
 
 /* Lists one piece of a directory: its parent, and the name and inode of each entry behind the
- * cookie m->after. Events have only inode numbers, so a tool needs this to show paths. */
+ * cookie m->after. Events name directories only by number, so a tool needs this to show paths. */
 int query_audit_names(struct query *q, const struct msg_audit_names *m)
 {
     struct inode dir;

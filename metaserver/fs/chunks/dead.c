@@ -58,6 +58,7 @@ int fs_chunk_is_dead(struct fs_view *v, const struct chunk_id *id, uint64_t sess
         *ret_dead = true;
         return 0;
     }
+    /* A commit, or the end of a change of layout, may still add a chunk of such a generation. */
     if (!S_ISREG(i.mode) || id->generation + (i.moving_layout ? 1ull : 0) >= i.chunk_generation) {
         *ret_dead = false;
         return 0;

@@ -1,7 +1,6 @@
 /* The role of the cluster in a mirror, and the standbys that follow it (docs/internals/mirror.md).
  *
- * The *site* row has the role, which only site_set and the reports of standbys change, and a
- * restore:
+ * The *site* row has the cluster's role, which is one of these:
  *
  *   PRIMARY    clients write
  *   RELEASED   a switchover has stopped the writers, and has named a standby as `successor`

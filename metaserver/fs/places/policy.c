@@ -16,9 +16,9 @@
  *    shorter place, and a warm single into the shard table of its file.
  *
  * For example, files A and B share a chunk with two replicas. A's rule is 4+2, and B's is 4+3. The
- * first pass only collects both votes. In the second, B's form is the more durable, so the chunk
- * moves to 4+3. From then on A is reported as COLD_SHARED. If B's rule asked for replicas, B would
- * veto the code, and the chunk would stay.
+ * first pass only collects both votes. In the second, B's form is the more durable, so A gets
+ * COLD_SHARED, and the chunk moves to 4+3. From then on A gets COLD_SAFER, because its own code is
+ * weaker. If B's rule asked for replicas, B would veto the code, and the chunk would stay.
  *
  * A verdict can be out of date when it is used, so a job asks again before it commits, and that
  * command checks the rest. These rules hold for each verdict:

@@ -358,7 +358,8 @@ int op_target_aside(struct op *o, const struct msg_target_aside *m)
         o, shard_table_set_aside(&o->fs->table, o->index, targets, count, m->aside != 0));
 }
 
-/* The time for which the shards wait for the return of these targets is over. */
+/* These returned targets have waited long enough. Their shards continue without the absent
+ * witnesses. */
 int op_target_waited(struct op *o, const struct msg_target_waited *m)
 {
     struct rec_target_life life;

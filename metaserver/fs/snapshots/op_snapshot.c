@@ -3,7 +3,7 @@
  * A snapshot's number is its log index, and the *epoch* is the number of the newest snapshot. A
  * directory with snapshots or a schedule has a *lane*, and the *stamp* in its inode names that lane
  * and its newest snapshot (cover.c). A snapshot's *token* says who has asked for it: 0 is the
- * schedule, and other values stand for one request, a standby of a mirror, or a Kubernetes volume.
+ * schedule, and other values stand for one request, a mirror, or a Kubernetes volume.
  *
  * Taking a snapshot costs the same for a tree of any size. It records the snapshot, stamps its
  * directory, and raises the epoch. Later changes save the old rows (history.c) and freeze the
