@@ -12,6 +12,7 @@
  * *orphan*: a file without a name, which lives as long as a session holds it. */
 #include "metaserver/fs/audit.h"
 #include "metaserver/fs/mirror/mirror.h"
+#include "metaserver/fs/places/cold.h"
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/trash/trash.h"
 
@@ -315,6 +316,8 @@ int export_get(struct op *o, uint64_t parent, struct slice name, uint64_t *ret_i
         i.gid = old.gid;
         inode_set_layout(o->fs, &i, old.layout);
         i.trash.setting = old.trash.setting;
+        if (fs_level(o->fs) >= LEVEL_EXPORT_RULES)
+            cold_rule_copy(o, i.number, fs_cold_rule_at(o->view, old.number));
         audit_name(o, AUDIT_REMOVE, root.uid, &old, parent, name, slice_of(NULL, 0));
         sums_name_removed(o, &old, parent);
         quota_dir_restored(o, old.number, i.number);

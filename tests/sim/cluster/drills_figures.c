@@ -69,6 +69,13 @@ static void the_trash_keeps_rules(void)
     EXPECT(has_code("d/other", "") && check_metadata());
 }
 
+static void an_export_keeps_its_rule(void)
+{
+    insist(GOOD, "storage set cairn:/d --cold 4+2");
+    insist(GOOD, "client add tenant --only /d --print-key");
+    EXPECT(has_code("d", "4+2") && check_metadata());
+}
+
 static void diff_lists_real_changes(void)
 {
     make_directory("backup");
@@ -271,6 +278,7 @@ static void the_scrub_repairs_a_part(void)
 const struct drill figure_drills[] = {
     DRILL(a_restore_brings_rules_back, 3, 2, 2),
     DRILL(the_trash_keeps_rules, 3, 2, 2),
+    DRILL(an_export_keeps_its_rule, 3, 2, 2),
     DRILL(diff_lists_real_changes, 3, 2, 2),
     DRILL(a_restore_parts_new_links, 3, 2, 2),
     DRILL(space_is_that_of_the_disks, 3, 2, 2),
