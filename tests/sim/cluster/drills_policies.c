@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/wire/prim.h"
 #include "tests/sim/cluster/disasters.h"
 #include "tests/sim/cluster/drill.h"
 #include "tests/sim/cluster/verdict.h"
@@ -259,6 +260,84 @@ static void restore_after_three_moves(void)
     EXPECT(check_metadata());
 }
 
+/* Changes the last 32 bits of the block, so that its CRC is `wanted` before 0 is mapped to 1. A CRC
+ * is affine in these bits, so Gaussian elimination finds them. */
+static void forge_crc(const struct chunk_id *id, uint32_t block, uint8_t *data, uint32_t wanted)
+{
+    uint8_t *last = data + BLOCK_SIZE - 4;
+    uint32_t effects[32] = {0}, causes[32] = {0}; /* by the highest bit of the effect */
+    store_u32(last, 0);
+    uint32_t base = chunk_block_crc(id, block, data), bits = 0;
+    for (unsigned bit = 0; bit < 32; bit++) {
+        uint32_t cause = 1u << bit;
+        store_u32(last, cause);
+        uint32_t effect = chunk_block_crc(id, block, data) ^ base;
+        unsigned top;
+        while (effects[top = 31 - (unsigned)__builtin_clz(effect)] != 0) {
+            cause ^= causes[top];
+            effect ^= effects[top];
+        }
+        effects[top] = effect;
+        causes[top] = cause;
+    }
+    for (uint32_t left = base ^ wanted; left != 0;) {
+        unsigned top = 31 - (unsigned)__builtin_clz(left);
+        bits ^= causes[top];
+        left ^= effects[top];
+    }
+    store_u32(last, bits);
+    EXPECT(chunk_block_crc(id, block, data) == 1);
+}
+
+/* A stored CRC of 1 may stand for 0 or 1, so the mover cannot convert it without the block. */
+static void ambiguous_crcs_move(void)
+{
+    struct chunk_id id;
+    struct sample s = sample_create("d/f", 3 * MIB);
+    EXPECT(chunk_id_parse(strrchr(replicas_of(s.inode).at[0].path, '/') + 1, &id) == 0);
+    struct handle handle = sample_open(&s, OPEN_WRITE);
+    for (uint32_t wanted = 0; wanted < 2; wanted++) {
+        uint32_t block = 7 + 300 * wanted;
+        uint8_t *data = s.data + block * BLOCK_SIZE;
+        forge_crc(&id, block, data, wanted);
+        must_call(CALL(write, .handle = handle, .offset = block * BLOCK_SIZE, .size = BLOCK_SIZE,
+                       .data = data));
+    }
+    EXPECT(sample_sync(handle) == 0);
+    sample_close(handle);
+    cool_all();
+    EXPECT(has(s.inode, 0, PARTS) && sample_try(site.clients[1], &s) == 0);
+    EXPECT(set("d", "--cold none --force") == EXIT_GOOD);
+    sample_check(&s);
+    expect_sound();
+}
+
+/* Each verdict climbs to the rule, so one tick of the leader cannot judge all these files. */
+static void deep_files_cool(void)
+{
+    enum { DEPTH = 2000, FILES = 24 };
+    char name[NAME_SIZE];
+    struct sample files[FILES];
+    uint64_t bottom = inode_of("d");
+    for (unsigned i = 0; i < DEPTH; i++) {
+        struct call *made = CALL(mkdir, .inode = bottom, .name = "x");
+        must_call(made);
+        bottom = made->attr.inode;
+    }
+    for (unsigned i = 0; i < FILES; i++) {
+        (void)snprintf(name, sizeof name, "f%u", i);
+        files[i] = sample_put(name, MIB);
+        must_call(
+            CALL(rename, .inode = ROOT_INODE, .name = name, .other = bottom, .other_name = name));
+    }
+    must_call(CALL(sync, .inode = ROOT_INODE));
+    cool_all();
+    for (unsigned i = 0; i < FILES; i++) {
+        EXPECT(has(files[i].inode, 0, PARTS));
+        sample_check(&files[i]);
+    }
+}
+
 /* The first chunk is cold, and the second warm. */
 static struct sample put_mixed(void)
 {
@@ -356,6 +435,8 @@ const struct drill policy_drills[] = {
     DRILL(a_cut_chunk_is_trimmed, 3, 2, 2),
     DRILL(restore_of_a_trimmed_clone, 3, 2, 2),
     DRILL(restore_after_three_moves, 3, 2, 2),
+    DRILL(ambiguous_crcs_move, 3, 2, 2),
+    DRILL(deep_files_cool, 3, 2, 2),
     DRILL(a_move_leaves_cold_chunks, 3, 2, 2),
     DRILL(restore_of_two_layouts, 3, 2, 2),
     DRILL(restore_from_within_a_move, 3, 2, 2),
