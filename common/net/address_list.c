@@ -60,7 +60,8 @@ int address_list_parse(const char *text, struct address_list *ret_list, struct e
 int address_list_read(const char *path, struct address_list *ret_list, struct err_text *why)
 {
     char text[FILE_SIZE_MAX + 1];
-    int fd = dir_open_file(path, 0); /* exit waits for a FILE whose read blocks */
+    /* Not stdio: exit() would wait for a FILE whose read blocks on another thread. */
+    int fd = dir_open_file(path, 0);
     if (fd < 0)
         return err_set(ERR_IO, why, "%s: %s", path, strerror(errno));
     size_t size = 0;

@@ -1,4 +1,12 @@
-/* A framed connection: life, sending, time-outs. Receiving is in conn_receive.c. */
+/* A framed connection: life, sending, time-outs. Receiving is in conn_receive.c.
+ *
+ * The owner may destroy a connection from inside a callback. So conn_enter and conn_leave
+ * surround all code that calls the owner, and count in `depth`. conn_destroy only marks the
+ * struct as *doomed*, and the last conn_leave frees it.
+ *
+ * A connection is *closing* after conn_close_after_flush: it reads nothing, takes no new frames,
+ * and closes when its queue is empty. A queue above queue_bytes_high also stops the reading, so
+ * that a peer that reads no replies cannot send more requests. */
 #include "common/net/conn.h"
 
 #include <errno.h>
@@ -23,6 +31,7 @@ void conn_enter(struct conn *conn)
     conn->depth++;
 }
 
+/* Returns true if the connection is still open. Otherwise the struct may have been freed. */
 bool conn_leave(struct conn *conn)
 {
     CHECK(conn->depth > 0);
@@ -74,7 +83,8 @@ void conn_close(struct conn *conn, int status, const char *why)
     (void)conn_leave(conn);
 }
 
-/* After a read or write that returned -1. */
+/* Closes the connection after a read or write that returned -1. EKEYREJECTED is a failed TLS
+ * handshake. */
 void conn_fail(struct conn *conn)
 {
     const char *why = conn->transport.why;
@@ -145,7 +155,9 @@ void conn_send(struct conn *conn, const struct frame_header *header, struct slic
     update_output_pressure(conn);
 }
 
-static bool wants_room(const struct conn *conn, bool has_data)
+/* True if the transport has bytes to write, and needs only space in the socket. During the TLS
+ * handshake the queued frames (`has_data`) do not count, because they cannot be sent yet. */
+static bool transport_waits_for_socket(const struct conn *conn, bool has_data)
 {
     return conn->transport.ops->wants_room(&conn->transport, has_data);
 }
@@ -153,7 +165,7 @@ static bool wants_room(const struct conn *conn, bool has_data)
 /* True if bytes wait to be sent, in the queue or in the transport. */
 static bool has_output(const struct conn *conn)
 {
-    return conn->queue.bytes > 0 || wants_room(conn, false);
+    return conn->queue.bytes > 0 || transport_waits_for_socket(conn, false);
 }
 
 /* False when the connection is gone. */
@@ -187,7 +199,7 @@ static void flush(struct conn *conn)
 {
     if (!write_some(conn))
         return;
-    loop_watch_write(&conn->watch, wants_room(conn, conn->queue.bytes > 0));
+    loop_watch_write(&conn->watch, transport_waits_for_socket(conn, conn->queue.bytes > 0));
     update_output_pressure(conn);
     if (conn->owner->sent)
         conn->owner->sent(conn->arg);
@@ -203,9 +215,12 @@ static void on_flush(void *arg)
     (void)conn_leave(conn);
 }
 
+/* Called after each read. Schedules a flush if the end of the TLS handshake has unblocked the
+ * queue. */
 void conn_write_on(struct conn *conn)
 {
-    if (conn->is_open && !conn->watch.writing && wants_room(conn, conn->queue.bytes > 0))
+    if (conn->is_open && !conn->watch.writing &&
+        transport_waits_for_socket(conn, conn->queue.bytes > 0))
         loop_defer_schedule(&conn->flush);
 }
 
@@ -239,6 +254,7 @@ uint64_t conn_taken_bytes(const struct conn *conn)
 
 /* ---- time-outs: one lazy timer per connection, so the hot path only notes the time ---- */
 
+/* Returns the reason to close the connection, or NULL if no time limit has passed. */
 static const char *overdue(struct conn *conn, uint64_t now_ms)
 {
     if (conn->stall_timeout_ms) {

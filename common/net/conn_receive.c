@@ -1,4 +1,17 @@
-/* Receiving frames: from the socket into scratch, bulk straight into its own block. */
+/* Receives the frames of a connection (conn.h). A frame is a header, a body and a payload.
+ * Received bytes are in one of three places:
+ *
+ * - *scratch*: one block that all connections of the loop share, and so empty between reads;
+ * - conn->in: the frame in progress, once its header is complete and the owner has admitted it.
+ *   The rest of that frame is read directly into its own buffers, so a large payload (*bulk*) is
+ *   not copied;
+ * - conn->carry: what could not be parsed yet, which is a part of a header, or frames behind a
+ *   pause. It is copied to the front of scratch before the next read.
+ *
+ * One read has four steps: plan_read chooses the buffers, readv fills them, parse turns scratch
+ * into frames, and keep_as_carry saves the rest. Each complete frame goes to the owner in
+ * deliver. The owner may pause or close the connection there, so may_parse is asked before each
+ * frame. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -26,6 +39,8 @@ void conn_receive_release(struct conn *conn)
     conn->carry_size = 0;
 }
 
+/* True if the peer owes the rest of a frame, so that the stall time-out applies. Bytes that are
+ * carried only because this end has stopped reading do not count. */
 bool conn_receive_partial(const struct conn *conn, uint64_t *ret_started_ms, uint64_t *ret_size)
 {
     if (!conn->in.is_active && (conn->carry_size == 0 || conn->is_paused || conn->is_output_full))
@@ -162,7 +177,7 @@ static uint32_t parse(struct conn *conn, struct slice data)
     return at;
 }
 
-static void keep(struct conn *conn, struct slice data)
+static void keep_as_carry(struct conn *conn, struct slice data)
 {
     if (!conn->is_open)
         return;
@@ -188,7 +203,7 @@ struct reading {
     uint8_t *scratch_at;           /* carried bytes stand before it */
 };
 
-static void plan(struct conn *conn, uint8_t *scratch, struct reading *r)
+static void plan_read(struct conn *conn, uint8_t *scratch, struct reading *r)
 {
     struct incoming *in = &conn->in;
     *r = (struct reading){.scratch_at = scratch};
@@ -212,7 +227,7 @@ static void plan(struct conn *conn, uint8_t *scratch, struct reading *r)
 }
 
 /* Distributes `size` bytes just read; the frame under way is finished by parse. */
-static void account(struct conn *conn, struct reading *r, size_t size, uint8_t *scratch)
+static void consume_read(struct conn *conn, struct reading *r, size_t size, uint8_t *scratch)
 {
     struct incoming *in = &conn->in;
     size_t body = size < r->body ? size : r->body;
@@ -231,7 +246,7 @@ static void account(struct conn *conn, struct reading *r, size_t size, uint8_t *
     if (conn->carry_size == 0 && !in->is_active && total > 0)
         conn->frame_started_ms = conn->heard_ms;
     uint32_t used = conn->is_open ? parse(conn, slice_of(scratch, total)) : 0;
-    keep(conn, slice_of(scratch + used, total - used));
+    keep_as_carry(conn, slice_of(scratch + used, total - used));
 }
 
 /* True when more may be waiting in the socket. */
@@ -239,7 +254,7 @@ static bool read_once(struct conn *conn)
 {
     uint8_t *scratch = loop_scratch(conn->loop);
     struct reading r;
-    plan(conn, scratch, &r);
+    plan_read(conn, scratch, &r);
     ssize_t size = conn->transport.ops->readv(&conn->transport, r.parts, r.count);
     if (size < 0 && errno == EINTR)
         return true;
@@ -256,7 +271,7 @@ static bool read_once(struct conn *conn)
         return false;
     }
     conn->heard_ms = loop_tick_ms(conn->loop);
-    account(conn, &r, (size_t)size, scratch);
+    consume_read(conn, &r, (size_t)size, scratch);
     return (size_t)size == r.body + r.payload + r.scratch;
 }
 
@@ -305,6 +320,7 @@ void conn_resume(struct conn *conn)
         loop_defer_schedule(&conn->resume);
 }
 
+/* Continues after a pause: parses the carried bytes, and then what the transport has buffered. */
 void conn_on_resume(void *arg)
 {
     struct conn *conn = arg;
@@ -318,7 +334,7 @@ void conn_on_resume(void *arg)
         memcpy(scratch, conn->carry, size);
         conn->heard_ms = conn->frame_started_ms = loop_tick_ms(conn->loop);
         uint32_t used = parse(conn, slice_of(scratch, size));
-        keep(conn, slice_of(scratch + used, size - used));
+        keep_as_carry(conn, slice_of(scratch + used, size - used));
     }
     if (has_more(conn))
         read_some(conn);

@@ -1,4 +1,9 @@
-/* The window of a connection's bulk calls, and the progress of its slow calls (flow.h). */
+/* The window of a connection's bulk calls, and the progress of its slow calls (flow.h).
+ *
+ * A *slot* is one call. A *bulk* call moves much data (`bulk_bytes` is not 0), and a *slow* call
+ * has waited for SLOW_MS. The *window* limits `flying_bytes`, the sum over the bulk calls that
+ * are sent and unanswered. A *look* is one run of flow_look. It compares the counters with those
+ * of the last look (`looked_ms`, `looked_bytes`, `taken_bytes`), to see what has moved since. */
 #include "common/net/flow.h"
 
 #include "common/base/clamp.h"
@@ -45,7 +50,10 @@ void flow_on_sent(struct rpc_peer *peer, struct call_slot *slot)
     flow->flying_bytes += slot->bulk_bytes;
 }
 
-/* A quick call may have been alone on the link, so it never narrows the window. */
+/* Adapts the window after a bulk call has succeeded. `fits` is what the connection completes in
+ * HORIZON_MS, at the rate that it had while this call was in flight. For example, 4 MiB in 2 s
+ * give a window of 2 MiB. The window grows by at most twice the size of the call. A quick call
+ * may have been alone on the link, so it never narrows the window. */
 static void measure(struct flow *flow, const struct call_slot *slot, uint64_t now_ms)
 {
     flow->completed_bytes += slot->bulk_bytes;
@@ -59,6 +67,9 @@ static void measure(struct flow *flow, const struct call_slot *slot, uint64_t no
 
 /* ---- progress ---- */
 
+/* Notes that the reply to this call is arriving. `ahead_ms` is the earliest time at which a slow
+ * call with such a reply was sent, since the last look; UINT64_MAX means none. The replies to
+ * other calls may be queued behind that reply. */
 static void note_arrival(struct flow *flow, const struct call_slot *slot, uint64_t now_ms)
 {
     if (now_ms >= slot->sent_ms + SLOW_MS && slot->sent_ms < flow->ahead_ms)
@@ -73,6 +84,7 @@ void flow_on_reply(struct flow *flow, const struct call_slot *slot, bool is_succ
         measure(flow, slot, now_ms);
 }
 
+/* Notes a reply that is incomplete, but has received more bytes since the last look. */
 static void note_partial_reply(struct rpc_peer *peer, uint64_t now_ms)
 {
     struct flow *flow = &peer->flow;
@@ -84,10 +96,12 @@ static void note_partial_reply(struct rpc_peer *peer, uint64_t now_ms)
     flow->moved_ms = now_ms;
     if (slot)
         note_arrival(flow, slot, now_ms);
-    else if (began_ms < flow->looked_ms) /* of a cancelled call: all others wait behind it */
+    else if (began_ms < flow->looked_ms) /* its call was cancelled: all wait behind it */
         flow->ahead_ms = 0;
 }
 
+/* Tells the caller of a slow call that it makes progress, and gives a patient call its whole
+ * time again. */
 static void note_progress(struct call_slot *slot, uint64_t now_ms)
 {
     if (now_ms < slot->called_ms + SLOW_MS)
@@ -114,15 +128,19 @@ void flow_look(struct rpc_peer *peer, uint64_t now_ms)
     struct flow *flow = &peer->flow;
     uint64_t taken_bytes = conn_taken_bytes(peer->conn);
     note_partial_reply(peer, now_ms);
+    /* The held calls make progress whenever the calls in flight do. */
     bool has_moved = flow->has_report || flow->ahead_ms != UINT64_MAX ||
                      flow->completed_bytes > flow->looked_bytes;
     for (uint32_t i = peer->sent.first; i != NO_SLOT; i = peer->slots[i].next) {
         struct call_slot *slot = &peer->slots[i];
+        /* Bytes count from the start of the connection: the request ends at `end_bytes`, and the
+         * peer has acknowledged `taken_bytes`. The request is leaving if it was not fully
+         * acknowledged at the last look, and the peer has taken more bytes since. */
         bool is_leaving = taken_bytes > flow->taken_bytes && slot->end_bytes > flow->taken_bytes;
         bool is_behind = flow->ahead_ms < slot->sent_ms + OVERTAKE_MS;
         if (is_leaving && slot->end_bytes > taken_bytes && slot->bulk_bytes > 0)
             flow->moved_ms = now_ms;
-        bool is_slow = now_ms >= slot->sent_ms + SLOW_MS; /* not just released by a quiet window */
+        bool is_slow = now_ms >= slot->sent_ms + SLOW_MS;
         has_moved = has_moved || (is_leaving && is_slow);
         if (((is_leaving && is_slow) || is_behind) && now_ms < slot->sent_ms + LONGEST_MS)
             note_progress(slot, now_ms);
@@ -130,6 +148,8 @@ void flow_look(struct rpc_peer *peer, uint64_t now_ms)
     if (has_moved)
         for (uint32_t i = peer->held.first; i != NO_SLOT; i = peer->slots[i].next)
             note_progress(&peer->slots[i], now_ms);
+    /* No bulk call has moved for a while, so the calls in flight wait for the server, and not
+     * for the link. Open the window for the held calls. */
     if (peer->held.count > 0 && now_ms >= flow->moved_ms + QUIET_MS + 2 * flow->took_ms) {
         set_window(flow, 2 * flow->flying_bytes);
         loop_defer_schedule(&peer->release);

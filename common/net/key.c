@@ -1,4 +1,7 @@
-/* Keys: making, deriving, reading and writing. */
+/* Makes, derives, reads and writes keys (key.h). There are three kinds, which differ in the
+ * field `client`: it is zero in a server's key, the id of a client in a client's key, and an id
+ * from key_joiner in the key of a *joiner*. A joiner is a host that holds a *join line*, the
+ * expiring command with which it joins the cluster. */
 #include "common/net/key.h"
 
 #include <fcntl.h>
@@ -106,6 +109,8 @@ bool key_is_joiner(const struct uuid *id, struct uuid *ret_client, uint64_t *ret
     bool is_client = id->bytes[AT_KIND] == KIND_CLIENT;
     *ret_end_s = end_s;
     *ret_client = is_client ? key_joiner(id, 0) : nobody;
+    /* The id is a joiner's if key_joiner builds it from these parts. Without an expiry it is a
+     * plain client's. */
     struct uuid same = key_joiner(is_client ? id : NULL, end_s);
     return memcmp(&same, id, sizeof same) == 0 && !(is_client && end_s == 0);
 }
@@ -148,7 +153,8 @@ static bool get_hex(const char *text, uint8_t *ret_bytes, size_t size)
     return true;
 }
 
-/* PREFIX cluster - secret, or PREFIX cluster - mark - client - bytes. */
+/* The text is a prefix and hexadecimal fields: CLUSTER-SECRET for a server, and
+ * CLUSTER-MARK-CLIENT-SECRET for the other kinds. A server's mark follows from its secret. */
 void key_format(const struct key *key, char ret_text[KEY_TEXT_SIZE])
 {
     uint64_t end_s;
@@ -349,7 +355,8 @@ int key_write(const char *path, const struct key *key, struct err_text *why)
 int keys_replace(const char *path, const struct keys *keys, struct err_text *why)
 {
     char real[PATH_MAX];
-    if (dir_is_foreign(path)) /* whose owner could lead root elsewhere with a link */
+    /* Follow no link in another user's directory: that user could make root overwrite any file. */
+    if (dir_is_foreign(path))
         return write_keys(path, keys, rename, why);
     if (!realpath(path, real))
         return err_set(ERR_IO, why, "cannot write the key %.150s: %s", path, strerror(errno));

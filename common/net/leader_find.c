@@ -1,4 +1,16 @@
-/* Finding the metadata leader: hints, rounds, pauses, silence. */
+/* Finds the leader among the metaservers, for the calls of rpc_leader.h. A *try* is one sending
+ * of a call to one server. `found` is the leader, or NULL during a search, which works like
+ * this:
+ *
+ * 1. on_advance sends one call to the candidate, servers[next].
+ * 2. If the candidate answers as the leader, leader_found ends the search, and all calls follow.
+ * 3. If it names another server as the leader (a *hint*), follow_hint makes that the candidate.
+ *    `hinter` is then 1 + the index of the first server that gave a hint, or 0 without one.
+ * 4. If it fails or is silent, ask_next takes the next server of the list.
+ * 5. After a *round*, in which as many servers have failed as the list has, the search pauses.
+ *
+ * A new search begins when the leader fails, falls silent, or says that it no longer leads. A
+ * callback may destroy the rpc_leader. It is then *doomed*, and the last leader_leave frees it. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -36,7 +48,7 @@ static int index_of_address(const struct rpc_leader *leader, const char *address
     return -1;
 }
 
-static void lost(struct rpc_leader *leader, const struct leader_server *server)
+static void forget_if_leader(struct rpc_leader *leader, const struct leader_server *server)
 {
     CHECK(server != NULL);
     if (leader->found != server)
@@ -59,7 +71,7 @@ static void on_state(void *arg, struct rpc_peer *peer, bool is_up, const char *w
     leader_enter(server->leader);
     int index = index_of(server->leader, server);
     server->leader->next = ((unsigned)index + 1) % server->leader->server_count;
-    lost(server->leader, server);
+    forget_if_leader(server->leader, server);
     (void)leader_leave(server->leader);
 }
 
@@ -77,7 +89,7 @@ static void on_silent(struct leader_server *server)
     leader_enter(leader);
     (void)snprintf(server->problem, sizeof server->problem, "is not responding");
     leader_drop_tries(leader, server);
-    lost(leader, server);
+    forget_if_leader(leader, server);
     if (!leader->is_doomed)
         ask_next(leader, (unsigned)index);
     (void)leader_leave(leader);
@@ -93,8 +105,9 @@ static void on_route(void *arg, struct rpc_peer *peer, enum rpc_route_event even
         on_silent(server);
 }
 
-static unsigned helpers(void *arg, struct rpc_peer *peer,
-                        char ret_addresses[ROUTE_HELPERS_MAX][SOCK_TEXT_SIZE])
+/* Yields the metaservers that may relay a connection to this one: the next ones in the list. */
+static unsigned list_relays(void *arg, struct rpc_peer *peer,
+                            char ret_addresses[ROUTE_HELPERS_MAX][SOCK_TEXT_SIZE])
 {
     const struct leader_server *server = arg;
     const struct rpc_leader *leader = server->leader;
@@ -123,7 +136,7 @@ struct leader_server *leader_server_add(struct rpc_leader *leader, const char *a
     struct rpc_peer_options options = {.address = address,
                                        .identity = leader->options.identity,
                                        .role = ROLE_META,
-                                       .helpers = helpers,
+                                       .helpers = list_relays,
                                        .route = on_route,
                                        .state = on_state,
                                        .table_version = table_version,
@@ -142,7 +155,7 @@ static void server_remove(struct rpc_leader *leader, unsigned index)
     leader->server_count--;
     for (unsigned i = index; i < leader->server_count; i++)
         leader->servers[i] = leader->servers[i + 1];
-    lost(leader, server);
+    forget_if_leader(leader, server);
     rpc_peer_destroy(server->peer);
     free(server->address);
     free(server);
@@ -171,8 +184,9 @@ static void pause_round(struct rpc_leader *leader)
                         prng_between(&leader->prng, (pause_ms + 1) / 2, pause_ms));
 }
 
-/* Goes on with the round where a hint has interrupted it. Else a wrong hint would hide all servers
- * behind the one that gives it (B18). */
+/* Chooses the candidate that follows the server `after`. If a hint has interrupted the round,
+ * the round continues behind the server that gave the hint. Otherwise a wrong hint would hide
+ * all servers behind that one (B18). */
 static void ask_next(struct rpc_leader *leader, unsigned after)
 {
     leader->next = (leader->hinter != 0 ? leader->hinter : after + 1) % leader->server_count;
@@ -225,13 +239,13 @@ void leader_try_failed(struct rpc_leader *leader, struct leader_server *server,
     bool is_current = leader->found ? leader->found == server : leader->next == (unsigned)index;
     if (!is_current || leader->is_pausing)
         return;
-    lost(leader, server);
+    forget_if_leader(leader, server);
     if (leader->is_doomed)
         return;
     if (reply->status != -ERR_NOT_LEADER || !follow_hint(leader, (unsigned)index, reply->leader))
         ask_next(leader, (unsigned)index);
     if (reply->status == -ERR_NOT_LEADER)
-        rpc_peer_not_leader(server->peer); /* B19 */
+        rpc_peer_not_leader(server->peer); /* a relay may lead to the former leader (B19) */
 }
 
 void leader_found(struct rpc_leader *leader, struct leader_server *server)
@@ -275,6 +289,8 @@ static void on_advance(void *arg)
     if (!leader->found)
         LIST_EACH(node, &leader->calls)
             is_asked = is_asked || CONTAINER_OF(node, struct leader_call, node)->server == to;
+    /* During a search, `is_asked` says that the candidate has its one call. A call with a try_id
+     * is already at a server. */
     LIST_EACH_OF(struct leader_call, call, &leader->calls, node) {
         if (call->try_id || !leader_may_send(call) || (is_asked && call->code != MSG_session_alive))
             continue;

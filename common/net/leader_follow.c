@@ -1,7 +1,12 @@
 /* Learns the current addresses of the metaservers from the leader. So a program keeps working after
  * all metaservers that it was started with have been replaced. A program that was offline during
  * the whole replacement has no metaserver left to ask. It learns them from its file, in which the
- * operator or another program of the host writes them (B23). */
+ * operator or another program of the host writes them (B23).
+ *
+ * A timer runs on_follow every FOLLOW_MS, and at once for a new leader. With a leader, it asks
+ * for the list (on_list), and a worker writes a changed list to the file. Without one, a thread
+ * reads the file (on_read). `list.is_busy` allows one read or write at a time, and
+ * `is_following` is set while the request for the list is unanswered. */
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -25,7 +30,7 @@ struct learned {
 
 /* Extracts the addresses of the voters. False if the reply is malformed (R26), or not a
  * leader's. */
-static bool take_list(const struct rpc_reply *reply, struct learned *ret)
+static bool decode_voters(const struct rpc_reply *reply, struct learned *ret)
 {
     struct msg_meta_member_r r;
     struct rec_meta_status row;
@@ -58,7 +63,7 @@ static bool has(const struct learned *list, const char *address)
 
 /* ---- the file ---- */
 
-static void use_file(struct rpc_leader *leader, struct work work)
+static void submit_file_work(struct rpc_leader *leader, struct work work)
 {
     struct leader_list *list = &leader->list;
     CHECK(!list->is_busy);
@@ -155,6 +160,8 @@ static void read_begin(struct rpc_leader *leader)
         read_destroy(read);
 }
 
+/* Abandons a read. A thread that is still running frees the read itself. A thread that has
+ * finished has posted on_read, which must be withdrawn. */
 static void read_cancel(struct rpc_leader *leader)
 {
     struct list_read *read = leader->list.read;
@@ -203,7 +210,7 @@ static void keep_list(struct rpc_leader *leader, const struct learned *learned)
         strcmp(text, list->text) == 0)
         return;
     memcpy(list->text, text, sizeof text);
-    use_file(leader, (struct work){.run = write_list, .done = on_written});
+    submit_file_work(leader, (struct work){.run = write_list, .done = on_written});
 }
 
 /* ---- asking the leader ---- */
@@ -218,7 +225,7 @@ static void on_list(void *arg, struct rpc_reply *reply)
     if (leader->is_doomed)
         return;
     loop_timer_start_ms(&leader->follow_timer, FOLLOW_MS);
-    if (!leader->found || !take_list(reply, &list) || !has(&list, leader->found->address))
+    if (!leader->found || !decode_voters(reply, &list) || !has(&list, leader->found->address))
         return;
     keep_list(leader, &list);
     rpc_leader_set_addresses(leader, list.addresses, list.count);

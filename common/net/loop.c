@@ -1,4 +1,9 @@
-/* The event loop on libevent: iteration, wake-ups, hooks, signals. Timers are in loop_timer.c. */
+/* The event loop on libevent: iteration, wake-ups, hooks, signals. Timers are in loop_timer.c.
+ *
+ * loop_run is the iteration. A *post* is a callback that any thread may queue. Posts collect in
+ * `posted`, under the lock, and run_posts swaps that queue with `running`, so that the callbacks
+ * run without the lock. A *hook* (struct loop_defer) is a callback that the loop's own thread
+ * schedules for the end of the iteration. */
 #include "common/net/loop.h"
 
 #include <errno.h>
@@ -141,6 +146,8 @@ void loop_post(struct loop *loop, loop_fn *fn, void *arg)
     bool first = queue->count == 0;
     queue->items[queue->count++] = (struct post){fn, arg};
     CHECK(pthread_mutex_unlock(&loop->lock) == 0);
+    /* Only the first post of a batch must wake the loop. The loop's own thread looks for posts
+     * before it waits. */
     if (first && !loop_is_here(loop))
         wake(loop);
 }

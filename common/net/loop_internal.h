@@ -24,7 +24,7 @@ struct post_queue {
 struct loop {
     uint32_t magic;
     bool is_running;
-    _Atomic uintptr_t owner; /* the address of a thread-local of the owner */
+    _Atomic uintptr_t owner; /* pthread_self() of the owner */
     atomic_bool stopping;
     struct event_base *base;
     uint64_t tick_ms; /* 0 = not read yet in this iteration */

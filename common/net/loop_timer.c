@@ -1,7 +1,12 @@
 /* Timers of a loop: a binary heap of the callers' structs above one libevent time-out.
  *
  * A timer moved to a later time keeps its place in the heap; when its old time comes it is put
- * where it belongs. So restarting a time-out on every message costs nothing. */
+ * where it belongs. So restarting a time-out on every message costs nothing.
+ *
+ * The heap is ordered by `queued_ms`, the old time; `expires_ms` is the true one. A timer's
+ * `place` is its index in the heap, from 1, and 0 if it is not running. Of the loop, `armed_ms`
+ * is the time that libevent waits for, and `running_until` is the time up to which
+ * loop_timers_run is firing timers. Both are 0 when they do not apply. */
 #include <stdlib.h>
 #include <event2/event.h>
 
@@ -129,6 +134,7 @@ bool loop_timer_is_running(const struct loop_timer *timer)
     return timer->place != 0;
 }
 
+/* Makes the loop's next wait end when the first timer is due. */
 void loop_timers_arm(struct loop *loop)
 {
     if (loop->timer_count == 0)

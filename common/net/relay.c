@@ -1,4 +1,12 @@
-/* Connections that are relayed to another server. */
+/* Relays connections to other servers (relay.h). A relay has two *ends*, the sockets of the
+ * caller and of the wanted server. The steps:
+ *
+ * 1. relay_begin checks the `reach` request, and pauses the caller's session.
+ * 2. on_resolved connects to the wanted server. After an error or CONNECT_MS, `refuse` answers
+ *    the request, and resumes the session.
+ * 3. take_over answers the request, and takes the socket from the session.
+ * 4. `copy` moves bytes in both directions, until one end closes. An end is not read while its
+ *    buffer holds bytes that the other end has not taken. */
 #include "common/net/relay.h"
 
 #include <errno.h>
@@ -217,13 +225,15 @@ static struct relay *create(struct rpc_session *session, uint64_t request_id, ui
     return relay;
 }
 
+/* True if this caller, or the server as a whole, has reached its limit of relays. */
 static bool has_too_many(struct rpc_session *session)
 {
     const struct rpc_identity *who = &session->remote.identity;
     unsigned count = 0;
     LIST_EACH(node, &session->server->relays) {
         const struct rpc_identity *other = &CONTAINER_OF(node, struct relay, node)->caller;
-        /* Only the key is proved. A client could state a new number each time. */
+        /* Clients are told apart by their keys alone, because a client could state a new node
+         * number each time. Servers share one key, so their role and number count. */
         bool is_alike = session->remote.has_client_key ||
                         (other->role == who->role && other->node == who->node);
         count += is_alike && memcmp(&other->client, &who->client, sizeof who->client) == 0;

@@ -1,4 +1,8 @@
-/* Name look-ups on threads of their own. */
+/* Name look-ups on threads of their own.
+ *
+ * The thread and resolve_cancel race for `state`, and each exchanges it once. If the cancel
+ * comes first, the thread frees the struct. Otherwise the thread posts on_resolved, and the loop
+ * frees the struct, there or in resolve_cancel. */
 #include "common/net/resolve.h"
 
 #include <pthread.h>

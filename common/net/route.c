@@ -1,4 +1,17 @@
-/* Watches a connection for signs of life, and races other routes against it (route.h). */
+/* Watches a connection for signs of life, and races other routes against it (route.h).
+ *
+ * While calls are pending, on_look runs every LOOK_MS. It pings a quiet server (`is_asked`),
+ * starts races, and reports silence once (`is_told`). `since_ms` is when this watch began; 0
+ * means that no call is pending.
+ *
+ * A race has one *leg* for each route. race_begin starts the legs, on_leg notes their results,
+ * and `decide` chooses when the race's timer fires. A race has one of three causes: silence, a
+ * retry of the direct route (due at `direct_at_ms`, after a pause of `direct_ms`), or
+ * rpc_peer_suspect_route.
+ *
+ * `via` is the address of the relay, or "" for the direct route. A relay is told the number of
+ * the wanted server. For a metaserver that is `node`, as learned from the last direct hello. If
+ * it is 0, the relay connects to its leader instead. */
 #include "common/net/route.h"
 
 #include <linux/tcp.h>
@@ -68,8 +81,8 @@ static bool look_at_socket(struct route *route, uint64_t now_ms)
     int fd = conn_fd(route->peer->conn);
     if (fd < 0 || getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) != 0)
         return false;
-    /* They count only while more bytes wait. After the last byte a reply must come, at least to the
-     * ping. */
+    /* Acknowledged bytes count only while more bytes wait. After the last byte a reply must
+     * come, at least to the ping. */
     bool is_more = info.tcpi_unacked > 0 || conn_queued_bytes(route->peer->conn) > 0;
     if (info.tcpi_bytes_acked != route->taken && is_more)
         route->taken_ms = now_ms;
@@ -79,6 +92,8 @@ static bool look_at_socket(struct route *route, uint64_t now_ms)
 
 /* ---- changing the route ---- */
 
+/* Reconnects over this route. Each change to a relay doubles the pause before the direct route
+ * is retried, unless the last change was long ago. */
 static void change_to(struct route *route, const char *via)
 {
     uint64_t now_ms = loop_now_ms();
@@ -127,6 +142,11 @@ static bool is_back(struct route *route, uint64_t since_ms)
     return conn_heard_ms(route->peer->conn) > since_ms || route->taken_ms > since_ms;
 }
 
+/* Ends the race. The winner is the first leg in the list that has succeeded, so the direct route
+ * is preferred. The connection moves to the winner if:
+ * - that leads from a relay back to the direct route; or
+ * - the route was suspect, and the winner is another route; or
+ * - the route was not suspect, and the present connection has been silent throughout the race. */
 static void decide(struct race *race)
 {
     struct route *route = race->route;
@@ -136,7 +156,7 @@ static void decide(struct race *race)
         if (race->legs[i].is_there)
             best = &race->legs[i];
         if (race->legs[i].rpc->route.node == 0)
-            route->node = 0; /* a relay did not know it */
+            route->node = 0; /* the leg knows no such number: ask for the leader */
     }
     if (best)
         (void)snprintf(via, sizeof via, "%s", best->rpc->route.via);
@@ -166,6 +186,8 @@ static void on_leg(void *arg, struct rpc_reply *reply)
         return; /* race_end is cancelling the legs */
     race->running--;
     leg->is_there = reply->status == 0;
+    /* A successful direct leg ends the race at once. A successful relay leaves the direct leg
+     * time until `until_ms`. For example, a relay that took 40 ms wins after 120 ms. */
     uint64_t took_ms = loop_now_ms() - race->began_ms;
     uint64_t until_ms = took_ms + (race->is_route_suspect ? SLOW_MS : AHEAD_MS);
     if (until_ms < took_ms * QUICKER)
@@ -240,15 +262,17 @@ static uint64_t last_sign_ms(struct route *route)
     return route->taken_ms > last_ms ? route->taken_ms : last_ms;
 }
 
-/* A server that is merely busy or stopped still acknowledges bytes, and then no other route is
- * better. Only a relay acknowledges bytes that the server never sees. */
-static bool is_silent(struct route *route, uint64_t now_ms)
+/* True if the server is silent in a way that another route may cure: there is no connection, TCP
+ * is retransmitting, or the route is relayed. A server that is merely busy or stopped still
+ * acknowledges bytes, and then no other route is better. But a relay also acknowledges bytes
+ * that the server never sees. */
+static bool is_route_broken(struct route *route, uint64_t now_ms)
 {
     bool is_stuck = route->peer->state != PEER_UP || look_at_socket(route, now_ms) || route->via[0];
     return is_stuck && is_waiting(route->peer) && now_ms >= last_sign_ms(route) + SILENT_MS;
 }
 
-static void ask(struct route *route)
+static void send_ping(struct route *route)
 {
     route->is_asked = true; /* no call awaits the reply; its arrival is the sign of life */
     (void)peer_send_frame(route->peer, UINT64_MAX, MSG_ping, slice_of(NULL, 0), NULL, 0);
@@ -289,10 +313,10 @@ static void on_look(void *arg)
     if (silent_ms < ASK_MS)
         route->is_asked = route->is_told = false;
     else if (peer->state == PEER_UP && !route->is_asked)
-        ask(route);
+        send_ping(route);
     bool may_race = peer->options.helpers && !route->race;
     if (may_race && now_ms >= route->raced_ms + RACE_PAUSE_MS &&
-        (is_trying || peer->state == PEER_UP) && is_silent(route, now_ms))
+        (is_trying || peer->state == PEER_UP) && is_route_broken(route, now_ms))
         race_begin(route, false);
     else if (may_race && route->via[0] && now_ms >= route->direct_at_ms)
         race_begin(route, true);

@@ -1,4 +1,19 @@
-/* The calls of an rpc peer: slots, queues, deadlines, replies. */
+/* The calls of an rpc peer (rpc_client.h). Each call has a *slot* in an array, and is in the
+ * queue of its state:
+ *
+ * - WAITING: for a connection, or for rpc_peer_admit if the call needs admission;
+ * - HELD: a bulk call (one with much data) waits for room in the window that flow.h keeps. It
+ *   never overtakes another held call;
+ * - SENT: it waits for its reply;
+ * - REFUSED: it was over a limit. It fails at the end of the iteration, because no callback may
+ *   come from inside rpc_call.
+ *
+ * A waiting or held call keeps a copy of its frame. The id of a call is the index of its slot
+ * and the slot's generation, which rises when the slot is freed. So a late reply or cancel finds
+ * no call.
+ *
+ * One timer serves all deadlines: it sweeps the queues. Any callback may make and cancel calls,
+ * or destroy the peer. peer_enter and peer_leave keep the struct alive meanwhile. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -61,6 +76,7 @@ static uint64_t id_of(const struct rpc_peer *peer, uint32_t index)
     return (uint64_t)peer->slots[index].generation << 32 | index;
 }
 
+/* Returns the index of the call with this id, or NO_SLOT if that call has ended. */
 static uint32_t slot_of(const struct rpc_peer *peer, uint64_t id)
 {
     uint32_t index = (uint32_t)id;
@@ -168,6 +184,7 @@ static void fail_call(struct rpc_peer *peer, uint32_t index, int status, const c
     end_call(peer, index, &reply);
 }
 
+/* Fails the calls that are in this queue now. */
 void calls_fail(struct rpc_peer *peer, struct call_queue *queue, int status, const char *why)
 {
     char text[sizeof peer->problem];
@@ -184,6 +201,8 @@ void calls_fail(struct rpc_peer *peer, struct call_queue *queue, int status, con
     (void)peer_leave(peer);
 }
 
+/* Fails the overdue calls of one queue. Returns the time of the next sweep, or UINT64_MAX if no
+ * call has a deadline. A deadline of 0 means none. */
 static uint64_t sweep(struct rpc_peer *peer, struct call_queue *queue, const char *why,
                       uint64_t now_ms)
 {
@@ -198,7 +217,7 @@ static uint64_t sweep(struct rpc_peer *peer, struct call_queue *queue, const cha
         else if (slot->deadline_ms && slot->deadline_ms < next_ms)
             next_ms = slot->deadline_ms;
         if (next != NO_SLOT && slot_of(peer, next_id) == NO_SLOT)
-            return now_ms; /* a callback cancelled it: sweep again soon */
+            return now_ms; /* a callback cancelled the next call: sweep again soon */
         index = next;
     }
     return next_ms;
@@ -238,6 +257,7 @@ static void copy_text(char *to, size_t size, struct slice text)
     to[length] = '\0';
 }
 
+/* Decodes an error reply into `reply`, whose texts then point into the two arrays. */
 void calls_read_error(const struct conn_message *message, struct rpc_reply *reply, char detail[240],
                       char leader[128])
 {
@@ -300,7 +320,7 @@ static bool must_hold(const struct rpc_peer *peer, const struct call_slot *slot)
     return slot->bulk_bytes > 0 && (peer->held.count > 0 || !flow_has_room(&peer->flow));
 }
 
-/* False if the connection is closed. */
+/* Sends the kept frame of a waiting or held call. False if the connection is closed. */
 static bool send_kept(struct rpc_peer *peer, uint32_t index)
 {
     struct call_slot *slot = &peer->slots[index];
@@ -341,7 +361,7 @@ void rpc_peer_admit(struct rpc_peer *peer)
     calls_send_waiting(peer);
 }
 
-static void on_release(void *arg)
+static void send_held(void *arg)
 {
     struct rpc_peer *peer = arg;
     while (peer->held.first != NO_SLOT && flow_has_room(&peer->flow))
@@ -465,7 +485,7 @@ void calls_init(struct rpc_peer *peer)
         (struct call_queue){.first = NO_SLOT, .last = NO_SLOT};
     loop_timer_init(&peer->deadline_timer, peer->loop, on_deadline, peer);
     loop_defer_init(&peer->refuse, peer->loop, on_refuse, peer);
-    loop_defer_init(&peer->release, peer->loop, on_release, peer);
+    loop_defer_init(&peer->release, peer->loop, send_held, peer);
 }
 
 void calls_release(struct rpc_peer *peer)

@@ -1,5 +1,18 @@
 /* The calling end of rpc: connecting, hello, going down and coming back. Calls are in rpc_calls.c.
- */
+ *
+ * The states of a peer, in order:
+ *
+ * 1. IDLE: nothing needs a connection.
+ * 2. PAUSING: connect_timer runs, and starts the attempt.
+ * 3. RESOLVING: a thread looks up the host name, if the address has one.
+ * 4. CONNECTING: TCP connects to the server, or to the relay at route.via (route.h).
+ * 5. HELLO: the ends exchange hellos, after the TLS handshake.
+ * 6. REACHING, only with a relay: the relay connects to the server, and step 5 is repeated with
+ *    that server.
+ * 7. UP: calls are sent.
+ *
+ * Any failure leads through peer_down to PAUSING. A callback may destroy the peer. It is then
+ * *doomed*, and the last peer_leave frees it. */
 #include "common/net/rpc_client.h"
 
 #include <stdio.h>
@@ -28,6 +41,7 @@ void peer_enter(struct rpc_peer *peer)
     peer->depth++;
 }
 
+/* Ends a section that began with peer_enter. False if the peer was destroyed meanwhile. */
 bool peer_leave(struct rpc_peer *peer)
 {
     CHECK(peer->depth > 0);
@@ -96,6 +110,8 @@ static bool try_other_key(struct rpc_peer *peer)
     return true;
 }
 
+/* Ends the connection or the attempt to connect, fails its calls, and pauses before the next
+ * attempt. */
 void peer_down(struct rpc_peer *peer, int status, const char *why)
 {
     char text[sizeof peer->problem];
@@ -127,6 +143,8 @@ void peer_down(struct rpc_peer *peer, int status, const char *why)
     (void)peer_leave(peer);
 }
 
+/* Reconnects at once, because the route has changed. Calls that wait for a connection keep
+ * waiting. */
 void peer_again(struct rpc_peer *peer, const char *why)
 {
     peer_enter(peer);
@@ -161,7 +179,9 @@ static void on_up(struct rpc_peer *peer, const struct msg_hello_r *hello)
                                          .role = hello->role,
                                          .node = hello->node,
                                          .instance = hello->instance};
-    if (!peer->route.via[0]) /* a relay may have led to another address (B19) */
+    /* Remember the server's number, by which a relay is later asked for it. Trust only a direct
+     * hello: a relay may have led to its leader instead of this address (B19). */
+    if (!peer->route.via[0])
         peer->route.node = hello->node;
     peer->state = PEER_UP;
     flow_init(&peer->flow);
@@ -192,7 +212,8 @@ static bool clusters_differ(const struct uuid *a, const struct uuid *b)
 static bool is_wanted_one(const struct rpc_peer *peer, const struct msg_hello_r *hello)
 {
     const struct rpc_identity *mine = peer->options.identity;
-    if (peer->options.node) /* may be this server: a chunkserver also copies to itself */
+    /* A server that is wanted by number may be this one: a chunkserver also copies to itself. */
+    if (peer->options.node)
         return hello->role == peer->options.role && hello->node == peer->options.node;
     bool is_self = mine->instance != 0 && hello->instance == mine->instance &&
                    hello->role == mine->role && hello->node == mine->node;
@@ -224,8 +245,10 @@ static void say_hello(struct rpc_peer *peer);
 /* From here on the bytes go to the far end, so the handshake starts again. */
 static void on_reached(struct rpc_peer *peer, const struct conn_message *message)
 {
+    /* If the relay does not know this number, another metaserver may have the address now. The
+     * number 0 asks the next relay for its leader (B19). */
     if (message->header.status == ERR_NO_ENTRY)
-        peer->route.node = 0; /* B19: another metaserver may have this address now */
+        peer->route.node = 0;
     if (message->header.code != MSG_done_r) {
         peer_down(peer, -ERR_UNREACHABLE, "not reachable through a relay either");
         return;

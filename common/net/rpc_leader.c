@@ -1,5 +1,13 @@
 /* Calls that go to the metadata leader: making, ending, sending again. Finding is in leader_find.c.
- */
+ *
+ * A *try* is one sending of a call to one metaserver. A call has at most one try at a time; with
+ * try_id 0 it is *waiting*, and the hook `advance` in leader_find.c sends it. When a try ends,
+ * `judge` decides whether the call ends or waits again.
+ *
+ * A call is in one of three lists: `calls`, in the order in which they were made; `refused`, if
+ * it was over a limit and fails at the end of the iteration; or `overdue`, while `sweep` fails
+ * it. The structs of ended calls are reused. A callback may destroy the rpc_leader. It is then
+ * *doomed*, and the last leader_leave frees it. */
 #include "common/net/rpc_leader.h"
 
 #include <stdlib.h>
@@ -82,6 +90,7 @@ static void set_waiting(struct leader_call *call)
     loop_defer_schedule(&call->leader->advance);
 }
 
+/* Withdraws from this server the tries of all calls that may be repeated. They wait again. */
 void leader_drop_tries(struct rpc_leader *leader, struct leader_server *server)
 {
     LIST_EACH_OF(struct leader_call, call, &leader->calls, node) {
@@ -94,7 +103,9 @@ void leader_drop_tries(struct rpc_leader *leader, struct leader_server *server)
 
 /* ---- tries ---- */
 
-/* What a try's end says about the call. */
+/* What the end of a try says about its call. FINAL: the caller gets this result. NOT_RUN: the
+ * request surely had no effect, so any call may be sent again. UNKNOWN: it may have run, so only
+ * a repeatable call may be sent again. */
 enum verdict { VERDICT_FINAL, VERDICT_NOT_RUN, VERDICT_UNKNOWN };
 
 static enum verdict judge(const struct rpc_reply *reply)
@@ -138,10 +149,12 @@ static void on_try_reply(void *arg, struct rpc_reply *reply)
     (void)leader_leave(leader);
 }
 
+/* Progress gives a patient call its whole time again, but only in its first try. The number of
+ * tries has no limit, so the call could otherwise wait forever (P6). */
 static void on_try_progress(void *arg)
 {
     struct leader_call *call = arg;
-    if (call->patience_ms != 0 && call->tries == 1) /* P6: the number of tries has no limit */
+    if (call->patience_ms != 0 && call->tries == 1)
         call->deadline_ms = loop_now_ms() + call->patience_ms;
 }
 
@@ -166,7 +179,8 @@ void leader_send_try(struct leader_call *call, struct leader_server *server)
     call->server = server;
     call->tries++;
     rpc_peer_hurry(server->peer); /* leader_find.c paces the attempts */
-    /* Else a server that stays silent is never left again (B16). */
+    /* Silence is reported only once. Ask for another report, or this try would stay at a server
+     * that is still silent (B16). */
     rpc_peer_watch_again(server->peer);
     call->try_id = rpc_call(server->peer, &options, on_try_reply, call);
     call->leader->waiting_count--;
@@ -267,6 +281,7 @@ uint64_t rpc_leader_call(struct rpc_leader *leader, const struct rpc_call_option
     leader->bytes += options->body.size;
     bool others_wait = leader->waiting_count > 1;
     list_append(&leader->calls, &call->node);
+    /* Send at once, unless that would overtake a waiting call. */
     if (leader->found && !others_wait && leader_may_send(call))
         leader_send_try(call, leader->found);
     else

@@ -1,4 +1,16 @@
-/* The serving end of rpc: hello, requests, replies. */
+/* Handles the frames that an rpc server receives, and sends its replies (rpc_server.h). A
+ * *session* is the server's state for one connection. The path of a frame:
+ *
+ * 1. `admit` sees its header. The first frame must be a hello. Later, a limit on requests,
+ *    memory (the session's *budget*, rpc_budget.c) or time (its *turns*, rpc_turns.c) may pause
+ *    the connection. An admitted frame counts in the budget.
+ * 2. on_message handles hello, ping, reach (relay.h) and take_keys itself. The hello says who
+ *    the caller is, and settles whether the connection stays encrypted.
+ * 3. on_request makes any other frame a request, and hands it to the dispatch function.
+ * 4. The handler replies, now or later. Each request ends in rpc_request_drop, which returns its
+ *    bytes to the budget, and keeps its struct for reuse.
+ *
+ * A session outlives its connection (`conn` is then NULL) until its last request has ended. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -35,7 +47,7 @@ static void send_frame(struct rpc_session *session, struct frame_header header, 
     rpc_session_count_queued(session, conn_queued_bytes(session->conn));
 }
 
-/* The caller sets request_id, is_leased and hold in `header`. */
+/* The caller sets request_id, is_leased and deleg_mode in `header`. */
 static void send_error(struct rpc_session *session, struct frame_header header, int status,
                        const char *detail, const char *leader_hint)
 {
@@ -51,6 +63,8 @@ static void send_error(struct rpc_session *session, struct frame_header header, 
 
 /* ---- hello and ping ---- */
 
+/* Returns why the caller's cluster is not accepted, or NULL. An all-zero UUID means that this
+ * end does not know its cluster yet. */
 static const char *refuse_hello(const struct rpc_identity *mine, const struct msg_hello *hello)
 {
     if (uuid_is_zero(&mine->cluster))
@@ -63,7 +77,8 @@ static const char *refuse_hello(const struct rpc_identity *mine, const struct ms
     return "the caller belongs to another cluster";
 }
 
-/* Returns why the key of a client or a join line does not allow this role, or NULL. A client's
+/* Returns why the caller's key does not allow this role, or NULL. `client` is the id in the key
+ * of a client or a join line; it is zero for the cluster key, which allows all roles. A client's
  * rights are checked later: by its row on the metaservers, by its session on chunkservers. */
 static const char *refuse_role(const struct uuid *client, unsigned role)
 {
@@ -82,7 +97,8 @@ static const char *refuse_role(const struct uuid *client, unsigned role)
                                           "new one, run on a server: sudo cairn token";
 }
 
-/* S21: all clients together leave a tenth of the connections to servers and operators. */
+/* Counts a client's connection; false if there are too many. All clients together must leave a
+ * tenth of the connections to servers and operators (S21). */
 static bool take_client_place(struct rpc_session *session)
 {
     struct rpc_server *server = session->server;
@@ -94,8 +110,9 @@ static bool take_client_place(struct rpc_session *session)
     return session->is_client;
 }
 
-/* Closes the older connections of the same rpc peer. Else an old write could arrive after a newer
- * one (B1). False if this connection is itself the older one: its hello was late. */
+/* Closes the older connections of the same rpc peer. Otherwise an old write could arrive after a
+ * newer one (B1). In a hello, `caller` is the peer's random id, and `number` counts its
+ * connections from 1. False if this connection is itself the older one: its hello was late. */
 static bool end_older(const struct rpc_session *session)
 {
     LIST_EACH_OF(struct rpc_session, other, &session->server->sessions, node) {
@@ -108,8 +125,9 @@ static bool end_older(const struct rpc_session *session)
     return true;
 }
 
-/* True if encryption ends after the hellos. TLS protects nothing within one machine. Both ends must
- * see the same ports and boot id, because a tunnel looks like loopback, too (S17). */
+/* True if encryption ends after the hellos. By default it ends only within one machine, where
+ * TLS protects nothing. A tunnel looks like loopback too, so both ends must have computed the
+ * same `meeting`, a hash of the boot id and both ports (S17). */
 static bool is_in_clear(const struct rpc_session *session, const struct msg_hello *hello)
 {
     const struct rpc_server_options *o = &session->server->options;
@@ -221,6 +239,8 @@ void rpc_session_done(struct rpc_session *session, uint64_t request_id)
 
 /* ---- admission ---- */
 
+/* Decides whether a frame is read: 0 for yes, -ERR_BUSY to pause the connection, or another
+ * error to close it. Each pause is recorded where the end of its cause will find it. */
 static int admit(void *arg, const struct frame_header *header)
 {
     struct rpc_session *session = arg;
@@ -328,6 +348,7 @@ static void on_take_keys(struct rpc_session *session, const struct conn_message 
                          "the key can only be changed on a server: sudo cairn key change");
     if (status == 0)
         status = tls_take(tls, ask.keys, &why);
+    /* -ERR_BUSY means that the keys are being written, and the tool will ask again. */
     bool is_given = (status == 0 || status == -ERR_BUSY) && ask.is_first;
     LIST_EACH_OF(struct rpc_session, other, &server->sessions, node) {
         other->remote.gets_new_key = other->remote.gets_new_key || is_given;
@@ -346,6 +367,7 @@ static void dispatch(struct rpc_request_memory *request)
 {
     struct rpc_session *session = request->session;
     const struct rpc_server_options *o = &session->server->options;
+    /* Only a request whose client has a share of time has an estimate, and is charged. */
     uint64_t began_us = request->estimate_us != 0 ? request->read_us : 0;
     session->request_count++;
     o->dispatch(o->arg, &request->public);
@@ -397,7 +419,7 @@ static void on_message(void *arg, struct conn_message *message)
         on_request(session, message); /* its bytes count until it is answered */
         return;
     }
-    rpc_session_return(session, bytes); /* now: the session may end here */
+    rpc_session_return(session, bytes); /* first, because the handlers below may free the session */
     if (message->header.code == MSG_ping)
         on_ping(session, message);
     else if (message->header.code == MSG_reach)
@@ -474,7 +496,8 @@ void rpc_request_drop(struct rpc_request *take_request)
     session->request_count--;
     server->request_count--;
     session->budget->request_count--;
-    /* At half, not at once: each pause costs a copy of what was received behind it. */
+    /* Resume a full session only at half of its limit, because each pause costs a copy of the
+     * bytes that were already received. */
     if (session->is_full &&
         session->request_count <= session->budget->requests_per_connection / 2) {
         session->is_full = false;

@@ -1,5 +1,10 @@
 /* The serving end of rpc: listening, accepting, the life of connections. Frames are in rpc_serve.c.
- */
+ *
+ * A *session* is the server's state for one connection. It is *half open* until its hello, which
+ * must come within a time limit. When the connection closes, `detach` takes the session off the
+ * server's lists, but the struct stays until the handlers have ended its last request. A
+ * *budget* limits the memory of a group of sessions (rpc_budget.c). A *quiet* server is shutting
+ * down, and reads nothing more. */
 #include "common/net/rpc_server.h"
 
 #include <stdio.h>
@@ -32,6 +37,8 @@ void rpc_session_event(struct rpc_session *session, enum rpc_server_event what, 
         server->options.event(server->options.arg, what, &session->remote, status, why);
 }
 
+/* Reports a rejected connection, at most once for each session. Beyond REJECTED_MAX in a period,
+ * rejections are only counted, so that a flood cannot fill the log. */
 void rpc_session_reject(struct rpc_session *session, int status, const char *why)
 {
     if (session->is_reported)
@@ -54,6 +61,7 @@ void rpc_session_reject(struct rpc_session *session, int status, const char *why
     server->rejected_untold = 0;
 }
 
+/* Frees the session if it has neither a connection nor a request. */
 void rpc_session_release(struct rpc_session *session)
 {
     CHECK_OBJ(session, RPC_SESSION_MAGIC);
@@ -337,6 +345,8 @@ static void copy_text(char *to, size_t size, struct slice text)
         memcpy(to, text.data, text.size < size ? text.size : size - 1);
 }
 
+/* Fills session->remote from the caller's hello. The id that a client's key proves overrides the
+ * id in the hello. */
 void rpc_session_describe(struct rpc_session *session, const struct msg_hello *hello)
 {
     session->remote.identity = (struct rpc_identity){.cluster = hello->cluster,

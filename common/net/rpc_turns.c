@@ -10,7 +10,13 @@
  *
  * Invariant: a key has held connections only while it is in server->held_keys. The timer or the
  * deferred call is pending while that list is not empty, and each bucket fills with time. So each
- * held connection is resumed. */
+ * held connection is resumed.
+ *
+ * Terms. A `key` is the struct rpc_budget of one client key. Its use is measured in *windows* of
+ * at least WINDOW_US: `spent_us` is the time charged, and `stayed_us` is the total time for
+ * which its requests were in progress. A flooding key is *throttled* while another client works.
+ * A paused connection is *held*. A key's *turn* lasts from when give_turns resumes it until it
+ * is held again. */
 #include "common/base/check.h"
 #include "common/net/rpc_server_internal.h"
 #include "common/base/banned.h"
@@ -55,6 +61,8 @@ static bool has_turns(const struct rpc_session *session)
 
 /* ---- floods ---- */
 
+/* A key floods from a window in which it was over a limit (`flooded_us`; 0 = none) until
+ * FLOOD_US later, or until it has not been held for CALM_US. */
 static bool floods(const struct rpc_turns *t, uint64_t now_us)
 {
     return t->flooded_us != 0 && now_us < t->flooded_us + FLOOD_US && now_us < t->held_us + CALM_US;
@@ -73,7 +81,10 @@ static void end_window(struct rpc_turns *t, uint64_t now_us)
     t->spent_us = t->stayed_us = 0;
 }
 
-/* A flood does not count, so two of them share the server as usual. */
+/* Notes a request of a client, which throttles the floods of other keys for a while.
+ * server->workers has the last two keys that have worked, the latest first, so one of them is
+ * always another key. Requests of a flooding key do not count, so two floods share the server as
+ * usual. */
 static void note_work(struct rpc_server *server, const struct rpc_budget *key, uint64_t now_us)
 {
     if (floods(&key->turns, now_us))
@@ -90,6 +101,7 @@ static void note_work(struct rpc_server *server, const struct rpc_budget *key, u
 static bool is_throttled(const struct rpc_server *server, const struct rpc_budget *key,
                          uint64_t now_us)
 {
+    /* The latest worker that is not this key. */
     const struct rpc_worker *other = &server->workers[server->workers[0].key == key];
     return floods(&key->turns, now_us) && now_us < other->until_us;
 }
@@ -108,7 +120,8 @@ static void charge(struct rpc_turns *t, uint64_t us)
     t->spent_us += us < WINDOW_CHARGE_MAX_US ? us : WINDOW_CHARGE_MAX_US;
 }
 
-/* Returns the balance. The debt is cut here, after the estimates have come back. */
+/* Adds the key's share of the time that has passed, and returns the balance. The debt is limited
+ * here, and not in `charge`, so that estimates that come back in between count first. */
 static int64_t refill(const struct rpc_server *server, struct rpc_budget *key, uint64_t now_us)
 {
     struct rpc_turns *t = &key->turns;
@@ -123,7 +136,9 @@ static int64_t refill(const struct rpc_server *server, struct rpc_budget *key, u
 
 /* ---- turns ---- */
 
-static bool may_go_on(struct rpc_server *server, struct rpc_budget *key, uint64_t now_us)
+/* Begins or continues the key's turn if its bucket has time. A throttled key also waits
+ * RESUME_EVERY_US from one turn to the next. */
+static bool try_take_turn(struct rpc_server *server, struct rpc_budget *key, uint64_t now_us)
 {
     struct rpc_turns *t = &key->turns;
     bool may = refill(server, key, now_us) > 0 &&
@@ -145,7 +160,7 @@ static void give_turns(void *arg)
     LIST_EACH_OF(struct rpc_budget, key, &server->held_keys, turns.node) {
         if (list_empty(&key->turns.held) || server->is_quiet) {
             list_remove(&key->turns.node);
-        } else if (may_go_on(server, key, now_us)) {
+        } else if (try_take_turn(server, key, now_us)) {
             struct rpc_session *s = CONTAINER_OF(key->turns.held.next, struct rpc_session, waiting);
             list_remove(&s->waiting);
             conn_resume(s->conn);
@@ -158,7 +173,7 @@ static void give_turns(void *arg)
         loop_timer_start_ms(&server->resume_timer, 1);
 }
 
-/* Also ends the key's turn. */
+/* Makes the session wait for its key's next turn, and ends the present turn. */
 static void hold(struct rpc_session *session, uint64_t now_us)
 {
     struct rpc_server *server = session->server;
@@ -177,6 +192,8 @@ static void hold(struct rpc_session *session, uint64_t now_us)
         loop_timer_start_ms(&server->resume_timer, 1);
 }
 
+/* False if the frame must wait. The caller then pauses the connection, and give_turns resumes
+ * it. Outside a turn, no connection may overtake the held connections of its key. */
 bool rpc_turns_admit(struct rpc_session *session, const struct frame_header *header)
 {
     struct rpc_server *server = session->server;
@@ -210,6 +227,7 @@ void rpc_server_each_held(struct rpc_server *server, void (*fn)(void *arg, uint6
 
 /* ---- requests ---- */
 
+/* Takes the estimate from the bucket, before the request is dispatched. */
 void rpc_turns_begin(struct rpc_request_memory *request)
 {
     struct rpc_turns *t = &request->session->budget->turns;
@@ -256,7 +274,9 @@ static uint64_t stay_in_window(const struct rpc_turns *t, const struct rpc_reque
     return loop_now_us() - (came_us > t->window_us ? came_us : t->window_us);
 }
 
-/* The average rises fast and falls slowly, so cheap requests do not hide expensive ones. */
+/* Returns the estimate of an ended request, and updates the average cost, which is the next
+ * estimate. The average rises fast and falls slowly, so cheap requests do not hide expensive
+ * ones. */
 void rpc_turns_end(const struct rpc_request_memory *request)
 {
     struct rpc_turns *t = &request->session->budget->turns;
@@ -295,6 +315,7 @@ void rpc_turns_init_key(struct rpc_budget *key)
     list_init(&key->turns.node);
 }
 
+/* False if a new key would be treated the same, so that this one can be forgotten. */
 bool rpc_turns_matter(const struct rpc_server *server, struct rpc_budget *key)
 {
     uint64_t now_us = loop_now_us();

@@ -1,4 +1,6 @@
-/* The send queue of a connection. */
+/* The send queue of a connection (send_queue.h): a ring of slices. Headers and small bodies are
+ * copied one behind the other into the *cork*, a shared block, so that many frames need only one
+ * slice. A large body gets a block of its own, and a payload is only referenced. */
 #include "common/net/send_queue.h"
 
 #include <stdlib.h>
@@ -58,7 +60,7 @@ static void push(struct send_queue *queue, struct buf *take_buf, uint32_t offset
 }
 
 /* Room for `size` contiguous bytes of the cork, already part of the queue. */
-static uint8_t *corked(struct send_queue *queue, uint32_t size)
+static uint8_t *append_to_cork(struct send_queue *queue, uint32_t size)
 {
     CHECK(size <= CORK_SIZE);
     if (!queue->cork || queue->cork_used + size > CORK_SIZE) {
@@ -87,7 +89,7 @@ void send_queue_add(struct send_queue *queue, struct frame_header header, struct
     header.payload_size = (uint32_t)payload_size;
     header.body_crc = frame_body_crc(body);
     if (body.size < BODY_ALONE_SIZE) {
-        uint8_t *at = corked(queue, FRAME_HEADER_SIZE + (uint32_t)body.size);
+        uint8_t *at = append_to_cork(queue, FRAME_HEADER_SIZE + (uint32_t)body.size);
         frame_pack(&header, at);
         if (body.size)
             memcpy(at + FRAME_HEADER_SIZE, body.data, body.size);

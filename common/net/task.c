@@ -1,4 +1,9 @@
-/* Implements tasks (task.h) with ucontext: the loop's thread switches between their stacks. */
+/* Implements tasks (task.h) with ucontext: the loop's thread switches between their stacks.
+ *
+ * A task is running (`current`), ready, waiting or idle. The loop's hook run_ready switches to
+ * each ready task with `enter`, and the task switches back with `leave` when it waits or ends.
+ * An idle task has ended, and keeps its stack for the next task_start. `is_woken` remembers a
+ * wake that came before the wait. `count` is the number of tasks that are not idle. */
 #include "common/net/task.h"
 
 #include <stdlib.h>

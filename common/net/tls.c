@@ -1,5 +1,12 @@
-/* What all connections of a key share: the rules of the handshake. The bytes are in tls_stream.c.
- */
+/* What all TLS connections of a process share: its keys, and the rules of the handshake. The
+ * bytes are in tls_stream.c.
+ *
+ * The handshake uses a pre-shared key (PSK). The caller names its key by cluster, mark (which of
+ * the cluster's secrets) and client id. The server derives that key from its own secret, so the
+ * handshake succeeds only if the caller has it.
+ *
+ * Each accepted key has a `number`, which is never reused; 0 means no key. A connection
+ * remembers the number of its key, and ends when that key is no longer `first` or `second`. */
 #include "common/net/tls.h"
 
 #include <openssl/err.h>

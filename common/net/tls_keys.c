@@ -1,4 +1,9 @@
-/* Changes the keys of a running process. New keys come from a peer, or from the key file. */
+/* Changes the keys of a running process. New keys come from a peer, or from the key file.
+ *
+ * A key change from A to B has two steps: the keys go from {A} to {first B, second A}, and then
+ * to {B}. Keys are compared by their `mark`, which identifies the cluster secret behind them. If
+ * there is a key file, `put` has a worker write it, and on_written then puts the new keys into
+ * use. */
 #include <openssl/crypto.h>
 #include <stdlib.h>
 #include <string.h>
@@ -30,7 +35,8 @@ static bool is_known(const struct tls *tls, const struct key *key)
            (tls_has_two(tls) && has_mark(&tls->second.key, &key->mark));
 }
 
-static bool is_of_same(const struct tls *tls, const struct key *key)
+/* True if the key is for the same cluster and the same client as this host's key. */
+static bool has_same_owner(const struct tls *tls, const struct key *key)
 {
     const struct key *own = &tls->first.key;
     return memcmp(&key->cluster, &own->cluster, sizeof own->cluster) == 0 &&
@@ -77,7 +83,7 @@ static void put(struct tls *tls, const struct keys *keys)
 static bool read_file(const struct tls *tls, struct keys *ret_keys)
 {
     return tls->file.path && !tls->file.is_busy && keys_read(tls->file.path, ret_keys, NULL) == 0 &&
-           is_of_same(tls, &ret_keys->first);
+           has_same_owner(tls, &ret_keys->first);
 }
 
 bool tls_look_again(struct tls *tls)
@@ -121,8 +127,11 @@ static int compare(const struct tls *tls, const struct keys *keys, bool *ret_is_
 {
     bool has_two = !uuid_is_zero(&keys->second.mark);
     bool is_same = has_mark(&tls->first.key, &keys->first.mark);
+    /* With the same first key, only the removal of the second key is new. Another first key is
+     * new only if it comes with a second key; alone, it is a late message from before the
+     * change. */
     *ret_is_new = is_same ? tls_has_two(tls) && !has_two : has_two;
-    if (is_of_same(tls, &keys->first) && (!has_two || is_of_same(tls, &keys->second)) &&
+    if (has_same_owner(tls, &keys->first) && (!has_two || has_same_owner(tls, &keys->second)) &&
         (is_same || is_known(tls, has_two ? &keys->second : &keys->first)))
         return 0;
     return err_set(ERR_REFUSED, why, "the server has received a different new key in the meantime");

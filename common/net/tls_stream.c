@@ -1,7 +1,19 @@
 /* The bytes of one encrypted connection, between the caller, OpenSSL and the socket.
  *
  * After the TLS handshake both ends exchange Cairn's `hello`. It settles whether the connection
- * stays encrypted: the option `encrypt` may let it go on in clear. */
+ * stays encrypted: the option `encrypt` may let it go on in clear.
+ *
+ * OpenSSL reads and writes memory only (bio_read, bio_write), and this file moves the bytes
+ * through the loop's shared block:
+ *
+ * - Reading: socket, block (`in`), OpenSSL, the caller's buffers. Bytes that OpenSSL has not
+ *   taken are saved in `received`.
+ * - Writing: the caller's buffers, OpenSSL, `block`, socket. Bytes that the socket refuses, and
+ *   those of the handshake, are saved in `unsent`, and leave before all others.
+ *
+ * If the connection goes on in clear, reading switches at once (tls_settle). Writing switches
+ * when the bytes that the caller had already queued, such as its hello, have been encrypted:
+ * `until_clear` counts them down (settle_writing). */
 #include <openssl/err.h>
 #include <stdlib.h>
 #include <string.h>
@@ -122,7 +134,7 @@ BIO_METHOD *tls_stream_bio(void)
 
 /* ---- the socket ---- */
 
-/* 1: nothing waits any more; 0: some bytes left, others wait; -1 with errno. */
+/* Sends the backlog. Returns 1 if it is now empty, 0 if bytes remain, or -1 with errno. */
 static int send_unsent(const struct transport *t)
 {
     struct tls_stream *s = t->state;
@@ -151,15 +163,17 @@ static void send_answer(const struct transport *t)
 
 /* ---- failures ---- */
 
-static bool is_ready(const struct tls_stream *s)
+static bool is_handshake_done(const struct tls_stream *s)
 {
     return !s->ssl || SSL_is_init_finished(s->ssl);
 }
 
+/* Sets errno and the reason for an error of OpenSSL, during the handshake or after it. Returns
+ * -1. */
 static ssize_t failed(struct transport *t)
 {
     struct tls_stream *s = t->state;
-    if (is_ready(s)) {
+    if (is_handshake_done(s)) {
         t->why = "sent data that is not encrypted with its key, or was modified in transit";
         errno = EPROTO;
         return -1;
@@ -176,7 +190,7 @@ static ssize_t failed(struct transport *t)
 }
 
 /* True if the connection's key was retired. It must end, since a thief may have that key (S15). */
-static bool is_over(struct transport *t)
+static bool is_key_retired(struct transport *t)
 {
     const struct tls_stream *s = t->state;
     t->why = NULL;
@@ -221,8 +235,9 @@ static void place_used(struct places *p, size_t size)
     p->room -= size;
 }
 
-/* Bytes received; 0 at the end of the stream, -1 with errno. As much as fills the places, so that
- * little is left over. */
+/* Reads from the socket into the loop's block: about as much as decrypts to `room` bytes, so
+ * that little is left over. Returns the bytes received, 0 at the end of the stream, or -1 with
+ * errno. */
 static ssize_t receive(const struct transport *t, size_t room)
 {
     struct tls_stream *s = t->state;
@@ -257,7 +272,8 @@ static void forget_errors(void)
         ERR_clear_error();
 }
 
-/* Until both ends have said hello, one record at a time: what is behind it may be in clear. */
+/* Decrypts into the caller's buffers, and returns the number of bytes. Until both ends have said
+ * hello, it takes one record at a time, because the bytes behind that record may be in clear. */
 static size_t decrypt(struct tls_stream *s, struct places *p, int *ret_error)
 {
     size_t total = 0;
@@ -276,6 +292,8 @@ static size_t decrypt(struct tls_stream *s, struct places *p, int *ret_error)
     return total;
 }
 
+/* Decrypts the backlog, and reads the socket while OpenSSL wants more, until a read has yielded
+ * data. Data goes before an error or the end of the stream. Returns as readv does. */
 static ssize_t read_encrypted(struct transport *t, struct places *p)
 {
     struct tls_stream *s = t->state;
@@ -328,7 +346,7 @@ static ssize_t tls_readv(struct transport *t, const struct iovec *parts, int cou
 {
     const struct tls_stream *s = t->state;
     struct places p = places_of(parts, count);
-    if (is_over(t))
+    if (is_key_retired(t))
         return -1;
     return s->reads_clear ? read_clear(t, &p) : read_encrypted(t, &p);
 }
@@ -436,7 +454,7 @@ static ssize_t write_encrypted(struct transport *t, struct places *p)
 static bool shake_hands(struct transport *t, ssize_t *ret_result)
 {
     struct tls_stream *s = t->state;
-    if (is_ready(s))
+    if (is_handshake_done(s))
         return true;
     forget_errors();
     int done = SSL_do_handshake(s->ssl);
@@ -464,7 +482,7 @@ static ssize_t tls_writev(struct transport *t, const struct iovec *parts, int co
     struct tls_stream *s = t->state;
     struct places p = places_of(parts, count);
     ssize_t result;
-    if (is_over(t))
+    if (is_key_retired(t))
         return -1;
     int sent = send_unsent(t);
     if (sent <= 0 || count == 0)
@@ -479,7 +497,7 @@ static ssize_t tls_writev(struct transport *t, const struct iovec *parts, int co
 static bool tls_wants_room(const struct transport *t, bool has_data)
 {
     const struct tls_stream *s = t->state;
-    return backlog_size(&s->unsent) > 0 || (has_data && is_ready(s));
+    return backlog_size(&s->unsent) > 0 || (has_data && is_handshake_done(s));
 }
 
 /* ---- life ---- */

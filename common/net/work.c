@@ -1,4 +1,8 @@
-/* Worker pool with strands; completions are batched into one wake-up of the loop. */
+/* The worker pool (work.h). A work moves from `ready` to a worker thread, and then to `done`.
+ * One post to the loop (on_done) completes all works that are done by then.
+ *
+ * A *strand* orders the works that have the same key: only one of them is ready or running, and
+ * the others wait in the strand. A pool that is *behind* runs at a lower priority. */
 #include "common/net/work.h"
 
 #include <pthread.h>
@@ -145,8 +149,9 @@ static void start_thread(struct work_pool *pool)
     CHECK(pthread_sigmask(SIG_SETMASK, &before, NULL) == 0);
 }
 
-/* A starting thread holds locks of the allocator, and the caller may fork next. Not every allocator
- * unlocks them in the child; that of ASan does not. */
+/* Waits until the first thread has started. A starting thread holds locks of the allocator, and
+ * the caller may fork next. Not every allocator unlocks them in the child; that of ASan does
+ * not. */
 static void await_idle(struct work_pool *pool)
 {
     lock(pool);
@@ -174,7 +179,7 @@ static struct work_pool *create(struct loop *loop, unsigned thread_count, unsign
 
     pool->threads = xcalloc(thread_count, sizeof pool->threads[0]);
     start_thread(pool);
-    if (!is_behind) /* on a busy machine that one starts late */
+    if (!is_behind) /* a thread of low priority may start late on a busy machine */
         await_idle(pool);
     return pool;
 }
