@@ -1,4 +1,7 @@
-/* Counted data blocks with a bounded pool per power-of-two size. */
+/* Counted data blocks with a bounded pool per power-of-two size.
+ *
+ * A *class* is one such size. Its free blocks form a list, linked through their first bytes.
+ * buf_trim frees as many blocks of each class as stayed in the pool throughout the last period. */
 #include "common/base/buf.h"
 
 #include <malloc.h>

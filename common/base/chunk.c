@@ -81,7 +81,9 @@ void chunk_block_crcs(const struct chunk_id *id, uint32_t first_block, const voi
             block_crc(seed, first_block + i, (const uint8_t *)data + (size_t)i * BLOCK_SIZE);
 }
 
-/* A CRC is affine in its seed. So two seeds change each CRC by the same bits. */
+/* A CRC is affine in its seed. So the CRCs of the same block under two ids differ by the same
+ * bits (`change`) for all blocks, whatever their data. A result of 0 is stored as 1, as in
+ * block_crc. */
 void chunk_convert_crcs(const struct chunk_id *from, const struct chunk_id *to, uint32_t *crcs,
                         uint32_t count)
 {

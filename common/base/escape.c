@@ -10,6 +10,8 @@ enum { ESCAPED_SIZE = 4 /* \xNN */, DOTS_SIZE = 3 };
 
 static bool is_harmless(uint32_t code)
 {
+    /* Control characters, the quote and the backslash, marks that change the direction of
+     * writing or separate lines, surrogates, and values beyond Unicode. */
     static const struct {
         uint32_t first, last;
     } harmful[] = {{0, 0x1f},        {'"', '"'},

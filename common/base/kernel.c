@@ -1,4 +1,5 @@
-/* Where the supported Linux kernels differ. */
+/* Hides where the supported Linux kernels differ (kernel.h): the check of the version, flushes
+ * that reliably report errors, and a number that shows whether a file system was mounted anew. */
 #define _GNU_SOURCE /* statx, syncfs */
 #include "common/base/kernel.h"
 
@@ -85,7 +86,8 @@ static int commit_journal(int fd)
     return futimens(fd, NULL) != 0 ? -1 : fsync(fd);
 }
 
-/* D64: before Linux 6.0, XFS ignores the result of a flush that no journal commit carries. */
+/* Before Linux 6.0, XFS ignores a failed flush of the disk's cache unless a journal commit
+ * carries that flush (D64). So there this writes the data, and then forces a commit. */
 int kernel_fdatasync(int fd)
 {
     if (!kernel_is_before(6, 0) || !has_type(fd, XFS_SUPER_MAGIC))
@@ -94,8 +96,8 @@ int kernel_fdatasync(int fd)
     return errno != 0 ? -1 : commit_journal(fd);
 }
 
-/* D64: syncfs succeeds at once on an ext4 or btrfs that an error has stopped. And XFS flushes no
- * cache if its journal is clean, as it is after overwrites. */
+/* syncfs alone is not enough (D64). It succeeds at once on an ext4 or btrfs that an error has
+ * stopped. And XFS flushes no cache if its journal is clean, as it is after overwrites. */
 int kernel_syncfs(int directory)
 {
     return syncfs(directory) != 0 ? -1 : commit_journal(directory);
@@ -142,8 +144,10 @@ static uint64_t superblock_number(int fd, const struct statx *x)
     return number;
 }
 
-/* D53: the mount id is only the second choice, because systemd gives a service new mounts at each
- * start. Before Linux 6.8 it proves nothing: the next mount gets the same id. */
+/* Prefers the superblock's number. The mount id is only the second choice, because systemd gives
+ * a service new mounts at each start, so that a restart would look like a power cut (D53).
+ * Before Linux 6.8 the id proves nothing: the next mount gets the same one. The top bit keeps
+ * the two kinds of numbers apart. */
 uint64_t kernel_mount_number(int fd)
 {
     struct statx x = {0};

@@ -1,6 +1,14 @@
-/* The ledger is a log of entries. A put appends one, moves the log's end, and then marks the older
- * one dead. Compaction copies the live entries to unused space, and moves both ends in one store.
- */
+/* The ledger (ledger.h) is a header and a log of entries, in a memory file. The header's
+ * `extent` says where the log starts and ends, and changes in one atomic store. `places` is this
+ * process's index of the live entries, which ledger_open rebuilds.
+ *
+ * A put appends an entry, moves the log's end, and then marks the older entry dead. A kill
+ * before the second step leaves the old record. A kill after it may leave both, and the later
+ * one wins.
+ *
+ * Compaction copies the live entries to unused space: in front of the log if they fit there,
+ * else behind it. Only then does it move both ends, so the old log stays intact until the new
+ * one counts. */
 #define _GNU_SOURCE /* memfd_create, mremap */
 #include "common/base/ledger.h"
 
@@ -87,7 +95,7 @@ static void resize(struct ledger *l, size_t size)
     l->size = size;
 }
 
-static void provide(struct ledger *l, size_t end)
+static void grow_to(struct ledger *l, size_t end)
 {
     if (end > l->size)
         resize(l, end + end / 2);
@@ -103,6 +111,7 @@ static void kill_entry(struct ledger *l, const void *place)
     l->live -= size_of(e);
 }
 
+/* Makes this entry the current one of its key, and kills the previous one. */
 static void index_entry(struct ledger *l, size_t offset)
 {
     const struct entry *e = entry_at(l, offset);
@@ -114,7 +123,7 @@ static void compact(struct ledger *l)
 {
     size_t start = sizeof *l->header + l->live <= l->start ? sizeof *l->header : l->end,
            end = start;
-    provide(l, start + l->live);
+    grow_to(l, start + l->live);
     for (size_t at = l->start; at < l->end; at += size_of(entry_at(l, at))) {
         const struct entry *e = entry_at(l, at);
         if (e->kind == 0)
@@ -136,7 +145,7 @@ void ledger_put(struct ledger *l, unsigned kind, uint64_t key, struct slice head
         compact(l);
     const struct entry made = {kind, key, (uint32_t)head.size, (uint32_t)tail.size};
     size_t at = l->end;
-    provide(l, at + size_of(&made));
+    grow_to(l, at + size_of(&made));
     uint8_t *body = mempcpy(entry_at(l, at), &made, sizeof made);
     if (head.size != 0)
         memcpy(body, head.data, head.size);

@@ -22,7 +22,9 @@ static uint64_t lower_by_file(uint64_t bytes, const char *root, const char *grou
     return limit != 0 && limit < bytes ? limit : bytes;
 }
 
-/* `line` is one of /proc/self/cgroup, and is cut. In a container, the root has its limit. */
+/* Lowers `bytes` to the limits of the cgroup in `line`, a line of /proc/self/cgroup, and of all
+ * groups above it. That includes the root group, which has the limit in a container. It modifies
+ * `line`. */
 static uint64_t lower_by_groups(uint64_t bytes, char *line)
 {
     char *version_1 = strstr(line, ":memory:");

@@ -1,4 +1,5 @@
-/* The calendar of scheduled snapshots. */
+/* Decides when a scheduled snapshot is due, and which one is surplus (retention.h). A *period*
+ * is one hour, day, week or month of the calendar, as a number. */
 #include "common/base/retention.h"
 
 #include "common/base/banned.h"
@@ -25,7 +26,7 @@ static int64_t period_of(int64_t time_ns, enum period_kind kind)
         return hours;
     if (kind == DAYS)
         return hours / 24;
-    return (hours / 24 + 3) / 7; /* weeks begin on Monday, and day 0 was a Thursday */
+    return (hours / 24 + 3) / 7;
 }
 
 static bool has_period(const int64_t *times_ns, unsigned count, int64_t time_ns,
@@ -77,6 +78,10 @@ bool retention_is_due(struct retention r, const int64_t *times_ns, unsigned coun
     return retention_total(r) > 0 && !has_period(times_ns, count, now_ns, kind);
 }
 
+/* Goes from the newest snapshot to the oldest. A snapshot is the first of its period if no older
+ * one lies in that period. It is then kept, and uses up one of that kind's count. For example,
+ * with hourly = 2 and snapshots at 11:00, 10:30, 10:00 and 9:00, those of 11:00 and 10:00 are
+ * kept. */
 unsigned retention_surplus(struct retention r, const int64_t *times_ns, unsigned count)
 {
     unsigned left[KINDS] = {r.hourly, r.daily, r.weekly, r.monthly}, surplus = count;

@@ -1,4 +1,6 @@
-/* The names and the versions of parts. */
+/* The versions, slots and ids of the parts of a cold chunk (stripe.h). A store knows only chunk
+ * ids and versions, so this file packs what describes a part into them: a struct cold into the
+ * version, and the erasure code and the part's number into the high bits of the id's index. */
 #include "common/base/stripe.h"
 
 #include "common/base/checksum.h"

@@ -1,4 +1,20 @@
-/* Codec generated from messages.tbl: the table is included once per pass. */
+/* Generates the codec of all messages from messages.tbl (codec.h). The table is a list of macro
+ * calls:
+ *
+ * - MSG(code, name, served_by, sent_by, repeat) or RECORD(name) begins a message, or a record of
+ *   a list;
+ * - FIELD(type, name, since) and LIST(record, name, since) are its fields. `since` is the level
+ *   that added the field;
+ * - END(name) ends it.
+ *
+ * Each *pass* below defines these five macros, includes the table, and undefines them. So MSG
+ * often opens a function, each FIELD adds a statement, and END closes it. The last pass builds
+ * `rows`, in which the msg_ functions look up a code.
+ *
+ * On the wire, the fields follow each other without tags. A list is a count and its records.
+ * Fields of levels above 1 form the *tail*, in which trailing zeros are left out, and unknown
+ * fields are skipped (prim.h). A list is encoded from `items` if that is set, else from `raw`,
+ * its encoded bytes. Decoding only checks the records, and sets `raw`. */
 #include "common/wire/codec.h"
 
 #include <string.h>
@@ -7,7 +23,7 @@
 #include "common/base/checksum.h"
 #include "common/base/err.h"
 
-/* ---- pass 1: one encoder and one decoder per record, with the type erased for lists ---- */
+/* ---- pass 1: declarations of each record's encoder and skipper, which lists call ---- */
 
 #define FIELD(type, name, since)
 #define LIST(record, name, since)
@@ -176,6 +192,8 @@ void wire_list_shorten(struct slice *body, const struct wire_list *list, uint32_
 
 /* ---- pass 5: which messages name a session ---- */
 
+/* SESSION_x becomes the OR of these values over the field types of the message x. So it is not 0
+ * exactly if the message has a session or a caller. */
 enum {
     NAMES_u8 = 0,
     NAMES_u16 = 0,

@@ -66,6 +66,9 @@ static void put_part(struct bytes *row, struct rec_lock l, uint64_t first, uint6
     put_rec_lock(row, &l);
 }
 
+/* Each lock of the row is merged into the new lock (same owner and type, and touching), kept
+ * (another owner, or no overlap), or cut. For example, unlocking 10-19 within an own lock of
+ * 0-29 leaves 0-9 and 20-29. Ranges include `last`. */
 int lock_row_replace(struct slice row, const struct rec_lock *taken, struct bytes *out)
 {
     struct rec_lock l, whole = *taken;

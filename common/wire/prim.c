@@ -1,4 +1,6 @@
-/* Encoding and decoding of single values. */
+/* Encodes and decodes single values (prim.h). The file also edits the *caller* of an encoded
+ * request in place, which is its session, user and groups, and it ends and opens the *tails*
+ * that hold the fields of later levels. */
 #include "common/wire/prim.h"
 
 #include <stdlib.h>
@@ -281,7 +283,9 @@ bool get_caller(struct wire_in *in, struct wire_caller *ret)
            ret->groups.size <= GROUPS_MAX * 4;
 }
 
-enum { AT_UID = 24, AT_GROUPS_SIZE = 32 }; /* in an encoded caller */
+/* Offsets in an encoded caller. From AT_UID on it has words of 4 bytes: the uid, the gid, the
+ * size of the groups, and each group. The byte of flags follows. */
+enum { AT_UID = 24, AT_GROUPS_SIZE = 32 };
 
 void caller_squash_root(uint8_t *body, size_t size)
 {
@@ -386,6 +390,7 @@ void tail_put_end_message(struct bytes *out, struct tail_out *t)
     out->size = t->kept;
 }
 
+/* Ends the tail as for a message, and then inserts the tail's size in front of it. */
 void tail_put_end_record(struct bytes *out, struct tail_out *t)
 {
     tail_put_end_message(out, t);
@@ -398,6 +403,8 @@ void tail_put_end_record(struct bytes *out, struct tail_out *t)
         store_u32(at + 1, (uint32_t)size);
 }
 
+/* Begins a tail. For a record it reads the tail's size, and narrows `in` to the tail until
+ * tail_get_end. */
 void tail_get_open(struct wire_in *in, struct tail_in *t)
 {
     uint8_t small = 0;
