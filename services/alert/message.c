@@ -1,4 +1,9 @@
-/* The words of an alert. */
+/* Writes the subject and the text of an alert (message.h).
+ *
+ * A problem has two severities: `now`, and `told`, which the last alert reported. It is *listed*
+ * if the last health report has it, and *owed* if it has lasted long enough for an alert. These
+ * decide in which *part* of the text it appears: new or worse, still there, ended, or passed
+ * before any alert was sent. A health line has the form "CODE  what is wrong; advice". */
 #include "services/alert/message.h"
 
 #include <stdlib.h>
@@ -28,7 +33,8 @@ static struct slice what_of(const struct health_line *line)
     return slice_of(what, strcspn(what, ";"));
 }
 
-/* The worst, and among equals a new one. Without a leader that is the line that says so. */
+/* The listed problem for the subject: the worst, and among equals a new one. Also counts the
+ * listed ones. */
 static const struct problem *chief_of(const struct problems *p, unsigned *ret_listed)
 {
     const struct problem *chief = NULL;

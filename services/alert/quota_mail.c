@@ -1,4 +1,7 @@
-/* Mails the contacts of quotas that are nearly full (quota_mail.h). */
+/* Mails the contacts of quotas that are nearly full (quota_mail.h).
+ *
+ * Each call is one *round* over all quotas. It builds the set `warned` anew: a quota is in it if
+ * its mail was sent now, or was sent earlier and its usage is still at least REARM_PERCENT. */
 #include "config.h"
 
 #include "services/alert/quota_mail.h"

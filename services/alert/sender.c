@@ -1,4 +1,14 @@
-/* This machine as a sender of alerts. */
+/* This machine as a sender of alerts (sender.h). Each sender_step asks the cluster for its
+ * health, sends an alert if one is due (problems.h), writes its notes, mails quota warnings, and
+ * saves its state to a file. After a failed delivery it retries with a growing pause.
+ *
+ * Senders coordinate through *notes*, small records that the leader keeps:
+ *
+ * - Each sender renews a note in one of SENDERS_MAX *places*. A sender that stops doing so is
+ *   *silent*. A sender's *rank* is the number of senders in earlier places that are not silent,
+ *   and it waits longer for each of them.
+ * - NOTE_ALERT_SENT has the *digest* of the last alert, a hash of its destination and problems.
+ *   A sender that computes the same digest does not send that alert again. */
 #include "services/alert/sender.h"
 
 #include <openssl/hmac.h>
@@ -87,8 +97,8 @@ static uint64_t hash(const uint8_t secret[KEY_SIZE], const char *text)
     return load_u64(bytes);
 }
 
-/* Of the destination and the problems, in any order. Each client can read it, so it is keyed. It is
- * not 0, and fits a number of JSON. */
+/* The digest of the destination and the listed problems, in any order. Each client can read the
+ * note, so the hash is keyed. The result is not 0, and fits a JSON integer. */
 static uint64_t digest_of(const struct sender *s)
 {
     uint8_t secret[KEY_SIZE];
@@ -113,7 +123,8 @@ static int write_note(struct blocking_client *client, unsigned kind, uint64_t co
         why);
 }
 
-/* A free one, else that of a silent sender. SENDERS_MAX if there is none. */
+/* Returns a free place, else that of a silent sender, else SENDERS_MAX. The notes are sorted by
+ * place. */
 static unsigned find_place(const struct sender_notes *all)
 {
     unsigned place = 0;
@@ -172,8 +183,10 @@ static unsigned rank_of(const struct sender *s, const struct msg_status_r *statu
     return rank;
 }
 
-/* The note is of the operator's last alert only if this sender has noted its own. A sender that
- * fails goes on trying, to learn when it works again. */
+/* True if another sender's note shows that the operator already has this alert. The note is not
+ * trusted while this sender's own last alert is still unnoted, because it may be older than that
+ * alert. It is also ignored after a failed delivery: the sender must keep trying, to learn when
+ * it works again. */
 static bool was_sent_by_another(const struct sender *s, const struct msg_status_r *status)
 {
     struct health_note sent = health_note(status, NOTE_ALERT_SENT);

@@ -57,7 +57,9 @@ bool child_call(void (*fn)(void *state), void *state, size_t size, unsigned limi
     pid_t child = start(&result.fd);
     if (child == 0) {
         fn(state);
-        (void)syscall(SYS_close_range, STDERR_FILENO + 1, ~0u, 0); /* or its mount stays busy */
+        /* Close what `fn` has opened before the parent continues, or the mount would still be
+         * busy. */
+        (void)syscall(SYS_close_range, STDERR_FILENO + 1, ~0u, 0);
         _exit(write(STDERR_FILENO, state, size) < 0);
     }
     if (child < 0)
@@ -66,7 +68,8 @@ bool child_call(void (*fn)(void *state), void *state, size_t size, unsigned limi
         poll(&result, 1, (int)limit_ms) == 1 && read(result.fd, state, size) == (ssize_t)size;
     (void)close(result.fd);
     (void)kill(child, SIGKILL);
-    /* K6: no signal ends a request that a frozen mount has already read. */
+    /* A child that waits for a frozen mount may survive even SIGKILL, once the mount has read
+     * its request (K6). So a thread waits for a child that is late. */
     if (is_done)
         (void)waitpid(child, NULL, 0);
     else if (pthread_create(&reaper, NULL, reap, (void *)(intptr_t)child) == 0)

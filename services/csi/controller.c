@@ -1,5 +1,14 @@
 /* The Controller service, but for CreateVolume. Each call can be killed at any step, and repeated.
- */
+ *
+ * A volume is a directory with a quota, named by its id. Pods get its subdirectory VOLUME_DATA,
+ * and the volume exists while that does. Deleting renames the data to VOLUME_DELETED, moves it
+ * to the trash, sweeps away unfinished copies, and removes the directory unless it has
+ * snapshots.
+ *
+ * Each method checks its request, locks the volume or snapshot against other calls of this
+ * process, and works between volumes_open and volumes_close. The latter turns the status into
+ * the call's gRPC error. A check that returns false has set that error itself. Deleting what
+ * does not exist is a success, as the CSI specification demands. */
 #include <stdio.h>
 #include <string.h>
 
@@ -18,7 +27,8 @@ static bool begin(struct call *c, ProtobufCBinaryData field, struct id *ret_id)
 
 /* ---- volumes ---- */
 
-/* K3: a pod may have turned the trash off. */
+/* Moves VOLUME_DELETED to the trash. It first turns the trash on there, because a pod may have
+ * turned it off (K3). */
 static int remove_deleted(struct volumes *v, const char *id, uint64_t dir)
 {
     char path[ID_SIZE + sizeof VOLUME_DELETED];
@@ -114,13 +124,15 @@ void expand_volume(struct call *c, const void *request)
 
 /* ---- snapshots ---- */
 
-/* A snapshot that was taken stays valid if its volume is deleted before the repeat. */
-static int take(struct volumes *v, const struct id *id, struct volume_snapshot *ret)
+/* Takes the snapshot, unless an earlier call has done so. That snapshot stays valid even if its
+ * volume was deleted before the call is repeated. */
+static int find_or_take_snapshot(struct volumes *v, const struct id *id,
+                                 struct volume_snapshot *ret)
 {
     uint64_t dir;
-    int has_data = volume_find(v, id->volume, &dir);
-    int status = dir != 0 ? snapshot_find(v, dir, id->snapshot, ret) : has_data;
-    if (status == -ERR_NO_ENTRY && (status = has_data) == -ERR_NO_ENTRY)
+    int volume_status = volume_find(v, id->volume, &dir);
+    int status = dir != 0 ? snapshot_find(v, dir, id->snapshot, ret) : volume_status;
+    if (status == -ERR_NO_ENTRY && (status = volume_status) == -ERR_NO_ENTRY)
         return err_set(ERR_NO_ENTRY, &v->why, "there is no volume %s", id->volume);
     if (status == 0)
         status = snapshot_take(v, id->volume, id->snapshot);
@@ -144,7 +156,7 @@ void create_snapshot(struct call *c, const void *request)
     if (!call_lock(c, "snapshot", id.snapshot))
         return;
     int status = volumes_open(&v, c);
-    if (!volumes_close(&v, status ? status : take(&v, &id, &s)))
+    if (!volumes_close(&v, status ? status : find_or_take_snapshot(&v, &id, &s)))
         return;
     Csi__Time time = CSI__TIME__INIT;
     Csi__Snapshot snapshot = CSI__SNAPSHOT__INIT;

@@ -1,4 +1,13 @@
-/* CreateVolume.
+/* CreateVolume. A volume is a directory with a quota, and it exists once it has the subdirectory
+ * `data`. The steps:
+ *
+ * 1. `make`, unless the volume exists: choose the size, create the directory, set its layout,
+ *    and store the request in an attribute. Then create `data`, empty or as a copy of a
+ *    snapshot. For a *clone* of a live volume, the call first takes a temporary snapshot.
+ * 2. clean_up, in any case: remove that snapshot, unfinished copies, and the directory if it is
+ *    empty.
+ * 3. If the volume now exists, check_same compares it with the request, because an earlier call
+ *    or another node may have made it.
  *
  * Why no half volume appears (K4): `data` comes last, by one mkdir or one rename that replaces
  * nothing. A copier writes only to a directory with a random name of its own.
@@ -37,7 +46,9 @@ static bool parse_source(struct call *c, const Csi__Source *source, struct creat
     if (!id_parse(id->id, id == source->snapshot, &x->source))
         return call_fail(c, GRPC_NOT_FOUND, "the source is not of this driver");
     x->is_clone = id != source->snapshot;
-    if (x->is_clone) /* no name of a request ends in this way */
+    /* The "+" keeps the temporary snapshot apart from those that users ask for, whose names
+     * cannot contain it. */
+    if (x->is_clone)
         (void)snprintf(x->source.snapshot, sizeof x->source.snapshot,
                        VOLUME_SNAPSHOT_PREFIX "%.55s+", x->id);
     return true;
@@ -76,6 +87,8 @@ static int measure_source(struct creation *x, uint64_t *ret_bytes)
     return status == -ERR_EXISTS ? -ERR_NO_ENTRY : status;
 }
 
+/* Chooses the quota: the required size, else that of the source, else the default within the
+ * limit. It must not be below the size of the source. */
 static int choose_size(struct creation *x, uint64_t *ret_bytes)
 {
     uint64_t least = 0, required = x->range ? (uint64_t)x->range->required : 0;
@@ -149,14 +162,17 @@ static int make(struct creation *x)
     int status = choose_size(x, &bytes);
     if (status == 0)
         status = volume_set(&x->v, x->id, bytes, true, &x->volume);
-    if (status == 0 && x->volume.bytes < bytes) /* the rest of a deleted one */
+    /* The directory of a deleted volume was still there, with a smaller quota. Raise that. */
+    if (status == 0 && x->volume.bytes < bytes)
         status = volume_set(&x->v, x->id, bytes, false, &x->volume);
     return status ? status : fill(x);
 }
 
 /* ---- after each attempt ---- */
 
-/* -ERR_NO_ENTRY: nothing is left of it. 0: it is complete, perhaps by another node's call. */
+/* Removes what an attempt leaves behind. Returns 0 if the volume is complete, perhaps by another
+ * node's call, and -ERR_NO_ENTRY if there is no volume. Any other error means that the clean-up
+ * has failed. volume_set with size 0 only looks the directory up. */
 static int clean_up(struct creation *x)
 {
     uint64_t dir;
@@ -180,6 +196,9 @@ static int check_same(struct creation *x)
     return status;
 }
 
+/* The result of the clean-up (`left`) decides the answer. If no volume is left, the error of the
+ * attempt is final. If the clean-up has failed, the provisioner must repeat the call, unless the
+ * name is not a volume or the key is refused (`is_foreign`), so that this call has made nothing. */
 static int create(struct creation *x)
 {
     uint64_t dir;

@@ -2,7 +2,17 @@
  * does not touch any pod (K7).
  *
  * Each step that may wait for the mount runs in a child with a deadline (K6). A bind mount appears
- * with all its flags, or not at all. */
+ * with all its flags, or not at all.
+ *
+ * Such a *step* is a function on a struct step, which run_step copies back from the child. The
+ * child's exit closes the descriptors that the step has opened. The *target* is the path at
+ * which the kubelet wants the volume. It must lie below the kubelet's directory, and is entered
+ * without following links, so that a caller cannot mount over other files (K10).
+ *
+ * - Publish opens the volume's data, prepares a detached bind mount with its flags, and moves
+ *   that onto the target. A repeated call first checks what is mounted there.
+ * - Unpublish has the mount write out its files, unmounts the target, and removes it.
+ * - Usage is a statfs of the target. */
 #include "config.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -58,7 +68,7 @@ static bool run_step(struct call *c, void (*fn)(void *), struct step *s)
                                            s->error ? strerror(s->error) : "");
 }
 
-/* ---- the target (K10) ---- */
+/* ---- the target ---- */
 
 /* The rest of the path; NULL if it is not strictly below the directory. */
 static const char *below(const char *path, const char *dir)
@@ -137,7 +147,8 @@ static void remove_target(void *arg)
         s->code = GRPC_OK;
 }
 
-/* It needs neither the volume nor the cluster. K2: the next pod may start on another node. */
+/* It needs neither the volume nor the cluster. It first waits until the mount has written the
+ * pod's closed files, because the next pod may start on another node (K2). */
 void unpublish_volume(struct call *c, const void *request)
 {
     const Csi__Published *r = request;
@@ -162,7 +173,8 @@ static bool identify(int fd, const char *path, struct statx *ret)
                  ret) == 0;
 }
 
-/* K8: no link is followed. -1 with the step's error. */
+/* Opens the volume's data. It follows no link, because a link could lead out of the volume (K8).
+ * Returns -1 with the step's error. */
 static int open_volume(struct step *s)
 {
     enum { FLAGS = O_PATH | O_DIRECTORY | O_NOFOLLOW };
@@ -175,7 +187,9 @@ static int open_volume(struct step *s)
     return fd;
 }
 
-/* True if the target is free. A bind of an earlier mount of the node is dead, and goes. */
+/* For a target at which Cairn is mounted already. A bind of an earlier mount of the node is
+ * dead, so this unmounts it, and returns true: the target is free. Otherwise it returns false,
+ * and sets an error unless the target has this very volume with the same access mode. */
 static bool check_target(struct step *s, int volume)
 {
     struct statx wanted, there;

@@ -1,4 +1,7 @@
-/* Sockets, and the threads of calls (server.h). */
+/* Serves the driver's sockets (server.h). The path of a call: `receive` feeds bytes to gRPC,
+ * which calls on_call for each request. A method that does not block is answered at once. Any
+ * other runs on a thread, which posts on_ended to the loop. A closed connection keeps its struct
+ * until its last call has ended. */
 #include "config.h"
 #include "services/csi/server.h"
 
@@ -58,7 +61,8 @@ static void close_connection(struct connection *c)
         free(c);
 }
 
-/* It reads nothing while output waits, which bounds that. */
+/* Sends what gRPC has produced. The connection is not read while output waits, so the output
+ * cannot grow without a limit. */
 static void send_output(void *arg)
 {
     struct connection *c = arg;

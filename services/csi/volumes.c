@@ -1,4 +1,12 @@
-/* Volumes and their snapshots (volumes.h). */
+/* Volumes and their snapshots (volumes.h). A volume is a directory with a quota, directly below
+ * the root of the node's export. This file has the client of each call, lookups and attributes,
+ * the removal of unfinished copies, and snapshots. Whole trees are copied and removed by running
+ * the `cairn` command.
+ *
+ * volume_set with a size of 0 and without `creates` changes nothing: it looks up the directory
+ * and its quota. The size of a snapshot is the volume's quota at that time. So snapshot_take
+ * first stores the quota in XATTR_SIZE, and snapshot_find reads that attribute inside the
+ * snapshot. */
 #include "services/csi/volumes.h"
 
 #include <pthread.h>
@@ -198,7 +206,8 @@ static void note_leftover(void *ret_name, const struct client_dirent *entry)
                        (const char *)entry->name.data);
 }
 
-/* K4: the rename comes first. So another node's call cannot take a half-removed copy for whole. */
+/* Removes an unfinished copy. It is renamed first, so that another node's call cannot turn a
+ * half-removed copy into the volume's data (K4). */
 static int remove_leftover(struct volumes *v, const char *id, uint64_t dir, const char *name)
 {
     char old[NAME_SIZE], path[ID_SIZE + NAME_SIZE];
@@ -207,7 +216,8 @@ static int remove_leftover(struct volumes *v, const char *id, uint64_t dir, cons
     (void)snprintf(path, sizeof path, "%s/%s", id, old);
     int status = blocking_rename(v->client, &volumes_root, dir, slice_str(name), dir,
                                  slice_str(old), RENAME_FLAG_NOREPLACE, &attr);
-    if (status == 0 && S_ISDIR(attr.mode)) /* or it would push deleted volumes out of the trash */
+    /* Bypass the trash, or the copy would push deleted volumes out of it. */
+    if (status == 0 && S_ISDIR(attr.mode))
         (void)volumes_run(v, "trash", "off", path, NULL);
     return status == -ERR_NO_ENTRY ? 0 : status ? status : volumes_run(v, "rm", "-rf", path, NULL);
 }
@@ -289,7 +299,8 @@ static int ask_for_snapshot(struct volumes *v, uint64_t dir, const char *name)
     return status;
 }
 
-/* K9: another call may have deleted the volume just before its snapshot. */
+/* Checks that the new snapshot has the volume's data, and removes the snapshot if not. Another
+ * call may have deleted the volume just before (K9). */
 static int check_has_data(struct volumes *v, const char *id, uint64_t dir, const char *name)
 {
     struct volume_snapshot s = {.top = 0};

@@ -1,4 +1,6 @@
-/* What has changed lately. */
+/* The dashboard's list of recent changes (changes.h). A *look* is all that one query of the
+ * cluster has returned. Most comparisons ask what one look has and the other lacks, and run
+ * twice with the looks swapped: once for what has begun, and once for what has ended. */
 #include "services/web/changes.h"
 
 #include <stdarg.h>
@@ -54,8 +56,9 @@ static bool has_problem(const struct health_report *r, const struct health_line 
     return false;
 }
 
-/* Notes the problems of `these` that `others` lacks, without their code and advice. NEW_LEADER
- * only repeats the entry of the election. */
+/* Notes the problems of `these` that `others` lacks, without their code and advice. It skips
+ * NEW_LEADER, because the election has its own entry. A problem has not ended if the line of its
+ * cause has merely absorbed it. */
 static void note_problems(struct changes *c, const struct health_report *these,
                           const struct survey *others, bool is_over)
 {

@@ -1,4 +1,13 @@
-/* The load and the space of the past, in ranges from an hour to a year. */
+/* The load and the space of the past, for the graphs (history.h). A *look* is one query of the
+ * cluster, every two seconds.
+ *
+ * There are five *ranges*, each a ring of samples with its own step. The hour gets one sample
+ * for each look. In the coarser ranges, a look is merged into the newest sample until that is a
+ * step long. Samples are numbered from the first that was ever added.
+ *
+ * A graph comes from one range. In the hour, several samples (a *window*) make one point. The
+ * growth is the change of `stored` over the month. For a restart, the samples are saved as
+ * arrays of numbers. */
 #include "services/web/history.h"
 
 #include "common/wire/load.h"
@@ -53,7 +62,9 @@ static void activity_add(struct activity *sum, const struct activity *more)
 
 /* ---- adding ---- */
 
-/* `stored` only while all copies exist. Else a repair would pass for growth. */
+/* Sets the space of a sample. It stays unknown if the leader has not yet heard of a disk that is
+ * up (`heard_ms` is UINT32_MAX). `stored` counts only while all copies exist, or a repair would
+ * look like growth. */
 static void measure_space(const struct look *now, struct history_sample *sample)
 {
     const struct msg_status_r *s = &now->survey.status;
@@ -74,14 +85,16 @@ static void measure_space(const struct look *now, struct history_sample *sample)
     sample->stored = stored - (s->trash_bytes < stored ? s->trash_bytes : stored);
 }
 
-/* Into the newest sample of a coarse range, until that is a step long. */
+/* Adds a sample to a coarse range. It extends the newest sample, unless that would become longer
+ * than a step. */
 static void merge(struct history *h, unsigned range, struct history_sample s)
 {
     struct history_range *r = &h->ranges[range];
     struct history_sample *last = &r->samples[(r->count - 1) % shapes[range].samples];
     uint64_t since_ms = s.at_ms - last->at_ms, step_ms = shapes[range].step_ms;
     if (r->count == 0 || since_ms + last->span_ms > step_ms) {
-        if (r->count > 0 && since_ms <= step_ms) /* else the graph has a gap */
+        /* Join it to the previous sample. After a longer pause, the graph has a gap. */
+        if (r->count > 0 && since_ms <= step_ms)
             s.span_ms = since_ms;
         append(h, range, &s);
         return;

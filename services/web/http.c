@@ -1,7 +1,12 @@
 /* The port of `cairn web`: connections, their limits, and the token.
  *
  * libevent 2.1 limits neither the number of connections nor their whole time. So each connection
- * has a place in a table, and carries one request. */
+ * has a place in a table, and carries one request.
+ *
+ * A connection's life: on_accept gives it a place and REQUEST_MS. on_request checks the token,
+ * and replies; with the token, the connection gets REPLY_MS to take the reply. It ends when
+ * libevent closes it (on_close), or through place_end: at its deadline, or when a new connection
+ * needs its place. */
 #include "services/web/http.h"
 
 #include <event2/buffer.h>
@@ -58,7 +63,8 @@ static void place_release(struct place *p)
     p->stream = NULL;
 }
 
-/* libevent frees a connection that has timed out, in whatever state it is. */
+/* Makes libevent close a connection, by reporting a time-out. That works in any state of the
+ * connection. */
 static void stream_end(struct bufferevent *stream)
 {
     (void)bufferevent_disable(stream, EV_READ); /* else it goes on while we have a reference */
@@ -66,8 +72,9 @@ static void stream_end(struct bufferevent *stream)
                               BEV_TRIG_DEFER_CALLBACKS);
 }
 
-/* libevent's limits miss the first line of a chunk, and what comes while it sends a reply. A high
- * watermark is no cure: libevent then calls its parser without end, and no timer runs. */
+/* Ends a connection that has sent too much. libevent's own limits miss the first line of an HTTP
+ * chunk, and what arrives while it sends a reply. A high watermark is no cure: libevent then
+ * calls its parser without end, and no timer runs. */
 static void on_input(struct evbuffer *input, const struct evbuffer_cb_info *change, void *stream)
 {
     if (change->n_added > 0 && evbuffer_get_length(input) > INPUT_MAX)
@@ -90,6 +97,8 @@ static struct place *place_of(struct http *h, struct evhttp_connection *connecti
     return NULL;
 }
 
+/* Returns a free place. If there is none, it ends the oldest connection, and prefers one that
+ * has not shown the token. */
 static struct place *place_make(struct http *h)
 {
     struct place *worst = &h->places[0];

@@ -81,6 +81,8 @@ struct activity disk_activity(const struct look *now, const struct rec_target_st
     for (unsigned i = 0; before && i < before->disk_count && !old; i++)
         if (before->disks[i].target == disk->target)
             old = &before->disks[i];
+    /* There is no rate if the disk is new or down, if the leader had not heard of it at either
+     * look (`heard_ms` is UINT32_MAX), or if its counters have fallen, as after a restart. */
     if (!old || disk->state != TARGET_UP || disk->heard_ms == UINT32_MAX ||
         old->heard_ms == UINT32_MAX || disk->disk_latency.sum_us < old->disk_latency.sum_us ||
         disk->figures.resync_bytes < old->figures.resync_bytes)

@@ -1,6 +1,11 @@
 /* The metrics of `cairn web`. docs/guide/monitoring.md explains them.
  *
- * What is not known now is left out, so that Prometheus takes no old figure for a new one. */
+ * What is not known now is left out, so that Prometheus takes no old figure for a new one.
+ *
+ * A *family* is one Prometheus metric with all its samples, which must be written together. The
+ * *watch* holds the last *look*, the result of one query of the cluster. Health is always
+ * written; all other families need a current look. A disk or session whose `heard_ms` is
+ * UINT32_MAX has not reported to this leader yet, so it has no figures. */
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
@@ -134,6 +139,7 @@ static bool is_same_problem(const struct health_line *a, const struct health_lin
            strcmp(a->server, b->server) == 0;
 }
 
+/* Equal problems have equal labels, so they make one sample, whose value is their number. */
 static void write_problems(struct exposition *e, const struct health_report *r)
 {
     static const char *const severities[] = {"info", "warning", "critical"};
@@ -175,7 +181,8 @@ static void write_watch(struct exposition *e, const struct watch *w)
 
 /* ---- by the leader ---- */
 
-/* A negative value is left out. */
+/* The next three functions give one figure of a standby's copy, for write_copies. A negative
+ * value is left out. */
 static double age_of_copy(const struct msg_status_r *s, const struct rec_standby *copy)
 {
     return copy->complete_ns != 0 ? (double)mirrors_age_ms(s, copy->complete_ns) / 1000 : -1;
@@ -193,6 +200,7 @@ static double share_of_copy(const struct msg_status_r *s, const struct rec_stand
     return mirrors_share(copy);
 }
 
+/* Writes one sample for each standby's copy. On a standby, its own copy has an empty label. */
 static void write_copies(struct exposition *e, const struct msg_status_r *s,
                          double (*value)(const struct msg_status_r *, const struct rec_standby *))
 {
@@ -327,7 +335,8 @@ static void write_metas(struct exposition *e, const struct msg_status_r *s)
             labelled(e, "server", meta_name(m.node, name), (double)m.space_free);
 }
 
-/* The number is a label too, because a disk that was replaced has the name of its successor. */
+/* Returns the labels of each disk. They include its number, because a replaced disk and its
+ * replacement have the same name. */
 static struct bytes *label_disks(const struct look *l, const struct server_row *servers)
 {
     struct bytes *labels = xcalloc(l->disk_count + 1, sizeof *labels);

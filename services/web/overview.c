@@ -1,4 +1,9 @@
-/* All that the page shows, in one reply, so that its parts are of the same moment. */
+/* Builds all that the dashboard shows as one JSON reply, so that its parts are of the same
+ * moment.
+ *
+ * A *look* is the result of one query of the cluster. The *watch* keeps the last two that
+ * succeeded, `last` and `before`, and rates are the differences between them. During an outage,
+ * `last` is still shown, with its age; watch_current is then NULL. */
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
@@ -106,7 +111,8 @@ static json_t *known_clients(const struct look *look)
     return list;
 }
 
-/* By the last look, since it matters most when there is no leader. "" if it is not known. */
+/* The name of a metaserver's machine, or "". It comes from the last look, even an old one,
+ * because the name matters most when there is no leader. */
 static const char *machine_name(const struct look *last, uint32_t node,
                                 char ret_name[TARGET_NAME_MAX])
 {

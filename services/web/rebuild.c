@@ -1,4 +1,7 @@
-/* The progress of a rebuild. */
+/* Tracks the progress of a rebuild (rebuild.h). A rebuild runs while shards are degraded and the
+ * leader has given up a disk. Each look at the cluster is turned into the record of an imaginary
+ * job, with one slot for each degraded shard, so that the code for jobs (struct progress)
+ * estimates the rate and the time left. */
 #include "services/web/rebuild.h"
 
 #include "admin/text/json.h"

@@ -1,4 +1,6 @@
-/* What takes the space. */
+/* The largest entries of directories, for the dashboard (usage.h). A request is answered from a
+ * cache of listings. If its listing is missing or stale and the worker is idle, the worker
+ * fetches it into `next`, and list_done puts it into the cache for a later request. */
 #include "services/web/usage.h"
 
 #include <limits.h>
