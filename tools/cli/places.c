@@ -1,4 +1,8 @@
-/* The paths among the words of a command (places.h). */
+/* The paths among the words of a command (places.h).
+ *
+ * A *place* is a parsed word. It is *remote* if it lies in a cluster. A path in a mount names
+ * its cluster, but a *plain* "cairn:/PATH" does not: its `cluster` is "", and cluster_find
+ * decides. */
 #include "tools/cli/places.h"
 
 #include <stdio.h>
@@ -19,6 +23,7 @@ static int say_two_clusters(const struct arguments *a, unsigned one, const char 
                          a->words[one], one_cluster, a->words[other], other_cluster);
 }
 
+/* Finds the one cluster of all remote places; "" if no place is remote. */
 static int find_cluster(const struct arguments *a, unsigned first, const struct place *places,
                         char ret_cluster[CLUSTER_TEXT_MAX])
 {
@@ -76,7 +81,8 @@ int places_parse(const struct arguments *a, unsigned first, struct place **ret_p
     return code;
 }
 
-/* Two names of one cluster do not count, or a destination within the source would go unseen. */
+/* True if the two names mean different clusters. Their ids are compared, because two names of
+ * one cluster would hide a destination that lies within the source. */
 static bool are_two_clusters(const char *one, const char *other)
 {
     struct client_cluster a, b;

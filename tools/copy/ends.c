@@ -1,4 +1,8 @@
-/* Resolves the arguments of a copy, in the cluster and on this machine. See ends.h. */
+/* Resolves the arguments of a copy, in the cluster and on this machine. See ends.h.
+ *
+ * A struct end is a `name` in a directory `dir`; an empty name means the directory itself. Its
+ * `mode` is 0 if nothing has that name. An end is *remote* if it is in the cluster. Then `inode`
+ * is the inode of the directory, and `there` is the inode of what has the name, or 0. */
 #include "tools/copy/ends.h"
 
 #include <dirent.h>
@@ -71,7 +75,8 @@ static int find_local(const char *path, bool follows, struct end *end)
     int status = result == 0 && follows ? follow_real(path, real) : -ERR_NO_ENTRY;
     if (status == -ERR_ACCESS)
         return status;
-    if (status == 0) /* what a pipe points to is no path */
+    /* Use the real path if there is one. A link to a pipe, such as /dev/stdin, has none. */
+    if (status == 0)
         path = real;
     if (place_split(path, end->dir, &name) != 0) {
         take_path(end->dir, path);

@@ -1,4 +1,16 @@
-/* From the words of a command to the names that are copied: the rules of cp, and those of sync. */
+/* Turns the arguments (*words*) of `cairn cp` and `cairn sync` into the work of the copy engine
+ * (plan.h).
+ *
+ * An *end* is a resolved source or target: its `mode` is 0 if nothing is there, and it is
+ * *remote* if it is in a cluster. A *top* is one source with its target. There are three cases:
+ *
+ * - A stream: one side is "-", a pipe or a device, and the other is one file in the cluster.
+ * - cp: a source goes into the target if that is a directory, and otherwise becomes the target.
+ * - sync: the target itself becomes equal to the source.
+ *
+ * When cp creates the target directory, it keeps a *mark* there until the copy is complete. The
+ * mark is a file whose name is derived from the source. So a repeated command can resume the
+ * copy. */
 #include "tools/copy/plan.h"
 
 #include <fcntl.h>
@@ -74,7 +86,7 @@ static bool is_same_end(const struct end *a, const struct end *b)
     return strcmp(a->dir, b->dir) == 0 && strcmp(a->name, b->name) == 0 && *a->name;
 }
 
-/* Of several files with one target the first one counts. */
+/* True if an earlier source already has this target. Only two directories may share one. */
 static bool is_taken(const struct copy_plan *p, const struct run_top *top)
 {
     for (size_t i = 0; i < p->run.count; i++) {
@@ -86,9 +98,10 @@ static bool is_taken(const struct copy_plan *p, const struct run_top *top)
     return false;
 }
 
-/* S45: a mark makes the copy give the directory the owner and mode of its source. In a directory
- * like /tmp any user could have put it. One that a copy has made is closed to others, or has these
- * attributes already. */
+/* True if a mark in `to` can be trusted. A mark makes the copy give the directory the owner and
+ * mode of its source, and in a directory like /tmp any user could have put it there (S45). A
+ * directory that a copy has made is not writable for others, or has the source's attributes
+ * already. */
 static bool may_be_unfinished(const struct end *from, const struct end *to)
 {
     return !(to->mode & (S_IWGRP | S_IWOTH)) ||
@@ -122,6 +135,8 @@ static int find_inside(struct copy_plan *p, unsigned i, const struct end *to, st
     return ends_below(&p->to, to, name, &top->to);
 }
 
+/* Fills `top` for the source with index `i`. top->mark stays empty if the copy goes into an
+ * existing directory. */
 static int find_source(struct copy_plan *p, unsigned i, const struct end *to, struct run_top *top)
 {
     bool is_inside = S_ISDIR(to->mode), is_unfinished = false;

@@ -1,4 +1,7 @@
-/* The directory of a cluster on one machine: layout, configuration files, free ports. */
+/* The directory of a test cluster on one machine (dev_cluster.h): it reads and writes
+ * cluster.ini, claims free ports, writes the daemons' configuration files, and adds and removes
+ * servers. The processes are in dev_process.c. A *seat* is the number and the port of one
+ * server. */
 #include "tools/host/dev_cluster.h"
 
 #include <dirent.h>
@@ -69,7 +72,8 @@ static void path_in(const struct dev_cluster *c, char ret_path[DEV_PATH_MAX + 64
 
 /* ---- cluster.ini ---- */
 
-/* `between` number and port, `behind` each but the last. */
+/* Formats the seats. `between` separates a number from its port, and `behind` separates two
+ * seats. */
 static void list_seats(const struct dev_seat *seats, unsigned count, const char *between,
                        const char *behind, char ret_text[DEV_CHUNK_MAX * 16])
 {
@@ -84,7 +88,8 @@ static int save(const struct dev_cluster *c, struct err_text *why)
     char path[DEV_PATH_MAX + 64], text[DEV_PATH_MAX + 1024 + 2 * DEV_CHUNK_MAX * 16];
     char metas[DEV_CHUNK_MAX * 16], chunks[DEV_CHUNK_MAX * 16];
     list_seats(c->metas, c->meta_count, ":", " ", metas);
-    list_seats(c->chunks, c->chunk_count, "=", "\n", chunks); /* inih reads 200 bytes of a line */
+    /* Each chunkserver gets a line of its own, because inih reads only 200 bytes of a line. */
+    list_seats(c->chunks, c->chunk_count, "=", "\n", chunks);
     (void)snprintf(text, sizeof text,
                    "; made by `cairn dev up`\n[cluster]\nreplicas = %u\nmeta = %u\n"
                    "metas = %s\nmeta_last = %u\nchunk = %u\ntargets = %u\nchunk_last = "
@@ -240,7 +245,8 @@ static unsigned free_ports(unsigned first, unsigned count)
     return 0;
 }
 
-/* The metaservers, each as prefix, number, '=' (both only when `numbered`) and address. */
+/* Formats the addresses of the metaservers: "127.0.0.1:7001", or "1=127.0.0.1:7001" if
+ * `numbered`. */
 static void list_metas(const struct dev_cluster *c, bool numbered, const char *separator,
                        char ret_text[DEV_META_MAX * 32])
 {
@@ -254,8 +260,8 @@ static void list_metas(const struct dev_cluster *c, bool numbered, const char *s
     }
 }
 
-/* The configuration line for CAIRN_ENCRYPT, or "". The daemons start without CAIRN_ variables, so
- * it must be in their files. */
+/* The configuration line for CAIRN_ENCRYPT, or "". The daemons start without CAIRN_ variables,
+ * so the setting must be in their files. Only chunkservers get the value "no". */
 static const char *wanted_encrypt(enum dev_kind kind, char ret_line[64])
 {
     const char *wanted = getenv("CAIRN_ENCRYPT");
@@ -344,8 +350,9 @@ static int make_key(const struct dev_cluster *c, struct err_text *why)
     return key_write(path, &key, why);
 }
 
-/* A mount point, or the directory of a server: c1, m1. */
-static bool is_place(const char *name)
+/* True for a name that may exist before the cluster does: the mount point `mnt`, or the
+ * directory of a server, such as c1 or m1. */
+static bool is_prepared_name(const char *name)
 {
     size_t digits = strspn(name + 1, "0123456789");
     return strcmp(name, "mnt") == 0 ||
@@ -359,7 +366,8 @@ static bool is_prepared(const char *dir)
     DIR *d = opendir(dir);
     bool good = d != NULL;
     for (struct dirent *e; good && (e = readdir(d)) != NULL;)
-        good = strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0 || is_place(e->d_name);
+        good = strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0 ||
+               is_prepared_name(e->d_name);
     if (d)
         (void)closedir(d);
     return good;

@@ -1,4 +1,7 @@
-/* The processes of a cluster on one machine: their names, files and command lines. */
+/* The processes of a test cluster (dev_cluster.h): their names, files and command lines.
+ * launch.h starts and stops them. It recognizes a running daemon by its pid file and its *mark*,
+ * a word of its command line that no other cluster's daemon has. The arrays below are indexed by
+ * enum dev_kind. */
 #include "tools/host/dev_cluster.h"
 
 #include <signal.h>
@@ -21,7 +24,8 @@ static const char *const programs[] = {"cairn-metaserver", "cairn-chunkserver", 
                                        "cairn"};
 static const char *const letters[] = {"m", "c", "mount", "web"};
 
-/* 7080 in the first cluster of a machine: in the metaservers' block of ports, far behind them. */
+/* `cairn web` listens so far above the first metaserver's port: on 7080 in a machine's first
+ * cluster. */
 enum { WEB_PORT_OFFSET = 79 };
 
 static bool is_server(enum dev_kind kind)
@@ -120,6 +124,7 @@ void dev_program_path(enum dev_kind kind, char ret_path[DEV_PATH_MAX + 64])
     char *slash = strrchr(self, '/');
     if (slash)
         *slash = '\0';
+    /* Look beside this program, in an installation, and in a build tree. Otherwise use PATH. */
     const char *const places[] = {".", "../sbin", rooms[kind]};
     for (unsigned i = 0; i < 3; i++) {
         (void)snprintf(ret_path, DEV_PATH_MAX + 64, "%s/%s/%s", self, places[i], programs[kind]);
@@ -143,7 +148,7 @@ bool dev_mount_is_there(const struct dev_cluster *c)
            device_of(c->mount) != device_of(parent);
 }
 
-/* What is started, with the texts that it points to. */
+/* A struct launch, together with the texts that it points to. */
 struct started {
     struct launch launch;
     const struct dev_cluster *c;
@@ -154,6 +159,8 @@ struct started {
     const char *argv[9];
 };
 
+/* True once the new mount has appeared. Its device differs from what was at the mount point
+ * before. */
 static bool is_mounted(void *arg)
 {
     const struct started *s = arg;
@@ -213,7 +220,8 @@ int dev_daemon_start(const struct dev_cluster *c, struct dev_daemon d, struct er
     }
     if (d.kind == DEV_MOUNT && stat(c->mount, &st) != 0 && errno == ENOTCONN &&
         dir_has_cairn(c->mount))
-        (void)umount2(c->mount, MNT_DETACH); /* what a mount that died has left */
+        /* remove the dead mount of a process that was killed */
+        (void)umount2(c->mount, MNT_DETACH);
     if (d.kind == DEV_WEB) {
         file_of(c, d, "", s.log);
         (void)mkdir(s.log, 0755);

@@ -1,4 +1,11 @@
-/* This machine as a server: files, directories, daemons. */
+/* Sets this machine up as a server (host.h), in three parts: it finds the machine's address,
+ * writes the key, the list of metaservers and the daemons' configurations, and starts and stops
+ * the daemons, with or without systemd.
+ *
+ * A setup command may be repeated after a failure, so each step accepts what an earlier run has
+ * left. Configurations are searched as plain text, for lines in the form in which this file
+ * writes them. DEV_META and DEV_CHUNK name the two daemons, and index `programs` and `configs`.
+ * A disk has been used if its directory has the file `label`. */
 #include "tools/host/host.h"
 
 #include <arpa/inet.h>
@@ -37,8 +44,8 @@ static const char *const configs[] = {FILES "/metaserver.conf", FILES "/chunkser
 
 /* ---- addresses ---- */
 
-/* Without its port; an IPv6 address keeps its brackets. */
-static void take_host(const struct sock_address *address, char ret_text[HOST_ADDRESS_SIZE])
+/* Formats the address without its port. An IPv6 address keeps its brackets. */
+static void format_host(const struct sock_address *address, char ret_text[HOST_ADDRESS_SIZE])
 {
     char text[SOCK_TEXT_SIZE];
     sock_format(address, text);
@@ -51,7 +58,7 @@ static bool find_by_route(const char *toward, char ret_text[HOST_ADDRESS_SIZE])
     struct sock_address here;
     bool is_found = sock_toward(toward, &here) == 0 && !sock_is_loopback(&here);
     if (is_found)
-        take_host(&here, ret_text);
+        format_host(&here, ret_text);
     return is_found;
 }
 
@@ -68,7 +75,7 @@ static bool find_first(char ret_text[HOST_ADDRESS_SIZE])
         memcpy(&address.storage, at->ifa_addr, sizeof(struct sockaddr_in));
         is_found = !sock_is_loopback(&address);
         if (is_found)
-            take_host(&address, ret_text);
+            format_host(&address, ret_text);
     }
     freeifaddrs(list);
     return is_found;
@@ -97,7 +104,7 @@ static int resolve_own(struct host *h, struct err_text *why)
     if (fd >= 0)
         (void)close(fd);
     if (status == 0)
-        take_host(&address, h->address);
+        format_host(&address, h->address);
     return status == 0 ? 0
                        : err_set(ERR_CONFIG, why, "--address %.100s: %.100s\n  see: ip address",
                                  h->address, problem.text);
@@ -175,7 +182,8 @@ int host_take_key(const struct host *h, const struct key *key, struct err_text *
     }
     if (status != 0 || !h)
         return status;
-    /* Also when an earlier command was broken off. */
+    /* Do this even if the key was there already, because an earlier command may have been
+     * interrupted. */
     if (chown(KEY, h->user, h->group) != 0)
         return err_set(ERR_IO, why, "cannot change the owner of " KEY " to the daemon user: %s",
                        strerror(errno));
@@ -213,7 +221,8 @@ static void read_config(enum dev_kind kind, char ret_text[TEXT_MAX])
     ret_text[size > 0 ? size : 0] = '\0';
 }
 
-/* *ret_joins: it does not begin a cluster when its directory is missing. */
+/* Returns the number in the metaserver's configuration, or 0. *ret_joins: the configuration says
+ * `join = yes`, so the metaserver does not found a cluster when its directory is missing. */
 static unsigned read_meta(bool *ret_joins)
 {
     char text[TEXT_MAX];
@@ -236,7 +245,7 @@ bool host_is_metadata_only(void)
     return strstr(text, "\n" METADATA_ONLY) != NULL;
 }
 
-/* In a configuration that joins. */
+/* Adds the line metadata_only in front of `join = yes`, or removes that line. */
 static int set_metadata_only(bool is_wanted, struct err_text *why)
 {
     char text[TEXT_MAX], changed[TEXT_MAX + sizeof METADATA_ONLY];
@@ -274,7 +283,8 @@ int host_write_meta(const struct host *h, unsigned number, bool joins, struct er
     host_at(h, HOST_META_PORT, listen);
     if (h->shard_count)
         (void)snprintf(shards, sizeof shards, "shards = %u\n", h->shard_count);
-    /* One disk more than here: the first write waits for another server. */
+    /* initial_targets is one more than this machine has, so that the cluster's first write waits
+     * for another server. */
     (void)snprintf(text, sizeof text,
                    "; see cairn-metaserver --help\n[node]\nid = %u\ndata = " DATA
                    "/m%u\n%sjoin = %s\n[net]\nlisten = %s\n[cluster]\ninitial_targets = %u\n%s",
@@ -284,7 +294,8 @@ int host_write_meta(const struct host *h, unsigned number, bool joins, struct er
     return status ? status : put_config(DEV_META, text, why);
 }
 
-/* A directory below the mount point: when the disk is not mounted, it is missing. */
+/* The target is a directory below the mount point, so it is missing while the disk is not
+ * mounted. */
 void host_disk_path(const struct host *h, unsigned index, char ret_path[HOST_PATH_MAX])
 {
     const char *disk = h->disk_count ? h->disks[index] : "";
@@ -315,25 +326,31 @@ bool host_has_cluster(void)
     return access(configs[DEV_META], F_OK) == 0;
 }
 
-/* *ret_named: the configuration has all disks of this command. If not, it may be overwritten only
- * if none of its disks was ever used, as after a failed command. Else -ERR_REFUSED. */
-static int find_disks(const struct host *h, bool *ret_named, struct err_text *why)
+/* Compares the disks of this command with the chunkserver's configuration. There are three
+ * results:
+ * - *ret_stays is true: the configuration has all these disks, and stays.
+ * - *ret_stays is false: it may be overwritten, because none of its disks was ever used, as
+ *   after a failed command.
+ * - -ERR_REFUSED: it lacks one of these disks, and has disks that are in use. */
+static int find_disks(const struct host *h, bool *ret_stays, struct err_text *why)
 {
     char text[TEXT_MAX], path[HOST_PATH_MAX], line[HOST_PATH_MAX + 8];
     bool is_used = false;
     read_config(DEV_CHUNK, text);
-    *ret_named = *text != '\0';
+    *ret_stays = *text != '\0';
     for (unsigned i = 0; i < h->disk_count; i++) {
         host_disk_path(h, i, path);
         (void)snprintf(line, sizeof line, " = %s\n", path);
-        *ret_named = *ret_named && strstr(text, line);
+        *ret_stays = *ret_stays && strstr(text, line);
     }
     for (const char *at = text; (at = strstr(at, " = /")); at += 3) {
         (void)snprintf(line, sizeof line, "%.*s/label", (int)strcspn(at + 3, "\n"), at + 3);
         is_used = is_used || access(line, F_OK) == 0;
     }
-    *ret_named = *ret_named && (is_used || !h->choice.is_named); /* it may name another class */
-    return is_used && !*ret_named ? err_set(ERR_REFUSED, why,
+    /* If --class was given, rewrite a configuration that was never used: it may name another
+     * class. */
+    *ret_stays = *ret_stays && (is_used || !h->choice.is_named);
+    return is_used && !*ret_stays ? err_set(ERR_REFUSED, why,
                                             "this server already has other disks, listed in %s\n"
                                             "  to add a disk: sudo cairn disk add DIRECTORY",
                                             configs[DEV_CHUNK])
@@ -342,17 +359,17 @@ static int find_disks(const struct host *h, bool *ret_named, struct err_text *wh
 
 int host_check_chunk(const struct host *h, struct err_text *why)
 {
-    bool is_named;
-    return find_disks(h, &is_named, why);
+    bool stays;
+    return find_disks(h, &stays, why);
 }
 
 int host_write_chunk(const struct host *h, struct err_text *why)
 {
     char text[TEXT_MAX], listen[CLIENT_ADDRESS_SIZE], path[HOST_PATH_MAX];
     char domain[ZONE_HOST_SIZE];
-    bool is_named;
-    int status = find_disks(h, &is_named, why);
-    if (status != 0 || is_named)
+    bool stays;
+    int status = find_disks(h, &stays, why);
+    if (status != 0 || stays)
         return status;
     status = make_dir(h, DATA, 0755, why);
     /* Without --address, listen on all addresses: the machine may get another at its next boot. */
@@ -399,7 +416,8 @@ bool host_has_systemd(void)
     return access("/run/systemd/system", F_OK) == 0;
 }
 
-/* `silent_fd`: the output that is dropped, or -1. */
+/* Runs a program, and returns true if it succeeds. `silent_fd` is the output that is dropped, or
+ * -1. */
 static bool run(const char *const *argv, int silent_fd)
 {
     posix_spawn_file_actions_t files;
@@ -426,7 +444,7 @@ static int systemctl(const char *verb, const char *unit, struct err_text *why)
                    unit, unit);
 }
 
-/* Without systemd. The texts belong to `ret`. */
+/* How a daemon is launched without systemd, together with the texts that `launch` points to. */
 struct own_daemon {
     struct launch launch;
     char program[DEV_PATH_MAX + 64];

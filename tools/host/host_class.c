@@ -1,4 +1,5 @@
-/* The class of a new disk; see host_class.h. */
+/* Chooses and checks the class of a new disk (host_class.h). The *kind* of a disk is what the
+ * kernel says that it is, expressed as the class that would fit; CLASS_DEFAULT means unknown. */
 #include "tools/host/host_class.h"
 
 #include <fcntl.h>
@@ -63,6 +64,8 @@ static bool has_class(const struct msg_status_r *s, unsigned disk_class)
     return false;
 }
 
+/* Refuses a disk without --class if the cluster has a class for its kind. An NVMe disk also fits
+ * the class ssd. */
 static int check_one(struct class_choice choice, const char *mount_point,
                      const struct msg_status_r *s)
 {
@@ -77,6 +80,7 @@ static int check_one(struct class_choice choice, const char *mount_point,
                          disk_class_name(fitting));
 }
 
+/* Refuses a mix of hard disks and SSDs. */
 static int check_alike(const char *const *mount_points, unsigned count)
 {
     const char *hard = NULL, *solid = NULL;
@@ -113,6 +117,8 @@ int class_check_new(struct class_choice choice, const char *const *mount_points,
                     const struct msg_status_r *s)
 {
     bool is_special = choice.disk_class != CLASS_DEFAULT;
+    /* A mix is allowed with --class default, and without --class in a cluster that has no
+     * classes. */
     int code = is_special || (!choice.is_named && s->classes.count > 0)
                    ? check_alike(mount_points, count)
                    : EXIT_GOOD;

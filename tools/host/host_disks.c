@@ -1,4 +1,8 @@
-/* Reads and edits the lines of chunkserver.conf that name disks. */
+/* Reads and edits the lines of chunkserver.conf that name disks.
+ *
+ * A disk is a line `data = PATH` (a *plain* disk), or a line `NUMBER = PATH` in the section
+ * [targets]. Each edit changes the text, and parses it again. During a parse, `ends_in_targets`
+ * says whether the current section is [targets]; afterwards, whether the last one is. */
 #include "tools/host/host_disks.h"
 
 #include <fcntl.h>
@@ -143,7 +147,7 @@ void host_disks_invite(bool is_invited)
     free(d);
 }
 
-/* On the key, because no other user can open that, and hold the lock for ever. */
+/* Locks the key file. Other users cannot open that file, so they cannot hold the lock forever. */
 int host_disks_lock(void)
 {
     int fd = open(KEY_FILE_DEFAULT, O_RDONLY | O_CLOEXEC);

@@ -1,4 +1,17 @@
-/* Starting the daemons of this machine, and waiting until the cluster has them. */
+/* Makes this machine's daemons members of the cluster (host_enter.h). There are three parts:
+ *
+ * - Metadata (enter_up_to): remove this machine's former member if its address has changed,
+ *   enlist the machine as a learner, start its metaserver, check that the leader reaches it, and
+ *   make it a voter.
+ * - Checks that run before any change (check_machine): the machine's name, its zone, and its
+ *   disks.
+ * - Chunks (start_chunks): configure and start the chunkserver, wait until the leader lists its
+ *   disks as up, and have a *witness* connect to each. Here a witness is a disk of another
+ *   server.
+ *
+ * Each step accepts what an earlier run has done, so the command can be repeated. In the
+ * leader's status, a `heard_ms` of UINT32_MAX means that this leader has not heard of the disk
+ * yet. */
 #include "tools/host/host_enter.h"
 
 #include <stdarg.h>
@@ -32,7 +45,9 @@ void enter_say(const char *what, const char *format, ...)
     va_end(list);
 }
 
-/* S25: a firewall may let out what it does not let in. */
+/* Has the server at `from` connect to this machine's `node`, whose address is `to`. A firewall
+ * may allow outgoing connections and block incoming ones, so only another server can test this
+ * (S25). */
 static int check_route(const struct key *key, const char *from, uint8_t role, uint32_t node,
                        const char *to)
 {
@@ -77,9 +92,10 @@ static int check_member(const struct key *key, uint32_t node, const char *addres
     return code;
 }
 
-/* The address of a metaserver cannot be changed. When this machine has another one now, the dead
- * member that it was is removed, and it becomes a new one. The number in the configuration is no
- * proof: after a restore, another machine may have got it. The directory is. */
+/* The address of a metaserver cannot be changed. So if this machine has a new address, its
+ * former member is removed, and the machine joins as a new one. That member must be down, and
+ * its data directory must be here. The number in the configuration alone is no proof: after a
+ * restore, another machine may have that number. */
 static int leave_old_address(const struct host *h, const char *address)
 {
     struct members all;
@@ -102,6 +118,7 @@ static int leave_old_address(const struct host *h, const char *address)
                : EXIT_GOOD;
 }
 
+/* Makes this machine a metaserver, unless the cluster already has `count_max` others. */
 static int enter_up_to(const struct host *h, const struct key *key, unsigned count_max)
 {
     char address[CLIENT_ADDRESS_SIZE];
@@ -112,18 +129,21 @@ static int enter_up_to(const struct host *h, const struct key *key, unsigned cou
     int code = leave_old_address(h, address);
     if (code != EXIT_GOOD)
         return code;
-    /* Not the number of one that was removed: its directory and its configuration are still here.
-     */
+    /* A new member gets a number above this machine's former one, because the directory and the
+     * configuration of a removed member are still here. `node` stays 0 if there are enough
+     * members. */
     int status =
         meta_enlist(CLIENT_DIR_DEFAULT, address, count_max, host_meta_number(), &node, &why);
-    if (status == 0 && node == 0 && h->is_metadata_only) { /* it is here for nothing else */
+    /* A metadata-only machine has no other purpose, so it becomes a member in any case. */
+    if (status == 0 && node == 0 && h->is_metadata_only) {
         count_max = MEMBERS_MAX;
         status =
             meta_enlist(CLIENT_DIR_DEFAULT, address, count_max, host_meta_number(), &node, &why);
     }
     if (status == 0 && node == 0)
         return EXIT_GOOD;
-    /* One that was removed may still run. Or it must read another configuration. */
+    /* Stop a metaserver that runs with an old configuration: that of a removed member, or one
+     * with another metadata_only. */
     if (status == 0 && host_meta_number() != 0 &&
         (host_meta_number() != node || host_is_metadata_only() != h->is_metadata_only))
         status = host_stop(h, DEV_META, &why);
@@ -164,8 +184,8 @@ static bool is_own_address(const struct host *h, struct slice address)
            address.data[size] == ':';
 }
 
-/* "n2", or "n2.1" of one with several disks. */
-static bool is_named(struct slice target, const char *server)
+/* True if the target belongs to this server: for the server n2, it is named "n2" or "n2.1". */
+static bool is_target_of(struct slice target, const char *server)
 {
     size_t size = strlen(server);
     return target.size >= size && memcmp(target.data, server, size) == 0 &&
@@ -177,18 +197,19 @@ static bool is_up(const struct rec_target_status *t)
     return t->state == TARGET_UP && t->heard_ms != UINT32_MAX;
 }
 
-/* Operators drain and remove servers by name. */
+/* Refuses a machine with the name of another server that is up, because operators drain and
+ * remove servers by name. */
 static void check_name(const struct host *h, const struct msg_status_r *s)
 {
     struct rec_target_status t;
     struct rec_meta_status m;
     struct slice namesake = {NULL, 0};
     for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);)
-        if (is_up(&t) && !is_own_address(h, t.address) && is_named(t.name, h->name))
+        if (is_up(&t) && !is_own_address(h, t.address) && is_target_of(t.name, h->name))
             namesake = t.address;
     for (struct slice at = s->metas.raw; rec_meta_status_next(&at, &m);)
         if (m.up && m.metadata_only && !is_own_address(h, m.address) &&
-            is_named(m.machine, h->name))
+            is_target_of(m.machine, h->name))
             namesake = m.address;
     if (namesake.size > 0)
         die(EXIT_REFUSED,
@@ -208,7 +229,8 @@ static void check_no_disks(const struct host *h, const struct msg_status_r *s)
                 h->name, h->name);
 }
 
-/* While another server is away, this one gets copies until its disk is full. */
+/* Refuses to store data on the system disk if all other disks are dedicated and far larger.
+ * While another server is down, this one would get copies until its system disk is full. */
 static void check_system_disk(const struct msg_status_r *s)
 {
     enum { TIMES_SMALLER = 4 };
@@ -336,7 +358,7 @@ static void say_role(const struct host *h, const struct msg_status_r *s)
 int enter_no_chunks(const struct host *h)
 {
     struct err_text why = {""};
-    /* One that was removed would join at the next boot. */
+    /* A chunkserver that was removed from the cluster would otherwise rejoin at the next boot. */
     die_if_error(host_end_chunkserver(h, &why), &why);
     say_role(h, fetch_own_status());
     return EXIT_GOOD;
@@ -344,14 +366,16 @@ int enter_no_chunks(const struct host *h)
 
 /* ---- chunks ---- */
 
+/* The disks that are up, by the leader's status: `up` of this machine in `own`, and any one of
+ * another machine in `other`, whose `target` is 0 if there is none. */
 struct survey {
     struct bytes bytes; /* what the rows point into */
     unsigned up;
-    struct rec_target_status own[DEV_TARGETS_MAX], other; /* up; `other`: of another machine */
+    struct rec_target_status own[DEV_TARGETS_MAX], other;
 };
 
-static int look(struct blocking_client *client, const struct host *h, struct survey *ret,
-                struct err_text *why)
+static int fetch_survey(struct blocking_client *client, const struct host *h, struct survey *ret,
+                        struct err_text *why)
 {
     struct msg_status_r s;
     struct rec_target_status t;
@@ -385,7 +409,8 @@ static struct witness witness_of(const struct rec_target_status *t)
     return w;
 }
 
-/* True if the leader no longer hears the witness, which then is replaced by one that it hears. */
+/* Waits for a few heartbeats. If the leader then no longer hears the witness, this replaces it
+ * by a disk that the leader hears, or by none, and returns true. */
 static bool replace_if_dead(struct blocking_client *client, const struct host *h, struct witness *w)
 {
     struct bytes bytes = {0};
@@ -398,7 +423,7 @@ static bool replace_if_dead(struct blocking_client *client, const struct host *h
         if (!is_up(&t) || t.heard_ms >= SILENT_MS)
             continue;
         is_dead = t.target != w->target;
-        if (!is_own_address(h, t.address) && !is_named(t.name, h->name))
+        if (!is_own_address(h, t.address) && !is_target_of(t.name, h->name))
             next = witness_of(&t);
     }
     if (is_dead)
@@ -407,8 +432,8 @@ static bool replace_if_dead(struct blocking_client *client, const struct host *h
     return is_dead;
 }
 
-/* A server that has just failed counts as up until its lease ends. If it does not reply, that says
- * nothing about a firewall. */
+/* Chooses a witness that is alive. A server that has just failed counts as up until its lease
+ * ends, and its silence would be mistaken for a firewall. */
 static struct witness find_witness(struct blocking_client *client, const struct host *h,
                                    const struct key *key, const struct survey *s)
 {
@@ -437,13 +462,13 @@ static int check_targets(struct blocking_client *client, const struct host *h,
     return code;
 }
 
-static void say_targets(const struct survey *s, bool goes_on)
+static void say_targets(const struct survey *s, bool has_data)
 {
     for (unsigned i = 0; i < s->up; i++) {
         const struct rec_target_status *t = &s->own[i];
         enter_say("chunks", "%.*s  %.*s%s", (int)t->name.size, (const char *)t->name.data,
                   (int)t->address.size, (const char *)t->address.data,
-                  goes_on                                             ? "   keeps its existing data"
+                  has_data                                            ? "   keeps its existing data"
                   : slice_equal(t->directory, slice_str(HOST_CHUNKS)) ? "   on the system disk"
                                                                       : "");
     }
@@ -476,10 +501,11 @@ static int start_chunks(const struct host *h, const struct key *key)
     struct survey s = {.up = 0};
     struct err_text why = {""};
     unsigned wanted = h->disk_count ? h->disk_count : 1;
-    bool goes_on = host_has_chunks(h);
+    bool has_data = host_has_chunks(h);
     say_new_disks(h);
     int status = host_write_chunk(h, &why);
     if (status == 0) {
+        /* An invitation is a file in a disk's directory that lets a retired disk rejoin. */
         host_disks_invite(true);
         status = host_start(h, DEV_CHUNK, &why);
     }
@@ -489,7 +515,7 @@ static int start_chunks(const struct host *h, const struct key *key)
     if (code != EXIT_GOOD)
         return code;
     uint64_t end = loop_now_ms() + ENTER_MS;
-    while ((status = look(client, h, &s, &why)) != 0 || s.up < wanted) {
+    while ((status = fetch_survey(client, h, &s, &why)) != 0 || s.up < wanted) {
         if (loop_now_ms() > end)
             break;
         (void)usleep(POLL_US);
@@ -503,7 +529,7 @@ static int start_chunks(const struct host *h, const struct key *key)
     else
         code = check_targets(client, h, key, &s);
     if (code == EXIT_GOOD)
-        say_targets(&s, goes_on);
+        say_targets(&s, has_data);
     else
         (void)host_stop(h, DEV_CHUNK, &why); /* it must not get data that clients cannot read */
     if (code == EXIT_GOOD)
@@ -516,7 +542,8 @@ static int start_chunks(const struct host *h, const struct key *key)
 int enter_chunks(const struct host *h, const struct key *key)
 {
     int code = start_chunks(h, key);
-    host_disks_invite(false); /* a chunkserver that was running has not taken the invitations */
+    /* Withdraw the invitations. A chunkserver that was already running has not consumed them. */
+    host_disks_invite(false);
     return code;
 }
 
@@ -535,7 +562,7 @@ static void look_for_disk(struct blocking_client *client, const struct host *h, 
         if (is_up(&t) && slice_equal(t.name, slice_str(name))) {
             s->own[0] = t;
             s->up = 1;
-        } else if (is_up(&t) && !is_named(t.name, h->name)) {
+        } else if (is_up(&t) && !is_target_of(t.name, h->name)) {
             s->other = t;
         }
     }

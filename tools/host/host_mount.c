@@ -1,4 +1,5 @@
-/* This machine as a client: its mount, now and at each boot. */
+/* Mounts the cluster on this machine (host_mount in host.h): it runs cairn-mount, adds a line to
+ * /etc/fstab for later boots, and then makes the directory below the mount immutable. */
 #include <fcntl.h>
 #include <linux/fs.h>
 #include <mntent.h>
@@ -18,7 +19,8 @@
 #define TABLE "/etc/fstab"
 /* The automount makes each access try again, and keeps programs out of the bare mount point. */
 #define WITH_AUTOFS "_netdev,nofail,retry=80,x-systemd.automount"
-/* As in a container. With that option, systemd would then mount nothing. */
+/* For a machine without autofs, such as a container. There systemd would mount nothing with the
+ * option x-systemd.automount. */
 #define WITHOUT_AUTOFS "_netdev,nofail,retry=99999999,x-systemd.mount-timeout=infinity"
 /* At a shutdown the mount then writes its last changes before this machine's daemons stop. */
 #define ON_SERVER \
@@ -47,7 +49,7 @@ static int run_mount(const char *dir, struct err_text *why)
 
 /* Adds the mount to /etc/fstab, if mount.cairn is installed. True if the line is there. It has
  * `retry`, because the cluster may boot at the same time. */
-static bool is_at_boot(const char *dir)
+static bool add_to_fstab(const char *dir)
 {
     struct key key;
     bool is_server = host_key(&key, NULL) == 0 && key_is_server(&key);
@@ -96,10 +98,11 @@ int host_mount(const char *dir, bool *ret_at_boot, struct err_text *why)
     if (mkdir(dir, 0755) != 0 && errno != EEXIST)
         return err_set(ERR_IO, why, "cannot create the directory %.180s: %s", dir, strerror(errno));
     char type[32];
+    /* Open the directory before the mount covers it; -1 if something is mounted there already. */
     int bare =
         dir_mount_type(dir, type, sizeof type) ? -1 : open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int status = dir_has_cairn(dir) ? 0 : run_mount(dir, why);
-    *ret_at_boot = status == 0 && is_at_boot(dir);
+    *ret_at_boot = status == 0 && add_to_fstab(dir);
     if (bare >= 0 && *ret_at_boot)
         make_immutable(bare);
     if (bare >= 0)

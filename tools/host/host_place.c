@@ -1,4 +1,7 @@
-/* The checks of a directory that is to hold a disk's data. */
+/* The checks of a directory that is to hold a disk's data.
+ *
+ * A directory that already has a target (the file `label`) is spared the checks of its file
+ * system and of the daemon's access, because an older release may have put it anywhere. */
 #include "tools/host/host_place.h"
 
 #include <dirent.h>
@@ -52,6 +55,7 @@ static bool lacks_mount(const char *real, dev_t device)
     return lacks;
 }
 
+/* True if the daemons' user can enter the directory. */
 static bool may_enter(const struct host *h, const char *real)
 {
     char inside[PATH_MAX + 2];
@@ -65,7 +69,7 @@ static bool may_enter(const struct host *h, const char *real)
     return may;
 }
 
-/* Root sees more than the chunkserver does. */
+/* Refuses a directory that root can use, but the chunkserver cannot. */
 static int check_reach(const struct host *h, const char *word, const char *real)
 {
     const char *setting = dir_hidden_by(real) ? dir_hidden_by(real) : dir_hidden_by(word);
@@ -100,7 +104,7 @@ int host_place_check(const struct host *h, const char *word, struct host_place *
     (void)snprintf(p.mount_point, sizeof p.mount_point, "%.*s", MOUNT_POINT_MAX, real);
     (void)snprintf(p.path, sizeof p.path, "%.*s/cairn", MOUNT_POINT_MAX, real);
     (void)snprintf(label, sizeof label, "%s/label", p.path);
-    bool is_target = access(label, F_OK) == 0; /* an older release may have put it anywhere */
+    bool is_target = access(label, F_OK) == 0;
     if (dir_has_cairn(real) ||
         (!is_target && (is_on("/", p.device) || lacks_mount(real, p.device))))
         return complain_text(EXIT_REFUSED,

@@ -25,6 +25,7 @@ extern char **environ;
 /* After a power cut a chunkserver first reads the header of each chunk. */
 enum { START_LIMIT_MS = 120000, POLL_MS = 20, WORDS_MAX = 8192 };
 
+/* True if the process has the word `mark` in its command line. A pid alone may have been reused. */
 static bool process_is(pid_t pid, const char *mark)
 {
     char path[64], words[WORDS_MAX];
@@ -128,8 +129,9 @@ void launch_forget_environment(void)
     }
 }
 
-static __attribute__((noreturn)) void become(const struct launch *l, int log_fd,
-                                             const char *ready_name)
+/* In the child: detaches from the terminal, switches to the daemon's user, and runs the program. */
+static __attribute__((noreturn)) void exec_daemon(const struct launch *l, int log_fd,
+                                                  const char *ready_name)
 {
     int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
     (void)setsid();
@@ -194,7 +196,7 @@ int launch_start(const struct launch *l, struct err_text *why)
         log_fd < 0 ? err_set(ERR_IO, why, "cannot write %.180s: %s", l->log, strerror(errno)) : 0;
     pid_t pid = status == 0 ? fork() : -1;
     if (pid == 0)
-        become(l, log_fd, ready_name);
+        exec_daemon(l, log_fd, ready_name);
     if (log_fd >= 0)
         (void)close(log_fd);
     if (status == 0 && pid < 0)

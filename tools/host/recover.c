@@ -1,4 +1,6 @@
-/* Reads what a metaserver's directory holds. */
+/* Parses what `cairn-metaserver --force-new-cluster yes` prints about its directory (recover.h).
+ * Each line is a word and a value, such as "term 7" or "voter 1 host:port". The last line is
+ * "end". */
 #include "tools/host/recover.h"
 
 #include <stdio.h>

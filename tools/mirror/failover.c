@@ -1,5 +1,23 @@
-/* The failover (roles.h). metaserver/fs/mirror/site.c says why it never leaves two
- * primaries without --force. */
+/* `cairn mirror failover`, which makes this cluster the primary, and the helpers that all
+ * changes of the role share (roles.h). metaserver/fs/mirror/site.c says why a failover never
+ * leaves two primaries without --force.
+ *
+ * A *tree* is a mirrored directory or export. Its *base* is the pair of equal snapshots from its
+ * last finished round: `base` at the source, and `local_base` here. The steps:
+ *
+ * 1. `prepare` chooses the kind of failover. It is *planned* if the source has made itself
+ *    read-only for this standby (SITE_RELEASED). Then take_over has the source *yield*, after
+ *    which the source cannot undo the switchover without force, and copies the last changes. Any
+ *    other failover needs --force and a confirmation, and first prints what will be lost.
+ * 2. `promote` sets the role SITE_PROMOTING, tells the source, and ends all sessions.
+ * 3. It rolls each tree back to its base, which undoes an unfinished round. With --snapshot, it
+ *    goes back to that snapshot instead. `until_number` is that snapshot's number, or 0 for the
+ *    bases.
+ * 4. It applies the source's saved settings, and sets the role SITE_PRIMARY.
+ *
+ * A command that finds the role SITE_PROMOTING resumes at step 2, unless the source is primary
+ * or the snapshot is another one. `own` is this cluster, and struct mirror has the connections
+ * for rounds; m->source.admin is NULL if the source could not be opened. */
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -46,6 +64,8 @@ unsigned print_sessions(struct site *own, bool all)
     return count;
 }
 
+/* Walks the tree twice. The first walk only counts the differences. If there are any, a new
+ * snapshot keeps the present state. The second walk changes the tree. */
 int roll_back(struct site *own, struct rollback *r, struct err_text *why)
 {
     char path[PATH_MAX];
@@ -81,7 +101,7 @@ int roll_back(struct site *own, struct rollback *r, struct err_text *why)
 
 /* ---- failover, at the standby ---- */
 
-/* Waits for the service's round, if one is running. */
+/* Runs one round in this process. It first waits for the service's round, if one is running. */
 static int run_own_round(struct mirror *m, struct err_text *why)
 {
     int status = mirror_round(m, why);
@@ -139,7 +159,8 @@ static bool finds_primary(const struct mirror *m)
     return m->source.admin && m->source.role.role == SITE_PRIMARY;
 }
 
-/* The service repeats it until the source has heard it. */
+/* Reports the failover to the source, which then becomes read-only. A failure is ignored,
+ * because the service repeats the report until the source has heard it. */
 static void tell_source(struct mirror *m)
 {
     struct err_text why;
@@ -151,10 +172,11 @@ static void tell_source(struct mirror *m)
         (void)printf("The source is read-only now.\n");
 }
 
-/* The snapshot to which a tree goes back: its base, or the newest that is not behind `until`. A
- * tree that has only later ones takes the first of these. */
-static bool choose(const struct site *own, const struct rec_mirror_tree *t,
-                   const struct rec_snapshot_info *until, struct rec_snapshot_info *ret)
+/* Finds the snapshot to which a tree goes back; false if there is none. Without `until`, that is
+ * its base, or else its newest scheduled snapshot. With `until`, it is `until` itself, or the
+ * newest scheduled snapshot before it. A tree that has only later ones takes the first of them. */
+static bool choose_snapshot(const struct site *own, const struct rec_mirror_tree *t,
+                            const struct rec_snapshot_info *until, struct rec_snapshot_info *ret)
 {
     struct rec_snapshot_info s;
     bool is_found = false;
@@ -183,7 +205,7 @@ static int roll_tree_back(struct site *own, const struct rec_mirror_tree *t, uin
 {
     char path[PATH_MAX];
     struct rec_snapshot_info until = {.number = until_number}, s;
-    if (!choose(own, t, until_number ? &until : NULL, &s)) {
+    if (!choose_snapshot(own, t, until_number ? &until : NULL, &s)) {
         text_print_line(stdout, "%s: it has no complete copy, and stays as it is",
                         *site_path_of(own, t->dir, path) ? path : "a directory");
         ++*incomplete;
@@ -201,7 +223,8 @@ static int roll_tree_back(struct site *own, const struct rec_mirror_tree *t, uin
     return status;
 }
 
-/* Also the exports that the source has removed since `until_number`. */
+/* Calls roll_tree_back for each tree, and for the exports that the source has removed since
+ * `until_number`. */
 static int roll_trees_back(struct site *own, uint64_t until_number, bool acts, uint64_t *incomplete,
                            struct err_text *why)
 {
@@ -216,6 +239,7 @@ static int roll_trees_back(struct site *own, uint64_t until_number, bool acts, u
     return status;
 }
 
+/* Prints how much space the snapshots of past rounds still hold. */
 static void tell_inherited(const struct site *own)
 {
     struct rec_snapshot_info s;
@@ -228,7 +252,8 @@ static void tell_inherited(const struct site *own)
             fmt_bytes(bytes));
 }
 
-/* A repeat must go back to the same snapshots, so the choice is in the record. */
+/* Steps 2 to 4. A repeated command must go back to the same snapshots, so the choice is stored
+ * in the role's record, as `back_to`. */
 static int promote(struct site *own, struct mirror *m, uint64_t until_number, bool is_lossless)
 {
     struct rec_site role = own->role;
@@ -332,7 +357,8 @@ static bool tell_loss(struct site *own, uint64_t until_number)
     return incomplete == 0;
 }
 
-/* Returns EXIT_GOOD if the promotion may follow. `absence`: why m->source is not open. */
+/* Step 1. Returns EXIT_GOOD if the promotion may follow. A planned failover that fails continues
+ * as a forced one if --force was given. `absence` says why m->source is not open. */
 static int prepare(struct site *own, struct mirror *m, const struct failover_order *order,
                    uint64_t until_number, const struct err_text *absence, bool *ret_is_planned)
 {

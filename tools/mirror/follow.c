@@ -2,7 +2,23 @@
  *
  * No file is deleted without a snapshot: the rounds change only the mirrored directories and the
  * exports in them. Each of these is empty, equals the common snapshot, or gets a snapshot here,
- * after all writers are gone and before the role allows a round. */
+ * after all writers are gone and before the role allows a round.
+ *
+ * A *tree* is a mirrored directory or export. Its *base* is a pair of equal snapshots, one at
+ * each site. In a *failback* the source was once this cluster's standby, so its records of the
+ * trees still name such common snapshots. The *receiver* is the key with which the rounds write
+ * to this cluster. The steps:
+ *
+ * 1. open_source gets the standby's key with the join line, and connects to the source.
+ * 2. The checks choose the paths and the retention, and ask the operator to confirm.
+ * 3. `introduce` registers this standby at the source.
+ * 4. `demote` sets the role SITE_DEMOTING, ends all sessions, and keeps the present files in
+ *    snapshots. In a failback it rolls the trees back to the common snapshots.
+ * 5. become_standby stores the keys and the source's settings, and sets the role SITE_STANDBY.
+ * 6. start_service starts the rounds.
+ *
+ * If the cluster already follows this source with the same paths (`is_unchanged`), step 4 is
+ * skipped, and only options such as the interval change. */
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -35,9 +51,10 @@ struct following {
     struct client_cluster line; /* the source's addresses and key */
     char source_name[MIRROR_TEXT_MAX];
     struct slice paths;
-    bool drops; /* a directory that is mirrored now */
-    unsigned trees, named,
-        new_lanes; /* that they need; those that are no exports; those without a lane */
+    bool drops; /* the new paths drop a directory that is mirrored now */
+    /* Of the trees below `paths`: all of them, those that are not exports, and those that have no
+     * lane at the source yet. */
+    unsigned trees, named, new_lanes;
     struct retention retention;
     bool is_failback; /* the source has failed over from this cluster, and knows the common
                          snapshots */
@@ -137,7 +154,7 @@ static int each_path(struct following *f,
     return status;
 }
 
-/* Counts a tree that needs a new lane at the source. */
+/* Counts a tree, and its lane if the source has none for this directory yet. */
 static void count_tree(struct following *f, uint64_t dir)
 {
     char path[PATH_MAX];
@@ -145,6 +162,7 @@ static void count_tree(struct following *f, uint64_t dir)
     f->new_lanes += !*site_path_of(&f->source, dir, path);
 }
 
+/* Checks that a path is a directory at the source, and counts it and the exports below it. */
 static int check_path(struct following *f, struct blocking_client *files, const char *path)
 {
     struct wire_attr attr, parent;
@@ -203,6 +221,8 @@ static unsigned tell_dropped(struct slice before, struct slice paths)
     return count;
 }
 
+/* Sets f->paths: those of the command, else those that were mirrored before, else the root. Each
+ * path ends with a newline. */
 static void choose_paths(struct following *f)
 {
     struct slice before = {NULL, 0};
@@ -233,6 +253,8 @@ static uint16_t count_or(uint16_t given, uint16_t otherwise)
     return given != COUNT_NOT_GIVEN ? given : otherwise;
 }
 
+/* Sets f->retention from the command, the former retention and the defaults. Asks first if it
+ * would remove snapshots that the former one keeps. */
 static void choose_retention(struct following *f)
 {
     struct retention old = RETENTION_OF(f->own->role), given = f->order->retention;
@@ -259,6 +281,8 @@ static void choose_retention(struct following *f)
     exit_if_failed(confirm_or_refuse(f->order->is_confirmed, question));
 }
 
+/* Checks that this cluster may become a standby. The operator must confirm if it has files, or if
+ * a mirrored directory is dropped. */
 static void check_own(struct following *f)
 {
     struct msg_status_r s = {.level = 0};
@@ -289,7 +313,10 @@ static void check_own(struct following *f)
 
 /* ---- what is here already ---- */
 
-/* True if the source's record still says which two snapshots are equal. */
+/* True if the source's record `t` of a tree still names two equal snapshots: it is of the
+ * source's current epoch, this cluster's metadata was not restored since, and both snapshots
+ * exist. The record dates from when the roles were reversed, so its `source_dir` and `base` are
+ * of this cluster. */
 static bool is_common(const struct following *f, const struct rec_mirror_tree *t)
 {
     struct rec_snapshot_info s;
@@ -299,7 +326,9 @@ static bool is_common(const struct following *f, const struct rec_mirror_tree *t
            site_find_snapshot(&f->source, t->dir, t->local_base, &s);
 }
 
-/* Goes back to the common snapshot, so that only the source's changes since then must travel. */
+/* Goes back to the common snapshot, so that only the source's changes since then must travel. If
+ * both sides are complete, it stores the source's record with the sides swapped. The first round
+ * (ROUND_PAIR) then only has to pair the inodes. */
 static int fail_back(struct following *f, const struct rec_mirror_tree *theirs)
 {
     struct rollback r = {.dir = theirs->source_dir,
@@ -328,6 +357,8 @@ static int fail_back(struct following *f, const struct rec_mirror_tree *theirs)
                     &f->why);
 }
 
+/* Keeps the present state of one tree: by a failback if it has a common snapshot, else in a new
+ * snapshot. */
 static int keep_dir(struct following *f, uint64_t dir, const char *path)
 {
     struct rec_mirror_tree t;
@@ -342,7 +373,8 @@ static int keep_dir(struct following *f, uint64_t dir, const char *path)
     return status;
 }
 
-/* The exports come first, while their paths still hold. */
+/* Calls keep_dir for a mirrored path and the exports below it. The exports come first, because a
+ * rollback of the directory may change their paths. */
 static int keep_path(struct following *f, struct blocking_client *files, const char *path)
 {
     char below[PATH_MAX];

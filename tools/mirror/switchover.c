@@ -1,5 +1,11 @@
 /* The commands at a primary: the switchover, its undoing, the end of a mirror, and new exports
- * (roles.h). */
+ * (roles.h).
+ *
+ * A switchover only sets the role SITE_RELEASED, which makes this cluster read-only, and names
+ * one standby as its `successor`. That standby then runs the failover, and sets `has_yielded`
+ * here before it becomes primary. From then on, only --force undoes the switchover. Of a
+ * standby's record, `complete_ns` is 0 until its first copy is finished, and empty `paths` mean
+ * that all is mirrored. */
 #include <stdio.h>
 
 #include "common/base/check.h"
@@ -95,6 +101,7 @@ int mirror_undo_switchover(struct site *own, bool is_forced, bool is_confirmed)
     return EXIT_GOOD;
 }
 
+/* Forgets the trees that this cluster received as a standby, and that it expects a standby. */
 int mirror_end(struct site *own)
 {
     struct err_text why = {""};
@@ -122,7 +129,9 @@ static bool is_mirrored(const struct site *own, struct slice path)
     return false;
 }
 
-/* An export gets its lane only in the next round. */
+/* Asks for confirmation if a new export at `path` would need more lanes than a mirror may use.
+ * An export gets its lane only in the next round, so the mirrored exports that are still
+ * `waiting` for one count too. */
 int exports_check_mirrors(struct blocking_client *admin, struct slice clients, struct slice path,
                           bool is_confirmed)
 {

@@ -1,5 +1,8 @@
-/* cairn-inspect dump: the namespace of a checkpoint as lines of JSON, in two passes over the file:
- * the first one for the header, and for the orphans and dropped chunks, which are left out. */
+/* `cairn-inspect dump`: prints the namespace of a checkpoint as lines of JSON, in two passes
+ * over the file. The first pass reads the header, and finds what must be left out: *orphans*,
+ * which are inodes without a name, and the chunk slots from a file's cutoff on. The second pass
+ * prints all other rows. fs_dump_add_row decodes one row; it returns 0 for a row that a dump
+ * does not have. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>

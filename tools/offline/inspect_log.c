@@ -1,4 +1,14 @@
-/* cairn-inspect log: segments, batches, entries, and the verdict that a start would reach. */
+/* `cairn-inspect log`: prints a metaserver's Raft log, and the *verdict* that the metaserver
+ * would reach at its start: clean, torn tail, or faulty.
+ *
+ * The log's directory has the files `identity` and `vote`, and the *segments*. A segment is a
+ * file of blocks that holds *batches*, and a batch is the entries of one write. A batch is
+ * *good* if its payload is intact, and *pristine* if its redundant headers and stamps are intact
+ * too.
+ *
+ * A *look* reads each segment into `image`, gives it to the metaserver's own recovery code
+ * (log_recover) for the verdict, and walks its batches for the listing. If the metaserver is
+ * running, quiet looks come first, until one is clean. The last look prints. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -47,10 +57,11 @@ static int load_small(int dir_fd, const char *name, void *ret, size_t size, size
     return status;
 }
 
-/* What cannot be read, or is missing, counts as rot, as at a start. */
+/* Reads a segment. A block that cannot be read, or is missing, is filled with LOG_UNREADABLE,
+ * and so counts as corrupt, as it does at a start. */
 static void load_blocks(int fd, uint8_t *image, uint64_t size)
 {
-    (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED); /* the disk's bytes, where they are clean */
+    (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED); /* read from the disk, not the cache */
     if (log_read_all(fd, image, size, 0) == 0)
         return;
     for (uint64_t at = 0; at < size; at += LOG_BLOCK_SIZE)
@@ -58,9 +69,9 @@ static void load_blocks(int fd, uint8_t *image, uint64_t size)
             memset(image + at, LOG_UNREADABLE, LOG_BLOCK_SIZE);
 }
 
-/* A running metaserver turns old segments into spares and may use them again: a name that went
- * while its file was read makes what was read worthless. */
-static bool is_still(struct log_look *l, const char *name, int fd)
+/* True if `name` still refers to the open file. A running metaserver renames old segments and
+ * reuses them, so otherwise the bytes that were read are worthless. */
+static bool is_still_named(struct log_look *l, const char *name, int fd)
 {
     struct stat by_name, by_fd;
     return fstatat(l->dir_fd, name, &by_name, AT_SYMLINK_NOFOLLOW) == 0 && fstat(fd, &by_fd) == 0 &&
@@ -213,7 +224,7 @@ static void look_at_segment(struct log_look *l, const struct log_file_name *name
         memset(l->image, LOG_UNREADABLE, l->identity.segment_size_bytes);
     else
         load_blocks(fd, l->image, l->identity.segment_size_bytes);
-    l->has_vanished |= fd >= 0 && !is_still(l, text, fd);
+    l->has_vanished |= fd >= 0 && !is_still_named(l, text, fd);
     if (fd >= 0)
         (void)close(fd);
     log_recover_segment(&l->recover, name->number, name->first_batch, l->image, block_count);
@@ -263,8 +274,9 @@ static void look_once(struct log_look *l)
     log_recover_release(&l->recover);
 }
 
-/* While a metaserver writes, a look may catch a batch half written, or segments that change: the
- * verdict counts when it is clean, or the same trouble is there again and again. */
+/* Loads the vote and the list of segments. While a metaserver writes, a look may catch a
+ * half-written batch, or segments that change. So this repeats quiet looks until one is clean,
+ * LOOKS_MAX times at most. */
 static int look_until_quiet(struct log_look *l, bool in_use, struct err_text *why)
 {
     int status = 0;

@@ -1,3 +1,22 @@
+/* Compares a live tree with a snapshot, and with `changes` makes it equal to the snapshot
+ * (put_back.h).
+ *
+ * `descend` follows the path to the wanted name. From there, walk_directory asks the leader for the
+ * differences of one directory, and `meet` handles each. A difference has two sides: `old` in
+ * the snapshot, and `live`. The inode of a side is 0 if it lacks the name.
+ *
+ * Each change is one *step*, a snapshot_put_back request. It gives `name` in `parent` a copy of
+ * the old inode `source`, or a link to the live inode `same_as`. With neither it removes the
+ * name. Without a name it restores the attributes of `parent`. Steps go in batches (send_later),
+ * unless the walk needs the result (send_now).
+ *
+ * Hard links: `twins` maps an old file with several names to the live inode that its first name
+ * got, and its other names are linked to that. `claimed` has the live inodes that are taken in
+ * this way.
+ *
+ * If the leader can list the changed directories, the walk *skips* all others. If a file with
+ * several names then gets a new inode, its other names may be in skipped directories, so a
+ * second walk visits everything. */
 #include "tools/snapshot/put_back.h"
 
 #include <stdio.h>
@@ -48,7 +67,8 @@ static void leave_out(struct walk *w, const char *path, const char *why)
     w->p->failed++;
 }
 
-/* An error of one name leaves the others to do. */
+/* Handles the result of a request, and returns true for success. An error that concerns one name
+ * is printed, and the walk continues. An error that would hit all names ends the walk. */
 static bool judge(struct walk *w, const char *path, int status, const struct err_text *why)
 {
     bool ends = may_come_back(status) || status == -ERR_STALE_HANDLE || status == -ERR_NO_SPACE ||
@@ -133,6 +153,7 @@ static uint64_t send_now(struct walk *w, struct msg_snapshot_put_back m)
 
 /* ---- one name ---- */
 
+/* Counts a difference, and prints it if that is wanted. */
 static void tell(struct walk *w, const struct rec_difference *d)
 {
     struct put_back *p = w->p;
@@ -147,7 +168,9 @@ static void tell(struct walk *w, const struct rec_difference *d)
                         path_of(w), is_dir ? "/" : "");
 }
 
-/* A file of many steps gets its name only when it is whole. The next run removes a left part. */
+/* Restores a file. Returns its new inode, or 0 if the step was only queued, or has failed. A
+ * large file needs several requests, so it is built under a temporary name, and gets its own
+ * name only when it is whole. The next run removes a temporary file that was left behind. */
 static uint64_t put_file(struct walk *w, uint64_t dir, const struct rec_difference *d)
 {
     char part[TEXT_SIZE + 32];
@@ -168,8 +191,10 @@ static uint64_t put_file(struct walk *w, uint64_t dir, const struct rec_differen
     return inode;
 }
 
-/* The first name of a file with several decides its live inode. A live inode serves only one old
- * file, so names that were linked since the snapshot are parted again. */
+/* Handles a name that is a file in the snapshot. The first name of a file with several decides
+ * its live inode. A live inode serves only one old file, so names that were linked since the
+ * snapshot are separated again. When it only compares, UINT64_MAX stands for the inode that
+ * would be made. */
 static void meet_file(struct walk *w, uint64_t dir, const struct rec_difference *d)
 {
     uint64_t twin = (uintptr_t)map_get(&w->twins, d->old.inode), inode = d->live.inode;
@@ -209,7 +234,8 @@ static void put_quota(struct walk *w, uint64_t dir, const struct rec_difference 
                             : "its quota was removed, as in the snapshot");
 }
 
-/* Makes the directory, or closes it as it was, before its files come back. Returns its inode. */
+/* Creates the directory, or restores its attributes, so that its permissions are right before
+ * its files come back. Returns its live inode, or 0 if there is none. */
 static uint64_t begin_dir(struct walk *w, uint64_t dir, const struct rec_difference *d)
 {
     uint64_t inode = S_ISDIR(d->live.mode) ? d->live.inode : 0;
@@ -232,7 +258,7 @@ static uint64_t begin_dir(struct walk *w, uint64_t dir, const struct rec_differe
     return inode;
 }
 
-static void go_through(struct walk *w, uint64_t old, uint64_t live);
+static void walk_directory(struct walk *w, uint64_t old, uint64_t live);
 
 static void meet_dir(struct walk *w, uint64_t dir, const struct rec_difference *d)
 {
@@ -240,10 +266,11 @@ static void meet_dir(struct walk *w, uint64_t dir, const struct rec_difference *
     if (inode == 0 && w->p->changes)
         return;
     if (!w->skips || d->old.inode != inode || map_get(&w->changed, inode))
-        go_through(w, d->old.inode, inode);
+        walk_directory(w, d->old.inode, inode);
     if (!w->p->changes || w->status != 0 || (made == w->made && !(d->what & DIFFERS_TIME)))
         return;
-    finish_steps(w); /* they change its time */
+    /* Restore the directory's times last, because the steps inside it change them. */
+    finish_steps(w);
     send_later(w, (struct msg_snapshot_put_back){.parent = inode, .source = d->old.inode});
 }
 
@@ -254,6 +281,7 @@ static void meet_export(struct walk *w, const struct rec_difference *d)
                   "this is or was an export, and the snapshot does not include its files");
 }
 
+/* Handles one difference. A live directory that must go is emptied first. */
 static void meet(struct walk *w, uint64_t dir, const struct rec_difference *d)
 {
     bool goes = S_ISDIR(d->live.mode) && !S_ISDIR(d->old.mode);
@@ -266,7 +294,7 @@ static void meet(struct walk *w, uint64_t dir, const struct rec_difference *d)
                   "was not removed, because it has its own snapshots; see: cairn snapshot ls");
     } else {
         if (goes) {
-            go_through(w, 0, d->live.inode);
+            walk_directory(w, 0, d->live.inode);
             finish_steps(w);
         }
         if (d->old.inode != 0)
@@ -295,7 +323,7 @@ static void add_name(struct walk *w, struct slice name)
     bytes_append(&w->path, name.data, name.size);
 }
 
-static void go_through(struct walk *w, uint64_t old, uint64_t live)
+static void walk_directory(struct walk *w, uint64_t old, uint64_t live)
 {
     struct msg_snapshot_diff_r r = {.end = 0};
     struct rec_difference d;
@@ -318,6 +346,7 @@ static void go_through(struct walk *w, uint64_t old, uint64_t live)
     bytes_release(&reply);
 }
 
+/* Checks one name on the way to p->below; `is_last` for the final one. */
 static int check_way(const struct put_back *p, const struct rec_difference *d, bool is_last)
 {
     if (d->what & DIFFERS_EXPORT)
@@ -389,7 +418,8 @@ static void find_changes(struct walk *w)
     bytes_release(&next);
 }
 
-/* The walk does not come to those in unchanged directories. */
+/* Prints the exports below the path, which a restore leaves alone. It asks for them, because the
+ * walk does not see exports in the directories that it skips. */
 static void name_exports(const struct put_back *p)
 {
     struct msg_export_find_r r = {.next = 0};

@@ -1,3 +1,9 @@
+/* Lists the versions of a file (versions.h). SNAP_DIR is the hidden directory that has one entry
+ * for each snapshot; here it is called an *entrance*. For /a/b/f, the search tries each snapshot
+ * of each entrance on the way: /a/b/SNAP_DIR/NAME/f, /a/SNAP_DIR/NAME/b/f, and so on. Copies
+ * with the same ctime are one version, and the one that was found first is printed.
+ *
+ * With `files` it asks the cluster through that client. Otherwise it uses system calls. */
 #include "tools/snapshot/versions.h"
 
 #include <dirent.h>
@@ -33,7 +39,8 @@ static int64_t ns_of(struct timespec t)
     return (int64_t)t.tv_sec * 1000000000 + t.tv_nsec;
 }
 
-/* Returns true for 0. What the user may not read does not count as a version. */
+/* Returns true for the status 0. Any other is noted as a failure, unless it only means that
+ * there is no version here, or none that the user may read. */
 static bool is_good(struct search *s, int status)
 {
     bool is_absent = status == -ERR_NO_ENTRY || status == -ERR_NOT_DIR || status == -ERR_ACCESS ||
@@ -63,6 +70,8 @@ static bool look(struct search *s, const char *path, struct wire_attr *ret)
     return true;
 }
 
+/* The size of SNAP_DIR is 1 if its directory has snapshots or a schedule itself, and does not
+ * only inherit them. */
 bool versions_has_own(struct blocking_client *files, const char *path)
 {
     char entrance[PATH_MAX];
@@ -109,7 +118,8 @@ static void search_entrance(struct search *s)
     (void)closedir(dir);
 }
 
-/* Each directory on the way, because one may have been replaced since. The nearest comes first. */
+/* Searches the entrance of each directory on the path, the nearest first. One entrance is not
+ * enough, because a directory may have been replaced since a snapshot. */
 static void search_up(struct search *s, const char *path)
 {
     char entrance[PATH_MAX + sizeof SNAP_DIR + 1];

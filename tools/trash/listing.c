@@ -1,4 +1,13 @@
-/* The entries of the trash, and their paths. */
+/* Fetches the entries of the trash, chooses those that a command asks for, and builds their
+ * paths (listing.h).
+ *
+ * The *top* is the existing directory through which the trash is asked, and top->rest is the
+ * wanted path below it. The leader filters by the first name of that path; `choose` checks the
+ * remainder.
+ *
+ * An entry has only its own name and the inode of its directory. So paths are built by walking
+ * up through `dirs`, which maps the inode of a directory to its parent and name. It has the
+ * removed directories of the listing, and fetch_node asks the leader for any other. */
 #include "tools/trash/listing.h"
 
 #include <stdio.h>
@@ -34,6 +43,8 @@ static struct node *add_node(struct trash_listing *l, uint64_t dir, uint64_t par
     return n;
 }
 
+/* Asks the leader for the parent and the name of a directory. After an error the directory
+ * appears as "?" directly below the top. */
 static const struct node *fetch_node(struct trash_listing *l, uint64_t dir)
 {
     struct msg_trash_dir_r r = {.cookie = 0};
@@ -54,7 +65,8 @@ static const struct node *fetch_node(struct trash_listing *l, uint64_t dir)
     return n;
 }
 
-/* Directories may move between two requests, and so seem to form a ring. */
+/* Puts the path of `dir` into l->path. The walk up is limited, because directories may move
+ * between two requests, and so seem to form a ring. */
 static void set_dir_path(struct trash_listing *l, uint64_t dir)
 {
     const struct node **way = NULL;
@@ -153,8 +165,8 @@ static int fetch_items(struct trash_listing *l, int64_t since_ns)
     return status;
 }
 
-/* The leader has compared the first name. */
-static bool is_at_rest(struct trash_listing *l, const struct trash_item *item)
+/* True if the item is at top->rest, or below it. The leader has already compared the first name. */
+static bool is_within_wanted_path(struct trash_listing *l, const struct trash_item *item)
 {
     size_t size = strlen(l->top->rest);
     if (!strchr(l->top->rest, '/'))
@@ -169,7 +181,8 @@ static bool is_of(const struct trash_item *item, const char *removal)
     return !removal || strcmp(trash_removal_id(item->removal, id), removal) == 0;
 }
 
-/* Newest first: a directory is judged before its contents. */
+/* Sets `above` and `is_chosen` of each item. It takes the newest first, so a directory is judged
+ * before its contents, which are chosen with it. */
 static void choose(struct trash_listing *l, const struct trash_filter *filter)
 {
     for (size_t i = l->count; i-- > 0;) {
@@ -179,8 +192,9 @@ static void choose(struct trash_listing *l, const struct trash_filter *filter)
         item->above = dir ? dir->item : NULL;
         if (S_ISDIR(e->mode))
             add_node(l, e->inode, e->dir, e->name)->item = item;
-        item->is_chosen = (item->above && item->above->is_chosen) ||
-                          ((filter->row == 0 || filter->row == e->row) && is_at_rest(l, item));
+        item->is_chosen =
+            (item->above && item->above->is_chosen) ||
+            ((filter->row == 0 || filter->row == e->row) && is_within_wanted_path(l, item));
         item->is_chosen = item->is_chosen && is_of(item, filter->removal);
         l->chosen_count += item->is_chosen;
     }

@@ -1,4 +1,17 @@
-/* A restore: which entries come back, in which order, and the threads that ask for it. */
+/* Restores the chosen names of a listing (restore.h). An *item* is one name in the trash. Its
+ * `above` is the item of its directory, if that was removed too. A *step* restores one item.
+ *
+ * 1. `plan` selects the items. Of several with the same directory and name, only the newest is
+ *    planned. The older ones stay in the trash, with all below them.
+ * 2. The steps are sorted into *waves*, two for each depth, so that a directory is back before
+ *    its contents. The second wave has the one item of each directory that also restores the
+ *    directory's mtime.
+ * 3. restore_wave finds the new parent of each step, and sends the requests from many threads. A
+ *    dry run only looks at the places (`pretend`).
+ * 4. If a directory's name is taken by a new directory, `merge` lets that one take the contents.
+ *
+ * An item's `back_as` is the inode into which its contents go. It stays 0 if the item was not
+ * restored, and the steps below it are then skipped. */
 #include "tools/trash/restore.h"
 
 #include <pthread.h>
@@ -25,7 +38,8 @@ struct step {
 
 /* ---- the plan ---- */
 
-/* Without `to`, a name needs the removed directories above it. */
+/* Makes a step for each chosen item. Without `to`, a name returns to its old place, so the
+ * removed directories above it are chosen too. */
 static size_t gather(struct trash_listing *l, const struct trash_top *to, struct step *steps)
 {
     size_t count = 0;
@@ -111,6 +125,7 @@ struct wave {
     atomic_int failure;
 };
 
+/* True for an error that concerns only one name, so that the restore continues with the others. */
 static bool is_about_the_name(int status)
 {
     return status == -ERR_EXISTS || status == -ERR_NO_ENTRY || status == -ERR_ACCESS ||
@@ -159,7 +174,8 @@ static int run_wave(const struct trash_top *through, struct step *steps, size_t 
 
 /* ---- where the names go ---- */
 
-/* Below `to`, or below the listing's top. Valid until the next path of the listing. */
+/* The item's new path: below `to`, without the directories that lead to the last name of the
+ * command's path, or else below the listing's top. Valid until the next path of the listing. */
 static const char *new_path(struct trash_listing *l, const struct trash_restore *r,
                             const struct trash_item *item)
 {
@@ -170,7 +186,8 @@ static const char *new_path(struct trash_listing *l, const struct trash_restore 
     return path;
 }
 
-/* `made`: old directory -> the inode of its counterpart below `to`. */
+/* Sets step->parent. With `to`, it creates the directories on the way. `made` maps an old
+ * directory to the inode of its counterpart below `to`. */
 static int find_parent(struct trash_listing *l, const struct trash_restore *r, struct map *made,
                        struct step *step)
 {
@@ -194,6 +211,8 @@ static int find_parent(struct trash_listing *l, const struct trash_restore *r, s
     return 0;
 }
 
+/* True if the existing directory `now` gives no user more access than the removed one did.
+ * TRASH_GUARDED means that the removed one had an ACL or a quota. */
 static bool protects_as_well(const struct wire_attr *now, const struct rec_trash_entry *old)
 {
     bool group_matters = (now->mode >> 3 & ~old->mode & 07) != 0;
@@ -222,8 +241,8 @@ static void pretend(struct trash_listing *l, const struct trash_restore *r, stru
         item->back_as = item->entry.inode;
 }
 
-/* A program has made a removed directory again. That takes the old one's names, unless more users
- * could reach them there, or they would leave a quota. */
+/* A program has created a removed directory again. The new directory takes the old one's
+ * contents, unless more users could reach them there, or they would leave a quota. */
 static void merge(struct trash_listing *l, const struct trash_restore *r, struct step *step)
 {
     struct wire_attr now;

@@ -1,4 +1,8 @@
-/* What `cairn trash ls` prints. */
+/* Prints a listing of the trash for `cairn trash ls` (show.h): name by name, removal by removal,
+ * or both as JSON. Only the *chosen* items are shown, those that match the command's path and
+ * filters. The listing has them oldest first, so a removal is printed when its newest item is
+ * reached (trash_stands_for_removal). Data that was *evicted* for lack of space, and names that
+ * are *gone* from the trash, are shown as lost. */
 #include "tools/trash/show.h"
 
 #include <pwd.h>

@@ -1,4 +1,9 @@
-/* From a word of the command line to a directory that takes requests about the trash. */
+/* Finds the *top* for a *word*, which is a path on the command line, and sends requests about
+ * the trash through that directory (top.h).
+ *
+ * Each operation has two forms. With a client, it asks the cluster directly. Without one, it
+ * uses system calls in a mount, and requests travel through an ioctl on the top's descriptor.
+ * Paths inside a snapshot (inode_is_snapped) are refused. */
 #define _GNU_SOURCE /* statx */
 #include "tools/trash/top.h"
 
@@ -95,6 +100,7 @@ static int whole_path(bool is_remote, const char *word, char ret[PATH_MAX])
     return 0;
 }
 
+/* Turns the result of opening a top into an exit code, and prints any error. */
 static int exit_of_open(int status, const char *word, struct trash_top *t)
 {
     if (status == 0 && inode_is_snapped(t->inode)) {
@@ -122,7 +128,8 @@ int trash_top_in_mount(const char *word, struct trash_top *ret)
                                                      : open_top(NULL, word, 0, ret);
 }
 
-/* Opens the longest proper beginning of `path` that is a directory. */
+/* Opens the nearest existing directory above `path`, and sets `rest` to the remainder of the
+ * path. */
 static int open_above(struct blocking_client *client, const char *path, struct trash_top *ret)
 {
     char above[PATH_MAX], *slash;
@@ -210,8 +217,9 @@ static int descend_in_cluster(const struct trash_top *t, char *path, bool makes,
     return status;
 }
 
-/* Not by a chown afterwards: the owner could put another directory in its place meanwhile. Only
- * root's ids change. */
+/* Creates a directory as its future owner. A chown afterwards would be unsafe, because the owner
+ * could put another directory in its place meanwhile. For a caller other than root, setfsuid has
+ * no effect. */
 static int make_as(int fd, const char *name, const struct stat *owner)
 {
     int gid = setfsgid(owner->st_gid), uid = setfsuid(owner->st_uid);
@@ -221,7 +229,8 @@ static int make_as(int fd, const char *name, const struct stat *owner)
     return status;
 }
 
-/* st_ino lacks the prefix of most exports. FUSE's handle begins with the whole number. */
+/* Finds Cairn's inode number of an open directory. st_ino lacks the prefix of most exports, but
+ * FUSE's file handle begins with the whole number. */
 static int inode_behind(int fd, uint64_t *ret_inode)
 {
     union {
