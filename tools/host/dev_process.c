@@ -223,8 +223,9 @@ int dev_daemon_start(const struct dev_cluster *c, struct dev_daemon d, struct er
         /* remove the dead mount of a process that was killed */
         (void)umount2(c->mount, MNT_DETACH);
     if (d.kind == DEV_WEB) {
-        file_of(c, d, "", s.log);
-        (void)mkdir(s.log, 0755);
+        char dir[DEV_PATH_MAX + 64];
+        file_of(c, d, "", dir);
+        (void)mkdir(dir, 0755);
     }
     describe(c, d, &s);
     s.before = d.kind == DEV_MOUNT ? device_of(c->mount) : 0;
