@@ -371,7 +371,7 @@ int enter_no_chunks(const struct host *h)
 struct survey {
     struct bytes bytes; /* what the rows point into */
     unsigned up;
-    struct rec_target_status own[DEV_TARGETS_MAX], other;
+    struct rec_target_status own[HOST_DISKS_MAX], other;
 };
 
 static int fetch_survey(struct blocking_client *client, const struct host *h, struct survey *ret,
@@ -388,7 +388,7 @@ static int fetch_survey(struct blocking_client *client, const struct host *h, st
         bool is_own = is_own_address(h, t.address);
         if (is_up(&t) && !is_own)
             ret->other = t;
-        else if (is_up(&t) && ret->up < DEV_TARGETS_MAX)
+        else if (is_up(&t) && ret->up < HOST_DISKS_MAX)
             ret->own[ret->up++] = t;
     }
     return status;

@@ -100,3 +100,7 @@ check "three metaservers are up" says '^meta +3/3 up' status
 check "each file is equal" on n1 sh -c "cairn cp -r cairn:/one/files '$work/back' && diff -r '$work/files' '$work/back'"
 check "one metaserver is removed by hand" on n1 cairn meta remove m5
 refuse "two do not become one" 7 "only 2 metaservers are voting" on n3 cairn server retire n4
+
+mkdir -p "$work"/n5/{etc,lib} && chown cairn "$work/n5/lib" && ip address add "$(address n5)/32" dev lo
+for n in $(seq 17); do new_disk "/mnt/many$n"; done
+check "a server joins with 17 disks" on n5 cairn join "$line" --address "$(address n5)" --disk=/mnt/many{1..17}
