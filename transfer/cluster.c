@@ -102,6 +102,9 @@ int inodes_list(struct side *side, uint64_t dir, struct names *ret_names)
         a.cookie = cookie;
         client_readdir(side->client, side->who, dir, cookie, LIST_BYTES, on_entries, &a);
         status = answer_wait(side, &a);
+        /* Cookies rise. The source of a mirror may be hostile, and repeat a page for ever. */
+        if (status == 0 && !a.is_end && a.cookie <= cookie)
+            status = -ERR_PROTOCOL;
         cookie = a.cookie;
         is_end = a.is_end;
     }

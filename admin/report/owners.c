@@ -25,9 +25,13 @@ static int fetch_rows(struct blocking_client *b, size_t count_max, struct owner_
     int status;
     list->is_complete = true;
     do {
-        status = admin_ask(b, MESSAGE(owner_list, .from = page.next), MSG_owner_list_r, &out, why);
+        uint64_t from = page.next;
+        status = admin_ask(b, MESSAGE(owner_list, .from = from), MSG_owner_list_r, &out, why);
         if (status == 0)
             status = decode_owner_list_r(bytes_slice(&out), &page);
+        /* The source of a mirror may be hostile, and count_max does not limit empty pages. */
+        if (status == 0 && page.next != 0 && (page.next <= from || page.owners.count == 0))
+            status = err_set(ERR_PROTOCOL, why, "a page of the list of users does not advance");
         if (status != 0)
             break;
         bytes_append(&list->rows, page.owners.raw.data, page.owners.raw.size);

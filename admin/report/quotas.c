@@ -16,8 +16,12 @@ int quotas_fetch(struct blocking_client *b, struct bytes *rows, struct err_text 
         status = admin_ask(b, MESSAGE(quota_list, .after = after), MSG_quota_list_r, &out, why);
         if (status == 0)
             status = decode_quota_list_r(bytes_slice(&out), &page);
+        uint64_t asked_after = after;
         for (; status == 0 && rec_quota_info_next(&page.quotas.raw, &q); after = q.dir)
             put_rec_quota_info(rows, &q);
+        /* A hostile source could otherwise send empty pages for ever. */
+        if (status == 0 && !page.end && after <= asked_after)
+            status = err_set(ERR_PROTOCOL, why, "a page of the list of quotas does not advance");
         if (status == 0 && rows->size > ROWS_BYTES_MAX)
             status = err_set(ERR_RANGE, why, "the list of quotas is too long");
     }

@@ -92,6 +92,14 @@ static int release_snapshots(struct round *r)
     return AT_SOURCE(status, r->why);
 }
 
+/* The cursors of snapshot_changes are keys of the source's database, which sorts them bytewise. */
+static bool is_later_cursor(struct slice cursor, struct slice before)
+{
+    size_t common = cursor.size < before.size ? cursor.size : before.size;
+    int order = common > 0 ? memcmp(cursor.data, before.data, common) : 0;
+    return order != 0 ? order > 0 : cursor.size > before.size;
+}
+
 /* -ERR_RANGE: they are too many. */
 static int fetch_changes(struct round *r, const struct rec_mirror_tree *t, struct bytes *all)
 {
@@ -104,6 +112,10 @@ static int fetch_changes(struct round *r, const struct rec_mirror_tree *t, struc
                                    .next = bytes_slice(&next)),
                            MSG_snapshot_changes_r, &reply, r->why);
         status = status ? status : decode_snapshot_changes_r(bytes_slice(&reply), &page);
+        /* A page may be empty, but a hostile source must not repeat it for ever. */
+        if (status == 0 && page.next.size > 0 && !is_later_cursor(page.next, bytes_slice(&next)))
+            status =
+                err_set(ERR_PROTOCOL, r->why, "a page of the list of changes does not advance");
         if (status == 0 && all->size + reply.size > CHANGES_BYTES_MAX)
             status = -ERR_RANGE;
         if (status != 0)

@@ -89,9 +89,13 @@ int site_list_exports(struct site *s, uint64_t dir, struct bytes *out, struct er
     struct bytes reply = {0};
     int status;
     do {
-        status = admin_ask(s->admin, MESSAGE(export_find, .dir = dir, .from = r.next),
+        uint64_t from = r.next;
+        status = admin_ask(s->admin, MESSAGE(export_find, .dir = dir, .from = from),
                            MSG_export_find_r, &reply, why);
         status = status ? status : decode_export_find_r(bytes_slice(&reply), &r);
+        /* A page may be empty, but a hostile source must not repeat it for ever. */
+        if (status == 0 && r.next != 0 && r.next <= from)
+            status = err_set(ERR_PROTOCOL, why, "a page of the list of exports does not advance");
         if (status == 0 && r.path.size > 0)
             put_rec_snapshot_dir(out, &(struct rec_snapshot_dir){.dir = r.dir, .path = r.path});
     } while (status == 0 && r.next != 0 && out->size < EXPORTS_END * (size_t)PATH_MAX);
