@@ -1,4 +1,12 @@
-/* The connections of a standby to both clusters, and its reports (round.h). */
+/* Connects the host of a standby to both clusters, and sends its reports (round.h).
+ *
+ * The host has two keys, each in a cluster directory of its own (home.h): the *receiver* for the
+ * standby, and one for the source. AT_SOURCE and AT_STANDBY pass a status through, and put the
+ * cluster's name in front of the text of an error.
+ *
+ * A *report* tells the source how old and how complete the standby's copy is, or that the
+ * standby has failed over. The source uses it for its health, and stops accepting writes after a
+ * failover. */
 #include <unistd.h>
 
 #include "services/mirror/round_private.h"
@@ -14,6 +22,7 @@ int round_error_at(const char *where, int status, struct err_text *why)
     return status ? err_set((enum err) - status, why, "%s: %.200s", where, inner.text) : 0;
 }
 
+/* Connects to the standby. -ERR_NO_ENTRY: this host has no keys of a mirror. */
 int mirror_open(struct mirror *m, struct err_text *why)
 {
     char path[PATH_MAX];
@@ -28,6 +37,7 @@ int mirror_open(struct mirror *m, struct err_text *why)
                         why);
 }
 
+/* Connects to the source, and checks that it is the cluster that the standby follows. */
 int mirror_open_source(struct mirror *m, struct err_text *why)
 {
     char path[PATH_MAX];
@@ -56,6 +66,7 @@ void mirror_close(struct mirror *m)
 
 /* ---- reports ---- */
 
+/* Records an error at the standby, for `cairn mirror status` and health. */
 void mirror_tell_error(struct mirror *m, const struct err_text *error)
 {
     struct err_text why;
@@ -64,6 +75,7 @@ void mirror_tell_error(struct mirror *m, const struct err_text *error)
                        &why);
 }
 
+/* Builds the report from the standby's fetched state. The texts point into its status. */
 struct msg_standby_report mirror_make_report(const struct site *standby, const struct site *source)
 {
     struct rec_standby own = mirrors_own_copy(&standby->status);
@@ -73,6 +85,7 @@ struct msg_standby_report mirror_make_report(const struct site *standby, const s
                                    .failed = own.failed,
                                    .is_primary = standby->role.role == SITE_PRIMARY ||
                                                  standby->role.role == SITE_PROMOTING};
+    /* An older source lacks the later fields, so each kind of gap counts as a failed file. */
     if (!site_is_upgraded(source)) {
         r.failed += own.missing + own.is_suspect;
         return r;
@@ -107,6 +120,8 @@ int mirror_report(struct mirror *m, struct err_text *why)
     return send_report(m, false, why);
 }
 
+/* Sends a report that is marked as a repeat, which the source logs only if it is waiting for
+ * one. */
 int mirror_greet(struct mirror *m, struct err_text *why)
 {
     return send_report(m, true, why);

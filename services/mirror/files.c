@@ -1,4 +1,11 @@
-/* The contents and attributes of the standby's files (receive_private.h).
+/* Creates and updates the standby's files during a round (receive_private.h).
+ *
+ * A round copies the source's *pending* snapshot. The *base* is the standby's snapshot of the last
+ * finished round. x->from is the source and x->to the standby; `wanted` is an entry of the source,
+ * and `had` the standby's. To *patch* a file is to compare hashes, and send only what differs.
+ *
+ * file_update patches an existing copy. file_make creates a small file with one put. Any other new
+ * file starts empty or as a clone of a similar local file, its *model*, and is then patched.
  *
  * A file is changed in place. That is safe because readers see only snapshots, and the round takes
  * its snapshot after all files are done. An interrupted change is repeated, because the file's pair
@@ -129,9 +136,10 @@ static int mark_incomplete(struct receiver *x, const struct side_file *from,
     return pair_store(x, source_of(x, from->inode), to->inode, 0);
 }
 
+/* Truncates the file to size 0. */
 static int empty_file(struct side_file *to)
 {
-    (void)inodes_finish(to, 0); /* which reports an earlier error once */
+    (void)inodes_finish(to, 0); /* this fsync consumes the error of an earlier write */
     return inodes_resize(to, 0);
 }
 

@@ -26,7 +26,8 @@ static const char *file_path(const char *cluster, const char *name, const char *
     return ret_path;
 }
 
-/* False with errno. */
+/* Makes sure that `path` is a real directory. Anything else there, such as a symbolic link, is
+ * removed first. Returns false, with errno, if that fails. */
 static bool make_subdirectory(const char *path)
 {
     struct stat st;
@@ -44,6 +45,7 @@ int mirror_home_prepare(const char *cluster, struct err_text *why)
     if (stat(cluster, &above) != 0 || (geteuid() != 0 && geteuid() != above.st_uid))
         return 0;
     (void)mkdir(mirror_path(cluster, "", path), 0755);
+    /* The directory must belong to the owner of the cluster directory, and have the mode 0755. */
     bool is_good =
         stat(path, &top) == 0 &&
         (top.st_uid == above.st_uid || lchown(path, above.st_uid, above.st_gid) == 0) &&

@@ -1,13 +1,20 @@
-/* A *model* is a local file that probably has the bytes of a new one (receive_private.h). The new
- * file starts as its clone, and then gets what the hashes show to differ. So a wrong model costs
- * only time.
+/* Finds a *model* for a new file of a standby: a local file that probably has the same bytes
+ * (receive_private.h). The new file starts as a clone of the model, and then gets what the
+ * hashes show to differ. So a wrong model costs only time. A model is a local inode number; 0
+ * means none.
  *
- * In the order of preference, it is:
- *   1. the file with the same path, size and mtime in one of the standby's snapshots. The source
- * may have restored it from its trash, a snapshot or a backup;
- *   2. the copy of the file from which the source has cloned it;
- *   3. the first copy in this run of a file with the same origin, which may be gone itself;
- *   4. the file that has had the name. */
+ * In the order of preference, the model is:
+ * 1. the file with the same path, size and mtime in the *history*, which is the standby's
+ *    snapshots of this tree. The source may have restored the file from its trash, a snapshot or
+ *    a backup;
+ * 2. the copy of the file's *origin*: the file from which the source has cloned it;
+ * 3. the first copy that this run has made of a file with the same origin. This helps if the
+ *    origin itself is gone;
+ * 4. the large file that had the same name before this run (x->replaced).
+ *
+ * Many tasks copy files at once. For case 3, the first task with an origin *claims* it, and the
+ * others wait until that task offers its finished copy. x->origins maps an origin to that copy,
+ * or to the marker `x` while the origin is claimed. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -19,10 +26,14 @@
 
 #define NO_DIR  UINT64_MAX
 #define SKEW_NS (INT64_C(3600) * 1000000000) /* between the clocks of the sites */
-enum { WORTH_BYTES = SPAN_PIECE_BLOCKS * BLOCK_SIZE, ANCESTORS_MAX = 64 }; /* less is always sent */
+enum {
+    WORTH_BYTES = SPAN_PIECE_BLOCKS * BLOCK_SIZE, /* a patch fetches a smaller file anyway */
+    ANCESTORS_MAX = 64,                           /* bounds the recursion of find_past_dir */
+};
 
 /* ---- 1. the history ---- */
 
+/* Collects the history of the tree, the oldest snapshot first. */
 void models_begin(struct receiver *x)
 {
     struct rec_snapshot_info s;
@@ -40,8 +51,9 @@ void models_end(struct receiver *x)
     free(x->history);
 }
 
-/* The directory in the snapshot number `at` of the history: itself, or the one that had its path.
- */
+/* Finds `dir` in the snapshot x->history[at]: the same inode, or else the directory that had its
+ * path. Returns NO_DIR if there is none. dir->past caches the results; 0 means not looked up
+ * yet. */
 static uint64_t find_past_dir(struct receiver *x, struct open_dir *dir, size_t at, unsigned depth)
 {
     struct entry e;
@@ -60,6 +72,8 @@ static uint64_t find_past_dir(struct receiver *x, struct open_dir *dir, size_t a
     return dir->past[at] = is_found ? e.inode : NO_DIR;
 }
 
+/* Searches from the newest snapshot backwards. A snapshot that is older than the file's mtime
+ * cannot have the file, so the search ends there. */
 uint64_t model_in_history(struct receiver *x, struct open_dir *in, const char *name,
                           const struct entry *wanted)
 {
@@ -76,12 +90,14 @@ uint64_t model_in_history(struct receiver *x, struct open_dir *in, const char *n
 
 /* ---- 2. to 4. the live files ---- */
 
+/* A file that is not a clone is its own origin. */
 static uint64_t origin_of(const struct receiver *x, const struct side_file *from)
 {
     uint64_t origin = client_chunk_origin(from->handle);
     return origin != 0 ? origin : source_of(x, from->inode);
 }
 
+/* If *ret_claim is not 0, the caller has claimed that origin, and must call model_offer. */
 uint64_t model_among_live(struct receiver *x, uint64_t dir, const char *name,
                           const struct side_file *from, uint64_t *ret_claim)
 {
@@ -94,6 +110,7 @@ uint64_t model_among_live(struct receiver *x, uint64_t dir, const char *name,
     *ret_claim = first == 0 ? origin : 0;
     if (first == 0)
         (void)map_put(&x->origins, origin, x);
+    /* A pair with as_of 0 is a copy that is not complete. */
     if (origin != source_of(x, from->inode) && pair_find(x, origin, &pair) == 0 && pair.as_of != 0)
         return pair.entry.inode;
     if (first != 0)
@@ -105,6 +122,8 @@ uint64_t model_among_live(struct receiver *x, uint64_t dir, const char *name,
     return model;
 }
 
+/* Ends a claim. `local` is the finished copy, or 0 if the copy has failed; the next task then
+ * claims the origin. */
 void model_offer(struct receiver *x, uint64_t claim, uint64_t local)
 {
     if (local != 0)
@@ -116,7 +135,7 @@ void model_offer(struct receiver *x, uint64_t claim, uint64_t local)
 
 /* ---- using one ---- */
 
-/* A file that is too small for a clone is one piece. */
+/* Copies a model that is too small for a clone, with a single read. */
 static int copy_small(struct side_file *from, struct side_file *to)
 {
     struct buf *block = NULL;
@@ -127,6 +146,7 @@ static int copy_small(struct side_file *from, struct side_file *to)
     return status ? status : inodes_finish(to, size);
 }
 
+/* Fills the empty file `to` from the model. A model that cannot be read is ignored. */
 int model_use(struct receiver *x, uint64_t model, struct side_file *to)
 {
     _Static_assert((int)CLONE_BYTES_MIN <= (int)SIDE_PIECE, "see copy_small");

@@ -1,6 +1,26 @@
-/* Gives each name of the source its inode here: the one that is paired, the one that has the name
- * already, or a new one (receive_private.h). Nothing that the source says is trusted: a name must
- * be a plain one, an inode keeps its type, and a directory has one place. */
+/* *Places* names during a round: makes a name at the standby lead to the copy of the inode that
+ * it has in the source's pending snapshot (receive_private.h).
+ *
+ * Each name is one job (struct placing), and many jobs run at once as tasks. `wanted` is the
+ * source's entry, and `had` is what has the name here now; mode 0 means none. A job does this:
+ *
+ * 1. It looks up the pair of the wanted inode. If there is none, it may *adopt* the inode that
+ *    has the name, by pairing the two.
+ * 2. If another inode has the name, it *parks* that inode: it moves the name into the round's
+ *    work directory, where a later job can still find it.
+ * 3. It gives the name to the paired inode, or creates a new inode.
+ * 4. Unless the pair says that the copy is complete, it updates the file, or *walks* the
+ *    directory: it compares both listings, and queues a job for each name.
+ *
+ * A pair's `as_of` is the snapshot as of which the copy is complete; 0 means incomplete. A
+ * struct open_dir counts the unfinished jobs in a directory. When the last one ends, a walked
+ * directory gets its attributes, and its pair becomes complete. A *tree* is a mirrored
+ * directory, or an export below it. So for the root of an export, a job only creates or moves
+ * the directory.
+ *
+ * Nothing that the source says is trusted: a name must be a plain one, an inode keeps its type,
+ * and a directory has one place. After an error, `retry` is the source inode that the next round
+ * must compare: the file if its copy exists, and otherwise its directory. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,14 +32,17 @@
 
 #include "common/base/banned.h"
 
-enum { CLONE_FROM_BYTES = 4 << 20, MOVE_TRIES = 3 };
+enum {
+    CLONE_FROM_BYTES = 4 << 20, /* a parked file of this size is a model for its successor */
+    MOVE_TRIES = 3,
+};
 
 struct placing {
     struct task_pool_job job;
     struct receiver *x;
     struct open_dir *in;
     struct entry wanted, had;
-    bool knows_had;
+    bool knows_had; /* `had` comes from a listing; else it must be looked up */
     char name[];
 };
 
@@ -31,6 +54,7 @@ bool name_is_safe(const char *name)
            strcmp(name, ".") != 0 && strcmp(name, "..") != 0;
 }
 
+/* The mode is 0 if the name is free. A name that leads into a snapshot counts as free. */
 int name_look(struct receiver *x, uint64_t dir, const char *name, struct entry *ret_entry)
 {
     int status = inodes_look(x->to, dir, name, ret_entry);
@@ -45,6 +69,8 @@ static const char *parked_name(uint64_t inode, char ret_name[WORK_NAME_SIZE])
     return ret_name;
 }
 
+/* Moves a name into the work directory, under its inode number. A large file is noted in
+ * x->replaced, so that a new file with this name can start as its clone (models.c). */
 int name_park(struct receiver *x, uint64_t dir, const char *name, const struct entry *entry)
 {
     char parked[WORK_NAME_SIZE];
@@ -86,6 +112,9 @@ static int move_from_parent(struct receiver *x, uint64_t dir, const struct placi
     return status;
 }
 
+/* Gives the job's name to the local inode `known`: a file gets a hard link, and a directory is
+ * moved. Another task may park the directory at any moment, so the tries alternate between the
+ * work directory and the directory's present parent. */
 static int attach(struct receiver *x, const struct placing *p, const struct entry *known)
 {
     char parked[WORK_NAME_SIZE];
@@ -116,8 +145,10 @@ struct open_dir *open_dir_new(struct open_dir *parent, const char *name, uint64_
     return f;
 }
 
-/* The top is never complete: its work directory is still there. */
-static bool finish(struct receiver *x, const struct open_dir *f)
+/* Sets the attributes of a directory whose jobs have all ended, and records it as complete if
+ * none has failed. The top of the tree is never recorded so, because it still has the work
+ * directory. Returns false after an error. */
+static bool finish_walked_dir(struct receiver *x, const struct open_dir *f)
 {
     uint64_t source = source_of(x, f->like.inode);
     CHECK(f->pending == 0); /* a later run skips all below a complete directory */
@@ -130,11 +161,12 @@ static bool finish(struct receiver *x, const struct open_dir *f)
     return receiver_judge(x, status, source, NULL, NULL);
 }
 
+/* Lowers the directory's pending count. At 0 it finishes the directory, and leaves the parent. */
 void open_dir_leave(struct receiver *x, struct open_dir *take_dir)
 {
     for (struct open_dir *f = take_dir, *parent; f && --f->pending == 0; f = parent) {
         parent = f->parent;
-        bool is_good = (!f->is_walked || finish(x, f)) && !f->has_failed;
+        bool is_good = (!f->is_walked || finish_walked_dir(x, f)) && !f->has_failed;
         if (parent && !is_good)
             parent->has_failed = true;
         free(f->past);
@@ -142,32 +174,38 @@ void open_dir_leave(struct receiver *x, struct open_dir *take_dir)
     }
 }
 
-static bool stays(const struct receiver *x, const struct open_dir *f, const struct listed *one)
+/* True for the directories that the mirror itself keeps at the top of a tree: the work
+ * directory, and a removed directory that still has snapshots. */
+static bool is_own_name(const struct receiver *x, const struct open_dir *f,
+                        const struct listed *one)
 {
     return f->local == x->r->tree.dir && S_ISDIR(one->entry.mode) &&
            (one->entry.inode == x->work_dir || receive_has_kept(one->name, one->entry.inode));
 }
 
-/* A job with nothing wanted only parks. */
+/* Queues a job for each name of the two sorted listings. A name that only the standby has gets a
+ * job with nothing wanted, which parks it. A name that the source lists twice gets one job. The
+ * pool runs the newest job first, so the listings are read backwards. */
 static void merge(struct receiver *x, struct open_dir *f, const struct names *wanted,
                   const struct names *had)
 {
     static const struct entry nothing;
     CHECK(names_are_sorted(wanted) && names_are_sorted(had)); /* else wanted names are parked */
-    for (size_t w = wanted->count, h = had->count; w > 0 || h > 0;) { /* the pool has a stack */
+    for (size_t w = wanted->count, h = had->count; w > 0 || h > 0;) {
         const struct listed *want = w ? &wanted->items[w - 1] : NULL,
                             *have = h ? &had->items[h - 1] : NULL;
         int order = !want ? -1 : !have ? 1 : strcmp(want->name, have->name);
         bool is_repeat = order >= 0 && w > 1 && strcmp(want->name, want[-1].name) == 0;
         if (order >= 0 && !is_repeat)
             open_dir_place(x, f, want->name, &want->entry, order == 0 ? &have->entry : &nothing);
-        else if (order < 0 && have && !stays(x, f, have))
+        else if (order < 0 && have && !is_own_name(x, f, have))
             open_dir_place(x, f, have->name, &nothing, &have->entry);
         w -= order >= 0;
         h -= order <= 0 && !is_repeat;
     }
 }
 
+/* `is_empty`: the local directory has just been created, so it need not be listed. */
 void open_dir_walk(struct receiver *x, struct open_dir *take_dir, bool is_empty)
 {
     struct open_dir *f = take_dir;
@@ -191,6 +229,7 @@ void open_dir_walk(struct receiver *x, struct open_dir *take_dir, bool is_empty)
 
 /* ---- the root of an export: another tree ---- */
 
+/* Finds the tree that has this top directory at the source, or here. Pass 0 for the other one. */
 static bool find_tree(const struct receiver *x, uint64_t source_dir, uint64_t dir,
                       struct rec_mirror_tree *ret)
 {
@@ -200,6 +239,7 @@ static bool find_tree(const struct receiver *x, uint64_t source_dir, uint64_t di
     return false;
 }
 
+/* Makes the job's name an export here, and records it as a new tree. */
 static int add_tree(struct receiver *x, struct placing *p)
 {
     CHECK(export_of(p->in->local) == 0 && !inode_is_snapped(p->wanted.inode));
@@ -220,21 +260,23 @@ static int add_tree(struct receiver *x, struct placing *p)
                                    NULL);
 }
 
-static bool is_export(const struct placing *p)
+static bool had_is_export(const struct placing *p)
 {
     return p->had.mode != 0 && export_of(p->had.inode) != export_of(p->in->local);
 }
 
+/* Places the root of an export. A known tree is moved to this name, and an unknown one is added.
+ * An export here that has the name and belongs to no tree is reused. Exports cannot be nested. */
 static int place_export(struct receiver *x, struct placing *p)
 {
     struct rec_mirror_tree t, other;
     if (export_of(p->in->local) != 0 || export_of(p->wanted.inode) == 0 || !S_ISDIR(p->wanted.mode))
         return -ERR_INVALID;
     bool is_known = find_tree(x, p->wanted.inode, 0, &t);
-    if (is_known &&
-        (t.path.size != 0 || t.dir == p->had.inode)) /* a named tree stays in its place */
+    /* A tree with a path was named by the operator, and must stay in its place. */
+    if (is_known && (t.path.size != 0 || t.dir == p->had.inode))
         return t.path.size != 0 ? -ERR_INVALID : 0;
-    bool may_adopt = !is_known && is_export(p) && !find_tree(x, 0, p->had.inode, &other);
+    bool may_adopt = !is_known && had_is_export(p) && !find_tree(x, 0, p->had.inode, &other);
     int status = p->had.mode != 0 && !may_adopt ? name_park(x, p->in->local, p->name, &p->had) : 0;
     if (status != 0)
         return status;
@@ -249,9 +291,12 @@ static bool is_same_type(const struct entry *a, const struct entry *b)
     return (a->mode & S_IFMT) == (b->mode & S_IFMT);
 }
 
-/* M15: a copy must go when its last name in the tree does, because the source reports no further
- * changes. No hard link leaves an export. And in a failback, the source's snapshot is one that it
- * has received, so it counts only the names in the tree. */
+/* True if the file here may have a hard link outside the tree. Such a file must not be adopted
+ * (M15): a copy must disappear with its last name in the tree, because the source reports no
+ * further changes of it.
+ *
+ * No hard link leaves an export. In a failback (ROUND_PAIR), the source's snapshot is one that
+ * the source has received, so its link count includes only the names in the tree. */
 static bool may_have_outside_name(const struct receiver *x, const struct placing *p)
 {
     const struct rec_mirror_tree *t = &x->r->tree;
@@ -261,12 +306,15 @@ static bool may_have_outside_name(const struct receiver *x, const struct placing
     return t->method != ROUND_PAIR || p->had.nlink != p->wanted.nlink;
 }
 
-/* What has the name may be from an interrupted run, or from a copy that came on a disk. */
+/* Pairs the inode that has the name with the wanted one, if it is suitable, and then fills
+ * *pair. It may be from an interrupted run, or from a copy that came on a disk. The pair is
+ * incomplete, except in a failback (ROUND_PAIR), where equal size and mtime suffice. -ERR_EXISTS
+ * from pair_store means that the inode is already the copy of another one. */
 static int adopt(struct receiver *x, const struct placing *p, struct pairing *pair)
 {
     bool is_equal = x->r->tree.method == ROUND_PAIR && !S_ISDIR(p->had.mode) &&
                     p->had.size == p->wanted.size && p->had.mtime_ns == p->wanted.mtime_ns;
-    if (!is_same_type(&p->had, &p->wanted) || is_export(p) || p->had.inode == x->work_dir ||
+    if (!is_same_type(&p->had, &p->wanted) || had_is_export(p) || p->had.inode == x->work_dir ||
         !(is_equal || S_ISREG(p->had.mode) || S_ISDIR(p->had.mode)) || may_have_outside_name(x, p))
         return 0;
     CHECK(pair->entry.mode == 0); /* the new pair would replace the old one */
@@ -277,8 +325,8 @@ static int adopt(struct receiver *x, const struct placing *p, struct pairing *pa
     return status == -ERR_EXISTS ? 0 : status;
 }
 
-/* A directory, a symbolic link or a special file. */
-static int make(struct receiver *x, const struct placing *p, struct pairing *ret_pair)
+/* Creates a directory, a symbolic link or a special file, with an incomplete pair. */
+static int make_non_regular(struct receiver *x, const struct placing *p, struct pairing *ret_pair)
 {
     struct bytes text = {0};
     int status = S_ISLNK(p->wanted.mode) ? inodes_read_link(x->from, p->wanted.inode, &text) : 0;
@@ -289,8 +337,9 @@ static int make(struct receiver *x, const struct placing *p, struct pairing *ret
     return status ? status : pair_store(x, source_of(x, p->wanted.inode), ret_pair->entry.inode, 0);
 }
 
-/* Frees the name, or gives it the paired inode. */
-static int find_pair(struct receiver *x, struct placing *p, struct pairing *ret_pair)
+/* Steps 1 to 3, except for the creation. Afterwards the name leads to the paired inode, or it is
+ * free and ret_pair->entry.mode is 0. */
+static int attach_pair_or_free_name(struct receiver *x, struct placing *p, struct pairing *ret_pair)
 {
     bool is_surely_new =
         x->r->tree.base == 0 && p->had.mode == 0 && S_ISREG(p->wanted.mode) && p->wanted.nlink == 1;
@@ -306,6 +355,7 @@ static int find_pair(struct receiver *x, struct placing *p, struct pairing *ret_
     return status == 0 && ret_pair->entry.mode != 0 ? attach(x, p, &ret_pair->entry) : status;
 }
 
+/* Adds a copy that is already complete to the progress. */
 static void count_skipped(struct receiver *x, const struct entry *local)
 {
     struct copy_counts *n = x->pool->counts;
@@ -318,7 +368,9 @@ static void count_skipped(struct receiver *x, const struct entry *local)
     n->files_done += usage.files;
 }
 
-/* A changed inode that is complete as of an earlier snapshot is left to the round's last step. */
+/* Steps 1 to 4. A round that takes only the changes skips each copy that is complete as of any
+ * snapshot, because its last step updates the changed inodes (receive.c). Other rounds skip only
+ * what is complete as of the pending snapshot. */
 static int place_inode(struct receiver *x, struct placing *p, uint64_t *retry)
 {
     struct copy_counts *n = x->pool->counts;
@@ -326,7 +378,7 @@ static int place_inode(struct receiver *x, struct placing *p, uint64_t *retry)
     bool takes_changes = x->r->tree.method == ROUND_CHANGES;
     CHECK(export_of(p->wanted.inode) == x->r->prefix); /* it is in the pending snapshot */
     CHECK(map_get(&x->busy, source_of(x, p->wanted.inode)) == x);
-    int status = find_pair(x, p, &pair);
+    int status = attach_pair_or_free_name(x, p, &pair);
     bool is_new = pair.entry.mode == 0;
     if (status == 0 && (takes_changes ? pair.as_of != 0 : pair.as_of == x->r->tree.pending)) {
         count_skipped(x, &pair.entry);
@@ -335,8 +387,8 @@ static int place_inode(struct receiver *x, struct placing *p, uint64_t *retry)
     n->bytes_found += takes_changes ? p->wanted.size : 0;
     n->files_found += takes_changes && !S_ISDIR(p->wanted.mode);
     if (status == 0 && is_new)
-        status =
-            S_ISREG(p->wanted.mode) ? file_make(x, p->in, p->name, &p->wanted) : make(x, p, &pair);
+        status = S_ISREG(p->wanted.mode) ? file_make(x, p->in, p->name, &p->wanted)
+                                         : make_non_regular(x, p, &pair);
     if (status == 0 && S_ISDIR(p->wanted.mode)) {
         open_dir_walk(x, open_dir_new(p->in, p->name, pair.entry.inode, &p->wanted), is_new);
         return 0;
@@ -350,12 +402,15 @@ static int place_inode(struct receiver *x, struct placing *p, uint64_t *retry)
     n->files_done++;
     if (status != -ERR_NO_DATA)
         return status;
+    /* The source's file is damaged, and there is no older version of it, so the name goes. */
     CHECK(name_is_safe(p->name));
     status = inodes_remove(x->to, p->in->local, p->name, false);
     return status == 0 || status == -ERR_NO_ENTRY ? -ERR_NO_DATA : status;
 }
 
-/* The names of one file take turns. A directory stays busy until it is complete. */
+/* Runs place_inode while no other job works on the same source inode. x->busy maps that inode to
+ * `x` during a job, and to the open_dir while a directory is walked. The names of one file take
+ * turns. A directory that is busy already has a second name at the source, which is refused. */
 static int place_alone(struct receiver *x, struct placing *p, uint64_t *retry)
 {
     uint64_t source = source_of(x, p->wanted.inode);
@@ -374,7 +429,8 @@ static int place_alone(struct receiver *x, struct placing *p, uint64_t *retry)
 
 static int place_name(struct receiver *x, struct placing *p, uint64_t *retry)
 {
-    bool is_sure = p->knows_had && !S_ISDIR(p->had.mode); /* another task may have moved that */
+    /* Another task may have moved a directory since the listing, so its name is looked up again. */
+    bool is_sure = p->knows_had && !S_ISDIR(p->had.mode);
     int status = !name_is_safe(p->name) ? -ERR_INVALID
                  : is_sure              ? 0
                                         : name_look(x, p->in->local, p->name, &p->had);
@@ -382,6 +438,8 @@ static int place_name(struct receiver *x, struct placing *p, uint64_t *retry)
         return status;
     if (p->wanted.mode == 0)
         return p->had.mode != 0 ? name_park(x, p->in->local, p->name, &p->had) : 0;
+    /* In a snapshot, only the root of an export has a live inode number. All other inode numbers
+     * have the snapshot's prefix in the place of the export's. */
     if (!inode_is_snapped(p->wanted.inode))
         return place_export(x, p);
     return export_of(p->wanted.inode) == x->r->prefix ? place_alone(x, p, retry) : -ERR_INVALID;
@@ -400,6 +458,7 @@ static void place(struct task_pool *c, struct task_pool_job *take_job)
     free(p);
 }
 
+/* Queues the job for one name. `had` is NULL if the job must look it up. */
 void open_dir_place(struct receiver *x, struct open_dir *in, const char *name,
                     const struct entry *wanted, const struct entry *had)
 {

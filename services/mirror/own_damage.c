@@ -1,10 +1,20 @@
-/* A round looks only at what the source has changed, so it must be told of the files that have
- * become unreadable here (round_private.h).
+/* Finds the files that have become unreadable at the standby, so that a round repairs them
+ * (round_private.h). A round would otherwise look only at what the source has changed.
  *
- * The *damage stamp* changes with each loss that this cluster finds. It is read before the search,
- * and recorded only when all that the search has found is dealt with. While the two differ, no
- * status calls the copy complete. So a search or a repair that is interrupted is simply repeated.
- */
+ * The *damage stamp* is a hash that changes with each loss that this cluster finds; 0 means that
+ * it knows of none. The site's record has, in `checked`, the last stamp whose damage was dealt
+ * with. MIRROR_UNCHECKED there demands a check in any case. While the two differ, no status
+ * calls the copy complete. A round does this:
+ *
+ * 1. own_damage_find reads the stamp. If it is new, all files are checked, and the damaged ones
+ *    are listed by their *tree* (a mirrored directory or export) in r->damaged.
+ * 2. own_damage_note adds a tree's damaged files to its *retries*: the source inodes that the
+ *    round compares in full.
+ * 3. own_damage_settle clears the tree's list when the tree has been copied.
+ * 4. own_damage_end returns the stamp of step 1 as the new `checked`, if nothing is left.
+ *
+ * The stamp is read before the search and recorded last. So an interrupted search or repair is
+ * simply repeated. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -35,6 +45,8 @@ static int add_file(struct round *r, const struct file_report *file)
     return 0;
 }
 
+/* *ret_is_whole is false if some file could not be checked. r->stamp then stays
+ * MIRROR_UNCHECKED. */
 static int search(struct round *r, bool *ret_is_whole)
 {
     struct disks d;
@@ -67,12 +79,15 @@ int own_damage_find(struct round *r)
     return AT_STANDBY(status, r->why);
 }
 
+/* Returns an array of struct damaged_copy. */
 struct slice own_damage_of(const struct round *r, uint64_t tree)
 {
     const struct bytes *list = map_get(&r->damaged, tree);
     return list ? bytes_slice(list) : slice_of(NULL, 0);
 }
 
+/* A repair may empty a file, so the retries must tell a resumed round about it. t->retries then
+ * points into r->retries. */
 void own_damage_note(struct round *r, struct rec_mirror_tree *t)
 {
     struct slice found = own_damage_of(r, t->dir);
@@ -96,9 +111,10 @@ void own_damage_settle(struct round *r, uint64_t tree)
         bytes_clear(list);
 }
 
-/* The search sees only live files with a pair. A tree whose round is unfinished may lack pairs, and
- * its base differs from its live files. After `verify` has found a difference, each tree must have
- * been compared, too. */
+/* Returns the next value of `checked`, and frees the lists. The old value stays while a tree has
+ * an unfinished round (t.pending), because the search sees only live files with a pair, and such
+ * a tree may lack pairs. If `verify` has found a difference (MIRROR_UNCHECKED), each tree that
+ * has a copy must also have been compared in the present epoch. */
 uint64_t own_damage_end(struct round *r)
 {
     const struct site *own = &r->m->standby;

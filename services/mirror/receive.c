@@ -1,14 +1,26 @@
-/* One round of one tree (receive.h).
+/* Runs one round for one *tree*, which is a mirrored directory or an export below it
+ * (receive.h).
  *
- * Why the changes are enough: the tree equals the base, but for an interrupted run of this round,
- * and each of its inodes has a pair.
- *   1. Each name that may have changed is parked. What still hangs in the tree is in its place.
- *   2. Those names get their inodes, but only in directories that hang in the tree. So nothing
- *      is read of a directory that has left the source's tree, and no move makes a cycle. An inode
- *      without a pair is copied, with all below it.
- *   3. What is still parked has left the tree, and is removed. Its pairs go with it.
- *   4. The inodes that remain get their changed chunks and attributes.
- * A pair says "as of this snapshot" only when the copy is synced, so a later run may skip it. */
+ * The *base* is the source's snapshot of the last finished round, and the *pending* snapshot is
+ * the one to copy now. A variable named `source` is a live inode number of the source. A pair's
+ * `as_of` is the snapshot as of which the copy is complete; 0 means incomplete. It names the
+ * pending snapshot only when the copy is synced, so a later run may skip that copy.
+ *
+ * receive_whole walks the whole tree (names.c). receive_changes visits only the changes since
+ * the base. That is enough, because the tree equals the base, apart from an interrupted run of
+ * this round, and each of its inodes has a pair. Each step runs many jobs at once, and waits for
+ * all:
+ *
+ * 1. Each name that may have changed is *parked*: moved into a work directory. All names that
+ *    remain in the tree are then correct.
+ * 2. The changed names are *placed*: they get their inodes, but only in directories that are in
+ *    the tree. So nothing is read of a directory that has left the source's tree, and no move
+ *    makes a cycle. An inode without a pair is copied, with all below it.
+ * 3. What is still parked has left the tree, and is removed (work_dir.c). Its pairs go with it.
+ * 4. The inodes that remain get their changed chunks and attributes.
+ *
+ * An error that concerns only one name does not end the round. Its inode becomes a *retry*,
+ * which the next round compares in full. */
 #include "admin/requests/admin.h"
 #include "services/mirror/receive_private.h"
 
@@ -27,6 +39,7 @@ enum { PATH_SHOWN_MAX = 16 }; /* names */
 
 /* ---- pairs and errors ---- */
 
+/* Finds the copy of a source inode. ret->entry.mode is 0 if there is none. */
 int pair_find(struct receiver *x, uint64_t source, struct pairing *ret)
 {
     struct bytes reply = {0};
@@ -110,6 +123,7 @@ static void describe(struct receiver *x, const struct open_dir *in, const char *
     bytes_release(&path);
 }
 
+/* Counts an export that could not be placed. The first one replaces a failed file in r->failure. */
 void receiver_miss_export(struct receiver *x, int status, const struct open_dir *in,
                           const char *name)
 {
@@ -117,6 +131,9 @@ void receiver_miss_export(struct receiver *x, int status, const struct open_dir 
         describe(x, in, name, 0, status, &x->r->failure);
 }
 
+/* Handles the result of one job, and returns true if `status` is 0. An error that concerns only
+ * one name is counted, and the source inode `retry` is recorded for the next round. Any other
+ * error stops the pool. `in` and `name` are for the message, and may be NULL. */
 bool receiver_judge(struct receiver *x, int status, uint64_t retry, const struct open_dir *in,
                     const char *name)
 {
@@ -153,7 +170,8 @@ struct changed_inode {
     bool is_in_tree;
 };
 
-static struct changed_inode *changed_get(struct receiver *x, struct map *all, uint64_t source)
+static struct changed_inode *changed_find_or_add(struct receiver *x, struct map *all,
+                                                 uint64_t source)
 {
     struct changed_inode *one = map_get(all, source);
     if (!one) {
@@ -176,12 +194,13 @@ static void drop_repeats(struct names *n)
     n->count = kept;
 }
 
+/* Groups the source's changes, the retries and the standby's damaged files by source inode. */
 static void gather(struct receiver *x, struct map *all)
 {
     struct rec_changed c;
     struct entry entry;
     for (struct slice at = x->r->changes; rec_changed_next(&at, &c);) {
-        struct changed_inode *one = changed_get(x, all, c.inode);
+        struct changed_inode *one = changed_find_or_add(x, all, c.inode);
         cluster_entry(&c.attr, &entry);
         if (c.kind == CHANGED_NAME) {
             names_add(&one->names, (const char *)c.name.data, c.name.size, &entry);
@@ -193,13 +212,14 @@ static void gather(struct receiver *x, struct map *all)
             put_u32(&one->chunks, c.index);
     }
     for (size_t at = 0; at + sizeof(uint64_t) <= x->r->tree.retries.size; at += sizeof(uint64_t))
-        changed_get(x, all, load_u64(x->r->tree.retries.data + at))->is_whole = true;
+        changed_find_or_add(x, all, load_u64(x->r->tree.retries.data + at))->is_whole = true;
     MAP_EACH(e, &x->damaged)
-        changed_get(x, all, e->key)->is_whole = true;
+        changed_find_or_add(x, all, e->key)->is_whole = true;
     MAP_EACH(e, all)
         drop_repeats(&((struct changed_inode *)e->value)->names);
 }
 
+/* Runs a job for each changed inode that `applies` selects, and waits for all jobs. */
 static int run_for_each(struct receiver *x, struct map *all,
                         bool (*applies)(const struct changed_inode *one),
                         void (*run)(struct task_pool *c, struct task_pool_job *job))
@@ -258,6 +278,7 @@ static void park_names(struct task_pool *c, struct task_pool_job *job)
 
 /* ---- 2. placing ---- */
 
+/* Follows ".." to learn whether a local directory is below the top of the tree, and not parked. */
 static int is_in_tree(struct receiver *x, uint64_t dir, bool *ret_is)
 {
     struct entry at = {.inode = dir};
@@ -274,8 +295,8 @@ static bool awaits_names(const struct changed_inode *one)
     return one->local != 0;
 }
 
-/* Only marks it. No name moves in this step, so each answer holds. */
-static void find_place(struct task_pool *c, struct task_pool_job *job)
+/* No name moves while these jobs run, so each result is still true when all have ended. */
+static void mark_if_in_tree(struct task_pool *c, struct task_pool_job *job)
 {
     struct changed_inode *dir = CONTAINER_OF(job, struct changed_inode, job);
     if (!task_pool_stopped_by(c))
@@ -296,13 +317,14 @@ static void place_names(struct receiver *x, struct changed_inode *dir)
     open_dir_leave(x, f);
 }
 
-/* Each wave may bring further directories into the tree. */
+/* Works in waves: it finds the changed directories that are in the tree, and places their names.
+ * That may move parked directories back into the tree, which the next wave then finds. */
 static int place_all(struct receiver *x, struct map *all)
 {
     int status = 0;
     for (bool has_placed = true; has_placed && status == 0; status = task_pool_wait(x->pool)) {
         has_placed = false;
-        if (run_for_each(x, all, awaits_names, find_place) != 0)
+        if (run_for_each(x, all, awaits_names, mark_if_in_tree) != 0)
             break;
         MAP_EACH(e, all) {
             struct changed_inode *dir = e->value;
@@ -323,7 +345,7 @@ static int walk(struct receiver *x, uint64_t source, uint64_t local)
     return task_pool_wait(x->pool);
 }
 
-/* One at a time, because they may be nested. */
+/* Walks each directory that must be compared in full. They may be nested, so one at a time. */
 static int retry_directories(struct receiver *x, struct map *all)
 {
     MAP_EACH(e, all) {
@@ -347,7 +369,8 @@ static bool has_changed(const struct changed_inode *one)
     return one->entry.mode != 0 || one->is_whole || has_names(one);
 }
 
-/* A directory is never skipped: step 1 may have changed its time again. */
+/* Skips a file that an interrupted run has already completed. A directory is never skipped,
+ * because step 1 may have changed its mtime again. */
 static int update_inode(struct receiver *x, struct changed_inode *one)
 {
     struct pairing pair;
@@ -364,6 +387,7 @@ static int update_inode(struct receiver *x, struct changed_inode *one)
     uint64_t bytes = is_whole ? UINT64_MAX : one->chunks.size / sizeof(uint32_t) * CHUNK_SIZE;
     x->pool->counts->bytes_found += bytes < one->entry.size ? bytes : one->entry.size;
     status = file_update(x, &one->entry, &pair.entry, is_whole ? NULL : &one->chunks);
+    /* The pair is updated only where a repeat would have to compare data. */
     bool is_costly = S_ISREG(pair.entry.mode) && bytes > 0;
     return status == 0 && is_costly ? pair_store(x, one->source, pair.entry.inode, pending)
                                     : status;
@@ -423,7 +447,8 @@ static void receive_whole(struct receiver *x)
         (void)work_dir_remove(x);
 }
 
-/* The work directory has changed its time. */
+/* Sets the attributes of the top directory last, because the work directory has changed its
+ * mtime. */
 static int finish_top(struct receiver *x)
 {
     struct entry like;

@@ -1,14 +1,27 @@
-/* The steps of a round, for each tree (round.h):
+/* Runs a round of a standby (round.h).
  *
- *   1. Take a snapshot at the source, and wait until it is on the disks.
- *   2. Record it as pending. From here on, the live tree may differ from the base.
- *   3. Make the live tree equal to it (receive.h).
- *   4. Take a snapshot here, and wait until it is on the disks.
- *   5. Record both as the new base. Then remove the source's old one.
+ * A *tree* is a mirrored directory, or an export below it. Its record at the standby has:
+ * - `base` and `local_base`: two equal snapshots, at the source and here, of its last round;
+ * - `pending`: the source's snapshot that is being copied, or 0;
+ * - `retries`: the source inodes that could not be copied. If this list is full, some are
+ *   missing;
+ * - `epoch`: the site's epoch in which its pairs were made. A later epoch has voided them.
  *
- * After an interruption, the pending snapshot is finished first. If it is gone, nobody knows what
- * the tree has, so all of it is compared. The round holds the receiver's only session from start to
- * end, and never opens another. So no two rounds overlap. */
+ * Each tree takes these steps:
+ * 1. Take a snapshot at the source, and wait until it is on the disks.
+ * 2. Record it as pending. From here on, the live tree may differ from the base.
+ * 3. Make the live tree equal to it (receive.h), from the changes since the base if possible.
+ * 4. Take a snapshot here, and wait until it is on the disks.
+ * 5. Record both as the new base. Then remove the source's old one.
+ *
+ * After an interruption, the pending snapshot is finished first. If it is gone, the state of the
+ * tree is unknown, so all of it is compared. The round then saves the source's settings,
+ * searches for damage here, and gives each tree its turn. At the end it reports to both
+ * clusters.
+ *
+ * The *receiver* is the key with which the round writes here, and it can have only one session.
+ * The round holds that session from start to end, and never opens another, so no two rounds
+ * overlap. */
 #include "services/mirror/round_private.h"
 
 #include <stdio.h>
@@ -28,7 +41,8 @@
 
 /* ---- one tree ---- */
 
-/* True if the live tree is the base with the retries, or on its way from there to `pending`. */
+/* True if the source's list of changes since the base is enough to update the tree: its pairs
+ * are valid, no retry was dropped, and both snapshots of the base exist. */
 static bool may_take_changes(const struct mirror *m, const struct rec_mirror_tree *t)
 {
     struct rec_snapshot_info s;
@@ -38,6 +52,7 @@ static bool may_take_changes(const struct mirror *m, const struct rec_mirror_tre
            site_find_snapshot(&m->standby, t->dir, t->local_base, &s);
 }
 
+/* True if the tree has a pending snapshot whose round can continue. */
 static bool may_resume(const struct mirror *m, const struct rec_mirror_tree *t)
 {
     struct rec_snapshot_info s;
@@ -53,7 +68,9 @@ static int refuse_reverted(struct err_text *why)
                    "here: cairn mirror follow --adopt, or: cairn mirror failover --force");
 }
 
-/* A source whose machines were reverted lacks a base, but still has an earlier one. */
+/* Refuses a source whose machines were reverted to an earlier state. Such a source lacks the
+ * base of a tree, but still has an earlier snapshot of this standby. A snapshot's token shows
+ * which key has taken it. */
 static int check_bases(struct round *r)
 {
     const struct mirror *m = r->m;
@@ -100,7 +117,8 @@ static bool is_later_cursor(struct slice cursor, struct slice before)
     return order != 0 ? order > 0 : cursor.size > before.size;
 }
 
-/* -ERR_RANGE: they are too many. */
+/* Appends the changes between the base and the pending snapshot to `all`. -ERR_RANGE: they are
+ * too many. */
 static int fetch_changes(struct round *r, const struct rec_mirror_tree *t, struct bytes *all)
 {
     struct msg_snapshot_changes_r page = {.has_links = 0};
@@ -129,7 +147,9 @@ static int fetch_changes(struct round *r, const struct rec_mirror_tree *t, struc
     return status == -ERR_RANGE ? status : AT_SOURCE(status, r->why);
 }
 
-/* The source knows the path of a directory that has snapshots. */
+/* Fails if the source has moved a directory that the operator has named by its path. The source
+ * reports the path only of a directory that has snapshots, so `begin` checks before and after it
+ * takes one. */
 static int check_path(struct round *r, const struct rec_mirror_tree *t)
 {
     char path[PATH_MAX];
@@ -156,7 +176,7 @@ static int begin(struct round *r, struct rec_mirror_tree *t)
     if (status != 0 || (status = check_path(r, t)) != 0)
         return status;
     if (t->pending == 0 && t->epoch == m->standby.role.epoch && s.number <= t->base)
-        return refuse_reverted(r->why); /* its number is a log index */
+        return refuse_reverted(r->why); /* numbers are log indexes, so they must rise */
     own_damage_note(r, t);
     t->method = t->pending == 0 && may_take_changes(m, t) ? ROUND_CHANGES : ROUND_COMPARE;
     t->pending = s.number;
@@ -197,6 +217,7 @@ static int receive(struct round *r, struct rec_mirror_tree *t, struct receipt *r
             site_find_snapshot(&m->standby, t->dir, t->local_base, &base) ? base.prefix : 0,
         .damaged = own_damage_of(r, t->dir),
         .changes = bytes_slice(&changes)};
+    /* A tree without changes, retries and damage needs no work. */
     if (status == 0 &&
         (t->method != ROUND_CHANGES ||
          changes.size + t->retries.size + receipt->damaged.size > 0) &&
@@ -208,7 +229,8 @@ static int receive(struct round *r, struct rec_mirror_tree *t, struct receipt *r
     return status;
 }
 
-/* Steps 3 to 5. A tree that was only paired still equals its local base. */
+/* Steps 3 to 5. A ROUND_PAIR changes no file, so the tree still equals its local base, and needs
+ * no new snapshot. */
 static int finish(struct round *r, struct rec_mirror_tree *t)
 {
     struct mirror *m = r->m;
@@ -255,9 +277,10 @@ static int refresh(struct round *r)
     return status ? status : release_snapshots(r);
 }
 
-/* Keeps the first error, and returns 0 if the other trees can still get their turn. If a whole
- * cluster is away, the next refresh ends the round. */
-static int go_on(struct round *r, int status)
+/* Returns an error that must end the round. For any other error it returns 0, so that the other
+ * trees get their turn, and keeps the first such error in r->worst. If a whole cluster is
+ * unreachable, the next refresh ends the round. */
+static int defer_error(struct round *r, int status)
 {
     if (status == -ERR_INTERRUPTED || status == -ERR_NO_SESSION || status == -ERR_OTHER_HISTORY)
         return status;
@@ -271,12 +294,14 @@ static bool is_interrupted(const struct round *r, const struct rec_mirror_tree *
     return may_resume(r->m, t);
 }
 
+/* True if the tree needs a new snapshot. A tree that can still be resumed has just failed in
+ * this round, and is not tried twice. */
 static bool is_due(const struct round *r, const struct rec_mirror_tree *t)
 {
     const struct mirror *m = r->m;
     bool is_fresh = m->fresh_from_ns != 0 && t->base_ns >= m->fresh_from_ns && t->pending == 0 &&
                     t->epoch == m->standby.role.epoch && own_damage_of(r, t->dir).size == 0;
-    return !is_fresh && !may_resume(m, t); /* which has just failed */
+    return !is_fresh && !may_resume(m, t);
 }
 
 typedef bool tree_choice_fn(const struct round *r, const struct rec_mirror_tree *t);
@@ -303,7 +328,7 @@ static int run_trees(struct round *r, tree_choice_fn *is_chosen)
         status = status ? status : finish(r, &t);
         if (status != 0)
             tree_name_error(r, &t);
-        status = go_on(r, status);
+        status = defer_error(r, status);
         status = status ? status : refresh(r);
     }
     map_release(&done);
@@ -345,15 +370,18 @@ static int prepare(struct round *r)
     int status = AT_STANDBY(site_fetch(&m->standby, r->why), r->why);
     if (status == 0)
         status = check_source(m, r->why);
-    if (status == 0 && site_is_upgraded(&m->source)) /* its writers may be waiting (M10) */
+    /* After a long outage, the source's writers wait for a report of the standby, because it may
+     * have failed over (M10). */
+    if (status == 0 && site_is_upgraded(&m->source))
         status = mirror_greet(m, r->why);
     for (struct slice at = m->standby.role.paths; status == 0 && mirror_next_path(&at, &path);)
-        status = go_on(r, tree_add_named(r, path));
+        status = defer_error(r, tree_add_named(r, path));
     return status ? status : refresh(r);
 }
 
-/* The settings are as old as the snapshots that come next, and no interrupted tree gets them. The
- * search for damage also comes here, because an interrupted tree would skip its finished files. */
+/* The interrupted trees come first. The settings that are saved next belong to the new
+ * snapshots, and not to their older ones. The search for damage follows them, too, because a
+ * resumed tree skips its finished files, and so would not repair them. */
 static int run(struct round *r)
 {
     struct mirror *m = r->m;
@@ -361,14 +389,15 @@ static int run(struct round *r)
     if (status == 0)
         status = run_trees(r, is_interrupted);
     if (status == 0)
-        status =
-            go_on(r, AT_SOURCE(settings_save(&m->source, &m->standby, m->cluster, r->why), r->why));
+        status = defer_error(
+            r, AT_SOURCE(settings_save(&m->source, &m->standby, m->cluster, r->why), r->why));
     if (status == 0)
-        status = go_on(r, own_damage_find(r));
+        status = defer_error(r, own_damage_find(r));
     return status ? status : run_trees(r, is_due);
 }
 
-/* `epoch`: in which the round has begun. */
+/* Records the result at the standby, and reports to the source if the round has run to its end.
+ * Returns the round's first error. `epoch`: the site's epoch when the round began. */
 static int tell_result(struct round *r, uint64_t epoch, int status)
 {
     struct mirror *m = r->m;

@@ -1,4 +1,12 @@
-/* The service cairn-mirror (service.h). */
+/* The main loop of the service cairn-mirror (service.h).
+ *
+ * Each step fetches the standby's *site record*, which has its role and the interval of its
+ * rounds. A standby then runs a round if one is due. Otherwise the service sends a report to the
+ * source. It also does that after a failover, so that the former source learns of it.
+ *
+ * A failed round is retried after a pause, which doubles unless the round has made progress. A
+ * retry skips the directories that have been copied since the round began. When the interval has
+ * passed, a new round begins, and copies all of them. */
 #include "services/mirror/service.h"
 
 #include <unistd.h>
@@ -21,8 +29,9 @@ struct service_state {
     uint64_t role_index; /* of the record with which it was opened */
     uint64_t begun_ms;   /* of the last round, without its retries; 0 = none */
     int64_t begun_ns; /* the same by the standby's clock, while that round needs a retry; else 0 */
-    uint64_t retry_at_ms, retry_ms; /* and the pause after the next failure */
-    struct bytes told;              /* the last report, without its age */
+    uint64_t retry_at_ms; /* when the failed round is retried */
+    uint64_t retry_ms;    /* the pause after the next failure */
+    struct bytes told;    /* the last report, without its age */
 };
 
 /* `follow` may have changed the keys, so each change of the record opens both clusters anew. */
@@ -68,8 +77,9 @@ static void run_round(struct service_state *s)
     s->retry_ms = 2 * s->retry_ms < RETRY_MAX_MS ? 2 * s->retry_ms : RETRY_MAX_MS;
 }
 
-/* Reports a change at once. A source that is back from an outage waits for any report (M10), and
- * one that has gone back in time must hear of the failover again. */
+/* Sends a report to the source. An unchanged report is marked as a repeat, and only an upgraded
+ * source gets it. Repeats are needed because a source that is back from an outage waits for a
+ * report (M10), and one that has gone back in time must hear of the failover again. */
 static int keep_in_touch(struct service_state *s, struct err_text *why)
 {
     struct bytes news = {0};
@@ -78,6 +88,7 @@ static int keep_in_touch(struct service_state *s, struct err_text *why)
         return status;
     struct msg_standby_report report = mirror_make_report(&s->m.standby, &s->m.source),
                               plain = report;
+    /* The age always changes, so the comparison sees only whether there is a copy at all. */
     plain.age_ms = report.age_ms == UINT64_MAX;
     encode_standby_report(&news, &plain);
     report.is_repeat = slice_equal(bytes_slice(&news), bytes_slice(&s->told));

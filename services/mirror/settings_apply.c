@@ -1,6 +1,19 @@
-/* Makes a standby's settings equal to those of its source (settings.h). Each kind is set as the
- * source has it, and then removed where only the standby has it. An ancestor of a mirrored
- * directory gets the source's settings, too, but loses none, because it also has other contents. */
+/* At a failover, makes a standby's settings equal to those that were saved from its source
+ * (settings.h): quotas, limits of users and groups, snapshot schedules, the access to each
+ * SNAP_DIR (the hidden directory that shows the snapshots), and clients (settings_clients.c).
+ *
+ * Each kind is set as the source has it, and then removed where only the standby has it. The map
+ * `set` has what the first half has set. An ancestor of a mirrored directory gets the source's
+ * settings, too, but loses none, because it also has other contents.
+ *
+ * In struct applying, `wanted` has the source's settings. Without `applies`, they are only
+ * printed. `goes_back` means that the failover goes to an older snapshot than the newest.
+ * applying_tell prints one setting or its failure. A failure does not stop the others, unless it
+ * is of the connection, which sets `broken`.
+ *
+ * place_find gives the local directory for one of the source. place_top gives the top of the
+ * *tree* (the mirrored directory or export) that contains a local directory. Both return 0 for
+ * none. */
 #include <stdio.h>
 #include <sys/stat.h>
 
@@ -15,6 +28,7 @@ static const struct client_caller root = {.uid = 0};
 
 /* ---- quotas ---- */
 
+/* A message without limits removes the quota. */
 static int set_quota(struct applying *a, struct msg_quota_set m)
 {
     struct bytes reply = {0};
@@ -51,7 +65,9 @@ static void apply_quotas(struct applying *a, struct map *set)
 
 /* ---- the limits of users and groups ---- */
 
-/* Translates the number of an export, in either direction. False if it is not mirrored. */
+/* Translates the number of an export: a local one into the source's if `is_local`, else the
+ * reverse. Returns false if it is not mirrored. Export 0, which has all other files, is the same
+ * at both sites. Trees that the source has removed count only if the failover goes back. */
 static bool translate(const struct applying *a, uint16_t export_id, bool is_local,
                       uint16_t *ret_other)
 {
@@ -112,14 +128,16 @@ static int set_schedule(struct applying *a, uint64_t dir, struct slice path, str
     return a->applies ? admin_do(a->site->admin, MESSAGE_OF(snapshot_schedule, &m), &a->why) : 0;
 }
 
-/* P10: the source may be hostile, so its schedule removes none of this site's snapshots. `path`: of
- * the source, or else of this site. */
+/* The source may be hostile, so its schedule must remove none of this site's snapshots (P10). If
+ * more would expire than before, the directory's snapshots are put on hold first. `path` is the
+ * source's, or this site's for a removal. */
 static void apply_schedule(struct applying *a, uint64_t dir, struct slice path, struct retention r)
 {
     char text[SCHEDULE_TEXT_SIZE];
     const struct msg_snapshot_list_r *list = &a->site->snapshots;
     struct retention old = snapshots_schedule_of(list, dir);
-    if (!site_is_upgraded(a->site)) /* where the schedule keeps the received snapshots */
+    /* Before the upgrade, the old schedule is what keeps the mirror's own snapshots. */
+    if (!site_is_upgraded(a->site))
         r = retention_of_both(r, old);
     bool holds = snapshots_beyond(list, dir, r) > snapshots_beyond(list, dir, old);
     int status =
@@ -149,13 +167,15 @@ static void apply_schedules(struct applying *a, struct map *set)
 
 /* ---- who may enter a SNAP_DIR ---- */
 
+/* A snap_mode of 0 means that the source has not reported it. */
 static bool is_restricted(const struct rec_snapshot_dir *d)
 {
     return d->snap_mode != 0 && (d->snap_mode & 0777) != SNAP_DIR_OPEN;
 }
 
-/* Only a directory with snapshots or a schedule has a SNAP_DIR of its own, but its mode outlasts
- * both. */
+/* Sets the mode and group of the SNAP_DIR in `dir`. Only a directory with snapshots or a
+ * schedule has a SNAP_DIR of its own, which the size 1 shows. But the mode outlasts both, so any
+ * other directory gets a schedule just for this change. */
 static int set_access(struct applying *a, uint64_t dir, uint32_t mode, uint32_t gid)
 {
     struct client_setattr set = {
@@ -190,8 +210,10 @@ static void pass_access_down(struct applying *a, uint64_t dir, const struct rec_
                           site_path_of(a->site, t.dir, path), TEXT_OF(d->path));
 }
 
-/* The standby's history is in the SNAP_DIR at the top of each tree. The source has none there
- * unless it has a schedule, so that must not show what a restricted one below it hides. */
+/* The first loop copies the mode of each SNAP_DIR. The second closes a gap: the standby's
+ * snapshots are in the SNAP_DIR at the top of each tree, where the source may have none. That
+ * SNAP_DIR must not show what a restricted one above or below it hides at the source.
+ * `is_decided` has the directories whose mode the second loop must leave alone. */
 static void apply_access(struct applying *a, struct map *is_decided)
 {
     struct rec_snapshot_dir d;
@@ -228,7 +250,8 @@ static uint64_t newest_base(const struct site *standby)
     return newest;
 }
 
-/* A round saves the settings, and then takes at most one snapshot of each tree. */
+/* True if another host has run rounds since this one last saved the settings. A round saves the
+ * settings, and then takes at most one snapshot of each tree, so a second snapshot proves that. */
 static bool has_missed_rounds(const struct applying *a)
 {
     struct rec_mirror_tree t;

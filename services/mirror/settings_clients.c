@@ -1,6 +1,17 @@
-/* The clients of a cluster that changes its role (settings.h). No key is copied, and no old one
- * survives: it may have been revoked at the other site. But the names and rights must be there,
- * because `cairn client add` gives an unknown name full rights. */
+/* Adjusts the clients of a cluster that changes its role in a mirror (settings.h).
+ *
+ * settings_revoke_keys runs when a cluster becomes a standby. clients_apply runs at a failover:
+ * it gives the cluster the source's clients (a->wanted), and removes the others, except those
+ * that belong to this site or to an export that is not mirrored. Without a->applies it only
+ * prints that.
+ *
+ * No key is copied, and no old one survives, because it may have been revoked at the other site.
+ * So a client is *renewed*: added again with a random key that no host has. The names and rights
+ * must be there, because `cairn client add` gives an unknown name full rights.
+ *
+ * A client's `root` is the export to which it is bound, or 0. CLIENT_WATCH as its only right
+ * lets it see the status, but no files. place_top returns 0 for a directory that is not
+ * mirrored, and a->above has the ancestors of the mirrored directories. */
 #include <stdio.h>
 
 #include "common/net/key.h"
@@ -9,7 +20,8 @@
 
 #include "common/base/banned.h"
 
-/* The keys of mirrors and of dashboards belong to their site. */
+/* True if a failover copies this client. The keys of mirrors and dashboards belong to their
+ * site. */
 static bool travels(const struct rec_client_info *c)
 {
     return !(c->rights & CLIENT_MIRROR) && !(c->rights == CLIENT_WATCH && client_is_page(c));
@@ -57,8 +69,9 @@ static int renew(struct applying *a, const struct rec_client_info *c, uint64_t r
 
 /* ---- follow ---- */
 
-/* A standby cannot be followed, and the other site may remove such a key. The source keeps its key,
- * so that it can follow again. */
+/* True for the key of a standby other than the new source. Such a key is removed, because a
+ * standby cannot be followed, and the other site may revoke the key. The new source keeps its
+ * key, so that it can follow this cluster again. */
 static bool is_other_standby(const struct site *own, const struct rec_client_info *c)
 {
     struct rec_standby s;
@@ -100,7 +113,9 @@ static bool is_outside(struct applying *a, const struct rec_client_info *c)
     return c->root != 0 && place_is_outside(a, c->root);
 }
 
-/* A client whose export has no copy may only watch. It must not get all files by its name. */
+/* Adds one client of the source, and appends it to `added`. `own` has this cluster's clients. If
+ * the client's export has no copy here, it gets only CLIENT_WATCH, so that its name cannot give
+ * it all files. */
 static void add_wanted(struct applying *a, struct rec_client_info c, struct slice own,
                        struct bytes *added)
 {

@@ -1,6 +1,13 @@
-/* The files with the source's settings (settings.h). Each has four blobs of records, in
- * hexadecimal. Its name is a number, and it holds for the standby's snapshots from that number up
- * to the next file's. A new file is written only if something has changed. */
+/* Saves the source's settings in files on the standby's host, and loads them for a failover
+ * (settings.h).
+ *
+ * Each file has four blobs of records, in hexadecimal: quotas, owners, directories with
+ * snapshots, and clients. Its name is a number, and it is valid for the standby's snapshots from
+ * that number up to the next file's. For example, with the files 1 and 40, snapshot 39 has the
+ * settings of file 1, and snapshot 55 those of file 40.
+ *
+ * Each round calls settings_save. It writes a new file only if something has changed, and
+ * removes the files that no snapshot needs. */
 #include <dirent.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,7 +24,7 @@
 #include "common/base/banned.h"
 
 #define SETTINGS_OF_0_8 "settings"                /* the one file of that release */
-#define NEWEST          MIRROR_SETTINGS "/newest" /* has the number of the last call of settings_save */
+#define NEWEST          MIRROR_SETTINGS "/newest" /* has `next` of the last settings_save */
 enum { SETTINGS_BYTES_MAX = 16 << 20, FILE_BYTES_MAX = 2 * SETTINGS_BYTES_MAX + 1 };
 
 /* ---- names ---- */
@@ -111,7 +118,7 @@ bool settings_load(const char *cluster, uint64_t snapshot, struct settings *ret)
         at++;
     *ret = (struct settings){.is_later = all.count == 0 || all.items[at] > snapshot,
                              .newest = read_newest(cluster)};
-    /* That of 0.8 is older than all others. */
+    /* If all numbered files are too new, prefer the file of release 0.8, which is older. */
     bool is_read = ret->is_later && read_file(mirror_path(cluster, SETTINGS_OF_0_8, path), ret);
     if (!is_read && all.count > 0) {
         bytes_clear(&ret->all);
@@ -121,7 +128,7 @@ bool settings_load(const char *cluster, uint64_t snapshot, struct settings *ret)
     return is_read;
 }
 
-/* ---- fetching. All that changes with use is left out ---- */
+/* ---- fetching. Usage is left out, so that the bytes change only with the settings ---- */
 
 static int put_quotas(struct site *source, struct bytes *out, struct err_text *why)
 {
@@ -233,7 +240,7 @@ int settings_save(struct site *source, const struct site *standby, const char *c
     struct bytes all = {0};
     struct rec_snapshot_info s;
     struct settings old;
-    uint64_t next = 1;
+    uint64_t next = 1; /* the lowest number that the standby's next snapshot can have */
     for (struct slice at = standby->snapshots.snapshots.raw; rec_snapshot_info_next(&at, &s);)
         next = s.number >= next ? s.number + 1 : next;
     bool has_old = settings_load(cluster, next, &old) && !old.is_later;

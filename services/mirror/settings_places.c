@@ -1,5 +1,15 @@
-/* Finds the standby's directories for those of the source (settings_private.h). Their paths are the
- * source's claims, so each result is checked to lie in the mirror, or on the way to it. */
+/* Helps to apply the source's settings at a standby (settings_private.h). It starts and ends
+ * that work, finds the standby's directories for those of the source, and moves exports back to
+ * their earlier paths.
+ *
+ * A *tree* is a directory that the operator has *named* for the mirror (a->named), or an export
+ * below one. Its *top* is that directory. a->above has the ancestors of the named directories.
+ * a->goes_back means that the cluster was rolled back to an older snapshot than the newest. A
+ * function that returns a directory returns 0 for none.
+ *
+ * The source's paths are only its claims, so each result is checked to lie in a tree, or to be
+ * an ancestor of one. An error of the connection is kept in a->broken. The whole work must then
+ * be repeated. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -16,7 +26,8 @@ static const struct client_caller root = {.uid = 0};
 
 /* ---- start and end ---- */
 
-/* A session that is lost must not pass for a directory that is missing. */
+/* True if a lookup has succeeded. Any error but "not found" is kept in a->broken, so that a lost
+ * session is not mistaken for a missing directory. */
 static bool exists(struct applying *a, int status)
 {
     if (status != 0 && status != -ERR_NO_ENTRY && status != -ERR_NOT_DIR &&
@@ -48,6 +59,7 @@ static uint64_t parent_of(struct applying *a, uint64_t dir)
                : 0;
 }
 
+/* Starts a session, and fills a->named and a->above. Call applying_end in any case. */
 int applying_begin(struct applying *a)
 {
     struct client_options options = {.name = a->applies ? MIRROR_FAILOVER_NAME : NULL,
@@ -78,6 +90,7 @@ int applying_end(struct applying *a)
     return a->broken ? err_set((enum err) - a->broken, &a->why, "%s", err_text(a->broken)) : 0;
 }
 
+/* Prints one setting. If `status` is not 0, prints why it has failed, and counts that. */
 void applying_tell(struct applying *a, int status, const char *format, ...)
 {
     char text[2 * PATH_MAX];
@@ -98,6 +111,8 @@ void applying_tell(struct applying *a, int status, const char *format, ...)
 
 /* ---- finding ---- */
 
+/* Returns the top of the tree that contains a local directory: the nearest export on the way up
+ * to a named directory, or else the named directory itself. */
 uint64_t place_top(struct applying *a, uint64_t dir)
 {
     uint64_t export_root = 0;
@@ -139,7 +154,9 @@ static uint64_t find_pair(struct applying *a, uint64_t source)
     return S_ISDIR(r.attr.mode) ? r.attr.inode : 0;
 }
 
-/* A directory that a rollback has made anew has no pair. */
+/* Returns the local directory for the source's inode `source`, whose path there is `path`.
+ * Normally the pair is more reliable than the path. After a rollback the path comes first,
+ * because a directory that the rollback has created anew has no pair. */
 uint64_t place_find(struct applying *a, uint64_t source, struct slice path)
 {
     uint64_t dir = find_top(a, source);
@@ -152,7 +169,8 @@ uint64_t place_find(struct applying *a, uint64_t source, struct slice path)
     return dir != 0 && (map_get(&a->above, dir) || place_top(a, dir) != 0) ? dir : 0;
 }
 
-/* A client's path is as old as the client, and may lead to another's export by now. */
+/* Returns the local export for one of the source. It uses no path, because a client's path is as
+ * old as the client, and may lead to another export by now. */
 uint64_t place_find_export(struct applying *a, uint64_t source)
 {
     uint64_t dir = find_top(a, source);
@@ -161,6 +179,7 @@ uint64_t place_find_export(struct applying *a, uint64_t source)
                : 0;
 }
 
+/* True if the local directory exists, is not the root, and is not mirrored. */
 bool place_is_outside(struct applying *a, uint64_t dir)
 {
     return parent_of(a, dir) != 0 && place_top(a, dir) == 0;
@@ -186,6 +205,7 @@ static void on_entry(void *arg, const struct client_dirent *entry)
                        (const char *)entry->name.data);
 }
 
+/* Finds the parent and the name of a local directory. */
 int place_locate(struct applying *a, uint64_t dir, uint64_t *ret_parent,
                  char ret_name[NAME_LENGTH_MAX + 1])
 {
@@ -212,7 +232,7 @@ static int move(struct applying *a, uint64_t dir, uint64_t new_parent, const cha
                                     slice_str(new_name), RENAME_FLAG_NOREPLACE, NULL);
 }
 
-/* Another export at that path is from a later time, and makes way. */
+/* Another export that has the path is from a later time, and is renamed out of the way. */
 static int move_to_path(struct applying *a, uint64_t dir, struct slice path)
 {
     char text[PATH_MAX], above[PATH_MAX], kept[KEPT_NAME_SIZE];
@@ -236,7 +256,9 @@ static void move_export(struct applying *a, uint64_t source, struct slice path, 
                       "the move of an export back to %.*s", TEXT_OF(path));
 }
 
-/* An export is among the directories with snapshots from its second round on. */
+/* Moves each export to the path that it has in the source's settings. The source lists an export
+ * among its directories with snapshots only from the second round on, so the clients' paths are
+ * used, too. */
 void places_move_exports(struct applying *a)
 {
     struct map done;

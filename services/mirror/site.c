@@ -1,4 +1,6 @@
-/* An operator's connection to one cluster of a mirror (site.h). */
+/* An operator's connection to one cluster of a mirror (site.h). It fetches the cluster's state,
+ * changes its role, and takes and finds snapshots. The *site record* (s->role) has the role and
+ * the settings of the mirror. */
 #include "services/mirror/site.h"
 
 #include <stdio.h>
@@ -33,6 +35,8 @@ int site_open(struct site *s, const char *cluster, struct err_text *why)
     struct client_options options = {.no_session = true,
                                      .no_cache = true,
                                      .deadline_ms = DEADLINE_MS,
+                                     /* The keys of a mirror are in cluster directories below
+                                      * "mirror" (home.h). */
                                      .keeps_list = strstr(cluster, "/mirror/") != NULL};
     (void)snprintf(s->cluster, sizeof s->cluster, "%s", cluster);
     int status = site_start_session(s, options, &s->admin, why);
@@ -111,7 +115,7 @@ int site_set(struct site *s, struct rec_site role, struct msg_site_set like, str
     CHECK(role.role != SITE_PRIMARY || !role.has_yielded);
     CHECK(role.role != SITE_DEMOTING || (like.voids_pairs && like.forgets_trees));
     CHECK(!like.forgets_trees || role.role != SITE_STANDBY);
-    /* These are the leader's, and level 7 would refuse them. */
+    /* The leader maintains these fields itself, and refuses them at level 7. */
     role.checked = role.share = role.missing = role.removed = 0;
     role.promotion = role.wants_standby = 0;
     role.role_index = s->role.role_index;
@@ -172,7 +176,10 @@ const char *site_path_of(const struct site *s, uint64_t dir, char ret_path[PATH_
     return ret_path;
 }
 
-/* With the token of the schedule, a taken name would pass for a repeat of the request. */
+/* Makes a name from `prefix` and the time, and adds seconds until the name is free. Several
+ * snapshots can have the same token, so the leader would mistake a used name for a repeated
+ * request. A snapshot at the source (token_is_mirrors) gets this host's time, because the
+ * source's status is large. */
 static int make_name(struct site *s, uint64_t dir, const char *prefix, uint64_t token,
                      char ret_name[SNAPSHOT_NAME_MAX], struct err_text *why)
 {

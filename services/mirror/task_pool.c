@@ -1,4 +1,14 @@
-/* Tasks on both clusters of a mirror (task_pool.h). */
+/* Runs jobs that work on both clusters of a mirror (task_pool.h). A *task* is a coroutine on the
+ * loop of the standby's client (common/net/task.h).
+ *
+ * task_pool_run blocks while the loop does this:
+ * 1. `start` creates the tasks' shared state, and a timer.
+ * 2. first_task connects to the source, and runs c->main. Each job that is added starts another
+ *    worker task, up to TASKS_MAX. A worker ends when the stack of jobs is empty.
+ * 3. `end` destroys the tasks, and lets task_pool_run return.
+ *
+ * Meanwhile the timer notices signals, shows the progress, and reports it to the standby's
+ * leader. */
 #include "services/mirror/task_pool.h"
 
 #include <unistd.h>
@@ -99,8 +109,9 @@ static void end(void *arg)
     blocking_done(c->call, c->status);
 }
 
-/* The source's client has no cache, because it sees the roots of exports in snapshots. It reads no
- * byte ahead, because only the window knows what the link can take. */
+/* The source's client has no cache, because a mirror's key sees the roots of exports in
+ * snapshots, unlike other clients. It does not read ahead, because transfer/patch.c limits the
+ * bytes in flight to what the link can take. */
 static void first_task(void *arg)
 {
     struct task_pool *c = arg;

@@ -1,4 +1,9 @@
-/* The records of the trees that a standby receives (round_private.h). */
+/* Creates and stores the records of the trees that a standby receives (round_private.h).
+ *
+ * A *tree* is a directory that the operator has *named* for the mirror, or an export that a
+ * round has found below one. Only a named tree has a path in its record. r->receiver is the
+ * session with which the round writes at the standby. AT_SOURCE and AT_STANDBY put the cluster's
+ * name in front of the text of an error. */
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -10,6 +15,7 @@
 
 static const struct client_caller root = {.uid = 0};
 
+/* Writes the next version of the record. */
 int tree_store(struct round *r, struct rec_mirror_tree *t)
 {
     t->version++;
@@ -24,7 +30,7 @@ int tree_store(struct round *r, struct rec_mirror_tree *t)
     return AT_STANDBY(status, r->why);
 }
 
-/* Gives a new parent of a named path the owner and mode that it has at the source. */
+/* Creates one directory of a named path, with the owner and mode that it has at the source. */
 static int make_parent(struct round *r, uint64_t parent, const char *name,
                        const struct wire_attr *like)
 {
@@ -67,6 +73,7 @@ static int make_path(struct round *r, struct blocking_client *source, char *path
     return status == 0 && !S_ISDIR(ours.mode) ? -ERR_NOT_DIR : status;
 }
 
+/* Creates the directory and the record of a named path, unless it has a record. */
 int tree_add_named(struct round *r, struct slice named)
 {
     char path[PATH_MAX];
@@ -90,6 +97,7 @@ int tree_add_named(struct round *r, struct slice named)
     return tree_store(r, &t);
 }
 
+/* Puts the tree's path in front of the text of the error in r->why. */
 void tree_name_error(struct round *r, const struct rec_mirror_tree *t)
 {
     char text[100];
@@ -106,6 +114,8 @@ void tree_name_error(struct round *r, const struct rec_mirror_tree *t)
     bytes_release(&exports);
 }
 
+/* Returns the share of the source's bytes that the named trees have, from 1 to MIRROR_SHARE_ALL;
+ * 0 would mean unknown. After an error it returns the recorded share. */
 uint32_t trees_share(struct round *r)
 {
     struct blocking_client *source;

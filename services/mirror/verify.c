@@ -1,23 +1,28 @@
 /* Compares the *bases* of each tree: the last snapshot that both sites have (verify.h).
  *
- * Neither snapshot changes, so a difference is always real. An error need not be, because a round
- * may replace both snapshots at any time, and then reads fail. So a tree is compared in *passes*:
+ * Neither snapshot changes, so a difference is always real. An error need not be, because a
+ * round may replace both snapshots at any time, and then reads fail. So a tree is compared in
+ * *passes*:
  *
- *   1. A pass finds the newest bases, and runs the postponed checks in them. A check compares one
- *      inode. At first only the top directory has a check, and each directory adds those of its
- * names.
- *   2. The first error stops the pass. The check that has failed and all unfinished ones are
- * postponed.
- *   3. If a check fails again in the same bases, no round has caused its error. The error is then
- *      reported, and the pass continues. An unreachable cluster never counts as a check's own
- * error.
+ * 1. A pass finds the newest bases, and runs the postponed checks in them. A check compares one
+ *    inode. At first only the top directory has a check, and each directory adds those of its
+ *    names.
+ * 2. The first error stops the pass. The check that has failed and all unfinished ones are
+ *    postponed.
+ * 3. If a check fails again in the same bases, no round has caused its error. The error is then
+ *    reported, and the pass continues. An unreachable cluster never counts as a check's own
+ *    error.
  *
  * The tree is given up after PASSES_WITHOUT_PROGRESS_MAX passes in a row that have achieved
  * nothing.
  *
  * For example, /a fails in base 7, which a round has just removed. The second pass finds base 8,
  * and continues with the same inode in it. If /a fails there, too, a third pass begins. If that
- * finds base 8 again and /a still fails, it prints "cannot compare: /a". */
+ * finds base 8 again and /a still fails, it prints "cannot compare: /a".
+ *
+ * A *tree* is a mirrored directory, or an export below it. "Here" is the standby. `wanted` is an
+ * entry of the source, and `had` is the standby's. An inode has the same number in each
+ * snapshot, except for a prefix that identifies the snapshot. */
 #include "services/mirror/verify.h"
 
 #include <stdio.h>

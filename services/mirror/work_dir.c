@@ -1,5 +1,13 @@
-/* The work directory of a round, at the top of its tree. It holds the parked names, and is removed
- * before the snapshot (receive_private.h). */
+/* The work directory of a round (receive_private.h). It lies at the top of the *tree*, which is
+ * the mirrored directory or export that the round is updating.
+ *
+ * A round *parks* a name that may have changed by moving it into the work directory, and takes
+ * the inode out again if the source still has it. So whatever remains at the end was removed at
+ * the source. work_dir_remove deletes all of it before the round takes its snapshot. Each name
+ * is one job, and a directory is removed when the jobs of its contents have ended.
+ *
+ * Two kinds of directory are *kept* instead, under the name .cairn-removed-INODE at the top of
+ * the tree: one that has snapshots here, and the root of an export, which is a tree of its own. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,7 +19,7 @@
 
 #include "common/base/banned.h"
 
-/* No user of the source knows the number, so no name of theirs is in the way. */
+/* The users of the source do not know the number x->r->work, so none of their names can collide. */
 static const char *work_name(const struct receiver *x, char ret_name[WORK_NAME_SIZE])
 {
     (void)snprintf(ret_name, WORK_NAME_SIZE, ".cairn-mirror-%016llx",
@@ -19,6 +27,7 @@ static const char *work_name(const struct receiver *x, char ret_name[WORK_NAME_S
     return ret_name;
 }
 
+/* Sets x->work_dir if an interrupted round has left one, and to 0 otherwise. */
 int work_dir_find(struct receiver *x)
 {
     char name[WORK_NAME_SIZE];
@@ -28,6 +37,7 @@ int work_dir_find(struct receiver *x)
     return status;
 }
 
+/* Creates the work directory if there is none. Other tasks wait while one does that. */
 int work_dir_make(struct receiver *x)
 {
     char name[WORK_NAME_SIZE];
@@ -53,7 +63,7 @@ struct removal {
     struct removal *parent; /* counts it as pending; or NULL */
     uint64_t dir;           /* that has its name */
     struct entry entry;
-    size_t pending;
+    size_t pending; /* unfinished removals in it, plus 1 until its own job has run */
     char name[];
 };
 
@@ -69,8 +79,8 @@ bool receive_has_kept(const char *name, uint64_t dir)
     return strcmp(name, receive_kept_name(dir, kept)) == 0;
 }
 
-/* The history of a directory outlives it. It loses its pair, because it is empty now. Its former
- * parents no longer guard it, so only root may enter. */
+/* Keeps a removed directory for the sake of its snapshots. It loses its pair, because it is no
+ * copy any more. Its former parents no longer restrict the access to it, so only root may enter. */
 static int keep(struct receiver *x, const struct removal *r)
 {
     char name[KEPT_NAME_SIZE];
@@ -84,6 +94,7 @@ static int keep(struct receiver *x, const struct removal *r)
                                   receive_kept_name(r->entry.inode, name), RENAME_FLAG_NOREPLACE);
 }
 
+/* Records that an export is no longer mirrored, which a source_dir of 0 means, and keeps it. */
 static int end_tree(struct receiver *x, const struct removal *r)
 {
     struct rec_mirror_tree t = {.dir = r->entry.inode, .version = UINT64_MAX};
@@ -106,7 +117,7 @@ static int remove_or_keep(struct receiver *x, const struct removal *r)
 }
 
 /* Any error ends the round, because the snapshot must not have the work directory. */
-static void judge(struct receiver *x, int status)
+static void stop_on_error(struct receiver *x, int status)
 {
     if (status != 0 && !task_pool_stopped_by(x->pool))
         copy_stop(x->pool->copy,
@@ -114,26 +125,27 @@ static void judge(struct receiver *x, int status)
                           "cannot remove what the source has removed: %s", err_text(status)));
 }
 
+/* Lowers the pending count. At 0 it removes the name, and continues with the parent. */
 static void leave(struct removal *take_removal)
 {
     for (struct removal *r = take_removal, *parent; r && --r->pending == 0; r = parent) {
         parent = r->parent;
         if (!task_pool_stopped_by(r->x->pool))
-            judge(r->x, remove_or_keep(r->x, r));
+            stop_on_error(r->x, remove_or_keep(r->x, r));
         free(r);
     }
 }
 
-static void run(struct task_pool *c, struct task_pool_job *take_job);
+static void run_removal(struct task_pool *c, struct task_pool_job *take_job);
 
-static void add(struct receiver *x, struct removal *parent, const char *name,
-                const struct entry *entry)
+static void queue_removal(struct receiver *x, struct removal *parent, const char *name,
+                          const struct entry *entry)
 {
     /* The files of another export belong to another tree. */
     CHECK(!parent || export_of(parent->entry.inode) == export_of(parent->dir));
     CHECK(!parent || parent->pending > 0);
     struct removal *r = xmalloc(sizeof *r + strlen(name) + 1);
-    *r = (struct removal){.job.run = run,
+    *r = (struct removal){.job.run = run_removal,
                           .x = x,
                           .parent = parent,
                           .dir = parent ? parent->entry.inode : x->r->tree.dir,
@@ -145,15 +157,15 @@ static void add(struct receiver *x, struct removal *parent, const char *name,
     task_pool_add(x->pool, &r->job);
 }
 
-static void run(struct task_pool *c, struct task_pool_job *take_job)
+static void run_removal(struct task_pool *c, struct task_pool_job *take_job)
 {
     struct removal *r = CONTAINER_OF(take_job, struct removal, job);
     struct names all = {0};
     if (!task_pool_stopped_by(c) && S_ISDIR(r->entry.mode) &&
         export_of(r->entry.inode) == export_of(r->dir))
-        judge(r->x, inodes_list(&c->to, r->entry.inode, &all));
+        stop_on_error(r->x, inodes_list(&c->to, r->entry.inode, &all));
     for (const struct listed *one = all.items; one < all.items + all.count; one++)
-        add(r->x, r, one->name, &one->entry);
+        queue_removal(r->x, r, one->name, &one->entry);
     names_release(&all);
     leave(r);
 }
@@ -165,7 +177,8 @@ int work_dir_remove(struct receiver *x)
     CHECK(task_pool_stopped_by(x->pool) == 0 && x->pool->running == 0);
     CHECK(x->busy.count == 0 && !x->makes_work_dir);
     if (x->work_dir != 0)
-        add(x, NULL, work_name(x, name), &(struct entry){.mode = S_IFDIR, .inode = x->work_dir});
+        queue_removal(x, NULL, work_name(x, name),
+                      &(struct entry){.mode = S_IFDIR, .inode = x->work_dir});
     int status = task_pool_wait(x->pool);
     x->work_dir = 0;
     return status;
