@@ -2,7 +2,11 @@
  *
  * The order matters. A change of owner clears the set-id bits and the capability, so the owner
  * comes first. Removing an ACL leaves its mask as the group's rights, so the mode is then set
- * again. */
+ * again.
+ *
+ * A struct node is a name, an open file or a directory, with its attributes in `entry`. `want`
+ * has the extended attributes of the source, and `have` those of the copy. What the destination
+ * cannot keep (an owner, an ACL, a class of disks) causes a notice, and is no failure. */
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -33,6 +37,7 @@ static int set_one(struct bulk_copy *c, const struct node *to, const char *name,
     return 0;
 }
 
+/* Removes the attributes that only the copy has. Sets *ret_acl_went if its ACL was among them. */
 static int remove_others(struct bulk_copy *c, const struct xattrs *want, const struct xattrs *have,
                          const struct node *to, bool *ret_acl_went)
 {
@@ -45,6 +50,7 @@ static int remove_others(struct bulk_copy *c, const struct xattrs *want, const s
     return status;
 }
 
+/* Sets the attributes that are missing or differ: only the ACLs if `acls`, else only the others. */
 static int set_new(struct bulk_copy *c, const struct xattrs *want, const struct xattrs *have,
                    const struct node *to, bool acls)
 {
@@ -57,8 +63,8 @@ static int set_new(struct bulk_copy *c, const struct xattrs *want, const struct 
     return status;
 }
 
-/* True if an existing file would gain a capability. Only a file that this run has written may: a
- * user could have prepared the other's contents (S44). */
+/* True if an existing file would gain a capability. Only a file that this run has written, and
+ * still has open, may gain one. A user could have prepared the contents of any other file (S44). */
 static bool gains_capability(const struct xattrs *want, const struct xattrs *have,
                              const struct node *to)
 {
@@ -76,6 +82,8 @@ void copy_tell_owner(struct bulk_copy *c, const struct entry *from, const struct
     }
 }
 
+/* Counts and reports a new file that has another class of disks than the file `old` that it
+ * replaced. */
 void copy_tell_class(struct bulk_copy *c, const struct new_file *n, const char *name,
                      const struct entry *old)
 {
@@ -100,6 +108,7 @@ static void tell_nfs4_acl(struct bulk_copy *c, const struct node *from)
                       : "has an NFSv4 ACL, which is not copied; -v lists all such files");
 }
 
+/* -ERR_STALE_HANDLE: this file must not get the attributes, so a new copy must replace it. */
 int copy_attributes(struct bulk_copy *c, const struct node *from, struct node *to)
 {
     const struct side_ops *ops = to->dir->side->ops;
@@ -131,12 +140,16 @@ int copy_attributes(struct bulk_copy *c, const struct node *from, struct node *t
     return status;
 }
 
+/* The same for two inodes of clusters, for the mirror. `file` is the copy if it is open, or
+ * NULL. */
 int copy_inode_attributes(struct bulk_copy *c, struct side *from, const struct entry *wanted,
                           struct side *to, const struct entry *had, struct side_file *file)
 {
     struct node source = {.dir = side_cluster_top(from, "", wanted->inode), .entry = *wanted};
     struct node copy = {.dir = side_cluster_top(to, "", had->inode), .file = file, .entry = *had};
-    if (had->mtime_ns != wanted->mtime_ns) /* no rounded time counts as equal */
+    /* copy_attributes accepts an mtime that is only rounded. A very different one forces the
+     * exact time to be set. */
+    if (had->mtime_ns != wanted->mtime_ns)
         copy.entry.mtime_ns = wanted->mtime_ns == INT64_MIN ? 0 : INT64_MIN;
     int status = copy_attributes(c, &source, &copy);
     dir_drop(source.dir);

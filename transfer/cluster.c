@@ -1,6 +1,11 @@
-/* The names and attributes of a cluster (transfer.h). Each operation calls client/api/client.h, and
- * its task waits for the reply. Files and directories are addressed by inode, so the length and
- * depth of a path do not matter. */
+/* Operations on the names and attributes of a cluster, for the copy engine. transfer.h documents
+ * the functions inodes_* and side_cluster_*. A struct side is one of the two ends of a copy,
+ * here with the client of a cluster.
+ *
+ * Each operation runs in a *task*, which is a coroutine on the client's loop. It makes a struct
+ * answer on its stack, calls client/api/client.h, and waits. The callback fills the answer and
+ * wakes the task. Files and directories are addressed by inode, so the length and depth of a
+ * path do not matter. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -119,6 +124,7 @@ int inodes_look(struct side *side, uint64_t dir, const char *name, struct entry 
     return answer_wait_for_entry(side, &a, ret_entry);
 }
 
+/* A lookup of "." gives the attributes of any inode, also of a file. */
 int inodes_stat(struct side *side, uint64_t inode, struct entry *ret_entry)
 {
     int status = inodes_look(side, inode, ".", ret_entry);
@@ -181,6 +187,8 @@ int inodes_read_link(struct side *side, uint64_t inode, struct bytes *text)
 
 /* ---- attributes ---- */
 
+/* Sets the attributes `what` to those of `as`, as far as the caller may. `entry` has the inode's
+ * attributes before and after. */
 int inodes_set(struct side *side, uint64_t inode, struct entry *entry, const struct entry *as,
                unsigned what)
 {
@@ -223,6 +231,7 @@ int inodes_xattrs(struct side *side, uint64_t inode, struct xattrs *ret_xattrs)
     return answer_wait(side, &a);
 }
 
+/* A value without data removes the attribute. */
 int inodes_set_xattr(struct side *side, uint64_t inode, const char *name, struct slice value)
 {
     struct answer a = answer_new(side);
@@ -241,6 +250,7 @@ static void on_ready(void *arg, int status, struct client *client, const char *w
     answer_give(a, status ? err_set((enum err) - status, a->why, "%s", why) : 0);
 }
 
+/* Makes a side for another cluster, with the loop, the tasks and the user of `like`. */
 int side_cluster_connect(struct side *side, const struct side *like,
                          const struct client_options *options, struct err_text *why)
 {
@@ -279,6 +289,7 @@ static void on_reply(void *arg, int status, uint16_t code, struct slice body, co
     answer_give(a, status);
 }
 
+/* Sends a request to the leader, and appends the body of the reply to `out`, which may be NULL. */
 int side_cluster_call(struct side *side, struct wire_message message, struct bytes *out)
 {
     struct answer a = answer_new(side);

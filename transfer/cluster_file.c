@@ -1,4 +1,12 @@
-/* The file contents of a cluster (transfer.h, side.h). */
+/* Operations on the file contents of a cluster, for the copy engine. transfer.h documents the
+ * functions inodes_*, and side.h the functions cluster_*.
+ *
+ * Each operation runs in a *task*, which is a coroutine on the client's loop. It calls the
+ * client library with a struct answer, and waits until the callback has filled that.
+ *
+ * In a struct side_file, `end` is the size that the file has reached through this handle, and
+ * `opened` has its attributes at the open. `is_unclean` marks an existing file that a killed
+ * writer may have written to; inodes_resize makes it safe to write. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -52,6 +60,7 @@ int inodes_open(struct side *side, uint64_t inode, struct side_file **ret_file)
     return status;
 }
 
+/* Opens an existing file for writing. The caller must call inodes_resize before it writes. */
 int inodes_edit(struct side *side, uint64_t inode, struct side_file **ret_file)
 {
     struct client_opened opened;
@@ -85,6 +94,7 @@ static int set_layout(const struct side *side, uint8_t layout, struct client_ope
     struct layout_request request = {.copies = layout_copies(layout)};
     bool has_other_class = layout_class(layout) != layout_class(opened->attr.layout);
     client_release(opened->handle);
+    /* A request names a class as 1 + its number; 0 keeps the class. */
     int status = has_other_class
                      ? request_layout(side, opened->attr.inode,
                                       (struct layout_request){request.copies,
@@ -96,6 +106,7 @@ static int set_layout(const struct side *side, uint8_t layout, struct client_ope
                        : status;
 }
 
+/* The name "" makes a file without a name, like O_TMPFILE. Layout 0 means that of the directory. */
 int inodes_create(struct side *side, uint64_t dir, const char *name, uint8_t layout,
                   struct side_file **ret_file)
 {
@@ -115,6 +126,9 @@ int inodes_create(struct side *side, uint64_t dir, const char *name, uint8_t lay
     return 0;
 }
 
+/* Creates a small, durable file with the size and attributes of `like`, in one step. A put
+ * always uses the directory's layout, so it fails with -ERR_NOT_SUPPORTED if `layout` is another
+ * one. */
 int inodes_put(struct side *side, uint64_t dir, const char *name, uint8_t layout,
                const struct entry *like, struct buf *data, struct entry *ret_made)
 {
@@ -143,7 +157,8 @@ int inodes_put(struct side *side, uint64_t dir, const char *name, uint8_t layout
     return answer_wait_for_entry(side, &a, ret_made);
 }
 
-/* A single read returns the data of one moment, so such a file needs no second check. */
+/* Fetches the present attributes, so that the caller can see whether the file has changed while
+ * it was copied. A single read returns the data of one moment, so it needs no such check. */
 int cluster_look_again(struct side_file *f, struct entry *ret_now)
 {
     struct client_opened opened;
@@ -199,6 +214,7 @@ static void on_found(void *arg, int status, uint64_t offset)
     answer_give(a, status);
 }
 
+/* Appends up to `size` bytes of `from` at to->end, by sharing their chunks. */
 int cluster_clone(struct side_file *from, struct side_file *to, uint64_t size)
 {
     struct answer a = answer_new(to->side);
@@ -211,6 +227,7 @@ int cluster_clone(struct side_file *from, struct side_file *to, uint64_t size)
     return status;
 }
 
+/* Clones as much as the cluster allows. An error is no failure: to->end says how far it got. */
 void inodes_clone(struct side_file *from, struct side_file *to)
 {
     uint64_t size = from->opened.size;
@@ -230,6 +247,7 @@ static int seek(struct side_file *f, uint64_t from, enum client_seek what, uint6
     return status;
 }
 
+/* Finds the next range with data. -ERR_NO_ADDRESS is the ENXIO of lseek: no data is left. */
 int inodes_next_data(struct side_file *f, uint64_t offset, uint64_t size, uint64_t *ret_begin,
                      uint64_t *ret_end)
 {
@@ -279,9 +297,11 @@ static int truncate_to(struct side_file *f, uint64_t size)
     return status;
 }
 
-/* D9: a killed writer may have left a chunk that has no slot. It looks like a hole, but our first
- * write there would bring its bytes back. A tool has no delegation, and so does not wait for that
- * writer's session to expire. A truncate that does not grow the file raises the generation. */
+/* Sets the size. A killed writer may have left a chunk that has no chunk slot (D9). That looks
+ * like a hole, but our first write there would bring the old bytes back. A tool has no
+ * delegation, and so does not wait for that writer's session to expire. A truncate that does not
+ * grow the file raises the generation, which makes such chunks void. So an unclean file gets one
+ * before it grows. */
 int inodes_resize(struct side_file *f, uint64_t size)
 {
     int status = f->is_unclean && size > f->end ? truncate_to(f, f->end) : 0;
@@ -306,6 +326,7 @@ static void on_statfs(void *arg, int status, const struct client_statfs *statfs)
     answer_give(a, status);
 }
 
+/* Finds how many bytes and files the quotas of a directory still allow. */
 int inodes_room(struct side *side, uint64_t dir, struct side_room *ret_room)
 {
     struct answer place = answer_new(side), figures = answer_new(side);
@@ -318,6 +339,7 @@ int inodes_room(struct side *side, uint64_t dir, struct side_room *ret_room)
     return status ? status : other;
 }
 
+/* Extends the file to `size` if it is shorter, and makes its data durable. */
 int inodes_finish(struct side_file *f, uint64_t size)
 {
     const struct side *side = f->side;

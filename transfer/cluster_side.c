@@ -1,5 +1,9 @@
-/* The cluster as a side of a copy (side.h). An entry has its inode number, so the operations on an
- * existing file need no name. */
+/* Makes a cluster a *side* of a copy: one of its two ends, which the engine uses through struct
+ * side_ops. side.h documents each operation.
+ *
+ * The engine works with directories and names, because a local side needs them. These functions
+ * translate that into the calls by inode of cluster.c and cluster_file.c. An entry has its inode
+ * number, so the operations on an existing file ignore the name. */
 #include <sys/stat.h>
 
 #include "transfer/cluster.h"
@@ -89,6 +93,7 @@ static int op_set_xattr(const struct node *node, const char *name, struct slice 
 
 /* ---- files ---- */
 
+/* Passes on the status of an open, and after a success returns the attributes of the open file. */
 static int tell_entry(int status, struct side_file *const *file, struct entry *ret_entry)
 {
     if (status == 0)

@@ -1,4 +1,19 @@
-/* Drives one run of the engine (copy.h) through its phases, and records its failures. */
+/* Drives one run of the engine (copy.h) through its phases, and records its failures. Here the
+ * *target* is the destination of the copy, and a *top* is one name of the command line.
+ *
+ * 1. For `sync`, a dry run (the *survey*) checks that the target looks like a copy of the
+ *    source.
+ * 2. Each top becomes a job, and the jobs of directories add more, until all have ended.
+ * 3. The files that found no space are tried again.
+ * 4. `sync --delete` removes its *victims*: the names that only the target has (remove.c).
+ * 5. The files that a quota has refused are tried again (over_quota.c).
+ * 6. The new names on local disks are made durable (settle.c).
+ *
+ * A name that fails is recorded, and the run continues. An error that would hit all names stops
+ * the run: it is stored in c->over, and the remaining jobs end without work.
+ *
+ * The mirror uses none of these phases. With copy_create it gets only the rate limit and the
+ * counts. */
 #include "transfer/copy.h"
 
 #include <stdio.h>
@@ -119,7 +134,7 @@ void copy_fail(struct bulk_copy *c, const struct dir *dir, const char *name, int
     if (c->over) /* a result of the stop */
         return;
     bool stops = ends_all(status) || (c->is_surveying && !c->has_judged_top);
-    if (c->is_surveying && !stops) /* the run itself will meet it */
+    if (c->is_surveying && !stops) /* the real run will meet this error again */
         return;
     if ((c->failure_count & (c->failure_count - 1)) == 0) { /* full: it doubles */
         size_t capacity = c->failure_count ? 2 * c->failure_count : 1;
@@ -162,6 +177,7 @@ void copy_tell(struct bulk_copy *c, const char *what, const struct copy_job *j)
 
 /* ---- the run ---- */
 
+/* Looks up both ends of a top, and starts its job in the pair `p`. */
 static int begin_top(struct bulk_copy *c, const struct copy_top *top, struct pair *p)
 {
     static const struct entry nothing;
@@ -208,7 +224,8 @@ static int compare_sizes(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-/* One at a time, the smallest first. After the first failure the larger files are not tried. */
+/* Retries the files that found no space, one at a time, the smallest first. After the first
+ * failure, the larger files fail without a try. */
 void copy_full_again(struct bulk_copy *c)
 {
     struct copy_job **jobs = calloc(c->full_count + 1, sizeof *jobs);
@@ -246,7 +263,7 @@ bool copy_has_met(struct bulk_copy *c, const struct dir *to, const char *name)
 
 /* True if source `i` may merge with an earlier one: both have the same target name, or one is
  * written as "DIRECTORY/.", which gives it another target directory than the rest. */
-static bool is_second(const struct copy_top *tops, size_t i)
+static bool may_merge_with_earlier(const struct copy_top *tops, size_t i)
 {
     for (size_t other = 0; other < i; other++)
         if (tops[other].to->inode != tops[i].to->inode ||
@@ -292,11 +309,12 @@ static void survey(struct bulk_copy *c, const struct copy_top *top)
     survey_end(c, &options);
 }
 
+/* Phases 2 to 6. Sources that merge into one directory are copied one after the other. */
 static int copy_all(struct bulk_copy *c, const struct copy_top *tops, size_t count)
 {
     struct pair **pairs = xcalloc(count + 1, sizeof *pairs);
     for (size_t i = 0; i < count && tops->from; i++)
-        c->is_merging |= is_second(tops, i);
+        c->is_merging |= may_merge_with_earlier(tops, i);
     for (size_t i = 0; i < count; i++) {
         pairs[i] = top_pair(&tops[i]);
         if (c->is_merging)

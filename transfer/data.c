@@ -1,5 +1,14 @@
-/* Copies and compares the contents of files. A large file is copied in several stretches at once.
- * Each stretch is one chunk, so the load spreads over the servers. Pieces of zeros become holes. */
+/* Copies and compares the contents of open files, and enforces the rate limit (copy.h).
+ *
+ * Within one cluster, a file is cloned as far as possible. The rest is copied in *stretches* of
+ * one chunk each. Several tasks (coroutines) take stretches at once, so that the load spreads
+ * over the servers. A stretch is read and written in *pieces* of SIDE_PIECE bytes. Holes are
+ * skipped, and pieces of zeros become holes.
+ *
+ * A comparison reads both files, except between two clusters, where the servers hash the data.
+ *
+ * A failed read sets `is_unread` in its file, so that the caller can tell which side has failed.
+ * c->over is the error that has stopped the whole run, or 0. */
 #include <string.h>
 
 #include "common/base/check.h"
@@ -17,6 +26,8 @@ enum {
 
 /* ---- the limit ---- */
 
+/* Counts `bytes` against the rate limit, and sleeps as long as the limit requires. c->paced_us
+ * is the time at which the limit allows all bytes that were counted so far. */
 void copy_pace(struct bulk_copy *c, uint64_t bytes)
 {
     if (c->options.bytes_per_second == 0)
@@ -34,6 +45,7 @@ void copy_pace(struct bulk_copy *c, uint64_t bytes)
 
 /* ---- copying ---- */
 
+/* One file that is being copied, shared by its tasks. */
 struct span {
     struct bulk_copy *c;
     struct side_file *from, *to;
@@ -41,7 +53,7 @@ struct span {
     uint64_t committed_ms;
     bool has_holes;
     int status;
-    unsigned running;
+    unsigned running; /* the tasks that help the owner */
     struct task *owner;
 };
 
@@ -50,6 +62,8 @@ static bool is_zero(const uint8_t *data, size_t size)
     return data[0] == 0 && memcmp(data, data + 1, size - 1) == 0;
 }
 
+/* Returns a new buffer, or NULL if all bytes are zero. COPY_CHANGED: the file has become
+ * shorter. */
 int copy_read_piece(struct side_file *from, uint64_t at, size_t size, struct buf **ret_block)
 {
     CHECK(size > 0 && size <= SIDE_PIECE);
@@ -67,6 +81,7 @@ int copy_read_piece(struct side_file *from, uint64_t at, size_t size, struct buf
     return status;
 }
 
+/* Returns COPY_CHANGED if the open source no longer matches its entry. */
 int copy_check_unchanged(const struct node *from)
 {
     struct entry after;
@@ -96,10 +111,11 @@ static int copy_piece(struct span *s, uint64_t at, size_t size)
     if (status != 0 || loop_now_ms() < s->committed_ms + COMMIT_MS)
         return status;
     s->committed_ms = loop_now_ms();
+    /* With the size 0, `finish` only commits what has been written. */
     return s->to->side->ops->finish(s->to, 0);
 }
 
-/* A hole reaches up to `data`: no task needs to ask again in each stretch of it. */
+/* The source has a hole up to the offset `data`. Skips the stretches that lie wholly in it. */
 static void skip_stretches(struct span *s, uint64_t data)
 {
     uint64_t next = (data < s->size ? data : s->size) / CHUNK_SIZE * CHUNK_SIZE;
@@ -143,7 +159,7 @@ static void copy_stretches(struct span *s)
     }
 }
 
-static void help(void *arg)
+static void run_helper(void *arg)
 {
     struct span *s = arg;
     copy_stretches(s);
@@ -164,6 +180,7 @@ static int clone_data(struct bulk_copy *c, struct side_file *from, struct side_f
     return status == -ERR_NOT_SUPPORTED ? 0 : status;
 }
 
+/* Copies entry->size bytes into a new, empty file. */
 int copy_data(struct bulk_copy *c, struct side_file *from, struct side_file *to,
               const struct entry *entry)
 {
@@ -184,7 +201,7 @@ int copy_data(struct bulk_copy *c, struct side_file *from, struct side_file *to,
                      .owner = task_self(c->tasks)};
     uint64_t stretches = (entry->size - cloned + CHUNK_SIZE - 1) / CHUNK_SIZE;
     for (; s.running + 1 < stretches && s.running + 1 < STRETCHES_AT_ONCE; s.running++)
-        task_start(c->tasks, help, &s);
+        task_start(c->tasks, run_helper, &s);
     copy_stretches(&s);
     while (s.running > 0)
         task_wait(c->tasks);
@@ -245,6 +262,8 @@ static int compare_hashes(struct bulk_copy *c, struct side_file *one, struct sid
     return status == COPY_CHANGED ? COPY_DIFFERS : status;
 }
 
+/* Compares the first `size` bytes; a hole equals zeros. Returns 0, COPY_DIFFERS, or a read
+ * error. */
 int copy_compare(struct bulk_copy *c, struct side_file *one, struct side_file *other, uint64_t size)
 {
     if (copy_is_between_clusters(one->side, other->side) && has_size(one, size) &&

@@ -1,5 +1,18 @@
-/* Copies one directory: opens or creates its counterpart, compares both listings, and queues a job
- * for each difference. */
+/* Runs the job of one directory (copy.h). Here the *target* is the destination of the copy.
+ *
+ * 1. copy_dir opens the source directory, opens or creates its counterpart, and joins both in a
+ *    struct pair. A job without a source (from.mode 0) removes the directory instead.
+ * 2. It lists both sides, and drops the temporary names of this and other runs.
+ * 3. copy_meet decides for each source name whether it needs a job. With --delete, a name that
+ *    only the target has becomes a *victim*, which remove.c removes at the end of the run.
+ * 4. When all jobs in the directory have ended, copy_dir_end gives it its attributes.
+ *
+ * A new directory that the command line names has a *mark* in it until it is complete. By the
+ * mark, a repeated command recognizes its own partial copy.
+ *
+ * `sync` runs this code in two more modes, which change nothing: the *survey* (c->is_surveying)
+ * checks the target before the copy, and c->is_counting counts the victims. c->source_failed
+ * records that part of the source was unreadable, which forbids all removals. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -42,7 +55,8 @@ static int make_marked(struct bulk_copy *c, const struct copy_job *j, struct ent
     return status;
 }
 
-/* Its owner must be able to write to a directory while it is filled; root always is. */
+/* Gives the owner full access to an existing directory, so that it can be filled. Root needs no
+ * such change. copy_dir_end sets the final mode. */
 static int open_for_owner(struct dir *to, const char *name, struct entry *now)
 {
     struct node node = {.dir = to, .name = name, .entry = *now};
@@ -76,6 +90,7 @@ static int make_dir(struct bulk_copy *c, struct copy_job *j, bool *ret_new)
     return status;
 }
 
+/* Sets p->to and p->now. In a dry run, p->to stays NULL if the directory does not exist. */
 static int open_target(struct bulk_copy *c, struct copy_job *j, struct pair *p)
 {
     struct dir *to = j->in->to;
@@ -106,8 +121,8 @@ static int open_target(struct bulk_copy *c, struct copy_job *j, struct pair *p)
     return status == 0 ? ops->enter(to, j->target, &p->now, &p->to) : status;
 }
 
-/* True for an export at the target, below a directory whose source is in a snapshot. That the
- * snapshot lacks its files says nothing of them. */
+/* True for an export at the target, below a directory whose source is in a snapshot. A snapshot
+ * never includes an export, so `sync` must not conclude that the export's files were removed. */
 static bool is_beyond_snapshot(const struct copy_job *j)
 {
     const struct pair *p = j->in;
@@ -126,6 +141,7 @@ static void note_export(struct bulk_copy *c, struct pair *p, const char *name)
                   "is an export, which the snapshot does not include; left unchanged");
 }
 
+/* -ERR_CANCELLED: the directory is skipped, which is no failure. */
 static int open_both(struct bulk_copy *c, struct copy_job *j, struct pair *p)
 {
     struct dir *from = j->in->from;
@@ -163,7 +179,8 @@ static char *path_below(const struct pair *p, const char *name)
     return path;
 }
 
-static bool takes(const struct bulk_copy *c, const struct pair *p, const struct listed *one)
+/* A name whose entry could not be read may be a directory, so it is tried as both. */
+static bool passes_filter(const struct bulk_copy *c, const struct pair *p, const struct listed *one)
 {
     if (!p->path)
         return true;
@@ -183,6 +200,7 @@ static bool is_same(const struct bulk_copy *c, const struct pair *p, const struc
            entry_differences(from, to, p->to->side->who) == 0;
 }
 
+/* Without --delete, only a name of the same type, a regular file or a symbolic link is replaced. */
 static bool may_replace(const struct entry *from, const struct entry *to)
 {
     return (from->mode & S_IFMT) == (to->mode & S_IFMT) || S_ISREG(to->mode) || S_ISLNK(to->mode);
@@ -201,6 +219,7 @@ static void meet_dir(struct bulk_copy *c, struct copy_job *j)
         job_end(c, j, -ERR_NOT_DIR);
 }
 
+/* Compares a source name with the target's name, and ends its job at once or queues it. */
 void copy_meet(struct bulk_copy *c, struct pair *p, struct copy_job *take_job)
 {
     struct copy_job *j = take_job;
@@ -222,6 +241,7 @@ void copy_meet(struct bulk_copy *c, struct pair *p, struct copy_job *take_job)
     if (c->is_merging && copy_has_met(c, p->to, j->target)) {
         job_end(c, j, COPY_TWICE);
     } else if (S_ISDIR(to->mode) && c->options.deletes) {
+        /* A directory has the file's name. The job waits until that victim has been removed. */
         struct listed old = {j->target, *to, 0};
         c->counts.bytes_found += from->size;
         *to = (struct entry){0};
@@ -251,9 +271,9 @@ static bool is_hidden_export(struct pair *p, const struct listed *one)
 }
 
 /* A name that only the target has. */
-static void only_there(struct bulk_copy *c, struct pair *p, const struct listed *one)
+static void meet_target_only(struct bulk_copy *c, struct pair *p, const struct listed *one)
 {
-    if (!c->options.is_sync || !(c->options.delete_excluded || takes(c, p, one)))
+    if (!c->options.is_sync || !(c->options.delete_excluded || passes_filter(c, p, one)))
         return;
     if (!c->options.deletes)
         c->counts.kept++;
@@ -300,6 +320,7 @@ static void fail_unread(struct bulk_copy *c, struct pair *p, const struct listed
         survey_unread(c, p, same);
 }
 
+/* Walks through both sorted listings at once. */
 static void compare(struct bulk_copy *c, struct pair *p, const struct names *from,
                     const struct names *to)
 {
@@ -310,11 +331,11 @@ static void compare(struct bulk_copy *c, struct pair *p, const struct names *fro
         const struct listed *one = &from->items[i];
         int order = 1;
         while (there < to->count && (order = strcmp(to->items[there].name, one->name)) < 0)
-            only_there(c, p, &to->items[there++]);
+            meet_target_only(c, p, &to->items[there++]);
         const struct listed *same = there < to->count && order == 0 ? &to->items[there++] : NULL;
-        if (one->status != 0 && takes(c, p, one))
+        if (one->status != 0 && passes_filter(c, p, one))
             fail_unread(c, p, one, same);
-        else if (takes(c, p, one))
+        else if (passes_filter(c, p, one))
             copy_meet(
                 c, p,
                 job_new(p, one->name, one->name, &one->entry, same ? &same->entry : &nothing));
@@ -323,7 +344,7 @@ static void compare(struct bulk_copy *c, struct pair *p, const struct names *fro
         jobs_wait_room(c);
     }
     while (there < to->count && !c->over)
-        only_there(c, p, &to->items[there++]);
+        meet_target_only(c, p, &to->items[there++]);
 }
 
 static void remove_what_is_in(struct bulk_copy *c, struct pair *p, const struct names *to)
@@ -332,7 +353,7 @@ static void remove_what_is_in(struct bulk_copy *c, struct pair *p, const struct 
     CHECK(p->like.mode == 0 && !p->is_top); /* the source has no such directory */
     for (size_t i = 0; i < to->count && !c->over; i++) {
         const struct listed *one = &to->items[i];
-        if (!c->options.delete_excluded && !temporary_is(one->name) && !takes(c, p, one)) {
+        if (!c->options.delete_excluded && !temporary_is(one->name) && !passes_filter(c, p, one)) {
             p->has_excluded = true;
             continue;
         }
@@ -354,7 +375,7 @@ static bool list_target(struct bulk_copy *c, struct pair *p, struct names *ret_n
     return status == 0;
 }
 
-static void go_through(struct bulk_copy *c, struct pair *p)
+static void list_and_queue(struct bulk_copy *c, struct pair *p)
 {
     struct names from = {0}, to = {0};
     int status = p->from ? p->from->side->ops->list(p->from, &from) : 0;
@@ -387,6 +408,8 @@ void copy_dir(struct bulk_copy *c, struct copy_job *take_job)
         p->path = j->in->path ? path_below(j->in, j->name) : strdup("");
     int status = open_both(c, j, p);
     if (status == -ERR_QUOTA && j->to.mode == 0 && over_quota_add(c, j)) {
+        /* A quota has refused the directory. The job is retried later, so only the pair is
+         * dropped. */
         p->parent = NULL;
         p->is_unopened = true;
         pair_leave(c, p);
@@ -399,7 +422,7 @@ void copy_dir(struct bulk_copy *c, struct copy_job *take_job)
     if (!p->is_unopened) { /* else `successor` fails with the job */
         p->successor = j->successor;
         j->successor = NULL;
-        go_through(c, p);
+        list_and_queue(c, p);
     }
     job_end(c, j, status == -ERR_CANCELLED ? 0 : status);
     if (status == -ERR_NO_SPACE) /* not even for a directory */

@@ -15,11 +15,13 @@ static int64_t round_down(int64_t ns, int64_t unit_ns)
 
 bool entry_time_kept(int64_t from_ns, int64_t to_ns)
 {
-    /* NTFS, some network file systems, ext3, FAT */
+    /* The units to which file systems round a time down, such as 100 ns in NTFS, 1 s in ext3 and
+     * 2 s in FAT. */
     static const int64_t units_ns[] = {1, 100, 1000, 1000000, 10000000, 1000000000, 2000000000};
     for (unsigned i = 0; i < sizeof units_ns / sizeof *units_ns; i++)
         if (to_ns == round_down(from_ns, units_ns[i]))
             return true;
+    /* ext4 stores any earlier time as its earliest one. */
     return to_ns == INT32_MIN * SECOND_NS && from_ns < to_ns;
 }
 

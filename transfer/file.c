@@ -1,4 +1,21 @@
-/* Copies one name that is not a directory: a file, link, pipe, socket or device. */
+/* Runs the job of one name that is not a directory: a file, link, pipe, socket or device
+ * (copy.h). j->from is the source's entry, and j->to the entry at the *target*, which here is
+ * the destination of the copy. Mode 0 means that there is none.
+ *
+ * copy_name takes the first of these ways that applies:
+ * 1. A further name of a file with hard links is linked to its first copy (links.c).
+ * 2. If the target is equal already, it only gets the attributes (keep_old).
+ * 3. A small file goes into a cluster with one put (put.c).
+ * 4. Any other file is written under a temporary name or without a name, and gets its final name
+ *    when it is complete and durable. On a local disk, settle.c does this last step for many
+ *    files at once. A large file may continue what an interrupted run has left (resume.c).
+ *
+ * A copy that fails with a transient error is tried once more at once. If space or quota was
+ * short, copy_name_end keeps the job for a retry at the end of the run.
+ *
+ * A failed copy normally forbids the removals of `sync --delete`. The file may have been renamed
+ * at the source, and its old name, a *victim* of the removals, then has the only copy at the
+ * target. */
 #include <string.h>
 #include <sys/stat.h>
 
@@ -9,10 +26,10 @@
 
 enum {
     FULL_MAX = 1000, /* the run stops when so many files have found no space */
-    /* Large files have no name in a cluster until they are complete, so a killed run leaves no
-     * partial file. A client that always has such a file open cannot tell a new leader what it has
-     * open, so small ones, many at a time, have temporary names. So do those that can be resumed.
-     */
+    /* In a cluster, a new file above this size has no name until it is complete, so a killed run
+     * leaves no partial file. Smaller files get temporary names. Many of them are open at any
+     * time, and a client that always has a nameless file open cannot tell a new leader what it
+     * has open. A file that can be resumed has a temporary name, too. */
     NAMED_MAX = 8 << 20,
 };
 
@@ -79,6 +96,7 @@ void copy_name_end(struct bulk_copy *c, struct copy_job *take_job, const struct 
 
 /* ---- what is there already ---- */
 
+/* True if the two entries alone allow the target to stay as the copy. */
 bool copy_may_keep(const struct copy_job *j)
 {
     return entry_same_contents(&j->from, &j->to) &&
@@ -114,7 +132,8 @@ static bool has_grown(struct bulk_copy *c, const struct copy_job *j)
            compare_contents(c, j, &is_equal) == 0 && is_equal;
 }
 
-/* Whether the name at the target stays, with the attributes of the source. */
+/* If the target is equal to the source, sets *ret_kept, and gives it the source's attributes.
+ * `text` is the text of a symbolic link. */
 static int keep_old(struct bulk_copy *c, const struct copy_job *j, struct slice text,
                     bool *ret_kept)
 {
@@ -142,7 +161,8 @@ static int keep_old(struct bulk_copy *c, const struct copy_job *j, struct slice 
 
 /* ---- files ---- */
 
-/* From an open file to a complete one under a temporary name. */
+/* Gives the new file its contents and attributes, and verifies it if that was asked for.
+ * `has_contents`: it starts with older bytes, so only the differences are sent. */
 static int fill(struct bulk_copy *c, struct side_file *from, struct node *from_node,
                 struct node *to, bool has_contents)
 {
@@ -171,6 +191,7 @@ static int create(struct new_file *n, const struct entry *old)
     return status;
 }
 
+/* Creates the file that will replace `old`. `size` is an upper bound of its size. */
 int new_file_begin(struct bulk_copy *c, struct dir *to, const struct entry *old, uint64_t size,
                    struct new_file *n)
 {
@@ -193,6 +214,7 @@ static int begin_resumable(struct bulk_copy *c, struct copy_job *j, struct new_f
     return n->is_resumed ? 0 : create(n, &j->to);
 }
 
+/* Gives the file its name if `status` is 0, and otherwise removes it. Closes it in any case. */
 int new_file_end(struct new_file *n, const char *name, int status)
 {
     const struct side_ops *ops = n->to->side->ops;
@@ -226,6 +248,8 @@ static bool start_from_old(struct copy_job *j, const struct side_file *from, str
     return j->had_old_start = n->file->end > 0;
 }
 
+/* Records in j->is_unread whether the source is to blame. A source that kept changing counts as
+ * unreadable if the target has no older version. */
 static void close_source(struct copy_job *j, struct side_file *from, int status)
 {
     j->is_unread = from->is_unread || (status == COPY_CHANGED && j->to.mode == 0);
@@ -276,6 +300,7 @@ static int copy_once(struct bulk_copy *c, struct copy_job *j, struct entry *ret_
 
 /* ---- links, pipes, sockets, devices ---- */
 
+/* An existing name is replaced atomically, through a temporary name. */
 static int make_special(struct bulk_copy *c, const struct copy_job *j, struct slice text,
                         struct entry *ret_made)
 {
@@ -303,8 +328,10 @@ static int make_special(struct bulk_copy *c, const struct copy_job *j, struct sl
     return status;
 }
 
-/* ---- */
+/* ---- the job ---- */
 
+/* True if the error may be transient: another client's write, a lost session or server, or a
+ * power cut that took unflushed chunks of the new file. */
 bool copy_may_pass(int status)
 {
     return status == COPY_CHANGED || status == -ERR_STALE_HANDLE || status == -ERR_NO_SESSION ||
@@ -312,6 +339,8 @@ bool copy_may_pass(int status)
            status == -ERR_LOST_CHUNK;
 }
 
+/* Makes a new copy, with one retry. The retry also follows if the clone of the old copy was
+ * damaged. */
 static int copy_new(struct bulk_copy *c, struct copy_job *j, struct slice text,
                     struct entry *ret_made, bool *ret_taken)
 {
@@ -325,7 +354,7 @@ static int copy_new(struct bulk_copy *c, struct copy_job *j, struct slice text,
     return is_file ? copy_once(c, j, ret_made, ret_taken) : make_special(c, j, text, ret_made);
 }
 
-static void say_dry(struct bulk_copy *c, struct copy_job *j)
+static void report_dry_run(struct bulk_copy *c, struct copy_job *j)
 {
     bool is_equal = copy_may_keep(j);
     bool compares = is_equal && S_ISREG(j->from.mode) && c->options.checksum;
@@ -362,7 +391,7 @@ void copy_name(struct bulk_copy *c, struct copy_job *take_job)
         return;
     }
     if (c->options.dry_run) {
-        say_dry(c, j);
+        report_dry_run(c, j);
         return;
     }
     CHECK(copy_may_change(c));

@@ -1,4 +1,13 @@
-/* Matches the paths of a copy against patterns and a list of names. See filter.h. */
+/* Decides which paths a copy takes (filter.h). A path must pass two tests:
+ *
+ * 1. The *rules*, which are rsync's patterns. The first that matches includes or excludes the
+ *    path, and without a match the path is included. "*", "?" and "[a-z]" do not match a slash,
+ *    but "**" does. A leading slash anchors a pattern at the top of the copy, and a trailing one
+ *    limits it to directories. "dir" with a slash and three stars means that directory and all
+ *    in it.
+ * 2. The list of *names*, if there is one. The path must be listed, lie below a listed
+ *    directory, or be a directory on the way to a listed path. f->met records which names the
+ *    walk has found. */
 #include "transfer/filter.h"
 
 #include <stdint.h>
@@ -12,7 +21,8 @@
 
 /* ---- patterns ---- */
 
-/* `at` is behind "[". Returns what follows "]", or NULL when there is none: then "[" is a "[". */
+/* Matches `c` against a set such as [a-z] or [!0-9]. `at` points behind the "[". Returns what
+ * follows the "]", or NULL if there is none; the "[" is then an ordinary character. */
 static const char *match_set(const char *at, char c, bool *ret_match)
 {
     bool is_not = *at == '!' || *at == '^', found = false;
@@ -78,7 +88,7 @@ static bool matches(const char *pattern, const char *text)
     return match(pattern, text, &steps);
 }
 
-/* From the top, or from any directory on. */
+/* Matches the whole path or, unless `is_anchored`, any end of it that begins after a slash. */
 static bool matches_from(const char *pattern, const char *path, bool is_anchored)
 {
     while (!matches(pattern, path)) {
@@ -143,7 +153,8 @@ void filter_name(struct filter *f, const char *path)
     f->has_names = true;
 }
 
-/* In this order what is in a directory follows it at once: "a", "a/b", "a-b". */
+/* Sorts the end of a path first, then the slash, and then all other bytes. So the contents of a
+ * directory follow it at once: "a", "a/b", "a-b". */
 static int compare_paths(const char *a, const char *b)
 {
     while (*a && *a == *b) {
@@ -174,7 +185,7 @@ static bool is_below(const char *path, const char *above)
     return size == 0 || (strncmp(path, above, size) == 0 && (!path[size] || path[size] == '/'));
 }
 
-/* The path, one above it or, for a directory, one below it is named. */
+/* True if the list has the path, an ancestor of it or, for a directory, a path below it. */
 static bool is_named(const struct filter *f, const char *path, bool is_dir)
 {
     size_t low = 0, high = f->name_count;

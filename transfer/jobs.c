@@ -1,5 +1,18 @@
 /* The scheduler of a copy: queues jobs, runs them in tasks, and notices when a directory is
- * complete. */
+ * complete (copy.h).
+ *
+ * A *job* is the work on one name. It copies the name, or removes it if from.mode is 0. A
+ * removal may have a *successor*: the job that needs the name afterwards. A *task* is a
+ * coroutine that runs jobs until it can take none. c->over is the error that has stopped the
+ * run, or 0.
+ *
+ * Directories and files wait in separate queues. Directories come first, because they find more
+ * work, but not while over half of WAITING_MAX files wait. At WAITING_MAX, a task that is
+ * listing a directory pauses, too.
+ *
+ * A struct pair is a source directory with its counterpart at the destination. Its `pending`
+ * counts the unfinished jobs and subdirectories in it. At 0 the directory gets its attributes,
+ * or is removed, and its parent's count falls in turn. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -13,6 +26,8 @@
 /* Files that wait for their turn: enough for all tasks, and no more of a large tree in memory. */
 enum { WAITING_MAX = 4096 };
 
+/* Creates a job, which `in` counts as pending until job_end. `target` is the name at the
+ * destination. */
 struct copy_job *job_new(struct pair *in, const char *name, const char *target,
                          const struct entry *from, const struct entry *to)
 {
@@ -105,6 +120,7 @@ void jobs_wait_room(struct bulk_copy *c)
         task_line_wait(c->tasks, &c->room);
 }
 
+/* Waits until no task runs, and no complete file waits for its sync (settle.c). */
 void jobs_wait(struct bulk_copy *c)
 {
     while (c->running > 0 || c->finished_count > 0 || c->is_settling) {
@@ -146,6 +162,7 @@ void pair_leave(struct bulk_copy *c, struct pair *p)
     }
 }
 
+/* After a removal with the result `status`: queues or fails its successor, which may be NULL. */
 void job_follow(struct bulk_copy *c, struct copy_job *take_successor, int status)
 {
     if (take_successor && status == 0)
@@ -154,6 +171,7 @@ void job_follow(struct bulk_copy *c, struct copy_job *take_successor, int status
         job_end(c, take_successor, status);
 }
 
+/* Frees the job, and records its failure if `status` is not 0. */
 void job_end(struct bulk_copy *c, struct copy_job *take_job, int status)
 {
     struct pair *in = take_job->in;

@@ -82,6 +82,8 @@ static int make_link(struct bulk_copy *c, struct copy_job *j, struct link_group 
     return status;
 }
 
+/* Decides about one name. LINK_COPY: the caller must copy it, and then call links_end.
+ * LINK_DONE: it is a link to the first copy. LINK_WAITS: links_end will queue the job again. */
 enum link_answer links_begin(struct bulk_copy *c, struct copy_job *j)
 {
     struct link_group *g = find_or_add_group(c, &j->from);
@@ -130,6 +132,8 @@ void links_end(struct bulk_copy *c, const struct copy_job *j, const struct entry
     }
 }
 
+/* True if another source file has claimed the job's existing file at the target, which is the
+ * destination of the copy. Otherwise this job's source claims it. */
 bool links_is_taken(struct bulk_copy *c, const struct copy_job *j)
 {
     uint64_t key[2];

@@ -1,6 +1,13 @@
-/* This machine as a side of a copy (side.h): names and attributes. It works with descriptors and
- * single names. So a path may have any length, and a user cannot redirect the copy by putting a
- * symbolic link into it. */
+/* This machine as one end (*side*) of a copy: names and attributes. side.h documents each
+ * operation, and local_file.c has the file contents.
+ *
+ * It works with descriptors and single names. So a path may have any length, and a user cannot
+ * redirect the copy by putting a symbolic link into it. local_fd returns the cached descriptor
+ * of a directory, or a negated err.
+ *
+ * The operations run in *tasks*, which are coroutines on the event loop. Only a listing is slow
+ * enough for a worker thread (task_block). A struct node is an open file, a name in a directory,
+ * or, with neither, the directory itself. */
 #define _GNU_SOURCE
 #include "transfer/local.h"
 
@@ -187,7 +194,8 @@ static int local_make(struct dir *d, const char *name, const struct entry *like,
         result = mknodat(fd, name, (like->mode & S_IFMT) | 0600, like->rdev);
     }
     int status = result == 0 ? local_look(d, name, ret_made) : err_from_errno(errno);
-    /* S41: no call makes these and opens them, so the name may be another file's already. */
+    /* No system call both creates and opens these kinds of file, so a user may already have put
+     * another file under the name (S41). */
     if (status == 0 &&
         ((ret_made->mode & S_IFMT) != (like->mode & S_IFMT) ||
          (!S_ISDIR(like->mode) && (ret_made->nlink > 1 || ret_made->rdev != like->rdev))))
@@ -278,6 +286,8 @@ static int set_by_path(int fd, const struct entry *as, unsigned what, uint32_t m
     return local_status(result);
 }
 
+/* Sets the attributes `what` to those of `as`, as far as the caller may, and updates
+ * node->entry. */
 static int local_set(struct node *node, const struct entry *as, unsigned what)
 {
     const struct timespec times[2] = {time_of(as->atime_ns), time_of(as->mtime_ns)};
@@ -374,6 +384,8 @@ static int local_set_xattr(const struct node *node, const char *name, struct sli
     return status;
 }
 
+/* True if a local directory is the root of a Cairn mount, or a top of the copy inside one. The
+ * copy skips it, because a cluster could otherwise be copied into itself for ever. */
 bool side_is_in_mount(struct dir *d)
 {
     if (d->side->client || (d->parent && d->parent->device == d->device))
@@ -383,7 +395,7 @@ bool side_is_in_mount(struct dir *d)
     return fd >= 0 && cluster_of_fd(fd, cluster) == 0;
 }
 
-/* ---- */
+/* ---- the side ---- */
 
 static const struct side_ops ops = {
     .list = local_list,

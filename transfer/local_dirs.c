@@ -1,6 +1,9 @@
-/* Directories that were not used for a while are closed, and found again from one that is open:
- * from the nearest above, or from the one below that the walk comes back from. A top is found by
- * its path. Their device and inode tell whether it is still the same directory. */
+/* The cache of descriptors of local directories (local_dirs.h). side->open_dirs has the open
+ * ones, the least recently used first. A closed directory has fd -1.
+ *
+ * A closed directory is reopened name by name from its nearest open ancestor. A directory
+ * without a parent is a top of the copy, and its name is a path. The device and inode show
+ * whether the result is still the same directory. */
 #include "transfer/local_dirs.h"
 
 #include <errno.h>
@@ -72,6 +75,8 @@ int local_fd(struct dir *d)
     return status == 0 ? d->fd : status;
 }
 
+/* Closes a directory that is no longer needed. If its parent is closed but still in use, the
+ * parent is first reopened through "..", which saves the walk from above. */
 void local_leave(struct dir *d)
 {
     if (d->fd >= 0 && d->parent && d->parent->fd < 0 && d->parent->references > 1)

@@ -1,5 +1,10 @@
-/* This machine as a side of a copy (side.h): file contents. Worker threads do large reads and
- * writes, so that a slow disk does not stall the client's connections. */
+/* This machine as one end (*side*) of a copy: file contents. side.h documents each operation.
+ *
+ * The operations run in coroutines on the client's loop. Worker threads (task_block) do the
+ * large reads and writes, so that a slow disk does not stall the client's connections.
+ *
+ * local_finish does not sync. Instead, the engine later *settles* many files at once, which
+ * makes them durable: a few with fsync, and more with one syncfs for each file system. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -45,6 +50,7 @@ int local_open(struct dir *d, const char *name, const struct entry *entry,
     return -ERR_INVALID;
 }
 
+/* Opens an existing file for writing. -ERR_STALE_HANDLE: it is not the file of `entry`. */
 int local_edit(struct dir *d, const char *name, const struct entry *entry,
                struct side_file **ret_file, struct entry *ret_now)
 {
@@ -181,6 +187,8 @@ static int hash_span(void *arg)
     return status;
 }
 
+/* Hashes the *span* of SPAN_BYTES at `offset`, as a chunkserver would. *ret_next is where the
+ * next data may begin. A span that is one hole gets empty hashes. */
 int local_hashes(struct side_file *f, uint64_t offset, struct span_hashes *ret_hashes,
                  uint64_t *ret_next)
 {
@@ -204,6 +212,7 @@ int local_resize(struct side_file *f, uint64_t size)
     return local_status(ftruncate(f->fd, (off_t)size));
 }
 
+/* Punches a hole, or writes zeros if the file system cannot. */
 int local_punch(struct side_file *f, uint64_t offset, size_t size)
 {
     CHECK(offset < f->end);
@@ -235,7 +244,8 @@ static int sync_file(void *arg)
     return local_status(fsync(*fd));
 }
 
-/* syncfs alone succeeds on a file system that an error has stopped (D64). */
+/* Syncs the whole file system. syncfs succeeds even on a file system that an error has stopped
+ * (D64), so an fsync follows. */
 static int sync_all(void *arg)
 {
     const int *fd = arg;
@@ -247,7 +257,8 @@ struct batch {
     unsigned count;
 };
 
-/* An earlier syncfs may have taken the error of one of these files. */
+/* Asks each file for its own write error, because an earlier syncfs may have consumed the report
+ * of the file system. */
 static int check_files(void *arg)
 {
     const struct batch *b = arg;
@@ -286,6 +297,7 @@ int local_settle(struct side_file *const *files, unsigned count)
     return status;
 }
 
+/* Makes the names in a directory durable; with `all`, everything in its file system. */
 int local_settle_names(struct dir *d, bool all)
 {
     int at = local_fd(d);

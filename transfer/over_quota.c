@@ -6,7 +6,15 @@
  *
  * This file also tells remove.c whether `sync` must remove its victims before that retry. A victim
  * may be the only copy of a renamed file at the target. So the answer is yes only if a simulation
- * shows that all refused jobs will then fit, and all their source files can be read. */
+ * shows that all refused jobs will then fit, and all their source files can be read.
+ *
+ * Here the *target* is the destination of the copy. A *victim* is a name that only the target
+ * has, and that `sync --delete` removes. A victim's *successor* is the job that needs its name.
+ * A job's `from` is the source's entry, and `to` the old entry at the target, with mode 0 if
+ * there is none.
+ *
+ * For example, 10 GiB are free. File A replaces 9 GiB by 8 GiB, and the new file B has 11 GiB.
+ * If A comes first, it fits beside its old version and leaves 11 GiB free, so B fits, too. */
 #include <stdlib.h>
 #include <sys/stat.h>
 
@@ -32,6 +40,8 @@ struct quota_budget {
     unsigned failures;           /* of new files, in their last try */
 };
 
+/* Takes a job that a quota has refused. Returns false after its last try, or if the run has
+ * stopped. */
 bool over_quota_add(struct bulk_copy *c, struct copy_job *j)
 {
     if (j->is_last_try || c->over)
@@ -114,6 +124,7 @@ static bool add_tree_size(struct dir *in, const char *name, struct entry entry, 
     return is_known;
 }
 
+/* Prepares the simulation: finds the quotas, and adds up what has not been tried yet. */
 void over_quota_look(struct bulk_copy *c)
 {
     find_budgets(c, &c->over_quota);
@@ -218,6 +229,7 @@ static bool is_readable(struct bulk_copy *c, struct dir *in, const char *name, s
     return is_good;
 }
 
+/* True if the victims must be removed before the retry, by the rule at the top of this file. */
 bool over_quota_needs_victims(struct bulk_copy *c)
 {
     struct copy_job **jobs = sorted_jobs(c);
@@ -268,6 +280,7 @@ static void retry_one_by_one(struct bulk_copy *c)
     free(jobs);
 }
 
+/* Retries the refused jobs until each has ended. `has_more_room`: victims have been removed. */
 void over_quota_again(struct bulk_copy *c, bool has_more_room)
 {
     if (has_more_room)

@@ -1,10 +1,25 @@
-/* Makes one file equal to another, and sends only what differs. It resumes a large copy, and
- * updates the files of a mirror.
+/* Makes the file `to` equal to the file `from`, and sends only what differs (struct patch in
+ * transfer.h). It resumes a large copy, and updates the files of a mirror. With `only_compares`
+ * it writes nothing, and returns COPY_DIFFERS at the first difference.
  *
- * Each chunk takes two steps: the hashes of all its spans are compared, and then the blocks that
- * differ are sent. A piece is skipped only if both hashes are known and equal, and if it ends
- * within the file: a chunk may have old bytes behind the end. So the last piece is always fetched,
- * but written only if it differs. A write would make a clone copy its whole chunk. */
+ * A chunk consists of *spans* of 1 MiB, and a span of *pieces* of 16 KiB. One request gets the
+ * hashes of all pieces of a span. Each chunk takes two steps, in which several tasks work on its
+ * spans:
+ *
+ * 1. compare_span fetches the hashes of both files, and decides what each block needs.
+ * 2. send_span does that work for each *run* of blocks with the same need.
+ *
+ * A piece is skipped only if both hashes are known and equal, and if it ends within the file,
+ * because a chunk may have old bytes behind the end. So the last piece is always fetched. It is
+ * written only if it differs, because a write would make a clone copy its whole chunk.
+ *
+ * If `to` has a hole for a whole span, and the source seems to have no holes (`is_dense`), all
+ * blocks must be sent anyway. The span is then *guessed*: the source is not asked for its
+ * hashes. If holes matter (`minds_holes`) and a block of zeros arrives, the span is compared
+ * after all.
+ *
+ * The *window* limits the bytes that all tasks have requested and not yet received. It follows
+ * what the link has delivered in WINDOW_MS. For example, at 1 MiB/s it settles at about 2 MiB. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -22,7 +37,7 @@ enum {
     WINDOW_MAX = 64 << 20,
     WINDOW_MS = 2000, /* a broken link wastes what is under way */
     SYNC_MS = 5000,   /* a kill wastes what is not committed */
-    MAY_BE_HOLE = 1,
+    MAY_BE_HOLE = 1,  /* a result of send_run, besides 0 and errors */
 };
 
 static uint64_t smaller(uint64_t a, uint64_t b)
@@ -44,6 +59,8 @@ static void window_enter(struct bulk_copy *c, size_t size)
     c->window.flying += size;
 }
 
+/* Every WINDOW_MS the limit is set from the measured rate. In between it can only grow, to the
+ * bytes that have arrived since. */
 static void window_leave(struct bulk_copy *c, size_t size)
 {
     struct window *w = &c->window;
@@ -61,6 +78,8 @@ static void window_leave(struct bulk_copy *c, size_t size)
     task_line_call(&w->line);
 }
 
+/* Reads into a new buffer, within the window and the rate limit. c->over is the error that has
+ * stopped the whole copy. `is_unread` tells the caller that this file has caused the error. */
 int patch_read(struct bulk_copy *c, struct side_file *from, uint64_t at, size_t size,
                struct buf **ret_block)
 {
@@ -83,12 +102,19 @@ int patch_read(struct bulk_copy *c, struct side_file *from, uint64_t at, size_t 
 
 /* ---- the spans of one chunk, several at a time ---- */
 
-enum block_work { BLOCK_STAYS, BLOCK_IS_SENT, BLOCK_IS_FETCHED, BLOCK_IS_PUNCHED };
+enum block_work {
+    BLOCK_STAYS,
+    BLOCK_IS_SENT,    /* read from the source, and written */
+    BLOCK_IS_FETCHED, /* read from the source, and written only if it differs */
+    BLOCK_IS_PUNCHED, /* the source has a hole there */
+};
 
 struct chunk_work {
     struct patch *p;
-    uint64_t at, next; /* its offset; up to `next`, both files have a hole behind it */
-    unsigned count, taken, running;
+    uint64_t at;           /* the offset of the chunk */
+    uint64_t next;         /* both files have a hole from the end of the chunk up to here */
+    unsigned count, taken; /* its spans, and those that a task has begun in this step */
+    unsigned running;      /* the tasks that help the owner */
     int (*step)(struct chunk_work *w, unsigned span);
     int status;
     struct task *owner;
@@ -104,7 +130,7 @@ static void take_spans(struct chunk_work *w)
     }
 }
 
-static void help(void *arg)
+static void run_helper(void *arg)
 {
     struct chunk_work *w = arg;
     take_spans(w);
@@ -117,7 +143,7 @@ static int run_step(struct chunk_work *w, int (*step)(struct chunk_work *w, unsi
     w->step = step;
     w->taken = 0;
     for (; w->running + 1 < smaller(w->count, SPANS_AT_ONCE); w->running++)
-        task_start(w->p->c->tasks, help, w);
+        task_start(w->p->c->tasks, run_helper, w);
     take_spans(w);
     while (w->running > 0)
         task_wait(w->p->c->tasks);
@@ -146,6 +172,7 @@ static int compare_span(struct chunk_work *w, unsigned span)
     struct span_hashes wanted, had = hole;
     CHECK(!p->to->is_unclean); /* or a hole may hide bytes */
     int status = p->is_empty ? 0 : fetch_hashes(p, p->to, at, &had, &had_next);
+    /* A span that `to` cannot read is sent whole. */
     if (p->repairs && (status == -ERR_CORRUPT || status == -ERR_LOST_CHUNK)) {
         span_set_unknown(&had);
         had_next = at + SPAN_BYTES;
@@ -178,6 +205,7 @@ static int compare_span(struct chunk_work *w, unsigned span)
 
 /* ---- 2. sending ---- */
 
+/* Compares the bytes themselves, because a hash may be unknown, or include bytes behind the end. */
 static int check_run(struct patch *p, uint64_t at, size_t size)
 {
     struct buf *wanted = NULL, *had = NULL;
@@ -248,7 +276,9 @@ static int send_span(struct chunk_work *w, unsigned span)
             end++;
         status = send_run(p, blocks[first], at + (uint64_t)first * BLOCK_SIZE,
                           (size_t)(end - first) * BLOCK_SIZE, w->is_guessed[span]);
-        if (status == MAY_BE_HOLE) { /* a count of blocks may be too high */
+        /* `is_dense` came from the file's count of blocks, which may be too high. Get the
+         * source's hashes, and repeat from this run. */
+        if (status == MAY_BE_HOLE) {
             p->is_dense = false;
             status = compare_span(w, span);
             end = first;
@@ -262,6 +292,7 @@ static int send_span(struct chunk_work *w, unsigned span)
     return p->to->side->ops->finish(p->to, p->size);
 }
 
+/* Patches the chunks from `at` up to `end`, and skips those that are a hole in both files. */
 int patch_range(struct patch *p, uint64_t at, uint64_t end)
 {
     struct chunk_work *w = xmalloc(sizeof *w);

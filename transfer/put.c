@@ -1,4 +1,6 @@
-/* Copies a small, plain file into a cluster in one step, without a temporary name. */
+/* Copies a small, plain file into a cluster with a *put*: one step that creates the durable file
+ * under its final name (copy.h). file.c tries this before it uses a temporary name. `from` is
+ * the open source file. */
 #include <sys/stat.h>
 
 #include "common/base/check.h"
@@ -18,6 +20,9 @@ static bool has_no_xattrs(const struct node *from)
     return has_none;
 }
 
+/* True if the file suits a put, which writes no holes and no extended attributes, always
+ * replaces an existing name, and leaves no chance to verify first. c->serial counts the
+ * temporary names of this run, and so the files that were copied without a put. */
 bool copy_may_put(const struct bulk_copy *c, const struct copy_job *j, const struct node *from)
 {
     const struct client *client = j->in->to->side->client;
@@ -27,6 +32,7 @@ bool copy_may_put(const struct bulk_copy *c, const struct copy_job *j, const str
            now->size <= PUT_BYTES_MAX && now->stored >= now->size && has_no_xattrs(from);
 }
 
+/* -ERR_NOT_SUPPORTED: a put could not keep the layout of the old file, so the caller must copy. */
 int copy_put(struct bulk_copy *c, const struct copy_job *j, const struct node *from,
              struct entry *ret_made)
 {

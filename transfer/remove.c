@@ -23,12 +23,15 @@
 
 #include "common/base/banned.h"
 
-/* Only `rm`, whose pairs have no source, and `sync --delete` remove names. */
+/* Only `rm` and `sync --delete` remove names. A struct pair joins a directory of the source
+ * (`from`) with one of the target (`to`), which is the destination. The pairs of `rm` have no
+ * source. */
 static bool may_remove_in(const struct bulk_copy *c, const struct pair *in)
 {
     return copy_may_change(c) && (c->options.deletes || !in->from);
 }
 
+/* Records a victim. `take_successor` may be NULL. */
 void remove_later(struct bulk_copy *c, struct pair *in, const struct listed *name,
                   struct copy_job *take_successor)
 {
@@ -41,6 +44,7 @@ void remove_later(struct bulk_copy *c, struct pair *in, const struct listed *nam
     list_append(&c->victims, &j->node);
 }
 
+/* Runs the removal job of a name that is not a directory. */
 void remove_name(struct bulk_copy *c, struct copy_job *take_job)
 {
     struct copy_job *j = take_job;
@@ -70,6 +74,7 @@ static bool has_snapshots(struct dir *d)
            inode_is_snap_dir(found.inode) && found.size != 0;
 }
 
+/* Removes a directory after the jobs of its contents have ended. */
 void remove_dir_end(struct bulk_copy *c, struct pair *p)
 {
     struct dir *parent = p->parent->to;
@@ -185,6 +190,8 @@ static void remove_victims(struct bulk_copy *c, bool with_successor, int status)
     copy_full_again(c);
 }
 
+/* For the dry run that precedes a `sync`: sets c->refusal if the victims are too many, and
+ * forgets them. */
 void remove_survey(struct bulk_copy *c)
 {
     uint64_t names, count = count_removals(c, &names);
@@ -193,6 +200,7 @@ void remove_survey(struct bulk_copy *c)
     remove_victims(c, false, -ERR_CANCELLED);
 }
 
+/* Removes the victims if that is allowed. -ERR_CANCELLED: they are too many. */
 int remove_all(struct bulk_copy *c)
 {
     uint64_t names, count;

@@ -1,4 +1,8 @@
-/* Formats and prints the progress and the summary of a copy. See report.h. */
+/* Formats and prints the progress and the summary of a copy (report.h, transfer.h).
+ *
+ * The rate is measured from the oldest of up to REPORT_SAMPLES samples, which are a second
+ * apart. On a terminal each progress line overwrites the last one, and is erased before any
+ * other output. */
 #include "transfer/report.h"
 
 #include <stdarg.h>
@@ -46,6 +50,8 @@ static void add(char *text, unsigned width, const char *part)
     memcpy(text + size + gap, part, more + 1);
 }
 
+/* Formats a line of at most `width` columns. While names are still being found (`is_listing`),
+ * the total is unknown, so the line has no percentage and no remaining time. */
 void report_progress(const struct copy_counts *c, const struct report_rate *rate, uint64_t now_ms,
                      unsigned width, char ret_text[REPORT_SIZE])
 {
@@ -127,6 +133,7 @@ void report_end(const struct copy_counts *c, bool dry_run, uint64_t took_ms,
 
 static bool is_shown; /* a progress line is on the terminal; only the loop's thread writes */
 
+/* Shows a progress line on standard error; "" erases it. */
 void report_show(const char *progress)
 {
     if (!isatty(STDERR_FILENO)) {

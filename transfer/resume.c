@@ -1,6 +1,14 @@
-/* Resumes inside a large file. An interrupted run leaves its temporary file, whose name says for
- * which target it is. The next run takes that *leftover* by a rename, so no two runs share one.
- * Nothing in it is trusted: patch.c compares all of it with the source. */
+/* Resumes the copy of a large file (copy.h). An interrupted run leaves its temporary file, whose
+ * name identifies that run and, by a hash, the final name. Such a file is a *leftover* here.
+ *
+ * 1. resume_note and resume_look collect the leftovers of dead runs in p->leftovers. The pair
+ *    `p` is a source directory (`from`) with its counterpart at the destination (`to`).
+ * 2. resume_take takes a leftover by a rename, so no two runs share one.
+ * 3. resume_fill completes it. Nothing in it is trusted: patch.c compares all of it with the
+ *    source.
+ * 4. resume_keep keeps the file as a leftover again, if a signal or the connection ends the
+ *    attempt.
+ * 5. resume_end removes the unused leftovers of a directory that is complete. */
 #include <string.h>
 #include <sys/stat.h>
 #include <time.h>
@@ -10,17 +18,20 @@
 
 #include "common/base/banned.h"
 
+/* True if an interrupted copy of this file is worth keeping. Within one cluster, a copy is a
+ * clone. */
 bool resume_suits(const struct side *from, const struct side *to, const struct entry *source)
 {
     return S_ISREG(source->mode) && source->size >= RESUME_BYTES_MIN && from->client != to->client;
 }
 
-/* S44: no other user may have written to it, or hold it open. */
+/* True if no other user can have written to the leftover, or hold it open (S44). */
 static bool is_own(const struct side *side, const struct entry *e)
 {
     return e->mode == (S_IFREG | 0600) && e->nlink == 1 && e->uid == side->who->uid;
 }
 
+/* Records the temporary file `left` if it belongs to one of `sources`. Otherwise returns false. */
 bool resume_note(struct pair *p, const struct listed *left, const struct names *sources)
 {
     if (!temporary_is_for(left->name, NULL) || !is_own(p->to->side, &left->entry))
@@ -34,6 +45,7 @@ bool resume_note(struct pair *p, const struct listed *left, const struct names *
     return false;
 }
 
+/* Finds the leftovers for a name of the command line, whose directory is not listed otherwise. */
 void resume_look(struct bulk_copy *c, struct pair *p, const struct copy_job *j)
 {
     struct listed source = {j->target, j->from, 0};
@@ -48,6 +60,7 @@ void resume_look(struct bulk_copy *c, struct pair *p, const struct copy_job *j)
     names_release(&all);
 }
 
+/* Opens the job's leftover as `n`, under this run's temporary name. False if there is none. */
 bool resume_take(struct copy_job *j, struct new_file *n)
 {
     const struct side_ops *ops = n->to->side->ops;
@@ -61,7 +74,7 @@ bool resume_take(struct copy_job *j, struct new_file *n)
     struct entry left = all->items[at].entry;
     CHECK(strlen(all->items[at].name) < sizeof name);
     memcpy(name, all->items[at].name, strlen(all->items[at].name) + 1);
-    *all->items[at].name = '\0';
+    *all->items[at].name = '\0'; /* marks it as taken */
     if (ops->rename(n->to, name, n->temporary, false) != 0)
         return false;
     int status = ops->edit(n->to, n->temporary, &left, &n->file, &n->made);
@@ -81,20 +94,22 @@ int resume_fill(struct bulk_copy *c, struct side_file *from, struct side_file *t
                       .to = to,
                       .size = entry->size,
                       .is_dense = entry->stored >= entry->size};
-    (void)to->side->ops->finish(to, 0); /* takes the error of the attempt that has left it */
+    (void)to->side->ops->finish(to, 0); /* consumes a write error of the last attempt */
     int status = to->side->ops->resize(to, entry->size);
     return status != 0 ? status : patch_range(&p, 0, entry->size);
 }
 
 bool resume_keep(struct copy_job *j, struct new_file *n, int status)
 {
-    bool is_link = status == -ERR_TIMEOUT || status == -ERR_UNREACHABLE || status == -ERR_CLOSED ||
-                   status == -ERR_NO_SESSION || status == -ERR_UNAVAILABLE ||
-                   (status == -ERR_IO && !j->is_unread);
-    if (status != -ERR_INTERRUPTED && !is_link)
+    bool is_connection_error = status == -ERR_TIMEOUT || status == -ERR_UNREACHABLE ||
+                               status == -ERR_CLOSED || status == -ERR_NO_SESSION ||
+                               status == -ERR_UNAVAILABLE || (status == -ERR_IO && !j->is_unread);
+    if (status != -ERR_INTERRUPTED && !is_connection_error)
         return false;
     CHECK(temporary_is_for(n->temporary, j->target)); /* resume_end may remove this name */
-    if (status == -ERR_INTERRUPTED || j->is_unread)   /* else it would only wait once more */
+    /* Commit what has arrived, unless the destination has failed: that would only time out
+     * again. */
+    if (status == -ERR_INTERRUPTED || j->is_unread)
         (void)n->to->side->ops->finish(n->file, 0);
     n->to->side->ops->close(n->file);
     names_add(&j->in->leftovers, n->temporary, strlen(n->temporary), &n->made);

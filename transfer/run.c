@@ -1,5 +1,15 @@
-/* Runs a copy on the loop of a blocking client: signals, progress, and the summary
- * (transfer.h). */
+/* Runs `cairn cp`, `sync` or `rm` on the loop of a blocking client, and prints the result
+ * (struct run in transfer.h). A *side* is one end of the copy: this machine or a cluster. A
+ * *top* is one name of the command line. A *task* is a coroutine on the loop.
+ *
+ * run_copy blocks while the loop does this:
+ * 1. `start` sets up the sides, the engine and a timer.
+ * 2. main_task opens the directories of the tops, and runs the engine or copies a stream.
+ * 3. `end` destroys the tasks, and lets run_copy continue.
+ *
+ * Meanwhile the timer shows the progress, and stops the engine after a signal. At the end,
+ * `tell` prints the failures and the summary, and chooses the exit code. c->over is the error
+ * that has stopped the run early. c->refusal says why `sync` has not begun at all. */
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,7 +30,7 @@ enum {
     WORKERS = 16,
 };
 
-/* ---- Ctrl-C: half a file is removed before the command ends; a second one ends it at once ---- */
+/* ---- signals: the first Ctrl-C lets the run clean up, and a second ends it at once ---- */
 
 static volatile sig_atomic_t ended_by;
 
@@ -29,8 +39,8 @@ static void on_signal(int number)
     ended_by = number;
 }
 
-/* What the caller had ignored (nohup) stays ignored. Only a person means something by a second
- * signal: timeout(1) sends SIGTERM to the process, and again to its group. */
+/* A signal that was ignored, as with nohup, stays ignored. Only a second SIGINT ends the process
+ * at once, because timeout(1) sends SIGTERM twice: to the process, and to its group. */
 static void catch_signal(int number)
 {
     struct sigaction action = {.sa_handler = on_signal, .sa_flags = SA_RESTART}, old;
@@ -71,7 +81,7 @@ struct running {
     uint64_t began_ms, shown_ms;
     bool is_terminal;
     int status;
-    struct err_text why; /* it could not start */
+    struct err_text why; /* why the run could not start */
 };
 
 static void show(struct running *r, uint64_t now_ms)

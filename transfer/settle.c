@@ -1,6 +1,13 @@
-/* Makes complete local files durable, and then gives them their names. It syncs in batches, because
- * each sync waits for the disk. A file that was renamed before its sync could be empty after a
- * power cut. */
+/* *Settles* complete local files: makes them durable, and then renames them from their temporary
+ * names (copy.h). A file that was renamed before its sync could be empty after a power cut.
+ *
+ * Each sync waits for the disk, so the files are collected in c->finished, and one task (a
+ * coroutine) syncs them in batches. A batch starts when the queue is full, when it is WAIT_MS
+ * old, or when no job runs any more.
+ *
+ * The new names must become durable, too. After a small batch, each file's directory is synced
+ * at once. Otherwise the file system is noted in c->devices, and settle_end syncs it at the end
+ * of the run. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -39,6 +46,7 @@ void settle_names_later(struct bulk_copy *c, struct dir *d)
     list_append(&c->devices, &device->node);
 }
 
+/* Renames one file of a batch, and ends its job. `status` is the result of the sync. */
 static void give_name(struct bulk_copy *c, struct finished *f, int status, bool is_few)
 {
     struct dir *to = f->job->in->to;
@@ -93,6 +101,7 @@ static void settle(void *arg)
         task_wake(c->main);
 }
 
+/* Starts a batch if one is due. */
 void settle_resume(struct bulk_copy *c)
 {
     if (c->finished_count == 0 || c->is_settling)
@@ -104,6 +113,7 @@ void settle_resume(struct bulk_copy *c)
     task_start(c->tasks, settle, c);
 }
 
+/* Queues a complete file. Waits while the queue is full. */
 void settle_add(struct bulk_copy *c, struct copy_job *take_job, struct side_file *take_file,
                 const char *temporary, const struct entry *made)
 {

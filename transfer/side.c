@@ -1,4 +1,5 @@
-/* Directories and lists of names, alike for both sides. */
+/* What the local side and the cluster side of a copy share (side.h): lists of names, and
+ * directories. A struct dir has a reference count, and holds a reference to its parent. */
 #include "transfer/side.h"
 
 #include <stdlib.h>

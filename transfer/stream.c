@@ -1,4 +1,11 @@
-/* Copies from or to a stream, one piece at a time. See stream.h. */
+/* Copies from or to a stream, one piece at a time, and prints the list of -v (stream.h).
+ *
+ * A stream may block for any time. So its I/O runs on a worker thread (task_block), in calls
+ * that return when the stream has been silent for LOOK_MS. The calling task then checks c->over,
+ * which is the error that has stopped the run, such as a signal.
+ *
+ * Many tasks add lines to the list of -v. The first one becomes the writer, and also writes the
+ * lines that others add meanwhile. Those wait only if more than LINES_MAX bytes are queued. */
 #include "transfer/stream.h"
 
 #include <errno.h>
@@ -56,7 +63,9 @@ static int write_some(void *arg)
         size_t size = poll(&wait, 1, LOOK_MS) == 0 ? 0 : s->size - s->moved;
         ssize_t n = write(s->fd, s->data + s->moved, size);
         s->is_end = n < 0 && errno == EPIPE;
-        if (s->is_end) /* as for any filter; on this thread signals are blocked */
+        /* End by SIGPIPE, like any filter. This thread blocks signals, so send it to the
+         * process. */
+        if (s->is_end)
             (void)kill(getpid(), SIGPIPE);
         if (n < 0 && errno != EINTR && errno != EAGAIN)
             return err_from_errno(errno);

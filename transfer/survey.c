@@ -3,7 +3,18 @@
  * the same trees again, and is refused again.
  *
  * A survey opens no file, and enters no directory that only the source has. If the run deletes
- * nothing, it lists only the two top directories. */
+ * nothing, it lists only the two top directories.
+ *
+ * The *target* is the destination. A *victim* is a name that only the target has, and that
+ * --delete would remove. There are three reasons for a refusal:
+ * - REFUSAL_LOCKS_OUT: at least half of the names that stay in the top directory are not shared
+ *   with the source, and the source's owner or permissions could lock their users out.
+ * - REFUSAL_UNRELATED: the top directory has more directories of its own than shared names.
+ * - REFUSAL_TOO_MANY (remove.c): the victims exceed --max-delete. Its default, COPY_HALF, allows
+ *   half of the target's names.
+ *
+ * For example, `cairn sync /home/a /backup` is refused if /backup has only the directories a and
+ * b, and /home/a has neither name. The user has probably meant /backup/a. */
 #include <string.h>
 #include <sys/stat.h>
 
@@ -12,6 +23,8 @@
 
 #include "common/base/banned.h"
 
+/* Handles one source name in the survey: enters a shared directory, and counts a name as a
+ * victim if it is a directory on one side only. */
 void survey_meet(struct bulk_copy *c, struct pair *p, struct copy_job *take_job)
 {
     struct copy_job *j = take_job;
@@ -24,8 +37,9 @@ void survey_meet(struct bulk_copy *c, struct pair *p, struct copy_job *take_job)
     job_end(c, j, 0);
 }
 
-/* Its contents count as victims. This run will remove nothing, but its copies would make the half
- * larger for the next one. */
+/* Counts the target's directory as a victim, because its source cannot be read. This run will
+ * remove nothing. But its copies would enlarge the target, and so raise the limit of one half
+ * for the next run. */
 void survey_unread(struct bulk_copy *c, struct pair *p, const struct listed *to)
 {
     if (c->options.deletes && c->options.max_delete == COPY_HALF && !p->is_top &&
@@ -45,7 +59,8 @@ static bool may_stay(const struct copy_options *o, const struct listed *one)
            (is_dir || !filter_takes(&o->filter, one->name, false));
 }
 
-/* True for a directory that only the target has, unless the user has shown to know of it. */
+/* For a name that only the target has: true if it is a directory, unless the user has shown to
+ * know of it, by excluding it or by giving --max-delete. */
 static bool is_foreign(const struct copy_options *o, const struct listed *one)
 {
     return S_ISDIR(one->entry.mode) && o->max_delete == COPY_HALF &&
@@ -74,8 +89,9 @@ static bool may_lock_out(const struct pair *p)
            (p->now.mode & ~p->like.mode & 01777) || acls_differ(p);
 }
 
-/* Files that only the target has are normal: old dumps or logs. Directories suggest that it is the
- * parent of the copy. With --delete the limit judges them, if any name is shared. */
+/* Judges the listings of the two top directories. Files that only the target has are normal,
+ * such as old dumps or logs. Directories suggest that the target is the parent of the copy. With
+ * --delete, and if any name is shared, --max-delete judges those instead. */
 void survey_top(struct bulk_copy *c, const struct pair *p, const struct names *from,
                 const struct names *to)
 {

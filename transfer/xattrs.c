@@ -1,4 +1,5 @@
-/* A set of extended attributes. */
+/* A set of extended attributes, with only those that a copy keeps (xattrs.h). An NFSv4 ACL is
+ * not kept. If it says more than a mode can, the set records the loss in `lacks_nfs4_acl`. */
 #include "transfer/xattrs.h"
 
 #include <stdlib.h>
