@@ -1,4 +1,12 @@
-/* Cold chunks, compared with their parts. */
+/* Checks cold chunks against the parts that the targets hold (cold.h). A cold chunk is readable
+ * if k of its k + m parts are *flawless*; layout_needed gives k.
+ *
+ * cold_measure_shard is the quick check of a whole shard. It gets the list of cold chunks from
+ * the leader, and the index of each target. A part counts if it is not suspect, and its version
+ * matches the leader's row.
+ *
+ * cold_examine asks each target about its part of one chunk. Only if fewer than k parts are
+ * flawless does a target read the whole chunk, to find the bytes that can still be decoded. */
 #include "admin/check/cold.h"
 
 #include <stdlib.h>
@@ -7,6 +15,7 @@
 #include "admin/check/examine.h"
 #include "admin/requests/admin.h"
 
+/* One cold chunk: the leader's description of it, and the parts that were found. */
 struct stripe_count {
     struct cold cold;
     unsigned parts; /* a bit for each flawless one */
@@ -77,6 +86,7 @@ static int measure_in(struct disks *d, uint8_t layout, uint32_t shard, struct ma
         const struct stripe_count *count = e->value;
         uintptr_t end =
             __builtin_popcount(count->parts) >= layout_needed(layout) ? count->cold.length : 0;
+        /* The value is 1 + the length, because a map returns NULL for a missing key. */
         (void)map_put_bytes(good_ends, slice_of(e->bytes, e->key), (void *)(end + 1));
     }
     map_release_and_free(&counts);
@@ -107,6 +117,7 @@ int cold_examine(struct disks *d, struct chunk_report *c)
         struct copy_report part = {.target = s->slot[i].target};
         if (s->slot[i].state != SLOT_OFFLINE)
             status = copy_ask(d, &m, &part);
+        /* `presence` is 0 if the target was not asked, or has not answered. */
         c->parts[i] = !part.presence                  ? "not checked"
                       : part.presence != COPY_PRESENT ? copy_condition(c, &part)
                       : part.has_lost                 ? "bad blocks"
@@ -115,6 +126,8 @@ int cold_examine(struct disks *d, struct chunk_report *c)
         if (part.presence && (!reader->target || part.presence == COPY_PRESENT))
             *reader = part;
     }
+    /* `reader` now names a target that has answered, if possible one with a part. A loss in its
+     * own part is no loss of the chunk. */
     reader->has_lost = false;
     m.verify = true;
     if (status == 0 && reader->target != 0 && flawless < layout_needed(c->layout))

@@ -1,5 +1,15 @@
-/* The check of all files. The indexes of the targets only choose the files to look at: they change
- * during the walk, so examine_file has the last word. */
+/* The check of all files (damage.h). It takes four steps:
+ *
+ * 1. spool_fetch gets a dump of the metadata, with the chunks of all files, sorted by shard and
+ *    id.
+ * 2. For each shard, these *named chunks* are compared with the index of each in-sync target. A
+ *    file becomes *suspect* if a copy is missing, short, uncleanly written or of another
+ *    version, or if the shard cannot be asked. A cold chunk is judged by its parts instead
+ *    (cold.c).
+ * 3. examine_file checks each suspect file. It has the last word, because files change during
+ *    step 2, so that a suspect file may be healthy.
+ * 4. The paths of the damaged files are found, and the suspect files are examined in each
+ *    snapshot. */
 #include "admin/check/damage.h"
 
 #include <stdlib.h>
@@ -24,26 +34,30 @@ struct shard_walk {
     struct map cold; /* of cold_measure_shard. The replicas of these prove nothing */
 };
 
-/* 0 if the chunk is warm. After a restore, a cold one may be shorter than its slot. */
+/* Returns 0 if the chunk is warm. Otherwise returns 1 + the number of bytes that its parts
+ * surely have. After a restore, that may be fewer than its chunk slot says. */
 static uintptr_t cold_end_of(const struct shard_walk *w, size_t at)
 {
     return (uintptr_t)map_get_bytes(&w->cold, slice_of(&w->chunks[at].id, sizeof w->chunks[at].id));
 }
 
+/* Makes the file of a chunk suspect, unless the chunk is cold and its parts have all its bytes. */
 static void suspect_file(struct shard_walk *w, size_t at)
 {
     if (cold_end_of(w, at) <= w->chunks[at].length)
         (void)map_put(w->suspect_files, w->chunks[at].file, w->suspect_files);
 }
 
-/* Both lists are in the order of their ids. Returns how many named chunks are done. */
+/* Compares one row of a target's index with the named chunks from `at` on, and returns the next
+ * `at`. Both lists are sorted by id, so a named chunk before the row is missing on this target. */
 static size_t compare_row(struct shard_walk *w, size_t at, const struct rec_chunk_inventory *row,
                           bool is_first)
 {
     struct chunk_version version = {row->version_epoch, row->version_seq};
     for (; at < w->count && chunk_id_compare(&w->chunks[at].id, &row->id) < 0; at++)
         suspect_file(w, at);
-    /* None, if the chunk is dead or newer than the dump. Several, if it is shared (F17). */
+    /* No named chunk matches if the row is dead, or newer than the dump. Several match if clones
+     * or snapshots share the chunk (F17). */
     for (; at < w->count && chunk_id_equal(&w->chunks[at].id, &row->id); at++) {
         if (is_first)
             w->versions[at] = version;
@@ -181,7 +195,8 @@ int damage_find(struct disks *d, struct damage *found)
         status = examine_all(d, &suspect_files, found);
     if (status == 0 && found->files.count > 0)
         status = spool_paths(&spool, &found->files, add_name, found, &d->why);
-    if (status == 0 && suspect_files.count > 0 && !d->is_of_receiver) /* it repairs no snapshot */
+    /* A mirror's round skips the snapshots, because it cannot repair them. */
+    if (status == 0 && suspect_files.count > 0 && !d->is_of_receiver)
         status = snapped_examine(d, &spool, &suspect_files, add_snapped, found);
     if (found->name_count > 0)
         qsort(found->names, found->name_count, sizeof *found->names, compare_names);
@@ -207,7 +222,7 @@ int damage_tell(struct disks *d, const struct damage *found)
         return admin_note(d->admin, NOTE_FILES_CHECKED, count, found->table_version, &d->why);
     int status = status_fetch(d->admin, &bytes, &s, &d->why);
     if (status == 0 && count > health_note(&s, NOTE_FILES_CHECKED).count)
-        status = admin_note(d->admin, NOTE_FILES_CHECKED, count, 0, &d->why);
+        status = admin_note(d->admin, NOTE_FILES_CHECKED, count, 0, &d->why); /* 0: incomplete */
     bytes_release(&bytes);
     return status;
 }

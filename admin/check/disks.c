@@ -1,4 +1,11 @@
-/* The chunkservers of a cluster, asked directly. */
+/* Sends requests directly to the targets of a cluster (disks.h). It keeps a copy of the shard
+ * table, and a connection to each target that it has asked. A request runs a private event loop
+ * until the reply has come.
+ *
+ * disks_persist repeats an attempt with newer tables, for PATIENCE_MS. Once that has been in
+ * vain, `is_impatient` stays set. Later attempts then get only two tries, and a target whose
+ * last call got no answer is not asked again. So a dead server delays a check of all files only
+ * once. */
 #include "admin/check/disks.h"
 
 #include <openssl/crypto.h>
@@ -99,6 +106,7 @@ int disks_files(struct disks *d)
 
 /* ---- calls ---- */
 
+/* Returns the connection to a target. A target whose process has restarted gets a new one. */
 static struct peer *peer_of(struct disks *d, const struct target *t)
 {
     struct peer *p = map_get(&d->peers, t->id);
@@ -126,6 +134,8 @@ struct call {
 static void on_reply(void *arg, struct rpc_reply *reply)
 {
     struct call *c = arg;
+    /* A refusal normally means that the key is not a server's. But a target also refuses the key
+     * of a mirror's round until it has heard of the session, and that is worth a retry. */
     bool is_refused = reply->is_remote && reply->status == -ERR_REFUSED && !c->d->is_of_receiver;
     c->peer->is_silent = reply->status != 0 && !reply->is_remote;
     if (reply->status == 0)

@@ -1,4 +1,18 @@
-/* One file, compared with what its servers hold now. */
+/* Compares one file with what its targets hold now (examine.h). From the bottom of this file up:
+ *
+ * 1. examine_once fetches the file's chunk slots from the leader, and checks each chunk.
+ * 2. check_chunk asks each in-sync copy for its version and length. If one has a flaw, all
+ *    copies read all their blocks. For a packed chunk, the bundle is checked, and the result is
+ *    narrowed to the member. cold.c checks a cold chunk.
+ * 3. loss_of finds the bytes that no copy has, and file_report_add sums them up.
+ *
+ * Clients and the mover may change the file meanwhile, so that a chunk only seems lost. Before a
+ * loss is reported, the file is therefore looked up again. If its generation, its layout or the
+ * place of a chunk has changed, the check starts over. After STARTS_MAX starts, the file counts
+ * as unchecked.
+ *
+ * A chunk has two lengths. `length` is what its copies must store, and `part` is how much of the
+ * file lies in it. Bytes between the two are a hole. */
 #include "admin/check/examine.h"
 
 #include <string.h>
@@ -14,7 +28,8 @@ enum { SLOTS_AT_A_TIME = 1024, STARTS_MAX = 5, KEPT_BUNDLES_MAX = 4096 };
 
 /* ---- what a reader gets ---- */
 
-/* D8: a copy that is shorter than the metadata says gives nothing behind its end. */
+/* Returns up to where a copy can serve the chunk. Behind the end of a copy that is shorter than
+ * `length`, nothing can be read, because lost bytes must not read as zeros (D8). */
 static uint32_t readable_end(const struct chunk_report *c, const struct copy_report *copy)
 {
     if (copy->presence != COPY_PRESENT)
@@ -65,7 +80,7 @@ static struct loss loss_of(const struct chunk_report *c)
     return loss;
 }
 
-/* No copy will change by itself: the cluster has dealt with those that were unusable. */
+/* True if a loss will not heal by itself: no copy is unusable or away. */
 static bool is_final(const struct disks *d, const struct chunk_report *c)
 {
     for (unsigned i = 0; i < c->copy_count; i++)
@@ -84,6 +99,9 @@ void file_report_add(struct file_report *f, const struct chunk_report *c, bool i
         return;
     f->first_lost = f->lost_bytes == 0 ? begin + loss.first : f->first_lost;
     f->may_return = f->may_return || !is_settled;
+    /* A *run* is a range of lost bytes that ends at the end of a chunk, and may be empty. A
+     * wholly lost chunk extends the run before it. If the last run ends with the file, good_size
+     * is its start. */
     if (loss.good_end > 0 || f->lost_bytes == 0 || f->run_end != begin) {
         f->run_begin = begin + loss.good_end;
         f->ends_in_bad_block = false;
@@ -101,7 +119,8 @@ const char *file_cut_obstacle(const struct file_report *f)
         return "a server may still have the data; see: cairn health";
     if (f->first_lost != f->good_size)
         return "intact data follows the lost range; restore the file, or overwrite that range";
-    /* Only a mount trims a chunk, and health would go on counting the bad blocks behind the end. */
+    /* Only a truncate on a mount also shortens the chunk. After any other, health would still
+     * count the bad blocks behind the new end. */
     return f->ends_in_bad_block ? "bad blocks; truncate the file on a mount: truncate -s SIZE FILE"
                                 : NULL;
 }
@@ -146,8 +165,8 @@ static int ask_copies(struct disks *d, const struct chain_view *chain, bool veri
     return status;
 }
 
-/* An absent copy has version zero. */
-static bool is_same(const struct copy_report *a, const struct copy_report *b)
+/* An absent copy has version zero. An unusable copy has no version, and contradicts no other. */
+static bool have_same_version(const struct copy_report *a, const struct copy_report *b)
 {
     return a->presence == COPY_UNUSABLE || b->presence == COPY_UNUSABLE ||
            chunk_version_compare(&a->version, &b->version) == 0;
@@ -156,7 +175,7 @@ static bool is_same(const struct copy_report *a, const struct copy_report *b)
 static bool do_agree(const struct chunk_report *c)
 {
     for (unsigned i = 1; i < c->copy_count; i++)
-        if (!is_same(&c->copy[0], &c->copy[i]))
+        if (!have_same_version(&c->copy[0], &c->copy[i]))
             return false;
     return true;
 }
@@ -174,8 +193,9 @@ struct chunk_check {
     bool waits;
 };
 
-/* Reads are linearizable (P3). So a write explains different versions only if some copy has changed
- * by the time that all are asked again. */
+/* One attempt of disks_persist; -ERR_UNAVAILABLE asks for another. Copies may have different
+ * versions because a write is under way, so they are asked twice. Reads are linearizable (P3),
+ * so a write explains the difference only if some copy has changed by the second time. */
 static int check_chunk(struct disks *d, void *arg)
 {
     struct chunk_check *check = arg;
@@ -197,7 +217,7 @@ static int check_chunk(struct disks *d, void *arg)
         return status;
     c->differs = !do_agree(c);
     for (unsigned i = 0; i < c->copy_count; i++)
-        c->differs = c->differs && is_same(&before.copy[i], &c->copy[i]);
+        c->differs = c->differs && have_same_version(&before.copy[i], &c->copy[i]);
     c->differs = c->differs || has_other_bytes(c);
     bool may_settle = chain.member_count >= layout_copies(c->layout); /* no target is away */
     return check->waits && may_settle && loss_of(c).bytes > 0 && !is_final(d, c) ? -ERR_UNAVAILABLE
@@ -265,7 +285,7 @@ static int fetch_slots(struct disks *d, uint64_t inode, uint32_t first, uint32_t
 struct examination {
     const struct examine_options *options;
     struct file_report report;
-    uint64_t places; /* the sum of place_of, of the chunks so far */
+    uint64_t places; /* the sum of place_of over the chunks so far: a checksum of their places */
 };
 
 /* Changes when the chunk gets a code, or another bundle. */
@@ -336,9 +356,9 @@ static int check_places(struct disks *d, uint64_t inode, uint64_t places)
                                         : status;
 }
 
-/* A chunk goes or shrinks only after the file's generation has risen, or when it cools or is
- * packed. If none has happened, the copies should have had all that the slots name. Else
- * -ERR_STALE. */
+/* Checks all chunks once. A chunk disappears or shrinks only after the file's generation has
+ * risen, or when it moves to another layout or bundle. If none of that has happened, a loss is
+ * real. Otherwise this returns -ERR_STALE. */
 static int examine_once(struct disks *d, uint64_t inode, struct examination *x)
 {
     struct bytes answer = {0};

@@ -1,5 +1,13 @@
-/* Damage in snapshots. The leader answers for any inode with a snapshot's prefix, also for one
- * outside its directory. So a walk of the snapshot decides, and gives the paths. */
+/* Finds the damaged files in snapshots (snapped.h). For each snapshot:
+ *
+ * 1. find_flawed examines each suspect inode as that snapshot has it. An inode's number in a
+ *    snapshot is its live number with the snapshot's prefix.
+ * 2. If any is *flawed* (damaged, differing or unchecked), the snapshot's directories are
+ *    walked.
+ *
+ * The walk gives the paths. It also decides which files belong to the snapshot at all, because
+ * the leader answers for any inode with the prefix, even for one outside the snapshot's
+ * directory. */
 #include "admin/check/snapped.h"
 
 #include <stdlib.h>
@@ -13,7 +21,7 @@
 
 struct flawed_file {
     struct file_report report;
-    bool is_named;
+    bool is_named; /* the walk has already reported one of its names */
 };
 
 struct unlisted_dir {
@@ -125,7 +133,8 @@ static void set_path(void *arg, void *value, const char *path, bool is_removed)
     *kept = xstrdup(path);
 }
 
-/* The path of a directory in the list may be old or cut, so that of the dump replaces it. */
+/* Examines each snapshot of the list. The path of a directory in the list may be old or
+ * shortened, so its path in the dump (`spool`) replaces it. */
 static int examine_listed(struct walk *w, struct spool *spool,
                           const struct msg_snapshot_list_r *list)
 {

@@ -1,4 +1,12 @@
-/* A dump of the metadata, kept in temporary files. */
+/* Keeps a dump of the metadata in temporary files (spool.h). There are three:
+ *
+ * - `names` has each name with its parent and inode. spool_paths reads it twice: first for the
+ *   directories, and then for the wanted inodes.
+ * - `chunks` has a struct named_chunk for each chunk of each file. It is mapped, and sorted in
+ *   place.
+ * - `further` has the chunk slots other than a file's first, which is part of its inode. The
+ *   dump sends them before the inodes, but their layout is in the inode. Both are sorted by
+ *   inode, so add_inode merges them. */
 #include "admin/check/spool.h"
 
 #include <errno.h>
@@ -60,6 +68,8 @@ static FILE *temporary_file(void)
 
 /* ---- fetching; ferror tells at the end whether all was written ---- */
 
+/* Records what the targets must store for one chunk slot. A shared chunk has the id of its
+ * *origin*, the file that has written it. For a packed chunk they store the bundle. */
 static void add_chunk(struct fetch *f, uint8_t layout, const struct rec_dump_chunk *r)
 {
     struct chunk_id id = {r->origin ? r->origin : r->inode, r->index, r->generation};
@@ -122,6 +132,8 @@ static int add_piece(void *arg, const struct msg_meta_dump_r *r, struct err_text
         (void)fwrite(name.name.data, 1, name.name.size, f->spool->names);
     }
     for (struct slice at = r->chunks.raw; rec_dump_chunk_next(&at, &chunk);)
+        /* A slot that only snapshots have brings its layout along, because its inode may be
+         * gone. */
         if (chunk.saved_layout != 0)
             add_chunk(f, chunk.saved_layout, &chunk);
         else

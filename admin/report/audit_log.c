@@ -1,12 +1,21 @@
-/* Reads the audit log with its paths (audit_log.h).
+/* Reads the audit log, and finds the path that each event had at its time (audit_log.h).
  *
- * An event names inodes, because the state machine cannot afford to find paths. The place of an
- * inode at an event is where the next later rename or removal took it from. If there is none, it
- * has not moved, so a listing of the present shows it.
+ * An event names inodes, because the metaservers cannot afford to find paths. A path is built
+ * from the *place* (directory and name) of each inode on it. place_at takes that place from:
+ * 1. the last earlier event that has given the inode a name;
+ * 2. or else the next later rename or removal, which says where it took the inode from;
+ * 3. or else a listing of the present, because the inode has not moved since.
  *
- * Why that is right while the tree changes: the log is fetched again after the listings, until a
- * round needs no new listing. Each listing is then older than the end of the fetched log. So an
- * inode without a later move in that log was in the same place from the event until the listing. */
+ * For example, event 5 changes inode 12, and event 9 renames inode 12 from /a/x to /b/y. The
+ * path of event 5 is then /a/x, although a listing shows /b/y.
+ *
+ * The tree may change meanwhile. So audit_log_read resolves all events without output, and
+ * fetches the log again, until a pass needs no new listing (`has_asked`). Each listing is then
+ * older than the end of the fetched log. So an inode without a later move in that log was in the
+ * same place from the event until the listing. A last pass calls the caller's function.
+ *
+ * The events are kept encoded in `rows`, with their positions in `offsets`. `paths` caches the
+ * paths of directories, and is emptied at each event that may change one. */
 #include "admin/report/audit_log.h"
 
 #include <limits.h>
@@ -37,7 +46,8 @@ static struct rec_audit_event event_at(const struct audit_log *l, size_t index)
     return event;
 }
 
-/* `moves` has the indexes of the events that change each inode's names, in a struct bytes. */
+/* Appends events. For each inode, l->moves gets the indexes of the events that change its names,
+ * as an array of size_t in a struct bytes. */
 static void take_events(struct audit_log *l, struct slice raw)
 {
     struct rec_audit_event e;
@@ -54,7 +64,8 @@ static void take_events(struct audit_log *l, struct slice raw)
     }
 }
 
-/* Up to the end that the log has at the first reply. */
+/* Fetches the events that follow those in memory, up to the end that the log has at the first
+ * reply. */
 static void fetch_events(struct audit_log *l, int64_t since_ns)
 {
     struct bytes out = {0};
@@ -90,6 +101,8 @@ struct directory {
     struct map names; /* inode -> text */
 };
 
+/* Fetches the directory's parent and, if `lists`, its names. The cursor UINT64_MAX asks for no
+ * names. */
 static void fetch_directory(struct audit_log *l, uint64_t inode, bool lists, struct directory *d)
 {
     struct bytes out = {0};
@@ -133,14 +146,15 @@ struct place {
     struct slice name; /* empty = not known */
 };
 
-/* Where the inode was at the event `index`. `dir`: that of a file, which may have several names;
- * 0 for a directory, or a file without a name. What was in the trash by then has the place of its
- * removal. */
+/* Returns where the inode was at the event `index`. A file may have several names, so `dir` says
+ * in which directory to look. It is 0 for a directory, and for a file without a name. An inode
+ * that was in the trash by then has the place from which it was removed. */
 static struct place place_at(struct audit_log *l, size_t index, uint64_t inode, uint64_t dir)
 {
     const struct bytes *list = map_get(&l->moves, inode);
     const size_t *moves = list ? (const size_t *)(const void *)list->data : NULL;
     size_t count = list ? list->size / sizeof *moves : 0, low = 0;
+    /* Afterwards, moves[low] is the first move after the event. */
     for (size_t high = count; low < high;) {
         size_t middle = low + (high - low) / 2;
         if (moves[middle] <= index)
@@ -153,7 +167,7 @@ static struct place place_at(struct audit_log *l, size_t index, uint64_t inode, 
     struct place given = last.kind == AUDIT_RENAME ? (struct place){last.new_dir, last.new_name}
                                                    : (struct place){last.dir, last.name};
     if (low > 0 && last.kind != AUDIT_REMOVE && (dir == 0 || given.dir == dir))
-        return given; /* that spares most listings */
+        return given; /* case 1, which saves most listings */
     for (size_t i = low; i < count; i++) {
         struct rec_audit_event move = event_at(l, moves[i]);
         if ((move.kind == AUDIT_RENAME || move.kind == AUDIT_REMOVE) &&
@@ -265,7 +279,9 @@ static bool may_match(struct audit_log *l, const struct audit_filter *f, size_t 
     return meets;
 }
 
-/* True if it matches. The caller frees its paths in any case. */
+/* Finds the paths of an event, and returns true if it matches the filter. The caller frees the
+ * paths in any case. An event with an empty name changes no name, so the inode's place must be
+ * found. */
 static bool resolve(struct audit_log *l, const struct audit_filter *f, size_t index,
                     struct audit_entry *ret)
 {

@@ -53,7 +53,7 @@ static int fetch_cold_rules(struct blocking_client *b, struct directories *all,
                             struct err_text *why)
 {
     struct bytes out = {0};
-    struct msg_cold_rules_r r = {.rules.count = 1};
+    struct msg_cold_rules_r r = {.rules.count = 1}; /* an empty page ends the list */
     struct rec_cold_rule_info rule = {.dir = 0};
     int status = 0;
     while (status == 0 && r.rules.count > 0) {
@@ -86,7 +86,8 @@ void directories_release(struct directories *all)
 
 /* ---- paths ---- */
 
-/* Leaves the path NULL if the directory has been removed, or if no command would take it. */
+/* Builds the path backwards, from the directory up to the root. Leaves it NULL if the directory
+ * has been removed, or if the path exceeds PATH_MAX. */
 static void find_path(struct directories *all, struct directory *d)
 {
     char path[PATH_MAX];

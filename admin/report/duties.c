@@ -1,4 +1,9 @@
-/* Finds the duties of a machine by its name or its address. */
+/* Lists the *duties* that end when machines leave the cluster (duties.h): the off-site backup,
+ * the sending of alerts, the dashboard (`page` in the code), and mounts.
+ *
+ * The cluster knows a duty only by a host name or an address: from a *note* in the status, which
+ * records when a periodic duty was last done, from the name of a dashboard's key, or from a
+ * session. These are compared with the names and addresses of the machines in `set`. */
 #include "admin/report/duties.h"
 
 #include <stdarg.h>
@@ -56,6 +61,8 @@ static void add_offsite(const struct msg_status_r *s, const struct target_set *s
     struct rec_note note;
     char name[TABLE_CELL_MAX];
     for (struct slice at = s->notes.raw; rec_note_next(&at, &note);)
+        /* A count of 0 means that the backup was turned off. A note without a machine may be
+         * from any. */
         if (note.kind == NOTE_OFFSITE && note.count > 0 &&
             (note.machine.size == 0 || has_name(s, set, note.machine)))
             add(text,

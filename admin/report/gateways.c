@@ -1,4 +1,8 @@
-/* The gateways, and the lines of health about them. */
+/* The SMB and NFS gateways, and the lines of health about them (gateways.h).
+ *
+ * Each gateway regularly writes a *note* into the cluster's status, whose `count` is its state.
+ * *Partners* are gateways with the same floating address: one serves it, and another stands by.
+ * Health warns if an address is not served, or has no standby. */
 #include "admin/report/gateways.h"
 
 #include <string.h>
@@ -7,14 +11,16 @@
 
 #include "common/base/banned.h"
 
-/* Gateways of different exports cannot serve the same files, whatever they claim. */
+/* `scope` is 1 + the export of the gateway's key, or 0 if that is not known. Gateways of
+ * different exports cannot serve the same files, even if they claim the same address. */
 static bool are_partners(const struct gateway *one, const struct gateway *other)
 {
     return strcmp(one->address, other->address) == 0 &&
            (one->scope == other->scope || one->scope == 0 || other->scope == 0);
 }
 
-/* A gateway that dies cannot take its report back. */
+/* True if a partner has claimed the address more recently. A gateway that dies cannot withdraw
+ * its report that it is serving. */
 static bool is_replaced(const struct gateways *all, const struct gateway *one)
 {
     for (const struct gateway *other = all->items; other < all->items + all->count; other++)

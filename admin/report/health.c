@@ -1,4 +1,16 @@
-/* The lines of health about shards, chunkservers, jobs and periodic duties. See health.h. */
+/* Builds the report of health from the leader's status (health.h).
+ *
+ * health_judge_with_jobs, at the end of this file, calls all judges. Each judge_* or
+ * health_judge_* looks at one subject, and adds a line for each problem. This file has those
+ * about shards, chunkservers, clients, jobs and the check of all files. The others are in
+ * health/, and in the files about mirrors, gateways, clocks and so on.
+ *
+ * The first r->cluster_lines lines are about the whole cluster, or are errors. Warnings about
+ * single disks follow. A line with HEALTH_OK is only a hint.
+ *
+ * A *note* in the status records when a periodic duty or an event last happened, and the version
+ * of the shard table at that time. A target's `state` is what the leader observes, and its
+ * `admin` is what the operator has ordered: active (0), draining or maintenance. */
 #include "admin/report/health.h"
 
 #include <stdarg.h>
@@ -15,6 +27,8 @@
 #include "admin/report/senders.h"
 #include "admin/report/tolerances.h"
 
+/* True if the cluster has given up copies since the last check of all files began, because
+ * servers have lost power or were forgotten. */
 static bool has_forgotten(const struct msg_status_r *s)
 {
     return health_note(s, NOTE_FORGOT).table_version >
@@ -24,6 +38,7 @@ static bool has_forgotten(const struct msg_status_r *s)
 bool health_check_is_due(const struct msg_status_r *s, uint64_t age_ms)
 {
     struct health_note checked = health_note(s, NOTE_FILES_CHECKED);
+    /* An incomplete check records the table version 0. */
     return has_forgotten(s) || checked.age_ms > age_ms ||
            (checked.is_written && checked.table_version == 0);
 }
@@ -64,7 +79,7 @@ static void add_figures(const struct rec_target_status *t, struct health_report 
     r->targets_up += t->state == TARGET_UP;
     struct wire_figures figures = t->figures;
     if (t->state != TARGET_UP)
-        figures.lost_chunks = 0; /* now others are the heads */
+        figures.lost_chunks = 0; /* the new heads of its shards count them */
     figures_add(&r->figures, &figures);
 }
 
@@ -88,6 +103,7 @@ static bool sum_targets(const struct msg_status_r *s, struct health_report *r)
         on_purpose += t.state != TARGET_UP && t.state != TARGET_FAILED &&
                       (t.admin == TARGET_MAINTENANCE || (t.admin && t.slots == 0));
     }
+    /* Several targets may report parts of the same lost cold chunk. */
     if (s->lost_repeats < r->figures.lost_chunks)
         r->figures.lost_chunks -= s->lost_repeats;
     return on_purpose > 0 && away == on_purpose;
@@ -108,6 +124,8 @@ static const char *host_name(const struct msg_status_r *s, const char *host,
     return ret_name;
 }
 
+/* Reports the connections that this target relays. t->relays is a text with "HOST TARGET " for
+ * each. */
 static void judge_routes(const struct msg_status_r *s, const struct rec_target_status *t,
                          struct health_report *r)
 {
@@ -122,12 +140,14 @@ static void judge_routes(const struct msg_status_r *s, const struct rec_target_s
                    host_name(s, host, from), to, server_name(s, t, via));
 }
 
+/* Reports a disk that was rolled back, has lost flushed chunks, or has corrupt data. */
 static void judge_faults(const struct msg_status_r *s, const struct rec_target_status *t,
                          struct health_report *r)
 {
     char name[TARGET_NAME_MAX], count[TEXT_SIZE];
     if (!t->faults || t->state == TARGET_OUT || (t->state == TARGET_FAILED && !t->slots_went_back))
         return;
+    /* An estimate, from the average size of an unavailable shard. The divisor is at least 1. */
     uint64_t went_back_bytes = s->bytes_unavailable /
                                (s->shards_unavailable + !s->shards_unavailable) *
                                t->slots_went_back;
@@ -156,7 +176,7 @@ static void judge_faults(const struct msg_status_r *s, const struct rec_target_s
                    name, name, name, name);
 }
 
-static bool lacks_bytes(const struct wire_figures *f)
+static bool is_over_90_percent(const struct wire_figures *f)
 {
     return f->bytes_total && f->bytes_used > f->bytes_total / 10 * 9;
 }
@@ -170,7 +190,7 @@ static bool is_at_reserve(const struct wire_figures *f)
 
 bool health_is_full(const struct wire_figures *f)
 {
-    return lacks_bytes(f) || is_at_reserve(f) || figures_inodes_percent(f) >= 90;
+    return is_over_90_percent(f) || is_at_reserve(f) || figures_inodes_percent(f) >= 90;
 }
 
 const char *health_of_class(const struct msg_status_r *s, unsigned disk_class,
@@ -194,7 +214,7 @@ static void judge_targets(const struct msg_status_r *s, const struct msg_job_lis
         if (t.state != TARGET_UP)
             continue; /* its figures are old */
         judge_routes(s, &t, r);
-        if (t.admin != TARGET_DRAINING && lacks_bytes(&t.figures))
+        if (t.admin != TARGET_DRAINING && is_over_90_percent(&t.figures))
             add_single(r, name, HEALTH_WARN,
                        "NEARLY_FULL  %s is over 90 %% full, and writes to it will fail when only "
                        "its reserved space is left; delete files, or add a disk%s",
@@ -212,7 +232,8 @@ static void judge_targets(const struct msg_status_r *s, const struct msg_job_lis
     }
 }
 
-/* Counts what waits for a writer, which is no problem, or for a repair, whose cause has a line. */
+/* Counts the blocked items of a job that need no warning. They wait for a writer, which is no
+ * problem, or for a repair, whose cause has a line of its own. */
 static uint32_t count_waiting(const struct msg_job_list_r *jobs, uint32_t job)
 {
     struct slice cursor = jobs->blocked.raw;
@@ -282,7 +303,9 @@ static void judge_waiting(const struct msg_status_r *s, struct health_report *r)
     bytes_release(&awaited);
 }
 
-/* A disk that was given up keeps its cold slots until there is a place for them. */
+/* Reports the unavailable shards that judge_waiting does not. A forgotten disk (TARGET_OUT)
+ * keeps its slots of cold shards until another disk takes them. If no other absent disk has
+ * slots, starting a server will not help. */
 static void judge_unavailable(const struct msg_status_r *s, struct health_report *r)
 {
     struct rec_target_status t;
@@ -315,7 +338,8 @@ static uint64_t differing_chunks(const struct msg_status_r *s)
     return most;
 }
 
-/* One weekly check may fail before that is an alarm. */
+/* Reports the result of the last check of all files, and whether another is due. The check runs
+ * weekly, and one run may fail without a warning. */
 static void judge_files(const struct msg_status_r *s, struct health_report *r)
 {
     struct health_note checked = health_note(s, NOTE_FILES_CHECKED);
@@ -347,7 +371,7 @@ static void judge_new_leader(const struct msg_status_r *s, struct health_report 
     struct rec_target_status t;
     unsigned unheard = 0;
     while (rec_target_status_next(&cursor, &t))
-        unheard += t.state == TARGET_UP && t.heard_ms == UINT32_MAX;
+        unheard += t.state == TARGET_UP && t.heard_ms == UINT32_MAX; /* never heard */
     if (unheard)
         add(r, HEALTH_WARN,
             "NEW_LEADER  m%u has just become the leader, and does not know yet whether %u %s up; "
@@ -388,8 +412,8 @@ static void judge_clients(const struct msg_status_r *s, struct health_report *r)
     judge_refused(s, r);
 }
 
-/* No alarm: nothing can end it, since the number of shards is fixed. Tests make a few disks with a
- * few shards on purpose. */
+/* Only a hint, because the number of shards is fixed, so a warning could never be cleared. Small
+ * clusters are exempt, because tests give them few shards on purpose. */
 static void judge_shard_count(const struct msg_status_r *s, struct health_report *r)
 {
     enum { SLOTS_LEAST = 10, DISKS_LEAST = 32 };
@@ -401,7 +425,8 @@ static void judge_shard_count(const struct msg_status_r *s, struct health_report
             s->shard_count, r->targets_up);
 }
 
-/* One line, for the worst disk. A hard disk reads a small rest again within minutes. */
+/* One line, for the disk with the most unlocked index. A small amount is harmless, because even
+ * a hard disk reads it again within minutes. */
 static void judge_index_memory(const struct msg_status_r *s, struct health_report *r)
 {
     enum { HARMLESS_BYTES = 64 << 20 };
@@ -438,7 +463,8 @@ static struct slice server_of(const struct msg_status_r *s, uint32_t target)
     return slice_str("?");
 }
 
-/* No alarm: nothing is at risk, and df says what fits. While a disk is away, it is the cause. */
+/* Only a hint, because nothing is at risk, and df shows what fits. It is omitted while a disk is
+ * away, because the absence may then be the cause. */
 static void judge_unusable(const struct msg_status_r *s, struct health_report *r)
 {
     char size[TEXT_SIZE], largest[TARGET_NAME_MAX], smallest[TARGET_NAME_MAX];
@@ -464,8 +490,9 @@ static bool has_disk_of_class(const struct msg_status_r *s, unsigned disk_class)
     return false;
 }
 
-/* While deletes are held, the leader keeps every table of the backup. The status does not say
- * whether files still use it, so the line names both cases. */
+/* Reports a layout whose shards cannot be placed, for lack of servers. After a restore, while
+ * deletes are held, the leader keeps every shard table of the backup. The status does not say
+ * whether files still use that layout, so the line names both cases. */
 static void judge_unformed(const struct msg_status_r *s, struct health_report *r)
 {
     char of_class[TEXT_SIZE];

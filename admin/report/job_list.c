@@ -1,4 +1,8 @@
-/* The list of jobs. */
+/* The list of jobs as a table, as lines of `cairn status`, and as JSON (job_text.h).
+ *
+ * A JOB_DRAIN empties targets. A JOB_COPIES works on the files below a path, and its `goal` says
+ * whether it changes their layout, warms them or cools them. Its `disks` is 1 + the wanted class
+ * of disks, or 0 to keep the class. */
 #include <string.h>
 #include <time.h>
 
@@ -67,6 +71,7 @@ void jobs_print(const struct msg_status_r *s, const struct msg_job_list_r *jobs)
 {
     struct text_table table = {.spare = "STARTED MOVED RATE"};
     struct rec_job_info job = {.kind = JOB_COPIES};
+    /* A blank row gives the table its heads, even if there are no jobs. */
     add_row(&table, s, &job);
     text_table_keep_heads(&table);
     for (struct slice at = jobs->jobs.raw; rec_job_info_next(&at, &job);)

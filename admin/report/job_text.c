@@ -1,4 +1,11 @@
-/* Jobs for people and scripts: names, progress, what is blocked. */
+/* Texts and JSON about one job: its name, why it is blocked, and its progress (job_text.h).
+ *
+ * A JOB_DRAIN empties targets. A JOB_COPIES works on the files below a path, and its `goal` says
+ * whether it changes their layout, warms them, or cools them (GOAL_COOL and above). Its `disks`
+ * is 1 + the wanted class of disks, or 0 to keep the class.
+ *
+ * The fields named `slots` count a job's items of work: shards for a drain, chunks for cooling,
+ * and files otherwise. */
 #include "admin/report/job_text.h"
 
 #include <stdlib.h>
@@ -128,7 +135,8 @@ static unsigned reason_index(uint8_t reason)
     return reason < JOB_REASONS_END ? reason : 0;
 }
 
-/* Only what needs the operator is "blocked". */
+/* A reason that passes by itself is shown as "waiting", and one that needs the operator as
+ * "blocked". */
 static const char *verdict_of(uint8_t reason)
 {
     bool passes = reason == JOB_REPAIR || reason == JOB_FILE_OPEN || reason == JOB_OTHER_JOB ||

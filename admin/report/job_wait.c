@@ -1,4 +1,14 @@
-/* Waiting for the end of a job. */
+/* Waits for the end of a job (job_wait.h). A job is a drain, or a JOB_COPIES, which changes the
+ * layout of the files below a path, warms them or cools them.
+ *
+ * job_wait polls the leader's list of jobs. It shows the progress in one of three forms: a block
+ * that is redrawn on a terminal, a line every LINE_MS for a log, or JSON events. Ctrl-C prints
+ * how to continue, and ends only this process. The functions say_* print the result, and return
+ * the exit code.
+ *
+ * After a drain, say_drained decides from a fresh status whether the servers are safe to power
+ * off. They are not if one of their disks is in use again, if a disk may hold data that the
+ * cluster has lost, or if the quorum needs a metaserver on their machines. */
 #include "admin/report/job_wait.h"
 
 #include <signal.h>
@@ -19,7 +29,7 @@ enum { POLL_US = 500000, LINE_MS = 10000, EVENT_MS = 2000, PARTING_MAX = 640 };
 
 /* ---- Ctrl-C ---- */
 
-static char parting[PARTING_MAX];
+static char parting[PARTING_MAX]; /* prepared, because a signal handler cannot format it */
 
 /* Ends the process at once, because the request under way may take seconds. */
 static void on_signal(int number)
@@ -31,14 +41,14 @@ static void on_signal(int number)
     (void)raise(number); /* delivered when this returns */
 }
 
-/* "server" or "disk", as the command was: the name of a server's first disk is the server's, too.
- */
+/* Returns "disk" or "server", to repeat the user's command. The name alone does not tell,
+ * because a server's first disk has the name of the server. */
 static const char *noun(const struct job_wait *w)
 {
     return w->words.is_exact ? "disk" : "server";
 }
 
-static void on_interrupt_say(const struct job_wait *w, const char *name)
+static void install_parting_message(const struct job_wait *w, const char *name)
 {
     struct sigaction action = {.sa_handler = on_signal};
     if (w->kind == JOB_COPIES)
@@ -188,7 +198,9 @@ static int say_cooled(const struct job_wait *w, const struct rec_job_info *job)
 static int say_copied(const struct job_wait *w, const struct rec_job_info *job)
 {
     char files[TEXT_SIZE], bytes[TEXT_SIZE], left[TEXT_SIZE];
-    bool are_cold = w->goal == GOAL_LAYOUT && caller_self()->uid == 0; /* root skips no others */
+    /* job->refused counts small cold files and the files of other users. Root may change any
+     * file, so for root all of them are cold, which is no failure. */
+    bool are_cold = w->goal == GOAL_LAYOUT && caller_self()->uid == 0;
     text_print_line(stdout, "%s: %s existing %s got %s, %s copied", w->path,
                     text_count(job->slots_done, files),
                     text_plural(job->slots_done, "file", "files"), result_text(w).text,
@@ -288,8 +300,9 @@ static bool may_have_lost(const struct job_wait *w, const struct msg_status_r *n
     return false;
 }
 
-/* D32: a new leader marks drained disks as needed until it has heard all targets, although its
- * status shows no loss. That ends soon, because a silent target goes offline. */
+/* True if the drained disks are marked `may_have_lost` although the status shows no loss. A new
+ * leader does that as a precaution until it has heard all targets (D32). It ends soon, because a
+ * silent target goes offline. */
 static bool is_undecided(const struct job_wait *w, const struct msg_status_r *now)
 {
     struct rec_target_status t;
@@ -428,9 +441,9 @@ int job_wait(const struct job_wait *w)
     struct progress progress;
     struct bytes bytes = {0};
     char name[JOB_NAME_MAX];
-    int code = -1;
+    int code = -1; /* the exit code; -1 = keep waiting */
     progress_init(&progress);
-    on_interrupt_say(w, job_name(w->kind, w->job, name));
+    install_parting_message(w, job_name(w->kind, w->job, name));
     while (code < 0) {
         struct msg_job_list_r jobs;
         struct rec_job_info job;
@@ -449,7 +462,8 @@ int job_wait(const struct job_wait *w)
             is_found = true;
             show_found(&shown, w);
             progress_add(&progress, &job, loop_now_ms());
-            if (w->patience_ms == 0 && job.state != JOB_CANCELLED) /* nothing is left of it */
+            /* A short wait shows no progress, and a cancelled job has none to show. */
+            if (w->patience_ms == 0 && job.state != JOB_CANCELLED)
                 show(&shown, w, &view);
             if (job.state == JOB_DONE)
                 code = w->goal == GOAL_COOL    ? say_cooled(w, &job)

@@ -1,4 +1,14 @@
-/* The texts about mirrors (mirrors.h). */
+/* Describes mirrors from the leader's status, as text, as JSON and as lines of health
+ * (mirrors.h).
+ *
+ * The *site record* has this cluster's role and, at a standby, the state of its rounds. A struct
+ * rec_standby describes a standby's *copy*. A source has one for each standby, from its reports.
+ * mirrors_own_copy builds the same record at the standby, so both sites use the same texts.
+ *
+ * In a copy, `complete_ns` is the time up to which it has the source's files, or 0 before the
+ * first round has ended. `paths` has the mirrored directories, each followed by a newline. Its
+ * *gaps* are the files that have `failed`, the exports that are `missing`, and possible damage
+ * at the standby (`is_suspect`). */
 #include "admin/report/mirrors.h"
 
 #include <stdarg.h>
@@ -40,6 +50,9 @@ uint64_t mirrors_age_ms(const struct msg_status_r *s, int64_t time_ns)
                                   : 0;
 }
 
+/* Hashes three signs of damage: lost chunks, a check of all files that is due because copies
+ * were given up or the last one was incomplete, and a check that has found damaged files. So the
+ * stamp changes with each new loss. */
 uint64_t mirrors_damage_stamp(const struct msg_status_r *s)
 {
     struct rec_target_status t;
@@ -57,13 +70,14 @@ uint64_t mirrors_damage_stamp(const struct msg_status_r *s)
         return 0;
     uint8_t hash[SHA1_SIZE];
     checksum_sha1(signs, sizeof signs, hash);
-    return load_u64(hash) >> 1 | 1;
+    return load_u64(hash) >> 1 | 1; /* neither 0 nor MIRROR_UNCHECKED */
 }
 
 struct rec_standby mirrors_own_copy(const struct msg_status_r *s)
 {
     struct rec_site site = mirrors_site(s);
     uint64_t stamp = mirrors_damage_stamp(s);
+    /* site.checked is the last stamp whose damage a round has dealt with. */
     bool is_unchecked = site.checked == MIRROR_UNCHECKED || (stamp != 0 && stamp != site.checked);
     return (struct rec_standby){.since_ns = site.role_ns,
                                 .complete_ns = site.complete_ns,
@@ -328,7 +342,8 @@ static void judge_standby(const struct msg_status_r *s, const struct rec_standby
             name, mirrors_gaps_text(one, text), *error ? ": " : "", error);
 }
 
-/* A new export has no copy until its turn comes. */
+/* Missing exports are ignored during a round, because a new export has no copy until its turn
+ * comes. */
 static void judge_own_copy(const struct msg_status_r *s, const struct rec_site *site,
                            struct health_report *r)
 {

@@ -1,4 +1,9 @@
-/* Usage and quotas of users and groups (owners.h). */
+/* Fetches, names and prints the usage and quotas of users and groups (owners.h).
+ *
+ * An owner is one number, which packs an export, a kind (user or group) and an id. Export 0 has
+ * all files outside the exports. The id OWNER_DEFAULT stands for the default quota of that kind.
+ * In a record, `bytes_max` and `files_max` are the limits in force, and the fields `own_*` are
+ * those that were set for this owner itself; 0 means no limit. */
 #include "admin/report/owners.h"
 
 #include <grp.h>
@@ -65,6 +70,7 @@ int owners_fetch(struct blocking_client *b, size_t count_max, struct owner_list 
         return err_set(ERR_REFUSED, why,
                        "usage by user and group needs release 0.8.0 on the servers; see: cairn "
                        "upgrade");
+    /* The list is sorted by export. Only the clients know the path of an export. */
     bool has_exports = list->count > 0 && owner_export(list->items[list->count - 1].owner) != 0;
     return status == 0 && has_exports ? fetch_clients(b, list, why) : status;
 }

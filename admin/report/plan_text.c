@@ -1,4 +1,14 @@
-/* The plan of a drain with its arithmetic. */
+/* Prints the *plan* of a drain, as text or JSON (job_text.h). The plan is the leader's list of
+ * checks of whether the drain can succeed. A failed check is followed by advice.
+ *
+ * Each check has two numbers, whose meaning depends on its kind:
+ *
+ *   check                  need                            have
+ *   SPACE                  bytes to move                   free bytes of the other disks
+ *   SERVERS, COPIES        replicas, or disks for parts    servers or disks that remain
+ *   ZONES, RACKS, HOSTS    failure domains now             failure domains afterwards
+ *   FULLEST                permille of the fullest disk    the limit in permille
+ *   LAST_COPY              shards without a readable copy  unused */
 #include "admin/report/job_text.h"
 
 #include "common/base/tolerance.h"
@@ -46,6 +56,8 @@ static enum domain_kind domain_of(const struct rec_job_check *c)
                                          : DOMAIN_SERVER;
 }
 
+/* For replicas, the numbers count the domains that have a copy. For cold files, they are 1 + the
+ * number of domains that may be lost. */
 static void print_tolerance(FILE *out, const struct rec_job_check *c)
 {
     int need = (uint8_t)c->need, have = (uint8_t)c->have;

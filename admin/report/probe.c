@@ -78,7 +78,7 @@ static bool ask_metas(struct probe *p)
         if (status == 0 && one->node == 0 &&
             decode_meta_member_r(bytes_slice(&bytes), &said) == 0 && said.metas.count > 0) {
             list_metas(said.metas, &p->metas);
-            i = 0;
+            i = 0; /* start again with the new list */
         }
     }
     bytes_release(&bytes);
@@ -120,7 +120,7 @@ void probe_fail(struct probe *p, int status, struct err_text *why, struct health
 {
     if (!ask_metas(p))
         status = err_set(ERR_WRONG_CLUSTER, why, "a metaserver refuses the key");
-    if (p->client && !may_come_back(status)) { /* the next attempt uses the key of then */
+    if (p->client && !may_come_back(status)) { /* reconnect, because the key may change */
         (void)blocking_stop(p->client);
         p->client = NULL;
     }

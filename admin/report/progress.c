@@ -1,4 +1,9 @@
-/* How far a job is. */
+/* Computes the progress of a job from the leader's reports (progress.h). `slots` counts the
+ * job's items of work: shards, files or chunks.
+ *
+ * The rate comes from a ring of samples over the last PROGRESS_WINDOW_MS. Until the samples show
+ * progress, the leader's own rate is used. A new leader must first count what is left, so its
+ * first reports must not reset the figures. */
 #include "admin/report/progress.h"
 
 #include <string.h>
@@ -30,9 +35,8 @@ static double share(double done, double left)
     return done + left > 0 ? done / (done + left) : 1;
 }
 
-/* The smaller share of bytes and slots: a leader that has just begun does not know all bytes yet.
- * What is written meanwhile makes the whole larger, so the share may fall: the number shown does
- * not. */
+/* Returns the smaller of the shares of bytes and of slots, because a new leader does not know
+ * all bytes yet. New writes enlarge the job, but the result never falls. */
 static unsigned permille_of(const struct progress *p)
 {
     double bytes = share((double)p->bytes_done, (double)p->bytes_left);
@@ -72,7 +76,8 @@ static uint64_t time_for(uint64_t left, double per_ms)
     return per_ms > 0 ? (uint64_t)((double)left / per_ms) : PROGRESS_NO_ETA;
 }
 
-/* Whichever takes longer of the bytes and the slots. */
+/* Sets the rate, and the remaining time: the longer of the times for the bytes and for the
+ * slots. */
 static void estimate(struct progress *p, uint64_t leaders_rate)
 {
     double bytes = 0, slots = 0;
@@ -105,10 +110,12 @@ static void take(struct progress *p, const struct rec_job_info *job)
     if (!job->is_counting) { /* while the leader counts, keep the last values */
         p->is_known = true;
         p->slots_left = job->slots_left;
+        /* A running job with slots but no bytes left keeps the old figures. Either a new leader
+         * has not heard the sizes yet, or the remaining slots are empty. */
         if (job->slots_left == 0 || job->bytes_left > 0 || job->state != JOB_RUNNING) {
             p->chunks_left = job->chunks_left;
             p->bytes_left = job->bytes_left;
-        } /* else a new leader that has not heard of them, or what is left is empty */
+        }
     }
     p->slots_moving = job->slots_moving;
     p->slots_blocked = job->slots_blocked;

@@ -1,4 +1,6 @@
-/* The machines that send alerts, and the lines of health about them. */
+/* The machines that send alerts, and the lines of health about them (senders.h). Each sender
+ * regularly renews a *note* in the cluster's status. The note's kind is NOTE_SENDER + the
+ * sender's place, and its `count` is the sender's state. */
 #include "admin/report/senders.h"
 
 #include <string.h>

@@ -1,4 +1,9 @@
-/* Chunkservers and their targets as tables and JSON. */
+/* Chunkservers and their targets as tables and JSON (server_text.h).
+ *
+ * A struct server_row has, in `sum`, the figures of all targets of one server. A `heard_ms` of
+ * UINT32_MAX means that this leader has not heard the target yet. A table's `spare` lists the
+ * columns to leave out in a narrow terminal. Each table begins with a blank row, which
+ * text_table_keep_heads removes again, so that even an empty table has its heads. */
 #include "admin/report/server_text.h"
 
 #include <stdio.h>
@@ -84,7 +89,7 @@ struct usage_cells {
     struct cell chunks, bytes, free, full;
 };
 
-/* A new leader knows none of them at first. */
+/* Gives dashes for a target whose figures a new leader does not know yet. */
 static struct usage_cells usage_cells(const struct rec_target_status *t)
 {
     const struct wire_figures *f = &t->figures;

@@ -1,4 +1,5 @@
-/* The sessions of a cluster with their figures, as text and JSON. */
+/* The sessions of a cluster with their figures, as text and JSON (sessions.h). A `heard_ms` of
+ * UINT32_MAX means that this leader has not heard the session yet, and so has no figures of it. */
 #include "admin/report/sessions.h"
 
 #include <string.h>

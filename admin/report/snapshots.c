@@ -1,4 +1,9 @@
-/* The list of snapshots and schedules. */
+/* Fetches and prints the list of snapshots and schedules, and predicts how many snapshots a
+ * change of retention would expire (snapshots.h).
+ *
+ * The list has a record for each directory with snapshots or a schedule, and one for each
+ * snapshot, the oldest first. A *retention* is four counts: how many hourly, daily, weekly and
+ * monthly snapshots to keep. */
 #include "admin/report/snapshots.h"
 
 #include <time.h>
@@ -68,7 +73,15 @@ struct retention snapshots_schedule_of(const struct msg_snapshot_list_r *list, u
     return next_dir(&at, dir, &d) ? RETENTION_OF(d) : (struct retention){0};
 }
 
-/* The scheduled ones with this token, if only `r` were kept. */
+/* ---- the prediction of expiry ----
+ *
+ * Only scheduled snapshots expire, and their `token` says which retention applies:
+ * - Token 0: this cluster's schedule has taken the snapshot. The directory's schedule applies.
+ * - SNAPSHOT_RECEIVED: a mirror's round has taken it, while this cluster was a standby. Each count
+ *   is the larger of the schedule's and the *site's retention*, which `cairn mirror follow` sets.
+ *   After a failover no such snapshots follow, so the counts shrink as time passes. */
+
+/* Counts the scheduled snapshots with this token that the retention `r` would not keep. */
 static unsigned count_beyond(const struct msg_snapshot_list_r *list, uint64_t dir, uint64_t token,
                              struct retention r)
 {
@@ -78,11 +91,13 @@ static unsigned count_beyond(const struct msg_snapshot_list_r *list, uint64_t di
     for (struct slice at = list->snapshots.raw;
          count < SNAPSHOTS_MAX && next_snapshot(&at, dir, &s);)
         if (s.is_scheduled && s.token == token) {
-            *--first = s.time_ns;
+            *--first = s.time_ns; /* backwards, because retention_surplus needs the newest first */
             count++;
         }
+    /* An empty retention keeps none of the received snapshots. */
     if (token == SNAPSHOT_RECEIVED && retention_total(r) == 0)
         return count;
+    /* Remove one surplus snapshot at a time, until the retention keeps all that are left. */
     for (unsigned at; (at = retention_surplus(r, first, count)) < count; beyond++)
         memmove(first + at, first + at + 1, (--count - at) * sizeof *first);
     return beyond;
@@ -94,6 +109,8 @@ static struct retention site_retention(const struct rec_snapshot_dir *d)
                               d->received_monthly};
 }
 
+/* The retention that applies to received snapshots now. d->primary_ns is when this cluster
+ * became primary, or 0 if it is not. */
 static struct retention received_retention(const struct rec_snapshot_dir *d,
                                            struct retention schedule)
 {
@@ -118,6 +135,8 @@ unsigned snapshots_received_beyond(const struct msg_snapshot_list_r *list,
 {
     return count_beyond(list, d->dir, SNAPSHOT_RECEIVED, retention_of_both(site, RETENTION_OF(*d)));
 }
+
+/* ---- output ---- */
 
 const char *snapshots_time_text(int64_t time_ns, char ret_text[TEXT_SIZE])
 {

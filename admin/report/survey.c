@@ -1,4 +1,9 @@
-/* One look at a cluster, and its JSON. */
+/* Takes one look at a cluster, and turns it into JSON (survey.h).
+ *
+ * survey_fetch gets the status and the jobs, and judges the health. It then adds what the status
+ * lacks: the checkpoints of each metaserver, and the largest users if a disk is nearly full. The
+ * rest of the file builds the parts of `cairn status -o json`. A figure that is not known is
+ * null. */
 #include "admin/report/survey.h"
 
 #include <stdio.h>
@@ -16,8 +21,8 @@
 
 #include "common/base/banned.h"
 
-/* The leader's status says nothing of the checkpoints of others. Those that do not answer are in it
- * already, and are not waited for. */
+/* Asks each metaserver that is up about its checkpoints, because the status has only the
+ * leader's. Those that are down already have a line, and would only delay the answer. */
 static void judge_members(const char *cluster, const struct msg_status_r *s,
                           struct health_report *r)
 {

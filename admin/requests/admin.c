@@ -1,4 +1,7 @@
-/* Requests of an operator to the leader. */
+/* Requests of an operator to the leader (admin.h). Most functions send one request and decode
+ * its reply. Three of them loop: admin_ask_paused retries a request that needs a pause of the
+ * clients, admin_snapshot waits until a snapshot is on the disks, and admin_dump fetches a dump
+ * in pieces. */
 #include "admin/requests/admin.h"
 
 #include <pwd.h>
@@ -14,9 +17,9 @@
 #include "common/base/banned.h"
 
 enum {
-    TRY_EVERY_MS = 7000, /* a pause that is aborted may have held writers up for 2 s */
-    TRY_FOR_MS = 90000,  /* a silent mount with the default timeout keeps its session for 60 s */
-    FLUSH_USUAL_MS = 2000,
+    TRY_EVERY_MS = 7000,   /* a pause that is aborted may have held writers up for 2 s */
+    TRY_FOR_MS = 90000,    /* a silent mount with the default timeout keeps its session for 60 s */
+    FLUSH_USUAL_MS = 2000, /* a snapshot is usually on the disks by then */
     FLUSH_WAIT_MS = 120000,
 };
 
@@ -47,7 +50,8 @@ int admin_ask(struct blocking_client *b, struct wire_message message, uint16_t w
     return status;
 }
 
-/* Without the notice, which would blame the leader for the wait. */
+/* Unlike admin_ask, this prints no notice that the leader has not replied, because the wait is
+ * for the clients. */
 int admin_ask_paused(struct blocking_client *b, struct wire_message message, uint16_t wanted,
                      struct bytes *out, struct err_text *why)
 {
@@ -77,7 +81,8 @@ static int ask_for_snapshot(struct blocking_client *b, const struct msg_snapshot
 }
 
 /* Repeats the request until the chunkservers have flushed. If a power cut removes the snapshot
- * meanwhile, that takes it again. */
+ * meanwhile, the repeat takes it again. `is_stuck` means that the flush needs a server that is
+ * down, so a long wait would be useless. */
 int admin_snapshot(struct blocking_client *b, const struct msg_snapshot_create *m,
                    struct msg_paused_r *ret, struct err_text *why)
 {

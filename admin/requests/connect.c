@@ -70,7 +70,8 @@ int connect_copying(const char *cluster, struct blocking_client **ret_client)
 
 int connect_patient(const char *cluster, struct blocking_client **ret_client)
 {
-    enum { PATIENT_MS = 90000 }; /* above the default, which tells the leader (keeps.h) */
+    /* A deadline above the default tells the leader that this client can wait (keeps.h). */
+    enum { PATIENT_MS = 90000 };
     struct client_options options = {.cluster = cluster, .deadline_ms = PATIENT_MS};
     return start_client(&options, ret_client);
 }

@@ -1,4 +1,7 @@
-/* A path is opened name by name, so the link that was checked is the one that is followed. */
+/* Opens a path for root by the rule in follow.h. The path is opened name by name, with O_PATH
+ * descriptors, so the link that was checked is the one that is followed. walk_path, walk_name
+ * and open_behind call each other to resolve the text of a link. The result is then reopened
+ * through /proc with the caller's flags. */
 #define _GNU_SOURCE /* O_PATH */
 #include "admin/requests/follow.h"
 

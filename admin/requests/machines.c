@@ -1,4 +1,9 @@
-/* The machines of metaservers, by name. targets.h declares these functions. */
+/* Finds the machines of metaservers by name, and their names (targets.h).
+ *
+ * A machine is known by the host part of its address. If it has targets, it has the name of
+ * their server, such as n1. A *metadata-only* machine runs a metaserver and has no targets. Its
+ * name is the one that its metaserver reports, and the metaserver's number, such as m3, is
+ * accepted, too. */
 #include <stdio.h>
 #include <string.h>
 
@@ -23,6 +28,7 @@ bool is_metadata_only(const struct msg_status_r *s, const struct rec_meta_status
     return m->metadata_only && !find_target_at(s, m->address, &t);
 }
 
+/* Returns "" if the name is not known, or if the address is the loopback one of `cairn dev`. */
 const char *meta_machine_name(const struct msg_status_r *s, const struct rec_meta_status *m,
                               char ret_name[TARGET_NAME_MAX])
 {
@@ -41,8 +47,8 @@ bool target_set_has_meta(const struct target_set *set, uint32_t node)
     return false;
 }
 
-/* *ret_node is 0 if no metadata-only machine has this name. A new one may have the name of the one
- * that it replaces. */
+/* Finds the metaserver of the metadata-only machine `word`; *ret_node is 0 if there is none. Two
+ * machines can have one name, while a new one replaces an old one. That is an error. */
 static int find_machine(const struct msg_status_r *s, const char *word, uint32_t *ret_node,
                         struct err_text *why)
 {
@@ -63,33 +69,38 @@ static int find_machine(const struct msg_status_r *s, const char *word, uint32_t
     return 0;
 }
 
+/* Turns names into a set. Each name is tried first as a server with disks, and then as a
+ * metadata-only machine. A name that is neither stays among `servers`, so that the last
+ * targets_choose reports it. ret_set->text gets all names as they were given. */
 int machines_choose(const struct msg_status_r *s, const char *const *names, unsigned name_count,
                     struct target_set *ret_set, struct err_text *why)
 {
     const char *servers[TARGETS_CHOSEN_MAX] = {NULL};
-    struct target_set small = {0}, one;
+    struct target_set metadata_only = {0}, one;
     unsigned count = 0;
     if (name_count > TARGETS_CHOSEN_MAX)
         return err_set(ERR_LIMIT, why, "you can specify at most %d servers at once",
                        TARGETS_CHOSEN_MAX);
     for (unsigned i = 0; i < name_count; i++) {
         uint32_t node = 0;
-        size_t size = strlen(small.text);
-        (void)snprintf(small.text + size, sizeof small.text - size, "%s%s", i ? " " : "", names[i]);
+        size_t size = strlen(metadata_only.text);
+        (void)snprintf(metadata_only.text + size, sizeof metadata_only.text - size, "%s%s",
+                       i ? " " : "", names[i]);
         bool is_server = targets_choose(s, &names[i], 1, false, &one, why) != -ERR_NO_ENTRY;
         int status = is_server ? 0 : find_machine(s, names[i], &node, why);
         if (status != 0)
             return status;
         if (node == 0)
             servers[count++] = names[i];
-        else if (!target_set_has_meta(&small, node) && small.meta_count < METAS_CHOSEN_MAX)
-            small.metas[small.meta_count++] = node;
+        else if (!target_set_has_meta(&metadata_only, node) &&
+                 metadata_only.meta_count < METAS_CHOSEN_MAX)
+            metadata_only.metas[metadata_only.meta_count++] = node;
     }
     int status = targets_choose(s, servers, count, false, ret_set, why);
     if (status != 0)
         return status;
-    ret_set->meta_count = small.meta_count;
-    memcpy(ret_set->metas, small.metas, sizeof small.metas);
-    memcpy(ret_set->text, small.text, sizeof small.text);
+    ret_set->meta_count = metadata_only.meta_count;
+    memcpy(ret_set->metas, metadata_only.metas, sizeof metadata_only.metas);
+    memcpy(ret_set->text, metadata_only.text, sizeof metadata_only.text);
     return 0;
 }

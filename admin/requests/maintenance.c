@@ -1,4 +1,6 @@
-/* Asking for a maintenance, and waiting for it. */
+/* Asks for a maintenance, and waits for targets to return or to be drained (maintenance.h).
+ * `await` polls the leader's status, and runs a check for each target. A check returns -ERR_BUSY
+ * to keep waiting, with the reason in `why`. */
 #include "admin/requests/maintenance.h"
 
 #include <poll.h>
@@ -118,7 +120,8 @@ static int await(struct blocking_client *b, const struct target_set *set, target
 int maintenance_await_return(struct blocking_client *b, const struct target_set *set,
                              struct err_text *why)
 {
-    if (set->meta_count > 0) /* a metaserver says no goodbye, so it seems up just after its stop */
+    /* A metaserver does not announce its stop, so it still seems up for a moment. */
+    if (set->meta_count > 0)
         (void)poll(NULL, 0, SILENT_MS);
     return await(b, set, check_back, why);
 }

@@ -1,4 +1,10 @@
-/* Requests to single servers, each on a connection and a loop of its own. See member.h. */
+/* Requests to single servers, each on a connection and a loop of its own (member.h).
+ *
+ * members_fetch finds the metaservers, even without a leader:
+ * 1. It asks the known addresses until one answers with its list of members.
+ * 2. It asks each member of that list about itself. If none is the leader, step 1 continues with
+ *    the next address.
+ * 3. If the leader's list differs, it repeats step 2 with that list. */
 #include "admin/requests/member.h"
 
 #include <openssl/crypto.h>
@@ -258,7 +264,7 @@ int members_fetch_at(const struct client_cluster *named, struct members *ret_mem
     struct msg_meta_member_r said = {.node = 0};
     struct bytes bytes = {0};
     memset(ret_members, 0, sizeof *ret_members);
-    int best = -ERR_UNREACHABLE; /* if there is no address */
+    int best = -ERR_UNREACHABLE; /* 0 once any address has answered; else the last error */
     for (unsigned i = 0; !ret_members->leader && i < named->count; i++) {
         bytes_clear(&bytes);
         int status = member_fetch(&named->key, named->address[i], &bytes, &said, why);

@@ -1,4 +1,9 @@
-/* Adds and removes one metaserver at a time, and asks the leader again until it is done. */
+/* Adds and removes one metaserver at a time (meta_change.h).
+ *
+ * Each command is a loop: it fetches the list of members, and asks the leader for the next
+ * change that is still missing. It needs no other state, so it survives a change of the leader,
+ * and can be run again. A new metaserver is first added as a *learner*, which has no vote. The
+ * leader answers its promotion with -ERR_BUSY until it has caught up. */
 #include "admin/requests/meta_change.h"
 
 #include <stdio.h>
@@ -59,7 +64,7 @@ static unsigned voters_of(const struct members *all)
     return voters;
 }
 
-static int fetch_led(const char *cluster, struct members *ret, struct err_text *why)
+static int fetch_with_leader(const char *cluster, struct members *ret, struct err_text *why)
 {
     int status = members_fetch(cluster, ret, why);
     if (status == 0 && !ret->leader)
@@ -88,7 +93,7 @@ static int refused(const char *what, uint32_t node, int status, const struct err
 struct adding {
     uint32_t node;
     const char *address;
-    uint64_t said_ms;
+    uint64_t said_ms; /* no progress is printed before this time */
     enum meta_keeper keeper;
     bool is_learner_said, is_silence_said, is_done;
 };
@@ -149,7 +154,7 @@ int meta_add(const char *cluster, uint32_t node, const char *address, unsigned w
     uint64_t begun = loop_now_ms(), end = begun + wait_s * 1000ull;
     while (loop_now_ms() < end) {
         struct members all;
-        int status = fetch_led(cluster, &all, &why);
+        int status = fetch_with_leader(cluster, &all, &why);
         if (status == 0) {
             status = add_step(&a, &all, &why);
             if (a.is_done)
@@ -186,7 +191,7 @@ int meta_enlist(const char *cluster, const char *address, unsigned count_max, ui
     int status;
     do {
         struct members all;
-        status = fetch_led(cluster, &all, why);
+        status = fetch_with_leader(cluster, &all, why);
         if (status == 0) {
             const struct member *own = find_address(&all, address);
             uint32_t last = all.items[all.count - 1].node;
@@ -210,7 +215,7 @@ int meta_promote_all(const char *cluster, unsigned wait_s)
 {
     struct members all;
     struct err_text why = {""};
-    int status = fetch_led(cluster, &all, &why), code = EXIT_GOOD;
+    int status = fetch_with_leader(cluster, &all, &why), code = EXIT_GOOD;
     if (status != 0)
         return complain_text((enum exit_code)exit_of(status), "%s", why.text);
     for (unsigned i = 0; code == EXIT_GOOD && i < all.count; i++)
@@ -223,7 +228,8 @@ int meta_promote_all(const char *cluster, unsigned wait_s)
 
 /* ---- remove ---- */
 
-/* B23: of several metaservers that stay, an offline host usually knows one. */
+/* A host that is offline finds the cluster again only if it knows a metaserver that stays (B23).
+ * With several that is likely, so the note is printed only if one is left. */
 static void say_removed(const struct members *all, uint32_t node, enum meta_keeper keeper)
 {
     unsigned voters = voters_of(all);
@@ -247,7 +253,7 @@ int meta_remove(const char *cluster, uint32_t node, unsigned voters_min, unsigne
     bool was_there = false;
     while (loop_now_ms() < end) {
         struct members all;
-        int status = fetch_led(cluster, &all, &why);
+        int status = fetch_with_leader(cluster, &all, &why);
         if (status == 0) {
             bool is_there = find_node(&all, node) != NULL;
             if (is_there)

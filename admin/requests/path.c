@@ -1,4 +1,9 @@
-/* Where a path of the command line is. */
+/* Decides whether a path of the command line lies in a cluster (is *remote*) or on this machine,
+ * and resolves paths in a cluster (path.h).
+ *
+ * For a path without "cairn:", place_parse asks the file, or else its directory, which cluster
+ * it is mounted from. strip_mount then removes the mount point from the real path. For example,
+ * with a mount at /mnt/cairn, /mnt/cairn/a/b becomes /a/b. */
 #define _GNU_SOURCE
 #include "admin/requests/path.h"
 
@@ -79,7 +84,8 @@ static int mount_of(const char *path, struct mount_id *ret)
     return status;
 }
 
-/* The part of an absolute path behind the root of its mount, which is the root of the cluster. */
+/* Returns the part of an absolute path below its mount point, which it finds by going up until
+ * the mount changes. -ERR_CROSS_DEVICE: the root of that mount is not the root of the cluster. */
 static int strip_mount(const char *real, char ret_path[PATH_MAX])
 {
     char above[PATH_MAX];
@@ -152,6 +158,8 @@ int place_parse(const char *text, struct place *ret_place)
 
 /* ---- links in the cluster ---- */
 
+/* Returns the path in the cluster to which the symbolic link at `link` leads. An absolute text
+ * is a path of this machine, and must lead into a mount of the same cluster. */
 static int link_meaning(struct blocking_client *b, const char *cluster, const char *link,
                         uint64_t inode, char ret_path[PATH_MAX])
 {
@@ -242,6 +250,7 @@ const struct client_caller *caller_self(void)
         caller.gid = getegid();
         caller.group_count = count > 0 ? (unsigned)count : 0;
         caller.groups = groups;
+        /* All names that this process moves to the trash belong to one removal. */
         caller.removal =
             (struct client_removal){random_u64() & ~(uint64_t)REMOVAL_OF_SCRATCH, "cairn"};
         caller.umask = umask(0);

@@ -1,4 +1,13 @@
-/* Targets as people name them, and servers. */
+/* Finds targets in the leader's status by name, and sums them up by server (targets.h).
+ *
+ * The status lists only targets. A *server* is the targets with the same `host` text and the
+ * same name before a final ".NUMBER": c3.1 and c3.2 are the server c3. A *machine* is the host
+ * part of an address, and links targets with the metaserver that runs beside them.
+ *
+ * A target's `state` is what the leader observes; TARGET_OUT means that it was removed. Its
+ * `admin` is what the operator has ordered: active, draining or maintenance. `slots` counts its
+ * shards. An argument `struct slice targets` is the list of a job: little-endian u32 numbers,
+ * ascending. */
 #include "admin/requests/targets.h"
 
 #include <ctype.h>
@@ -37,6 +46,7 @@ bool is_same_server(const struct rec_target_status *a, const struct rec_target_s
     return slice_equal(a->host, b->host) && slice_equal(server_part(a->name), server_part(b->name));
 }
 
+/* Sets the error for an unknown name, and suggests the most similar one. */
 static int no_target(const struct msg_status_r *s, const char *word, struct err_text *why)
 {
     enum { NEAR_MAX = 128 };
@@ -102,7 +112,8 @@ static bool are_whole_servers(const struct msg_status_r *s, const struct target_
     return true;
 }
 
-/* Adds the targets with this name. Sets *ret_found if there is one. */
+/* Adds the targets with this name: only the removed ones if `is_out`, and else only the others.
+ * Sets *ret_found if there is one. */
 static int add_called(const struct msg_status_r *s, const char *name, bool exact, bool is_out,
                       struct target_set *set, bool *ret_found, struct err_text *why)
 {
@@ -211,7 +222,8 @@ uint32_t metaserver_at(const struct msg_status_r *s, struct slice address)
     return 0;
 }
 
-/* A machine without a disk in use may have been called safe to power off, and then removed. */
+/* A machine without a disk in use may have been reported as safe to power off, so the quorum
+ * must not rely on its metaserver. */
 static bool has_disk_in_use(const struct msg_status_r *s, struct slice machine)
 {
     struct rec_target_status t;
@@ -238,11 +250,12 @@ bool targets_have_drained_server(const struct msg_status_r *s, const struct targ
 {
     struct rec_target_status t, other;
     for (unsigned i = 0; i < set->count; i++) {
-        bool is_alone = target_find(s, set->refs[i].target, &t) && t.admin == TARGET_DRAINING;
-        for (unsigned k = 0; is_alone && k < set->count; k++)
-            is_alone = !target_find(s, set->refs[k].target, &other) ||
-                       other.admin == TARGET_DRAINING || !is_same_server(&t, &other);
-        if (is_alone)
+        bool is_all_draining =
+            target_find(s, set->refs[i].target, &t) && t.admin == TARGET_DRAINING;
+        for (unsigned k = 0; is_all_draining && k < set->count; k++)
+            is_all_draining = !target_find(s, set->refs[k].target, &other) ||
+                              other.admin == TARGET_DRAINING || !is_same_server(&t, &other);
+        if (is_all_draining)
             return true;
     }
     return false;
@@ -387,9 +400,9 @@ static bool server_is_in(const struct msg_status_r *s, struct slice targets,
     return count > 1;
 }
 
-/* The server of targets[index] was named by one before it. */
-static bool is_named(const struct msg_status_r *s, struct slice targets, size_t index,
-                     const struct rec_target_status *t)
+/* True if one of the first `index` targets belongs to the server of `t`. */
+static bool is_server_listed_before(const struct msg_status_r *s, struct slice targets,
+                                    size_t index, const struct rec_target_status *t)
 {
     struct rec_target_status other;
     for (size_t i = 0; i < index; i++)
@@ -408,7 +421,7 @@ const char *targets_text(const struct msg_status_r *s, struct slice targets,
         struct rec_target_status t;
         target_name(s, target_at(targets, i), name);
         if (target_find(s, target_at(targets, i), &t) && server_is_in(s, targets, &t)) {
-            if (is_named(s, targets, i, &t))
+            if (is_server_listed_before(s, targets, i, &t))
                 continue;
             snprintf(name, sizeof name, "%.*s", (int)server_part(t.name).size,
                      (const char *)t.name.data);
@@ -487,6 +500,7 @@ static void add_to_server(struct server_row *row, const struct rec_target_status
         sum->heard_ms = t->heard_ms;
     if (t->admin_left_ms > sum->admin_left_ms)
         sum->admin_left_ms = t->admin_left_ms;
+    /* The states are ordered from up to failed, so the server gets the worst. */
     if (t->state > sum->state)
         sum->state = t->state;
 }

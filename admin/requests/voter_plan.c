@@ -1,4 +1,14 @@
-/* Which metaservers leave with their servers, and who takes their places. */
+/* Plans which metaservers leave with their servers, and which servers get new ones
+ * (voter_plan.h).
+ *
+ * A metaserver is moved by adding the new one first, and then removing the old one. So an even
+ * number of voters means that a move is half done, and the wanted number is one less. If too few
+ * *candidates* can take a metaserver, the wanted number falls in steps of two, but not below
+ * three.
+ *
+ * For example, one of 3 voters is leaving. Then `wanted` is 3, `lacking` is 1, and `may_remove`
+ * is false. When a candidate has joined, there are 4 voters, `wanted` is still 3, and the old
+ * one may be removed. */
 #include "admin/requests/voter_plan.h"
 
 #include <stdio.h>
@@ -47,7 +57,8 @@ static void list_candidates(const struct msg_status_r *s, const struct target_se
     plan->candidate_count = listed.count;
 }
 
-/* Removing a learner, or one that is down, costs the majority nothing. */
+/* Ranks a metaserver by its value for the quorum: a learner 0, a voter that is down or joining
+ * 1, and a working voter 2. The lowest is removed first. */
 static int worth(const struct rec_meta_status *m)
 {
     return m->voter ? 1 + (m->up && !m->joining) : 0;
@@ -68,7 +79,7 @@ struct voter_plan voter_plan_of(const struct msg_status_r *s, const struct targe
             next = m;
     }
     list_candidates(s, leaving, &plan);
-    /* An even number is a move that is half done. */
+    /* Round down to an odd number. */
     plan.wanted = plan.voters - (plan.voters > 0 && plan.voters % 2 == 0);
     if (wanted_before != 0 && plan.wanted > wanted_before) /* two moves are half done */
         plan.wanted = wanted_before;

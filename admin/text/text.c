@@ -1,4 +1,5 @@
-/* Numbers for people, and tables. */
+/* Texts for people (text.h): numbers with units, tables that fit the terminal, the escaping of
+ * control characters in names, and the names of some states. */
 #define _GNU_SOURCE /* vasprintf */
 #include "admin/text/text.h"
 
@@ -105,6 +106,7 @@ void text_table_row(struct text_table *t, const char *const *texts)
     t->rows++;
 }
 
+/* True if the column's head is among the first `spared` characters of t->spare. */
 static bool is_left_out(const struct text_table *t, unsigned column, size_t spared)
 {
     for (const char *word = t->spare; spared > 0 && word < t->spare + spared;) {
@@ -163,7 +165,8 @@ static size_t control_size(const unsigned char *at)
     return *at < ' ' || *at == 0x7f ? 1 : *at == 0xc2 && at[1] >= 0x80 && at[1] <= 0x9f ? 2 : 0;
 }
 
-/* In one piece, because standard error has no buffer. */
+/* Prints the text with each byte of a control character as \xNN. It writes once, because
+ * standard error has no buffer. */
 static int print_harmless(FILE *out, const char *text, bool keeps_lines)
 {
     char *shown = xmalloc(4 * strlen(text) + 1);

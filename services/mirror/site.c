@@ -35,8 +35,8 @@ int site_open(struct site *s, const char *cluster, struct err_text *why)
     struct client_options options = {.no_session = true,
                                      .no_cache = true,
                                      .deadline_ms = DEADLINE_MS,
-                                     /* The keys of a mirror are in cluster directories below
-                                      * "mirror" (home.h). */
+                                     /* In the mirror's own cluster directories (home.h), the
+                                      * client keeps the list of metaservers up to date. */
                                      .keeps_list = strstr(cluster, "/mirror/") != NULL};
     (void)snprintf(s->cluster, sizeof s->cluster, "%s", cluster);
     int status = site_start_session(s, options, &s->admin, why);

@@ -1,5 +1,18 @@
-/* The lines of health about servers and disks that do not do their work, and the copies that are
- * missing for that. Each says what the cluster will do, and when. */
+/* The lines of health about servers and disks that do not do their work, and about the copies
+ * that are missing as a result (health.h). Each line says what the cluster will do, and when.
+ *
+ * One cause gets one line. health_judge_absence is called for each target, and picks the first
+ * cause that applies: its whole zone is unreachable; the disk has failed or is offline while its
+ * server is up; its server is down; it is starting; it hangs; it is slow. The line of a server
+ * also covers the metaserver on that machine.
+ *
+ * A line with `costs_copies` explains why shards are degraded. health_judge_copies runs last. If
+ * there is exactly one such line, it adds the share of degraded data to that line. Otherwise it
+ * writes a line of its own.
+ *
+ * In the status, `heard_ms` is UINT32_MAX if this leader has never heard the target. PACE_ASIDE
+ * means that a target is so slow that it serves only shards without another copy. s->vanished is
+ * not 0 while so many targets are down that the leader rebuilds nothing. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -26,13 +39,16 @@ add(struct health_report *r, const char *name, enum health health, bool costs_co
     r->lines[r->line_count - 1].costs_copies = costs_copies;
 }
 
-/* A drained target may be switched off, and one that hangs or starts has a line of its own. */
+/* True if the target is down, and that needs a line. A drained target may be switched off, and
+ * one that hangs or is starting gets another kind of line. */
 static bool is_missed(const struct rec_target_status *t)
 {
     return t->state == TARGET_DOWN && !t->hang_ms && !t->start_phase &&
            (t->admin != TARGET_DRAINING || t->slots > 0);
 }
 
+/* True if the metaserver is down on the target's machine, and both or neither are in
+ * maintenance. */
 static bool is_away_with(const struct rec_meta_status *m, const struct rec_target_status *t)
 {
     return !m->up && is_one_machine(m->address, t->address) &&
@@ -63,7 +79,8 @@ static const char *metas_phrase(const struct msg_status_r *s, const struct rec_t
     return ret_text;
 }
 
-/* An absent disk may then have the only good bytes, as a stray (E8). */
+/* True if the cluster has lost chunks. An absent disk may then have their only good bytes as
+ * strays (E8), so no line may advise removing it. */
 static bool is_anything_lost(const struct msg_status_r *s)
 {
     struct rec_target_status t;
@@ -125,7 +142,8 @@ static void judge_maintenance(const struct rec_target_status *t, const char *nam
             name, with, name);
 }
 
-/* The first of a dead server's targets speaks for all. */
+/* One line for a server that is down. Its missed target with the lowest number adds the line,
+ * with the sums of all. */
 static void judge_server(const struct msg_status_r *s, const struct rec_target_status *t,
                          struct health_report *r)
 {
@@ -218,7 +236,8 @@ static void judge_disk(const struct msg_status_r *s, const struct msg_job_list_r
     struct rec_job_info drain;
     struct slice place = disk_place(t);
     bool has_failed = t->state == TARGET_FAILED;
-    if (place.size == t->directory.size) /* not where `target replace` would put a target */
+    /* The mount point is known only if the target's directory is MOUNTPOINT/cairn. */
+    if (place.size == t->directory.size)
         place = slice_str("DIRECTORY");
     if (!has_failed && t->admin == TARGET_MAINTENANCE)
         judge_maintenance(t, name, "", r);
@@ -364,8 +383,9 @@ static struct health_line join_cause(const struct msg_status_r *s, struct health
     return line;
 }
 
-/* A last copy is an error while so many targets are away that the leader rebuilds nothing (D26).
- * The risk then does not end by itself. */
+/* Reports degraded data. `is_on_purpose`: all absent targets are in maintenance or drained. A
+ * last copy is an error while the leader rebuilds nothing (D26), because the risk then does not
+ * end by itself. */
 void health_judge_copies(const struct msg_status_r *s, bool is_on_purpose, struct health_report *r)
 {
     struct health_line line = {.health = s->vanished && s->shards_last_copy ? HEALTH_ERR
@@ -383,6 +403,7 @@ void health_judge_copies(const struct msg_status_r *s, bool is_on_purpose, struc
         line = join_cause(s, r, cause);
     else
         describe_alone(s, line.text);
+    /* The line goes before the first line about the cluster that is not more severe. */
     while (at < r->cluster_lines && r->lines[at].health > line.health)
         at++;
     r->cluster_lines++;

@@ -1,4 +1,6 @@
-/* The lines of a report of health: keeping and printing them. */
+/* Keeps and prints the lines of a report of health (health.h). Each line begins with a code,
+ * such as SERVER_DOWN. The code and the line's server identify a problem from one report to the
+ * next. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -13,6 +15,7 @@ const char *health_name(enum health health)
     return names[health];
 }
 
+/* Puts a line before line number `at`, and raises the health of the report to that of the line. */
 void health_insert(struct health_report *r, unsigned at, const char *server, enum health health,
                    const char *text)
 {
@@ -32,6 +35,9 @@ bool health_is_same(const struct health_line *a, const struct health_line *b)
     return strncmp(a->text, b->text, a->code_size + 1) == 0 && strcmp(a->server, b->server) == 0;
 }
 
+/* For a line that the report of `now` no longer has: true if its problem lasts, and has only
+ * been merged into the line of its cause. That happens to a metaserver that is down, and to
+ * degraded data. */
 bool health_is_absorbed(const struct msg_status_r *now, const struct health_line *line)
 {
     struct rec_meta_status m;
@@ -46,6 +52,8 @@ bool health_is_absorbed(const struct msg_status_r *now, const struct health_line
             strncmp(line->text, "UNDER_REPLICATED ", line->code_size + 1) == 0);
 }
 
+/* Formats "42 % of the data", by bytes, or by shards if the leader knows no bytes. It rounds up,
+ * and never gives 0 %. */
 const char *health_share(const struct msg_status_r *s, uint64_t shards, uint64_t bytes,
                          char ret_text[TEXT_SIZE])
 {

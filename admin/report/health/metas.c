@@ -1,4 +1,5 @@
-/* The lines of health that concern the metaservers. */
+/* The lines of health about the metaservers (health.h): absence, free space, slow disks, too few
+ * voters, frequent elections, checkpoints, and counters that approach their limit. */
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -31,8 +32,9 @@ static void add_failed_checkpoint(struct health_report *r, unsigned node, struct
              node, error.size > 90 ? 90 : (int)error.size, (const char *)error.data, node);
 }
 
-/* A leader that is low on space hands over. The cluster refuses changes when the leader is low, or
- * too many metaservers are. */
+/* Reports a metaserver that is low on space. m->space_level is its own level, and s->space_level
+ * is the cluster's, which decides what is refused. They differ because a leader that is low on
+ * space hands over. An empty space_place means that the limit is database_max, and not the disk. */
 static void judge_space(const struct msg_status_r *s, const struct rec_meta_status *m,
                         struct health_report *r)
 {
@@ -118,6 +120,7 @@ void health_judge_metas(const struct msg_status_r *s, struct health_report *r)
     while (rec_meta_status_next(&cursor, &m)) {
         r->metas += m.voter;
         r->metas_up += m.voter && m.up;
+        /* The line of its chunkserver or its zone may already report this absence. */
         if (!m.up && !health_names_meta(s, &m) && !health_zone_names_meta(s, &m))
             judge_absence(s, &m, r);
         judge_space(s, &m, r);
@@ -139,8 +142,10 @@ void health_judge_metas(const struct msg_status_r *s, struct health_report *r)
         add_failed_checkpoint(r, s->leader, s->checkpoint_error);
 }
 
-/* Without checkpoints the log fills the disk, and a start after a crash of the machine takes as
- * long as replaying all of it. An idle metaserver writes no checkpoint. */
+/* Judges what one metaserver says about its own checkpoints. Without them the log fills the
+ * disk, and a start after a crash of the machine must replay all of it. An idle metaserver
+ * writes none. `is_judged_leader`: health_judge_metas has already reported a failed checkpoint
+ * of this one. */
 void health_judge_member(const struct msg_meta_member_r *said, bool is_judged_leader,
                          struct health_report *report)
 {

@@ -1,8 +1,10 @@
-/* When the periodic duties of a cluster were last done. */
+/* Reads the *notes* in the leader's status, and judges the backups by them (health.h). A note
+ * records when a periodic duty was last done. What its `count` means depends on its kind. */
 #include "admin/report/health.h"
 
 #include "common/base/banned.h"
 
+/* Finds the note of a kind. If there is none, the age is that of the cluster, from NOTE_FOUNDED. */
 struct health_note health_note(const struct msg_status_r *s, enum note_kind kind)
 {
     struct slice cursor = s->notes.raw;
@@ -18,7 +20,8 @@ struct health_note health_note(const struct msg_status_r *s, enum note_kind kind
                                 .machine = found.machine};
 }
 
-/* The timer of the package saves it daily, so one run may fail. */
+/* Reports a rollback or an unfinished restore of the metadata, and an old backup. The package's
+ * timer makes a backup daily, and one run may fail without a warning. */
 void health_judge_backup(const struct msg_status_r *s, struct health_report *r)
 {
     enum { DAY_MS = 86400000, OLD_MS = 2 * DAY_MS };
@@ -47,6 +50,7 @@ void health_judge_backup(const struct msg_status_r *s, struct health_report *r)
     health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
 }
 
+/* False if there has been no off-site backup, or if it was turned off, which a count of 0 means. */
 bool health_offsite_age(const struct msg_status_r *s, uint64_t *ret_age_ms)
 {
     struct health_note copy = health_note(s, NOTE_OFFSITE);

@@ -1,4 +1,6 @@
-/* The lines of health about snapshots, and about exports that take their space. */
+/* The lines of health about snapshots, their schedules, and exports that use too much space
+ * (health.h). A *flaw* in the status is a schedule whose directory has moved, that is on hold,
+ * or that leaves out an export below its directory. */
 #include <ctype.h>
 #include <stdio.h>
 #include <string.h>
@@ -23,7 +25,8 @@ static const char *show_path(struct slice path, char ret_text[SHOWN_SIZE])
     return ret_text;
 }
 
-/* Root pastes a command. So it has only a path that is plain and whole. */
+/* Root may paste the advised command into a shell. So the command has the result of show_path
+ * only if that is an absolute path without quotes, and otherwise a placeholder. */
 static const char *path_in_command(const char *shown)
 {
     return shown[0] == '/' ? shown : "DIRECTORY";
@@ -66,7 +69,7 @@ static void tell_late(const struct msg_status_r *s, struct health_report *r)
     health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
 }
 
-/* For example that of a mirror's round, or of a volume. */
+/* For a late snapshot that is not scheduled, such as that of a mirror's round or of a volume. */
 static void tell_waiting(const struct msg_status_r *s, struct health_report *r)
 {
     char why[3 * SHOWN_SIZE], text[HEALTH_LINE_MAX];
@@ -77,7 +80,7 @@ static void tell_waiting(const struct msg_status_r *s, struct health_report *r)
     health_insert(r, r->cluster_lines++, "", HEALTH_WARN, text);
 }
 
-/* An export may be meant to have no snapshots, so that is only a note. */
+/* An export may be meant to have no snapshots, so SCHEDULE_GAP is only a hint. */
 static void tell_flaw(const struct rec_flaw *f, struct health_report *r)
 {
     char path[SHOWN_SIZE], other[SHOWN_SIZE], text[HEALTH_LINE_MAX], more[TEXT_SIZE] = "";

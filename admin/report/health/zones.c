@@ -1,5 +1,10 @@
-/* The lines of health about zones: one that the leader cannot reach, and one that the quorum
- * depends on. */
+/* The lines of health about zones (health.h): a zone that the leader cannot reach, and a zone
+ * whose loss would cost the quorum.
+ *
+ * A zone is unreachable if each of its disks in use is *missed*, which means down or slow, while
+ * a disk of another zone works. Slow disks count because the heartbeats of a zone whose link is
+ * cut may still arrive through a relay in a third zone. One line then replaces those of all its
+ * servers. */
 #include <stdio.h>
 
 #include "common/base/zone.h"
@@ -12,7 +17,8 @@ static bool is_in(const struct rec_target_status *t, struct slice zone)
     return slice_equal(zone_of_host(t->host), zone);
 }
 
-/* The disks of its machine come first, because an operator may have given them a zone by hand. */
+/* The zone of the disks on its machine has priority, because an operator may have set it by
+ * hand. */
 static struct slice zone_of_meta(const struct msg_status_r *s, const struct rec_meta_status *m)
 {
     struct rec_target_status t;
@@ -31,6 +37,7 @@ struct outage {
     bool has_two_servers; /* or more */
 };
 
+/* `first` is 0 if there is no outage, because a disk of the zone works, starts or hangs. */
 static struct outage find_outage(const struct msg_status_r *s, struct slice zone)
 {
     struct outage o = {.first = 0};
@@ -63,8 +70,9 @@ static bool has_silent_meta(const struct msg_status_r *s, struct slice zone)
     return false;
 }
 
-/* A zone's only server is simply down, or slow, unless the leader hears its disks and not its
- * metaserver: metaservers use no relays. */
+/* A zone with a single server is reported as that server being down or slow. The exception is if
+ * the leader hears its disks but not its metaserver. That shows a cut link, because metaservers
+ * use no relays. */
 static bool is_unreachable(const struct msg_status_r *s, struct slice zone, struct outage *ret)
 {
     *ret = find_outage(s, zone);
@@ -84,6 +92,7 @@ bool health_zone_names_meta(const struct msg_status_r *s, const struct rec_meta_
     return is_unreachable(s, zone_of_meta(s, m), &(struct outage){0});
 }
 
+/* Is called for each missed target of an unreachable zone, and adds the line for the first. */
 void health_judge_zone(const struct msg_status_r *s, const struct rec_target_status *t,
                        struct health_report *r)
 {
