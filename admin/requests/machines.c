@@ -69,6 +69,12 @@ static int find_machine(const struct msg_status_r *s, const char *word, uint32_t
     return 0;
 }
 
+static bool names_a_server(const struct msg_status_r *s, const char *name, struct err_text *why)
+{
+    struct target_set unused;
+    return targets_choose(s, &name, 1, false, &unused, why) != -ERR_NO_ENTRY;
+}
+
 /* Turns names into a set. Each name is tried first as a server with disks, and then as a
  * metadata-only machine. A name that is neither stays among `servers`, so that the last
  * targets_choose reports it. ret_set->text gets all names as they were given. */
@@ -76,7 +82,7 @@ int machines_choose(const struct msg_status_r *s, const char *const *names, unsi
                     struct target_set *ret_set, struct err_text *why)
 {
     const char *servers[TARGETS_CHOSEN_MAX] = {NULL};
-    struct target_set metadata_only = {0}, one;
+    struct target_set metadata_only = {0};
     unsigned count = 0;
     if (name_count > TARGETS_CHOSEN_MAX)
         return err_set(ERR_LIMIT, why, "you can specify at most %d servers at once",
@@ -86,8 +92,7 @@ int machines_choose(const struct msg_status_r *s, const char *const *names, unsi
         size_t size = strlen(metadata_only.text);
         (void)snprintf(metadata_only.text + size, sizeof metadata_only.text - size, "%s%s",
                        i ? " " : "", names[i]);
-        bool is_server = targets_choose(s, &names[i], 1, false, &one, why) != -ERR_NO_ENTRY;
-        int status = is_server ? 0 : find_machine(s, names[i], &node, why);
+        int status = names_a_server(s, names[i], why) ? 0 : find_machine(s, names[i], &node, why);
         if (status != 0)
             return status;
         if (node == 0)
