@@ -384,7 +384,8 @@ static bool snapshot(void)
     struct snapshot *s = xmalloc(sizeof *s);
     *s = (struct snapshot){.view = {VIEW_SNAPSHOT, world_now_us(), NEVER}, .removed_us = NEVER};
     (void)snprintf(s->name, sizeof s->name, "s%u", ++last_number);
-    if (attempt(GOOD | NEEDS_MOUNTS, "snapshot create cairn:/%s %s", era.name, s->name)) {
+    if (attempt(GOOD | NEEDS_MOUNTS | NEEDS_SERVERS, "snapshot create cairn:/%s %s", era.name,
+                s->name)) {
         s->view.to_us = world_now_us();
         s->older = era.snapshots;
         era.snapshots = s;

@@ -114,8 +114,8 @@ bool put_back(void)
     static unsigned last_number;
     struct tree t;
     (void)snprintf(t.name, sizeof t.name, "k%u", ++last_number);
-    if (!build(&t) ||
-        !attempt(GOOD | NEEDS_MOUNTS, "snapshot create cairn:/%s %s", era.name, t.name))
+    if (!build(&t) || !attempt(GOOD | NEEDS_MOUNTS | NEEDS_SERVERS, "snapshot create cairn:/%s %s",
+                               era.name, t.name))
         return true;
     bool is_known = wreck(&t);
     insist(GOOD, "snapshot restore cairn:/%s/%s %s", era.name, t.name, t.name);

@@ -24,6 +24,7 @@ static struct mount {
     bool is_up;
     unsigned life, relayed_count;
     uint64_t session, lost_us, last_dropped_us;
+    uint64_t synced_us; /* when the last sync began that has succeeded */
     uint64_t timeout_ms;
     enum count reason_to_expire; /* why this session has ended, or is going to */
     struct {
@@ -86,6 +87,7 @@ int mount_call(struct machine *client, struct call *call)
                call->flags, call->status ? err_name(call->status) : "ok", call->attr.inode,
                world_now_us() - begun_us);
     if (call->status == 0) {
+        m->synced_us = call->kind == CALL_sync ? begun_us : m->synced_us;
         uses_on_call(call);
         times_judge(call, true_us);
     }
@@ -127,6 +129,12 @@ uint64_t mount_dropped_us(const struct machine *client, uint64_t inode)
 uint64_t mount_last_dropped_us(const struct machine *client)
 {
     return mount_of(client->host)->last_dropped_us;
+}
+
+bool mount_has_dropped_since_sync(const struct machine *client)
+{
+    const struct mount *m = mount_of(client->host);
+    return m->last_dropped_us > m->synced_us;
 }
 
 void mount_on_end(struct machine *client)

@@ -23,6 +23,8 @@ bool mount_has_lost_since(const struct machine *client, uint64_t since_us);
 uint64_t mount_dropped_us(const struct machine *client, uint64_t inode);
 /* When it last logged a drop of any file. */
 uint64_t mount_last_dropped_us(const struct machine *client);
+/* True if no sync has succeeded since then, so that the next one may report the drop. */
+bool mount_has_dropped_since_sync(const struct machine *client);
 
 /* For daemon.c: the mount's process has ended. */
 void mount_on_end(struct machine *client);

@@ -104,7 +104,9 @@ static enum count reason_for_error(const struct step *step, const struct call *c
     if (status == -ERR_LOST_CHUNK && call->kind != CALL_read && watch.forgot_us != 0 &&
         mount_dropped_us(step->client, file) >= watch.forgot_us)
         return EXCUSE_old_error; /* a power cut has taken a chunk that was not yet committed */
-    if (call->kind == CALL_sync && mount_last_dropped_us(step->client) >= step->begun_us)
+    if (call->kind == CALL_sync &&
+        (mount_last_dropped_us(step->client) >= step->begun_us ||
+         (status == -ERR_IO && mount_has_dropped_since_sync(step->client))))
         return EXCUSE_old_error;
     if (status == -ERR_IO && call->kind != CALL_read &&
         mount_last_dropped_us(step->client) + SECOND > world_now_us())

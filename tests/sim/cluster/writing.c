@@ -278,7 +278,8 @@ bool file_commit(struct step *step, struct shelf *shelf, struct file *f)
     struct call *sync = CALL(sync, .inode = shelf->inode);
     if (mount_call(step->client, sync) != 0) {
         enum count fault = step_blame(step, sync);
-        bool is_loss = sync->status != -ERR_TIMEOUT && sync->status != -ERR_UNAVAILABLE;
+        bool is_loss = (sync->status != -ERR_TIMEOUT && sync->status != -ERR_UNAVAILABLE) ||
+                       mount_last_dropped_us(step->client) >= begun_us;
         excuse(fault == NO_DOUBT && is_loss ? EXCUSE_old_error : fault, "a sync fails with %s",
                err_name(sync->status));
         if (step->is_calm && mount_call(step->client, sync) != 0)
