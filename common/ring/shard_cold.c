@@ -7,8 +7,8 @@
  * move fills the incoming target in the same way, and ends with that report. Cold slots have no
  * marks, and are never LEAVING.
  *
- * layout_copies is k + m here, layout_needed is k, and layout_parity is m. A host must not hold
- * more than m parts, or its failure would lose the data. */
+ * layout_copies is k + m here, layout_needed is k, and layout_parity is m. A host should not hold
+ * more than m parts, because its failure would lose the data. */
 #include <string.h>
 
 #include "common/ring/shard_private.h"
@@ -57,6 +57,7 @@ static unsigned count_beside(const struct shard_table *t, const struct shard *s,
     return count;
 }
 
+/* A host may hold m parts. If one holds more already, the others may hold as many. */
 bool shard_cold_admits(const struct shard_table *t, const struct shard *s, unsigned layout,
                        uint32_t outgoing, uint32_t incoming)
 {

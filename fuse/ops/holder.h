@@ -3,8 +3,8 @@
  *   - the process that took the lock, with all its threads;
  *   - each process that has the file open more often than it and its ancestors have opened it,
  *     unless kcmp(2) shows that it shares none of these with the process that took the lock;
- *   - for flock also the process that opened the descriptor, as a shell does for flock(1), and
- *     all that a holder has started since the open.
+ *   - for flock, and for a fcntl lock that has outlived its locker, also the process that opened
+ *     the descriptor, as a shell does for flock(1), and all that a holder has started since then.
  * For a new lock in the same file, all that a holder has started since the open count with fcntl,
  * too: a program may test its lock from a child, as CTDB does.
  * A process counts as the one of an earlier moment only if it was started by then, because the

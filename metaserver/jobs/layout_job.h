@@ -18,7 +18,7 @@ void layout_job_start(struct metaserver *m);   /* a new term as leader */
 void layout_job_tick(struct metaserver *m);
 /* Takes the results of tasks from the heartbeat of a target that is up. */
 void layout_job_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *ask);
-/* True if a layout job runs, and is not paused. */
+/* True if a layout job runs and is not paused, or if the packer is making a bundle. */
 bool layout_job_any_running(const struct metaserver *m);
 /* Puts the target's unfinished tasks and their rate limit into a heartbeat reply. The reply points
  * into `list`. */

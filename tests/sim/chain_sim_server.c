@@ -526,7 +526,7 @@ void server_take_lease(struct world *w, unsigned i, int64_t expires_ms, uint64_t
         tell_lease(w, i);
 }
 
-/* As the daemon does (table_take). */
+/* As the daemon does (target_table_take). */
 void server_take_table(struct world *w, unsigned i, struct slice answer)
 {
     struct server *s = &w->servers[i];

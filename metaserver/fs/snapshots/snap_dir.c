@@ -20,7 +20,7 @@
 #include "common/base/banned.h"
 
 /* The protocol has no field that says whether a directory has a lane of its own, so the size of its
- * .snap tells that. The mirror and `cairn rm` depend on these two values. */
+ * .snap tells that. The mirror and `cairn snapshot ls` depend on these two values. */
 enum { SIZE_OF_INHERITED = 0, SIZE_OF_OWN = 1 };
 
 _Static_assert(ENTRANCE_DEPTH_MAX + 1 <= (int)SNAPSHOT_LANES, "each directory may add a lane");
