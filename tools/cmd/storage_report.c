@@ -32,7 +32,8 @@ static const struct {
                     "--force, and also the rules of their other hard links"},
     [COLD_SHARED] = {"shared",
                      "they share their data with clones or snapshots that need another form; "
-                     "give those the same rule, or copy these with cp --reflink=never"},
+                     "give those the same rule, or copy these with cp --reflink=never; for "
+                     "replicas, run cairn storage warm --force"},
     [COLD_NO_SPACE] = {"no space",
                        "they need replicas, and a disk of their class is over 85 % full"},
 };

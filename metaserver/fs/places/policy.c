@@ -258,18 +258,13 @@ static uint64_t arrival_epoch(const struct trial *t)
     return epoch;
 }
 
-/* True if a snapshot from before the file came below its rule has this chunk. That snapshot may be
- * of another directory, which has never asked for the rule's form. */
-static bool is_in_earlier_snapshot(const struct trial *t)
+/* True if the newest snapshot of the cover shows this chunk in this file. */
+static bool is_in_snapshot(const struct trial *t, struct cover cover)
 {
     struct fs_view *view = t->c->view;
-    const struct history_state *h = &t->c->fs->state.history;
-    struct cover cover = cover_of(view, h, t->file);
-    uint64_t arrived = cover.newest != 0 ? arrival_epoch(t) : 0;
-    cover.newest = arrived < cover.newest ? arrived : cover.newest;
     struct inode old;
     struct rec_chunk_slot slot;
-    view->as_of = cover.newest != 0 ? cover_reader(view, h, cover) : 0;
+    view->as_of = cover.newest != 0 ? cover_reader(view, &t->c->fs->state.history, cover) : 0;
     bool has_slot = view->as_of != 0 && inode_get(view, t->file->number, &old) == 0 &&
                     chunk_get(view, &old, t->slot.index, &slot) == 0;
     view->as_of = 0;
@@ -280,19 +275,38 @@ static bool is_in_earlier_snapshot(const struct trial *t)
     return chunk_id_equal(&id, &t->v->chunk.id);
 }
 
+/* True if the move would weaken a snapshot of this file that the rule has no right to weaken:
+ * - A forced code applies to the snapshots that have the file below the rule. Those from before it
+ *   came there, and those that have it under a name that it has lost, may be of another directory.
+ * - Replicas apply to no snapshot. Their number is the file's, which any owner can lower. */
+static bool harms_own_snapshots(const struct trial *t)
+{
+    if (!would_weaken(t))
+        return false;
+    struct cover cover = cover_of(t->c->view, &t->c->fs->state.history, t->file);
+    if (cover.newest == 0)
+        return false;
+    if (t->v->rule.layout != 0) {
+        uint64_t arrived = arrival_epoch(t);
+        cover.newest = arrived < cover.newest ? arrived : cover.newest;
+    }
+    return is_in_snapshot(t, cover) || is_in_snapshot(t, t->file->history.stamp);
+}
+
 static uint16_t present_vote(const struct verdict *v)
 {
     return vote_for(present_layout(v), v->chunk.compresses);
 }
 
-/* A due file votes for the form that it wants, and any other for the present form. A file without a
- * name abstains, with 0. A file whose rule asks for the replicas that it has vetoes any change. */
+/* A due file votes for the form that it wants, unless that would harm its snapshots, and any other
+ * for the present form. A file without a name abstains, with 0. A file whose rule asks for the
+ * replicas that it has vetoes any change. */
 static uint16_t vote_of(const struct trial *t, enum cold_state alone)
 {
     const struct verdict *v = t->v;
     if (t->file->nlink == 0)
         return 0;
-    if (alone == COLD_DUE)
+    if (alone == COLD_DUE && !(v->slots > 1 && harms_own_snapshots(t)))
         return vote_for(wanted_layout(v), v->rule.compresses);
     return alone == COLD_REPLICATED && v->rule.warms ? VOTE_VETO : present_vote(v);
 }
@@ -312,13 +326,17 @@ static bool wins_over(const struct trial *t, uint16_t other)
 }
 
 /* True if the move would make the data of others less durable, who have no vote: files in the
- * trash, snapshots of the file from which this one was cloned, and snapshots from before this file
- * came below its rule. Even a forced rule must not do that. */
+ * trash, and snapshots of clones that have changed or are gone. Even a forced rule must not. */
 static bool harms_bystanders(const struct trial *t, const struct ballot *b)
 {
-    bool has_foreign_snapshot = t->shared.saved > 0 && t->slot.origin != 0;
-    return would_weaken(t) &&
-           (b->abstained > 0 || has_foreign_snapshot || is_in_earlier_snapshot(t));
+    if (!would_weaken(t))
+        return false;
+    if (b->abstained > 0)
+        return true;
+    if (t->shared.saved == 0)
+        return false;
+    t->c->looks -= (int64_t)t->shared.saved;
+    return t->shared.saved > history_count_slots(t->c->view, t->file->number, &t->v->chunk.id);
 }
 
 /* Step 2, for a due chunk (E26). Sets v->moves if this file's form wins against all votes, and
@@ -332,7 +350,7 @@ static enum cold_state judge_together(const struct trial *t)
         b = votes_count(t->c->votes, &v->chunk.id);
     if (b.slots != v->slots || b.cast < b.slots)
         return COLD_DUE; /* the next pass decides */
-    bool wins = !b.has_veto && !harms_bystanders(t, &b);
+    bool wins = !b.has_veto && !harms_own_snapshots(t) && !harms_bystanders(t, &b);
     for (unsigned i = 0; i < VOTE_FORMS_MAX; i++)
         wins = wins && wins_over(t, b.forms[i]);
     v->moves = wins;

@@ -120,6 +120,24 @@ bool history_has_saved(struct fs_view *v, struct row_key key)
     return find_saved(v, key_slice(&key), 0, &s) != 0;
 }
 
+uint64_t history_count_slots(struct fs_view *v, uint64_t inode, const struct chunk_id *id)
+{
+    struct row_key live =
+        id->index == 0 ? key_of_u64(TABLE_INODES, inode) : key_of_chunk(inode, id->index);
+    struct slice key = key_slice(&live), found;
+    struct rec_chunk_slot slot;
+    struct saved s;
+    uint64_t count = 0;
+    for (uint64_t from = 0; saved_seek(v, key_of_saved(key, from), 1 + key.size, &found, &s) == 0;
+         from = index_of(found) + 1) {
+        if (!saved_slot(found, &s, &slot))
+            continue;
+        struct chunk_id its = slot_chunk(inode, &slot);
+        count += chunk_id_equal(&its, id);
+    }
+    return count;
+}
+
 /* ---- the lists of the readers ---- */
 
 /* A snapshot reads one version of a row, so the key needs no index. */

@@ -91,6 +91,8 @@ int history_seek(struct fs_view *v, const struct row_key *key, size_t prefix_siz
 
 /* True if a former version of the row is saved. Moves the cursor. */
 bool history_has_saved(struct fs_view *v, struct row_key key);
+/* How many saved rows of this file name the chunk. Moves the cursor. */
+uint64_t history_count_slots(struct fs_view *v, uint64_t inode, const struct chunk_id *id);
 int saved_unpack(struct slice key, struct slice value, struct saved *ret); /* -ERR_CORRUPT */
 uint64_t saved_inode(struct slice key);
 bool saved_slot(struct slice key, const struct saved *s, struct rec_chunk_slot *ret);

@@ -338,6 +338,38 @@ static void deep_files_cool(void)
     }
 }
 
+/* P10: only a snapshot of `keep` has the clone or the other name of a file with a forced rule. */
+static void a_forced_rule_spares_other_snapshots(void)
+{
+    make_directory("keep");
+    struct sample cloned = sample_put("d/f", 2 * MIB), linked = sample_put("d/g", 2 * MIB);
+    (void)sample_clone(&cloned, "keep/f");
+    must_call(CALL(link, .other = linked.inode, .inode = inode_of("keep"), .name = "g"));
+    insist(GOOD, "snapshot create cairn:/keep s");
+    insist(GOOD, "rm cairn:/keep/f cairn:/keep/g");
+    insist(GOOD | EXITS(EXIT_NOTHING), "trash purge cairn:/ --yes");
+    EXPECT(set("d", "--cold 2+1 --after 0 --force") == EXIT_PARTIAL);
+    EXPECT(has(cloned.inode, 3, 0) && has(linked.inode, 3, 0));
+    insist(GOOD, "snapshot rm cairn:/keep s --yes");
+    world_sleep_us(MINUTE);
+    EXPECT(set("d", "--cold 2+1 --after 0 --force") == EXIT_GOOD);
+    sample_check(&cloned);
+    sample_check(&linked);
+}
+
+/* P10: the owner of a cold file lowers its replicas. */
+static void warming_spares_snapshots(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    cool_all();
+    insist(GOOD, "snapshot create cairn:/d s");
+    insist(GOOD, "replicas set 1 cairn:/d/f --wait");
+    EXPECT(set("d", "--cold none --force") == EXIT_PARTIAL && has(s.inode, 0, PARTS));
+    insist(GOOD, "storage warm cairn:/d --force --wait");
+    EXPECT(has(s.inode, 1, PARTS));
+    sample_check(&s);
+}
+
 /* The first chunk is cold, and the second warm. */
 static struct sample put_mixed(void)
 {
@@ -437,6 +469,8 @@ const struct drill policy_drills[] = {
     DRILL(restore_after_three_moves, 3, 2, 2),
     DRILL(ambiguous_crcs_move, 3, 2, 2),
     DRILL(deep_files_cool, 3, 2, 2),
+    DRILL(a_forced_rule_spares_other_snapshots, 3, 2, 3),
+    DRILL(warming_spares_snapshots, 3, 2, 2),
     DRILL(a_move_leaves_cold_chunks, 3, 2, 2),
     DRILL(restore_of_two_layouts, 3, 2, 2),
     DRILL(restore_from_within_a_move, 3, 2, 2),
