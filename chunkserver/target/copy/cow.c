@@ -22,6 +22,7 @@ enum {
     CLIENT_RUNNING_MAX = RUNNING_MAX / 2,
     WAITING_MAX = 1024, /* beyond this or the next: -ERR_BUSY */
     CLIENT_WAITING_MAX = 64,
+    PERMIT_MS = 5000, /* longer than an election; the client then asks again */
 };
 
 struct cow {
@@ -86,6 +87,25 @@ static uint8_t new_layout_of(const struct msg_chunk_cow *m)
     return chunk_id_is_single(&m->id) ? m->new_layout : m->shard.layout;
 }
 
+/* The copy of a single or of a cold chunk goes into a table that the client has chosen. A draft has
+ * the permit of a server, so ask whether the client itself may write there (S50). */
+static int check_table(struct co *co, const struct msg_chunk_cow *m,
+                       const struct copier_order *order)
+{
+    struct rec_permit_request request = {
+        .id = order->new_id, .layout = order->new_layout, .session = m->session};
+    struct rpc_call_options options = {.deadline_ms = loop_now_ms() + PERMIT_MS};
+    struct msg_permit_get_r r;
+    struct rec_permit permit;
+    if (!chunk_id_is_single(&m->id) && m->cold.layout == 0)
+        return 0;
+    int status = co_call_leader(
+        co, MESSAGE(permit_get, .requests = {.count = 1, .items = &request}), options);
+    bool is_permitted = status == 0 && decode_permit_get_r(co->reply.body, &r) == 0 &&
+                        rec_permit_next(&r.permits.raw, &permit) && permit.error == 0;
+    return co_result(co, is_permitted ? 0 : -ERR_UNAVAILABLE); /* the old chunk is not to blame */
+}
+
 /* Tries a clone, in which each member copies its own replica, and else copies over the network. If
  * the old chunk's replicas are known to differ, the new chunk inherits that record. */
 static void run_cow(struct co *co, void *arg)
@@ -108,7 +128,9 @@ static void run_cow(struct co *co, void *arg)
     char chunk[CHUNK_ID_TEXT_SIZE];
     uint64_t bytes = 0;
     CHECK(!chunk_id_equal(&order.new_id, &order.id) && !chunk_id_is_bundle(&order.new_id));
-    int status = clone_chunk(co, &order);
+    int status = check_table(co, m, &order);
+    if (status == 0)
+        status = clone_chunk(co, &order);
     bool is_copy = status == CLONE_DECLINED;
     if (is_copy)
         status = copy_chunk(co, &order, &bytes);
