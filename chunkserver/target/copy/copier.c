@@ -344,7 +344,7 @@ int copy_chunk(struct co *co, const struct copier_order *order, uint64_t *bytes)
                        .layout = order->new_layout,
                        .is_cow = order->is_cow,
                        .unpacks = order->is_cow && order->packed_length != 0 &&
-                                  !chunk_id_is_single(&order->id)};
+                                  !(chunk_id_is_single(&order->id) && order->cold.layout != 0)};
     struct copier c = {.co = co, .dt = co->dt, .ask = order, .to = to};
     CHECK(order->length <= CHUNK_SIZE && order->known_length <= order->length);
     int status = c.dt->life == LIFE_SERVING ? START_OVER : -ERR_UNAVAILABLE;
