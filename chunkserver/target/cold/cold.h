@@ -48,6 +48,8 @@ struct fetched {
     bool has_any;     /* some target has a part of the chunk */
     bool has_silent;  /* a member that is up has not answered */
     unsigned lacking; /* members in sync that have no part of it */
+    bool has_suspect; /* the source of a move has sent a block that fails its CRC: */
+    uint32_t suspect; /* that block of the source */
 };
 
 /* Called once, never from fetch_start. An error is -ERR_CLOSED, or that of window_solve. */

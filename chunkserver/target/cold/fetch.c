@@ -208,6 +208,11 @@ static void take_blocks(struct fetch *f, struct ask *a)
         f->bufs[part] = buf_ref(a->data);
         w->data[part] = a->data->data;
     }
+    const bool *bad = f->order.replica != 0 ? memchr(a->good, false, a->blocks.count) : NULL;
+    if (bad) {
+        f->result.has_suspect = true;
+        f->result.suspect = a->blocks.first + (uint32_t)(bad - a->good);
+    }
     for (uint32_t row = 0; row < w->count; row++) {
         size_t at = (size_t)row * BLOCK_SIZE;
         if (!a->good[row] || (w->good[row] >> part & 1))
@@ -228,7 +233,6 @@ static void ask_end(struct ask *a, int status)
     struct fetch *f = a->fetch;
     struct disk_target *dt = a->dt;
     if (a->is_own && !dt->closing) {
-
         store_status_note(dt, status);
         if (a->source.is_in_sync)
             backfills_tell(dt, a->cold.layout, &a->blocks.id, a->need);

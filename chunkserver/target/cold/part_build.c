@@ -328,6 +328,10 @@ static int fetch_window(struct part_build *k, uint32_t count)
                                              .arg = k});
     if (co_wait(k->co) != 0 || k->fetch_status != 0)
         return co_result(k->co, k->fetch_status);
+    if (f->has_suspect && k->ask.source.layout == 0) /* so that a later try finds it repaired */
+        (void)co_call(k->co, k->ask.replica,
+                      MESSAGE(chunk_suspect, .id = k->ask.source_id, .shard = source_shard(k),
+                              .block = f->suspect, .session = ALLOWLIST_SERVERS | k->dt->target));
     if (f->bad_count > 0 && (f->has_silent || !k->ask.keeps_losses))
         return f->has_silent ? -ERR_UNAVAILABLE : -ERR_LOST_CHUNK;
     k->has_no_source = !f->has_any;

@@ -370,6 +370,18 @@ static void warming_spares_snapshots(void)
     sample_check(&s);
 }
 
+/* A try reads one replica, and each has another bad block. */
+static void cooling_repairs_what_it_meets(void)
+{
+    struct sample s = sample_put("d/f", 4 * MIB);
+    world_sleep_us(3 * MINUTE); /* so that rot does not pass for a torn write */
+    struct places replicas = replicas_of(s.inode);
+    spoil_block(&replicas.at[0], 100);
+    spoil_block(&replicas.at[1], 700);
+    EXPECT(set("d", "--cold 4+2 --after 0") == EXIT_GOOD && has(s.inode, 0, PARTS));
+    sample_check(&s);
+}
+
 /* The first chunk is cold, and the second warm. */
 static struct sample put_mixed(void)
 {
@@ -471,6 +483,7 @@ const struct drill policy_drills[] = {
     DRILL(deep_files_cool, 3, 2, 2),
     DRILL(a_forced_rule_spares_other_snapshots, 3, 2, 3),
     DRILL(warming_spares_snapshots, 3, 2, 2),
+    DRILL(cooling_repairs_what_it_meets, 3, 2, 2),
     DRILL(a_move_leaves_cold_chunks, 3, 2, 2),
     DRILL(restore_of_two_layouts, 3, 2, 2),
     DRILL(restore_from_within_a_move, 3, 2, 2),
