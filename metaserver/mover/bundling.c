@@ -499,8 +499,8 @@ static void commit(struct metaserver *m, struct bundling *b)
         c.compresses = b->form.compresses;
         c.epoch = b->epoch;
         c.stored_blocks = (uint32_t)(b->part_bytes / BLOCK_SIZE);
-        c.data_blocks = b->data_blocks;
     }
+    c.data_blocks = b->data_blocks;
     CHECK(b->step == (b->form.code != 0 ? STEP_ENCODING : STEP_WRITTEN) && b->cold.length > 0);
     CHECK(b->number != 0 && copy_tasks_count(&m->layout_jobs->tasks, b->number) == 0);
     enter_step(b, STEP_COMMITTING);

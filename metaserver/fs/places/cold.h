@@ -24,7 +24,7 @@ struct sealed {
     uint64_t garbage;
     uint64_t recoded_index; /* E3: of the entry that last gave it another code or bundle; or 0 */
     uint32_t data_blocks, stored_blocks; /* as in cold_commit; 0 = not known */
-    /* A packed chunk has only these two and recoded_index (bundles.h). */
+    /* A packed chunk has only these two, recoded_index, and in a warm single data_blocks. */
     struct packed packed;
     uint64_t seq; /* of the version that its replicas had */
 };

@@ -3,6 +3,7 @@
  * Each sealed chunk has a SEALED row, and the size of that row tells its form:
  * - Empty: the chunk still has its own replicas.
  * - PACKED_SIZE: it is a member of a bundle, and the row has its place.
+ * - SPARSE_SIZE: the same for the member of a warm single, with the number of its data blocks.
  * - Otherwise a struct cold and a flag for compression, for a chunk with parts of its own, such as
  *   a cold bundle. A *tail* with four more fields may follow.
  *
@@ -15,7 +16,13 @@
 #include "metaserver/fs/snapshots/shared.h"
 #include "metaserver/fs/state.h"
 
-enum { ID_SIZE = 16, SHARD_PREFIX = 6, COLD_LIST_MAX = 4096, PACKED_SIZE = 33 };
+enum {
+    ID_SIZE = 16,
+    SHARD_PREFIX = 6,
+    COLD_LIST_MAX = 4096,
+    PACKED_SIZE = 33,
+    SPARSE_SIZE = PACKED_SIZE + 4
+};
 
 static void key_add_id(struct row_key *key, const struct chunk_id *id)
 {
@@ -68,6 +75,8 @@ static void put_packed(struct bytes *row, const struct sealed *s)
     put_u32(row, s->packed.length);
     put_u64(row, s->seq);
     put_u64(row, s->recoded_index);
+    if (s->data_blocks != 0)
+        put_u32(row, s->data_blocks);
 }
 
 int sealed_unpack(struct slice key, struct slice value, struct sealed *ret)
@@ -75,7 +84,9 @@ int sealed_unpack(struct slice key, struct slice value, struct sealed *ret)
     struct wire_in in = wire_in_of(value);
     uint8_t compresses = 0;
     *ret = (struct sealed){.id = id_in(key, 1)};
-    if (key.size == 1 + ID_SIZE && value.size == PACKED_SIZE)
+    if (value.size == SPARSE_SIZE)
+        ret->data_blocks = load_u32(value.data + PACKED_SIZE);
+    if (key.size == 1 + ID_SIZE && (value.size == PACKED_SIZE || value.size == SPARSE_SIZE))
         return packed_unpack(value.data, ret);
     bool is_good = value.size == 0 || (get_cold(&in, &ret->cold) && get_u8(&in, &compresses));
     if (is_good && in.at != in.end)
@@ -265,7 +276,8 @@ void sealed_put(struct fs *fs, const struct sealed *s)
 {
     struct bytes row = {0};
     struct sealed old;
-    bool has_tail = s->garbage != 0 || s->data_blocks != 0 || s->stored_blocks != 0;
+    bool has_tail =
+        s->garbage != 0 || s->stored_blocks != 0 || (s->data_blocks != 0 && s->packed.bundle == 0);
     (void)fs_sealed(&fs->writer, &s->id, &old);
     unlist_cold_chunk(fs, &old);
     CHECK(s->packed.bundle == 0 || (s->cold.layout == 0 && !has_tail));

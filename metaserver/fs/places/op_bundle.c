@@ -226,10 +226,12 @@ static void take_member(struct op *o, const struct msg_bundle_commit *commit, st
     if (!may_take(o, m, &old) || is_overtaken(o, b, m))
         return;
     CHECK(!o->check_only && member_fits(b, m));
+    bool is_warm_single = chunk_id_is_single(&b->id) && commit->cold.layout == 0;
     member_add(o->fs, b,
                &(struct sealed){.id = m->id,
                                 .packed = {b->id.inode, (uint8_t)b->id.index, block, m->length, 0},
                                 .seq = m->seq,
+                                .data_blocks = is_warm_single ? commit->data_blocks : 0,
                                 .recoded_index = o->index});
     uint8_t replicas = b->layout != 0 ? b->layout : commit->cold.warm_layout;
     if (old.packed.bundle == 0)

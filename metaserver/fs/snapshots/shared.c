@@ -121,7 +121,7 @@ static void follow_cold(struct fs *fs, struct chunk_id id, struct shared *z)
         z->blocks = (uint32_t)blocks_of(sealed_part_bytes(&s));
     } else if (s.packed.layout != 0) {
         z->layout = s.packed.layout;
-        z->blocks = member_blocks(s.packed.length);
+        z->blocks = s.data_blocks != 0 ? s.data_blocks : member_blocks(s.packed.length);
     }
 }
 
