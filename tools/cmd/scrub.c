@@ -102,7 +102,9 @@ static bool ask_all(struct disks *d, struct scrubs *all, bool prints)
         const struct target *t = shard_table_target(&d->table, s->target);
         bool is_up = t && t->state == TARGET_UP;
         int status = is_up ? disks_persist(d, ask_target, s) : ask_target(d, s);
-        if (status == -ERR_UNAVAILABLE) {
+        if (status == -ERR_UNAVAILABLE && !shard_table_target(&d->table, s->target)) {
+            s->is_over = true; /* it has left the cluster meanwhile */
+        } else if (status == -ERR_UNAVAILABLE) {
             (void)complain_text(EXIT_PARTIAL, "not scrubbed: %s", d->why.text);
             s->is_over = all->is_partial = true;
         } else if (status != 0) {
