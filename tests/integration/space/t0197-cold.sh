@@ -21,7 +21,13 @@ cool() { timeout 120 "$cairn" storage set "$M/$1" --cold "$2" --after 0 --wait "
 is_whole() { drop_pages "$M/$1" && timeout 100 diff -r "$work/files" "$M/$1"; }
 says() { "$cairn" "${@:2}" | grep -E "$1"; }
 is_cold() { says "1 of 1 chunks are cold, $2" storage get "$M/$1/video"; }
-files_of() { find "$D"/c*/data*/[0-9]*-* -type f -name "$(printf %x "$(stat -c %i "$1")").*" "${@:2}"; }
+# The chunk files under the file's own number, and those of each bundle in which this test has seen it.
+files_of() { # FILE FIND-OPTIONS...
+    local inode
+    inode=$(printf %x "$(stat -c %i "$1")")
+    { echo "$inode"; "$cairn" file locate -o json "$1" | grep -oP '"chunk": "\K\w+'; } >> "$work/homes.$inode"
+    sort -u "$work/homes.$inode" | while read -r home; do find "$D"/c*/data*/[0-9]*-* -type f -name "$home.*" "${@:2}"; done
+}
 has_files() { [ "$(files_of "$1" | wc -l)" = "$2" ]; }
 takes_at_most() { echo "$(files_of "$1" -printf '%b\n' | paste -sd+ | sed 's/.*/(&) * 512 * 100/' | bc) <= $(stat -c %s "$1") * $2" | bc | grep 1; }
 has_spare() { [ "$(status_value cold.spare_disks)" = "$1" ]; }
