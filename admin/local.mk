@@ -51,6 +51,7 @@ noinst_LIBRARIES += %D%/libadmin.a
     %D%/requests/targets.c %D%/requests/targets.h \
     %D%/requests/temporary.c %D%/requests/temporary.h \
     %D%/requests/voter_plan.c %D%/requests/voter_plan.h \
+    %D%/text/date.c %D%/text/date.h \
     %D%/text/json.c %D%/text/json.h \
     %D%/text/outcome.c %D%/text/outcome.h \
     %D%/text/text.c %D%/text/text.h \

@@ -1,11 +1,14 @@
 /* Numbers for people, and paths. */
+#include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "common/base/latency.h"
 #include "tests/unit/tools/test_tools.h"
 #include "tools/bench/outliers.h"
 #include "admin/requests/path.h"
 #include "admin/text/text.h"
+#include "admin/text/date.h"
 
 #include "common/base/banned.h"
 
@@ -163,10 +166,61 @@ static void percentiles_take_the_nearest_rank(void)
     CU_ASSERT_EQUAL(latencies_percentile(&all, 99), 198);
 }
 
+static const int64_t SECOND = 1000000000, NOON = 1798804800 * SECOND; /* 2027-01-01 12:00 UTC */
+
+/* NULL: the zone of the machine. */
+static void set_zone(const char *zone)
+{
+    (void)(zone ? setenv("TZ", zone, 1) : unsetenv("TZ"));
+    tzset();
+}
+
+/* Seconds after NOON, which is also the current time; INT64_MIN if the text is refused. */
+static int64_t parsed(const char *text)
+{
+    int64_t ns;
+    return date_parse(text, NOON, &ns, NULL) == 0 ? (ns - NOON) / SECOND : INT64_MIN;
+}
+
+/* A printed time means the same moment when it is typed in another zone. */
+static void dates_show_their_zone(void)
+{
+    char local[TEXT_SIZE], utc[TEXT_SIZE];
+    set_zone("NST3:30");
+    CU_ASSERT_STRING_EQUAL(date_clock_text(NOON + SECOND / 4, local), "08:30:00.250-03:30");
+    CU_ASSERT_STRING_EQUAL(date_text(NOON, local), "2027-01-01 08:30:00-03:30");
+    CU_ASSERT_STRING_EQUAL(date_utc_text(NOON, utc), "2027-01-01T12:00:00Z");
+    CU_ASSERT_EQUAL(strlen(local), DATE_WIDTH);
+    set_zone("JST-9");
+    CU_ASSERT_EQUAL(parsed(local), 0);
+    CU_ASSERT_EQUAL(parsed(utc), 0);
+    set_zone(NULL);
+}
+
+static void typed_dates_are_local(void)
+{
+    set_zone("CET-1CEST,M3.5.0,M10.5.0/3");
+    CU_ASSERT_EQUAL(parsed("now"), 0);
+    CU_ASSERT_EQUAL(parsed("2h ago"), -2 * 3600);
+    CU_ASSERT_EQUAL(parsed("99999d"), -NOON / SECOND);
+    CU_ASSERT_EQUAL(parsed("9:00"), -4 * 3600);
+    CU_ASSERT_EQUAL(parsed("2027-01-01"), -13 * 3600);
+    CU_ASSERT_EQUAL(parsed("yesterday 13:00"), -24 * 3600);
+    CU_ASSERT_EQUAL(parsed("2027-01-01 12:00:01.5 UTC"), 1);
+    CU_ASSERT_EQUAL(parsed("2027-07-01 14:00"), parsed("2027-07-01T21:00+0900"));
+    const char *const bad[] = {"",      "5",      "Z",         "2027-02-30",
+                               "24:00", "12:00:", "12:00 CET", "9999-01-01"};
+    for (size_t i = 0; i < sizeof bad / sizeof *bad; i++)
+        CU_ASSERT_EQUAL(parsed(bad[i]), INT64_MIN);
+    set_zone(NULL);
+}
+
 #define TESTS(T)                         \
     T(bytes_take_the_largest_unit)       \
     T(rates_need_time)                   \
     T(durations_change_form)             \
+    T(dates_show_their_zone)             \
+    T(typed_dates_are_local)             \
     T(counts_have_commas)                \
     T(tables_fit_the_terminal)           \
     T(outliers_are_far_from_the_others)  \
