@@ -4,25 +4,18 @@
  * whether it changes their layout, warms them or cools them. Its `disks` is 1 + the wanted class
  * of disks, or 0 to keep the class. */
 #include <string.h>
-#include <time.h>
 
 #include "admin/text/json.h"
 #include "admin/report/job_text.h"
+#include "admin/text/date.h"
 
 #include "common/base/banned.h"
 
-/* "14:02 by alice"; with the date when it is of another day. */
+/* "2027-01-05 14:02:10+01:00 by alice" */
 static void started_text(const struct rec_job_info *job, char *ret_text, size_t size)
 {
-    char when[32] = "?";
-    time_t seconds = (time_t)(job->started_ns / 1000000000), now = time(NULL);
-    struct tm broken, today;
-    if (localtime_r(&seconds, &broken) && localtime_r(&now, &today)) {
-        if (broken.tm_year == today.tm_year && broken.tm_yday == today.tm_yday)
-            (void)strftime(when, sizeof when, "%H:%M", &broken);
-        else
-            (void)strftime(when, sizeof when, "%Y-%m-%d %H:%M", &broken);
-    }
+    char when[TEXT_SIZE];
+    (void)date_text(job->started_ns, when);
     (void)snprintf(ret_text, size, "%s%s%.*s", when, job->by.size ? " by " : "",
                    job->by.size > 24 ? 24 : (int)job->by.size,
                    job->by.size ? (const char *)job->by.data : "");

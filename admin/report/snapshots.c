@@ -11,6 +11,7 @@
 #include "common/base/escape.h"
 #include "common/wire/mirror.h"
 #include "admin/text/text.h"
+#include "admin/text/date.h"
 
 #include "common/base/banned.h"
 
@@ -140,11 +141,7 @@ unsigned snapshots_received_beyond(const struct msg_snapshot_list_r *list,
 
 const char *snapshots_time_text(int64_t time_ns, char ret_text[TEXT_SIZE])
 {
-    time_t seconds = (time_t)(time_ns / 1000000000);
-    struct tm tm;
-    return gmtime_r(&seconds, &tm) && strftime(ret_text, TEXT_SIZE, "%Y-%m-%dT%H:%M:%SZ", &tm)
-               ? ret_text
-               : "?";
+    return date_text(time_ns, ret_text);
 }
 
 /* Returns the bytes that its snapshots hold. */
@@ -162,10 +159,11 @@ static uint64_t print_dir(FILE *out, const struct rec_snapshot_dir *d, struct sl
         (void)fprintf(out, "   of the mirror: keeps %s", schedule_text(received, kept));
     if (d->is_held)
         (void)fputs("   held: none expires", out);
-    (void)fprintf(out, "\n  %-20s  %10s  %10s  %s\n", "TAKEN", "HOLDS", "WITH OLDER", "NAME");
+    (void)fprintf(out, "\n  %-*s  %10s  %10s  %s\n", DATE_WIDTH, "TAKEN", "HOLDS", "WITH OLDER",
+                  "NAME");
     while (next_snapshot(&snapshots, d->dir, &s)) {
         sum += s.held_bytes;
-        (void)fprintf(out, "  %-20s  %10s  %10s  %s\n", snapshots_time_text(s.time_ns, taken),
+        (void)fprintf(out, "  %s  %10s  %10s  %s\n", date_text(s.time_ns, taken),
                       text_bytes(s.held_bytes, held), text_bytes(sum, frees),
                       escape_text(s.name, name, sizeof name));
     }
@@ -204,7 +202,7 @@ json_t *snapshots_json(const struct msg_snapshot_list_r *list, uint64_t only)
             (void)json_array_append_new(
                 snapshots,
                 json_pack("{s:o s:o s:s s:b s:o}", "path", json_of_slice(d.path), "name",
-                          json_of_slice(s.name), "time", snapshots_time_text(s.time_ns, taken),
+                          json_of_slice(s.name), "time", date_utc_text(s.time_ns, taken),
                           "scheduled", s.is_scheduled, "held_bytes", json_of_number(s.held_bytes)));
     }
     return json_pack("{s:b s:o s:o}", "is_sweeping", list->is_sweeping, "snapshots", snapshots,

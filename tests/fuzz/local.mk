@@ -48,7 +48,7 @@ FUZZERS += %D%/fuzz_chunk_record
 %C%_fuzz_chunk_record_LDADD = $(BASE_LIBS)
 
 FUZZERS += %D%/fuzz_join_line
-%C%_fuzz_join_line_SOURCES = %D%/fuzz_join_line.c $(FUZZ_SHARED) tools/host/join_line.c admin/text/text.c common/net/key.c
+%C%_fuzz_join_line_SOURCES = %D%/fuzz_join_line.c $(FUZZ_SHARED) tools/host/join_line.c admin/text/date.c admin/text/text.c common/net/key.c
 %C%_fuzz_join_line_LDADD = $(BASE_LIBS)
 
 FUZZERS += %D%/fuzz_conf

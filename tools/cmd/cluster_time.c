@@ -1,10 +1,10 @@
 /* cairn cluster accept-time: ends the hold that follows a jump of the cluster time. */
 #include <stdio.h>
-#include <time.h>
 
 #include "tools/cli/ask.h"
 #include "tools/cli/confirm.h"
 #include "tools/cmd/commands.h"
+#include "admin/text/date.h"
 
 #include "common/base/banned.h"
 
@@ -18,9 +18,7 @@ static int run_accept_time(const struct arguments *a)
         die_of(status, "cannot get the status of the cluster (%s)", why.text);
 
     char date[TEXT_SIZE];
-    struct tm calendar;
-    time_t now = (time_t)(s.time_ns / 1000000000);
-    (void)strftime(date, sizeof date, "%Y-%m-%d %H:%M UTC", gmtime_r(&now, &calendar));
+    (void)date_text(s.time_ns, date);
     if (s.expiry_held_ms == 0)
         die(EXIT_NOTHING, "the cluster time is %s, and has not jumped", date);
     (void)printf("The cluster time is %s. Scheduled snapshots that are too old by this "

@@ -1,7 +1,6 @@
 /* cairn damage ls: checks all files, and lists the damaged ones. cairn damage truncate: cuts off
  * their lost ends. Both record the result of their check for cairn health. */
 #include <stdio.h>
-#include <time.h>
 
 #include "admin/check/damage.h"
 #include "admin/report/health.h"
@@ -9,6 +8,7 @@
 #include "tools/cli/ask.h"
 #include "tools/cli/confirm.h"
 #include "tools/cmd/commands.h"
+#include "admin/text/date.h"
 
 #include "common/base/banned.h"
 
@@ -58,11 +58,8 @@ static bool is_snapped(const struct damaged_name *name)
 static void print_name(const struct damaged_name *name)
 {
     const struct file_report *f = name->file;
-    char lost[TEXT_SIZE], at[TEXT_SIZE], changed[TEXT_SIZE] = "?";
-    time_t seconds = (time_t)(f->mtime_ns / 1000000000);
-    struct tm tm;
-    if (localtime_r(&seconds, &tm))
-        (void)strftime(changed, sizeof changed, "%Y-%m-%d %H:%M:%S", &tm);
+    char lost[TEXT_SIZE], at[TEXT_SIZE], changed[TEXT_SIZE];
+    (void)date_text(f->mtime_ns, changed);
     print_path(name->path);
     (void)text_bytes(f->lost_bytes, lost);
     if (f->lost_bytes == 0)

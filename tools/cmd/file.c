@@ -8,7 +8,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "admin/requests/temporary.h"
@@ -16,6 +15,7 @@
 #include "common/base/xalloc.h"
 #include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
+#include "admin/text/date.h"
 
 enum { PIECE_SIZE = 4 << 20 };
 
@@ -94,14 +94,6 @@ static void mode_text(uint32_t mode, char ret[11])
     ret[10] = '\0';
 }
 
-static void time_text(int64_t ns, char ret[32])
-{
-    time_t seconds = (time_t)(ns / 1000000000);
-    struct tm parts;
-    (void)localtime_r(&seconds, &parts);
-    (void)strftime(ret, 32, "%Y-%m-%d %H:%M:%S", &parts);
-}
-
 static json_t *attr_json(const char *path, const struct wire_attr *t)
 {
     return json_pack(
@@ -125,7 +117,7 @@ static void print_name(const char *name, const char *end)
 static void print_entry(const struct arguments *a, const char *dir, const char *name,
                         const struct wire_attr *attr)
 {
-    char mode[11], when[32];
+    char mode[11], when[TEXT_SIZE];
     if (a->is_json) { /* an object on each line: a tree may be larger than the memory */
         size_t mark = scratch_mark();
         bool slash = *dir && dir[strlen(dir) - 1] != '/';
@@ -138,7 +130,7 @@ static void print_entry(const struct arguments *a, const char *dir, const char *
         return;
     }
     mode_text(attr->mode, mode);
-    time_text(attr->mtime_ns, when);
+    (void)date_text(attr->mtime_ns, when);
     (void)printf("%s %3u %5u %5u %12llu %s ", mode, attr->nlink, attr->uid, attr->gid,
                  (unsigned long long)attr->size, when);
     print_name(name, "\n");
@@ -240,7 +232,7 @@ const struct command command_ls = {
 static int stat_one(void *is_json, struct blocking_client *b, const char *path)
 {
     struct wire_attr t;
-    char mode[11], when[32];
+    char mode[11], when[TEXT_SIZE];
     int status = blocking_resolve(b, caller_self(), path, &t);
     if (status != 0)
         return complain(status, "%s", path);
@@ -249,7 +241,7 @@ static int stat_one(void *is_json, struct blocking_client *b, const char *path)
         return EXIT_GOOD;
     }
     mode_text(t.mode, mode);
-    time_text(t.mtime_ns, when);
+    (void)date_text(t.mtime_ns, when);
     text_print_line(stdout, "  File: %s", path);
     (void)printf("  Size: %llu   Inode: %llu   Links: %u   Replicas: %u%s\nAccess: "
                  "(%04o/%s)   Uid: %u   Gid: %u\nModify: %s\n",

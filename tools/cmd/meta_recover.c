@@ -23,6 +23,7 @@
 #include "tools/cmd/dev.h"
 #include "tools/host/launch.h"
 #include "tools/host/recover.h"
+#include "admin/text/date.h"
 
 #include "common/base/banned.h"
 
@@ -121,9 +122,8 @@ static void survey_directory(struct recovery *r)
 
 static void print_found(const struct recover_survey *s)
 {
-    char date[64] = "";
+    char date[TEXT_SIZE];
     struct timespec now;
-    struct tm broken;
     time_t seconds = (time_t)(s->time_ns / 1000000000);
     (void)clock_gettime(CLOCK_REALTIME, &now);
     uint64_t age_ms = now.tv_sec > seconds ? (uint64_t)(now.tv_sec - seconds) * 1000 : 0;
@@ -131,9 +131,9 @@ static void print_found(const struct recover_survey *s)
            "  last log entry: %s (term %llu); last applied entry: %s\n",
            s->node, s->cluster, s->data, fmt_count(s->last_index), (unsigned long long)s->last_term,
            fmt_count(s->applied_index));
-    if (s->time_ns != 0 && gmtime_r(&seconds, &broken) &&
-        strftime(date, sizeof date, "%Y-%m-%d %H:%M:%S UTC", &broken) > 0)
-        printf("  its last change was made at %s, %s ago\n", date, fmt_duration(age_ms));
+    if (s->time_ns != 0)
+        printf("  its last change was made at %s, %s ago\n", date_text(s->time_ns, date),
+               fmt_duration(age_ms));
     else
         printf("  the time of its last change is no longer in its log\n");
     if (!s->is_whole)

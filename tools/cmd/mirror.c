@@ -16,6 +16,7 @@
 #include "services/mirror/verify.h"
 #include "admin/report/mirrors.h"
 #include "admin/report/snapshots.h"
+#include "admin/text/date.h"
 
 #include "common/base/banned.h"
 
@@ -274,7 +275,7 @@ static int run_verify(const struct arguments *a)
         die(EXIT_PARTIAL, "the standby equals its source, %s\n  see: cairn mirror status",
             mirrors_gaps_text(&copy, scope));
     (void)printf("The standby equals its source as of %s: %s %s, %s; %s\n",
-                 snapshots_time_text(v.oldest_ns, when), fmt_count(v.files),
+                 date_text(v.oldest_ns, when), fmt_count(v.files),
                  text_plural(v.files, "file", "files"), fmt_bytes(v.bytes),
                  mirrors_scope_text(&copy, scope));
     return EXIT_GOOD;

@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "client/api/trace_ioctl.h"
@@ -13,6 +12,7 @@
 #include "admin/text/json.h"
 #include "tools/cli/scratch.h"
 #include "tools/cmd/commands.h"
+#include "admin/text/date.h"
 
 #include "common/base/banned.h"
 
@@ -20,18 +20,14 @@ enum { POLL_MS = 100 };
 
 static void print_line(const struct trace_record *r, const char *path)
 {
-    char clock[TEXT_SIZE] = "?", size[TEXT_SIZE] = "-";
+    char clock[TEXT_SIZE], size[TEXT_SIZE] = "-";
     char shown_path[4 * TRACE_PATH_SIZE], program[4 * TRACE_NAME_SIZE]; /* \xNN for each byte */
-    time_t seconds = (time_t)(r->ended_ns / 1000000000);
-    struct tm tm;
-    if (localtime_r(&seconds, &tm))
-        (void)strftime(clock, sizeof clock, "%H:%M:%S", &tm);
     if (r->bytes > 0)
         (void)text_bytes(r->bytes, size);
     (void)escape_text(slice_str(path), shown_path, sizeof shown_path);
     (void)escape_text(slice_str(r->program[0] ? r->program : "-"), program, sizeof program);
-    text_print_line(stdout, "%s.%03d %10.3f %7u %-15s %6u %-11s %9s  %s%s%s", clock,
-                    (int)(r->ended_ns / 1000000 % 1000), (double)r->duration_us / 1000, r->pid,
+    text_print_line(stdout, "%s %10.3f %7u %-15s %6u %-11s %9s  %s%s%s",
+                    date_clock_text(r->ended_ns, clock), (double)r->duration_us / 1000, r->pid,
                     program, r->uid, r->operation, size, shown_path, r->error ? ": " : "",
                     r->error ? strerror(r->error) : "");
 }
@@ -93,7 +89,7 @@ static void follow(int fd, const char *mount, uint64_t min_us, bool is_json)
         if (is_first)
             (void)fprintf(stderr, "tracing %s; press Ctrl-C to stop\n", mount);
         if (is_first && !is_json)
-            (void)printf("%-12s %10s %7s %-15s %6s %-11s %9s  %s\n", "TIME", "MS", "PID", "PROGRAM",
+            (void)printf("%-18s %10s %7s %-15s %6s %-11s %9s  %s\n", "TIME", "MS", "PID", "PROGRAM",
                          "UID", "OPERATION", "SIZE", "PATH");
         if (call.is_new && !is_first)
             (void)complain_text(EXIT_PARTIAL,

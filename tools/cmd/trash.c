@@ -10,14 +10,15 @@
 #include "tools/cmd/commands.h"
 #include "tools/trash/restore.h"
 #include "tools/trash/show.h"
+#include "admin/text/date.h"
 
 #include "common/base/banned.h"
 
 enum { REFUSALS_SHOWN = 20, PURGE_AT_ONCE = 256 };
 
-#define SINCE_OPTION                                                                      \
-    {                                                                                     \
-        "since", 's', OPTION_VALUE, "TIME", "only what was removed in this time, e.g. 1h" \
+#define SINCE_OPTION                                                                          \
+    {                                                                                         \
+        "since", 's', OPTION_VALUE, "TIME", "only removals since then: 1h, 14:00, 2027-01-05" \
     }
 #define ID_OPTION                                                                             \
     {                                                                                         \
@@ -86,16 +87,14 @@ static struct trash_filter parse_filter(const struct arguments *a)
     struct trash_filter filter = {.since_ns = INT64_MIN};
     struct err_text why = {""};
     struct timespec now;
-    uint64_t age_ms = UINT64_MAX;
-    if (since && conf_parse_time(since, &age_ms, &why) != 0)
+    (void)clock_gettime(CLOCK_REALTIME, &now);
+    int64_t now_ns = now.tv_sec * INT64_C(1000000000) + now.tv_nsec;
+    if (since && date_parse(since, now_ns, &filter.since_ns, &why) != 0)
         die(EXIT_USAGE, "--since: %s", why.text);
     if (id && (*id == 'r' || *id == 'u'))
         filter.removal = id;
     else if (id && (conf_parse_number(id, &filter.row, &why) != 0 || filter.row == 0))
         die(EXIT_USAGE, "--id: %s is not an ID from cairn trash ls", id);
-    (void)clock_gettime(CLOCK_REALTIME, &now);
-    if (age_ms / 1000 < (uint64_t)now.tv_sec)
-        filter.since_ns = now.tv_sec * 1000000000 + now.tv_nsec - (int64_t)age_ms * 1000000;
     return filter;
 }
 

@@ -8,6 +8,7 @@
 
 #include "tools/cli/command.h"
 #include "admin/text/text.h"
+#include "admin/text/date.h"
 
 enum { LINE_LIFE_S = 24 * 3600 };
 
@@ -31,11 +32,8 @@ int join_line_print(const struct client_cluster *cluster, const struct uuid *cli
     uint64_t end_s = now_s() + LINE_LIFE_S;
     struct uuid joiner = key_joiner(client, end_s);
     struct key key = key_of_client(&cluster->key, &joiner);
-    char until[64] = "";
-    time_t end = (time_t)end_s;
-    struct tm parts;
-    if (localtime_r(&end, &parts))
-        (void)strftime(until, sizeof until, "%a %e %b %H:%M", &parts);
+    char until[TEXT_SIZE];
+    (void)date_text((int64_t)end_s * 1000000000, until);
     (void)fflush(stdout);
     if (client)
         (void)fprintf(stderr,

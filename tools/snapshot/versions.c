@@ -18,6 +18,7 @@
 #include "admin/requests/path.h"
 #include "admin/report/snapshots.h"
 #include "tools/cli/scratch.h"
+#include "admin/text/date.h"
 
 #include "common/base/banned.h"
 
@@ -146,13 +147,13 @@ static int newest_first(const void *left, const void *right)
 static void print_one(const struct search *s, const struct version *v, json_t *rows)
 {
     char time[TEXT_SIZE];
-    (void)snapshots_time_text(v->attr.mtime_ns, time);
+    (void)(rows ? date_utc_text : date_text)(v->attr.mtime_ns, time);
     if (rows)
         (void)json_array_append_new(rows, json_pack("{s:o s:s s:o}", "path",
                                                     json_of_slice(slice_str(v->path)), "modified",
                                                     time, "bytes", json_of_number(v->attr.size)));
     else
-        text_print_line(stdout, "%-20s  %10s  %s%s", time,
+        text_print_line(stdout, "%s  %10s  %s%s", time,
                         S_ISDIR(v->attr.mode) ? "directory" : fmt_bytes(v->attr.size),
                         s->files ? "cairn:" : "", v->path);
 }
@@ -173,7 +174,7 @@ int versions_print(struct blocking_client *files, const char *path, bool is_json
     json_t *rows = is_json ? json_array() : NULL;
     qsort(all, count, sizeof *all, newest_first);
     if (!is_json)
-        (void)printf("%-20s  %10s  PATH\n", "MODIFIED", "SIZE");
+        (void)printf("%-*s  %10s  PATH\n", DATE_WIDTH, "MODIFIED", "SIZE");
     for (size_t i = 0; i < count; i++)
         if (i == 0 || all[i].attr.ctime_ns != all[i - 1].attr.ctime_ns)
             print_one(&s, &all[i], rows);

@@ -15,6 +15,7 @@
 #include "common/base/xalloc.h"
 #include "admin/text/json.h"
 #include "admin/text/text.h"
+#include "admin/text/date.h"
 
 #include "common/base/banned.h"
 
@@ -32,12 +33,9 @@ const char *trash_word(struct trash_listing *l, const struct trash_item *item, s
 
 static void print_item(const struct rec_trash_entry *e, const char *path)
 {
-    char removed[TEXT_SIZE] = "?", size[TEXT_SIZE];
-    time_t seconds = (time_t)(e->time_ns / 1000000000);
-    struct tm tm;
-    if (localtime_r(&seconds, &tm))
-        (void)strftime(removed, sizeof removed, "%Y-%m-%d %H:%M:%S", &tm);
-    (void)printf("%8llu  %-19s  %6u  %10s  ", (unsigned long long)e->row, removed, e->removed_by,
+    char removed[TEXT_SIZE], size[TEXT_SIZE];
+    (void)date_text(e->time_ns, removed);
+    (void)printf("%8llu  %s  %6u  %10s  ", (unsigned long long)e->row, removed, e->removed_by,
                  e->flags & TRASH_EVICTED ? "lost"
                  : S_ISREG(e->mode)       ? text_bytes(e->size, size)
                                           : "-");
@@ -61,7 +59,7 @@ void trash_show_names(struct trash_listing *l)
 {
     struct bytes path = {0};
     if (l->chosen_count > 0)
-        (void)printf("%8s  %-19s  %6s  %10s  PATH\n", "ID", "REMOVED", "BY UID", "SIZE");
+        (void)printf("%8s  %-*s  %6s  %10s  PATH\n", "ID", DATE_WIDTH, "REMOVED", "BY UID", "SIZE");
     for (size_t i = 0; i < l->count; i++)
         if (l->items[i].is_chosen)
             print_item(&l->items[i].entry, trash_word(l, &l->items[i], &path));
