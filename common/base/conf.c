@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <unistd.h>
 
 #include "common/base/check.h"
@@ -13,57 +14,140 @@
 
 enum { KEY_LENGTH_MAX = 64, OPTION_COUNT_MAX = 96, LIST_VALUE_MAX = 4096 };
 
+#define DIGITS "0123456789"
+
 struct unit {
     const char *name;
     uint64_t factor;
 };
 
+/* Each list ends with an empty row. A size may also be typed in lower case, as in "200g". A time
+ * has no units in upper case, because "1M" looks like a month. */
+/* clang-format off */
 static const struct unit size_units[] = {
-    {"", 1},          {"B", 1},       {"K", 1024},      {"KiB", 1024},      {"M", 1 << 20},
-    {"MiB", 1 << 20}, {"G", 1 << 30}, {"GiB", 1 << 30}, {"T", 1ull << 40},  {"TiB", 1ull << 40},
-    {"kB", 1000},     {"KB", 1000},   {"MB", 1000000},  {"GB", 1000000000}, {"TB", 1000000000000},
+    {"", 1}, {"B", 1},
+    {"K", 1ull << 10}, {"Ki", 1ull << 10}, {"KiB", 1ull << 10},
+    {"M", 1ull << 20}, {"Mi", 1ull << 20}, {"MiB", 1ull << 20},
+    {"G", 1ull << 30}, {"Gi", 1ull << 30}, {"GiB", 1ull << 30},
+    {"T", 1ull << 40}, {"Ti", 1ull << 40}, {"TiB", 1ull << 40},
+    {"P", 1ull << 50}, {"Pi", 1ull << 50}, {"PiB", 1ull << 50}, {"EiB", 1ull << 60},
+    {"kB", 1000}, {"KB", 1000}, {"MB", 1000000}, {"GB", 1000000000}, {"TB", 1000000000000},
+    {"PB", 1000000000000000}, {0},
 };
 static const struct unit time_units[] = {
-    {"ms", 1}, {"s", 1000}, {"m", 60000}, {"h", 3600000}, {"d", 86400000},
+    {"ms", 1},
+    {"s", 1000}, {"sec", 1000}, {"second", 1000}, {"seconds", 1000},
+    {"m", 60000}, {"min", 60000}, {"minute", 60000}, {"minutes", 60000},
+    {"h", 3600000}, {"hour", 3600000}, {"hours", 3600000},
+    {"d", 86400000}, {"day", 86400000}, {"days", 86400000},
+    {"w", 604800000}, {"week", 604800000}, {"weeks", 604800000}, {0},
 };
-static const struct unit plain_units[] = {{"", 1}};
+/* clang-format on */
+static const struct unit plain_units[] = {{"", 1}, {0}};
 
-static int parse_with_unit(const char *text, const struct unit *units, size_t unit_count,
-                           const char *example, uint64_t *ret, struct err_text *why)
+/* A value is one *term*: a number and a unit. A time may be a sum of terms, as in "6d 3h". */
+struct grammar {
+    const struct unit *units;
+    bool has_fractions, has_sums;
+    const char *example;
+};
+
+static const struct unit *find_unit(const struct unit *units, const char *word, size_t size)
 {
-    char *end;
-    if (!isdigit((unsigned char)text[0]))
-        return err_set(ERR_CONFIG, why, "'%s' is not a number (example: %s)", text, example);
-    errno = 0;
-    unsigned long long number = strtoull(text, &end, 10);
-    while (*end == ' ')
-        end++;
-    for (size_t i = 0; i < unit_count; i++) {
-        if (strcmp(end, units[i].name) != 0)
-            continue;
-        if (errno != 0 || number > UINT64_MAX / units[i].factor)
-            return err_set(ERR_CONFIG, why, "'%s' is too large", text);
-        *ret = number * units[i].factor;
-        return 0;
+    bool is_lower_case = strspn(word, "abcdefghijklmnopqrstuvwxyz") >= size;
+    for (const struct unit *u = units; u->name; u++)
+        if (strlen(u->name) == size &&
+            (is_lower_case ? strncasecmp : strncmp)(word, u->name, size) == 0)
+            return u;
+    return NULL;
+}
+
+/* Consumes digits, and commas that separate thousands. "1,5" ends at its comma, so that a decimal
+ * comma is refused. Returns false if the number is too large. */
+static bool take_whole(const char **at, uint64_t *ret_number)
+{
+    uint64_t number = 0;
+    for (; isdigit((unsigned char)**at); ++*at) {
+        if (__builtin_mul_overflow(number, 10, &number) ||
+            __builtin_add_overflow(number, **at - '0', &number))
+            return false;
+        if ((*at)[1] == ',' && number > 0 && strspn(*at + 2, DIGITS) == 3)
+            ++*at;
     }
-    return err_set(ERR_CONFIG, why, "'%s' has an unknown unit (example: %s)", text, example);
+    *ret_number = number;
+    return true;
+}
+
+/* 0.DIGITS * factor, rounded down. It is exact, because all metaservers must get the same value.
+ * No factor exceeds 2^60, so nothing overflows. */
+static uint64_t fraction_of(const char *digits, size_t count, uint64_t factor)
+{
+    uint64_t part = 0;
+    while (count-- > 0)
+        part = (part + (uint64_t)(digits[count] - '0') * factor) / 10;
+    return part;
+}
+
+/* Consumes the term at *at, which lies within `text`, and adds its value to *sum. */
+static int add_term(const struct grammar *g, const char *text, const char **at, uint64_t *sum,
+                    struct err_text *why)
+{
+    uint64_t whole, value;
+    if (!isdigit((unsigned char)**at))
+        return err_set(ERR_CONFIG, why, "'%s' is not a number (example: %s)", text, g->example);
+    if (!take_whole(at, &whole))
+        return err_set(ERR_CONFIG, why, "'%s' is too large", text);
+    size_t decimal_count = g->has_fractions && **at == '.' ? strspn(*at + 1, DIGITS) : 0;
+    const char *decimals = *at + (decimal_count > 0);
+
+    const char *word = decimals + decimal_count + strspn(decimals + decimal_count, " ");
+    size_t size = g->has_sums ? strcspn(word, " " DIGITS) : strlen(word);
+    const struct unit *unit = find_unit(g->units, word, size);
+    if (!unit)
+        return err_set(ERR_CONFIG, why, "'%s' has an unknown unit (example: %s)", text, g->example);
+    if (decimal_count > 0 && unit->factor == 1)
+        return err_set(ERR_CONFIG, why, "'%s' needs a larger unit for its fraction (example: %s)",
+                       text, g->example);
+
+    uint64_t fraction = fraction_of(decimals, decimal_count, unit->factor);
+    if (__builtin_mul_overflow(whole, unit->factor, &value) ||
+        __builtin_add_overflow(value, fraction, &value) || __builtin_add_overflow(*sum, value, sum))
+        return err_set(ERR_CONFIG, why, "'%s' is too large", text);
+    *at = word + size + strspn(word + size, " ");
+    return 0;
+}
+
+static int parse_terms(const struct grammar *g, const char *text, uint64_t *ret,
+                       struct err_text *why)
+{
+    const char *at = text;
+    uint64_t sum = 0;
+    int status = add_term(g, text, &at, &sum, why);
+    while (status == 0 && *at)
+        status = add_term(g, text, &at, &sum, why);
+    if (status == 0)
+        *ret = sum;
+    return status;
 }
 
 int conf_parse_size(const char *text, uint64_t *ret_bytes, struct err_text *why)
 {
-    return parse_with_unit(text, size_units, sizeof size_units / sizeof size_units[0], "64MiB",
-                           ret_bytes, why);
+    static const struct grammar size = {
+        .units = size_units, .has_fractions = true, .example = "64MiB"};
+    return parse_terms(&size, text, ret_bytes, why);
 }
 
 int conf_parse_time(const char *text, uint64_t *ret_ms, struct err_text *why)
 {
-    return parse_with_unit(text, time_units, sizeof time_units / sizeof time_units[0], "10s",
-                           ret_ms, why);
+    static const struct grammar duration = {
+        .units = time_units, .has_fractions = true, .has_sums = true, .example = "10s"};
+    return parse_terms(&duration, strcmp(text, "0") == 0 ? "0s" : text, ret_ms, why);
 }
 
 int conf_parse_number(const char *text, uint64_t *ret_number, struct err_text *why)
 {
-    return parse_with_unit(text, plain_units, 1, "3", ret_number, why);
+    static const struct grammar number = {.units = plain_units, .example = "3"};
+    return parse_terms(&number, text, ret_number, why);
 }
 
 static int parse_switch(const char *text, uint64_t *ret, struct err_text *why)
@@ -181,7 +265,7 @@ static size_t edit_distance(const char *a, const char *b)
 const char *conf_nearest(const char *text, const char *const *candidates, size_t count)
 {
     const char *nearest = NULL;
-    size_t best = strlen(text) / 2 + 2;
+    size_t best = strlen(text) / 3 + 2;
     for (size_t i = 0; i < count; i++) {
         size_t distance = edit_distance(text, candidates[i]);
         if (distance < best) {

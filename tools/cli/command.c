@@ -38,9 +38,9 @@ static int find_letter(const struct command *c, char letter)
     return -1;
 }
 
-static bool is_number(const char *text)
+static bool begins_with_digit(const char *text)
 {
-    return text && *text && text[strspn(text, "0123456789")] == '\0';
+    return text && isdigit((unsigned char)*text);
 }
 
 /* Takes the value from `rest` (the text behind the option, NULL = none) or the next argument. */
@@ -64,7 +64,7 @@ static int take_value(struct arguments *a, int index, const char *rest, int argc
         a->values[index] = rest;
         return 0;
     }
-    if (row->kind == OPTION_MAYBE && !is_number(next))
+    if (row->kind == OPTION_MAYBE && !begins_with_digit(next))
         return 0;
     if (!next)
         return err_set(ERR_CONFIG, why, "--%s needs a value: %s", row->name, row->value);
@@ -160,12 +160,28 @@ bool option_given(const struct arguments *a, const char *name)
     return option_text(a, name) != NULL;
 }
 
+/* An option whose value the help calls SECONDS also takes a time, such as 10m. */
+static int parse_number(const struct option_row *row, const char *text, uint64_t *ret_number)
+{
+    uint64_t ms;
+    if (conf_parse_number(text, ret_number, NULL) == 0)
+        return 0;
+    if (strcmp(row->value, "SECONDS") != 0 || conf_parse_time(text, &ms, NULL) != 0 ||
+        ms % 1000 != 0)
+        return -ERR_CONFIG;
+    *ret_number = ms / 1000;
+    return 0;
+}
+
 int option_number(const struct arguments *a, const char *name, unsigned fallback, unsigned min,
                   unsigned max, unsigned *ret_number, struct err_text *why)
 {
     const char *text = option_text(a, name);
     uint64_t number = fallback;
-    int status = text && *text ? conf_parse_number(text, &number, NULL) : 0;
+    const struct option_row *row =
+        &a->command->options[find_option(a->command, name, strlen(name))];
+    bool has_value = text && (*text || row->kind != OPTION_MAYBE);
+    int status = has_value ? parse_number(row, text, &number) : 0;
     if (status != 0 || number < min || number > max)
         return err_set(ERR_CONFIG, why, "--%s: '%.40s' is not a number from %u to %u", name,
                        text ? text : "", min, max);

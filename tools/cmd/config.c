@@ -143,6 +143,10 @@ static int run_config_set(const struct arguments *a)
             "The oldest events beyond this size will be deleted permanently. Continue?"));
     int status = admin_do(
         p->client, MESSAGE(config_set, .name = slice_str(name), .value = slice_str(value)), &why);
+    if (status == -ERR_CONFIG && strcmp(why.text, err_text(status)) == 0)
+        (void)err_set(
+            ERR_CONFIG, &why,
+            "until cairn upgrade finish, give a whole number and one unit, such as 14d or 512MiB");
     if (status == -ERR_INVALID || status == -ERR_RANGE)
         status = -ERR_CONFIG; /* a bad value is a usage error */
     if (status != 0)

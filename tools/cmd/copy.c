@@ -74,7 +74,7 @@ static void parse_options(const struct arguments *a, bool is_sync, struct copy_o
         .max_delete = COPY_HALF,
         .at_once = option_number_or_die(a, "jobs", COPY_AT_ONCE, 1, COPY_AT_ONCE_MAX),
     };
-    if (rate && conf_parse_size(rate, &o->bytes_per_second, &why) != 0)
+    if (rate && rate_parse(rate, &o->bytes_per_second, &why) != 0)
         die(EXIT_USAGE, "--bwlimit: %s", why.text);
     if (max_delete && !o->deletes)
         die(EXIT_USAGE, "--max-delete requires --delete, without which nothing is deleted");

@@ -157,19 +157,14 @@ static int change_directories(const struct arguments *a, struct msg_quota_set se
 }
 
 /* "1500", "10k", "1M": powers of 1,000. */
+/* A count is a size with decimal units, so "1.5M" is parsed as "1.5MB". */
 static int parse_count(const char *text, uint64_t *ret_count, struct err_text *why)
 {
-    char *end;
-    uint64_t count = strtoull(text, &end, 10), unit = 0;
-    if (*end == '\0')
-        unit = 1;
-    else if (strcasecmp(end, "k") == 0)
-        unit = 1000;
-    else if (strcmp(end, "M") == 0)
-        unit = 1000000;
-    if (*text < '0' || *text > '9' || unit == 0 || count > INT64_MAX / unit)
+    bool has_unit = *text && strchr("kKM", text[strlen(text) - 1]);
+    int status = has_unit ? conf_parse_size(fmt("%sB", text), ret_count, NULL)
+                          : conf_parse_number(text, ret_count, NULL);
+    if (status != 0)
         return err_set(ERR_CONFIG, why, "'%.40s' is not a number such as 5000, 10k or 1M", text);
-    *ret_count = count * unit;
     return 0;
 }
 

@@ -34,7 +34,7 @@ static uint32_t parse_after_s(const char *text)
 {
     struct err_text why = {""};
     uint64_t ms = 0;
-    if (strcmp(text, "0") != 0 && (conf_parse_time(text, &ms, &why) != 0 || ms / 1000 > UINT32_MAX))
+    if (conf_parse_time(text, &ms, &why) != 0 || ms / 1000 > UINT32_MAX)
         die(EXIT_USAGE, "--after: %s", why.text[0] ? why.text : "too long");
     return (uint32_t)(ms / 1000);
 }

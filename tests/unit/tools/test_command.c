@@ -78,6 +78,9 @@ static void watch_takes_a_number_only(void)
     CU_ASSERT_EQUAL(got.word_count, 1);
     CU_ASSERT_EQUAL(option_number(&got, "watch", 2, 1, 60, &seconds, &why), 0);
     CU_ASSERT_EQUAL(seconds, 2);
+    CU_ASSERT_EQUAL(PARSE(commands[0], "-w", "1m"), 0);
+    CU_ASSERT_EQUAL(option_number(&got, "watch", 2, 1, 60, &seconds, &why), 0);
+    CU_ASSERT_EQUAL(seconds, 60);
     CU_ASSERT_EQUAL(PARSE(commands[0], "-w", "61"), 0);
     CU_ASSERT_EQUAL(option_number(&got, "watch", 2, 1, 60, &seconds, &why), -ERR_CONFIG);
 }

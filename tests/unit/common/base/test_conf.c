@@ -126,7 +126,51 @@ static void mistakes_are_explained(void)
     conf_release(table, TABLE_SIZE, &values);
 }
 
-CU_TestInfo conf_tests[] = {{"later_sources_win", later_sources_win},
+/* What people type and what Cairn prints is accepted, and what could mean two things is refused. */
+static void spellings_are_understood(void)
+{
+    const uint64_t refused = 77; /* the result stays unchanged */
+    const struct {
+        int (*parse)(const char *, uint64_t *, struct err_text *);
+        const char *text;
+        uint64_t value;
+    } cases[] = {
+        {conf_parse_size, "1.5T", 1536ull << 30},
+        {conf_parse_size, "2.0 TiB", 2ull << 40},
+        {conf_parse_size, "200g", 200ull << 30},
+        {conf_parse_size, "0.001gb", 1000000},
+        {conf_parse_size, "15.5 EiB", 31ull << 59},
+        {conf_parse_size, "16 EiB", refused},
+        {conf_parse_size, "1.5", refused},
+        {conf_parse_size, "1,5T", refused},
+        {conf_parse_size, "0,500T", refused},
+        {conf_parse_size, "100Mb", refused},
+        {conf_parse_size, "1G 1M", refused},
+        {conf_parse_time, "2w", 14 * 86400000},
+        {conf_parse_time, "0.4 s", 400},
+        {conf_parse_time, "4m12s", 252000},
+        {conf_parse_time, "6d 3h", 529200000},
+        {conf_parse_time, "2 hours", 7200000},
+        {conf_parse_time, "0", 0},
+        {conf_parse_time, "5", refused},
+        {conf_parse_time, "1M", refused},
+        {conf_parse_time, "1h30", refused},
+        {conf_parse_number, "18,446,744,073,709,551,615", UINT64_MAX},
+        {conf_parse_number, "18446744073709551616", refused},
+        {conf_parse_number, "1.0", refused},
+        {conf_parse_number, "", refused},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        uint64_t value = refused;
+        int status = cases[i].parse(cases[i].text, &value, &why);
+        CU_ASSERT_EQUAL(status, cases[i].value == refused ? -ERR_CONFIG : 0);
+        CU_ASSERT_EQUAL(value, cases[i].value);
+    }
+    CU_ASSERT_PTR_NULL(conf_nearest("delete", (const char *const[]){"quiet"}, 1));
+}
+
+CU_TestInfo conf_tests[] = {{"spellings_are_understood", spellings_are_understood},
+                            {"later_sources_win", later_sources_win},
                             {"lists_grow", lists_grow},
                             {"mistakes_are_explained", mistakes_are_explained},
                             CU_TEST_INFO_NULL};
