@@ -21,6 +21,8 @@ static int read_dir(const char *dir, char ret_path[CLIENT_PATH_MAX], struct addr
     int status = address_list_read(ret_path, ret_list, &problem);
     if (status == 0)
         return 0;
+    if (status == -ERR_ACCESS)
+        return err_set(ERR_ACCESS, why, "%.200s; run the command with sudo", problem.text);
     return err_set(ERR_CONFIG, why, "%s%s", problem.text,
                    status == -ERR_IO ? "; is it the directory of `cairn dev up`?" : "");
 }
@@ -41,9 +43,10 @@ static int read_key(const char *dir, struct client_cluster *cluster, struct err_
     else if (named && *named)
         (void)snprintf(path, sizeof path, "%s", named);
     (void)snprintf(cluster->key_file, sizeof cluster->key_file, "%s", path);
-    return key_read(path, &cluster->key, &problem) == 0
-               ? 0
-               : err_set(ERR_CONFIG, why, "%s", problem.text);
+    int status = key_read(path, &cluster->key, &problem);
+    if (status == 0)
+        return 0;
+    return err_set(status == -ERR_ACCESS ? ERR_ACCESS : ERR_CONFIG, why, "%s", problem.text);
 }
 
 int client_cluster_parse(const char *text, struct client_cluster *ret_cluster, struct err_text *why)

@@ -385,8 +385,11 @@ static void on_client(void *arg, int status, struct client *client, const char *
             p->again = true;
             report(p, EXIT_NO_CLUSTER, message);
             loop_timer_start_ms(&p->pause, AGAIN_MS);
-        } else
-            fail(p, status == -ERR_CONFIG || status == -ERR_REFUSED ? 1 : EXIT_NO_CLUSTER, message);
+        } else {
+            bool is_final =
+                status == -ERR_CONFIG || status == -ERR_ACCESS || status == -ERR_REFUSED;
+            fail(p, is_final ? 1 : EXIT_NO_CLUSTER, message);
+        }
         return;
     }
     p->client = client;

@@ -43,8 +43,11 @@ static int start_client(const struct client_options *options, struct blocking_cl
     wait_notice_end();
     if (status == 0)
         return EXIT_GOOD;
-    if (status == -ERR_REFUSED || status == -ERR_CONFIG) /* any other command would fail alike */
-        return complain_text((enum exit_code)exit_of(status), "%s", why);
+    /* The key is unreadable, revoked, or allows no session. No other command would help. */
+    if (status == -ERR_ACCESS || status == -ERR_REFUSED)
+        return complain_text(EXIT_NOT_ALLOWED, "%s", why);
+    if (status == -ERR_CONFIG)
+        return complain_text(EXIT_USAGE, "%s", why);
     char path[CLUSTER_TEXT_MAX + 16];
     (void)snprintf(path, sizeof path, "%s/cluster.ini", options->cluster);
     bool is_dir = access(path, F_OK) == 0; /* of cairn dev */

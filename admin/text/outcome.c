@@ -41,6 +41,7 @@ int exit_of(int status)
         return EXIT_NOT_FOUND;
     case ERR_PERMISSION:
     case ERR_ACCESS:
+    case ERR_READ_ONLY:
     case ERR_WRONG_CLUSTER:
         return EXIT_NOT_ALLOWED;
     case ERR_TIMEOUT:

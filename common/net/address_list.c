@@ -63,7 +63,7 @@ int address_list_read(const char *path, struct address_list *ret_list, struct er
     /* Not stdio: exit() would wait for a FILE whose read blocks on another thread. */
     int fd = dir_open_file(path, 0);
     if (fd < 0)
-        return err_set(ERR_IO, why, "%s: %s", path, strerror(errno));
+        return err_set(errno == EACCES ? ERR_ACCESS : ERR_IO, why, "%s: %s", path, strerror(errno));
     size_t size = 0;
     ssize_t got = 0;
     while (size < sizeof text && (got = read(fd, text + size, sizeof text - size)) > 0)

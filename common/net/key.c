@@ -277,7 +277,7 @@ int keys_read(const char *path, struct keys *ret_keys, struct err_text *why)
         (void)close(fd);
     if (size < 0 && error == EACCES)
         return err_set(
-            ERR_IO, why,
+            ERR_ACCESS, why,
             "only root and the file's owner can read the key %.130s; run the command with sudo",
             path);
     if (size < 0)

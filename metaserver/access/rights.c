@@ -125,16 +125,18 @@ static int find_sender(struct metaserver *m, const struct rpc_request *request, 
     return status;
 }
 
-/* S27: a --watch key may send only the requests that are marked for it. */
-static int check_watcher(const struct request_needs *needs, uint8_t rights, struct err_text *why)
+/* S27: a --watch key may send only the requests that are marked for it. A mount stops asking for a
+ * session only after -ERR_REFUSED. */
+static int check_watcher(const struct rpc_request *request, const struct request_needs *needs,
+                         uint8_t rights, struct err_text *why)
 {
     if ((needs->rights & RIGHT_NAMES) && !(rights & CLIENT_NAMES))
         return err_set(
-            ERR_REFUSED, why,
+            ERR_PERMISSION, why,
             "this key is not allowed to see file names, because it was created without --names");
     if (needs->rights & RIGHT_OR_WATCH)
         return 0;
-    return err_set(ERR_REFUSED, why,
+    return err_set(request->code == MSG_session_open ? ERR_REFUSED : ERR_PERMISSION, why,
                    "this key is for monitoring only (--watch); run the command on a server");
 }
 
@@ -184,16 +186,16 @@ static int check_ordinary_rights(struct metaserver *m, const struct rpc_request 
     struct sender sender = {.rights = 0};
     CHECK(!(needs->rights & RIGHT_JOIN));
     if (needs->rights & RIGHT_SERVER)
-        return err_set(ERR_REFUSED, why,
+        return err_set(ERR_PERMISSION, why,
                        "only a server can create keys, copy the metadata, or discard snapshots and "
                        "data; run this on a server");
     int status = find_sender(m, request, &sender, why);
     if (status != 0)
         return status;
     if (sender.rights & CLIENT_WATCH)
-        return check_watcher(needs, sender.rights, why);
+        return check_watcher(request, needs, sender.rights, why);
     if ((needs->rights & RIGHT_ADMIN) && !(sender.rights & CLIENT_ADMIN))
-        return err_set(ERR_REFUSED, why,
+        return err_set(ERR_PERMISSION, why,
                        "this host's key has no admin rights: run the command on a server, or on a "
                        "host that was added with --admin");
     if ((needs->rights & RIGHT_WRITE) && (sender.rights & CLIENT_READ_ONLY)) {
@@ -205,7 +207,7 @@ static int check_ordinary_rights(struct metaserver *m, const struct rpc_request 
         status = check_export(request, needs, sender.root);
     if (status == -ERR_REFUSED)
         return err_set(
-            ERR_REFUSED, why,
+            needs->rights & RIGHT_ALL_EXPORTS ? ERR_PERMISSION : ERR_REFUSED, why,
             "this host's key is restricted to an export, and this request is outside that export");
     if (status != 0)
         return status;

@@ -238,7 +238,7 @@ void freezing_on_schedule(struct metaserver *m, struct rpc_request *take_request
     int status = try_command(m, take_request->code, take_request->body, &why);
     if (status == 0 && take_request->remote->has_client_key && may_keep_less(m, take_request->body))
         status =
-            err_set(ERR_REFUSED, &why,
+            err_set(ERR_PERMISSION, &why,
                     "only a server can reduce the retention of a schedule; run this on a server");
     if (status != 0)
         rpc_reply_error(take_request, status, why.text, NULL);

@@ -113,7 +113,7 @@ static int set_layout(struct creation *x)
     x->v.why.text[0] = '\0';
     int status =
         blocking_set_copies(x->v.client, &volumes_root, x->volume.dir, x->layout, &x->v.why);
-    if (status == -ERR_REFUSED && x->layout.disks)
+    if (volumes_is_refusal(status) && x->layout.disks)
         (void)call_fail(x->v.call, GRPC_INVALID_ARGUMENT,
                         "the export has no directory of the class %s yet; an admin must make one "
                         "with: cairn storage set --disks",
@@ -177,7 +177,7 @@ static int clean_up(struct creation *x)
 {
     uint64_t dir;
     int status = x->is_clone ? snapshot_remove(&x->v, x->source.volume, x->source.snapshot) : 0;
-    if (status == 0 || status == -ERR_REFUSED) /* an operator holds the source's snapshots */
+    if (status == 0 || volumes_is_refusal(status)) /* an operator holds the source's snapshots */
         status = volume_set(&x->v, x->id, 0, false, &x->volume);
     if (status == 0)
         status = volume_sweep(&x->v, x->id, x->volume.dir);
@@ -216,7 +216,7 @@ static int create(struct creation *x)
     x->v.call->code = GRPC_OK;
     if (left == 0)
         return check_same(x);
-    bool is_foreign = x->volume.dir == 0 && (left == -ERR_EXISTS || left == -ERR_REFUSED);
+    bool is_foreign = x->volume.dir == 0 && (left == -ERR_EXISTS || volumes_is_refusal(left));
     return is_foreign ? left : -ERR_UNAVAILABLE;
 }
 

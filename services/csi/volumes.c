@@ -53,12 +53,18 @@ int volumes_open(struct volumes *v, struct call *c)
     return err_set(ERR_UNREACHABLE, &v->why, "%.*s", (int)strcspn(why, "\n"), why);
 }
 
+bool volumes_is_refusal(int status)
+{
+    return status == -ERR_PERMISSION || status == -ERR_REFUSED;
+}
+
 bool volumes_close(struct volumes *v, int status)
 {
     static const enum grpc_code codes[] = {
-        [ERR_NO_ENTRY] = GRPC_NOT_FOUND,        [ERR_EXISTS] = GRPC_ALREADY_EXISTS,
-        [ERR_REFUSED] = GRPC_PERMISSION_DENIED, [ERR_RANGE] = GRPC_RESOURCE_EXHAUSTED,
-        [ERR_QUOTA] = GRPC_RESOURCE_EXHAUSTED,  [ERR_NO_SPACE] = GRPC_RESOURCE_EXHAUSTED};
+        [ERR_NO_ENTRY] = GRPC_NOT_FOUND,           [ERR_EXISTS] = GRPC_ALREADY_EXISTS,
+        [ERR_REFUSED] = GRPC_PERMISSION_DENIED,    [ERR_RANGE] = GRPC_RESOURCE_EXHAUSTED,
+        [ERR_PERMISSION] = GRPC_PERMISSION_DENIED, [ERR_QUOTA] = GRPC_RESOURCE_EXHAUSTED,
+        [ERR_NO_SPACE] = GRPC_RESOURCE_EXHAUSTED};
     size_t error = (size_t)-status;
     if (v->client)
         (void)blocking_stop(v->client);
@@ -117,7 +123,7 @@ int volume_set(struct volumes *v, const char *id, uint64_t bytes, bool creates,
         v, MESSAGE(volume_set, .name = slice_str(id), .bytes = bytes, .creates = creates), &reply);
     status = status ? status : decode_volume_set_r(bytes_slice(&reply), ret);
     bytes_release(&reply);
-    if (status == -ERR_REFUSED)
+    if (volumes_is_refusal(status))
         (void)err_set(ERR_REFUSED, &v->why,
                       "this node needs a key from: cairn client add NAME --only DIR --volumes");
     if (status == -ERR_EXISTS)

@@ -45,7 +45,7 @@ int mirror_open_source(struct mirror *m, struct err_text *why)
     int status = client_cluster_parse(mirror_path(m->cluster, MIRROR_SOURCE, path), &source, why);
     if (status == 0)
         status = site_open(&m->source, path, why);
-    if (status == -ERR_REFUSED || status == -ERR_WRONG_CLUSTER)
+    if (status == -ERR_REFUSED || status == -ERR_PERMISSION || status == -ERR_WRONG_CLUSTER)
         (void)err_set((enum err) - status, why,
                       "it does not accept the key; run there: cairn client add NAME --mirror, and "
                       "here the command that it prints");

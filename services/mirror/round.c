@@ -366,7 +366,7 @@ static int prepare(struct round *r)
     struct mirror *m = r->m;
     struct slice path;
     if (blocking_run(r->receiver, ask_session, &r->session) != 0)
-        return err_set(ERR_READ_ONLY, r->why, "this cluster is no standby any more");
+        return err_set(ERR_READ_ONLY, r->why, "this cluster is no longer a standby");
     int status = AT_STANDBY(site_fetch(&m->standby, r->why), r->why);
     if (status == 0)
         status = check_source(m, r->why);

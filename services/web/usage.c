@@ -116,9 +116,10 @@ struct usage *usage_create(struct work_pool *pool, const struct probe *probe)
 
 static json_t *listing_json(const struct listing *l)
 {
+    bool is_refused = l->status == -ERR_PERMISSION || l->status == -ERR_REFUSED;
     if (l->status != 0)
-        return json_pack("{s:s s:s}", "state", l->status == -ERR_REFUSED ? "refused" : "failed",
-                         "why", err_text(l->status));
+        return json_pack("{s:s s:s}", "state", is_refused ? "refused" : "failed", "why",
+                         err_text(l->status));
     json_t *entries = json_array();
     for (const struct entry *e = l->largest; e < l->largest + l->count; e++)
         json_array_append_new(

@@ -58,8 +58,8 @@ int members_of(const struct arguments *a, struct members *ret_members)
     if (status == 0)
         return EXIT_GOOD;
     members_release(ret_members);
-    if (status == -ERR_CONFIG)
-        return complain_text(EXIT_USAGE, "%s", why.text);
+    if (status == -ERR_CONFIG || status == -ERR_ACCESS)
+        return complain_text((enum exit_code)exit_of(status), "%s", why.text);
     return complain_text((enum exit_code)exit_of(status),
                          "no metaserver of %s is responding (%s): %s\n"
                          "  start the cairn-metaserver services; for a test cluster, run: cairn "

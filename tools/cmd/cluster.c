@@ -169,7 +169,7 @@ static int run_token(const struct arguments *a)
     (void)a;
     int status = cluster_fetch_addresses(CLIENT_DIR_DEFAULT, &cluster, &why);
     if (status == 0 && !key_is_server(&cluster.key))
-        status = err_set(ERR_REFUSED, &why, "this host has a client key, not a server key");
+        status = err_set(ERR_PERMISSION, &why, "this host has a client key, not a server key");
     if (status != 0)
         die_saying(status,
                    "cannot create a join line on this machine: %s\n"

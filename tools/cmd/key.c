@@ -228,7 +228,7 @@ static void find_keys(struct change *c, const char *cluster)
     die_if_error(client_cluster_parse(cluster, &c->cluster, &why), &why);
     die_if_error(keys_read(c->cluster.key_file, &c->keys, &why), &why);
     if (!key_is_server(&c->keys.first))
-        die(EXIT_REFUSED, "only a server can change the key");
+        die(EXIT_NOT_ALLOWED, "only a server can change the key");
     c->is_resumed = !uuid_is_zero(&c->keys.second.mark);
     if (!c->is_resumed)
         c->keys = (struct keys){.first = key_make_next(&c->keys.first), .second = c->keys.first};

@@ -255,7 +255,8 @@ static int run_meta_backup(const struct arguments *a)
     const char *cluster = command_cluster(a);
     const struct members *all = command_members_with_leader(a);
     if (!key_is_server(&all->key))
-        die(EXIT_REFUSED, "no backup was made: this host is a client; run the command on a server");
+        die(EXIT_NOT_ALLOWED,
+            "no backup was made: this host is a client; run the command on a server");
     check_history(cluster);
 
     struct backup b = {.dir = a->words[0], .leader = all->leader};

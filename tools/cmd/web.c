@@ -89,7 +89,8 @@ static int run_web(const struct arguments *a)
     if (!listen)
         listen = LISTEN_DEFAULT;
     const char *cluster = command_cluster(a);
-    if (client_cluster_parse(cluster, &named, &why) != 0 || sock_parse(listen, &address, &why) != 0)
+    die_if_error(client_cluster_parse(cluster, &named, &why), &why);
+    if (sock_parse(listen, &address, &why) != 0)
         die(EXIT_USAGE, "%s", why.text);
     if (!option_given(a, "print-url"))
         return serve(cluster, &named, &address, listen, option_text(a, "state"));

@@ -120,7 +120,7 @@ static void open_source(struct following *f)
     if (status == 0)
         status =
             site_open(&f->source, mirror_path(f->own->cluster, MIRROR_NEW_SOURCE, path), &f->why);
-    if (status != 0 && status != -ERR_REFUSED)
+    if (status != 0 && status != -ERR_REFUSED && status != -ERR_PERMISSION)
         die(exit_of(status), "cannot follow %s: %s", f->source_name, f->why.text);
     if (status != 0 || !is_standby_key(f))
         die(EXIT_NOT_ALLOWED,

@@ -143,7 +143,7 @@ check "the same command again does no harm" run web1 join - /var/lib/mnt < "$wor
 on web1 sed -i '2,$d' /etc/cairn/metaservers
 keeps_list() { on web1 "$cairn" status && [ "$(on web1 grep -c 7001 /etc/cairn/metaservers)" = 3 ]; }
 check "an old list of metaservers is brought up to date" wait_for 20 keeps_list
-refuse "it makes no line for others" 7 "has a client key" $(at web1) "$cairn" token
+refuse "it makes no line for others" 4 "has a client key" $(at web1) "$cairn" token
 on web1 bash -c 'head -c 20000000 /dev/urandom | tee /var/lib/mnt/file | sha256sum > /var/lib/sum; sync /var/lib/mnt/file'
 same() { on web1 bash -c 'echo 3 > /proc/sys/vm/drop_caches; sha256sum < /var/lib/mnt/file | cmp - /var/lib/sum'; }
 check "what was written is read" same

@@ -6,7 +6,7 @@ begin_machines t0151-disks-and-retirement
 check "four servers" servers_up n1 n2 n3 n4
 mkdir "$work/files" && for n in $(seq 60); do head -c 50K /dev/urandom > "$work/files/$n"; done
 check "files with one replica" on n1 sh -c "cairn mkdir cairn:/one && cairn replicas set 1 cairn:/one && cairn cp -r '$work/files' cairn:/one/files"
-refuse "without the key, a command says what helps" 2 "with sudo$" on n1 setpriv --reuid 65534 cairn status
+refuse "without the key, a command says what helps" 4 "with sudo$" on n1 setpriv --reuid 65534 cairn status
 refuse "a policy names its range" 2 "expected 1s to 7d" on n1 cairn config set down_out 1ms
 check "and its default" says '= 10m$' config set down_out --default
 check "which the list shows" says '^down_out +10m +10m$' config show

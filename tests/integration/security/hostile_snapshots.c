@@ -18,9 +18,10 @@ static unsigned wrong_count;
 /* A timeout, or a complaint about the request's form, is no refusal. */
 static void expect(const char *what, int line, bool is_served, int status)
 {
-    bool is_refused = status == -ERR_REFUSED || status == -ERR_READ_ONLY ||
-                      status == -ERR_NO_ENTRY || status == -ERR_STALE_HANDLE ||
-                      status == -ERR_CROSS_DEVICE || status == -ERR_NOT_SUPPORTED;
+    bool is_refused = status == -ERR_REFUSED || status == -ERR_PERMISSION ||
+                      status == -ERR_READ_ONLY || status == -ERR_NO_ENTRY ||
+                      status == -ERR_STALE_HANDLE || status == -ERR_CROSS_DEVICE ||
+                      status == -ERR_NOT_SUPPORTED;
     if (is_served ? status == 0 : is_refused)
         return;
     (void)printf("line %d, %s: %s\n", line, what, status ? err_name(status) : "served");

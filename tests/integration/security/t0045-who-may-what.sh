@@ -29,15 +29,15 @@ check "one that may only read" add reader --read-only
 check "one that may change the cluster" add boss --admin
 check "the client reads" "$as" web cat cairn:/secret
 check "and writes" "$as" web mkdir cairn:/made
-refuse "it does not change the cluster" 7 "has no admin rights" "$as" web config set background_bandwidth 500MiB
-refuse "nor adds others" 7 "has no admin rights|only a server can create keys" "$as" web client add friend
+refuse "it does not change the cluster" 4 "has no admin rights" "$as" web config set background_bandwidth 500MiB
+refuse "nor adds others" 4 "has no admin rights|only a server can create keys" "$as" web client add friend
 check "who may only read does" "$as" reader cat cairn:/secret
-refuse "and makes nothing" 1 "[Rr]ead-only" "$as" reader mkdir cairn:/x
+refuse "and makes nothing" 4 "[Rr]ead-only" "$as" reader mkdir cairn:/x
 mkdir "$work/reader.mnt"
 check "its mount is read-only" "$as" reader mount "$(cut -d/ -f1 "$work/reader")" "$work/reader.mnt"
 refuse "for every program" 1 "Read-only" touch "$work/reader.mnt/x"
 check "an admin changes the cluster" "$as" boss config set background_bandwidth 500MiB
-refuse "but makes no keys" 7 "only a server can create keys" "$as" boss client add friend
+refuse "but makes no keys" 4 "only a server can create keys" "$as" boss client add friend
 
 # S27: one that may only watch.
 check "a key that may only watch" add eye --watch
@@ -47,7 +47,7 @@ for words in status health "server ls" "target ls" "meta ls" "job ls" top "clien
 done
 check "its visits are noted, though it has no session" eval '"$cairn" client ls --cluster "$D" | grep -E "^eye .* s +[0-9]+\.[0-9]"'
 for words in "cat cairn:/secret" "ls cairn:/" "mkdir cairn:/x" "meta dump" "config set background_bandwidth 1MiB" "client rm web" "client evict $M --yes"; do
-    refuse "but not: ${words/$M/MOUNT}" 7 "for monitoring only" "$as" eye $words
+    refuse "but not: ${words/$M/MOUNT}" 4 "for monitoring only" "$as" eye $words
 done
 
 # S20: one whose root is nobody.
@@ -81,7 +81,7 @@ check "which others see at once" diff -r "$top/tests/lib" "$M/backup/tree"
 check "its mount ends" "$cairn" umount "$work/nas.mnt"
 refuse "it sees nothing outside" 3 "no such file" "$as" nas cat cairn:/secret
 refuse "nor above" 3 "no such file" "$as" nas cat cairn:/../secret
-refuse "and no paths of jobs" 7 "restricted to an export" "$as" nas job ls
+refuse "and no paths of jobs" 4 "restricted to an export" "$as" nas job ls
 check "files are moved into it as between file systems" bash -c "cp '$M/secret' '$M/gift' && mv '$M/gift' '$M/backup/gift' && sync '$M/backup/gift'"
 check "and are the client's" "$as" nas cat cairn:/gift
 refuse "a second name across its border is refused" 1 "cross-device" ln "$M/secret" "$M/backup/secret"
@@ -94,8 +94,8 @@ echo 3 > /proc/sys/vm/drop_caches
 if read -r -t 20 line <&7 2> /dev/null; then not_ok "its open file is closed to it ($line)"; else ok "its open file is closed to it"; fi
 exec 7<&-
 check "its mount ends" wait_for 20 bash -c "! grep -q ' $work/reader.mnt ' /proc/mounts"
-refuse "it is told why" 7 "key of this host was revoked" "$as" reader cat cairn:/secret
-refuse "also by its old name in another command" 7 "key of this host was revoked" "$as" reader status
+refuse "it is told why" 4 "key of this host was revoked" "$as" reader cat cairn:/secret
+refuse "also by its old name in another command" 4 "key of this host was revoked" "$as" reader status
 check "the others go on" "$as" web cat cairn:/secret
 
 # New sessions on all chunkservers, through a new leader and a restarted chunkserver.

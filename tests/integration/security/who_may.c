@@ -160,8 +160,10 @@ static char try(struct who *who, uint16_t code)
     for (uint8_t role = ROLE_CLIENT; result == '-' && role <= ROLE_CHUNK; role++) {
         encode(who, code, &body);
         ask(&who->key, role, code, bytes_slice(&body), &a);
-        bool is_refused = a.status == -ERR_REFUSED || a.status == -ERR_WRONG_CLUSTER ||
-                          a.status == -ERR_NO_SESSION || a.status == -ERR_READ_ONLY;
+        bool lacks_right = a.status == -ERR_PERMISSION && strstr(a.detail, "key");
+        bool is_refused = lacks_right || a.status == -ERR_REFUSED ||
+                          a.status == -ERR_WRONG_CLUSTER || a.status == -ERR_NO_SESSION ||
+                          a.status == -ERR_READ_ONLY;
         if (!is_refused)
             result = 'y';
         else if (a.detail[0] == '\0' ||

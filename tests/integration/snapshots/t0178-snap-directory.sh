@@ -88,6 +88,6 @@ check "a snapshot of the export" take tenants/web own
 check "its client sees only that" equal "$(ls "$bound/.snap")" own
 check "copies a file on write" mark 0 "$bound/file"
 check "and clones the old one" eval 'cp "$bound/.snap/own/file" "$bound/back" && holds "$work/data" tenants/web/back && ! copies_of tenants/web/back'
-refuse "it takes no snapshot" 7 "admin|restricted" env -u CAIRN_CLUSTER "CAIRN_KEY=$key" "$cairn" snapshot create cairn:/ mine
-refuse "and removes none" 7 "admin|restricted" env -u CAIRN_CLUSTER "CAIRN_KEY=$key" "$cairn" snapshot rm cairn:/ own --yes
+refuse "it takes no snapshot" 4 "admin|restricted" env -u CAIRN_CLUSTER "CAIRN_KEY=$key" "$cairn" snapshot create cairn:/ mine
+refuse "and removes none" 4 "admin|restricted" env -u CAIRN_CLUSTER "CAIRN_KEY=$key" "$cairn" snapshot rm cairn:/ own --yes
 check "the metadata is sound" "$cairn" fsck

@@ -30,8 +30,8 @@ check "has a schedule" eval '"$cairn" snapshot schedule cairn:/home --daily 7 &&
 good=$(basename "$M"/home/.snap/auto-*)
 mount_host "$work/web1" web1 --admin
 check "a client encrypts it" encrypt "$work/web1/home"
-refuse "it cannot remove a snapshot" 7 "only a server" env -u CAIRN_CLUSTER "CAIRN_KEY=$key" "$cairn" snapshot rm cairn:/home.locked "$good" --yes
-refuse "nor end the schedule" 7 "only a server" env -u CAIRN_CLUSTER "CAIRN_KEY=$key" "$cairn" snapshot schedule cairn:/home.locked --off
+refuse "it cannot remove a snapshot" 4 "only a server" env -u CAIRN_CLUSTER "CAIRN_KEY=$key" "$cairn" snapshot rm cairn:/home.locked "$good" --yes
+refuse "nor end the schedule" 4 "only a server" env -u CAIRN_CLUSTER "CAIRN_KEY=$key" "$cairn" snapshot schedule cairn:/home.locked --off
 
 check "1. health names the new path" says "SCHEDULE_MOVED.*/home.locked"
 check "the snapshots are held" eval '"$cairn" snapshot hold cairn:/home.locked && says SNAPSHOTS_HELD'

@@ -20,7 +20,7 @@ install -d -g 3000 -m 770 "$M/team"
 "$as" $bob sh -c "echo plan > '$M/team/bobs' && echo gift > '$M/team/gift'"
 "$as" $ann sh -c "mv '$M/team/gift' '$M/home/ann/d/moved-secretly' && rm -r '$M/home/ann/d' '$M/team/bobs'"
 "$as" $bob rm -f "$M/team/anns"
-refuse "a user has no key" 2 "key|[Pp]ermission" "$as" $ann cairn trash ls cairn:/ --cluster "$D"
+refuse "a user has no key" 4 "key|[Pp]ermission" "$as" $ann cairn trash ls cairn:/ --cluster "$D"
 check "she sees what she removed or owns" equal "$(sees $ann)" "home/?/d/ home/?/d/diary home/?/d/moved-secretly team/anns team/bobs"
 check "he not his own file in her directory" equal "$(sees $bob)" "team/anns team/bobs"
 check "a third sees nothing" equal "$(sees 1003)" ""
@@ -44,7 +44,7 @@ mount --bind -o ro "$M/part" "$work/part.mnt"
 check "a bind mount shows its part" equal "$(listed "$work/part.mnt" "$cairn")" inside
 for command in "restore" "purge --yes" "off"; do
     # shellcheck disable=SC2086 # words
-    refuse "read-only: no $command" 1 "read-only" "$cairn" trash $command "$work/part.mnt"
+    refuse "read-only: no $command" 4 "read-only" "$cairn" trash $command "$work/part.mnt"
 done
 check "root reaches nothing outside it, and changes nothing" python3 "$here/trash_forger.py" "$work/part.mnt" "$("$cairn" trash ls "$M/outside" -o json)" "$(stat -c %i "$M/part")"
 check "nor what is in it" python3 "$here/trash_forger.py" "$work/part.mnt" "$("$cairn" trash ls "$M/part" -o json)" "$(stat -c %i "$M/part")"
@@ -67,6 +67,6 @@ check "it restores its files" sh -c "'$cairn' trash restore '$work/nas.mnt' && g
 check "a client whose root is nobody" mounted slip --squash-root
 check "sees nothing of root's" equal "$(listed "$work/slip.mnt" "$cairn")" ""
 "$cairn" client add reader --print-key --read-only --cluster "$D" > "$work/reader"
-refuse "a key for reading purges nothing" 1 "read-only" env CAIRN_KEY="$(cat "$work/reader")" "$cairn" trash purge cairn:/ --yes
+refuse "a key for reading purges nothing" 4 "read-only" env CAIRN_KEY="$(cat "$work/reader")" "$cairn" trash purge cairn:/ --yes
 check "all that was aimed at is still there" equal "$(listed "$M" "$cairn")" "backup/ backup/before outside part/inside"
 check "the metadata is sound" "$cairn" fsck --cluster "$D"

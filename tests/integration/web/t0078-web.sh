@@ -46,8 +46,8 @@ check "Basic opens" answers 200 -u "anybody:$token" $at/metrics
 check "only GET" answers 501 -H "$bearer" -X DELETE $at/api/v1/jobs
 check "an unknown path" answers 404 -H "$bearer" $at/nothing
 
-refuse "its key reads no file" 7 "for monitoring only" "${watcher[@]}" cat cairn:/file
-refuse "lists no directory" 7 "for monitoring only" "${watcher[@]}" ls cairn:/
+refuse "its key reads no file" 4 "for monitoring only" "${watcher[@]}" cat cairn:/file
+refuse "lists no directory" 4 "for monitoring only" "${watcher[@]}" ls cairn:/
 lists() { code "$@" && grep "$wanted" "$work/body"; }
 check "so the page has no names" wait_for 20 eval 'wanted=\"refused\" lists -H "$bearer" $at/api/v1/usage'
 mkdir "$M/many" && (cd "$M/many" && seq 1500 | xargs touch && truncate -s 7 1400 && sync 1400)
@@ -57,9 +57,9 @@ names=$("${namer[@]}" web --listen 127.0.0.1:7998 --print-url)api/v1/usage
 check "a key with --names has them" wait_for 20 eval 'wanted="\"many\",[^}]*\"files\":1500" lists "$names"'
 many=$(stat -c %i "$M/many")
 check "and finds the largest of many" wait_for 20 eval 'wanted="\[{\"name\":\"1400\",[^}]*\"bytes\":7," lists "$names?dir=$many"'
-refuse "it reads no file either" 7 "for monitoring only" "${namer[@]}" cat cairn:/file
-refuse "changes no policy" 7 "for monitoring only" "${watcher[@]}" config set down_out 1m
-refuse "and drains nothing" 7 "for monitoring only" "${watcher[@]}" server drain c1 --yes
+refuse "it reads no file either" 4 "for monitoring only" "${namer[@]}" cat cairn:/file
+refuse "changes no policy" 4 "for monitoring only" "${watcher[@]}" config set down_out 1m
+refuse "and drains nothing" 4 "for monitoring only" "${watcher[@]}" server drain c1 --yes
 
 "$cairn" replicas set 3 "$M/file" --wait > /dev/null 2>&1
 "$cairn" server drain c3 --accept-degraded --yes > /dev/null 2>&1 # it stays blocked, so there is a problem to describe

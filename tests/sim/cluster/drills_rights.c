@@ -43,7 +43,7 @@ static void expect_allowed(const char *command)
 static void expect_refused(const char *command, const char *reason)
 {
     struct outcome o = run_on(tenant()->host, MINUTE, "cairn %s", command);
-    if (o.status == EXIT_GOOD || !strstr(o.text, reason))
+    if (o.status != EXIT_NOT_ALLOWED || !strstr(o.text, reason))
         world_fail("cairn %s must say \"%s\", but ends with %d: %s", command, reason, o.status,
                    o.text);
 }
