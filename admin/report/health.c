@@ -297,7 +297,7 @@ static void judge_waiting(const struct msg_status_r *s, struct health_report *r)
     if (awaited.size > 0)
         add(r, HEALTH_ERR,
             "WAITING  %s is unavailable until its copies have been compared; start %.80s, or see "
-            "return_wait in: cairn config show",
+            "return_wait in: cairn config ls",
             health_share(s, s->shards_waiting, s->bytes_waiting, count),
             targets_text(s, bytes_slice(&awaited), names));
     bytes_release(&awaited);

@@ -380,7 +380,7 @@ void health_judge_mirrors(const struct msg_status_r *s, struct health_report *r)
     else if (site.wants_standby && s->standbys.count == 0)
         add(r, "", HEALTH_WARN,
             "MIRROR_NONE  this cluster has failed over, and has no standby; to add one: cairn "
-            "client add NAME --mirror; to go on without one: cairn mirror end");
+            "client add NAME --mirror; to go on without one: cairn mirror off");
     for (struct slice at = s->standbys.raw;
          site.role == SITE_PRIMARY && rec_standby_next(&at, &one);)
         judge_standby(s, &one, r);

@@ -12,6 +12,7 @@
 
 #include "common/base/conf.h"
 #include "common/net/loop.h"
+#include "admin/text/text.h"
 #include "admin/text/wait_notice.h"
 
 #include "common/base/banned.h"
@@ -211,9 +212,9 @@ int rate_parse(const char *text, uint64_t *ret_rate, struct err_text *why)
     if (size >= sizeof number)
         return err_set(ERR_CONFIG, why, "'%.40s' is not a valid rate (example: 150M)", text);
     (void)snprintf(number, sizeof number, "%.*s", (int)size, text);
-    if (conf_parse_size(number, ret_rate, NULL) != 0)
-        return err_set(ERR_CONFIG, why, "'%.40s' is not a valid rate (example: 150M; 0 = no limit)",
-                       text);
+    if (conf_parse_size(text_is_off(text) ? "0" : number, ret_rate, NULL) != 0)
+        return err_set(ERR_CONFIG, why,
+                       "'%.40s' is not a valid rate (example: 150M; off = no limit)", text);
     return 0;
 }
 

@@ -28,7 +28,7 @@ int place_join(const char *dir, const char *name, char ret_path[PATH_MAX])
 
 bool place_is_dots(const char *word)
 {
-    const char *path = strncmp(word, "cairn:", 6) == 0 ? word + 6 : word;
+    const char *path = place_without_prefix(word);
     size_t size = strlen(path), dots = 0;
     while (size > 0 && path[size - 1] == '/')
         size--;
@@ -257,4 +257,9 @@ const struct client_caller *caller_self(void)
         (void)umask((mode_t)caller.umask);
     }
     return &caller;
+}
+
+const char *place_without_prefix(const char *word)
+{
+    return strncmp(word, "cairn:", 6) == 0 ? word + 6 : word;
 }

@@ -13,6 +13,9 @@ struct place {
     char cluster[CLUSTER_TEXT_MAX]; /* of the mount that it lies in; "" for "cairn:/a/b" */
 };
 
+/* For an option that can only mean a path in the cluster: "/a/b" for "cairn:/a/b" and for "/a/b".
+ */
+const char *place_without_prefix(const char *word);
 /* "cairn:/a/b" is remote; so is a path inside a mount of Cairn; everything else is local. Symbolic
  * links in the directories of a path are followed as follow.h says. -ERR_CROSS_DEVICE: only a
  * part of the cluster is mounted there (mount --bind), so that its path in the cluster is not

@@ -68,6 +68,12 @@ static int no_target(const struct msg_status_r *s, const char *word, struct err_
                            "%.60s is a metadata-only server; use cairn server maintenance or cairn "
                            "server retire",
                            word);
+    struct slice server = server_part(slice_str(word));
+    for (size_t i = 0; i < count; i++)
+        if (slice_equal(server, slice_str(known[i])))
+            return err_set(ERR_NO_ENTRY, why,
+                           "there is no disk named '%.40s'; that server's disk is called %.60s",
+                           word, known[i]);
     const char *near = count ? conf_nearest(word, known, count) : NULL;
     return err_set(ERR_NO_ENTRY, why, "there is no chunkserver named '%.40s'%s%s", word,
                    near ? "; did you mean: " : "", near ? near : "");

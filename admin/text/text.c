@@ -83,6 +83,11 @@ const char *text_plural(uint64_t count, const char *one, const char *many)
     return count == 1 ? one : many;
 }
 
+bool text_is_off(const char *value)
+{
+    return strcmp(value, "off") == 0 || strcmp(value, "none") == 0;
+}
+
 void text_table_init(struct text_table *t, unsigned columns)
 {
     CHECK(columns > 0 && columns <= TABLE_COLUMNS_MAX);

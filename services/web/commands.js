@@ -19,7 +19,7 @@ export function diskCommands(server, disk) {
     ['Drain the disk: move its data to the other disks', `sudo cairn disk drain ${name}`],
     ['Scrub the disk: verify all its data', `sudo cairn scrub ${name} --wait`],
     [`Before a reboot of ${server.id}`, `sudo cairn server maintenance ${machine} --wait`],
-    ['After the reboot', `sudo cairn server maintenance ${machine} --end --wait`],
+    ['After the reboot', `sudo cairn server maintenance ${machine} --off --wait`],
     [`Remove ${server.id} permanently`, `sudo cairn server retire ${machine}`]];
 }
 

@@ -22,10 +22,15 @@ enum { COMMANDS_MAX = 64 };
 
 /* ---- options ---- */
 
+static bool is_named(const char *known, const char *name, size_t size)
+{
+    return known && strlen(known) == size && strncmp(known, name, size) == 0;
+}
+
 static int find_option(const struct command *c, const char *name, size_t size)
 {
     for (int i = 0; i < OPTIONS_MAX && c->options[i].name; i++)
-        if (strlen(c->options[i].name) == size && strncmp(c->options[i].name, name, size) == 0)
+        if (is_named(c->options[i].name, name, size) || is_named(c->options[i].alias, name, size))
             return i;
     return -1;
 }
@@ -35,7 +40,8 @@ static int find_letter(const struct command *c, char letter)
     for (int i = 0; i < OPTIONS_MAX && c->options[i].name; i++)
         if (abs(c->options[i].letter) == letter)
             return i;
-    return -1;
+    /* As in cp and rm, -R is another letter for --recursive. */
+    return letter == 'R' ? find_option(c, "recursive", strlen("recursive")) : -1;
 }
 
 static bool begins_with_digit(const char *text)
@@ -231,6 +237,14 @@ static void overview(const struct command *const *commands, const char *prefix)
 
 /* ---- dispatch ---- */
 
+/* Each "ls" may also be typed as "list". */
+static bool is_called(const struct command *c, const char *word)
+{
+    if (strcmp(word, "list") == 0)
+        word = "ls";
+    return strcmp(c->name, word) == 0 || (c->alias && strcmp(c->alias, word) == 0);
+}
+
 const struct command *command_find(const struct command *const *commands, const char *name,
                                    const char **ret_near)
 {
@@ -241,7 +255,7 @@ const struct command *command_find(const struct command *const *commands, const 
         const struct command *c = *commands;
         if (!c->name)
             continue;
-        if (strcmp(c->name, name) == 0 || (c->alias && strcmp(c->alias, name) == 0))
+        if (is_called(c, name))
             return c;
         CHECK(count < COMMANDS_MAX);
         known[count++] = c->name;

@@ -28,6 +28,7 @@ struct option_row {
     enum option_kind kind;
     const char *value; /* what the help calls it */
     const char *help;
+    const char *alias; /* another name, which the help does not show; NULL = none */
 };
 /* For the tables of most commands. */
 #define OPTION_CLUSTER                                                     \

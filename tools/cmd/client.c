@@ -95,7 +95,7 @@ static void find_export(const struct clients *c, const char *path, struct msg_cl
     for (size_t i = 0; i < size; i++)
         is_plain = is_plain && (uint8_t)path[i] >= ' ' && path[i] != 0x7f;
     if (path[0] != '/' || at == size || size >= PATH_MAX || !is_plain)
-        die(EXIT_USAGE, "--only takes a directory of the cluster, such as /backup");
+        die(EXIT_USAGE, "--only takes a directory of the cluster, such as cairn:/backup");
     ret->path = slice_of(path, size);
     ret->dir = slice_of(path + at, size - at);
     if (slice_equal(ret->dir, slice_str(SNAP_DIR)))
@@ -170,10 +170,10 @@ static void parse_rights(const struct arguments *a, struct msg_client_add *ret)
     if ((as || space) && !only)
         die(EXIT_USAGE, "--%s requires --only, because the chunkservers enforce it per export",
             as ? "as" : "space");
-    if (space && strcmp(space, "none") == 0)
+    if (space && text_is_off(space))
         ret->space = UINT64_MAX;
     else if (space && (conf_parse_size(space, &ret->space, &why) != 0 || ret->space == 0))
-        die(EXIT_USAGE, "--space takes a size, such as 500G, or none");
+        die(EXIT_USAGE, "--space takes a size, such as 500G, or off");
     if (as)
         parse_as(as, ret);
 }
@@ -225,6 +225,8 @@ static void check_same_rights(const struct msg_client_add *ask, const struct rec
 static int run_client_add(const struct arguments *a)
 {
     const char *name = a->words[0], *only = option_text(a, "only");
+    if (only)
+        only = place_without_prefix(only);
     const struct clients *c = open_clients(a);
     struct msg_client_add ask = {.client = key_client_make(), .name = slice_str(name)};
     struct rec_client_info known;
@@ -265,7 +267,7 @@ const struct command command_client_add = {
              "[--print-key]",
     .summary = "create a key for a client host, and print the command to run there",
     .examples = "sudo cairn client add web1\n"
-                "sudo cairn client add nas --only /backup\n"
+                "sudo cairn client add nas --only cairn:/backup\n"
                 "sudo cairn client add ci --read-only --print-key\n"
                 "sudo cairn client add monitor --watch --print-key\n",
     .words_min = 1,
@@ -274,7 +276,7 @@ const struct command command_client_add = {
                 {"only", 0, OPTION_VALUE, "DIRECTORY",
                  "confine the client to this directory (an export), e.g. /backup"},
                 {"space", 0, OPTION_VALUE, "SIZE",
-                 "limit the export's raw usage, including replicas, trash and snapshots; or none"},
+                 "limit the export's raw usage, including replicas, trash and snapshots; or off"},
                 {"as", 0, OPTION_VALUE, "UID:GID",
                  "map all users of the client, including root, to these ids"},
                 {"read-only", 0, OPTION_SWITCH, NULL, "the client cannot write"},

@@ -57,7 +57,7 @@ static const struct rec_config_entry *entry_or_die(const struct policy *p, const
     for (unsigned i = 0; i < p->count; i++)
         known[i] = fmt_slice(p->entries[i].name);
     const char *near = conf_nearest(name, known, p->count);
-    die(EXIT_NOT_FOUND, "there is no setting named '%.40s'%s\n  try: cairn config show", name,
+    die(EXIT_NOT_FOUND, "there is no setting named '%.40s'%s\n  try: cairn config ls", name,
         near ? fmt("; did you mean: %s", near) : "");
 }
 
@@ -91,11 +91,12 @@ static int run_config_show(const struct arguments *a)
 }
 
 const struct command command_config_show = {
-    .name = "show",
+    .name = "ls",
+    .alias = "show",
     .run = run_config_show,
     .usage = "[-o json]",
     .summary = "list all settings with their values and defaults",
-    .examples = "cairn config show\n",
+    .examples = "cairn config ls\n",
     .options = {OPTION_CLUSTER, OPTION_OUTPUT},
 };
 
@@ -127,10 +128,27 @@ static bool shrinks_audit_log(const struct rec_config_entry *e, const char *valu
            conf_parse_size(value, &size, &why) == 0 && size > 0 && size < old;
 }
 
+/* The value that a setting stores for "off". Any other word is returned as it is. */
+static const char *stored_value(const char *name, const char *word)
+{
+    static const struct {
+        const char *name, *off;
+    } settings[] = {
+        {"background_bandwidth", "0"}, {"clients_first", "0"}, {"scrub_every", "forever"},
+        {"hold_deletes", "0"},         {"trash_keep", "0s"},   {"audit_size", "0"},
+        {"pack_after", "forever"},
+    };
+    for (size_t i = 0; i < sizeof settings / sizeof *settings; i++)
+        if (text_is_off(word) && strcmp(settings[i].name, name) == 0)
+            return settings[i].off;
+    return word;
+}
+
 static int run_config_set(const struct arguments *a)
 {
     struct err_text why = {""};
-    const char *name = a->words[0], *value = a->word_count > 1 ? a->words[1] : "";
+    const char *name = a->words[0],
+               *value = a->word_count > 1 ? stored_value(name, a->words[1]) : "";
     if (option_given(a, "default") != (a->word_count == 1))
         die(EXIT_USAGE,
             "specify either a value or --default\n"
@@ -150,7 +168,7 @@ static int run_config_set(const struct arguments *a)
     if (status == -ERR_INVALID || status == -ERR_RANGE)
         status = -ERR_CONFIG; /* a bad value is a usage error */
     if (status != 0)
-        die_saying(status, "%s cannot be set: %s\n  try: cairn config show", name, why.text);
+        die_saying(status, "%s cannot be set: %s\n  try: cairn config ls", name, why.text);
     /* The command has succeeded, even if the new value cannot be read back. */
     const struct rec_config_entry *e = fetch_policy(p) == EXIT_GOOD ? find_entry(p, name) : NULL;
     if (e)

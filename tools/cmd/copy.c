@@ -114,7 +114,8 @@ static int run_command(const struct arguments *a, bool is_sync)
 {
     char cluster[CLUSTER_TEXT_MAX] = "", source[CLUSTER_TEXT_MAX] = "";
     struct copy_plan p = {.a = a,
-                          .recursive = is_sync || option_given(a, "recursive"),
+                          .recursive =
+                              is_sync || option_given(a, "recursive") || option_given(a, "archive"),
                           .run = {.stream_from = -1, .stream_to = -1}};
     bool is_remote = false;
     exit_if_failed(run_check_limit());
@@ -139,6 +140,8 @@ static int run_command(const struct arguments *a, bool is_sync)
     OPTION_CLUSTER, OPTION_OUTPUT,                                                                 \
         {"dry-run", 'n', OPTION_SWITCH, NULL,                                                      \
          "only show what would be done; -v lists each entry"},                                     \
+        {"archive", 'a', OPTION_SWITCH, NULL,                                                      \
+         "copy directories and keep attributes, as cp -a does"},                                   \
         {"checksum", 'c', OPTION_SWITCH, NULL,                                                     \
          "also compare the contents of files with equal size and time"},                           \
         {"verify", 0, OPTION_SWITCH, NULL, "read each new file back and compare"},                 \

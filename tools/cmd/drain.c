@@ -194,7 +194,7 @@ static int drain(const struct arguments *a, bool is_exact)
         {"wait", FORMER_LETTER('w'), OPTION_SWITCH, NULL,                                       \
          "show progress until done; exit 0 means it is safe to " safe},                         \
         {"bwlimit", 0, OPTION_VALUE, "RATE",                                                    \
-         "limit in bytes per second, e.g. 150M (0 = no limit)"},                                \
+         "limit in bytes per second, e.g. 150M (off = no limit)"},                              \
         {"accept-degraded", 0, OPTION_SWITCH, NULL, "start even if a check of the plan fails"}, \
     {                                                                                           \
         "yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation"                          \

@@ -230,7 +230,7 @@ const struct command command_job_set = {
     .words_max = 1,
     .options = {OPTION_CLUSTER,
                 {"bwlimit", 0, OPTION_VALUE, "RATE",
-                 "limit in bytes per second, e.g. 150M (0 = no limit)"}},
+                 "limit in bytes per second, e.g. 150M (off = no limit)"}},
 };
 
 static int run_job_pause(const struct arguments *a)

@@ -17,6 +17,7 @@
 #include "admin/report/mirrors.h"
 #include "admin/report/snapshots.h"
 #include "admin/text/date.h"
+#include "admin/requests/path.h"
 
 #include "common/base/banned.h"
 
@@ -70,12 +71,12 @@ static struct slice parse_paths(const struct arguments *a)
 {
     struct bytes *paths = scratch_bytes();
     for (unsigned i = 0; i < a->repeated_count; i++) {
-        const char *path = a->repeated[i].value;
+        const char *path = place_without_prefix(a->repeated[i].value);
         if (!is_plain_path(path))
             die(EXIT_USAGE,
                 "--only takes a plain path from the root of the cluster, such as /home");
         for (unsigned k = 0; k < i; k++) {
-            const char *earlier = a->repeated[k].value;
+            const char *earlier = place_without_prefix(a->repeated[k].value);
             if (is_within(path, earlier) || is_within(earlier, path))
                 die(EXIT_USAGE, "%s and %s are nested", earlier, path);
         }
@@ -310,7 +311,8 @@ const struct command command_mirror_switchover = {
     .examples = "sudo cairn mirror switchover\n",
     .words_max = 1,
     .options = {OPTION_CLUSTER,
-                {"undo", 0, OPTION_SWITCH, NULL, "cancel the switchover, and be primary again"},
+                {"undo", 0, OPTION_SWITCH, NULL, "cancel the switchover, and be primary again",
+                 "off"},
                 {"force", 0, OPTION_SWITCH, NULL,
                  "with --undo: also if the standby may be primary"},
                 OPTION_YES},
@@ -347,10 +349,11 @@ static int run_end(const struct arguments *a)
 }
 
 const struct command command_mirror_end = {
-    .name = "end",
+    .name = "off",
+    .alias = "end",
     .run = run_end,
     .usage = "[--cluster X]",
     .summary = "after a failover: go on without a standby, and end the warning about it",
-    .examples = "sudo cairn mirror end\n",
+    .examples = "sudo cairn mirror off\n",
     .options = {OPTION_CLUSTER},
 };

@@ -178,14 +178,14 @@ static uint64_t parse_limit(const struct arguments *a, const char *name)
         return QUOTA_UNCHANGED;
     if (names_owner(a) && strcmp(text, "default") == 0)
         return 0;
-    if (strcmp(text, "none") == 0)
+    if (text_is_off(text))
         return names_owner(a) ? QUOTA_UNLIMITED : 0;
     int status = strcmp(name, "size") == 0 ? conf_parse_size(text, &limit, &why)
                                            : parse_count(text, &limit, &why);
     if (status != 0)
         die(EXIT_USAGE, "--%s: %s", name, why.text);
     if (limit == 0 || limit > INT64_MAX)
-        die(EXIT_USAGE, "--%s: the limit must be between 1 and 2^63 - 1, or none", name);
+        die(EXIT_USAGE, "--%s: the limit must be between 1 and 2^63 - 1, or off", name);
     return limit;
 }
 
@@ -194,7 +194,7 @@ static struct slice parse_mail(const struct arguments *a)
     const char *text = option_text(a, "mail");
     struct alert_settings settings;
     struct err_text why = {""};
-    if (!text || strcmp(text, "none") == 0)
+    if (!text || text_is_off(text))
         return slice_of(NULL, 0);
     if (settings_make(text, NULL, ALERT_AFTER_DEFAULT_MS, &settings, &why) != 0)
         die(EXIT_USAGE, "%s", why.text);
@@ -234,10 +234,10 @@ const struct command command_quota_set = {
                 "sudo cairn quota set --user default --size 500G --mail @example.org\n",
     .words_max = UINT_MAX,
     .options = {OPTION_CLUSTER,
-                {"size", 0, OPTION_VALUE, "SIZE", "sum of the sizes of files, e.g. 200G; or none"},
-                {"files", 0, OPTION_VALUE, "N", "files and directories, e.g. 1M; or none"},
+                {"size", 0, OPTION_VALUE, "SIZE", "sum of the sizes of files, e.g. 200G; or off"},
+                {"files", 0, OPTION_VALUE, "N", "files and directories, e.g. 1M; or off"},
                 {"mail", 0, OPTION_VALUE, "ADDRESS",
-                 "gets one mail at 90 %; @DOMAIN means NAME@DOMAIN; or none"},
+                 "gets one mail at 90 %; @DOMAIN means NAME@DOMAIN; or off"},
                 OPTIONS_OWNER},
 };
 

@@ -78,7 +78,7 @@ static void activate(const struct selection *s, const char *action)
 
 /* ---- maintenance, activate ---- */
 
-/* The duration of the maintenance; 0 = until --end. */
+/* The duration of the maintenance; 0 = until --off. */
 static uint64_t parse_duration_ms(const struct arguments *a)
 {
     const char *text = option_text(a, "for");
@@ -86,11 +86,11 @@ static uint64_t parse_duration_ms(const struct arguments *a)
     uint64_t ms = 0;
     if (!text)
         return MAINTENANCE_MS;
-    if (option_given(a, "end"))
-        die(EXIT_USAGE, "--for and --end cannot be combined");
+    if (option_given(a, "off"))
+        die(EXIT_USAGE, "--for and --off cannot be combined");
     if (strcmp(text, "0") != 0 && (conf_parse_time(text, &ms, &why) != 0 || ms == 0))
         die(EXIT_USAGE,
-            "--for: %s\n  try: --for 30m, or --for 0 to stay in maintenance until --end",
+            "--for: %s\n  try: --for 30m, or --for 0 to stay in maintenance until --off",
             why.text[0] ? why.text : "the duration is zero");
     return ms;
 }
@@ -179,7 +179,7 @@ static int begin_maintenance(struct selection *s, const struct arguments *a, uin
     if (status != 0)
         die_of_refusal(s, status, "enter maintenance", why.text);
     (void)printf("%s is in maintenance%s: %s\n"
-                 "To end maintenance: cairn server maintenance %s --end\n",
+                 "To end maintenance: cairn server maintenance %s --off\n",
                  s->set.text, for_ms ? fmt(" for %s", fmt_duration(for_ms)) : "",
                  s->set.count ? "its data is not rebuilt on other servers during this time"
                               : "the other metaservers keep the quorum",
@@ -193,7 +193,7 @@ static int run_server_maintenance(const struct arguments *a)
     struct selection s = select_named(a, NAMES_MACHINES);
     if (s.set.meta_count > 0 && a->word_count > 1)
         die(EXIT_USAGE, "specify a metadata-only machine separately from other servers");
-    if (option_given(a, "end"))
+    if (option_given(a, "off"))
         return end_maintenance(&s, option_given(a, "wait"));
     return begin_maintenance(&s, a, for_ms);
 }
@@ -201,17 +201,17 @@ static int run_server_maintenance(const struct arguments *a)
 const struct command command_server_maintenance = {
     .name = "maintenance",
     .run = run_server_maintenance,
-    .usage = "NAME... [--for 30m] [--wait | --force] | --end [--wait]",
+    .usage = "NAME... [--for 30m] [--wait | --force] | --off [--wait]",
     .summary = "allow planned downtime of servers without rebuilding their replicas",
     .examples = "cairn server maintenance n4 --for 30m --wait\n"
-                "cairn server maintenance n4 --end --wait\n",
+                "cairn server maintenance n4 --off --wait\n",
     .words_min = 1,
     .words_max = 64,
     .options = {OPTION_CLUSTER,
-                {"for", 0, OPTION_VALUE, "TIME", "duration (default 30m; 0 = until --end)"},
-                {"end", 0, OPTION_SWITCH, NULL, "end the maintenance"},
+                {"for", 0, OPTION_VALUE, "TIME", "duration (default 30m; 0 = until --off)"},
+                {"off", 0, OPTION_SWITCH, NULL, "end the maintenance", "end"},
                 {"wait", 0, OPTION_SWITCH, NULL,
-                 "wait until stopping is safe; with --end: until the server is back in sync"},
+                 "wait until stopping is safe; with --off: until the server is back in sync"},
                 {"force", 0, OPTION_SWITCH, NULL,
                  "proceed even if files or the whole cluster become unavailable"}},
 };

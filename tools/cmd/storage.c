@@ -360,7 +360,7 @@ const struct command command_storage_set = {
                 {"disks", 0, OPTION_VALUE, "CLASS", "the class of disks: " DISK_CLASS_NAMES},
                 {"class", 0, OPTION_VALUE, "CLASS", "the same as --disks"},
                 {"cold", 0, OPTION_VALUE, "K+M",
-                 "erasure-code cold files with this code; or none, or inherit"},
+                 "erasure-code cold files with this code; or off, or inherit"},
                 {"cold-disks", 0, OPTION_VALUE, "CLASS",
                  "disk class for cold files (default: that of the directory)"},
                 {"after", 0, OPTION_VALUE, "TIME",

@@ -16,15 +16,15 @@
 
 /* ---- options ---- */
 
-/* "4+2" as a cold layout of the default class; 0 for "none" and "inherit". */
+/* "4+2" as a cold layout of the default class; 0 for "off" and "inherit". */
 static uint8_t parse_code(const char *text)
 {
-    if (strcmp(text, "none") == 0 || strcmp(text, "inherit") == 0)
+    if (text_is_off(text) || strcmp(text, "inherit") == 0)
         return 0;
     unsigned k = (unsigned)(text[0] - '0'), m = strlen(text) == 3 ? (unsigned)(text[2] - '0') : 0;
     if (m < 1 || m > PARITY_MAX || text[1] != '+' || k < DATA_PARTS_MIN || k > DATA_PARTS_MAX)
         die(EXIT_USAGE,
-            "%s is not an erasure code: give K+M (such as 4+2), none or inherit. "
+            "%s is not an erasure code: give K+M (such as 4+2), off or inherit. "
             "K is %d to %d, and M is 1 to %d",
             text, DATA_PARTS_MIN, DATA_PARTS_MAX, PARITY_MAX);
     return layout_of_code(CLASS_DEFAULT, k, m);

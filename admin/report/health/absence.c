@@ -138,7 +138,7 @@ static void judge_maintenance(const struct rec_target_status *t, const char *nam
     else
         add(r, name, HEALTH_OK, true,
             "MAINTENANCE  %s is offline for maintenance%s; its data is not rebuilt until you run: "
-            "cairn server maintenance %s --end",
+            "cairn server maintenance %s --off",
             name, with, name);
 }
 

@@ -149,7 +149,7 @@ static const struct command any = {.name = "any",
                                                {"accept-degraded", 0, OPTION_SWITCH, NULL, ""},
                                                {"yes", 'y', OPTION_SWITCH, NULL, ""},
                                                {"for", 0, OPTION_VALUE, "", ""},
-                                               {"end", 0, OPTION_SWITCH, NULL, ""},
+                                               {"off", 0, OPTION_SWITCH, NULL, ""},
                                                {"data-loss", 0, OPTION_SWITCH, NULL, ""}}};
 
 static int command(const char *address)
@@ -291,9 +291,9 @@ static void maintenance_ends_where_it_was(void)
     setup();
     targets[0].admin = targets[1].admin = TARGET_MAINTENANCE;
     targets[2].admin = TARGET_DRAINING;
-    CU_ASSERT_EQUAL(GIVE(command_server_maintenance.run, "c1", "c2", "--end"), EXIT_GOOD);
+    CU_ASSERT_EQUAL(GIVE(command_server_maintenance.run, "c1", "c2", "--off"), EXIT_GOOD);
     CU_ASSERT_STRING_EQUAL(asked, "admin 0: 1 2;");
-    CU_ASSERT_EQUAL(GIVE(command_server_maintenance.run, "c2", "--end"), EXIT_NOTHING);
+    CU_ASSERT_EQUAL(GIVE(command_server_maintenance.run, "c2", "--off"), EXIT_NOTHING);
     CU_ASSERT_STRING_EQUAL(asked, "");
 }
 
