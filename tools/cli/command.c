@@ -54,9 +54,7 @@ static int take_value(struct arguments *a, int index, const char *rest, int argc
                       int *at, struct err_text *why)
 {
     const struct option_row *row = &a->command->options[index];
-    if (row->kind == OPTION_ONCE && a->values[index])
-        return err_set(ERR_CONFIG, why, "--%s is given twice; give it once, as --%s %s", row->name,
-                       row->name, row->value);
+    const char *earlier = a->values[index];
     a->values[index] = "";
     if (row->kind == OPTION_LIST && a->repeated_count == REPEATED_MAX)
         return err_set(ERR_CONFIG, why, "too many repeated options (the limit is %d) at --%s",
@@ -64,6 +62,9 @@ static int take_value(struct arguments *a, int index, const char *rest, int argc
     if (row->kind == OPTION_SWITCH)
         return rest ? err_set(ERR_CONFIG, why, "--%s takes no value", row->name) : 0;
     const char *next = rest ? rest : *at + 1 < argc ? argv[*at + 1] : NULL;
+    if (row->kind == OPTION_VALUE && earlier && next && strcmp(earlier, next) != 0)
+        return err_set(ERR_CONFIG, why, "--%s is given twice; give it once, as --%s %s", row->name,
+                       row->name, row->value);
     if (row->kind == OPTION_LIST && next)
         a->repeated[a->repeated_count++] = (struct option_repeated){row->name, next};
     if (rest) {
@@ -122,6 +123,40 @@ static int parse_output(struct arguments *a, struct err_text *why)
     return 0;
 }
 
+/* `-o table` is the default, so it counts as not given. */
+static bool is_chosen(const struct arguments *a, const char *name, size_t size)
+{
+    int index = find_option(a->command, name, size);
+    CHECK(index >= 0);
+    return is_named("output", name, size) ? a->is_json : a->values[index] != NULL;
+}
+
+int options_check_idle(const struct arguments *a, const char *idle, const char *mode,
+                       struct err_text *why)
+{
+    while (*idle) {
+        size_t size = strcspn(idle, " ");
+        if (is_chosen(a, idle, size))
+            return err_set(ERR_CONFIG, why, "--%.*s has no effect %s; omit it", (int)size, idle,
+                           mode);
+        idle += size + strspn(idle + size, " ");
+    }
+    return 0;
+}
+
+static int check_conflicts(const struct arguments *a, struct err_text *why)
+{
+    const struct option_conflict *all = a->command->conflicts;
+    int status = 0;
+    for (int i = 0; status == 0 && i < CONFLICTS_MAX && all[i].option; i++) {
+        char mode[TEXT_SIZE];
+        (void)snprintf(mode, sizeof mode, "with --%s", all[i].option);
+        if (is_chosen(a, all[i].option, strlen(all[i].option)))
+            status = options_check_idle(a, all[i].idle, mode, why);
+    }
+    return status;
+}
+
 int arguments_parse(const struct command *command, int argc, char **argv, const char **words,
                     struct arguments *ret_arguments, bool *ret_help, struct err_text *why)
 {
@@ -147,6 +182,8 @@ int arguments_parse(const struct command *command, int argc, char **argv, const 
         status = err_set(ERR_CONFIG, why, "unexpected argument '%.60s'", words[command->words_max]);
     if (status == 0 && !help)
         status = parse_output(&a, why);
+    if (status == 0 && !help)
+        status = check_conflicts(&a, why);
     if (status != 0)
         return status;
     *ret_arguments = a;

@@ -9,12 +9,11 @@
 
 #include "admin/text/outcome.h"
 
-enum { OPTIONS_MAX = 24, REPEATED_MAX = 64 };
+enum { OPTIONS_MAX = 24, REPEATED_MAX = 64, CONFLICTS_MAX = 4 };
 
 enum option_kind {
     OPTION_SWITCH,
-    OPTION_VALUE,
-    OPTION_ONCE,  /* a value that must not be dropped: a second one is refused */
+    OPTION_VALUE, /* a second, different value is refused */
     OPTION_MAYBE, /* a number behind it is its value */
     OPTION_LIST,  /* a value each time it is given: option_repeated */
 };
@@ -41,6 +40,12 @@ struct option_row {
         "output", 'o', OPTION_VALUE, "table|json", "output format" \
     }
 
+/* With `option`, each of `idle` would have no effect, so that the combination is refused. */
+struct option_conflict {
+    const char *option;
+    const char *idle; /* names, separated by spaces */
+};
+
 struct arguments;
 typedef int command_fn(const struct arguments *a); /* returns an exit code */
 
@@ -52,8 +57,9 @@ struct command {
     const char *summary;
     const char *examples; /* one per line */
     unsigned words_min, words_max;
-    struct option_row options[OPTIONS_MAX];   /* ends with an empty row */
-    const struct command *const *subcommands; /* ends with NULL; NULL = none */
+    struct option_row options[OPTIONS_MAX];          /* ends with an empty row */
+    struct option_conflict conflicts[CONFLICTS_MAX]; /* the same */
+    const struct command *const *subcommands;        /* ends with NULL; NULL = none */
 };
 
 /* In a list of commands: the help shows those that follow under this title. */
@@ -81,6 +87,10 @@ int arguments_parse(const struct command *command, int argc, char **argv, const 
 /* The value of an option of the table, NULL when it was not given. */
 const char *option_text(const struct arguments *a, const char *name);
 bool option_given(const struct arguments *a, const char *name);
+/* For a mode that `conflicts` cannot name: -ERR_CONFIG with a text if one of the options in `idle`
+ * (separated by spaces) was given. `mode` ends the text "--x has no effect ...". */
+int options_check_idle(const struct arguments *a, const char *idle, const char *mode,
+                       struct err_text *why);
 /* A number within the bounds, or `fallback` when it was not given; -ERR_CONFIG with a text. */
 int option_number(const struct arguments *a, const char *name, unsigned fallback, unsigned min,
                   unsigned max, unsigned *ret_number, struct err_text *why);

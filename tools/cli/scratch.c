@@ -176,6 +176,12 @@ void exit_if_failed(int code)
         end_command(code);
 }
 
+void die_if_idle(const struct arguments *a, const char *idle, const char *mode)
+{
+    struct err_text why = {""};
+    die_if_error(options_check_idle(a, idle, mode, &why), &why);
+}
+
 unsigned option_number_or_die(const struct arguments *a, const char *name, unsigned fallback,
                               unsigned min, unsigned max)
 {

@@ -41,6 +41,8 @@ void die_if_error(int status, const struct err_text *why);
 /* For a function that prints its own error and returns an exit code: exits unless that is
  * EXIT_GOOD. */
 void exit_if_failed(int code);
+/* As options_check_idle, but dies with EXIT_USAGE. */
+void die_if_idle(const struct arguments *a, const char *idle, const char *mode);
 /* Returns the result of option_number, or dies with EXIT_USAGE. */
 unsigned option_number_or_die(const struct arguments *a, const char *name, unsigned fallback,
                               unsigned min, unsigned max);

@@ -341,6 +341,7 @@ static int join_as_client(const struct arguments *a, const struct client_cluster
         die(EXIT_NOT_ALLOWED, "this needs root: sudo cairn ...");
     if (option_given(a, "rack"))
         die(EXIT_USAGE, "--rack applies only to servers; a client takes --zone");
+    die_if_idle(a, "disk class address metadata-only", "with the join line of a client");
     exit_if_failed(zone_choose(a, &place));
     take_client_key(line, client, dir);
     exit_if_failed(zone_store(&place));
@@ -423,6 +424,7 @@ const struct command command_join = {
     .run = run_join,
     .usage = "LINE|- [DIRECTORY] [--disk DIRECTORY]... [--class CLASS] [--metadata-only] "
              "[--zone NAME] [--rack NAME] [--address HOST]",
+    .conflicts = {{"metadata-only", "class"}},
     .summary = "join a cluster with a line from cairn token (server) or cairn client add (client)",
     .examples = "sudo cairn join - --disk /mnt/d1\nsudo cairn join - --metadata-only\nsudo cairn "
                 "join - /mnt/cairn\n",

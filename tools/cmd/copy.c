@@ -167,6 +167,7 @@ const struct command command_cp = {
     .name = "cp",
     .run = run_cp,
     .usage = "[-r] [OPTIONS] FROM... TO",
+    .conflicts = {{"quiet", "verbose"}, {"ignore-existing", "update checksum"}},
     .summary =
         "copy into, out of, within or between clusters, bypassing the mount; rerun to resume",
     .examples = "cairn cp -r ./data cairn:/proj/\n"
@@ -191,6 +192,7 @@ const struct command command_sync = {
     .name = "sync",
     .run = run_sync,
     .usage = "[--delete] [OPTIONS] FROM TO",
+    .conflicts = {{"quiet", "verbose"}},
     .summary = "copy the changes of FROM to TO; --delete also removes what FROM does not have",
     .examples = "cairn sync --delete --dry-run -v ./site cairn:/www\n"
                 "cairn sync ./site cairn:/www --exclude '*.tmp'\n",

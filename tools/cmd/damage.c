@@ -171,6 +171,7 @@ const struct command command_damage_ls = {
     .name = "ls",
     .run = run_damage_ls,
     .usage = "[-0] [--if-due] [-o json]",
+    .conflicts = {{"output", "null"}},
     .summary = "check all files and list the damaged ones; exit 1 if there are any",
     .examples = "cairn damage ls\n"
                 "cairn damage ls -0 | xargs -0 -I{} cp /backup{} /mnt/cairn{}\n",

@@ -332,7 +332,7 @@ const struct command command_meta_recover = {
                  "required; changes that only the others hold are lost"},
                 {"config", FORMER_LETTER('c'), OPTION_VALUE, "FILE",
                  "configuration file of the stopped metaserver"},
-                {"ask", 0, OPTION_ONCE, "HOST:PORT,...",
+                {"ask", 0, OPTION_VALUE, "HOST:PORT,...",
                  "addresses of chunkservers that have moved"},
                 {"allow-silent", 0, OPTION_SWITCH, NULL,
                  "continue even if some disks do not respond"},

@@ -166,6 +166,7 @@ static int run_meta_restore(const struct arguments *a)
             "specify either a backup file or --finish\n  try: cairn meta restore --help");
     if (a->word_count == 0)
         return finish_restore(a);
+    die_if_idle(a, "cluster", "without --finish");
     if (!config)
         return option_given(a, "dir") || getenv("CAIRN_DEV") ? restore_dev(a) : restore_host(a);
     exit_if_failed(run_daemon(a, config));
@@ -180,12 +181,15 @@ const struct command command_meta_restore = {
     .run = run_meta_restore,
     .usage =
         "FILE [--ask HOST:PORT,...] [--allow-silent] [--config FILE | --dir DIRECTORY] | --finish",
+    .conflicts = {{"finish", "ask allow-silent address config"},
+                  {"config", "dir address"},
+                  {"dir", "address"}},
     .summary = "restore the metadata from a backup after all metaservers were lost",
     .examples = "sudo cairn meta restore /var/lib/cairn/backups/FILE\n"
                 "sudo cairn meta restore --finish\n",
     .words_max = 1,
     .options = {{"finish", 0, OPTION_SWITCH, NULL, "let the restored cluster delete chunks again"},
-                {"ask", 0, OPTION_ONCE, "HOST:PORT,...",
+                {"ask", 0, OPTION_VALUE, "HOST:PORT,...",
                  "addresses of chunkservers that have moved since the backup"},
                 {"allow-silent", 0, OPTION_SWITCH, NULL,
                  "continue even if some disks do not respond"},

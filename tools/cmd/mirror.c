@@ -296,6 +296,8 @@ const struct command command_mirror_verify = {
 static int run_switchover(const struct arguments *a)
 {
     struct site *own = open_own_site(a);
+    if (option_given(a, "undo") && a->word_count > 0)
+        die(EXIT_USAGE, "--undo takes no standby, because only one switchover can be under way");
     if (option_given(a, "undo"))
         return mirror_undo_switchover(own, option_given(a, "force"), option_given(a, "yes"));
     if (option_given(a, "force"))

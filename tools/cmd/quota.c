@@ -205,11 +205,11 @@ static struct slice parse_mail(const struct arguments *a)
     return slice_str(text);
 }
 
-#define OPTIONS_OWNER                                                                        \
-    {"user", 0, OPTION_ONCE, "NAME", "a user's name or uid; or default, for all others"},    \
-        {"group", 0, OPTION_ONCE, "NAME", "a group's name or gid; or default"},              \
-    {                                                                                        \
-        "export", 0, OPTION_ONCE, "DIRECTORY", "with --user or --group: only in this export" \
+#define OPTIONS_OWNER                                                                         \
+    {"user", 0, OPTION_VALUE, "NAME", "a user's name or uid; or default, for all others"},    \
+        {"group", 0, OPTION_VALUE, "NAME", "a group's name or gid; or default"},              \
+    {                                                                                         \
+        "export", 0, OPTION_VALUE, "DIRECTORY", "with --user or --group: only in this export" \
     }
 
 static int run_quota_set(const struct arguments *a)

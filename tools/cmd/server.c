@@ -202,6 +202,7 @@ const struct command command_server_maintenance = {
     .name = "maintenance",
     .run = run_server_maintenance,
     .usage = "NAME... [--for 30m] [--wait | --force] | --off [--wait]",
+    .conflicts = {{"off", "force"}},
     .summary = "allow planned downtime of servers without rebuilding their replicas",
     .examples = "cairn server maintenance n4 --for 30m --wait\n"
                 "cairn server maintenance n4 --off --wait\n",

@@ -102,6 +102,7 @@ const struct command command_web = {
     .name = "web",
     .run = run_web,
     .usage = "[--cluster X] [--listen HOST:PORT] [--state DIRECTORY] [--print-url]",
+    .conflicts = {{"print-url", "state"}},
     .summary = "serve the dashboard, Prometheus metrics and a JSON API",
     .examples = "sudo systemctl enable --now cairn-web\n"
                 "sudo cairn web --print-url\n",

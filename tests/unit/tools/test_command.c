@@ -20,8 +20,10 @@ static const struct command status_row = {
     .options = {OPTION_CLUSTER,
                 OPTION_OUTPUT,
                 {"watch", 'w', OPTION_MAYBE, "SECONDS", ""},
-                {"ask", 0, OPTION_ONCE, "HOST:PORT,...", ""},
-                {"long", 'l', OPTION_SWITCH, NULL, ""}},
+                {"ask", 0, OPTION_VALUE, "HOST:PORT,...", ""},
+                {"long", 'l', OPTION_SWITCH, NULL, ""},
+                {"off", 0, OPTION_SWITCH, NULL, "", "end"}},
+    .conflicts = {{"off", "ask output"}},
 };
 
 static const struct command mkdir_row = {
@@ -134,8 +136,19 @@ static void a_second_list_is_refused(void)
     CU_ASSERT_PTR_NOT_NULL(strstr(why.text, "as --ask HOST:PORT,..."));
 }
 
+static void idle_options_are_refused(void)
+{
+    CU_ASSERT_EQUAL(PARSE(commands[0], "--end", "-l", "-o", "table"), 0);
+    CU_ASSERT_TRUE(option_given(&got, "off"));
+    CU_ASSERT_EQUAL(PARSE(commands[0], "--end", "-o", "json"), -ERR_CONFIG);
+    CU_ASSERT_EQUAL(PARSE(commands[0], "--ask", "a:1", "--off"), -ERR_CONFIG);
+    CU_ASSERT_STRING_EQUAL(why.text, "--ask has no effect with --off; omit it");
+    CU_ASSERT_EQUAL(PARSE(commands[0], "--ask", "a:1", "--ask=a:1"), 0);
+}
+
 #define TESTS(T)                 \
     T(a_second_list_is_refused)  \
+    T(idle_options_are_refused)  \
     T(options_take_values)       \
     T(watch_takes_a_number_only) \
     T(mistakes_are_refused)      \
