@@ -12,6 +12,7 @@
 #include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
 #include "tools/host/host.h"
+#include "admin/text/json.h"
 
 #include "common/base/banned.h"
 
@@ -198,10 +199,32 @@ static int remove_and_list(const char *removed, bool must_exist)
     return EXIT_GOOD;
 }
 
+/* null if this machine sends no alerts. */
+static json_t *own_settings_json(void)
+{
+    struct alert_settings settings;
+    struct err_text why = {""};
+    char to[DESTINATION_TEXT_SIZE];
+    int status = settings_read(&settings, &why);
+    if (status == -ERR_NO_ENTRY)
+        return json_null();
+    die_if_error(status, &why);
+    init_sender(&settings);
+    sender_load(&sender);
+    return json_pack("{s:o s:o s:o}", "to", json_of_text(settings_destination(&settings, to)),
+                     "after_ms", json_of_number(settings.after_ms), "failure",
+                     sender.failure.text[0] ? json_of_text(sender.failure.text) : json_null());
+}
+
 static int run_ls(const struct arguments *a)
 {
-    (void)a;
     need_root();
+    if (a->is_json) {
+        const struct msg_status_r *s = status_or_die(open_admin(CLIENT_DIR_DEFAULT));
+        json_t *here = own_settings_json();
+        json_print(json_pack("{s:o s:o}", "here", here, "senders", senders_json(s)));
+        return EXIT_GOOD;
+    }
     print_own_settings();
     (void)fflush(stdout);
     return remove_and_list(NULL, false);
@@ -210,9 +233,10 @@ static int run_ls(const struct arguments *a)
 const struct command command_alert_ls = {
     .name = "ls",
     .run = run_ls,
-    .usage = "",
+    .usage = "[-o json]",
     .summary = "show this machine's alert destination, delivery errors, and all senders",
     .examples = "sudo cairn alert ls",
+    .options = {OPTION_OUTPUT},
 };
 
 static int run_off(const struct arguments *a)

@@ -7,6 +7,7 @@
 #include "admin/report/gateways.h"
 #include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
+#include "admin/text/json.h"
 
 #include "common/base/banned.h"
 
@@ -22,9 +23,19 @@ static const struct gateways *fetch_gateways(struct blocking_client *client)
 
 /* ---- ls ---- */
 
-static int run_ls(const struct arguments *a)
+static void print_json(const struct gateways *all)
 {
-    const struct gateways *all = fetch_gateways(command_admin(a));
+    json_t *list = json_array();
+    for (const struct gateway *one = all->items; one < all->items + all->count; one++)
+        (void)json_array_append_new(
+            list, json_pack("{s:o s:o s:s s:o}", "name", json_of_text(one->name), "address",
+                            json_of_text(one->address), "state", gateway_condition(one),
+                            "report_age_ms", json_of_number(one->age_ms)));
+    json_print(json_pack("{s:o}", "gateways", list));
+}
+
+static void print_table(const struct gateways *all)
+{
     struct text_table *table = scratch_table(NULL);
     for (const struct gateway *one = all->items; one < all->items + all->count; one++)
         TABLE_ROW(table, {"GATEWAY", one->name}, {"ADDRESS", one->address},
@@ -34,16 +45,21 @@ static int run_ls(const struct arguments *a)
     else
         (void)puts("No gateway is listed. On a host that is confined to an export, the list is "
                    "always empty.");
+}
+
+static int run_ls(const struct arguments *a)
+{
+    (a->is_json ? print_json : print_table)(fetch_gateways(command_admin(a)));
     return EXIT_GOOD;
 }
 
 const struct command command_gateway_ls = {
     .name = "ls",
     .run = run_ls,
-    .usage = "[--cluster X]",
+    .usage = "[--cluster X] [-o json]",
     .summary = "list the gateways, and show which one serves each floating address",
     .examples = "sudo cairn gateway ls",
-    .options = {OPTION_CLUSTER},
+    .options = {OPTION_CLUSTER, OPTION_OUTPUT},
 };
 
 /* ---- forget ---- */

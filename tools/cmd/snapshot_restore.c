@@ -87,6 +87,7 @@ static struct put_back prepare(const struct arguments *a, const struct subject *
 {
     struct put_back p = {.admin = s->admin,
                          .changes = changes,
+                         .is_json = a->is_json,
                          .is_undo = strncmp(a->words[1], UNDO_PREFIX, strlen(UNDO_PREFIX)) == 0,
                          .wants_dir = place_wants_dir(a->words[0]),
                          .lists = !changes || option_given(a, "verbose")};
@@ -183,10 +184,10 @@ static int run_diff(const struct arguments *a)
 const struct command command_snapshot_diff = {
     .name = "diff",
     .run = run_diff,
-    .usage = "PATH NAME",
+    .usage = "PATH NAME [-o json]",
     .summary = "list what was added, removed or changed since a snapshot",
     .examples = "sudo cairn snapshot diff cairn:/home/bob before-upgrade\n",
     .words_min = 2,
     .words_max = 2,
-    .options = {OPTION_CLUSTER},
+    .options = {OPTION_CLUSTER, OPTION_OUTPUT},
 };

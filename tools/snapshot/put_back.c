@@ -28,6 +28,7 @@
 #include "common/base/map.h"
 #include "common/base/xalloc.h"
 #include "admin/text/text.h"
+#include "admin/text/json.h"
 
 #include "common/base/banned.h"
 
@@ -159,13 +160,15 @@ static void tell(struct walk *w, const struct rec_difference *d)
     struct put_back *p = w->p;
     bool is_dir = S_ISDIR(d->old.inode ? d->old.mode : d->live.mode) && w->path.size > 0;
     ++*(!d->old.inode ? &p->added : !d->live.inode ? &p->removed : &p->changed);
-    if (p->lists)
-        text_print_line(stdout, "%-8s%s%s",
-                        !d->old.inode               ? "added"
-                        : !d->live.inode            ? "removed"
-                        : d->what & DIFFERS_STORAGE ? "storage"
-                                                    : "changed",
-                        path_of(w), is_dir ? "/" : "");
+    const char *change = !d->old.inode               ? "added"
+                         : !d->live.inode            ? "removed"
+                         : d->what & DIFFERS_STORAGE ? "storage"
+                                                     : "changed";
+    if (p->lists && p->is_json)
+        json_print_line(json_pack("{s:s s:o s:b}", "change", change, "path",
+                                  json_of_text(path_of(w)), "is_directory", is_dir));
+    else if (p->lists)
+        text_print_line(stdout, "%-8s%s%s", change, path_of(w), is_dir ? "/" : "");
 }
 
 /* Restores a file. Returns its new inode, or 0 if the step was only queued, or has failed. A

@@ -11,6 +11,7 @@ struct put_back {
     const char *dir_path;   /* "" for the root */
     const char *below;      /* what is put back: "" or "/a/b", from that directory */
     bool changes, lists;    /* it puts back; it prints each difference on standard output */
+    bool is_json;           /* it lists a JSON object on each line, because a list has no limit */
     bool is_undo;           /* the path may be missing in the snapshot, and is then removed */
     bool wants_dir;         /* it was named with a slash at its end */
     bool minds_no_exports;  /* it does not say that the exports below stay as they are */
