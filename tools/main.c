@@ -200,7 +200,7 @@ static const struct command replicas_group = {
 
 static const struct command quota_group = {
     .name = "quota",
-    .summary = "manage directory quotas",
+    .summary = "manage the quotas of directories, users and groups",
     .subcommands = quota_commands,
 };
 

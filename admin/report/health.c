@@ -262,7 +262,7 @@ void health_judge_jobs(const struct msg_status_r *s, const struct msg_job_list_r
                 job_name(job.kind, job.job, name),
                 /* Users choose paths, and one could pass for advice. */
                 job.kind != JOB_COPIES  ? job_what(s, &job, what)
-                : job.goal >= GOAL_COOL ? "cooling"
+                : job.goal >= GOAL_COOL ? "erasure coding"
                 : job.goal == GOAL_WARM ? "warming"
                                         : "replicas",
                 text_count(blocked, count),

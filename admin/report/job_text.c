@@ -65,7 +65,8 @@ const char *job_what(const struct msg_status_r *s, const struct rec_job_info *jo
     if (job->kind == JOB_COPIES) {
         char copies[TEXT_SIZE] = "", disks[TEXT_SIZE] = "";
         if (job->goal != GOAL_LAYOUT)
-            (void)snprintf(copies, sizeof copies, "%s ", job->goal == GOAL_WARM ? "warm" : "cool");
+            (void)snprintf(copies, sizeof copies, "%s ",
+                           job->goal == GOAL_WARM ? "warm" : "erasure-code");
         if (job->copies)
             (void)snprintf(copies, sizeof copies, "replicas %u ", job->copies);
         if (job->disks)

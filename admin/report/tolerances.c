@@ -10,6 +10,18 @@ static struct tolerance_text text_of(const struct msg_status_r *s, uint32_t pack
     return tolerance_text(tolerance_unpack(packed), s->rack_count, s->zone_count);
 }
 
+/* An erasure code brings replicas that no directory has asked for: the index of a bundle has one
+ * more than the code has parity parts. */
+static bool holds_indexes(const struct msg_status_r *s, uint8_t layout)
+{
+    struct rec_table_tolerance t;
+    for (struct slice at = s->tolerances.raw; rec_table_tolerance_next(&at, &t);)
+        if (layout_is_cold(t.layout) &&
+            layout == layout_of(layout_class(t.layout), layout_parity(t.layout) + 1u))
+            return true;
+    return false;
+}
+
 void tolerances_print(FILE *out, const struct msg_status_r *s)
 {
     const char *head = "survives";
@@ -18,10 +30,14 @@ void tolerances_print(FILE *out, const struct msg_status_r *s)
         (void)fprintf(out, "%-8s %s: ", head, layout_text(t.layout).text);
         if (tolerance_unpack(t.now).of[DOMAIN_DISK] < 0)
             (void)fprintf(out, "partly unavailable");
+        else if (tolerance_unpack(t.now).of[DOMAIN_DISK] == 0)
+            (void)fprintf(out, "no failure (no redundancy)");
         else
             (void)fprintf(out, "the loss of %s", text_of(s, t.now).text);
         if (t.now != t.placed)
             (void)fprintf(out, " (when not degraded: %s)", text_of(s, t.placed).text);
+        if (holds_indexes(s, t.layout))
+            (void)fputs("; also used for the indexes of packed cold files", out);
         (void)fputc('\n', out);
     }
 }

@@ -325,7 +325,7 @@ const char *target_name(const struct msg_status_r *s, uint32_t target,
     if (target_find(s, target, &t))
         snprintf(ret_name, TARGET_NAME_MAX, "%.*s", (int)t.name.size, (const char *)t.name.data);
     else
-        snprintf(ret_name, TARGET_NAME_MAX, "#%u", target);
+        snprintf(ret_name, TARGET_NAME_MAX, "(removed disk %u)", target);
     return ret_name;
 }
 

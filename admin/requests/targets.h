@@ -86,7 +86,7 @@ bool target_set_began_as(const struct msg_status_r *s, const struct target_set *
                          struct slice targets);
 
 bool target_find(const struct msg_status_r *s, uint32_t target, struct rec_target_status *ret);
-/* "c3"; "#7" for one that is not in the list. */
+/* "c3"; "(removed disk 7)" for one that is not in the list. */
 const char *target_name(const struct msg_status_r *s, uint32_t target,
                         char ret_name[TARGET_NAME_MAX]);
 bool is_same_server(const struct rec_target_status *a, const struct rec_target_status *b);

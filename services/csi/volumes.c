@@ -128,7 +128,7 @@ int volume_set(struct volumes *v, const char *id, uint64_t bytes, bool creates,
                       "this node needs a key from: cairn client add NAME --only DIR --volumes");
     if (status == -ERR_EXISTS)
         (void)err_set(ERR_EXISTS, &v->why,
-                      "%s has no quota, so it is no volume; see: cairn quota set", id);
+                      "%s has no quota, so it is not a volume; see: cairn quota set", id);
     if (status == -ERR_RANGE)
         (void)err_set(ERR_RANGE, &v->why, "the cluster has too many quotas for a further volume");
     return status;

@@ -443,7 +443,7 @@ int mirror_round(struct mirror *m, struct err_text *why)
 int mirror_try_round(struct mirror *m, struct err_text *why)
 {
     if (m->standby.role.role != SITE_STANDBY)
-        return err_set(ERR_REFUSED, why, "this cluster is no standby; see: cairn mirror status");
+        return err_set(ERR_REFUSED, why, "this cluster is not a standby; see: cairn mirror status");
     int status =
         m->source.admin ? AT_SOURCE(site_fetch(&m->source, why), why) : mirror_open_source(m, why);
     if (status != 0)

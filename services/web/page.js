@@ -525,6 +525,7 @@ function survives({racks, zones, layouts}) {
     const isLow = Object.keys(now).some(kind => now[kind] < Math.max(placed[kind], wanted[kind]));
     const name = `With ${layout}`;
     return now.disks < 0 ? [name, 'bad', 'Partly unavailable']
+      : now.disks === 0 ? [name, isLow ? 'warn' : '', 'No redundancy']
       : [name, isLow ? 'warn' : '', `Survives the loss of ${counts.slice(0, -1).join(', ')} or ${counts.at(-1)}`];
   });
 }

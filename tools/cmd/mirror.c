@@ -251,7 +251,7 @@ static int run_verify(const struct arguments *a)
     struct verdict_of_mirror v = {.files = 0};
     struct err_text why = {""};
     if (own->role.role != SITE_STANDBY)
-        die(EXIT_REFUSED, "this cluster is no standby\n  see: cairn mirror status");
+        die(EXIT_REFUSED, "this cluster is not a standby\n  see: cairn mirror status");
     run_catch_signals();
     int status = mirror_open(&m, &why);
     if (status == 0)

@@ -108,6 +108,12 @@ static struct target_set targets_in(const struct selection *s, unsigned states)
     return set;
 }
 
+/* "n2 is", or "n2 n3 are". */
+static const char *names_are(const struct selection *s)
+{
+    return fmt("%s %s", s->set.text, strchr(s->set.text, ' ') ? "are" : "is");
+}
+
 /* It waits first: a server that is still away at the end counts as dead. */
 static int end_maintenance(struct selection *s, bool waits)
 {
@@ -119,11 +125,11 @@ static int end_maintenance(struct selection *s, bool waits)
     s->set = targets_in(s, 1u << TARGET_MAINTENANCE);
     if (s->set.count + s->set.meta_count == 0)
         return complain_text(waits ? EXIT_GOOD : EXIT_NOTHING,
-                             "%s is not in maintenance, so there is nothing to end\n"
+                             "%s not in maintenance, so there is nothing to end\n"
                              "  try: cairn server ls",
-                             s->set.text);
+                             names_are(s));
     activate(s, "leave maintenance");
-    (void)printf("%s is active again%s\n", s->set.text,
+    (void)printf("%s active again%s\n", names_are(s),
                  has_draining ? ", except for the disks that are being drained" : "");
     return EXIT_GOOD;
 }
@@ -178,10 +184,10 @@ static int begin_maintenance(struct selection *s, const struct arguments *a, uin
             s->set.text, why.text, outage_advice(s, status, why.text));
     if (status != 0)
         die_of_refusal(s, status, "enter maintenance", why.text);
-    (void)printf("%s is in maintenance%s: %s\n"
+    (void)printf("%s in maintenance%s: %s\n"
                  "To end maintenance: cairn server maintenance %s --off\n",
-                 s->set.text, for_ms ? fmt(" for %s", fmt_duration(for_ms)) : "",
-                 s->set.count ? "its data is not rebuilt on other servers during this time"
+                 names_are(s), for_ms ? fmt(" for %s", fmt_duration(for_ms)) : "",
+                 s->set.count ? "no data is rebuilt on other servers during this time"
                               : "the other metaservers keep the quorum",
                  s->set.text);
     return EXIT_GOOD;

@@ -12,6 +12,7 @@
 #include "tools/cmd/snapshot.h"
 #include "admin/report/snapshots.h"
 #include "tools/snapshot/put_back.h"
+#include "tools/cmd/storage.h"
 
 #include "common/base/banned.h"
 
@@ -139,8 +140,20 @@ static void die_if_incomplete(const char *path, const struct put_back *p, int st
             p->changes ? "could not be restored" : "cannot be restored");
 }
 
+/* A user who cannot use sudo reaches the same snapshots through the mount. */
+static void require_key(const struct arguments *a, const char *program)
+{
+    if (geteuid() != 0 && !option_given(a, "cluster") && storage_lacks_key(a->words[0]))
+        die(EXIT_NOT_ALLOWED,
+            "this command is for administrators, because it needs this host's key\n"
+            "  to find the earlier versions of your file: cairn snapshot ls %s\n"
+            "  they are ordinary files below " SNAP_DIR ", on which you can use %s",
+            shell_escaped(a->words[0]), program);
+}
+
 static int run_restore(const struct arguments *a)
 {
+    require_key(a, "cp -a");
     const struct subject *s = subject_open(a);
     struct put_back p = prepare(a, s, true);
     if (isatty(STDIN_FILENO))
@@ -175,6 +188,7 @@ const struct command command_snapshot_restore = {
 
 static int run_diff(const struct arguments *a)
 {
+    require_key(a, "diff -r");
     const struct subject *s = subject_open(a);
     struct put_back p = prepare(a, s, false);
     die_if_incomplete(s->path, &p, put_back_run(&p));

@@ -117,7 +117,7 @@ keep_busy > "$work/busy.out" 2>&1 & busy=$!
 check "four servers join" eval 'for n in 4 5 6 7; do "$cairn" dev add-chunk || break; done && wait_for 30 is_heard 14'
 put_all c
 cool c 8+3 > "$work/cool.out" 2>&1 & cooling=$!
-wait_for 30 says 'cool /c' job ls
+wait_for 30 says 'erasure-code /c' job ls
 check "a backup during a cooling" backup during
 check "8+3" eval 'wait $cooling && is_cold c 8.3 && is_whole c'
 check "a server is retired" eval 'timeout 200 "$cairn" server retire c1 --yes && "$cairn" dev remove-chunk c1'
