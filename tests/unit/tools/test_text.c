@@ -219,8 +219,6 @@ static void typed_dates_are_local(void)
     T(bytes_take_the_largest_unit)       \
     T(rates_need_time)                   \
     T(durations_change_form)             \
-    T(dates_show_their_zone)             \
-    T(typed_dates_are_local)             \
     T(counts_have_commas)                \
     T(tables_fit_the_terminal)           \
     T(outliers_are_far_from_the_others)  \
@@ -234,3 +232,8 @@ CU_TestInfo tests_text[] = {
     TESTS(T)
 #undef T
         CU_TEST_INFO_NULL};
+
+/* These change the time zone, which a program in the world cannot. */
+CU_TestInfo tests_date[] = {{"dates_show_their_zone", dates_show_their_zone},
+                            {"typed_dates_are_local", typed_dates_are_local},
+                            CU_TEST_INFO_NULL};

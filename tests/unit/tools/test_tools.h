@@ -8,6 +8,6 @@ extern CU_TestInfo tests_alert[], tests_command[], tests_copy_filter[], tests_co
     tests_copy_rules[], tests_copy_tree[], tests_deliver[], tests_dev_cluster[], tests_examine[],
     tests_figures[], tests_health[], tests_health_space[], tests_health_zones[], tests_host_class[],
     tests_job_text[], tests_job_wait[], tests_join_line[], tests_json[], tests_orders[],
-    tests_progress[], tests_recover[], tests_snapshots[], tests_text[], tests_web[];
+    tests_progress[], tests_recover[], tests_snapshots[], tests_text[], tests_date[], tests_web[];
 
 #endif

@@ -5,6 +5,7 @@ int main(int argc, char **argv)
 {
     CU_SuiteInfo suites[] = {{"transfer/races", NULL, NULL, NULL, NULL, tests_copy_races},
                              {"transfer/tree", NULL, NULL, NULL, NULL, tests_copy_tree},
+                             {"tools/date", NULL, NULL, NULL, NULL, tests_date},
                              {"tools/deliver", NULL, NULL, NULL, NULL, tests_deliver},
                              {"tools/dev_cluster", NULL, NULL, NULL, NULL, tests_dev_cluster},
                              {"tools/host_class", NULL, NULL, NULL, NULL, tests_host_class},
