@@ -139,11 +139,6 @@ unsigned snapshots_received_beyond(const struct msg_snapshot_list_r *list,
 
 /* ---- output ---- */
 
-const char *snapshots_time_text(int64_t time_ns, char ret_text[TEXT_SIZE])
-{
-    return date_text(time_ns, ret_text);
-}
-
 /* Returns the bytes that its snapshots hold. */
 static uint64_t print_dir(FILE *out, const struct rec_snapshot_dir *d, struct slice snapshots)
 {

@@ -26,8 +26,6 @@ unsigned snapshots_beyond(const struct msg_snapshot_list_r *list, uint64_t dir,
 /* How many of those that it has received would expire at a standby with this retention. */
 unsigned snapshots_received_beyond(const struct msg_snapshot_list_r *list,
                                    const struct rec_snapshot_dir *d, struct retention site);
-/* The same as date_text. */
-const char *snapshots_time_text(int64_t time_ns, char ret_text[TEXT_SIZE]);
 enum { SCHEDULE_TEXT_SIZE = 64 };
 /* "24 hourly, 7 daily, ..."; returns `ret_text`. */
 const char *schedule_text(struct retention r, char ret_text[SCHEDULE_TEXT_SIZE]);

@@ -13,7 +13,7 @@ memory() { # PROGRAM: MiB of the process of this cluster that has most, without 
         sort -n | tail -1
 }
 "$cairn" dev up --meta 1 --chunk 2 --mount "$work/mnt" > /dev/null
-"$cairn" config set trash_keep 20s > /dev/null
+"$cairn" config set trash_keep 20s --yes > /dev/null
 echo "millions seconds mount metaserver chunkserver database"
 for million in $(seq "${MILLIONS:-10}"); do
     python3 - "$work/mnt" << 'PYTHON'

@@ -56,7 +56,7 @@ while True:
 """
 
 def begin_full_user():
-    subprocess.run([cairn, *'quota set --user 1502 --size 1M'.split()], check=True, stdout=subprocess.DEVNULL)
+    subprocess.run([cairn, *'quota set --user 1502 --size 1M --yes'.split()], check=True, stdout=subprocess.DEVNULL)
     return subprocess.Popen([sys.executable, '-c', RETRY, f'{mount}/full'])
 
 def end_full_user(process):

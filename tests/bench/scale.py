@@ -434,7 +434,7 @@ def replicas():
     thread.start()
     for copies in (3, 1, 2):
         began = time.monotonic()
-        done = cairn('replicas', 'set', str(copies), directory, '-r', '--wait', seconds=1800, shown=True)
+        done = cairn('replicas', 'set', str(copies), directory, '-r', '--wait', '--yes', seconds=1800, shown=True)
         check(done.returncode == 0, f'{copies} copies')
         figure(f'{copies} copies: s', f'{time.monotonic() - began:.0f}')
         files = [f'{directory}/{n // 1000}/{n}' for n in random.Random(copies).sample(range(count), 50)]

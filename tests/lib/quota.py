@@ -37,7 +37,7 @@ def fails(code, call, *arguments, **named):
 
 def limited(name, *limits):
     os.mkdir(f'{one}/{name}')
-    tool('quota', 'set', f'{one}/{name}', *limits)
+    tool('quota', 'set', '--yes', f'{one}/{name}', *limits)
     return f'{one}/{name}', f'{two}/{name}'
 
 
@@ -145,7 +145,7 @@ def restored_while_open():
         tool('quota', 'rm', here)  # or the orphan would count for it
         fd = create(f'{there}/{name}')
         os.unlink(f'{there}/{name}')
-        tool('quota', 'set', here, '--size', '1M')
+        tool('quota', 'set', '--yes', here, '--size', '1M')
         os.write(fd, b'kept')
         os.fsync(fd)
         if name == 'before':
@@ -168,7 +168,7 @@ def no_space_beyond_the_end():
     os.mkdir(here := f'{one}/space')
     fds = {'older than the quota': create(f'{here}/older')}
     outside = create(f'{one}/no-quota')
-    tool('quota', 'set', here, '--size', '1M')
+    tool('quota', 'set', '--yes', here, '--size', '1M')
     fds['nameless'] = os.open(here, os.O_TMPFILE | os.O_RDWR)
     for name in 'plain', 'renamed', 'removed':
         fds[name] = create(f'{here}/{name}')
@@ -201,7 +201,7 @@ def at_one_point():
     threads = [threading.Thread(target=write, args=pair) for pair in enumerate(fds)]
     for t in threads:
         t.start()
-    tool('quota', 'set', f'{one}/point', '--size', '1')
+    tool('quota', 'set', '--yes', f'{one}/point', '--size', '1')
     is_set.set()
     at_once = du(f'{one}/point')[0]
     for t in threads:

@@ -248,6 +248,8 @@ static void print_commands(const struct command *const *commands)
 void command_help(const struct command *c, const char *prefix)
 {
     printf("usage: %s %s %s\n%s\n", prefix, c->name, c->usage, c->summary);
+    if (c->harm)
+        printf("caution: it can %s; if so, it asks first\n", c->harm);
     if (c->subcommands)
         print_commands(c->subcommands);
     if (c->options[0].name)

@@ -55,6 +55,8 @@ struct command {
     command_fn *run;   /* NULL: only a group of subcommands */
     const char *usage;
     const char *summary;
+    /* What it can do that needs confirmation, as "delete snapshots" (confirm.h); NULL = nothing. */
+    const char *harm;
     const char *examples; /* one per line */
     unsigned words_min, words_max;
     struct option_row options[OPTIONS_MAX];          /* ends with an empty row */

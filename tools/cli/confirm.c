@@ -1,11 +1,13 @@
-/* Asks the person at the terminal. */
+/* Says what harm a command would do, and asks the person at the terminal. */
 #include "tools/cli/confirm.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "tools/cli/command.h"
+#include "common/base/check.h"
+#include "tools/cli/scratch.h"
 
 #include "common/base/banned.h"
 
@@ -22,15 +24,56 @@ bool confirm_on_terminal(const char *question)
     return strcmp(typed, "y") == 0 || strcmp(typed, "yes") == 0;
 }
 
-int confirm_or_refuse(bool is_given, const char *question)
+enum consent consent_of(const struct arguments *a)
 {
-    if (is_given || confirm_on_terminal(question))
-        return EXIT_GOOD;
+    CHECK(a->command->harm != NULL);
+    if (option_given(a, "dry-run"))
+        return CONSENT_DRY_RUN;
+    return option_given(a, "yes") ? CONSENT_GIVEN : CONSENT_ASK;
+}
+
+enum verdict confirm_verdict(enum consent consent, const char *harm)
+{
+    if (consent == CONSENT_DRY_RUN) {
+        CHECK(!command_has_changed());
+        if (harm)
+            text_print_line(stdout, "%s", harm);
+        (void)printf("Dry run: nothing was changed. The command %s confirmation.\n",
+                     harm ? "needs" : "does not need");
+        return VERDICT_DRY_RUN;
+    }
+    if (!harm)
+        return VERDICT_PROCEED;
+
+    (void)fflush(stdout);
+    text_print_line(stderr, "%s", harm);
+    if (consent == CONSENT_GIVEN || confirm_on_terminal("Continue?"))
+        return VERDICT_PROCEED;
     const char *result = command_has_changed() ? "stopped" : "nothing was changed";
     if (isatty(STDIN_FILENO))
-        return complain_text(EXIT_REFUSED, "%s: not confirmed", result);
-    return complain_text(EXIT_REFUSED,
-                         "%s: there is no terminal to ask for confirmation\n"
-                         "  if you are sure, add --yes",
-                         result);
+        (void)complain_text(EXIT_REFUSED, "%s: not confirmed", result);
+    else
+        (void)complain_text(EXIT_REFUSED,
+                            "%s: there is no terminal to ask for confirmation\n"
+                            "  if you are sure, add --yes",
+                            result);
+    return VERDICT_REFUSED;
+}
+
+void confirm_harm(enum consent consent, const char *harm)
+{
+    enum verdict verdict = confirm_verdict(consent, harm);
+    if (verdict == VERDICT_REFUSED)
+        exit_if_failed(EXIT_REFUSED);
+    if (verdict == VERDICT_DRY_RUN) {
+        scratch_release();
+        exit(command_end(EXIT_GOOD));
+    }
+}
+
+const char *harm_join(const char *first, const char *second)
+{
+    if (first && second)
+        return fmt("%s %s", first, second);
+    return first ? first : second;
 }

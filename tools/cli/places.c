@@ -134,25 +134,29 @@ static void visit(const struct arguments *a, unsigned first, const struct place 
 }
 
 static int check_and_visit(const struct arguments *a, unsigned first, const struct place *places,
-                           struct blocking_client *b, place_fn *check, place_fn *each, void *arg)
+                           struct blocking_client *b, place_fn *check, places_confirm_fn *confirm,
+                           place_fn *each, void *arg)
 {
     unsigned count = a->word_count - first;
     int *codes = xcalloc(count + 1, sizeof *codes), code = EXIT_GOOD;
-    bool is_refused = false;
+    enum verdict verdict = VERDICT_PROCEED;
     if (check)
         visit(a, first, places, b, check, arg, codes);
     for (unsigned i = 0; i < count; i++)
-        is_refused |= codes[i] == EXIT_REFUSED;
-    if (!is_refused)
+        if (codes[i] == EXIT_REFUSED)
+            verdict = VERDICT_REFUSED;
+    if (confirm && verdict == VERDICT_PROCEED)
+        verdict = confirm(arg);
+    if (verdict == VERDICT_PROCEED)
         visit(a, first, places, b, each, arg, codes);
     for (unsigned i = 0; i < count; i++)
         code = codes[i] != EXIT_GOOD ? codes[i] : code;
     free(codes);
-    return is_refused ? EXIT_REFUSED : code;
+    return verdict == VERDICT_REFUSED ? EXIT_REFUSED : code;
 }
 
-int places_change(const struct arguments *a, unsigned first, place_fn *check, place_fn *each,
-                  void *arg)
+int places_change(const struct arguments *a, unsigned first, place_fn *check,
+                  places_confirm_fn *confirm, place_fn *each, void *arg)
 {
     char cluster[CLUSTER_TEXT_MAX] = "";
     struct blocking_client *b = NULL;
@@ -163,7 +167,7 @@ int places_change(const struct arguments *a, unsigned first, place_fn *check, pl
     if (*cluster)
         code = connect_to(cluster, &b);
     if (code == EXIT_GOOD)
-        code = check_and_visit(a, first, places, b, check, each, arg);
+        code = check_and_visit(a, first, places, b, check, confirm, each, arg);
     free(places);
     int status = b ? blocking_stop(b) : 0;
     return code == EXIT_GOOD && status != 0 ? complain(status, "closing") : code;
@@ -171,5 +175,5 @@ int places_change(const struct arguments *a, unsigned first, place_fn *check, pl
 
 int places_each(const struct arguments *a, unsigned first, place_fn *each, void *arg)
 {
-    return places_change(a, first, NULL, each, arg);
+    return places_change(a, first, NULL, NULL, each, arg);
 }

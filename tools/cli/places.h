@@ -6,6 +6,7 @@
 
 #include "admin/requests/path.h"
 #include "tools/cli/command.h"
+#include "tools/cli/confirm.h"
 
 /* Parses the words from `first` on; the caller frees *ret_places. Also finds the cluster of the
  * remote places: that of their mount, else that of cluster_of. Refuses words of different clusters.
@@ -20,8 +21,10 @@ int places_parse_copy(const struct arguments *a, struct place **ret_places,
  * last failure. */
 typedef int place_fn(void *arg, struct blocking_client *b, const char *path);
 int places_each(const struct arguments *a, unsigned first, place_fn *each, void *arg);
-/* The same, for those that pass `check`. If that refuses one, `each` is not called at all. */
-int places_change(const struct arguments *a, unsigned first, place_fn *check, place_fn *each,
-                  void *arg);
+/* The same, for those that pass `check`. If that refuses one, `each` is not called at all.
+ * `confirm` may be NULL; else it decides after all checks whether `each` is called. */
+typedef enum verdict places_confirm_fn(void *arg);
+int places_change(const struct arguments *a, unsigned first, place_fn *check,
+                  places_confirm_fn *confirm, place_fn *each, void *arg);
 
 #endif

@@ -34,7 +34,7 @@ struct clients {
     struct blocking_client *admin;
     struct bytes *bytes; /* what `list` points into */
     struct msg_client_list_r list;
-    struct msg_session_list_r sessions; /* only `ls` and `evict` fetch these */
+    struct msg_session_list_r sessions; /* only after open_with_sessions */
 };
 
 static int fetch_clients(struct clients *c, struct err_text *why)
@@ -52,6 +52,14 @@ static struct clients *open_clients(const struct arguments *a)
     c->admin = open_admin(c->cluster);
     c->bytes = scratch_bytes();
     die_if_error(fetch_clients(c, &why), &why);
+    return c;
+}
+
+static struct clients *open_with_sessions(const struct arguments *a)
+{
+    struct clients *c = open_clients(a);
+    struct err_text why = {""};
+    die_if_error(admin_sessions(c->admin, scratch_bytes(), &c->sessions, &why), &why);
     return c;
 }
 
@@ -237,9 +245,10 @@ static int run_client_add(const struct arguments *a)
     /* Before the request, which would change the --space of that client. */
     if (is_known)
         check_same_rights(&ask, &known, name);
-    else if (only)
-        exit_if_failed(
-            exports_check_mirrors(c->admin, c->list.clients.raw, ask.path, option_given(a, "yes")));
+    bool makes_export = only && !is_known;
+    confirm_harm(consent_of(a), makes_export
+                                    ? exports_mirror_harm(c->admin, c->list.clients.raw, ask.path)
+                                    : NULL);
 
     struct msg_client_add_r r = request_key(c, &ask, only);
     struct rec_client_info stored = {
@@ -266,6 +275,7 @@ const struct command command_client_add = {
              "[--admin] [--watch [--names]] [--mirror] "
              "[--print-key]",
     .summary = "create a key for a client host, and print the command to run there",
+    .harm = "make an export that the mirror cannot copy",
     .examples = "sudo cairn client add web1\n"
                 "sudo cairn client add nas --only cairn:/backup\n"
                 "sudo cairn client add ci --read-only --print-key\n"
@@ -292,19 +302,40 @@ const struct command command_client_add = {
                  "with --only: the client can make volumes and their snapshots, for cairn-csi"},
                 {"print-key", 0, OPTION_SWITCH, NULL,
                  "print only the key, for CAIRN_KEY (e.g. in a container)"},
-                {"yes", 'y', OPTION_SWITCH, NULL,
-                 "make an export also if the mirror cannot copy it"}},
+                OPTIONS_HARM},
 };
 
 /* ---- remove ---- */
 
-static void revoke_key(struct clients *c, const char *name)
+static struct rec_client_info client_or_die(const struct clients *c, const char *name)
 {
     struct rec_client_info one;
-    struct err_text why = {""};
-    uint64_t begun_ms = loop_now_ms();
     if (!find_client(c, name, &one))
         die(EXIT_NOT_FOUND, "there is no client named %s\n  try: cairn client ls", name);
+    return one;
+}
+
+static const char *removal_harm(const struct clients *c, const char *name)
+{
+    struct rec_client_info client = client_or_die(c, name);
+    struct rec_session_info one;
+    unsigned mounts = 0;
+    if ((client.rights & CLIENT_MIRROR) && client.seen_ns != 0)
+        return fmt("%s is the key of a mirror, whose standby would get no more changes.", name);
+    for (struct slice at = c->sessions.sessions.raw; rec_session_info_next(&at, &one);)
+        mounts += one.mount.size > 0 && slice_equal(one.client, client.name);
+    if (mounts == 0)
+        return NULL;
+    return fmt(
+        "%s has %u active %s. Programs there would fail, and lose what they have not synced.", name,
+        mounts, text_plural(mounts, "mount", "mounts"));
+}
+
+static void revoke_key(struct clients *c, const char *name)
+{
+    struct rec_client_info one = client_or_die(c, name);
+    struct err_text why = {""};
+    uint64_t begun_ms = loop_now_ms();
     int status = admin_do(c->admin, MESSAGE(client_remove, .client = one.client), &why);
     if (status != 0)
         die_saying(status, "%s: %s", name, why.text);
@@ -326,7 +357,11 @@ static void revoke_key(struct clients *c, const char *name)
 
 static int run_client_rm(const struct arguments *a)
 {
-    struct clients *c = open_clients(a);
+    struct clients *c = open_with_sessions(a);
+    const char *harm = NULL;
+    for (unsigned i = 0; i < a->word_count; i++)
+        harm = harm_join(harm, removal_harm(c, a->words[i]));
+    confirm_harm(consent_of(a), harm);
     for (unsigned i = 0; i < a->word_count; i++)
         revoke_key(c, a->words[i]);
     return EXIT_GOOD;
@@ -338,10 +373,11 @@ const struct command command_client_rm = {
     .run = run_client_rm,
     .usage = "NAME...",
     .summary = "revoke the keys of clients and end their mounts",
+    .harm = "end mounts or a mirror",
     .examples = "sudo cairn client remove web1\n",
     .words_min = 1,
     .words_max = 64,
-    .options = {OPTION_CLUSTER},
+    .options = {OPTION_CLUSTER, OPTIONS_HARM},
 };
 
 /* ---- ls ---- */
@@ -428,14 +464,6 @@ static json_t *clients_json(const struct clients *c)
     return list;
 }
 
-static const struct clients *open_with_sessions(const struct arguments *a)
-{
-    struct clients *c = open_clients(a);
-    struct err_text why = {""};
-    die_if_error(admin_sessions(c->admin, scratch_bytes(), &c->sessions, &why), &why);
-    return c;
-}
-
 static int run_client_ls(const struct arguments *a)
 {
     const struct clients *c = open_with_sessions(a);
@@ -501,10 +529,9 @@ static int run_client_evict(const struct arguments *a)
         die(EXIT_USAGE,
             "%u sessions match %s\n  specify the session by its number; see: cairn client ls",
             count, word);
-    const char *question =
-        fmt("%s will lose its locks and all changes that it has not synced. End its session?",
-            session_label(&one, label));
-    exit_if_failed(confirm_or_refuse(option_given(a, "yes"), question));
+    confirm_harm(consent_of(a),
+                 fmt("%s would lose its locks and all changes that it has not synced.",
+                     session_label(&one, label)));
     int status = admin_do(c->admin, MESSAGE(session_evict, .evicted = one.session), &why);
     if (status != 0)
         die_saying(status, "%s: %s", label, why.text);
@@ -522,9 +549,10 @@ const struct command command_client_evict = {
     .run = run_client_evict,
     .usage = "NUMBER|NAME|NAME:MOUNT [--yes]",
     .summary = "end a session and release its locks; its unsynced data is lost",
+    .harm = "discard unsynced changes",
     .examples = "sudo cairn client evict web1:/mnt/cairn\n"
                 "sudo cairn client evict 17 --yes\n",
     .words_min = 1,
     .words_max = 1,
-    .options = {OPTION_CLUSTER, {"yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation"}},
+    .options = {OPTION_CLUSTER, OPTIONS_HARM},
 };

@@ -74,7 +74,7 @@ static void confirm_stop(const struct arguments *a, struct msg_status_r *ret_sta
     if (ret_status->shards_under + ret_status->shards_last_copy > 0)
         (void)puts("Some data is degraded. It will be available only when a server with a current "
                    "replica has returned.");
-    exit_if_failed(confirm_or_refuse(option_given(a, "yes"), "Stop all servers of the cluster?"));
+    confirm_harm(consent_of(a), "All servers of the cluster would stop.");
 }
 
 /* A daemon may close the connection before its reply has left. */
@@ -178,9 +178,10 @@ const struct command command_cluster_stop = {
     .run = run_cluster_stop,
     .usage = "[--wait TIME] [--yes] [--cluster X]",
     .summary = "stop all daemons of the cluster, before a planned power outage",
+    .harm = "stop all users",
     .examples = "sudo cairn cluster stop",
     .options = {{"wait", 0, OPTION_VALUE, "TIME",
                  "first wait up to this long until all clients have unmounted"},
-                {"yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation"},
+                OPTIONS_HARM,
                 OPTION_CLUSTER},
 };

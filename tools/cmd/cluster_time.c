@@ -21,10 +21,12 @@ static int run_accept_time(const struct arguments *a)
     (void)date_text(s.time_ns, date);
     if (s.expiry_held_ms == 0)
         die(EXIT_NOTHING, "the cluster time is %s, and has not jumped", date);
-    (void)printf("The cluster time is %s. Scheduled snapshots that are too old by this "
-                 "date will be deleted permanently, also those that a wrong clock has dated.\n",
-                 date);
-    exit_if_failed(confirm_or_refuse(option_given(a, "yes"), "Is this date right?"));
+    const char *harm =
+        fmt("The cluster time is %s. Scheduled snapshots that are too old by this "
+            "date will be deleted permanently, also those that a wrong clock has dated. "
+            "Continue only if this date is right.",
+            date);
+    confirm_harm(consent_of(a), harm);
 
     status = admin_do(client, MESSAGE(note_set, .kind = NOTE_CLOCK), &why);
     if (status != 0)
@@ -38,6 +40,7 @@ const struct command command_cluster_accept_time = {
     .run = run_accept_time,
     .usage = "[--yes] [--cluster X]",
     .summary = "confirm the date after all clocks have jumped, which clears CLOCK_JUMPED",
+    .harm = "let snapshots and the trash expire",
     .examples = "sudo cairn cluster accept-time",
-    .options = {{"yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation"}, OPTION_CLUSTER},
+    .options = {OPTIONS_HARM, OPTION_CLUSTER},
 };

@@ -1,5 +1,6 @@
 /* cairn config get, set, show: the policy of the whole cluster, which the metaservers keep. */
 #include <stdio.h>
+#include <string.h>
 
 #include "admin/text/json.h"
 #include "common/base/conf.h"
@@ -7,7 +8,10 @@
 #include "tools/cli/confirm.h"
 #include "tools/cmd/commands.h"
 
-enum { ENTRIES_MAX = 128 };
+enum {
+    ENTRIES_MAX = 128,
+    SOON_MS = 3600 * 1000, /* a purge within this time comes before anyone notices a mistake */
+};
 
 struct policy {
     struct blocking_client *client;
@@ -118,14 +122,65 @@ const struct command command_config_get = {
     .options = {OPTION_CLUSTER},
 };
 
-/* A smaller audit log loses its oldest events. */
-static bool shrinks_audit_log(const struct rec_config_entry *e, const char *value)
+/* ---- the harm of a new value. The leader refuses a value that these cannot parse. ---- */
+
+static const char *audit_size_harm(const char *old, const char *value)
 {
     struct err_text why = {""};
-    uint64_t old, size;
-    return slice_equal(e->name, slice_str("audit_size")) &&
-           conf_parse_size(fmt_slice(e->value), &old, &why) == 0 &&
-           conf_parse_size(value, &size, &why) == 0 && size > 0 && size < old;
+    uint64_t old_size, size;
+    if (conf_parse_size(old, &old_size, &why) != 0 || conf_parse_size(value, &size, &why) != 0 ||
+        size == 0 || size >= old_size)
+        return NULL;
+    return fmt("The audit log would shrink from %s to %s. Its oldest events beyond that size would "
+               "be deleted permanently.",
+               fmt_bytes(old_size), fmt_bytes(size));
+}
+
+static const char *trash_keep_harm(struct blocking_client *b, const char *value)
+{
+    struct err_text why = {""};
+    uint64_t keep_ms = 0;
+    if (strcmp(value, "0") != 0 && conf_parse_time(value, &keep_ms, &why) != 0)
+        return NULL;
+    const struct msg_status_r *s = status_or_die(b);
+    if (s->trash_names == 0 || keep_ms >= s->trash_keep_ms)
+        return NULL;
+    int64_t age_ns = s->time_ns - s->trash_oldest_ns;
+    uint64_t age_ms = age_ns > 0 ? (uint64_t)age_ns / 1000000 : 0;
+    if (keep_ms > age_ms + SOON_MS)
+        return NULL;
+    return fmt("With a retention of %s, up to %s %s in the trash (%s on the disks) would be purged "
+               "permanently, now or within an hour. The oldest was removed %s ago.",
+               fmt_duration(keep_ms), fmt_count(s->trash_names),
+               text_plural(s->trash_names, "entry", "entries"), fmt_bytes(s->trash_bytes),
+               fmt_duration(age_ms));
+}
+
+static const char *hold_deletes_harm(struct blocking_client *b, const char *value)
+{
+    struct err_text why = {""};
+    uint64_t holds;
+    if (conf_parse_number(value, &holds, &why) != 0 || holds != 0)
+        return NULL;
+    const struct msg_status_r *s = status_or_die(b);
+    if (!s->is_rolled_back || !s->holds_deletes)
+        return NULL;
+    return "The metaservers were rolled back. All data that is newer than their state would be "
+           "deleted permanently.";
+}
+
+/* `value` is empty for --default. */
+static const char *setting_harm(const struct policy *p, const char *name, const char *value)
+{
+    const struct rec_config_entry *e = entry_or_die(p, name);
+    const char *next = *value ? value : fmt_slice(e->initial);
+    if (strcmp(name, "audit_size") == 0)
+        return audit_size_harm(fmt_slice(e->value), next);
+    if (strcmp(name, "trash_keep") == 0)
+        return trash_keep_harm(p->client, next);
+    if (strcmp(name, "hold_deletes") == 0)
+        return hold_deletes_harm(p->client, next);
+    return NULL;
 }
 
 /* The value that a setting stores for "off". Any other word is returned as it is. */
@@ -155,10 +210,7 @@ static int run_config_set(const struct arguments *a)
             "  try: cairn config set %s VALUE, or cairn config set %s --default",
             name, name);
     struct policy *p = open_policy(a);
-    if (shrinks_audit_log(entry_or_die(p, name), value))
-        exit_if_failed(confirm_or_refuse(
-            option_given(a, "yes"),
-            "The oldest events beyond this size will be deleted permanently. Continue?"));
+    confirm_harm(consent_of(a), setting_harm(p, name, value));
     int status = admin_do(
         p->client, MESSAGE(config_set, .name = slice_str(name), .value = slice_str(value)), &why);
     if (status == -ERR_CONFIG && strcmp(why.text, err_text(status)) == 0)
@@ -181,10 +233,11 @@ const struct command command_config_set = {
     .run = run_config_set,
     .usage = "NAME VALUE | NAME --default",
     .summary = "change a setting for all servers at once",
+    .harm = "purge the trash, the audit log or held data",
     .examples = "cairn config set background_bandwidth 200MiB\n",
     .words_min = 1,
     .words_max = 2,
     .options = {OPTION_CLUSTER,
                 {"default", 0, OPTION_SWITCH, NULL, "reset the setting to its default"},
-                {"yes", 'y', OPTION_SWITCH, NULL, "do not ask before shrinking the audit log"}},
+                OPTIONS_HARM},
 };

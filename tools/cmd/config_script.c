@@ -199,7 +199,7 @@ static void print_limits(uint64_t bytes, uint64_t files, struct slice mail)
         (void)fputs(" --mail", stdout);
         print_word("", mail);
     }
-    (void)putchar('\n');
+    (void)puts(" --yes"); /* the restored files may fill the quota */
 }
 
 /* An export without a client is not made again, so its quotas are left out. */

@@ -251,19 +251,23 @@ static int run_damage_truncate(const struct arguments *a)
     struct damage *found = check_all_files(d);
     check_again_after_repair(d, found);
     uint64_t before = found->damaged_count;
-    bool has_some = false;
+    size_t cuts = 0;
     for (size_t i = 0; i < found->name_count; i++) {
         print_cut(&found->names[i]);
-        has_some = has_some || !obstacle_of(&found->names[i]);
+        cuts += !obstacle_of(&found->names[i]);
     }
     (void)fflush(stdout);
-    int code =
-        has_some ? confirm_or_refuse(option_given(a, "yes"), "Truncate these files?") : EXIT_GOOD;
-    for (size_t i = 0; code == EXIT_GOOD && i < found->name_count; i++)
+    const char *harm = fmt("%s %s would be truncated permanently.", fmt_count(cuts),
+                           text_plural(cuts, "file", "files"));
+    enum verdict verdict = confirm_verdict(consent_of(a), cuts > 0 ? harm : NULL);
+    if (verdict == VERDICT_DRY_RUN)
+        return EXIT_GOOD;
+    for (size_t i = 0; verdict == VERDICT_PROCEED && i < found->name_count; i++)
         if (found->names[i].file->lost_bytes > 0 && !obstacle_of(&found->names[i]))
             (void)cut(d, &found->names[i], found);
     die_if_unrecorded(d, damage_tell(d, found)); /* also if the operator has said no */
-    exit_if_failed(code);
+    if (verdict == VERDICT_REFUSED)
+        return EXIT_REFUSED;
     (void)printf("%llu %s truncated\n", (unsigned long long)(before - found->damaged_count),
                  text_plural(before - found->damaged_count, "file was", "files were"));
     uint64_t left = found->damaged_count + found->differing_count;
@@ -279,6 +283,7 @@ const struct command command_damage_truncate = {
     .run = run_damage_truncate,
     .usage = "[--yes]",
     .summary = "truncate each file whose end is lost to its last good byte",
+    .harm = "cut off the ends of files",
     .examples = "sudo cairn damage truncate\n",
-    .options = {OPTION_CLUSTER, {"yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation"}},
+    .options = {OPTION_CLUSTER, OPTIONS_HARM},
 };

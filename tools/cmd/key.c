@@ -238,19 +238,18 @@ static int run_key_change(const struct arguments *a)
 {
     const char *cluster = command_cluster(a);
     struct change *c = scratch(sizeof *c);
-    bool is_sure = option_given(a, "yes");
     c->has_clients = !option_given(a, "no-clients");
     find_keys(c, cluster);
     c->client = open_admin(cluster);
     c->status = status_or_die(c->client);
     review_hosts(c);
-    exit_if_failed(confirm_or_refuse(
-        is_sure, "Each of these hosts will get the new key. Do you trust all of them?"));
+    confirm_harm(consent_of(a), "Each of these hosts will get the new key, so continue only if you "
+                                "trust all of them. Any other host must join again.");
 
     uint64_t begun_ms = loop_now_ms();
     spread_new_key(c);
     if (c->has_clients)
-        wait_for_clients(c, !is_sure);
+        wait_for_clients(c, consent_of(a) == CONSENT_ASK);
     revoke_old_key(c);
     (void)printf("The key was changed, and the old key is no longer valid (took %s).\n",
                  fmt_duration(loop_now_ms() - begun_ms));
@@ -266,10 +265,11 @@ const struct command command_key_change = {
     .run = run_key_change,
     .usage = "[--no-clients] [--yes]",
     .summary = "replace the key on all servers and clients while the cluster runs",
+    .harm = "lock hosts out",
     .examples = "sudo cairn key change\n"
                 "sudo cairn key change --no-clients   # after the theft of a server\n",
     .options = {OPTION_CLUSTER,
                 {"no-clients", 0, OPTION_SWITCH, NULL,
                  "do not give clients the new key; all of them must join again"},
-                {"yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation"}},
+                OPTIONS_HARM},
 };

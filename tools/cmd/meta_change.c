@@ -4,6 +4,7 @@
 
 #include "admin/requests/meta_change.h"
 #include "tools/cli/ask.h"
+#include "tools/cli/confirm.h"
 #include "tools/cmd/commands.h"
 
 enum {
@@ -46,6 +47,30 @@ const struct command command_meta_add = {
                 {"timeout", 't', OPTION_VALUE, "SECONDS", "seconds to wait (default 600)"}},
 };
 
+/* How many more metaservers may fail before the quorum is lost. */
+static int spare_voters(int voters, int voters_up)
+{
+    return voters_up - (voters / 2 + 1);
+}
+
+/* The leader itself refuses a removal that would lose the quorum, or leave no metaserver. */
+static const char *removal_harm(const struct members *all, uint32_t node)
+{
+    int voters = 0, voters_up = 0;
+    bool removes_live_voter = false;
+    for (const struct member *one = all->items; one < all->items + all->count; one++) {
+        voters += one->is_voter;
+        voters_up += one->is_voter && one->is_up;
+        removes_live_voter |= one->node == node && one->is_voter && one->is_up;
+    }
+    int before = spare_voters(voters, voters_up), after = spare_voters(voters - 1, voters_up - 1);
+    if (!removes_live_voter || after >= before || after < 0)
+        return NULL;
+    return fmt(
+        "Without m%u, the cluster would keep running after %d more %s, instead of %d.", node, after,
+        text_plural((uint64_t)after, "failure of a metaserver", "failures of metaservers"), before);
+}
+
 static int run_meta_remove(const struct arguments *a)
 {
     unsigned wait_s = option_number_or_die(a, "timeout", REMOVE_WAIT_S, 1, 3600);
@@ -54,6 +79,8 @@ static int run_meta_remove(const struct arguments *a)
     if (!parse_member(a->words[0], &node, &address) || *address)
         die(EXIT_USAGE, "'%.60s' is not the name of a metaserver\n  try: cairn meta remove m2",
             a->words[0]);
+    if (consent_of(a) != CONSENT_GIVEN) /* meta_remove waits longer for a leader */
+        confirm_harm(consent_of(a), removal_harm(command_members_with_leader(a), node));
     return meta_remove(command_cluster(a), node, 0, wait_s, KEPT_BY_OPERATOR);
 }
 
@@ -63,9 +90,11 @@ const struct command command_meta_remove = {
     .run = run_meta_remove,
     .usage = "NODE [--timeout SECONDS]",
     .summary = "remove a metaserver, running or not, even the leader",
+    .harm = "lower the redundancy of the metadata",
     .examples = "cairn meta remove m2\n",
     .words_min = 1,
     .words_max = 1,
     .options = {OPTION_CLUSTER,
-                {"timeout", 't', OPTION_VALUE, "SECONDS", "seconds to wait (default 30)"}},
+                {"timeout", 't', OPTION_VALUE, "SECONDS", "seconds to wait (default 30)"},
+                OPTIONS_HARM},
 };

@@ -19,6 +19,7 @@
 #include "admin/requests/member.h"
 #include "common/base/check.h"
 #include "tools/cli/scratch.h"
+#include "tools/cli/confirm.h"
 #include "tools/cmd/commands.h"
 #include "tools/cmd/dev.h"
 #include "tools/host/launch.h"
@@ -314,6 +315,9 @@ static int run_meta_recover(const struct arguments *a)
     print_found(&r->found);
     ask_others(&r->found);
     print_warning(&r->found);
+    /* This step needs more than the usual "y" or --yes. */
+    if (option_given(a, "dry-run"))
+        confirm_harm(CONSENT_DRY_RUN, "Changes that this metaserver lacks would be lost.");
     if (!option_given(a, "yes-i-may-lose-data"))
         ask_confirmation(&r->found);
     recover(r);
@@ -325,6 +329,7 @@ const struct command command_meta_recover = {
     .run = run_meta_recover,
     .usage = "--force-new-cluster (--config FILE | --dir DIRECTORY NODE)",
     .summary = "recover from permanent quorum loss, using one surviving metaserver",
+    .harm = "lose recent changes",
     .examples = "cairn meta recover --force-new-cluster --config /etc/cairn/metaserver.conf\n"
                 "cairn meta recover --force-new-cluster --dir ~/cairn-dev m3\n",
     .words_max = 1,
@@ -337,5 +342,6 @@ const struct command command_meta_recover = {
                 {"allow-silent", 0, OPTION_SWITCH, NULL,
                  "continue even if some disks do not respond"},
                 DIRECTORY_OPTION,
+                {"dry-run", 'n', OPTION_SWITCH, NULL, "only show what would be lost"},
                 {"yes-i-may-lose-data", 0, OPTION_SWITCH, NULL, "do not ask for confirmation"}},
 };

@@ -7,6 +7,7 @@
 
 #include "common/base/conf.h"
 #include "tools/cli/ask.h"
+#include "tools/cli/confirm.h"
 #include "tools/cmd/commands.h"
 #include "transfer/transfer.h"
 #include "tools/host/join_key.h"
@@ -20,11 +21,6 @@
 #include "admin/requests/path.h"
 
 #include "common/base/banned.h"
-
-#define OPTION_YES                                                     \
-    {                                                                  \
-        "yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation" \
-    }
 
 enum {
     EVERY_MAX_S = 31 * 86400,
@@ -99,9 +95,8 @@ static uint16_t parse_kept_count(const struct arguments *a, const char *name)
 static struct follow_order parse_follow(const struct arguments *a)
 {
     const char *every = option_text(a, "every"), *rate = option_text(a, "bwlimit");
-    struct follow_order order = {.has_rate = rate != NULL,
-                                 .adopts = option_given(a, "adopt"),
-                                 .is_confirmed = option_given(a, "yes")};
+    struct follow_order order = {
+        .has_rate = rate != NULL, .adopts = option_given(a, "adopt"), .consent = consent_of(a)};
     struct err_text why;
     uint64_t every_ms = 0;
     if (every && (conf_parse_time(every, &every_ms, &why) != 0 ||
@@ -134,6 +129,7 @@ const struct command command_mirror_follow = {
     .run = run_follow,
     .usage = "[LINE|-] [--every TIME] [--hourly N] [--daily N] [--monthly N] [--only DIRECTORY]...",
     .summary = "make this cluster a standby of another; the first step of a failback, too",
+    .harm = "replace the files of this cluster, or delete snapshots",
     .examples = "sudo cairn mirror follow -     # then paste the line from: cairn client add NAME "
                 "--mirror\n"
                 "sudo cairn mirror follow --every 5m --bwlimit 20M\n",
@@ -150,7 +146,7 @@ const struct command command_mirror_follow = {
                  "mirror only this directory of the source, e.g. /home"},
                 {"adopt", 0, OPTION_SWITCH, NULL,
                  "this cluster has a copy of the files; keep it in a snapshot, and update it"},
-                OPTION_YES},
+                OPTIONS_HARM},
 };
 
 /* ---- status ---- */
@@ -299,10 +295,10 @@ static int run_switchover(const struct arguments *a)
     if (option_given(a, "undo") && a->word_count > 0)
         die(EXIT_USAGE, "--undo takes no standby, because only one switchover can be under way");
     if (option_given(a, "undo"))
-        return mirror_undo_switchover(own, option_given(a, "force"), option_given(a, "yes"));
+        return mirror_undo_switchover(own, option_given(a, "force"), consent_of(a));
     if (option_given(a, "force"))
         die(EXIT_USAGE, "--force is only for --undo");
-    return mirror_switchover(own, a->word_count ? a->words[0] : NULL);
+    return mirror_switchover(own, a->word_count ? a->words[0] : NULL, consent_of(a));
 }
 
 const struct command command_mirror_switchover = {
@@ -310,6 +306,7 @@ const struct command command_mirror_switchover = {
     .run = run_switchover,
     .usage = "[STANDBY] | --undo [--force]",
     .summary = "make this primary read-only, so that its standby can fail over without loss",
+    .harm = "make two sites diverge, with --undo --force",
     .examples = "sudo cairn mirror switchover\n",
     .words_max = 1,
     .options = {OPTION_CLUSTER,
@@ -317,15 +314,14 @@ const struct command command_mirror_switchover = {
                  "off"},
                 {"force", 0, OPTION_SWITCH, NULL,
                  "with --undo: also if the standby may be primary"},
-                OPTION_YES},
+                OPTIONS_HARM},
 };
 
 static int run_failover(const struct arguments *a)
 {
     struct failover_order order = {.snapshot = option_text(a, "snapshot"),
                                    .is_forced = option_given(a, "force"),
-                                   .is_confirmed = option_given(a, "yes"),
-                                   .is_dry = option_given(a, "dry-run")};
+                                   .consent = consent_of(a)};
     return mirror_failover(open_own_site(a), &order);
 }
 
@@ -334,6 +330,7 @@ const struct command command_mirror_failover = {
     .run = run_failover,
     .usage = "[--force [--snapshot NAME]] [--dry-run]",
     .summary = "make this standby the primary, after a switchover or a disaster",
+    .harm = "lose the source's last changes, and stop its users",
     .examples = "sudo cairn mirror failover            # after cairn mirror switchover\n"
                 "sudo cairn mirror failover --force    # the primary is lost\n",
     .options = {OPTION_CLUSTER,
@@ -341,8 +338,7 @@ const struct command command_mirror_failover = {
                  "without a switchover; the source's last changes are missing"},
                 {"snapshot", 0, OPTION_VALUE, "NAME",
                  "go back to this older snapshot, as after ransomware"},
-                {"dry-run", 'n', OPTION_SWITCH, NULL, "only show what would be done"},
-                OPTION_YES},
+                OPTIONS_HARM},
 };
 
 static int run_end(const struct arguments *a)

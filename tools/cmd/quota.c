@@ -11,7 +11,9 @@
 #include "admin/text/json.h"
 #include "admin/requests/path.h"
 #include "tools/cli/ask.h"
+#include "tools/cli/confirm.h"
 #include "tools/cmd/commands.h"
+#include "tools/cmd/quota_harm.h"
 #include "admin/report/owners.h"
 #include "admin/report/quotas.h"
 #include "tools/trash/top.h"
@@ -125,7 +127,9 @@ static int change_owner(const struct arguments *a, struct msg_quota_set set)
     if (id == 0)
         die(EXIT_USAGE, "the %s root cannot have a quota", option);
     set.owner = owner_of(find_export(a, cluster), kind, id);
-    send_change(cluster, fmt("%s %.64s", option, name), &set);
+    const char *subject = fmt("%s %.64s", option, name);
+    confirm_harm(consent_of(a), quota_harm(open_admin(cluster), subject, &set));
+    send_change(cluster, subject, &set);
     return EXIT_GOOD;
 }
 
@@ -146,6 +150,13 @@ static int change_directories(const struct arguments *a, struct msg_quota_set se
                 a->words[i]);
         exit_if_failed(place_live_dir(cluster, places[i].path, &dirs[i]));
     }
+    struct blocking_client *b = open_admin(cluster);
+    const char *harm = NULL;
+    for (unsigned i = 0; i < a->word_count; i++) {
+        set.dir = dirs[i];
+        harm = harm_join(harm, quota_harm(b, places[i].path, &set));
+    }
+    confirm_harm(consent_of(a), harm);
     for (unsigned i = 0; i < a->word_count; i++) {
         const char *path = places[i].path;
         size_t size = strlen(path);
@@ -230,6 +241,7 @@ const struct command command_quota_set = {
     .run = run_quota_set,
     .usage = "DIRECTORY...|--user NAME|--group NAME [--size SIZE] [--files N]",
     .summary = "set the quota of a directory, user or group; omitted limits stay unchanged",
+    .harm = "stop users from writing",
     .examples = "sudo cairn quota set cairn:/home/bob --size 200G --files 1M\n"
                 "sudo cairn quota set --user default --size 500G --mail @example.org\n",
     .words_max = UINT_MAX,
@@ -238,7 +250,8 @@ const struct command command_quota_set = {
                 {"files", 0, OPTION_VALUE, "N", "files and directories, e.g. 1M; or off"},
                 {"mail", 0, OPTION_VALUE, "ADDRESS",
                  "gets one mail at 90 %; @DOMAIN means NAME@DOMAIN; or off"},
-                OPTIONS_OWNER},
+                OPTIONS_OWNER,
+                OPTIONS_HARM},
 };
 
 static int run_quota_rm(const struct arguments *a)
@@ -253,9 +266,10 @@ const struct command command_quota_rm = {
     .run = run_quota_rm,
     .usage = "DIRECTORY...|--user NAME|--group NAME",
     .summary = "remove the quota of a directory; or return a user or group to the default",
+    .harm = "stop a user or group that is above the default",
     .examples = "sudo cairn quota remove cairn:/home/bob\n",
     .words_max = UINT_MAX,
-    .options = {OPTION_CLUSTER, OPTIONS_OWNER},
+    .options = {OPTION_CLUSTER, OPTIONS_OWNER, OPTIONS_HARM},
 };
 
 /* ---- ls ---- */

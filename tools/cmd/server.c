@@ -244,11 +244,8 @@ const struct command command_server_activate = {
 
 /* ---- remove, forget ---- */
 
-#define DATA_LOSS_OPTIONS(loss)                                        \
-    OPTION_CLUSTER, {"data-loss", 0, OPTION_SWITCH, NULL, (loss)},     \
-    {                                                                  \
-        "yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation" \
-    }
+#define DATA_LOSS_OPTIONS(loss) \
+    OPTION_CLUSTER, {"data-loss", 0, OPTION_SWITCH, NULL, (loss)}, OPTIONS_HARM
 
 /* How many shards need the targets, as the leader counts. */
 static uint64_t count_slots(const struct selection *s)
@@ -421,7 +418,7 @@ static int forget_named(const struct arguments *a, enum naming naming)
     unsigned successors = targets_drop_successors(&s.status, &s.set);
     refuse_if_up(&s);
     warn_of_loss(&s);
-    exit_if_failed(confirm_or_refuse(option_given(a, "yes"), "Forget it permanently?"));
+    confirm_harm(consent_of(a), fmt("%s would be forgotten permanently.", s.set.text));
     int status = targets_remove(s.client, &s.set, true, &why);
     if (status != 0)
         die(exit_of(status), "%s cannot be forgotten: %s", s.set.text, why.text);
@@ -440,6 +437,7 @@ const struct command command_server_forget = {
     .run = run_server_forget,
     .usage = "NAME... --data-loss [--yes]",
     .summary = "permanently abandon a failed server; data stored only there is lost",
+    .harm = "lose data",
     .examples = "cairn server forget n4 --data-loss\n",
     .words_min = 1,
     .words_max = 64,
@@ -456,6 +454,7 @@ const struct command command_target_forget = {
     .run = run_target_forget,
     .usage = "NAME... --data-loss [--yes]",
     .summary = "permanently abandon a failed disk; data stored only there is lost",
+    .harm = "lose data",
     .examples = "cairn disk forget n3.2 --data-loss\n",
     .words_min = 1,
     .words_max = 64,
@@ -464,9 +463,8 @@ const struct command command_target_forget = {
 
 /* ---- accept ---- */
 
-/* Returns true if accepting the targets loses writes, and the operator has agreed to that. Returns
- * false if no shard waits for them. */
-static bool confirm_loss(const struct selection *s, const struct arguments *a)
+/* Says which writes are lost by accepting the targets; NULL if no shard waits for them. */
+static const char *accept_harm(const struct selection *s, const struct arguments *a)
 {
     struct rec_target_status t;
     uint64_t shards = 0;
@@ -480,7 +478,7 @@ static bool confirm_loss(const struct selection *s, const struct arguments *a)
         die(EXIT_NOTHING, "there is no warning about %s, so there is nothing to accept",
             s->set.text);
     if (shards == 0)
-        return false;
+        return NULL;
     if (!option_given(a, "data-loss"))
         die(EXIT_REFUSED,
             "refused: %s was rolled back to an older state, and no other copy of "
@@ -488,20 +486,19 @@ static bool confirm_loss(const struct selection *s, const struct arguments *a)
             "  start the other servers, or reinstall the correct disk\n"
             "  or, if both are permanently lost: cairn disk accept %s --data-loss",
             s->set.text, fmt_count(shards), text_plural(shards, "shard", "shards"), s->set.text);
-    (void)fprintf(stderr,
-                  "%s %s from the newest available copies. ALL LATER WRITES WILL BE LOST: affected "
-                  "files return their old contents or an I/O error.\n",
-                  fmt_count(shards),
-                  text_plural(shards, "shard will be served", "shards will be served"));
-    exit_if_failed(confirm_or_refuse(option_given(a, "yes"), "Accept this data loss?"));
-    return true;
+    return fmt("%s %s from the newest available copies. ALL LATER WRITES WILL BE LOST: affected "
+               "files return their old contents or an I/O error.",
+               fmt_count(shards),
+               text_plural(shards, "shard will be served", "shards will be served"));
 }
 
 static int run_target_accept(const struct arguments *a)
 {
     struct err_text why = {""};
     struct selection s = select_named(a, NAMES_TARGETS);
-    bool loses_data = confirm_loss(&s, a);
+    const char *harm = accept_harm(&s, a);
+    confirm_harm(consent_of(a), harm);
+    bool loses_data = harm != NULL;
     int status = admin_do(
         s.client, MESSAGE(target_accept, .targets = target_refs(&s.set), .data_loss = loses_data),
         &why);
@@ -521,6 +518,7 @@ const struct command command_target_accept = {
     .run = run_target_accept,
     .usage = "NAME... [--data-loss [--yes]]",
     .summary = "clear the warning about a disk that was rolled back, lost chunks or corrupts data",
+    .harm = "lose recent writes",
     .examples = "cairn disk accept n3.2\n",
     .words_min = 1,
     .words_max = 64,

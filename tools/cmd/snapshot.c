@@ -201,11 +201,9 @@ static struct retention parse_retention(const struct arguments *a, struct retent
 
 static void confirm_expiry(const struct arguments *a, const char *path, unsigned count)
 {
-    if (count == 0)
-        return;
-    text_print_line(stderr, "cairn: %s: the retention policy will permanently delete %u %s", path,
-                    count, text_plural(count, "snapshot", "snapshots"));
-    exit_if_failed(confirm_or_refuse(option_given(a, "yes"), "Continue?"));
+    const char *harm = fmt("%s: the retention policy will permanently delete %u %s.", path, count,
+                           text_plural(count, "snapshot", "snapshots"));
+    confirm_harm(consent_of(a), count > 0 ? harm : NULL);
 }
 
 static int run_schedule(const struct arguments *a)
@@ -243,6 +241,7 @@ const struct command command_snapshot_schedule = {
     .usage =
         "DIRECTORY [--hourly N] [--daily N] [--weekly N] [--monthly N] [--yes] | DIRECTORY --off",
     .summary = "set the snapshot schedule and retention; omitted counts stay unchanged",
+    .harm = "delete snapshots",
     .examples = "sudo cairn snapshot schedule cairn:/home --hourly 24 --daily 7 --monthly 6\n",
     .words_min = 1,
     .words_max = 1,
@@ -252,8 +251,7 @@ const struct command command_snapshot_schedule = {
                 {"weekly", 0, OPTION_VALUE, "N", "keep N weekly snapshots"},
                 {"monthly", 0, OPTION_VALUE, "N", "keep N monthly snapshots"},
                 {"off", 0, OPTION_SWITCH, NULL, "remove the schedule, but keep its snapshots"},
-                {"yes", 'y', OPTION_SWITCH, NULL,
-                 "do not ask for confirmation if snapshots will expire"}},
+                OPTIONS_HARM},
 };
 
 /* ---- hold ---- */
@@ -265,8 +263,8 @@ static int run_hold(const struct arguments *a)
     struct msg_snapshot_list_r list = subject_fetch_snapshots(s);
     uint64_t dir = find_dir(s, &list);
     bool is_off = option_given(a, "off");
-    if (is_off)
-        confirm_expiry(a, s->path, snapshots_beyond(&list, dir, snapshots_schedule_of(&list, dir)));
+    unsigned beyond = snapshots_beyond(&list, dir, snapshots_schedule_of(&list, dir));
+    confirm_expiry(a, s->path, is_off ? beyond : 0);
     int status = admin_do(s->admin, MESSAGE(snapshot_hold, .dir = dir, .is_held = !is_off), &why);
     if (status == -ERR_NO_ENTRY)
         die(EXIT_NOT_FOUND, "%s has no snapshots\n  see: cairn snapshot ls", s->path);
@@ -283,13 +281,11 @@ const struct command command_snapshot_hold = {
     .run = run_hold,
     .usage = "DIRECTORY [--off [--yes]]",
     .summary = "suspend retention, so that no snapshot of a directory expires",
+    .harm = "let snapshots expire",
     .examples = "sudo cairn snapshot hold cairn:/home\n",
     .words_min = 1,
     .words_max = 1,
-    .options = {OPTION_CLUSTER,
-                {"off", 0, OPTION_SWITCH, NULL, "resume retention"},
-                {"yes", 'y', OPTION_SWITCH, NULL,
-                 "do not ask for confirmation if snapshots will expire"}},
+    .options = {OPTION_CLUSTER, {"off", 0, OPTION_SWITCH, NULL, "resume retention"}, OPTIONS_HARM},
 };
 
 /* ---- remove, ls ---- */
@@ -301,13 +297,17 @@ static int run_rm(const struct arguments *a)
     struct err_text why = {""};
     const struct subject *s = subject_open(a);
     struct msg_snapshot_list_r list = subject_fetch_snapshots(s);
-    uint64_t dir = find_dir(s, &list), number = 0;
+    uint64_t dir = find_dir(s, &list), number = 0, held_bytes = 0;
     while (rec_snapshot_info_next(&list.snapshots.raw, &one))
-        if (one.dir == dir && slice_equal(one.name, slice_str(name)))
+        if (one.dir == dir && slice_equal(one.name, slice_str(name))) {
             number = one.number;
+            held_bytes = one.held_bytes;
+        }
     if (number == 0)
         die(EXIT_NOT_FOUND, "%s has no snapshot %s\n  see: cairn snapshot ls", s->path, name);
-    exit_if_failed(confirm_or_refuse(option_given(a, "yes"), "Remove the snapshot permanently?"));
+    confirm_harm(consent_of(a), fmt("%s: the snapshot %s would be deleted permanently. It holds %s "
+                                    "that no file and no newer snapshot has.",
+                                    s->path, name, fmt_bytes(held_bytes)));
     die_if_failed(s, admin_do(s->admin, MESSAGE(snapshot_remove, .number = number), &why), &why);
     text_print_line(stdout, "%s: the snapshot %s was removed", s->path, name);
     return EXIT_GOOD;
@@ -319,10 +319,11 @@ const struct command command_snapshot_rm = {
     .run = run_rm,
     .usage = "DIRECTORY NAME [--yes]",
     .summary = "permanently delete a snapshot",
+    .harm = "delete old versions of files",
     .examples = "sudo cairn snapshot remove cairn:/home before-upgrade\n",
     .words_min = 2,
     .words_max = 2,
-    .options = {OPTION_CLUSTER, {"yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation"}},
+    .options = {OPTION_CLUSTER, OPTIONS_HARM},
 };
 
 /* Prints the versions of a file, and returns false if there are none to show. A path in a mount

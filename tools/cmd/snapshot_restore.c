@@ -151,15 +151,27 @@ static void require_key(const struct arguments *a, const char *program)
             shell_escaped(a->words[0]), program);
 }
 
+static int run_diff(const struct arguments *a)
+{
+    require_key(a, "diff -r");
+    const struct subject *s = subject_open(a);
+    struct put_back p = prepare(a, s, false);
+    die_if_incomplete(s->path, &p, put_back_run(&p));
+    return EXIT_GOOD;
+}
+
+/* A restore can be undone, so it asks only at a terminal. */
 static int run_restore(const struct arguments *a)
 {
+    if (option_given(a, "dry-run"))
+        return run_diff(a);
     require_key(a, "cp -a");
     const struct subject *s = subject_open(a);
     struct put_back p = prepare(a, s, true);
-    if (isatty(STDIN_FILENO))
-        exit_if_failed(confirm_or_refuse(
-            option_given(a, "yes"),
-            "Revert all changes since the snapshot, and remove the files that were added?"));
+    if (!option_given(a, "yes") && isatty(STDIN_FILENO) &&
+        !confirm_on_terminal(
+            "Revert all changes since the snapshot, and remove the files that were added?"))
+        die(EXIT_REFUSED, "nothing was changed: not confirmed");
     const char *undo = take_undo(s, p.dir);
     int status = put_back_run(&p);
     text_print_line(stdout, "%s: %llu reverted, %llu recreated, %llu removed", s->path,
@@ -183,17 +195,9 @@ const struct command command_snapshot_restore = {
     .words_max = 2,
     .options = {OPTION_CLUSTER,
                 {"verbose", 'v', OPTION_SWITCH, NULL, "list each name, as diff does"},
+                {"dry-run", 'n', OPTION_SWITCH, NULL, "only list the differences, as diff does"},
                 {"yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation"}},
 };
-
-static int run_diff(const struct arguments *a)
-{
-    require_key(a, "diff -r");
-    const struct subject *s = subject_open(a);
-    struct put_back p = prepare(a, s, false);
-    die_if_incomplete(s->path, &p, put_back_run(&p));
-    return EXIT_GOOD;
-}
 
 const struct command command_snapshot_diff = {
     .name = "diff",

@@ -177,7 +177,6 @@ static int set_layout_by_job(struct blocking_client *b, const struct storage_cha
                                   .recursive = c->is_recursive,
                                   .rate_max = c->rate};
     uint32_t job = 0;
-    warn_of_sharing(b, path, attr, c->request); /* first: the job soon ends the sharing */
     if (storage_fetch_rule(b, attr->inode).layout != 0)
         text_print_line(stderr,
                         "cairn: %s: cold files keep their erasure code and their disks; to move "
@@ -219,12 +218,72 @@ static int resolve(struct blocking_client *b, const char *path, struct wire_attr
     return inode_is_snapped(ret_attr->inode) ? place_refuse_snapped(path) : EXIT_GOOD;
 }
 
-static int set_check(void *arg, struct blocking_client *b, const char *path)
+static const char *fewer_replicas_text(const char *path, uint64_t bytes, unsigned copies)
+{
+    const char *risk = "The failure of one disk would then lose data.";
+    if (copies > 1)
+        risk = fmt("The failure of %u disks could then lose data.", copies);
+    return fmt("%s: up to %s would lose replicas, and keep only %u. %s", path, fmt_bytes(bytes),
+               copies, risk);
+}
+
+/* Files below a directory may have more replicas than the directory. That shows in the space that
+ * they take, so no scan is needed. Each file may be rounded up to a whole block. */
+static bool has_more_replicas(const struct wire_attr *attr, const struct client_usage *usage,
+                              unsigned copies)
+{
+    return layout_copies(attr->layout) > copies ||
+           (usage->has_stored &&
+            usage->stored_bytes / copies > usage->bytes + usage->files * BLOCK_SIZE);
+}
+
+/* Adds to c->harm what the change would do to the data that is at this path now. */
+static int note_harm(struct blocking_client *b, struct storage_change *c, const char *path,
+                     const struct wire_attr *attr)
+{
+    struct client_usage usage = {.bytes = attr->size};
+    unsigned copies = c->request.copies;
+    bool changes_replicas = copies != 0 && (c->is_recursive || !S_ISDIR(attr->mode));
+    /* Whoever writes "6m" probably means months. */
+    bool cools_in_minutes = c->cold.after_s >= 60 && c->cold.after_s < 3600;
+    if (!changes_replicas && !cools_in_minutes)
+        return EXIT_GOOD;
+    int status = S_ISDIR(attr->mode) ? blocking_usage(b, caller_self(), attr->inode, &usage) : 0;
+    if (status != 0)
+        return c->consent == CONSENT_GIVEN ? EXIT_GOOD : complain(status, "%s", path);
+    if (usage.bytes == 0)
+        return EXIT_GOOD;
+
+    if (changes_replicas && has_more_replicas(attr, &usage, copies))
+        c->harm = harm_join(c->harm, fewer_replicas_text(path, usage.bytes, copies));
+    if (cools_in_minutes)
+        c->harm =
+            harm_join(c->harm, fmt("%s: up to %s would lose their replicas and be "
+                                   "erasure-coded after only %s; m means minutes, not months.",
+                                   path, fmt_bytes(usage.bytes),
+                                   fmt_duration(c->cold.after_s * UINT64_C(1000))));
+    return EXIT_GOOD;
+}
+
+static enum verdict set_confirm(void *arg)
 {
     const struct storage_change *c = arg;
+    return confirm_verdict(c->consent, c->harm);
+}
+
+static int set_check(void *arg, struct blocking_client *b, const char *path)
+{
+    struct storage_change *c = arg;
     struct wire_attr attr;
     int code = resolve(b, path, &attr);
-    return code == EXIT_GOOD && c->cold.is_given ? cold_check_rule(b, c, path, &attr) : code;
+    if (code == EXIT_GOOD && c->cold.is_given)
+        code = cold_check_rule(b, c, path, &attr);
+    if (code != EXIT_GOOD)
+        return code;
+    bool changes_files = S_ISDIR(attr.mode) ? c->is_recursive : attr.size > 0;
+    if (changes_files && (c->request.copies || c->request.disks))
+        warn_of_sharing(b, path, &attr, c->request);
+    return note_harm(b, c, path, &attr);
 }
 
 static int set_each(void *arg, struct blocking_client *b, const char *path)
@@ -253,6 +312,16 @@ static int set_in_mount(const char *path, struct layout_request request)
     return EXIT_GOOD;
 }
 
+static const char *harm_in_mount(const char *path, unsigned copies)
+{
+    struct stat st;
+    uint8_t layout = storage_layout_in_mount(path);
+    bool has_data = stat(path, &st) == 0 && S_ISREG(st.st_mode) && st.st_size > 0;
+    if (!has_data || layout == 0 || layout_copies(layout) <= copies)
+        return NULL;
+    return fewer_replicas_text(path, (uint64_t)st.st_size, copies);
+}
+
 static int set_without_key(const struct arguments *a, unsigned first,
                            const struct storage_change *c)
 {
@@ -262,6 +331,10 @@ static int set_without_key(const struct arguments *a, unsigned first,
             "-r and --bwlimit need this host's key, so run the command with sudo\n"
             "  without sudo: find DIRECTORY -type d,f -exec cairn replicas set %u {} +",
             c->request.copies);
+    const char *harm = NULL;
+    for (unsigned i = first; i < a->word_count; i++)
+        harm = harm_join(harm, harm_in_mount(a->words[i], c->request.copies));
+    confirm_harm(c->consent, harm);
     for (unsigned i = first; i < a->word_count; i++) {
         int path_code = set_in_mount(a->words[i], c->request);
         if (path_code != EXIT_GOOD)
@@ -313,7 +386,8 @@ static int set_paths(const struct arguments *a, const char *replicas, const char
 {
     if (!replicas && !disks && (cold.is_forced || option_given(a, "bwlimit")))
         cold.is_given = true; /* these then change the rule */
-    struct storage_change c = {.is_recursive = option_given(a, "recursive"), .cold = cold};
+    struct storage_change c = {
+        .is_recursive = option_given(a, "recursive"), .cold = cold, .consent = consent_of(a)};
     if (!replicas && !disks && !cold.is_given)
         die(EXIT_USAGE, "nothing to set: give --replicas, --disks or --cold");
     if (cold.is_given && (replicas || disks) && c.is_recursive)
@@ -326,7 +400,7 @@ static int set_paths(const struct arguments *a, const char *replicas, const char
     parse_job_options(a, &c);
     if (!needs_root && storage_lacks_key(a->words[first]))
         return set_without_key(a, first, &c);
-    return places_change(a, first, set_check, set_each, &c);
+    return places_change(a, first, set_check, set_confirm, set_each, &c);
 }
 
 #define SET_OPTIONS                                                                   \
@@ -351,6 +425,7 @@ const struct command command_storage_set = {
     .run = run_storage_set,
     .usage = "PATH... [--replicas N] [--disks CLASS] [--cold K+M] [-r] [--bwlimit RATE] [--wait]",
     .summary = "set the replicas, disk class or erasure coding of a file or directory",
+    .harm = "lower the redundancy of existing files",
     .examples = "sudo cairn storage set /mnt/cairn/db --disks ssd -r --wait\n"
                 "cairn storage set /mnt/cairn/db --replicas 3 -r\n"
                 "sudo cairn storage set /mnt/cairn/archive --cold 4+2 --after 7d --compress\n",
@@ -369,7 +444,8 @@ const struct command command_storage_set = {
                 {"no-compress", 0, OPTION_SWITCH, NULL, "store cold files uncompressed"},
                 {"force", 0, OPTION_SWITCH, NULL,
                  "apply the rule even if it lowers durability or capacity"},
-                SET_OPTIONS},
+                SET_OPTIONS,
+                OPTIONS_HARM},
 };
 
 static int run_replicas_set(const struct arguments *a)
@@ -382,11 +458,12 @@ const struct command command_replicas_set = {
     .run = run_replicas_set,
     .usage = "N PATH... [-r] [--bwlimit RATE] [--wait]",
     .summary = "short for: cairn storage set PATH... --replicas N",
+    .harm = "lower the redundancy of existing files",
     .examples = "cairn replicas set 3 /mnt/cairn/db -r --wait\n"
                 "cairn replicas set 1 cairn:/scratch\n",
     .words_min = 2,
     .words_max = UINT_MAX,
-    .options = {SET_OPTIONS},
+    .options = {SET_OPTIONS, OPTIONS_HARM},
 };
 
 /* ---- warm ---- */
@@ -496,7 +573,7 @@ static int run_storage_warm(const struct arguments *a)
                                         .is_forced = option_given(a, "force")}};
     require_root();
     parse_job_options(a, &c);
-    return places_change(a, 0, warm_check, warm_each, &c);
+    return places_change(a, 0, warm_check, NULL, warm_each, &c);
 }
 
 const struct command command_storage_warm = {

@@ -6,7 +6,7 @@
 
 #include "client/api/blocking.h"
 #include "common/wire/codec.h"
-#include "tools/cli/command.h"
+#include "tools/cli/confirm.h"
 #include "admin/text/json.h"
 
 enum { COLD_AFTER_DEFAULT_S = 30 * 86400 };
@@ -27,6 +27,9 @@ struct storage_change {
     struct cold_request cold;
     bool is_recursive, is_waiting, names_rate;
     uint64_t rate; /* bytes a second; 0 = no limit */
+    /* Only `set` has these. Its checks collect the harm of all paths. */
+    enum consent consent;
+    const char *harm;
 };
 
 /* ---- storage.c ---- */

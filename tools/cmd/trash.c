@@ -430,17 +430,25 @@ static size_t count_left(struct run *r)
     return left;
 }
 
+static const char *purge_harm(const struct trash_listing *l)
+{
+    uint64_t bytes = 0;
+    if (l->chosen_count == 0)
+        return NULL;
+    for (size_t i = 0; i < l->count; i++)
+        if (l->items[i].is_chosen && S_ISREG(l->items[i].entry.mode))
+            bytes += l->items[i].entry.size;
+    return fmt("%s (%s) would be deleted permanently.", entries_text(l->chosen_count),
+               fmt_bytes(bytes));
+}
+
 static int run_trash_purge(const struct arguments *a)
 {
     struct run *r = run_begin(a);
     fetch_listing(r, parse_filter(a));
     size_t chosen = r->listing.chosen_count, purged = 0;
-    int status = 0;
-    if (chosen > 0) {
-        const char *question = fmt("Purge %s permanently?", entries_text(chosen));
-        exit_if_failed(confirm_or_refuse(option_given(a, "yes"), question));
-        status = purge_chosen(r, &purged);
-    }
+    confirm_harm(consent_of(a), purge_harm(&r->listing));
+    int status = chosen > 0 ? purge_chosen(r, &purged) : 0;
     (void)printf("purged %s\n", entries_text(purged));
     (void)fflush(stdout);
     if (purged > 0)
@@ -460,14 +468,12 @@ const struct command command_trash_purge = {
     .run = run_trash_purge,
     .usage = "PATH [--since TIME] [--id ID] [--yes]",
     .summary = "permanently delete what was removed at or below a path",
+    .harm = "delete files permanently",
     .examples = "cairn trash purge /mnt/cairn/proj\n"
                 "sudo cairn trash purge cairn:/ --yes\n",
     .words_min = 1,
     .words_max = 1,
-    .options = {OPTION_CLUSTER,
-                SINCE_OPTION,
-                ID_OPTION,
-                {"yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation"}},
+    .options = {OPTION_CLUSTER, SINCE_OPTION, ID_OPTION, OPTIONS_HARM},
 };
 
 /* ---- off, on ---- */

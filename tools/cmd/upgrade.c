@@ -281,22 +281,21 @@ static json_t *survey_json(const struct survey *s)
                      "clients", clients_json(s));
 }
 
-static void confirm_finish(const struct survey *s, unsigned level, bool is_confirmed)
+/* Also lists the clients that would be refused. */
+static const char *finish_harm(const struct survey *s, unsigned level)
 {
-    const char *question;
+    if (level <= s->level && !admits_old_clients(s, level))
+        return NULL;
     print_clients(s, level, FATE_SHUT_OUT);
-    (void)fflush(stdout);
     if (level == s->level)
-        question = fmt("Refuse mounts and tools older than %s from now on?",
-                       oldest_admitted(s, level_for_clients(level)));
-    else
-        question =
-            fmt("You cannot downgrade the servers after this step.%s Finish the upgrade to %s?",
-                admits_old_clients(s, level)
-                    ? " Older clients will be refused, unless one of them is connected now."
-                    : "",
-                oldest_running(s, level));
-    exit_if_failed(confirm_or_refuse(is_confirmed, question));
+        return fmt("Mounts and tools older than %s would be refused from now on.",
+                   oldest_admitted(s, level_for_clients(level)));
+    return fmt(
+        "This finishes the upgrade to %s. You cannot downgrade the servers after this step.%s",
+        oldest_running(s, level),
+        admits_old_clients(s, level)
+            ? " Older clients will be refused, unless one of them is connected now."
+            : "");
 }
 
 static void raise_server_level(struct blocking_client *client, const struct survey *s,
@@ -334,7 +333,7 @@ static void raise_client_level(struct blocking_client *client, const struct surv
                  oldest_admitted(s, raise.client_level));
 }
 
-static void finish(struct blocking_client *client, const struct survey *s, bool is_confirmed)
+static void finish(struct blocking_client *client, const struct survey *s, enum consent consent)
 {
     unsigned level = level_of_all_servers(s);
     bool rises = level > s->level;
@@ -342,8 +341,7 @@ static void finish(struct blocking_client *client, const struct survey *s, bool 
         print_behind(s, level + 1);
         die(EXIT_REFUSED, "cannot finish the upgrade: upgrade all servers first");
     }
-    if (rises || admits_old_clients(s, level))
-        confirm_finish(s, level, is_confirmed);
+    confirm_harm(consent, finish_harm(s, level));
     if (rises)
         raise_server_level(client, s, level);
     else
@@ -362,7 +360,7 @@ static int run_upgrade(const struct arguments *a)
     struct blocking_client *client = open_admin(cluster);
     struct survey s = take_survey(client, cluster);
     if (a->word_count == 1)
-        finish(client, &s, option_given(a, "yes"));
+        finish(client, &s, consent_of(a));
     else if (a->is_json)
         json_print(survey_json(&s));
     else
@@ -375,9 +373,8 @@ const struct command command_upgrade = {
     .run = run_upgrade,
     .usage = "[finish [--yes]] [-o json]",
     .summary = "show the progress of an upgrade; finish: switch to the new formats permanently",
+    .harm = "rule out a downgrade, and lock old clients out",
     .examples = "cairn upgrade\ncairn upgrade finish\n",
     .words_max = 1,
-    .options = {OPTION_CLUSTER,
-                OPTION_OUTPUT,
-                {"yes", 'y', OPTION_SWITCH, NULL, "do not ask for confirmation"}},
+    .options = {OPTION_CLUSTER, OPTION_OUTPUT, OPTIONS_HARM},
 };

@@ -101,6 +101,11 @@ int roll_back(struct site *own, struct rollback *r, struct err_text *why)
 
 /* ---- failover, at the standby ---- */
 
+static bool is_dry(const struct failover_order *order)
+{
+    return order->consent == CONSENT_DRY_RUN;
+}
+
 /* Runs one round in this process. It first waits for the service's round, if one is running. */
 static int run_own_round(struct mirror *m, struct err_text *why)
 {
@@ -118,7 +123,7 @@ static int run_own_round(struct mirror *m, struct err_text *why)
  * The second one follows the yield, after which the source cannot change. */
 static int take_over(struct mirror *m, const struct failover_order *order, struct err_text *why)
 {
-    CHECK(!order->is_dry && !order->snapshot);
+    CHECK(!is_dry(order) && !order->snapshot);
     CHECK(m->source.role.role == SITE_RELEASED && is_same_id(&m->source.role.successor, &m->key));
     int status = m->source.role.has_yielded ? 0 : run_own_round(m, why);
     struct rec_standby copy = mirrors_own_copy(&m->standby.status);
@@ -369,7 +374,7 @@ static int prepare(struct site *own, struct mirror *m, const struct failover_ord
         (void)err_set(ERR_REFUSED, &why, "the source is primary");
     if (order->snapshot)
         (void)err_set(ERR_REFUSED, &why, "--snapshot discards the changes since then");
-    if (*ret_is_planned && order->is_dry) {
+    if (*ret_is_planned && is_dry(order)) {
         (void)printf("The source is read-only, so no change will be lost.\n");
         return tell_gaps(own) ? EXIT_GOOD : complain_text(EXIT_PARTIAL, "the copy is incomplete");
     }
@@ -383,22 +388,23 @@ static int prepare(struct site *own, struct mirror *m, const struct failover_ord
         if ((status = site_fetch(own, &(struct err_text){""})) != 0)
             return complain(status, "this cluster is still a standby");
     }
-    if (!order->is_forced && !order->is_dry)
+    if (!order->is_forced && !is_dry(order))
         return complain_text(
             EXIT_REFUSED,
             "%s\n  to make this cluster primary anyway, first keep all clients off "
             "the other one, and then add --force",
             why.text);
     text_print_line(stdout, "This failover needs --force: %s", why.text);
-    if (!tell_loss(own, until_number) && order->is_dry)
+    if (!tell_loss(own, until_number) && is_dry(order))
         return complain_text(EXIT_PARTIAL, "the copy is incomplete\n  see: cairn mirror status");
-    const char *question =
-        "The other cluster's clients can write until it hears of the failover. Then "
-        "all of it becomes read-only, so this is no test. Make this cluster primary?";
+    const char *harm = "The other cluster's clients can write until it hears of the failover. Then "
+                       "all of it becomes read-only, so this is no test.";
     if (finds_primary(m) && site_is_upgraded(&m->source))
-        question = "The source is running. All of it becomes read-only, and its clients lose what "
-                   "they have not synced. Make this cluster primary?";
-    return order->is_dry ? EXIT_GOOD : confirm_or_refuse(order->is_confirmed, question);
+        harm = "The source is running. All of it becomes read-only, and its clients lose what "
+               "they have not synced.";
+    if (is_dry(order)) /* it goes on to show the settings */
+        return EXIT_GOOD;
+    return confirm_verdict(order->consent, harm) == VERDICT_PROCEED ? EXIT_GOOD : EXIT_REFUSED;
 }
 
 static int show_settings(struct site *own, uint64_t until_number)
@@ -435,8 +441,8 @@ int mirror_failover(struct site *own, const struct failover_order *order)
     if (!is_resumed)
         code = prepare(own, &m, order, until_number, &absence, &is_planned);
     /* A promotion needs the yield of the source, or --force, unless it is only resumed. */
-    CHECK(code != EXIT_GOOD || order->is_dry || is_planned || order->is_forced || is_resumed);
-    if (code == EXIT_GOOD && order->is_dry)
+    CHECK(code != EXIT_GOOD || is_dry(order) || is_planned || order->is_forced || is_resumed);
+    if (code == EXIT_GOOD && is_dry(order))
         code = show_settings(own, until_number);
     else if (code == EXIT_GOOD)
         code = promote(own, &m, until_number, is_planned);

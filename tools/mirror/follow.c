@@ -253,9 +253,9 @@ static uint16_t count_or(uint16_t given, uint16_t otherwise)
     return given != COUNT_NOT_GIVEN ? given : otherwise;
 }
 
-/* Sets f->retention from the command, the former retention and the defaults. Asks first if it
+/* Sets f->retention from the command, the former retention and the defaults. Returns the harm if it
  * would remove snapshots that the former one keeps. */
-static void choose_retention(struct following *f)
+static const char *choose_retention(struct following *f)
 {
     struct retention old = RETENTION_OF(f->own->role), given = f->order->retention;
     struct rec_snapshot_dir d;
@@ -275,15 +275,13 @@ static void choose_retention(struct following *f)
         lost += then > now ? then - now : 0;
     }
     if (lost == 0)
-        return;
-    const char *question = fmt("This retention removes %u %s. Continue?", lost,
-                               text_plural(lost, "snapshot", "snapshots"));
-    exit_if_failed(confirm_or_refuse(f->order->is_confirmed, question));
+        return NULL;
+    return fmt("This retention removes %u %s.", lost, text_plural(lost, "snapshot", "snapshots"));
 }
 
-/* Checks that this cluster may become a standby. The operator must confirm if it has files, or if
+/* Checks that this cluster may become a standby. Returns the harm if it has files, or if
  * a mirrored directory is dropped. */
-static void check_own(struct following *f)
+static const char *check_own(struct following *f)
 {
     struct msg_status_r s = {.level = 0};
     int status = status_fetch(f->own->admin, scratch_bytes(), &s, &f->why);
@@ -291,7 +289,7 @@ static void check_own(struct following *f)
     if (!site_is_upgraded(f->own))
         die(EXIT_REFUSED, "this cluster's upgrade is not finished\n  see: cairn upgrade");
     if (s.file_count == 0 && !f->drops)
-        return;
+        return NULL;
     if (!f->is_failback && !follows_already(f) && !f->order->adopts)
         die(EXIT_REFUSED, "this cluster is not empty, and has no snapshot in common with the "
                           "source; nothing was changed\n"
@@ -304,11 +302,10 @@ static void check_own(struct following *f)
     /* The operator has agreed only to the source and the paths of the interrupted run. */
     bool is_resumed = f->own->role.role == SITE_DEMOTING && follows_already(f) &&
                       slice_equal(f->own->role.paths, f->paths);
-    exit_if_failed(confirm_or_refuse(
-        f->order->is_confirmed || is_resumed,
-        "This cluster becomes read-only, and its files become those of the source. What it "
-        "has now is kept in a snapshot. If it was primary, the keys of its clients are revoked. "
-        "Follow the source?"));
+    if (is_resumed)
+        return NULL;
+    return "This cluster becomes read-only, and its files become those of the source. What it "
+           "has now is kept in a snapshot. If it was primary, the keys of its clients are revoked.";
 }
 
 /* ---- what is here already ---- */
@@ -524,14 +521,15 @@ int mirror_follow(struct site *own, const struct follow_order *order)
     scratch_defer(close_source, f);
     open_source(f);
     choose_paths(f);
-    choose_retention(f);
+    const char *harm = choose_retention(f);
     bool is_unchanged = own->role.role == SITE_STANDBY && follows_already(f) && !order->adopts &&
                         slice_equal(own->role.paths, f->paths) &&
                         own->role.source_restored == f->source.state.restored_index;
     if (!is_unchanged) {
         check_limits(f);
-        check_own(f);
+        harm = harm_join(harm, check_own(f));
     }
+    confirm_harm(order->consent, harm);
     become_standby(f, is_unchanged);
     scratch_release_to(without_source);
 

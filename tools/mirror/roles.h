@@ -6,6 +6,7 @@
 
 #include "common/base/retention.h"
 #include "services/mirror/round.h"
+#include "tools/cli/confirm.h"
 
 enum { COUNT_NOT_GIVEN = UINT16_MAX };
 
@@ -16,24 +17,26 @@ struct follow_order {
     bool has_rate;
     uint64_t rate_max;
     struct retention retention; /* COUNT_NOT_GIVEN, where it is not */
-    bool adopts, is_confirmed;
+    bool adopts;
+    enum consent consent;
 };
 /* `own` is open with a server's key, in each of these. */
 int mirror_follow(struct site *own, const struct follow_order *order);
 
 /* `name`: of the standby's key; NULL if there is only one. */
-int mirror_switchover(struct site *own, const char *name);
-int mirror_undo_switchover(struct site *own, bool is_forced, bool is_confirmed);
+int mirror_switchover(struct site *own, const char *name, enum consent consent);
+int mirror_undo_switchover(struct site *own, bool is_forced, enum consent consent);
 /* After a failover: the former primary will not come back as a standby. */
 int mirror_end(struct site *own);
-/* For `cairn client add`: asks first if a standby could not copy a new export at this path.
+/* For `cairn client add`: the harm if a standby could not copy a new export at this path, or NULL.
  * `clients`: the records client_info. */
-int exports_check_mirrors(struct blocking_client *admin, struct slice clients, struct slice path,
-                          bool is_confirmed);
+const char *exports_mirror_harm(struct blocking_client *admin, struct slice clients,
+                                struct slice path);
 
 struct failover_order {
     const char *snapshot; /* NULL = the newest */
-    bool is_forced, is_confirmed, is_dry;
+    bool is_forced;
+    enum consent consent;
 };
 int mirror_failover(struct site *own, const struct failover_order *order);
 

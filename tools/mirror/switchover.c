@@ -44,7 +44,7 @@ static struct rec_standby find_standby(const struct site *own, const char *name)
     return found;
 }
 
-int mirror_switchover(struct site *own, const char *name)
+int mirror_switchover(struct site *own, const char *name, enum consent consent)
 {
     struct rec_site role = own->role;
     struct err_text why = {""};
@@ -55,6 +55,7 @@ int mirror_switchover(struct site *own, const char *name)
     if (role.role == SITE_RELEASED && !is_same_id(&role.successor, &next.client))
         die(EXIT_REFUSED, "a switchover to another standby has begun\n"
                           "  to cancel it: cairn mirror switchover --undo");
+    confirm_harm(consent, NULL);  /* the leader refuses while a client can write */
     CHECK(next.complete_ns != 0); /* the successor has a complete copy */
     role.successor = next.client;
     role.has_yielded = 0;
@@ -73,7 +74,7 @@ int mirror_switchover(struct site *own, const char *name)
     return EXIT_GOOD;
 }
 
-int mirror_undo_switchover(struct site *own, bool is_forced, bool is_confirmed)
+int mirror_undo_switchover(struct site *own, bool is_forced, enum consent consent)
 {
     struct rec_site role = own->role;
     struct err_text why = {""};
@@ -83,9 +84,9 @@ int mirror_undo_switchover(struct site *own, bool is_forced, bool is_confirmed)
         die(EXIT_REFUSED, "the standby has begun its failover, and may be primary already\n"
                           "  finish it there with cairn mirror failover; only if nobody will "
                           "use that cluster, run cairn client rm for its key, and add --force");
-    if (role.has_yielded)
-        exit_if_failed(confirm_or_refuse(is_confirmed, "If the standby is primary, too, the two "
-                                                       "clusters diverge. Make this one primary?"));
+    const char *harm =
+        "This cluster would be primary. If the standby is primary, too, the two clusters diverge.";
+    confirm_harm(consent, role.has_yielded ? harm : NULL);
     if (role.role != SITE_PRIMARY) {
         const char *failure = "the switchover was not undone";
         role.role = SITE_PRIMARY;
@@ -129,11 +130,11 @@ static bool is_mirrored(const struct site *own, struct slice path)
     return false;
 }
 
-/* Asks for confirmation if a new export at `path` would need more lanes than a mirror may use.
+/* A new export at `path` does harm if it would need more lanes than a mirror may use.
  * An export gets its lane only in the next round, so the mirrored exports that are still
  * `waiting` for one count too. */
-int exports_check_mirrors(struct blocking_client *admin, struct slice clients, struct slice path,
-                          bool is_confirmed)
+const char *exports_mirror_harm(struct blocking_client *admin, struct slice clients,
+                                struct slice path)
 {
     char lane_path[PATH_MAX];
     struct site own = {.admin = admin};
@@ -151,10 +152,9 @@ int exports_check_mirrors(struct blocking_client *admin, struct slice clients, s
     map_release(&waiting);
     own.admin = NULL;
     site_close(&own);
-    if (!fits)
-        (void)fprintf(stderr,
-                      "cairn: the mirror cannot copy another export, because it stops at %d "
-                      "directories with snapshots\n",
-                      MIRROR_LANES_MAX);
-    return fits ? EXIT_GOOD : confirm_or_refuse(is_confirmed, "Make the export without a copy?");
+    if (fits)
+        return NULL;
+    return fmt("The export would have no copy at the standby: the mirror cannot copy another "
+               "export, because it stops at %d directories with snapshots.",
+               MIRROR_LANES_MAX);
 }

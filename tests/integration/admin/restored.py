@@ -60,7 +60,7 @@ def change():
     write('later', content('later'))
     write('more/f0', b'before the move', 'ab')
     for count, top in (('1', 'more'), ('1', 'back'), ('2', 'back'), ('3', 'more')):
-        subprocess.run([sys.argv[4], 'replicas', 'set', '-r', '--wait', count, f'{mount}/{top}'], check=True, capture_output=True)
+        subprocess.run([sys.argv[4], 'replicas', 'set', '--yes', '-r', '--wait', count, f'{mount}/{top}'], check=True, capture_output=True)
     write('more/f1', b'after it', 'ab')
 
 

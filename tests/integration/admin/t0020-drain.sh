@@ -73,7 +73,7 @@ check "a directory with 5 replicas" "$cairn" replicas set 5 "$M/five"
 check "and a file in it" cp "$work/source/0" "$work/source/50" "$M/five/"
 refuse "then all five are needed" 7 "with 5 replicas: the 4 remaining servers" "$cairn" server drain c3 --dry-run
 cp "$work/step.out" "$work/told"
-check "back to 2" "$cairn" replicas set 2 "$M/five" -r --wait
+check "back to 2" "$cairn" replicas set 2 "$M/five" -r --wait --yes
 check "they are not" wait_for 60 "$cairn" server drain c3 --dry-run
 
 # ---- the plan

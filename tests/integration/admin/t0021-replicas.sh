@@ -113,7 +113,7 @@ check "its contents" is "first second" bash -c "tr '\n' ' ' < '$M/tree/written/h
 equal() { diff -r -x written "$work/tree" "$M/tree"; }
 files=$(find "$M/tree" -type f -not -path "*/written/*" | wc -l)
 for copies in 3 1 2; do
-    check "existing files get $copies" replicas set $copies "$M/tree" -r --wait
+    check "existing files get $copies" replicas set $copies "$M/tree" -r --wait --yes
     sed 's/^/# /' "$work/step.out"
     check "all contents are the same" equal
     check "all have $copies" all_have $copies
@@ -124,7 +124,7 @@ done
 # ---- the job goes on whoever dies, and does what it is told ----
 # abandon COPIES RATE: the tool is killed once its job runs.
 abandon() {
-    "$cairn" replicas set "$1" "$M/tree" -r --wait --bwlimit "$2" &
+    "$cairn" replicas set "$1" "$M/tree" -r --wait --yes --bwlimit "$2" &
     local tool=$!
     wait_for 60 job_is running
     kill -9 $tool; wait $tool
@@ -134,7 +134,7 @@ check "its tool is killed, it goes on" job_is running
 check "paused" "$cairn" job pause --cluster "$D" "$(newest job)"
 sleep 3
 check "it stays so" job_is paused
-check "another number for the same files is refused" bash -c "'$cairn' replicas set 1 '$M/tree/written' -r 2>&1 | grep 'wait for it, or cancel it'"
+check "another number for the same files is refused" bash -c "'$cairn' replicas set 1 '$M/tree/written' -r --yes 2>&1 | grep 'wait for it, or cancel it'"
 check "it goes on" "$cairn" job resume --cluster "$D" "$(newest job)"
 "$cairn" dev kill --dir "$D" leader > /dev/null
 sleep 2; "$cairn" dev kill --dir "$D" c4 > /dev/null
@@ -149,7 +149,7 @@ abandon 1 4M
 sleep 1 # some files are half copied
 check "cancelled" "$cairn" job cancel --cluster "$D" "$(newest job)"
 check "nothing is lost" equal
-check "again, to the end" replicas set 2 "$M/tree" -r --wait
+check "again, to the end" replicas set 2 "$M/tree" -r --wait --yes
 check "all have two copies" all_have 2
 check "by the attribute it is moved too" set_attribute "$M/tree/two-chunks" 3
 check "three copies" is 3 told "$M/tree/two-chunks" replicas

@@ -129,7 +129,7 @@ refuse "two machines with metaservers are not safe to power off together" 6 'NOT
 read -r -d '' stays goes <<< "$keepers"
 check "$stays is filled again" run n1 server activate "$stays"
 check "one of them is safe to power off" run n1 server drain "$goes" --yes --wait
-refuse "and no other metaserver is removed meanwhile" 7 'would depend on m[23], which is on a drained server' $(at n1) "$cairn" meta remove m1
+refuse "and no other metaserver is removed meanwhile" 7 'would depend on m[23], which is on a drained server' $(at n1) "$cairn" meta remove m1 --yes
 check "$goes is filled again" run n1 server activate "$goes"
 
 check "a client gets a line of its own" run n4 client add web1
@@ -222,7 +222,7 @@ on web1 umount /var/lib/mnt
 refuse "its old line ended with the old key" 4 'was changed' $(at web1) bash -c 'rm /etc/cairn/key; exec "$@"' - "$cairn" join - /var/lib/mnt < "$work/client"
 check "it gets a new one" run n4 client add web1
 line_of "$work/n4.out" > "$work/client"
-check "the client is taken away" run n2 client rm web1
+check "the client is taken away" run n2 client rm web1 --yes
 # Each metaserver answers for itself, and hears of it a moment later.
 is_told() { $(at web1) bash -c 'rm -f /etc/cairn/key; exec "$@"' - "$cairn" join - /var/lib/mnt < "$work/client" 2>&1 | grep -q 'was removed from the cluster'; }
 check "its line opens nothing any more" wait_for 10 is_told

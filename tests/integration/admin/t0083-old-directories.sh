@@ -78,7 +78,7 @@ for archive in "$top"/tests/golden/releases/*.tar.xz "$top"/tests/golden/0.[4-7]
     python3 "$lib/tree.py" "$M/three" > "$work/three"
     check "$release: a snapshot of old files" wait_for 30 "$cairn" snapshot create "$M/three" new
     check "$release: keeps them" eval 'echo other 1<> "$M/three/renamed" && sync "$M/three/renamed" && shows three/.snap/new "$work/three"'
-    check "$release: and a quota" "$cairn" quota set "$M/tree" --files 1
+    check "$release: and a quota" "$cairn" quota set "$M/tree" --files 1 --yes
     refuse "$release: which holds" 1 'quota exceeded' touch "$M/tree/one-more"
     check "$release: no file is damaged" "$cairn" damage ls
     check "$release: the metadata is sound" "$cairn" fsck

@@ -98,7 +98,7 @@ check "with no advice for the way by hand" eval "! grep -E 'start it there|Stop 
 power_off n2
 check "three metaservers are up" says '^meta +3/3 up' status
 check "each file is equal" on n1 sh -c "cairn cp -r cairn:/one/files '$work/back' && diff -r '$work/files' '$work/back'"
-check "one metaserver is removed by hand" on n1 cairn meta remove m5
+check "one metaserver is removed by hand" on n1 cairn meta remove m5 --yes
 refuse "two do not become one" 7 "only 2 metaservers are voting" on n3 cairn server retire n4
 
 mkdir -p "$work"/n5/{etc,lib} && chown cairn "$work/n5/lib" && ip address add "$(address n5)/32" dev lo

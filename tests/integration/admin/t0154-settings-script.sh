@@ -10,7 +10,7 @@ cd "$work" || exit
 cluster_up --meta 1 --chunk 2
 set_all() {
     cairn config set scrub_every 14d && cairn mkdir -p cairn:/scratch/a/safe "cairn:/home/$odd" &&
-        cairn replicas set 1 cairn:/scratch -r --wait && cairn replicas set 2 cairn:/scratch/a/safe && cairn trash off cairn:/scratch &&
+        cairn replicas set 1 cairn:/scratch -r --wait --yes && cairn replicas set 2 cairn:/scratch/a/safe && cairn trash off cairn:/scratch &&
         cairn quota set "cairn:/home/$odd" --size 5G --files 10k && cairn snapshot schedule cairn:/home --daily 7 --monthly 6 &&
         cairn client add nas --only /nas --space 1G --as 1501:100 && mv "$M/nas" "$M/scratch/a/moved" && sync "$M/scratch/a" &&
         cairn client add ci --read-only --squash-root && cairn client add eye --watch --names

@@ -49,7 +49,7 @@ refuse "a quota refuses puts" 6 "uota" "$cairn" cp -r "$L/." cairn:/limited
 check "when it is full" test "$(ls -A "$M/limited" | wc -l)" = 100
 
 mkdir "$M/changed" && "$cairn" cp -rq --bwlimit 1M "$L/." cairn:/changed &
-check "the replicas of a directory change under a copy" wait_for 30 eval '[ "$(ls "$M/changed" | wc -l)" -gt 20 ] && "$cairn" replicas set 1 -r cairn:/changed'
+check "the replicas of a directory change under a copy" wait_for 30 eval '[ "$(ls "$M/changed" | wc -l)" -gt 20 ] && "$cairn" replicas set 1 -r cairn:/changed --yes'
 check "which copies all the same" eval "wait $! && diff -r '$L' '$M/changed'"
 
 make_source 1500

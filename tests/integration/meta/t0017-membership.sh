@@ -88,7 +88,7 @@ refuse "an unknown number" 3 "no metaserver" "$cairn" meta remove m9 --cluster "
 taken=$(tail -1 "$D/metaservers")
 refuse "an address that is taken" 7 "cannot be added.*address" "$cairn" meta add "9=$taken" --cluster "$D"
 kill_nine m5; sleep 1.5
-refuse "the majority would be lost" 7 "too few of the remaining" "$cairn" meta remove m6 --cluster "$D"
+refuse "the majority would be lost" 7 "too few of the remaining" "$cairn" meta remove m6 --yes --cluster "$D"
 check "m5 is back" dev start m5
 check "three vote" wait_for 10 names_are "m3 m5 m6"
 
@@ -146,7 +146,7 @@ check "all copies are in sync" wait_for 60 all_copies
 check "the mount is there again" wait_for 60 test -e "$M/found"
 check "content is equal" diff -r "$source_tree" "$last"
 refuse "one that never comes is added" 5 "m99 was not promoted to voter" "$cairn" meta add 99=127.0.0.1:9 --timeout 1 --cluster "$D"
-check "and taken out again by one alone" "$cairn" meta remove m99 --cluster "$D"
+check "and taken out again by one alone" "$cairn" meta remove m99 --yes --cluster "$D"
 check "1 -> 2" dev add-meta
 check "2 -> 3" dev add-meta
 check "three vote" wait_for 15 names_are "m3 m7 m8"

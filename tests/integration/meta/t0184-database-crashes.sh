@@ -33,7 +33,7 @@ check "a page behind the end of the file" eval 'truncate -s 8192 "$D/m1/data/dat
 
 check "the database is trusted" wait_for 60 test -e "$mark"
 touch "$work/abort"
-timeout 5 "$cairn" config set trash_keep 1h --cluster "$D" > /dev/null 2>&1
+timeout 5 "$cairn" config set trash_keep 1h --yes --cluster "$D" > /dev/null 2>&1
 check "a flush aborts" wait_for 60 test ! -e "$work/abort"
 [ $failed_steps -eq 0 ] || kill -9 $pid
 wait $pid 2> /dev/null

@@ -22,7 +22,7 @@ container() {
 }
 check "a container writes" container cp /busybox /data/file
 check "another host reads it" on b cmp /bin/busybox /mnt/cairn/proj/file
-check "a quota" on n1 cairn quota set cairn:/proj --size 8M
+check "a quota" on n1 cairn quota set cairn:/proj --size 8M --yes
 check "limits the volume" prints 'quota exceeded' container dd if=/dev/zero of=/data/large bs=1M count=9
 on a umount /mnt/cairn
 check "without the mount it does not start" prints 'no such file' container true

@@ -46,7 +46,7 @@ for words in status health "server ls" "target ls" "meta ls" "job ls" top "clien
     check "it may ask: $words" "$as" eye $words
 done
 check "its visits are noted, though it has no session" eval '"$cairn" client ls --cluster "$D" | grep -E "^eye .* s +[0-9]+\.[0-9]"'
-for words in "cat cairn:/secret" "ls cairn:/" "mkdir cairn:/x" "meta dump" "config set background_bandwidth 1MiB" "client rm web" "client evict $M --yes"; do
+for words in "cat cairn:/secret" "ls cairn:/" "mkdir cairn:/x" "meta dump" "config set background_bandwidth 1MiB" "client rm web --yes" "client evict $M --yes"; do
     refuse "but not: ${words/$M/MOUNT}" 4 "for monitoring only" "$as" eye $words
 done
 
@@ -88,7 +88,7 @@ refuse "a second name across its border is refused" 1 "cross-device" ln "$M/secr
 
 # A client that is taken away, while it has a file open.
 exec 7< "$work/reader.mnt/secret"
-"$cairn" client rm reader --cluster "$D" > "$work/rm.out"
+"$cairn" client rm reader --yes --cluster "$D" > "$work/rm.out"
 check "taken away, and all chunkservers know it" grep -q "1 session ended, 3 of 3 disks notified" "$work/rm.out"
 echo 3 > /proc/sys/vm/drop_caches
 if read -r -t 20 line <&7 2> /dev/null; then not_ok "its open file is closed to it ($line)"; else ok "its open file is closed to it"; fi

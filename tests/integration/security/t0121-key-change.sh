@@ -17,7 +17,7 @@ opens() { timeout 20 "$cairn" ls cairn:/ --cluster "$work/$1"; }
 has_no_new_key() { cmp "$work/$1/key" "$work/$1/before"; }
 check "a client" client web1
 check "another one" client gone
-check "is removed" "$cairn" client rm gone
+check "is removed" "$cairn" client rm gone --yes
 
 # The thief runs c3 at its address, and tells no metaserver.
 "$cairn" dev kill c3 > /dev/null

@@ -37,7 +37,7 @@ check "no member was reported" eval '! grep member.out_of_sync "$D"/c?/log'
 check "no copy was ever out of sync" eval '! grep -E "table.update.* (syncing|offline)=[1-9]" "$D"/c?/log'
 check "the logs are not flooded" test "$(cat "$D"/[cm]?/log | grep -c ' warn \| error ')" -lt $((200 + 10 * SECONDS))
 # It has told the leader of chunks that it never wrote. Its files are then damaged, which is its own affair.
-for name in tenant neighbour squashed reader; do "$cairn" client rm $name > /dev/null; done
+for name in tenant neighbour squashed reader; do "$cairn" client rm $name --yes > /dev/null; done
 check "its export can be removed" "$cairn" rm -r cairn:/tenant
 check "and purged" purge_trash
 check "health is OK" wait_for 60 "$cairn" health

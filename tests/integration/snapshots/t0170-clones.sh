@@ -17,7 +17,7 @@ check "nor does cairn cp" eval '"$cairn" cp -r cairn:/a cairn:/b && is_clone b/f
 check "fsck counts the chunk once" equal "$(ask "j['shared_chunks']" fsck)" 1
 check "a clone comes back from the trash" eval 'rm "$M/again" && "$cairn" trash restore "$M/again" && is_clone again'
 
-check "a quota" "$cairn" quota set "$M/limited" --size 4M
+check "a quota" "$cairn" quota set "$M/limited" --size 4M --yes
 check "takes one clone" eval 'cp "$M/a/file" "$M/limited/1" && is_clone limited/1'
 refuse "but not two" 1 "quota exceeded" cp "$M/a/file" "$M/limited/2"
 refuse "nor from cairn cp" 6 "quota" "$cairn" cp cairn:/a/file cairn:/limited/3

@@ -41,7 +41,7 @@ check "no sound file is" eval '! grep -E "/(sound|stalled)" "$work/list"'
 mkdir "$M"/{bad,good} && cp "$M/rotten" "$M/bad/file" && put "$work/data" "$M/good/file" && touch -d @5 "$M"/{bad,good}/file && sync "$M"
 refuse "sync --checksum tells of a damaged source" 6 "file" "$cairn" sync --delete --checksum cairn:/bad cairn:/good
 check "and keeps the good target" holds "$work/data" good/file
-mv "$M"/bad/{file,renamed} && "$cairn" quota set "$M/good" --size 3M > /dev/null
+mv "$M"/bad/{file,renamed} && "$cairn" quota set "$M/good" --size 3M --yes > /dev/null
 refuse "nor does sync make room for it in a quota" 6 "cannot be read" "$cairn" sync --delete --max-delete 9 cairn:/bad cairn:/good
 check "so the old name stays" holds "$work/data" good/file
 rm -r "$M/bad" && purge_trash

@@ -25,7 +25,7 @@ encrypt() (
 
 mkdir "$M/home" && "$cairn" replicas set 3 "$M/home" > /dev/null
 check "a tree with all kinds of files" plant "$M/home"
-"$cairn" quota set cairn:/home/ann/deep/er --size 1M > /dev/null
+"$cairn" quota set cairn:/home/ann/deep/er --size 1M --yes > /dev/null
 check "has a schedule" eval '"$cairn" snapshot schedule cairn:/home --daily 7 && wait_for 60 eval "ls $M/home/.snap | grep auto" && take home flushed'
 good=$(basename "$M"/home/.snap/auto-*)
 mount_host "$work/web1" web1 --admin
@@ -36,7 +36,7 @@ refuse "nor end the schedule" 4 "only a server" env -u CAIRN_CLUSTER "CAIRN_KEY=
 check "1. health names the new path" says "SCHEDULE_MOVED.*/home.locked"
 check "the snapshots are held" eval '"$cairn" snapshot hold cairn:/home.locked && says SNAPSHOTS_HELD'
 "$cairn" umount "$work/web1" > /dev/null
-check "2. the host is shut out" "$cairn" client rm web1
+check "2. the host is shut out" "$cairn" client rm web1 --yes
 refuse "a restore names that path, too" 3 "/home.locked has one" "$cairn" snapshot restore cairn:/home "$good"
 check "3. the tree is moved back" eval '"$cairn" mv cairn:/home cairn:/home.new && "$cairn" mv cairn:/home.locked cairn:/home'
 check "4. diff lists each file" eval '"$cairn" snapshot diff cairn:/home "$good" > "$work/diff" && equal "$(grep -c "^changed /home/ann/[0-9]" "$work/diff")" 150'

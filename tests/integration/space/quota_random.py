@@ -153,7 +153,7 @@ def quotas():
 
 def set_quota(top, size, files):
     """What is there already may be more than a new limit. Nothing may come on top of it."""
-    tool('quota', 'set', f'cairn:/{top}', '--size', str(size), '--files', str(files))
+    tool('quota', 'set', '--yes', f'cairn:/{top}', '--size', str(size), '--files', str(files))
     q = quotas()[f'/{top}']
     most[f'/{top}'] = max(size, q['bytes']), max(files, q['files'])
     seen['limits'] += 1

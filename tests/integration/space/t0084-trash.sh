@@ -83,12 +83,12 @@ ahead=m$(($(status_value meta.leader) % 3 + 1)) before=$(names)
 check "a metaserver that is three days ahead leads" wait_for 30 "$cairn" meta transfer "$ahead"
 check "and purges nothing for that" eval 'wait_for 30 "$cairn" fsck && ! wait_for 2 eval "[ \$(names) != $before ]"'
 "$cairn" dev kill "$ahead" > /dev/null && "$cairn" dev start "$ahead" > /dev/null
-"$cairn" config set trash_keep 2s > /dev/null
+"$cairn" config set trash_keep 2s --yes > /dev/null
 check "after trash_keep they go" wait_for 30 eval '[ "$(names)" = 0 ] && ! has_chunks'
 
 # ---- opens. The trash keeps a file for a moment only, so its holders must keep it.
-"$cairn" config set trash_keep 1s > /dev/null
+"$cairn" config set trash_keep 1s --yes > /dev/null
 check "an open finds a file that is replaced all the time, and can read it later" python3 "$here/replaced.py" "$M" "$second" "${OPEN_SECONDS:-6}"
 sed 's/^/# /' "$work/step.out"
-"$cairn" config set trash_keep 0s > /dev/null
+"$cairn" config set trash_keep 0s --yes > /dev/null
 check "without a trash nothing stays" wait_for 30 eval '[ "$(names)" = 0 ] && "$cairn" fsck | grep " 0 orphans"'

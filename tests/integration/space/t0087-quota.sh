@@ -23,7 +23,7 @@ check "without the quota" "$cairn" quota rm "$M/bytes"
 check "a file may have any size" sh -c "head -c 20M /dev/zero > '$second/bytes/large'"
 mkdir -p "$M/backup" "$work/source"/{draft,kept}
 for name in draft/a kept/{b,c,d,e}; do head -c 200K /dev/urandom > "$work/source/$name"; done
-check "a quota for a backup" "$cairn" quota set "$M/backup" --size 1100K
+check "a quota for a backup" "$cairn" quota set "$M/backup" --size 1100K --yes
 check "which nearly fills it" "$cairn" sync --delete "$work/source" cairn:/backup
 mv "$work/source/draft" "$work/source/final" && head -c 200K /dev/urandom > "$work/source/new"
 refuse "a renamed file and a new one do not fit" 6 'old files were not removed' "$cairn" sync --delete "$work/source" cairn:/backup
@@ -44,7 +44,7 @@ step "a stopped mount holds up nobody, and loses nothing" stopped_mount "$(pgrep
 
 
 mkdir -p "$M/tenants/web"
-check "a quota around an export" "$cairn" quota set "$M/tenants" --size 2M
+check "a quota around an export" "$cairn" quota set "$M/tenants" --size 2M --yes
 bound=$work/bound
 mkdir "$bound"
 "$cairn" client add web --only /tenants/web --print-key > "$work/web.key" 2> "$work/web.err"

@@ -17,7 +17,7 @@ ann=1001 bob=1002
 df_mib() { df -BM --output="$1" "$M" | tail -1 | tr -dc 0-9; }
 size=$(df_mib size)
 install -d -o $ann "$M/ann" && install -d -o $bob "$M/bob"
-check "two quotas" "$cairn" quota set "$M/ann" "$M/bob" --size 18M
+check "two quotas" "$cairn" quota set "$M/ann" "$M/bob" --size 18M --yes
 as $ann sh -c "mkdir '$M/ann/thesis' && head -c 4M /dev/urandom | split -b 100K - '$M/ann/thesis/' && sync '$M'/ann/thesis/* && rm -r '$M/ann/thesis'"
 as $bob sh -c "mkdir '$M/bob/first' && head -c 9M /dev/urandom | split -b 1M - '$M/bob/first/' && rm -r '$M/bob/first'"
 

@@ -37,8 +37,8 @@ check "they are in the trash" "$cairn" trash restore --dry-run "$M/team/final"
 mv "$work/source/next" "$work/source/final"
 check "and the next sync gets through" syncs
 mkdir -p "$work"/homes/{u/old/d,v} "$M"/homes/{u,v} && make_files 3M "$work"/homes/{u/old/d/f,v/f} && ln "$work"/homes/u/old/d/{f,g}
-"$cairn" quota set "$M"/homes/? --size 7M --files 3 && "$cairn" sync --delete -q "$work/homes" cairn:/homes
-mv "$work"/homes/u/{old,new} && rm "$work/homes/v/f" && "$cairn" quota set "$M/homes/u" --files 4
+"$cairn" quota set "$M"/homes/? --size 7M --files 3 --yes && "$cairn" sync --delete -q "$work/homes" cairn:/homes
+mv "$work"/homes/u/{old,new} && rm "$work/homes/v/f" && "$cairn" quota set "$M/homes/u" --files 4 --yes
 check "also with hard links, two quotas and a limit of files" eval '"$cairn" sync --delete --max-delete 9 "$work/homes" cairn:/homes && diff -r "$work/homes" "$M/homes"'
 rm -r "$M/homes"
 
@@ -46,13 +46,13 @@ rm -r "$M/homes"
 chmod 755 "$work" && install -m 755 "$cairn" "$work/cairn"
 user() { setpriv --reuid 1001 --regid 1001 --clear-groups env -i "$work/cairn" "$@"; }
 paths() { awk 'NR > 1 { print $NF }' | sort | xargs; }
-chown 1001 "$M/team" && mv "$M/team" "$M/old" && mkdir "$M/team" && "$cairn" quota set "$M/team" --files 5
+chown 1001 "$M/team" && mv "$M/team" "$M/old" && mkdir "$M/team" && "$cairn" quota set "$M/team" --files 5 --yes
 check "a quota's path follows a rename" equal "$("$cairn" quota ls | paths)" "/old /team"
 check "a user sees sums" equal "$(user du "$M/old" "$M/old/final/1" | awk 'NR > 1 { print $1, $(NF - 2) }' | xargs)" "12.0 6 2.0 1"
 check "and replicas" equal "$(user replicas get "$M/old/final/1" | awk 'NR > 1 { print $2, $3 }')" "2 $M"
 check "the quota above a directory" equal "$(user quota ls "$M/old/final" | paths)" "$M/old"
 check "and below one only his own" equal "$(user quota ls "$M" | paths)" "$M/old"
-install -d -m 711 "$M/closed" && install -d -m 777 "$M/closed/secret" && "$cairn" quota set "$M/closed/secret" --files 5
+install -d -m 711 "$M/closed" && install -d -m 777 "$M/closed/secret" && "$cairn" quota set "$M/closed/secret" --files 5 --yes
 check "but no name that he cannot list" eval 'user quota ls "$M" | tee "$work/ls" | grep "(inode" && ! grep secret "$work/ls"'
 url=$(grep -o 'http://[^ ]*/' "$work/up.out" | head -1)
 check "each quota has its metrics" wait_for 20 eval 'curl -sf "${url}metrics" | grep -x "cairn_quota_limit_files{path=\"/team\"} 5"'
@@ -68,7 +68,7 @@ refuse "awake, it keeps to the new quota" 1 "quota exceeded" dd if=/dev/zero of=
 expired() { cat "$D"/m?/log | grep -c session.expired; }
 is_ousted() { # by a quota of this directory
     local before; before=$(expired)
-    kill -STOP "$sleeper" && timeout 50 "$cairn" quota set "cairn:/$1" --size 1M
+    kill -STOP "$sleeper" && timeout 50 "$cairn" quota set "cairn:/$1" --size 1M --yes
     kill -CONT "$sleeper" && [ "$(expired)" -gt "$before" ]
 }
 check "it loses its session where it may have written" eval 'echo x >> "$laptop/written/f" && is_ousted written'

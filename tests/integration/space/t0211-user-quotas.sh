@@ -37,14 +37,14 @@ check "rm frees the quota at once" "$as" 1501 sh -c "cd '$M/pub' && rm 1501.? &&
 refuse "a restore must fit" 6 "quota" "$cairn" trash restore "$M/pub/1501.a"
 refuse "a removed file counts while it is open" 1 "quota exceeded" "$as" 1503 sh -c "cd '$M/pub' && exec 3> open && rm open && head -c 21M /dev/zero >&3"
 check "the limit of files is exact, too" equal "$("$as" 1504 sh -c "mkdir '$M/pub/many' && cd '$M/pub/many' && touch \$(seq 150) 2> /dev/null; ls | wc -l")" 99
-check "a group's limit" "$cairn" quota set --group 1600 --size 1M
+check "a group's limit" "$cairn" quota set --group 1600 --size 1M --yes
 refuse "a user's chgrp must fit it" 1 "quota exceeded" "$as" 1501 chgrp 1600 "$M/pub/1501.new"
 check "root's need not" chgrp 1600 "$M/pub/1501.new"
 
 key=$("$cairn" client add office --only /office --print-key 2> /dev/null)
 check "an export is mounted" env CAIRN_KEY="$key" "$cairn" mount "$(paste -sd, "$D/metaservers")" "$third"
 chmod 1777 "$third"
-check "a limit for a user in that export" "$cairn" quota set --user 1502 --export cairn:/office --size 2M
+check "a limit for a user in that export" "$cairn" quota set --user 1502 --export cairn:/office --size 2M --yes
 refuse "binds there" 1 "quota exceeded" "$as" 1502 dd if=/dev/zero of="$third/file" bs=1M count=3 conv=fsync
 check "and counts apart" says '^ +2.0 MiB .* 1502 in /office$' du --users
 

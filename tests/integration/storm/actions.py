@@ -181,7 +181,7 @@ def command(e, *words, host=None, needs_all_hosts=False):
 
 
 def set_replicas(e):
-    command(e, 'replicas', 'set', e.stage.replicas + e.chance.randrange(2), f'cairn:/{e.chance.choice(DIRECTORIES)}', '-r', needs_all_hosts=True)
+    command(e, 'replicas', 'set', '--yes', e.stage.replicas + e.chance.randrange(2), f'cairn:/{e.chance.choice(DIRECTORIES)}', '-r', needs_all_hosts=True)
 
 
 def cool(e):
@@ -208,7 +208,7 @@ def backup(e):
 
 
 def set_quota(e):
-    command(e, 'quota', 'set', 'cairn:/quota', '--size', QUOTA * e.chance.choice([2, 3, 4]) // 4, needs_all_hosts=True)
+    command(e, 'quota', 'set', '--yes', 'cairn:/quota', '--size', QUOTA * e.chance.choice([2, 3, 4]) // 4, needs_all_hosts=True)
 
 
 def is_compared(e, taken):

@@ -94,7 +94,7 @@ def full_disk():
 
 def full_quota():
     os.mkdir(directory := f'{mount}/<b>quota')
-    cairn('quota', 'set', directory, '--size', '1000')
+    cairn('quota', 'set', '--yes', directory, '--size', '1000')
     write('<b>quota/file', 900)
     shows('a quota that is used to 90 %', SHOWN_S, verdict='^The cluster is healthy.*/<b>quota is at 90 % of its quota .900 B of 1000 B.*cairn quota ls.*QUOTA')
     os.truncate(f'{directory}/file', 899)

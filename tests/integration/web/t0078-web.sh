@@ -76,6 +76,6 @@ check "and have no old figure" eval '! grep cairn_disk "$work/body"'
 check "the overview is as openapi.json says" /usr/bin/python3 "$here/web_api.py" "$at" "$token"
 "$cairn" dev start m1
 check "it finds the leader again" wait_for 20 answers 200 $at/healthz
-"$cairn" client rm monitor > /dev/null
+"$cairn" client rm monitor --yes > /dev/null
 check "it tells that its key was revoked" wait_for 20 eval 'answers 503 -H "$bearer" $at/api/v1/status && grep NO_STATUS "$work/body"'
 check "dev down leaves nothing" eval 'cluster_down && answers 000 "$url"'

@@ -9,7 +9,7 @@ new_disk /mnt/second-disk
 check "one has two disks" on n4 cairn disk add /mnt/second-disk
 on n1 cairn web 2> "$work/web.log" &
 mkdir "$work/ann" && for n in $(seq 100); do head -c 1M /dev/zero | tr '\0' x > "$work/ann/$n"; done
-check "a full quota" on n1 sh -c "cairn mkdir cairn:/home && cairn cp -r '$work/ann' cairn:/home/ann && cairn quota set cairn:/home/ann --size 100M"
+check "a full quota" on n1 sh -c "cairn mkdir cairn:/home && cairn cp -r '$work/ann' cairn:/home/ann && cairn quota set cairn:/home/ann --size 100M --yes"
 chunks_of() { find "/mnt/$1" -path '*/cairn/[0-9]*-*/*' -type f | wc -l; } # with few, the drain would end before the page is read
 check "n3 and n5 have data" wait_for 90 eval 'has_chunks n3 && [ "$(chunks_of n5)" -ge 8 ]'
 check "a drain" on n1 cairn server drain n5 --bwlimit 100K

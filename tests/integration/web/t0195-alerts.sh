@@ -56,8 +56,8 @@ user_has() { # MIB: the file of the user daemon gets this size
         on n1 sh -c "cairn rm -f cairn:/team/owned && cairn cp '$work/owned' cairn:/team/"
 }
 is_warned() { grep -q '"owner ' "$work/n1/lib/alert-state.json"; }
-check "quotas get contacts" on n1 sh -c 'cairn mkdir cairn:/team && cairn quota set cairn:/team --size 10M --mail lead@example.org &&
-    cairn quota set --user default --size 10M --mail @example.org'
+check "quotas get contacts" on n1 sh -c 'cairn mkdir cairn:/team && cairn quota set cairn:/team --size 10M --yes --mail lead@example.org &&
+    cairn quota set --user default --size 10M --yes --mail @example.org'
 check "a user nearly fills both" user_has 9
 check "the user gets a mail" gets 'To: daemon@example.org\nSubject: [^\n]*user daemon is 90 % full.*9.0 MiB of 10.0 MiB'
 check "and so does the directory's contact" gets 'To: lead@example.org\nSubject: [^\n]*directory /team is 90 % full'

@@ -221,7 +221,7 @@ static bool set_replicas(void)
     unsigned most = site.server_count < 3 ? site.server_count : 3;
     unsigned replicas = world_one_in(8) ? 1 : (unsigned)world_between(2, most);
     site.replicas_max = replicas > site.replicas_max ? replicas : site.replicas_max;
-    (void)attempt(GOOD_OR_REFUSED, "replicas set %u cairn:/%s/%s -r", replicas, era.name,
+    (void)attempt(GOOD_OR_REFUSED, "replicas set --yes %u cairn:/%s/%s -r", replicas, era.name,
                   world_one_in(2) ? "" : any_directory());
     return true;
 }
@@ -257,8 +257,8 @@ static bool cool(void)
     if (code == 0)
         return false;
     (void)attempt(GOOD_OR_REFUSED | EXITS(EXIT_PARTIAL),
-                  "storage set cairn:/%s/%s --cold %u+%u --cold-disks %s --after %s%s%s", era.name,
-                  directory_for_a_rule(), layout_needed(code), layout_parity(code),
+                  "storage set --yes cairn:/%s/%s --cold %u+%u --cold-disks %s --after %s%s%s",
+                  era.name, directory_for_a_rule(), layout_needed(code), layout_parity(code),
                   disk_class_name(layout_class(code)), world_one_in(6) ? "1m" : "0",
                   world_one_in(4) ? "" : " --force",
                   world_one_in(2) ? " --compress" : " --no-compress");
@@ -293,8 +293,8 @@ static bool quota(void)
     const char *directory = shelf->workload->name;
     uint64_t limit = bytes_below(directory) + (1ull << world_between(12, 28));
     blame_quota_begins(shelf->inode, 0);
-    bool is_set = attempt(GOOD | NEEDS_MOUNTS, "quota set cairn:/%s/%s --size %" PRIu64, era.name,
-                          directory, limit);
+    bool is_set = attempt(GOOD | NEEDS_MOUNTS, "quota set --yes cairn:/%s/%s --size %" PRIu64,
+                          era.name, directory, limit);
     uint64_t before = bytes_below(directory);
     rows_hold();
     rows_hold();
@@ -325,11 +325,11 @@ static bool user_quota(void)
     if (uid != 0)
         (void)snprintf(user, sizeof user, "%u", uid);
     blame_quota_begins(0, uid);
-    (void)attempt(GOOD | NEEDS_MOUNTS, "quota set --user %s --size %llu", user,
+    (void)attempt(GOOD | NEEDS_MOUNTS, "quota set --yes --user %s --size %llu", user,
                   1ull << world_between(20, 32));
     rows_hold();
     rows_hold();
-    insist(GOOD, "quota rm --user %s", user);
+    insist(GOOD, "quota rm --yes --user %s", user);
     blame_quota_ends();
     return true;
 }

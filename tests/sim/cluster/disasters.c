@@ -321,10 +321,10 @@ static bool finish(const struct past *past)
     verdict_on_users();
     verdict_clear_era();
     for (unsigned i = 0; site.has_had_quota && i < USERS; i++) /* the backup may have one */
-        insist(GOOD, "quota rm --user %u", FIRST_USER + i);
+        insist(GOOD, "quota rm --yes --user %u", FIRST_USER + i);
     if (site.has_had_quota)
         insist(GOOD, "quota rm --user default");
-    insist(GOOD | EXITS(EXIT_NOT_FOUND), "client remove limited"); /* and an export's limit */
+    insist(GOOD | EXITS(EXIT_NOT_FOUND), "client remove --yes limited"); /* and an export's limit */
     return true;
 }
 

@@ -271,7 +271,7 @@ static void strays_outlive_a_forgotten_chunk(void)
     world_sleep_us(5 * MINUTE);
     EXPECT(replicas_of(s.inode).count == 1 && health_says("DAMAGED"));
     insist(GOOD, "rm cairn:/d/f");
-    insist(GOOD, "config set trash_keep 0s");
+    insist(GOOD, "config set trash_keep 0s --yes");
     world_sleep_us(MINUTE);
     insist(GOOD, "damage ls");
     AWAIT(replicas_of(s.inode).count == 0);

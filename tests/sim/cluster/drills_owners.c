@@ -60,8 +60,8 @@ static void writers_stop_at_the_limit(void)
     struct writer_of_user ann[] = {create_as(0, ANN, "a"), create_as(0, ANN, "b"),
                                    create_as(1, ANN, "c")};
     EXPECT(append_piece(&ann[2]) == 0); /* without credit, and not committed */
-    insist(GOOD, "quota set --user default --size 3M");
-    insist(GOOD, "quota set --group %u --size 5M", STAFF);
+    insist(GOOD, "quota set --yes --user default --size 3M");
+    insist(GOOD, "quota set --yes --group %u --size 5M", STAFF);
     EXPECT(fill(ann) == 3 * MIB);
     struct call *df = CALL(statfs, .inode = ROOT_INODE, .uid = BOB, .tag = STAFF);
     EXPECT(mount_call(site.clients[1], df) == 0 && df->size == 2 * MIB);
@@ -75,7 +75,7 @@ static void writers_stop_at_the_limit(void)
 /* The directory's quota must stay exact while the payers change. */
 static void owners_change_under_a_quota(void)
 {
-    insist(GOOD, "quota set cairn:/d --size 4M");
+    insist(GOOD, "quota set --yes cairn:/d --size 4M");
     insist(GOOD, "quota set --user default --size 1G");
     struct writer_of_user all[] = {create_as(0, ANN, "a"), create_as(0, BOB, "b"),
                                    create_as(1, BOB, "c")};
@@ -95,7 +95,7 @@ static void owners_change_under_a_quota(void)
 /* The bytes are not committed, and only one mount knows of them. */
 static void chgrp_counts_all_writes(void)
 {
-    insist(GOOD, "quota set --group %u --size 100K", STAFF + 1);
+    insist(GOOD, "quota set --yes --group %u --size 100K", STAFF + 1);
     struct writer_of_user ann = create_as(0, ANN, "a");
     struct call *chgrp = CALL(setattr, .inode = ann.inode, .uid = ANN,
                               .set = {.valid = SETATTR_GID, .gid = STAFF + 1});
@@ -116,7 +116,7 @@ static void chgrp_counts_all_writes(void)
 /* Q14. */
 static void a_full_user_waits_only_once(void)
 {
-    insist(GOOD, "quota set --user %u --files 1", ANN);
+    insist(GOOD, "quota set --yes --user %u --files 1", ANN);
     struct writer_of_user ann = create_as(0, ANN, "a");
     must_call(CALL(unlink, .inode = inode_of("d"), .name = "a"));
     struct call *more = CALL(mknod, .inode = inode_of("d"), .name = "b", .uid = ANN);
@@ -145,7 +145,7 @@ static void evict_while_asleep(void *arg)
  * and the mount repeats its request before it has listed its open files in the next one. */
 static void an_orphan_is_charged_in_a_new_session(void)
 {
-    insist(GOOD, "quota set cairn:/d --size %u", PIECE);
+    insist(GOOD, "quota set --yes cairn:/d --size %u", PIECE);
     for (unsigned round = 0; round < 6; round++) {
         struct writer_of_user w = create_as(0, ANN, "a");
         EXPECT(append_piece(&w) == 0 && mount_call(w.client, CALL(fsync, .handle = w.handle)) == 0);
@@ -163,7 +163,7 @@ static void an_orphan_is_charged_in_a_new_session(void)
 
 static void space_is_not_reserved_past_a_limit(void)
 {
-    insist(GOOD, "quota set --user %u --size 1M", ANN);
+    insist(GOOD, "quota set --yes --user %u --size 1M", ANN);
     struct writer_of_user ann = create_as(0, ANN, "a"), bob = create_as(0, BOB, "b");
     struct call *reserve =
         CALL(allocate, .handle = ann.handle, .size = 2 * MIB, .flags = CLIENT_ALLOCATE_KEEP_SIZE);

@@ -58,9 +58,8 @@ static void drop(const char *directory, const char *name)
 
 static void set_replicas(unsigned count, const char *path)
 {
-    EXPECT(
-        run_on(site.admin, HOUR, "cairn replicas set %u cairn:/%s -r --wait", count, path).status ==
-        EXIT_GOOD);
+    EXPECT(run_on(site.admin, HOUR, "cairn replicas set %u cairn:/%s -r --wait --yes", count, path)
+               .status == EXIT_GOOD);
 }
 
 /* Until its older chunks are deleted. */

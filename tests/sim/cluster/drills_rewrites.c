@@ -339,8 +339,9 @@ static void cold_members_keep_their_code(void)
     must_call(create);
     EXPECT(mount_call(site.clients[0], CALL(clone, .handle = create->handle, .source = source,
                                             .size = SIZE)) == -ERR_NOT_SUPPORTED);
-    struct outcome o = run_on(site.admin, 10 * MINUTE, "cairn replicas set %u cairn:/d -r --wait",
-                              world_one_in(2) ? 1 : 3);
+    struct outcome o =
+        run_on(site.admin, 10 * MINUTE, "cairn replicas set %u cairn:/d -r --wait --yes",
+               world_one_in(2) ? 1 : 3);
     EXPECT(o.status == EXIT_GOOD && strstr(o.text, "32 small cold files are not affected"));
     EXPECT(!strstr(o.text, "\\x0a"));
     EXPECT(home_of(&f[0]) == first && parts_of(0).count == PARTS);

@@ -67,7 +67,7 @@ static void only_admins_administer(void)
     expect_refused("snapshot rm cairn:/d first --yes", "only a server");
     expect_refused("client add friend --print-key", "only a server");
 
-    insist(GOOD, "client rm boss");
+    insist(GOOD, "client rm boss --yes");
     expect_refused("client ls", "revoked");
     expect_refused("ls cairn:/d", "revoked");
 }

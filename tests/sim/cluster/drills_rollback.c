@@ -81,7 +81,7 @@ static void put_back_metaservers(unsigned count)
     EXPECT(batch_replica_count(&later) == BATCH_FILES * site.replicas);
     EXPECT(!health_says("DELETES_HELD") && health_says("ROLLED_BACK") == is_older);
     if (is_older)
-        insist(GOOD, "config set hold_deletes 0");
+        insist(GOOD, "config set hold_deletes 0 --yes");
     EXPECT(check_metadata());
 
     struct batch fresh = batch_create_of(2 * BATCH_FILES, 1);

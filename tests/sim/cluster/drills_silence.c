@@ -192,7 +192,7 @@ static void silent_mount_delays_a_job(void)
     start_job(false);
     (void)make_private_directory();
     cut_off();
-    insist(GOOD, "storage set cairn:/ --replicas 3 -r");
+    insist(GOOD, "storage set cairn:/ --replicas 3 -r --yes");
     reconnect_at(45 * SECOND);
     expect_no_loss();
 }
@@ -251,7 +251,7 @@ static void want_twice(void (*prepare)(void), void (*meanwhile)(void), void (*wa
 /* The job recalls the file long before the request. */
 static void start_layout_job(void)
 {
-    (void)CAIRN("storage set cairn:/d --replicas 3 -r");
+    (void)CAIRN("storage set cairn:/d --replicas 3 -r --yes");
 }
 
 static void silent_hard_mount_has_a_file(void)
@@ -533,7 +533,7 @@ static void silent_mount_pins_no_other_file(void)
     start_job(true);
     (void)make_private_directory();
     cut_off();
-    insist(GOOD, "storage set cairn:/d --replicas 3 -r");
+    insist(GOOD, "storage set cairn:/d --replicas 3 -r --yes");
     world_sleep_us(10 * SECOND);
     struct call *open = CALL(open, .inode = empty.inode, .flags = OPEN_READ | OPEN_WRITE);
     uint8_t byte = 1;
@@ -544,7 +544,7 @@ static void silent_mount_pins_no_other_file(void)
     reconnect_at(30 * SECOND);
     expect_no_loss();
     sample_close(handle);
-    insist(GOOD, "storage set cairn:/d --replicas 3 -r --wait");
+    insist(GOOD, "storage set cairn:/d --replicas 3 -r --yes --wait");
 }
 
 #define SILENCE_DRILL(name, ...) DRILL(name, 3, 1, 2, .clients = 2, __VA_ARGS__)

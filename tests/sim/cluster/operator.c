@@ -187,7 +187,7 @@ void remove_metaserver(struct machine *server)
 {
     char path[TEXT_SIZE];
     (void)snprintf(path, sizeof path, "/var/lib/cairn/m%u", server->meta_id);
-    insist(GOOD | EXITS(EXIT_NOT_FOUND), "meta remove m%u", server->meta_id);
+    insist(GOOD | EXITS(EXIT_NOT_FOUND), "meta remove m%u --yes", server->meta_id);
     world_sleep_us(10 * SECOND); /* as the guide says: programs learn the new list from it */
     daemon_stop(&server->daemons[METASERVER]);
     files_remove(server->host, path);

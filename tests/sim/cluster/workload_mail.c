@@ -146,7 +146,7 @@ bool limit_export(void)
                 usual * world_between(60, 130) / 100);
     rows_hold();
     rows_hold();
-    insist(GOOD | EXITS(EXIT_NOT_FOUND), "client remove limited");
+    insist(GOOD | EXITS(EXIT_NOT_FOUND), "client remove --yes limited");
     world_sleep_us(10 * SECOND);
     site.has_full_export = false;
     limited_us = world_now_us();

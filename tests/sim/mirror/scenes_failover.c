@@ -70,14 +70,14 @@ static void ransomware(void)
     insist_at(now.standby, "mirror run --once");
     find_newest(good);
     insist_at(now.standby, "snapshot hold cairn:/in");
-    insist_at(now.primary, "client rm ann");
+    insist_at(now.primary, "client rm ann --yes");
     insist_at(now.primary, "client add ann");
     insist_at(now.primary, "client add thief --admin");
     insist_at(now.primary, "quota rm cairn:/in/home");
     insist_at(now.primary, "mv cairn:/in/home/ann cairn:/out");
     insist_at(now.primary, "mv cairn:/in/home/bob cairn:/in/home/ann");
     insist_at(now.primary, "rm -r cairn:/in/home/ann/notes");
-    insist_at(now.primary, "quota set cairn:/in --files 1");
+    insist_at(now.primary, "quota set cairn:/in --files 1 --yes");
     insist_at(now.primary, "snapshot schedule cairn:/in/db --off");
     for (unsigned i = 0; i < 2; i++)
         insist_at(now.standby, "mirror run --once");
@@ -105,8 +105,8 @@ static void round_trip(void)
     make_settings();
     insist_at(now.primary, "quota set cairn:/out --size 7G");
     insist_at(now.primary, "client add other --only /out/other");
-    insist_at(now.primary, "quota set cairn:/in --size 1M");
-    insist_at(now.primary, "quota set --user default --size 1M");
+    insist_at(now.primary, "quota set --yes cairn:/in --size 1M");
+    insist_at(now.primary, "quota set --yes --user default --size 1M");
     insist_at(now.primary, "client add laptop");
     now.minds_outside = true;
     read_settings(now.primary, settings);
@@ -119,8 +119,8 @@ static void round_trip(void)
     insist_at(now.primary, "quota rm --user default");
     EXPECT(drive(now.primary, "fill", 30, 900000) == 0);
     expect_equal_and_sound();
-    insist_at(now.primary, "quota set cairn:/in --size 1M");
-    insist_at(now.primary, "quota set --user default --size 1M");
+    insist_at(now.primary, "quota set --yes cairn:/in --size 1M");
+    insist_at(now.primary, "quota set --yes --user default --size 1M");
     insist_at(now.primary, "mirror switchover");
     insist_at(now.standby, "mirror failover");
     exchange_roles();

@@ -165,7 +165,7 @@ static void act(unsigned lot, unsigned number)
     else if (lot < 8)
         (void)cairn_at(site, MINUTE, "quota set cairn:/in/n%u --size 1T", number);
     else if (lot < 9 && site->node_count == 3)
-        (void)cairn_at(site, 20 * SECOND, "replicas set %u cairn:/in/n%u -r", 2 + number % 2,
+        (void)cairn_at(site, 20 * SECOND, "replicas set --yes %u cairn:/in/n%u -r", 2 + number % 2,
                        number);
     else if (!now.keeps_holes && sites[number % 2].node_count == 3)
         (void)cairn_at(&sites[number % 2], 20 * SECOND,
@@ -182,7 +182,7 @@ static void change_setting(unsigned lot, unsigned number)
     if (lot < 2)
         (void)cairn_at(site, MINUTE, "client add c%u%s", number, rights[world_below(5)]);
     else if (lot < 3)
-        (void)cairn_at(site, MINUTE, "client rm %c%u", "ce"[world_below(2)], number);
+        (void)cairn_at(site, MINUTE, "client rm --yes %c%u", "ce"[world_below(2)], number);
     else if (lot < 4)
         (void)cairn_at(site, MINUTE, "client add e%u --only /in/n%u/n%u --space %uT --as 7:%u",
                        number, number, (unsigned)world_below(7), size, size);
