@@ -18,6 +18,7 @@ enum {
     LEVEL_OF_CLIENTS = 8,
     LEVEL_STAMPS = 8,     /* each change alters a ctime, also one that lies in the future */
     LEVEL_TIME_JUMPS = 8, /* a jump of the cluster time holds all expiry */
+    LEVEL_OUTCOMES = 8,   /* audit events have an outcome, a removal, and a mark for NFS users */
     LEVEL_COPIES = 8,     /* a copy of a disk is marked, and stays out */
     LEVEL_GOODBYES = 8,   /* a replica that stopped cleanly can become the authority */
     LEVEL_READERS = 8,    /* the saved rows are listed by snapshot */

@@ -397,6 +397,7 @@ static void on_request(struct rpc_session *session, struct conn_message *message
                                            .remote = &session->remote};
     message->payload = NULL;
     request->reply_bytes = 0;
+    request->ended = NULL;
     request->told_ms = request->public.received_ms;
     rpc_request_expect(&request->public, 0);
     session->request_count++;
@@ -481,12 +482,22 @@ void rpc_request_progress(struct rpc_request *request)
     send_frame(session, header, slice_of(NULL, 0), NULL, 0);
 }
 
-void rpc_request_drop(struct rpc_request *take_request)
+void rpc_request_watch(struct rpc_request *request, rpc_ended_fn *ended, void *arg)
+{
+    struct rpc_request_memory *memory = memory_of(request);
+    CHECK(!memory->ended);
+    memory->ended = ended;
+    memory->ended_arg = arg;
+}
+
+static void end_request(struct rpc_request *take_request, int status)
 {
     struct rpc_request_memory *request = memory_of(take_request);
     struct rpc_session *session = request->session;
     struct rpc_server *server = session->server;
     uint64_t bytes = request->bytes;
+    if (request->ended)
+        request->ended(request->ended_arg, take_request, status);
     rpc_session_count_replies(session, request->reply_bytes, 0);
     rpc_turns_end(request);
     buf_unref(request->public.payload);
@@ -508,6 +519,11 @@ void rpc_request_drop(struct rpc_request *take_request)
     rpc_session_release(session);
 }
 
+void rpc_request_drop(struct rpc_request *take_request)
+{
+    end_request(take_request, -ERR_CANCELLED);
+}
+
 static struct frame_header header_of(const struct rpc_request_memory *request)
 {
     return (struct frame_header){.request_id = request->request_id,
@@ -523,7 +539,7 @@ void rpc_reply(struct rpc_request *take_request, uint16_t code, struct slice bod
     header.code = code;
     if (request->session->conn && request->request_id)
         send_frame(request->session, header, body, payload, payload_count);
-    rpc_request_drop(take_request);
+    end_request(take_request, 0);
 }
 
 void rpc_reply_error(struct rpc_request *take_request, int status, const char *detail,
@@ -533,5 +549,5 @@ void rpc_reply_error(struct rpc_request *take_request, int status, const char *d
     CHECK(status != 0);
     if (request->session->conn && request->request_id)
         send_error(request->session, header_of(request), status, detail, leader_hint);
-    rpc_request_drop(take_request);
+    end_request(take_request, status < 0 ? status : -status);
 }

@@ -51,6 +51,11 @@ static inline void rpc_remote_set_audited(const struct rpc_remote *remote, uint6
     its->audited_code = code;
 }
 
+/* Learns how a request has ended: with 0, with the error of its reply, or with -ERR_CANCELLED if it
+ * was dropped. It runs inside the call that ends the request, so it must not call the server. */
+struct rpc_request;
+typedef void rpc_ended_fn(void *arg, const struct rpc_request *request, int status);
+
 /* One request. Belongs to the handler until it is given to rpc_reply, rpc_reply_error or
  * rpc_request_drop, now or later, on the loop; each request to exactly one of them. Fields are
  * read-only for the handler except `payload`, `user`, `is_leased` and `deleg_mode`. */
@@ -161,6 +166,9 @@ unsigned rpc_request_siblings(const struct rpc_request *request);
 /* Charges its client for `us` microseconds of work on the request, outside the dispatch function.
  */
 void rpc_request_charge(const struct rpc_request *request, uint64_t us);
+
+/* Calls `ended` when the request is answered or dropped. A request has at most one such watcher. */
+void rpc_request_watch(struct rpc_request *request, rpc_ended_fn *ended, void *arg);
 
 /* Tells the caller that the work for the request moves, so that its time limit starts again (B21).
  * Call it as often as you like: the caller hears of it twice a second at most, and not at all if it

@@ -80,6 +80,8 @@ struct rpc_request_memory {
     uint64_t told_ms;              /* when it came, or its progress was last reported */
     uint64_t read_us;              /* when it was read, if it has an estimate */
     uint64_t estimate_us, cost_us; /* what it has paid in advance; rpc_request_charge */
+    rpc_ended_fn *ended;           /* rpc_request_watch; NULL = none */
+    void *ended_arg;
     struct buf *body_owner;
     struct rpc_request_memory *next_free;
     uint8_t *space; /* for a body that came without a block of its own; kept for the next */

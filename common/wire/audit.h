@@ -18,6 +18,13 @@ enum audit_kind {
     AUDIT_KINDS,
 };
 
+/* What became of an operator's request. These numbers are stored, too. */
+enum audit_outcome {
+    AUDIT_UNKNOWN, /* it is still running, or its leader could not record the reply */
+    AUDIT_DONE,
+    AUDIT_REFUSED,
+};
+
 enum { AUDIT_TEXT_MAX = 511 }; /* bytes of each text in an event; a longer one is cut */
 
 #endif

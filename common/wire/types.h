@@ -35,6 +35,8 @@ enum caller_flags {
      * one. */
     CALLER_SAW_FOREIGN = 2,
     CALLER_SAW_FOREIGN_NEW = 4,
+    /* An NFS server acts as root for one of its users. Only the audit log looks at this. */
+    CALLER_FOR_NFS_USER = 8,
 };
 
 /* The user behind a request, and the request's identity for exactly-once execution. */

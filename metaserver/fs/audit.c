@@ -24,6 +24,11 @@ static bool is_on(const struct fs *fs)
     return fs_config(fs, CONFIG_audit_size) != 0;
 }
 
+static bool has_outcomes(const struct fs *fs)
+{
+    return fs_level(fs) >= LEVEL_OUTCOMES;
+}
+
 /* The limit is the setting audit_size, or the leader's `cap` if that is set and lower. A log that
  * is switched off keeps its events. */
 static bool is_over_size(const struct fs *fs)
@@ -117,6 +122,35 @@ void audit_name(struct op *o, enum audit_kind kind, uint32_t uid, const struct i
                       .kind = (uint8_t)kind, .uid = uid, .dir = dir, .name = name, .text = text});
 }
 
+void audit_remove(struct op *o, uint32_t uid, const struct inode *i, uint64_t dir,
+                  struct slice name, struct slice program, uint64_t removal)
+{
+    append_change(o, i,
+                  (struct rec_audit_event){.kind = AUDIT_REMOVE,
+                                           .uid = uid,
+                                           .dir = dir,
+                                           .name = name,
+                                           .text = program,
+                                           .removal = has_outcomes(o->fs) ? removal : 0});
+}
+
+/* An event with its caller, for the changes that an NFS server makes as root. */
+static struct rec_audit_event event_by(const struct op *o, enum audit_kind kind,
+                                       const struct wire_caller *c)
+{
+    bool is_for_nfs_user = has_outcomes(o->fs) && c->uid == 0 && (c->flags & CALLER_FOR_NFS_USER);
+    return (struct rec_audit_event){
+        .kind = (uint8_t)kind, .uid = c->uid, .is_for_nfs_user = is_for_nfs_user};
+}
+
+void audit_link(struct op *o, const struct msg_meta_link *m, const struct inode *i)
+{
+    struct rec_audit_event e = event_by(o, AUDIT_LINK, &m->caller);
+    e.dir = m->parent;
+    e.name = m->name;
+    append_change(o, i, e);
+}
+
 void audit_rename(struct op *o, const struct msg_meta_rename *m, const struct inode *i,
                   bool is_back)
 {
@@ -138,22 +172,28 @@ static uint64_t dir_of(const struct inode *i)
     return i->nlink > 0 ? i->counted_in : 0;
 }
 
-void audit_rights(struct op *o, enum audit_kind kind, uint32_t uid, const struct inode *i,
-                  struct slice text)
+void audit_rights(struct op *o, enum audit_kind kind, const struct wire_caller *c,
+                  const struct inode *i, struct slice text)
 {
-    audit_name(o, kind, uid, i, dir_of(i), slice_of(NULL, 0), text);
+    struct rec_audit_event e = event_by(o, kind, c);
+    e.dir = dir_of(i);
+    e.text = text;
+    append_change(o, i, e);
 }
 
-void audit_write(struct op *o, uint32_t uid, struct inode *i)
+void audit_write(struct op *o, const struct wire_caller *c, struct inode *i)
 {
     /* `writer` is a hash of the session, the user and the hour. It is never 0, which means none. */
     const uint64_t odd = 0x9e3779b97f4a7c15u;
+    struct rec_audit_event e = event_by(o, AUDIT_WRITE, c);
+    uint64_t user = (uint64_t)e.is_for_nfs_user << 32 | e.uid;
     uint64_t hour = (uint64_t)time_of(o) / 1000000000 / WRITE_AGAIN_S;
-    uint32_t writer = (uint32_t)(((o->result->session * odd + uid) * odd + hour) * odd >> 32) | 1;
+    uint32_t writer = (uint32_t)(((o->result->session * odd + user) * odd + hour) * odd >> 32) | 1;
     if (!is_on(o->fs) || i->audited_writer == writer)
         return;
     i->audited_writer = writer;
-    audit_name(o, AUDIT_WRITE, uid, i, dir_of(i), slice_of(NULL, 0), slice_of(NULL, 0));
+    e.dir = dir_of(i);
+    append_change(o, i, e);
 }
 
 /* ---- commands ---- */
@@ -163,7 +203,8 @@ void audit_restored(struct op *o)
     if (is_on(o->fs))
         append(o, (struct rec_audit_event){
                       .kind = AUDIT_ADMIN,
-                      .text = slice_str("cairn meta restore (later events were lost)")});
+                      .text = slice_str("cairn meta restore (later events were lost)"),
+                      .outcome = has_outcomes(o->fs) ? AUDIT_DONE : AUDIT_UNKNOWN});
 }
 
 /* Records an administrative command. It does so even while the log is off, so that the log has the
@@ -172,12 +213,40 @@ int op_audit_note(struct op *o, const struct msg_audit_note *m)
 {
     if (o->check_only)
         return 0;
+    uint64_t number = o->fs->state.audit.next;
     append(o, (struct rec_audit_event){.kind = AUDIT_ADMIN,
                                        .user = m->user,
                                        .host = m->host,
                                        .key = m->key,
                                        .name = m->request,
                                        .text = m->command});
+    encode_done_r(o->reply, &(struct msg_done_r){.index = o->index,
+                                                 .event = has_outcomes(o->fs) ? number : 0});
+    return 0;
+}
+
+/* Fills in the outcome of a command's event. Nothing else ever changes an event. */
+int op_audit_result(struct op *o, const struct msg_audit_result *m)
+{
+    struct audit_state *a = &o->fs->state.audit;
+    struct row_key key = key_of_u64(TABLE_AUDIT, m->event);
+    struct rec_audit_event e;
+    struct slice value;
+    struct bytes row = {0};
+    if (o->check_only)
+        return 0;
+    if (row_get(o->view, key, &value) != 0) /* newer events have pushed it out */
+        return reply_done(o);
+    uint64_t old_weight = audit_weight(value.size);
+    if (!rec_audit_event_next(&value, &e) || e.kind != AUDIT_ADMIN || e.outcome != AUDIT_UNKNOWN)
+        return reply_done(o);
+    e.outcome = m->error == 0 ? AUDIT_DONE : AUDIT_REFUSED;
+    e.error = m->error;
+    put_rec_audit_event(&row, &e);
+    row_put(o->fs, key, bytes_slice(&row));
+    a->bytes += audit_weight(row.size) - old_weight;
+    bytes_release(&row);
+    audit_rotate(o->fs, ROTATED_MAX);
     return reply_done(o);
 }
 

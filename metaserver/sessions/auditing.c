@@ -1,11 +1,25 @@
-/* The leader's part in the audit log (auditing.h). It proposes one audit_note entry for each
- * command of an operator. While the metaservers are short of space, it also sets a *cap*: a size
- * at which the audit log stops growing, and drops its oldest events instead. */
+/* The leader's part in the audit log (auditing.h).
+ *
+ * A *watch* follows one request of an operator through these steps:
+ * 1. Before the request's handler runs, the leader proposes an audit_note, which makes the event.
+ * 2. The watch waits for the number of that event, and for the reply to the request.
+ * 3. The next tick proposes an audit_result, which completes the event. The reply itself must
+ *    not propose it, because a proposal can end the term under the handler's feet.
+ *
+ * A request that *continues* a command, such as the second file of `cairn replicas set -r`, shares
+ * the event of the first request. If that event would misstate its outcome, the request gets an
+ * event of its own after all, and takes the steps after its reply.
+ *
+ * While the metaservers are short of space, the leader also sets a *cap*: a size at which the audit
+ * log stops growing, and drops its oldest events instead. */
 #include "metaserver/sessions/auditing.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "common/base/log.h"
+#include "common/base/xalloc.h"
+#include "common/wire/audit.h"
 #include "common/wire/prim.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/state.h"
@@ -16,6 +30,130 @@ enum {
     CAP_MIN_BYTES = 1 << 20,     /* a capped log may always have so much */
     HYSTERESIS_BYTES = 64 << 20, /* of free space, between setting and lifting the cap */
 };
+
+struct watch {
+    struct list node; /* of sessions.audit_queue */
+    struct metaserver *m;
+    struct rpc_remote remote;
+    uint16_t code;
+    char key[AUDIT_TEXT_MAX + 1], command[AUDIT_TEXT_MAX + 1];
+    enum {
+        NOTE_UNSENT,
+        NOTE_PROPOSED,
+        NOTE_APPLIED,
+        NOTE_ABANDONED, /* it has failed, or the cluster's level has no outcomes */
+    } note;
+    bool has_level; /* LEVEL_OUTCOMES, when the note was proposed */
+    uint64_t event; /* with NOTE_APPLIED */
+    bool has_ended;
+    int status; /* with `has_ended`: of the reply */
+};
+
+/* ---- watches ---- */
+
+/* False for the errors after which the request may still take effect, as under the next leader. */
+static bool tells_outcome(int status)
+{
+    return status == 0 || (err_retry(status) != RETRY_ELSEWHERE && status != -ERR_TIMEOUT &&
+                           status != -ERR_CANCELLED);
+}
+
+/* Once the watch waits for nothing, queues it for its next entry, or frees it if it has none. */
+static void advance(struct watch *w)
+{
+    struct metaserver *m = w->m;
+    if (!w->has_ended || w->note == NOTE_PROPOSED)
+        return;
+    bool has_entry =
+        w->note == NOTE_UNSENT || (w->note == NOTE_APPLIED && tells_outcome(w->status));
+    if (has_entry && m->sessions)
+        list_append(&m->sessions->audit_queue, &w->node);
+    else
+        free(w);
+}
+
+static void on_noted(struct metaserver *m, void *arg, int status)
+{
+    struct watch *w = arg;
+    struct msg_done_r done = {.event = 0};
+    if (status == 0)
+        status = decode_done_r(m->command_reply, &done);
+    w->note = status == 0 && w->has_level ? NOTE_APPLIED : NOTE_ABANDONED;
+    w->event = done.event;
+    advance(w);
+}
+
+static void propose_note(struct watch *w)
+{
+    w->note = NOTE_PROPOSED;
+    w->has_level = fs_level(w->m->fs) >= LEVEL_OUTCOMES;
+    changes_propose(w->m,
+                    MESSAGE(audit_note, .user = slice_str(w->remote.user),
+                            .host = slice_str(w->remote.address), .key = slice_str(w->key),
+                            .command = slice_str(w->command),
+                            .request = slice_str(msg_name(w->code))),
+                    on_noted, w);
+}
+
+/* A failure ends the sharing of an event, so that no later success hides behind "refused". */
+static void on_ended(void *arg, const struct rpc_request *request, int status)
+{
+    struct watch *w = arg;
+    bool is_still_shared = request->remote->audited_code == request->code;
+    if (status != 0)
+        rpc_remote_set_audited(request->remote, 0, 0);
+    w->has_ended = true;
+    w->status = status;
+    if (w->note == NOTE_UNSENT && status == 0 && is_still_shared)
+        free(w);
+    else
+        advance(w);
+}
+
+/* The watch frees itself. A mount and an old tool name no user, so the caller's uid stands in. */
+static struct watch *watch_request(struct metaserver *m, struct rpc_request *request,
+                                   const char *key, const char *command)
+{
+    struct watch *w = xmalloc(sizeof *w);
+    struct wire_in in = wire_in_of(request->body);
+    struct wire_caller caller;
+    *w = (struct watch){.m = m, .remote = *request->remote, .code = request->code};
+    (void)snprintf(w->key, sizeof w->key, "%s", key);
+    (void)snprintf(w->command, sizeof w->command, "%s", command);
+    if (w->remote.user[0] == '\0' && msg_has_caller(request->code) && get_caller(&in, &caller))
+        (void)snprintf(w->remote.user, sizeof w->remote.user, "%u", caller.uid);
+    rpc_request_watch(request, on_ended, w);
+    return w;
+}
+
+static struct watch *take_queued(struct sessions *all)
+{
+    struct watch *w = CONTAINER_OF(all->audit_queue.next, struct watch, node);
+    list_remove(&w->node);
+    return w;
+}
+
+static void propose_queued(struct metaserver *m)
+{
+    while (m->sessions && !list_empty(&m->sessions->audit_queue)) {
+        struct watch *w = take_queued(m->sessions);
+        if (w->note == NOTE_UNSENT) {
+            propose_note(w);
+            continue;
+        }
+        changes_propose(m, MESSAGE(audit_result, .event = w->event, .error = (uint16_t)-w->status),
+                        NULL, NULL);
+        free(w);
+    }
+}
+
+void auditing_stop(struct sessions *ended)
+{
+    while (!list_empty(&ended->audit_queue))
+        free(take_queued(ended));
+}
+
+/* ---- which requests are events ---- */
 
 static bool sets_audit_size(const struct rpc_request *request)
 {
@@ -35,43 +173,31 @@ static bool is_new_command(const struct metaserver *m, const struct rpc_request 
            (remote->command[0] == '\0' && request->code != MSG_snapshot_put_back);
 }
 
-static void propose(struct metaserver *m, const struct rpc_request *request, const char *key,
-                    const char *command)
-{
-    const struct rpc_remote *remote = request->remote;
-    struct wire_in in = wire_in_of(request->body);
-    struct wire_caller caller;
-    char uid[16] = "";
-    if (msg_has_caller(request->code) && get_caller(&in, &caller))
-        (void)snprintf(uid, sizeof uid, "%u", caller.uid);
-    changes_propose(m,
-                    MESSAGE(audit_note, .user = slice_str(remote->user[0] ? remote->user : uid),
-                            .host = slice_str(remote->address), .key = slice_str(key),
-                            .command = slice_str(command),
-                            .request = slice_str(msg_name(request->code))),
-                    NULL, NULL);
-}
-
-void auditing_note_tenant(struct metaserver *m, const struct rpc_request *request, const char *key,
+void auditing_note_tenant(struct metaserver *m, struct rpc_request *request, const char *key,
                           const char *subject)
 {
     if (fs_audit(m->fs).is_on)
-        propose(m, request, key, subject);
+        propose_note(watch_request(m, request, key, subject));
 }
 
-void auditing_note(struct metaserver *m, const struct rpc_request *request)
+void auditing_note(struct metaserver *m, struct rpc_request *request)
 {
     const struct rpc_remote *remote = request->remote;
     struct fs_client client = {.name = ""};
-    if (!(fs_audit(m->fs).is_on || sets_audit_size(request)) || !is_new_command(m, request))
+    if (!fs_audit(m->fs).is_on && !sets_audit_size(request))
         return;
     if (remote->has_client_key)
         (void)fs_find_client(meta_view(m), &remote->identity.client, &client);
     if (remote->has_client_key && !(client.rights & CLIENT_ADMIN))
         return; /* a key without admin rights could otherwise cause unlimited entries */
+    struct watch *w = watch_request(m, request, client.name, remote->command);
+    if (!is_new_command(m, request))
+        return;
     rpc_remote_set_audited(remote, m->leader_term, request->code);
-    propose(m, request, client.name, remote->command);
+    propose_note(w);
 }
+
+/* ---- the cap ---- */
 
 static void on_capped(struct metaserver *m, void *arg, int status)
 {
@@ -83,7 +209,7 @@ static void on_capped(struct metaserver *m, void *arg, int status)
 
 /* Sets the cap when space becomes tight, and lifts it when space has returned. The cap is the
  * log's present size, because removing events would not make the database's file smaller. */
-void auditing_tick(struct metaserver *m)
+static void adjust_cap(struct metaserver *m)
 {
     struct fs_audit audit = fs_audit(m->fs);
     bool is_capped = audit.cap != 0;
@@ -100,4 +226,10 @@ void auditing_tick(struct metaserver *m)
                  (unsigned long long)cap);
     m->sessions->is_capping = true;
     changes_propose(m, MESSAGE(audit_cap, .bytes = cap), on_capped, NULL);
+}
+
+void auditing_tick(struct metaserver *m)
+{
+    adjust_cap(m);
+    propose_queued(m);
 }

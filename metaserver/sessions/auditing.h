@@ -6,11 +6,14 @@
 #include "metaserver/node/metaserver.h"
 
 /* Proposes an event for an operator's request. Call it before the request's handler: the event then
- * precedes the command's effects in the log, so no failover can leave these without it. */
-void auditing_note(struct metaserver *m, const struct rpc_request *request);
+ * precedes the command's effects in the log, so no failover can leave these without it.
+ * The event gets its outcome soon after the reply. */
+void auditing_note(struct metaserver *m, struct rpc_request *request);
 /* The same for a request of a key without admin rights, which auditing_note leaves out. */
-void auditing_note_tenant(struct metaserver *m, const struct rpc_request *request, const char *key,
+void auditing_note_tenant(struct metaserver *m, struct rpc_request *request, const char *key,
                           const char *subject);
 void auditing_tick(struct metaserver *m);
+/* The term has ended. The outcomes that it has not proposed stay unknown. */
+void auditing_stop(struct sessions *ended);
 
 #endif

@@ -110,7 +110,8 @@ struct sessions {
     bool recalls_all_credit;
 
     /* auditing.c */
-    bool is_capping; /* an audit_cap is proposed */
+    bool is_capping;         /* an audit_cap is proposed */
+    struct list audit_queue; /* watches whose next entry the next tick proposes */
 };
 
 /* Resumes waiting work at the end of this loop iteration. Call it after any event that may end a

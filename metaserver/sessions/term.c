@@ -9,6 +9,7 @@
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
+#include "metaserver/sessions/auditing.h"
 #include "metaserver/sessions/delegs.h"
 #include "metaserver/sessions/freezing.h"
 #include "metaserver/sessions/leasing.h"
@@ -88,6 +89,7 @@ void sessions_start(struct metaserver *m)
     map_init(&all->lock_recalls, m->identity.instance);
     list_init(&all->proposals);
     list_init(&all->commands);
+    list_init(&all->audit_queue);
     list_init(&all->waiting_claims);
     list_init(&all->expired);
     list_init(&all->private_waiters);
@@ -126,6 +128,7 @@ void sessions_stop(struct metaserver *m)
             meta_refuse(m, s->alive);
     }
     changes_stop(m, ended);
+    auditing_stop(ended);
     map_release_and_free(&ended->by_id);
     map_release(&ended->held_quotas);
     map_release(&ended->held_owners);

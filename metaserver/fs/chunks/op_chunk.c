@@ -106,7 +106,7 @@ int op_meta_commit(struct op *o, const struct msg_meta_commit *m)
     }
     unflushed_add(o, &i, old_size, m);
     take_slots(o, &i, m);
-    audit_write(o, m->caller.uid, &i);
+    audit_write(o, &m->caller, &i);
     inode_contents_changed(o, &i);
     if ((i.mode & (S_ISUID | S_ISGID)) && session_maps_all_users(o))
         i.mode &= ~set_id_rights(&i, &m->caller);

@@ -45,7 +45,7 @@ int op_meta_link(struct op *o, const struct msg_meta_link *m)
         status = quota_admit_name(o, &i, dir.number);
     if (status || o->check_only)
         return status;
-    audit_name(o, AUDIT_LINK, m->caller.uid, &i, dir.number, m->name, slice_of(NULL, 0));
+    audit_link(o, m, &i);
     /* An orphan that gets a name needs no holds, and stops counting as an orphan in its quota. */
     if (i.nlink == 0)
         holds_forget(o, i.number);
@@ -96,7 +96,7 @@ int op_meta_unlink(struct op *o, const struct msg_meta_unlink *m)
         status = inode_check_victim(o, &i);
     if (status || o->check_only)
         return status;
-    audit_name(o, AUDIT_REMOVE, m->caller.uid, &i, dir.number, m->name, m->program);
+    audit_remove(o, m->caller.uid, &i, dir.number, m->name, m->program, m->removal);
     dentry_remove(o->fs, dir.number, cookie);
     trash_add(o, &i, &dir, m->name,
               &(struct remover){m->caller.uid, m->removal, m->program, false});
@@ -118,7 +118,7 @@ int op_meta_rmdir(struct op *o, const struct msg_meta_rmdir *m)
         status = -ERR_NOT_EMPTY;
     if (status || o->check_only)
         return status;
-    audit_name(o, AUDIT_REMOVE, m->caller.uid, &i, dir.number, m->name, m->program);
+    audit_remove(o, m->caller.uid, &i, dir.number, m->name, m->program, m->removal);
     dentry_remove(o->fs, dir.number, cookie);
     trash_add(o, &i, &dir, m->name,
               &(struct remover){m->caller.uid, m->removal, m->program, false});

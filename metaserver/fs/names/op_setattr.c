@@ -107,9 +107,9 @@ static void set_mode_and_owner(struct op *o, struct inode *i, const struct msg_m
             i->mode &= ~(uint32_t)S_ISGID;
     }
     if (ownership_of(i->uid, i->gid) != old_ownership)
-        audit_rights(o, AUDIT_CHOWN, m->caller.uid, i, slice_of(NULL, 0));
+        audit_rights(o, AUDIT_CHOWN, &m->caller, i, slice_of(NULL, 0));
     if ((m->valid & SETATTR_MODE) && i->mode != old_mode)
-        audit_rights(o, AUDIT_CHMOD, m->caller.uid, i, slice_of(NULL, 0));
+        audit_rights(o, AUDIT_CHMOD, &m->caller, i, slice_of(NULL, 0));
 }
 
 int op_meta_setattr(struct op *o, const struct msg_meta_setattr *m)
@@ -133,7 +133,7 @@ int op_meta_setattr(struct op *o, const struct msg_meta_setattr *m)
     set_mode_and_owner(o, &i, m);
     inode_changed(o, &i);
     if (m->valid & SETATTR_SIZE) {
-        audit_write(o, m->caller.uid, &i);
+        audit_write(o, &m->caller, &i);
         file_resize(o, &i, m->size);
         inode_contents_changed(o, &i);
         if (m->caller.uid != 0)

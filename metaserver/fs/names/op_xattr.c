@@ -174,7 +174,7 @@ int op_meta_set_xattr(struct op *o, const struct msg_meta_set_xattr *m)
         status = -ERR_INVALID;
     if (status == 0 && !o->check_only) {
         if (begins_with(m->name, "system.") || begins_with(m->name, "security."))
-            audit_rights(o, AUDIT_XATTR, m->caller.uid, &i, m->name);
+            audit_rights(o, AUDIT_XATTR, &m->caller, &i, m->name);
         xattrs_put(o->fs, &i, bytes_slice(&row));
         inode_changed(o, &i);
         inode_put(o->fs, &i);

@@ -233,7 +233,7 @@ int op_meta_clone(struct op *o, const struct msg_meta_clone *m)
         inode_put(o->fs, &c.source);
     }
     inode_renew(o, &i);
-    audit_write(o, m->caller.uid, &i);
+    audit_write(o, &m->caller, &i);
     inode_set_size(o, &i, c.end);
     for (const struct rec_chunk_slot *slot = c.slots; slot < c.slots + c.count; slot++) {
         shared_add(o->fs, slot_chunk(i.number, slot), i.layout, slot->blocks, 0);

@@ -344,7 +344,7 @@ static uint64_t apply_request(struct op *o, const struct msg_snapshot_put_back *
     case FORM_ATTRIBUTES:
         CHECK(p->count == 0 && p->next == 0); /* a directory has no chunks */
         (void)restore_into(o, p, &p->dir);
-        audit_rights(o, AUDIT_RESTORE, 0, &p->dir, slice_of(NULL, 0));
+        audit_rights(o, AUDIT_RESTORE, &(struct wire_caller){.uid = 0}, &p->dir, slice_of(NULL, 0));
         return p->dir.number;
     case FORM_CONTINUE:
         CHECK(p->victim.uid == 0 && (p->victim.mode & 07777) == 0); /* it is no user's file */

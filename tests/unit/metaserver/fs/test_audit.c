@@ -87,8 +87,34 @@ static void it_stays_within_its_size(void)
     machine_stop(&m);
 }
 
+static struct rec_audit_event event_numbered(uint64_t number)
+{
+    struct msg_audit_list_r r;
+    struct rec_audit_event e;
+    CHECK(ASK(&m, audit_list, number) == 0 && decode_audit_list_r(bytes_slice(&m.out), &r) == 0);
+    CHECK(r.first == number && rec_audit_event_next(&r.events.raw, &e));
+    return e;
+}
+
+static void only_a_command_gets_an_outcome_and_only_once(void)
+{
+    begin("1M");
+    CU_ASSERT_EQUAL(commit(5), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, audit_note, S("ann")), 0);
+    CU_ASSERT_EQUAL(event_numbered(1).outcome, AUDIT_UNKNOWN);
+    for (uint64_t number = 0; number < 3; number++) /* the last one does not exist */
+        CU_ASSERT_EQUAL(APPLY(&m, audit_result, number, ERR_EXISTS), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, audit_result, 1, 0), 0);
+    CU_ASSERT_EQUAL(event_numbered(0).outcome, AUDIT_UNKNOWN);
+    struct rec_audit_event e = event_numbered(1);
+    CU_ASSERT(e.outcome == AUDIT_REFUSED && e.error == ERR_EXISTS && slice_equal(e.user, S("ann")));
+    machine_check(&m);
+    machine_stop(&m);
+}
+
 CU_TestInfo audit_tests[] = {
     {"only_changes_are_events", only_changes_are_events},
     {"it_stays_within_its_size", it_stays_within_its_size},
+    {"only_a_command_gets_an_outcome_and_only_once", only_a_command_gets_an_outcome_and_only_once},
     CU_TEST_INFO_NULL,
 };
