@@ -361,6 +361,7 @@ struct client_file {
     uint64_t blocks_told;         /* and when the last commit was made */
     uint64_t growth, growth_told; /* the same of the bytes by which writes have raised the size */
     uint32_t writer_uid, writer_gid; /* of the last handle that wrote: the caller of commits */
+    uint8_t writer_marks;            /* the same */
     struct queued *place;            /* in the queue, for the commit of what is being written out */
     bool is_promised;                /* a close has returned before all data was written */
     bool has_write_backs;   /* among the dirty data: the file may have had its last close */
@@ -374,6 +375,7 @@ struct client_handle {
     struct list node; /* in file->handles */
     uint32_t flags;   /* enum open_flags */
     uint32_t uid, gid;
+    uint8_t marks;        /* the opener's CALLER_FOR_NFS_USER, which its writes carry */
     uint64_t errors_told; /* file->error_count this handle knows */
     unsigned uses;        /* flushes under way: a killed process releases before they end */
     bool released;        /* only waits for them */

@@ -126,19 +126,20 @@ void file_commit(struct client_file *f, uint64_t size_min, int64_t mtime_ns,
     op->inode = f->inode;
     if (slots->unsynced_count > 0)
         unflushed_note(file_map(f));
-    encode_meta_commit(&op->call.body,
-                       &(struct msg_meta_commit){
-                           .caller = {.uid = f->writer_uid, .gid = f->writer_gid},
-                           .inode = f->inode,
-                           .size_min = size_min,
-                           .mtime_ns = mtime_ns,
-                           .added = {.count = added, .items = records},
-                           .touched = {.count = count - added, .items = records + added},
-                           .unsynced = {.count = slots->unsynced_count, .items = slots->unsynced},
-                           .is_synced = slots->is_synced,
-                           .ownership = f->paid_ownership,
-                           .generation = f->dirty ? f->dirty_generation : file_map(f)->generation,
-                       });
+    encode_meta_commit(
+        &op->call.body,
+        &(struct msg_meta_commit){
+            .caller = {.uid = f->writer_uid, .gid = f->writer_gid, .flags = f->writer_marks},
+            .inode = f->inode,
+            .size_min = size_min,
+            .mtime_ns = mtime_ns,
+            .added = {.count = added, .items = records},
+            .touched = {.count = count - added, .items = records + added},
+            .unsynced = {.count = slots->unsynced_count, .items = slots->unsynced},
+            .is_synced = slots->is_synced,
+            .ownership = f->paid_ownership,
+            .generation = f->dirty ? f->dirty_generation : file_map(f)->generation,
+        });
     op->call.deadline_ms = deadline_ms;
     /* A rename that is queued behind this place relies on a synced commit. If the sync has failed,
      * leaving the place takes the rename back (D63), and the commit goes out alone. */

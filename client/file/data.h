@@ -338,6 +338,7 @@ struct data_call {
     size_t size, at;
     struct buf *buf;
     uint32_t uid, gid;
+    uint8_t marks;        /* of the handle */
     uint64_t errors_told; /* of the handle that writes */
     uint64_t lock_losses; /* of the client; gate_submit sets it */
     enum flush_kind flush;

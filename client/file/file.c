@@ -201,6 +201,7 @@ void file_wrote(struct client_file *f, const struct client_handle *h, uint64_t o
     f->dirty_mtime_ns = client_time_ns(f->c);
     f->writer_uid = h->uid;
     f->writer_gid = h->gid;
+    f->writer_marks = h->marks;
 }
 
 void file_cleaned(struct client_file *f)
@@ -329,6 +330,7 @@ struct client_handle *file_handle_create(struct client_file *f, const struct cli
     h->flags = flags;
     h->uid = who->uid;
     h->gid = who->gid;
+    h->marks = who->flags & CALLER_FOR_NFS_USER;
     h->errors_told = f->error_count;
     list_append(&f->handles, &h->node);
     return h;

@@ -106,7 +106,8 @@ static void on_renewed(void *arg, int status, const struct wire_attr *attr)
 static void renew(struct flush *flush)
 {
     struct client_file *f = flush->f;
-    struct client_caller writer = {.uid = f->writer_uid, .gid = f->writer_gid};
+    struct client_caller writer = {
+        .uid = f->writer_uid, .gid = f->writer_gid, .flags = f->writer_marks};
     flush->has_renewed = true;
     flush->stage = FLUSH_COMMIT;
     file_renew(f, &writer, true, client_deadline(f->c), on_renewed, flush);

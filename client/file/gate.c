@@ -105,7 +105,7 @@ static int check_generation(const struct data_call *call)
 
 static void renew_generation(const struct data_call *call)
 {
-    struct client_caller writer = {.uid = call->uid, .gid = call->gid};
+    struct client_caller writer = {.uid = call->uid, .gid = call->gid, .flags = call->marks};
     const struct client_caller *who = call->kind == CALL_RESIZE ? &call->resize->who : &writer;
     struct resize *renewal = resize_new(call->f->data, RESIZE_RENEW, who);
     renewal->by_handle = !is_truncate(call) || call->resize->by_handle;

@@ -197,6 +197,7 @@ void resize_tell_leader(struct resize *r)
         r->at_leader = true;
         f->writer_uid = r->who.uid;
         f->writer_gid = r->who.gid;
+        f->writer_marks = r->who.flags & CALLER_FOR_NFS_USER;
         struct commit_slots slots =
             commit_slots_take(r->fd, SLOTS_TOUCHED | (r->reserve_end != 0 ? SLOTS_MADE : 0u));
         file_commit(f, r->size, client_time_ns(f->c), &slots, r->deadline_ms, on_committed, r);

@@ -40,6 +40,7 @@ static void submit_write(const struct client_handle *h, struct data_call *call,
     call->deadline_ms = client_deadline(h->file->c);
     call->uid = h->uid;
     call->gid = h->gid;
+    call->marks = h->marks;
     call->errors_told = h->errors_told;
     /* A write-back that has missed the return of its delegation could overwrite another mount's
      * data (L66). */
@@ -123,7 +124,7 @@ void write_run(struct data_call *call)
     struct client_file *f = call->f;
     struct file_data *fd = file_data_get(f);
     struct client_data *data = f->c->data;
-    struct client_handle writer = {.uid = call->uid, .gid = call->gid};
+    struct client_handle writer = {.uid = call->uid, .gid = call->gid, .marks = call->marks};
     CHECK(!fd->gate_closed && fd->flushes_of_data == 0);
     CHECK(!delegs_was_lost(f->c, f->inode)); /* L16: it could overwrite newer data */
     int status = call->append ? place_append(call) : 0;

@@ -478,6 +478,7 @@ static void on_allocated(void *arg, int status)
 static void allocate(struct request *r)
 {
     struct client_caller who = request_anybody(r->req);
+    request_mark_nfs_user(r->req, &who);
     client_fallocate(r->file->handle, &who, r->how, r->offset - r->size, r->size, on_allocated, r);
 }
 

@@ -341,6 +341,7 @@ void ops_setattr(fuse_req_t req, fuse_ino_t inode, struct stat *st, int to_set,
     bool is_announced = set.valid == 0 && who.uid != 0;
     if (is_announced) /* the kernel has checked nothing: any user's chown(-1, -1) looks the same */
         who.flags = 0;
+    request_mark_nfs_user(req, &who);
     if (is_announced || is_for_writer || protocol_setattr_kills_setid(m->request, m->request_size))
         set.valid |= SETATTR_KILL_SUID;
     /* A refusal shows that this is the kernel's repeat after ESTALE, without a new lookup. The
@@ -527,6 +528,7 @@ void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t 
 void ops_link(fuse_req_t req, fuse_ino_t inode, fuse_ino_t new_parent, const char *new_name)
 {
     struct client_caller who = request_caller(req);
+    request_mark_nfs_user(req, &who);
     client_link(request_mount(req)->client, &who, inode, new_parent, slice_str(new_name), on_made,
                 request_in(req, new_parent, new_name));
 }

@@ -172,6 +172,8 @@ void ops_open(fuse_req_t req, fuse_ino_t inode, struct fuse_file_info *fi)
     uint32_t flags = convert_open_flags(fi->flags);
     struct client_caller who =
         flags & OPEN_TRUNCATE ? request_caller_with_groups(req) : request_caller(req);
+    if (flags & (OPEN_WRITE | OPEN_TRUNCATE))
+        request_mark_nfs_user(req, &who);
     struct request *r = request_new(req);
     r->inode = inode;
     r->is_direct = wants_direct(fi);

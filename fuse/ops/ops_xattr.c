@@ -198,7 +198,9 @@ static uint32_t convert_flags(int flags)
 static struct client_caller setter(fuse_req_t req, fuse_ino_t inode, const char *name)
 {
     bool is_acl = strcmp(name, XATTR_ACL) == 0 || strcmp(name, XATTR_DEFAULT_ACL) == 0;
-    return is_acl ? request_owner(req, inode) : request_caller(req);
+    struct client_caller who = is_acl ? request_owner(req, inode) : request_caller(req);
+    request_mark_nfs_user(req, &who);
+    return who;
 }
 
 void ops_setxattr(fuse_req_t req, fuse_ino_t inode, const char *name, const char *value,
@@ -208,7 +210,7 @@ void ops_setxattr(fuse_req_t req, fuse_ino_t inode, const char *name, const char
     /* An older kernel does not say whether the ACL clears the set-gid bit. So the caller counts as
      * unchecked, and the leader decides by its groups. */
     if (!request_mount(req)->kernel.has_long_setxattr && strcmp(name, XATTR_ACL) == 0)
-        who.flags = 0;
+        who.flags &= CALLER_FOR_NFS_USER;
     if (strcmp(name, TRASH_XATTR_WRITABLE) == 0)
         ops_mark_writable(req, inode);
     else if (strcmp(name, replicas_name) != 0)

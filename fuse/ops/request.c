@@ -7,6 +7,7 @@
 #include "fuse/ops/request.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
@@ -283,6 +284,25 @@ struct client_caller request_caller(fuse_req_t req)
 {
     return client_is_squashed(request_mount(req)->client) ? request_caller_with_groups(req)
                                                           : request_anybody(req);
+}
+
+void request_mark_nfs_user(fuse_req_t req, struct client_caller *who)
+{
+    enum { THREAD_MS = 1000 }; /* no thread id is used again so soon */
+    struct mount *m = request_mount(req);
+    pid_t thread = fuse_req_ctx(req)->pid;
+    if (fuse_req_ctx(req)->uid != 0 || thread == 0)
+        return;
+    if (m->last_root.thread != thread || loop_now_ms() >= m->last_root.until_ms) {
+        struct caller_family caller = caller_family(thread);
+        if (caller.process != thread)
+            caller = caller_family(caller.process); /* threads have names of their own */
+        m->last_root.thread = thread;
+        m->last_root.until_ms = loop_now_ms() + THREAD_MS;
+        m->last_root.is_nfs_server = strcmp(caller.name, "ganesha.nfsd") == 0;
+    }
+    if (m->last_root.is_nfs_server)
+        who->flags |= CALLER_FOR_NFS_USER;
 }
 
 struct client_caller request_creator(fuse_req_t req, mode_t mode)

@@ -128,6 +128,9 @@ struct client_caller request_creator(fuse_req_t req, mode_t mode);
 /* For what only an owner may do. The leader checks that itself (L33). So a caller whose
  * capabilities cover the owner and group that the mount knows of goes by their ids. */
 struct client_caller request_owner(fuse_req_t req, uint64_t inode);
+/* Marks the caller of a change if it is NFS-Ganesha as root. Ganesha checks a user's rights itself,
+ * and then opens, links and sets attributes as root, whom the audit log must not blame. */
+void request_mark_nfs_user(fuse_req_t req, struct client_caller *who);
 /* For requests that the leader allows to any user. Never has groups. */
 struct client_caller request_anybody(fuse_req_t req);
 

@@ -43,6 +43,11 @@ struct mount {
     bool is_refusing;          /* it is a WRITE that must fail */
     struct lock_filter *lock_filter;
     struct removers *removers;
+    struct {
+        pid_t thread;
+        uint64_t until_ms;
+        bool is_nfs_server;
+    } last_root; /* a cache for request_mark_nfs_user */
     bool init_done, ready, ended;
     unsigned long flags;      /* MS_RDONLY and so on; a remount changes them */
     bool live_inodes;         /* st_ino has no prefix of a snapshot */
