@@ -7,6 +7,7 @@ noinst_LIBRARIES += %D%/libadmin.a
     %D%/check/examine.c %D%/check/examine.h \
     %D%/check/snapped.c %D%/check/snapped.h \
     %D%/check/spool.c %D%/check/spool.h \
+    %D%/report/audit_groups.c %D%/report/audit_groups.h \
     %D%/report/audit_log.c %D%/report/audit_log.h \
     %D%/report/clients.c %D%/report/clients.h \
     %D%/report/clocks.c %D%/report/clocks.h \

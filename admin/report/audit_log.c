@@ -14,6 +14,10 @@
  * older than the end of the fetched log. So an inode without a later move in that log was in the
  * same place from the event until the listing. A last pass calls the caller's function.
  *
+ * A follower reads in *rounds*, and must not list a large directory again in each. So at the end
+ * of a round, its events are applied to the listings. The listings are dropped if a move may be
+ * missing from the events, and one that lacks a wanted name is fetched again.
+ *
  * The events are kept encoded in `rows`, with their positions in `offsets`. `paths` caches the
  * paths of directories, and is emptied at each event that may change one. */
 #include "admin/report/audit_log.h"
@@ -33,7 +37,30 @@
 enum {
     DEPTH_MAX = 16384, /* after a gap in the log, the places may form a cycle */
     PATHS_KEPT = 4096,
+    NAMES_KEPT = 1000000, /* about 100 MB; above it, a round keeps only the listings that it used */
 };
+
+/* A read waits for the outcome of a command while its event is younger than this. */
+#define OUTCOME_WAIT_NS INT64_C(5000000000)
+
+struct directory {
+    uint64_t parent;       /* 0: it is gone */
+    uint64_t listed_round; /* 0: it is not listed */
+    uint64_t used_round;
+    struct map names; /* inode -> text */
+};
+
+static void free_directory(struct directory *take_d)
+{
+    map_release_and_free(&take_d->names);
+    free(take_d);
+}
+
+static void forget_directories(struct audit_log *l)
+{
+    MAP_EACH(e, &l->directories)
+        free_directory(map_remove(&l->directories, e->key));
+}
 
 /* ---- events ---- */
 
@@ -46,6 +73,11 @@ static struct rec_audit_event event_at(const struct audit_log *l, size_t index)
     return event;
 }
 
+static bool is_move(const struct rec_audit_event *e)
+{
+    return e->kind != AUDIT_ADMIN && e->kind != AUDIT_PURGE && e->name.size > 0;
+}
+
 /* Appends events. For each inode, l->moves gets the indexes of the events that change its names,
  * as an array of size_t in a struct bytes. */
 static void take_events(struct audit_log *l, struct slice raw)
@@ -55,7 +87,9 @@ static void take_events(struct audit_log *l, struct slice raw)
     bytes_append(&l->rows, raw.data, raw.size);
     for (; rec_audit_event_next(&raw, &e); offset = l->rows.size - raw.size, l->count++) {
         bytes_append(&l->offsets, &offset, sizeof offset);
-        if (e.kind == AUDIT_ADMIN || e.kind == AUDIT_PURGE || e.name.size == 0)
+        if (e.kind == AUDIT_ADMIN && slice_equal(e.name, slice_str(msg_name(MSG_config_set))))
+            forget_directories(l); /* it may have turned the log off or on */
+        if (!is_move(&e))
             continue;
         struct bytes *moves = map_get(&l->moves, e.inode);
         if (!moves)
@@ -95,11 +129,11 @@ static void fetch_events(struct audit_log *l, int64_t since_ns)
 
 /* ---- the present ---- */
 
-struct directory {
-    uint64_t parent; /* 0: it is gone */
-    bool is_listed;
-    struct map names; /* inode -> text */
-};
+static void add_name(struct directory *d, uint64_t inode, struct slice name)
+{
+    if (!map_get(&d->names, inode)) /* a name that is there may be borrowed */
+        (void)map_put(&d->names, inode, memcpy(xcalloc(name.size + 1, 1), name.data, name.size));
+}
 
 /* Fetches the directory's parent and, if `lists`, its names. The cursor UINT64_MAX asks for no
  * names. */
@@ -110,33 +144,88 @@ static void fetch_directory(struct audit_log *l, uint64_t inode, bool lists, str
     struct rec_audit_name entry;
     int status;
     l->has_asked = true;
-    d->is_listed = lists;
+    d->listed_round = lists ? l->round : 0;
     do {
         status = admin_ask(l->client, MESSAGE(audit_names, .dir = inode, .after = r.next),
                            MSG_audit_names_r, &out, &l->why);
         if (status == 0 && (status = decode_audit_names_r(bytes_slice(&out), &r)) == 0)
             d->parent = d->parent ? d->parent : r.parent;
-        while (status == 0 && rec_audit_name_next(&r.names.raw, &entry)) {
-            char *name = memcpy(xcalloc(entry.name.size + 1, 1), entry.name.data, entry.name.size);
-            free(map_put(&d->names, entry.inode, name));
-        }
+        while (status == 0 && rec_audit_name_next(&r.names.raw, &entry))
+            add_name(d, entry.inode, entry.name);
     } while (status == 0 && r.next != 0);
     if (status != -ERR_NO_ENTRY && status != -ERR_NOT_DIR)
         l->status = status;
     bytes_release(&out);
 }
 
-static const struct directory *directory_of(struct audit_log *l, uint64_t inode, bool lists)
+static struct directory *directory_of(struct audit_log *l, uint64_t inode)
 {
     struct directory *d = map_get(&l->directories, inode);
-    bool is_new = d == NULL;
-    if (is_new) {
+    if (!d) {
         (void)map_put(&l->directories, inode, d = xcalloc(1, sizeof *d));
-        map_init(&d->names, l->moves.seed);
+        map_init(&d->names, l->directories.seed);
     }
-    if (l->status == 0 && (is_new || (lists && !d->is_listed)))
-        fetch_directory(l, inode, lists, d);
+    d->used_round = l->round;
     return d;
+}
+
+static uint64_t parent_of(struct audit_log *l, uint64_t dir)
+{
+    bool is_new = map_get(&l->directories, dir) == NULL;
+    struct directory *d = directory_of(l, dir);
+    if (l->status == 0 && is_new)
+        fetch_directory(l, dir, false, d);
+    return d->parent;
+}
+
+/* NULL: the inode has no name in that directory. A listing holds one name of each inode, so after
+ * that name's removal, only a new listing shows another. */
+static const char *name_in(struct audit_log *l, uint64_t dir, uint64_t inode)
+{
+    struct directory *d = directory_of(l, dir);
+    if (l->status == 0 && d->listed_round != l->round && !map_get(&d->names, inode))
+        fetch_directory(l, dir, true, d);
+    return map_get(&d->names, inode);
+}
+
+/* Applies a move to the listings. A listing may be newer than the move. That does no harm, because
+ * the later moves follow, and place_at prefers them to a listing until then. */
+static void apply_move(struct audit_log *l, const struct rec_audit_event *e)
+{
+    bool is_rename = e->kind == AUDIT_RENAME;
+    uint64_t new_dir = is_rename ? e->new_dir : e->dir;
+    struct directory *from = map_get(&l->directories, e->dir);
+    struct directory *to = map_get(&l->directories, new_dir);
+    struct directory *moved = map_get(&l->directories, e->inode);
+    if (from && (is_rename || e->kind == AUDIT_REMOVE)) {
+        const char *known = map_get(&from->names, e->inode);
+        if (known && slice_equal(slice_str(known), e->name))
+            free(map_remove(&from->names, e->inode));
+    }
+    if (e->kind == AUDIT_REMOVE)
+        return;
+    if (to)
+        add_name(to, e->inode, is_rename ? e->new_name : e->name);
+    if (moved)
+        moved->parent = new_dir;
+}
+
+/* Brings the listings up to the end of this round. */
+static void keep_directories(struct audit_log *l)
+{
+    size_t name_count = 0;
+    for (size_t i = 0; i < l->read_count; i++) {
+        struct rec_audit_event e = event_at(l, i);
+        if (is_move(&e))
+            apply_move(l, &e);
+    }
+    MAP_EACH(e, &l->directories)
+        name_count += 1 + ((const struct directory *)e->value)->names.count;
+    if (name_count <= NAMES_KEPT)
+        return;
+    MAP_EACH(e, &l->directories)
+        if (((const struct directory *)e->value)->used_round != l->round)
+            free_directory(map_remove(&l->directories, e->key));
 }
 
 /* ---- paths ---- */
@@ -174,8 +263,8 @@ static struct place place_at(struct audit_log *l, size_t index, uint64_t inode, 
             (dir == 0 || move.dir == dir))
             return (struct place){move.dir, move.name};
     }
-    dir = dir != 0 ? dir : directory_of(l, inode, false)->parent;
-    const char *name = dir != 0 ? map_get(&directory_of(l, dir, true)->names, inode) : NULL;
+    dir = dir != 0 ? dir : parent_of(l, inode);
+    const char *name = dir != 0 ? name_in(l, dir, inode) : NULL;
     if (name)
         return (struct place){dir, slice_str(name)};
     return last.kind == AUDIT_REMOVE ? given : (struct place){dir, slice_of(NULL, 0)};
@@ -260,7 +349,7 @@ static char *path_at(struct audit_log *l, size_t index, uint64_t inode, struct p
     return text;
 }
 
-static bool is_within(const char *path, const char *top)
+bool audit_path_is_within(const char *path, const char *top)
 {
     size_t size = strcmp(top, "/") == 0 ? 0 : strlen(top);
     return strncmp(path, top, size) == 0 && (path[size] == '\0' || path[size] == '/');
@@ -274,7 +363,7 @@ static bool may_match(struct audit_log *l, const struct audit_filter *f, size_t 
     if (!f->path || meets || e->dir == 0 || e->dir == ROOT_INODE)
         return true;
     char *dir = path_at(l, index, e->dir, place_at(l, index, e->dir, 0), f->inode, &meets);
-    meets = meets || is_within(dir, f->path) || is_within(f->path, dir);
+    meets = meets || audit_path_is_within(dir, f->path) || audit_path_is_within(f->path, dir);
     free(dir);
     return meets;
 }
@@ -292,7 +381,9 @@ static bool resolve(struct audit_log *l, const struct audit_filter *f, size_t in
     if (S_ISDIR(e.mode) && e.name.size > 0 &&
         (e.kind != AUDIT_CREATE || map_get(&l->paths, e.inode)))
         forget_paths(l);
-    if (e.time_ns < f->since_ns)
+    if (e.time_ns < f->since_ns || (f->has_until && e.time_ns >= f->until_ns))
+        return false;
+    if (e.kind < AUDIT_KINDS && (f->skipped_kinds >> e.kind & 1))
         return false;
     if (e.kind == AUDIT_ADMIN)
         return !f->path;
@@ -304,10 +395,12 @@ static bool resolve(struct audit_log *l, const struct audit_filter *f, size_t in
     if (e.kind == AUDIT_RENAME)
         ret->new_path =
             path_at(l, index, e.inode, (struct place){e.new_dir, e.new_name}, f->inode, &meets);
-    if (!f->path || meets || is_within(ret->path, f->path))
+    if (!f->path || meets || audit_path_is_within(ret->path, f->path))
         return true;
-    return ret->new_path && (map_get(f->above, e.inode) || is_within(ret->new_path, f->path) ||
-                             is_within(f->path, ret->path) || is_within(f->path, ret->new_path));
+    return ret->new_path &&
+           (map_get(f->above, e.inode) || audit_path_is_within(ret->new_path, f->path) ||
+            audit_path_is_within(f->path, ret->path) ||
+            audit_path_is_within(f->path, ret->new_path));
 }
 
 /* ---- all of it ---- */
@@ -325,28 +418,60 @@ static void resolve_all(struct audit_log *l, const struct audit_filter *f, audit
     }
 }
 
-static void release(struct audit_log *l)
+/* The number of fetched events before the first command whose outcome is worth waiting for. */
+static size_t count_settled(const struct audit_log *l)
 {
+    int64_t now_ns = wall_now_ns();
+    for (size_t i = 0; i < l->count; i++) {
+        struct rec_audit_event e = event_at(l, i);
+        bool is_recent =
+            e.time_ns > now_ns - OUTCOME_WAIT_NS && e.time_ns < now_ns + OUTCOME_WAIT_NS;
+        if (e.kind == AUDIT_ADMIN && e.outcome == AUDIT_UNKNOWN && is_recent)
+            return i;
+    }
+    return l->count;
+}
+
+static void end_round(struct audit_log *l)
+{
+    if (l->status == 0 && l->is_on)
+        keep_directories(l);
+    else
+        forget_directories(l);
     MAP_EACH(e, &l->moves)
         bytes_release(e->value);
-    MAP_EACH(e, &l->directories)
-        map_release_and_free(&((struct directory *)e->value)->names);
     map_release_and_free(&l->moves);
-    map_release_and_free(&l->directories);
     map_release_and_free(&l->paths);
     bytes_release(&l->rows);
     bytes_release(&l->offsets);
 }
 
-int audit_log_read(struct blocking_client *client, const struct audit_filter *filter,
-                   audit_entry_fn *each, void *arg, struct audit_log *ret_log, struct err_text *why)
+void audit_log_init(struct audit_log *l, struct blocking_client *client)
 {
-    struct audit_log *l = ret_log;
-    *l = (struct audit_log){.client = client, .first = filter->from};
-    map_init(&l->moves, (uint64_t)wall_now_ns());
-    map_init(&l->directories, l->moves.seed);
+    *l = (struct audit_log){.client = client};
+    map_init(&l->directories, (uint64_t)wall_now_ns());
+}
+
+void audit_log_release(struct audit_log *l)
+{
+    forget_directories(l);
+    map_release(&l->directories);
+}
+
+int audit_log_read(struct audit_log *l, const struct audit_filter *filter, audit_entry_fn *each,
+                   void *arg, struct err_text *why)
+{
+    uint64_t next = l->first + l->read_count;
+    *l = (struct audit_log){.client = l->client,
+                            .first = filter->from,
+                            .directories = l->directories,
+                            .round = l->round + 1};
+    map_init(&l->moves, l->directories.seed);
     fetch_events(l, filter->since_ns);
-    l->read_count = l->count;
+    if (l->first != next) /* the events between are missing */
+        forget_directories(l);
+    l->read_count = count_settled(l);
+    l->awaits_outcome = l->read_count < l->count;
     for (l->has_asked = true; l->status == 0 && l->has_asked;) {
         l->has_asked = false;
         resolve_all(l, filter, NULL, NULL);
@@ -354,19 +479,24 @@ int audit_log_read(struct blocking_client *client, const struct audit_filter *fi
             fetch_events(l, 0);
     }
     resolve_all(l, filter, each, arg); /* it asks nothing, so it cannot fail half-way */
-    release(l);
+    end_round(l);
     *why = l->why;
     return l->status;
 }
 
-int audit_log_find_start(struct blocking_client *client, int64_t *ret_ns, struct err_text *why)
+int audit_log_find_start(struct blocking_client *client, struct audit_start *ret_start,
+                         struct err_text *why)
 {
     struct bytes out = {0};
     struct msg_audit_list_r r = {.first = 0};
     struct rec_audit_event oldest;
     int status = admin_ask(client, MESSAGE(audit_list), MSG_audit_list_r, &out, why);
     status = status ? status : decode_audit_list_r(bytes_slice(&out), &r);
-    *ret_ns = r.first > 0 && rec_audit_event_next(&r.events.raw, &oldest) ? oldest.time_ns : 0;
+    if (status == 0 && rec_audit_event_next(&r.events.raw, &oldest))
+        *ret_start =
+            (struct audit_start){r.first > 0 ? AUDIT_LOG_ROTATED : AUDIT_LOG_WHOLE, oldest.time_ns};
+    else if (status == 0)
+        *ret_start = (struct audit_start){.state = AUDIT_LOG_EMPTY};
     bytes_release(&out);
     return status;
 }

@@ -1,5 +1,6 @@
 /* cairn audit: prints who has changed what, as text or JSON, and warns of gaps in the audit log.
  *
+ * Text for people is grouped, unless it must appear at once (--follow). JSON has each event.
  * The number of events has no limit, so printing an event takes no scratch memory. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,9 +9,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "admin/report/audit_log.h"
+#include "admin/report/audit_groups.h"
 #include "admin/report/owners.h"
-#include "admin/report/snapshots.h"
+#include "admin/text/date.h"
 #include "admin/text/json.h"
 #include "common/base/conf.h"
 #include "common/base/escape.h"
@@ -21,7 +22,10 @@
 
 #define NS_PER_S 1000000000
 
-enum { FOLLOW_S = 1 };
+enum {
+    FOLLOW_US = 1000000,
+    OUTCOME_POLL_US = 100000, /* the leader records outcomes at its ticks */
+};
 
 static const char *const kind_names[AUDIT_KINDS] = {
     [AUDIT_ADMIN] = "admin",   [AUDIT_CREATE] = "create", [AUDIT_LINK] = "link",
@@ -30,11 +34,24 @@ static const char *const kind_names[AUDIT_KINDS] = {
     [AUDIT_XATTR] = "xattr",   [AUDIT_WRITE] = "write",
 };
 
+static const char *const outcome_names[] = {
+    [AUDIT_UNKNOWN] = "unknown", [AUDIT_DONE] = "done", [AUDIT_REFUSED] = "refused"};
+
+/* Whom an event names in place of a user, because its uid is not that of the person who acted. */
+struct stand_in {
+    const char *text, *json;
+};
+static const struct stand_in nfs_user = {"an NFS user", "nfs"};
+static const struct stand_in administrator = {"an administrator", "admin_command"};
+
 struct printer {
-    bool is_json;
+    enum { PRINT_GROUPS, PRINT_EVENTS, PRINT_JSON } form;
     uint32_t uid;     /* only this user's events; OWNER_DEFAULT = all */
     struct map names; /* uid -> text */
+    struct audit_groups groups;
     uint64_t count;
+    uint64_t unnamed_count; /* events that `uid` has left out, although they may be that user's */
+    bool has_summaries;
 };
 
 /* ---- one event ---- */
@@ -47,6 +64,16 @@ static const char *user_name(struct printer *p, uint32_t uid)
         (void)owner_name(owner_of(0, OWNER_USER, uid), name);
     }
     return name;
+}
+
+/* NULL: the event names its user. A change without a session is a step of a command, such as
+ * `cairn snapshot restore`, whose own event names the user. */
+static const struct stand_in *stand_in_of(const struct rec_audit_event *e)
+{
+    if (e->is_for_nfs_user)
+        return &nfs_user;
+    bool has_session = e->host.size > 0 || e->key.size > 0 || e->uid != 0;
+    return e->kind == AUDIT_ADMIN || has_session ? NULL : &administrator;
 }
 
 /* The event of a command names its user by a text, which is a name or a uid. */
@@ -77,6 +104,13 @@ static const char *kind_name(const struct rec_audit_event *e)
     return e->kind < AUDIT_KINDS ? kind_names[e->kind] : "other";
 }
 
+static const char *outcome_name(const struct rec_audit_event *e)
+{
+    if (e->kind != AUDIT_ADMIN) /* a change is recorded together with its effect */
+        return outcome_names[AUDIT_DONE];
+    return outcome_names[e->outcome <= AUDIT_REFUSED ? e->outcome : AUDIT_UNKNOWN];
+}
+
 static void set_text(json_t *line, const char *name, struct slice text)
 {
     if (text.size > 0)
@@ -91,11 +125,12 @@ static void set_change(json_t *line, const struct audit_entry *entry)
     (void)snprintf(inode, sizeof inode, "%llu", (unsigned long long)e->inode);
     set_text(line, "path", slice_str(entry->path));
     set_text(line, "new_path", slice_str(entry->new_path ? entry->new_path : ""));
+    if (!stand_in_of(e))
+        (void)json_object_set_new(line, "uid", json_of_number(e->uid));
     (void)json_object_update_new(
-        line, json_pack("{s:o s:s s:s s:s s:o s:o}", "uid", json_of_number(e->uid), "inode", inode,
-                        "type", type_name(e->mode), "mode", mode, "owner_uid",
-                        json_of_number(ownership_id(e->ownership, OWNER_USER)), "owner_gid",
-                        json_of_number(ownership_id(e->ownership, OWNER_GROUP))));
+        line, json_pack("{s:s s:s s:s s:o s:o}", "inode", inode, "type", type_name(e->mode), "mode",
+                        mode, "owner_uid", json_of_number(ownership_id(e->ownership, OWNER_USER)),
+                        "owner_gid", json_of_number(ownership_id(e->ownership, OWNER_GROUP))));
     set_text(line, e->kind == AUDIT_XATTR ? "attribute" : "program", e->text);
 }
 
@@ -107,9 +142,14 @@ static void print_json(struct printer *p, const struct audit_entry *entry)
     if (gmtime_r(&(time_t){e->time_ns / NS_PER_S}, &tm))
         (void)strftime(seconds, sizeof seconds, "%Y-%m-%dT%H:%M:%S", &tm);
     (void)snprintf(when, sizeof when, "%s.%03dZ", seconds, abs((int)(e->time_ns / 1000000 % 1000)));
-    json_t *line = json_pack("{s:o s:s s:s}", "number", json_of_number(entry->number), "time", when,
-                             "action", kind_name(e));
-    set_text(line, "user", user_of(p, e));
+    json_t *line = json_pack("{s:o s:s s:s s:s}", "number", json_of_number(entry->number), "time",
+                             when, "action", kind_name(e), "outcome", outcome_name(e));
+    if (e->outcome == AUDIT_REFUSED)
+        set_text(line, "error", slice_str(err_text(e->error)));
+    if (stand_in_of(e))
+        set_text(line, "user_unknown", slice_str(stand_in_of(e)->json));
+    else
+        set_text(line, "user", user_of(p, e));
     set_text(line, "host", e->host);
     set_text(line, "key", e->key);
     if (e->kind == AUDIT_ADMIN) {
@@ -135,63 +175,167 @@ static const char *escape_word(struct slice text, char *ret_text, size_t size)
     return ret_text;
 }
 
-static void print_text(struct printer *p, const struct audit_entry *entry)
+/* "ann on pc7 (key pc7)" */
+static void print_actor(struct printer *p, const struct rec_audit_event *e)
 {
-    const struct rec_audit_event *e = &entry->event;
-    char when[TEXT_SIZE] = "", user[2 * OWNER_NAME_SIZE], host[2 * AUDIT_TEXT_MAX];
-    char key[2 * OWNER_NAME_SIZE], text[4 * AUDIT_TEXT_MAX + 1], detail[sizeof text + 8] = "";
-    struct tm tm;
-    if (localtime_r(&(time_t){e->time_ns / NS_PER_S}, &tm))
-        (void)strftime(when, sizeof when, "%Y-%m-%d %H:%M:%S", &tm);
-    (void)escape_text(e->text, text, sizeof text);
-    if (e->kind == AUDIT_CHMOD)
-        (void)snprintf(detail, sizeof detail, " (%04o)", e->mode & 07777);
-    else if (e->kind == AUDIT_CHOWN)
-        (void)snprintf(detail, sizeof detail, " (%u:%u)", ownership_id(e->ownership, OWNER_USER),
-                       ownership_id(e->ownership, OWNER_GROUP));
-    else if (e->kind == AUDIT_ADMIN)
-        (void)snprintf(detail, sizeof detail, " (%s)", escape_text(e->name, key, sizeof key));
-    else if (*text)
-        (void)snprintf(detail, sizeof detail, " (%s)", text);
-    (void)escape_word(user_of(p, e), user, sizeof user);
-    (void)printf("%s  %s on %s%s%s%s  %s  ", when, *user ? user : "?",
-                 e->host.size ? escape_word(e->host, host, sizeof host) : "a server",
-                 e->key.size ? " (key " : "", escape_text(e->key, key, sizeof key),
-                 e->key.size ? ")" : "", kind_name(e));
-    (void)text_print_name(stdout, entry->path ? entry->path : text);
-    if (entry->new_path) {
-        (void)fputs(" -> ", stdout);
-        (void)text_print_name(stdout, entry->new_path);
-    }
-    (void)puts(detail);
+    char user[2 * OWNER_NAME_SIZE], host[2 * AUDIT_TEXT_MAX], key[2 * OWNER_NAME_SIZE];
+    const struct stand_in *stand_in = stand_in_of(e);
+    const char *who = stand_in ? stand_in->text : escape_word(user_of(p, e), user, sizeof user);
+    (void)printf("%s on %s", *who ? who : "an unknown user",
+                 e->host.size ? escape_word(e->host, host, sizeof host) : "a server");
+    if (e->key.size > 0)
+        (void)printf(" (key %s)", escape_text(e->key, key, sizeof key));
 }
 
-static void print_entry(void *arg, const struct audit_entry *entry)
+/* The outcome precedes the command line, whose text could otherwise imitate it. */
+static void print_command(const struct rec_audit_event *e)
+{
+    char text[4 * AUDIT_TEXT_MAX + 1];
+    if (e->outcome == AUDIT_REFUSED)
+        (void)printf("refused (%s): ", err_text(e->error));
+    else
+        (void)fputs(e->outcome == AUDIT_DONE ? "done: " : "outcome unknown: ", stdout);
+    (void)text_print_name(stdout, escape_text(e->text, text, sizeof text));
+    if (e->name.size > 0)
+        (void)printf(" (%s)", escape_text(e->name, text, sizeof text));
+}
+
+static void print_change(const struct rec_audit_event *e, const char *path, const char *new_path)
+{
+    char text[4 * AUDIT_TEXT_MAX + 1];
+    (void)text_print_name(stdout, path);
+    if (new_path) {
+        (void)fputs(" -> ", stdout);
+        (void)text_print_name(stdout, new_path);
+    }
+    if (e->kind == AUDIT_CHMOD)
+        (void)printf(" (%04o)", e->mode & 07777);
+    else if (e->kind == AUDIT_CHOWN)
+        (void)printf(" (%u:%u)", ownership_id(e->ownership, OWNER_USER),
+                     ownership_id(e->ownership, OWNER_GROUP));
+    else if (e->text.size > 0)
+        (void)printf(" (%s)", escape_text(e->text, text, sizeof text));
+}
+
+/* "202 events in 1.3 s at and below " */
+static void print_extent(const struct audit_summary *s, int64_t first_ns)
+{
+    char count[TEXT_SIZE], duration[TEXT_SIZE];
+    uint64_t ms = s->last_ns > first_ns ? (uint64_t)(s->last_ns - first_ns) / 1000000 : 0;
+    const char *where = ":";
+    if (s->has_top_event)
+        where = s->has_other_event ? " at and below" : " at";
+    else if (s->has_other_event)
+        where = " below";
+    (void)printf("%s events in %s%s ", text_count(s->count, count), text_duration(ms, duration),
+                 where);
+}
+
+static void print_line(void *arg, const struct audit_entry *entry,
+                       const struct audit_summary *summary)
 {
     struct printer *p = arg;
     const struct rec_audit_event *e = &entry->event;
+    char when[TEXT_SIZE];
+    (void)printf("%s  ", date_text(e->time_ns, when));
+    print_actor(p, e);
+    (void)printf("  %s  ", kind_name(e));
+    if (summary) {
+        print_extent(summary, e->time_ns);
+        p->has_summaries = true;
+    }
+    if (e->kind == AUDIT_ADMIN)
+        print_command(e);
+    else if (summary)
+        print_change(e, summary->top, summary->new_top);
+    else
+        print_change(e, entry->path, entry->new_path);
+    (void)putchar('\n');
+}
+
+static void take_entry(void *arg, const struct audit_entry *entry)
+{
+    struct printer *p = arg;
+    const struct rec_audit_event *e = &entry->event;
+    if (p->uid != OWNER_DEFAULT && stand_in_of(e)) {
+        p->unnamed_count++;
+        return;
+    }
     if (p->uid != OWNER_DEFAULT && !slice_equal(user_of(p, e), slice_str(user_name(p, p->uid))))
         return;
     p->count++;
-    (p->is_json ? print_json : print_text)(p, entry);
+    if (p->form == PRINT_GROUPS)
+        audit_groups_add(&p->groups, entry);
+    else if (p->form == PRINT_EVENTS)
+        print_line(p, entry, NULL);
+    else
+        print_json(p, entry);
 }
 
 /* ---- the command ---- */
 
-static void parse_options(const struct arguments *a, struct audit_filter *f, struct printer *p)
+static unsigned parse_kind(struct slice name)
 {
-    const char *since = option_text(a, "since"), *from = option_text(a, "from");
-    const char *user = option_text(a, "user");
+    for (unsigned kind = 0; kind < AUDIT_KINDS; kind++)
+        if (slice_equal(name, slice_str(kind_names[kind])))
+            return kind;
+    char known[AUDIT_KINDS * TEXT_SIZE];
+    size_t size = 0;
+    for (unsigned kind = 0; kind < AUDIT_KINDS; kind++)
+        size += (size_t)snprintf(known + size, sizeof known - size, " %s", kind_names[kind]);
+    die(EXIT_USAGE, "--action: \"%.*s\" is not an action\n  the actions are:%s", (int)name.size,
+        (const char *)name.data, known);
+}
+
+/* Returns a bit for each kind that the --action options name. */
+static uint32_t parse_kinds(const struct arguments *a)
+{
+    uint32_t kinds = 0;
+    for (unsigned i = 0; i < a->repeated_count; i++) {
+        const char *at = a->repeated[i].value;
+        do {
+            size_t size = strcspn(at, ",");
+            kinds |= 1u << parse_kind(slice_of(at, size));
+            at += size;
+        } while (*at++ == ',');
+    }
+    return kinds;
+}
+
+static void parse_filter(const struct arguments *a, struct audit_filter *f)
+{
+    const char *since = option_text(a, "since"), *until = option_text(a, "until");
+    const char *from = option_text(a, "from");
     struct err_text why = {""};
-    uint64_t age_ms = 0;
-    if (since && conf_parse_time(since, &age_ms, &why) != 0)
+    int64_t now_ns = wall_now_ns();
+    if (since && date_parse(since, now_ns, &f->since_ns, &why) != 0)
         die(EXIT_USAGE, "--since: %s", why.text);
+    if (until && date_parse(until, now_ns, &f->until_ns, &why) != 0)
+        die(EXIT_USAGE, "--until: %s", why.text);
     if (from && conf_parse_number(from, &f->from, &why) != 0)
         die(EXIT_USAGE, "--from: %s", why.text);
+    if (since && until && f->until_ns <= f->since_ns)
+        die(EXIT_USAGE, "--until must be later than --since; a date means the start of that day");
+    if (until && option_given(a, "follow"))
+        die(EXIT_USAGE, "--follow never ends, so it cannot be combined with --until");
+    f->has_until = until != NULL;
+    uint32_t kinds = parse_kinds(a);
+    f->skipped_kinds = kinds != 0 ? ~kinds : 0;
+    if (kinds == 1u << AUDIT_ADMIN && a->word_count > 0)
+        die(EXIT_USAGE, "the events of commands have no path; run --action admin without one");
+}
+
+static void parse_printer(const struct arguments *a, struct printer *p)
+{
+    const char *user = option_text(a, "user");
+    struct err_text why = {""};
+    *p = (struct printer){.form = PRINT_GROUPS, .uid = OWNER_DEFAULT};
+    if (a->is_json)
+        p->form = PRINT_JSON;
+    else if (option_given(a, "all") || option_given(a, "follow"))
+        p->form = PRINT_EVENTS;
     if (user && owner_parse(OWNER_USER, user, &p->uid, &why) != 0)
         die(EXIT_USAGE, "--user: %s", why.text);
-    if (since && age_ms < (uint64_t)wall_now_ns() / 1000000)
-        f->since_ns = wall_now_ns() - (int64_t)age_ms * 1000000;
 }
 
 /* Drops repeated and final slashes, as the paths of events lack them. */
@@ -269,65 +413,97 @@ static int report_gaps(const struct audit_log *log, uint64_t from, bool is_conti
     return !log->is_on && log->end == 0 ? EXIT_NOTHING : code;
 }
 
-static int read_log(const struct arguments *a, struct blocking_client *b, struct audit_filter *f,
-                    struct printer *p)
+/* Reads until the end that the log has at the first reply, or for ever with --follow. Returns 0 or
+ * an error; `*ret_code` is the exit code for the gaps that it has met. */
+static int read_log(const struct arguments *a, struct audit_log *log, struct audit_filter *f,
+                    struct printer *p, int *ret_code, struct err_text *why)
 {
-    bool follows = option_given(a, "follow");
-    int code = EXIT_GOOD;
-    for (bool is_first = true;; is_first = false) {
-        struct audit_log log;
-        struct err_text why = {""};
-        int status = audit_log_read(b, f, print_entry, p, &log, &why);
-        if (status == -ERR_NOT_SUPPORTED)
-            die(EXIT_REFUSED,
-                "the audit log needs release 0.8.0 on the servers; see: cairn upgrade");
-        if (!follows || !may_come_back(status))
-            die_if_error(status, &why);
+    bool follows = option_given(a, "follow"), is_first = true;
+    uint64_t end = 0;
+    *ret_code = EXIT_GOOD;
+    for (;;) {
+        int status = audit_log_read(log, f, take_entry, p, why);
+        if (status != 0 && (!follows || !may_come_back(status)))
+            return status;
         if (status == 0) {
             bool is_continued = !is_first || (option_given(a, "from") && f->since_ns == 0);
-            code = report_gaps(&log, f->from, is_continued, is_first);
-            if (log.end < f->from) /* the same numbers now mean other events */
-                return code;
-            f->from = log.first + log.read_count;
+            int code = report_gaps(log, f->from, is_continued, is_first);
+            if (code != EXIT_GOOD)
+                *ret_code = code;
+            if (log->end < f->from) /* the same numbers now mean other events */
+                return 0;
+            f->from = log->first + log->read_count;
+            end = is_first ? log->end : end;
+            is_first = false;
         }
-        if (!follows || fflush(stdout) != 0)
-            return code;
-        (void)sleep(FOLLOW_S);
+        if (follows ? fflush(stdout) != 0 : !log->awaits_outcome || f->from >= end)
+            return 0;
+        (void)usleep(follows ? FOLLOW_US : OUTCOME_POLL_US);
     }
 }
 
-/* Any user can push old events out of the log, so their absence proves nothing. */
+/* Says how far back the log reaches, unless that is further than the question. Any user can push
+ * old events out of the log, so their absence proves nothing. */
 static int report_start(struct blocking_client *b, const struct audit_filter *f,
                         const struct printer *p)
 {
     char when[TEXT_SIZE];
     struct err_text why = {""};
-    int64_t start_ns;
-    die_if_error(audit_log_find_start(b, &start_ns, &why), &why);
-    if (start_ns == 0 || start_ns <= f->since_ns)
+    struct audit_start start;
+    die_if_error(audit_log_find_start(b, &start, &why), &why);
+    if (start.state == AUDIT_LOG_EMPTY || start.time_ns <= f->since_ns)
         return EXIT_GOOD;
+    if (start.state == AUDIT_LOG_WHOLE && p->form == PRINT_JSON && f->since_ns == 0)
+        return EXIT_GOOD; /* a script has asked for all events, and has got them */
+    (void)date_text(start.time_ns, when);
+    if (start.state == AUDIT_LOG_WHOLE)
+        return complain_text(EXIT_GOOD, "the audit log begins at %s, when it was turned on", when);
     bool is_missed = f->since_ns != 0 || p->count == 0;
     return complain_text(is_missed ? EXIT_PARTIAL : EXIT_GOOD,
                          "the audit log begins at %s, because older events were removed\n  to keep "
                          "more: cairn config set audit_size SIZE",
-                         snapshots_time_text(start_ns, when));
+                         when);
+}
+
+/* Says what the output has left out. */
+static void report_omissions(const struct printer *p)
+{
+    if (p->has_summaries)
+        (void)complain_text(EXIT_GOOD, "similar events are grouped; to list each one, add --all");
+    if (p->unnamed_count > 0)
+        (void)complain_text(
+            EXIT_GOOD, "the user of %llu other %s is not known; to see %s, omit --user",
+            (unsigned long long)p->unnamed_count, text_plural(p->unnamed_count, "event", "events"),
+            text_plural(p->unnamed_count, "it", "them"));
 }
 
 static int run_audit(const struct arguments *a)
 {
     struct map above = {0};
     struct audit_filter filter = {.above = &above};
-    struct printer p = {.is_json = a->is_json, .uid = OWNER_DEFAULT};
-    parse_options(a, &filter, &p);
+    struct printer p;
+    struct audit_log log;
+    struct err_text why = {""};
+    int code;
+    parse_filter(a, &filter);
+    parse_printer(a, &p);
     const char *cluster =
         a->word_count > 0 ? filter_by_path(a, &filter, &above) : command_cluster(a);
     struct blocking_client *b = open_admin(cluster);
-    int code = read_log(a, b, &filter, &p);
-    (void)fflush(stdout);
-    if (code == EXIT_GOOD && !option_given(a, "from") && !option_given(a, "follow"))
-        code = report_start(b, &filter, &p);
+    audit_log_init(&log, b);
+    audit_groups_init(&p.groups, print_line, &p);
+    int status = read_log(a, &log, &filter, &p, &code, &why);
+    audit_groups_finish(&p.groups);
+    audit_log_release(&log);
     map_release(&above);
     map_release_and_free(&p.names);
+    (void)fflush(stdout);
+    if (status == -ERR_NOT_SUPPORTED)
+        die(EXIT_REFUSED, "the audit log needs release 0.8.0 on the servers; see: cairn upgrade");
+    die_if_error(status, &why);
+    report_omissions(&p);
+    if (code == EXIT_GOOD && !option_given(a, "from") && !option_given(a, "follow"))
+        code = report_start(b, &filter, &p);
     if (code == EXIT_GOOD && p.count == 0 && !a->is_json)
         (void)complain_text(EXIT_GOOD, "the audit log has no such event");
     return code;
@@ -336,15 +512,21 @@ static int run_audit(const struct arguments *a)
 const struct command command_audit = {
     .name = "audit",
     .run = run_audit,
-    .usage = "[PATH] [--user USER] [--since TIME] [--follow] [-o json]",
+    .usage =
+        "[PATH] [--user USER] [--action ACTION] [--since TIME] [--until TIME] [--follow] [-o json]",
     .summary = "show who has created, changed, moved or removed files, and who ran commands",
     .examples = "sudo cairn audit cairn:/projects/plans --since 7d\n"
+                "sudo cairn audit --action remove,rename --since 2027-01-04 --until 2027-01-05\n"
                 "sudo cairn audit --follow -o json >> /var/log/cairn-audit.json\n",
     .words_max = 1,
     .options = {OPTION_CLUSTER,
                 OPTION_OUTPUT,
                 {"user", 'u', OPTION_VALUE, "USER", "only events of this user name or uid"},
-                {"since", 's', OPTION_VALUE, "TIME", "only events in this time, e.g. 1h"},
+                {"action", 0, OPTION_LIST, "ACTION", "only these actions, e.g. remove,rename"},
+                {"since", 's', OPTION_VALUE, "TIME",
+                 "only events since then, e.g. 1h or 2027-01-04"},
+                {"until", 0, OPTION_VALUE, "TIME", "only events before then"},
+                {"all", 'a', OPTION_SWITCH, NULL, "list each event, without grouping similar ones"},
                 {"from", 0, OPTION_VALUE, "NUMBER", "begin with the event that has this number"},
                 {"follow", 'f', OPTION_SWITCH, NULL, "keep running, and print new events"}},
 };

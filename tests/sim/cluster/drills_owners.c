@@ -219,6 +219,12 @@ static void move_as(uint32_t uid, const char *dir, const char *name, const char 
                                             .other_name = new_name, .uid = uid)) == 0);
 }
 
+/* True at the end of the output, or at its remarks: an event begins with its date. */
+static bool has_no_event(const char *at)
+{
+    return *at < '0' || *at > '9';
+}
+
 /* `lines`: the end of each line, in order. Ends with NULL. */
 static void expect_events(const char *arguments, const char *const *lines)
 {
@@ -230,7 +236,7 @@ static void expect_events(const char *arguments, const char *const *lines)
             break;
         at += size + 1;
     }
-    if (*lines || *at || o.status != EXIT_GOOD)
+    if (*lines || !has_no_event(at) || o.status != EXIT_GOOD)
         world_fail("cairn audit %s: expected \"%s\" in: %s", arguments, *lines ? *lines : "",
                    o.text);
 }
@@ -266,8 +272,75 @@ static void events_keep_their_paths(void)
     world_sleep_us(10 * SECOND);
     insist(GOOD, "snapshot create cairn:/d first");
     expect_events("--since 8s",
-                  EVENTS("admin  cairn snapshot create cairn:/d first (snapshot_create)"));
+                  EVENTS("admin  done: cairn snapshot create cairn:/d first (snapshot_create)"));
     expect_sound();
+}
+
+static bool audit_says(const char *arguments, const char *text)
+{
+    return strstr(run_on(site.admin, MINUTE, "cairn audit %s", arguments).text, text) != NULL;
+}
+
+static void commands_have_outcomes(void)
+{
+    insist(GOOD, "config set audit_size 1M");
+    EXPECT(CAIRN("config set scrub_every 7x") != EXIT_GOOD);
+    insist(GOOD, "config set scrub_every 7d");
+    expect_events("--action admin", EVENTS("done: cairn config set audit_size 1M (config_set)",
+                                           "): cairn config set scrub_every 7x (config_set)",
+                                           "done: cairn config set scrub_every 7d (config_set)"));
+    EXPECT(audit_says("--action admin", "admin  refused ("));
+    EXPECT(audit_says("--since 7d", "when it was turned on"));
+
+    /* The steps of a restore have no caller, so they are not root's. */
+    (void)sample_put("d/file", 10);
+    insist(GOOD, "snapshot create cairn:/d first");
+    move_as(ANN, "d", "file", "moved");
+    insist(GOOD, "snapshot restore cairn:/d first --yes");
+    EXPECT(audit_says("--action restore", "an administrator on a server  restore  /d/file"));
+    EXPECT(audit_says("--action restore --user 0", "is not known"));
+    expect_events("--action restore --user 0", EVENTS(NULL));
+    expect_sound();
+}
+
+/* The leader dies between its reply and its next tick, unless that tick comes very soon. */
+static void a_failover_leaves_an_outcome_unknown(void)
+{
+    insist(GOOD, "config set audit_size 1M");
+    for (unsigned n = 0;
+         !audit_says("--action admin", "outcome unknown: cairn config set scrub_every"); n++) {
+        EXPECT(n < 9);
+        make_leader(site.servers[n % 3]);
+        insist(GOOD, "config set scrub_every %ud", 10 + n);
+        daemon_kill(metaserver(n % 3));
+        daemon_start(metaserver(n % 3));
+    }
+    EXPECT(!audit_says("--action admin", "refused"));
+}
+
+static void events_are_grouped_and_filtered(void)
+{
+    char path[NAME_SIZE];
+    insist(GOOD, "mkdir cairn:/d/a cairn:/d/a/deep cairn:/d/b");
+    for (unsigned n = 0; n < 24; n++) {
+        (void)snprintf(path, sizeof path, "d/%s/%u", n % 2 ? "a/deep" : "b", n);
+        (void)sample_put(path, 10);
+    }
+    (void)sample_put("d/old", 10);
+    insist(GOOD, "config set audit_size 1M");
+    insist(GOOD, "rm -r cairn:/d/a");
+    insist(GOOD, "rm -r cairn:/d/b");
+    world_sleep_us(MINUTE);
+    move_as(ANN, "d", "old", "new");
+    must_call(CALL(sync, .inode = ROOT_INODE));
+    const char *a = "at and below /d/a (cairn)", *b = "at and below /d/b (cairn)";
+    expect_events("cairn:/d", EVENTS(a, b, "/d/old -> /d/new"));
+    EXPECT(audit_says("cairn:/d/a", "remove  14 events in"));
+    EXPECT(audit_says("cairn:/d/a --all", "remove  /d/a/deep/23"));
+    expect_events("cairn:/d --until 30s", EVENTS(a, b));
+    expect_events("--action rename,chmod", EVENTS("/d/old -> /d/new"));
+    expect_events("--action rename --action remove --since 30s", EVENTS("/d/old -> /d/new"));
+    EXPECT(CAIRN("audit --action delete") == EXIT_USAGE);
 }
 
 /* Each acknowledged rename is there once, although its leader may have died at any moment. */
@@ -289,7 +362,7 @@ static void no_failover_leaves_a_gap(void)
             daemon_start(metaserver(n / MOVES % 3));
     }
     EXPECT(mount_call(site.clients[1], CALL(sync, .inode = ROOT_INODE)) == 0);
-    struct outcome o = run_on(site.admin, MINUTE, "cairn audit cairn:/d");
+    struct outcome o = run_on(site.admin, MINUTE, "cairn audit cairn:/d --all");
     const char *at = o.text;
     for (unsigned n = 0; n < ROUNDS * MOVES; n++) {
         char line[TEXT_SIZE];
@@ -298,7 +371,7 @@ static void no_failover_leaves_a_gap(void)
         EXPECT(found && found + strlen(line) == strchr(at, '\n') + 1);
         at = found + strlen(line);
     }
-    EXPECT(*at == '\0');
+    EXPECT(has_no_event(at));
 }
 
 const struct drill owner_drills[] = {
@@ -311,6 +384,9 @@ const struct drill owner_drills[] = {
     DRILL(cold_files_count_their_parts, 3, 2, 2),
     DRILL(clones_count_their_parts, 3, 2, 2),
     DRILL(events_keep_their_paths, 2, 1, 1, .clients = 2),
+    DRILL(commands_have_outcomes, 2, 1, 1, .clients = 2),
+    DRILL(a_failover_leaves_an_outcome_unknown, 3, 1, 1, .metaservers = 3),
+    DRILL(events_are_grouped_and_filtered, 2, 1, 1, .clients = 2),
     DRILL(no_failover_leaves_a_gap, 3, 1, 1, .metaservers = 3, .clients = 2),
     {NULL, NULL, {0}},
 };
