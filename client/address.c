@@ -49,6 +49,12 @@ static int read_key(const char *dir, struct client_cluster *cluster, struct err_
     return err_set(status == -ERR_ACCESS ? ERR_ACCESS : ERR_CONFIG, why, "%s", problem.text);
 }
 
+int client_cluster_length(const char *source)
+{
+    size_t size = strlen(source);
+    return (int)(size > 2 && strcmp(source + size - 2, ":/") == 0 ? size - 2 : size);
+}
+
 int client_cluster_parse(const char *text, struct client_cluster *ret_cluster, struct err_text *why)
 {
     struct client_cluster cluster = {0};

@@ -521,7 +521,6 @@ static void start_first(struct program *p)
     struct err_text why = {""};
     if (kernel_check(&why) != 0)
         refuse_start(why.text);
-    (void)snprintf(process->cluster, sizeof process->cluster, "%s", o->cluster);
     options_resolve_cluster(o, process->cluster);
     int status = options_check_mount_point(o, process->mount_point, &why);
     /* A service manager may mount again after a crash, although a successor already serves. */

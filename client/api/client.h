@@ -93,6 +93,8 @@ struct client_cluster {
  * The default port is 7001. Returns 0, or -ERR_CONFIG with the reason in `why`. */
 int client_cluster_parse(const char *text, struct client_cluster *ret_cluster,
                          struct err_text *why);
+/* The length of the cluster's name in the source of a mount, which may end in ":/". */
+int client_cluster_length(const char *source);
 
 /* ---- create and close ---- */
 /* On failure `client` is NULL, and `why` lists each address and its problem. */

@@ -21,6 +21,9 @@
 
 #include "common/base/banned.h"
 
+/* df and other programs take a mount for remote if its source has a colon, as in HOST:/PATH. */
+#define ROOT_SUFFIX ":/"
+
 enum {
     INODES_MIN = 65536,
     INODES_DEFAULT = 250000, /* the Linux tree with a build */
@@ -309,7 +312,10 @@ int options_mount_flags(const struct mount_args *o, char ret_flags[OPTIONS_FLAGS
 {
     struct bytes values = {0};
     unsigned long f = o->flags;
-    add_value(&values, "fsname", o->source ? o->source : o->cluster);
+    char source[OPTIONS_PATH_SIZE + sizeof ROOT_SUFFIX];
+    const char *name = o->source ? o->source : o->cluster;
+    (void)snprintf(source, sizeof source, "%s%s", name, strchr(name, ':') ? "" : ROOT_SUFFIX);
+    add_value(&values, "fsname", source);
     for (unsigned i = 0; i < OPTIONS_CONTEXTS; i++)
         if (o->contexts[i])
             add_value(&values, context_keys[i], o->contexts[i]);
@@ -367,11 +373,11 @@ int options_check_mount_point(const struct mount_args *o, char ret_path[OPTIONS_
 void options_resolve_cluster(struct mount_args *o, char space[OPTIONS_PATH_SIZE])
 {
     struct stat st;
-    char *real = dir_is_meant(o->cluster) ? realpath(o->cluster, NULL) : NULL;
-    if (real && strlen(real) < OPTIONS_PATH_SIZE && stat(real, &st) == 0 && S_ISDIR(st.st_mode)) {
+    (void)snprintf(space, OPTIONS_PATH_SIZE, "%.*s", client_cluster_length(o->cluster), o->cluster);
+    o->cluster = space;
+    char *real = dir_is_meant(space) ? realpath(space, NULL) : NULL;
+    if (real && strlen(real) < OPTIONS_PATH_SIZE && stat(real, &st) == 0 && S_ISDIR(st.st_mode))
         memcpy(space, real, strlen(real) + 1);
-        o->cluster = space;
-    }
     free(real);
 }
 

@@ -40,8 +40,8 @@ int options_mount_flags(const struct mount_args *o, char ret_flags[OPTIONS_FLAGS
 int options_check_mount_point(const struct mount_args *o, char ret_path[OPTIONS_PATH_SIZE],
                               struct err_text *why);
 
-/* The directory of a local cluster by its whole path, in `space`, so that it is found from another
- * working directory too. Addresses stay as they are. */
+/* Moves the cluster's name into `space`. A directory gets its whole path, so that it is found from
+ * another working directory too. */
 void options_resolve_cluster(struct mount_args *o, char space[OPTIONS_PATH_SIZE]);
 
 /* A hash of the resolved cluster and of all that follows -o. Never 0. */

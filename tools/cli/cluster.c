@@ -29,8 +29,9 @@ bool cluster_find(const struct arguments *a, char ret_cluster[CLUSTER_TEXT_MAX])
         return cluster_of_path(".", ret_cluster) == 0 ||
                access(CLIENT_DIR_DEFAULT "/metaservers", F_OK) == 0;
     }
-    (void)snprintf(ret_cluster, CLUSTER_TEXT_MAX, "%s",
-                   dir_is_meant(named) && realpath(named, real) ? real : named);
+    (void)snprintf(ret_cluster, CLUSTER_TEXT_MAX, "%.*s", client_cluster_length(named), named);
+    if (dir_is_meant(ret_cluster) && realpath(ret_cluster, real))
+        (void)snprintf(ret_cluster, CLUSTER_TEXT_MAX, "%.*s", CLUSTER_TEXT_MAX - 1, real);
     return true;
 }
 
