@@ -144,6 +144,7 @@ static struct client *make(struct loop *loop, const struct client_options *optio
     c->ledger = options->ledger;
     c->cluster_text = xstrdup(options->cluster);
     c->mount = xstrdup(options->mount ? options->mount : "");
+    c->mount_options = options->mount_options ? options->mount_options : "";
     c->name = options->name ? xstrdup(options->name) : default_name(c->mount);
     c->deadline_ms = options->deadline_ms ? options->deadline_ms : CLIENT_DEADLINE_MS;
     c->no_cache = options->no_cache;

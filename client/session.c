@@ -408,6 +408,7 @@ static void send_alive(struct client *c)
     bool reclaims = may_reclaim(s);
     keep_key(c); /* a successor needs a new key before the leader revokes the old one */
     struct msg_session_alive alive = {
+        .options = slice_str(c->mount_options),
         .session = s->id,
         .term_seen = s->term_seen,
         .index_seen = s->index_seen,

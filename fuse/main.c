@@ -24,10 +24,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "common/base/check.h"
 #include "common/base/descriptors.h"
+#include "common/base/dir.h"
 #include "common/base/kernel.h"
 #include "common/base/log.h"
 #include "common/net/service.h"
@@ -56,6 +58,7 @@ enum {
 
 struct program {
     struct mount_args options;
+    char options_text[OPTIONS_FLAGS_SIZE]; /* as of the last remount; client and mount borrow it */
     struct inheritance inheritance;
     const char *mount_point; /* in the inheritance */
     struct loop *loop;
@@ -336,11 +339,12 @@ static void on_mounted(void *arg)
     report(p, 0, "");
 }
 
-/* Saves the mount's flags for a successor. */
+/* Saves the mount's flags for a successor, and for those who ask for its options. */
 static void on_remount(void *arg)
 {
     struct program *p = arg;
     p->inheritance.process.flags = p->mount->flags;
+    options_describe(&p->options, p->mount->flags, p->options_text);
     inheritance_keep(&p->inheritance);
 }
 
@@ -403,6 +407,7 @@ static void on_client(void *arg, int status, struct client *client, const char *
             client,
             &(struct mount_options){.mount_point = p->mount_point,
                                     .mount_flags = flags,
+                                    .options_text = p->options_text,
                                     .flags = p->options.flags,
                                     .live_inodes = p->options.live_inodes,
                                     .shows_subdirectory =
@@ -441,6 +446,7 @@ static void run(struct program *p)
     struct mount_args *o = &p->options;
     p->mount = NULL;
     o->flags = p->inheritance.process.flags;
+    options_describe(o, o->flags, p->options_text);
     if (!p->is_successor)
         inheritance_clear(&p->inheritance);
     p->again = p->stopping = p->unmounter_started = false;
@@ -456,6 +462,7 @@ static void run(struct program *p)
             .ledger = p->inheritance.ledger,
             .name = o->name,
             .mount = p->mount_point,
+            .mount_options = p->options_text,
             .deadline_ms = o->timeout_ms,
             .write_buffer_bytes = o->write_buffer_bytes,
             .read_ahead_bytes = o->read_ahead_bytes,
@@ -573,6 +580,26 @@ static void start_as_supervisor(struct program *p)
     take_inheritance(p, supervisor_run(&p->inheritance, &(struct supervisor_options){0}));
 }
 
+/* A mount that does not tell its options is taken to have the defaults. */
+static void run_remount(const char *path, int argc, char **argv)
+{
+    char present[OPTIONS_FLAGS_SIZE] = "";
+    struct err_text why = {""};
+    unsigned long flags;
+    if (!dir_has_cairn(path)) {
+        (void)err_set(ERR_CONFIG, &why, "cannot remount %s: Cairn is not mounted there", path);
+        refuse_start(why.text);
+    }
+    bool is_unknown = getxattr(path, OPTIONS_XATTR, present, sizeof present - 1) < 0;
+    int status = options_check_remount(argc, argv, present, &flags, &why);
+    if (status != 0 && is_unknown)
+        refuse_start("cannot check these options, because the mount does not report its own; "
+                     "nothing was changed\n"
+                     "  if it runs an older release, first run: cairn-mount --replace");
+    if (status != 0 || remount(path, flags, &why) != 0)
+        refuse_start(why.text);
+}
+
 int main(int argc, char **argv)
 {
     static struct program p = {.report_fd = -1};
@@ -595,8 +622,7 @@ int main(int argc, char **argv)
     if (o->replaces)
         return replace_mounts(o->mount_point);
     if (o->flags & MS_REMOUNT) {
-        if (remount(o->mount_point, o->flags & ~(unsigned long)MS_REMOUNT, &why) != 0)
-            refuse_start(why.text);
+        run_remount(o->mount_point, argc, argv);
         return 0;
     }
     tuning_avoid_oom_killer();

@@ -418,6 +418,7 @@ int mount_create(struct client *client, const struct mount_options *options,
     m->ledger = options->ledger;
     m->loop = client_loop(client);
     m->flags = options->flags;
+    m->options_text = options->options_text ? options->options_text : "";
     m->live_inodes = options->live_inodes;
     m->shows_subdirectory = options->shows_subdirectory;
     m->on_ready = options->on_ready;

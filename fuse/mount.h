@@ -11,6 +11,7 @@
 struct mount_options {
     const char *mount_point;     /* must outlive the mount */
     const char *mount_flags;     /* for libfuse: "nosuid,nodev,..." */
+    const char *options_text;    /* for OPTIONS_XATTR; must outlive the mount; or NULL */
     unsigned long flags;         /* the same as MS_ flags, with those that libfuse does not know */
     bool live_inodes;            /* st_ino has no prefix of a snapshot */
     bool shows_subdirectory;     /* programs see only a bind mount of one directory */

@@ -25,16 +25,19 @@ static void add_row(struct text_table *table, const struct rec_session_info *s)
 {
     char number[TEXT_SIZE], label[TABLE_CELL_MAX], key[TABLE_CELL_MAX], release[TEXT_SIZE];
     char age[TEXT_SIZE], read[TEXT_SIZE], written[TEXT_SIZE], clock[TEXT_SIZE], heard[TEXT_SIZE];
+    char options[TABLE_CELL_MAX];
     bool is_heard = s->heard_ms != UINT32_MAX;
     (void)snprintf(number, sizeof number, "%llu", (unsigned long long)s->session);
-    TABLE_ROW(table, {"SESSION", number}, {"MOUNT", session_label(s, label)},
-              {"KEY", s->client.size ? escape_text(s->client, key, sizeof key) : "(server)"},
-              {"AGE", is_heard ? text_duration(s->age_ms, age) : "-"},
-              {"READ", is_heard ? text_bytes(s->load.read_bytes, read) : "-"},
-              {"WRITTEN", is_heard ? text_bytes(s->load.write_bytes, written) : "-"},
-              {"CLOCK", is_heard ? skew_text(s->skew_ms, clock) : "-"},
-              {"RELEASE", s->release.size ? escape_text(s->release, release, sizeof release) : "-"},
-              {"HEARD", is_heard ? text_duration(s->heard_ms, heard) : "never"});
+    TABLE_ROW(
+        table, {"SESSION", number}, {"MOUNT", session_label(s, label)},
+        {"KEY", s->client.size ? escape_text(s->client, key, sizeof key) : "(server)"},
+        {"AGE", is_heard ? text_duration(s->age_ms, age) : "-"},
+        {"READ", is_heard ? text_bytes(s->load.read_bytes, read) : "-"},
+        {"WRITTEN", is_heard ? text_bytes(s->load.write_bytes, written) : "-"},
+        {"CLOCK", is_heard ? skew_text(s->skew_ms, clock) : "-"},
+        {"RELEASE", s->release.size ? escape_text(s->release, release, sizeof release) : "-"},
+        {"HEARD", is_heard ? text_duration(s->heard_ms, heard) : "never"},
+        {"OPTIONS", s->options.size ? escape_text(s->options, options, sizeof options) : "-"});
 }
 
 void sessions_print(const struct msg_session_list_r *list)
@@ -84,6 +87,7 @@ json_t *session_json(const struct rec_session_info *s)
     json_object_set_new(row, "session", json_of_number(s->session));
     json_object_set_new(row, "name", json_of_slice(s->name));
     json_object_set_new(row, "mount", text_or_null(s->mount));
+    json_object_set_new(row, "options", text_or_null(s->options));
     json_object_set_new(row, "client", text_or_null(s->client));
     json_object_set_new(row, "release", text_or_null(s->release));
     json_object_set_new(row, "heard_ms", is_heard ? json_of_number(s->heard_ms) : json_null());

@@ -21,8 +21,8 @@ void sessions_print(const struct msg_session_list_r *list);
 json_t *latency_json(const struct wire_latency *l);
 /* {read_bytes, write_bytes, calls, errors, latency} */
 json_t *load_json(const struct wire_load *l);
-/* {session, name, mount, client, release, heard_ms, age_ms, skew_ms, busiest_uid, busiest_file,
- * load}. What the session lacks, or has not told this leader yet, is null. */
+/* {session, name, mount, options, client, release, heard_ms, age_ms, skew_ms, busiest_uid,
+ * busiest_file, load}. What the session lacks, or has not told this leader yet, is null. */
 json_t *session_json(const struct rec_session_info *s);
 /* {term, total: load, sessions: [session]} */
 json_t *sessions_json(const struct msg_session_list_r *list);

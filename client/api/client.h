@@ -72,6 +72,8 @@ struct client_options {
     /* For a mount (succession.h); borrowed; or NULL. If a predecessor has written to it,
      * client_create waits for no server. */
     struct ledger *ledger;
+    /* Shown in `cairn client ls`; or NULL. Borrowed: the loop's thread may change the text. */
+    const char *mount_options;
 };
 
 struct client_cluster {

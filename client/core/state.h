@@ -252,6 +252,7 @@ struct client {
     struct loop *loop;
     struct client_start *start; /* client.c: NULL once client_create has called back */
     char *cluster_text, *name, *mount;
+    const char *mount_options; /* as in client_options; never NULL */
     struct client_cluster cluster;
     struct ledger *ledger; /* core/kept.h; borrowed; or NULL */
     uint64_t deadline_ms;

@@ -1,6 +1,7 @@
-/* Extended attributes: those of the files, and three virtual ones.
+/* Extended attributes: those of the files, and four virtual ones.
  *   user.cairn.cluster   by which `cairn` finds the cluster of a path; read only
  *   user.cairn.disks     the class of disks; read only
+ *   user.cairn.options   of the mount; read only
  *   user.cairn.replicas  the number of copies; to set it on a file with data copies the data
  * None is listed: `cp -a` would try to copy them. */
 #include "fuse/ops/ops.h"
@@ -11,6 +12,7 @@
 #include "client/api/trash_ioctl.h"
 #include "common/base/bytes.h"
 #include "fuse/kernel/protocol.h"
+#include "fuse/process/remount.h"
 
 #include "common/base/banned.h"
 
@@ -162,6 +164,8 @@ void ops_getxattr(fuse_req_t req, fuse_ino_t inode, const char *name, size_t siz
     if (strcmp(name, cluster_name) == 0) {
         const char *cluster = client_cluster_text(m->client);
         reply_value(req, cluster, strlen(cluster), size);
+    } else if (strcmp(name, OPTIONS_XATTR) == 0) {
+        reply_value(req, m->options_text, strlen(m->options_text), size);
     } else if (strcmp(name, replicas_name) == 0 || strcmp(name, disks_name) == 0) {
         struct client_caller who = request_caller(req);
         struct request *r = request_new(req);

@@ -50,6 +50,7 @@ struct mount {
     } last_root; /* a cache for request_mark_nfs_user */
     bool init_done, ready, ended;
     unsigned long flags;      /* MS_RDONLY and so on; a remount changes them */
+    const char *options_text; /* borrowed */
     bool live_inodes;         /* st_ino has no prefix of a snapshot */
     bool shows_subdirectory;  /* programs see only a bind mount of one directory */
     unsigned sizes_under_way; /* to the kernel: request_tell_size */

@@ -1,10 +1,11 @@
-/* Parses the command line of cairn-mount, turns it into options for libfuse, and checks the mount
- * point. */
+/* Parses the command line of cairn-mount, turns it into options for libfuse and into a text for
+ * people, and checks a remount and the mount point. */
 #include "fuse/process/options.h"
 
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -250,12 +251,14 @@ static int parse_list(struct mount_args *o, const char *list, struct err_text *w
     return status;
 }
 
-int options_parse(int argc, char **argv, bool is_root, struct mount_args *ret_options,
-                  struct err_text *why)
+static struct mount_args defaults(bool is_root)
 {
-    struct mount_args *o = ret_options;
-    *o = (struct mount_args){
+    return (struct mount_args){
         .allow_other = is_root, .flags = MS_NOSUID | MS_NODEV, .log_level = LOG_INFO};
+}
+
+static int parse_arguments(struct mount_args *o, int argc, char **argv, struct err_text *why)
+{
     int status = 0;
     for (int i = 1; i < argc && status == 0; i++) {
         const char *word = argv[i];
@@ -290,6 +293,100 @@ int options_parse(int argc, char **argv, bool is_root, struct mount_args *ret_op
     if (status == 0 && !o->help && !o->version && !o->replaces && !o->mount_point)
         status = err_set(ERR_CONFIG, why, "CLUSTER and MOUNTPOINT are required");
     return status;
+}
+
+int options_parse(int argc, char **argv, bool is_root, struct mount_args *ret_options,
+                  struct err_text *why)
+{
+    *ret_options = defaults(is_root);
+    return parse_arguments(ret_options, argc, argv, why);
+}
+
+/* ---- the options of a running mount ---- */
+
+__attribute__((format(printf, 2, 3))) static void describe(char text[OPTIONS_FLAGS_SIZE],
+                                                           const char *format, ...)
+{
+    va_list values;
+    size_t used = strlen(text);
+    va_start(values, format);
+    (void)vsnprintf(text + used, OPTIONS_FLAGS_SIZE - used, format, values);
+    va_end(values);
+}
+
+static void describe_size(char text[OPTIONS_FLAGS_SIZE], const char *key, uint64_t bytes)
+{
+    if (bytes != 0 && bytes % (1 << 20) == 0)
+        describe(text, ",%s=%" PRIu64 "MiB", key, bytes >> 20);
+    else if (bytes != 0)
+        describe(text, ",%s=%" PRIu64, key, bytes);
+}
+
+/* The options that only a new mount can change. */
+static void describe_fixed(const struct mount_args *o, char ret_text[OPTIONS_FLAGS_SIZE])
+{
+    static const char *const levels[] = {
+        [LOG_ERROR] = "error", [LOG_WARN] = "warn", [LOG_INFO] = "info", [LOG_DEBUG] = "debug"};
+    uint64_t ms = o->timeout_ms ? o->timeout_ms : CLIENT_DEADLINE_MS;
+    *ret_text = 0;
+    if (ms == CLIENT_FOREVER_MS)
+        describe(ret_text, "hard");
+    else if (ms % 1000 == 0)
+        describe(ret_text, "timeout=%" PRIu64 "s", ms / 1000);
+    else
+        describe(ret_text, "timeout=%" PRIu64 "ms", ms);
+    describe(ret_text, "%s%s%s%s", o->sync_metadata ? ",sync_metadata" : "",
+             o->flags & MS_DIRSYNC ? ",dirsync" : "", o->live_inodes ? ",live_inodes" : "",
+             o->allow_other ? "" : ",no_allow_other");
+    describe_size(ret_text, "write_buffer", o->write_buffer_bytes);
+    describe_size(ret_text, "read_ahead", o->read_ahead_bytes);
+    if (o->cached_inodes != 0)
+        describe(ret_text, ",cached_inodes=%u", o->cached_inodes);
+    if (o->log_level != LOG_INFO)
+        describe(ret_text, ",log_level=%s", levels[o->log_level]);
+    if (o->log_file)
+        describe(ret_text, ",log=%s", o->log_file);
+    if (o->name)
+        describe(ret_text, ",name=%s", o->name);
+    for (unsigned i = 0; i < OPTIONS_CONTEXTS; i++) {
+        const char *label = o->contexts[i]; /* the kernel lists it with or without quotes */
+        if (label && *label == '"')
+            describe(ret_text, ",%s=%s", context_keys[i], label);
+        else if (label)
+            describe(ret_text, ",%s=\"%s\"", context_keys[i], label);
+    }
+}
+
+void options_describe(const struct mount_args *o, unsigned long flags,
+                      char ret_text[OPTIONS_FLAGS_SIZE])
+{
+    describe_fixed(o, ret_text);
+    describe(ret_text, "%s%s%s%s%s%s%s", flags & MS_RDONLY ? ",ro" : "",
+             flags & MS_NOATIME ? ",noatime" : "", flags & MS_SYNCHRONOUS ? ",sync" : "",
+             flags & MS_NOEXEC ? ",noexec" : "", flags & MS_NOSUID ? "" : ",suid",
+             flags & MS_NODEV ? "" : ",dev", flags & MS_NOSYMFOLLOW ? ",nosymfollow" : "");
+}
+
+int options_check_remount(int argc, char **argv, const char *present, unsigned long *ret_flags,
+                          struct err_text *why)
+{
+    char before[OPTIONS_FLAGS_SIZE], after[OPTIONS_FLAGS_SIZE];
+    struct mount_args o = defaults(true);
+    int status = parse_list(&o, present, why);
+    describe_fixed(&o, before);
+    o.flags = defaults(true).flags | (o.flags & MS_DIRSYNC); /* the others are named anew */
+    if (status == 0)
+        status = parse_arguments(&o, argc, argv, why);
+    if (status != 0)
+        return status;
+    describe_fixed(&o, after);
+    *ret_flags = o.flags & ~(unsigned long)MS_REMOUNT;
+    if (strcmp(before, after) == 0)
+        return 0;
+    return err_set(ERR_CONFIG, why,
+                   "a remount cannot change %.70s to %.70s; nothing was changed\n"
+                   "  to change these options, unmount and mount again",
+                   before, after);
 }
 
 /* ---- mount ---- */

@@ -32,6 +32,15 @@ struct mount_args {
 /* -ERR_CONFIG with a text that names the argument. Strings of argv are borrowed. */
 int options_parse(int argc, char **argv, bool is_root, struct mount_args *ret_options,
                   struct err_text *why);
+/* The options of a mount that has the MS_ `flags` now, as -o takes them: "hard,noatime". Defaults
+ * are left out, except for the timeout. */
+void options_describe(const struct mount_args *o, unsigned long flags,
+                      char ret_text[OPTIONS_FLAGS_SIZE]);
+/* Checks the command line of a remount against the `present` text of options_describe, and returns
+ * the new MS_ flags. Other options keep their values. -ERR_CONFIG: it names another value for one.
+ */
+int options_check_remount(int argc, char **argv, const char *present, unsigned long *ret_flags,
+                          struct err_text *why);
 /* For libfuse: "fsname=...,subtype=cairn,default_permissions,nosuid,nodev,...". */
 int options_mount_flags(const struct mount_args *o, char ret_flags[OPTIONS_FLAGS_SIZE],
                         struct err_text *why);

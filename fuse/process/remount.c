@@ -6,8 +6,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/base/dir.h"
-
 #include "common/base/banned.h"
 
 int remount_in_kernel(const char *path, unsigned long flags)
@@ -19,8 +17,6 @@ int remount_in_kernel(const char *path, unsigned long flags)
 
 int remount(const char *path, unsigned long flags, struct err_text *why)
 {
-    if (!dir_has_cairn(path))
-        return err_set(ERR_CONFIG, why, "cannot remount %s: Cairn is not mounted there", path);
     int error = remount_in_kernel(path, flags);
     if (error != 0)
         return err_set(ERR_CONFIG, why, "cannot remount %s: %s", path,

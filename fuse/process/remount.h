@@ -17,8 +17,11 @@
  * flags. Root only. */
 #define REMOUNT_IOCTL _IO(0xca, 1)
 
-/* Gives the mount at `path` these MS_ flags. One that becomes read-only has sent all its changes
- * when this returns. -ERR_CONFIG with the reason: no mount of Cairn, not root, a file is open for
+/* The virtual attribute in which a mount shows its options. Releases before 0.9.0 lack it. */
+#define OPTIONS_XATTR "user.cairn.options"
+
+/* Gives the mount of Cairn at `path` these MS_ flags. One that becomes read-only has sent all its
+ * changes when this returns. -ERR_CONFIG with the reason: not root, or a file is open for
  * writing. -ERR_IO: it has the flags, but changes were lost. */
 int remount(const char *path, unsigned long flags, struct err_text *why);
 /* The kernel's part alone. Sends no request to the mount, so its own loop may call it. 0 or an

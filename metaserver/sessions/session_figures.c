@@ -76,6 +76,8 @@ void session_figures_take(struct session_figures *f, const struct msg_session_al
     f->busiest_uid = alive->busiest_uid;
     (void)snprintf(f->busiest_file, sizeof f->busiest_file, "%.*s", (int)alive->busiest_file.size,
                    alive->busiest_file.size ? (const char *)alive->busiest_file.data : "");
+    (void)snprintf(f->options, sizeof f->options, "%.*s", (int)alive->options.size,
+                   alive->options.size ? (const char *)alive->options.data : "");
     f->skew_ms = wall_skew_ms(alive->wall_ns);
 }
 
@@ -89,5 +91,6 @@ void session_figures_fill(const struct session_figures *f, struct rec_session_in
     info->load = f->load;
     info->busiest_uid = f->busiest_uid;
     info->busiest_file = slice_str(f->busiest_file);
+    info->options = slice_str(f->options);
     info->skew_ms = f->skew_ms;
 }

@@ -6,6 +6,8 @@
 #include "common/wire/codec.h"
 #include "metaserver/fs/fs.h"
 
+enum { SESSION_OPTIONS_MAX = 200 }; /* longer mount options are cut off */
+
 struct session_figures {
     struct fs_session row;
     bool has_base;     /* `base` is set; further load is added to the leader's total */
@@ -16,6 +18,7 @@ struct session_figures {
     struct wire_load base; /* and what it had done by then */
     uint32_t busiest_uid;
     char busiest_file[BUSIEST_FILE_MAX + 1];
+    char options[SESSION_OPTIONS_MAX + 1];
     int64_t skew_ms;
 };
 
