@@ -70,6 +70,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/host/host_class.c %D%/host/host_class.h \
     %D%/host/host_disks.c %D%/host/host_disks.h \
     %D%/host/host_enter.c %D%/host/host_enter.h \
+    %D%/host/host_locate.c %D%/host/host_locate.h \
     %D%/host/host_mount.c \
     %D%/host/host_place.c %D%/host/host_place.h \
     %D%/host/host_zone.c %D%/host/host_zone.h \

@@ -330,6 +330,7 @@ static int join_as_client(const struct arguments *a, const struct client_cluster
                           const struct uuid *client)
 {
     const char *dir = a->word_count > 1 ? a->words[1] : NULL;
+    const char *options = option_given(a, "options") ? option_text(a, "options") : "";
     struct zone_choice place;
     struct err_text why = {""};
     struct statvfs st;
@@ -345,7 +346,7 @@ static int join_as_client(const struct arguments *a, const struct client_cluster
     exit_if_failed(zone_choose(a, &place));
     take_client_key(line, client, dir);
     exit_if_failed(zone_store(&place));
-    die_if_error(host_mount(dir, &at_boot, &why), &why);
+    die_if_error(host_mount(dir, options, &at_boot, &why), &why);
     bool is_read_only = statvfs(dir, &st) == 0 && (st.f_flag & ST_RDONLY) != 0;
     enter_say("mounted", "%s%s%s", dir, is_read_only ? "   read-only" : "",
               at_boot ? "   also at every boot (/etc/fstab)" : "");
@@ -410,9 +411,9 @@ static int run_join(const struct arguments *a)
     read_join_line(a->words[0], &line, &client);
     if (uuid_is_custom(&client))
         return join_as_client(a, &line, &client);
-    if (a->word_count > 1)
+    if (a->word_count > 1 || option_given(a, "options"))
         die(EXIT_USAGE,
-            "this join line is for a server, which takes no mount point\n"
+            "this join line is for a server, which takes no mount point or mount options\n"
             "  to get a join line for a client, run this on a server: sudo cairn client add NAME");
     if (is_metadata_only && a->repeated_count > 0)
         die(EXIT_USAGE, "--metadata-only and --disk cannot be combined");
@@ -422,15 +423,17 @@ static int run_join(const struct arguments *a)
 const struct command command_join = {
     .name = "join",
     .run = run_join,
-    .usage = "LINE|- [DIRECTORY] [--disk DIRECTORY]... [--class CLASS] [--metadata-only] "
-             "[--zone NAME] [--rack NAME] [--address HOST]",
+    .usage = "LINE|- [DIRECTORY] [-o OPTIONS] [--disk DIRECTORY]... [--class CLASS] "
+             "[--metadata-only] [--zone NAME] [--rack NAME] [--address HOST]",
     .conflicts = {{"metadata-only", "class"}},
     .summary = "join a cluster with a line from cairn token (server) or cairn client add (client)",
     .examples = "sudo cairn join - --disk /mnt/d1\nsudo cairn join - --metadata-only\nsudo cairn "
-                "join - /mnt/cairn\n",
+                "join - /mnt/cairn -o hard\n",
     .words_min = 1,
     .words_max = 2,
     .options = {HOST_OPTIONS,
                 {"metadata-only", 0, OPTION_SWITCH, NULL,
-                 "store no file data: for a small third machine beside two servers"}},
+                 "store no file data: for a small third machine beside two servers"},
+                {"options", 'o', OPTION_VALUE, "OPTIONS",
+                 "mount options of a client, such as hard; see cairn-mount --help"}},
 };

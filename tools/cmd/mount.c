@@ -18,15 +18,15 @@ static int mount_at_boot(const struct arguments *a)
 {
     struct err_text why = {""};
     const char *dir = a->words[1];
+    const char *options = option_given(a, "options") ? option_text(a, "options") : "";
     bool at_boot = false;
-    if (strcmp(a->words[0], CLIENT_DIR_DEFAULT) != 0 || dir[0] != '/' || option_given(a, "options"))
+    if (strcmp(a->words[0], CLIENT_DIR_DEFAULT) != 0 || dir[0] != '/')
         die(EXIT_USAGE,
-            "--at-boot requires " CLIENT_DIR_DEFAULT
-            " as the cluster and an absolute path, and does not accept -o\n"
+            "--at-boot requires " CLIENT_DIR_DEFAULT " as the cluster and an absolute path\n"
             "  for other mounts, add the line to /etc/fstab yourself; see: man mount.cairn");
     if (geteuid() != 0)
         die(EXIT_NOT_ALLOWED, "this needs root: sudo cairn ...");
-    die_if_error(host_mount(dir, &at_boot, &why), &why);
+    die_if_error(host_mount(dir, options, &at_boot, &why), &why);
     if (!at_boot)
         die(EXIT_PARTIAL,
             "%s is mounted, but will not be mounted at the next boot\n"
@@ -52,7 +52,7 @@ static int run_mount(const struct arguments *a)
 const struct command command_mount = {
     .name = "mount",
     .run = run_mount,
-    .usage = "CLUSTER DIRECTORY [-o OPTIONS | --at-boot]",
+    .usage = "CLUSTER DIRECTORY [-o OPTIONS] [--at-boot]",
     .summary = "mount a cluster",
     .examples = "sudo cairn mount /etc/cairn /mnt/cairn --at-boot\n"
                 "cairn mount ~/cairn-dev /mnt/cairn\ncairn mount 127.0.0.1:7001,127.0.0.1:7002 "

@@ -95,7 +95,7 @@ int host_set_aside(const struct host *h, const char *ending, struct err_text *wh
 /* ---- a client ---- */
 
 /* Mounts the cluster of /etc/cairn there, unless one is; the directory is made when it is missing.
- * *ret_at_boot: a line of /etc/fstab does it from now on. */
-int host_mount(const char *dir, bool *ret_at_boot, struct err_text *why);
+ * `options` are those of -o, or "". *ret_at_boot: a line of /etc/fstab does it from now on. */
+int host_mount(const char *dir, const char *options, bool *ret_at_boot, struct err_text *why);
 
 #endif

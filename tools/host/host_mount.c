@@ -1,5 +1,6 @@
 /* Mounts the cluster on this machine (host_mount in host.h): it runs cairn-mount, adds a line to
- * /etc/fstab for later boots, and then makes the directory below the mount immutable. */
+ * /etc/fstab for later boots, makes the directory below the mount immutable, and tells updatedb to
+ * skip it. */
 #include <fcntl.h>
 #include <linux/fs.h>
 #include <mntent.h>
@@ -15,6 +16,7 @@
 
 #include "common/base/dir.h"
 #include "tools/host/host.h"
+#include "tools/host/host_locate.h"
 
 #define TABLE "/etc/fstab"
 /* The automount makes each access try again, and keeps programs out of the bare mount point. */
@@ -26,12 +28,15 @@
 #define ON_SERVER \
     ",x-systemd.after=cairn-metaserver.service,x-systemd.after=cairn-chunkserver.service"
 
+enum { CHOSEN_SIZE = 4096 }; /* cairn-mount refuses longer options */
+
 extern char **environ;
 
-static int run_mount(const char *dir, struct err_text *why)
+static int run_mount(const char *dir, const char *options, struct err_text *why)
 {
     char program[DEV_PATH_MAX + 64];
-    const char *const argv[] = {"cairn-mount", CLIENT_DIR_DEFAULT, dir, NULL};
+    const char *const argv[] = {
+        "cairn-mount", CLIENT_DIR_DEFAULT, dir, *options ? "-o" : NULL, options, NULL};
     pid_t pid;
     int status = 0;
     dev_program_path(DEV_MOUNT, program);
@@ -43,20 +48,58 @@ static int run_mount(const char *dir, struct err_text *why)
         return 0;
     return err_set(ERR_IO, why,
                    "the mount failed, but the key is installed; to try again, run: sudo cairn "
-                   "mount " CLIENT_DIR_DEFAULT " %.130s --at-boot",
-                   dir);
+                   "mount " CLIENT_DIR_DEFAULT " %.100s --at-boot%s",
+                   dir, *options ? " -o OPTIONS" : "");
+}
+
+/* True if each of the `wanted` options is among the `present` ones. */
+static bool has_options(const char *present, const char *wanted)
+{
+    for (size_t size; *wanted != 0; wanted += size + (wanted[size] != 0)) {
+        size = strcspn(wanted, ",");
+        const char *at = present;
+        while (*at != 0 && (strcspn(at, ",") != size || strncmp(at, wanted, size) != 0))
+            at += strcspn(at, ",") + (strchr(at, ',') != NULL);
+        if (*at == 0 && size != 0)
+            return false;
+    }
+    return true;
+}
+
+/* Refuses options that would have no effect, because neither an existing line of /etc/fstab nor an
+ * existing mount is changed. The same command again finds its own line, and passes. */
+static int check_options(const char *dir, const char *options, struct err_text *why)
+{
+    FILE *table = setmntent(TABLE, "r");
+    const struct mntent *line = NULL;
+    while (table && (line = getmntent(table)) && strcmp(line->mnt_dir, dir) != 0)
+        continue;
+    int status = 0;
+    if (line && !has_options(line->mnt_opts, options))
+        status = err_set(ERR_CONFIG, why,
+                         TABLE " already has a line for %.100s, with other options\n"
+                               "  change that line, then unmount and mount again",
+                         dir);
+    else if (!line && dir_has_cairn(dir))
+        status = err_set(ERR_CONFIG, why,
+                         "%.100s is already mounted, so its options cannot change\n"
+                         "  unmount it, then repeat this command",
+                         dir);
+    if (table)
+        (void)endmntent(table);
+    return status;
 }
 
 /* Adds the mount to /etc/fstab, if mount.cairn is installed. True if the line is there. It has
  * `retry`, because the cluster may boot at the same time. */
-static bool add_to_fstab(const char *dir)
+static bool add_to_fstab(const char *dir, const char *chosen)
 {
     struct key key;
     bool is_server = host_key(&key, NULL) == 0 && key_is_server(&key);
-    char options[sizeof WITHOUT_AUTOFS ON_SERVER];
-    (void)snprintf(options, sizeof options, "%s%s",
+    char options[sizeof WITHOUT_AUTOFS ON_SERVER + CHOSEN_SIZE + 1];
+    (void)snprintf(options, sizeof options, "%s%s%s%s",
                    access("/dev/autofs", F_OK) == 0 ? WITH_AUTOFS : WITHOUT_AUTOFS,
-                   is_server ? ON_SERVER : "");
+                   is_server ? ON_SERVER : "", *chosen ? "," : "", chosen);
     struct mntent own = {.mnt_fsname = (char *)(uintptr_t)CLIENT_DIR_DEFAULT,
                          .mnt_dir = (char *)(uintptr_t)dir,
                          .mnt_type = (char *)(uintptr_t) "cairn",
@@ -93,19 +136,24 @@ static void make_immutable(int fd)
     (void)ioctl(fd, FS_IOC_SETFLAGS, &flags);
 }
 
-int host_mount(const char *dir, bool *ret_at_boot, struct err_text *why)
+int host_mount(const char *dir, const char *options, bool *ret_at_boot, struct err_text *why)
 {
+    int status = *options ? check_options(dir, options, why) : 0;
+    if (status != 0)
+        return status;
     if (mkdir(dir, 0755) != 0 && errno != EEXIST)
         return err_set(ERR_IO, why, "cannot create the directory %.180s: %s", dir, strerror(errno));
     char type[32];
     /* Open the directory before the mount covers it; -1 if something is mounted there already. */
     int bare =
         dir_mount_type(dir, type, sizeof type) ? -1 : open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int status = dir_has_cairn(dir) ? 0 : run_mount(dir, why);
-    *ret_at_boot = status == 0 && add_to_fstab(dir);
+    status = dir_has_cairn(dir) ? 0 : run_mount(dir, options, why);
+    *ret_at_boot = status == 0 && add_to_fstab(dir, options);
     if (bare >= 0 && *ret_at_boot)
         make_immutable(bare);
     if (bare >= 0)
         (void)close(bare);
+    if (status == 0)
+        host_locate_skip_mounts();
     return status;
 }
