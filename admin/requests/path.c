@@ -3,7 +3,11 @@
  *
  * For a path without "cairn:", place_parse asks the file, or else its directory, which cluster
  * it is mounted from. strip_mount then removes the mount point from the real path. For example,
- * with a mount at /mnt/cairn, /mnt/cairn/a/b becomes /a/b. */
+ * with a mount at /mnt/cairn, /mnt/cairn/a/b becomes /a/b.
+ *
+ * A mount may show only one directory of the cluster, its *top*. The kernel tells the path that the
+ * top had when it was mounted. Another client may have moved it since, and put another directory in
+ * its place. So the path counts only if the cluster confirms it. */
 #define _GNU_SOURCE
 #include "admin/requests/path.h"
 
@@ -84,9 +88,70 @@ static int mount_of(const char *path, struct mount_id *ret)
     return status;
 }
 
-/* Returns the part of an absolute path below its mount point, which it finds by going up until
- * the mount changes. -ERR_CROSS_DEVICE: the root of that mount is not the root of the cluster. */
-static int strip_mount(const char *real, char ret_path[PATH_MAX])
+/* Copies a field of mountinfo, in which "\040" is a space. */
+static void copy_field(const char *field, char ret_text[PATH_MAX])
+{
+    size_t size = 0;
+    for (; *field != ' ' && *field != '\0' && size < PATH_MAX - 1; field++) {
+        bool is_escape = *field == '\\' && strspn(field + 1, "01234567") >= 3;
+        ret_text[size++] =
+            (char)(is_escape ? (field[1] - '0') << 6 | (field[2] - '0') << 3 | (field[3] - '0')
+                             : *field);
+        field += is_escape ? 3 : 0;
+    }
+    ret_text[size] = '\0';
+}
+
+/* Finds the top of the last mount at `point`, in lines such as "36 25 0:41 /TOP /POINT rw ...". */
+static bool read_top(const char *point, char ret_top[PATH_MAX])
+{
+    char *line = NULL, listed[PATH_MAX];
+    size_t capacity = 0;
+    bool is_found = false;
+    FILE *mounts = fopen("/proc/self/mountinfo", "re");
+    while (mounts && getline(&line, &capacity, mounts) > 0) {
+        const char *top = strstr(line, " /"), *next = top ? strchr(top + 1, ' ') : NULL;
+        copy_field(next ? next + 1 : "", listed);
+        if (next && strcmp(listed, point) == 0) {
+            copy_field(top + 1, ret_top);
+            is_found = true;
+        }
+    }
+    free(line);
+    if (mounts)
+        (void)fclose(mounts);
+    return is_found;
+}
+
+static bool leads_to(const char *cluster, const char *path, uint64_t inode)
+{
+    char why[BLOCKING_WHY_SIZE];
+    struct blocking_client *b;
+    struct wire_attr attr;
+    struct client_options options = {.cluster = cluster, .no_cache = true};
+    if (blocking_start(&options, &b, why) != 0)
+        return false;
+    bool is_same = blocking_resolve(b, caller_self(), path, &attr) == 0 && attr.inode == inode;
+    (void)blocking_stop(b);
+    return is_same;
+}
+
+/* Returns the confirmed path of the top, or NULL. The last one is remembered, because a command may
+ * name thousands of files in one mount. */
+static const char *find_top(const char *cluster, const char *point, const struct mount_id *top)
+{
+    static struct mount_id known;
+    static char path[PATH_MAX];
+    if (memcmp(&known, top, sizeof known) == 0)
+        return path;
+    bool is_confirmed = read_top(point, path) && leads_to(cluster, path, top->inode);
+    known = is_confirmed ? *top : (struct mount_id){0};
+    return is_confirmed ? path : NULL;
+}
+
+/* Replaces the mount point in an absolute path by the mount's top. It finds the mount point by
+ * going up until the mount changes. -ERR_CROSS_DEVICE: the path of the top is not known. */
+static int strip_mount(const char *cluster, const char *real, char ret_path[PATH_MAX])
 {
     char above[PATH_MAX];
     struct mount_id here = {0}, there = {0};
@@ -106,9 +171,13 @@ static int strip_mount(const char *real, char ret_path[PATH_MAX])
         here.inode = there.inode;
         root = strlen(above);
     }
-    if (here.inode != ROOT_INODE)
+    (void)snprintf(above, sizeof above, "%.*s", root ? (int)root : 1, real);
+    const char *top = here.inode == ROOT_INODE ? "/" : find_top(cluster, above, &here);
+    if (!top)
         return -ERR_CROSS_DEVICE;
-    (void)snprintf(ret_path, PATH_MAX, "%s", real[root] ? real + root : "/");
+    if (real[root] && real[root + 1])
+        return place_join(top, real + root + 1, ret_path);
+    (void)snprintf(ret_path, PATH_MAX, "%s", top);
     return 0;
 }
 
@@ -140,7 +209,7 @@ int place_parse(const char *text, struct place *ret_place)
     if (is_there && !S_ISLNK(st.st_mode) && follow_real(text, real) == 0 &&
         cluster_of_path(real, ret_place->cluster) == 0) {
         ret_place->is_remote = true;
-        return strip_mount(real, ret_place->path);
+        return strip_mount(ret_place->cluster, real, ret_place->path);
     }
     /* Links, devices and unreadable files do not show their cluster: ask the directory. */
     int status = dir_of(text, &name, dir, real);
@@ -152,7 +221,7 @@ int place_parse(const char *text, struct place *ret_place)
         return 0;
     }
     ret_place->is_remote = true;
-    status = strip_mount(real, inside);
+    status = strip_mount(ret_place->cluster, real, inside);
     return status == 0 ? place_join(inside, name, ret_place->path) : status;
 }
 

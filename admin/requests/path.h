@@ -17,9 +17,9 @@ struct place {
  */
 const char *place_without_prefix(const char *word);
 /* "cairn:/a/b" is remote; so is a path inside a mount of Cairn; everything else is local. Symbolic
- * links in the directories of a path are followed as follow.h says. -ERR_CROSS_DEVICE: only a
- * part of the cluster is mounted there (mount --bind), so that its path in the cluster is not
- * known. */
+ * links in the directories of a path are followed as follow.h says. -ERR_CROSS_DEVICE: a
+ * subdirectory of the cluster is mounted there, and it has been moved, or the caller has no key to
+ * check that. One thread. */
 int place_parse(const char *text, struct place *ret_place);
 /* Whether the last name of a word is "." or "..": no entry that could be made, moved or removed. */
 bool place_is_dots(const char *word);

@@ -58,8 +58,9 @@ static int parse_words(const struct arguments *a, unsigned first, struct place *
         if (status == -ERR_CROSS_DEVICE)
             code = complain_text(
                 EXIT_USAGE,
-                "%s: only a subdirectory of the cluster is mounted there\n"
-                "  use cairn:/PATH, relative to the root of the cluster, with --cluster",
+                "%s: cannot confirm which directory of the cluster is mounted there\n"
+                "  if that directory has been moved, mount it again, or write cairn:/PATH\n"
+                "  if you cannot read the cluster's key, use sudo",
                 a->words[i]);
         else if (status != 0)
             code = complain(status, "%s", a->words[i]);

@@ -93,7 +93,7 @@ check "of two clusters nothing is touched" bash -c "! CAIRN_CLUSTER=/nowhere '$c
 check "the mount sees it soon" wait_for 10 test -d "$M/new"
 mkdir "$M/new/linux" "$work/part"
 check "a part of a mount is no root" unshare -m bash -c "
-    mount --bind '$M/new' '$work/part' && ! '$cairn' rm -r '$work/part/linux' 2> '$work/why' && grep -q 'only a subdirectory' '$work/why'"
+    mount --bind '$M/new' '$work/part' && '$cairn' rm -r '$work/part/linux' && ! '$cairn' ls cairn:/new/linux --cluster '$D'"
 check "and the directory of that name stays" diff -r /usr/include/linux "$M/linux"
 mkdir "$work/second"
 "$cairn" mount "$D" "$work/second" > /dev/null 2>&1
