@@ -33,6 +33,7 @@ noinst_LIBRARIES += %D%/libadmin.a
     %D%/report/probe.c %D%/report/probe.h \
     %D%/report/progress.c %D%/report/progress.h \
     %D%/report/quotas.c %D%/report/quotas.h \
+    %D%/report/rebuild.c %D%/report/rebuild.h \
     %D%/report/redact.c %D%/report/redact.h \
     %D%/report/senders.c %D%/report/senders.h \
     %D%/report/server_text.c %D%/report/server_text.h \

@@ -8,6 +8,7 @@
 #include "admin/text/json.h"
 #include "admin/report/job_text.h"
 #include "admin/text/date.h"
+#include "admin/report/rebuild.h"
 
 #include "common/base/banned.h"
 
@@ -60,6 +61,19 @@ static void add_row(struct text_table *table, const struct msg_status_r *s,
               {"BLOCKED", has_ended(job) ? "-" : blocked}, {"STARTED", started});
 }
 
+/* A rebuild is not a job, but people look for it here. */
+static void add_rebuild_row(struct text_table *table, const struct rebuild_view *r)
+{
+    char what[TARGETS_TEXT_MAX + 16], percent[16], eta[TEXT_SIZE], blocked[16];
+    (void)snprintf(what, sizeof what, "rebuild %s", r->disks);
+    (void)snprintf(percent, sizeof percent, "%u%%", r->percent);
+    (void)snprintf(blocked, sizeof blocked, "%u", r->blocked);
+    TABLE_ROW(table, {"JOB", "-"}, {"WHAT", what}, {"STATE", r->state}, {"PROGRESS", percent},
+              {"MOVED", "-"}, {"RATE", "-"},
+              {"ETA", r->eta_ms == PROGRESS_NO_ETA ? "-" : text_duration(r->eta_ms, eta)},
+              {"BLOCKED", blocked}, {"STARTED", "automatically"});
+}
+
 void jobs_print(const struct msg_status_r *s, const struct msg_job_list_r *jobs)
 {
     struct text_table table = {.spare = "STARTED MOVED RATE"};
@@ -67,6 +81,9 @@ void jobs_print(const struct msg_status_r *s, const struct msg_job_list_r *jobs)
     /* A blank row gives the table its heads, even if there are no jobs. */
     add_row(&table, s, &job);
     text_table_keep_heads(&table);
+    struct rebuild_view rebuild;
+    if (rebuild_find(s, &rebuild))
+        add_rebuild_row(&table, &rebuild);
     for (struct slice at = jobs->jobs.raw; rec_job_info_next(&at, &job);)
         add_row(&table, s, &job);
     text_table_print(&table);

@@ -15,6 +15,7 @@
 #include "admin/report/job_text.h"
 #include "admin/report/mirrors.h"
 #include "admin/report/owners.h"
+#include "admin/report/rebuild.h"
 #include "admin/report/senders.h"
 #include "admin/report/server_text.h"
 #include "admin/report/tolerances.h"
@@ -251,6 +252,7 @@ json_t *survey_json(const struct survey *s)
 {
     json_t *all = status_json(&s->status, &s->report);
     json_object_set_new(all, "jobs", jobs_json(&s->status, &s->jobs));
+    json_object_set_new(all, "rebuild", rebuild_status_json(&s->status));
     json_object_set_new(all, "checked", checked_json(&s->status, &s->report));
     json_object_set_new(all, "room", room_json(&s->status));
     json_object_set_new(all, "cold", cold_json(&s->status));

@@ -6,6 +6,7 @@ noinst_LIBRARIES += %D%/libbackground.a
     %D%/file_check.c %D%/file_check.h \
     %D%/garbage.c %D%/garbage.h \
     %D%/planning.c %D%/planning.h \
+    %D%/restoring.c %D%/restoring.h \
     %D%/returns.c %D%/returns.h \
     %D%/schedule.c %D%/schedule.h \
     %D%/time_jumps.c %D%/time_jumps.h \

@@ -3,6 +3,7 @@
 #include "metaserver/background/expiry.h"
 #include "metaserver/background/garbage.h"
 #include "metaserver/background/planning.h"
+#include "metaserver/background/restoring.h"
 #include "metaserver/background/returns.h"
 #include "metaserver/background/unflushed_tails.h"
 #include "metaserver/chunkservers/allowlist.h"
@@ -25,6 +26,7 @@ void chunkservers_start(struct metaserver *m)
     last_figures_start(m);
     unflushed_tails_start(m);
     dead_chunks_begin(m);
+    restoring_start(m);
     jobs_begin(m);
     layout_job_start(m);
 }
@@ -36,6 +38,7 @@ void chunkservers_tick(struct metaserver *m)
     last_figures_tick(m);
     m->is_data_ample = targets_have_ample_space(m, sessions_count(m));
     planning_tick(m);
+    restoring_tick(m);
     unflushed_tails_tick(m);
     jobs_tick(m);
     layout_job_tick(m);

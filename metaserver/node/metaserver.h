@@ -150,6 +150,10 @@ struct metaserver {
     struct layout_jobs *layout_jobs;
     unsigned commands_under_way; /* of the planner */
     struct {
+        uint64_t looked_ms, began_ms;
+        uint32_t first, last; /* degraded shards at began_ms, and at looked_ms */
+    } restoring;              /* leader, restoring.c */
+    struct {
         uint64_t look_at_ms, news_at_ms;
         unsigned under_way; /* commands */
     } returns;

@@ -15,6 +15,7 @@
 #include "common/base/xalloc.h"
 #include "common/net/tls.h"
 #include "metaserver/access/clients.h"
+#include "metaserver/background/restoring.h"
 #include "metaserver/background/schedule.h"
 #include "metaserver/background/time_jumps.h"
 #include "metaserver/cluster/room.h"
@@ -362,6 +363,7 @@ static void fill_age(struct metaserver *m, const struct fs_status *counts, struc
     r->expiry_held_ms = time_held_ms(m);
     r->inode_numbers = counts->inode_numbers;
     r->exports_made = counts->exports_made;
+    restoring_report(m, r);
 }
 
 void status_answer(struct metaserver *m, struct rpc_request *take_request)

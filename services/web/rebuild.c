@@ -4,17 +4,10 @@
  * estimates the rate and the time left. */
 #include "services/web/rebuild.h"
 
+#include "admin/report/rebuild.h"
 #include "admin/text/json.h"
 
 #include "common/base/banned.h"
-
-/* True if the leader no longer waits for this disk to return. */
-static bool is_given_up(const struct rec_target_status *t)
-{
-    if (t->state == TARGET_UP || (t->admin == TARGET_DRAINING && t->slots == 0))
-        return false;
-    return t->state != TARGET_DOWN || (t->rebuild_in_ms == 0 && t->admin != TARGET_MAINTENANCE);
-}
 
 void rebuild_see(struct rebuild *r, const struct look *now, const struct look *before)
 {
@@ -24,8 +17,8 @@ void rebuild_see(struct rebuild *r, const struct look *now, const struct look *b
                                .bytes_done = r->shards_most ? r->progress.bytes_done : 0};
     bool has_cause = false;
     for (const struct rec_target_status *t = now->disks; t < now->disks + now->disk_count; t++) {
-        has_cause |= is_given_up(t);
-        job.slots_blocked += is_given_up(t) ? t->slots_blocked : 0;
+        has_cause |= rebuild_is_given_up(t);
+        job.slots_blocked += rebuild_is_given_up(t) ? t->slots_blocked : 0;
         job.bytes_done += disk_activity(now, t, before).resync_bytes;
     }
     if (!has_cause || s->shards_under == 0 || s->vanished) {
@@ -47,7 +40,7 @@ json_t *rebuild_json(const struct rebuild *r, const struct look *now)
         return json_null();
     json_t *disks = json_array();
     for (const struct rec_target_status *t = now->disks; t < now->disks + now->disk_count; t++)
-        if (is_given_up(t))
+        if (rebuild_is_given_up(t))
             json_array_append_new(disks, json_of_slice(t->name));
     /* Not p->permille, which never falls: a second failure is a real setback. */
     return json_pack("{s:o s:f s:o s:o s:b s:o}", "disks", disks, "percent",

@@ -1,5 +1,5 @@
-/* The progress of the rebuild after a disk has failed. A rebuild is not a job, so the leader keeps
- * no account of it. This counts from the first look that saw it. One thread. */
+/* The progress of the rebuild after a disk has failed. The leader counts only shards, so this
+ * adds up the bytes and their rate, from the first look that saw the rebuild. One thread. */
 #ifndef CAIRN_SERVICES_WEB_REBUILD_H
 #define CAIRN_SERVICES_WEB_REBUILD_H
 

@@ -9,6 +9,7 @@
 #include "tools/cmd/commands.h"
 #include "admin/report/job_text.h"
 #include "admin/report/mirrors.h"
+#include "admin/report/rebuild.h"
 #include "admin/report/senders.h"
 #include "admin/report/server_text.h"
 #include "admin/report/snapshots.h"
@@ -255,6 +256,7 @@ static void print_view(struct blocking_client *client, const struct survey *s, e
     switch (view) {
     case VIEW_STATUS:
         print_status(client, &s->status, &s->report);
+        rebuild_print(&s->status);
         jobs_print_running(&s->status, &s->jobs);
         health_print(stdout, &s->report, "note     ", "         ");
         break;

@@ -101,8 +101,11 @@ static const char *rebuild_phrase(const struct msg_status_r *s, const struct rec
     if (s->vanished)
         return "rebuilding is suspended";
     if (t->slots_blocked > 0) {
-        (void)snprintf(ret_text, PHRASE_SIZE, "no other disk%s can store its copies",
-                       health_of_class(s, t->disk_class, of_class));
+        (void)snprintf(ret_text, PHRASE_SIZE, "no other disk%s can store %s copies",
+                       health_of_class(s, t->disk_class, of_class),
+                       t->slots_blocked < t->slots || s->shards_under > t->slots_blocked
+                           ? "some of its"
+                           : "its");
         return ret_text;
     }
     if (t->rebuild_in_ms == 0 || t->slots == 0)
