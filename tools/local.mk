@@ -2,6 +2,7 @@
 noinst_LIBRARIES += %D%/libtools.a
 %C%_libtools_a_SOURCES = \
     %D%/bench/files.c %D%/bench/files.h \
+    %D%/bench/link.c %D%/bench/link.h \
     %D%/bench/outliers.c %D%/bench/outliers.h \
     %D%/cli/ask.c %D%/cli/ask.h \
     %D%/cli/cluster.c %D%/cli/cluster.h \

@@ -63,14 +63,23 @@ bool allowlist_has_receiver(const struct allowlist *g, const struct uuid *client
     return false;
 }
 
-int allowlist_check(const struct allowlist *g, uint64_t session, const struct uuid *client,
-                    uint64_t inode, bool writes)
+int allowlist_check_session(const struct allowlist *g, uint64_t session, const struct uuid *client)
 {
     const struct rec_allowed *allowed = map_get(&g->by_session, session);
     if (!allowed)
         return session >= g->end && session < ALLOWLIST_SERVERS ? -ERR_BUSY : -ERR_NO_SESSION;
     if (memcmp(&allowed->owner, client, sizeof *client) != 0)
         return -ERR_NO_SESSION;
+    return 0;
+}
+
+int allowlist_check(const struct allowlist *g, uint64_t session, const struct uuid *client,
+                    uint64_t inode, bool writes)
+{
+    int status = allowlist_check_session(g, session, client);
+    if (status != 0)
+        return status;
+    const struct rec_allowed *allowed = map_get(&g->by_session, session);
     if (allowed->export_id && allowed->export_id != export_of(inode))
         return -ERR_REFUSED;
     return writes && (allowed->rights & CLIENT_READ_ONLY) ? -ERR_READ_ONLY : 0;

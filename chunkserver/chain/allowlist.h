@@ -30,6 +30,8 @@ bool allowlist_have(const struct allowlist *g, uint64_t session);
 bool allowlist_has_client(const struct allowlist *g, const struct uuid *client);
 /* The same for a session in which a standby receives. */
 bool allowlist_has_receiver(const struct allowlist *g, const struct uuid *client);
+/* Checks only that the session is live and belongs to `client`, with the errors named below. */
+int allowlist_check_session(const struct allowlist *g, uint64_t session, const struct uuid *client);
 /* Checks whether `client` may read or write the file under this session. Returns 0 if so.
  * -ERR_BUSY: the session is newer than the list. -ERR_NO_SESSION: it has ended, or belongs to
  * another client. -ERR_REFUSED: the file is outside the client's export. -ERR_READ_ONLY: the client

@@ -1,6 +1,7 @@
 /* cairn bench: measures each disk, the links between the servers, and files from end to end, and
  * reports the figures and their outliers. One measurement runs at a time, so that none disturbs
- * another. */
+ * another. A client may not measure the servers, so it measures its own link to each of them. */
+#include <openssl/crypto.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +13,7 @@
 #include "common/base/conf.h"
 #include "common/base/xalloc.h"
 #include "tools/bench/files.h"
+#include "tools/bench/link.h"
 #include "tools/bench/outliers.h"
 #include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
@@ -71,6 +73,13 @@ static const struct section link_section = {
     .figures = {{"rate", "THROUGHPUT", "carries", true, false},
                 {"round_trip_us", "ROUND TRIP", "has a round trip of", false, false}},
     .figure_count = 2};
+static const struct section client_link_section = {
+    .key = "links",
+    .head = "SERVER",
+    .figures = {{"send_rate", "SEND", "takes data at", true, false},
+                {"receive_rate", "RECEIVE", "delivers data at", true, false},
+                {"round_trip_us", "ROUND TRIP", "has a round trip of", false, false}},
+    .figure_count = 3};
 
 static struct row *add_row(struct section *s)
 {
@@ -134,9 +143,8 @@ static void measure_link(struct bench *b, const struct target *from, const struc
     }
 }
 
-/* A server is represented by its first running disk, or by the first of those that is chosen. Each
- * server sends to the next few. */
-static void measure_links(struct bench *b)
+/* A server is represented by its first running disk, or by the first of those that is chosen. */
+static const struct target **list_servers(const struct bench *b, unsigned *ret_count)
 {
     const struct shard_table *table = &b->d->table;
     const struct target **servers = scratch((table->target_count + 1) * sizeof *servers);
@@ -152,10 +160,53 @@ static void measure_links(struct bench *b)
         else if (is_chosen(b, t) && !is_chosen(b, servers[at]))
             servers[at] = t;
     }
+    *ret_count = count;
+    return servers;
+}
+
+/* Each disk, and then the links: each server sends to the next few. */
+static void measure_servers(struct bench *b)
+{
+    unsigned count;
+    const struct target **servers = list_servers(b, &count);
+    const struct shard_table *table = &b->d->table;
+    for (unsigned i = 0; i < table->target_count; i++)
+        if (is_chosen(b, &table->targets[i]))
+            measure_disk(b, &table->targets[i]);
     for (unsigned from = 0; from < count; from++)
         for (unsigned step = 1; step < count && step <= PEERS_MAX; step++)
             if (is_chosen(b, servers[from]) || is_chosen(b, servers[(from + step) % count]))
                 measure_link(b, servers[from], servers[(from + step) % count]);
+}
+
+static void measure_client_link(struct bench *b, const struct key *key, const struct target *t)
+{
+    struct link_figures f;
+    struct row *row = add_row(&b->links);
+    (void)snprintf(row->name, sizeof row->name, "%.*s", (int)strcspn(t->name, "."), t->name);
+    int status = disks_files(b->d);
+    if (status == 0)
+        status =
+            bench_link(&(struct link_ends){b->d->files, key, t->address, t->id}, b->ms / 2, &f);
+    if (status == 0) {
+        memcpy(row->values, (uint64_t[FIGURES_MAX]){f.send_rate, f.receive_rate, f.round_trip_us},
+               sizeof row->values);
+        return;
+    }
+    (void)complain_text(
+        EXIT_PARTIAL, "the link to %s (%s) was not measured (%s)", row->name, t->address,
+        status == -ERR_NOT_SUPPORTED ? "it runs an older release" : err_text(status));
+    b->is_partial = true;
+}
+
+static void measure_client(struct bench *b, const struct key *key)
+{
+    unsigned count;
+    const struct target **servers = list_servers(b, &count);
+    b->links = client_link_section;
+    for (unsigned i = 0; i < count; i++)
+        if (is_chosen(b, servers[i]))
+            measure_client_link(b, key, servers[i]);
 }
 
 static void measure_files(struct bench *b, uint64_t dir)
@@ -316,11 +367,13 @@ static int run_bench(const struct arguments *a)
     bool wants_files = a->word_count == 0 || option_given(a, "dir");
     uint64_t dir = wants_files ? find_dir(a, b.d->cluster) : 0;
 
-    const struct shard_table *table = &b.d->table;
-    for (unsigned i = 0; i < table->target_count; i++)
-        if (is_chosen(&b, &table->targets[i]))
-            measure_disk(&b, &table->targets[i]);
-    measure_links(&b);
+    struct client_cluster own;
+    die_if_error(client_cluster_parse(b.d->cluster, &own, &b.d->why), &b.d->why);
+    if (key_is_server(&own.key))
+        measure_servers(&b);
+    else
+        measure_client(&b, &own.key);
+    OPENSSL_cleanse(&own.key, sizeof own.key);
     if (wants_files)
         measure_files(&b, dir);
     (a->is_json ? print_json_report : print_report)(&b);

@@ -6,10 +6,11 @@
  * Each measurement is a coroutine, and lasts as long as the request says. The disk gets three in
  * turn: sequential writes, sequential reads, and flushes. The link gets empty calls for its round
  * trip, and then large calls for its rate. The other target only acknowledges these
- * (bench_sink). */
+ * (bench_sink). A client measures its own link in the same way (bench_client). */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "chunkserver/target/serve/co.h"
@@ -234,4 +235,23 @@ void bench_on_sink(struct disk_target *dt, struct rpc_request *take_request)
 {
     (void)dt;
     rpc_answer(take_request, MESSAGE(done_r));
+}
+
+/* It costs no more than a read of the same size, so it need not wait for other measurements. */
+void bench_on_client(struct disk_target *dt, struct rpc_request *take_request)
+{
+    struct msg_bench_client ask;
+    (void)dt;
+    if (decode_bench_client(take_request->body, &ask) != 0 || ask.reply_bytes > READ_SIZE_MAX) {
+        rpc_reply_error(take_request, -ERR_INVALID, NULL, NULL);
+        return;
+    }
+    struct bytes body = {0};
+    struct net_slice zeros = {buf_create(ask.reply_bytes + 1), 0, ask.reply_bytes};
+    memset(zeros.buf->data, 0, ask.reply_bytes);
+    message_encode(&body, MESSAGE(done_r));
+    rpc_request_expect(take_request, ask.reply_bytes);
+    rpc_reply(take_request, MSG_done_r, bytes_slice(&body), &zeros, ask.reply_bytes > 0 ? 1 : 0);
+    bytes_release(&body);
+    buf_unref(zeros.buf);
 }

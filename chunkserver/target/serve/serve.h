@@ -106,6 +106,7 @@ int peers_find(void *arg, uint32_t node, char ret_address[SOCK_TEXT_SIZE]);
 void bench_on_disk(struct disk_target *dt, struct rpc_request *take_request);
 void bench_on_link(struct disk_target *dt, struct rpc_request *take_request);
 void bench_on_sink(struct disk_target *dt, struct rpc_request *take_request);
+void bench_on_client(struct disk_target *dt, struct rpc_request *take_request);
 
 /* ---- deletes.c ---- */
 

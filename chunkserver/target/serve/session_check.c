@@ -67,9 +67,21 @@ static bool has_server_flag(const struct rpc_request *q)
            (m.flags & (CHUNK_WRITE_CLONE | CHUNK_WRITE_UNPACKS));
 }
 
+/* The only request of a client that names no chunk. */
+static int check_bench(const struct disk_target *dt, const struct rpc_request *q)
+{
+    struct msg_bench_client m;
+    int status = decode_bench_client(q->body, &m);
+    return status != 0
+               ? status
+               : allowlist_check_session(&dt->allowlist, m.session, &q->remote->identity.client);
+}
+
 static int check_request(const struct disk_target *dt, const struct rpc_request *q)
 {
     struct named n;
+    if (q->code == MSG_bench_client)
+        return check_bench(dt, q);
     int status = marks_loss(q) || has_server_flag(q) ? -ERR_INVALID : read_named(q, &n);
     if (status == 0)
         status = allowlist_check(&dt->allowlist, n.session, &q->remote->identity.client, n.id.inode,
