@@ -32,6 +32,7 @@ noinst_LIBRARIES += %D%/libadmin.a
     %D%/report/plan_text.c \
     %D%/report/probe.c %D%/report/probe.h \
     %D%/report/progress.c %D%/report/progress.h \
+    %D%/report/protection.c %D%/report/protection.h \
     %D%/report/quotas.c %D%/report/quotas.h \
     %D%/report/rebuild.c %D%/report/rebuild.h \
     %D%/report/redact.c %D%/report/redact.h \

@@ -131,7 +131,19 @@ if [ $code = 3 ] && $is_live && ! grep -qvE 'no such file or directory$|^Warning
 [ -z "$lacks" ] || fail "the backup is incomplete: $lacks"
 
 restic tag --host "$host" --add complete latest
-cairn offsite done
+# `cairn protection` must know what BACKUP_OPTIONS leave out. "*" stands for any filter that is more than a plain path.
+except=() previous=
+for word in ${BACKUP_OPTIONS:-}; do
+    case "$previous $word" in
+    "--exclude cairn/"*) except+=(--except "${word#cairn}") ;;
+    "--exclude exports/cairn/"*) except+=(--except "${word#exports/cairn}") ;;
+    *" --exclude") ;;
+    "--exclude "* | *" --exclude"* | *" --iexclude"* | *" -e"* | *" -x" | *" --one-file-system") except+=(--except '*') ;;
+    esac
+    previous=$word
+done
+# The list may be too long. And until an upgrade is finished, the cluster takes none.
+cairn offsite done "${except[@]}" || cairn offsite done --except '*' || cairn offsite done
 # By tags: an incomplete snapshot must not take the place of a complete one.
 # shellcheck disable=SC2086
 [ -z "${KEEP:-}" ] || restic forget --host "$host" --group-by tags --prune $KEEP

@@ -43,6 +43,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/cmd/mirror.c \
     %D%/cmd/mount.c \
     %D%/cmd/offsite.c \
+    %D%/cmd/protection.c \
     %D%/cmd/quota.c \
     %D%/cmd/quota_harm.c %D%/cmd/quota_harm.h \
     %D%/cmd/remove.c \

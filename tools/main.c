@@ -264,7 +264,7 @@ static const struct command *const commands[] = {
     &gateway_group, &command_upgrade,
     COMMAND_HEADING("Manage storage"),
     &storage_group, &replicas_group, &quota_group, &snapshot_group, &trash_group, &offsite_group,
-    &mirror_group,
+    &mirror_group, &command_protection,
     COMMAND_HEADING("Check integrity"),
     &command_scrub, &damage_group, &command_fsck, &file_group,
     COMMAND_HEADING("Work with files"),

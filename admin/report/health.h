@@ -102,7 +102,9 @@ struct health_note {
     uint64_t age_ms; /* of one that was never written: the age of the cluster */
     uint64_t count, table_version;
     struct slice machine; /* points into the status */
+    struct slice omitted; /* likewise */
 };
+enum { HEALTH_OFFSITE_OLD_MS = 2 * 86400000 }; /* one nightly run may fail */
 /* When a periodic duty was last done, as admin_note has recorded it. */
 struct health_note health_note(const struct msg_status_r *s, enum note_kind kind);
 /* The age of the last copy elsewhere. False if there is none, or no more are expected. */

@@ -307,7 +307,7 @@ add(struct health_report *r, const char *name, enum health health, const char *f
     health_insert(r, r->cluster_lines++, name, health, text);
 }
 
-static bool is_late(const struct msg_status_r *s, const struct rec_standby *copy)
+bool mirrors_is_late(const struct msg_status_r *s, const struct rec_standby *copy)
 {
     uint64_t age_ms = mirrors_age_ms(s, copy->complete_ns ? copy->complete_ns : copy->since_ns);
     return age_ms > LATE_MIN_MS && age_ms > LATE_ROUNDS * UINT64_C(1000) * copy->every_s;
@@ -330,7 +330,7 @@ static void judge_standby(const struct msg_status_r *s, const struct rec_standby
             "this one everywhere, and fail back: cairn mirror failback; or to end that mirror: "
             "cairn client rm %s",
             name, name);
-    else if (is_late(s, one))
+    else if (mirrors_is_late(s, one))
         add(r, name, HEALTH_WARN,
             "MIRROR_LATE  the standby %s is behind (%.150s); see there: cairn mirror status; if it "
             "no "
@@ -355,7 +355,7 @@ static void judge_own_copy(const struct msg_status_r *s, const struct rec_site *
         remedy = escape_text(site->error, error, sizeof error);
     if (is_in_round(s, site))
         own.missing = 0;
-    if (is_late(s, &own))
+    if (mirrors_is_late(s, &own))
         add(r, "", HEALTH_WARN, "MIRROR_LATE  this standby is behind its source (%.150s); %s",
             copy_text(s, &own, text), is_in_round(s, site) ? round_text(site, state) : remedy);
     else if (has_gaps(&own))

@@ -20,6 +20,8 @@ uint64_t mirrors_damage_stamp(const struct msg_status_r *s);
 struct rec_standby mirrors_own_copy(const struct msg_status_r *s);
 /* True if each mirrored file can be read there, as of complete_ns. */
 bool mirrors_is_complete(const struct rec_standby *copy);
+/* True if it has missed several rounds. */
+bool mirrors_is_late(const struct msg_status_r *s, const struct rec_standby *copy);
 /* The share of the source's bytes that it has, from 0 to 1; negative if that is not known. */
 double mirrors_share(const struct rec_standby *copy);
 

@@ -86,6 +86,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/snapshots/query_changes.c \
     %D%/snapshots/query_diff.c \
     %D%/snapshots/query_exports.c \
+    %D%/snapshots/query_summaries.c \
     %D%/snapshots/query_sharing.c \
     %D%/snapshots/query_snapshot.c \
     %D%/snapshots/shard_walk.c %D%/snapshots/shard_walk.h \

@@ -153,14 +153,17 @@ static uint32_t count_recent_elections(const struct metaserver *m)
 }
 
 /* The notes of the replicated state, such as the time of the last backup. The list points into
- * `rows`. The notes of gateways contain names of clients, so not every caller gets them. */
-static struct wire_list list_notes(struct metaserver *m, bool with_gateways, struct bytes *rows)
+ * `rows`. The notes of gateways contain names of clients, and that of the off-site backup has
+ * paths, so not every caller gets those. */
+static struct wire_list list_notes(struct metaserver *m, bool tells_paths, struct bytes *rows)
 {
     struct rec_note note;
     uint32_t count = 0;
-    enum note_kind end = with_gateways ? NOTE_CLOCK : NOTE_GATEWAY;
+    enum note_kind end = tells_paths ? NOTE_CLOCK : NOTE_GATEWAY;
     for (enum note_kind kind = NOTE_FOUNDED; kind < end; kind++)
         if (fs_get_note(meta_view(m), kind, &note) == 0) {
+            if (!tells_paths)
+                note.omitted = (struct slice){0};
             put_rec_note(rows, &note);
             count++;
         }

@@ -36,6 +36,7 @@ extern const struct command command_meta_ls, command_meta_checkpoint, command_me
 extern const struct command command_meta_add, command_meta_remove;
 extern const struct command command_meta_recover, command_meta_backup, command_meta_restore;
 extern const struct command command_offsite_done, command_offsite_off;
+extern const struct command command_protection;
 extern const struct command command_mirror_follow, command_mirror_status, command_mirror_run,
     command_mirror_verify, command_mirror_switchover, command_mirror_failover, command_mirror_end;
 extern const struct command command_mount, command_umount;

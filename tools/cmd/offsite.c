@@ -9,6 +9,23 @@
 
 #include "common/base/banned.h"
 
+/* The values of --except, as `omitted` of a note. */
+static struct slice omissions_of(const struct arguments *a)
+{
+    struct bytes *list = scratch_bytes();
+    for (unsigned i = 0; i < a->repeated_count; i++) {
+        const char *text = a->repeated[i].value;
+        if (strncmp(text, "cairn:", strlen("cairn:")) == 0)
+            text += strlen("cairn:");
+        size_t size = strlen(text);
+        while (size > 1 && text[size - 1] == '/')
+            size--;
+        bytes_append(list, text, size);
+        bytes_append(list, "\n", 1);
+    }
+    return bytes_slice(list);
+}
+
 static void set_offsite_note(const struct arguments *a, bool expects_more)
 {
     struct blocking_client *admin = command_admin(a);
@@ -17,7 +34,8 @@ static void set_offsite_note(const struct arguments *a, bool expects_more)
     (void)gethostname(machine, sizeof machine - 1);
     int status = admin_do(admin,
                           MESSAGE(note_set, .kind = NOTE_OFFSITE, .count = expects_more,
-                                  .machine = slice_of(machine, strcspn(machine, "."))),
+                                  .machine = slice_of(machine, strcspn(machine, ".")),
+                                  .omitted = omissions_of(a)),
                           &why);
     if (status != 0)
         die(exit_of(status), "cannot update the off-site backup status: %s", why.text);
@@ -41,10 +59,12 @@ static int run_off(const struct arguments *a)
 const struct command command_offsite_done = {
     .name = "done",
     .run = run_done,
-    .usage = "[--cluster X]",
-    .summary = "record that an off-site backup of all files has just finished",
+    .usage = "[--except PATH]...",
+    .summary = "record that an off-site backup has just finished",
     .examples = "sudo rsync -aHAX /mnt/cairn/ elsewhere:copy && sudo cairn offsite done",
-    .options = {OPTION_CLUSTER},
+    .options = {OPTION_CLUSTER,
+                {"except", 0, OPTION_LIST, "PATH",
+                 "a path in the cluster, or a pattern, that the backup leaves out"}},
 };
 
 const struct command command_offsite_off = {

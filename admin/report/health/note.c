@@ -17,7 +17,8 @@ struct health_note health_note(const struct msg_status_r *s, enum note_kind kind
                                 .age_ms = found.time_ns < s->time_ns ? age_ns / 1000000 : 0,
                                 .count = found.count,
                                 .table_version = found.table_version,
-                                .machine = found.machine};
+                                .machine = found.machine,
+                                .omitted = found.omitted};
 }
 
 /* Reports a rollback or an unfinished restore of the metadata, and an old backup. The package's
@@ -63,10 +64,10 @@ bool health_offsite_age(const struct msg_status_r *s, uint64_t *ret_age_ms)
 /* The timer runs daily, so one run may fail. A cluster that never had such a copy is not warned. */
 void health_judge_offsite(const struct msg_status_r *s, struct health_report *r)
 {
-    enum { DAY_MS = 86400000, OLD_MS = 2 * DAY_MS };
+    enum { DAY_MS = 86400000 };
     char text[HEALTH_LINE_MAX];
     uint64_t age_ms;
-    if (!health_offsite_age(s, &age_ms) || age_ms <= OLD_MS)
+    if (!health_offsite_age(s, &age_ms) || age_ms <= HEALTH_OFFSITE_OLD_MS)
         return;
     (void)snprintf(text, sizeof text,
                    "OFFSITE_OLD  the last complete off-site backup is %llu days old; on the server "

@@ -6,6 +6,8 @@
 
 #include "common/base/banned.h"
 
+enum { OMITTED_MAX = 1024 }; /* each status carries it */
+
 void note_put(struct fs *fs, const struct rec_note *note)
 {
     struct bytes row = {0};
@@ -56,7 +58,7 @@ int op_note_set(struct op *o, const struct msg_note_set *m)
 {
     if (!may_be_set(o, m))
         return -ERR_INVALID;
-    if (m->machine.size >= FS_MACHINE_SIZE)
+    if (m->machine.size >= FS_MACHINE_SIZE || m->omitted.size > OMITTED_MAX)
         return -ERR_NAME_TOO_LONG;
     if (o->check_only)
         return 0;
@@ -70,6 +72,7 @@ int op_note_set(struct op *o, const struct msg_note_set *m)
                                        .time_ns = o->now_ns,
                                        .count = m->count,
                                        .table_version = m->table_version,
-                                       .machine = m->machine});
+                                       .machine = m->machine,
+                                       .omitted = m->omitted});
     return reply_done(o);
 }
