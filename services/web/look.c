@@ -20,6 +20,14 @@ static void fetch_owners(struct blocking_client *client, struct look *l)
     owners_sort_by_usage(&l->owners);
 }
 
+/* Metaservers of release 0.8.0 do not have them, and the rest of the look is of use even so. */
+static void fetch_summaries(struct blocking_client *client, struct look *l)
+{
+    enum { REPLIES_MAX = 8 }; /* about 4,000 names in the root, and 128 exports */
+    if (protection_fetch(client, REPLIES_MAX, &l->summaries, &(struct err_text){""}) != 0)
+        bytes_clear(&l->summaries.rows);
+}
+
 int look_fetch(struct blocking_client *client, const char *cluster, struct look **ret_look,
                struct err_text *why)
 {
@@ -41,6 +49,7 @@ int look_fetch(struct blocking_client *client, const char *cluster, struct look 
         return status;
     }
     fetch_owners(client, l);
+    fetch_summaries(client, l);
     struct wire_list disks = l->survey.status.targets, sessions = l->session_list.sessions;
     l->disks = xcalloc(disks.count + 1, sizeof *l->disks);
     l->sessions = xcalloc(sessions.count + 1, sizeof *l->sessions);
@@ -62,6 +71,7 @@ void look_destroy(struct look *look)
     owners_release(&look->owners);
     bytes_release(&look->client_bytes);
     bytes_release(&look->snapshot_bytes);
+    bytes_release(&look->summaries.rows);
     free(look->disks);
     free(look->sessions);
     free(look);

@@ -3,6 +3,7 @@
 #define CAIRN_SERVICES_WEB_LOOK_H
 
 #include "admin/report/owners.h"
+#include "admin/report/protection.h"
 #include "admin/report/survey.h"
 
 struct look {
@@ -16,6 +17,7 @@ struct look {
     struct msg_client_list_r client_list;
     struct bytes snapshot_bytes;
     struct msg_snapshot_list_r snapshot_list;
+    struct dir_summaries summaries; /* no rows if they are not known */
     /* The records of the two long lists, decoded once. */
     struct rec_target_status *disks;
     struct rec_session_info *sessions;

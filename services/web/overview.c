@@ -156,19 +156,28 @@ static json_t *largest_users(const struct owner_list *list)
     return users;
 }
 
+static json_t *protection_of(const struct look *l)
+{
+    if (l->summaries.rows.size == 0)
+        return json_null();
+    return protection_json(&l->summaries, &l->survey.status, &l->snapshot_list,
+                           bytes_slice(&l->quotas));
+}
+
 static json_t *last_json(const struct watch *w, uint64_t now_ms)
 {
     json_t *status = survey_json(&w->last->survey);
     json_object_del(status, "servers");
     json_object_del(status, "problems");
-    return json_pack(
-        "{s:o s:o s:o s:o s:o s:o s:o s:o s:o s:o s:o}", "largest_users",
-        largest_users(&w->last->owners), "redundancy", redundancy_json(&w->last->survey.status),
-        "rebuild", rebuild_json(&w->rebuild, w->last), "growth", history_growth_json(&w->history),
-        "age_ms", json_of_number(now_ms - w->last->at_ms), "status", status, "servers",
-        servers_with_disks(w), "clients", clients_with_rates(w), "known_clients",
-        known_clients(w->last), "quotas", quotas_json(bytes_slice(&w->last->quotas)), "snapshots",
-        snapshot_dirs_json(&w->last->snapshot_list, w->last->survey.status.time_ns));
+    return json_pack("{s:o s:o s:o s:o s:o s:o s:o s:o s:o s:o s:o s:o}", "protection",
+                     protection_of(w->last), "largest_users", largest_users(&w->last->owners),
+                     "redundancy", redundancy_json(&w->last->survey.status), "rebuild",
+                     rebuild_json(&w->rebuild, w->last), "growth", history_growth_json(&w->history),
+                     "age_ms", json_of_number(now_ms - w->last->at_ms), "status", status, "servers",
+                     servers_with_disks(w), "clients", clients_with_rates(w), "known_clients",
+                     known_clients(w->last), "quotas", quotas_json(bytes_slice(&w->last->quotas)),
+                     "snapshots",
+                     snapshot_dirs_json(&w->last->snapshot_list, w->last->survey.status.time_ns));
 }
 
 /* Debian's packages compress the guide. */

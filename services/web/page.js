@@ -11,7 +11,7 @@ const LAG_ENTRIES = 1000; // a follower under load is always behind by fewer
 const TABLE_DISKS = 16;   // more disks are drawn as tiles
 // So many items of each list are shown until "Show all".
 const FIRST = {problems: 6, jobs: 4, servers: innerWidth > 640 ? 60 : 12, clients: 6, quotas: 6,
-               snapshots: 6, changes: 5, usage: 6, known: 6};
+               snapshots: 6, changes: 5, usage: 6, known: 6, protection: 8};
 
 const page = {
   data: null,        // the last overview
@@ -382,6 +382,55 @@ function showDetails() {
     server && diskTable([server]));
 }
 
+// ---- protection ----
+
+const COPIES = {snapshot: 'Snapshot', mirror: 'Mirror', offsite: 'Off-site backup'};
+
+// A kind of copy that no directory has is a choice, and gets no colour.
+const isUsed = ({current, limited}) => current.directories + limited.directories > 0;
+
+function copyCell({state, age_ms, remark}, total) {
+  if (state === 'none')
+    return [badge(isUsed(total) ? 'bad' : 'quiet', 'cross', 'None'), remark && note(remark)];
+  if (age_ms == null) return badge('warn', 'alert', sentence(remark));
+  return [badge(...state === 'current' ? ['good', 'check'] : ['warn', 'alert'], ago(age_ms)),
+          remark && note(remark)];
+}
+
+// Green only if every file of the directory survives the loss of a server.
+function survivesCell({at_least, by_policy, text}) {
+  const mark = by_policy.disks <= 0 ? ['bad', 'cross']
+    : at_least.servers <= 0 ? ['warn', 'alert'] : ['good', 'check'];
+  return badge(...mark, sentence(text));
+}
+
+const quotaCell = quota => !quota ? h('span.idle', 'None')
+  : [quota.bytes_max ? bytes(quota.bytes_max) : plural(quota.files_max, 'file'),
+     quota.is_shared && note('shared')];
+
+function protection({protection: report}) {
+  if (!report)
+    return card('protection', 'Protection', null, note('Not known. For the reason, run ',
+                                                       h('code', 'sudo cairn protection')));
+  const kinds = Object.keys(COPIES);
+  const gaps = one => (one.survives.by_policy.disks <= 0) * kinds.length +
+    kinds.filter(kind => one[kind].state !== 'current').length;
+  const [shown, more] = firstOf('protection',
+    [...report.directories].sort((a, b) => gaps(b) - gaps(a) || byName(a.path, b.path)));
+  const columns = [['Directory', 'name'], ['Size', 'number'], ['Survives'],
+                   ...kinds.map(kind => [COPIES[kind]]), ['Quota', 'number']];
+  // A phone has no room for the heads, so each cell carries its own.
+  const labelled = (cell, i) => i ? [h('span.label', columns[i][0]), h('span', cell)] : cell;
+  const rows = shown.map(one => [
+    [one.path, one.remark && note(one.remark)], bytes(one.bytes),
+    [survivesCell(one.survives), note(one.storage)],
+    ...kinds.map(kind => copyCell(one[kind], report.totals[kind])), quotaCell(one.quota)].map(labelled));
+  const notes = [...report.is_whole ? []
+    : ['Some directories or exports are not listed. To see all, run: cairn protection'], ...report.notes];
+  return card('protection', 'Protection', 'top-level directories and exports, least protected first',
+    table(columns, rows), more, h('ul.note', notes.map(text => h('li', text))));
+}
+
 // ---- clients, quotas, snapshots, metaservers, safety, changes ----
 
 function clients(last) {
@@ -476,7 +525,7 @@ function metaservers({metaservers: list, last}) {
               table([['Server', 'name'], ['State'], COMMANDS], rows));
 }
 
-// This and the next three return [tone, text].
+// This and the next five return [tone, text].
 function redundancy({unavailable, full}, text) {
   if (text) return [unavailable ? 'bad' : 'warn', text.replace(' %', '\u00a0%')];
   return full ? ['good', 'All copies in sync'] : ['', 'No disks yet'];
@@ -488,6 +537,16 @@ function duty(ageMs, code, never = 'Not yet') {
   return [isDue ? 'warn' : ageMs == null ? '' : 'good', ageMs == null ? never : ago(ageMs)];
 }
 
+// Of one kind of copy. It is green only if each directory has a current one.
+function coverage(report, kind) {
+  if (!report?.is_whole) return ['', 'Not known'];
+  const {current} = report.totals[kind], all = report.directories.length;
+  if (!isUsed(report.totals[kind])) return ['', 'None'];
+  return [current.directories === all ? 'good' : 'warn',
+          `${count(current.directories)} of ${count(all)} ${all === 1 ? 'directory' : 'directories'}`];
+}
+
+// Of a cluster that is not the primary: its own copy.
 function mirror(copy) {
   const [state, age] = duty(copy.age_ms, 'MIRROR_LATE', 'None');
   if (copy.age_ms == null) return [state, age];
@@ -530,8 +589,7 @@ function survives({racks, zones, layouts}) {
   });
 }
 
-function safety({status, servers, snapshots: dirs, redundancy: degraded}) {
-  const ages = dirs.filter(one => one.count).map(one => one.newest_age_ms);
+function safety({status, servers, protection: report, redundancy: degraded}) {
   const {scrub_percent, scrub_age_ms} = status.checked;
   const shapes = {good: 'check', warn: 'alert', bad: 'cross'};
   const row = (name, tone, ...text) =>
@@ -546,10 +604,10 @@ function safety({status, servers, snapshots: dirs, redundancy: degraded}) {
         scrub_age_ms != null && `; last pass ${ago(scrub_age_ms)}`),
     row('File check', ...damage(status)),
     row('Metadata backup', ...duty(status.backups.metadata_age_ms, 'BACKUP_OLD')),
-    row('Newest snapshot', ...duty(ages.length ? Math.min(...ages) : null, 'SNAPSHOT_LATE', 'None')),
-    row('Off-site backup', ...duty(status.backups.offsite_age_ms, 'OFFSITE_OLD', 'None')),
-    row(status.mirror.role == 'primary' ? 'Standby site' : `Mirror (${status.mirror.role})`,
-        ...mirror(status.mirror)),
+    row('Scheduled snapshots', ...coverage(report, 'snapshot')),
+    row('Off-site backup', ...coverage(report, 'offsite')),
+    status.mirror.role === 'primary' ? row('Standby site', ...coverage(report, 'mirror'))
+      : row(`Mirror (${status.mirror.role})`, ...mirror(status.mirror)),
     row('Alerts', ...alerts(status)),
     row('Release', '', [...releases].filter(Boolean).join(', '))));
 }
@@ -584,6 +642,7 @@ function showFigures() {
       `The figures below are stale: they are from ${clock(Date.now() - ageMs)}, ${ago(ageMs)}.`),
     jobs(last),
     h('div.load', capacity(last), graphs(data)),
+    protection(last),
     h('div.halves', space(data), usage()),
     h('div.columns', h('div', chunkservers(last), clients(last), quotas(last), users(last),
                        snapshots(last)),

@@ -156,7 +156,8 @@ def duties():
     cairn('offsite', 'done')
     cairn('snapshot', 'schedule', f'{mount}/<b>big', '--daily', '7')
     shows('a client that is off, the schedule, and the off-site backup', REPAIRED_S, known=r'studio7.*Never',
-          snapshots=r'<b>big\s*keeps 7 daily\s+\d+\ss ago', safety=r'Newest snapshot\s+\d+\ss ago\s+Off-site backup\s+\d+\ss ago')
+          snapshots=r'<b>big\s*keeps 7 daily\s+\d+\ss ago', safety=r'Scheduled snapshots\s+1 of \d directories\s+Off-site backup\s+(\d) of \1 ',
+          protection=r'/<b>quota\s[^/]*None\s+None\s+\d+\ss ago\s+0\.98\sKiB.*/<b>big\s+5\sMiB\s+1 disk or server\s*2 replicas\s+\d+\ss ago\s+None')
     assert re.search(r'newest .* ago +1 schedule\n.*off-site backup: .* ago', status := cairn('status')), status
     ok('cairn status has them too')
 
