@@ -66,7 +66,7 @@ void health_judge_jobs(const struct msg_status_r *s, const struct msg_job_list_r
  * status already. */
 void health_judge_member(const struct msg_meta_member_r *said, bool is_judged_leader,
                          struct health_report *report);
-/* Warns before a counter that never falls reaches its limit (docs/guide/limits.md). */
+/* Warns before a counter that never falls reaches its limit (docs/reference/limits.md). */
 void health_judge_counters(const struct msg_status_r *s, struct health_report *report);
 /* Adds a metaserver that does not answer. */
 void health_judge_meta_down(uint32_t node, struct slice address, struct health_report *report);

@@ -117,7 +117,7 @@ static inline struct mount *request_mount(fuse_req_t req)
     return fuse_req_userdata(req);
 }
 
-/* The caller, as one whom the kernel has checked (docs/guide/security.md). Where the leader does
+/* The caller, as one whom the kernel has checked (docs/reference/keys.md). Where the leader does
  * not take its word, with groups. These are valid until the next call. */
 struct client_caller request_caller(fuse_req_t req);
 /* The same, always with groups: they decide whether a change of a file takes its set-gid bit. They

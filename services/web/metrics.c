@@ -1,4 +1,4 @@
-/* The metrics of `cairn web`. docs/guide/monitoring.md explains them.
+/* The metrics of `cairn web`. docs/reference/metrics.md explains them.
  *
  * What is not known now is left out, so that Prometheus takes no old figure for a new one.
  *

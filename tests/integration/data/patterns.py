@@ -1,4 +1,4 @@
-"""Ways to write a file without an fsync of it, and what a power cut may leave (docs/guide/semantics.md, "Compared with ext4").
+"""Ways to write a file without an fsync of it, and what a power cut may leave (docs/reference/semantics.md, "Compared with ext4").
 
 usage: patterns.py setup|write|judge DIRECTORY
 `write` ends with the fsync of another file, which makes ext4 commit its journal. With LOCAL=1, `judge` expects ext4's results.

@@ -137,7 +137,7 @@ def a_time_is_set_after_munmap():
 
 @case
 def direct_reads_into_a_mapping():
-    """L71: they must end. The kernel may lose their bytes (docs/guide/limits.md)."""
+    """L71: they must end. The kernel may lose their bytes (docs/reference/limits.md)."""
     target, source = opened("target", 1 << 20), opened(f"source{host}", 1 << 20)
     direct, end = os.open(f"/proc/self/fd/{source}", os.O_RDONLY | os.O_DIRECT), time.monotonic() + 3
     mapping = mmap.mmap(target, 0)

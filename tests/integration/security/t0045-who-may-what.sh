@@ -15,8 +15,8 @@ served() { # "REQUEST KEY, KEY" for each request. "foreign" is a client that nam
         keys = ""; for (i = 2; i <= NF; i++) if ($i == "y" && key[i] != "foreign") keys = keys ", " key[i]
         print $1, keys ? substr(keys, 3) : "none" }' "$work/table"
 }
-sed -n 's/^| [^|]* | `\([a-z_]*\)` | \([a-z, -]*\) |$/\1 \2/p' "$top/docs/guide/security.md" > "$work/promised"
-check "each example in security.md is served as it says" eval '! grep -vxFf <(served) "$work/promised"'
+sed -n 's/^| [^|]* | `\([a-z_]*\)` | \([a-z, -]*\) |$/\1 \2/p' "$top/docs/reference/keys.md" > "$work/promised"
+check "each example in keys.md is served as it says" eval '! grep -vxFf <(served) "$work/promised"'
 check "and each request is in one of its groups" diff <(cut -d' ' -f2- "$work/promised" | sort -u) <(served | cut -d' ' -f2- | sort -u)
 
 echo secret > "$M/secret" && sync "$M/secret"

@@ -163,7 +163,7 @@ def cut_before_several_readers(here, there):
         wanted = data[at:size][:count]
         return len(got[at]) > len(wanted) and got[at] == wanted.ljust(len(got[at]), b"\0")
 
-    # On an overloaded machine the kernel shows zeros behind the new end once in 100 truncates (docs/guide/limits.md).
+    # On an overloaded machine the kernel shows zeros behind the new end once in 100 truncates (docs/reference/limits.md).
     # So one round may be repeated for that reason.
     has_repeated = False
     for size, count in itertools.product((0, 100, 8192, 50000), (4096, 65536)):

@@ -6,7 +6,7 @@ import collections, math
 import journal
 
 CEILING_S = 600
-FAILURES, SEMANTICS, PLACEMENT = 'docs/guide/failures.md', 'docs/guide/semantics.md', 'docs/internals/placement.md'
+FAILURES, SEMANTICS, PLACEMENT = 'docs/guide/failures.md', 'docs/reference/semantics.md', 'docs/internals/placement.md'
 
 # ceiling: the most uses in CEILING_S of a storm, or in a shorter one. quotation: the sentence of the document that promises no more.
 # is_gentle: it also holds with one short fault at a time. Otherwise its use there is a finding.

@@ -1,5 +1,5 @@
 /* Drills on the keys of clients (P7, P8, P9): what each kind of key may do, as
- * docs/guide/security.md lists it. The second client gets the key, and the first one checks. */
+ * docs/reference/keys.md lists it. The second client gets the key, and the first one checks. */
 #include "config.h"
 
 #include <string.h>

@@ -1,5 +1,5 @@
 /* Drills on a mount that is cut off from the network while it has unsent data (F34, L73). They play
- * the table "When a session ends" of docs/guide/semantics.md. */
+ * the table "When a session ends" of docs/reference/semantics.md. */
 #include "config.h"
 
 #include "tests/sim/cluster/drill.h"

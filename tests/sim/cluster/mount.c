@@ -156,7 +156,7 @@ void mount_on_end(struct machine *client)
         m->lost_us = world_now_us();
 }
 
-/* ---- a session ends only for a reason (docs/guide/semantics.md) ---- */
+/* ---- a session ends only for a reason (docs/reference/semantics.md) ---- */
 
 static enum count reason_for_silence(const struct machine *client)
 {

@@ -66,7 +66,7 @@ class Image(OneFile):
 
     def judge(self, client, numbers, is_cold=False):
         with self.descriptor(client, os.O_RDWR) as fd:
-            os.fstat(fd)  # a paused mount's kernel would serve its old pages: docs/guide/limits.md
+            os.fstat(fd)  # a paused mount's kernel would serve its old pages: docs/reference/limits.md
             if is_cold:
                 forget(fd)
             if self.judge_sectors(f'on {client}', self.sectors(fd, numbers)) is None:
