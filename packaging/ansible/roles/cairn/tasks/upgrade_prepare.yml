@@ -25,7 +25,7 @@
         that: (cairn_answers.results[1].stdout | from_json).client_level | default(0) >= cairn_required_client_level
         fail_msg: >-
           The cluster has not finished its upgrade to 0.6. Follow "Upgrading an older cluster" in
-          docs/guide/upgrades.md first.
+          NEWS first.
         quiet: true
 
     # After a failed run, this keeps the same packages away from the next server.
