@@ -14,7 +14,7 @@ nobase_dist_doc_DATA = \
     README.md ARCHITECTURE.md CONTRIBUTING.md NEWS SECURITY.md packaging/project.conf \
     %D%/guide/README.md %D%/guide/audit.md %D%/reference/small-files.md %D%/guide/backups.md %D%/guide/comparison.md %D%/guide/concepts.md %D%/guide/containers.md \
     %D%/guide/deploy.md %D%/guide/disasters.md %D%/guide/disks.md %D%/guide/failures.md %D%/guide/faq.md \
-    %D%/guide/shutdown.md %D%/guide/smb.md %D%/guide/checklist.md \
+    %D%/guide/shutdown.md %D%/guide/smb.md %D%/guide/accounts.md %D%/guide/checklist.md \
     %D%/guide/gateways.md %D%/guide/health.md %D%/guide/install.md %D%/guide/monitoring.md %D%/guide/moving-in.md \
     %D%/reference/limits.md %D%/guide/second-site.md %D%/guide/kubernetes.md %D%/guide/network.md %D%/guide/zones.md \
     %D%/guide/offsite.md %D%/guide/one-machine.md %D%/guide/performance.md %D%/guide/planning.md \
