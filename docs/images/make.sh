@@ -40,7 +40,7 @@ sleep 100 # for the graphs
 
 PYTHONPATH=$top/tests/integration/web /usr/bin/python3 - "$url" "$images" << 'P' && optipng -quiet -o2 "$images"/*.png
 import re, sys, time
-from browser import browser, save_picture, text_of
+from browser import browser, set_screen, text_of
 with browser() as driver:
     driver.get(sys.argv[1])
     end = time.monotonic() + 300
@@ -48,5 +48,6 @@ with browser() as driver:
         assert time.monotonic() < end, 'the drain does not get far enough'
         time.sleep(1)
     for scheme in 'light', 'dark':
-        save_picture(driver, f'{sys.argv[2]}/page-{scheme}.png', 1360, scheme, 1.5)
+        set_screen(driver, 1360, 660, scheme, 1.5)  # only the top, so that it fits the README's first screen
+        driver.save_screenshot(f'{sys.argv[2]}/page-{scheme}.png')
 P
