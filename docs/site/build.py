@@ -28,9 +28,9 @@ except ImportError as error:
     sys.exit(f'{error}: {MISSING}')
 
 MARK = '.cairn-site'  # MkDocs empties its directory, so that must be one of ours
-# The search ranks headings far above text, and this theme has no weights for pages. So it gets only the title and text of these pages.
-# Otherwise "replace disk" finds a record of the protocol before the guide.
+# The search gets only the title and text of these pages. Otherwise their many headings crowd out the other results.
 FOR_DEVELOPERS = 'internals/', 'reference/protocol.html', 'reference/disk-formats.html'
+GUIDE_WEIGHT = 10  # of a match in the guide, against one elsewhere
 
 
 class Rendered(BasePlugin):
@@ -56,12 +56,17 @@ def footer(settings):
 
 
 def finish_search(site):
-    """Thins out the index, and writes what offline.js loads."""
+    """Thins out the index, prefers the guide, and writes what offline.js loads."""
     path = site / 'search/search_index.json'
     index = json.loads(path.read_text('utf-8'))
     index['docs'] = [entry for entry in index['docs'] if not (entry['location'].startswith(FOR_DEVELOPERS) and '#' in entry['location'])]
+    for entry in index['docs']:
+        entry['boost'] = GUIDE_WEIGHT if entry['location'].startswith('guide/') else 1
     path.write_text(json.dumps(index))
-    worker = next(site.glob('assets/javascripts/workers/search.*.min.js')).read_text('utf-8')
+    # The theme of Debian 12 does not pass that weight to its search library, as later versions do.
+    script = next(site.glob('assets/javascripts/workers/search.*.min.js'))
+    worker = re.sub(r'(for\(let (\w) of \w\)this\.add)\(\2\)', r'\1(\2,{boost:\2.boost})', script.read_text('utf-8'))
+    script.write_text(worker, 'utf-8')
     (site / 'search/for-files.js').write_text(f'searchWithoutServer({json.dumps(index)}, {json.dumps(worker)});\n')
 
 

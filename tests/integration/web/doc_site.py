@@ -27,6 +27,20 @@ def check_search(driver, base):
     assert text_of(driver, 'article li li') == 'inner'
 
 
+def check_ranking(driver, base):
+    set_screen(driver, 1360)
+    for query, page, worst_place in ('user quota', 'quotas', 1), ('replace disk', 'disks', 1), ('who deleted', 'audit', 2):
+        driver.get(f'{base}/index.html')
+        driver.find_element(By.NAME, 'query').send_keys(query)
+
+        def results(_):
+            links = driver.execute_script('return [...document.querySelectorAll(".md-search-result__item > a")].map(link => link.href)')
+            is_of_whole_query = links and query.split()[-1] in links[0].partition('?')[2]
+            return is_of_whole_query and len(links) >= worst_place and links
+        best = WebDriverWait(driver, 120).until(results)[:worst_place]
+        assert any(f'/guide/{page}.html' in link for link in best), (query, best)
+
+
 site = sys.argv[1]
 server = http.server.ThreadingHTTPServer(('127.0.0.1', 0), functools.partial(http.server.SimpleHTTPRequestHandler, directory=site))
 threading.Thread(target=server.serve_forever, daemon=True).start()
@@ -34,6 +48,7 @@ served = f'http://127.0.0.1:{server.server_port}'
 with browser() as driver:
     check_search(driver, f'file://{site}')
     check_search(driver, served)
+    check_ranking(driver, served)
     set_screen(driver, 390)
     for page in 'architecture', 'news', 'reference/man/cairn.1':
         driver.get(f'{served}/{page}.html')
