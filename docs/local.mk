@@ -24,7 +24,7 @@ nobase_dist_doc_DATA = \
     %D%/guide/upgrades.md %D%/guide/users.md %D%/guide/virtual-machines.md %D%/reference/by-hand.md \
     %D%/reference/disk-formats.md %D%/reference/jobs.md %D%/reference/log-events.md %D%/reference/protocol.md \
     %D%/reference/settings.md %D%/reference/keys.md %D%/reference/metrics.md \
-    %D%/images/architecture.svg %D%/images/page-light.png %D%/images/page-dark.png \
+    %D%/images/architecture.svg %D%/images/page-light.png %D%/images/page-dark.png %D%/images/protection.png \
     %D%/internals/benchmarks.md %D%/internals/leftovers.md %D%/internals/snapshots.md \
     %D%/internals/audit.md %D%/internals/bundles.md %D%/internals/mirror.md %D%/internals/csi.md %D%/internals/authority.md %D%/internals/power-cuts.md %D%/internals/client.md %D%/internals/coherence.md %D%/internals/succession.md \
     %D%/internals/backup.md %D%/internals/database.md %D%/internals/fairness.md %D%/internals/figures.md %D%/internals/gateways.md %D%/internals/kernels.md \
