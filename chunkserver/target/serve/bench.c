@@ -242,7 +242,9 @@ void bench_on_client(struct disk_target *dt, struct rpc_request *take_request)
 {
     struct msg_bench_client ask;
     (void)dt;
-    if (decode_bench_client(take_request->body, &ask) != 0 || ask.reply_bytes > READ_SIZE_MAX) {
+    /* Only a reply counts against the sender's budget, so a request without one is refused. */
+    if (take_request->is_oneway || decode_bench_client(take_request->body, &ask) != 0 ||
+        ask.reply_bytes > READ_SIZE_MAX) {
         rpc_reply_error(take_request, -ERR_INVALID, NULL, NULL);
         return;
     }
