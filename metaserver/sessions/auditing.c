@@ -55,7 +55,7 @@ struct watch {
 static bool tells_outcome(int status)
 {
     return status == 0 || (err_retry(status) != RETRY_ELSEWHERE && status != -ERR_TIMEOUT &&
-                           status != -ERR_CANCELLED);
+                           status != -ERR_CANCELLED && status != -ERR_BUSY);
 }
 
 /* Once the watch waits for nothing, queues it for its next entry, or frees it if it has none. */
@@ -100,11 +100,12 @@ static void on_ended(void *arg, const struct rpc_request *request, int status)
 {
     struct watch *w = arg;
     bool is_still_shared = request->remote->audited_code == request->code;
-    if (status != 0)
+    bool has_failed = status != 0 && status != -ERR_BUSY; /* after which the sender asks again */
+    if (has_failed)
         rpc_remote_set_audited(request->remote, 0, 0);
     w->has_ended = true;
     w->status = status;
-    if (w->note == NOTE_UNSENT && status == 0 && is_still_shared)
+    if (w->note == NOTE_UNSENT && !has_failed && is_still_shared)
         free(w);
     else
         advance(w);
