@@ -181,6 +181,18 @@ static int strip_mount(const char *cluster, const char *real, char ret_path[PATH
     return 0;
 }
 
+bool place_is_mount_point(const char *word)
+{
+    char parent[PATH_MAX];
+    struct mount_id here, above;
+    struct stat st;
+    if (strncmp(word, "cairn:", 6) == 0 || lstat(word, &st) != 0 || !S_ISDIR(st.st_mode) ||
+        snprintf(parent, sizeof parent, "%s/..", word) >= (int)sizeof parent)
+        return false;
+    return mount_of(word, &here) == 0 && mount_of(parent, &above) == 0 &&
+           (here.mount != above.mount || here.major != above.major || here.minor != above.minor);
+}
+
 /* Resolves the directory of the last name. That name may be missing, or a link that must not be
  * followed. */
 static int dir_of(const char *text, const char **ret_name, char dir[PATH_MAX],

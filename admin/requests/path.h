@@ -13,6 +13,9 @@ struct place {
     char cluster[CLUSTER_TEXT_MAX]; /* of the mount that it lies in; "" for "cairn:/a/b" */
 };
 
+/* True if the word, as the user has typed it, names a local mount point. */
+bool place_is_mount_point(const char *word);
+
 /* For an option that can only mean a path in the cluster: "/a/b" for "cairn:/a/b" and for "/a/b".
  */
 const char *place_without_prefix(const char *word);

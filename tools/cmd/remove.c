@@ -45,6 +45,8 @@ static int add_top(const struct arguments *a, const struct ends *e, const struct
     if (place_split(place->path, dir, &name) != 0)
         return complain_text(EXIT_REFUSED, "refusing to remove %s, the root of the cluster",
                              place->path);
+    if (place_is_mount_point(word))
+        return complain_text(EXIT_REFUSED, "refusing to remove %s, which is a mount point", word);
     int status = ends_find_itself(e, place, end);
     if (status == 0 && end->mode == 0)
         status = -ERR_NO_ENTRY;

@@ -132,6 +132,8 @@ static int find_inside(struct copy_plan *p, unsigned i, const struct end *to, st
     const char *name;
     if (place_is_dots(p->a->words[i]) || place_split(p->places[i].path, dir, &name) != 0)
         return 0; /* it has no name: what is in it comes right into the directory */
+    if (place_is_mount_point(p->a->words[i]) && place_split(p->a->words[i], dir, &name) != 0)
+        return -ERR_INVALID; /* as for cp(1), the copy has the name of the mount point */
     return ends_below(&p->to, to, name, &top->to);
 }
 

@@ -41,6 +41,8 @@ mkdir -p "$M/my proj/in" && echo text > "$work/text"
 check "a subdirectory is mounted" mount -t cairn "$D:/my proj" "$part"
 check "cp takes a path in it" eval '"$cairn" cp "$work/text" "$part/in/" && cmp "$work/text" "$M/my proj/in/text"'
 check "so does sync" eval '"$cairn" sync "$part/in" "$part/out" && cmp "$work/text" "$M/my proj/out/text"'
+refuse "but rm does not remove its mount point" 7 "mount point" "$cairn" rm -r "$part/"
+check "whose name a copy gets" eval 'mkdir "$work/to" && "$cairn" cp -r "$part" "$work/to" && test -d "$work/to/${part##*/}/in"'
 check "and quota" "$cairn" quota set "$part" --size 1G
 check "which is set on that directory" says '"/my proj"' admin quota ls -o json
 check "and audit" eval 'admin config set audit_size 16MiB && rm "$part/out/text" && wait_for 20 says "/my proj/out/text" "$cairn" audit "$part/out"'
