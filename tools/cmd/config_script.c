@@ -94,7 +94,7 @@ static void print_policy(const struct settings *s)
     for (struct slice at = s->policy.entries.raw; rec_config_entry_next(&at, &e);) {
         if (slice_equal(e.value, e.initial) || slice_equal(e.name, slice_str("hold_deletes")))
             continue;
-        (void)printf("    run config set");
+        (void)printf("    run config set --yes");
         print_word("", e.name);
         print_word("", e.value);
         (void)putchar('\n');
@@ -132,9 +132,10 @@ static void print_cold_rule(const struct rec_cold_rule_info *rule, struct slice 
     if (rule->layout == 0)
         (void)printf(" --cold none\n");
     else
-        (void)printf(" --cold %u+%u --cold-disks %s --after %us%s\n", layout_needed(rule->layout),
-                     layout_parity(rule->layout), disk_class_name(layout_class(rule->layout)),
-                     rule->after_s, rule->compresses ? " --compress" : "");
+        (void)printf(" --cold %u+%u --cold-disks %s --after %us%s --yes\n",
+                     layout_needed(rule->layout), layout_parity(rule->layout),
+                     disk_class_name(layout_class(rule->layout)), rule->after_s,
+                     rule->compresses ? " --compress" : "");
 }
 
 /* Without -r, so that the script changes no file. A new directory inherits from its parent. */

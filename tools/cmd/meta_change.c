@@ -63,6 +63,8 @@ static const char *removal_harm(const struct members *all, uint32_t node)
         voters_up += one->is_voter && one->is_up;
         removes_live_voter |= one->node == node && one->is_voter && one->is_up;
     }
+    if (removes_live_voter && voters == 2 && voters_up == 2)
+        return fmt("Without m%u, the metadata would have only one copy.", node);
     int before = spare_voters(voters, voters_up), after = spare_voters(voters - 1, voters_up - 1);
     if (!removes_live_voter || after >= before || after < 0)
         return NULL;

@@ -228,11 +228,13 @@ static const char *fewer_replicas_text(const char *path, uint64_t bytes, unsigne
 }
 
 /* Files below a directory may have more replicas than the directory. That shows in the space that
- * they take, so no scan is needed. Each file may be rounded up to a whole block. */
+ * they take, so no scan is needed. Each file may be rounded up to a whole block. Sparse files can
+ * hide it, so a change to a single replica always counts. */
 static bool has_more_replicas(const struct wire_attr *attr, const struct client_usage *usage,
                               unsigned copies)
 {
     return layout_copies(attr->layout) > copies ||
+           (S_ISDIR(attr->mode) && copies == 1 && usage->bytes > 0) ||
            (usage->has_stored &&
             usage->stored_bytes / copies > usage->bytes + usage->files * BLOCK_SIZE);
 }

@@ -10,7 +10,7 @@ trap 'code=$?; umount -f -l "$at" 2> /dev/null; (exit $code); finish' EXIT
 ulimit -c 0
 mkdir "$M/limited"
 head -c 1M /dev/urandom > "$M/limited/file"; echo old > "$M/shared"; sync "$M"
-"$cairn" quota set "$M/limited" --size 1M > /dev/null
+"$cairn" quota set "$M/limited" --size 1M --yes > /dev/null
 mount_it() { "$cairn" mount "$D" "$at" -o log="$log" && find_them; }
 find_them() { server=$(pgrep -f "^cairn-mount $D $at ") && notifier=$(pgrep -f "^cairn-notifier $at\$"); }
 has_ended() { for pid; do [ -z "$(ls "/proc/$pid/task/"*/fd 2> /dev/null | grep -x '[0-9]*')" ] || return; done; }

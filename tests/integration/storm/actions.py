@@ -130,7 +130,7 @@ def replace_metaserver(e):
     e.insist('meta', 'add', f'{number}={new.address}:7001', '-t', 60)
     e.hold()
     old = e.chance.choice(e.site.metas())
-    e.insist('meta', 'remove', f'm{old.meta_number}', good=(0, NOT_FOUND))
+    e.insist('meta', 'remove', f'm{old.meta_number}', '--yes', good=(0, NOT_FOUND))
     time.sleep(10)  # as the guide says: programs learn the new list from it
     e.claim((old, META), within_s=PATIENCE_S)
     old.meta_number = None

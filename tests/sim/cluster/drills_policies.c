@@ -363,7 +363,7 @@ static void warming_spares_snapshots(void)
     struct sample s = sample_put("d/f", 2 * MIB);
     cool_all();
     insist(GOOD, "snapshot create cairn:/d s");
-    insist(GOOD, "replicas set 1 cairn:/d/f --wait");
+    insist(GOOD, "replicas set 1 cairn:/d/f --wait --yes");
     EXPECT(set("d", "--cold none --force") == EXIT_PARTIAL && has(s.inode, 0, PARTS));
     insist(GOOD, "storage warm cairn:/d --force --wait");
     EXPECT(has(s.inode, 1, PARTS));
