@@ -9,14 +9,17 @@
 
 #include "common/base/banned.h"
 
-/* The values of --except, as `omitted` of a note. */
+/* The values of --except, as `omitted` of a note. A path in a mount becomes that in the cluster. */
 static struct slice omissions_of(const struct arguments *a)
 {
     struct bytes *list = scratch_bytes();
+    struct place *place = scratch(sizeof *place);
     for (unsigned i = 0; i < a->repeated_count; i++) {
         const char *text = a->repeated[i].value;
         if (strncmp(text, "cairn:", strlen("cairn:")) == 0)
             text += strlen("cairn:");
+        else if (text[0] == '/' && place_parse(text, place) == 0 && place->is_remote)
+            text = place->path;
         size_t size = strlen(text);
         while (size > 1 && text[size - 1] == '/')
             size--;
