@@ -85,7 +85,7 @@ check "status says that a step is left" says "level $old_level .*not finished" "
 
 check "a snapshot, and history, at the old level" eval '"$new" snapshot create "$second/resting" old && touch "$second/resting/1"'
 start_load finished
-check "the upgrade is finished beside the old mount" "$new" upgrade finish --yes --cluster "$D"
+refuse "the servers finish the upgrade beside the old mount" 6 "Not upgraded yet" "$new" upgrade finish --yes --cluster "$D"
 check "status has the new level" says "level $level" "$new" status
 mkdir "$M/old" && echo kept > "$M/old/file" && rm -r "$M/old" && sync "$M"
 check "what the old mount removes is restored" "$new" trash restore "$second/old"

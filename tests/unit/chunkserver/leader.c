@@ -178,6 +178,14 @@ static void on_inventory(struct leader *l, struct rpc_request *q)
     REPLY(q, inventory_check_r, &r);
 }
 
+/* Only a copy-on-write asks this leader, and for one permit. */
+static void on_permit(struct rpc_request *q)
+{
+    struct rec_permit permit = {.error = 0};
+    struct msg_permit_get_r r = {.permits = {.count = 1, .items = &permit}};
+    REPLY(q, permit_get_r, &r);
+}
+
 static void dispatch(void *arg, struct rpc_request *take_request)
 {
     struct leader *l = arg;
@@ -200,6 +208,9 @@ static void dispatch(void *arg, struct rpc_request *take_request)
         break;
     case MSG_inventory_check:
         on_inventory(l, q);
+        break;
+    case MSG_permit_get:
+        on_permit(q);
         break;
     default:
         rpc_reply_error(q, -ERR_NOT_SUPPORTED, NULL, NULL);
