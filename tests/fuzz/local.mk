@@ -57,7 +57,7 @@ FUZZERS += %D%/fuzz_conf
 
 FUZZERS += %D%/fuzz_mount_options
 %C%_fuzz_mount_options_SOURCES = %D%/fuzz_mount_options.c $(FUZZ_SHARED) fuse/process/options.c fuse/process/unmount.c
-%C%_fuzz_mount_options_LDADD = $(BASE_LIBS)
+%C%_fuzz_mount_options_LDADD = $(CLIENT_LIBS)
 
 if HAVE_CSI
 FUZZERS += %D%/fuzz_grpc
