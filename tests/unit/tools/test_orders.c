@@ -139,7 +139,8 @@ static struct {
 } order;
 
 /* The options of all of them: the real tables are in main.c. */
-static const struct command any = {.name = "any",
+static const struct command any = {.harm = "do harm",
+                                   .name = "any",
                                    .words_max = WORDS,
                                    .options = {OPTION_CLUSTER,
                                                OPTION_OUTPUT,
