@@ -69,6 +69,7 @@ struct reconciler {
     uint64_t begun, passed; /* numbers of passes */
     struct policy_cursor at;
     uint64_t begun_ms, ended_ms, took_ms;
+    uint64_t running_ms;   /* when a pass last left a job running; 0 = none has in this process */
     uint64_t last_started; /* the rule of the last job, so that all rules take turns */
 };
 
@@ -297,7 +298,7 @@ static struct jobs_of_rule find_jobs(const struct metaserver *m, uint64_t dir)
 
 /* True if the rule may get its next job. The pause is half an hour. While space is short there is
  * none, unless the last job was cancelled or has achieved nothing. */
-static bool has_rested(const struct job *last, bool is_short)
+static bool has_rested(const struct reconciler *r, const struct job *last, bool is_short)
 {
     if (!last)
         return true;
@@ -306,7 +307,9 @@ static bool has_rested(const struct job *last, bool is_short)
                       : has_failed                              ? REST_FAILED_MS
                                                                 : 0;
     int64_t rested_ms = (wall_cluster_ns() - last->ended_ns) / 1000000;
-    return rested_ms >= rest_ms || rested_ms < -REST_MS; /* the clock was set back */
+    if (rested_ms < -REST_MS) /* the clock was set back, so only this process can tell */
+        rested_ms = r->running_ms == 0 ? rest_ms : (int64_t)(loop_now_ms() - r->running_ms);
+    return rested_ms >= rest_ms;
 }
 
 static void start_job(struct metaserver *m, const struct fs_cold_rule *rule, uint64_t due_bytes)
@@ -340,13 +343,15 @@ static void start_jobs(struct metaserver *m, struct reconciler *r)
             const struct policy_totals *t = totals_of(r, rule.dir);
             struct jobs_of_rule its = find_jobs(m, rule.dir);
             if (!t || t->by_state[COLD_DUE].chunks == 0 || its.is_running ||
-                !has_rested(its.last, is_short))
+                !has_rested(r, its.last, is_short))
                 continue;
             start_job(m, &rule, t->by_state[COLD_DUE].bytes);
             r->last_started = rule.dir;
             running++;
         }
     }
+    if (running > 0)
+        r->running_ms = loop_now_ms();
 }
 
 /* ---- a pass ---- */
