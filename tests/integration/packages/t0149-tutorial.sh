@@ -113,6 +113,7 @@ on old sh -c 'echo last words > /srv/projects/bob/last'
 type_until "mount /projects"
 check "the last pass has left no difference" is_equal /mnt/cairn/projects
 check "users have their old path" on web1 grep last /projects/bob/last
+on web1 sh -c 'test -e /dev/autofs || sed -i s/,x-systemd.automount// /etc/fstab' # as the page says
 pull_plug web1
 check "the client boots" boot web1
 check "and has that path again" wait_for 30 on web1 grep last /projects/bob/last
