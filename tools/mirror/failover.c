@@ -402,7 +402,7 @@ static int prepare(struct site *own, struct mirror *m, const struct failover_ord
     if (finds_primary(m) && site_is_upgraded(&m->source))
         harm = "The source is running. All of it becomes read-only, and its clients lose what "
                "they have not synced.";
-    if (is_dry(order)) /* it goes on to show the settings */
+    if (is_dry(order)) /* it also shows the settings */
         return EXIT_GOOD;
     return confirm_verdict(order->consent, harm) == VERDICT_PROCEED ? EXIT_GOOD : EXIT_REFUSED;
 }
