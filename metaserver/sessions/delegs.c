@@ -318,6 +318,16 @@ int delegs_pin(struct metaserver *m, uint64_t inode)
     return 0;
 }
 
+int delegs_pin_ahead_of_writers(struct metaserver *m, uint64_t inode)
+{
+    enum { BAR_MS = 1000 }; /* longer than a client's pause between two tries */
+    delegs_bar_writers(m, inode, loop_now_ms() + BAR_MS);
+    int status = delegs_pin(m, inode);
+    if (status != -ERR_BUSY)
+        delegs_unbar_writers(m, inode);
+    return status;
+}
+
 void delegs_unpin(struct metaserver *m, uint64_t inode)
 {
     struct pin *pin = pin_of(m, inode);

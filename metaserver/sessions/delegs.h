@@ -58,6 +58,9 @@ bool delegs_is_unused(const struct metaserver *m, uint64_t inode);
 /* Pins the file for one command. No client writes to it until delegs_unpin. -ERR_BUSY: a mount may
  * be writing, or waits to; try again. -ERR_FILE_OPEN: a tool has the file open for writing. */
 int delegs_pin(struct metaserver *m, uint64_t inode);
+/* The same for a client's request, which comes again after -ERR_BUSY. A busy writer does not get
+ * the file back between two tries. */
+int delegs_pin_ahead_of_writers(struct metaserver *m, uint64_t inode);
 /* That command has ended. Do not call it for a pin of an earlier term. */
 void delegs_unpin(struct metaserver *m, uint64_t inode);
 /* Keeps a pin beyond delegs_unpin, while the file's chunks are copied. It lasts until

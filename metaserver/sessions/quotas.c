@@ -162,11 +162,10 @@ void quotas_on_restore(struct metaserver *m, struct rpc_request *take_request)
 /* Pins a regular file whose owner, other than root, changes its group while another session may
  * hold the file. The new group's limit must have room for all that another mount has written
  * (Q12). That mount learns of the new group with its next delegation. The sender has committed
- * its own writes. The bar keeps a busy writer from getting the file back between two tries. */
+ * its own writes. */
 static int pin_for_chgrp(struct metaserver *m, const struct rpc_request *request,
                          uint64_t *ret_pinned, struct err_text *why)
 {
-    enum { BAR_MS = 1000 }; /* longer than the sender's pause between two tries */
     (void)why;
     struct msg_meta_setattr ask;
     struct wire_attr attr;
@@ -176,11 +175,9 @@ static int pin_for_chgrp(struct metaserver *m, const struct rpc_request *request
         attr.gid == ask.gid || attr.uid != ask.caller.uid ||
         deleg_table_is_alone(m->sessions->deleg_table, ask.caller.session, ask.inode))
         return 0;
-    delegs_bar_writers(m, ask.inode, loop_now_ms() + BAR_MS);
-    int status = delegs_pin(m, ask.inode);
+    int status = delegs_pin_ahead_of_writers(m, ask.inode);
     if (status == -ERR_BUSY)
         return status;
-    delegs_unbar_writers(m, ask.inode);
     *ret_pinned = status == 0 ? ask.inode : 0;
     return 0; /* also without a pin: a tool that writes has no delegation to recall */
 }
