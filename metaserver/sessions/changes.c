@@ -4,8 +4,9 @@
  * 1. changes_submit checks that the cluster's level allows the request.
  * 2. leasing_begin (leasing.h) waits for earlier changes of the same names, and recalls other
  *    clients' private inodes and leases.
- * 3. propose_request makes the last checks, and proposes the entry.
- * 4. on_applied gets the result, gives the reply its lease, and replies.
+ * 3. on_recalled makes the last checks. A request with a `prepare` step then waits for that.
+ * 4. changes_continue proposes the entry.
+ * 5. on_applied gets the result, gives the reply its lease, and replies.
  *
  * A command of the leader is a struct command. It takes step 2, and then propose_command and
  * on_command.
@@ -40,7 +41,8 @@ struct pending {
     struct rpc_request *request;
     struct leasing_change change;
     const struct change_steps *steps;
-    bool is_proposed; /* false: it waits for recalls */
+    void (*ended)(struct metaserver *m, int status); /* from changes_continue; or NULL */
+    bool is_proposed; /* false: it waits for recalls, or for its `prepare` step */
     uint64_t term;    /* in which it came */
     uint64_t removes; /* inode that may lose its last name */
     uint64_t pinned;  /* inode that its check has pinned; 0 = none */
@@ -99,6 +101,7 @@ static void on_applied(void *arg, int status, uint64_t index)
     struct bytes copy = {0};
     uint16_t code = 0;
     bool is_same_term = m->sessions && m->leader_term == p->term;
+    bool is_outcome_known = status != -ERR_CLOSED && status != -ERR_CANCELLED;
     if (status == 0)
         rpc_request_charge(p->request, meta_cost_us(m, index));
     /* One entry does a limited amount of work (S35), so a batch can end with -ERR_BUSY halfway.
@@ -138,6 +141,8 @@ static void on_applied(void *arg, int status, uint64_t index)
         meta_refuse(m, p->request);
     else
         answer(p->request, status, code, body);
+    if (is_same_term && p->ended && is_outcome_known)
+        p->ended(m, status);
     bytes_release(&copy);
     free(p);
 }
@@ -219,24 +224,21 @@ static struct rpc_request *give_up(struct pending *take_p)
     return request;
 }
 
-static void propose_request(struct leasing_change *c)
+void changes_turn_down(struct pending *take_p, int status, const char *detail)
 {
-    struct pending *p = CONTAINER_OF(c, struct pending, change);
+    struct metaserver *m = take_p->m;
+    changes_refuse(m, give_up(take_p), status, detail);
+}
+
+void changes_continue(struct pending *take_p, const struct prepared_change *prepared)
+{
+    struct pending *p = take_p;
     struct metaserver *m = p->m;
-    const struct rpc_request *request = p->request;
+    const struct leasing_change *c = &p->change;
     struct bytes holders = {0};
-    struct err_text why = {""};
-    /* The request names an inode that may still be in its creator's write-behind queue. So the
-     * client must retry. changes_refuse would say that the inode does not exist. */
-    if (c->is_early) {
-        rpc_reply_error(give_up(p), -ERR_BUSY, NULL, NULL);
-        return;
-    }
-    int refusal = refusal_of(m, p, &why);
-    if (refusal != 0) {
-        changes_refuse(m, give_up(p), refusal, why.text);
-        return;
-    }
+    if (prepared->pinned != 0)
+        p->pinned = prepared->pinned;
+    p->ended = prepared->ended;
     p->is_proposed = true;
     uint64_t victim = victim_of(p);
     if (victim != 0 && victim != FS_VICTIM_NONE) {
@@ -244,13 +246,32 @@ static void propose_request(struct leasing_change *c)
         /* A sender that has closed the file needs no orphan, even if it still has a delegation. */
         sessions_holders(m, victim, c->touches.closed == victim ? c->change.session : 0, &holders);
     }
-    struct fs_command command = {.code = request->code,
+    struct fs_command command = {.code = p->request->code,
                                  .victim = victim,
                                  .private_from = private_from(m, p->change.change.session),
                                  .holders = bytes_slice(&holders),
-                                 .body = request->body};
+                                 .body = prepared->body};
     meta_propose(m, command, on_applied, p);
     bytes_release(&holders);
+}
+
+static void on_recalled(struct leasing_change *c)
+{
+    struct pending *p = CONTAINER_OF(c, struct pending, change);
+    struct err_text why = {""};
+    /* The request names an inode that may still be in its creator's write-behind queue. So the
+     * client must retry. changes_refuse would say that the inode does not exist. */
+    if (c->is_early) {
+        rpc_reply_error(give_up(p), -ERR_BUSY, NULL, NULL);
+        return;
+    }
+    int refusal = refusal_of(p->m, p, &why);
+    if (refusal != 0)
+        changes_turn_down(p, refusal, why.text);
+    else if (p->steps->prepare)
+        p->steps->prepare(p->m, p, p->request->body);
+    else
+        changes_continue(p, &(struct prepared_change){.body = p->request->body});
 }
 
 void changes_on_request(struct metaserver *m, struct rpc_request *take_request)
@@ -279,7 +300,7 @@ void changes_submit(struct metaserver *m, struct rpc_request *take_request,
     p->request = take_request;
     p->steps = steps;
     p->term = m->leader_term;
-    p->change.propose = propose_request;
+    p->change.propose = on_recalled;
     list_append(&m->sessions->proposals, &p->node);
     leasing_begin(m, &p->change, take_request, take_request->code, take_request->body);
 }

@@ -6,6 +6,8 @@
 
 #include "metaserver/node/metaserver.h"
 
+struct pending; /* a request on its way */
+
 /* Recalls conflicting leases, proposes the request, and replies when its entry is applied. If space
  * is lacking (space_refusal), refuses it as changes_refuse does. */
 void changes_on_request(struct metaserver *m, struct rpc_request *take_request);
@@ -15,6 +17,9 @@ struct change_steps {
      * which is unpinned when the request ends. */
     int (*check)(struct metaserver *m, const struct rpc_request *request, uint64_t *ret_pinned,
                  struct err_text *why);
+    /* Follows the check, and may take its time. It must call changes_continue or changes_turn_down,
+     * unless the term ends first, which frees the change. `body` lasts as long as the change. */
+    void (*prepare)(struct metaserver *m, struct pending *change, struct slice body);
     /* The change has succeeded in the term in which it came, and `reply` is about to leave. */
     void (*applied)(struct metaserver *m, struct rpc_request *request, struct slice reply);
     bool is_batch;          /* of write-behind: it may take several log entries */
@@ -22,6 +27,16 @@ struct change_steps {
 };
 void changes_submit(struct metaserver *m, struct rpc_request *take_request,
                     const struct change_steps *steps);
+/* What a `prepare` step has arranged. */
+struct prepared_change {
+    struct slice body; /* of the log entry; it is copied */
+    uint64_t pinned;   /* as *ret_pinned of a check */
+    /* Gets the result, after the reply. It is not called if the term ends without one. Or NULL. */
+    void (*ended)(struct metaserver *m, int status);
+};
+/* These two end a `prepare` step: the first proposes the entry, the second is changes_refuse. */
+void changes_continue(struct pending *take_change, const struct prepared_change *prepared);
+void changes_turn_down(struct pending *take_change, int status, const char *detail);
 /* Refuses a change with `status`. But a resent change that has already taken effect gets its first
  * reply (R22), and -ERR_BUSY while the leader cannot tell. */
 void changes_refuse(struct metaserver *m, struct rpc_request *take_request, int status,

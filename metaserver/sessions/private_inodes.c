@@ -435,7 +435,8 @@ static int check_batch(struct metaserver *m, const struct rpc_request *request,
 
 void private_on_batch(struct metaserver *m, struct rpc_request *take_request)
 {
-    static const struct change_steps steps = {check_batch, on_batch_applied, .is_batch = true};
+    static const struct change_steps steps = {
+        .check = check_batch, .applied = on_batch_applied, .is_batch = true};
     changes_submit(m, take_request, &steps);
 }
 
