@@ -460,6 +460,7 @@ void pausing_run(struct metaserver *m, const struct paused_command *command, str
     } else {
         pause_begin(&p->pause, loop_now_ms());
         join_all(m);
+        (void)excuse_sleepers(m); /* else each pause would first wait for them in vain */
         announce(m);
         sessions_go_on(m);
     }
