@@ -41,6 +41,7 @@
 #include "metaserver/sessions/key_limits.h"
 #include "metaserver/sessions/locks.h"
 #include "metaserver/sessions/private_inodes.h"
+#include "metaserver/sessions/quota_moves.h"
 #include "metaserver/sessions/quotas.h"
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/sessions/visits.h"

@@ -256,6 +256,7 @@ static void finish_request(struct meta_op *op, int status, struct rpc_reply *rep
         return;
     }
     t->mode_loading = mode;
+    f->quota_epoch = 0; /* Q15: the file may have moved to another quota since the last one */
     file_note_writable(f, r.writable_epoch);
     if (r.chunk_total <= r.chunks.count)
         on_map_loaded(t, file_map_install(f, &r));

@@ -29,6 +29,7 @@ enum {
     LEVEL_EXPORT_RULES = 8,    /* a directory keeps its cold rule when it becomes an export */
     LEVEL_SINGLES = 8, /* a large chunk moves into a bundle of its own; clients must know it, too */
     LEVEL_STOPS = 8,   /* each daemon stops on request */
+    LEVEL_QUOTA_MOVES = 8, /* a rename may cross the border of a quota */
 };
 
 /* The client level that turns on all that a cluster's level has brought. */

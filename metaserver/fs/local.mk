@@ -57,6 +57,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/names/op_xattr.c \
     %D%/names/query.c \
     %D%/names/xattr.c \
+    %D%/quotas/border.c \
     %D%/quotas/credit.c \
     %D%/quotas/owner_limits.c \
     %D%/quotas/export_usage.c %D%/quotas/export_usage.h \

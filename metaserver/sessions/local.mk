@@ -13,6 +13,7 @@ noinst_LIBRARIES += %D%/libsessions.a
     %D%/obstacles.c %D%/obstacles.h \
     %D%/pausing.c %D%/pausing.h \
     %D%/private_inodes.c %D%/private_inodes.h \
+    %D%/quota_moves.c %D%/quota_moves.h \
     %D%/quotas.c %D%/quotas.h \
     %D%/session_figures.c %D%/session_figures.h \
     %D%/session_files.c \

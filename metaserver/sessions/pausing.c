@@ -18,7 +18,7 @@
  * Any other missing vote aborts the pause. A silent participant then loses its session, unless
  * obstacles.c *spares* it as a mount that may still return. That mount is now *awaited*: further
  * pauses that need it fail at once. A *tenant* is a client without admin rights that takes
- * snapshots of its own. */
+ * snapshots of its own, or a client that moves a directory between quotas. */
 #include "metaserver/sessions/pausing.h"
 
 #include <stdlib.h>
@@ -213,6 +213,11 @@ static void on_applied(struct metaserver *m, void *term, int status)
 void pausing_commit(struct metaserver *m, struct wire_message entry)
 {
     changes_propose(m, entry, on_applied, (void *)(uintptr_t)m->leader_term);
+}
+
+void pausing_end(struct metaserver *m, int status)
+{
+    end_request(m, status, "");
 }
 
 /* ---- stakes ---- */

@@ -15,7 +15,7 @@ struct paused_command {
     /* 0: it needs no pause. PAUSE_NEEDED: it needs one of all clients that may write below
      * *ret_dir. An error refuses the request. */
     int (*check)(struct metaserver *m, struct slice body, uint64_t *ret_dir, struct err_text *why);
-    /* Must call pausing_commit. */
+    /* Must call pausing_commit, or propose an entry by itself and then call pausing_end. */
     void (*propose)(struct metaserver *m, struct slice body, bool is_paused);
 };
 enum { PAUSE_NEEDED = 1 };
@@ -61,6 +61,8 @@ void pausing_charge_tenant(struct metaserver *m);
 paused_fn pausing_reply;
 /* Proposes the request's log entry. The pause ends with its result. */
 void pausing_commit(struct metaserver *m, struct wire_message entry);
+/* Ends the pause with the result of its entry. That must be known, and of this term (Q1). */
+void pausing_end(struct metaserver *m, int status);
 /* Takes the vote of a keep-alive. True if its reply should leave at once. */
 bool pausing_on_alive(struct metaserver *m, const struct msg_session_alive *ask);
 /* True if this change must wait, because it could void the votes of the running pause. */

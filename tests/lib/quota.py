@@ -120,10 +120,17 @@ def borders():
     os.mkdir(f'{one}/out')
     with open(f'{one}/out/f', 'w') as f:
         f.write('text')
-    fails(errno.EXDEV, os.rename, f'{one}/out/f', f'{here}/in/f')
+    with open(f'{one}/out/large', 'wb') as f:
+        f.write(bytes(2 << 20))
+        f.flush()
+        fails(errno.EDQUOT, os.rename, f'{one}/out/large', f'{here}/in/large')
+        fails(errno.EDQUOT, os.rename, f'{one}/out', f'{here}/in/out')
+        f.truncate(0)
     fails(errno.EXDEV, os.link, f'{one}/out/f', f'{here}/in/f')
-    subprocess.run(['mv', f'{one}/out/f', f'{here}/in/f'], check=True)
+    os.rename(f'{one}/out/f', f'{here}/in/f')
+    os.rename(f'{one}/out', f'{here}/in/out')
     assert open(f'{two}/border/in/f').read() == 'text'
+    fails(errno.EDQUOT, os.truncate, f'{two}/border/in/out/large', 2 << 20)
 
 
 def restore_takes_what_fits():

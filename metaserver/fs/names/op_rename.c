@@ -3,8 +3,9 @@
  *
  * A *side* is one of the two names, with its directory, and its inode if it exists. All checks come
  * first, and after them nothing can fail. Beyond the rules of POSIX, a rename must not cross the
- * border of an export or of a quota. With `if_synced`, it also refuses to replace a file by one
- * that is not on the disks yet, so that the client syncs first.
+ * border of an export, and that of a quota only as quotas/border.c allows. With `if_synced`, it
+ * also refuses to replace a file by one that is not on the disks yet, so that the client syncs
+ * first.
  *
  * Each side has its own copy of its directory's inode. If both are the same directory, only
  * from.dir is changed and stored. */
@@ -26,6 +27,7 @@ struct side {
 struct rename {
     struct side from, to;
     bool same_directory;
+    bool changes_quota; /* the two directories have different quotas */
 };
 
 static int side_check(struct fs_view *v, uint64_t parent, struct slice name,
@@ -93,6 +95,13 @@ static int replace_check(struct fs_view *v, const struct rename *r, const struct
     return S_ISDIR(target->mode) && !directory_is_empty(v, target->number) ? -ERR_NOT_EMPTY : 0;
 }
 
+/* A batch could not be refused for a quota. An exchange would need two settled inodes. */
+static bool may_change_quota(const struct op *o, const struct msg_meta_rename *m)
+{
+    return fs_level(o->fs) >= LEVEL_QUOTA_MOVES && o->block == 0 &&
+           !(m->flags & (RENAME_FLAG_EXCHANGE | RENAME_FLAG_WHITEOUT));
+}
+
 static int rename_check(const struct op *o, const struct msg_meta_rename *m, struct rename *r)
 {
     struct fs_view *v = o->view;
@@ -107,8 +116,9 @@ static int rename_check(const struct op *o, const struct msg_meta_rename *m, str
         return status;
     if (export_of(m->parent) != export_of(m->new_parent))
         return -ERR_CROSS_DEVICE; /* its number, and those of all below, would have to change */
-    if (quota_check_border(v, m->parent, m->new_parent) != 0)
-        return -ERR_CROSS_DEVICE; /* clients cache which quota each inode is under */
+    r->changes_quota = quota_check_border(v, m->parent, m->new_parent) != 0;
+    if (r->changes_quota && !may_change_quota(o, m))
+        return -ERR_CROSS_DEVICE;
     r->same_directory = m->parent == m->new_parent;
     if (!r->from.exists || (exchange && !r->to.exists))
         return -ERR_NO_ENTRY;
@@ -247,8 +257,12 @@ int op_meta_rename(struct op *o, const struct msg_meta_rename *m)
     if (status == 0 && (m->flags & RENAME_FLAG_WHITEOUT))
         status = quota_admit(o, m->parent, owners_of_new(&r.from.dir, &m->caller),
                              (struct quota_amount){.files = 1});
+    if (status == 0 && r.changes_quota)
+        status = border_check_rename(o, m, &r.from.inode, replaces ? &r.to.inode : NULL);
     if (status || o->check_only)
         return status;
+    if (r.changes_quota && S_ISDIR(r.from.inode.mode))
+        quota_begin_epoch(o, r.from.inode.number); /* clients cache the quota of each inode */
     struct msg_meta_rename_r reply = {.index = o->index};
     bool same = r.to.exists && r.to.inode.number == r.from.inode.number;
     if (m->flags & RENAME_FLAG_EXCHANGE && !same)

@@ -65,6 +65,9 @@ struct owners owners_of_new(const struct inode *dir, const struct wire_caller *c
  * remain; UINT64_MAX without a limit. */
 int quota_judge(struct op *o, struct payer payer, struct quota_amount need,
                 struct quota_amount *ret_left);
+/* The same for `need` that moves between two directories. It must fit into the quotas around `to`
+ * that are not around `from`. Its owners count it already. */
+int quota_judge_move(struct op *o, uint64_t from, uint64_t to, struct quota_amount need);
 /* The last check of a change that adds `need` in `dir`; errors of quota_judge. One of many changes
  * was acknowledged already, so it is paid from credit instead. */
 int quota_admit(struct op *o, uint64_t dir, struct owners owners, struct quota_amount need);
@@ -100,6 +103,14 @@ bool quota_is_paused(struct op *o, const struct msg_quota_change *m, uint64_t di
 /* Ends a pause: no client has anything left to pay below the directory. Each forgets all its credit
  * when it hears the epoch, and then returns that of other quotas. */
 void quota_begin_epoch(struct op *o, uint64_t dir);
+
+/* ---- border.c ---- */
+
+/* The last check of a rename that takes `moved` to a directory with another quota. `replaced` is
+ * the inode that has the new name, or NULL. Errors of quota_judge; -ERR_BUSY if the leader has not
+ * settled the inode; -ERR_CROSS_DEVICE if the rename would separate the names of a file. */
+int border_check_rename(struct op *o, const struct msg_meta_rename *m, const struct inode *moved,
+                        const struct inode *replaced);
 
 /* ---- credit.c ---- */
 

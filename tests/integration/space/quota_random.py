@@ -55,9 +55,10 @@ class Worker:
         try:
             return call(self.path(old), self.path(new))
         except OSError as e:
-            if e.errno != errno.EXDEV:
+            is_linked = call is os.link or sum(size is self.files[old] for size in self.files.values()) > 1
+            if e.errno != (errno.EXDEV if is_linked else errno.EDQUOT):
                 raise
-            self.seen['EXDEV'] += 1
+            self.seen[errno.errorcode[e.errno]] += 1
             return True
 
     def new_name(self, top=''):
@@ -101,7 +102,9 @@ class Worker:
         elif kind == 17:
             self.change_directory(f'{self.random.choice(self.homes)}/d{self.random.randrange(2)}')
         elif not old.startswith('fixed'):
-            assert self.crosses(os.rename, old, self.new_name('fixed'))
+            new = self.new_name('fixed')
+            if not self.crosses(os.rename, old, new):
+                self.files[new] = self.files.pop(old)
         else:
             self.write(old)
 

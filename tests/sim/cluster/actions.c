@@ -309,6 +309,97 @@ static bool quota(void)
     return true;
 }
 
+/* ---- renames between quotas (Q15) ---- */
+
+/* A directory "sub" with a file "f" in it. Either may move between the two sides. */
+struct shuttle {
+    uint64_t sides[2], sub;
+    unsigned sub_side;
+    uint64_t file_dir; /* `sub`, or a side */
+};
+
+static uint64_t make_directory_in(struct step *step, uint64_t parent, const char *name)
+{
+    struct call *mkdir = CALL(mkdir, .inode = parent, .name = name);
+    return parent != 0 && step_call(step, mkdir) ? mkdir->attr.inode : 0;
+}
+
+/* False if the outcome is unknown. */
+static bool move_once(struct shuttle *s)
+{
+    struct step step = step_begin();
+    unsigned side = (unsigned)world_below(2);
+    bool moves_file = world_one_in(2);
+    uint64_t to = moves_file && world_one_in(2) ? s->sub : s->sides[side];
+    struct call *rename =
+        CALL(rename, .inode = moves_file ? s->file_dir : s->sides[s->sub_side], .other = to,
+             .name = moves_file ? "f" : "sub", .other_name = moves_file ? "f" : "sub");
+    if (!step_call(&step, rename))
+        return rename->status == -ERR_QUOTA;
+    if (rename->inode != to)
+        count(EVENT_moved_between_quotas);
+    if (moves_file)
+        s->file_dir = to;
+    else
+        s->sub_side = side;
+    return !mount_has_lost_since(step.client, step.begun_us);
+}
+
+/* Appends to the file without a sync, while any mount moves it. */
+static void write_and_move(struct step *step, struct shuttle *s, uint64_t piece)
+{
+    static uint8_t data[1 << 16];
+    struct call *create = CALL(create, .inode = s->sub, .name = "f", .flags = OPEN_WRITE);
+    if (!step_call(step, create))
+        return;
+    uint64_t size = 0;
+    for (unsigned round = 0; round < 16 && !mount_has_lost_since(step->client, step->begun_us);
+         round++) {
+        struct call *write =
+            CALL(write, .handle = create->handle, .offset = size, .size = piece, .data = data);
+        step->begun_us = world_now_us();
+        if (step_call(step, write))
+            size += piece;
+        else if (write->status != -ERR_QUOTA)
+            break;
+        if (!mount_has_lost_since(step->client, step->begun_us) && !move_once(s))
+            break;
+    }
+    step_release(step, create->handle);
+}
+
+/* The tight quota must hold, whether the bytes are written below it or moved there. */
+static bool move_between_quotas(void)
+{
+    static unsigned last_number;
+    char top[NAME_SIZE], tight[2 * NAME_SIZE];
+    struct step step = step_begin();
+    struct shuttle s = {.sub_side = 0};
+    uint64_t piece = world_between(1, 1 << 16), limit = piece * world_between(2, 12);
+    (void)snprintf(top, sizeof top, "q%u", ++last_number);
+    (void)snprintf(tight, sizeof tight, "%s/tight", top);
+    uint64_t top_inode = make_directory_in(&step, era.inode, top);
+    s.sides[0] = make_directory_in(&step, top_inode, "free");
+    s.sides[1] = make_directory_in(&step, top_inode, "tight");
+    s.sub = s.file_dir = make_directory_in(&step, s.sides[0], "sub");
+    if (s.sides[1] == 0 || s.sub == 0 || !step_call(&step, CALL(sync, .inode = top_inode)) ||
+        mount_has_lost_since(step.client, step.begun_us))
+        return true;
+    blame_quota_begins(top_inode, 0);
+    if (attempt(GOOD | NEEDS_MOUNTS, "quota set --yes cairn:/%s/%s --size %" PRIu64, era.name,
+                tight, limit)) {
+        write_and_move(&step, &s, piece);
+        uint64_t bytes = bytes_below(tight);
+        if (bytes > limit)
+            world_fail("%s has %" PRIu64 " bytes, and a quota of %" PRIu64, tight, bytes, limit);
+    }
+    insist(GOOD | EXITS(EXIT_NOTHING), "quota rm cairn:/%s/%s", era.name, tight);
+    blame_quota_ends();
+    return true;
+}
+
+/* ---- other quotas ---- */
+
 /* It is never reached, and stays until the era ends. */
 static bool ample_quota(void)
 {
@@ -420,6 +511,7 @@ const struct row actions[] = {
     ROW(sync_mount, 4, 0),
     ROW(unmount, 2, 0),
     ROW(quota, 2, CLAIM_QUOTA),
+    ROW(move_between_quotas, 3, CLAIM_QUOTA),
     ROW(ample_quota, 1, 0),
     ROW(user_quota, 2, CLAIM_QUOTA),
     ROW(limit_export, 4, CLAIM_EXPORT),

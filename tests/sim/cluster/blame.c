@@ -305,12 +305,12 @@ static bool meets_quota(const struct quota *q, const struct call *call)
 {
     uint64_t file = file_of(call);
     bool crosses = call->kind == CALL_rename || call->kind == CALL_link;
-    if (call->status == -ERR_CROSS_DEVICE)
+    if (call->status == -ERR_CROSS_DEVICE) /* only a file with several names can be refused */
         return crosses && q->directory != 0 && is_below(file, q->directory) &&
                is_below(call->other, q->directory) &&
-               (call->kind == CALL_link || file != call->other);
+               (call->kind == CALL_link || (file != call->other && uses_is_linked(call->moved)));
     if (q->directory != 0)
-        return is_below(file, q->directory);
+        return is_below(call->kind == CALL_rename ? call->other : file, q->directory);
     bool makes_inode = call->name && !crosses;
     return q->uid == 0 || q->uid == (makes_inode ? call_uid(call) : uses_owner(file));
 }
@@ -370,7 +370,7 @@ static enum count reason_to_fail(const struct machine *client, uint64_t since_us
     if (call->status == -ERR_QUOTA || call->status == -ERR_QUOTA_HELD)
         return had_quota(call, since_us) ? EXCUSE_quota_reached : NO_DOUBT;
     if (call->status == -ERR_CROSS_DEVICE)
-        return had_quota(call, since_us) ? EXCUSE_quota_border : NO_DOUBT;
+        return had_quota(call, since_us) ? EXCUSE_links_in_two_quotas : NO_DOUBT;
     if (call->status == -ERR_NO_SPACE && is_within(site.short_us, SPACE_US, since_us))
         return EXCUSE_no_space;
     bool has_ended = ended_us[client->host->index] >= since_us;

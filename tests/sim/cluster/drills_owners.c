@@ -1,4 +1,5 @@
-/* Drills on the quotas of users and groups (Q4, Q12), and on the audit log. */
+/* Drills on the quotas of users and groups (Q4, Q12), on renames between quotas (Q15), and on the
+ * audit log. */
 #include "config.h"
 
 #include <inttypes.h>
@@ -89,6 +90,58 @@ static void owners_change_under_a_quota(void)
     }
     EXPECT(fill(all) == 4 * MIB);
     insist(GOOD, "quota rm cairn:/d");
+    expect_sound();
+}
+
+static int move(unsigned client, const char *from, const char *name, const char *to)
+{
+    return mount_call(site.clients[client],
+                      CALL(rename, .inode = *from ? inode_of(from) : ROOT_INODE, .name = name,
+                           .other = inode_of(to), .other_name = name));
+}
+
+/* Q15. Three open files grow in "d", without credit, and then move below a quota: by themselves or
+ * with their directory, and by the writing mount or the other. Each move must count the uncommitted
+ * bytes, and the writers must then fill the quota exactly. */
+static void move_open_files(const char *dir, const char *const names[], unsigned count)
+{
+    make_directory("tight");
+    insist(GOOD, "quota set cairn:/tight --size %u", 10 * PIECE);
+    struct writer_of_user all[] = {create_as(0, ANN, "a"), create_as(0, BOB, "b"),
+                                   create_as(1, BOB, "c")};
+    for (unsigned i = 0; i < WRITERS; i++)
+        EXPECT(append_piece(&all[i]) == 0);
+    for (unsigned i = 0; i < count; i++)
+        EXPECT(move((unsigned)world_below(2), dir, names[i], "tight") == 0);
+    EXPECT(fill(all) == 10 * PIECE);
+    insist(GOOD, "quota rm cairn:/tight");
+    expect_sound();
+}
+
+static void open_files_move_between_quotas(void)
+{
+    move_open_files("d", (const char *[]){"a", "b", "c"}, WRITERS);
+}
+
+static void a_busy_directory_moves_between_quotas(void)
+{
+    move_open_files("", (const char *[]){"d"}, 1);
+}
+
+static void a_move_counts_all_writes(void)
+{
+    make_directory("tight");
+    insist(GOOD, "quota set cairn:/tight --size %u", PIECE);
+    struct writer_of_user ann = create_as(0, ANN, "a");
+    for (unsigned client = 0; client < 2; client++) {
+        EXPECT(mount_call(ann.client, CALL(setattr, .inode = ann.inode,
+                                           .set = {.valid = SETATTR_SIZE, .size = 0})) == 0);
+        ann.size = 0;
+        EXPECT(append_piece(&ann) == 0 && append_piece(&ann) == 0);
+        bool moves_file = world_one_in(2);
+        EXPECT(move(client, moves_file ? "d" : "", moves_file ? "a" : "d", "tight") == -ERR_QUOTA);
+    }
+    finish(&ann);
     expect_sound();
 }
 
@@ -377,6 +430,9 @@ static void no_failover_leaves_a_gap(void)
 const struct drill owner_drills[] = {
     DRILL(writers_stop_at_the_limit, 2, 1, 1, .clients = 2),
     DRILL(owners_change_under_a_quota, 2, 1, 1, .clients = 2),
+    DRILL(open_files_move_between_quotas, 2, 1, 1, .clients = 2),
+    DRILL(a_busy_directory_moves_between_quotas, 2, 1, 1, .clients = 2),
+    DRILL(a_move_counts_all_writes, 2, 1, 1, .clients = 2),
     DRILL(chgrp_counts_all_writes, 2, 1, 1, .clients = 2),
     DRILL(a_full_user_waits_only_once, 2, 1, 1),
     DRILL(an_orphan_is_charged_in_a_new_session, 2, 1, 1),

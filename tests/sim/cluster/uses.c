@@ -13,6 +13,7 @@ struct record {
     struct uses uses;
     uint64_t parent; /* the last one that a call has shown */
     uint32_t uid;
+    bool is_linked; /* it may have had several names */
 };
 
 static struct map records;
@@ -86,4 +87,14 @@ bool uses_is_below(uint64_t inode, uint64_t directory)
 uint32_t uses_owner(uint64_t inode)
 {
     return record_of(inode)->uid;
+}
+
+void uses_on_link(uint64_t inode)
+{
+    record_of(inode)->is_linked = true;
+}
+
+bool uses_is_linked(uint64_t inode)
+{
+    return record_of(inode)->is_linked;
 }

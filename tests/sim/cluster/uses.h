@@ -32,5 +32,8 @@ uint64_t uses_next_file(void);
 /* True if the inode is this directory, or has had a name below it. */
 bool uses_is_below(uint64_t inode, uint64_t directory);
 uint32_t uses_owner(uint64_t inode);
+/* A hard link to the file is about to be tried; and whether one ever was. */
+void uses_on_link(uint64_t inode);
+bool uses_is_linked(uint64_t inode);
 
 #endif

@@ -6,6 +6,7 @@
 #include "common/base/xalloc.h"
 #include "tests/sim/cluster/operator.h"
 #include "tests/sim/cluster/reading.h"
+#include "tests/sim/cluster/uses.h"
 #include "tests/sim/cluster/times.h"
 
 #define RECALL_WAIT_US (10 * SECOND) /* then a mount commits without the sync */
@@ -315,8 +316,9 @@ bool file_move(struct step *step, struct shelf *from_shelf, struct file *from,
                struct shelf *to_shelf, struct file *to)
 {
     struct content *c = from->naming->content;
-    struct call *rename = CALL(rename, .inode = from_shelf->inode, .name = from->name,
-                               .other = to_shelf->inode, .other_name = to->name, .tag = c->tag);
+    struct call *rename =
+        CALL(rename, .inode = from_shelf->inode, .name = from->name, .other = to_shelf->inode,
+             .other_name = to->name, .tag = c->tag, .moved = c->inode);
     struct naming *given = file_rename(to, step->client, c);
     struct naming *taken = file_rename(from, step->client, NULL);
     c->gone_us = NEVER;
@@ -331,6 +333,7 @@ bool file_link(struct step *step, const struct file *from, struct shelf *to_shel
     struct content *c = from->naming->content;
     struct call *link = CALL(link, .other = c->inode, .inode = to_shelf->inode, .name = to->name);
     struct naming *naming = file_rename(to, step->client, c);
+    uses_on_link(c->inode);
     deed_end(&naming->deed, step_call(step, link));
     return link->status == 0;
 }

@@ -1,5 +1,5 @@
 /* Quotas in the state machine: limits, borders, credit, and which changes of a quota need a pause.
- * Q1, Q4, Q10. */
+ * Q1, Q4, Q10, Q15. */
 #include "metaserver/fs/state.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 
@@ -78,17 +78,99 @@ static void limits_are_exact(void)
     end();
 }
 
-static void nothing_crosses_a_border(void)
+/* A rename to the same name in another directory, which the leader has settled. */
+static int move(uint64_t from, const char *name, uint64_t to)
+{
+    uint64_t inode = 0;
+    CU_ASSERT_EQUAL(fs_find_name(m.view, from, S(name), &inode), 0);
+    int status = APPLY(&m, meta_rename, ROOT, from, S(name), to, S(name), .settled = inode,
+                       .last_voter = fs_sessions_end(m.fs) - 1);
+    machine_check(&m);
+    return status;
+}
+
+static uint64_t limited_directory(const char *name, uint64_t bytes, uint64_t files)
+{
+    uint64_t dir = machine_make(&m, ROOT, ROOT_INODE, name, S_IFDIR | 0755);
+    CU_ASSERT_EQUAL(set_quota(dir, bytes, files, true), 0);
+    return dir;
+}
+
+static void a_move_must_fit(void)
 {
     begin();
-    CU_ASSERT_EQUAL(APPLY(&m, meta_link, ROOT, file, outer, S("a")), -ERR_CROSS_DEVICE);
-    CU_ASSERT_EQUAL(APPLY(&m, meta_rename, ROOT, inner, S("file"), outer, S("a")),
-                    -ERR_CROSS_DEVICE);
-    CU_ASSERT_EQUAL(APPLY(&m, meta_rename, ROOT, outer, S("inner"), ROOT_INODE, S("a")),
-                    -ERR_CROSS_DEVICE);
-    CU_ASSERT_EQUAL(APPLY(&m, meta_rename, ROOT, outer, S("inner"), outer, S("a")), 0);
+    uint64_t small = limited_directory("small", 500, 2);
+    CU_ASSERT_EQUAL(resize(1000), 0);
+    CU_ASSERT_EQUAL(move(inner, "file", small), -ERR_QUOTA);
+    CU_ASSERT_EQUAL(move(outer, "inner", small), -ERR_QUOTA);
+    CU_ASSERT_EQUAL(move(inner, "file", outer), 0); /* the full quota has counted it before */
+    CU_ASSERT_EQUAL(move(outer, "file", inner), 0);
+    CU_ASSERT_EQUAL(resize(500), 0);
+    CU_ASSERT_EQUAL(move(outer, "inner", small), 0);
     CU_ASSERT_EQUAL(fs_quota_of(m.view, file), inner);
+    CU_ASSERT_EQUAL(resize(501), -ERR_QUOTA);
+    /* The quota is full, but the replaced file makes room. */
+    file = machine_make(&m, ROOT, outer, "file", S_IFREG | 0644);
+    CU_ASSERT_EQUAL(move(outer, "file", small), -ERR_QUOTA);
+    CU_ASSERT_EQUAL(resize(501), 0);
+    CU_ASSERT_EQUAL(move(outer, "file", inner), -ERR_QUOTA);
+    CU_ASSERT_EQUAL(resize(500), 0);
+    CU_ASSERT_EQUAL(move(outer, "file", inner), 0);
     end();
+}
+
+static void a_move_must_be_settled(void)
+{
+    begin();
+    uint64_t other = limited_directory("other", 5000, 0), epoch = fs_quota_epoch(m.view);
+    (void)ask(0, 200);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_rename, ROOT, inner, S("file"), other, S("a")), -ERR_BUSY);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_rename, ROOT, inner, S("file"), other, S("a"), .settled = inner),
+                    -ERR_BUSY);
+    CU_ASSERT_EQUAL(
+        APPLY(&m, meta_rename, ROOT, outer, S("inner"), other, S("a"), .settled = inner),
+        -ERR_BUSY); /* a session has not voted */
+    CU_ASSERT_EQUAL(APPLY(&m, meta_rename, ROOT, outer, S("inner"), outer, S("inner")), 0);
+    CU_ASSERT_EQUAL(fs_quota_epoch(m.view), epoch);
+    CU_ASSERT_EQUAL(move(outer, "inner", other), 0);
+    CU_ASSERT(fs_quota_epoch(m.view) > epoch && reserved(outer) == 0 && reserved(inner) == 0);
+    (void)ask(0, 4000);
+    file = machine_make(&m, ROOT, outer, "file", S_IFREG | 0644);
+    CU_ASSERT_EQUAL(resize(1000), 0);
+    CU_ASSERT_EQUAL(move(outer, "file", other), -ERR_QUOTA_HELD);
+    CU_ASSERT_EQUAL(m.result.held_quota, other);
+    end();
+}
+
+/* `padding` files make the tree too large to walk. */
+static void links_stay_together(unsigned padding)
+{
+    begin();
+    uint64_t other = limited_directory("other", 5000, 0);
+    uint64_t a = machine_make(&m, ROOT, ROOT_INODE, "a", S_IFDIR | 0755);
+    uint64_t b = machine_make(&m, ROOT, a, "b", S_IFDIR | 0755);
+    uint64_t linked = machine_make(&m, ROOT, b, "f", S_IFREG | 0644);
+    for (unsigned i = 0; i < padding; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "%u", i);
+        (void)machine_make(&m, ROOT, a, name, S_IFIFO | 0644);
+    }
+    CU_ASSERT_EQUAL(APPLY(&m, meta_link, ROOT, linked, other, S("g")), -ERR_CROSS_DEVICE);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_link, ROOT, linked, a, S("g")), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_link, ROOT, linked, ROOT_INODE, S("g")), 0);
+    CU_ASSERT_EQUAL(move(ROOT_INODE, "g", other), -ERR_CROSS_DEVICE);
+    CU_ASSERT_EQUAL(move(ROOT_INODE, "a", other), -ERR_CROSS_DEVICE); /* it counts inside */
+    CU_ASSERT_EQUAL(APPLY(&m, meta_unlink, ROOT, b, S("f")), 0);
+    CU_ASSERT_EQUAL(move(ROOT_INODE, "a", other), -ERR_CROSS_DEVICE); /* now outside */
+    CU_ASSERT_EQUAL(move(ROOT_INODE, "g", b), 0);
+    CU_ASSERT_EQUAL(move(ROOT_INODE, "a", other), 0);
+    end();
+}
+
+static void no_move_separates_links(void)
+{
+    links_stay_together(0);
+    links_stay_together(50000);
 }
 
 static void credit_is_reserved(void)
@@ -287,7 +369,9 @@ CU_TestInfo quota_tests[] = {
     {"sparse_files_do_not_wrap_the_sum", sparse_files_do_not_wrap_the_sum},
     {"restore_meets_quotas", restore_meets_quotas},
     {"limits_are_exact", limits_are_exact},
-    {"nothing_crosses_a_border", nothing_crosses_a_border},
+    {"a_move_must_fit", a_move_must_fit},
+    {"a_move_must_be_settled", a_move_must_be_settled},
+    {"no_move_separates_links", no_move_separates_links},
     {"credit_is_reserved", credit_is_reserved},
     {"held_is_not_remembered", held_is_not_remembered},
     {"acknowledged_is_never_refused", acknowledged_is_never_refused},

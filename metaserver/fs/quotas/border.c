@@ -1,0 +1,144 @@
+/* The check of a rename that crosses the border of a quota (docs/internals/quotas.md, Q15).
+ *
+ * Such a rename keeps each quota exact if three things hold:
+ * 1. What moves fits into the quotas that it enters. The sums say how much that is.
+ * 2. The moved inode is *settled*: no client has growth at or below it that the sums lack, and each
+ *    learns the new quota before it adds any. Only the leader can arrange that
+ *    (metaserver/sessions/quota_moves.c), and it says so in the entry.
+ * 3. No file is left with names on both sides. A file counts by one of its names, and another takes
+ *    over when that one is removed. A removal cannot be refused, so a user could otherwise move any
+ *    amount into a full quota. */
+#include "common/base/check.h"
+#include "metaserver/fs/state.h"
+
+#include "common/base/banned.h"
+
+enum {
+    READS_MAX = 250000,        /* rows for one search: about a tenth of a second */
+    WALKED_INODES_MAX = 50000, /* a tree of this size leaves half of those reads for its links */
+};
+
+/* ---- 1. What moves ---- */
+
+static struct quota_amount usage_of(struct fs_view *v, const struct inode *i)
+{
+    if (!S_ISDIR(i->mode))
+        return quota_used(totals_of_file(i));
+    struct quota_amount below = quota_used(sums_get(v, i->number).total);
+    return (struct quota_amount){below.bytes, below.files + 1};
+}
+
+/* True if the inode stops counting when it loses this name. An open file counts on as an orphan. */
+static bool is_freed(const struct op *o, const struct inode *i)
+{
+    return S_ISDIR(i->mode) || (i->nlink == 1 && o->holders.size == 0);
+}
+
+static struct quota_amount net_need(struct op *o, const struct inode *moved,
+                                    const struct inode *replaced)
+{
+    struct quota_amount need = usage_of(o->view, moved);
+    if (replaced && is_freed(o, replaced)) {
+        uint64_t freed_bytes = S_ISREG(replaced->mode) ? replaced->size : 0;
+        need.bytes = need.bytes > freed_bytes ? need.bytes - freed_bytes : 0;
+        need.files--;
+    }
+    return need;
+}
+
+/* ---- 3. Hard links across the border ---- */
+
+/* Looks for a file with names both inside and outside the tree below `top`. Its functions return
+ * true if they have found one, and also if the reads have run out before they could tell. */
+struct search {
+    struct fs_view *view;
+    uint64_t top;
+    uint64_t reads;
+};
+
+static bool is_inside(struct search *s, uint64_t inode)
+{
+    return fs_counts_below(s->view, inode, s->top, &s->reads);
+}
+
+/* Searches the files with numbers from `first` to `last`. A file is split if one of its spare names
+ * is on the other side than the name by which it counts. */
+static bool search_files(struct search *s, uint64_t first, uint64_t last)
+{
+    struct row_key at = key_of_pair(TABLE_SPARE_NAMES, first, 0);
+    struct slice key, value;
+    while (row_seek(s->view, at, 1, &key, &value) == 0 && key_u64(key, 1) <= last) {
+        uint64_t file = key_u64(key, 1), dir = key_u64(key, 9);
+        if (++s->reads > READS_MAX || is_inside(s, file) != is_inside(s, dir))
+            return true;
+        at = key_of_pair(TABLE_SPARE_NAMES, file, dir + 1);
+    }
+    return false;
+}
+
+/* Searches the files of one directory, and appends its subdirectories to `to_visit`. */
+static bool search_directory(struct search *s, uint64_t dir, struct bytes *to_visit)
+{
+    struct slice key, value;
+    struct dentry d;
+    for (uint64_t cookie = 0; row_seek_of(s->view, TABLE_NAMES, dir, cookie, &key, &value) == 0;
+         cookie = d.cookie + 1) {
+        s->reads += 2;
+        if (s->reads > READS_MAX || view_fail(s->view, dentry_unpack(key, value, &d)) != 0)
+            return true;
+        if (d.type == inode_type(S_IFDIR))
+            bytes_append(to_visit, &d.inode, sizeof d.inode);
+        else if (search_files(s, d.inode, d.inode))
+            return true;
+    }
+    return false;
+}
+
+static bool search_tree(struct search *s)
+{
+    struct bytes to_visit = {0};
+    bool is_found = search_directory(s, s->top, &to_visit);
+    for (size_t at = 0; !is_found && at < to_visit.size; at += sizeof(uint64_t))
+        is_found = search_directory(s, load_u64(to_visit.data + at), &to_visit);
+    bytes_release(&to_visit);
+    return is_found;
+}
+
+/* A small tree is walked. For a large one, it is cheaper to visit all hard links of its export,
+ * which no link can leave. */
+static bool may_split_a_file(struct fs_view *v, uint64_t dir)
+{
+    struct search s = {.view = v, .top = dir};
+    struct totals below = sums_get(v, dir).total;
+    if (below.files + below.dirs <= WALKED_INODES_MAX)
+        return search_tree(&s);
+    uint64_t first = (uint64_t)export_of(dir) << EXPORT_SHIFT;
+    return search_files(&s, first, first + ((uint64_t)1 << EXPORT_SHIFT) - 1);
+}
+
+/* ---- the check ---- */
+
+static bool is_settled(struct op *o, const struct msg_meta_rename *m, const struct inode *moved)
+{
+    if (m->settled != moved->number)
+        return false;
+    const struct fs_scope scope = {moved->number, true};
+    return !S_ISDIR(moved->mode) || !session_is_newer(o, m->last_voter, scope);
+}
+
+/* The search comes last. It then runs only after a pause, and pauses are rationed (P8). */
+int border_check_rename(struct op *o, const struct msg_meta_rename *m, const struct inode *moved,
+                        const struct inode *replaced)
+{
+    CHECK(o->block == 0); /* a batch cannot be refused */
+    if (!S_ISDIR(moved->mode) && moved->nlink > 1)
+        return -ERR_CROSS_DEVICE;
+    int status = quota_judge_move(o, m->parent, m->new_parent, net_need(o, moved, replaced));
+    if (status != 0)
+        return status;
+    if (!is_settled(o, m, moved))
+        return -ERR_BUSY;
+    if (S_ISDIR(moved->mode) && may_split_a_file(o->view, moved->number))
+        return -ERR_CROSS_DEVICE;
+    return 0;
+}
