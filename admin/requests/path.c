@@ -320,6 +320,14 @@ int place_live_dir(const char *cluster, const char *path, uint64_t *ret_dir)
     return EXIT_GOOD;
 }
 
+/* A program that runs several commands for one deletion gives them the same id. */
+static uint64_t removal_id(void)
+{
+    const char *text = getenv("CAIRN_REMOVAL");
+    uint64_t given = text ? strtoull(text, NULL, 16) & ~(uint64_t)REMOVAL_OF_SCRATCH : 0;
+    return given != 0 ? given : random_u64() & ~(uint64_t)REMOVAL_OF_SCRATCH;
+}
+
 const struct client_caller *caller_self(void)
 {
     static struct client_caller caller;
@@ -332,8 +340,7 @@ const struct client_caller *caller_self(void)
         caller.group_count = count > 0 ? (unsigned)count : 0;
         caller.groups = groups;
         /* All names that this process moves to the trash belong to one removal. */
-        caller.removal =
-            (struct client_removal){random_u64() & ~(uint64_t)REMOVAL_OF_SCRATCH, "cairn"};
+        caller.removal = (struct client_removal){removal_id(), "cairn"};
         caller.umask = umask(0);
         (void)umask((mode_t)caller.umask);
     }

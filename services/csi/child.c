@@ -9,6 +9,7 @@
 #include <pthread.h>
 #include <signal.h>
 #include <stdint.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
@@ -16,6 +17,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
 
@@ -77,18 +79,33 @@ bool child_call(void (*fn)(void *state), void *state, size_t size, unsigned limi
     return is_done;
 }
 
-int child_run(const char *const *argv, struct err_text *why)
+/* The caller frees the array. getenv finds the first of two equal names, so `variable` wins. */
+static char **environment_with(const char *variable)
+{
+    size_t count = 0, at = 0;
+    while (environ[count])
+        count++;
+    char **all = xcalloc(count + 2, sizeof *all);
+    if (variable)
+        all[at++] = (char *)(uintptr_t)variable;
+    memcpy(all + at, environ, count * sizeof *all);
+    return all;
+}
+
+int child_run(const char *const *argv, const char *variable, struct err_text *why)
 {
     char rest[512];
     size_t size = 0;
     int fd, status = 0;
+    char **environment = environment_with(variable);
     pid_t child = start(&fd);
     if (child == 0) {
         int null = open("/dev/null", O_WRONLY | O_CLOEXEC);
         if (dup2(null, STDOUT_FILENO) >= 0)
-            (void)execvp(argv[0], (char *const *)(uintptr_t)argv);
+            (void)execvpe(argv[0], (char *const *)(uintptr_t)argv, environment);
         _exit(127);
     }
+    free(environment);
     if (child < 0) {
         (void)err_set(ERR_IO, why, "cannot start %s: %s", argv[0], strerror(errno));
         return -1;

@@ -13,7 +13,8 @@
  * The child is then killed, and so makes no further call. */
 bool child_call(void (*fn)(void *state), void *state, size_t size, unsigned limit_ms);
 
-/* Runs a program of the PATH, and returns its exit status, or -1. `why` gets its first message. */
-int child_run(const char *const *argv, struct err_text *why);
+/* Runs a program of the PATH, and returns its exit status, or -1. `why` gets its first message.
+ * `variable` is "NAME=VALUE" for the program's environment, or NULL. */
+int child_run(const char *const *argv, const char *variable, struct err_text *why);
 
 #endif

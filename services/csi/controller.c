@@ -1,9 +1,8 @@
 /* The Controller service, but for CreateVolume. Each call can be killed at any step, and repeated.
  *
  * A volume is a directory with a quota, named by its id. Pods get its subdirectory VOLUME_DATA,
- * and the volume exists while that does. Deleting renames the data to VOLUME_DELETED, moves it
- * to the trash, sweeps away unfinished copies, and removes the directory unless it has
- * snapshots.
+ * and the volume exists while that does. Deleting sweeps away unfinished copies, renames the data
+ * to VOLUME_DELETED, moves it to the trash, and removes the directory unless it has snapshots.
  *
  * Each method checks its request, locks the volume or snapshot against other calls of this
  * process, and works between volumes_open and volumes_close. The latter turns the status into
@@ -27,21 +26,8 @@ static bool begin(struct call *c, ProtobufCBinaryData field, struct id *ret_id)
 
 /* ---- volumes ---- */
 
-/* Moves VOLUME_DELETED to the trash. It first turns the trash on there, because a pod may have
- * turned it off (K3). */
-static int remove_deleted(struct volumes *v, const char *id, uint64_t dir)
-{
-    char path[ID_SIZE + sizeof VOLUME_DELETED];
-    struct wire_attr attr;
-    (void)snprintf(path, sizeof path, "%s/" VOLUME_DELETED, id);
-    int status = blocking_lookup(v->client, &volumes_root, dir, slice_str(VOLUME_DELETED), &attr);
-    if (status != 0)
-        return status == -ERR_NO_ENTRY ? 0 : status;
-    status = volumes_run(v, "trash", "on", path, NULL);
-    return status ? status : volumes_run(v, "rm", "-rf", path, NULL);
-}
-
-/* The rename comes first, so that no pod gets a half-removed volume. */
+/* The rename comes before the removal, so that no pod gets a half-removed volume. The sweep comes
+ * before both, so that the volume is the newest removal at its path (K11). */
 static int delete (struct volumes *v, const char *id)
 {
     struct msg_volume_set_r volume;
@@ -51,16 +37,16 @@ static int delete (struct volumes *v, const char *id)
         (void)call_fail(v->call, GRPC_FAILED_PRECONDITION, "%s", v->why.text);
     if (status != 0)
         return status == -ERR_NO_ENTRY ? 0 : status;
-    status = remove_deleted(v, id, volume.dir);
+    status = volume_sweep(v, id, volume.dir);
+    if (status == 0)
+        status = volume_trash_deleted(v, id, volume.dir);
     if (status == 0)
         status =
             blocking_rename(v->client, &volumes_root, volume.dir, slice_str(VOLUME_DATA),
                             volume.dir, slice_str(VOLUME_DELETED), RENAME_FLAG_NOREPLACE, &attr);
     if (status == 0 || status == -ERR_NO_ENTRY)
-        status = remove_deleted(v, id, volume.dir);
-    if (status == 0)
-        status = volume_sweep(v, id, volume.dir);
-    status = status ? status : volume_drop(v, id);
+        status = volume_trash_deleted(v, id, volume.dir);
+    status = status ? status : volume_drop(v, id, volume.dir);
     return status == -ERR_NO_ENTRY ? -ERR_BUSY : status; /* another node is at work */
 }
 

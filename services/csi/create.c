@@ -182,7 +182,7 @@ static int clean_up(struct creation *x)
     if (status == 0)
         status = volume_sweep(&x->v, x->id, x->volume.dir);
     if (status == 0)
-        status = volume_drop(&x->v, x->id);
+        status = volume_drop(&x->v, x->id, x->volume.dir);
     return status ? status : volume_find(&x->v, x->id, &dir);
 }
 

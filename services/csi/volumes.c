@@ -183,8 +183,19 @@ int volume_set_text(struct volumes *v, uint64_t dir, const char *name, const cha
 
 /* ---- removal ---- */
 
-int volumes_run(struct volumes *v, const char *verb, const char *word, const char *path,
-                const char *to)
+/* The id under which the trash keeps a deleted volume. It depends only on the volume's directory,
+ * so the deletion is one removal, however many calls and nodes it takes (K11). */
+static uint64_t removal_of_volume(uint64_t dir)
+{
+    uint8_t number[sizeof dir], digest[SHA256_SIZE];
+    store_u64(number, dir);
+    checksum_sha256(&(struct slice){number, sizeof number}, 1, digest);
+    return load_u64(digest) & ~(uint64_t)REMOVAL_OF_SCRATCH;
+}
+
+/* As volumes_run, with the `variable` of child_run. */
+static int run_with(struct volumes *v, const char *variable, const char *verb, const char *word,
+                    const char *path, const char *to)
 {
     char first[PATH_MAX], second[PATH_MAX];
     struct err_text why;
@@ -193,10 +204,30 @@ int volumes_run(struct volumes *v, const char *verb, const char *word, const cha
     const char *argv[] = {
         "cairn", verb, word, "--cluster", v->call->driver->cluster, first, to ? second : NULL,
         NULL};
-    if (child_run(argv, &why) == 0)
+    if (child_run(argv, variable, &why) == 0)
         return 0;
     v->why = why;
     return strstr(why.text, "quota") ? -ERR_QUOTA : -ERR_IO;
+}
+
+int volumes_run(struct volumes *v, const char *verb, const char *word, const char *path,
+                const char *to)
+{
+    return run_with(v, NULL, verb, word, path, to);
+}
+
+int volume_trash_deleted(struct volumes *v, const char *id, uint64_t dir)
+{
+    char path[ID_SIZE + sizeof VOLUME_DELETED], variable[NAME_SIZE];
+    struct wire_attr attr;
+    (void)snprintf(path, sizeof path, "%s/" VOLUME_DELETED, id);
+    (void)snprintf(variable, sizeof variable, "CAIRN_REMOVAL=%016llx",
+                   (unsigned long long)removal_of_volume(dir));
+    int status = blocking_lookup(v->client, &volumes_root, dir, slice_str(VOLUME_DELETED), &attr);
+    if (status != 0)
+        return status == -ERR_NO_ENTRY ? 0 : status;
+    status = volumes_run(v, "trash", "on", path, NULL);
+    return status ? status : run_with(v, variable, "rm", "-rf", path, NULL);
 }
 
 static bool begins_with(struct slice name, const char *prefix)
@@ -249,15 +280,22 @@ static void on_removed(void *call, int status, const struct wire_attr *attr)
     blocking_done(call, status);
 }
 
-static void start_rmdir(struct blocking_call *call, struct client *c, void *id)
+struct rmdir_call {
+    struct client_caller caller;
+    struct slice name;
+};
+
+static void start_rmdir(struct blocking_call *call, struct client *c, void *arg)
 {
-    client_rmdir(c, &volumes_root, ROOT_INODE, *(struct slice *)id, on_removed, call);
+    const struct rmdir_call *r = arg;
+    client_rmdir(c, &r->caller, ROOT_INODE, r->name, on_removed, call);
 }
 
-int volume_drop(struct volumes *v, const char *id)
+int volume_drop(struct volumes *v, const char *id, uint64_t dir)
 {
-    struct slice name = slice_str(id);
-    int status = blocking_run(v->client, start_rmdir, &name);
+    struct rmdir_call r = {volumes_root, slice_str(id)};
+    r.caller.removal = (struct client_removal){removal_of_volume(dir), "cairn"};
+    int status = blocking_run(v->client, start_rmdir, &r);
     return status == -ERR_NOT_EMPTY || status == -ERR_NO_ENTRY ? 0 : status;
 }
 
@@ -344,6 +382,7 @@ int snapshot_remove(struct volumes *v, const char *id, const char *name)
     if (status == 0)
         status = ask(v, MESSAGE(snapshot_remove, .number = s.number), &reply);
     bytes_release(&reply);
-    return status == 0 || status == -ERR_NO_ENTRY || status == -ERR_EXISTS ? volume_drop(v, id)
-                                                                           : status;
+    return status == 0 || status == -ERR_NO_ENTRY || status == -ERR_EXISTS
+               ? volume_drop(v, id, volume.dir)
+               : status;
 }

@@ -48,10 +48,13 @@ int volume_set_text(struct volumes *v, uint64_t dir, const char *name, const cha
 /* Runs `cairn WORDS cairn:/PATH...`. `to` may be NULL. -ERR_QUOTA if that was the reason. */
 int volumes_run(struct volumes *v, const char *verb, const char *word, const char *path,
                 const char *to);
+/* Moves VOLUME_DELETED to the trash, if it exists. It first turns the trash on there, because a pod
+ * may have turned it off (K3). */
+int volume_trash_deleted(struct volumes *v, const char *id, uint64_t dir);
 /* Permanently removes what unfinished copies have left in the directory. */
 int volume_sweep(struct volumes *v, const char *id, uint64_t dir);
 /* Removes the directory if it is empty, and has no snapshots. Anything else is no error. */
-int volume_drop(struct volumes *v, const char *id);
+int volume_drop(struct volumes *v, const char *id, uint64_t dir);
 
 struct volume_snapshot {
     uint64_t number;

@@ -192,10 +192,31 @@ def k3_a_pod_cannot_reach_beyond_its_volume():
     cairn('trash', 'off', f'{a.mount}/undone/data')
     a.unpublish('undone', a.target('undone'))
     a.delete('undone')
-    cairn('trash', 'restore', 'cairn:/k8s/undone', '--all')
+    cairn('trash', 'restore', 'cairn:/k8s/undone')
     cairn('mv', 'cairn:/k8s/undone/deleted', 'cairn:/k8s/undone/data')
     assert tree(f'{EXPORT}/undone/data') == files and a.expand('undone', 0) == GIB
     a.delete('undone')
+
+
+def k11_a_deleted_volume_comes_back_exactly():
+    for has_snapshot in False, True:
+        name = f'exact-{has_snapshot}'
+        files = filled(name, 8 * MIB)
+        for path in '0/3', '1/4':
+            os.remove(f'{a.mount}/{name}/data/{path}')
+            del files[path]
+        os.mkdir(f'{EXPORT}/{name}/new.0')  # an unfinished copy
+        if has_snapshot:
+            a.snapshot(name, 's')
+        stand_in(a, f'case "$1 $5" in rm*/deleted) {CAIRN} rm -rf --cluster "$4" "$5/2"; exit 1;; esac; exec {CAIRN} "$@"')
+        assert code_of(a.delete, name) == Code.UNAVAILABLE and sorted(os.listdir(f'{EXPORT}/{name}/deleted')) == ['0', '1']
+        stand_in(a, None)
+        b.delete(name)
+        cairn('trash', 'restore', f'cairn:/k8s/{name}')
+        cairn('mv', f'cairn:/k8s/{name}/deleted', f'cairn:/k8s/{name}/data')
+        assert os.listdir(f'{EXPORT}/{name}') == ['data'] and tree(f'{EXPORT}/{name}/data') == files and a.expand(name, 0) == 8 * MIB
+        a.delete_snapshot(f'{name}@s')
+        a.delete(name)
 
 
 def k4_the_driver_dies_at_any_step():
@@ -397,6 +418,7 @@ STEPS = [registers, k1_the_first_quota_holds_after_a_listing,
          k4_k5_a_late_copier_writes_to_no_volume, k5_a_failover_leaks_nothing, k6_the_mount_is_missing_hangs_or_is_new,
          k7_a_writer_outlives_the_driver_and_the_mount, k8_hostile_requests_are_refused,
          k9_a_full_volume_fits_and_a_lost_source_leaves_nothing, k9_no_snapshot_lacks_its_data, the_key_is_confined,
+         k11_a_deleted_volume_comes_back_exactly,
          a_class_needs_the_admin, volumes_leave_lanes_to_the_operator]
 try:
     for step in [s for s in STEPS if s.__name__.startswith(tuple(sys.argv[2:]) or '')]:
