@@ -527,7 +527,8 @@ static void narrow(uint64_t limit, uint64_t used, uint64_t *least, uint64_t *ret
 }
 
 /* Lowers the figures of statfs to what the inode's quotas allow, and the limits of the caller's
- * user and group. `ownership` is 0 if the caller is not known. */
+ * user and group. `ownership` is 0 if the caller is not known. The used inodes are those of the
+ * nearest quota, even if it limits only bytes, unless an owner's limit leaves the fewest. */
 void fs_quota_statfs(struct fs_view *v, uint64_t inode, uint64_t ownership,
                      struct msg_meta_statfs_r *r)
 {
@@ -535,11 +536,13 @@ void fs_quota_statfs(struct fs_view *v, uint64_t inode, uint64_t ownership,
     struct wire_caller c = {.uid = ownership_id(ownership, OWNER_USER),
                             .gid = ownership_id(ownership, OWNER_GROUP)};
     struct inode i;
-    for (uint64_t quota = fs_quota_of(v, inode); quota != 0; quota = quota_above(v, quota)) {
+    uint64_t nearest = fs_quota_of(v, inode);
+    for (uint64_t quota = nearest; quota != 0; quota = quota_above(v, quota)) {
         struct fs_quota q = describe(v, quota);
         narrow(q.limit.bytes, q.used.bytes, &left.bytes, &used.bytes);
         narrow(q.limit.files, q.used.files, &left.files, &used.files);
     }
+    used.files = nearest != 0 ? quota_used(sums_get(v, nearest).total).files : r->file_count;
     bool has_owners = ownership != 0 && !are_suspended(v) && inode_get(v, inode, &i) == 0;
     for (enum owner_kind kind = 0; has_owners && kind < OWNER_KINDS; kind++) {
         uint64_t owner = owners_get(owners_of_new(&i, &c), kind);
@@ -552,8 +555,6 @@ void fs_quota_statfs(struct fs_view *v, uint64_t inode, uint64_t ownership,
         r->bytes_free = left.bytes < r->bytes_free ? left.bytes : r->bytes_free;
         r->bytes_total = used.bytes + r->bytes_free;
     }
-    if (left.files != UINT64_MAX) {
-        r->files_free = left.files < r->files_free ? left.files : r->files_free;
-        r->file_count = used.files;
-    }
+    r->files_free = left.files < r->files_free ? left.files : r->files_free;
+    r->file_count = used.files;
 }

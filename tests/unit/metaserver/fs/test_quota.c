@@ -73,8 +73,12 @@ static void limits_are_exact(void)
     CU_ASSERT_EQUAL(resize(900), 0); /* still over the limit, but less so */
     CU_ASSERT_EQUAL(resize(400), 0);
     fs_quota_statfs(m.view, file, 0, &df);
-    CU_ASSERT(df.bytes_total == 500 && df.bytes_free == 100 && df.file_count == 4 &&
+    CU_ASSERT(df.bytes_total == 500 && df.bytes_free == 100 && df.file_count == 3 &&
               !df.files_free);
+    CU_ASSERT_EQUAL(set_quota(outer, 500, 0, false), 0);
+    df = (struct msg_meta_statfs_r){.file_count = 1000, .files_free = 50};
+    fs_quota_statfs(m.view, file, 0, &df);
+    CU_ASSERT(df.file_count == 3 && df.files_free == 50); /* also without a limit for files */
     end();
 }
 
