@@ -4,6 +4,9 @@
  * and the volume exists while that does. Deleting sweeps away unfinished copies, renames the data
  * to VOLUME_DELETED, moves it to the trash, and removes the directory unless it has snapshots.
  *
+ * A static volume (requests.h) can only be validated here. Its id never passes id_parse, so no code
+ * that changes a directory sees it, and deleting it succeeds without doing anything (K12).
+ *
  * Each method checks its request, locks the volume or snapshot against other calls of this
  * process, and works between volumes_open and volumes_close. The latter turns the status into
  * the call's gRPC error. A check that returns false has set that error itself. Deleting what
@@ -16,14 +19,6 @@
 
 #include "common/base/banned.h"
 
-/* Checks the id of a volume that must exist, and holds it. */
-static bool begin(struct call *c, ProtobufCBinaryData field, struct id *ret_id)
-{
-    return (id_parse(field, false, ret_id) ||
-            call_fail(c, GRPC_NOT_FOUND, "the volume is not of this driver")) &&
-           call_lock(c, "volume", ret_id->volume);
-}
-
 /* ---- volumes ---- */
 
 /* The rename comes before the removal, so that no pod gets a half-removed volume. The sweep comes
@@ -33,6 +28,8 @@ static int delete (struct volumes *v, const char *id)
     struct msg_volume_set_r volume;
     struct wire_attr attr;
     int status = volume_set(v, id, 0, false, &volume);
+    if (status == 0)
+        status = volume_check_own(v, id, volume.dir);
     if (status == -ERR_EXISTS)
         (void)call_fail(v->call, GRPC_FAILED_PRECONDITION, "%s", v->why.text);
     if (status != 0)
@@ -62,20 +59,34 @@ void delete_volume(struct call *c, const void *request)
     (void)volumes_close(&v, status ? status : delete (&v, id.volume));
 }
 
+/* Checks that a volume of either kind exists. */
+static bool check_exists(struct call *c, ProtobufCBinaryData field)
+{
+    char path[PATH_MAX];
+    struct volumes v;
+    struct id id;
+    uint64_t dir;
+    bool is_static = id_parse_static(field, path);
+    if (!is_static && !id_parse(field, false, &id))
+        return call_fail(c, GRPC_NOT_FOUND, NOT_A_VOLUME);
+    if (!is_static && !call_lock(c, "volume", id.volume))
+        return false;
+    int status = volumes_open(&v, c);
+    if (status == 0)
+        status = is_static ? volume_find_static(&v, path) : volume_find(&v, id.volume, &dir);
+    if (status == -ERR_INVALID)
+        (void)call_fail(c, GRPC_INVALID_ARGUMENT, "%s", v.why.text);
+    return volumes_close(&v, status);
+}
+
 void validate_volume(struct call *c, const void *request)
 {
     const Csi__Validate *r = request;
     Csi__Confirmed confirmed = CSI__CONFIRMED__INIT;
     Csi__Validated reply = CSI__VALIDATED__INIT;
     struct call trial = {.code = GRPC_OK};
-    struct volumes v;
-    struct id id;
-    uint64_t dir;
     if (!request_has(c, r->id, "volume id") ||
-        (r->n_accesses == 0 && !request_accesses(c, NULL, 0)) || !begin(c, r->id, &id))
-        return;
-    int status = volumes_open(&v, c);
-    if (!volumes_close(&v, status ? status : volume_find(&v, id.volume, &dir)))
+        (r->n_accesses == 0 && !request_accesses(c, NULL, 0)) || !check_exists(c, r->id))
         return;
     confirmed.accesses = r->accesses;
     confirmed.n_accesses = r->n_accesses;
@@ -95,7 +106,8 @@ void expand_volume(struct call *c, const void *request)
         (void)call_fail(c, GRPC_INVALID_ARGUMENT, "the capacity range is missing");
         return;
     }
-    if (!request_has(c, r->id, "volume id") || !request_range(c, r->range) || !begin(c, r->id, &id))
+    if (!request_has(c, r->id, "volume id") || !request_range(c, r->range) ||
+        !request_volume(c, r->id, "expanded", &id) || !call_lock(c, "volume", id.volume))
         return;
     int status = volumes_open(&v, c);
     status = status ? status : volume_find(&v, id.volume, &volume.dir);
@@ -133,8 +145,7 @@ void create_snapshot(struct call *c, const void *request)
     struct volumes v;
     struct id id;
     if (!request_has(c, r->volume, "volume id") || !request_has(c, r->name, "name") ||
-        (!id_parse(r->volume, false, &id) &&
-         !call_fail(c, GRPC_NOT_FOUND, "the volume is not of this driver")))
+        !request_volume(c, r->volume, "snapshotted", &id))
         return;
     id_of_name(r->name, name);
     (void)snprintf(id.snapshot, sizeof id.snapshot, VOLUME_SNAPSHOT_PREFIX "%s", name);

@@ -43,9 +43,11 @@ static bool parse_source(struct call *c, const Csi__Source *source, struct creat
     const Csi__Id *id = source->snapshot ? source->snapshot : source->volume;
     if (!id)
         return call_fail(c, GRPC_INVALID_ARGUMENT, "the source is of an unknown kind");
-    if (!id_parse(id->id, id == source->snapshot, &x->source))
-        return call_fail(c, GRPC_NOT_FOUND, "the source is not of this driver");
     x->is_clone = id != source->snapshot;
+    if (x->is_clone && !request_volume(c, id->id, "cloned", &x->source))
+        return false;
+    if (!x->is_clone && !id_parse(id->id, true, &x->source))
+        return call_fail(c, GRPC_NOT_FOUND, "the source is not of this driver");
     /* The "+" keeps the temporary snapshot apart from those that users ask for, whose names
      * cannot contain it. */
     if (x->is_clone)
@@ -156,12 +158,25 @@ static int fill(struct creation *x)
                : status;
 }
 
+/* Sets x->volume to what volume_set has found, unless the driver must leave it alone. */
+static int take_directory(struct creation *x, const struct msg_volume_set_r *found)
+{
+    int status = volume_check_own_or_empty(&x->v, x->id, found->dir);
+    if (status == 0)
+        x->volume = *found;
+    return status == -ERR_NO_ENTRY ? err_set(ERR_BUSY, &x->v.why, "another call has removed it")
+                                   : status;
+}
+
 static int make(struct creation *x)
 {
+    struct msg_volume_set_r found;
     uint64_t bytes;
     int status = choose_size(x, &bytes);
     if (status == 0)
-        status = volume_set(&x->v, x->id, bytes, true, &x->volume);
+        status = volume_set(&x->v, x->id, bytes, true, &found);
+    if (status == 0)
+        status = take_directory(x, &found);
     /* The directory of a deleted volume was still there, with a smaller quota. Raise that. */
     if (status == 0 && x->volume.bytes < bytes)
         status = volume_set(&x->v, x->id, bytes, false, &x->volume);
@@ -175,10 +190,13 @@ static int make(struct creation *x)
  * has failed. volume_set with size 0 only looks the directory up. */
 static int clean_up(struct creation *x)
 {
+    struct msg_volume_set_r found;
     uint64_t dir;
     int status = x->is_clone ? snapshot_remove(&x->v, x->source.volume, x->source.snapshot) : 0;
     if (status == 0 || volumes_is_refusal(status)) /* an operator holds the source's snapshots */
-        status = volume_set(&x->v, x->id, 0, false, &x->volume);
+        status = volume_set(&x->v, x->id, 0, false, &found);
+    if (status == 0)
+        status = take_directory(x, &found);
     if (status == 0)
         status = volume_sweep(&x->v, x->id, x->volume.dir);
     if (status == 0)

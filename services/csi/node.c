@@ -9,8 +9,8 @@
  * which the kubelet wants the volume. It must lie below the kubelet's directory, and is entered
  * without following links, so that a caller cannot mount over other files (K10).
  *
- * - Publish opens the volume's data, prepares a detached bind mount with its flags, and moves
- *   that onto the target. A repeated call first checks what is mounted there.
+ * - Publish opens the volume's data or the static volume, prepares a detached bind mount with its
+ *   flags, and moves that onto the target. A repeated call first checks what is mounted there.
  * - Unpublish has the mount write out its files, unmounts the target, and removes it.
  * - Usage is a statfs of the target. */
 #include "config.h"
@@ -24,6 +24,7 @@
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
 #include <sys/syscall.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "client/api/write_out_ioctl.h"
@@ -40,7 +41,9 @@ enum { WAIT_MS = 30000, UNIT_BYTES = 1, UNIT_INODES = 2 };
 
 /* What a child gets, and returns. */
 struct step {
-    const char *mount, *volume, *kubelet;
+    const char *mount, *kubelet;
+    const char *path;   /* of what the pod gets, relative to the mount */
+    const char *top;    /* of a static volume: the first name of `path`. Else NULL */
     const char *target; /* an absolute path, until enter_parent */
     uint64_t attributes;
     enum grpc_code code;
@@ -173,18 +176,42 @@ static bool identify(int fd, const char *path, struct statx *ret)
                  ret) == 0;
 }
 
-/* Opens the volume's data. It follows no link, because a link could lead out of the volume (K8).
- * Returns -1 with the step's error. */
+/* Opens a directory below the mount. It follows no link, because a link could lead out of the
+ * volume (K8). Returns -1 with the step's error. */
+static int open_below(struct step *s, int mount, const char *path, unsigned flags)
+{
+    struct open_how how = {.flags = flags | O_DIRECTORY,
+                           .resolve = RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS};
+    int fd = (int)syscall(SYS_openat2, mount, path, &how, sizeof how);
+    bool is_missing = errno == ENOENT || errno == ENOTDIR || errno == ELOOP;
+    if (fd < 0)
+        fail(s, is_missing ? GRPC_NOT_FOUND : GRPC_UNAVAILABLE, "cannot open the volume");
+    return fd;
+}
+
+/* K12: a static volume would be deleted with a volume around it. False with the step's error. */
+static bool check_static(struct step *s, int mount)
+{
+    int top = open_below(s, mount, s->top, O_RDONLY);
+    if (top < 0)
+        return false;
+    errno = 0;
+    if (fgetxattr(top, XATTR_REQUEST, NULL, 0) >= 0)
+        fail(s, GRPC_INVALID_ARGUMENT, STATIC_IN_VOLUME);
+    else if (errno != ENODATA)
+        fail(s, GRPC_UNAVAILABLE, "cannot read the attributes of the volume");
+    return s->code == GRPC_OK;
+}
+
+/* Opens what the pod gets. Returns -1 with the step's error. */
 static int open_volume(struct step *s)
 {
-    enum { FLAGS = O_PATH | O_DIRECTORY | O_NOFOLLOW };
-    int fd = open(s->mount, O_PATH | O_DIRECTORY);
-    if (fd < 0 || fstatfs(fd, &s->usage) != 0)
+    int mount = open(s->mount, O_PATH | O_DIRECTORY);
+    if (mount < 0 || fstatfs(mount, &s->usage) != 0)
         return fail(s, GRPC_UNAVAILABLE, "the node's mount does not work"), -1;
-    if ((fd = openat(fd, s->volume, FLAGS)) < 0 || (fd = openat(fd, VOLUME_DATA, FLAGS)) < 0)
-        fail(s, errno == ENOENT || errno == ENOTDIR ? GRPC_NOT_FOUND : GRPC_UNAVAILABLE,
-             "cannot open the volume");
-    return fd;
+    if (s->top && !check_static(s, mount))
+        return -1;
+    return open_below(s, mount, s->path, O_PATH);
 }
 
 /* For a target at which Cairn is mounted already. A bind of an earlier mount of the node is
@@ -239,19 +266,24 @@ static void publish_again(void *arg)
 void publish_volume(struct call *c, const void *request)
 {
     const Csi__Publish *r = request;
-    char target[PATH_MAX];
+    char target[PATH_MAX], path[PATH_MAX], top[NAME_LENGTH_MAX + 1];
     struct id id;
-    struct step s = {.mount = c->driver->mount,
-                     .kubelet = c->driver->kubelet,
-                     .volume = id.volume,
-                     .target = target};
+    struct step s = {
+        .mount = c->driver->mount, .kubelet = c->driver->kubelet, .path = path, .target = target};
     if (!request_has(c, r->id, "volume id") || !request_target(c, r->target, target) ||
         !request_access(c, r->access, &s.attributes))
         return;
     s.attributes |= r->read_only ? MOUNT_ATTR_RDONLY : 0;
-    if (!id_parse(r->id, false, &id))
-        (void)call_fail(c, GRPC_NOT_FOUND, "the volume is not of this driver");
-    else if (!dir_has_cairn(s.mount)) /* or the pod would write to the node's own disk */
+    if (id_parse(r->id, false, &id)) {
+        (void)snprintf(path, sizeof path, "%s/" VOLUME_DATA, id.volume);
+    } else if (id_parse_static(r->id, path)) {
+        (void)snprintf(top, sizeof top, "%.*s", (int)strcspn(path, "/"), path);
+        s.top = top;
+    } else {
+        (void)call_fail(c, GRPC_NOT_FOUND, NOT_A_VOLUME);
+        return;
+    }
+    if (!dir_has_cairn(s.mount)) /* or the pod would write to the node's own disk */
         (void)call_fail(c, GRPC_UNAVAILABLE, "Cairn is not mounted at %s on this node", s.mount);
     else if (call_lock(c, "target", target))
         (void)run_step(c, dir_has_cairn(target) ? publish_again : publish, &s);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/checksum.h"
+#include "common/wire/types.h"
 #include "common/wire/volumes.h"
 
 #include "common/base/banned.h"
@@ -44,6 +45,44 @@ bool id_parse(ProtobufCBinaryData text, bool is_snapshot, struct id *ret_id)
         (void)snprintf(ret_id->snapshot, sizeof ret_id->snapshot, VOLUME_SNAPSHOT_PREFIX "%.*s",
                        (int)rest, (const char *)at + 1);
     return true;
+}
+
+static bool is_name_in_path(struct slice name)
+{
+    return name.size > 0 && name.size <= NAME_LENGTH_MAX && !slice_equal(name, slice_str(".")) &&
+           !slice_equal(name, slice_str("..")) && !slice_equal(name, slice_str(SNAP_DIR));
+}
+
+bool id_parse_static(ProtobufCBinaryData text, char ret_path[PATH_MAX])
+{
+    if (text.len == 0 || text.len >= PATH_MAX || text.data[0] != '/' ||
+        memchr(text.data, 0, text.len))
+        return false;
+    for (size_t start = 1, end = 1; end <= text.len; end++) {
+        if (end < text.len && text.data[end] != '/')
+            continue;
+        if (!is_name_in_path(slice_of(text.data + start, end - start)))
+            return false;
+        start = end + 1;
+    }
+    memcpy(ret_path, text.data + 1, text.len - 1);
+    ret_path[text.len - 1] = '\0';
+    return true;
+}
+
+bool request_volume(struct call *c, ProtobufCBinaryData field, const char *action,
+                    struct id *ret_id)
+{
+    char path[PATH_MAX];
+    if (id_parse(field, false, ret_id))
+        return true;
+    if (id_parse_static(field, path))
+        return call_fail(
+            c, GRPC_INVALID_ARGUMENT,
+            "a static volume cannot be %s through Kubernetes; on a server, use cairn quota, "
+            "cairn snapshot or cairn cp on its directory",
+            action);
+    return call_fail(c, GRPC_NOT_FOUND, NOT_A_VOLUME);
 }
 
 void id_of_name(ProtobufCBinaryData name, char ret_id[ID_SIZE])

@@ -8,17 +8,29 @@
 #include "common/base/layout.h"
 #include "services/csi/call.h"
 
-/* The id of a volume is the name of its directory. That of a snapshot is VOLUME@NAME. */
+/* The id of a volume is the name of its directory. That of a snapshot is VOLUME@NAME. The id of a
+ * *static* volume, which is a directory that the driver has not made, is its /PATH in the export.
+ */
 enum { ID_SIZE = 57 };
 struct id {
     char volume[ID_SIZE];
     char snapshot[ID_SIZE + 4]; /* with VOLUME_SNAPSHOT_PREFIX; "" for a volume */
 };
 
+#define NOT_A_VOLUME \
+    "the volume is not of this driver; a static volume's handle is /PATH in the export"
+
 /* False if the field is empty. */
 bool request_has(struct call *c, ProtobufCBinaryData field, const char *what);
 /* K8: false unless the driver could have issued this id. So it is a plain name. */
 bool id_parse(ProtobufCBinaryData text, bool is_snapshot, struct id *ret_id);
+/* K8: false unless this is the id of a static volume: a slash before each of one or more names, of
+ * which none is ".", ".." or SNAP_DIR. `ret_path` lacks the first slash. */
+bool id_parse_static(ProtobufCBinaryData text, char ret_path[PATH_MAX]);
+/* id_parse for a volume that must exist, and must not be static. `action` completes the error "a
+ * static volume cannot be". Any other wrong id gives GRPC_NOT_FOUND. */
+bool request_volume(struct call *c, ProtobufCBinaryData field, const char *action,
+                    struct id *ret_id);
 /* The name itself if it is plain and short, and else a hash of it. */
 void id_of_name(ProtobufCBinaryData name, char ret_id[ID_SIZE]);
 /* An absolute path. */

@@ -181,6 +181,55 @@ int volume_set_text(struct volumes *v, uint64_t dir, const char *name, const cha
                         &(struct xattr_call){.inode = dir, .name = name, .text = text});
 }
 
+/* ---- directories that the driver has not made ---- */
+
+int volume_check_own(struct volumes *v, const char *id, uint64_t dir)
+{
+    char request[XATTR_TEXT_SIZE];
+    int status = volume_get_text(v, dir, XATTR_REQUEST, request);
+    if (status == 0 && *request == '\0')
+        return err_set(ERR_EXISTS, &v->why,
+                       "the driver has not made %s, and leaves it alone; as a static volume, its "
+                       "handle is /%s",
+                       id, id);
+    return status;
+}
+
+static void note_name(void *has_names, const struct client_dirent *entry)
+{
+    if (!slice_equal(entry->name, slice_str(".")) && !slice_equal(entry->name, slice_str("..")))
+        *(bool *)has_names = true;
+}
+
+/* The mark is read last, because another call sets it before it makes the first name. */
+int volume_check_own_or_empty(struct volumes *v, const char *id, uint64_t dir)
+{
+    uint64_t cursor = 0;
+    bool has_names = false, is_end = false;
+    int status = 0;
+    while (status == 0 && !has_names && !is_end)
+        status = blocking_readdir(v->client, &volumes_root, dir, &cursor, note_name, &has_names,
+                                  &is_end);
+    return status == 0 && has_names ? volume_check_own(v, id, dir) : status;
+}
+
+int volume_find_static(struct volumes *v, const char *path)
+{
+    char names[PATH_MAX], request[XATTR_TEXT_SIZE], *rest;
+    uint64_t dir;
+    (void)snprintf(names, sizeof names, "%s", path);
+    int status = find_dir(v, ROOT_INODE, strtok_r(names, "/", &rest), &dir);
+    if (status == 0)
+        status = volume_get_text(v, dir, XATTR_REQUEST, request);
+    if (status == 0 && *request != '\0')
+        return err_set(ERR_INVALID, &v->why, STATIC_IN_VOLUME);
+    for (const char *name; status == 0 && (name = strtok_r(NULL, "/", &rest));)
+        status = find_dir(v, dir, name, &dir);
+    if (status == -ERR_NO_ENTRY)
+        return err_set(ERR_NO_ENTRY, &v->why, "the nodes' export has no directory at that path");
+    return status;
+}
+
 /* ---- removal ---- */
 
 /* The id under which the trash keeps a deleted volume. It depends only on the volume's directory,
@@ -382,7 +431,10 @@ int snapshot_remove(struct volumes *v, const char *id, const char *name)
     if (status == 0)
         status = ask(v, MESSAGE(snapshot_remove, .number = s.number), &reply);
     bytes_release(&reply);
-    return status == 0 || status == -ERR_NO_ENTRY || status == -ERR_EXISTS
-               ? volume_drop(v, id, volume.dir)
-               : status;
+    if (status != 0 && status != -ERR_NO_ENTRY && status != -ERR_EXISTS)
+        return status;
+    status = volume_check_own(v, id, volume.dir);
+    if (status == -ERR_EXISTS || status == -ERR_NO_ENTRY)
+        return 0;
+    return status ? status : volume_drop(v, id, volume.dir);
 }

@@ -13,8 +13,11 @@
 #define VOLUME_NEW     "new."    /* a copy that is not complete */
 #define VOLUME_DELETED "deleted" /* the data, on its way to the trash */
 /* Its attributes. */
-#define XATTR_REQUEST "user.csi.request" /* the parameters and the source */
-#define XATTR_SIZE    "user.csi.size"    /* the quota when the last snapshot was taken */
+#define XATTR_REQUEST \
+    "user.csi.request"             /* the parameters and the source; marks it as the driver's */
+#define XATTR_SIZE "user.csi.size" /* the quota when the last snapshot was taken */
+
+#define STATIC_IN_VOLUME "a static volume must not lie in a volume that Kubernetes can delete"
 
 enum { XATTR_TEXT_SIZE = 192 };
 
@@ -37,6 +40,13 @@ bool volumes_is_refusal(int status);
 /* -ERR_NO_ENTRY unless the volume has its data. `ret_dir` is set if it has its directory, else 0.
  */
 int volume_find(struct volumes *v, const char *id, uint64_t *ret_dir);
+/* Checks that a static volume can be published. `path` is from id_parse_static. -ERR_NO_ENTRY;
+ * -ERR_INVALID if it lies in a directory of the driver. */
+int volume_find_static(struct volumes *v, const char *path);
+/* K12: -ERR_EXISTS unless the driver has made the directory, and may thus remove things in it. */
+int volume_check_own(struct volumes *v, const char *id, uint64_t dir);
+/* The same, but an empty directory passes, because a new volume gets its mark in a second step. */
+int volume_check_own_or_empty(struct volumes *v, const char *id, uint64_t dir);
 /* As the message volume_set. */
 int volume_set(struct volumes *v, const char *id, uint64_t bytes, bool creates,
                struct msg_volume_set_r *ret);

@@ -1,5 +1,5 @@
 #!/bin/bash
-# cairn-csi on a real cluster, called by an independent gRPC client: volumes, snapshots, and the hazards K1 to K9.
+# cairn-csi on a real cluster, called by an independent gRPC client: volumes, snapshots, and the hazards K1 to K12.
 # STEPS= selects steps of volumes.py by the beginnings of their names.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0224-volumes

@@ -1,6 +1,6 @@
-"""The steps of t0224. K1 to K9 are in docs/internals/hazards.md.  usage: volumes.py TEST-NAME [STEP...]"""
+"""The steps of t0224. K1 to K12 are in docs/internals/hazards.md.  usage: volumes.py TEST-NAME [STEP...]"""
 import concurrent.futures, errno, json, os, random, signal, socket, subprocess, sys, threading, time, traceback
-from csi import Client, Code, GIB, MIB, code_of, insist, unpack
+from csi import Client, Code, GIB, MIB, access, code_of, insist, unpack
 from nodes import ALL, BUILD, CAIRN, EXPORT, Node, cairn, wait_for
 
 a, b = Node('a'), Node('b')
@@ -219,6 +219,43 @@ def k11_a_deleted_volume_comes_back_exactly():
         a.delete(name)
 
 
+def k12_an_existing_directory_is_used_and_never_deleted():
+    def validate(handle):
+        return code_of(a.call, 'Controller/ValidateVolumeCapabilities', {1: handle, 3: access()})
+    for below in 'proj/data', 'proj/old.1', 'proj/a b/c', 'empty':  # it looks like a volume of the driver
+        os.makedirs(f'{EXPORT}/{below}')
+    for below in 'data', 'old.1', 'a b/c':
+        write(f'{EXPORT}/proj/{below}/file', b'x')
+    for name in 'proj', 'empty':
+        cairn('quota', 'set', f'cairn:/k8s/{name}', '--size', '8M')
+    files = tree(f'{EXPORT}/proj')
+    for handle in '/proj', '/proj/a b/c':
+        for _ in range(2):
+            a.publish(handle, a.target('s'))
+        assert validate(handle) == Code.OK and tree(a.target('s')) == tree(EXPORT + handle) != {}
+        assert a.usage(handle, a.target('s'))[0] == 8 * MIB and os.statvfs(a.target('s')).f_flag & os.ST_NOSUID
+        write(a.target('s/more'), b'y')
+        a.unpublish(handle, a.target('s'))
+        os.remove(f'{EXPORT}{handle}/more')
+        assert code_of(a.expand, handle, GIB) == code_of(a.snapshot, handle, 's') == code_of(a.create, 'x', volume=handle) == Code.INVALID_ARGUMENT
+        a.delete(handle)
+    for name in 'proj', 'empty':  # the slash was forgotten
+        assert code_of(a.delete, name) == Code.FAILED_PRECONDITION
+        a.delete_snapshot(f'{name}@s')
+    assert code_of(a.create, 'proj') == Code.ALREADY_EXISTS
+    assert tree(f'{EXPORT}/proj') == files and sorted(os.listdir(EXPORT)) == ['empty', 'proj']
+    a.create('v')
+    os.symlink('data', f'{EXPORT}/proj/link')
+    for code, handles in (Code.INVALID_ARGUMENT, ['/v', '/v/data']), (Code.NOT_FOUND, [
+            '/none', '/proj/link', '/proj/data/file', '/proj/../v/data', '/./v', '//v', '/proj/', '/proj/.snap', '/proj\0', '/' + 'v' * 300]):
+        for handle in handles:
+            assert code_of(a.publish, handle, a.target('s')) == validate(handle) == code, handle
+            a.delete(handle)
+    assert os.listdir(f'{EXPORT}/v') == ['data']
+    a.delete('v')
+    cairn('rm', '-rf', 'cairn:/k8s/proj', 'cairn:/k8s/empty')
+
+
 def k4_the_driver_dies_at_any_step():
     files = filled('source')
     a.snapshot('source', 'kept')
@@ -418,7 +455,7 @@ STEPS = [registers, k1_the_first_quota_holds_after_a_listing,
          k4_k5_a_late_copier_writes_to_no_volume, k5_a_failover_leaks_nothing, k6_the_mount_is_missing_hangs_or_is_new,
          k7_a_writer_outlives_the_driver_and_the_mount, k8_hostile_requests_are_refused,
          k9_a_full_volume_fits_and_a_lost_source_leaves_nothing, k9_no_snapshot_lacks_its_data, the_key_is_confined,
-         k11_a_deleted_volume_comes_back_exactly,
+         k11_a_deleted_volume_comes_back_exactly, k12_an_existing_directory_is_used_and_never_deleted,
          a_class_needs_the_admin, volumes_leave_lanes_to_the_operator]
 try:
     for step in [s for s in STEPS if s.__name__.startswith(tuple(sys.argv[2:]) or '')]:
