@@ -30,6 +30,7 @@ enum {
     LEVEL_SINGLES = 8, /* a large chunk moves into a bundle of its own; clients must know it, too */
     LEVEL_STOPS = 8,   /* each daemon stops on request */
     LEVEL_QUOTA_MOVES = 8, /* a rename may cross the border of a quota */
+    LEVEL_POD_USERS = 8,   /* the cluster's limits of owners do not apply in an export of volumes */
 };
 
 /* The client level that turns on all that a cluster's level has brought. */

@@ -43,6 +43,38 @@ static inline bool owner_is_valid(uint64_t owner)
     return owner == owner_of(owner_export(owner), owner_kind(owner), owner_id(owner));
 }
 
+/* What the ids of an export stand for. */
+enum export_users {
+    EXPORT_USERS_PEOPLE,
+    /* The export has a key for volumes. Unrelated pods share a few uids, so a limit that was meant
+     * for a person would let one volume stop the others. */
+    EXPORT_USERS_PODS,
+};
+
+enum { OWNER_SOURCES_MAX = 4 };
+
+/* The owners whose own limits apply to one owner. Each field of a limit comes from the first of
+ * them that sets it. */
+struct owner_sources {
+    uint64_t owners[OWNER_SOURCES_MAX];
+    unsigned count;
+};
+
+/* The order is: the owner itself, the same id for the whole cluster, the default of the export, and
+ * the default of the cluster. Pods get nothing from the cluster, and root has no limit at all. */
+static inline struct owner_sources owner_sources_of(uint64_t owner, enum export_users users)
+{
+    enum owner_kind kind = owner_kind(owner);
+    uint64_t export_default = owner_of(owner_export(owner), kind, OWNER_DEFAULT);
+    if (owner_id(owner) == 0)
+        return (struct owner_sources){.count = 0};
+    if (users == EXPORT_USERS_PODS)
+        return (struct owner_sources){{owner, export_default}, 2};
+    return (struct owner_sources){{owner, owner_of(0, kind, owner_id(owner)), export_default,
+                                   owner_of(0, kind, OWNER_DEFAULT)},
+                                  OWNER_SOURCES_MAX};
+}
+
 /* 0 is that of root:root, which no limit binds. */
 static inline uint64_t ownership_of(uint32_t uid, uint32_t gid)
 {

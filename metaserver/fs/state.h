@@ -508,6 +508,8 @@ void locks_drop(struct op *o, uint64_t session, uint64_t inode);
 int client_admit(struct fs_view *v, const struct uuid *owner, struct fs_client *ret);
 /* Adds `by` to the client's session count, and updates seen_ns. */
 void client_count(struct op *o, const struct uuid *owner, int by);
+/* Call it once, when the level has risen to LEVEL_POD_USERS. */
+void client_count_volume_keys(struct op *o);
 
 /* Finds or creates the export of this name. An empty directory becomes one, and keeps its owner and
  * mode. Nothing is done while check_only. -ERR_REFUSED: `parent` lies in an export itself;

@@ -87,18 +87,15 @@ static struct quota_amount own_limit(const struct owner_list *list, uint64_t own
     return owner == set->owner ? apply_change(limit, set) : limit;
 }
 
-/* The limits in force after the change, from the same sources as in
- * metaserver/fs/quotas/owner_limits.c. No usage reaches QUOTA_UNLIMITED. */
-static struct quota_amount limit_in_force(const struct owner_list *list, uint64_t owner,
+/* The limits in force after the change. No usage reaches QUOTA_UNLIMITED. */
+static struct quota_amount limit_in_force(const struct owner_list *list,
+                                          const struct rec_owner_info *o,
                                           const struct msg_quota_set *set)
 {
-    enum owner_kind kind = owner_kind(owner);
-    const uint64_t sources[] = {owner, owner_of(0, kind, owner_id(owner)),
-                                owner_of(owner_export(owner), kind, OWNER_DEFAULT),
-                                owner_of(0, kind, OWNER_DEFAULT)};
+    struct owner_sources sources = owner_sources_of(o->owner, (enum export_users)o->export_users);
     struct quota_amount limit = {0, 0};
-    for (size_t i = 0; i < sizeof sources / sizeof *sources; i++) {
-        struct quota_amount own = own_limit(list, sources[i], set);
+    for (unsigned i = 0; i < sources.count; i++) {
+        struct quota_amount own = own_limit(list, sources.owners[i], set);
         limit.bytes = limit.bytes ? limit.bytes : own.bytes;
         limit.files = limit.files ? limit.files : own.files;
     }
@@ -123,8 +120,8 @@ static const char *owners_harm(struct blocking_client *b, const char *subject,
     for (size_t i = 0; i < list->count; i++) {
         const struct rec_owner_info *o = &list->items[i];
         struct quota_amount used = {o->bytes, o->files}, before = {o->bytes_max, o->files_max};
-        struct quota_amount after = limit_in_force(list, o->owner, set);
-        if (owner_id(o->owner) == 0 || !becomes_stopped(used, before, after))
+        struct quota_amount after = limit_in_force(list, o, set);
+        if (!becomes_stopped(used, before, after))
             continue;
         if (count++ == 0)
             first = fmt("%s %s", owner_text(list, o->owner, name), excess_text(used, after));

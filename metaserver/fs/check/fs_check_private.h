@@ -35,7 +35,8 @@ struct walk {
     uint64_t bundle_marks; /* of the packed chunks, less the BUNDLES rows */
     uint64_t member_count; /* of the same, less the MEMBERS rows */
     uint64_t owner_limit_rows;
-    struct audit_state audit; /* `next` is the number of rows */
+    uint64_t volume_key_marks; /* of the EXPORTS rows, less the keys for volumes */
+    struct audit_state audit;  /* `next` is the number of rows */
     struct shard_table table;
     uint64_t rows; /* walked, to ask go_on now and then */
     /* The range of inodes: ascending; all that lie in first .. last are here. */

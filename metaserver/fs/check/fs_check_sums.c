@@ -201,6 +201,20 @@ int check_export(struct walk *w, struct slice key, struct slice value)
         return WRONG(w, "usage of export %llu: unreadable", (unsigned long long)id);
     for (unsigned i = 0; i < CLASS_COUNT; i++)
         w->class_marks -= usage.inodes[i] * mark_class((uint16_t)id, i);
+    w->volume_key_marks += usage.volume_keys * (mark_of(id) | 1);
+    return 0;
+}
+
+/* After all EXPORTS rows. An unreadable client is a finding of check_host. */
+static int check_volume_keys(struct walk *w)
+{
+    struct fs_client c;
+    int status = fs_next_client(w->view, NULL, &c);
+    for (; status == 0; status = fs_next_client(w->view, &c.id, &c))
+        if ((c.rights & CLIENT_VOLUMES) && w->state.level >= LEVEL_POD_USERS)
+            w->volume_key_marks -= mark_of(export_of(c.root)) | 1;
+    if (status == -ERR_NO_ENTRY && w->volume_key_marks != 0)
+        return WRONG(w, "exports: their keys for volumes differ from a recount");
     return 0;
 }
 
@@ -240,6 +254,8 @@ int walk_quotas(struct walk *w)
         status = WRONG(w, "users and groups: their usage differs from a recount");
     if (status == 0 && w->class_marks != 0)
         status = WRONG(w, "exports: their inodes by disk class differ from a recount");
+    if (status == 0)
+        status = check_volume_keys(w);
     if (status == 0 && w->owner_limit_rows != w->state.owner_limit_count)
         status = WRONG(w, "users and groups: %u limits are counted, %llu have a row",
                        w->state.owner_limit_count, (unsigned long long)w->owner_limit_rows);

@@ -128,6 +128,31 @@ void client_count(struct op *o, const struct uuid *owner, int by)
     put(o->fs, &c);
 }
 
+/* ---- keys for volumes ---- */
+
+/* Keeps the export's count of such keys, which decides the limits of its owners (enum
+ * export_users). If those limits fall, mounts may hold too much credit. So the leader recalls it,
+ * as after any change of an owner's limit. */
+static void count_volume_key(struct op *o, const struct fs_client *c, int by)
+{
+    if (!(c->rights & CLIENT_VOLUMES) || o->fs->state.level < LEVEL_POD_USERS)
+        return;
+    export_usage_add(o->fs,
+                     (struct export_change){export_of(c->root), {.volume_keys = (uint64_t)by}});
+    if (by < 0 && fs_limits_owners(o->fs))
+        o->result->owner_limit_changed = true;
+}
+
+void client_count_volume_keys(struct op *o)
+{
+    struct fs_client c;
+    int status = fs_next_client(o->view, NULL, &c);
+    for (; status == 0; status = fs_next_client(o->view, &c.id, &c))
+        count_volume_key(o, &c, 1);
+    if (status != -ERR_NO_ENTRY)
+        view_fail(o->view, status);
+}
+
 /* ---- commands ---- */
 
 /* Names appear in tables, logs and command lines, so they must not hold terminal codes (S22). */
@@ -229,6 +254,7 @@ int op_client_add(struct op *o, const struct msg_client_add *m)
     memcpy(c.path, m->path.data,
            m->path.size < FS_CLIENT_PATH_MAX ? m->path.size : FS_CLIENT_PATH_MAX);
     put(o->fs, &c);
+    count_volume_key(o, &c, 1);
     return answer(o, &c);
 }
 
@@ -247,8 +273,10 @@ int op_client_remove(struct op *o, const struct msg_client_remove *m)
             session_take_away(o, s.id);
             c.sessions--;
         }
-    if (status == 0)
+    if (status == 0) {
         row_remove(o->fs, key_of_uuid(TABLE_HOSTS, &m->client));
+        count_volume_key(o, &c, -1);
+    }
     mirror_forget_standby(o, &m->client);
     return reply_done(o);
 }

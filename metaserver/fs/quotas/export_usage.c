@@ -12,21 +12,23 @@
 
 enum {
     USAGE_SIZE = 8 * (1 + CLASS_COUNT),
+    USAGE_SIZE_MAX = USAGE_SIZE + 8, /* with volume_keys, which is left out if it is 0 */
     ROW_OVERHEAD = 48, /* bytes that the store adds to a key and its value, on average */
 };
 
 int export_usage_unpack(struct slice value, struct export_usage *ret)
 {
-    if (value.size != USAGE_SIZE)
+    if (value.size != USAGE_SIZE && value.size != USAGE_SIZE_MAX)
         return -ERR_CORRUPT;
     ret->row_bytes = load_u64(value.data);
     for (size_t i = 0; i < CLASS_COUNT; i++)
         ret->inodes[i] = load_u64(value.data + 8 + 8 * i);
+    ret->volume_keys = value.size == USAGE_SIZE_MAX ? load_u64(value.data + USAGE_SIZE) : 0;
     return 0;
 }
 
-/* False if all is zero. */
-static bool pack(const struct export_usage *u, uint8_t row[USAGE_SIZE])
+/* Returns the size of the row, or 0 if all is zero. */
+static size_t pack(const struct export_usage *u, uint8_t row[USAGE_SIZE_MAX])
 {
     uint64_t any = u->row_bytes;
     store_u64(row, u->row_bytes);
@@ -34,7 +36,10 @@ static bool pack(const struct export_usage *u, uint8_t row[USAGE_SIZE])
         store_u64(row + 8 + 8 * i, u->inodes[i]);
         any |= u->inodes[i];
     }
-    return any != 0;
+    store_u64(row + USAGE_SIZE, u->volume_keys);
+    if (u->volume_keys != 0)
+        return USAGE_SIZE_MAX;
+    return any != 0 ? USAGE_SIZE : 0;
 }
 
 struct export_usage export_usage_get(struct fs_view *v, uint16_t export_id)
@@ -58,23 +63,25 @@ static void add(struct export_usage *sum, const struct export_usage *by)
     sum->row_bytes += by->row_bytes;
     for (size_t i = 0; i < CLASS_COUNT; i++)
         sum->inodes[i] += by->inodes[i];
+    sum->volume_keys += by->volume_keys;
 }
 
 void export_usage_settle(struct fs *fs)
 {
     struct export_change change = fs->export_change;
-    uint8_t row[USAGE_SIZE];
+    uint8_t row[USAGE_SIZE_MAX];
     fs->export_change = (struct export_change){.export_id = 0};
-    if (change.export_id == 0 || !pack(&change.by, row))
+    if (change.export_id == 0 || pack(&change.by, row) == 0)
         return;
     struct row_key key = key_of_u64(TABLE_EXPORTS, change.export_id);
     struct export_usage usage = export_usage_get(&fs->writer, change.export_id);
-    bool exists = pack(&usage, row);
+    bool exists = pack(&usage, row) != 0;
     add(&usage, &change.by);
     if ((int64_t)usage.row_bytes < 0)
         usage.row_bytes = 0;
-    if (pack(&usage, row))
-        row_put(fs, key, slice_of(row, sizeof row));
+    size_t size = pack(&usage, row);
+    if (size != 0)
+        row_put(fs, key, slice_of(row, size));
     else if (exists)
         row_remove(fs, key);
 }

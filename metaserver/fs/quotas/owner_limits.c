@@ -1,10 +1,9 @@
 /* The limits of users and groups: their rows and defaults, the command that sets them, and the list
  * of all owners. quota.c checks changes against them.
  *
- * An owner is one number, which combines an export, a kind (user or group) and an id. A row with
- * the export 0 also applies in all other exports, and a row with the id OWNER_DEFAULT to all ids.
- * In a row, a limit of 0 means that it is not set, and QUOTA_UNLIMITED overrides a default with no
- * limit. */
+ * An owner is one number, which combines an export, a kind (user or group) and an id. A row can
+ * also apply to other owners, in the order that owner_sources_of gives. In a row, a limit of 0
+ * means that it is not set, and QUOTA_UNLIMITED overrides a default with no limit. */
 #include "metaserver/fs/state.h"
 
 #include "common/base/banned.h"
@@ -52,18 +51,18 @@ static void limit_put(struct fs *fs, uint64_t owner, const struct owner_limit *r
         row_put(fs, key_of_u64(TABLE_OWNER_LIMITS, owner), slice_of(b, LIMIT_FIXED_SIZE + size));
 }
 
-/* Each field comes from the first of four rows that sets it: the owner's own, that of the same id
- * for the whole cluster, the default of the export, and the default of the cluster. Root has no
- * limit. In the result, 0 means no limit. */
+static enum export_users users_of_export(struct fs_view *v, uint16_t export_id)
+{
+    bool has_volumes = export_id != 0 && export_usage_get(v, export_id).volume_keys != 0;
+    return has_volumes ? EXPORT_USERS_PODS : EXPORT_USERS_PEOPLE;
+}
+
 struct owner_limit owner_limit_in_force(struct fs_view *v, uint64_t owner)
 {
-    enum owner_kind kind = owner_kind(owner);
-    const uint64_t sources[] = {owner, owner_of(0, kind, owner_id(owner)),
-                                owner_of(owner_export(owner), kind, OWNER_DEFAULT),
-                                owner_of(0, kind, OWNER_DEFAULT)};
+    struct owner_sources sources = owner_sources_of(owner, users_of_export(v, owner_export(owner)));
     struct owner_limit result = {.mail = ""};
-    for (size_t i = 0; owner_id(owner) != 0 && i < sizeof sources / sizeof *sources; i++) {
-        struct owner_limit row = limit_get(v, sources[i]);
+    for (unsigned i = 0; i < sources.count; i++) {
+        struct owner_limit row = limit_get(v, sources.owners[i]);
         result.limit.bytes = result.limit.bytes ? result.limit.bytes : row.limit.bytes;
         result.limit.files = result.limit.files ? result.limit.files : row.limit.files;
         if (result.mail[0] == '\0')
@@ -134,6 +133,7 @@ static void describe(struct fs_view *v, uint64_t owner, struct bytes *list)
     struct owner_usage usage = owner_usage_get(v, owner);
     struct owner_limit own = limit_get(v, owner), in_force = owner_limit_in_force(v, owner);
     struct quota_amount used = quota_used(usage.total);
+    enum export_users users = users_of_export(v, owner_export(owner));
     put_rec_owner_info(list, &(struct rec_owner_info){.owner = owner,
                                                       .bytes = used.bytes,
                                                       .files = used.files,
@@ -144,7 +144,8 @@ static void describe(struct fs_view *v, uint64_t owner, struct bytes *list)
                                                       .mail = slice_str(in_force.mail),
                                                       .own_bytes_max = own.limit.bytes,
                                                       .own_files_max = own.limit.files,
-                                                      .own_mail = slice_str(own.mail)});
+                                                      .own_mail = slice_str(own.mail),
+                                                      .export_users = (uint8_t)users});
 }
 
 int query_owner_list(struct query *q, const struct msg_owner_list *m)

@@ -83,7 +83,10 @@ int op_level_raise(struct op *o, const struct msg_level_raise *m)
         history_make_lists(o->fs);
     if (s->level < LEVEL_FAILOVERS && m->level >= LEVEL_FAILOVERS)
         mirror_mark_received(o);
+    bool counts_volume_keys = s->level < LEVEL_POD_USERS && m->level >= LEVEL_POD_USERS;
     s->level = m->level;
+    if (counts_volume_keys)
+        client_count_volume_keys(o);
     if (m->client_level > s->history.client_level)
         s->history.client_level = m->client_level;
     return reply_done(o);

@@ -104,6 +104,17 @@ def a_volume_is_shared_and_grows_in_use():
     assert not os.path.exists(here)
 
 
+def the_limits_of_people_stop_no_pod():
+    a.create('v')
+    cairn('quota', 'set', '--user', 'default', '--size', '4M')
+    subprocess.run(['setpriv', '--reuid=1500', 'dd', 'if=/dev/zero', 'of=file', 'bs=1M', 'count=6', 'conv=fsync', 'status=none'],
+                   cwd=f'{a.mount}/v/data', check=True)
+    lower = 'quota', 'set', '--user', 'default', '--size', '1M', '--dry-run'
+    assert 'no longer write' not in cairn(*lower) and 'no longer write' in cairn(*lower, '--export', 'cairn:/k8s')
+    cairn('quota', 'remove', '--user', 'default')
+    a.delete('v')
+
+
 def a_class_needs_the_admin():
     assert code_of(a.create, 'v', disks='ssd') == code_of(a.create, 'v', colour='red') == Code.INVALID_ARGUMENT
     expect_nothing_left()
@@ -456,7 +467,7 @@ STEPS = [registers, k1_the_first_quota_holds_after_a_listing,
          k7_a_writer_outlives_the_driver_and_the_mount, k8_hostile_requests_are_refused,
          k9_a_full_volume_fits_and_a_lost_source_leaves_nothing, k9_no_snapshot_lacks_its_data, the_key_is_confined,
          k11_a_deleted_volume_comes_back_exactly, k12_an_existing_directory_is_used_and_never_deleted,
-         a_class_needs_the_admin, volumes_leave_lanes_to_the_operator]
+         the_limits_of_people_stop_no_pod, a_class_needs_the_admin, volumes_leave_lanes_to_the_operator]
 try:
     for step in [s for s in STEPS if s.__name__.startswith(tuple(sys.argv[2:]) or '')]:
         try:

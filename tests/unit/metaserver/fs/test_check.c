@@ -197,6 +197,11 @@ static void wrong_class(void)
     export_usage_add(m.fs, (struct export_change){.export_id = 1, .by.inodes = {1}});
 }
 
+static void stray_volume_key(void)
+{
+    export_usage_add(m.fs, (struct export_change){1, {.volume_keys = 1}});
+}
+
 static void unreadable_limit(void)
 {
     row_put(m.fs, key_of_u64(TABLE_OWNER_LIMITS, 7), S("x"));
@@ -273,6 +278,7 @@ static void each_damage_is_named(void)
         {unreadable_sweep, "the sweep of saved rows"},
         {wrong_usage, "users and groups: their usage differs"},
         {wrong_class, "exports: their inodes by disk class differ"},
+        {stray_volume_key, "exports: their keys for volumes differ"},
         {unreadable_limit, "limit of owner 7: unreadable"},
         {stray_event, "audit log: event 7"},
     };

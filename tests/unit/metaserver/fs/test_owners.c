@@ -252,7 +252,60 @@ static void an_upgrade_counts_while_files_change(void)
     end();
 }
 
+static struct uuid node_key(uint8_t number)
+{
+    return (struct uuid){{[6] = 0x80, [8] = 0x80, [9] = number}};
+}
+
+static void add_node(uint8_t number, const char *name)
+{
+    CU_ASSERT_EQUAL(APPLY(&m, client_add, node_key(number), slice_str(name), CLIENT_VOLUMES,
+                          S("/k8s"), ROOT_INODE, S("k8s")),
+                    0);
+    machine_check(&m);
+}
+
+static void remove_node(uint8_t number)
+{
+    CU_ASSERT_EQUAL(APPLY(&m, client_remove, node_key(number)), 0);
+    machine_check(&m);
+}
+
+static void pods_have_only_the_limits_of_their_export(void)
+{
+    machine_start(&m, kv_mem_create());
+    CU_ASSERT_EQUAL(APPLY(&m, cluster_init, .copies = 2, .shard_count = 8, .level = 7), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, session_open, .client = {{1}}), 0);
+    m.session = load_u64(m.result.body.data);
+    add_node(1, "a");
+    CU_ASSERT_EQUAL(fs_find_name(m.view, ROOT_INODE, S("k8s"), &dir), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, ROOT, dir, SETATTR_MODE, .mode = 0777), 0);
+    file = machine_make(&m, AS_ANN, dir, "file", S_IFREG | 0666);
+    CU_ASSERT_EQUAL(set_limit(USER(OWNER_DEFAULT), 1000, 0, true), 0);
+    CU_ASSERT_EQUAL(set_limit(GROUP(STAFF), 2000, 0, false), 0);
+    CU_ASSERT_EQUAL(resize(file, 1001), -ERR_QUOTA); /* as on a metaserver of level 7 */
+    CU_ASSERT_EQUAL(export_usage_get(m.view, export_of(dir)).volume_keys, 0);
+    for (unsigned repeats = 0; repeats < 2; repeats++)
+        CU_ASSERT_EQUAL(APPLY(&m, level_raise, LEVEL_POD_USERS), 0);
+    CU_ASSERT_EQUAL(resize(file, 3000), 0);
+    CU_ASSERT_EQUAL(owner_limit_in_force(m.view, USER(ANN)).limit.bytes, 1000);
+    uint64_t of_export = owner_of(export_of(dir), OWNER_USER, OWNER_DEFAULT);
+    CU_ASSERT_EQUAL(set_limit(of_export, 4000, 0, false), 0);
+    CU_ASSERT_EQUAL(resize(file, 4001), -ERR_QUOTA);
+    CU_ASSERT_EQUAL(set_limit(of_export, 0, 0, false), 0);
+    add_node(2, "b");
+    add_node(3, "b"); /* a repeat adds no key */
+    remove_node(1);
+    remove_node(1);
+    CU_ASSERT_EQUAL(resize(file, 5000), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, client_remove, node_key(2)), 0);
+    CU_ASSERT_TRUE(m.result.owner_limit_changed); /* the leader recalls all credit */
+    CU_ASSERT_EQUAL(resize(file, 5001), -ERR_QUOTA);
+    end();
+}
+
 CU_TestInfo owner_tests[] = {
+    {"pods_have_only_the_limits_of_their_export", pods_have_only_the_limits_of_their_export},
     {"usage_follows_the_file", usage_follows_the_file},
     {"limits_have_defaults", limits_have_defaults},
     {"groups_are_limited", groups_are_limited},
