@@ -86,6 +86,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/mirror/switchover.c \
     %D%/snapshot/put_back.c %D%/snapshot/put_back.h \
     %D%/snapshot/versions.c %D%/snapshot/versions.h \
+    %D%/trash/limits.c %D%/trash/limits.h \
     %D%/trash/listing.c %D%/trash/listing.h \
     %D%/trash/removals.c %D%/trash/removals.h \
     %D%/trash/restore.c %D%/trash/restore.h \

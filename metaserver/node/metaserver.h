@@ -60,6 +60,11 @@ struct layout_jobs;
 
 enum { META_ELECTIONS_KEPT = 64 };
 
+/* The raw usage of an export, and the limit that its users are shown; 0 = none. */
+struct export_space {
+    uint64_t used, limit;
+};
+
 struct metaserver {
     struct metaserver_options options;
     struct uuid cluster;
@@ -135,6 +140,7 @@ struct metaserver {
     struct schedules *schedules;
     struct exports *exports;
     struct map tight_exports;      /* a set: those that are near their limit; exports.c keeps it */
+    struct map export_spaces;      /* export -> struct export_space; targets/exports.c renews it */
     struct slice command_reply;    /* see changes_propose */
     struct map target_reports;     /* leader: target -> struct target_report */
     struct map tried_chunks;       /* leader, dead_chunks.c: warm chunks that have parts */

@@ -70,6 +70,25 @@ static bool hold_up_or_lease(struct metaserver *m, const struct query_answer *a,
 
 /* ---- on the loop ---- */
 
+/* Completes a reply to quota_near with the export's space, which the state machine does not
+ * know. */
+static void add_export_space(const struct metaserver *m, struct slice request, struct bytes *out)
+{
+    struct msg_quota_near ask;
+    struct msg_quota_list_r r;
+    struct bytes whole = {0};
+    if (decode_quota_near(request, &ask) != 0 || decode_quota_list_r(bytes_slice(out), &r) != 0)
+        return;
+    const struct export_space *space = map_get(&m->export_spaces, export_of(ask.top));
+    if (!space)
+        return;
+    r.space = space->limit;
+    r.space_used = space->used;
+    encode_quota_list_r(&whole, &r);
+    bytes_release(out);
+    *out = whole;
+}
+
 /* Runs the query; a->body then points into `out`. False: the request is refused and taken. */
 static bool run(struct metaserver *m, struct query_answer *a, struct bytes *out, bool is_confirmed)
 {
@@ -78,6 +97,8 @@ static bool run(struct metaserver *m, struct query_answer *a, struct bytes *out,
     if (is_current) {
         a->status =
             fs_query(m->fs, meta_view(m), a->request->code, a->request->body, &a->code, out);
+        if (a->status == 0 && a->request->code == MSG_quota_near)
+            add_export_space(m, a->request->body, out);
         a->body = bytes_slice(out);
         meta_note_status(m, a->status);
     }

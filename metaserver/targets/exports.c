@@ -47,6 +47,7 @@ void exports_init(struct metaserver *m)
     map_init(&m->exports->reports, 0);
     map_init(&m->exports->by_id, 0);
     map_init(&m->tight_exports, 0);
+    map_init(&m->export_spaces, 0);
 }
 
 void exports_release(struct metaserver *m)
@@ -58,6 +59,7 @@ void exports_release(struct metaserver *m)
     map_release_and_free(&m->exports->reports);
     map_release_and_free(&m->exports->by_id);
     map_release(&m->tight_exports);
+    map_release_and_free(&m->export_spaces);
     bytes_release(&m->exports->rooms);
     free(m->exports);
 }
@@ -160,6 +162,14 @@ static void note_rows(struct metaserver *m, const struct fs_client *c, uint64_t 
     e->rows_over = bytes > ceiling ? bytes : 0;
 }
 
+/* Renews m->export_spaces. Users see an unexplained limit only while it stops them. */
+static void publish_space(struct metaserver *m, uint64_t export_id, const struct export *e)
+{
+    struct export_space *space = value_of(&m->export_spaces, export_id, sizeof *space);
+    bool is_shown = e->limit != 0 && (!e->is_unexplained || e->used >= e->limit);
+    *space = is_shown ? (struct export_space){e->used, e->limit} : (struct export_space){0};
+}
+
 /* Renews the sums, the limits and the rooms. A room is what is left below the limit, divided by the
  * number of targets and rounded up, so it is 0 only for a full export. Exports at three quarters of
  * their limit go into the set m->tight_exports. */
@@ -186,6 +196,7 @@ static void sum_up(struct metaserver *m)
         const struct export *e = entry->value;
         uint64_t room =
             e->limit > e->used ? (e->limit - e->used - 1) / (up.count + !up.count) + 1 : 0;
+        publish_space(m, entry->key, e);
         (void)map_remove(&m->tight_exports, entry->key);
         if (e->limit == 0)
             continue;

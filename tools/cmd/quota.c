@@ -3,10 +3,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #include "common/base/conf.h"
 #include "common/base/escape.h"
+#include "common/base/xalloc.h"
 #include "services/alert/settings.h"
 #include "admin/text/json.h"
 #include "admin/requests/path.h"
@@ -16,18 +16,14 @@
 #include "tools/cmd/quota_harm.h"
 #include "admin/report/owners.h"
 #include "admin/report/quotas.h"
-#include "tools/trash/top.h"
+#include "tools/trash/limits.h"
 
 /* ---- set, remove ---- */
 
 static void print_usage(const char *subject, struct quota_amount used, struct quota_amount limit)
 {
-    const char *size = fmt("%s of %s", fmt_bytes(used.bytes), fmt_bytes(limit.bytes));
-    const char *files = fmt("%s of %s files", fmt_count(used.files), fmt_count(limit.files));
-    if (limit.bytes && limit.files)
-        text_print_line(stdout, "%s: %s, %s", subject, size, files);
-    else if (limit.bytes || limit.files)
-        text_print_line(stdout, "%s: %s", subject, limit.bytes ? size : files);
+    if (limit.bytes || limit.files)
+        text_print_line(stdout, "%s: %s", subject, limits_usage_text(used, limit));
     else
         text_print_line(stdout, "%s: no quota", subject);
 }
@@ -312,26 +308,15 @@ static void fetch_all(const struct arguments *a, struct bytes *rows, struct owne
         die_if_error(status, &why);
 }
 
-/* Appends a quota whose path is relative to `top`, such as "/../..". The way up may leave a bind
- * mount. Then the dots stay. */
-static void add_near(const struct trash_top *top, struct rec_quota_info q, struct bytes *rows)
+static void release_limits(void *limits)
 {
-    char path[PATH_MAX + QUOTA_PATH_MAX], real[PATH_MAX];
-    struct stat st;
-    (void)snprintf(path, sizeof path, "%s%.*s", top->path, (int)q.path.size,
-                   q.path.size ? (const char *)q.path.data : "");
-    bool is_same_dir = realpath(path, real) && stat(real, &st) == 0 &&
-                       number_of_inode(st.st_ino) == number_of_inode(q.dir);
-    q.path = slice_str(is_same_dir ? real : path);
-    put_rec_quota_info(rows, &q);
+    limits_release(limits);
 }
 
-/* Asks a mount for the quotas that apply to one of its directories. */
-static void fetch_in_mount(const char *word, struct bytes *rows)
+/* Asks a mount for the limits that apply to the caller in one of its directories. */
+static void fetch_in_mount(const char *word, struct limits *limits, struct owner_list *owners)
 {
     struct trash_top top;
-    struct bytes *reply = scratch_bytes();
-    struct rec_quota_info q;
     int status = trash_top_in_mount(word, &top);
     if (status == -ERR_CROSS_DEVICE)
         die(EXIT_USAGE, "%s is not in a mount\n  to list all quotas: cairn quota ls", word);
@@ -339,16 +324,16 @@ static void fetch_in_mount(const char *word, struct bytes *rows)
         die_of(status, "%s", word);
     if (inode_is_snapped(top.inode))
         exit_if_failed(place_refuse_snapped(word));
-    for (struct msg_quota_list_r page = {.end = 0}; !page.end;) {
-        status = trash_ask(&top, MESSAGE(quota_near, .top = top.inode, .after = page.last), reply);
-        if (status == 0)
-            status = decode_quota_list_r(bytes_slice(reply), &page);
-        if (status != 0)
-            die_of(status, "%s", word);
-        while (rec_quota_info_next(&page.quotas.raw, &q))
-            add_near(&top, q, rows);
-    }
+    status = limits_fetch(&top, limits);
     trash_top_close(&top);
+    if (status != 0)
+        die_of(status, "%s", word);
+    struct slice at = bytes_slice(&limits->owners);
+    owners->items = xcalloc(limits->owner_count + 1, sizeof *owners->items);
+    while (rec_owner_info_next(&at, &owners->items[owners->count]))
+        owners->count++;
+    if (limits->lacks_groups)
+        (void)complain_text(EXIT_GOOD, "you are in too many groups to list the quotas of all");
 }
 
 static bool is_limited(const struct rec_owner_info *o)
@@ -356,9 +341,37 @@ static bool is_limited(const struct rec_owner_info *o)
     return owner_has_own_quota(o) || (owner_is_used(o) && (o->bytes_max || o->files_max));
 }
 
-/* The directories, and then the users and the groups if any have a quota. */
-static void print_all(struct slice rows, const struct owner_list *owners)
+static bool has_limit(const struct rec_owner_info *o)
 {
+    return o->bytes_max || o->files_max;
+}
+
+static json_t *directories_json(const struct limits *limits)
+{
+    json_t *list = quotas_json(bytes_slice(&limits->dirs));
+    if (limits->space != 0)
+        (void)json_array_append_new(list,
+                                    json_pack("{s:n s:b s:o s:o}", "path", "is_export_space", true,
+                                              "bytes", json_of_number(limits->space_used),
+                                              "bytes_max", json_of_number(limits->space)));
+    return list;
+}
+
+static void print_space(const struct limits *limits)
+{
+    if (limits->space != 0)
+        (void)printf(
+            "\nThis export uses %s of %s (%u%%), including replicas, trash and snapshots.\n",
+            fmt_bytes(limits->space_used), fmt_bytes(limits->space),
+            quota_percent((struct quota_amount){.bytes = limits->space_used},
+                          (struct quota_amount){.bytes = limits->space}));
+}
+
+/* The directories, the users and the groups if any are shown, and the export's space. */
+static void print_all(const struct limits *limits, const struct owner_list *owners,
+                      bool (*is_shown)(const struct rec_owner_info *o))
+{
+    struct slice rows = bytes_slice(&limits->dirs);
     struct rec_quota_info q;
     (void)printf("%10s  %10s  %11s  %11s  %4s  %s\n", "SIZE", "LIMIT", "FILES", "LIMIT", "USED",
                  "PATH");
@@ -367,40 +380,44 @@ static void print_all(struct slice rows, const struct owner_list *owners)
     for (enum owner_kind kind = 0; kind < OWNER_KINDS; kind++) {
         bool has_any = false;
         for (size_t i = 0; i < owners->count; i++)
-            has_any |= owner_kind(owners->items[i].owner) == kind && is_limited(&owners->items[i]);
+            has_any |= owner_kind(owners->items[i].owner) == kind && is_shown(&owners->items[i]);
         if (has_any) {
             (void)putchar('\n');
-            owners_print(owners, kind, is_limited, false);
+            owners_print(owners, kind, is_shown, false);
         }
     }
+    print_space(limits);
 }
 
 static int run_quota_ls(const struct arguments *a)
 {
-    struct bytes *rows = scratch_bytes();
+    struct limits *limits = scratch(sizeof *limits);
     struct owner_list *owners = scratch(sizeof *owners);
     bool of_users = option_given(a, "users"), of_groups = option_given(a, "groups");
-    if (of_users + of_groups + a->word_count > 1)
-        die(EXIT_USAGE, "specify only one of a directory, --users and --groups");
+    /* A user sees a default limit even before they have any files. */
+    bool (*is_shown)(const struct rec_owner_info *o) = a->word_count > 0 ? has_limit : is_limited;
+    if (of_users && of_groups)
+        die(EXIT_USAGE, "specify only one of --users and --groups");
+    scratch_defer(release_limits, limits);
     scratch_defer(release_owners, owners);
     if (a->word_count > 0)
-        fetch_in_mount(a->words[0], rows);
+        fetch_in_mount(a->words[0], limits, owners);
     else
-        fetch_all(a, rows, owners);
+        fetch_all(a, &limits->dirs, owners);
     if (of_users || of_groups)
-        owners_print(owners, of_users ? OWNER_USER : OWNER_GROUP, is_limited, a->is_json);
+        owners_print(owners, of_users ? OWNER_USER : OWNER_GROUP, is_shown, a->is_json);
     else if (a->is_json)
-        json_print(quotas_json(bytes_slice(rows)));
+        json_print(directories_json(limits));
     else
-        print_all(bytes_slice(rows), owners);
+        print_all(limits, owners, is_shown);
     return EXIT_GOOD;
 }
 
 const struct command command_quota_ls = {
     .name = "ls",
     .run = run_quota_ls,
-    .usage = "[DIRECTORY|--users|--groups] [-o json]",
-    .summary = "list all quotas and their usage, or those that apply to a directory",
+    .usage = "[DIRECTORY] [--users|--groups] [-o json]",
+    .summary = "list all quotas and their usage, or those that apply to you in a directory",
     .examples = "cairn quota ls\n"
                 "cairn quota ls /mnt/cairn/home/bob   # needs no key\n",
     .words_max = 1,

@@ -8,6 +8,8 @@
 #include "tools/cli/confirm.h"
 #include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
+#include "admin/report/owners.h"
+#include "tools/trash/limits.h"
 #include "tools/trash/restore.h"
 #include "tools/trash/show.h"
 #include "admin/text/date.h"
@@ -36,6 +38,9 @@ struct run {
     struct trash_listing listing;
     /* Only a restore uses the rest. */
     struct trash_undo undo;
+    const struct trash_restore *job;
+    struct limits limits; /* fetched at the first refusal by a quota */
+    bool has_limits;
     unsigned refusals;
     size_t dirs_restored;
     bool has_vanished; /* a name may have left the trash since it was listed */
@@ -189,9 +194,6 @@ static const char *refusal_text(int status)
                "to restore it";
     case ERR_CROSS_DEVICE:
         return "it would cross an export boundary, or its hard links would cross a quota boundary";
-    case ERR_QUOTA:
-        return "it would exceed the quota, or a program is still writing to it; free some space, "
-               "stop that program, or use --to DIR";
     case ERR_NO_DATA:
         return "lost: it was purged early, because free space ran low";
     case ERR_NAME_TOO_LONG:
@@ -201,7 +203,57 @@ static const char *refusal_text(int status)
     }
 }
 
-/* Counts and reports the result for one name. It uses no scratch memory: there may be millions. */
+static void release_limits(void *limits)
+{
+    limits_release(limits);
+}
+
+/* The absolute path of the directory that was to take the item, or all of the restore. */
+static const char *destination_of(struct run *r, const struct trash_item *item)
+{
+    if (r->job->to)
+        return r->job->to->path;
+    const char *below = trash_listing_path(&r->listing, item);
+    const char *top = strcmp(r->top.path, "/") == 0 ? "" : r->top.path;
+    return fmt("%s%.*s", top, (int)(strrchr(below, '/') - below), below);
+}
+
+static const char *owner_name_of(enum owner_kind kind, uint32_t id)
+{
+    char name[OWNER_NAME_SIZE];
+    (void)owner_name(owner_of(0, kind, id), name);
+    return fmt("%s %s", kind == OWNER_USER ? "user" : "group", name);
+}
+
+/* Names the quota that has refused the item. The leader tells only the caller's own limits, so
+ * that of another owner remains a guess. */
+static const char *quota_refusal_text(struct run *r, const struct trash_item *item)
+{
+    struct rec_quota_info q;
+    struct rec_owner_info o;
+    if (!r->has_limits) {
+        scratch_defer(release_limits, &r->limits);
+        (void)limits_fetch(r->job->through, &r->limits);
+        r->has_limits = true;
+    }
+    if (limits_find_dir(&r->limits, destination_of(r, item), &item->entry, &q))
+        return fmt("it would exceed the quota of %s (%s); free some space there, or use --to DIR",
+                   fmt_slice(q.path),
+                   limits_usage_text((struct quota_amount){q.bytes, q.files},
+                                     (struct quota_amount){q.bytes_max, q.files_max}));
+    if (limits_find_owner(&r->limits, &item->entry, &o))
+        return fmt("it would exceed the quota of %s (%s); free some space",
+                   owner_name_of(owner_kind(o.owner), owner_id(o.owner)),
+                   limits_usage_text((struct quota_amount){o.bytes, o.files},
+                                     (struct quota_amount){o.bytes_max, o.files_max}));
+    return fmt("it would exceed the quota of its %s, its %s or a directory, or a program is still "
+               "writing to it; free some space, stop that program, or use --to DIR",
+               owner_name_of(OWNER_USER, item->entry.uid),
+               owner_name_of(OWNER_GROUP, item->entry.gid));
+}
+
+/* Counts and reports the result for one name. There may be millions, so it uses scratch memory only
+ * for the few refusals that it shows. */
 static void on_name(void *arg, const struct trash_item *item, int status)
 {
     struct run *r = arg;
@@ -213,12 +265,13 @@ static void on_name(void *arg, const struct trash_item *item, int status)
         text_print_line(stderr, "%s: incomplete, because the trash is off there",
                         trash_word(&r->listing, item, &path));
     }
-    if (status != 0 && r->refusals++ < REFUSALS_SHOWN)
-        text_print_line(stderr, "%s: %s", trash_word(&r->listing, item, &path),
-                        refusal_text(status));
-    else if (status == 0 && (option_given(r->a, "dry-run") || r->listing.chosen_count == 1))
+    if (status != 0 && r->refusals++ < REFUSALS_SHOWN) {
+        const char *why = status == -ERR_QUOTA ? quota_refusal_text(r, item) : refusal_text(status);
+        text_print_line(stderr, "%s: %s", trash_word(&r->listing, item, &path), why);
+    } else if (status == 0 && (option_given(r->a, "dry-run") || r->listing.chosen_count == 1)) {
         text_print_line(stdout, "%s%s", trash_word(&r->listing, item, &path),
                         S_ISDIR(item->entry.mode) ? "/" : "");
+    }
     bytes_release(&path);
 }
 
@@ -309,7 +362,9 @@ static int restore_through(struct run *r, const struct trash_top *through,
                                 .arg = r};
     if (!job.is_dry)
         die_if_failed(r, trash_top_allow_changes(through));
+    r->job = &job;
     int status = trash_restore(&r->listing, &job);
+    r->job = NULL;
     if (!job.is_dry && job.restored > 0)
         command_note_change();
     tell_result(r, &job);

@@ -8,7 +8,8 @@
  * quota_list is for an admin, and has all quotas with absolute paths. quota_near is for any user of
  * a mount, who names a directory `top`. It has the quotas above `top`, with paths such as "/../..",
  * and those below that the user may write to, with paths relative to `top`. It checks the way down
- * from `top` as the trash does, with a struct trash_scope. */
+ * from `top` as the trash does, with a struct trash_scope. Its first reply also has the limits of
+ * the caller's own user and groups, and of no other user. */
 #include "metaserver/fs/trash/trash.h"
 
 #include <stdio.h>
@@ -18,6 +19,8 @@
 enum {
     READS_MAX = 16384, /* for one reply, and for the search of one path: a few ms */
     LIST_BYTES_MAX = TRASH_MESSAGE_MAX - 512, /* then the longest entry still fits an ioctl */
+    GROUPS_READ_MAX = 1024,                   /* of a caller; each takes five reads */
+    OWNER_BYTES_MAX = LIST_BYTES_MAX / 2,     /* about 100 groups that have a limit */
 };
 
 /* ---- paths ---- */
@@ -91,6 +94,10 @@ struct surroundings {
     struct trash_scope scope;
     uint64_t above[QUOTA_PATH_MAX / 3]; /* the first is `top` itself */
     unsigned count;
+    /* As in quota_list_r: */
+    struct bytes owners;
+    uint32_t owner_count;
+    bool lacks_groups;
 };
 
 /* True if the quota is at or above `top`, in the same export. Its path then becomes one "/.." for
@@ -140,6 +147,46 @@ static bool name_if_below(struct surroundings *s, struct fs_quota *q)
     return true;
 }
 
+/* Lists a user or a group of the export of `top`, if it has a limit. */
+static void add_owner(struct surroundings *s, enum owner_kind kind, uint32_t id)
+{
+    uint64_t owner = owner_of(export_of(s->scope.top.number), kind, id);
+    struct quota_amount limit = owner_limit_in_force(s->scope.view, owner).limit;
+    if (limit.bytes == 0 && limit.files == 0)
+        return;
+    struct owner_usage usage = owner_usage_get(s->scope.view, owner);
+    struct quota_amount used = quota_used(usage.total);
+    put_rec_owner_info(&s->owners,
+                       &(struct rec_owner_info){.owner = owner,
+                                                .bytes = used.bytes,
+                                                .files = used.files,
+                                                .stored_bytes = usage.total.stored_bytes,
+                                                .trash_bytes = usage.trash_bytes,
+                                                .bytes_max = limit.bytes,
+                                                .files_max = limit.files});
+    s->owner_count++;
+}
+
+/* The group of a set-gid `top` is listed only for a caller who may create files there. It comes
+ * before the supplementary groups, which may not all fit. */
+static void add_owners(struct surroundings *s)
+{
+    const struct wire_caller *c = &s->scope.caller;
+    bool may_create = directory_writable(s->scope.view, &s->scope.top, c) == 0;
+    uint32_t new_gid = may_create ? group_in(&s->scope.top, c->gid) : c->gid;
+    add_owner(s, OWNER_USER, c->uid);
+    add_owner(s, OWNER_GROUP, new_gid);
+    if (c->gid != new_gid)
+        add_owner(s, OWNER_GROUP, c->gid);
+    for (size_t n = 0; n < c->groups.size / 4 && !s->lacks_groups; n++) {
+        uint32_t gid = load_u32(c->groups.data + 4 * n);
+        if (n == GROUPS_READ_MAX || s->owners.size >= OWNER_BYTES_MAX)
+            s->lacks_groups = true;
+        else if (gid != c->gid && gid != new_gid)
+            add_owner(s, OWNER_GROUP, gid);
+    }
+}
+
 /* ---- the queries ---- */
 
 /* `near` NULL: all quotas. */
@@ -150,7 +197,12 @@ static int list_quotas(struct query *q, uint64_t after, struct surroundings *nea
     struct msg_quota_list_r reply = {.has_sums = true};
     unsigned own_reads = 0, *reads = near ? &near->scope.reads : &own_reads;
     int status = 0;
-    while (rows.size < LIST_BYTES_MAX && *reads < READS_MAX &&
+    if (near) {
+        reply.owners.count = near->owner_count;
+        reply.owners.raw = bytes_slice(&near->owners);
+        reply.lacks_groups = near->lacks_groups;
+    }
+    while (reply.owners.raw.size + rows.size < LIST_BYTES_MAX && *reads < READS_MAX &&
            (status = fs_next_quota(q->view, one.dir, &one)) == 0) {
         if (!near)
             (void)fs_quota_find_path(q->view, &one, reads);
@@ -189,5 +241,9 @@ int query_quota_near(struct query *q, const struct msg_quota_near *m)
     for (uint64_t at = m->top; at != 0 && s.count < sizeof s.above / sizeof *s.above;
          at = sums_get(q->view, at).parent)
         s.above[s.count++] = at;
-    return list_quotas(q, m->after, &s);
+    if (m->after == 0 && fs_limits_owners(q->fs))
+        add_owners(&s);
+    status = q->view->failure ? q->view->failure : list_quotas(q, m->after, &s);
+    bytes_release(&s.owners);
+    return status;
 }

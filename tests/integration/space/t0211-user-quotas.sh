@@ -34,12 +34,26 @@ check "du names the users, the largest first" equal "$("$cairn" du --users | awk
 check "quota ls has them" says '30.0 MiB +100 +100% +1502$' quota ls
 check "and so has the script of the settings" says "quota set --user default --size 20971520 --files 100" config script
 check "rm frees the quota at once" "$as" 1501 sh -c "cd '$M/pub' && rm 1501.? && head -c 20M /dev/zero > 1501.new && sync 1501.new"
-refuse "a restore must fit" 6 "quota" "$cairn" trash restore "$M/pub/1501.a"
+refuse "a restore must fit" 6 "quota of its user 1501" "$cairn" trash restore "$M/pub/1501.a"
+cp "$cairn" "$work/cairn"
+keyless=(env -u CAIRN_CLUSTER -u CAIRN_DEV "$as") # UID COMMAND...
+limits_of() { "${keyless[@]}" "$1" "$work/cairn" quota ls "$2" | awk '/%/ { print $(NF - 1), $NF }' | xargs; } # UID DIRECTORY
+check "a user sees their limit, and nobody else's" equal "$(limits_of 1501 "$M/pub")" "100% 1501"
+check "also before they have a file" equal "$(limits_of 1507 "$M/pub")" "0% 1507"
+"$as" 1507 sh -c "mkdir '$M/pub/own' && cd '$M/pub/own' && head -c 11M /dev/zero > a && sync a && rm a && head -c 11M /dev/zero > b && sync b"
+refuse "a restore names the user's quota" 6 "quota of user 1507 .11.0 MiB of 20.0 MiB" "${keyless[@]}" 1507 "$work/cairn" trash restore "$M/pub/own/a"
+"$cairn" quota set "$M/pub/own" --size 12M --yes > /dev/null
+refuse "or that of the directory" 6 "quota of $M/pub/own .11.0 MiB of 12.0 MiB" "${keyless[@]}" 1507 "$work/cairn" trash restore "$M/pub/own/a"
+refuse "also by its path in the cluster" 6 "quota of /pub/own .11" "$cairn" trash restore cairn:/pub/own/a
+rm -r "$M/pub/own"
 refuse "a removed file counts while it is open" 1 "quota exceeded" "$as" 1503 sh -c "cd '$M/pub' && exec 3> open && rm open && head -c 21M /dev/zero >&3"
 check "the limit of files is exact, too" equal "$("$as" 1504 sh -c "mkdir '$M/pub/many' && cd '$M/pub/many' && touch \$(seq 150) 2> /dev/null; ls | wc -l")" 99
 check "a group's limit" "$cairn" quota set --group 1600 --size 1M --yes
 refuse "a user's chgrp must fit it" 1 "quota exceeded" "$as" 1501 chgrp 1600 "$M/pub/1501.new"
 check "root's need not" chgrp 1600 "$M/pub/1501.new"
+"$cairn" quota set --group 1700 --files 10 > /dev/null && install -d -m 2777 -g 1700 "$M/pub/open" && install -d -m 2755 -g 1700 "$M/pub/closed"
+check "a user sees their groups, and that of a set-gid directory" equal "$(limits_of 1507 "$M/pub/open")" "0% 1507 20% 1700 999% 1600"
+check "unless they cannot write there" equal "$(limits_of 1507 "$M/pub/closed")" "0% 1507 999% 1600"
 
 key=$("$cairn" client add office --only /office --print-key 2> /dev/null)
 check "an export is mounted" env CAIRN_KEY="$key" "$cairn" mount "$(paste -sd, "$D/metaservers")" "$third"
