@@ -285,7 +285,8 @@ int query_audit_list(struct query *q, const struct msg_audit_list *m)
         .is_capped = a->cap != 0,
         .first =
             first_since(q->view, m->from > a->first ? m->from : a->first, a->next, m->since_ns),
-        .end = a->next};
+        .end = a->next,
+        .bytes = a->bytes};
     struct bytes list = {0};
     struct slice key, value;
     struct row_key from = key_of_u64(TABLE_AUDIT, reply.first);

@@ -230,6 +230,29 @@ static void check_same_rights(const struct msg_client_add *ask, const struct rec
             name, rights_text(has), has->path.size ? " in " : "", fmt_slice(has->path), name);
 }
 
+/* The lowest --space of an export's clients holds, so a new client can lower it, too. */
+static const char *space_harm(const struct clients *c, const struct msg_client_add *ask)
+{
+    struct rec_client_info one, of_export = {.root = 0};
+    if (ask->space == 0 || ask->space == UINT64_MAX)
+        return NULL;
+    for (struct slice at = c->list.clients.raw; rec_client_info_next(&at, &one);) {
+        if (!slice_equal(one.path, ask->path))
+            continue;
+        if (one.space != 0 && one.space <= ask->space)
+            return NULL;
+        of_export = one;
+    }
+    if (of_export.space_used >= ask->space)
+        return fmt("The export %s uses %s. With a limit of %s, all writes to it would fail.",
+                   fmt_slice(ask->path), fmt_bytes(of_export.space_used), fmt_bytes(ask->space));
+    if (of_export.is_space_partial)
+        return fmt("The export %s uses at least %s, and not all disks have reported. With a limit "
+                   "of %s, all writes to it might fail.",
+                   fmt_slice(ask->path), fmt_bytes(of_export.space_used), fmt_bytes(ask->space));
+    return NULL;
+}
+
 static int run_client_add(const struct arguments *a)
 {
     const char *name = a->words[0], *only = option_text(a, "only");
@@ -246,9 +269,9 @@ static int run_client_add(const struct arguments *a)
     if (is_known)
         check_same_rights(&ask, &known, name);
     bool makes_export = only && !is_known;
-    confirm_harm(consent_of(a), makes_export
-                                    ? exports_mirror_harm(c->admin, c->list.clients.raw, ask.path)
-                                    : NULL);
+    const char *mirror_harm =
+        makes_export ? exports_mirror_harm(c->admin, c->list.clients.raw, ask.path) : NULL;
+    confirm_harm(consent_of(a), harm_join(mirror_harm, space_harm(c, &ask)));
 
     struct msg_client_add_r r = request_key(c, &ask, only);
     struct rec_client_info stored = {
@@ -275,7 +298,7 @@ const struct command command_client_add = {
              "[--admin] [--watch [--names]] [--mirror] "
              "[--print-key]",
     .summary = "create a key for a client host, and print the command to run there",
-    .harm = "make an export that the mirror cannot copy",
+    .harm = "stop the writes to an export, or make one that the mirror cannot copy",
     .examples = "sudo cairn client add web1\n"
                 "sudo cairn client add nas --only cairn:/backup\n"
                 "sudo cairn client add ci --read-only --print-key\n"

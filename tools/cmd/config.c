@@ -124,12 +124,30 @@ const struct command command_config_get = {
 
 /* ---- the harm of a new value. The leader refuses a value that these cannot parse. ---- */
 
-static const char *audit_size_harm(const char *old, const char *value)
+/* A log that is off keeps its events. An older leader does not tell their size. */
+static const char *audit_restart_harm(struct blocking_client *b, uint64_t size)
+{
+    struct msg_audit_list_r log;
+    struct err_text why = {""};
+    die_if_error(ASK(b, &log, &why, audit_list, .from = 0), &why);
+    bool is_known_to_fit = log.bytes != 0 && log.bytes <= size;
+    if (log.events.count == 0 || is_known_to_fit)
+        return NULL;
+    return fmt("The audit log has kept %s events while it was off. The oldest ones beyond %s would "
+               "be deleted permanently.",
+               fmt_count(log.end - log.first), fmt_bytes(size));
+}
+
+static const char *audit_size_harm(struct blocking_client *b, const char *old, const char *value)
 {
     struct err_text why = {""};
     uint64_t old_size, size;
     if (conf_parse_size(old, &old_size, &why) != 0 || conf_parse_size(value, &size, &why) != 0 ||
-        size == 0 || size >= old_size)
+        size == 0)
+        return NULL;
+    if (old_size == 0)
+        return audit_restart_harm(b, size);
+    if (size >= old_size)
         return NULL;
     return fmt("The audit log would shrink from %s to %s. Its oldest events beyond that size would "
                "be deleted permanently.",
@@ -175,7 +193,7 @@ static const char *setting_harm(const struct policy *p, const char *name, const 
     const struct rec_config_entry *e = entry_or_die(p, name);
     const char *next = *value ? value : fmt_slice(e->initial);
     if (strcmp(name, "audit_size") == 0)
-        return audit_size_harm(fmt_slice(e->value), next);
+        return audit_size_harm(p->client, fmt_slice(e->value), next);
     if (strcmp(name, "trash_keep") == 0)
         return trash_keep_harm(p->client, next);
     if (strcmp(name, "hold_deletes") == 0)

@@ -112,7 +112,7 @@ static void print_client(const struct rec_client_info *c, struct slice only)
         print_word("", only);
     }
     if (c->space != 0)
-        (void)printf(" --space %llu", (unsigned long long)c->space);
+        (void)printf(" --space %llu --yes", (unsigned long long)c->space);
     if (c->rights & CLIENT_AS)
         (void)printf(" --as %u:%u", c->as_uid, c->as_gid);
     (void)printf("%s%s%s%s%s%s\n", c->rights & CLIENT_VOLUMES ? " --volumes" : "",

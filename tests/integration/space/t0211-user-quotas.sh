@@ -61,6 +61,13 @@ chmod 1777 "$third"
 check "a limit for a user in that export" "$cairn" quota set --user 1502 --export cairn:/office --size 2M --yes
 refuse "binds there" 1 "quota exceeded" "$as" 1502 dd if=/dev/zero of="$third/file" bs=1M count=3 conv=fsync
 check "and counts apart" says '^ +2.0 MiB .* 1502 in /office$' du --users
+check "the disks report the export's space" wait_for 20 says "uses 4" client add office --only /office --space 1M --dry-run
+refuse "a --space that stops the export needs a confirmation" 7 "all writes" "$cairn" client add office --only /office --space 1M < /dev/null
+refuse "also from another client" 7 "all writes" "$cairn" client add other --only /office --space 1M < /dev/null
+check "one that fits does not" eval '"$cairn" client add office --only /office --space 8M < /dev/null > /dev/null'
+sees_space() { "${keyless[@]}" 1502 "$work/cairn" quota ls "$third" | grep -E "export uses 4\.. MiB of 8.0 MiB"; }
+check "a user sees that space" wait_for 20 sees_space
+check "and their limit in the export" eval '"${keyless[@]}" 1502 "$work/cairn" quota ls "$third" --users -o json | grep "\"bytes_max\": 2097152"'
 
 for place in "$M" cairn:/; do
     check "du of $place has depth and order" equal "$("$cairn" du "$place" --depth 1 --sort disk | awk 'NR > 1 { print $3, $NF }' | xargs)" "184.0 / 180.0 /pub 4.0 /office"
@@ -86,4 +93,7 @@ P
 check "a reader that follows gets all events once" wait_for 30 is_followed
 kill $follower
 refuse "a smaller log needs a confirmation" 7 "yes" "$cairn" config set audit_size 1K < /dev/null
+check "the log is turned off" "$cairn" config set audit_size off
+refuse "a smaller log then needs one, too" 7 "has kept" "$cairn" config set audit_size 100 < /dev/null
+check "but not one that has space for all events" "$cairn" config set audit_size 512K < /dev/null
 check "the metadata is sound" "$cairn" fsck

@@ -244,7 +244,8 @@ static void a_tight_export_compacts_little(void)
     pack_files(f, MANY);
     uint64_t first = home_of(&f[0]), used = 2 * (uint64_t)MANY * member_blocks(SIZE) * BLOCK_SIZE;
     world_sleep_us(10 * SECOND);
-    insist(GOOD, "client add limited --only /tenant --space %" PRIu64 " --print-key", used * 5 / 4);
+    insist(GOOD, "client add limited --only /tenant --space %" PRIu64 " --print-key --yes",
+           used * 5 / 4);
     for (unsigned i = 1; i <= MANY / 8; i++, world_sleep_us(10 * SECOND)) {
         EXPECT(home_of(&f[0]) == first);
         remove_each(f + i, 1, 1);
@@ -258,7 +259,7 @@ static void a_full_export_compacts_for_a_writer(void)
     struct sample *f = make_files_in("tenant", MANY, SIZE), more = sample_create("tenant/more", 0);
     pack_files(f, MANY);
     uint64_t first = home_of(&f[0]);
-    insist(GOOD, "client add limited --only /tenant --space 1M --print-key");
+    insist(GOOD, "client add limited --only /tenant --space 1M --print-key --yes");
     remove_each(f + 1, 1, 1);
     world_sleep_us(2 * MINUTE);
     EXPECT(home_of(&f[0]) == first && sample_try_store(&more, 0, MIB) == -ERR_NO_SPACE);
@@ -385,7 +386,7 @@ static void packed_files_change_in_a_full_export(void)
     make_export("tenant");
     struct sample *f = make_files_in("tenant", FILES, SIZE), more = sample_create("tenant/more", 0);
     pack_files(f, FILES);
-    insist(GOOD, "client add limited --only /tenant --space 1M --print-key");
+    insist(GOOD, "client add limited --only /tenant --space 1M --print-key --yes");
     world_sleep_us(10 * SECOND);
     overwrite_all(f, &more);
 }

@@ -142,8 +142,8 @@ bool limit_export(void)
     uint64_t usual = (uint64_t)MAILS * MAIL_BYTES_MAX * site.replicas;
     limited_us = NEVER;
     site.has_full_export = true;
-    (void)CAIRN("client add limited --only /mail-%s --space %" PRIu64 " --print-key", era.name,
-                usual * world_between(60, 130) / 100);
+    (void)CAIRN("client add limited --only /mail-%s --space %" PRIu64 " --print-key --yes",
+                era.name, usual * world_between(60, 130) / 100);
     rows_hold();
     rows_hold();
     insist(GOOD | EXITS(EXIT_NOT_FOUND), "client remove --yes limited");
