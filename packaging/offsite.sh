@@ -133,17 +133,25 @@ if [ $code = 3 ] && $is_live && ! grep -qvE 'no such file or directory$|^Warning
 restic tag --host "$host" --add complete latest
 # `cairn protection` must know what BACKUP_OPTIONS leave out. "*" stands for any filter that is more than a plain path.
 except=() previous=
+inode_of() { local number; number=$(stat -c %i "$1" 2> /dev/null) && echo $((number & (2 ** 48 - 1))) || echo none; }
+# Takes PLACE and PATH. The cluster follows PATH from now on, so it must still name what the backup has left out.
+add_exception() {
+    local omitted now
+    omitted=$(inode_of "$1") now=$(inode_of "live$2")
+    if [[ $2 = *[*?[\\]* ]] || [[ $omitted != none && $omitted != "$now" ]]; then except+=(--except '*'); fi
+    if [ "$now" != none ] || $is_live; then except+=(--except "$2"); fi
+}
 for word in ${BACKUP_OPTIONS:-}; do
     case "$previous $word" in
-    "--exclude cairn/"*) except+=(--except "${word#cairn}") ;;
-    "--exclude exports/cairn/"*) except+=(--except "${word#exports/cairn}") ;;
+    "--exclude cairn/"*) add_exception "$word" "${word#cairn}" ;;
+    "--exclude exports/cairn/"*) add_exception "$word" "${word#exports/cairn}" ;;
     *" --exclude") ;;
     "--exclude "* | *" --exclude"* | *" --iexclude"* | *" -e"* | *" -x" | *" --one-file-system") except+=(--except '*') ;;
     esac
     previous=$word
 done
-# The list may be too long. And until an upgrade is finished, the cluster takes none.
-cairn offsite done "${except[@]}" || cairn offsite done --except '*' || cairn offsite done
+# The command takes only so many exceptions.
+cairn offsite done "${except[@]}" || cairn offsite done --except '*'
 # By tags: an incomplete snapshot must not take the place of a complete one.
 # shellcheck disable=SC2086
 [ -z "${KEEP:-}" ] || restic forget --host "$host" --group-by tags --prune $KEEP

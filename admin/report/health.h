@@ -101,8 +101,9 @@ struct health_note {
     bool is_written;
     uint64_t age_ms; /* of one that was never written: the age of the cluster */
     uint64_t count, table_version;
-    struct slice machine; /* points into the status */
-    struct slice omitted; /* likewise */
+    struct slice machine;                 /* points into the status */
+    struct slice omitted, omitted_inodes; /* likewise */
+    bool lists_omissions;
 };
 enum { HEALTH_OFFSITE_OLD_MS = 2 * 86400000 }; /* one nightly run may fail */
 /* When a periodic duty was last done, as admin_note has recorded it. */

@@ -18,10 +18,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/level.h"
 #include "common/base/map.h"
 #include "common/base/tolerance.h"
 #include "common/base/xalloc.h"
+#include "common/wire/prim.h"
 #include "admin/report/mirrors.h"
 #include "admin/report/snapshots.h"
 
@@ -300,19 +300,32 @@ static bool has_known_path(const struct row *row)
     return path[0] == '/' && !strstr(path, " (inode ");
 }
 
+/* True if the row, or the one around it, was left out under any name. */
+static bool was_omitted(const struct health_note *note, const struct row *row)
+{
+    struct wire_in inodes = wire_in_of(note->omitted_inodes);
+    for (uint64_t inode; get_u64(&inodes, &inode);)
+        if (inode != 0 && (inode == row->dir.dir || inode == row->dir.within))
+            return true;
+    return false;
+}
+
 static struct copy offsite_of(const struct report *r, const struct row *row)
 {
     uint64_t age_ms;
     bool has_omissions = row->has_omissions_below;
     if (!health_offsite_age(r->status, &age_ms))
         return no_copy(NULL);
-    struct slice at = health_note(r->status, NOTE_OFFSITE).omitted;
+    struct health_note note = health_note(r->status, NOTE_OFFSITE);
+    if (was_omitted(&note, row))
+        return no_copy("excluded");
+    struct slice at = note.omitted;
     for (struct slice omitted; mirror_next_path(&at, &omitted);)
         if (!is_plain_path(omitted) || !has_known_path(row))
             has_omissions = true;
         else if (is_at_or_below(row->dir.path, omitted))
             return no_copy("excluded");
-    if (r->status->level < LEVEL_OMISSIONS || has_omissions)
+    if (!note.lists_omissions || has_omissions)
         return copy_of_age(age_ms, "may be incomplete");
     return copy_of_age(age_ms, age_ms > HEALTH_OFFSITE_OLD_MS ? "overdue" : NULL);
 }
@@ -536,9 +549,9 @@ static json_t *notes_json(const struct report *r, const json_t *rows)
                                         spare, text_plural((uint64_t)spare, "fails", "fail"))
                          : json_string("If one metaserver fails, all files are unavailable."));
     if (health_offsite_age(s, &age_ms))
-        json_array_append_new(notes,
-                              json_string("The off-site backup reports its own end and exclusions. "
-                                          "It lacks whatever was created after it began."));
+        json_array_append_new(
+            notes, json_string("The off-site backup reports its own end and exclusions. "
+                               "It lacks whatever was created or moved after it began."));
     if (mirrors_site(s).role != SITE_PRIMARY)
         json_array_append_new(notes, json_string("This cluster is not the primary. To see how old "
                                                  "its files are, run: cairn mirror status"));

@@ -25,7 +25,6 @@ enum {
     LEVEL_FAILOVERS = 8,  /* a failover stops the old primary; received snapshots have a token */
     LEVEL_GATEWAY_EXPORTS = 8, /* the note of a gateway names its export */
     LEVEL_SPELLINGS = 8,       /* a setting may be spelled 1.5T or 2w */
-    LEVEL_OMISSIONS = 8,       /* the note of an off-site backup says what it has left out */
     LEVEL_EXPORT_RULES = 8,    /* a directory keeps its cold rule when it becomes an export */
     LEVEL_SINGLES = 8, /* a large chunk moves into a bundle of its own; clients must know it, too */
     LEVEL_STOPS = 8,   /* each daemon stops on request */

@@ -395,6 +395,8 @@ int fs_chunk_written_at(struct fs_view *v, const struct chunk_id *id, uint64_t *
 
 /* -ERR_NO_ENTRY: none of this kind was written yet. Its machine points into the store (kv.h). */
 int fs_get_note(struct fs_view *view, enum note_kind kind, struct rec_note *ret);
+/* True if the paths in the note of an off-site backup still lead to all that it has left out. */
+bool fs_omissions_hold(struct fs_view *view, const struct rec_note *note);
 /* True if the last check has found damaged files, or data may have been lost since. Its age alone
  * does not count. */
 bool fs_suspects_loss(struct fs_view *view);

@@ -162,8 +162,9 @@ static struct wire_list list_notes(struct metaserver *m, bool tells_paths, struc
     enum note_kind end = tells_paths ? NOTE_CLOCK : NOTE_GATEWAY;
     for (enum note_kind kind = NOTE_FOUNDED; kind < end; kind++)
         if (fs_get_note(meta_view(m), kind, &note) == 0) {
+            note.lists_omissions = tells_paths && fs_omissions_hold(meta_view(m), &note);
             if (!tells_paths)
-                note.omitted = (struct slice){0};
+                note.omitted = note.omitted_inodes = (struct slice){0};
             put_rec_note(rows, &note);
             count++;
         }

@@ -35,11 +35,19 @@ static void set_offsite_note(const struct arguments *a, bool expects_more)
     struct err_text why = {""};
     char machine[TABLE_CELL_MAX] = "";
     (void)gethostname(machine, sizeof machine - 1);
-    int status = admin_do(admin,
-                          MESSAGE(note_set, .kind = NOTE_OFFSITE, .count = expects_more,
-                                  .machine = slice_of(machine, strcspn(machine, ".")),
-                                  .omitted = omissions_of(a)),
-                          &why);
+    struct msg_note_set note = {.kind = NOTE_OFFSITE,
+                                .count = expects_more,
+                                .machine = slice_of(machine, strcspn(machine, ".")),
+                                .omitted = omissions_of(a),
+                                .lists_omissions = expects_more};
+    int status = admin_do(admin, MESSAGE_OF(note_set, &note), &why);
+    /* The list may be too long, and the cluster takes none until its upgrade is finished. A note
+     * without the list says that it is not known what the backup has left out. */
+    if (status == -ERR_NAME_TOO_LONG || status == -ERR_VERSION) {
+        note.omitted = slice_of(NULL, 0);
+        note.lists_omissions = false;
+        status = admin_do(admin, MESSAGE_OF(note_set, &note), &why);
+    }
     if (status != 0)
         die(exit_of(status), "cannot update the off-site backup status: %s", why.text);
 }

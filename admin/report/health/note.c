@@ -18,7 +18,9 @@ struct health_note health_note(const struct msg_status_r *s, enum note_kind kind
                                 .count = found.count,
                                 .table_version = found.table_version,
                                 .machine = found.machine,
-                                .omitted = found.omitted};
+                                .omitted = found.omitted,
+                                .omitted_inodes = found.omitted_inodes,
+                                .lists_omissions = found.lists_omissions != 0};
 }
 
 /* Reports a rollback or an unfinished restore of the metadata, and an old backup. The package's

@@ -151,9 +151,25 @@ def offsite():
     shutil.copytree(mount, f'{work}/backup', ignore=shutil.ignore_patterns('scratch', 'moved'))
     cairn('offsite', 'done', '--except', '/scratch/', '--except', 'cairn:/mixed/moved')
     assert check_copies('offsite', is_in_backup, begun) == {'all', 'some', 'none'}
-    cairn('offsite', 'done', '--except', '*.iso')
-    assert all(row['offsite']['state'] == 'limited' for row in report().values())
-    ok('a pattern may leave out files of any directory')
+    for old, new in ('/scratch', '/results'), ('/mixed/moved', '/home/moved'), ('/mixed', '/other'):
+        os.rename(mount + old, mount + new)
+        subprocess.run(['sync', mount], check=True)
+        cell = report()['/' + new.split('/')[1]]['offsite']
+        assert cell['state'] == ('none' if old == '/scratch' else 'limited'), (new, cell)
+        os.rename(mount + new, mount + old)
+        subprocess.run(['sync', mount], check=True)
+        assert report()['/home']['offsite']['state'] == 'current'
+    ok('a rename does not make an excluded directory look backed up')
+    fill('/home/cache', 1)
+    cairn('offsite', 'done', '--except', '/home/cache')
+    shutil.rmtree(f'{mount}/home/cache')
+    subprocess.run(['sync', mount], check=True)
+    assert report()['/archive']['offsite']['state'] == 'current'
+    ok('its removal casts no doubt on the others')
+    for exceptions in ['*.iso'], ['/renamed-meanwhile'], ['/scratch/' + 'x' * 200] * 6:
+        cairn('offsite', 'done', *[word for path in exceptions for word in ('--except', path)])
+        assert all(row['offsite']['state'] == 'limited' for row in report().values()), exceptions
+    ok('a pattern, a missing path or too long a list may leave out files of any directory')
 
 
 def quotas():

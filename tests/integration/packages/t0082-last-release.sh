@@ -87,6 +87,7 @@ check "a snapshot, and history, at the old level" eval '"$new" snapshot create "
 start_load finished
 refuse "the servers finish the upgrade beside the old mount" 6 "Not upgraded yet" "$new" upgrade finish --yes --cluster "$D"
 check "status has the new level" says "level $level" "$new" status
+check "what that backup has left out stays unknown" says "^/resting .*may be incomplete" "$new" protection
 mkdir "$M/old" && echo kept > "$M/old/file" && rm -r "$M/old" && sync "$M"
 check "what the old mount removes is restored" "$new" trash restore "$second/old"
 check "and it sees that" grep kept "$M/old/file"
