@@ -590,12 +590,15 @@ static void run_remount(const char *path, int argc, char **argv)
         (void)err_set(ERR_CONFIG, &why, "cannot remount %s: Cairn is not mounted there", path);
         refuse_start(why.text);
     }
-    bool is_unknown = getxattr(path, OPTIONS_XATTR, present, sizeof present - 1) < 0;
+    int error = getxattr(path, OPTIONS_XATTR, present, sizeof present - 1) < 0 ? errno : 0;
     int status = options_check_remount(argc, argv, present, &flags, &why);
-    if (status != 0 && is_unknown)
-        refuse_start("cannot check these options, because the mount does not report its own; "
+    if (status != 0 && error == ENODATA)
+        refuse_start("cannot check these options, because the mount runs an older release; "
                      "nothing was changed\n"
-                     "  if it runs an older release, first run: cairn-mount --replace");
+                     "  first run: cairn-mount --replace");
+    if (status != 0 && error != 0)
+        (void)err_set(ERR_IO, &why, "cannot read the options of %.120s: %s; nothing was changed",
+                      path, strerror(error));
     if (status != 0 || remount(path, flags, &why) != 0)
         refuse_start(why.text);
 }

@@ -1,8 +1,8 @@
 /* Extended attributes: those of the files, and four virtual ones.
  *   user.cairn.cluster   by which `cairn` finds the cluster of a path; read only
  *   user.cairn.disks     the class of disks; read only
- *   user.cairn.options   of the mount; read only
  *   user.cairn.replicas  the number of copies; to set it on a file with data copies the data
+ *   system.cairn.options of the mount; read only
  * None is listed: `cp -a` would try to copy them. */
 #include "fuse/ops/ops.h"
 

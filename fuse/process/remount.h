@@ -17,8 +17,9 @@
  * flags. Root only. */
 #define REMOUNT_IOCTL _IO(0xca, 1)
 
-/* The virtual attribute in which a mount shows its options. Releases before 0.9.0 lack it. */
-#define OPTIONS_XATTR "user.cairn.options"
+/* The virtual attribute in which a mount shows its options. Releases before 0.9.0 lack it. For a
+ * name in "user.", the kernel would first check the directory's mode, which needs the cluster. */
+#define OPTIONS_XATTR "system.cairn.options"
 
 /* Gives the mount of Cairn at `path` these MS_ flags. One that becomes read-only has sent all its
  * changes when this returns. -ERR_CONFIG with the reason: not root, or a file is open for

@@ -61,4 +61,9 @@ check "status shows the progress of a rebuild" wait_for 60 says "^rebuild +c3 +r
 check "and so does job ls" says "^- +rebuild c3 +running +[1-9][0-9]?%" admin job ls
 admin config set background_bandwidth 1GiB > /dev/null
 check "until it is done" wait_for 60 eval '! says "^rebuild" admin status'
+"$cairn" dev kill --dir "$D" m1 > /dev/null
+is_stalled() { timeout -s KILL 1 stat "$joined"; [ $? = 137 ]; }
+check "a hard mount waits for the cluster" wait_for 60 is_stalled
+refuse "but the check of a remount does not" 1 "cannot change hard to" timeout -s KILL 20 "$build/fuse/cairn-mount" /etc/cairn "$joined" -o remount,soft
+"$cairn" dev start --dir "$D" m1 > /dev/null
 cluster_down
