@@ -19,6 +19,7 @@
 #include <sys/stat.h>
 
 #include "common/base/check.h"
+#include "common/base/level.h"
 #include "common/net/key.h"
 #include "metaserver/access/clients.h"
 #include "metaserver/access/request_edit.h"
@@ -26,6 +27,13 @@
 #include "metaserver/sessions/sessions.h"
 
 #include "common/base/banned.h"
+
+/* The error for a key that lacks a right. Older programs know that only as -ERR_REFUSED. The CSI
+ * driver of 0.8 would take any other error for a temporary one, and be called again for ever. */
+static int denial_for(const struct rpc_request *request)
+{
+    return request->remote->program.level_max < LEVEL_DENIALS ? ERR_REFUSED : ERR_PERMISSION;
+}
 
 /* ---- exports ---- */
 
@@ -132,11 +140,11 @@ static int check_watcher(const struct rpc_request *request, const struct request
 {
     if ((needs->rights & RIGHT_NAMES) && !(rights & CLIENT_NAMES))
         return err_set(
-            ERR_PERMISSION, why,
+            denial_for(request), why,
             "this key is not allowed to see file names, because it was created without --names");
     if (needs->rights & RIGHT_OR_WATCH)
         return 0;
-    return err_set(request->code == MSG_session_open ? ERR_REFUSED : ERR_PERMISSION, why,
+    return err_set(request->code == MSG_session_open ? ERR_REFUSED : denial_for(request), why,
                    "this key is for monitoring only (--watch); run the command on a server");
 }
 
@@ -186,7 +194,7 @@ static int check_ordinary_rights(struct metaserver *m, const struct rpc_request 
     struct sender sender = {.rights = 0};
     CHECK(!(needs->rights & RIGHT_JOIN));
     if (needs->rights & RIGHT_SERVER)
-        return err_set(ERR_PERMISSION, why,
+        return err_set(denial_for(request), why,
                        "only a server can create keys, copy the metadata, or discard snapshots and "
                        "data; run this on a server");
     int status = find_sender(m, request, &sender, why);
@@ -195,7 +203,7 @@ static int check_ordinary_rights(struct metaserver *m, const struct rpc_request 
     if (sender.rights & CLIENT_WATCH)
         return check_watcher(request, needs, sender.rights, why);
     if ((needs->rights & RIGHT_ADMIN) && !(sender.rights & CLIENT_ADMIN))
-        return err_set(ERR_PERMISSION, why,
+        return err_set(denial_for(request), why,
                        "this host's key has no admin rights: run the command on a server, or on a "
                        "host that was added with --admin");
     if ((needs->rights & RIGHT_WRITE) && (sender.rights & CLIENT_READ_ONLY)) {
@@ -207,7 +215,7 @@ static int check_ordinary_rights(struct metaserver *m, const struct rpc_request 
         status = check_export(request, needs, sender.root);
     if (status == -ERR_REFUSED)
         return err_set(
-            needs->rights & RIGHT_ALL_EXPORTS ? ERR_PERMISSION : ERR_REFUSED, why,
+            needs->rights & RIGHT_ALL_EXPORTS ? denial_for(request) : ERR_REFUSED, why,
             "this host's key is restricted to an export, and this request is outside that export");
     if (status != 0)
         return status;

@@ -81,6 +81,8 @@ check "D59: an old source resyncs records to a new server" resyncs_records "$old
 check "D59: and a new source to an old server" resyncs_records "$new" "$old"
 [ "$old_level" = "$level" ] && exit # nothing is left to finish
 check "the last old server is upgraded" roll "$new" c3
+refuse "an old program is denied with the error that it knows" 7 "no admin rights" env CAIRN_KEY="$key" "$old" client ls --cluster "$(paste -sd, "$D/metaservers")"
+check "an off-site backup ends before the finish" "$new" offsite done --except /resting --cluster "$D"
 check "status says that a step is left" says "level $old_level .*not finished" "$new" status
 
 check "a snapshot, and history, at the old level" eval '"$new" snapshot create "$second/resting" old && touch "$second/resting/1"'
