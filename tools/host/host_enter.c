@@ -28,6 +28,7 @@
 #include "admin/requests/targets.h"
 #include "tools/cli/ask.h"
 #include "tools/host/host_disks.h"
+#include "tools/host/host_locate.h"
 #include "tools/host/host_place.h"
 
 enum { META_WANTED = 3, ENTER_MS = 30000, VOTE_S = 60, POLL_US = 100000 };
@@ -544,6 +545,8 @@ int enter_chunks(const struct host *h, const struct key *key)
     int code = start_chunks(h, key);
     /* Withdraw the invitations. A chunkserver that was already running has not consumed them. */
     host_disks_invite(false);
+    if (code == EXIT_GOOD)
+        host_locate_skip_disks();
     return code;
 }
 
@@ -582,8 +585,10 @@ int enter_disk(struct blocking_client *client, const struct host *h, const struc
                              "%s is not up after %d s\n"
                              "  check the log of cairn-chunkserver, then run this command again",
                              name, ENTER_MS / 1000);
-    if (code == EXIT_GOOD)
+    if (code == EXIT_GOOD) {
         say_targets(&s, false);
+        host_locate_skip_disks();
+    }
     *target = s.own[0].target;
     bytes_release(&s.bytes);
     return code;

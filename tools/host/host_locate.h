@@ -5,5 +5,7 @@
 /* Adds Cairn's type to PRUNEFS in /etc/updatedb.conf, if that file exists and lacks it. Prints the
  * change, or why it has failed. */
 void host_locate_skip_mounts(void);
+/* The same for PRUNEPATHS and the data directories of this machine's chunkserver. */
+void host_locate_skip_disks(void);
 
 #endif

@@ -78,6 +78,7 @@ print($1)"; }
 holds() { [ "$(status_of "$1")" = True ]; }
 
 umask 077 # the daemons can read what such an admin makes
+echo 'PRUNEPATHS="/tmp"' | on n4 tee /etc/updatedb.conf > /dev/null
 check "the first server" run n1 cluster init --shards 256 # t0050 has the default
 line=$(line_of "$work/n1.out")
 check "the same command again does no harm" run n1 cluster init
@@ -96,6 +97,7 @@ run n4 join "$line" --disk /var/lib/disk > /dev/null & third=$!
 check "n2 joins" wait $first
 check "n3 joins at the same time" wait $second
 check "n4 joins at the same time, with another disk" wait $third
+check "updatedb skips that disk" on n4 grep -x 'PRUNEPATHS="/var/lib/disk/cairn /tmp"' /etc/updatedb.conf
 refuse "its disks are not changed by this command" 7 "has other disks" $(at n4) "$cairn" join "$line" --disk /var/lib/other
 votes() { on n4 "$cairn" meta ls -o json | grep -c '"voter": true'; }
 check "three of them keep the metadata, and vote" test "$(votes)" = 3
