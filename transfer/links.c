@@ -24,6 +24,7 @@ struct link_group {
     struct dir *dir;     /* held: the directory of the first copy; NULL = none yet */
     char *name;          /* of the first copy, in `dir` */
     struct entry made;   /* the attributes of the first copy */
+    uint64_t forgotten;  /* counts the first copies that were given up */
     struct list waiting; /* the jobs that wait for the first copy */
 };
 
@@ -63,6 +64,7 @@ static void forget_first_copy(struct link_group *g)
     free(g->name);
     g->dir = NULL;
     g->name = NULL;
+    g->forgotten++;
 }
 
 /* Links the job's target name to the first copy. An existing name is replaced atomically, through a
@@ -96,9 +98,9 @@ enum link_answer links_begin(struct bulk_copy *c, struct copy_job *j)
         return LINK_DONE;
     }
     if (g->dir) {
-        struct dir *first_dir = g->dir;
+        uint64_t forgotten = g->forgotten;
         int status = make_link(c, j, g);
-        if (copy_may_pass(status) && !c->over && g->dir == first_dir)
+        if (copy_may_pass(status) && !c->over && g->forgotten == forgotten)
             status = make_link(c, j, g);
         if (status == 0) {
             j->in->is_changed = true;
@@ -107,7 +109,7 @@ enum link_answer links_begin(struct bulk_copy *c, struct copy_job *j)
             return LINK_DONE;
         }
         /* If another job has given up this first copy meanwhile, start again with its result. */
-        if (g->is_copying || g->dir != first_dir)
+        if (g->forgotten != forgotten)
             return links_begin(c, j);
         forget_first_copy(g); /* it has too many links, or the file system supports none */
     }
