@@ -344,6 +344,7 @@ static int join_as_client(const struct arguments *a, const struct client_cluster
         die(EXIT_USAGE, "--rack applies only to servers; a client takes --zone");
     die_if_idle(a, "disk class address metadata-only", "with the join line of a client");
     exit_if_failed(zone_choose(a, &place));
+    (void)umask(022); /* all users read the zone and the list of metaservers */
     take_client_key(line, client, dir);
     exit_if_failed(zone_store(&place));
     die_if_error(host_mount(dir, options, &at_boot, &why), &why);

@@ -65,7 +65,6 @@ int zone_store(const struct zone_choice *c)
     zone_read(KEY_FILE_DEFAULT, before);
     if (strcmp(before, c->zone) != 0)
         command_note_change();
-    (void)umask(022);
     (void)mkdir(CLIENT_DIR_DEFAULT, 0755);
     (void)snprintf(text, sizeof text, "%s\n", c->zone);
     int status = dir_put_file(CLIENT_DIR_DEFAULT "/zone", text, &why);

@@ -138,6 +138,7 @@ check "a client gets a line of its own" run n4 client add web1
 line_of "$work/n4.out" > "$work/client"
 refuse "which makes no server" 2 "for a client, so you must specify a mount point" $(at web1) "$cairn" join "$(cat "$work/client")"
 check "it joins, and has the files" run web1 join "$(cat "$work/client")" /var/lib/mnt
+check "all its users can read the list of metaservers" on web1 setpriv --reuid 65534 cat /etc/cairn/metaservers
 check "another client" run n4 client add web2 --read-only
 refuse "whose key does not come into use under a mount" 7 "key of another client" $(at web1) "$cairn" join "$(line_of "$work/n4.out")" /var/lib/mnt
 check "with its own key" on web1 grep -q '^cairn1-client-' /etc/cairn/key
