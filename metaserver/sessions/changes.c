@@ -178,6 +178,15 @@ static bool is_under_way(struct metaserver *m, const struct rpc_request *request
     return false;
 }
 
+/* True if the change has been made already, or would fail anyway. -ERR_BUSY says neither. */
+static bool has_own_answer(struct metaserver *m, const struct rpc_request *request,
+                           struct fs_result *ret)
+{
+    return fs_has_caller(request->code) &&
+           fs_check_request(m->fs, meta_view(m), request->code, request->body, ret) &&
+           ret->status != -ERR_BUSY;
+}
+
 /* A repeat of a change that took effect must not be told that it failed (R22, R23). The entries of
  * earlier terms are applied, and those of this term are pending or answered. So the leader finds
  * the first reply in the state, except in three cases, which get -ERR_BUSY. The original is
@@ -191,8 +200,7 @@ void changes_refuse(struct metaserver *m, struct rpc_request *take_request, int 
         is_under_way(m, take_request) || !raft_driver_leads(m->driver))
         rpc_reply_error(take_request, -ERR_BUSY,
                         status == -ERR_NO_SPACE ? "waiting for free disk space" : "", NULL);
-    else if (fs_has_caller(take_request->code) &&
-             fs_check_request(m->fs, meta_view(m), take_request->code, take_request->body, &result))
+    else if (has_own_answer(m, take_request, &result))
         answer(take_request, result.status, result.code, result.body);
     else
         rpc_reply_error(take_request, status, detail, NULL);

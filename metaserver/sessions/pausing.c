@@ -112,6 +112,18 @@ bool pausing_find_awaited(const struct metaserver *m, struct err_text *ret_why)
     return false;
 }
 
+static bool spares(struct metaserver *m, const struct session_state *s)
+{
+    return (m->sessions->pausing.command->yields && s->keeps) || obstacles_spare(m, s);
+}
+
+static void blame(struct metaserver *m, const struct session_state *s)
+{
+    const struct pausing *p = &m->sessions->pausing;
+    if (!p->command->yields)
+        obstacles_miss_vote(m, s, scheduled_dir(p));
+}
+
 /* Names the participants that have not voted. A silent one loses its session, unless it is a mount
  * that may still return (F34). Returns 0 if there is none. */
 static int name_obstacles(struct metaserver *m, struct err_text *why)
@@ -125,11 +137,11 @@ static int name_obstacles(struct metaserver *m, struct err_text *why)
             continue;
         session_names_add(m, s, &names);
         struct session_state *late = session_find(m, s);
-        obstacles_miss_vote(m, late, scheduled_dir(&m->sessions->pausing));
+        blame(m, late);
         if (session_silent_ms(m, late) < HOLDER_SILENT_MS)
             continue;
         m->sessions->pausing.is_for_silence = p->phase == PAUSE_CAN_COMMIT;
-        if (obstacles_spare(m, late)) {
+        if (spares(m, late)) {
             mark_awaited(m, late);
             spared++;
         } else if (!late->expiring) {
@@ -313,10 +325,10 @@ static int check_awaited(struct metaserver *m, struct err_text *why)
     MAP_EACH(e, &m->sessions->by_id) {
         struct session_state *s = e->value;
         if (!is_awaited(s) || !fs_scope_admits(meta_view(m), p->scope, s->rights, s->root) ||
-            (sessions_is_asleep(m, s->id) && !has_stake(m, s->id)) || !obstacles_spare(m, s))
+            (sessions_is_asleep(m, s->id) && !has_stake(m, s->id)) || !spares(m, s))
             continue;
         mark_awaited(m, s);
-        obstacles_miss_vote(m, s, scheduled_dir(p));
+        blame(m, s);
         p->is_for_silence = p->is_for_spared = true;
         return explain_wait(s, why);
     }

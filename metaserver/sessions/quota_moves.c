@@ -7,7 +7,11 @@
  *
  * The entry then names the inode as `settled`. The state machine refuses a rename between quotas
  * without that (metaserver/fs/quotas/border.c), with -ERR_BUSY. So it does no harm if a border
- * appears after this file has looked: the client repeats its request. */
+ * appears after this file has looked: the client repeats its request.
+ *
+ * A rename does not wait for a mount that has failed, because the caller's kernel holds the locks
+ * of both directories, and of all renames. It fails with -ERR_FILE_OPEN, which is EBUSY. EXDEV
+ * would be wrong: mv would copy, and then remove files for which that mount still has data. */
 #include "metaserver/sessions/quota_moves.h"
 
 #include <stdlib.h>
@@ -46,10 +50,25 @@ static void propose_settled(struct metaserver *m, struct pending *take_change, u
 
 /* ---- a regular file ---- */
 
+static bool is_inode(void *wanted, uint64_t inode)
+{
+    return inode == *(const uint64_t *)wanted;
+}
+
+static bool has_silent_writer(struct metaserver *m, uint64_t file)
+{
+    MAP_EACH(e, &m->sessions->by_id) {
+        if (session_silent_ms(m, e->value) >= HOLDER_SILENT_MS &&
+            deleg_table_any_written(m->sessions->deleg_table, e->key, is_inode, &file))
+            return true;
+    }
+    return false;
+}
+
 static void move_file(struct metaserver *m, struct pending *take_change, struct slice body,
                       uint64_t file)
 {
-    int status = delegs_pin_ahead_of_writers(m, file);
+    int status = has_silent_writer(m, file) ? -ERR_FILE_OPEN : delegs_pin_ahead_of_writers(m, file);
     if (status != 0)
         changes_turn_down(take_change, status, "the file is being written");
     else
@@ -83,15 +102,16 @@ static void propose_paused(struct metaserver *m, struct slice body, bool is_paus
                     (struct prepared_change){.body = body, .ended = pausing_end});
 }
 
-/* After an aborted pause the client tries again. EXDEV would be wrong: mv would copy the tree, and
- * then remove files for which a silent mount still has data. At the end of the term, changes.c
- * refuses the change. */
+/* A further try is worthwhile only if the pause has just ended the session of a silent command. At
+ * the end of the term, changes.c refuses the change. */
 static void on_pause_ended(struct metaserver *m, void *take_move,
                            const struct paused_result *result)
 {
     struct move *move = take_move;
+    bool has_ended_a_session = result->is_for_silence && !result->is_for_spared;
     if (move->change && m->sessions)
-        changes_turn_down(move->change, -ERR_BUSY, result->why);
+        changes_turn_down(move->change, has_ended_a_session ? -ERR_BUSY : -ERR_FILE_OPEN,
+                          result->why);
     free(move);
 }
 
@@ -108,7 +128,7 @@ static void move_directory(struct metaserver *m, struct pending *take_change, st
                            uint64_t dir)
 {
     static const struct paused_command command = {
-        .subject = "quotas", .check = name_scope, .propose = propose_paused};
+        .subject = "quotas", .yields = true, .check = name_scope, .propose = propose_paused};
     if (!lacks_only_the_pause(m, body)) {
         changes_continue(take_change, &(struct prepared_change){.body = body});
     } else if (!pausing_has_turn(m, false)) {

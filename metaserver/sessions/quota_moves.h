@@ -5,7 +5,7 @@
 
 #include "metaserver/node/metaserver.h"
 
-/* Handles meta_rename. Between quotas it replies -ERR_BUSY while a client is in the way. */
+/* Handles meta_rename. Between quotas, -ERR_FILE_OPEN while a writer is in the way. */
 void quota_moves_on_rename(struct metaserver *m, struct rpc_request *take_request);
 
 #endif

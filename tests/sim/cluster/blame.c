@@ -310,7 +310,8 @@ static bool meets_quota(const struct quota *q, const struct call *call)
                is_below(call->other, q->directory) &&
                (call->kind == CALL_link || (file != call->other && uses_is_linked(call->moved)));
     if (q->directory != 0)
-        return is_below(call->kind == CALL_rename ? call->other : file, q->directory);
+        return is_below(call->kind == CALL_rename ? call->other : file, q->directory) ||
+               (call->status == -ERR_FILE_OPEN && is_below(file, q->directory));
     bool makes_inode = call->name && !crosses;
     return q->uid == 0 || q->uid == (makes_inode ? call_uid(call) : uses_owner(file));
 }
@@ -356,6 +357,14 @@ static enum count reason_to_time_out(const struct machine *client, const struct 
                                                                          : NO_DOUBT;
 }
 
+/* A mount misses its vote if it has a fault, or cannot write its data out. */
+static enum count blame_for_pause(uint64_t since_us)
+{
+    if (is_recent(any_unavailable_us, since_us))
+        return EXCUSE_unavailable_shard;
+    return faulty_count('u', since_us) > 0 ? EXCUSE_command_needs_mount : NO_DOUBT;
+}
+
 /* With ERR_ASK_AGAIN the kernel repeats the call. */
 static bool may_follow_session(int status)
 {
@@ -371,6 +380,8 @@ static enum count reason_to_fail(const struct machine *client, uint64_t since_us
         return had_quota(call, since_us) ? EXCUSE_quota_reached : NO_DOUBT;
     if (call->status == -ERR_CROSS_DEVICE)
         return had_quota(call, since_us) ? EXCUSE_links_in_two_quotas : NO_DOUBT;
+    if (call->status == -ERR_FILE_OPEN && call->kind == CALL_rename)
+        return had_quota(call, since_us) ? blame_for_pause(since_us) : NO_DOUBT;
     if (call->status == -ERR_NO_SPACE && is_within(site.short_us, SPACE_US, since_us))
         return EXCUSE_no_space;
     bool has_ended = ended_us[client->host->index] >= since_us;

@@ -454,6 +454,30 @@ static void reconnect_late(void *arg)
     reconnect_at(45 * SECOND);
 }
 
+/* Q15: a rename into a quota neither waits for the silent writer, nor ends its session. */
+static void silent_mount_stops_a_move(void)
+{
+    make_directory("q");
+    insist(GOOD, "quota set cairn:/q --size 1G");
+    start_job(true);
+    struct call move =
+        *CALL(rename, .inode = ROOT_INODE, .name = "d", .other = inode_of("q"), .other_name = "d");
+    struct sample s = sample_put("d/moved", 1000);
+    struct call move_file = *CALL(rename, .inode = inode_of("d"), .name = "moved",
+                                  .other = move.other, .other_name = "moved");
+    EXPECT(sample_write(&s, sample_open(&s, OPEN_WRITE), 0, 1000) == 0);
+    cut_off();
+    world_sleep_us(6 * SECOND);
+    struct call again = move;
+    EXPECT(mount_call(site.clients[1], &move_file) == -ERR_FILE_OPEN);
+    EXPECT(mount_call(site.clients[1], &move) == -ERR_FILE_OPEN);
+    EXPECT(has_passed(cut_us, 0, 15 * SECOND));
+    world_sleep_us(6 * MINUTE); /* any other pause would now end the session */
+    EXPECT(mount_call(site.clients[1], &again) == -ERR_FILE_OPEN);
+    reconnect_at(7 * MINUTE);
+    expect_no_loss();
+}
+
 static void silent_mount_has_the_path(void)
 {
     static const char *const commands[] = {"snapshot create cairn:/d/a s",
@@ -569,6 +593,7 @@ const struct drill silence_drills[] = {
     SILENCE_DRILL(silent_hard_mount_has_a_directory),
     SILENCE_DRILL(silent_hard_mount_has_a_lock),
     SILENCE_DRILL(silent_mount_has_the_path),
+    SILENCE_DRILL(silent_mount_stops_a_move),
     SILENCE_DRILL(silent_often_but_briefly),
     SILENCE_DRILL(silent_mount_harms_no_other),
     SILENCE_DRILL(silent_mount_pins_no_other_file),
