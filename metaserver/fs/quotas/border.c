@@ -9,6 +9,7 @@
  *    over when that one is removed. A removal cannot be refused, so a user could otherwise move any
  *    amount into a full quota. */
 #include "common/base/check.h"
+#include "common/base/map.h"
 #include "metaserver/fs/state.h"
 
 #include "common/base/banned.h"
@@ -54,11 +55,19 @@ struct search {
     struct fs_view *view;
     uint64_t top;
     uint64_t reads;
+    struct map sides;  /* directory -> INSIDE or OUTSIDE, for those that it has asked about */
+    struct map linked; /* the files with several names that a walk has searched */
 };
+#define INSIDE  ((void *)1)
+#define OUTSIDE ((void *)2)
 
-static bool is_inside(struct search *s, uint64_t inode)
+static bool is_inside(struct search *s, uint64_t dir)
 {
-    return fs_counts_below(s->view, inode, s->top, &s->reads);
+    if (!map_get(&s->sides, dir)) {
+        bool is_below = fs_counts_below(s->view, dir, s->top, &s->reads);
+        (void)map_put(&s->sides, dir, is_below ? INSIDE : OUTSIDE);
+    }
+    return map_get(&s->sides, dir) == INSIDE;
 }
 
 /* Searches the files with numbers from `first` to `last`. A file is split if one of its spare names
@@ -67,11 +76,18 @@ static bool search_files(struct search *s, uint64_t first, uint64_t last)
 {
     struct row_key at = key_of_pair(TABLE_SPARE_NAMES, first, 0);
     struct slice key, value;
+    struct inode file = {.number = 0};
     while (row_seek(s->view, at, 1, &key, &value) == 0 && key_u64(key, 1) <= last) {
-        uint64_t file = key_u64(key, 1), dir = key_u64(key, 9);
-        if (++s->reads > READS_MAX || is_inside(s, file) != is_inside(s, dir))
+        uint64_t number = key_u64(key, 1), dir = key_u64(key, 9);
+        if (number != file.number) {
+            s->reads++;
+            if (inode_get(s->view, number, &file) != 0)
+                return true;
+            (void)map_put(&s->linked, number, s);
+        }
+        if (++s->reads > READS_MAX || is_inside(s, file.counted_in) != is_inside(s, dir))
             return true;
-        at = key_of_pair(TABLE_SPARE_NAMES, file, dir + 1);
+        at = key_of_pair(TABLE_SPARE_NAMES, number, dir + 1);
     }
     return false;
 }
@@ -88,7 +104,7 @@ static bool search_directory(struct search *s, uint64_t dir, struct bytes *to_vi
             return true;
         if (d.type == inode_type(S_IFDIR))
             bytes_append(to_visit, &d.inode, sizeof d.inode);
-        else if (search_files(s, d.inode, d.inode))
+        else if (!map_get(&s->linked, d.inode) && search_files(s, d.inode, d.inode))
             return true;
     }
     return false;
@@ -104,16 +120,25 @@ static bool search_tree(struct search *s)
     return is_found;
 }
 
+static bool search_export(struct search *s)
+{
+    uint64_t first = (uint64_t)export_of(s->top) << EXPORT_SHIFT;
+    return search_files(s, first, first + ((uint64_t)1 << EXPORT_SHIFT) - 1);
+}
+
 /* A small tree is walked. For a large one, it is cheaper to visit all hard links of its export,
  * which no link can leave. */
-static bool may_split_a_file(struct fs_view *v, uint64_t dir)
+static bool may_split_a_file(struct op *o, uint64_t dir)
 {
-    struct search s = {.view = v, .top = dir};
-    struct totals below = sums_get(v, dir).total;
-    if (below.files + below.dirs <= WALKED_INODES_MAX)
-        return search_tree(&s);
-    uint64_t first = (uint64_t)export_of(dir) << EXPORT_SHIFT;
-    return search_files(&s, first, first + ((uint64_t)1 << EXPORT_SHIFT) - 1);
+    struct search s = {.view = o->view, .top = dir};
+    struct totals below = sums_get(o->view, dir).total;
+    map_init(&s.sides, o->index);
+    map_init(&s.linked, o->index);
+    bool is_small = below.files + below.dirs <= WALKED_INODES_MAX;
+    bool is_found = is_small ? search_tree(&s) : search_export(&s);
+    map_release(&s.sides);
+    map_release(&s.linked);
+    return is_found;
 }
 
 /* ---- the check ---- */
@@ -138,7 +163,7 @@ int border_check_rename(struct op *o, const struct msg_meta_rename *m, const str
         return status;
     if (!is_settled(o, m, moved))
         return -ERR_BUSY;
-    if (S_ISDIR(moved->mode) && may_split_a_file(o->view, moved->number))
+    if (S_ISDIR(moved->mode) && may_split_a_file(o, moved->number))
         return -ERR_CROSS_DEVICE;
     return 0;
 }

@@ -177,6 +177,29 @@ static void no_move_separates_links(void)
     links_stay_together(50000);
 }
 
+/* As the generations of a backup with cp -al. */
+static void many_links_move_together(void)
+{
+    enum { FILES = 10, GENERATIONS = 200 };
+    uint64_t files[FILES];
+    char name[16];
+    begin();
+    uint64_t top = machine_make(&m, ROOT, ROOT_INODE, "top", S_IFDIR | 0755);
+    for (unsigned generation = 0; generation < GENERATIONS; generation++) {
+        (void)snprintf(name, sizeof name, "%u", generation);
+        uint64_t dir = machine_make(&m, ROOT, top, name, S_IFDIR | 0755);
+        for (unsigned i = 0; i < FILES; i++) {
+            (void)snprintf(name, sizeof name, "%u", i);
+            if (generation == 0)
+                files[i] = machine_make(&m, ROOT, dir, name, S_IFREG | 0644);
+            else
+                CU_ASSERT_EQUAL(APPLY(&m, meta_link, ROOT, files[i], dir, S(name)), 0);
+        }
+    }
+    CU_ASSERT_EQUAL(move(ROOT_INODE, "top", limited_directory("other", 5000, 0)), 0);
+    end();
+}
+
 static void credit_is_reserved(void)
 {
     begin();
@@ -375,6 +398,7 @@ CU_TestInfo quota_tests[] = {
     {"limits_are_exact", limits_are_exact},
     {"a_move_must_fit", a_move_must_fit},
     {"a_move_must_be_settled", a_move_must_be_settled},
+    {"many_links_move_together", many_links_move_together},
     {"no_move_separates_links", no_move_separates_links},
     {"credit_is_reserved", credit_is_reserved},
     {"held_is_not_remembered", held_is_not_remembered},
