@@ -29,22 +29,15 @@ static struct quota_amount usage_of(struct fs_view *v, const struct inode *i)
     return (struct quota_amount){below.bytes, below.files + 1};
 }
 
-/* True if the inode stops counting when it loses this name. An open file counts on as an orphan. */
-static bool is_freed(const struct op *o, const struct inode *i)
+/* The replaced inode counts as gone, even if it may be open. It then becomes an orphan, which is in
+ * the way of the next change. */
+static struct totals freed_by(const struct inode *replaced)
 {
-    return S_ISDIR(i->mode) || (i->nlink == 1 && o->holders.size == 0);
-}
-
-static struct quota_amount net_need(struct op *o, const struct inode *moved,
-                                    const struct inode *replaced)
-{
-    struct quota_amount need = usage_of(o->view, moved);
-    if (replaced && is_freed(o, replaced)) {
-        uint64_t freed_bytes = S_ISREG(replaced->mode) ? replaced->size : 0;
-        need.bytes = need.bytes > freed_bytes ? need.bytes - freed_bytes : 0;
-        need.files--;
-    }
-    return need;
+    if (!replaced)
+        return (struct totals){0};
+    if (S_ISDIR(replaced->mode))
+        return (struct totals){.dirs = 1};
+    return replaced->nlink == 1 ? totals_of_file(replaced) : (struct totals){0};
 }
 
 /* ---- 3. Hard links across the border ---- */
@@ -158,7 +151,8 @@ int border_check_rename(struct op *o, const struct msg_meta_rename *m, const str
     CHECK(o->block == 0); /* a batch cannot be refused */
     if (!S_ISDIR(moved->mode) && moved->nlink > 1)
         return -ERR_CROSS_DEVICE;
-    int status = quota_judge_move(o, m->parent, m->new_parent, net_need(o, moved, replaced));
+    int status =
+        quota_judge_move(o, m->parent, m->new_parent, usage_of(o->view, moved), freed_by(replaced));
     if (status != 0)
         return status;
     if (!is_settled(o, m, moved))

@@ -241,13 +241,6 @@ static int judge_both(struct quota_amount limit, struct totals total, struct quo
     return bytes ? bytes : files;
 }
 
-static int judge_quota(struct fs_view *v, uint64_t quota, struct quota_amount need,
-                       struct quota_amount *left)
-{
-    struct quota_row q = quota_get(v, quota);
-    return judge_both(q.limit, sums_get(v, quota).total, q.reserved, need, left);
-}
-
 int quota_judge(struct op *o, struct payer payer, struct quota_amount need,
                 struct quota_amount *ret_left)
 {
@@ -255,7 +248,8 @@ int quota_judge(struct op *o, struct payer payer, struct quota_amount need,
     uint64_t held_quota = 0, held_owners[OWNER_KINDS] = {0};
     sums_flush(o);
     for (uint64_t quota = payer.quota; quota != 0; quota = quota_above(o->view, quota)) {
-        int status = judge_quota(o->view, quota, need, &left);
+        struct quota_row q = quota_get(o->view, quota);
+        int status = judge_both(q.limit, sums_get(o->view, quota).total, q.reserved, need, &left);
         if (status == -ERR_QUOTA)
             return status;
         if (status != 0)
@@ -278,14 +272,18 @@ int quota_judge(struct op *o, struct payer payer, struct quota_amount need,
     return held_quota || held_owners[OWNER_USER] || held_owners[OWNER_GROUP] ? -ERR_QUOTA_HELD : 0;
 }
 
-int quota_judge_move(struct op *o, uint64_t from, uint64_t to, struct quota_amount need)
+int quota_judge_move(struct op *o, uint64_t from, uint64_t to, struct quota_amount need,
+                     struct totals freed)
 {
     struct quota_amount left = {UINT64_MAX, UINT64_MAX};
     uint64_t held_quota = 0;
     for (uint64_t quota = quota_at(o->view, to);
          quota != 0 && !fs_counts_below(o->view, from, quota, &(uint64_t){0});
          quota = quota_above(o->view, quota)) {
-        int status = judge_quota(o->view, quota, need, &left);
+        struct quota_row q = quota_get(o->view, quota);
+        struct totals rest = sums_get(o->view, quota).total;
+        totals_add(&rest, totals_negated(freed));
+        int status = judge_both(q.limit, rest, q.reserved, need, &left);
         if (status == -ERR_QUOTA)
             return status;
         if (status != 0)

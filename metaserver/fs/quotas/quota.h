@@ -66,8 +66,9 @@ struct owners owners_of_new(const struct inode *dir, const struct wire_caller *c
 int quota_judge(struct op *o, struct payer payer, struct quota_amount need,
                 struct quota_amount *ret_left);
 /* The same for `need` that moves between two directories. It must fit into the quotas around `to`
- * that are not around `from`. Its owners count it already. */
-int quota_judge_move(struct op *o, uint64_t from, uint64_t to, struct quota_amount need);
+ * that are not around `from`. Its owners count it already. `freed` leaves `to` in the same step. */
+int quota_judge_move(struct op *o, uint64_t from, uint64_t to, struct quota_amount need,
+                     struct totals freed);
 /* The last check of a change that adds `need` in `dir`; errors of quota_judge. One of many changes
  * was acknowledged already, so it is paid from credit instead. */
 int quota_admit(struct op *o, uint64_t dir, struct owners owners, struct quota_amount need);
