@@ -111,6 +111,7 @@ int volume_find(struct volumes *v, const char *id, uint64_t *ret_dir)
     uint64_t data;
     int status = find_dir(v, ROOT_INODE, id, ret_dir);
     status = status ? status : find_dir(v, *ret_dir, VOLUME_DATA, &data);
+    status = status ? status : volume_check_own(v, id, *ret_dir);
     return status == -ERR_NO_ENTRY ? err_set(ERR_NO_ENTRY, &v->why, "there is no volume %s", id)
                                    : status;
 }

@@ -38,7 +38,7 @@ bool volumes_close(struct volumes *v, int status);
 bool volumes_is_refusal(int status);
 
 /* -ERR_NO_ENTRY unless the volume has its data. `ret_dir` is set if it has its directory, else 0.
- */
+ * -ERR_EXISTS: the driver has not made that directory. */
 int volume_find(struct volumes *v, const char *id, uint64_t *ret_dir);
 /* Checks that a static volume can be published. `path` is from id_parse_static. -ERR_NO_ENTRY;
  * -ERR_INVALID if it lies in a directory of the driver. */
