@@ -21,7 +21,10 @@ remove_snapshots() {
     list=$(cairn snapshot ls) || { [ $? = 7 ]; return; } # 7: the upgrade is not finished, so there are none
     while IFS= read -r line; do
         case $line in
-        /*) line=${line%   held: none expires} && printf -v path %b "${line%   keeps * monthly}" ;;
+        /*) # a heading: the path, and up to three remarks
+            line=${line%   held: none expires}
+            line=${line%   of the mirror: keeps * monthly}
+            printf -v path %b "${line%   keeps * monthly}" ;;
         *"B  $name") cairn snapshot remove --yes "cairn:$path" "$name" || code=1 ;;
         esac
     done <<< "$list"
