@@ -7,6 +7,7 @@
 
 #include <string.h>
 
+#include "admin/report/mirrors.h"
 #include "common/base/escape.h"
 
 #include "common/base/banned.h"
@@ -105,6 +106,9 @@ static void judge_address(const struct gateways *all, const struct gateway *firs
 void health_judge_gateways(const struct msg_status_r *s, struct health_report *r)
 {
     struct gateways all;
+    /* No gateway can serve a standby. Its notes are from the time when it was primary. */
+    if (mirrors_site(s).role == SITE_STANDBY)
+        return;
     gateways_of(s, &all);
     for (const struct gateway *one = all.items; one < all.items + all.count; one++) {
         const struct gateway *first = all.items;

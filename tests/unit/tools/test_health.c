@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/wire/mirror.h"
 #include "tests/unit/tools/health_fixture.h"
 
 #include "common/base/banned.h"
@@ -542,6 +543,10 @@ static void gateways_need_a_standby(void)
     CU_ASSERT_TRUE(says("g1 is not ready (silent)"));
     status.time_ns = 80 * second_ns;
     expect_one(HEALTH_WARN, "GATEWAY_DOWN  no gateway serves 10.0.0.100,");
+
+    struct rec_site site = {.role = SITE_STANDBY}; /* the gateways have moved to the other site */
+    status.site = (struct wire_list){.count = 1, .items = &site};
+    CU_ASSERT_FALSE(says("GATEWAY_DOWN"));
 }
 
 #define TESTS(T)                               \
