@@ -39,6 +39,8 @@ check "the first site" make_cluster a1 a2
 check "the second site" make_cluster b1 b2
 check "a client" add_client a1 web1
 check "a database" make_database
+directory=db
+check "a bind mount" on web1 sh -c 'mkdir /projects /mnt/cairn/projects && echo "/mnt/cairn/projects /projects none bind" >> /etc/fstab && mount /projects'
 check "a large file, and a quota" on web1 sh -c 'mkdir /mnt/cairn/old && head -c 200M /dev/urandom > /mnt/cairn/old/large && sync /mnt/cairn'
 on a1 cairn quota set cairn:/old --size 1G > /dev/null
 check "more settings" on a1 sh -c 'cairn quota set --user 1500 --size 3G && cairn snapshot schedule cairn:/old --weekly 3 &&
@@ -100,7 +102,7 @@ on web1 dd if=/etc/passwd of=/mnt/cairn/old/late conv=fsync status=none
 pull_plug a1
 pull_plug a2
 on web1 sh -c 'kill -9 $(grep -l "^Uid:.$(id -u postgres)\b" /proc/[0-9]*/status | cut -d/ -f3)'
-type_until "join 'LINE' /mnt/cairn"
+type_until "sudo mount /projects"
 check "PostgreSQL starts at the second site" start_at web1 /mnt/cairn/db
 check "it is consistent" is_consistent web1
 check "it takes new transactions" pg web1 pgbench -nt 50 postgres
@@ -122,7 +124,6 @@ on g1 sh -c 'systemctl disable --now --quiet cairn-gateway; cairn gateway report
 check "the first site is back" eval 'boot a1 && boot a2'
 check "it learns of the failover" wait_for 120 prints MIRROR_READ_ONLY on a1 cairn health
 check "the session of the old mount has ended" eval '! on a1 cairn client ls | grep /mnt/cairn'
-on a1 cairn gateway forget g1 > /dev/null
 before=$(received a1)
 type_until "run --once"
 check "the late file is in a snapshot" on a1 sh -c 'cairn cat "cairn:/.snap/$(cairn ls cairn:/.snap | grep before-follow)/old/late" | grep ^root'
@@ -137,5 +138,6 @@ check "PostgreSQL starts at the first site" start_at web1 /mnt/cairn/db
 check "it is consistent" is_consistent web1
 check "the switchover has lost nothing" test "$(transactions web1)" = "$before"
 check "the settings are those of the start" diff "$work/first" <(settings a1)
+on a1 cairn gateway forget g1 > /dev/null # it has not moved back
 check "the second site follows again" on b1 sh -c 'cairn mirror run --once && cairn mirror verify'
 for host in a1 b1; do check "$host is well" gets_well $host; done
