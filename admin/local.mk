@@ -9,6 +9,7 @@ noinst_LIBRARIES += %D%/libadmin.a
     %D%/check/spool.c %D%/check/spool.h \
     %D%/report/audit_groups.c %D%/report/audit_groups.h \
     %D%/report/audit_log.c %D%/report/audit_log.h \
+    %D%/report/audit_users.c %D%/report/audit_users.h \
     %D%/report/clients.c %D%/report/clients.h \
     %D%/report/clocks.c %D%/report/clocks.h \
     %D%/report/directories.c %D%/report/directories.h \
@@ -28,6 +29,7 @@ noinst_LIBRARIES += %D%/libadmin.a
     %D%/report/job_text.c %D%/report/job_text.h \
     %D%/report/job_wait.c %D%/report/job_wait.h \
     %D%/report/mirrors.c %D%/report/mirrors.h \
+    %D%/report/owner_names.c %D%/report/owner_names.h \
     %D%/report/owners.c %D%/report/owners.h \
     %D%/report/plan_text.c \
     %D%/report/probe.c %D%/report/probe.h \

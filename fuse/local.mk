@@ -18,6 +18,7 @@ noinst_LIBRARIES += %D%/libfuseroom.a
     %D%/ops/held_reads.c %D%/ops/held_reads.h \
     %D%/ops/holder.c %D%/ops/holder.h \
     %D%/ops/kept.h \
+    %D%/ops/namer.c %D%/ops/namer.h \
     %D%/ops/ops.h \
     %D%/ops/ops_dir.c \
     %D%/ops/ops_clone.c \

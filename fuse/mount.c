@@ -29,6 +29,7 @@
 #include "fuse/ops/lock_filter.h"
 #include "fuse/kernel/moved.h"
 #include "fuse/kernel/invalidate.h"
+#include "fuse/ops/namer.h"
 #include "fuse/ops/ops.h"
 #include "fuse/kernel/protocol.h"
 #include "fuse/process/remount.h"
@@ -165,6 +166,7 @@ void mount_stop(struct mount *m)
         return;
     m->ended = true;
     loop_watch_release(&m->watch);
+    namer_stop(m->namer);
     m->on_end(m->arg);
 }
 
@@ -219,6 +221,7 @@ static void handle(struct mount *m, const uint8_t *request, size_t size)
         m->watched = 0;
     if (write_backs_take_marker(m, request, size))
         return;
+    namer_note(m->namer, header.uid, header.gid);
     const struct timed_call *t = timing_begin(&m->calls, request, size, m->trace != NULL);
     if (t)
         barriers_on_request(&m->barriers, &t->barrier, t->began_us / 1000);
@@ -442,6 +445,7 @@ int mount_create(struct client *client, const struct mount_options *options,
     map_init(&m->names, 0);
     m->lock_filter = lock_filter_create(m, mount_process, mount_refuse);
     m->removers = removers_create(m->ledger);
+    m->namer = namer_create(client);
     m->mount_point = options->mount_point;
     int fd = fuse_session_fd(m->session);
     int flags = fcntl(fd, F_GETFL);
@@ -469,6 +473,7 @@ void mount_destroy(struct mount *m)
     fuse_session_destroy(m->session);
     lock_filter_destroy(m->lock_filter);
     removers_destroy(m->removers);
+    namer_destroy(m->namer);
     LIST_EACH_OF(struct open_file, file, &m->files, node) {
         size_watch_destroy(file->watch);
         free(file); /* the client has ended its handle */

@@ -6,8 +6,6 @@
  * those that were set for this owner itself; 0 means no limit. */
 #include "admin/report/owners.h"
 
-#include <grp.h>
-#include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,8 +15,6 @@
 #include "admin/text/text.h"
 
 #include "common/base/banned.h"
-
-enum { ENTRY_SIZE = 1 << 20 }; /* for an entry of the group database, with all its members */
 
 /* ---- the list ---- */
 
@@ -70,6 +66,8 @@ int owners_fetch(struct blocking_client *b, size_t count_max, struct owner_list 
         return err_set(ERR_REFUSED, why,
                        "usage by user and group needs release 0.8.0 on the servers; see: cairn "
                        "upgrade");
+    if (status == 0)
+        status = owner_names_fetch(b, count_max, &list->names, why);
     /* The list is sorted by export. Only the clients know the path of an export. */
     bool has_exports = list->count > 0 && owner_export(list->items[list->count - 1].owner) != 0;
     return status == 0 && has_exports ? fetch_clients(b, list, why) : status;
@@ -78,6 +76,7 @@ int owners_fetch(struct blocking_client *b, size_t count_max, struct owner_list 
 void owners_release(struct owner_list *list)
 {
     free(list->items);
+    owner_names_release(&list->names);
     bytes_release(&list->rows);
     bytes_release(&list->client_bytes);
     *list = (struct owner_list){.count = 0};
@@ -101,56 +100,6 @@ void owners_sort_by_usage(struct owner_list *list)
 
 /* ---- names ---- */
 
-bool owner_name(uint64_t owner, char ret_name[OWNER_NAME_SIZE])
-{
-    char *space = xmalloc(ENTRY_SIZE);
-    struct passwd user_entry, *user = NULL;
-    struct group group_entry, *group = NULL;
-    uint32_t id = owner_id(owner);
-    if (id != OWNER_DEFAULT && owner_kind(owner) == OWNER_USER)
-        (void)getpwuid_r(id, &user_entry, space, ENTRY_SIZE, &user);
-    else if (id != OWNER_DEFAULT)
-        (void)getgrgid_r(id, &group_entry, space, ENTRY_SIZE, &group);
-    if (user || group)
-        (void)snprintf(ret_name, OWNER_NAME_SIZE, "%s", user ? user->pw_name : group->gr_name);
-    else if (id == OWNER_DEFAULT)
-        (void)snprintf(ret_name, OWNER_NAME_SIZE, "default");
-    else
-        (void)snprintf(ret_name, OWNER_NAME_SIZE, "%u", id);
-    free(space);
-    return user || group;
-}
-
-static bool find_id(enum owner_kind kind, const char *name, uint32_t *ret_id)
-{
-    char *space = xmalloc(ENTRY_SIZE);
-    struct passwd user_entry, *user = NULL;
-    struct group group_entry, *group = NULL;
-    if (kind == OWNER_USER)
-        (void)getpwnam_r(name, &user_entry, space, ENTRY_SIZE, &user);
-    else
-        (void)getgrnam_r(name, &group_entry, space, ENTRY_SIZE, &group);
-    if (user || group)
-        *ret_id = user ? user->pw_uid : group->gr_gid;
-    free(space);
-    return user || group;
-}
-
-int owner_parse(enum owner_kind kind, const char *text, uint32_t *ret_id, struct err_text *why)
-{
-    char *end;
-    unsigned long long number = strtoull(text, &end, 10);
-    if (strcmp(text, "default") == 0)
-        *ret_id = OWNER_DEFAULT;
-    else if (*text >= '0' && *text <= '9' && *end == '\0' && number < OWNER_DEFAULT)
-        *ret_id = (uint32_t)number;
-    else if (!find_id(kind, text, ret_id))
-        return err_set(ERR_CONFIG, why, "this host knows no %s '%.64s'; specify the numeric %s",
-                       kind == OWNER_USER ? "user" : "group", text,
-                       kind == OWNER_USER ? "uid" : "gid");
-    return 0;
-}
-
 struct slice owner_export_path(const struct owner_list *list, uint64_t owner)
 {
     struct rec_client_info c;
@@ -165,7 +114,7 @@ const char *owner_text(const struct owner_list *list, uint64_t owner,
 {
     char name[OWNER_NAME_SIZE], safe[2 * OWNER_NAME_SIZE], where[OWNER_TEXT_SIZE / 2] = "";
     struct slice path = owner_export_path(list, owner);
-    (void)owner_name(owner, name);
+    (void)owner_name(&list->names, owner, name);
     if (path.size > 0)
         (void)escape_text(path, where, sizeof where);
     else if (owner_export(owner) != 0)
@@ -203,7 +152,7 @@ json_t *owner_json(const struct owner_list *list, const struct rec_owner_info *o
     char name[OWNER_NAME_SIZE];
     struct slice path = owner_export_path(list, o->owner);
     bool is_default = owner_id(o->owner) == OWNER_DEFAULT;
-    bool has_name = owner_name(o->owner, name) || is_default;
+    bool has_name = name_is_known(owner_name(&list->names, o->owner, name)) || is_default;
     return json_pack(
         "{s:o s:o s:i s:o s:o s:o s:o s:o s:o s:o s:o}",
         owner_kind(o->owner) == OWNER_USER ? "uid" : "gid",

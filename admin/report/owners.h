@@ -1,15 +1,15 @@
 /* Usage and quotas of users and groups, for `cairn du`, `cairn quota`, health, alerts and
- * `cairn web`. Names come from this host's user database. Any thread; all may block. */
+ * `cairn web`. Any thread; all may block. */
 #ifndef CAIRN_ADMIN_REPORT_OWNERS_H
 #define CAIRN_ADMIN_REPORT_OWNERS_H
 
 #include "common/base/level.h"
 #include "common/wire/owners.h"
 #include "admin/text/json.h"
+#include "admin/report/owner_names.h"
 #include "admin/requests/admin.h"
 
 enum {
-    OWNER_NAME_SIZE = 64,
     OWNER_TEXT_SIZE = 400,
     /* For what asks again and again. A hostile client can make any number of owners, but only in
      * its export, and those outside the exports come first. */
@@ -21,6 +21,7 @@ struct owner_list {
     struct rec_owner_info *items; /* in the order of their numbers; texts point into `rows` */
     size_t count;
     bool is_complete; /* false: the cluster has not counted all files since its upgrade */
+    struct owner_names names;
     struct bytes rows, client_bytes;
     struct slice clients; /* records client_info, for the paths of exports */
 };
@@ -33,10 +34,6 @@ void owners_release(struct owner_list *list);
 /* Sorts the list: users before groups, and then the most bytes on the disks first. */
 void owners_sort_by_usage(struct owner_list *list);
 
-/* False if this host does not know the id. `ret_name` is then the number, or "default". */
-bool owner_name(uint64_t owner, char ret_name[OWNER_NAME_SIZE]);
-/* The reverse: a name, a number or "default". -ERR_CONFIG. */
-int owner_parse(enum owner_kind kind, const char *text, uint32_t *ret_id, struct err_text *why);
 /* The path of the owner's export; empty outside the exports, or if no client has it any more. */
 struct slice owner_export_path(const struct owner_list *list, uint64_t owner);
 /* "bob", "bob in /gateway". Safe to print. Returns `ret_text`. */

@@ -31,6 +31,7 @@ enum {
     LEVEL_STOPS = 8,   /* each daemon stops on request */
     LEVEL_QUOTA_MOVES = 8, /* a rename may cross the border of a quota */
     LEVEL_POD_USERS = 8,   /* the cluster's limits of owners do not apply in an export of volumes */
+    LEVEL_OWNER_NAMES = 8, /* mounts report the names of users and groups */
 };
 
 /* The client level that turns on all that a cluster's level has brought. */

@@ -8,8 +8,14 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/base/bytes.h"
+
 enum owner_kind { OWNER_USER, OWNER_GROUP, OWNER_KINDS };
 enum { QUOTA_MAIL_MAX = 127 }; /* bytes of the address that gets a quota's warning */
+enum {
+    OWNER_NAME_SIZE = 64,   /* with the final zero */
+    OWNER_REPORT_MAX = 128, /* names in one owner_names_report */
+};
 
 /* As the id of a limit: it applies to each owner without a limit of its own. No inode of an honest
  * host has this id, because chown takes it for "unchanged". */
@@ -73,6 +79,24 @@ static inline struct owner_sources owner_sources_of(uint64_t owner, enum export_
     return (struct owner_sources){{owner, owner_of(0, kind, owner_id(owner)), export_default,
                                    owner_of(0, kind, OWNER_DEFAULT)},
                                   OWNER_SOURCES_MAX};
+}
+
+/* True for a name that a host may report. It is safe in a terminal, a mail header, JSON and HTML.
+ * It cannot be taken for an option, a number, or one of the two names with a fixed meaning. */
+static inline bool owner_name_is_valid(struct slice name)
+{
+    bool has_letter = false;
+    for (size_t i = 0; i < name.size; i++) {
+        uint8_t c = name.data[i];
+        bool is_letter = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_';
+        bool is_digit = c >= '0' && c <= '9';
+        bool is_inner_mark = i > 0 && (c == '.' || c == '-' || c == '@');
+        if (!is_letter && !is_digit && !is_inner_mark)
+            return false;
+        has_letter |= is_letter;
+    }
+    bool is_fixed = slice_equal(name, slice_str("root")) || slice_equal(name, slice_str("default"));
+    return has_letter && !is_fixed && name.size < OWNER_NAME_SIZE;
 }
 
 /* 0 is that of root:root, which no limit binds. */

@@ -14,6 +14,7 @@
 #include "fuse/ops/caller.h"
 #include "fuse/ops/convert.h"
 #include "fuse/kernel/invalidate.h"
+#include "fuse/ops/namer.h"
 #include "fuse/ops/write_backs.h"
 
 #include "common/base/banned.h"
@@ -237,6 +238,7 @@ static bool may_have_dirty_pages(const struct mount *m, uint64_t inode)
 struct stat request_stat(const struct mount *m, const struct wire_attr *attr)
 {
     struct stat st = convert_stat(attr);
+    namer_note(m->namer, attr->uid, attr->gid);
     st.st_ino = request_shown_inode(m, attr->inode);
     st.st_size = (off_t)request_shown_size(m, attr->inode, (uint64_t)st.st_size);
     if (st.st_blocks == 0 && st.st_size > 0 && may_have_dirty_pages(m, attr->inode))

@@ -14,6 +14,7 @@
 struct lock_filter;
 struct handover;
 struct invalidations;
+struct namer;
 struct removers;
 struct side_replies;
 struct trace;
@@ -43,6 +44,7 @@ struct mount {
     bool is_refusing;          /* it is a WRITE that must fail */
     struct lock_filter *lock_filter;
     struct removers *removers;
+    struct namer *namer;
     struct {
         pid_t thread;
         uint64_t until_ms;

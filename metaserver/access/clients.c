@@ -4,6 +4,7 @@
 
 #include "common/base/log.h"
 #include "metaserver/access/request_edit.h"
+#include "metaserver/fs/quotas/owner_names.h"
 #include "metaserver/sessions/changes.h"
 
 #include "common/base/banned.h"
@@ -83,4 +84,19 @@ void clients_on_volume_set(struct metaserver *m, struct rpc_request *take_reques
     }
     request_edit_first_u64(take_request, key.root);
     changes_on_request(m, take_request);
+}
+
+void clients_on_names(struct metaserver *m, struct rpc_request *take_request)
+{
+    struct msg_owner_names_report report;
+    struct fs_client key = clients_key_of(m, take_request);
+    if (key.rights & (CLIENT_AS | CLIENT_MIRROR))
+        rpc_reply_error(take_request, -ERR_PERMISSION, "this key cannot name users", NULL);
+    else if (decode_owner_names_report(take_request->body, &report) != 0 ||
+             !owner_names_are_valid(&report, export_of(key.root)))
+        rpc_reply_error(take_request, -ERR_INVALID, NULL, NULL);
+    else if (owner_names_have_news(meta_view(m), &report))
+        changes_on_request(m, take_request);
+    else
+        rpc_answer(take_request, MESSAGE(done_r));
 }

@@ -25,5 +25,8 @@ int clients_key(struct metaserver *m, const struct rpc_request *request, const s
 /* Leader. Proposes a volume_set for the export of the sender's key. Refuses any key but one with
  * --volumes. */
 meta_request_fn clients_on_volume_set;
+/* Leader. Proposes an owner_names_report, if it has news. Refuses names outside the export of the
+ * sender's key, and keys whose users are not those of their host (--as, mirrors). */
+meta_request_fn clients_on_names;
 
 #endif

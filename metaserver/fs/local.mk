@@ -60,6 +60,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/quotas/border.c \
     %D%/quotas/credit.c \
     %D%/quotas/owner_limits.c \
+    %D%/quotas/owner_names.c %D%/quotas/owner_names.h \
     %D%/quotas/export_usage.c %D%/quotas/export_usage.h \
     %D%/quotas/owners.c %D%/quotas/owners.h \
     %D%/quotas/query_quota.c \

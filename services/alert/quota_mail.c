@@ -1,7 +1,11 @@
 /* Mails the contacts of quotas that are nearly full (quota_mail.h).
  *
  * Each call is one *round* over all quotas. It builds the set `warned` anew: a quota is in it if
- * its mail was sent now, or was sent earlier and its usage is still at least REARM_PERCENT. */
+ * its mail was sent now, or was sent earlier and its usage is still at least REARM_PERCENT.
+ *
+ * A warning without a usable address is *undeliverable*. One message to the destination of the
+ * alerts lists those of a round. They have keys of their own in `warned`, so that the user still
+ * gets a mail once the name is known. */
 #include "config.h"
 
 #include "services/alert/quota_mail.h"
@@ -21,12 +25,17 @@
 
 #include "common/base/banned.h"
 
-enum { ROUND_MS = 10000 }; /* no mail begins later, because a round delays the operator's alerts */
+enum {
+    ROUND_MS = 10000, /* no mail begins later, because a round delays the operator's alerts */
+    LISTED_MAX = 50,  /* undeliverable warnings in one message; the others are only counted */
+};
 
 struct round {
     const json_t *was_warned;
     json_t *warned;
     uint64_t end_ms;
+    json_t *undeliverable; /* their keys, which join `warned` when the message is sent */
+    struct bytes listed;   /* their lines */
 };
 
 /* One quota, of a directory or of an owner. */
@@ -36,15 +45,32 @@ struct quota {
     struct slice mail;
 };
 
-/* Carries an earlier warning over. True if a new one is due. */
+struct quota_key {
+    char text[2 * TEXT_SIZE];
+};
+
+static struct quota_key undeliverable_key(const struct quota *q)
+{
+    struct quota_key key;
+    (void)snprintf(key.text, sizeof key.text, "undeliverable %s", q->id);
+    return key;
+}
+
+/* Returns true if the last round had this key. */
+static bool carry_over(struct round *r, const struct quota *q, const char *key)
+{
+    bool was_warned = json_object_get(r->was_warned, key) != NULL;
+    if (was_warned && quota_percent(q->used, q->limit) >= REARM_PERCENT)
+        (void)json_object_set_new(r->warned, key, json_true());
+    return was_warned;
+}
+
+/* Carries earlier warnings over. True if a new one is due. */
 static bool is_due(struct round *r, const struct quota *q)
 {
-    unsigned percent = quota_percent(q->used, q->limit);
-    bool was_warned = json_object_get(r->was_warned, q->id) != NULL;
-    if (was_warned && percent >= REARM_PERCENT)
-        (void)json_object_set_new(r->warned, q->id, json_true());
-    return !was_warned && percent >= QUOTA_WARN_PERCENT && q->mail.size > 0 &&
-           loop_now_ms() < r->end_ms;
+    (void)carry_over(r, q, undeliverable_key(q).text);
+    return !carry_over(r, q, q->id) && quota_percent(q->used, q->limit) >= QUOTA_WARN_PERCENT &&
+           q->mail.size > 0 && loop_now_ms() < r->end_ms;
 }
 
 static void say_amounts(const struct quota *q, char *ret_text, size_t size)
@@ -60,6 +86,48 @@ static void say_amounts(const struct quota *q, char *ret_text, size_t size)
                        text_count(q->used.files, used), text_count(q->limit.files, limit));
 }
 
+/* `subject` is as for `warn`. */
+static void note_undeliverable(struct round *r, const struct quota *q, const char *subject,
+                               const char *reason)
+{
+    char *line;
+    struct quota_key key = undeliverable_key(q);
+    if (json_object_get(r->was_warned, key.text))
+        return;
+    (void)json_object_set_new(r->undeliverable, key.text, json_true());
+    if (json_object_size(r->undeliverable) > LISTED_MAX)
+        return;
+    CHECK(asprintf(&line, "  %s is %u %% full; %s\n", subject, quota_percent(q->used, q->limit),
+                   reason) >= 0);
+    bytes_append(&r->listed, line, strlen(line));
+    free(line);
+}
+
+static void tell_undeliverable(struct round *r, const struct alert_settings *alerts)
+{
+    struct message m = {.health = HEALTH_WARN};
+    struct err_text why = {""};
+    size_t count = json_object_size(r->undeliverable);
+    if (count == 0)
+        return;
+    (void)snprintf(m.subject, sizeof m.subject, "Cairn: %zu quota %s could not be addressed", count,
+                   text_plural(count, "warning", "warnings"));
+    CHECK(asprintf(
+              &m.text,
+              "These quotas are nearly full, but their contacts have not been warned:\n\n%.*s%s\n"
+              "Tell them yourself, or set a complete address: cairn quota set --mail ADDRESS\n"
+              "To see all quotas, run: cairn quota ls\n",
+              (int)r->listed.size, (const char *)r->listed.data,
+              count > LISTED_MAX ? "  and more\n" : "") >= 0);
+    if (deliver(alerts, &m, DELIVER_LIMIT_MS, &why) == 0) {
+        log_info("alert.quota_undeliverable", "count=%zu", count);
+        (void)json_object_update(r->warned, r->undeliverable);
+    } else {
+        log_error("alert.quota_failed", "why=\"%s\" subject=\"%s\"", why.text, m.subject);
+    }
+    message_release(&m);
+}
+
 /* `subject`: "user bob", "directory /home". Safe to print. */
 static void warn(struct round *r, const struct quota *q, const char *to, const char *subject)
 {
@@ -68,8 +136,10 @@ static void warn(struct round *r, const struct quota *q, const char *to, const c
     struct message m = {.health = HEALTH_WARN};
     struct err_text why = {""};
     unsigned percent = quota_percent(q->used, q->limit);
-    if (settings_make(to, NULL, ALERT_AFTER_DEFAULT_MS, &settings, &why) != 0)
-        return; /* cairn quota set takes no such address */
+    if (settings_make(to, NULL, ALERT_AFTER_DEFAULT_MS, &settings, &why) != 0) {
+        note_undeliverable(r, q, subject, "its address is not valid");
+        return;
+    }
     say_amounts(q, amounts, sizeof amounts);
     (void)snprintf(m.subject, sizeof m.subject, "Cairn: the quota of %.100s is %u %% full", subject,
                    percent);
@@ -105,6 +175,41 @@ static void look_at_directory(struct round *r, const struct rec_quota_info *info
     warn(r, &q, to, subject);
 }
 
+/* True if the owner's address was set for its export, or for itself. */
+static bool has_mail_of_export(const struct owner_list *list, const struct rec_owner_info *info)
+{
+    uint64_t fallback = owner_of(owner_export(info->owner), owner_kind(info->owner), OWNER_DEFAULT);
+    for (size_t i = 0; i < list->count; i++)
+        if (list->items[i].owner == fallback && list->items[i].own_mail.size > 0)
+            return true;
+    return info->own_mail.size > 0;
+}
+
+/* Finds the name that goes before "@example.org". Returns NULL, or the reason why there is none.
+ * The hosts of an export choose their names. They must not reach arbitrary mailboxes at a domain
+ * that was set for the whole cluster, so the id must then have the same name outside the exports.
+ */
+static const char *find_mailbox(const struct owner_list *list, const struct rec_owner_info *info,
+                                char ret_name[OWNER_NAME_SIZE])
+{
+    char outside[OWNER_NAME_SIZE];
+    enum name_source source = owner_name(&list->names, info->owner, ret_name);
+    if (source == NAME_UNKNOWN)
+        return "no host has reported a name for this ID";
+    if (source == NAME_DISPUTED)
+        return "the hosts have different names for this ID";
+    if (strpbrk(ret_name, "@,"))
+        return "this name cannot be part of an address";
+    if (owner_export(info->owner) == 0)
+        return NULL;
+    uint64_t same_id = owner_of(0, owner_kind(info->owner), owner_id(info->owner));
+    bool is_same_person =
+        name_is_known(owner_name(&list->names, same_id, outside)) && strcmp(outside, ret_name) == 0;
+    if (is_same_person || has_mail_of_export(list, info))
+        return NULL;
+    return "only the export knows this name, and no domain was set with --export";
+}
+
 /* The address "@example.org" stands for NAME@example.org. */
 static void look_at_owner(struct round *r, const struct owner_list *list,
                           const struct rec_owner_info *info)
@@ -116,18 +221,19 @@ static void look_at_owner(struct round *r, const struct owner_list *list,
     (void)snprintf(q.id, sizeof q.id, "owner %llu", (unsigned long long)info->owner);
     if (!is_due(r, &q))
         return;
-    if (q.mail.data[0] == '@' && !owner_name(info->owner, name)) {
-        log_warn("alert.quota_no_name", "id=%s: this host does not know that user or group", name);
-        return;
-    }
+    const char *obstacle = q.mail.data[0] == '@' ? find_mailbox(list, info, name) : NULL;
     (void)snprintf(to, sizeof to, "%s%.*s", name, (int)q.mail.size, (const char *)q.mail.data);
     (void)snprintf(subject, sizeof subject, "%s %s",
                    owner_kind(info->owner) == OWNER_USER ? "user" : "group",
                    owner_text(list, info->owner, text));
-    warn(r, &q, to, subject);
+    if (obstacle)
+        note_undeliverable(r, &q, subject, obstacle);
+    else
+        warn(r, &q, to, subject);
 }
 
-void quota_mail_send_due(struct blocking_client *client, json_t **warned)
+void quota_mail_send_due(struct blocking_client *client, const struct alert_settings *alerts,
+                         json_t **warned)
 {
     struct bytes directories = {0};
     struct owner_list owners = {.count = 0};
@@ -135,11 +241,17 @@ void quota_mail_send_due(struct blocking_client *client, json_t **warned)
     struct err_text why = {""};
     if (quotas_fetch(client, &directories, &why) == 0 &&
         owners_fetch(client, SIZE_MAX, &owners, &why) == 0) {
-        struct round r = {*warned, json_object(), loop_now_ms() + ROUND_MS};
+        struct round r = {.was_warned = *warned,
+                          .warned = json_object(),
+                          .end_ms = loop_now_ms() + ROUND_MS,
+                          .undeliverable = json_object()};
         for (struct slice at = bytes_slice(&directories); rec_quota_info_next(&at, &info);)
             look_at_directory(&r, &info);
         for (size_t i = 0; i < owners.count; i++)
             look_at_owner(&r, &owners, &owners.items[i]);
+        tell_undeliverable(&r, alerts);
+        json_decref(r.undeliverable);
+        bytes_release(&r.listed);
         json_decref(*warned);
         *warned = r.warned;
     }

@@ -244,7 +244,7 @@ static void warn_of_quotas(struct sender *s)
 {
     if (s->problems.rank != 0 || loop_now_ms() < s->quotas_ms)
         return;
-    quota_mail_send_due(s->probe.client, &s->warned_quotas);
+    quota_mail_send_due(s->probe.client, &s->settings, &s->warned_quotas);
     s->quotas_ms = loop_now_ms() + 2 * s->settings.after_ms;
 }
 

@@ -84,7 +84,7 @@ static bool translate(const struct applying *a, uint16_t export_id, bool is_loca
 static void set_owner(struct applying *a, const char *what, struct msg_quota_set m)
 {
     char name[OWNER_NAME_SIZE];
-    (void)owner_name(m.owner, name);
+    (void)owner_name(&(struct owner_names){.count = 0}, m.owner, name);
     applying_tell(a, set_quota(a, m), "%s of the %s %s", what,
                   owner_kind(m.owner) == OWNER_USER ? "user" : "group", name);
 }

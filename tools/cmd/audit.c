@@ -10,13 +10,13 @@
 #include <unistd.h>
 
 #include "admin/report/audit_groups.h"
-#include "admin/report/owners.h"
+#include "admin/report/audit_users.h"
 #include "admin/text/date.h"
 #include "admin/text/json.h"
 #include "common/base/conf.h"
 #include "common/base/escape.h"
 #include "common/base/wall.h"
-#include "common/base/xalloc.h"
+#include "common/net/loop.h"
 #include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
 
@@ -24,6 +24,7 @@
 
 enum {
     FOLLOW_US = 1000000,
+    FOLLOW_NAMES_MS = 60000,  /* a follower fetches the names of users again after this time */
     OUTCOME_POLL_US = 100000, /* the leader records outcomes at its ticks */
 };
 
@@ -46,8 +47,10 @@ static const struct stand_in administrator = {"an administrator", "admin_command
 
 struct printer {
     enum { PRINT_GROUPS, PRINT_EVENTS, PRINT_JSON } form;
-    uint32_t uid;     /* only this user's events; OWNER_DEFAULT = all */
-    struct map names; /* uid -> text */
+    uint32_t uid;               /* only this user's events; OWNER_DEFAULT = all */
+    char name[OWNER_NAME_SIZE]; /* of that user, or the number */
+    bool is_by_name;            /* leave out other people who have the same uid */
+    struct audit_users users;
     struct audit_groups groups;
     uint64_t count;
     uint64_t unnamed_count; /* events that `uid` has left out, although they may be that user's */
@@ -55,16 +58,6 @@ struct printer {
 };
 
 /* ---- one event ---- */
-
-static const char *user_name(struct printer *p, uint32_t uid)
-{
-    char *name = map_get(&p->names, uid);
-    if (!name) {
-        (void)map_put(&p->names, uid, name = xmalloc(OWNER_NAME_SIZE));
-        (void)owner_name(owner_of(0, OWNER_USER, uid), name);
-    }
-    return name;
-}
 
 /* NULL: the event names its user. A change without a session is a step of a command, such as
  * `cairn snapshot restore`, whose own event names the user. */
@@ -74,20 +67,6 @@ static const struct stand_in *stand_in_of(const struct rec_audit_event *e)
         return &nfs_user;
     bool has_session = e->host.size > 0 || e->key.size > 0 || e->uid != 0;
     return e->kind == AUDIT_ADMIN || has_session ? NULL : &administrator;
-}
-
-/* The event of a command names its user by a text, which is a name or a uid. */
-static struct slice user_of(struct printer *p, const struct rec_audit_event *e)
-{
-    char text[TEXT_SIZE] = "";
-    uint64_t uid;
-    if (e->kind != AUDIT_ADMIN)
-        return slice_str(user_name(p, e->uid));
-    if (e->user.size > 0 && e->user.size < sizeof text)
-        memcpy(text, e->user.data, e->user.size);
-    if (conf_parse_number(text, &uid, &(struct err_text){""}) != 0 || uid > UINT32_MAX)
-        return e->user;
-    return slice_str(user_name(p, (uint32_t)uid));
 }
 
 static const char *type_name(uint32_t mode)
@@ -146,13 +125,16 @@ static void print_json(struct printer *p, const struct audit_entry *entry)
                              when, "action", kind_name(e), "outcome", outcome_name(e));
     if (e->outcome == AUDIT_REFUSED)
         set_text(line, "error", slice_str(err_text(e->error)));
+    struct audit_user user = audit_user_of(&p->users, e);
     if (stand_in_of(e))
         set_text(line, "user_unknown", slice_str(stand_in_of(e)->json));
     else
-        set_text(line, "user", user_of(p, e));
+        set_text(line, "user", slice_str(user.name));
     set_text(line, "host", e->host);
     set_text(line, "key", e->key);
     if (e->kind == AUDIT_ADMIN) {
+        if (user.has_uid)
+            (void)json_object_set_new(line, "uid", json_of_number(user.uid));
         set_text(line, "command", e->text);
         set_text(line, "request", e->name);
     } else {
@@ -175,14 +157,18 @@ static const char *escape_word(struct slice text, char *ret_text, size_t size)
     return ret_text;
 }
 
-/* "ann on pc7 (key pc7)" */
+/* "ann (uid 1501) on pc7 (key pc7)". A name that only mounts vouch for never hides the uid. */
 static void print_actor(struct printer *p, const struct rec_audit_event *e)
 {
-    char user[2 * OWNER_NAME_SIZE], host[2 * AUDIT_TEXT_MAX], key[2 * OWNER_NAME_SIZE];
+    char name[2 * OWNER_NAME_SIZE], host[2 * AUDIT_TEXT_MAX], key[2 * OWNER_NAME_SIZE];
     const struct stand_in *stand_in = stand_in_of(e);
-    const char *who = stand_in ? stand_in->text : escape_word(user_of(p, e), user, sizeof user);
-    (void)printf("%s on %s", *who ? who : "an unknown user",
-                 e->host.size ? escape_word(e->host, host, sizeof host) : "a server");
+    struct audit_user user = audit_user_of(&p->users, e);
+    const char *who =
+        stand_in ? stand_in->text : escape_word(slice_str(user.name), name, sizeof name);
+    (void)fputs(*who ? who : "an unknown user", stdout);
+    if (!stand_in && user.has_uid && user.source == NAME_REPORTED)
+        (void)printf(" (uid %u)", user.uid);
+    (void)printf(" on %s", e->host.size ? escape_word(e->host, host, sizeof host) : "a server");
     if (e->key.size > 0)
         (void)printf(" (key %s)", escape_text(e->key, key, sizeof key));
 }
@@ -253,6 +239,16 @@ static void print_line(void *arg, const struct audit_entry *entry,
     (void)putchar('\n');
 }
 
+static bool is_of_chosen_user(struct printer *p, const struct rec_audit_event *e)
+{
+    struct audit_user user = audit_user_of(&p->users, e);
+    bool has_same_name = strcmp(user.name, p->name) == 0;
+    if (!user.has_uid)
+        return has_same_name;
+    bool is_other_person = p->is_by_name && name_is_known(user.source) && !has_same_name;
+    return user.uid == p->uid && !is_other_person;
+}
+
 static void take_entry(void *arg, const struct audit_entry *entry)
 {
     struct printer *p = arg;
@@ -261,7 +257,7 @@ static void take_entry(void *arg, const struct audit_entry *entry)
         p->unnamed_count++;
         return;
     }
-    if (p->uid != OWNER_DEFAULT && !slice_equal(user_of(p, e), slice_str(user_name(p, p->uid))))
+    if (p->uid != OWNER_DEFAULT && !is_of_chosen_user(p, e))
         return;
     p->count++;
     if (p->form == PRINT_GROUPS)
@@ -327,15 +323,42 @@ static void parse_filter(const struct arguments *a, struct audit_filter *f)
 
 static void parse_printer(const struct arguments *a, struct printer *p)
 {
-    const char *user = option_text(a, "user");
-    struct err_text why = {""};
     *p = (struct printer){.form = PRINT_GROUPS, .uid = OWNER_DEFAULT};
     if (a->is_json)
         p->form = PRINT_JSON;
     else if (option_given(a, "all") || option_given(a, "follow"))
         p->form = PRINT_EVENTS;
-    if (user && owner_parse(OWNER_USER, user, &p->uid, &why) != 0)
+}
+
+/* A name in --user means a user of this export. */
+static int choose_user(const char *text, uint16_t export_id, struct printer *p,
+                       struct err_text *why)
+{
+    uint64_t owner;
+    int status = owner_parse(&p->users.names, export_id, OWNER_USER, text, &owner, why);
+    if (status != 0)
+        return status;
+    p->uid = owner_id(owner);
+    (void)owner_name(&p->users.names, owner, p->name);
+    p->is_by_name = strspn(text, "0123456789") < strlen(text);
+    return 0;
+}
+
+/* Fetches the names of users, and applies --user. With a path in an export, the name may be that of
+ * a user of the export, or else of a host that is not bound to one. */
+static void prepare_users(const struct arguments *a, struct blocking_client *b, uint16_t export_id,
+                          struct printer *p)
+{
+    const char *text = option_text(a, "user");
+    struct err_text why = {""};
+    die_if_error(audit_users_fetch(b, &p->users, &why), &why);
+    int status = text ? choose_user(text, export_id, p, &why) : 0;
+    if (status == -ERR_NO_ENTRY && export_id != 0)
+        status = choose_user(text, 0, p, &why);
+    if (status != 0) {
+        audit_users_release(&p->users);
         die(EXIT_USAGE, "--user: %s", why.text);
+    }
 }
 
 /* Drops repeated and final slashes, as the paths of events lack them. */
@@ -419,7 +442,7 @@ static int read_log(const struct arguments *a, struct audit_log *log, struct aud
                     struct printer *p, int *ret_code, struct err_text *why)
 {
     bool follows = option_given(a, "follow"), is_first = true;
-    uint64_t end = 0;
+    uint64_t end = 0, names_due_ms = loop_now_ms() + FOLLOW_NAMES_MS;
     *ret_code = EXIT_GOOD;
     for (;;) {
         int status = audit_log_read(log, f, take_entry, p, why);
@@ -439,6 +462,8 @@ static int read_log(const struct arguments *a, struct audit_log *log, struct aud
         if (follows ? fflush(stdout) != 0 : !log->awaits_outcome || f->from >= end)
             return 0;
         (void)usleep(follows ? FOLLOW_US : OUTCOME_POLL_US);
+        if (loop_now_ms() >= names_due_ms && audit_users_fetch(log->client, &p->users, why) == 0)
+            names_due_ms = loop_now_ms() + FOLLOW_NAMES_MS;
     }
 }
 
@@ -490,13 +515,14 @@ static int run_audit(const struct arguments *a)
     const char *cluster =
         a->word_count > 0 ? filter_by_path(a, &filter, &above) : command_cluster(a);
     struct blocking_client *b = open_admin(cluster);
+    prepare_users(a, b, export_of(filter.inode), &p);
     audit_log_init(&log, b);
     audit_groups_init(&p.groups, print_line, &p);
     int status = read_log(a, &log, &filter, &p, &code, &why);
     audit_groups_finish(&p.groups);
     audit_log_release(&log);
     map_release(&above);
-    map_release_and_free(&p.names);
+    audit_users_release(&p.users);
     (void)fflush(stdout);
     if (status == -ERR_NOT_SUPPORTED)
         die(EXIT_REFUSED, "the audit log needs release 0.8.0 on the servers; see: cairn upgrade");

@@ -114,17 +114,22 @@ static int change_owner(const struct arguments *a, struct msg_quota_set set)
     enum owner_kind kind = option_given(a, "user") ? OWNER_USER : OWNER_GROUP;
     const char *option = kind == OWNER_USER ? "user" : "group", *name = option_text(a, option);
     struct err_text why = {""};
-    uint32_t id;
+    struct owner_names names = {.count = 0};
     if (a->word_count > 0 || (option_given(a, "user") && option_given(a, "group")))
         die(EXIT_USAGE,
             "a quota belongs to one directory, one user or one group; specify only one of them");
-    if (owner_parse(kind, name, &id, &why) != 0)
+    uint16_t export_id = find_export(a, cluster);
+    struct blocking_client *b = open_admin(cluster);
+    int fetched = owner_names_fetch(b, SIZE_MAX, &names, &why);
+    int parsed = fetched == 0 ? owner_parse(&names, export_id, kind, name, &set.owner, &why) : 0;
+    owner_names_release(&names);
+    die_if_error(fetched, &why);
+    if (parsed != 0)
         die(EXIT_USAGE, "--%s: %s", option, why.text);
-    if (id == 0)
+    if (owner_id(set.owner) == 0)
         die(EXIT_USAGE, "the %s root cannot have a quota", option);
-    set.owner = owner_of(find_export(a, cluster), kind, id);
     const char *subject = fmt("%s %.64s", option, name);
-    confirm_harm(consent_of(a), quota_harm(open_admin(cluster), subject, &set));
+    confirm_harm(consent_of(a), quota_harm(b, subject, &set));
     send_change(cluster, subject, &set);
     return EXIT_GOOD;
 }

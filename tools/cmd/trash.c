@@ -221,7 +221,8 @@ static const char *destination_of(struct run *r, const struct trash_item *item)
 static const char *owner_name_of(enum owner_kind kind, uint32_t id)
 {
     char name[OWNER_NAME_SIZE];
-    (void)owner_name(owner_of(0, kind, id), name);
+    const struct owner_names of_this_host = {.count = 0}; /* the user may have no key */
+    (void)owner_name(&of_this_host, owner_of(0, kind, id), name);
     return fmt("%s %s", kind == OWNER_USER ? "user" : "group", name);
 }
 

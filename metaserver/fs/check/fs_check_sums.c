@@ -14,6 +14,7 @@
  *   class_marks     the inodes of each export by class of disks, against the export's row
  *   reserved_marks  the credit of all sessions, against what each quota has reserved */
 #include "metaserver/fs/check/fs_check_private.h"
+#include "metaserver/fs/quotas/owner_names.h"
 
 #include "common/base/banned.h"
 
@@ -225,6 +226,14 @@ int check_owner_limit(struct walk *w, struct slice key, struct slice value)
     w->owner_limit_rows++;
     if (key.size != 9 || !owner_is_valid(owner) || owner_limit_unpack(value, &limit) != 0)
         return WRONG(w, "limit of owner %llx: unreadable", (unsigned long long)owner);
+    return 0;
+}
+
+int check_owner_name(struct walk *w, struct slice key, struct slice value)
+{
+    struct rec_owner_name name;
+    if (key.size != 9 || owner_name_unpack(key, value, &name) != 0)
+        return WRONG(w, "name of owner %llx: unreadable", (unsigned long long)key_u64(key, 1));
     return 0;
 }
 

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "common/wire/owners.h"
 #include "common/base/check.h"
 #include "client/api/client.h"
 #include "common/net/loop.h"
@@ -250,6 +251,12 @@ static void print_hidden(const struct who *who)
     ask(&who->key, ROLE_CLIENT, MSG_meta_many, bytes_slice(&body), &a);
     (void)printf("%-25s%s\n", "outside, among many", a.status ? err_name(a.status) : "SERVED");
     bytes_release(&hidden);
+    bytes_release(&body);
+    struct rec_owner_name name = {.owner = owner_of(0, OWNER_USER, 1501), .name = slice_str("eve")};
+    encode_owner_names_report(
+        &body, &(struct msg_owner_names_report){.names = {.count = 1, .items = &name}});
+    ask(&who->key, ROLE_CLIENT, MSG_owner_names_report, bytes_slice(&body), &a);
+    (void)printf("%-25s%s\n", "outside, a user's name", a.status ? err_name(a.status) : "SERVED");
     bytes_release(&body);
     bytes_release(&a.body);
 }

@@ -1,5 +1,6 @@
 #!/bin/bash
 # Quotas of users and groups, usage, and the audit log, through the kernel: with two mounts, real users, and an export.
+# Names that only a client knows reach the commands, and are not shown when hosts disagree.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0211-user-quotas
 export CAIRN_CLUSTER=$D CAIRN_DEV=$D
@@ -92,6 +93,32 @@ P
 }
 check "a reader that follows gets all events once" wait_for 30 is_followed
 kill $follower
+
+# Mounts on a host that has these users and groups. Each makes a file, and the mount stays until `du` matches the pattern.
+host_with() { # KEY PATTERN NAME:ID...
+    printf '%s\n' "${@:3}" | sed -E 's|(.*):(.*)|\1:x:\2:\2::/:/bin/sh|' > "$work/passwd"
+    printf '%s\n' "${@:3}" | sed -E 's|(.*):(.*)|\1s:x:\2:|' > "$work/group"
+    work=$work cairn=$cairn unshare --mount bash -c 'cd "$work" && mkdir -p host && mount --bind passwd /etc/passwd && mount --bind group /etc/group &&
+        CAIRN_KEY=$0 "$cairn" mount "$(paste -sd, "$CAIRN_DEV/metaservers")" host -o name=lab || exit
+        trap "\"$cairn\" umount host" EXIT
+        mkdir -p host/pub && chmod 1777 host/pub && for id in $(cut -d: -f3 passwd); do ./as "$id" mktemp host/pub/named.XXXX && sync host/pub/named.*; done
+        for _ in $(seq 300); do for kind in users groups; do nsenter -m -t $PPID "$cairn" du --$kind; done | tr "\n" " " | grep -E "$1" && exit; sleep 0.1; done; exit 1' "$1" "$2"
+}
+lab=$("$cairn" client add lab --print-key 2> /dev/null)
+check "a client reports users and groups" host_with "$lab" ' anns ' ann:1511 bob:1512 cy:1513 'e<v>e:1514' other:1
+check "which a server then shows" eval 'says " ann$" du --users && says " anns$" du --groups && says "\"name\": \"bob\"" du --users -o json'
+check "but no unsafe name" says ' 1514$' du --users
+check "nor one that the server contradicts" says ' 1$' du --users
+check "a quota can be set by that name" eval '"$cairn" quota set --user bob --size 7M && says "--user 1512 --size 7340032" config script'
+check "the audit log has the name and the uid" says 'bob \(uid 1512\) on lab \(key lab\) +create +/pub/named' audit --user bob
+check "a tenant has other names" host_with "$key" ' bobs in /office ' bob:1511
+check "which count only in its export" eval 'says " ann$" du --users && says "bob \(uid 1511\) on lab \(key office\)" audit --user 1511'
+check "and do not select its events" eval '! "$cairn" audit --user ann | grep office && ! "$cairn" audit --user bob | grep office'
+check "another host disagrees" host_with "$lab" ' 1511 .* 1511 ' eve:1511 cy:1515
+check "the audit log then blames neither" eval 'says " 1511 on lab \(key lab\)" audit && ! says " (ann|eve) " audit'
+for name in ann eve cy other; do refuse "the name $name is refused" 2 "ambiguous" "$cairn" quota set --user $name --size 1G; done
+check "the leader is killed again" eval '"$cairn" dev start "$leader" && "$cairn" dev kill "m$(status_value meta.leader)"'
+check "the next one has the names" says ' bob$' du --users
 refuse "a smaller log needs a confirmation" 7 "yes" "$cairn" config set audit_size 1K < /dev/null
 check "the log is turned off" "$cairn" config set audit_size off
 refuse "a smaller log then needs one, too" 7 "has kept" "$cairn" config set audit_size 100 < /dev/null

@@ -64,7 +64,10 @@ check "and so does the directory's contact" gets 'To: lead@example.org\nSubject:
 check "below 80 % the warning is forgotten" eval 'wait_for 30 is_warned && user_has 7 && wait_for 30 eval "! is_warned"'
 check "each had one mail" eval '[ "$(mails "% full" | wc -l)" = 2 ] && empty_box'
 check "and gets another" eval 'user_has 9 && gets "To: daemon@example.org"'
-check "the file goes" eval 'on n1 cairn rm cairn:/team/owned && empty_box'
+check "a user whom no host knows nearly fills a quota" eval 'chown 1599 "$work/owned" && on n1 cairn cp "$work/owned" cairn:/nameless'
+check "that warning goes to the address for alerts" gets 'To: ann@example.org\nSubject: [^\n]*1 quota warning could not be addressed.*user 1599 is 90 % full; no host'
+check "and is remembered" wait_for 30 grep -q '"undeliverable owner 1599"' "$work/n1/lib/alert-state.json"
+check "the files go" eval 'on n1 cairn rm cairn:/team/owned cairn:/nameless && empty_box'
 
 # ---- a URL ----
 python3 - "$work" > "$work/http.log" 2>&1 << 'P' &

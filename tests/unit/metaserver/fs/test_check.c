@@ -207,6 +207,11 @@ static void unreadable_limit(void)
     row_put(m.fs, key_of_u64(TABLE_OWNER_LIMITS, 7), S("x"));
 }
 
+static void unreadable_name(void)
+{
+    row_put(m.fs, key_of_u64(TABLE_OWNER_NAMES, 7), S("x"));
+}
+
 static void stray_event(void)
 {
     row_put(m.fs, key_of_u64(TABLE_AUDIT, 7), S("x"));
@@ -280,6 +285,7 @@ static void each_damage_is_named(void)
         {wrong_class, "exports: their inodes by disk class differ"},
         {stray_volume_key, "exports: their keys for volumes differ"},
         {unreadable_limit, "limit of owner 7: unreadable"},
+        {unreadable_name, "name of owner 7: unreadable"},
         {stray_event, "audit log: event 7"},
     };
     for (unsigned i = 0; i < sizeof damages / sizeof damages[0]; i++) {

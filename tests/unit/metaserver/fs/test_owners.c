@@ -1,6 +1,7 @@
 /* Usage and limits of users and groups in the state machine. machine_check recounts them, also in
  * all other suites. Q10, Q12, Q13. */
 #include "common/base/prng.h"
+#include "metaserver/fs/quotas/owner_names.h"
 #include "metaserver/fs/state.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 
@@ -304,6 +305,78 @@ static void pods_have_only_the_limits_of_their_export(void)
     end();
 }
 
+static int report(uint64_t owner, const char *name)
+{
+    struct rec_owner_name n = {.owner = owner, .name = slice_str(name)};
+    return APPLY(&m, owner_names_report, {.count = 1, .items = &n});
+}
+
+/* All zero if there is none. */
+static struct rec_owner_name name_of(uint64_t owner)
+{
+    struct rec_owner_name n = {.owner = 0};
+    struct row_key key = key_of_u64(TABLE_OWNER_NAMES, owner);
+    struct slice value;
+    if (row_get(m.view, key, &value) == 0)
+        CU_ASSERT_EQUAL(owner_name_unpack(key_slice(&key), value, &n), 0);
+    return n;
+}
+
+static void a_name_remembers_its_change(void)
+{
+    begin();
+    CU_ASSERT(report(USER(ANN), "ann") == 0 && report(USER(ANN), "ann") == 0);
+    CU_ASSERT(slice_equal(name_of(USER(ANN)).name, S("ann")) && name_of(USER(ANN)).changed_ns == 0);
+    CU_ASSERT(report(USER(ANN), "eve") == 0 && report(USER(ANN), "eve") == 0);
+    CU_ASSERT(slice_equal(name_of(USER(ANN)).former, S("ann")) &&
+              name_of(USER(ANN)).changed_ns != 0);
+    CU_ASSERT_EQUAL(name_of(GROUP(ANN)).owner, 0);
+    end();
+}
+
+static void hostile_names_are_refused(void)
+{
+    static const char *const names[] = {
+        "",     "-oQ",      "a b",
+        "a,b",  "a\nBcc:x", "\033[2J",
+        "<b>",  "a\"",      "1502",
+        "root", "default",  "a234567890123456789012345678901234567890123456789012345678901234"};
+    struct rec_owner_name two[] = {{.owner = owner_of(1, OWNER_USER, ANN), .name = S("ann")},
+                                   {.owner = USER(BOB), .name = S("bob")}};
+    struct rec_owner_name dated = {.owner = USER(ANN), .name = S("ann"), .changed_ns = 1};
+    begin();
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+        CU_ASSERT_EQUAL(report(USER(ANN), names[i]), -ERR_INVALID);
+    CU_ASSERT_EQUAL(report(USER(0), "ann"), -ERR_INVALID);
+    CU_ASSERT_EQUAL(report(USER(OWNER_DEFAULT), "ann"), -ERR_INVALID);
+    CU_ASSERT_EQUAL(APPLY(&m, owner_names_report, {.count = 2, .items = two}), -ERR_INVALID);
+    CU_ASSERT_EQUAL(APPLY(&m, owner_names_report, {.count = 1, .items = &dated}), -ERR_INVALID);
+    end();
+}
+
+static void an_export_has_a_limit_of_names(void)
+{
+    struct rec_owner_name many[OWNER_REPORT_MAX + 1];
+    uint32_t id = 0;
+    begin();
+    while (id <= OWNER_NAMES_EXPORT_MAX) {
+        for (unsigned i = 0; i < OWNER_REPORT_MAX; i++)
+            many[i] =
+                (struct rec_owner_name){.owner = owner_of(1, OWNER_USER, ++id), .name = S("x")};
+        CU_ASSERT_EQUAL(APPLY(&m, owner_names_report, {.count = OWNER_REPORT_MAX, .items = many}),
+                        0);
+    }
+    many[OWNER_REPORT_MAX] = many[0];
+    CU_ASSERT_EQUAL(APPLY(&m, owner_names_report, {.count = OWNER_REPORT_MAX + 1, .items = many}),
+                    -ERR_INVALID);
+    CU_ASSERT(name_of(owner_of(1, OWNER_USER, OWNER_NAMES_EXPORT_MAX)).owner != 0);
+    CU_ASSERT(name_of(owner_of(1, OWNER_USER, OWNER_NAMES_EXPORT_MAX + 1)).owner == 0);
+    CU_ASSERT(report(USER(ANN), "ann") == 0 && name_of(USER(ANN)).owner != 0);
+    CU_ASSERT(report(owner_of(2, OWNER_USER, ANN), "ann") == 0 &&
+              name_of(owner_of(2, OWNER_USER, ANN)).owner != 0);
+    end();
+}
+
 CU_TestInfo owner_tests[] = {
     {"pods_have_only_the_limits_of_their_export", pods_have_only_the_limits_of_their_export},
     {"usage_follows_the_file", usage_follows_the_file},
@@ -313,5 +386,8 @@ CU_TestInfo owner_tests[] = {
     {"credit_is_reserved_for_all", credit_is_reserved_for_all},
     {"a_session_has_few_credits", a_session_has_few_credits},
     {"an_upgrade_counts_while_files_change", an_upgrade_counts_while_files_change},
+    {"a_name_remembers_its_change", a_name_remembers_its_change},
+    {"hostile_names_are_refused", hostile_names_are_refused},
+    {"an_export_has_a_limit_of_names", an_export_has_a_limit_of_names},
     CU_TEST_INFO_NULL,
 };
