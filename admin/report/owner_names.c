@@ -150,6 +150,29 @@ enum name_source owner_name(const struct owner_names *names, uint64_t owner,
     return source;
 }
 
+static bool mentions(const struct rec_owner_name *report, const char *name)
+{
+    bool is_former = report->former.size > 0 && slice_equal(report->former, slice_str(name));
+    return is_former || slice_equal(report->name, slice_str(name));
+}
+
+bool owner_was_called(const struct owner_names *names, uint64_t owner, const char *name)
+{
+    char local[OWNER_NAME_SIZE];
+    const struct rec_owner_name *report = find_report(names, owner);
+    if (report && mentions(report, name))
+        return true;
+    return find_local_name(owner, local) && strcmp(local, name) == 0;
+}
+
+bool owner_name_is_used(const struct owner_names *names, enum owner_kind kind, const char *name)
+{
+    for (size_t i = 0; i < names->count; i++)
+        if (owner_kind(names->items[i].owner) == kind && mentions(&names->items[i], name))
+            return true;
+    return find_local_id(kind, name, &(uint32_t){0});
+}
+
 /* Finds up to two owners that some host calls by this name, and returns their number. */
 static unsigned find_bearers(const struct owner_names *names, uint16_t export_id,
                              enum owner_kind kind, const char *name, uint64_t ret_owners[2])

@@ -38,6 +38,10 @@ enum name_source owner_name(const struct owner_names *names, uint64_t owner,
                             char ret_name[OWNER_NAME_SIZE]);
 /* True if the id may have had another name at that time than it has now. */
 bool owner_name_may_differ(const struct owner_names *names, uint64_t owner, int64_t time_ns);
+/* True if this host or a report has given the owner this name, even if it is disputed. */
+bool owner_was_called(const struct owner_names *names, uint64_t owner, const char *name);
+/* The same for any owner of this kind, in any export. */
+bool owner_name_is_used(const struct owner_names *names, enum owner_kind kind, const char *name);
 /* Finds the owner that a name, a number or "default" means in this export. -ERR_NO_ENTRY if the
  * name is unknown; -ERR_CONFIG if it has two ids, or is disputed. */
 int owner_parse(const struct owner_names *names, uint16_t export_id, enum owner_kind kind,

@@ -47,13 +47,13 @@ static const struct stand_in administrator = {"an administrator", "admin_command
 
 struct printer {
     enum { PRINT_GROUPS, PRINT_EVENTS, PRINT_JSON } form;
-    uint32_t uid;               /* only this user's events; OWNER_DEFAULT = all */
-    char name[OWNER_NAME_SIZE]; /* of that user, or the number */
-    bool is_by_name;            /* leave out other people who have the same uid */
+    enum { USERS_ALL, USERS_BY_UID, USERS_BY_NAME } choice; /* of --user */
+    uint32_t uid;
+    const char *name;
     struct audit_users users;
     struct audit_groups groups;
     uint64_t count;
-    uint64_t unnamed_count; /* events that `uid` has left out, although they may be that user's */
+    uint64_t unnamed_count; /* events that --user has left out, although they may be that user's */
     bool has_summaries;
 };
 
@@ -239,25 +239,34 @@ static void print_line(void *arg, const struct audit_entry *entry,
     (void)putchar('\n');
 }
 
-static bool is_of_chosen_user(struct printer *p, const struct rec_audit_event *e)
+/* Compares --user with what the event shows. A name may belong to several people, in different
+ * exports, and selects them all. */
+static bool is_of_chosen_user(const struct printer *p, const struct audit_user *user)
 {
+    if (p->choice == USERS_BY_NAME)
+        return strcmp(user->name, p->name) == 0;
+    if (user->has_uid)
+        return user->uid == p->uid;
+    return owner_was_called(&p->users.names, owner_of(0, OWNER_USER, p->uid), user->name);
+}
+
+/* Applies --user, and counts the events for which it cannot decide. */
+static bool select_by_user(struct printer *p, const struct rec_audit_event *e)
+{
+    if (p->choice == USERS_ALL)
+        return true;
     struct audit_user user = audit_user_of(&p->users, e);
-    bool has_same_name = strcmp(user.name, p->name) == 0;
-    if (!user.has_uid)
-        return has_same_name;
-    bool is_other_person = p->is_by_name && name_is_known(user.source) && !has_same_name;
-    return user.uid == p->uid && !is_other_person;
+    bool lacks_name = p->choice == USERS_BY_NAME && !name_is_known(user.source);
+    if (!stand_in_of(e) && !lacks_name)
+        return is_of_chosen_user(p, &user);
+    p->unnamed_count++;
+    return false;
 }
 
 static void take_entry(void *arg, const struct audit_entry *entry)
 {
     struct printer *p = arg;
-    const struct rec_audit_event *e = &entry->event;
-    if (p->uid != OWNER_DEFAULT && stand_in_of(e)) {
-        p->unnamed_count++;
-        return;
-    }
-    if (p->uid != OWNER_DEFAULT && !is_of_chosen_user(p, e))
+    if (!select_by_user(p, &entry->event))
         return;
     p->count++;
     if (p->form == PRINT_GROUPS)
@@ -321,44 +330,28 @@ static void parse_filter(const struct arguments *a, struct audit_filter *f)
         die(EXIT_USAGE, "the events of commands have no path; run --action admin without one");
 }
 
+static void parse_user(const char *text, struct printer *p)
+{
+    uint64_t uid;
+    if (strcmp(text, "default") == 0)
+        die(EXIT_USAGE, "--user: default is not a user; to see all users, omit --user");
+    p->name = text;
+    p->choice = USERS_BY_NAME;
+    if (conf_parse_number(text, &uid, NULL) == 0 && uid < OWNER_DEFAULT) {
+        p->uid = (uint32_t)uid;
+        p->choice = USERS_BY_UID;
+    }
+}
+
 static void parse_printer(const struct arguments *a, struct printer *p)
 {
-    *p = (struct printer){.form = PRINT_GROUPS, .uid = OWNER_DEFAULT};
+    *p = (struct printer){.form = PRINT_GROUPS, .choice = USERS_ALL};
+    if (option_given(a, "user"))
+        parse_user(option_text(a, "user"), p);
     if (a->is_json)
         p->form = PRINT_JSON;
     else if (option_given(a, "all") || option_given(a, "follow"))
         p->form = PRINT_EVENTS;
-}
-
-/* A name in --user means a user of this export. */
-static int choose_user(const char *text, uint16_t export_id, struct printer *p,
-                       struct err_text *why)
-{
-    uint64_t owner;
-    int status = owner_parse(&p->users.names, export_id, OWNER_USER, text, &owner, why);
-    if (status != 0)
-        return status;
-    p->uid = owner_id(owner);
-    (void)owner_name(&p->users.names, owner, p->name);
-    p->is_by_name = strspn(text, "0123456789") < strlen(text);
-    return 0;
-}
-
-/* Fetches the names of users, and applies --user. With a path in an export, the name may be that of
- * a user of the export, or else of a host that is not bound to one. */
-static void prepare_users(const struct arguments *a, struct blocking_client *b, uint16_t export_id,
-                          struct printer *p)
-{
-    const char *text = option_text(a, "user");
-    struct err_text why = {""};
-    die_if_error(audit_users_fetch(b, &p->users, &why), &why);
-    int status = text ? choose_user(text, export_id, p, &why) : 0;
-    if (status == -ERR_NO_ENTRY && export_id != 0)
-        status = choose_user(text, 0, p, &why);
-    if (status != 0) {
-        audit_users_release(&p->users);
-        die(EXIT_USAGE, "--user: %s", why.text);
-    }
 }
 
 /* Drops repeated and final slashes, as the paths of events lack them. */
@@ -515,18 +508,25 @@ static int run_audit(const struct arguments *a)
     const char *cluster =
         a->word_count > 0 ? filter_by_path(a, &filter, &above) : command_cluster(a);
     struct blocking_client *b = open_admin(cluster);
-    prepare_users(a, b, export_of(filter.inode), &p);
+    die_if_error(audit_users_fetch(b, &p.users, &why), &why);
     audit_log_init(&log, b);
     audit_groups_init(&p.groups, print_line, &p);
     int status = read_log(a, &log, &filter, &p, &code, &why);
     audit_groups_finish(&p.groups);
     audit_log_release(&log);
     map_release(&above);
+    bool is_unknown_name = p.choice == USERS_BY_NAME && p.count == 0 &&
+                           !owner_name_is_used(&p.users.names, OWNER_USER, p.name);
     audit_users_release(&p.users);
     (void)fflush(stdout);
     if (status == -ERR_NOT_SUPPORTED)
         die(EXIT_REFUSED, "the audit log needs release 0.8.0 on the servers; see: cairn upgrade");
     die_if_error(status, &why);
+    if (is_unknown_name)
+        die(EXIT_USAGE,
+            "--user: this host knows no user '%.64s', and no mount has reported that "
+            "name; specify the numeric uid",
+            p.name);
     report_omissions(&p);
     if (code == EXIT_GOOD && !option_given(a, "from") && !option_given(a, "follow"))
         code = report_start(b, &filter, &p);

@@ -113,9 +113,14 @@ check "a quota can be set by that name" eval '"$cairn" quota set --user bob --si
 check "the audit log has the name and the uid" says 'bob \(uid 1512\) on lab \(key lab\) +create +/pub/named' audit --user bob
 check "a tenant has other names" host_with "$key" ' bobs in /office ' bob:1511
 check "which count only in its export" eval 'says " ann$" du --users && says "bob \(uid 1511\) on lab \(key office\)" audit --user 1511'
-check "and do not select its events" eval '! "$cairn" audit --user ann | grep office && ! "$cairn" audit --user bob | grep office'
+check "a name selects the events that show it" eval '! says office audit --user ann && says "key office" audit --user bob && says "key lab" audit --user bob'
+gone=$(cd "$M" && echo office/pub/named.*) && rm "$M/$gone" && sync "$M"
+check "also for a removed path" says "bob .uid 1511.* create" audit "cairn:/$gone" --user bob
+for name in default no-such-user; do refuse "$name selects nobody" 2 "user: .*$name" "$cairn" audit --user $name; done
 check "another host disagrees" host_with "$lab" ' 1511 .* 1511 ' eve:1511 cy:1515
 check "the audit log then blames neither" eval 'says " 1511 on lab \(key lab\)" audit && ! says " (ann|eve) " audit'
+SUDO_USER=ann "$cairn" quota set cairn:/pub --size 1T > /dev/null
+for user in ann 1511; do check "$user still selects a command of that user" says " ann on .*--size 1T" audit --user $user --action admin; done
 for name in ann eve cy other; do refuse "the name $name is refused" 2 "ambiguous" "$cairn" quota set --user $name --size 1G; done
 check "the leader is killed again" eval '"$cairn" dev start "$leader" && "$cairn" dev kill "m$(status_value meta.leader)"'
 check "the next one has the names" says ' bob$' du --users
