@@ -16,7 +16,6 @@
 #include "common/base/conf.h"
 #include "common/base/escape.h"
 #include "common/base/wall.h"
-#include "common/net/loop.h"
 #include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
 
@@ -24,7 +23,6 @@
 
 enum {
     FOLLOW_US = 1000000,
-    FOLLOW_NAMES_MS = 60000,  /* a follower fetches the names of users again after this time */
     OUTCOME_POLL_US = 100000, /* the leader records outcomes at its ticks */
 };
 
@@ -50,7 +48,9 @@ struct printer {
     enum { USERS_ALL, USERS_BY_UID, USERS_BY_NAME } choice; /* of --user */
     uint32_t uid;
     const char *name;
+    struct blocking_client *client;
     struct audit_users users;
+    bool has_old_names; /* `users` was fetched before the events that come next */
     struct audit_groups groups;
     uint64_t count;
     uint64_t unnamed_count; /* events that --user has left out, although they may be that user's */
@@ -263,9 +263,22 @@ static bool select_by_user(struct printer *p, const struct rec_audit_event *e)
     return false;
 }
 
+/* A follower's lines are kept, so it waits for names that are newer than its events. */
+static void renew_names(struct printer *p)
+{
+    struct err_text why = {""};
+    int status;
+    while ((status = audit_users_fetch(p->client, &p->users, &why)) != 0 && may_come_back(status))
+        (void)usleep(FOLLOW_US);
+    die_if_error(status, &why);
+    p->has_old_names = false;
+}
+
 static void take_entry(void *arg, const struct audit_entry *entry)
 {
     struct printer *p = arg;
+    if (p->has_old_names)
+        renew_names(p);
     if (!select_by_user(p, &entry->event))
         return;
     p->count++;
@@ -435,9 +448,10 @@ static int read_log(const struct arguments *a, struct audit_log *log, struct aud
                     struct printer *p, int *ret_code, struct err_text *why)
 {
     bool follows = option_given(a, "follow"), is_first = true;
-    uint64_t end = 0, names_due_ms = loop_now_ms() + FOLLOW_NAMES_MS;
+    uint64_t end = 0;
     *ret_code = EXIT_GOOD;
     for (;;) {
+        p->has_old_names = follows;
         int status = audit_log_read(log, f, take_entry, p, why);
         if (status != 0 && (!follows || !may_come_back(status)))
             return status;
@@ -455,8 +469,6 @@ static int read_log(const struct arguments *a, struct audit_log *log, struct aud
         if (follows ? fflush(stdout) != 0 : !log->awaits_outcome || f->from >= end)
             return 0;
         (void)usleep(follows ? FOLLOW_US : OUTCOME_POLL_US);
-        if (loop_now_ms() >= names_due_ms && audit_users_fetch(log->client, &p->users, why) == 0)
-            names_due_ms = loop_now_ms() + FOLLOW_NAMES_MS;
     }
 }
 
@@ -508,6 +520,7 @@ static int run_audit(const struct arguments *a)
     const char *cluster =
         a->word_count > 0 ? filter_by_path(a, &filter, &above) : command_cluster(a);
     struct blocking_client *b = open_admin(cluster);
+    p.client = b;
     die_if_error(audit_users_fetch(b, &p.users, &why), &why);
     audit_log_init(&log, b);
     audit_groups_init(&p.groups, print_line, &p);

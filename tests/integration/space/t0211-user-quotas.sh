@@ -117,7 +117,13 @@ check "a name selects the events that show it" eval '! says office audit --user 
 gone=$(cd "$M" && echo office/pub/named.*) && rm "$M/$gone" && sync "$M"
 check "also for a removed path" says "bob .uid 1511.* create" audit "cairn:/$gone" --user bob
 for name in default no-such-user; do refuse "$name selects nobody" 2 "user: .*$name" "$cairn" audit --user $name; done
+"$cairn" audit --follow --action create > "$work/followed" 2> /dev/null &
+follower=$!
+check "a follower has that name" wait_for 30 grep -q "ann (uid 1511)" "$work/followed"
 check "another host disagrees" host_with "$lab" ' 1511 .* 1511 ' eve:1511 cy:1515
+"$as" 1511 mkdir "$M/pub/disputed" && sync "$M"
+check "the follower drops the name at once" wait_for 30 grep -q " 1511 on .*/pub/disputed" "$work/followed"
+kill $follower
 check "the audit log then blames neither" eval 'says " 1511 on lab \(key lab\)" audit && ! says " (ann|eve) " audit'
 SUDO_USER=ann "$cairn" quota set cairn:/pub --size 1T > /dev/null
 for user in ann 1511; do check "$user still selects a command of that user" says " ann on .*--size 1T" audit --user $user --action admin; done
