@@ -432,6 +432,20 @@ static size_t count_settled(const struct audit_log *l)
     return l->count;
 }
 
+/* Sets l->off_until_ns. The time before event 0 is no such period: the log had not begun. */
+static void find_off_period(struct audit_log *l, const struct audit_filter *f)
+{
+    for (size_t i = 0; i < l->read_count; i++) {
+        struct rec_audit_event e = event_at(l, i);
+        if (e.was_off && l->first + i > 0 && e.time_ns >= f->since_ns)
+            l->off_until_ns = e.time_ns;
+        if (f->has_until && e.time_ns >= f->until_ns)
+            return;
+    }
+    if (!l->is_on && l->end > 0)
+        l->off_until_ns = wall_now_ns();
+}
+
 static void end_round(struct audit_log *l)
 {
     if (l->status == 0 && l->is_on)
@@ -479,6 +493,7 @@ int audit_log_read(struct audit_log *l, const struct audit_filter *filter, audit
             fetch_events(l, 0);
     }
     resolve_all(l, filter, each, arg); /* it asks nothing, so it cannot fail half-way */
+    find_off_period(l, filter);
     end_round(l);
     *why = l->why;
     return l->status;

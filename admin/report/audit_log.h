@@ -17,6 +17,9 @@ struct audit_log {
     bool awaits_outcome;   /* the read has stopped before a command that is about to get one */
     bool is_on, is_capped; /* as in audit_list_r */
     uint64_t end;          /* the same */
+    /* The end of the last period in which the log was off, and that overlaps the filter's times;
+     * 0 = none. A period that lasts ends now. */
+    int64_t off_until_ns;
     /* private */
     struct bytes rows, offsets;
     struct map moves, directories, paths;

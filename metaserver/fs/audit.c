@@ -219,7 +219,8 @@ int op_audit_note(struct op *o, const struct msg_audit_note *m)
                                        .host = m->host,
                                        .key = m->key,
                                        .name = m->request,
-                                       .text = m->command});
+                                       .text = m->command,
+                                       .was_off = has_outcomes(o->fs) && !is_on(o->fs)});
     encode_done_r(o->reply, &(struct msg_done_r){.index = o->index,
                                                  .event = has_outcomes(o->fs) ? number : 0});
     return 0;

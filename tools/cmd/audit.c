@@ -419,6 +419,7 @@ static const char *filter_by_path(const struct arguments *a, struct audit_filter
 /* Says what the reader would otherwise take for "nothing has happened". Returns an exit code. */
 static int report_gaps(const struct audit_log *log, uint64_t from, bool is_continued, bool is_first)
 {
+    char when[TEXT_SIZE];
     int code = EXIT_GOOD;
     if (is_continued && log->first > from)
         code = complain_text(EXIT_PARTIAL,
@@ -430,8 +431,15 @@ static int report_gaps(const struct audit_log *log, uint64_t from, bool is_conti
                              "the audit log ends before event %llu, so the metadata was restored "
                              "from a backup, or this is another cluster",
                              (unsigned long long)from);
+    if (log->off_until_ns != 0 && log->is_on)
+        code = complain_text(
+            EXIT_PARTIAL,
+            "the audit log was off for a period that ended at %s, so events may be missing",
+            date_text(log->off_until_ns, when));
     if (!is_first)
         return code;
+    if (log->off_until_ns != 0)
+        code = EXIT_PARTIAL;
     if (!log->is_on)
         (void)complain_text(EXIT_GOOD, "the audit log is off, so changes are not being recorded\n"
                                        "  to turn it on: cairn config set audit_size 256MiB\n"

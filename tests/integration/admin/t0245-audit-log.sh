@@ -30,6 +30,9 @@ check "and finds the other name" followed "chmod  /moved/e"
 chmod 600 "$M/moved/unseen"
 check "a rename while the log was off does not mislead it" followed "chmod  /moved/unseen"
 kill $follower
+refuse "a query that overlaps that period says so" 6 "was off for a period" "$cairn" audit cairn:/moved/c --since 1h
+check "an earlier one does not" "$cairn" audit --until 1h
+check "nor a later one" wait_for 30 "$cairn" audit --since 1s
 
 touch "$M/report" && sync "$M"
 check "a program with the name of the NFS server changes a file" python3 -c "

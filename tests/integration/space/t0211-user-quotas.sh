@@ -132,6 +132,7 @@ check "the leader is killed again" eval '"$cairn" dev start "$leader" && "$cairn
 check "the next one has the names" says ' bob$' du --users
 refuse "a smaller log needs a confirmation" 7 "yes" "$cairn" config set audit_size 1K < /dev/null
 check "the log is turned off" "$cairn" config set audit_size off
+refuse "which makes an answer incomplete" 6 "log is off" "$cairn" audit --since 1h
 refuse "a smaller log then needs one, too" 7 "has kept" "$cairn" config set audit_size 100 < /dev/null
 check "but not one that has space for all events" "$cairn" config set audit_size 512K < /dev/null
 check "the metadata is sound" "$cairn" fsck
