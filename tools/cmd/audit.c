@@ -379,13 +379,21 @@ static void drop_extra_slashes(char *path)
     path[size] = '\0';
 }
 
+static bool has_dots(const char *path)
+{
+    const char *closed = fmt("%s/", path);
+    return strstr(closed, "/./") || strstr(closed, "/../");
+}
+
 /* Adds the directories on the way to `above`. A path that does not exist is no error, and leaves
- * *ret_inode alone. */
+ * *ret_inode alone. -ERR_NOT_DIR: it leads through a symbolic link. */
 static int resolve(struct blocking_client *b, const char *path, uint64_t *ret_inode,
                    struct map *above)
 {
     struct wire_attr attr = {.inode = ROOT_INODE};
     for (size_t size; *path == '/' && (size = strcspn(path + 1, "/")) > 0; path += 1 + size) {
+        if (S_ISLNK(attr.mode))
+            return -ERR_NOT_DIR;
         (void)map_put(above, attr.inode, above);
         int status = blocking_lookup(b, caller_self(), attr.inode, slice_of(path + 1, size), &attr);
         if (status != 0)
@@ -407,10 +415,17 @@ static const char *filter_by_path(const struct arguments *a, struct audit_filter
             "  write cairn:/PATH or a path inside a mount",
             a->words[0]);
     drop_extra_slashes(place->path);
+    if (has_dots(place->path))
+        die(EXIT_USAGE, "%s: events have plain paths; write it without . and ..", a->words[0]);
     f->path = place->path;
     size_t mark = scratch_mark();
     int status = resolve(open_session(cluster), f->path, &f->inode, above);
     scratch_release_to(mark); /* ends the session */
+    if (status == -ERR_NOT_DIR)
+        die(EXIT_USAGE,
+            "%s leads through a symbolic link, but events have plain paths; write the "
+            "path of the link's target, or of the link itself",
+            a->words[0]);
     if (status != 0)
         die_of(status, "%s", a->words[0]);
     return cluster;

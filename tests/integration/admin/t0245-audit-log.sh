@@ -43,4 +43,7 @@ file = os.open('$M/report', os.O_WRONLY); os.write(file, b'text'); os.fsync(file
 chmod 600 "$M/report" && sync "$M"
 users() { "$cairn" audit cairn:/report --action chmod,link,write | sed -E 's/^[^ ]+ [^ ]+  (.*) on .*  ([a-z]+)  .*/\2 by \1/' | paste -sd ,; }
 check "only root's own change names root" [ "$(users)" = "chmod by an NFS user,link by an NFS user,write by an NFS user,chmod by root" ]
+ln -s moved "$M/link" && sync "$M"
+for path in link/a top/../moved/a moved/./a; do refuse "cairn:/$path is refused" 2 "plain paths" "$cairn" audit "cairn:/$path"; done
+check "a path in a mount is resolved" eval '(cd "$M/link" && "$cairn" audit .; :) | grep "chmod  /moved/e"'
 check "the metadata is sound" "$cairn" fsck
