@@ -163,6 +163,15 @@ static bool sets_audit_size(const struct rpc_request *request)
            slice_equal(set.name, slice_str("audit_size"));
 }
 
+/* True for the notes by which services and timers report their work. The other notes silence a
+ * warning on an operator's word. */
+static bool is_routine_note(const struct rpc_request *request)
+{
+    struct msg_note_set note;
+    return request->code == MSG_note_set && decode_note_set(request->body, &note) == 0 &&
+           note.kind != NOTE_OFFSITE && note.kind != NOTE_CLOCK;
+}
+
 /* True if the request needs an event of its own. One command can send many requests with the
  * same code on its connection, and gets one event for them in each term. A mount and an old tool
  * name no command. Each of their requests then gets an event, except for the repeated steps of a
@@ -186,6 +195,8 @@ void auditing_note(struct metaserver *m, struct rpc_request *request)
     const struct rpc_remote *remote = request->remote;
     struct fs_client client = {.name = ""};
     if (!fs_audit(m->fs).is_on && !sets_audit_size(request))
+        return;
+    if (is_routine_note(request))
         return;
     if (remote->has_client_key)
         (void)fs_find_client(meta_view(m), &remote->identity.client, &client);

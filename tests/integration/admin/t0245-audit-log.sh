@@ -46,4 +46,7 @@ check "only root's own change names root" [ "$(users)" = "chmod by an NFS user,l
 ln -s moved "$M/link" && sync "$M"
 for path in link/a top/../moved/a moved/./a; do refuse "cairn:/$path is refused" 2 "plain paths" "$cairn" audit "cairn:/$path"; done
 check "a path in a mount is resolved" eval '(cd "$M/link" && "$cairn" audit .; :) | grep "chmod  /moved/e"'
+for word in done off; do
+    check "offsite $word is an event" eval '"$cairn" offsite $word && ("$cairn" audit --action admin; :) | grep "done: .*cairn offsite $word"'
+done
 check "the metadata is sound" "$cairn" fsck
