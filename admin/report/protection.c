@@ -327,7 +327,11 @@ static struct copy offsite_of(const struct report *r, const struct row *row)
             return no_copy("excluded");
     if (!note.lists_omissions || has_omissions)
         return copy_of_age(age_ms, "may be incomplete");
-    return copy_of_age(age_ms, age_ms > HEALTH_OFFSITE_OLD_MS ? "overdue" : NULL);
+    if (age_ms > HEALTH_OFFSITE_OLD_MS)
+        return copy_of_age(age_ms, "overdue");
+    bool may_be_new =
+        row->dir.placed_ns != 0 && mirrors_age_ms(r->status, row->dir.placed_ns) <= age_ms;
+    return copy_of_age(age_ms, may_be_new ? "may predate the directory" : NULL);
 }
 
 static bool has_own_snapshot(const struct report *r, uint64_t dir)

@@ -27,6 +27,20 @@ static uint64_t listed_dir_above(struct fs_view *v, const struct inode *dir)
     return at;
 }
 
+/* `placed_ns` of a dir_summary. No inode records when it got its name. But that changes the ctime
+ * of both the directory and its parent, so it was no later than the older of the two. */
+static int64_t placed_by(struct fs_view *v, const struct inode *dir)
+{
+    int64_t latest_ns = 0;
+    struct inode at = *dir, parent;
+    for (; at.number != ROOT_INODE && inode_get(v, at.parent, &parent) == 0; at = parent) {
+        int64_t named_ns = at.ctime_ns < parent.ctime_ns ? at.ctime_ns : parent.ctime_ns;
+        if (named_ns > latest_ns)
+            latest_ns = named_ns;
+    }
+    return latest_ns;
+}
+
 static void add_summary(struct fs_view *v, const struct inode *dir, const char *path,
                         struct totals totals, struct summaries *list)
 {
@@ -39,7 +53,8 @@ static void add_summary(struct fs_view *v, const struct inode *dir, const char *
                                   .layout = dir->layout,
                                   .cold_layout = fs_cold_rule_of(v, dir->number).layout,
                                   .quota = fs_quota_of(v, dir->number),
-                                  .arrived = h->entered > h->born ? h->entered : h->born};
+                                  .arrived = h->entered > h->born ? h->entered : h->born,
+                                  .placed_ns = placed_by(v, dir)};
     put_rec_dir_summary(&list->rows, &one);
     list->count++;
 }

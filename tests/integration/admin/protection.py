@@ -158,8 +158,18 @@ def offsite():
         assert cell['state'] == ('none' if old == '/scratch' else 'limited'), (new, cell)
         os.rename(mount + new, mount + old)
         subprocess.run(['sync', mount], check=True)
-        assert report()['/home']['offsite']['state'] == 'current'
+        assert report()['/archive']['offsite']['state'] == 'current'
     ok('a rename does not make an excluded directory look backed up')
+    fill('/scratch/big', 1)
+    cairn('offsite', 'done', '--except', '/scratch')
+    fill('/new', 1)
+    os.rename(f'{mount}/scratch/big', f'{mount}/big')
+    subprocess.run(['sync', mount], check=True)
+    states = {path: row['offsite']['state'] for path, row in report().items()}
+    assert [states[path] for path in ('/new', '/big', '/home', EXPORT)] == ['limited', 'limited', 'current', 'current'], states
+    for path in '/new', '/big':
+        shutil.rmtree(mount + path)
+    ok('a directory that has arrived after the backup is not current')
     fill('/home/cache', 1)
     cairn('offsite', 'done', '--except', '/home/cache')
     shutil.rmtree(f'{mount}/home/cache')
