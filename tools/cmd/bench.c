@@ -199,6 +199,27 @@ static void measure_client_link(struct bench *b, const struct key *key, const st
     b->is_partial = true;
 }
 
+/* True if the chosen disks of this one's server are all down, and it is the first of them. */
+static bool stands_for_down_server(const struct bench *b, const struct target *t)
+{
+    const struct shard_table *table = &b->d->table;
+    for (const struct target *u = table->targets; u < table->targets + table->target_count; u++) {
+        bool is_sibling = is_chosen(b, u) && strcmp(u->host, t->host) == 0;
+        if (is_sibling && (u->state == TARGET_UP || u < t))
+            return false;
+    }
+    return is_chosen(b, t);
+}
+
+static void report_down_server(struct bench *b, const struct target *t)
+{
+    struct row *row = add_row(&b->links);
+    (void)snprintf(row->name, sizeof row->name, "%.*s", (int)strcspn(t->name, "."), t->name);
+    (void)complain_text(EXIT_PARTIAL, "the link to %s was not measured (%s is down)", row->name,
+                        t->name);
+    b->is_partial = true;
+}
+
 static void measure_client(struct bench *b, const struct key *key)
 {
     unsigned count;
@@ -207,6 +228,9 @@ static void measure_client(struct bench *b, const struct key *key)
     for (unsigned i = 0; i < count; i++)
         if (is_chosen(b, servers[i]))
             measure_client_link(b, key, servers[i]);
+    for (unsigned i = 0; i < b->d->table.target_count; i++)
+        if (stands_for_down_server(b, &b->d->table.targets[i]))
+            report_down_server(b, &b->d->table.targets[i]);
 }
 
 static void measure_files(struct bench *b, uint64_t dir)

@@ -58,7 +58,8 @@ sync "$M" && admin config set background_bandwidth 1MiB > /dev/null && admin con
 check "no rebuild is shown before a failure" eval '! says "^rebuild" admin status'
 "$cairn" dev kill --dir "$D" c3 > /dev/null
 check "status shows the progress of a rebuild" wait_for 60 says "^rebuild +c3 +running +[1-9][0-9]?%" admin status
-check "and so does job ls" says "^- +rebuild c3 +running +[1-9][0-9]?%" admin job ls
+refuse "a client's bench names the server that is down" 6 "link to c3 was not measured" "$cairn" bench c3 --cluster /etc/cairn --time 50ms
+check "job ls shows the rebuild, too" says "^- +rebuild c3 +running +[1-9][0-9]?%" admin job ls
 admin config set background_bandwidth 1GiB > /dev/null
 check "until it is done" wait_for 60 eval '! says "^rebuild" admin status'
 "$cairn" dev kill --dir "$D" m1 > /dev/null
