@@ -221,7 +221,8 @@ static void handle(struct mount *m, const uint8_t *request, size_t size)
         m->watched = 0;
     if (write_backs_take_marker(m, request, size))
         return;
-    namer_note(m->namer, header.uid, header.gid);
+    if (!(m->flags & MS_RDONLY))
+        namer_note(m->namer, header.uid, header.gid);
     const struct timed_call *t = timing_begin(&m->calls, request, size, m->trace != NULL);
     if (t)
         barriers_on_request(&m->barriers, &t->barrier, t->began_us / 1000);

@@ -8,6 +8,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mount.h>
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
@@ -238,7 +239,8 @@ static bool may_have_dirty_pages(const struct mount *m, uint64_t inode)
 struct stat request_stat(const struct mount *m, const struct wire_attr *attr)
 {
     struct stat st = convert_stat(attr);
-    namer_note(m->namer, attr->uid, attr->gid);
+    if (!(m->flags & MS_RDONLY))
+        namer_note(m->namer, attr->uid, attr->gid);
     st.st_ino = request_shown_inode(m, attr->inode);
     st.st_size = (off_t)request_shown_size(m, attr->inode, (uint64_t)st.st_size);
     if (st.st_blocks == 0 && st.st_size > 0 && may_have_dirty_pages(m, attr->inode))

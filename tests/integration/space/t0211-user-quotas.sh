@@ -111,8 +111,19 @@ check "but no unsafe name" says ' 1514$' du --users
 check "nor one that the server contradicts" says ' 1$' du --users
 check "a quota can be set by that name" eval '"$cairn" quota set --user bob --size 7M && says "--user 1512 --size 7340032" config script'
 check "the audit log has the name and the uid" says 'bob \(uid 1512\) on lab \(key lab\) +create +/pub/named' audit --user bob
+reads_as() { # NAME:ID: a read-only mount on a host with this user lists the files, and stays for the next host's visit
+    echo "${1%:*}:x:${1#*:}:${1#*:}::/:/bin/sh" > "$work/passwd.ro" && mkdir "$work/ro"
+    work=$work cairn=$cairn unshare --mount bash -c 'cd "$work" && mount --bind passwd.ro /etc/passwd &&
+        CAIRN_KEY=$0 "$cairn" mount "$(paste -sd, "$CAIRN_DEV/metaservers")" ro -o ro || exit
+        ls -ln ro/pub; touch ro.ready; until [ -e ro.done ] || [ ! -e ro.ready ]; do sleep 0.1; done; "$cairn" umount ro' "$lab"
+}
+reads_as backup:1512 > /dev/null 2>&1 &
+reader=$!
+check "a read-only mount has another name for a user" wait_for 30 test -e "$work/ro.ready"
 check "a tenant has other names" host_with "$key" ' bobs in /office ' bob:1511
-check "which count only in its export" eval 'says " ann$" du --users && says "bob \(uid 1511\) on lab \(key office\)" audit --user 1511'
+touch "$work/ro.done" && wait $reader
+check "the read-only mount has reported nothing" says ' bob$' du --users
+check "the tenant's names count only in its export" eval 'says " ann$" du --users && says "bob \(uid 1511\) on lab \(key office\)" audit --user 1511'
 check "a name selects the events that show it" eval '! says office audit --user ann && says "key office" audit --user bob && says "key lab" audit --user bob'
 gone=$(cd "$M" && echo office/pub/named.*) && rm "$M/$gone" && sync "$M"
 check "also for a removed path" says "bob .uid 1511.* create" audit "cairn:/$gone" --user bob
