@@ -124,6 +124,41 @@ const char *owner_text(const struct owner_list *list, uint64_t owner,
     return ret_text;
 }
 
+/* True if the owner's address is the one that was set for its export, or for itself. The address
+ * of the same id outside the exports overrules that of the export. */
+static bool has_mail_of_export(const struct owner_list *list, const struct rec_owner_info *info)
+{
+    uint64_t fallback = owner_of(owner_export(info->owner), owner_kind(info->owner), OWNER_DEFAULT);
+    for (size_t i = 0; i < list->count; i++)
+        if (list->items[i].owner == fallback && slice_equal(list->items[i].own_mail, info->mail))
+            return true;
+    return info->own_mail.size > 0;
+}
+
+/* The hosts of an export choose their names. They must not reach arbitrary mailboxes at a domain
+ * that was set for the whole cluster, so the id must then have the same name outside the exports.
+ */
+const char *owner_find_mailbox(const struct owner_list *list, const struct rec_owner_info *info,
+                               char ret_name[OWNER_NAME_SIZE])
+{
+    char outside[OWNER_NAME_SIZE];
+    enum name_source source = owner_name(&list->names, info->owner, ret_name);
+    if (source == NAME_UNKNOWN)
+        return "no host has reported a name for this ID";
+    if (source == NAME_DISPUTED)
+        return "the hosts have different names for this ID";
+    if (strpbrk(ret_name, "@,"))
+        return "this name cannot be part of an address";
+    if (owner_export(info->owner) == 0)
+        return NULL;
+    uint64_t same_id = owner_of(0, owner_kind(info->owner), owner_id(info->owner));
+    bool is_same_person =
+        name_is_known(owner_name(&list->names, same_id, outside)) && strcmp(outside, ret_name) == 0;
+    if (is_same_person || has_mail_of_export(list, info))
+        return NULL;
+    return "only the export knows this name, and no domain was set with --export";
+}
+
 /* ---- output ---- */
 
 bool owner_is_used(const struct rec_owner_info *o)

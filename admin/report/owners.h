@@ -50,4 +50,9 @@ json_t *owner_json(const struct owner_list *list, const struct rec_owner_info *o
 void owners_print(const struct owner_list *list, enum owner_kind kind,
                   bool (*is_shown)(const struct rec_owner_info *o), bool is_json);
 
+/* Finds the name that goes before the "@example.org" in info->mail. Returns NULL, or the reason why
+ * there is none. */
+const char *owner_find_mailbox(const struct owner_list *list, const struct rec_owner_info *info,
+                               char ret_name[OWNER_NAME_SIZE]);
+
 #endif

@@ -175,41 +175,6 @@ static void look_at_directory(struct round *r, const struct rec_quota_info *info
     warn(r, &q, to, subject);
 }
 
-/* True if the owner's address was set for its export, or for itself. */
-static bool has_mail_of_export(const struct owner_list *list, const struct rec_owner_info *info)
-{
-    uint64_t fallback = owner_of(owner_export(info->owner), owner_kind(info->owner), OWNER_DEFAULT);
-    for (size_t i = 0; i < list->count; i++)
-        if (list->items[i].owner == fallback && list->items[i].own_mail.size > 0)
-            return true;
-    return info->own_mail.size > 0;
-}
-
-/* Finds the name that goes before "@example.org". Returns NULL, or the reason why there is none.
- * The hosts of an export choose their names. They must not reach arbitrary mailboxes at a domain
- * that was set for the whole cluster, so the id must then have the same name outside the exports.
- */
-static const char *find_mailbox(const struct owner_list *list, const struct rec_owner_info *info,
-                                char ret_name[OWNER_NAME_SIZE])
-{
-    char outside[OWNER_NAME_SIZE];
-    enum name_source source = owner_name(&list->names, info->owner, ret_name);
-    if (source == NAME_UNKNOWN)
-        return "no host has reported a name for this ID";
-    if (source == NAME_DISPUTED)
-        return "the hosts have different names for this ID";
-    if (strpbrk(ret_name, "@,"))
-        return "this name cannot be part of an address";
-    if (owner_export(info->owner) == 0)
-        return NULL;
-    uint64_t same_id = owner_of(0, owner_kind(info->owner), owner_id(info->owner));
-    bool is_same_person =
-        name_is_known(owner_name(&list->names, same_id, outside)) && strcmp(outside, ret_name) == 0;
-    if (is_same_person || has_mail_of_export(list, info))
-        return NULL;
-    return "only the export knows this name, and no domain was set with --export";
-}
-
 /* The address "@example.org" stands for NAME@example.org. */
 static void look_at_owner(struct round *r, const struct owner_list *list,
                           const struct rec_owner_info *info)
@@ -221,7 +186,7 @@ static void look_at_owner(struct round *r, const struct owner_list *list,
     (void)snprintf(q.id, sizeof q.id, "owner %llu", (unsigned long long)info->owner);
     if (!is_due(r, &q))
         return;
-    const char *obstacle = q.mail.data[0] == '@' ? find_mailbox(list, info, name) : NULL;
+    const char *obstacle = q.mail.data[0] == '@' ? owner_find_mailbox(list, info, name) : NULL;
     (void)snprintf(to, sizeof to, "%s%.*s", name, (int)q.mail.size, (const char *)q.mail.data);
     (void)snprintf(subject, sizeof subject, "%s %s",
                    owner_kind(info->owner) == OWNER_USER ? "user" : "group",

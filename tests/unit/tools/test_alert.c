@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "tests/unit/tools/test_tools.h"
+#include "admin/report/owners.h"
 #include "services/alert/message.h"
 #include "services/alert/settings.h"
 #include "admin/report/senders.h"
@@ -232,7 +233,22 @@ static void an_old_alert_does_not_cover_a_new_problem(void)
     end();
 }
 
+static void a_tenant_chooses_no_mailbox_outside(void)
+{
+    char name[OWNER_NAME_SIZE];
+    struct rec_owner_name stated = {.owner = owner_of(1, OWNER_USER, 71611),
+                                    .name = slice_str("ceo")};
+    struct rec_owner_info owners[] = {{.owner = stated.owner, .mail = slice_str("@office.example")},
+                                      {.owner = owner_of(1, OWNER_USER, OWNER_DEFAULT),
+                                       .own_mail = slice_str("@office.example")}};
+    struct owner_list list = {.items = owners, .count = 2, .names = {.items = &stated, .count = 1}};
+    CU_ASSERT_PTR_NULL(owner_find_mailbox(&list, &owners[0], name));
+    owners[0].mail = slice_str("@example.org"); /* as set for this uid in the whole cluster */
+    CU_ASSERT_PTR_NOT_NULL(owner_find_mailbox(&list, &owners[0], name));
+}
+
 #define TESTS(T)                                 \
+    T(a_tenant_chooses_no_mailbox_outside)       \
     T(an_old_alert_does_not_cover_a_new_problem) \
     T(each_change_gives_one_alert)               \
     T(notes_and_blips_give_none)                 \
