@@ -77,8 +77,7 @@ static struct audit_user user_of_uid(struct audit_users *users, const struct rec
         *user = unnamed(uid);
         user->source = owner_name(&users->names, owner, user->name);
     }
-    bool is_guess = export_id != 0 && user->source == NAME_LOCAL;
-    return is_guess ? unnamed(uid) : *user;
+    return *user;
 }
 
 /* The event of a command names its user by a text, which is a name or a uid. */

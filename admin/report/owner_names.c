@@ -4,7 +4,8 @@
  * - A reported name that has replaced another counts only after SETTLE_NS. Mounts repeat the names
  *   of their active users, so while two hosts disagree, neither name gets that old.
  * - Outside the exports, this host is one more witness, and must not contradict the mounts.
- * - An export has its own users. This host's name is used only for an id without a report. */
+ * - An export has its own users. This host's name for one of them is shown only if the owners come
+ *   from a mount of this host. */
 #include "admin/report/owner_names.h"
 
 #include <grp.h>
@@ -118,6 +119,12 @@ static bool find_local_id(enum owner_kind kind, const char *name, uint32_t *ret_
 
 /* ---- both together ---- */
 
+/* True if this host's accounts apply to the owner. Root has the same name everywhere. */
+static bool has_local_accounts(const struct owner_names *names, uint64_t owner)
+{
+    return owner_export(owner) == 0 || owner_id(owner) == 0 || names->is_for_own_mount;
+}
+
 /* Leaves `ret_name` undefined unless the name is known. */
 static enum name_source find_name(const struct owner_names *names, uint64_t owner,
                                   char ret_name[OWNER_NAME_SIZE])
@@ -127,7 +134,7 @@ static enum name_source find_name(const struct owner_names *names, uint64_t owne
         return NAME_DISPUTED;
     bool is_local = find_local_name(owner, ret_name);
     if (!report)
-        return is_local ? NAME_LOCAL : NAME_UNKNOWN;
+        return is_local && has_local_accounts(names, owner) ? NAME_LOCAL : NAME_UNKNOWN;
     if (is_local && slice_equal(report->name, slice_str(ret_name)))
         return NAME_AGREED;
     if (is_local && owner_export(owner) == 0)

@@ -12,6 +12,7 @@ struct owner_names {
     struct rec_owner_name *items; /* in the order of their owners; texts point into `rows` */
     size_t count;
     struct bytes rows;
+    bool is_for_own_mount; /* the owners are users of this host, also those in an export */
 };
 
 /* Fetches the first `count_max` names, or a few more. An older release has none. Release the names

@@ -334,6 +334,7 @@ static void fetch_in_mount(const char *word, struct limits *limits, struct owner
     if (status != 0)
         die_of(status, "%s", word);
     struct slice at = bytes_slice(&limits->owners);
+    owners->names.is_for_own_mount = true;
     owners->items = xcalloc(limits->owner_count + 1, sizeof *owners->items);
     while (rec_owner_info_next(&at, &owners->items[owners->count]))
         owners->count++;

@@ -68,6 +68,10 @@ refuse "also from another client" 7 "all writes" "$cairn" client add other --onl
 check "one that fits does not" eval '"$cairn" client add office --only /office --space 8M < /dev/null > /dev/null'
 sees_space() { "${keyless[@]}" 1502 "$work/cairn" quota ls "$third" | grep -E "export uses 4\.. MiB of 8.0 MiB"; }
 check "a user sees that space" wait_for 20 sees_space
+check "with the name that their host has" eval '"${keyless[@]}" 1 "$work/cairn" quota ls "$third" --users | grep " $(id -nu 1) in "'
+"$as" 2 touch "$M/office/empty" && sync "$M" # a system account that the tenant has not seen
+check "which a server does not assume for the export" says ' 2 in /office$' du --users
+rm "$M/office/empty"
 check "and their limit in the export" eval '"${keyless[@]}" 1502 "$work/cairn" quota ls "$third" --users -o json | grep "\"bytes_max\": 2097152"'
 
 for place in "$M" cairn:/; do
