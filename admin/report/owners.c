@@ -143,6 +143,10 @@ const char *owner_find_mailbox(const struct owner_list *list, const struct rec_o
 {
     char outside[OWNER_NAME_SIZE];
     enum name_source source = owner_name(&list->names, info->owner, ret_name);
+    uint64_t same_id = owner_of(0, owner_kind(info->owner), owner_id(info->owner));
+    bool has_outside_name = name_is_known(owner_name(&list->names, same_id, outside));
+    if (source == NAME_UNKNOWN && has_outside_name)
+        return "only hosts that are not bound to this export have a name for this ID";
     if (source == NAME_UNKNOWN)
         return "no host has reported a name for this ID";
     if (source == NAME_DISPUTED)
@@ -151,9 +155,7 @@ const char *owner_find_mailbox(const struct owner_list *list, const struct rec_o
         return "this name cannot be part of an address";
     if (owner_export(info->owner) == 0)
         return NULL;
-    uint64_t same_id = owner_of(0, owner_kind(info->owner), owner_id(info->owner));
-    bool is_same_person =
-        name_is_known(owner_name(&list->names, same_id, outside)) && strcmp(outside, ret_name) == 0;
+    bool is_same_person = has_outside_name && strcmp(outside, ret_name) == 0;
     if (is_same_person || has_mail_of_export(list, info))
         return NULL;
     return "only the export knows this name, and no domain was set with --export";

@@ -245,6 +245,8 @@ static void a_tenant_chooses_no_mailbox_outside(void)
     CU_ASSERT_PTR_NULL(owner_find_mailbox(&list, &owners[0], name));
     owners[0].mail = slice_str("@example.org"); /* as set for this uid in the whole cluster */
     CU_ASSERT_PTR_NOT_NULL(owner_find_mailbox(&list, &owners[0], name));
+    stated.owner = owner_of(0, OWNER_USER, 71611);
+    CU_ASSERT_PTR_NOT_NULL(strstr(owner_find_mailbox(&list, &owners[0], name), "not bound"));
 }
 
 #define TESTS(T)                                 \
