@@ -3,6 +3,7 @@
  *
  * - A reported name that has replaced another counts only after SETTLE_NS. Mounts repeat the names
  *   of their active users, so while two hosts disagree, neither name gets that old.
+ * - A name has left an id if mounts still report it for another id UNUSED_NS later.
  * - Outside the exports, this host is one more witness, and must not contradict the mounts.
  * - An export has its own users. This host's name for one of them is shown only if the owners come
  *   from a mount of this host. */
@@ -21,6 +22,7 @@
 
 enum { ENTRY_SIZE = 1 << 20 }; /* for an entry of the group database, with all its members */
 #define SETTLE_NS (INT64_C(86400) * 1000000000) /* most users are active once a day */
+#define UNUSED_NS (SETTLE_NS + SETTLE_NS / 4)   /* the same, plus the error of a row's seen_ns */
 
 /* ---- reported names ---- */
 
@@ -180,19 +182,35 @@ bool owner_name_is_used(const struct owner_names *names, enum owner_kind kind, c
     return find_local_id(kind, name, &(uint32_t){0});
 }
 
+/* When a mount has last reported the name for any id in the export; 0 = never. */
+static int64_t last_seen_ns(const struct owner_names *names, uint16_t export_id,
+                            enum owner_kind kind, const char *name)
+{
+    int64_t last_ns = 0;
+    for (size_t i = 0; i < names->count; i++) {
+        const struct rec_owner_name *n = &names->items[i];
+        bool is_peer = owner_export(n->owner) == export_id && owner_kind(n->owner) == kind;
+        if (is_peer && slice_equal(n->name, slice_str(name)) && n->seen_ns > last_ns)
+            last_ns = n->seen_ns;
+    }
+    return last_ns;
+}
+
 /* Finds up to two owners that some host calls by this name, and returns their number. */
 static unsigned find_bearers(const struct owner_names *names, uint16_t export_id,
                              enum owner_kind kind, const char *name, uint64_t ret_owners[2])
 {
     unsigned count = 0;
     uint32_t id;
+    int64_t used_since_ns = last_seen_ns(names, export_id, kind, name) - UNUSED_NS;
     for (size_t i = 0; i < names->count && count < 2; i++) {
         const struct rec_owner_name *n = &names->items[i];
         if (owner_export(n->owner) != export_id || owner_kind(n->owner) != kind)
             continue;
         bool is_rival = slice_equal(n->former, slice_str(name)) &&
                         owner_name_may_differ(names, n->owner, wall_now_ns());
-        if (is_rival || slice_equal(n->name, slice_str(name)))
+        bool is_bearer = slice_equal(n->name, slice_str(name)) && n->seen_ns >= used_since_ns;
+        if (is_rival || is_bearer)
             ret_owners[count++] = n->owner;
     }
     bool has_say = count == 0 || (count == 1 && export_id == 0);

@@ -95,7 +95,7 @@ void clients_on_names(struct metaserver *m, struct rpc_request *take_request)
     else if (decode_owner_names_report(take_request->body, &report) != 0 ||
              !owner_names_are_valid(&report, export_of(key.root)))
         rpc_reply_error(take_request, -ERR_INVALID, NULL, NULL);
-    else if (owner_names_have_news(meta_view(m), &report))
+    else if (owner_names_have_news(meta_view(m), &report, meta_time_ns(m)))
         changes_on_request(m, take_request);
     else
         rpc_answer(take_request, MESSAGE(done_r));

@@ -2,7 +2,8 @@
  *
  * The newest report wins, but a row remembers when its name was last replaced. Readers distrust a
  * name for a while after that (admin/report/owner_names.c). So the table need not know which host
- * has said what. */
+ * has said what. A row also remembers roughly when it was last reported, so that readers can tell
+ * a name that has moved to another id from one that two hosts use. */
 #include "metaserver/fs/quotas/owner_names.h"
 
 #include "metaserver/fs/state.h"
@@ -13,6 +14,9 @@ enum {
     EXPORT_PREFIX = 4,     /* the table's byte, and the bytes of an owner down to its export */
     LIST_NAMES_MAX = 2048, /* in one reply: 300 KB at most */
 };
+
+/* A repeated name is logged again after this time. */
+#define REFRESH_NS (INT64_C(6) * 3600 * 1000000000)
 
 static bool is_valid(const struct rec_owner_name *n)
 {
@@ -25,7 +29,7 @@ bool owner_names_are_valid(const struct msg_owner_names_report *m, uint16_t expo
 {
     struct rec_owner_name n;
     for (struct slice at = m->names.raw; rec_owner_name_next(&at, &n);) {
-        bool has_history = n.former.size > 0 || n.changed_ns != 0;
+        bool has_history = n.former.size > 0 || n.changed_ns != 0 || n.seen_ns != 0;
         if (!is_valid(&n) || has_history || owner_export(n.owner) != export_id)
             return false;
     }
@@ -48,11 +52,18 @@ static bool find(struct fs_view *v, uint64_t owner, struct rec_owner_name *ret)
            view_fail(v, owner_name_unpack(key_slice(&key), value, ret)) == 0;
 }
 
-bool owner_names_have_news(struct fs_view *v, const struct msg_owner_names_report *m)
+static bool needs_refresh(const struct rec_owner_name *row, int64_t now_ns)
+{
+    return row->seen_ns < now_ns - REFRESH_NS || row->seen_ns > now_ns + REFRESH_NS;
+}
+
+bool owner_names_have_news(struct fs_view *v, const struct msg_owner_names_report *m,
+                           int64_t now_ns)
 {
     struct rec_owner_name n, old;
     for (struct slice at = m->names.raw; rec_owner_name_next(&at, &n);)
-        if (!find(v, n.owner, &old) || !slice_equal(old.name, n.name))
+        if (!find(v, n.owner, &old) || !slice_equal(old.name, n.name) ||
+            needs_refresh(&old, now_ns))
             return true;
     return false;
 }
@@ -85,14 +96,21 @@ int op_owner_names_report(struct op *o, const struct msg_owner_names_report *m)
         return -ERR_INVALID;
     if (o->check_only)
         return 0;
-    unsigned free_count = count_free(o->view, owner_export(n.owner));
+    bool has_counted = false;
+    unsigned free_count = 0;
     for (at = m->names.raw; rec_owner_name_next(&at, &n);) {
-        bool has_name = find(o->view, n.owner, &old);
-        if (has_name && !slice_equal(old.name, n.name)) {
-            n.former = old.name;
-            n.changed_ns = o->now_ns;
+        n.seen_ns = o->now_ns;
+        if (find(o->view, n.owner, &old)) {
+            bool is_same = slice_equal(old.name, n.name);
+            n.former = is_same ? old.former : old.name;
+            n.changed_ns = is_same ? old.changed_ns : o->now_ns;
             put(o->fs, &n);
-        } else if (!has_name && free_count > 0) {
+            continue;
+        }
+        if (!has_counted)
+            free_count = count_free(o->view, owner_export(n.owner));
+        has_counted = true;
+        if (free_count > 0) {
             free_count--;
             put(o->fs, &n);
         }

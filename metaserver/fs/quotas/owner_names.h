@@ -15,8 +15,9 @@ enum {
 /* True if the report is short enough, and has only valid names of owners of this export. Root and
  * the default cannot be named. */
 bool owner_names_are_valid(const struct msg_owner_names_report *m, uint16_t export_id);
-/* True if a name of the report is not the stored one. */
-bool owner_names_have_news(struct fs_view *v, const struct msg_owner_names_report *m);
+/* True if a name of the report is not the stored one, or was last logged hours ago. */
+bool owner_names_have_news(struct fs_view *v, const struct msg_owner_names_report *m,
+                           int64_t now_ns);
 /* Reads an OWNER_NAMES row. The texts point into `value`. -ERR_CORRUPT. */
 int owner_name_unpack(struct slice key, struct slice value, struct rec_owner_name *ret);
 

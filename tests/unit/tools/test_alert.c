@@ -249,7 +249,25 @@ static void a_tenant_chooses_no_mailbox_outside(void)
     CU_ASSERT_PTR_NOT_NULL(strstr(owner_find_mailbox(&list, &owners[0], name), "not bound"));
 }
 
+static void a_name_moves_to_its_new_uid(void)
+{
+    const int64_t hour_ns = INT64_C(3600000000000);
+    uint64_t owner = 0;
+    struct err_text why;
+    struct rec_owner_name rows[] = {
+        {.owner = owner_of(1, OWNER_USER, 71511), .name = slice_str("ann"), .seen_ns = hour_ns},
+        {.owner = owner_of(1, OWNER_USER, 71711),
+         .name = slice_str("ann"),
+         .seen_ns = 30 * hour_ns}};
+    struct owner_names names = {.items = rows, .count = 2};
+    CU_ASSERT_EQUAL(owner_parse(&names, 1, OWNER_USER, "ann", &owner, &why), -ERR_CONFIG);
+    rows[1].seen_ns += 2 * hour_ns;
+    CU_ASSERT_EQUAL(owner_parse(&names, 1, OWNER_USER, "ann", &owner, &why), 0);
+    CU_ASSERT_EQUAL(owner, rows[1].owner);
+}
+
 #define TESTS(T)                                 \
+    T(a_name_moves_to_its_new_uid)               \
     T(a_tenant_chooses_no_mailbox_outside)       \
     T(an_old_alert_does_not_cover_a_new_problem) \
     T(each_change_gives_one_alert)               \

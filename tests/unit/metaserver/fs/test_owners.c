@@ -331,6 +331,14 @@ static void a_name_remembers_its_change(void)
     CU_ASSERT(slice_equal(name_of(USER(ANN)).former, S("ann")) &&
               name_of(USER(ANN)).changed_ns != 0);
     CU_ASSERT_EQUAL(name_of(GROUP(ANN)).owner, 0);
+
+    struct bytes raw = {0};
+    put_rec_owner_name(&raw, &(struct rec_owner_name){.owner = USER(ANN), .name = S("eve")});
+    struct msg_owner_names_report again = {.names = {.count = 1, .raw = bytes_slice(&raw)}};
+    int64_t seen_ns = name_of(USER(ANN)).seen_ns, hour_ns = INT64_C(3600000000000);
+    CU_ASSERT(seen_ns != 0 && !owner_names_have_news(m.view, &again, seen_ns + hour_ns));
+    CU_ASSERT(owner_names_have_news(m.view, &again, seen_ns + 7 * hour_ns));
+    bytes_release(&raw);
     end();
 }
 
