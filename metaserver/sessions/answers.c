@@ -70,21 +70,52 @@ static bool hold_up_or_lease(struct metaserver *m, const struct query_answer *a,
 
 /* ---- on the loop ---- */
 
-/* Completes a reply to quota_near with the export's space, which the state machine does not
- * know. */
-static void add_export_space(const struct metaserver *m, struct slice request, struct bytes *out)
+/* Drops the quotas outside the export, which would show a tenant what others store. The reply's
+ * list then points into `kept`. */
+static void hide_outer_quotas(uint16_t export_id, struct msg_quota_list_r *r, struct bytes *kept)
+{
+    struct rec_quota_info q;
+    for (struct slice at = r->quotas.raw; rec_quota_info_next(&at, &q);) {
+        if (export_of(q.dir) == export_id) {
+            put_rec_quota_info(kept, &q);
+        } else {
+            r->quotas.count--;
+            r->has_outer_quota = true;
+        }
+    }
+    r->quotas.raw = bytes_slice(kept);
+}
+
+/* True if the sender's key is bound to an export, or has just been revoked. */
+static bool is_tenant(struct metaserver *m, const struct rpc_remote *remote)
+{
+    struct fs_client key;
+    if (!remote->has_client_key)
+        return false;
+    return fs_find_client(meta_view(m), &remote->identity.client, &key) != 0 ||
+           export_of(key.root) != 0;
+}
+
+/* Completes a reply to quota_near by what the state machine does not know: the sender's key, and
+ * the export's space. */
+static void complete_quotas(struct metaserver *m, const struct rpc_request *request,
+                            struct bytes *out)
 {
     struct msg_quota_near ask;
     struct msg_quota_list_r r;
-    struct bytes whole = {0};
-    if (decode_quota_near(request, &ask) != 0 || decode_quota_list_r(bytes_slice(out), &r) != 0)
+    struct bytes whole = {0}, kept = {0};
+    if (decode_quota_near(request->body, &ask) != 0 ||
+        decode_quota_list_r(bytes_slice(out), &r) != 0)
         return;
+    if (is_tenant(m, request->remote))
+        hide_outer_quotas(export_of(ask.top), &r, &kept);
     const struct export_space *space = map_get(&m->export_spaces, export_of(ask.top));
-    if (!space)
-        return;
-    r.space = space->limit;
-    r.space_used = space->used;
+    if (space) {
+        r.space = space->limit;
+        r.space_used = space->used;
+    }
     encode_quota_list_r(&whole, &r);
+    bytes_release(&kept);
     bytes_release(out);
     *out = whole;
 }
@@ -98,7 +129,7 @@ static bool run(struct metaserver *m, struct query_answer *a, struct bytes *out,
         a->status =
             fs_query(m->fs, meta_view(m), a->request->code, a->request->body, &a->code, out);
         if (a->status == 0 && a->request->code == MSG_quota_near)
-            add_export_space(m, a->request->body, out);
+            complete_quotas(m, a->request, out);
         a->body = bytes_slice(out);
         meta_note_status(m, a->status);
     }

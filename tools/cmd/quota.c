@@ -338,6 +338,10 @@ static void fetch_in_mount(const char *word, struct limits *limits, struct owner
     owners->items = xcalloc(limits->owner_count + 1, sizeof *owners->items);
     while (rec_owner_info_next(&at, &owners->items[owners->count]))
         owners->count++;
+    if (limits->has_outer_quota)
+        (void)complain_text(
+            EXIT_GOOD,
+            "a quota above this export also applies; ask your administrator for its limit");
     if (limits->lacks_groups)
         (void)complain_text(EXIT_GOOD, "you are in too many groups to list the quotas of all");
 }

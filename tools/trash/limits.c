@@ -50,6 +50,7 @@ static void add_page(const struct trash_top *top, struct msg_quota_list_r page,
     bytes_append(&limits->owners, page.owners.raw.data, page.owners.raw.size);
     limits->owner_count += page.owners.count;
     limits->lacks_groups |= page.lacks_groups != 0;
+    limits->has_outer_quota |= page.has_outer_quota != 0;
     limits->space = page.space;
     limits->space_used = page.space_used;
 }

@@ -10,7 +10,7 @@ struct limits {
     struct bytes dirs;   /* records quota_info, with absolute paths */
     struct bytes owners; /* records owner_info: the caller's user and groups that have a limit */
     uint32_t owner_count;
-    bool lacks_groups; /* these three as in quota_list_r */
+    bool lacks_groups, has_outer_quota; /* these four as in quota_list_r */
     uint64_t space, space_used;
 };
 

@@ -100,14 +100,15 @@ struct surroundings {
     bool lacks_groups;
 };
 
-/* True if the quota is at or above `top`, in the same export. Its path then becomes one "/.." for
- * each level, so that the caller learns no name above `top`. */
+/* True if the quota is at or above `top`. Its path then becomes one "/.." for each level, so that
+ * the caller learns no name above `top`. The leader hides those outside the export of the caller's
+ * key (sessions/answers.c). */
 static bool name_if_above(const struct surroundings *s, struct fs_quota *q)
 {
     unsigned levels = 0;
     while (levels < s->count && s->above[levels] != q->dir)
         levels++;
-    if (levels == s->count || export_of(q->dir) != export_of(s->above[0]))
+    if (levels == s->count)
         return false;
     memset(q->path, 0, sizeof q->path);
     while (levels-- > 0)

@@ -73,6 +73,11 @@ check "with the name that their host has" eval '"${keyless[@]}" 1 "$work/cairn" 
 check "which a server does not assume for the export" says ' 2 in /office$' du --users
 rm "$M/office/empty"
 check "and their limit in the export" eval '"${keyless[@]}" 1502 "$work/cairn" quota ls "$third" --users -o json | grep "\"bytes_max\": 2097152"'
+"$cairn" quota set cairn:/ --size 7T > /dev/null
+check "an unbound host sees a quota above the export" eval '"${keyless[@]}" 1502 "$work/cairn" quota ls "$M/office" | grep "7.0 TiB"'
+check "a tenant learns only that there is one" eval '"${keyless[@]}" 1502 "$work/cairn" quota ls "$third" > "$work/said" 2>&1 &&
+    grep "above this export" "$work/said" && ! grep TiB "$work/said"'
+"$cairn" quota rm cairn:/ > /dev/null
 
 for place in "$M" cairn:/; do
     check "du of $place has depth and order" equal "$("$cairn" du "$place" --depth 1 --sort disk | awk 'NR > 1 { print $3, $NF }' | xargs)" "184.0 / 180.0 /pub 4.0 /office"
