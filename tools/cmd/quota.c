@@ -311,6 +311,9 @@ static void fetch_all(const struct arguments *a, struct bytes *rows, struct owne
     /* An older release, or a key without names, may refuse this list. */
     if (option_given(a, "users") || option_given(a, "groups"))
         die_if_error(status, &why);
+    else if (status != 0 && !a->is_json)
+        (void)complain_text(EXIT_GOOD, "the quotas of users and groups are not listed: %s",
+                            why.text);
 }
 
 static void release_limits(void *limits)

@@ -33,6 +33,8 @@ check "df shows each user that limit" equal "$("$as" 1502 df -B1M --output=size,
 check "root has no limit" dd if=/dev/zero of="$M/pub/roots" bs=1M count=40 conv=fsync
 check "du names the users, the largest first" equal "$("$cairn" du --users | awk 'NR > 1 { print $1, $3, $NF }' | xargs)" "40.0 80.0 root 30.0 60.0 1502 20.0 40.0 1501"
 check "quota ls has them" says '30.0 MiB +100 +100% +1502$' quota ls
+watch=$("$cairn" client add monitor --watch --print-key 2> /dev/null)
+check "or says that its key cannot see them" eval 'CAIRN_KEY=$watch "$cairn" quota ls -C "$(paste -sd, "$D/metaservers")" 2>&1 | grep "groups are not listed"'
 check "and so has the script of the settings" says "quota set --user default --size 20971520 --files 100" config script
 check "rm frees the quota at once" "$as" 1501 sh -c "cd '$M/pub' && rm 1501.? && head -c 20M /dev/zero > 1501.new && sync 1501.new"
 refuse "a restore must fit" 6 "quota of its user 1501" "$cairn" trash restore "$M/pub/1501.a"
