@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/base/conf.h"
+#include "common/base/wall.h"
 #include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
@@ -78,6 +79,13 @@ static struct audit_user user_of_uid(struct audit_users *users, const struct rec
         user->source = owner_name(&users->names, owner, user->name);
     }
     return *user;
+}
+
+struct audit_user audit_user_on_host(struct audit_users *users, struct slice key, uint32_t uid)
+{
+    struct rec_audit_event without_inode = {
+        .kind = AUDIT_ADMIN, .key = key, .time_ns = wall_now_ns()};
+    return user_of_uid(users, &without_inode, uid);
 }
 
 /* The event of a command names its user by a text, which is a name or a uid. */

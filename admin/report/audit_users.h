@@ -27,5 +27,7 @@ struct audit_user {
 int audit_users_fetch(struct blocking_client *b, struct audit_users *users, struct err_text *why);
 void audit_users_release(struct audit_users *users);
 struct audit_user audit_user_of(struct audit_users *users, const struct rec_audit_event *e);
+/* The same for a uid that is active now, on a host whose key has this name; "" = a server's key. */
+struct audit_user audit_user_on_host(struct audit_users *users, struct slice key, uint32_t uid);
 
 #endif

@@ -9,6 +9,7 @@
 #include "admin/text/json.h"
 #include "tools/cli/ask.h"
 #include "tools/cmd/commands.h"
+#include "admin/report/audit_users.h"
 #include "admin/report/clocks.h"
 #include "admin/report/sessions.h"
 
@@ -28,6 +29,7 @@ struct row {
     struct rec_session_info session;
     uint64_t interval_ms;   /* 0 = the session has told nothing new, and has no rates */
     struct wire_load added; /* in that interval */
+    const char *user_name;  /* as mounts have reported it for the busiest uid; or NULL */
 };
 
 /* ---- rates ---- */
@@ -132,8 +134,9 @@ static const char *busiest_text(const struct row *r)
     if (s->busiest_uid == UINT32_MAX || latency_count(&r->added.latency) == 0)
         return "-";
     char *text = scratch(TABLE_CELL_MAX);
-    int used = snprintf(text, TABLE_CELL_MAX, s->busiest_file.size ? "uid %u  " : "uid %u",
-                        s->busiest_uid);
+    const char *name = r->user_name ? fmt(" (%.32s)", r->user_name) : "";
+    int used = snprintf(text, TABLE_CELL_MAX, "uid %u%s%s", s->busiest_uid, name,
+                        s->busiest_file.size ? "  " : "");
     (void)escape_text(s->busiest_file, text + used, TABLE_CELL_MAX - (size_t)used);
     return text;
 }
@@ -181,16 +184,33 @@ struct top {
     struct sample now, before;
 };
 
+/* A key that may not see names leaves the rows with their uids. */
+static void name_users(struct blocking_client *b, struct row *rows, unsigned count)
+{
+    struct audit_users users = {.names = {.count = 0}};
+    if (audit_users_fetch(b, &users, &(struct err_text){""}) != 0)
+        return;
+    for (struct row *r = rows; r < rows + count; r++) {
+        struct audit_user user =
+            audit_user_on_host(&users, r->session.client, r->session.busiest_uid);
+        if (user.source == NAME_REPORTED || user.source == NAME_AGREED)
+            r->user_name = fmt("%s", user.name);
+    }
+    audit_users_release(&users);
+}
+
 static void print_rates(const struct top *t)
 {
     size_t mark = scratch_mark();
     struct row *rows = rows_of(&t->now, &t->before, t->every_s);
-    if (!t->is_json)
+    if (!t->is_json) {
+        name_users(t->client, rows, t->now.list.sessions.count);
         print_table(rows, t->now.list.sessions.count);
-    else if (t->repeats)
+    } else if (t->repeats) {
         json_print_line(as_json(&t->now.list, rows));
-    else
+    } else {
         json_print(as_json(&t->now.list, rows));
+    }
     scratch_release_to(mark);
 }
 

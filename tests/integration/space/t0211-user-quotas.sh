@@ -118,6 +118,10 @@ host_with() { # KEY PATTERN NAME:ID...
 lab=$("$cairn" client add lab --print-key 2> /dev/null)
 check "a client reports users and groups" host_with "$lab" ' anns ' ann:1511 bob:1512 cy:1513 'e<v>e:1514' other:1
 check "which a server then shows" eval 'says " ann$" du --users && says " anns$" du --groups && says "\"name\": \"bob\"" du --users -o json'
+"$as" 1512 sh -c "until [ -e '$work/idle' ]; do echo x > '$M/pub/busy' && sync '$M/pub/busy'; sleep 0.1; done" &
+busy=$!
+check "also in top" wait_for 30 says 'uid 1512 \(bob\)' top
+touch "$work/idle" && wait $busy
 check "but no unsafe name" says ' 1514$' du --users
 check "nor one that the server contradicts" says ' 1$' du --users
 check "a quota can be set by that name" eval '"$cairn" quota set --user bob --size 7M && says "--user 1512 --size 7340032" config script'
