@@ -50,6 +50,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/file/gate.c \
     %D%/file/growth.c \
     %D%/file/map_load.c %D%/file/map_load.h \
+    %D%/file/mark.c \
     %D%/file/page_cache.c \
     %D%/file/pause_driver.c %D%/file/pause_driver.h \
     %D%/file/read.c \

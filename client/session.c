@@ -464,9 +464,11 @@ static void abandon_file(struct client_file *f, void *arg)
     f->c->session.reclaim_wanted = true;
     if (!client_is_mount(f->c))
         f->may_lack_slots = true; /* another client may now clone it, unnoticed */
-    if (f->dirty) {
+    if (f->dirty && !mark_covers_all(f)) {
         file_tell_dropped(f, -ERR_IO);
         file_fail(f, -ERR_IO);
+    }
+    if (f->dirty) {
         file_data_abandon(f, -ERR_IO);
         CHECK(!f->dirty);
     }

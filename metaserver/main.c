@@ -48,6 +48,7 @@
 #include "metaserver/node/start.h"
 #include "metaserver/sessions/auditing.h"
 #include "metaserver/sessions/sessions.h"
+#include "metaserver/sessions/stamping.h"
 #include "metaserver/sessions/sweep.h"
 #include "metaserver/sessions/visits.h"
 #include "metaserver/status/status.h"
@@ -177,6 +178,7 @@ static void on_tick(void *arg)
     sessions_tick(m);
     visits_tick(m);
     sweep_tick(m);
+    stamping_tick(m);
     auditing_tick(m);
     schedules_tick(m);
     chunkservers_tick(m);

@@ -108,6 +108,8 @@ static void finish_commit(struct meta_op *op, int status, struct rpc_reply *repl
         mark_slots_committed(f, op->name);
         file_absorb(op->c, &entry.attr, op->leased_at);
     }
+    if (status == 0 && entry.is_marked)
+        mark_confirm(f->data);
     op->fn.done(op->arg, status);
 }
 
@@ -137,6 +139,7 @@ void file_commit(struct client_file *f, uint64_t size_min, int64_t mtime_ns,
             .touched = {.count = count - added, .items = records + added},
             .unsynced = {.count = slots->unsynced_count, .items = slots->unsynced},
             .is_synced = slots->is_synced,
+            .sets_mark = slots->sets_mark,
             .ownership = f->paid_ownership,
             .generation = f->dirty ? f->dirty_generation : file_map(f)->generation,
         });

@@ -107,12 +107,16 @@ static void on_idle(void *arg)
     file_drop(f);
 }
 
+/* If the file is busy, the next call that could defer its commit sends it instead. */
 static void on_commit_time(void *arg)
 {
     struct file_data *fd = arg;
-    loop_timer_start_ms(&fd->commit_timer, COMMIT_MS);
-    if (!fd->gate_closed && list_empty(&fd->flushes))
-        flush_start(fd, FLUSH_ORDERED, client_deadline(fd->f->c), flush_nobody_waits, NULL);
+    bool is_busy = fd->gate_closed || !list_empty(&fd->flushes);
+    fd->is_commit_due = is_busy;
+    loop_timer_start_ms(&fd->commit_timer,
+                        is_busy && fd->mark.owes_time ? MARK_COMMIT_MS : COMMIT_MS);
+    if (!is_busy)
+        flush_start(fd, FLUSH_TIMED, client_deadline(fd->f->c), flush_nobody_waits, NULL);
 }
 
 /* Returns the file's data, which it creates if necessary. */
@@ -171,11 +175,12 @@ void file_data_dirty(struct file_data *fd, const struct client_handle *h, uint64
 /* Every write is committed or given up. */
 void file_data_clean(struct file_data *fd)
 {
+    CHECK(!mark_may_exist(fd->f));
     loop_timer_stop(&fd->idle_timer);
     loop_timer_stop(&fd->commit_timer);
     fd->fail_floor = UINT64_MAX;
     fd->committed_count = fd->write_count;
-    fd->is_sync_late = false;
+    fd->is_sync_late = fd->is_commit_due = false;
     growth_committed(fd, UINT64_MAX);
     unflushed_forget(fd);
     file_cleaned(fd->f);
@@ -223,6 +228,7 @@ void file_data_abandon(struct client_file *f, int status)
     list_take_all(&waiting, &fd->waiting);
     write_send_abandon(fd, status);
     read_ahead_drop(fd, 0, UINT64_MAX);
+    mark_forget(fd);
     file_data_clean(fd);
     flush_abandon(fd, status);
     resize_abandon(fd, status);
@@ -397,7 +403,7 @@ void client_flush(struct client_handle *h, client_done_fn *done, void *arg)
 
 void client_fsync(struct client_handle *h, client_done_fn *done, void *arg)
 {
-    flush_handle(h, FLUSH_FSYNC, true, done, arg);
+    flush_handle(h, FLUSH_PROGRAM_FSYNC, true, done, arg);
 }
 
 void client_fdatasync(struct client_handle *h, client_done_fn *done, void *arg)

@@ -12,6 +12,7 @@
  *   map_load.c    gets the chunk map from the leader
  *   growth.c      growth that is not stable yet: synced before its commit, or taken back
  *   unflushed.c   growth that is committed before it is stable
+ *   mark.c        spares the commits of a series of fsyncs
  *   rewrite.c     a file that is truncated and written again is synced when it is closed
  *   resize.c      truncate, fallocate
  *   reserve.c     disk space for fallocate
@@ -50,6 +51,7 @@ enum {
     GATHER_SIZE = 128 << 10,      /* small writes that follow one another are copied together */
     IDLE_SEND_MS = 1000,          /* unsent data leaves after this long without a write */
     COMMIT_MS = 5000,             /* a long writer's data is flushed this often (D11) */
+    MARK_COMMIT_MS = 100,         /* and so soon after an fsync that has deferred its commit */
     ZERO_SIZE = 1 << 20,          /* of the shared zeros that holes are read from */
 };
 
@@ -114,6 +116,19 @@ struct write_request {
 
 /* ---- of a file ---- */
 
+/* Only mark.c changes it. All zero: no mark, and no series. */
+struct file_mark {
+    enum {
+        MARK_NONE,
+        MARK_UNSURE, /* the leader may have it: it must be removed, and must not be used */
+        MARK_SET,
+    } state;
+    bool owes_time;        /* an fsync has deferred its commit, and none has succeeded since */
+    unsigned series;       /* fsyncs after overwrites, in a row; counts up to SERIES_MIN */
+    uint64_t synced_ms;    /* when the last of them ended, */
+    uint64_t synced_count; /* and the write_count that it covered */
+};
+
 struct file_data {
     struct client_file *f;
     bool held; /* f is dirty, so this has a reference to it */
@@ -142,6 +157,8 @@ struct file_data {
     uint64_t committed_count; /* write_count of the last commit that ended, */
     uint64_t queued_count;    /* and of the last one that was put into the queue (queue.h) */
     bool is_sync_late;        /* a sync has timed out: the next commit is ordered, also a close's */
+    bool is_commit_due;       /* commit_timer has found the file busy: defer no commit */
+    struct file_mark mark;
 
     /* gate.c: operations that must not overlap others */
     bool gate_closed;
@@ -218,6 +235,13 @@ bool unflushed_may_be_cut(const struct client_file *f);
  * syncs began: the leader refuses if it has cut the file since. */
 void unflushed_tell_synced(struct client_file *f, uint64_t version, uint32_t generation,
                            uint64_t deadline_ms, client_done_fn *done, void *arg);
+
+/* ---- mark.c; flush.h has the rest ---- */
+
+/* The reply to a commit has said that the mark is set. */
+void mark_confirm(struct file_data *fd);
+/* The mark is removed, or the session that had it is over. */
+void mark_forget(struct file_data *fd);
 
 /* ---- rewrite.c ---- */
 

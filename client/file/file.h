@@ -90,7 +90,7 @@ struct commit_slots {
     unsigned added_count; /* the first ones are new; the others only update blocks and length */
     struct rec_growth *unsynced; /* of some of them; never NULL */
     unsigned unsynced_count;
-    bool is_synced; /* as in meta_commit */
+    bool is_synced, sets_mark; /* as in meta_commit */
 };
 /* Sends meta_commit in the name of the file's last writer. It raises the size to size_min (0 =
  * unchanged), sets mtime_ns (INT64_MIN = the leader's time), and lists the chunks created or
@@ -121,7 +121,9 @@ enum flush_kind {
     FLUSH_CLOSE,   /* commits what the chunkservers have acknowledged */
     FLUSH_ORDERED, /* no program has asked for it. Syncs an open file's growth first (growth.c) */
     FLUSH_RECALL,  /* the same, while another client waits for the file */
+    FLUSH_TIMED,   /* the same, by the file's timer. It may leave the file marked (mark.c) */
     FLUSH_FSYNC,
+    FLUSH_PROGRAM_FSYNC, /* the same, but it may set, use and leave a mark */
     FLUSH_FDATASYNC,
 };
 /* client_flush without a handle. `done` gets the status of this flush; file_fail also keeps errors.
@@ -148,6 +150,12 @@ void file_data_forget_made(struct client_file *f);
 /* client_truncate without a handle. by_handle as in meta_setattr. */
 void file_data_truncate(struct client_file *f, const struct client_caller *who, uint64_t size,
                         bool by_handle, uint64_t deadline_ms, client_attr_fn *done, void *arg);
+
+/* ---- mark.c ---- */
+/* True if the leader may have a mark of this client on the file. The file is dirty then. */
+bool mark_may_exist(const struct client_file *f);
+/* True if the file is dirty only for its mark, so that the end of the session loses no data. */
+bool mark_covers_all(const struct client_file *f);
 
 /* ---- atime.c ---- */
 void read_times_init(struct client *c);

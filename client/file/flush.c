@@ -13,7 +13,7 @@
  * - CLOSE skips it, and so may commit an unflushed tail.
  * - ORDERED syncs only the chunks that have grown, so that an open file gets no such tail (D36).
  * - FSYNC and FDATASYNC sync all unsynced chunks. After a pure overwrite, FSYNC runs stages 3 and 4
- *   in parallel, and FDATASYNC omits stage 4.
+ *   in parallel, and FDATASYNC omits stage 4. So does FSYNC while the file has a mark (mark.c).
  *
  * A flush can fail in two ways. If it is `late`, a stage has timed out: nothing is dropped, and the
  * next flush tries again (B14). Any other failure loses data, and is kept as the file's error
@@ -113,18 +113,51 @@ static void renew(struct flush *flush)
     file_renew(f, &writer, true, client_deadline(f->c), on_renewed, flush);
 }
 
+/* Any other error means that the file or the session is gone. */
+static void on_unmarked(void *arg, int status)
+{
+    struct flush *flush = arg;
+    if (flush->abandoned) {
+        flush_free(flush);
+        return;
+    }
+    if (is_put_off(status))
+        flush->late = status;
+    else
+        mark_forget(flush->fd);
+    finish(flush);
+}
+
+static uint64_t leader_deadline(const struct flush *flush)
+{
+    uint64_t last_ms = loop_now_ms() + LAST_MS;
+    return flush->deadline_ms > last_ms ? flush->deadline_ms : last_ms;
+}
+
+static bool has_committed_all(const struct flush *flush)
+{
+    const struct file_data *fd = flush->fd;
+    return !flush->late && !flush->stays_dirty && fd->write_count == flush->write_count &&
+           fd->piece_count == 0 && flush->f->dirty;
+}
+
 /* The last step. `is_last`: the flush has covered every write, so the file becomes clean. */
 static void finish(struct flush *flush)
 {
     struct file_data *fd = flush->fd;
-    bool is_last = !flush->late && !flush->stays_dirty && fd->write_count == flush->write_count &&
-                   fd->piece_count == 0 && flush->f->dirty;
+    mark_note_flush(flush);
+    bool is_last = has_committed_all(flush) && !mark_stays(flush);
     CHECK(fd->flushes.next == &flush->node && flush->sync_count == 0);
     CHECK(flush->late || flush->todo_next == flush->todo_count);
     CHECK(!is_fsync(flush->kind) || flush->todo); /* it has passed the stage SYNC */
     if (is_last && !flush->has_renewed && delegs_is_unclean(flush->f->c, flush->f->inode) &&
         !has_made_chunks(fd)) {
         renew(flush);
+        return;
+    }
+    if (is_last && mark_may_exist(flush->f)) {
+        flush->stage = FLUSH_COMMIT;
+        mark_remove(fd, leader_deadline(flush), on_unmarked, flush);
         return;
     }
     struct client_file *f = file_hold(flush->f);
@@ -189,6 +222,7 @@ static void on_committed(void *arg, int status)
         if ((uint64_t)state->index * CHUNK_SIZE + slot->length > flush->f->attr.size)
             state->blocks_new = true;
     }
+    mark_note_commit(fd, status);
     if (!is_put_off(status))
         fd->committed_count = flush->write_count;
     if (status == 0) {
@@ -203,12 +237,6 @@ static void on_committed(void *arg, int status)
         flush->stage = FLUSH_SYNC;
     else
         finish(flush);
-}
-
-static uint64_t leader_deadline(const struct flush *flush)
-{
-    uint64_t last_ms = loop_now_ms() + LAST_MS;
-    return flush->deadline_ms > last_ms ? flush->deadline_ms : last_ms;
 }
 
 static bool has_synced_all(const struct flush *flush)
@@ -247,9 +275,7 @@ static void finish_uncommitted(struct flush *flush)
                           on_told_synced, flush);
 }
 
-/* True if neither the file nor a chunk has grown, and nothing has failed. The leader then already
- * has all that is needed to read the data, so the order of sync and commit does not matter (P1). */
-static bool is_overwrite(const struct flush *flush)
+bool flush_is_overwrite(const struct flush *flush)
 {
     const struct client_file *f = flush->f;
     return f->dirty && !f->dirty_has_grown && flush->size <= f->attr.size && f->attr.blocks > 0 &&
@@ -259,7 +285,7 @@ static bool is_overwrite(const struct flush *flush)
 /* After an overwrite, fdatasync leaves the times and st_blocks to the next commit. */
 static bool needs_no_commit(const struct flush *flush)
 {
-    return flush->kind == FLUSH_FDATASYNC && is_overwrite(flush);
+    return flush->kind == FLUSH_FDATASYNC && flush_is_overwrite(flush);
 }
 
 static bool is_recalled(const struct file_data *fd)
@@ -274,6 +300,14 @@ static bool is_recalled(const struct file_data *fd)
 static bool has_leader(const struct flush *flush)
 {
     return client_lease_ms() < flush->f->c->cache.until_ms;
+}
+
+/* True if the fsync leaves its commit to the file's timer. Without a leader it commits, because the
+ * session may have ended. */
+static bool defers_commit(const struct flush *flush)
+{
+    bool has_news = flush->write_count != flush->fd->committed_count;
+    return has_news && mark_may_defer(flush) && flush_is_overwrite(flush) && has_leader(flush);
 }
 
 /* D36: growth whose sync has timed out is not committed, because its chunkservers may have lost
@@ -295,13 +329,17 @@ static void commit(struct flush *flush)
     CHECK(flush->sync_count == 0 || (flush->kind == FLUSH_FSYNC && !has_made_chunks(fd))); /* P1 */
     loop_timer_stop(&flush->timer);
     fd->is_sync_late = must_not_commit(flush);
-    flush->stays_dirty = fd->is_sync_late || needs_no_commit(flush);
+    bool is_deferred = flush->sync_count == 0 && defers_commit(flush);
+    if (is_deferred)
+        mark_defer(flush);
+    flush->stays_dirty = fd->is_sync_late || needs_no_commit(flush) || is_deferred;
     if (flush->stays_dirty) {
         finish_uncommitted(flush);
         return;
     }
     bool has_news = flush->write_count != fd->committed_count;
     flush->stage = FLUSH_COMMIT;
+    fd->is_commit_due = false;
     growth_committed(fd, flush->size > flush->f->attr.size ? flush->size : flush->f->attr.size);
     unsigned wanted = SLOTS_MADE | (has_news ? SLOTS_TOUCHED : 0u);
     /* Later writes may have created chunks beyond this flush's size. Leave those out. */
@@ -314,6 +352,7 @@ static void commit(struct flush *flush)
     }
     flush->slots.is_synced = has_synced_all(flush);
     CHECK(!flush->slots.is_synced || flush->todo_next == flush->todo_count);
+    mark_prepare_commit(flush);
     if (flush->f->place)
         fd->queued_count = flush->write_count;
     file_commit(flush->f, flush->size, flush->mtime_ns, &flush->slots, leader_deadline(flush),
@@ -337,8 +376,9 @@ void flush_end_file(struct file_data *fd, uint64_t end)
  * then work at the same time. */
 static bool may_commit_early(const struct flush *flush)
 {
-    return flush->kind == FLUSH_FSYNC && is_overwrite(flush) && growth_bytes(flush->fd) == 0 &&
-           flush->write_count != flush->fd->committed_count && flush->unflushed_news == 0;
+    return flush->kind == FLUSH_FSYNC && flush_is_overwrite(flush) &&
+           growth_bytes(flush->fd) == 0 && flush->write_count != flush->fd->committed_count &&
+           flush->unflushed_news == 0;
 }
 
 void flush_sync_more(struct flush *flush)
@@ -349,7 +389,7 @@ void flush_sync_more(struct flush *flush)
         return;
     if (flush->has_committed)
         finish(flush);
-    else if (flush->sync_count == 0 || may_commit_early(flush))
+    else if (flush->sync_count == 0 || (may_commit_early(flush) && !defers_commit(flush)))
         commit(flush);
 }
 
@@ -487,7 +527,7 @@ static void on_late(void *arg)
     file_drop(f);
 }
 
-/* Predicts is_overwrite before the writes have their replies. */
+/* Predicts flush_is_overwrite before the writes have their replies. */
 static bool ends_in_old_bytes(const struct client_file *f)
 {
     if (f->dirty_end == 0 || f->dirty_end > f->attr.size)
@@ -496,25 +536,40 @@ static bool ends_in_old_bytes(const struct client_file *f)
     return (f->dirty_end - 1) % CHUNK_SIZE < chunk_map_length(file_map(f), id.index, id.generation);
 }
 
-/* Starts a flush, and keeps a reference to the file until `done`. ORDERED and RECALL work like a
- * CLOSE if the file has no writer, or has grown too much to wait for a sync. If all buffered data
- * fits into one request, that request carries the sync itself (`sync_next`). */
+/* True if the buffered writes should carry the flush's sync. They should not if the commit can run
+ * beside the syncs: it waits for the writes, and so would wait for their sync. */
+static bool syncs_with_writes(const struct flush *flush)
+{
+    const struct client_file *f = flush->f;
+    if (flush->kind == FLUSH_FSYNC)
+        return mark_may_defer(flush) || !ends_in_old_bytes(f);
+    if (flush->kind == FLUSH_ORDERED)
+        return f->dirty_end > f->attr.size;
+    return flush->kind == FLUSH_FDATASYNC;
+}
+
+/* The kind that decides on the stages. ORDERED, RECALL and TIMED work like a CLOSE if the file has
+ * no writer, or has grown too much to wait for a sync. */
+static enum flush_kind basic_kind(const struct file_data *fd, enum flush_kind kind)
+{
+    if (kind == FLUSH_ORDERED || kind == FLUSH_RECALL || kind == FLUSH_TIMED)
+        return file_has_writer(fd->f) && growth_is_ordered(fd) ? FLUSH_ORDERED : FLUSH_CLOSE;
+    return kind == FLUSH_PROGRAM_FSYNC ? FLUSH_FSYNC : kind;
+}
+
+/* Starts a flush, and keeps a reference to the file until `done`. If all buffered data fits into
+ * one request, that request carries the sync itself (`sync_next`). */
 void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_ms,
                  client_done_fn *done, void *arg)
 {
     struct client_file *f = fd->f;
     struct flush *flush = xcalloc(1, sizeof *flush);
-    bool is_for_recall = kind == FLUSH_RECALL;
-    if (kind == FLUSH_ORDERED || is_for_recall)
-        kind = file_has_writer(f) && growth_is_ordered(fd) ? FLUSH_ORDERED : FLUSH_CLOSE;
-    bool syncs_data = is_fsync(kind) || (kind == FLUSH_ORDERED && f->dirty_end > f->attr.size);
-    if (kind == FLUSH_FSYNC && ends_in_old_bytes(f))
-        syncs_data = false; /* the commit waits for the write, and so would wait for its sync */
     *flush = (struct flush){
         .fd = fd,
         .f = file_hold(f),
-        .kind = kind,
-        .is_for_recall = is_for_recall,
+        .kind = basic_kind(fd, kind),
+        .is_for_recall = kind == FLUSH_RECALL,
+        .may_leave_mark = kind == FLUSH_TIMED || kind == FLUSH_PROGRAM_FSYNC,
         .deadline_ms = deadline_ms,
         .errors_before = f->error_count,
         .done = done,
@@ -529,7 +584,7 @@ void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_m
     fd->flushes_of_data++;
     if (fd->piece_count != 0) {
         fd->push = true;
-        fd->sync_next = syncs_data && write_buf_is_one_run(fd);
+        fd->sync_next = syncs_with_writes(flush) && write_buf_is_one_run(fd);
         flush->is_one_write = fd->sync_next && fd->chunks->count == 0;
         write_send(fd);
     }

@@ -1,4 +1,4 @@
-/* What flush.c and flush_sync.c share. On the client's loop. */
+/* What flush.c, flush_sync.c and mark.c share. On the client's loop. */
 #ifndef CAIRN_CLIENT_FILE_FLUSH_H
 #define CAIRN_CLIENT_FILE_FLUSH_H
 
@@ -14,7 +14,8 @@ struct flush {
     enum flush_kind kind;
     bool abandoned;
     bool is_for_recall;
-    bool is_one_write; /* all of the file goes out in one request, with SYNC */
+    bool may_leave_mark; /* its caller does not need a clean file */
+    bool is_one_write;   /* all of the file goes out in one request, with SYNC */
     bool has_renewed;
     bool has_committed; /* the commit has its reply */
     bool stays_dirty;   /* it has left the commit to the next one */
@@ -53,8 +54,28 @@ void flush_sync_chunk(struct flush *flush, uint32_t index);
 /* The chunks stay unsynced. */
 void flush_cancel_syncs(struct flush *flush);
 
+/* ---- mark.c ---- */
+
+/* The flush is about to commit its slots. Decides whether that sets a mark. */
+void mark_prepare_commit(struct flush *flush);
+/* The commit of a flush has ended with this status. */
+void mark_note_commit(struct file_data *fd, int status);
+/* True if the flush may defer its commit, provided that flush_is_overwrite holds. */
+bool mark_may_defer(const struct flush *flush);
+/* It does so, and its syncs have ended. The file's timer will commit. */
+void mark_defer(const struct flush *flush);
+/* The flush has passed all stages. An fsync continues or ends a series. */
+void mark_note_flush(const struct flush *flush);
+/* True if the file keeps its mark after this flush, and so stays dirty. */
+bool mark_stays(const struct flush *flush);
+/* Asks the leader to remove the mark. No write may await a commit. */
+void mark_remove(struct file_data *fd, uint64_t deadline_ms, client_done_fn *done, void *arg);
+
 /* ---- flush.c ---- */
 
+/* True if neither the file nor a chunk has grown, and nothing has failed. The leader then already
+ * has all that is needed to read the data, so the order of sync and commit does not matter (P1). */
+bool flush_is_overwrite(const struct flush *flush);
 /* Starts further syncs, or the next stage. May end the flush. */
 void flush_sync_more(struct flush *flush);
 

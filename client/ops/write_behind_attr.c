@@ -50,7 +50,8 @@ static bool may_set(const struct client *c, const struct wire_attr *attr,
            (gid == who->gid || (gid == attr->gid && !sets_sgid));
 }
 
-/* True if the change must wait for the file's commit, in two cases:
+/* True if the change must wait for the file's commit, in three cases:
+ *   - The file is marked, so the end of the session would replace the new mtime.
  *   - The file is dirty, and the new mtime lies in the future. Its commit would have to carry that
  *     time, but the leader takes no time from a commit that is ahead of its clock.
  *   - A flush is under way whose commit has no place in the queue. That commit would replace the
@@ -61,6 +62,8 @@ static bool needs_commit(struct client *c, const struct client_file *f,
     const struct file_data *fd = f ? f->data : NULL;
     bool is_ahead = (set->valid & SETATTR_MTIME) && set->mtime_ns > client_time_ns(c);
     if (f && f->dirty && is_ahead)
+        return true;
+    if (f && mark_may_exist(f) && (set->valid & (SETATTR_MTIME | SETATTR_MTIME_NOW)))
         return true;
     return fd && !list_empty(&fd->flushes) && !f->place && fd->queued_count != fd->write_count;
 }

@@ -28,6 +28,7 @@ enum {
     LEVEL_EXPORT_RULES = 8,    /* a directory keeps its cold rule when it becomes an export */
     LEVEL_SINGLES = 8, /* a large chunk moves into a bundle of its own; clients must know it, too */
     LEVEL_DENIALS = 8, /* a client expects ERR_PERMISSION if its key lacks a right */
+    LEVEL_MARKS = 8,   /* a commit can mark a file, so that later fsyncs need no commit */
     LEVEL_STOPS = 8,   /* each daemon stops on request */
     LEVEL_QUOTA_MOVES = 8, /* a rename may cross the border of a quota */
     LEVEL_POD_USERS = 8,   /* the cluster's limits of owners do not apply in an export of volumes */

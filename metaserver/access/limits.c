@@ -185,7 +185,8 @@ int limit_job(struct metaserver *m, const struct rpc_request *request, struct er
 static bool has_too_many_waiting(const struct rpc_request *request)
 {
     uint16_t code = request->code;
-    bool may_end_wait = code == MSG_meta_many || code == MSG_meta_commit || code == MSG_meta_claim;
+    bool may_end_wait = code == MSG_meta_many || code == MSG_meta_commit ||
+                        code == MSG_meta_unmark || code == MSG_meta_claim;
     return code != MSG_session_alive && code != MSG_session_progress &&
            rpc_request_siblings(request) >= UNANSWERED_MAX * (may_end_wait ? 2u : 1u);
 }

@@ -28,6 +28,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/chunks/op_copies.c \
     %D%/chunks/op_layout_job.c \
     %D%/chunks/permit.c \
+    %D%/chunks/marks.c %D%/chunks/marks.h \
     %D%/chunks/unflushed.c %D%/chunks/unflushed.h \
     %D%/clients/op_client.c \
     %D%/clients/op_lock.c \

@@ -24,6 +24,7 @@
 #include "metaserver/sessions/leasing.h"
 #include "metaserver/sessions/private_inodes.h"
 #include "metaserver/sessions/sessions.h"
+#include "metaserver/sessions/stamping.h"
 #include "metaserver/sessions/state.h"
 
 #include "common/base/banned.h"
@@ -258,11 +259,23 @@ const char *delegs_find_unfenced(struct metaserver *m, struct fs_scope scope)
     return NULL;
 }
 
+bool delegs_is_fenced(const struct metaserver *m, uint64_t session)
+{
+    LIST_EACH_OF(const struct expired, e, &m->sessions->expired, node) {
+        bool may_be_it = e->session == session || e->session == HOLDER_FORMER;
+        if (may_be_it && loop_now_ms() < e->until_ms)
+            return false;
+    }
+    return true;
+}
+
+/* A lost session stays until its marked files are stamped. So the next holder of a delegation, and
+ * the next snapshot, get the new mtime together with the new bytes. */
 void delegs_tick(struct metaserver *m)
 {
     LIST_EACH_OF(struct expired, e, &m->sessions->expired, node) {
         uint64_t session = e->session;
-        if (loop_now_ms() < e->until_ms)
+        if (loop_now_ms() < e->until_ms || stamping_is_owed(m, session))
             continue;
         list_remove(&e->node);
         free(e);

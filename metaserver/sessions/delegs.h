@@ -41,6 +41,8 @@ const char *delegs_find_unfenced(struct metaserver *m, struct fs_scope scope);
 /* True if the mount of a lost session may not know that yet, and may still use a lease on the
  * inode. The table of leases has forgotten it. */
 bool delegs_lost_may_cache(const struct metaserver *m, uint64_t inode);
+/* True if no chunkserver accepts the writes of this ended session any more. */
+bool delegs_is_fenced(const struct metaserver *m, uint64_t session);
 void delegs_tick(struct metaserver *m);
 
 /* Sends the replies and recalls that are due. See sessions_go_on. */

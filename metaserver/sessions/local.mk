@@ -19,6 +19,7 @@ noinst_LIBRARIES += %D%/libsessions.a
     %D%/session_files.c \
     %D%/session_progress.c \
     %D%/sessions.c %D%/sessions.h \
+    %D%/stamping.c %D%/stamping.h \
     %D%/state.h \
     %D%/sweep.c %D%/sweep.h \
     %D%/term.c \

@@ -85,8 +85,9 @@ struct sessions {
     /* delegs.c */
     struct deleg_table *deleg_table;
     struct list waiting_claims, expired;
-    struct map pins;  /* inode -> struct pin */
-    bool awaits_sure; /* grants wait for a Raft read */
+    struct map stamping; /* stamping.c: the ended sessions whose marks_stamp is under way */
+    struct map pins;     /* inode -> struct pin */
+    bool awaits_sure;    /* grants wait for a Raft read */
 
     /* private_inodes.c */
     struct map privates; /* block of inode numbers -> session, as a pointer */

@@ -87,6 +87,7 @@ void sessions_start(struct metaserver *m)
     map_init(&all->pins, m->identity.instance);
     map_init(&all->taken, m->identity.instance);
     map_init(&all->lock_recalls, m->identity.instance);
+    map_init(&all->stamping, m->identity.instance);
     list_init(&all->proposals);
     list_init(&all->commands);
     list_init(&all->audit_queue);
@@ -130,6 +131,7 @@ void sessions_stop(struct metaserver *m)
     changes_stop(m, ended);
     auditing_stop(ended);
     map_release_and_free(&ended->by_id);
+    map_release(&ended->stamping);
     map_release(&ended->held_quotas);
     map_release(&ended->held_owners);
     map_release_and_free(&ended->obstacles);

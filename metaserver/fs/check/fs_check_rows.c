@@ -49,6 +49,16 @@ int check_taken(struct walk *w, struct slice key, struct slice value)
     return 0;
 }
 
+/* A mark may outlive both its session and its file. */
+int check_mark(struct walk *w, struct slice key, struct slice value)
+{
+    if (key.size != 17 || value.size != sizeof(uint64_t) ||
+        key_u64(key, 1) >= w->state.session_next)
+        return WRONG(w, "mark of inode %llu: unreadable, or of no session",
+                     (unsigned long long)key_u64(key, 9));
+    return 0;
+}
+
 /* (inode, session): the session's locks in the file. */
 int check_locks(struct walk *w, struct slice key, struct slice value)
 {

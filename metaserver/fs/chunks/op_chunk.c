@@ -13,6 +13,7 @@
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/snapshots/shared.h"
 #include "metaserver/fs/snapshots/snapshots.h"
+#include "metaserver/fs/chunks/marks.h"
 #include "metaserver/fs/chunks/unflushed.h"
 
 #include "common/base/banned.h"
@@ -43,6 +44,8 @@ static int commit_check(struct op *o, const struct msg_meta_commit *m, struct in
     if (status)
         return status == -ERR_NO_ENTRY ? -ERR_STALE_HANDLE : status;
     if (!S_ISREG(i->mode))
+        return -ERR_INVALID;
+    if (m->sets_mark && o->block != 0) /* a change in a batch gets no reply that could confirm it */
         return -ERR_INVALID;
     /* m->generation is that of the writer's chunk map; 0 = unknown. If the file's chunks were
      * copied elsewhere since, the writes went to chunks that are garbage now. */
@@ -88,6 +91,14 @@ static bool session_maps_all_users(struct op *o)
     return session_get(o->view, o->result->session, &s) == 0 && (s.rights & CLIENT_AS);
 }
 
+static int mark_and_reply(struct op *o, const struct msg_meta_commit *m, const struct inode *i)
+{
+    struct msg_meta_entry_r reply = {.attr = quota_attr(o->view, i), .index = o->index};
+    reply.is_marked = mark_put(o, &m->caller, i->number);
+    encode_meta_entry_r(o->reply, &reply);
+    return 0;
+}
+
 int op_meta_commit(struct op *o, const struct msg_meta_commit *m)
 {
     struct inode i;
@@ -115,7 +126,7 @@ int op_meta_commit(struct op *o, const struct msg_meta_commit *m)
     if (m->mtime_ns != INT64_MIN && m->mtime_ns < i.mtime_ns)
         i.mtime_ns = m->mtime_ns;
     inode_put(o->fs, &i);
-    return reply_entry(o, &i);
+    return m->sets_mark ? mark_and_reply(o, m, &i) : reply_entry(o, &i);
 }
 
 /* ---- open, chunks ---- */

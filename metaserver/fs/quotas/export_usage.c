@@ -116,6 +116,7 @@ static uint16_t export_of_row(struct slice key, struct slice value)
         return owner_export(key_u64(key, 1));
     case TABLE_HOLDS:
     case TABLE_LOCKED_FILES:
+    case TABLE_MARKS:
     case TABLE_TAKEN:
         return export_of(key_u64(key, 9));
     case TABLE_CHARGES:

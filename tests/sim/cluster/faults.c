@@ -66,9 +66,11 @@ static bool stall(void)
     return hold_down(d, &d->pauses);
 }
 
+/* If it can, while the leader lacks the time of a synced write (D70). */
 static bool crash_client(void)
 {
-    struct daemon *d = &any_client()->daemons[MOUNT];
+    struct machine *client = world_one_in(3) ? NULL : times_await_deferral();
+    struct daemon *d = &(client ? client : any_client())->daemons[MOUNT];
     return hold_down(d, &d->kills);
 }
 

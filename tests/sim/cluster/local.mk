@@ -48,6 +48,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/drills_loss.c \
     %D%/drills_put.c \
     %D%/drills_resync.c \
+    %D%/drills_marks.c \
     %D%/drills_metaserver.c \
     %D%/drills_owners.c \
     %D%/drills_paths.c \

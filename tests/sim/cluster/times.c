@@ -8,10 +8,12 @@
 #include "tests/sim/cluster/mount.h"
 #include "tests/sim/cluster/rows.h"
 #include "tests/sim/cluster/watch.h"
+#include "tests/sim/cluster/workload.h"
 
 #define NEAR_US       (20 * SECOND) /* a step that never goes back, and the skew of right clocks */
 #define SETTLE_US     (90 * SECOND) /* a vote lasts a minute, and a mount must hear the result */
 #define TRASH_KEEP_US DAY
+enum { STAMP_TRIES = 60 }; /* one each second; a stamp may wait for the lease of a dead mount */
 
 static struct {
     struct pause {
@@ -19,7 +21,8 @@ static struct {
         struct pause *older;
     } * pauses;
     uint64_t passed_us;
-    uint64_t outvoted_us; /* when most clocks may last have been wrong; 0 = never */
+    uint64_t outvoted_us;      /* when most clocks may last have been wrong; 0 = never */
+    struct machine *deferring; /* see times_note_deferral */
 } times;
 
 static bool are_most_right(void)
@@ -99,6 +102,71 @@ void times_judge(const struct call *call, int64_t begun_us)
         world_fail("%s %s gives a ctime that is wrong by %" PRId64 " s", mount_call_name(call),
                    call->name, (ctime_us - begun_us) / (int64_t)SECOND);
     count(EVENT_time_checked);
+}
+
+/* ---- D70: the times of synced writes ---- */
+
+static struct sighting look_on(struct machine *client, uint64_t inode)
+{
+    struct call *getattr = CALL(getattr, .inode = inode);
+    uint64_t at_us = world_now_us();
+    bool has_seen = mount_call(client, getattr) == 0;
+    return (struct sighting){has_seen ? client : NULL, getattr->attr, at_us};
+}
+
+struct sighting times_look(const struct machine *writer, uint64_t inode)
+{
+    return look_on(site.clients[writer == site.clients[0]], inode);
+}
+
+bool times_look_alike(const struct sighting *before)
+{
+    struct sighting now = look_on(before->client, before->attr.inode);
+    return now.client && (now.attr.mtime_ns == before->attr.mtime_ns ||
+                          now.attr.ctime_ns == before->attr.ctime_ns);
+}
+
+/* A read needs the delegation, and so waits for the writer or for the end of its session. */
+static bool can_read(struct machine *client, uint64_t inode)
+{
+    uint8_t byte;
+    struct call *open = CALL(open, .inode = inode, .flags = OPEN_READ);
+    if (mount_call(client, open) != 0)
+        return false;
+    int status = mount_call(
+        client, CALL(read, .inode = inode, .handle = open->handle, .size = 1, .data = &byte));
+    (void)mount_call(client, CALL(release, .handle = open->handle));
+    return status == 0;
+}
+
+/* Only a new leader may grant the delegation before it has stamped the file. */
+bool times_judge_synced(const struct sighting *before)
+{
+    for (unsigned tries = 0; can_read(before->client, before->attr.inode); tries++) {
+        if (!times_look_alike(before)) {
+            count(EVENT_synced_write_noticed);
+            return true;
+        }
+        if (watch.elected_us < before->at_us || tries == STAMP_TRIES)
+            world_fail("a backup misses a synced write: inode %" PRIx64 " has its old times",
+                       before->attr.inode);
+        world_sleep_us(SECOND);
+    }
+    return false;
+}
+
+void times_note_deferral(struct machine *writer)
+{
+    count(EVENT_commit_deferred);
+    times.deferring = writer;
+}
+
+struct machine *times_await_deferral(void)
+{
+    times.deferring = NULL;
+    for (uint64_t end_us = world_now_us() + MINUTE; !times.deferring && world_now_us() < end_us;)
+        world_sleep_us(20 * MS);
+    return times.deferring;
 }
 
 /* ---- rows ---- */

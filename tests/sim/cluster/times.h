@@ -24,6 +24,24 @@ bool times_trash_keeps(uint64_t removed_us);
  */
 void times_judge(const struct call *call, int64_t begun_us);
 
+/* A backup program's last look at a file, without a delegation. */
+struct sighting {
+    struct machine *client; /* NULL: the look has failed */
+    struct wire_attr attr;
+    uint64_t at_us;
+};
+/* Looks through another mount than the writer's. */
+struct sighting times_look(const struct machine *writer, uint64_t inode);
+/* True if another look finds the same mtime or the same ctime. */
+bool times_look_alike(const struct sighting *before);
+/* A write has begun after that look, and its fsync has succeeded. Whatever has become of its mount,
+ * the file must have other times once it can be read (P1). Returns false if a call has failed. */
+bool times_judge_synced(const struct sighting *before);
+/* An fsync of this client has just deferred its commit. */
+void times_note_deferral(struct machine *writer);
+/* Returns the next such client, before that commit; NULL if none comes soon. */
+struct machine *times_await_deferral(void);
+
 /* Rows of the faults. */
 bool days_pass(void);
 bool wrong_clock(void);

@@ -183,6 +183,8 @@ static void step_images(struct shelf *shelf)
         if (is_good && world_one_in(2))
             (void)read_file(&w.step, shelf->inode, w.file, NULL);
     }
+    if (is_good && world_one_in(2))
+        writer_sync_series(&w);
     (void)writer_close(&w);
     slot->is_taken = false;
 }

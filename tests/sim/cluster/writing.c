@@ -11,6 +11,7 @@
 
 #define RECALL_WAIT_US (10 * SECOND) /* then a mount commits without the sync */
 enum { APPEND_BYTES_MAX = 6000 };
+enum { WRITES_TO_MARK = 5 }; /* the first may be no overwrite, and the fourth such one marks */
 
 /* After an error, all that was not synced may be lost. */
 static bool call_on_file(struct writer *w, struct call *call)
@@ -63,13 +64,18 @@ bool writer_flush(struct writer *w)
     return true;
 }
 
-bool writer_sync(struct writer *w)
+static bool sync_with(struct writer *w, struct call *call)
 {
     uint64_t begun_us = world_now_us();
-    if (!call_on_file(w, CALL(fsync, .flags = world_one_in(3))))
+    if (!call_on_file(w, call))
         return false;
     file_synced(w->file, w->step.content, w->step.client, begun_us);
     return true;
+}
+
+bool writer_sync(struct writer *w)
+{
+    return sync_with(w, CALL(fsync, .flags = world_one_in(3)));
 }
 
 /* D36: a mount syncs the growth of an open file before it commits it, unless that takes too long.
@@ -207,6 +213,28 @@ bool writer_empty(struct writer *w, struct call *call)
 bool writer_write(struct writer *w, uint64_t offset, uint64_t size)
 {
     return write_out(w, draw_write(w, offset, size));
+}
+
+static bool write_and_fsync(struct writer *w, const struct change *place)
+{
+    return writer_write(w, place->from, place->to - place->from) &&
+           sync_with(w, CALL(fsync, .flags = 0));
+}
+
+void writer_sync_series(struct writer *w)
+{
+    struct change place = draw_change(w);
+    for (unsigned i = 0; i < WRITES_TO_MARK; i++)
+        if (!write_and_fsync(w, &place))
+            return;
+    struct sighting before = times_look(w->step.client, w->step.content->inode);
+    if (!before.client || !write_and_fsync(w, &place))
+        return;
+    if (times_look_alike(&before))
+        times_note_deferral(w->step.client);
+    (void)workload_nap(world_below(world_one_in(4) ? 10 * SECOND : 200 * MS));
+    (void)writer_close(w);
+    (void)times_judge_synced(&before);
 }
 
 bool writer_change(struct writer *w)

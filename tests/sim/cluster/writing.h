@@ -37,6 +37,9 @@ bool writer_clone(struct writer *w, struct handle source, const struct content *
 /* close(2) of a second descriptor. */
 bool writer_flush(struct writer *w);
 bool writer_sync(struct writer *w);
+/* Overwrites one place again and again, with an fsync each time, as a database does. Then it closes
+ * the file, and a backup must notice the last write. */
+void writer_sync_series(struct writer *w);
 /* Another mount reads the file, just after an append. */
 void writer_show(struct writer *w);
 

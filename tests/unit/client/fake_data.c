@@ -60,6 +60,23 @@ bool unsynced_has(const struct client *c, uint64_t inode)
     return false;
 }
 
+bool mark_may_exist(const struct client_file *f)
+{
+    (void)f;
+    return false;
+}
+
+void mark_confirm(struct file_data *fd)
+{
+    (void)fd;
+}
+
+bool mark_covers_all(const struct client_file *f)
+{
+    (void)f;
+    return false;
+}
+
 void unsynced_table_changed(struct client *c)
 {
     (void)c;

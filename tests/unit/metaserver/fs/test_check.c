@@ -177,6 +177,12 @@ static void stray_prefix(void)
     row_put(m.fs, key_of_u64(TABLE_PREFIXES, 9), slice_of(number, sizeof number));
 }
 
+static void stray_mark(void)
+{
+    uint8_t sequence[8] = {1};
+    row_put(m.fs, key_of_pair(TABLE_MARKS, UINT64_MAX, 3), slice_of(sequence, sizeof sequence));
+}
+
 static void stray_reader(void)
 {
     row_put(m.fs, key_of_pair(TABLE_READERS, 7, 9), S(""));
@@ -279,6 +285,7 @@ static void each_damage_is_named(void)
         {unreadable_policy, "policy: a row is unreadable"},
         {stray_order, "snapshot 7: listed in a lane"},
         {stray_prefix, "prefix 9: unreadable, or of no snapshot"},
+        {stray_mark, "mark of inode 3: unreadable, or of no session"},
         {stray_reader, "their lists differ from the saved rows"},
         {unreadable_sweep, "the sweep of saved rows"},
         {wrong_usage, "users and groups: their usage differs"},

@@ -1,6 +1,8 @@
-/* Unflushed tails: what a power cut takes from a file, and what it must leave. P11, D44. */
+/* Unflushed tails: what a power cut takes from a file, and what it must leave. P11, D44. And the
+ * marks of files whose mtime is not committed: D70. */
 #include "metaserver/fs/restore/restore.h"
 #include "metaserver/fs/state.h"
+#include "metaserver/fs/chunks/marks.h"
 #include "metaserver/fs/chunks/unflushed.h"
 #include "tests/unit/metaserver/fs/cluster.h"
 
@@ -276,7 +278,44 @@ static void a_restore_cuts_nothing(void)
     end();
 }
 
+static bool mark(uint64_t inode)
+{
+    struct msg_meta_entry_r r = {0};
+    CU_ASSERT_EQUAL(APPLY(&m, meta_commit, ROOT, inode, .mtime_ns = 1, .sets_mark = 1), 0);
+    CU_ASSERT_EQUAL(decode_meta_entry_r(m.result.body, &r), 0);
+    return r.is_marked;
+}
+
+static unsigned mark_count(void)
+{
+    struct rec_inode_ref files[MARKS_MAX];
+    return fs_marked_files(m.view, ROOT.session, files);
+}
+
+static void a_mark_ends_only_on_request(void)
+{
+    begin();
+    struct wire_caller early = ROOT, later = ROOT;
+    later.lowest_unanswered = early.sequence;
+    CU_ASSERT_EQUAL(APPLY(&m, meta_commit, later, file, .mtime_ns = 1, .sets_mark = 1), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_unmark, early, file), 0);
+    CU_ASSERT_EQUAL(mark_count(), 1);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_unmark, ROOT, file), 0);
+    CU_ASSERT(mark_count() == 0 && inode_now().mtime_ns == 1);
+    CU_ASSERT(mark(file));
+    CU_ASSERT_EQUAL(APPLY(&m, meta_unmark, ROOT, file, .stamps = 1), 0);
+    CU_ASSERT(mark_count() == 0 && inode_now().mtime_ns == inode_now().ctime_ns);
+    for (unsigned i = 0; i <= MARKS_MAX; i++) { /* P8 */
+        char name[16];
+        (void)snprintf(name, sizeof name, "%u", i);
+        uint64_t other = machine_make(&m, ROOT, ROOT_INODE, name, S_IFREG | 0644);
+        CU_ASSERT_EQUAL(mark(other), i < MARKS_MAX);
+    }
+    end();
+}
+
 CU_TestInfo unflushed_tests[] = {
+    {"a_mark_ends_only_on_request", a_mark_ends_only_on_request},
     {"a_move_keeps_the_loss", a_move_keeps_the_loss},
     {"a_restore_cuts_nothing", a_restore_cuts_nothing},
     {"cuts_what_is_not_synced", cuts_what_is_not_synced},

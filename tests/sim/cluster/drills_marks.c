@@ -1,0 +1,143 @@
+/* Drills on calls that need no log entry: an fsync of a marked file (D70, D71), a small fallocate
+ * (D72), and a write that carries the sync of its chunk (D73). */
+#include "config.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "common/base/xalloc.h"
+#include "tests/sim/cluster/disasters.h"
+#include "tests/sim/cluster/drill.h"
+#include "tests/sim/cluster/mount.h"
+#include "tests/sim/cluster/times.h"
+#include "tests/sim/cluster/watch.h"
+
+enum { FILE_BYTES = 16 * BLOCK_SIZE };
+
+/* ---- marks ---- */
+
+struct database {
+    struct sample file;
+    struct handle handle;
+    struct sighting before; /* its last write */
+};
+
+static void overwrite(struct database *db)
+{
+    EXPECT(sample_write(&db->file, db->handle, world_below(16) * BLOCK_SIZE, BLOCK_SIZE) == 0);
+    EXPECT(sample_sync(db->handle) == 0);
+}
+
+/* Returns just after an fsync that has deferred its commit. */
+static struct database open_marked(const char *path)
+{
+    struct database db = {.file = sample_put(path, FILE_BYTES)};
+    db.handle = sample_open(&db.file, OPEN_READ | OPEN_WRITE);
+    for (unsigned i = 0;; i++) {
+        EXPECT(i < 20);
+        db.before = times_look(site.clients[0], db.file.inode);
+        overwrite(&db);
+        if (times_look_alike(&db.before))
+            return db;
+    }
+}
+
+static void kill_writer(void)
+{
+    daemon_kill(&site.clients[0]->daemons[MOUNT]);
+}
+
+static void expect_noticed(const struct database *db)
+{
+    AWAIT(times_judge_synced(&db->before));
+    EXPECT(sample_try(site.clients[1], &db->file) == 0);
+    remount();
+}
+
+static void a_killed_mount_leaves_new_times(void)
+{
+    struct database db = open_marked("d/killed");
+    kill_writer();
+    expect_noticed(&db);
+    /* D40: the stamp must not hide that the writer has died. */
+    EXPECT(times_look(site.clients[0], db.file.inode).attr.data_version ==
+           db.before.attr.data_version);
+
+    db = open_marked("d/evicted");
+    uint64_t session = mount_on_eviction(site.clients[0]);
+    kill_writer();
+    insist(GOOD, "client evict %" PRIu64 " --yes", session);
+    world_sleep_us(SECOND);
+    EXPECT(times_look_alike(&db.before)); /* D71: the session is not fenced yet */
+    make_leader(site.servers[watch.leader == site.servers[0]]);
+    EXPECT(times_look_alike(&db.before));
+    expect_noticed(&db);
+    expect_sound();
+}
+
+static void a_restore_keeps_the_marks(void)
+{
+    struct database db = open_marked("d/file");
+    kill_writer();
+    const struct backup *b = make_backup();
+    EXPECT(times_look_alike(&db.before));
+    disaster_lose_metaservers(NULL);
+    restore_backup(b, false);
+    expect_noticed(&db);
+    finish_restore();
+}
+
+/* Most fsyncs need no entry, and the time of the last one follows soon. */
+static void a_series_of_fsyncs_spares_the_log(void)
+{
+    enum { COUNT = 200 };
+    struct database db = open_marked("d/file");
+    uint64_t index = watch.index, begun_us = world_now_us();
+    for (unsigned i = 0; i < COUNT; i++)
+        overwrite(&db);
+    uint64_t periods = (world_now_us() - begun_us) / (100 * MS);
+    EXPECT(watch.index - index <= periods + 5 && watch.index - index >= periods / 3);
+    db.before = times_look(site.clients[0], db.file.inode);
+    overwrite(&db);
+    world_sleep_us(SECOND);
+    EXPECT(!times_look_alike(&db.before));
+
+    /* Nothing is lost with the session, so the next fsync reports nothing. */
+    db = open_marked("d/evicted");
+    insist(GOOD, "client evict %" PRIu64 " --yes", mount_on_eviction(site.clients[0]));
+    AWAIT(times_judge_synced(&db.before));
+    EXPECT(sample_sync(db.handle) == 0);
+}
+
+/* Each of these removes the mark, so the mount's death changes no time. */
+static void a_mark_ends_with_its_series(void)
+{
+    struct database db[4];
+    db[0] = open_marked("d/idle");
+    world_sleep_us(10 * SECOND);
+    db[1] = open_marked("d/in_snapshot");
+    insist(GOOD, "snapshot create cairn:/d marked");
+    db[2] = open_marked("d/closed");
+    sample_close(db[2].handle);
+    db[3] = open_marked("d/dated");
+    must_call(
+        CALL(setattr, .inode = db[3].file.inode, .set = {.valid = SETATTR_MTIME, .mtime_ns = 1}));
+    kill_writer();
+    for (unsigned i = 0; i < 4; i++) {
+        EXPECT(!times_look_alike(&db[i].before));
+        db[i].before = times_look(site.clients[0], db[i].file.inode);
+    }
+    for (unsigned i = 0; i < 4; i++) {
+        AWAIT(sample_try(site.clients[1], &db[i].file) == 0);
+        EXPECT(times_look_alike(&db[i].before));
+    }
+    EXPECT(db[3].before.attr.mtime_ns == 1);
+}
+
+const struct drill mark_drills[] = {
+    DRILL(a_killed_mount_leaves_new_times, 3, 1, 2, .metaservers = 3),
+    DRILL(a_restore_keeps_the_marks, 3, 1, 2),
+    DRILL(a_series_of_fsyncs_spares_the_log, 3, 1, 2),
+    DRILL(a_mark_ends_with_its_series, 3, 1, 2),
+    {NULL, NULL, {0}},
+};
