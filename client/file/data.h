@@ -431,6 +431,7 @@ struct resize {
     enum resize_kind kind;
     struct client_caller who;
     bool by_handle;
+    bool is_like_write;      /* a small fallocate: it leaves its commit to the next flush */
     bool commits;            /* ZERO: tells the leader that contents changed */
     struct loop_timer timer; /* a copy-on-write rests, or a reservation waits for newer figures */
     uint64_t room_first_ms, room_asked_ms; /* its first request for them, and its last */
@@ -467,6 +468,8 @@ struct resize {
 };
 /* Brings it to the gate. */
 void resize_submit(struct resize *take_resize, uint64_t deadline_ms);
+/* It has passed the gate. If it needs no server at all, ends and frees it, and returns true. */
+bool resize_try_locally(struct resize *r);
 /* The gate is closed for it. Takes the memory. */
 void resize_start(struct resize *take_resize, uint64_t deadline_ms);
 struct resize *resize_new(struct file_data *fd, enum resize_kind kind,

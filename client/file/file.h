@@ -125,6 +125,7 @@ enum flush_kind {
     FLUSH_FSYNC,
     FLUSH_PROGRAM_FSYNC, /* the same, but it may set, use and leave a mark */
     FLUSH_FDATASYNC,
+    FLUSH_DRAIN, /* only waits until the chunkservers have acknowledged all writes */
 };
 /* client_flush without a handle. `done` gets the status of this flush; file_fail also keeps errors.
  * Takes its own reference to the file. */

@@ -11,6 +11,7 @@
  *
  * The kind of the flush decides what stage 3 does:
  * - CLOSE skips it, and so may commit an unflushed tail.
+ * - DRAIN skips it, and stage 4 as well.
  * - ORDERED syncs only the chunks that have grown, so that an open file gets no such tail (D36).
  * - FSYNC and FDATASYNC sync all unsynced chunks. After a pure overwrite, FSYNC runs stages 3 and 4
  *   in parallel, and FDATASYNC omits stage 4. So does FSYNC while the file has a mark (mark.c).
@@ -441,10 +442,14 @@ static void advance(struct file_data *fd)
     if (first->stage != FLUSH_QUEUED)
         return;
     loop_timer_stop(&first->timer);
-    if (first->kind != FLUSH_CLOSE || fd->is_sync_late)
+    if (first->kind == FLUSH_DRAIN) {
+        first->stays_dirty = true;
+        finish(first);
+    } else if (first->kind != FLUSH_CLOSE || fd->is_sync_late) {
         start_syncs(first);
-    else
+    } else {
         commit(first);
+    }
 }
 
 /* Ends stage 1 for all flushes, if no write is buffered or in flight any more. */

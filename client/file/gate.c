@@ -426,6 +426,8 @@ static void run_call(struct data_call *call)
         return;
     case CALL_RESIZE:
         tail_drop(call->f->c, call->f->inode);
+        if (resize_try_locally(call->resize))
+            return;
         call->resize->growth = growth_by(call);
         close_gate(fd);
         resize_start(call->resize, call->deadline_ms);

@@ -18,6 +18,10 @@
  * 5,000 bytes raises the file's generation, and trims the chunk only to the block boundary at
  * 8,192. If the file then grows to 7,000, step 2 zeroes [5,000, 7,000).
  *
+ * Two kinds of fallocate count as writes of no bytes: they only make the file dirty, and the next
+ * flush commits them. Zeros beyond the end need none of the steps. A small reservation in existing
+ * chunks commits nothing in steps 1 and 4, but still has its space on all replicas when it ends.
+ *
  * `r->status` has the first error. `at_leader` is set while a request to the leader is under way.
  * Such a request cannot be cancelled, so its callback frees a resize that was abandoned
  * meanwhile. */
@@ -121,6 +125,53 @@ void chunk_change_free(struct chunk_change *change)
     free(change);
 }
 
+/* ---- a fallocate that counts as a write ---- */
+
+/* True if the size may rise to r->size as by a write: the mount has the write delegation, and all
+ * bytes beyond the end are zeros. They may not be after a truncate or a failed write (D72). */
+static bool may_act_as_write(const struct resize *r)
+{
+    const struct client_file *f = r->fd->f;
+    bool has_failed_write = r->fd->fail_floor != UINT64_MAX || delegs_is_unclean(f->c, f->inode);
+    return client_is_mount(f->c) && !has_failed_write && !resize_meets_old_bytes(f, r->size);
+}
+
+/* A new chunk needs the commit, which keeps it from counting as dead. A range of WINDOW_SIZE lies
+ * in at most two chunks. */
+static bool is_small_reservation(const struct resize *r)
+{
+    if (r->reserve_end == 0 || r->reserve_end - r->reserve_from > WINDOW_SIZE)
+        return false;
+    bool has_chunks =
+        file_locate(r->f, r->reserve_from).exists && file_locate(r->f, r->reserve_end - 1).exists;
+    return has_chunks && !r->fd->is_commit_due && may_act_as_write(r);
+}
+
+/* Gives the file its new size and time. The reserved range within that size counts as written. */
+static void act_as_write(const struct resize *r)
+{
+    struct client_handle writer = {
+        .uid = r->who.uid, .gid = r->who.gid, .marks = r->who.flags & CALLER_FOR_NFS_USER};
+    uint64_t end = r->size;
+    if (r->kind != RESIZE_GROW)
+        end = offset_clamp(r->reserve_end, 0, file_size(r->fd->f));
+    uint64_t from = r->reserve_end != 0 ? offset_clamp(r->reserve_from, 0, end) : end;
+    CHECK(!delegs_was_lost(r->fd->f->c, r->fd->f->inode)); /* L16 */
+    file_data_dirty(r->fd, &writer, from, end);
+}
+
+bool resize_try_locally(struct resize *r)
+{
+    bool only_zeroes = r->kind == RESIZE_GROW && r->reserve_end == 0;
+    if (!only_zeroes || r->zero_from < file_size(r->fd->f) || !may_act_as_write(r))
+        return false;
+    read_ahead_drop(r->fd, file_size(r->fd->f), UINT64_MAX);
+    act_as_write(r);
+    call_back(r, 0, NULL);
+    resize_free(r);
+    return true;
+}
+
 /* ---- the leader's part ---- */
 
 bool resize_is_abandoned(struct resize *r)
@@ -193,6 +244,9 @@ void resize_tell_leader(struct resize *r)
     } else if (r->kind == RESIZE_RENEW) {
         r->at_leader = true;
         file_renew(f, &r->who, r->by_handle, r->deadline_ms, on_renewed, r);
+    } else if (r->is_like_write) {
+        act_as_write(r);
+        resize_finish(r, 0, NULL);
     } else if (r->commits) {
         r->at_leader = true;
         f->writer_uid = r->who.uid;
@@ -455,6 +509,11 @@ static void on_flushed(void *arg, int status)
     if (r->fd->abandons != r->abandons)
         return; /* resize_abandon comes next */
     r->deadline_ms = flush_deadline(r->fd, r->deadline_ms);
+    if (r->is_like_write && (status != 0 || !is_small_reservation(r))) {
+        r->is_like_write = false;
+        flush_start(r->fd, FLUSH_CLOSE, r->deadline_ms, on_flushed, r);
+        return;
+    }
     /* A failed flush stops the resize in three cases. Its writes may still be in flight, and could
      * arrive after the resize (B14). Or the file would grow over the remains of a failed write
      * (D40). */
@@ -478,6 +537,8 @@ static void on_flushed(void *arg, int status)
 
 static enum flush_kind flush_before(const struct resize *r)
 {
+    if (r->is_like_write)
+        return FLUSH_DRAIN;
     if (r->kind != RESIZE_COW)
         return FLUSH_CLOSE;
     return must_sync(r) ? FLUSH_FSYNC : FLUSH_ORDERED;
@@ -491,6 +552,7 @@ void resize_start(struct resize *r, uint64_t deadline_ms)
     r->f = file_hold(r->fd->f);
     r->abandons = r->fd->abandons;
     r->sessions_lost = r->f->c->counters.sessions_lost;
+    r->is_like_write = is_small_reservation(r);
     list_append(&r->fd->resizes, &r->node);
     read_ahead_drop(r->fd, 0, UINT64_MAX);
     flush_start(r->fd, flush_before(r), deadline_ms, on_flushed, r);

@@ -134,10 +134,66 @@ static void a_mark_ends_with_its_series(void)
     EXPECT(db[3].before.attr.mtime_ns == 1);
 }
 
+/* ---- fallocate ---- */
+
+static int allocate(struct handle handle, enum client_fallocate_mode mode, uint64_t offset,
+                    uint64_t size)
+{
+    return mount_call(site.clients[0], CALL(allocate, .handle = handle, .flags = mode,
+                                            .offset = offset, .size = size));
+}
+
+static void append_zeros(struct sample *s, struct handle handle, uint64_t size)
+{
+    EXPECT(allocate(handle, CLIENT_ZERO_RANGE, s->size, size) == 0);
+    s->data = xrealloc(s->data, s->size + size);
+    memset(s->data + s->size, 0, size);
+    s->size += size;
+}
+
+static void zeros_beyond_the_end_need_no_entry(void)
+{
+    struct sample s = sample_create("d/image", FILE_BYTES);
+    struct handle handle = sample_open(&s, OPEN_READ | OPEN_WRITE);
+    uint64_t index = watch.index;
+    for (unsigned i = 0; i < 40; i++) {
+        append_zeros(&s, handle, FILE_BYTES);
+        EXPECT(sample_write(&s, handle, s.size - FILE_BYTES / 2, BLOCK_SIZE) == 0);
+    }
+    EXPECT(watch.index < index + 10);
+    EXPECT(sample_try(site.clients[1], &s) == 0);
+    s.size = 100; /* the rest of its block stays in the chunk */
+    must_call(CALL(truncate, .handle = handle, .offset = s.size));
+    append_zeros(&s, handle, FILE_BYTES);
+    EXPECT(sample_try(site.clients[1], &s) == 0);
+}
+
+static void a_small_reservation_needs_no_entry(void)
+{
+    enum { COUNT = 40 };
+    struct sample s = sample_create("d/file", BLOCK_SIZE);
+    struct handle handle = sample_open(&s, OPEN_READ | OPEN_WRITE);
+    uint64_t index = watch.index;
+    for (unsigned i = 0; i < COUNT; i++) {
+        EXPECT(allocate(handle, CLIENT_ALLOCATE_KEEP_SIZE, s.size, FILE_BYTES) == 0);
+        EXPECT(sample_write(&s, handle, s.size, BLOCK_SIZE) == 0);
+    }
+    EXPECT(allocate(handle, CLIENT_ALLOCATE_KEEP_SIZE, s.size, MIB) == 0);
+    EXPECT(watch.index < index + COUNT / 4);
+    crowd(CLASS_DEFAULT, 0);
+    world_sleep_us(15 * SECOND);
+    EXPECT(allocate(handle, CLIENT_ALLOCATE, s.size + MIB, MIB) == -ERR_NO_SPACE);
+    EXPECT(sample_write(&s, handle, s.size, MIB) == 0 && sample_sync(handle) == 0);
+    EXPECT(times_look(site.clients[0], s.inode).attr.size == s.size);
+    EXPECT(sample_try(site.clients[1], &s) == 0);
+}
+
 const struct drill mark_drills[] = {
     DRILL(a_killed_mount_leaves_new_times, 3, 1, 2, .metaservers = 3),
     DRILL(a_restore_keeps_the_marks, 3, 1, 2),
     DRILL(a_series_of_fsyncs_spares_the_log, 3, 1, 2),
     DRILL(a_mark_ends_with_its_series, 3, 1, 2),
+    DRILL(zeros_beyond_the_end_need_no_entry, 3, 1, 2),
+    DRILL(a_small_reservation_needs_no_entry, 3, 1, 2),
     {NULL, NULL, {0}},
 };

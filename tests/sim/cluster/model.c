@@ -323,7 +323,7 @@ static void sizes(const struct content *c, const struct view *v, bool is_trustin
     for (unsigned i = 0; i < c->count && is_seen(&c->changes[i].deed, v); i++) {
         const struct change *x = &c->changes[i];
         bool is_certain = is_trusting || doubt_of(&x->deed, c, v) == NO_DOUBT;
-        if (x->kind == DID_WRITE) {
+        if (x->kind == DID_WRITE || x->kind == DID_ZERO) {
             least = is_certain && x->to > least ? x->to : least;
             most = x->to > most ? x->to : most;
         } else if (x->kind == DID_TRUNCATE) {

@@ -23,7 +23,7 @@ struct deed {
     bool has_failed;       /* a program was told that it may be lost */
 };
 
-enum change_kind { DID_WRITE, DID_PUNCH, DID_TRUNCATE };
+enum change_kind { DID_WRITE, DID_PUNCH, DID_ZERO /* a punch that may extend */, DID_TRUNCATE };
 enum style {
     STYLE_RANDOM,
     STYLE_ZEROS,

@@ -83,6 +83,13 @@ static void on_read(void *arg, int status, const struct slice *pieces, unsigned 
     on_done(call, status);
 }
 
+static void on_allocated(void *arg, int status)
+{
+    struct call *call = arg;
+    call->is_left_dirty = status == 0 && client_handle_dirty(call->handle.of_client);
+    on_done(call, status);
+}
+
 static void on_link_target(void *arg, int status, struct slice target)
 {
     on_read(arg, status, &target, 1, target.size);
@@ -212,7 +219,7 @@ static void start_on_file(struct call *call, const struct client_caller *who)
     case CALL_truncate:
         return client_truncate(h, who, call->offset, on_attr, call);
     case CALL_allocate:
-        return client_fallocate(h, who, call->flags, call->offset, call->size, on_done, call);
+        return client_fallocate(h, who, call->flags, call->offset, call->size, on_allocated, call);
     case CALL_clone:
         return client_clone(call->source.of_client, h, who, call->offset, call->size, NULL,
                             on_cloned, call);

@@ -182,7 +182,9 @@ static bool reserve(struct writer *w, struct call *call)
 {
     call->flags = CLIENT_ALLOCATE_KEEP_SIZE;
     call->handle = w->handle;
-    if (mount_call(w->step.client, call) == 0 || call->status == -ERR_NOT_SUPPORTED)
+    if (mount_call(w->step.client, call) == 0 && call->is_left_dirty)
+        count(EVENT_reserved_without_commit);
+    if (call->status == 0 || call->status == -ERR_NOT_SUPPORTED)
         return true;
     step_judge(&w->step, call);
     content_failed(w->step.content);
@@ -245,6 +247,14 @@ bool writer_change(struct writer *w)
     struct call *call = CALL(allocate, .offset = change.from, .size = change.to - change.from);
     if (world_one_in(6))
         return reserve(w, call);
+    if (world_one_in(4)) {
+        call->flags = CLIENT_ZERO_RANGE;
+        change.kind = DID_ZERO;
+        bool is_done = carry_out(w, change, call);
+        if (is_done && call->is_left_dirty)
+            count(EVENT_zeroed_locally);
+        return is_done;
+    }
     if (world_one_in(4)) {
         call->flags = CLIENT_PUNCH_HOLE;
         change.kind = DID_PUNCH;
