@@ -207,6 +207,7 @@ static int take_write(struct chunk_io *io, const struct rpc_reply *reply)
     if (io->kind == CHUNK_IO_WRITE)
         io->c->counters.bytes_written += io->length;
     io->version_epoch = r.version_epoch;
+    io->version_seq = r.version_seq;
     io->blocks = r.blocks;
     io->reserved = r.reserved != 0;
     bool lacks_space = io->reserve_end > io->reserve_first && !io->reserved;

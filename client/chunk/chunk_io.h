@@ -61,6 +61,7 @@ struct chunk_io {
     struct chunk_version version;
     uint32_t chunk_length;  /* READ, at the end */
     uint64_t version_epoch; /* WRITE, CHANGE, at the end: in which it took effect */
+    uint64_t version_seq;   /* and its place among the chunk's changes */
     bool reserved;          /* with CHUNK_WRITE_RESERVE: surely on all servers of the chunk */
     uint32_t blocks;        /* and how many blocks of the chunk have data since; not of a sync */
     /* READ, at the end: verified bytes [0, data_size) of `data`, the caller's reference now; less

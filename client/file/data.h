@@ -141,8 +141,8 @@ struct file_data {
     uint64_t buffered_bytes;    /* of them; bounded by FILE_BUFFERED_MAX */
     unsigned request_count;
     uint64_t flying_bytes;
-    bool push;      /* send everything, not only full windows */
-    bool sync_next; /* the next request is the only one of an fsync: CHUNK_WRITE_SYNC */
+    bool push;       /* send everything, not only full windows */
+    bool syncs_last; /* during this push, the last request to each chunk has CHUNK_WRITE_SYNC */
     struct list sender_node, dirty_node;
     struct loop_timer idle_timer, commit_timer;
     struct chunk_states *chunks; /* of the inode's `writes`, which outlive this struct */
@@ -271,8 +271,7 @@ void write_buf_look(struct file_data *fd, uint64_t offset, uint64_t end, struct 
 bool write_buf_take_run(struct window *w, bool push, struct list *ret_pieces);
 /* The request of such a run has ended: frees its pieces, and its blocks may be sent again. */
 void write_buf_end_run(struct window *w, struct list *pieces);
-/* True when all pieces of the file are one unsent run of data: what an fsync sends with
- * CHUNK_WRITE_SYNC. */
+/* True when all pieces of the file are one unsent run of data. */
 bool write_buf_is_one_run(struct file_data *fd);
 bool write_buf_is_full(const struct window *w); /* its last run reaches its end */
 void window_tidy(struct window *w);             /* frees it when it is empty */

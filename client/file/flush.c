@@ -41,7 +41,8 @@
 #include "common/base/banned.h"
 
 enum {
-    SYNCS_MAX = 16,    /* chunk syncs under way per file */
+    SYNCS_MAX = 16,              /* chunk syncs under way per file */
+    SYNCS_LAST_PIECES_MAX = 256, /* for more, one round trip is not worth the search for the last */
     LATE_MS = 50,      /* a flush times out after its writes, so that it reports their error */
     LAST_MS = 1000,    /* the least time for a commit, even if failed writes have used it all */
     RECALL_MS = 10000, /* for a sync that a recall waits for: the leader's patience is 30 s (L18) */
@@ -549,7 +550,7 @@ static bool syncs_with_writes(const struct flush *flush)
     if (flush->kind == FLUSH_FSYNC)
         return mark_may_defer(flush) || !ends_in_old_bytes(f);
     if (flush->kind == FLUSH_ORDERED)
-        return f->dirty_end > f->attr.size;
+        return f->dirty_end > f->attr.size && write_buf_is_one_run(flush->fd);
     return flush->kind == FLUSH_FDATASYNC;
 }
 
@@ -562,8 +563,8 @@ static enum flush_kind basic_kind(const struct file_data *fd, enum flush_kind ki
     return kind == FLUSH_PROGRAM_FSYNC ? FLUSH_FSYNC : kind;
 }
 
-/* Starts a flush, and keeps a reference to the file until `done`. If all buffered data fits into
- * one request, that request carries the sync itself (`sync_next`). */
+/* Starts a flush, and keeps a reference to the file until `done`. The last write to each chunk
+ * may carry that chunk's sync, which saves a round trip (`syncs_last`). */
 void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_ms,
                  client_done_fn *done, void *arg)
 {
@@ -589,8 +590,8 @@ void flush_start(struct file_data *fd, enum flush_kind kind, uint64_t deadline_m
     fd->flushes_of_data++;
     if (fd->piece_count != 0) {
         fd->push = true;
-        fd->sync_next = syncs_with_writes(flush) && write_buf_is_one_run(fd);
-        flush->is_one_write = fd->sync_next && fd->chunks->count == 0;
+        fd->syncs_last = syncs_with_writes(flush) && fd->piece_count <= SYNCS_LAST_PIECES_MAX;
+        flush->is_one_write = fd->syncs_last && write_buf_is_one_run(fd) && fd->chunks->count == 0;
         write_send(fd);
     }
     flush_resume(fd);

@@ -177,6 +177,20 @@ static uint64_t file_offset(const struct write_request *r)
     return (uint64_t)r->io.id.index * CHUNK_SIZE + r->io.offset;
 }
 
+/* True if this write, which has carried a sync, has made all unsynced changes of its chunk stable.
+ * Each replica stores a chunk's changes in the order of their versions, and a sync flushes the
+ * whole chunk. Requests can overtake each other, so the write must have the highest version (D73).
+ * And all must be of one epoch, or a power cut may lie between them. */
+static bool has_synced_chunk(const struct write_request *r, const struct chunk_state *state)
+{
+    const struct client_file *f = r->window->fd->f;
+    struct chunk_version version = {r->io.version_epoch, r->io.version_seq};
+    bool is_newest = chunk_version_compare(&version, &state->written) > 0;
+    bool is_one_epoch = state->unsynced_layout == r->io.layout &&
+                        state->unsynced_epoch == version.epoch && r->io.tries == 1;
+    return is_newest && is_one_epoch && !unsynced_is_forgotten(f->c, f->inode, state);
+}
+
 /* Records an acknowledged write in the chunk's state, for the next sync and commit, and in the
  * chunk map, for reads. */
 static void note_success(struct write_request *r)
@@ -189,7 +203,10 @@ static void note_success(struct write_request *r)
     state->blocks = r->io.blocks;
     state->blocks_new = true;
     state->generation = r->io.id.generation;
-    if ((r->io.flags & CHUNK_WRITE_SYNC) == 0) {
+    /* Its sync does not count while a write before it may still land, or that one's bytes would
+     * lie within a length that counts as stable. */
+    bool is_stable = (r->io.flags & CHUNK_WRITE_SYNC) && state->flying == 0;
+    if (!is_stable) {
         chunk_state_unsynced(state, r->io.layout, r->io.version_epoch);
         growth_note(fd, state, &r->io);
     }
@@ -201,6 +218,13 @@ static void note_success(struct write_request *r)
     if (end > chunk_map_length(map, state->index, state->generation))
         fd->f->dirty_has_grown = true;
     chunk_map_extend(map, state->index, state->generation, end);
+    if (is_stable && state->unsynced && has_synced_chunk(r, state)) {
+        state->unsynced = false;
+        unflushed_synced(fd, state, chunk_map_length(map, state->index, state->generation));
+    }
+    struct chunk_version version = {r->io.version_epoch, r->io.version_seq};
+    if (chunk_version_compare(&version, &state->written) > 0)
+        state->written = version;
 }
 
 /* The request's data is lost. `fail_floor` is the lowest offset of a failed write, or UINT64_MAX.
@@ -286,9 +310,17 @@ static void fill_slices(struct write_request *r)
     }
 }
 
+static bool has_unsent(const struct file_data *fd, uint32_t chunk)
+{
+    LIST_EACH_OF(const struct window, w, &fd->windows_unsent, node)
+        if (w->index / (CHUNK_SIZE / WINDOW_SIZE) == chunk && !list_empty(&w->pieces))
+            return true;
+    return false;
+}
+
 /* The first write to a chunk that is not in the map creates it. All requests that race to create it
- * must name the same generation. `sync_next` makes the only write of an fsync carry its own sync.
- * If a close has already returned (`is_promised`), the request has practically no deadline. */
+ * must name the same generation. If a close has already returned (`is_promised`), the request has
+ * practically no deadline. */
 static void start_request(struct write_request *r)
 {
     struct file_data *fd = r->window->fd;
@@ -313,11 +345,9 @@ static void start_request(struct write_request *r)
         .progress = on_progress,
     };
     r->io.flags = place.exists ? 0 : CHUNK_WRITE_CREATE;
-    CHECK(!fd->sync_next || fd->request_count == 1);
-    if (fd->sync_next)
+    if (fd->syncs_last && !has_unsent(fd, place.id.index))
         r->io.flags |= CHUNK_WRITE_SYNC;
     fill_slices(r);
-    fd->sync_next = false;
     add_flying(r);
     chunk_io_start(&r->io);
 }
@@ -377,7 +407,7 @@ void write_send(struct file_data *fd)
             send_window(CONTAINER_OF(node, struct window, full_node));
         }
     if (list_empty(&fd->windows_unsent))
-        fd->push = fd->sync_next = false;
+        fd->push = fd->syncs_last = false;
     else if (c->data->flying_bytes >= ALL_FLYING_MAX && fd->flying_bytes == 0 &&
              list_empty(&fd->sender_node))
         list_append(&c->data->senders, &fd->sender_node);

@@ -10,14 +10,17 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/base/chunk.h"
+
 struct chunk_state {
     uint32_t index, generation;
     unsigned flying;   /* write requests under way */
     unsigned creating; /* those that carry CREATE */
     bool made;         /* it exists, the metadata does not know yet: until a commit succeeds */
     bool unsynced;     /* written since its last sync */
-    uint64_t unsynced_epoch; /* unsynced: the shard's epoch of the oldest such write */
-    uint8_t unsynced_layout; /* and whose table that epoch is of */
+    uint64_t unsynced_epoch;      /* unsynced: the shard's epoch of the oldest such write */
+    uint8_t unsynced_layout;      /* and whose table that epoch is of */
+    struct chunk_version written; /* the highest of this client's acknowledged writes */
     bool is_forgotten;   /* unsynced: a power cut has taken such a write. This outlasts the table */
     uint32_t blocks;     /* that have data, as its server said last */
     bool blocks_new;     /* the metadata does not know: until a commit succeeds */

@@ -188,6 +188,39 @@ static void a_small_reservation_needs_no_entry(void)
     EXPECT(sample_try(site.clients[1], &s) == 0);
 }
 
+/* ---- a sync on the last write ---- */
+
+static void cut_all_power(void)
+{
+    for (unsigned i = 0; i < site.server_count; i++)
+        machine_cut_power(site.servers[i]);
+    for (unsigned i = 0; i < site.server_count; i++)
+        machine_return_power(site.servers[i]);
+}
+
+static int fdatasync_of(struct handle handle)
+{
+    return mount_call(site.clients[0], CALL(fsync, .handle = handle, .flags = 1));
+}
+
+static void the_last_write_syncs_its_chunk(void)
+{
+    struct sample s = sample_create("d/file", FILE_BYTES);
+    struct handle handle = sample_open(&s, OPEN_READ | OPEN_WRITE);
+    for (uint64_t offset = 0; offset < 2 * FILE_BYTES; offset += 4 * BLOCK_SIZE)
+        EXPECT(sample_write(&s, handle, offset, BLOCK_SIZE) == 0);
+    EXPECT(fdatasync_of(handle) == 0);
+    cut_all_power();
+    AWAIT(sample_try(site.clients[1], &s) == 0);
+
+    /* It cannot make up for an earlier write that a power cut has taken. */
+    EXPECT(sample_write(&s, handle, 0, BLOCK_SIZE) == 0);
+    must_call(CALL(flush, .handle = handle));
+    cut_all_power();
+    EXPECT(sample_write(&s, handle, 2 * BLOCK_SIZE, BLOCK_SIZE) == 0);
+    EXPECT(fdatasync_of(handle) == -ERR_FORGOTTEN);
+}
+
 const struct drill mark_drills[] = {
     DRILL(a_killed_mount_leaves_new_times, 3, 1, 2, .metaservers = 3),
     DRILL(a_restore_keeps_the_marks, 3, 1, 2),
@@ -195,5 +228,6 @@ const struct drill mark_drills[] = {
     DRILL(a_mark_ends_with_its_series, 3, 1, 2),
     DRILL(zeros_beyond_the_end_need_no_entry, 3, 1, 2),
     DRILL(a_small_reservation_needs_no_entry, 3, 1, 2),
+    DRILL(the_last_write_syncs_its_chunk, 3, 1, 2),
     {NULL, NULL, {0}},
 };
