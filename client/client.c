@@ -502,9 +502,28 @@ void client_counters(const struct client *c, struct client_counters *ret_counter
  * all. */
 unsigned client_valid_ms(struct client *c, uint64_t parent, uint64_t inode)
 {
-    return delegs_may_show(c, inode) && attr_cache_show(&c->cache, parent, inode, client_lease_ms())
-               ? ATTR_SHOWN_MS
-               : 0;
+    if (!delegs_may_show(c, inode) || !attr_cache_show(&c->cache, parent, inode, client_lease_ms()))
+        return 0;
+    /* A write clears set-id bits without telling the kernel the new mode. */
+    const struct wire_attr *attr = attr_cache_last(&c->cache, inode);
+    if (!attr || (S_ISREG(attr->mode) && (attr->mode & (S_ISUID | S_ISGID))))
+        attr_cache_copy_outdated(&c->cache, inode);
+    return ATTR_SHOWN_MS;
+}
+
+unsigned client_valid_absent_ms(struct client *c, uint64_t parent, struct slice name)
+{
+    return attr_cache_show_absent(&c->cache, parent, name, client_lease_ms()) ? ATTR_SHOWN_MS : 0;
+}
+
+void client_on_attr_recall(struct client *c, struct client_attr_hooks hooks)
+{
+    c->attr_hooks = hooks;
+}
+
+void client_attr_outdated(struct client *c, uint64_t inode)
+{
+    attr_cache_copy_outdated(&c->cache, inode);
 }
 
 unsigned client_valid_name_ms(struct client *c, uint64_t parent, struct slice name, uint64_t inode)

@@ -266,6 +266,48 @@ static void return_all_files(struct client *c)
     delegs_recall_all(c, false);
 }
 
+enum recall_state { RECALL_DONE, RECALL_LEAVES_ENTRIES, RECALL_WAITS };
+
+static enum recall_state await_expiry(struct client *c, uint64_t inode, uint64_t now_ms)
+{
+    return attr_cache_recall(&c->cache, inode, now_ms) > 0 ? RECALL_WAITS : RECALL_DONE;
+}
+
+/* False if the kernel keeps the attributes. Reads of an open file may be telling it of a truncate,
+ * which an invalidation would make it discard (L35). Without a delegation they wait, and are
+ * treated as after a lookup. */
+static bool invalidate_attr(struct client *c, uint64_t inode)
+{
+    bool may_be_read = file_find(c, inode) && client_has_deleg(c, inode);
+    if (may_be_read || !c->attr_hooks.invalidate(c->attr_hooks.arg, inode))
+        return false;
+    attr_cache_copy_dropped(&c->cache, inode);
+    client_attr_replaced(c, inode);
+    return true;
+}
+
+/* Ends a metadata lease. Runs again each time that the leader repeats the recall. */
+static enum recall_state recall_lease(struct client *c, const struct rec_recall *recall,
+                                      uint64_t now_ms)
+{
+    if (!recall->is_narrow || !c->attr_hooks.invalidate)
+        return await_expiry(c, recall->inode, now_ms);
+    enum attr_copy copy = attr_cache_recall_narrow(&c->cache, recall, now_ms);
+    if (copy == ATTR_COPY_NONE)
+        return RECALL_DONE;
+    if (copy == ATTR_COPY_EXPIRES)
+        return await_expiry(c, recall->inode, now_ms);
+    if (copy == ATTR_COPY_ENTRIES)
+        return RECALL_LEAVES_ENTRIES;
+    if (!c->attr_hooks.has_taken(c->attr_hooks.arg, recall->inode)) {
+        attr_cache_recall_is_late(&c->cache, recall->inode, now_ms);
+        return RECALL_WAITS;
+    }
+    if (!invalidate_attr(c, recall->inode))
+        return await_expiry(c, recall->inode, now_ms);
+    return RECALL_LEAVES_ENTRIES;
+}
+
 /* Handles the lease number and the recalls of a keep-alive's reply, and renews the leases.
  *
  * The client drops recalled inodes at once, but the kernel may cache them a little longer. Until
@@ -278,6 +320,7 @@ static void hear_leases(struct client *c, const struct msg_session_alive_r *r)
     struct rec_recall recall;
     uint32_t number = r->recall_count - r->recalls.count;
     uint64_t now_ms = client_lease_ms();
+    bool caches_entries = false;
     s->recalls_wait = false;
     if (c->no_cache)
         return;
@@ -293,13 +336,16 @@ static void hear_leases(struct client *c, const struct msg_session_alive_r *r)
      * number is new. */
     while (rec_recall_next(&cursor, &recall)) {
         bool is_news = (int32_t)(number++ - s->recalls_heard) >= 0;
-        uint64_t inode = recall.inode == s->root ? ROOT_INODE : recall.inode;
-        if (!recall.contents)
-            s->recalls_wait = attr_cache_recall(&c->cache, inode, now_ms) > 0 || s->recalls_wait;
-        else if (is_news && recall.inode == 0)
+        if (!recall.contents) {
+            recall.inode = recall.inode == s->root ? ROOT_INODE : recall.inode;
+            enum recall_state state = recall_lease(c, &recall, now_ms);
+            s->recalls_wait = s->recalls_wait || state == RECALL_WAITS;
+            caches_entries = caches_entries || state == RECALL_LEAVES_ENTRIES;
+        } else if (is_news && recall.inode == 0) {
             write_behind_recalled(c);
-        else if (is_news)
+        } else if (is_news) {
             return_file(c, recall.inode);
+        }
     }
     s->recalls_heard = r->recall_count;
     if (s->recalls_wait)
@@ -307,6 +353,7 @@ static void hear_leases(struct client *c, const struct msg_session_alive_r *r)
     s->reclaim_wanted = s->reclaim_wanted || r->leased != s->leased;
     s->leased = r->leased;
     s->recalls_done = r->recall_count;
+    s->caches_entries = caches_entries;
 }
 
 /* The time until the next keep-alive. It is short while the leader waits for something that the
@@ -415,6 +462,7 @@ static void send_alive(struct client *c)
         .reclaim = reclaims,
         .leased = s->leased,
         .recalls_done = s->recalls_done,
+        .caches_entries = s->caches_entries,
         .key = tls_key(c->identity.tls)->mark,
         .private_from = c->puts.end != 0 ? c->puts.end : write_behind_say_from(c),
         .bytes_written = c->counters.bytes_written,

@@ -9,6 +9,7 @@ noinst_LIBRARIES += %D%/libfuseroom.a
     %D%/kernel/moved.c %D%/kernel/moved.h \
     %D%/kernel/notifier.c %D%/kernel/notifier.h \
     %D%/kernel/protocol.c %D%/kernel/protocol.h \
+    %D%/kernel/replies.c %D%/kernel/replies.h \
     %D%/kernel/side_replies.c %D%/kernel/side_replies.h \
     %D%/kernel/timing.c %D%/kernel/timing.h \
     %D%/ops/caller.c %D%/ops/caller.h \

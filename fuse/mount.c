@@ -219,6 +219,7 @@ static void handle(struct mount *m, const uint8_t *request, size_t size)
     /* Tells a handover that its trial process uses this mount. */
     if ((pid_t)header.pid == m->watched)
         m->watched = 0;
+    replies_on_request(&m->replies, (pid_t)header.pid, header.opcode);
     if (write_backs_take_marker(m, request, size))
         return;
     if (!(m->flags & MS_RDONLY))
@@ -345,6 +346,20 @@ static void on_inval(void *arg, uint64_t inode, const struct deleg_range *ranges
                       (struct invalidate_wait){.done = on_invalidated, .arg = m});
 }
 
+static bool has_taken_attr(void *arg, uint64_t inode)
+{
+    struct mount *m = arg;
+    return replies_are_taken(&m->replies, inode, loop_now_ms());
+}
+
+/* It runs on the loop, and not in the notifier, so that no reply comes between has_taken_attr and
+ * the invalidation. */
+static bool invalidate_attr(void *arg, uint64_t inode)
+{
+    struct mount *m = arg;
+    return !m->ended && protocol_inval_attr(fuse_session_fd(m->session), inode);
+}
+
 static void crash(void *arg, int status)
 {
     (void)arg, (void)status;
@@ -454,6 +469,7 @@ int mount_create(struct client *client, const struct mount_options *options,
     m->side_replies = side_replies_create(m->loop, fd, count_reply, m);
     client_on_discard(client, on_discard, m);
     client_on_inval(client, on_inval, m);
+    client_on_attr_recall(client, (struct client_attr_hooks){has_taken_attr, invalidate_attr, m});
     m->kernel.keeps_size_of_copy = !kernel_is_before(5, 16);
     m->kernel.copies_write_backs = kernel_is_before(6, 16);
     write_backs_init(m);

@@ -34,11 +34,26 @@ void client_run_held(struct client *c, uint64_t inode, bool only_truncate);
 void client_return_deleg(struct client *c, uint64_t inode);
 
 /* Returns for how many ms the kernel may cache the reply that it gets now; 0 = not at all. This
- * covers the attributes of `inode` and its entry in `parent`. inode 0 = a negative entry; parent 0
- * = only the attributes. */
+ * covers the attributes of `inode` and its entry in `parent`; parent 0 = only the attributes. The
+ * kernel must really get that reply, because the client takes its copy for current. */
 unsigned client_valid_ms(struct client *c, uint64_t parent, uint64_t inode);
+/* The same for a negative entry. */
+unsigned client_valid_absent_ms(struct client *c, uint64_t parent, struct slice name);
 /* Like client_valid_ms, for an entry of a listing that was fetched earlier. */
 unsigned client_valid_name_ms(struct client *c, uint64_t parent, struct slice name, uint64_t inode);
+
+/* With these, the client completes a narrow recall before the kernel's copy has expired
+ * (fuse/kernel/replies.h). Both return at once, and must not call the client. */
+struct client_attr_hooks {
+    /* True if the kernel has acted on each reply that has shown these attributes. */
+    bool (*has_taken)(void *arg, uint64_t inode);
+    /* Invalidates the attributes. False if the kernel may still have them. */
+    bool (*invalidate)(void *arg, uint64_t inode);
+    void *arg;
+};
+void client_on_attr_recall(struct client *c, struct client_attr_hooks hooks);
+/* Reports a change of the inode's permissions whose reply does not tell them to the kernel. */
+void client_attr_outdated(struct client *c, uint64_t inode);
 
 /* Updates `attr` to the newest known version, and adds uncommitted writes. Its inode and version
  * must be set. Call it before passing on stored attributes: an append at a stale size overwrites

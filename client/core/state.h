@@ -72,7 +72,8 @@ struct client_session {
     uint64_t leased;        /* the lease number; 0 = no metadata is leased */
     bool is_returning;      /* delegations from an older lease number are not all returned yet */
     uint32_t recalls_heard, recalls_done;
-    bool recalls_wait; /* the kernel still caches a recalled inode */
+    bool recalls_wait;   /* the kernel still caches a recalled inode */
+    bool caches_entries; /* as in session_alive; it belongs to `recalls_done` */
     /* Orphans being created. A set of open files that lacks one would delete it, so none is sent
      * meanwhile. */
     unsigned nameless;
@@ -268,7 +269,8 @@ struct client {
     void *discard_arg;
     client_inval_fn *inval;
     void *inval_arg;
-    client_barrier_fn *barrier; /* or NULL */
+    struct client_attr_hooks attr_hooks; /* all NULL: each recall waits for the expiry */
+    client_barrier_fn *barrier;          /* or NULL */
     void *barrier_arg;
     bool kernel_reads_beyond_end; /* delegs_is_beyond_known_end */
     client_over_fn *over;

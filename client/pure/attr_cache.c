@@ -11,9 +11,12 @@
  * are stale. Example: a query goes out at moment 5, and a chmod at 6. The query's reply has told =
  * 5, below changed = 6, so the attributes stay unknown until the chmod's reply.
  *
- * The kernel's copy of a shown reply expires at `shown_ms`, and a recall must wait for that.
- * `backoff_ms` stops the showing for a while after a recall, so that further recalls need not
- * wait. */
+ * The kernel's copy of a shown reply expires at `shown_ms`, and a *wide* recall must wait for that.
+ * `backoff_ms` then stops the showing for a while, so that further recalls need not wait.
+ *
+ * A *narrow* recall makes only two things false: the inode's attributes, which the mount can
+ * invalidate, and a negative entry of one name. So the cache remembers each shown negative entry in
+ * `absent`, and shows none for which that table has no slot. */
 #include "client/pure/attr_cache_private.h"
 
 #include <stdlib.h>
@@ -22,9 +25,17 @@
 #include "common/base/check.h"
 #include "common/base/wall.h"
 #include "common/base/xalloc.h"
+#include "common/wire/cookie.h"
 #include "common/wire/lock_row.h"
 
 #include "common/base/banned.h"
+
+enum { COPY_MS = ATTR_SHOWN_MS + ATTR_LATE_MS }; /* the kernel has no copy of an older reply */
+
+struct absent_name {
+    uint64_t key; /* absent_key */
+    uint64_t shown_ms;
+};
 
 void attr_cache_init(struct attr_cache *cache, unsigned entries_max, uint64_t seed)
 {
@@ -67,6 +78,7 @@ void attr_cache_release(struct attr_cache *cache)
     attr_cache_clear(cache);
     map_release(&cache->attrs);
     map_release(&cache->names);
+    free(cache->absent);
 }
 
 /* Finds or creates the entry. That may evict another one. */
@@ -142,6 +154,14 @@ static uint64_t recall_snap_dirs(struct attr_cache *cache, uint64_t now_ms)
     return note_wait(cache, shown_ms, now_ms);
 }
 
+static void end_lease(const struct attr_cache *cache, struct attr_entry *e, uint64_t now_ms)
+{
+    if (attr_entry_is_leased(cache, e))
+        e->recalled_ms = now_ms;
+    e->lease = 0;
+    attr_entry_forget_listing(e);
+}
+
 /* `inode` may also be a special key: that of all snapshot directories, or that of an inode's rights
  * or locks. rights_key maps the latter back to the inode, whose entry is then `owner_entry`. */
 uint64_t attr_cache_recall(struct attr_cache *cache, uint64_t inode, uint64_t now_ms)
@@ -156,8 +176,7 @@ uint64_t attr_cache_recall(struct attr_cache *cache, uint64_t inode, uint64_t no
         return 0; /* the kernel caches nothing under that lease */
     if (!e)
         return note_wait(cache, cache->dropped_ms, now_ms);
-    e->lease = 0;
-    attr_entry_forget_listing(e);
+    end_lease(cache, e, now_ms);
     e->backoff_ms = now_ms + ATTR_BACKOFF_MS;
     return note_wait(cache, e->shown_ms, now_ms);
 }
@@ -168,24 +187,110 @@ uint64_t attr_cache_recall_all(struct attr_cache *cache, uint64_t now_ms)
     return note_wait(cache, cache->shown_ms, now_ms);
 }
 
+/* ---- the kernel's copy ---- */
+
+static uint64_t absent_key(uint64_t parent, uint64_t cookie)
+{
+    const uint64_t odd = 0x9e3779b97f4a7c15u;
+    return (parent * odd + cookie) * odd;
+}
+
+static struct absent_name *absent_slot(const struct attr_cache *cache, uint64_t key)
+{
+    return &cache->absent[key / (UINT64_MAX / ATTR_ABSENT_SLOTS + 1)];
+}
+
+static bool is_shown_absent(const struct attr_cache *cache, const struct rec_recall *recall,
+                            uint64_t now_ms)
+{
+    if (!cache->absent || recall->new_name == 0)
+        return false;
+    uint64_t key = absent_key(recall->inode, recall->new_name);
+    const struct absent_name *slot = absent_slot(cache, key);
+    return slot->key == key && now_ms < slot->shown_ms;
+}
+
+/* The short backoff outlasts each request that the invalidation makes the kernel discard, so that
+ * no such reply counts as shown. A long backoff is renewed, because its cause is likely to last. */
+enum attr_copy attr_cache_recall_narrow(struct attr_cache *cache, const struct rec_recall *recall,
+                                        uint64_t now_ms)
+{
+    struct attr_entry *e = attr_entry_find(cache, recall->inode);
+    if (!e)
+        return ATTR_COPY_EXPIRES;
+    end_lease(cache, e, now_ms);
+    e->backoff_ms = now_ms + (e->backoff_ms > now_ms + COPY_MS ? ATTR_BACKOFF_MS : COPY_MS);
+    if (now_ms >= e->shown_ms)
+        return ATTR_COPY_NONE;
+    if (is_shown_absent(cache, recall, now_ms))
+        return ATTR_COPY_EXPIRES;
+    if (now_ms >= e->attr_shown_ms)
+        return ATTR_COPY_ENTRIES;
+    return e->must_expire ? ATTR_COPY_EXPIRES : ATTR_COPY_CURRENT;
+}
+
+void attr_cache_recall_is_late(struct attr_cache *cache, uint64_t inode, uint64_t now_ms)
+{
+    const struct attr_entry *e = attr_entry_find(cache, inode);
+    if (e && now_ms >= e->recalled_ms + ATTR_PATIENCE_MS)
+        (void)attr_cache_recall(cache, inode, now_ms);
+}
+
+void attr_cache_copy_dropped(struct attr_cache *cache, uint64_t inode)
+{
+    struct attr_entry *e = attr_entry_find(cache, inode);
+    if (e)
+        e->attr_shown_ms = 0;
+}
+
+void attr_cache_copy_outdated(struct attr_cache *cache, uint64_t inode)
+{
+    struct attr_entry *e = attr_entry_find(cache, inode);
+    if (e)
+        e->must_expire = true;
+}
+
+static bool may_show(const struct attr_cache *cache, const struct attr_entry *e, uint64_t now_ms)
+{
+    return e && now_ms >= cache->backoff_ms && now_ms >= e->backoff_ms;
+}
+
 bool attr_cache_show(struct attr_cache *cache, uint64_t parent, uint64_t inode, uint64_t now_ms)
 {
     struct attr_entry *dir = attr_entry_use(cache, parent, now_ms);
     struct attr_entry *e = attr_entry_use(cache, inode, now_ms);
-    bool is_leased = (parent == 0 || dir) && (inode == 0 || (e && is_known(e)));
     /* A client that changes the directory will soon change this inode. */
     if (dir && e && e->backoff_ms < dir->backoff_ms)
         e->backoff_ms = dir->backoff_ms;
-    if (!is_leased || now_ms < cache->backoff_ms || (dir && now_ms < dir->backoff_ms) ||
-        (e && now_ms < e->backoff_ms))
+    if (!may_show(cache, e, now_ms) || !is_known(e))
         return false;
-    cache->shown_ms = now_ms + ATTR_SHOWN_MS + ATTR_LATE_MS;
+    if (parent != 0 && !may_show(cache, dir, now_ms))
+        return false;
+    e->shown_ms = e->attr_shown_ms = cache->shown_ms = now_ms + COPY_MS;
+    e->must_expire = false;
     if (dir)
         dir->shown_ms = cache->shown_ms;
-    if (e)
-        e->shown_ms = cache->shown_ms;
     return true;
 }
+
+bool attr_cache_show_absent(struct attr_cache *cache, uint64_t parent, struct slice name,
+                            uint64_t now_ms)
+{
+    struct attr_entry *dir = attr_entry_use(cache, parent, now_ms);
+    if (!may_show(cache, dir, now_ms))
+        return false;
+    if (!cache->absent)
+        cache->absent = xcalloc(ATTR_ABSENT_SLOTS, sizeof *cache->absent);
+    uint64_t key = absent_key(parent, cookie_first(name));
+    struct absent_name *slot = absent_slot(cache, key);
+    if (slot->key != key && now_ms < slot->shown_ms)
+        return false;
+    slot->key = key;
+    slot->shown_ms = dir->shown_ms = cache->shown_ms = now_ms + COPY_MS;
+    return true;
+}
+
+/* ---- local changes ---- */
 
 void attr_cache_change_times(struct attr_cache *cache, uint64_t inode)
 {

@@ -24,7 +24,9 @@ enum {
     ATTR_SHOWN_MS = 200,        /* the kernel may cache a reply for this long */
     ATTR_LATE_MS = 200,         /* the kernel may start that time this much later */
     ATTR_PAUSE_MS = 3000,       /* nothing is shown for this long after a recall that had to wait */
-    ATTR_BACKOFF_MS = 10000,    /* a recalled inode is not shown for this long */
+    ATTR_BACKOFF_MS = 10000,    /* an inode is not shown for this long after a wide recall */
+    ATTR_PATIENCE_MS = 10,      /* a narrow recall that still waits after this counts as wide */
+    ATTR_ABSENT_SLOTS = 16384,  /* negative entries that the kernel may cache at once */
 };
 
 struct attr_cache {
@@ -35,6 +37,7 @@ struct attr_cache {
     uint64_t ended;    /* all leases up to this number have ended */
     uint64_t shown_ms, dropped_ms; /* the latest shown_ms of all entries; of removed entries */
     uint64_t backoff_ms;           /* nothing is shown before this time */
+    struct absent_name *absent;    /* ATTR_ABSENT_SLOTS shown negative entries; owned, or NULL */
     struct map attrs, names;
     struct list attrs_used, names_used; /* most recently used first */
 };
@@ -50,11 +53,31 @@ void attr_cache_lease(struct attr_cache *cache, uint64_t inode);
  * the ms until the kernel's cached copy has expired. */
 uint64_t attr_cache_recall(struct attr_cache *cache, uint64_t inode, uint64_t now_ms);
 uint64_t attr_cache_recall_all(struct attr_cache *cache, uint64_t now_ms);
+
+/* What the kernel may cache under the lease of an inode. */
+enum attr_copy {
+    ATTR_COPY_NONE,
+    ATTR_COPY_ENTRIES, /* only entries that the change leaves true */
+    ATTR_COPY_CURRENT, /* also the attributes, which may be invalidated */
+    ATTR_COPY_EXPIRES, /* something that can only expire */
+};
+/* Ends the lease for a narrow recall (struct rec_recall). */
+enum attr_copy attr_cache_recall_narrow(struct attr_cache *cache, const struct rec_recall *recall,
+                                        uint64_t now_ms);
+/* Records that this narrow recall must wait for a thread. */
+void attr_cache_recall_is_late(struct attr_cache *cache, uint64_t inode, uint64_t now_ms);
+/* Records that the kernel has dropped the inode's attributes. */
+void attr_cache_copy_dropped(struct attr_cache *cache, uint64_t inode);
+/* Records that the kernel may have old permissions, until the inode is shown again. */
+void attr_cache_copy_outdated(struct attr_cache *cache, uint64_t inode);
+
 /* Asks whether the kernel may cache a reply for ATTR_SHOWN_MS, and records it if so. The reply has
- * the attributes of `inode` and its entry in `parent`. inode 0 = a negative entry; parent 0 = only
- * the attributes. False without a lease. Also false after a recent recall, because each further
- * recall would have to wait. */
+ * the attributes of `inode` and its entry in `parent`; parent 0 = only the attributes. False
+ * without a lease. Also false after a recent recall, because further recalls might have to wait. */
 bool attr_cache_show(struct attr_cache *cache, uint64_t parent, uint64_t inode, uint64_t now_ms);
+/* The same for a negative entry. */
+bool attr_cache_show_absent(struct attr_cache *cache, uint64_t parent, struct slice name,
+                            uint64_t now_ms);
 /* Records that the client sends a change of the inode's attributes. Other clients may see the
  * result first. So the attributes are unknown until the reply to this change or to a later
  * query. */

@@ -402,6 +402,13 @@ bool attr_cache_lacks_little(struct attr_cache *cache, uint64_t parent, uint64_t
 
 /* ---- prefetch ---- */
 
+/* True if another client has changed the directory, or one above it, recently. */
+static bool is_restless(const struct attr_entry *dir, uint64_t now_ms)
+{
+    bool was_recalled = dir->recalled_ms != 0 && now_ms < dir->recalled_ms + ATTR_BACKOFF_MS;
+    return was_recalled || now_ms < dir->backoff_ms;
+}
+
 void attr_cache_found(struct attr_cache *cache, uint64_t parent)
 {
     struct attr_entry *dir = attr_entry_find(cache, parent);
@@ -413,7 +420,7 @@ uint32_t attr_cache_guess(struct attr_cache *cache, uint64_t parent, uint64_t no
                           uint64_t *ret_cookie)
 {
     struct attr_entry *dir = attr_entry_use(cache, parent, now_ms);
-    if (!dir || is_whole(cache, dir) || now_ms < dir->backoff_ms || dir->cookie == LISTED ||
+    if (!dir || is_whole(cache, dir) || is_restless(dir, now_ms) || dir->cookie == LISTED ||
         dir->found < ((uint64_t)2 << dir->guesses) - 1)
         return 0;
     uint32_t doublings = dir->guesses < GUESS_DOUBLINGS ? dir->guesses : GUESS_DOUBLINGS;
@@ -425,7 +432,7 @@ uint32_t attr_cache_guess(struct attr_cache *cache, uint64_t parent, uint64_t no
 bool attr_cache_guess_first(struct attr_cache *cache, uint64_t parent, uint64_t now_ms)
 {
     struct attr_entry *dir = attr_entry_use(cache, parent, now_ms);
-    if (!dir || dir->listing || dir->guesses > 0 || now_ms < dir->backoff_ms)
+    if (!dir || dir->listing || dir->guesses > 0 || is_restless(dir, now_ms))
         return false;
     dir->guesses++;
     return true;

@@ -17,7 +17,10 @@ struct attr_entry {
     uint64_t names_changed; /* the `moment` of the last local change of an entry */
     uint64_t whole;         /* the lease under which all entries are known; 0 = none */
     uint32_t present;       /* the cached entries under this lease that are not negative */
-    uint64_t shown_ms;      /* the kernel may cache the inode until then */
+    uint64_t shown_ms;      /* until then the kernel may cache the inode, or an entry of or in it */
+    uint64_t attr_shown_ms; /* the same for the attributes alone */
+    bool must_expire;       /* the kernel may have old permissions (L77) */
+    uint64_t recalled_ms;   /* when a recall last ended a lease; 0 = never */
     uint64_t backoff_ms;    /* the inode is not shown before this time */
     /* Under this lease: the lookups that the leader has served, and the prefetches. */
     uint32_t found, guesses;

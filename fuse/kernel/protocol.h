@@ -55,6 +55,10 @@ size_t protocol_translate(uint8_t *request, size_t size, bool long_setxattr);
 bool protocol_write_kills_setid(const uint8_t *request, size_t size);
 bool protocol_setattr_kills_setid(const uint8_t *request, size_t size);
 
+/* Invalidates the inode's attributes. True if the kernel has done so, or does not have the inode.
+ * It locks no page and no directory for that, so the loop may call this. */
+bool protocol_inval_attr(int fd, uint64_t inode);
+
 /* The flags of open(2) in an OPEN or a READ; else 0. */
 uint32_t protocol_open_flags(const uint8_t *request, size_t size);
 /* True for a WRITE of a page that is dirty through a mapping. */

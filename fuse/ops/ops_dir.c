@@ -56,6 +56,24 @@ static bool add_dots(struct filling *f, const struct directory *d, uint64_t offs
     return offset >= DIRECTORY_DOTS || add(f, "..", &entry, DIRECTORY_DOTS);
 }
 
+static bool fits(const struct filling *f, const char *name)
+{
+    return fuse_add_direntry_plus(f->req, NULL, 0, name, NULL, 0) <= f->left;
+}
+
+/* An entry with attributes, which the kernel may cache. It must fit into the reply. */
+static struct fuse_entry_param full_entry(fuse_req_t req, const struct directory *d,
+                                          const struct client_dirent *e, const char *name)
+{
+    struct mount *m = request_mount(req);
+    struct wire_attr attr = e->attr;
+    client_newest_attr(m->client, &attr);
+    if (S_ISDIR(attr.mode))
+        moved_put(&m->names, attr.inode, d->inode, name);
+    unsigned valid_ms = client_valid_name_ms(m->client, d->inode, e->name, attr.inode);
+    return request_entry(m, &attr, request_note_shown(req, attr.inode, valid_ms));
+}
+
 static void add_entries(struct filling *f, const struct directory *d, unsigned index)
 {
     struct mount *m = request_mount(f->req);
@@ -66,14 +84,11 @@ static void add_entries(struct filling *f, const struct directory *d, unsigned i
             continue;
         memcpy(name, e->name.data, e->name.size);
         name[e->name.size] = 0;
-        struct wire_attr attr = e->attr;
-        client_newest_attr(m->client, &attr);
-        unsigned valid_ms = client_valid_name_ms(m->client, d->inode, e->name, attr.inode);
-        struct fuse_entry_param entry = request_entry(m, &attr, valid_ms);
+        struct fuse_entry_param entry = {.attr = request_stat(m, &e->attr)};
+        if (f->plus && fits(f, name))
+            entry = full_entry(f->req, d, e, name);
         if (!add(f, name, &entry, (off_t)(e->cookie + DIRECTORY_DOTS)))
             return;
-        if (f->plus && S_ISDIR(attr.mode))
-            moved_put(&m->names, attr.inode, d->inode, name);
     }
 }
 

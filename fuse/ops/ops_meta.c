@@ -45,19 +45,27 @@ static void note_name(const struct request *r, const struct wire_attr *attr)
         moved_put(&r->m->names, attr->inode, r->parent, r->text);
 }
 
+/* How long the kernel may cache the result of a lookup. .snap and the names in it can end without a
+ * recall, so the kernel may cache such a name only if the client's cache has it. */
+static unsigned entry_valid_ms(const struct request *r, int status, const struct wire_attr *attr)
+{
+    struct client *c = r->m->client;
+    struct slice name = slice_str(r->text);
+    bool is_snapshot = strcmp(r->text, SNAP_DIR) == 0 || inode_is_snap_dir(r->parent);
+    if (status == -ERR_NO_ENTRY && !is_snapshot)
+        return client_valid_absent_ms(c, r->parent, name);
+    if (status != 0)
+        return 0;
+    return request_note_shown(r->req, attr->inode,
+                              is_snapshot ? client_valid_name_ms(c, r->parent, name, attr->inode)
+                                          : client_valid_ms(c, r->parent, attr->inode));
+}
+
 /* Replies with an entry. The kernel may also cache a negative one. */
 static void on_entry(void *arg, int status, const struct wire_attr *attr)
 {
     struct request *r = arg;
-    unsigned valid_ms = 0;
-    /* .snap and the names in it can end without a recall. So the kernel may cache such a name only
-     * if the client's cache has it. */
-    if (strcmp(r->text, SNAP_DIR) == 0 || inode_is_snap_dir(r->parent))
-        valid_ms = status == 0 ? client_valid_name_ms(r->m->client, r->parent, slice_str(r->text),
-                                                      attr->inode)
-                               : 0;
-    else if (status == 0 || status == -ERR_NO_ENTRY)
-        valid_ms = client_valid_ms(r->m->client, r->parent, attr ? attr->inode : 0);
+    unsigned valid_ms = r->req ? entry_valid_ms(r, status, attr) : 0;
     note_name(r, attr);
     fuse_req_t req = request_end(r);
     if (!req)
@@ -172,7 +180,8 @@ static void on_attr(void *arg, int status, const struct wire_attr *attr)
         return;
     if (status == 0) {
         struct stat st = request_stat(request_mount(req), attr);
-        fuse_reply_attr(req, &st, is_cached ? client_valid_ms(c, 0, attr->inode) / 1000.0 : 0);
+        unsigned valid_ms = is_cached ? client_valid_ms(c, 0, attr->inode) : 0;
+        fuse_reply_attr(req, &st, request_note_shown(req, attr->inode, valid_ms) / 1000.0);
     } else {
         fuse_reply_err(req, err_errno(status));
     }

@@ -202,7 +202,10 @@ static void on_create(void *arg, int status, const struct client_opened *opened)
     struct open_file *file = file_make(r, opened);
     struct fuse_file_info info = file_info(file);
     estale_note_owner(&r->m->estale, r->name, &opened->attr);
-    unsigned valid_ms = client_valid_ms(r->m->client, r->parent, opened->attr.inode);
+    uint64_t inode = opened->attr.inode;
+    unsigned valid_ms =
+        r->req ? request_note_shown(r->req, inode, client_valid_ms(m->client, r->parent, inode))
+               : 0;
     struct fuse_entry_param entry = request_entry(r->m, &opened->attr, valid_ms);
     /* The entry of an O_TMPFILE never expires: it has no name that could become stale, or be looked
      * up again. The overlayfs of Linux 6.1 keeps using it for a file that it has copied up. */

@@ -10,6 +10,7 @@
 #include <sys/xattr.h>
 
 #include "client/api/trash_ioctl.h"
+#include "client/api/page_cache.h"
 #include "common/base/bytes.h"
 #include "fuse/kernel/protocol.h"
 #include "fuse/process/remount.h"
@@ -211,6 +212,7 @@ void ops_setxattr(fuse_req_t req, fuse_ino_t inode, const char *name, const char
                   size_t size, int flags)
 {
     struct client_caller who = setter(req, inode, name);
+    client_attr_outdated(request_mount(req)->client, inode); /* an ACL changes the mode */
     /* An older kernel does not say whether the ACL clears the set-gid bit. So the caller counts as
      * unchecked, and the leader decides by its groups. */
     if (!request_mount(req)->kernel.has_long_setxattr && strcmp(name, XATTR_ACL) == 0)
@@ -234,6 +236,7 @@ void ops_removexattr(fuse_req_t req, fuse_ino_t inode, const char *name)
 {
     struct client_caller who = setter(req, inode, name);
     struct client *c = request_mount(req)->client;
+    client_attr_outdated(c, inode);
     if (strcmp(name, replicas_name) == 0)
         set_replicas(req, inode, client_copies(c));
     else

@@ -250,6 +250,13 @@ struct stat request_stat(const struct mount *m, const struct wire_attr *attr)
 
 /* An inode with an ACL gets a timeout of 0 for its attributes. The kernel forgets a cached ACL when
  * it asks for attributes, but not when it finds the inode by a new name (L32). */
+unsigned request_note_shown(fuse_req_t req, uint64_t inode, unsigned valid_ms)
+{
+    if (valid_ms != 0)
+        replies_note(&request_mount(req)->replies, fuse_req_ctx(req)->pid, inode, loop_now_ms());
+    return valid_ms;
+}
+
 struct fuse_entry_param request_entry(const struct mount *m, const struct wire_attr *attr,
                                       unsigned valid_ms)
 {

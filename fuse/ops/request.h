@@ -108,6 +108,10 @@ void request_drop_old_end(struct request *r, loop_fn *then);
 void request_on_done(void *arg, int status);
 void request_on_attr_done(void *arg, int status, const struct wire_attr *attr);
 
+/* Records that the reply to `req` lets the kernel cache the attributes of `inode` for `valid_ms`,
+ * which may be 0. Returns `valid_ms`. */
+unsigned request_note_shown(fuse_req_t req, uint64_t inode, unsigned valid_ms);
+
 /* What the kernel is told of a name, for `valid_ms`. */
 struct fuse_entry_param request_entry(const struct mount *m, const struct wire_attr *attr,
                                       unsigned valid_ms);

@@ -9,6 +9,7 @@
 #include "client/api/client.h"
 #include "fuse/kernel/estale.h"
 #include "fuse/kernel/protocol.h"
+#include "fuse/kernel/replies.h"
 #include "fuse/ops/kept.h"
 
 struct lock_filter;
@@ -66,6 +67,7 @@ struct mount {
     unsigned renames;         /* under way */
     uint64_t renamed_ms;      /* when the last one ended */
     struct estale estale;
+    struct replies replies;
     struct list directories; /* struct directory: those that are open */
     struct list files; /* struct open_file: the kernel releases none once the mount has ended */
     loop_fn *on_ready, *on_remount, *on_end;

@@ -10,6 +10,10 @@
  * has completed 5 recalls, and a reply brings 3 more (recalls_sent = 8). If the next keep-alive
  * says 7, two of them are complete, and the next reply repeats the third.
  *
+ * A completed recall ends the lease, with one exception. A client may complete a *narrow* recall
+ * while its kernel still caches entries that this change leaves true. It says so, and keeps the
+ * lease, because the next change may make them false (L78).
+ *
  * A change waits twice, each time until its count `waits` is 0 and it joins the list `ready`:
  * 1. After leases_queue, for the earlier changes of its names.
  * 2. After leases_begin, for its recalls. It is also *early*, and waits, while another session
@@ -141,9 +145,9 @@ static void waits_less(struct leases *l, struct leases_change *change)
         list_append(&l->ready, &change->node);
 }
 
-/* Queues a recall of the lease on `inode`, for which `change` waits. Without a change, it is a
- * recall of a delegation or of private inodes (`contents`). */
-static void recall(struct leases *l, struct holder *h, uint64_t inode, struct leases_change *change)
+/* Queues a recall, for which `change` waits. A recall of `contents` has no change. */
+static void recall(struct leases *l, struct holder *h, struct rec_recall what,
+                   struct leases_change *change)
 {
     struct recalls *r = &h->recalls;
     if (r->count == r->capacity) {
@@ -151,7 +155,7 @@ static void recall(struct leases *l, struct holder *h, uint64_t inode, struct le
         r->inodes = xrealloc(r->inodes, r->capacity * sizeof *r->inodes);
         r->changes = xrealloc(r->changes, r->capacity * sizeof(struct leases_change *));
     }
-    r->inodes[r->count] = (struct rec_recall){.inode = inode, .contents = !change};
+    r->inodes[r->count] = what;
     r->changes[r->count++] = change;
     if (change) {
         change->waits++;
@@ -161,8 +165,11 @@ static void recall(struct leases *l, struct holder *h, uint64_t inode, struct le
         list_append(&l->asked, &h->asked);
 }
 
+enum narrow_leases { NARROW_LEASES_END, NARROW_LEASES_STAY };
+
 /* The client has completed its first `count` recalls. */
-static void complete_recalls(struct leases *l, struct holder *h, unsigned count)
+static void complete_recalls(struct leases *l, struct holder *h, unsigned count,
+                             enum narrow_leases narrow)
 {
     struct recalls *r = &h->recalls;
     CHECK(count <= r->count);
@@ -171,7 +178,8 @@ static void complete_recalls(struct leases *l, struct holder *h, unsigned count)
     for (unsigned i = 0; i < count; i++) {
         if (!r->changes[i])
             continue;
-        if (keepers_drop(&l->keepers, r->inodes[i].inode, h->keeper))
+        bool stays = r->inodes[i].is_narrow && narrow == NARROW_LEASES_STAY;
+        if (!stays && keepers_drop(&l->keepers, r->inodes[i].inode, h->keeper))
             h->count--;
         waits_less(l, r->changes[i]);
     }
@@ -223,7 +231,7 @@ static void start_anew(struct leases *l, struct holder *h)
         keepers_forget(&l->keepers, h->keeper, h->count);
     h->keeper = 0;
     h->count = 0;
-    complete_recalls(l, h, h->recalls.count);
+    complete_recalls(l, h, h->recalls.count, NARROW_LEASES_END);
     h->recalls_done = h->recalls_sent = 0;
     h->due_ms = 0;
     list_remove(&h->asked);
@@ -301,7 +309,7 @@ bool leases_on_alive(struct leases *l, const struct msg_session_alive *alive, ui
         return true;
     }
     h->heard_ms = now_ms;
-    complete_recalls(l, h, done);
+    complete_recalls(l, h, done, alive->caches_entries ? NARROW_LEASES_STAY : NARROW_LEASES_END);
     return h->recalls.count > 0;
 }
 
@@ -341,7 +349,7 @@ void leases_recall_contents(struct leases *l, uint64_t session, uint64_t inode)
 {
     struct holder *h = find(l, session);
     if (h)
-        recall(l, h, inode, NULL);
+        recall(l, h, (struct rec_recall){.inode = inode, .contents = 1}, NULL);
 }
 
 uint64_t leases_next_asked(struct leases *l)
@@ -418,6 +426,14 @@ static struct spot *spot_of(const struct leases *l, uint64_t inode)
     return &l->spots[inode * 0x9e3779b97f4a7c15u >> (64 - SPOT_BITS)];
 }
 
+static struct rec_recall recall_of(const struct leases_change *change, unsigned i)
+{
+    bool is_narrow = i < 8 * sizeof change->narrow && (change->narrow >> i & 1);
+    return (struct rec_recall){.inode = change->inodes[i],
+                               .is_narrow = is_narrow,
+                               .new_name = is_narrow ? change->new_name : 0};
+}
+
 bool leases_begin(struct leases *l, struct leases_change *change)
 {
     const struct holder *own = find(l, change->session);
@@ -433,7 +449,7 @@ bool leases_begin(struct leases *l, struct leases_change *change)
         unsigned place = 0;
         struct holder *h;
         while ((h = keepers_next(&l->keepers, change->inodes[i], own ? own->keeper : 0, &place)))
-            recall(l, h, change->inodes[i], change);
+            recall(l, h, recall_of(change, i), change);
     }
     if (change->count > 0 && is_early(l, change)) {
         change->waits++;

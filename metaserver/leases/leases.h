@@ -63,6 +63,9 @@ struct leases_change {
     uint64_t names[LEASES_NAMES]; /* leases_name of each name it makes, moves or removes; or 0 */
     const uint64_t *inodes;       /* the inodes it changes; borrowed until leases_end */
     unsigned count;
+    /* Bit i: the recall of inodes[i] is narrow. That and `new_name` are as in struct rec_recall. */
+    uint32_t narrow;
+    uint64_t new_name;
     /* private to leases.c */
     unsigned waits; /* recalls and changes that it waits for */
     bool was_recalled;

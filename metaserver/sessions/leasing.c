@@ -24,6 +24,7 @@
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
+#include "common/wire/cookie.h"
 #include "common/wire/prim.h"
 #include "metaserver/sessions/private_inodes.h"
 #include "metaserver/sessions/state.h"
@@ -75,6 +76,26 @@ static void add_rights(struct metaserver *m, struct leasing_change *c)
             add_inode(c, rights_key(c->few[i]));
 }
 
+/* Marks the recalls that a mount may complete by invalidating attributes. That does not suffice for
+ * an inode that loses a name. Nor does it for new permissions: while the kernel has an entry, it
+ * checks ownership against the attributes that it has, even invalid ones. Only a command's last
+ * entry can be a new name. */
+static void find_narrow(struct leasing_change *c)
+{
+    const struct touches *t = &c->touches;
+    c->change.narrow = 0;
+    if (c->many || t->sets_rights || t->bypasses_caches)
+        return;
+    c->change.narrow = (1u << c->change.count) - 1;
+    for (unsigned e = 0; e < TOUCHED_ENTRIES && t->entries[e].kind != ENTRY_NONE; e++) {
+        bool loses_name = t->entries[e].kind == ENTRY_CHANGED || t->entries[e].kind == ENTRY_VICTIM;
+        c->change.new_name = cookie_first(t->entries[e].name);
+        for (unsigned i = 0; i < c->change.count; i++)
+            if (loses_name && c->few[i] == c->found[e])
+                c->change.narrow &= ~(1u << i);
+    }
+}
+
 static void find_inodes(struct metaserver *m, struct leasing_change *c)
 {
     _Static_assert((int)TOUCHED_ENTRIES == (int)LEASES_NAMES, "each entry has its turn");
@@ -87,6 +108,7 @@ static void find_inodes(struct metaserver *m, struct leasing_change *c)
         add_entry(m, c, i);
     if (c->touches.sets_rights)
         add_rights(m, c);
+    find_narrow(c);
 }
 
 /* The session is the first field of a query or change. */

@@ -10,6 +10,7 @@ import mmap
 import multiprocessing
 import os
 import random
+import resource
 import signal
 import struct
 import subprocess
@@ -696,6 +697,78 @@ def holes_of_a_mapping(here, _):
     assert os.lseek(reader, 4 << 20, os.SEEK_HOLE) >= 6 << 20
 
 
+def after_a_look(here, there, *steps):
+    """Runs each step in a new directory with the file "old", whose attributes the kernel of `here` caches.
+    A step gets the directory's paths on both mounts."""
+    os.mkdir(there)
+    for step in steps:
+        os.mkdir(f"{there}/{step.__name__}")
+        os.close(opened(f"{there}/{step.__name__}/old"))
+    for step in steps:
+        mine, other = f"{here}/{step.__name__}", f"{there}/{step.__name__}"
+        await_kernel_cache(f"{mine}/old")
+        step(mine, other)
+
+
+def await_kernel_cache(path):
+    """Returns when the kernel answers a stat by itself. A request to the mount would put this thread to sleep."""
+    for _ in range(3000):
+        before = resource.getrusage(resource.RUSAGE_THREAD).ru_nvcsw
+        for _ in range(20):
+            os.stat(path)
+        if resource.getrusage(resource.RUSAGE_THREAD).ru_nvcsw == before:
+            return
+        time.sleep(0.01)
+    sys.exit(f"the kernel does not cache {path}")
+
+
+def attributes(path):
+    got = os.stat(path)
+    return repr((got.st_mode, got.st_uid, got.st_nlink, got.st_size, got.st_mtime_ns, got.st_ctime_ns))
+
+
+def changed_after_a_look(here, there):
+    """L77: the changes for which a mount invalidates attributes."""
+    def create(mine, other):
+        os.mkdir(f"{other}/new")
+        equal(attributes(mine), attributes(other))
+        equal(sorted(os.listdir(mine)), ["new", "old"])
+
+    def extend(mine, other):
+        with open(f"{other}/old", "ab") as file:
+            file.write(b"more")
+        equal(str(os.stat(f"{mine}/old").st_size), "4")
+
+    def link(mine, other):
+        os.link(f"{other}/old", f"{other}/new")
+        equal(attributes(f"{mine}/old"), attributes(f"{other}/old"))
+
+    after_a_look(here, there, create, extend, link)
+
+
+def names_after_a_look(here, there):
+    """L78: after such a change the kernel still has entries, which the next change makes false."""
+    def create(mine, other):
+        assert not os.path.exists(f"{mine}/second")
+        for name in "first", "second":
+            os.mkdir(f"{other}/{name}")
+        assert os.path.exists(f"{mine}/second")
+
+    def move(mine, other):
+        os.link(f"{other}/old", f"{other}/link")
+        os.rename(f"{other}/old", f"{other}/new")
+        assert not os.path.exists(f"{mine}/old")
+
+    def give_away(mine, other):
+        os.link(f"{other}/old", f"{other}/link")
+        os.chown(f"{other}/old", 1000, 1000)
+        os.seteuid(1000)
+        os.chmod(f"{mine}/old", 0o600)  # the kernel checks the owner that it has, even if that is invalid
+        os.seteuid(0)
+
+    after_a_look(here, there, create, move, give_away)
+
+
 CASES = {case.__name__: case for case in (appends, synced_appends, long_appends, appends_in_turn, reader_has_it_open,
                                           cut_by_the_other, cut_under_a_long_read, cut_before_several_readers,
                                           cut_under_a_busy_reader, cut_before_a_lock, mapped, mapped_and_read_beside, last_byte_mapped,
@@ -709,7 +782,7 @@ CASES = {case.__name__: case for case in (appends, synced_appends, long_appends,
                                           direct_beside_a_mapping,
                                           busy_mappers,
                                           privileges_from_the_other,
-                                          holes_of_a_mapping, stat_during_an_append)}
+                                          holes_of_a_mapping, stat_during_an_append, changed_after_a_look, names_after_a_look)}
 
 if __name__ == "__main__" and len(sys.argv) == 1:
     print("\n".join(CASES))

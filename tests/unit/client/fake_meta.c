@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "common/wire/cookie.h"
 #include "common/base/check.h"
 
 enum { ALIVE_MS = 100 };
@@ -114,7 +115,15 @@ static void with_caller(struct fake_meta *m, struct rpc_request *req)
 
 void fake_meta_recall(struct fake_meta *m, uint64_t inode)
 {
-    m->recalls[m->recall_count % FAKE_RECALLS] = inode;
+    m->recalls[m->recall_count % FAKE_RECALLS] =
+        (struct rec_recall){.inode = inode, .contents = inode == 0};
+    m->recall_count++;
+}
+
+void fake_meta_recall_narrow(struct fake_meta *m, uint64_t inode, const char *name)
+{
+    m->recalls[m->recall_count % FAKE_RECALLS] = (struct rec_recall){
+        .inode = inode, .is_narrow = 1, .new_name = cookie_first(slice_str(name))};
     m->recall_count++;
 }
 
@@ -124,10 +133,8 @@ static void answer_alive(struct fake_meta *m, struct rpc_request *req)
     struct rec_recall recalls[FAKE_RECALLS];
     uint32_t count = 0;
     m->recalls_told = m->recalls_done;
-    while (m->recalls_told < m->recall_count && count < FAKE_RECALLS) {
-        uint64_t inode = m->recalls[m->recalls_told++ % FAKE_RECALLS];
-        recalls[count++] = (struct rec_recall){.inode = inode, .contents = inode == 0};
-    }
+    while (m->recalls_told < m->recall_count && count < FAKE_RECALLS)
+        recalls[count++] = m->recalls[m->recalls_told++ % FAKE_RECALLS];
     struct bytes body = {0};
     encode_session_alive_r(
         &body, &(struct msg_session_alive_r){.term = 1,
@@ -185,6 +192,8 @@ static void on_alive(struct fake_meta *m, struct rpc_request *req)
         while (rec_inode_ref_next(&cursor, &ref)) /* what was opened since it was made stays */
             m->inodes[ref.inode].opens = 1;
     }
+    if (m->recalls_done != r.recalls_done)
+        m->caches_entries = r.caches_entries;
     m->recalls_done = r.recalls_done;
     m->private_from = r.private_from;
     if (r.leased != 0 && r.leased == m->leased && !r.reclaim)

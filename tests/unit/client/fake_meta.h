@@ -51,7 +51,8 @@ struct fake_meta {
     struct rpc_request *alive; /* a keep-alive that waits */
     uint64_t alive_ms;         /* since then */
     struct loop_timer alive_timer;
-    uint64_t recalls[FAKE_RECALLS]; /* inodes, by number of the recall */
+    struct rec_recall recalls[FAKE_RECALLS]; /* by their number */
+    bool caches_entries; /* as the keep-alive said that last raised recalls_done */
     uint32_t recalls_told, recall_count, recalls_done;
 
     /* numbers that clients give out: the upper half of `inodes` */
@@ -102,6 +103,8 @@ void fake_meta_destroy(struct fake_meta *m);
 void fake_meta_expire(struct fake_meta *m);
 /* Asks an inode back. Carried out when recalls_done is recall_count. */
 void fake_meta_recall(struct fake_meta *m, uint64_t inode);
+/* The same for a narrow recall, of a change that may add this name. */
+void fake_meta_recall_narrow(struct fake_meta *m, uint64_t inode, const char *name);
 /* The question that is_slow has held back gets the answer that was true when it came. */
 void fake_meta_answer(struct fake_meta *m);
 /* The other client takes its locks back. */

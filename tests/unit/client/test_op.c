@@ -202,7 +202,7 @@ static void cache_shown(void)
     CU_ASSERT_TRUE(attr_cache_show(&cache, 0, 5, now_ms));
     CU_ASSERT_FALSE(attr_cache_show(&cache, 1, 5, now_ms)); /* the directory is not leased */
     attr_cache_lease(&cache, 1);
-    CU_ASSERT_TRUE(attr_cache_show(&cache, 1, 0, now_ms)); /* a name that is not there */
+    CU_ASSERT_TRUE(attr_cache_show_absent(&cache, 1, slice_str("a"), now_ms));
     CU_ASSERT_EQUAL(attr_cache_recall(&cache, 6, now_ms), 0);
     CU_ASSERT_EQUAL(attr_cache_recall(&cache, 1, now_ms + 100), WAIT_MS - 100);
     CU_ASSERT_FALSE(attr_cache_show(&cache, 0, 5, now_ms + 100));

@@ -355,6 +355,71 @@ static void gives_back_what_was_leased(void)
         CU_ASSERT_EQUAL(asked(MSG_meta_lookup, fx_lookup(dir, "f"), 0), 1);
 }
 
+static struct {
+    uint64_t taken_ms;       /* it has not taken its replies before this time */
+    uint64_t invalidated_ms; /* 0 = never */
+} kernel;
+
+static bool has_taken(void *arg, uint64_t inode)
+{
+    (void)arg, (void)inode;
+    return client_lease_ms() >= kernel.taken_ms;
+}
+
+static bool invalidate(void *arg, uint64_t inode)
+{
+    (void)arg, (void)inode;
+    kernel.invalidated_ms = client_lease_ms();
+    return true;
+}
+
+/* Makes a directory, and shows its attributes and the negative entry "missing", as soon as the
+ * client allows that. */
+static uint64_t show_new_dir(const char *name)
+{
+    uint64_t dir = fake_meta_make(fx.meta, ROOT_INODE, name, S_IFDIR | 0755);
+    while (fx_getattr(dir) == 0 && client_valid_ms(fx.client, 0, dir) == 0)
+        fx_sleep_ms(50);
+    CU_ASSERT_EQUAL(client_valid_absent_ms(fx.client, dir, slice_str("missing")), ATTR_SHOWN_MS);
+    kernel.invalidated_ms = kernel.taken_ms = 0;
+    return dir;
+}
+
+/* True if the recall has waited until the kernel's copy expired. */
+static bool narrow_recall_expires(uint64_t dir, const char *name)
+{
+    uint64_t began_ms = client_lease_ms();
+    fake_meta_recall_narrow(fx.meta, dir, name);
+    while (fx.meta->recalls_done != fx.meta->recall_count)
+        fx_sleep_ms(1);
+    return client_lease_ms() >= began_ms + ATTR_SHOWN_MS + ATTR_LATE_MS / 2;
+}
+
+/* L77, L78: a narrow recall invalidates the attributes once the kernel has taken them, and the
+ * client keeps the lease for its entries. A negative entry of the new name must expire, and so must
+ * old permissions. */
+static void narrow_recalls_invalidate(void)
+{
+    client_on_attr_recall(fx.client, (struct client_attr_hooks){has_taken, invalidate, NULL});
+    uint64_t dir = show_new_dir("a");
+    CU_ASSERT_FALSE(narrow_recall_expires(dir, "new"));
+    CU_ASSERT(kernel.invalidated_ms != 0 && fx.meta->caches_entries);
+    CU_ASSERT_EQUAL(fx_getattr(ROOT_INODE), 0);
+    CU_ASSERT_EQUAL(client_valid_ms(fx.client, 0, ROOT_INODE), ATTR_SHOWN_MS); /* no pause */
+    CU_ASSERT_TRUE(narrow_recall_expires(dir, "missing"));
+    CU_ASSERT_FALSE(fx.meta->caches_entries);
+
+    dir = show_new_dir("b");
+    kernel.taken_ms = client_lease_ms() + 100;
+    CU_ASSERT_FALSE(narrow_recall_expires(dir, "new"));
+    CU_ASSERT(kernel.invalidated_ms >= kernel.taken_ms);
+
+    dir = show_new_dir("c");
+    client_attr_outdated(fx.client, dir);
+    CU_ASSERT_TRUE(narrow_recall_expires(dir, "new"));
+    CU_ASSERT_EQUAL(kernel.invalidated_ms, 0);
+}
+
 /* Others may see a change before we are answered, and one that is never answered may have happened:
  * what it changes is asked for. */
 static void asks_for_what_it_changes(void)
@@ -388,6 +453,7 @@ static void asks_for_what_it_changes(void)
     T(times_are_by_one_clock)               \
     T(reclaims_when_asked)                  \
     T(gives_back_what_was_leased)           \
+    T(narrow_recalls_invalidate)            \
     T(asks_for_what_it_changes)             \
     T(no_set_while_a_nameless_file_is_made) \
     T(open_files_have_a_limit)              \

@@ -13,6 +13,7 @@
 #include "fuse/process/options.h"
 #include "fuse/kernel/protocol.h"
 #include "fuse/kernel/estale.h"
+#include "fuse/kernel/replies.h"
 #include "tests/unit/fuse/test_fuse.h"
 
 /* Options of the command line and of fstab; wrong ones are named. */
@@ -184,12 +185,35 @@ static void refused_threads(void)
     CU_ASSERT_FALSE(estale_take_refusal(&r, 0, 100));
 }
 
+/* L77: a reply is not taken while its thread runs, as this one does. */
+static void taken_replies(void)
+{
+    static struct replies all;
+    const pid_t self = getpid(), ended = 1 << 30; /* above all thread ids */
+    replies_note(&all, self, 5, 1000);
+    CU_ASSERT(!replies_are_taken(&all, 5, 1000) && replies_are_taken(&all, 6, 1000));
+    CU_ASSERT_TRUE(replies_are_taken(&all, 5, 1000 + REPLIES_LATE_MS));
+    replies_note(&all, self, 7, 1000); /* a listing */
+    replies_on_request(&all, self, FUSE_RELEASE);
+    replies_on_request(&all, self + REPLIES_THREADS, FUSE_LOOKUP);
+    CU_ASSERT(!replies_are_taken(&all, 5, 1000) && !replies_are_taken(&all, 7, 1000));
+    replies_on_request(&all, self, FUSE_LOOKUP);
+    replies_note(&all, ended, 5, 1000);
+    CU_ASSERT_TRUE(replies_are_taken(&all, 5, 1000));
+    replies_note(&all, 0, 5, 1000); /* in another pid namespace */
+    CU_ASSERT_FALSE(replies_are_taken(&all, 5, 1000));
+    replies_note(&all, ended, 6, 2000);
+    replies_note(&all, ended + REPLIES_THREADS, 5, 2000);
+    CU_ASSERT_FALSE(replies_are_taken(&all, 5, 2000));
+}
+
 #define TESTS(T)       \
     T(options)         \
     T(mount_points)    \
     T(conversions)     \
     T(directories)     \
     T(init_is_patched) \
+    T(taken_replies)   \
     T(refused_threads)
 CU_TestInfo tests_pure[] = {
 #define T(name) {#name, name},

@@ -132,6 +132,36 @@ static void others_give_back(void)
     stop();
 }
 
+/* A changes X, which B may have leased. True if B gets a recall. It completes that at once. */
+static bool recalls_b(uint32_t narrow, bool caches_entries)
+{
+    struct leases_change change = change_of(A, &x);
+    change.narrow = narrow;
+    bool recalls = !leases_begin(l, &change);
+    hear(B);
+    struct msg_session_alive alive = {.session = B,
+                                      .leased = clients[B].leased,
+                                      .recalls_done = clients[B].recalls_done,
+                                      .caches_entries = caches_entries};
+    (void)leases_on_alive(l, &alive, clients[B].connection, now_ms);
+    CU_ASSERT_PTR_EQUAL(leases_next_ready(l), recalls ? &change : NULL);
+    leases_end(l, &change, now_ms);
+    now_ms += LEASES_QUIET_MS;
+    return recalls;
+}
+
+/* L78: a lease outlasts narrow recalls while the client's kernel caches entries under it. */
+static void entries_keep_the_lease(void)
+{
+    start_joined();
+    CU_ASSERT_TRUE(lease(B, X) && recalls_b(1, true));
+    CU_ASSERT_TRUE(recalls_b(1, false));
+    CU_ASSERT_FALSE(recalls_b(1, true));
+    CU_ASSERT_TRUE(lease(B, X) && recalls_b(0, true));
+    CU_ASSERT_FALSE(recalls_b(0, false));
+    stop();
+}
+
 /* L3: a recall that is not carried out yet, an answer of before it. */
 static void crossing(void)
 {
@@ -358,6 +388,7 @@ static void bounded(void)
 
 static CU_TestInfo tests[] = {{"own_is_free", own_is_free},
                               {"others_give_back", others_give_back},
+                              {"entries_keep_the_lease", entries_keep_the_lease},
                               {"crossing", crossing},
                               {"slow_recalls", slow_recalls},
                               {"recalls_cannot_be_stretched", recalls_cannot_be_stretched},

@@ -1,0 +1,92 @@
+/* The replies that the kernel may not have acted on yet. replies.h has the proof. */
+#include "fuse/kernel/replies.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/fuse.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/base/banned.h"
+
+static struct open_reply *slot_of(struct replies *all, pid_t thread)
+{
+    return &all->open[(uint32_t)thread % REPLIES_THREADS];
+}
+
+void replies_note(struct replies *all, pid_t thread, uint64_t inode, uint64_t now_ms)
+{
+    struct open_reply *reply = slot_of(all, thread);
+    if (now_ms >= reply->taken_ms)
+        *reply = (struct open_reply){.thread = thread, .inode = inode};
+    if (thread <= 0 || reply->thread != thread) {
+        all->unrecorded_ms = now_ms + REPLIES_LATE_MS;
+        return;
+    }
+    reply->has_others = reply->has_others || reply->inode != inode;
+    reply->taken_ms = now_ms + REPLIES_LATE_MS;
+}
+
+/* True for common requests for which the thread waits. One that the kernel sends in the background,
+ * such as a read or a release, may be older than the thread's last reply. */
+static bool is_synchronous(uint32_t opcode)
+{
+    switch (opcode) {
+    case FUSE_LOOKUP:
+    case FUSE_GETATTR:
+    case FUSE_SETATTR:
+    case FUSE_OPEN:
+    case FUSE_FLUSH:
+    case FUSE_OPENDIR:
+    case FUSE_READDIRPLUS:
+    case FUSE_CREATE:
+    case FUSE_MKNOD:
+    case FUSE_MKDIR:
+    case FUSE_SYMLINK:
+    case FUSE_LINK:
+    case FUSE_UNLINK:
+    case FUSE_RMDIR:
+    case FUSE_RENAME:
+    case FUSE_RENAME2:
+        return true;
+    default:
+        return false;
+    }
+}
+
+void replies_on_request(struct replies *all, pid_t thread, uint32_t opcode)
+{
+    struct open_reply *reply = slot_of(all, thread);
+    if (reply->thread == thread && is_synchronous(opcode))
+        reply->taken_ms = 0;
+}
+
+/* False in doubt. Unlike `stat`, the file `status` does not wait for an exec, which may wait for
+ * this mount. It escapes a newline in the thread's name. /proc may hide a thread that exists. */
+static bool sleeps_or_has_ended(pid_t thread)
+{
+    char text[256];
+    (void)snprintf(text, sizeof text, "/proc/%d/status", (int)thread);
+    int fd = open(text, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return kill(thread, 0) != 0 && errno == ESRCH;
+    ssize_t size = read(fd, text, sizeof text - 1);
+    close(fd);
+    text[size < 0 ? 0 : size] = '\0';
+    return strstr(text, "\nState:\tS") || strstr(text, "\nState:\tZ");
+}
+
+bool replies_are_taken(struct replies *all, uint64_t inode, uint64_t now_ms)
+{
+    for (struct open_reply *reply = all->open; reply < all->open + REPLIES_THREADS; reply++) {
+        bool is_about_inode = reply->inode == inode || reply->has_others;
+        if (now_ms >= reply->taken_ms || !is_about_inode)
+            continue;
+        if (!sleeps_or_has_ended(reply->thread))
+            return false;
+        reply->taken_ms = 0;
+    }
+    return now_ms >= all->unrecorded_ms;
+}
