@@ -36,7 +36,8 @@ enum {
     UNSURE_MS = 200, /* a silent mount has 1 s to invalidate its pages */
     IDLE_RETURNS_MAX = 4096,
     /* For return_neighbours: */
-    IDLE_MS = 2000,
+    IDLE_READ_MS = 2000,
+    IDLE_WRITE_MS = 20,
     STREAK_MS = 1000, /* between two recalls */
     NEIGHBOURS = 32,  /* on each side of a recalled file, in the order of their last use */
 };
@@ -384,6 +385,7 @@ void file_deleg_pump(struct file_deleg *t)
         f = file_find(c, t->inode);
         if (f && f->data && write_must_wait(f->data))
             deleg_buffer_is_full(&t->deleg, loop_now_ms());
+        t->deleg.is_closed = f == NULL;
         needed = delegs_mode_needed(f);
         duty = deleg_next(&t->deleg, needed, loop_now_ms());
         carry_out(t, duty);
@@ -425,12 +427,14 @@ static void mark_recalled(struct file_deleg *t)
 }
 
 /* True for the delegation of a closed file that was not used lately. Only a small file counts,
- * because a return drops its cached pages. */
+ * because a return drops its cached pages. Programs often read a file again, but one that was
+ * written and closed is usually finished. */
 static bool is_idle(const struct file_deleg *t)
 {
     const struct wire_attr *attr = attr_cache_last(&t->c->cache, t->inode);
+    uint64_t idle_ms = t->deleg.mode == DELEG_MODE_WRITE ? IDLE_WRITE_MS : IDLE_READ_MS;
     return t->deleg.mode != DELEG_MODE_NONE && t->deleg.phase == DELEG_STEADY &&
-           !t->deleg.is_recalled && loop_now_ms() >= t->deleg.served_ms + IDLE_MS &&
+           !t->deleg.is_recalled && loop_now_ms() >= t->deleg.served_ms + idle_ms &&
            !file_find(t->c, t->inode) && attr && attr->size <= SMALL_FILE_BYTES;
 }
 

@@ -217,9 +217,10 @@ static uint64_t linger_end(const struct deleg *t)
                  earlier(truncate_wait_end(t), t->asked_ms + DELEG_TRUNCATE_MS));
 }
 
+/* Step 2 gives programs time to stop in a call. No program can make a call on a closed file. */
 static uint64_t pause_end(const struct deleg *t)
 {
-    return later(t->since_ms + DELEG_PAUSE_MS, truncate_wait_end(t));
+    return later(t->since_ms + (t->is_closed ? 0 : DELEG_PAUSE_MS), truncate_wait_end(t));
 }
 
 /* The time from which an invalidation counts as blocked by a page that a waiting call has locked.

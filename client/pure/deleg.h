@@ -70,6 +70,7 @@ struct deleg {
     bool is_recalled, has_ended;
     bool may_lag;             /* a write-back may have missed the last barrier: deleg_is_late */
     bool is_told;             /* the kernel has cached the attributes; the driver sets it */
+    bool is_closed;           /* no descriptor and no mapping is left; the driver sets it */
     uint64_t since_ms;        /* when the phase began */
     uint64_t asked_ms;        /* when the return began */
     uint64_t served_ms;       /* when the last call ran */

@@ -79,6 +79,19 @@ static void is_returning(void)
     CU_ASSERT_EQUAL(next(DELEG_MODE_NONE), DELEG_NOTHING);
 }
 
+/* The return of a closed file waits for no program, but still invalidates its pages. */
+static void closed_file_needs_no_pause(void)
+{
+    begin(DELEG_MODE_WRITE);
+    CU_ASSERT_TRUE(call(DELEG_READ, 0, 1));
+    now_ms += DELEG_QUIET_MS;
+    uint64_t asked_ms = now_ms;
+    t.is_closed = true;
+    deleg_recalled(&t);
+    CU_ASSERT_EQUAL(next(DELEG_MODE_NONE), DELEG_INVAL);
+    CU_ASSERT_EQUAL(now_ms, asked_ms);
+}
+
 /* L4, L24: a page that is locked stops the invalidation, until all that waits has run. */
 static void blocked(void)
 {
@@ -228,6 +241,7 @@ CU_TestInfo tests_deleg[] = {
     {"direct_writes_clear_the_cache", direct_writes_clear_the_cache},
     {"read_during_a_clearing_counts", read_during_a_clearing_counts},
     {"is_returning", is_returning},
+    {"closed_file_needs_no_pause", closed_file_needs_no_pause},
     {"blocked", blocked},
     {"calls_run_on_after_a_cut", calls_run_on_after_a_cut},
     {"locked_pages_stay", locked_pages_stay},
