@@ -52,20 +52,22 @@ static void on_init(void *arg, struct fuse_conn_info *conn)
     conn->max_write = MOUNT_WRITE_MAX;
     conn->max_background = TUNING_BACKGROUND;
     conn->congestion_threshold = TUNING_BACKGROUND * 3 / 4;
-    /* Four features stay off:
+    /* Five features stay off:
      *   - Splice costs 1.5 to 5 times as much as copying.
      *   - AUTO_INVAL_DATA would drop a file's pages whenever its mtime changes.
      *   - EXPLICIT_INVAL_DATA would keep the pages when another mount has made the file longer. The
      *     last page would then show zeros behind the old end.
-     *   - With the writeback cache, the kernel would own sizes and times. */
+     *   - With the writeback cache, the kernel would own sizes and times.
+     *   - With READDIRPLUS_AUTO, a program that lists first and calls stat later gets attributes
+     *     only with the first reply. ops_dir.c decides instead. */
     conn->want &= ~(unsigned)(FUSE_CAP_SPLICE_READ | FUSE_CAP_SPLICE_WRITE | FUSE_CAP_SPLICE_MOVE |
                               FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_EXPLICIT_INVAL_DATA |
-                              FUSE_CAP_WRITEBACK_CACHE);
+                              FUSE_CAP_WRITEBACK_CACHE | FUSE_CAP_READDIRPLUS_AUTO);
     /* With ACLs, modes come as they were asked for, and the umask beside them. */
     conn->want |=
         conn->capable & (FUSE_CAP_CACHE_SYMLINKS | FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_ASYNC_DIO |
-                         FUSE_CAP_ASYNC_READ | FUSE_CAP_READDIRPLUS | FUSE_CAP_READDIRPLUS_AUTO |
-                         FUSE_CAP_EXPORT_SUPPORT | FUSE_CAP_POSIX_ACL | FUSE_CAP_DONT_MASK);
+                         FUSE_CAP_ASYNC_READ | FUSE_CAP_READDIRPLUS | FUSE_CAP_EXPORT_SUPPORT |
+                         FUSE_CAP_POSIX_ACL | FUSE_CAP_DONT_MASK);
 }
 
 static const struct fuse_lowlevel_ops mount_ops = {

@@ -12,6 +12,8 @@
 #include "client/api/client.h"
 
 enum { DIRECTORY_BATCH_BYTES = 128 << 10, DIRECTORY_BATCH_MS = 1000, DIRECTORY_DOTS = 2 };
+/* A program lists about so many entries and calls stat for them before their attributes expire. */
+enum { DIRECTORY_FULL_ENTRIES = 8000 };
 
 struct directory {
     struct list node; /* in the mount's directories */
@@ -25,6 +27,7 @@ struct directory {
     uint32_t uid;          /* and its user */
     bool is_writable;      /* TRASH_XATTR_WRITABLE was set */
     bool batch_is_last;    /* no entry follows */
+    unsigned full_count;   /* entries given with attributes since the start or the last lookup */
     unsigned count;
     struct client_dirent *entries; /* the entries' names point into `names` */
     struct bytes names;

@@ -5,6 +5,10 @@
  * 1 behind ".", 2 behind "..", and behind an entry its *cookie* plus 2. The cookie is the entry's
  * stable position at the leader.
  *
+ * Entries come with their attributes, which saves a lookup for each stat that follows. In a huge
+ * directory these would expire before a program that lists first could use them. So they stop after
+ * DIRECTORY_FULL_ENTRIES, and resume when a lookup shows that the program does not list first.
+ *
  * The fsync of a directory waits for the write-behind queue and for the data of closed files, and
  * reports their loss. The fsync of the root syncs the whole mount. */
 #include "fuse/ops/ops.h"
@@ -74,7 +78,7 @@ static struct fuse_entry_param full_entry(fuse_req_t req, const struct directory
     return request_entry(m, &attr, request_note_shown(req, attr.inode, valid_ms));
 }
 
-static void add_entries(struct filling *f, const struct directory *d, unsigned index)
+static void add_entries(struct filling *f, struct directory *d, unsigned index)
 {
     struct mount *m = request_mount(f->req);
     char name[NAME_LENGTH_MAX + 1];
@@ -85,8 +89,10 @@ static void add_entries(struct filling *f, const struct directory *d, unsigned i
         memcpy(name, e->name.data, e->name.size);
         name[e->name.size] = 0;
         struct fuse_entry_param entry = {.attr = request_stat(m, &e->attr)};
-        if (f->plus && fits(f, name))
+        if (f->plus && d->full_count < DIRECTORY_FULL_ENTRIES && fits(f, name)) {
             entry = full_entry(f->req, d, e, name);
+            d->full_count++;
+        }
         if (!add(f, name, &entry, (off_t)(e->cookie + DIRECTORY_DOTS)))
             return;
     }
@@ -143,6 +149,10 @@ static void read_directory(fuse_req_t req, size_t size, off_t offset, struct fus
     r->offset = (uint64_t)offset;
     r->size = size;
     r->plus = plus;
+    if (offset == 0 || m->looked_up_in == d->inode)
+        d->full_count = 0;
+    if (m->looked_up_in == d->inode)
+        m->looked_up_in = 0;
     /* A listing from the start is always fetched again, so that rewinddir(3) shows changes. */
     uint64_t name_changes = client_name_changes(m->client, d->inode);
     if (offset > DIRECTORY_DOTS && d->name_changes == name_changes &&

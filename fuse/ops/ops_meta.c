@@ -191,6 +191,7 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     estale_note_lookup(&request_mount(req)->estale, fuse_req_ctx(req)->pid);
     struct request *r = request_in(req, parent, name);
+    r->m->looked_up_in = parent;
     if (!waits_for_drop(r))
         look_up(r);
 }

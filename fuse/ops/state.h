@@ -66,6 +66,7 @@ struct mount {
     struct map names;         /* of directories: moved.h */
     unsigned renames;         /* under way */
     uint64_t renamed_ms;      /* when the last one ended */
+    uint64_t looked_up_in;    /* the directory of the last lookup, until it is read again */
     struct estale estale;
     struct replies replies;
     struct list directories; /* struct directory: those that are open */
