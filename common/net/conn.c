@@ -1,4 +1,5 @@
-/* A framed connection: life, sending, time-outs. Receiving is in conn_receive.c.
+/* A framed connection: life, sending, time-outs. Receiving is in conn_receive.c,
+ * and conn_offload.c has a worker move the bytes of large frames.
  *
  * The owner may destroy a connection from inside a callback. So conn_enter and conn_leave
  * surround all code that calls the owner, and count in `depth`. conn_destroy only marks the
@@ -48,6 +49,7 @@ static void shut(struct conn *conn)
     if (!conn->is_open)
         return;
     conn->is_open = false;
+    conn_offload_cancel(conn);
     loop_watch_release(&conn->watch);
     loop_defer_cancel(&conn->flush);
     loop_defer_cancel(&conn->resume);
@@ -162,10 +164,17 @@ static bool transport_waits_for_socket(const struct conn *conn, bool has_data)
     return conn->transport.ops->wants_room(&conn->transport, has_data);
 }
 
-/* True if bytes wait to be sent, in the queue or in the transport. */
+/* True if bytes wait to be sent, in the queue or in the transport unless a worker has that. */
 static bool has_output(const struct conn *conn)
 {
-    return conn->queue.bytes > 0 || transport_waits_for_socket(conn, false);
+    return conn->queue.bytes > 0 || (!conn->offload && transport_waits_for_socket(conn, false));
+}
+
+void conn_count_written(struct conn *conn, uint64_t bytes)
+{
+    send_queue_advance(&conn->queue, bytes);
+    conn->written_bytes += bytes;
+    conn->sent_ms = loop_tick_ms(conn->loop);
 }
 
 /* False when the connection is gone. */
@@ -186,25 +195,37 @@ static bool write_some(struct conn *conn)
         }
         if (size < 0)
             break;
-        send_queue_advance(&conn->queue, (uint64_t)size);
-        conn->written_bytes += (uint64_t)size;
-        conn->sent_ms = loop_tick_ms(conn->loop);
+        conn_count_written(conn, (uint64_t)size);
         if ((uint64_t)size < asked)
             break; /* the socket is full: the next try would only return EAGAIN */
     }
     return true;
 }
 
-static void flush(struct conn *conn)
+void conn_end_flush(struct conn *conn)
 {
-    if (!write_some(conn))
-        return;
     loop_watch_write(&conn->watch, transport_waits_for_socket(conn, conn->queue.bytes > 0));
     update_output_pressure(conn);
     if (conn->owner->sent)
         conn->owner->sent(conn->arg);
     if (conn->is_closing && !has_output(conn))
         conn_close(conn, conn->close_status, conn->close_why);
+}
+
+static void flush(struct conn *conn)
+{
+    if (conn->offload) { /* its end continues the writing */
+        loop_watch_write(&conn->watch, false);
+        return;
+    }
+    if (!conn_offload_write(conn) && write_some(conn))
+        conn_end_flush(conn);
+}
+
+void conn_flush_waiting(struct conn *conn)
+{
+    if (!conn->watch.writing && (has_output(conn) || conn->is_closing))
+        flush(conn);
 }
 
 static void on_flush(void *arg)
@@ -219,7 +240,7 @@ static void on_flush(void *arg)
  * queue. */
 void conn_write_on(struct conn *conn)
 {
-    if (conn->is_open && !conn->watch.writing &&
+    if (conn->is_open && !conn->offload && !conn->watch.writing &&
         transport_waits_for_socket(conn, conn->queue.bytes > 0))
         loop_defer_schedule(&conn->flush);
 }
@@ -227,6 +248,9 @@ void conn_write_on(struct conn *conn)
 void conn_settle(struct conn *conn, bool in_clear)
 {
     CHECK_OBJ(conn, CONN_MAGIC);
+    CHECK(!conn->offload);
+    conn->is_settled = true;
+    conn->is_encrypted = conn->transport.ops->settle && !in_clear;
     if (conn->is_open && conn->transport.ops->settle)
         conn->transport.ops->settle(&conn->transport, in_clear, conn->queue.bytes);
 }

@@ -1,7 +1,8 @@
-/* The inside of struct conn, shared by conn.c and conn_receive.c only. */
+/* The inside of struct conn, shared by conn.c, conn_offload.c and conn_receive.c only. */
 #ifndef CAIRN_NET_CONN_INTERNAL_H
 #define CAIRN_NET_CONN_INTERNAL_H
 
+#include "common/net/bulk.h"
 #include "common/net/conn.h"
 #include "common/net/send_queue.h"
 
@@ -21,6 +22,8 @@ struct incoming {
     uint32_t body_have, payload_have;
 };
 
+struct offload;
+
 struct conn {
     uint32_t magic;
     unsigned depth; /* callbacks on the stack: the struct is freed by the last one */
@@ -30,7 +33,9 @@ struct conn {
     bool is_output_full; /* above queue_bytes_high */
     bool expects_bulk;   /* the last frame had a large payload: so may the next */
     struct loop *loop;
-    struct transport transport;
+    struct transport transport; /* while a worker has it, only its `fd` and `client` may be used */
+    struct offload *offload;    /* NULL unless a worker has the transport */
+    bool is_settled, is_encrypted; /* by conn_settle */
     const struct conn_owner *owner;
     void *arg;
     uint64_t queue_bytes_high;
@@ -71,5 +76,26 @@ void conn_on_resume(void *arg);
 void conn_receive_release(struct conn *conn);
 /* True if a frame is partly received. Yields when it began, and its admitted size. */
 bool conn_receive_partial(const struct conn *conn, uint64_t *ret_started_ms, uint64_t *ret_size);
+
+/* ---- conn_offload.c, and what it calls when the transport is back ---- */
+
+/* Each returns true if a worker now has the transport for the next write, or for the next read. */
+bool conn_offload_write(struct conn *conn);
+bool conn_offload_read(struct conn *conn);
+/* Notes that the socket is readable while a worker has the transport. */
+void conn_offload_note_readable(struct conn *conn);
+/* Takes the transport back at once, for closing it. What its job has moved is lost. */
+void conn_offload_cancel(struct conn *conn);
+
+/* Removes written bytes from the queue. */
+void conn_count_written(struct conn *conn, uint64_t bytes);
+/* Ends a run of writes: tells the owner, and waits for the socket if bytes are left. */
+void conn_end_flush(struct conn *conn);
+/* Writes now, unless nothing waits or the socket is known to be full. */
+void conn_flush_waiting(struct conn *conn);
+/* Continues to receive. `is_readable`: the socket is known to have bytes. */
+void conn_receive_on(struct conn *conn, bool is_readable);
+/* Closes the connection because a read has met the end of the stream. */
+void conn_receive_end(struct conn *conn);
 
 #endif

@@ -11,7 +11,10 @@
  * One read has four steps: plan_read chooses the buffers, readv fills them, parse turns scratch
  * into frames, and keep_as_carry saves the rest. Each complete frame goes to the owner in
  * deliver. The owner may pause or close the connection there, so may_parse is asked before each
- * frame. */
+ * frame.
+ *
+ * A worker may read the rest of a large payload (conn_offload.c). If reading was stopped meanwhile,
+ * the complete frame waits in conn->in. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -39,11 +42,18 @@ void conn_receive_release(struct conn *conn)
     conn->carry_size = 0;
 }
 
+static bool is_complete(const struct incoming *in)
+{
+    return in->body_have == in->header.body_size && in->payload_have == in->header.payload_size;
+}
+
 /* True if the peer owes the rest of a frame, so that the stall time-out applies. Bytes that are
  * carried only because this end has stopped reading do not count. */
 bool conn_receive_partial(const struct conn *conn, uint64_t *ret_started_ms, uint64_t *ret_size)
 {
     if (!conn->in.is_active && (conn->carry_size == 0 || conn->is_paused || conn->is_output_full))
+        return false;
+    if (conn->in.is_active && is_complete(&conn->in))
         return false;
     *ret_started_ms = conn->frame_started_ms;
     *ret_size = conn_admitted(conn);
@@ -104,11 +114,6 @@ static uint32_t copy_some(uint8_t *to, uint32_t *have, uint32_t want, struct sli
         memcpy(to + *have, from.data, size);
     *have += size;
     return size;
-}
-
-static bool is_complete(const struct incoming *in)
-{
-    return in->body_have == in->header.body_size && in->payload_have == in->header.payload_size;
 }
 
 /* Fills the frame under way from `data`; returns the bytes used. */
@@ -249,6 +254,13 @@ static void consume_read(struct conn *conn, struct reading *r, size_t size, uint
     keep_as_carry(conn, slice_of(scratch + used, total - used));
 }
 
+void conn_receive_end(struct conn *conn)
+{
+    bool cut = conn->in.is_active || conn->carry_size > 0;
+    conn_close(conn, cut ? -ERR_PROTOCOL : 0,
+               cut ? "closed the connection in the middle of a message" : "closed by the peer");
+}
+
 /* True when more may be waiting in the socket. */
 static bool read_once(struct conn *conn)
 {
@@ -265,9 +277,7 @@ static bool read_once(struct conn *conn)
         return false;
     }
     if (size == 0) {
-        bool cut = conn->in.is_active || conn->carry_size > 0;
-        conn_close(conn, cut ? -ERR_PROTOCOL : 0,
-                   cut ? "closed the connection in the middle of a message" : "closed by the peer");
+        conn_receive_end(conn);
         return false;
     }
     conn->heard_ms = loop_tick_ms(conn->loop);
@@ -277,16 +287,19 @@ static bool read_once(struct conn *conn)
 
 static bool has_more(const struct conn *conn)
 {
-    return may_parse(conn) && conn->transport.ops->has_more(&conn->transport);
+    return may_parse(conn) && !conn->offload && conn->transport.ops->has_more(&conn->transport);
 }
 
 /* Bytes that the transport has buffered raise no socket event, so `resume` is scheduled for
  * them. */
 static void read_some(struct conn *conn)
 {
-    for (int call = 0; call < READ_CALLS_MAX && may_parse(conn); call++)
+    for (int call = 0; call < READ_CALLS_MAX && may_parse(conn); call++) {
+        if (conn_offload_read(conn))
+            return;
         if (!read_once(conn) && !has_more(conn))
             break;
+    }
     if (has_more(conn))
         loop_defer_schedule(&conn->resume);
     conn_write_on(conn);
@@ -296,8 +309,31 @@ void conn_on_readable(void *arg)
 {
     struct conn *conn = arg;
     conn_enter(conn);
-    read_some(conn);
+    if (conn->offload)
+        conn_offload_note_readable(conn);
+    else
+        read_some(conn);
     (void)conn_leave(conn);
+}
+
+/* Delivers a frame that a worker has completed. */
+static void deliver_waiting(struct conn *conn)
+{
+    if (!conn->in.is_active || !is_complete(&conn->in))
+        return;
+    conn->frame_started_ms = conn->heard_ms;
+    deliver(conn, slice_of(body_space(conn), conn->in.header.body_size));
+}
+
+void conn_receive_on(struct conn *conn, bool is_readable)
+{
+    bool has_carried_frames = conn->carry_size >= FRAME_HEADER_SIZE;
+    if (!may_parse(conn) || has_carried_frames)
+        return; /* conn_on_resume continues */
+    loop_watch_read(&conn->watch, true);
+    deliver_waiting(conn);
+    if (!conn->offload && (is_readable || has_more(conn)))
+        read_some(conn);
 }
 
 /* ---- pausing ---- */
@@ -328,6 +364,7 @@ void conn_on_resume(void *arg)
         return;
     conn_enter(conn);
     loop_watch_read(&conn->watch, true);
+    deliver_waiting(conn);
     if (conn->carry_size > 0) {
         uint8_t *scratch = loop_scratch(conn->loop);
         uint32_t size = conn->carry_size;

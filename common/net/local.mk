@@ -2,7 +2,9 @@
 noinst_LIBRARIES += %D%/libnet.a
 %C%_libnet_a_SOURCES = \
     %D%/address_list.c %D%/address_list.h \
+    %D%/bulk.c %D%/bulk.h \
     %D%/conn.c %D%/conn.h %D%/conn_internal.h \
+    %D%/conn_offload.c \
     %D%/conn_receive.c \
     %D%/flow.c %D%/flow.h \
     %D%/key.c %D%/key.h \

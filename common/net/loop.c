@@ -84,6 +84,7 @@ void loop_destroy(struct loop *loop)
 {
     CHECK_OBJ(loop, LOOP_MAGIC);
     CHECK(loop_is_here(loop) && !loop->is_running && loop->signal_fd < 0);
+    bulk_destroy(loop->bulk);
     LIST_EACH(node, &loop->defers)
         list_remove(node);
     loop_timers_release(loop);

@@ -1,4 +1,4 @@
-/* The inside of struct loop, shared by loop.c and loop_timer.c only. */
+/* The inside of struct loop, shared by loop.c, loop_timer.c and bulk.c only. */
 #ifndef CAIRN_NET_LOOP_INTERNAL_H
 #define CAIRN_NET_LOOP_INTERNAL_H
 
@@ -9,6 +9,7 @@
 
 enum { LOOP_MAGIC = 0x6c6f6f70 };
 
+struct bulk;
 struct event_base;
 
 struct post {
@@ -29,7 +30,8 @@ struct loop {
     struct event_base *base;
     uint64_t tick_ms; /* 0 = not read yet in this iteration */
     uint8_t *scratch;
-    uint8_t *cipher; /* NULL until first used */
+    uint8_t *cipher;   /* NULL until first used */
+    struct bulk *bulk; /* the same */
 
     int wake_fd;
     struct event *wake_event;
@@ -51,6 +53,9 @@ struct loop {
     loop_signal_fn *signal_fn;
     void *signal_arg;
 };
+
+/* Ends the workers. All jobs must be done or cancelled. NULL is allowed. */
+void bulk_destroy(struct bulk *take_bulk);
 
 void loop_timers_init(struct loop *loop);
 void loop_timers_release(struct loop *loop);

@@ -13,7 +13,10 @@
  *
  * If the connection goes on in clear, reading switches at once (tls_settle). Writing switches
  * when the bytes that the caller had already queued, such as its hello, have been encrypted:
- * `until_clear` counts them down (settle_writing). */
+ * `until_clear` counts them down (settle_writing).
+ *
+ * While a worker has the stream (conn_offload.c), it uses `worker_block` instead of the loop's
+ * block, and does not look at the process's keys. The loop checks them before and after. */
 #include <openssl/err.h>
 #include <stdlib.h>
 #include <string.h>
@@ -54,7 +57,13 @@ struct tls_stream {
     struct backlog received, unsent;
     uint8_t *block; /* where OpenSSL writes to while not NULL: LOOP_CIPHER_SIZE */
     size_t block_size;
+    uint8_t *worker_block; /* NULL unless a worker has the stream */
 };
+
+static uint8_t *cipher_block(const struct tls_stream *s)
+{
+    return s->worker_block ? s->worker_block : loop_cipher(s->loop);
+}
 
 static void backlog_release(struct backlog *b)
 {
@@ -163,9 +172,10 @@ static void send_answer(const struct transport *t)
 
 /* ---- failures ---- */
 
+/* OpenSSL also calls a pending key update a handshake, but the next write sends that. */
 static bool is_handshake_done(const struct tls_stream *s)
 {
-    return !s->ssl || SSL_is_init_finished(s->ssl);
+    return s->is_settled || SSL_is_init_finished(s->ssl);
 }
 
 /* Sets errno and the reason for an error of OpenSSL, during the handshake or after it. Returns
@@ -194,7 +204,7 @@ static bool is_key_retired(struct transport *t)
 {
     const struct tls_stream *s = t->state;
     t->why = NULL;
-    if (s->key == 0 || tls_opens(s->tls, s->key))
+    if (s->worker_block || s->key == 0 || tls_opens(s->tls, s->key))
         return false;
     t->why = "the connection uses a key that has since been changed";
     errno = ECONNABORTED;
@@ -241,7 +251,7 @@ static void place_used(struct places *p, size_t size)
 static ssize_t receive(const struct transport *t, size_t room)
 {
     struct tls_stream *s = t->state;
-    uint8_t *block = loop_cipher(s->loop);
+    uint8_t *block = cipher_block(s);
     size_t size = room + (room / RECORD_SIZE + 1) * RECORD_MORE;
     ssize_t got = read(t->fd, block, size < LOOP_CIPHER_SIZE ? size : LOOP_CIPHER_SIZE);
     if (got > 0)
@@ -414,7 +424,7 @@ static ssize_t write_block(struct transport *t, struct places *p)
     uint64_t limit = s->will_clear ? s->until_clear : UINT64_MAX;
     size_t total = 0;
     bool is_good = true;
-    s->block = loop_cipher(s->loop);
+    s->block = cipher_block(s);
     s->block_size = 0;
     while (is_good && p->room > 0 && total < limit &&
            s->block_size + RECORD_SIZE + RECORD_MORE <= LOOP_CIPHER_SIZE) {
@@ -511,6 +521,26 @@ static void tls_settle(struct transport *t, bool in_clear, uint64_t queued)
     s->until_clear = queued;
 }
 
+static void tls_hand_off(struct transport *t, uint8_t *block)
+{
+    struct tls_stream *s = t->state;
+    CHECK(s->is_settled && tls_opens(s->tls, s->key));
+    s->worker_block = block;
+}
+
+static int tls_take_back(struct transport *t)
+{
+    struct tls_stream *s = t->state;
+    s->worker_block = NULL;
+    return is_key_retired(t) ? -1 : 0;
+}
+
+static bool tls_must_stay(const struct transport *t)
+{
+    const struct tls_stream *s = t->state;
+    return !tls_opens(s->tls, s->key);
+}
+
 static void tls_close(struct transport *t)
 {
     struct tls_stream *s = t->state;
@@ -523,8 +553,15 @@ static void tls_close(struct transport *t)
     t->state = NULL;
 }
 
-static const struct transport_ops tls_ops = {tls_readv,      tls_writev, tls_has_more,
-                                             tls_wants_room, tls_settle, tls_close};
+static const struct transport_ops tls_ops = {.readv = tls_readv,
+                                             .writev = tls_writev,
+                                             .has_more = tls_has_more,
+                                             .wants_room = tls_wants_room,
+                                             .settle = tls_settle,
+                                             .hand_off = tls_hand_off,
+                                             .take_back = tls_take_back,
+                                             .must_stay = tls_must_stay,
+                                             .close = tls_close};
 
 struct transport transport_tls(struct tls *tls, struct loop *loop, int take_fd, enum tls_end end)
 {

@@ -1,6 +1,7 @@
-/* The plain socket transport. */
+/* The plain socket transport, and what works on any transport. */
 #include "common/net/transport.h"
 
+#include <errno.h>
 #include <stdint.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -43,10 +44,42 @@ static void plain_close(struct transport *t)
     t->fd = -1;
 }
 
-static const struct transport_ops plain_ops = {plain_readv,      plain_writev, plain_has_more,
-                                               plain_wants_room, NULL,         plain_close};
+static const struct transport_ops plain_ops = {.readv = plain_readv,
+                                               .writev = plain_writev,
+                                               .has_more = plain_has_more,
+                                               .wants_room = plain_wants_room,
+                                               .close = plain_close};
 
 struct transport transport_plain(int take_fd)
 {
     return (struct transport){.ops = &plain_ops, .fd = take_fd};
+}
+
+/* After a call that has returned -1: 0 if it is only to be repeated. */
+static int lasting_error(void)
+{
+    return errno == EAGAIN || errno == EINTR ? 0 : errno;
+}
+
+struct transport_moved transport_fill(struct transport *t, struct iovec place)
+{
+    size_t total = 0;
+    while (total < place.iov_len) {
+        struct iovec rest = {(uint8_t *)place.iov_base + total, place.iov_len - total};
+        ssize_t size = t->ops->readv(t, &rest, 1);
+        if (size < 0)
+            return (struct transport_moved){.bytes = total, .error = lasting_error()};
+        if (size == 0)
+            return (struct transport_moved){.bytes = total, .is_ended = true};
+        total += (size_t)size;
+    }
+    return (struct transport_moved){.bytes = total};
+}
+
+struct transport_moved transport_drain(struct transport *t, const struct iovec *parts, int count)
+{
+    ssize_t size = t->ops->writev(t, parts, count);
+    if (size < 0)
+        return (struct transport_moved){.error = lasting_error()};
+    return (struct transport_moved){.bytes = (size_t)size};
 }

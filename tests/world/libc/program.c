@@ -3,6 +3,7 @@
 
 #include <grp.h>
 #include <pwd.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <sys/resource.h>
@@ -148,6 +149,16 @@ long sys_sysconf(int name)
         return -1;
     CHECK(name == _SC_PAGESIZE || name == _SC_NPROCESSORS_ONLN);
     return name == _SC_PAGESIZE ? DISK_PAGE : CORES;
+}
+
+SYS(sched_getaffinity);
+int sys_sched_getaffinity(pid_t pid, size_t size, cpu_set_t *ret_cores)
+{
+    CHECK(pid == 0);
+    CPU_ZERO_S(size, ret_cores);
+    for (size_t core = 0; core < CORES; core++)
+        CPU_SET_S(core, size, ret_cores);
+    return 0;
 }
 
 SYS(uname);

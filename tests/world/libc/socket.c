@@ -115,9 +115,10 @@ int sys_ioctl(int fd, unsigned long request, ...)
     va_start(more, request);
     void *arg = va_arg(more, void *);
     va_end(more);
-    if (request != SIOCOUTQ)
+    if (request != SIOCOUTQ && request != SIOCINQ)
         return sys_status(sys_file_ioctl(fd, request, arg));
-    *(int *)arg = (int)tcp_of(fd)->sending_bytes;
+    const struct tcp *s = tcp_of(fd);
+    *(int *)arg = (int)(request == SIOCOUTQ ? s->sending_bytes : s->received_bytes);
     return 0;
 }
 

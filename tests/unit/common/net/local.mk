@@ -6,6 +6,7 @@
     %D%/test_key.c \
     %D%/test_leader.c \
     %D%/test_loop.c \
+    %D%/test_offload.c \
     %D%/test_paths.c \
     %D%/test_roles.c \
     %D%/test_rpc.c \
