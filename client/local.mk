@@ -18,6 +18,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/api/trace_ioctl.h \
     %D%/api/trash_ioctl.h \
     %D%/api/write_out_ioctl.h \
+    %D%/chunk/chunk_checked.c %D%/chunk/chunk_checked.h \
     %D%/chunk/chunk_crc.c \
     %D%/chunk/chunk_io.c %D%/chunk/chunk_io.h %D%/chunk/chunk_shard.h \
     %D%/chunk/chunk_packed.c \

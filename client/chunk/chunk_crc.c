@@ -1,9 +1,15 @@
 /* Block checksums of write requests and of read replies. Each block has a CRC that is seeded with
  * the chunk's id and the block's number. A partial block is padded with zeros for it. In a reply,
- * the CRC 0 marks a block that was never written. */
+ * the CRC 0 marks a block that was never written.
+ *
+ * A *job* does the same on a worker. It borrows the bytes from its operation, which cancels the job
+ * before it lets go of them. */
+#include <stdlib.h>
 #include <string.h>
 
 #include "client/chunk/chunk_io.h"
+#include "common/base/xalloc.h"
+#include "common/net/bulk.h"
 #include "common/wire/prim.h"
 
 #include "common/base/banned.h"
@@ -92,4 +98,86 @@ int chunk_crc_check(const struct chunk_id *id, uint32_t first_block, uint8_t *da
         }
     }
     return 0;
+}
+
+/* ---- on a worker ---- */
+
+struct crc_job {
+    struct bulk_job job;
+    struct chunk_io *io; /* for the loop, like the next one */
+    chunk_crc_fn *done;
+    struct chunk_id id;
+    uint32_t offset;
+    const struct net_slice *slices;
+    unsigned slice_count;
+    struct bytes crcs;
+    int status;
+    uint32_t bad_block;
+};
+
+static void run_write(struct bulk_job *job)
+{
+    struct crc_job *j = CONTAINER_OF(job, struct crc_job, job);
+    chunk_crc_of_slices(&j->id, j->offset, j->slices, j->slice_count, &j->crcs);
+}
+
+static void run_read(struct bulk_job *job)
+{
+    struct crc_job *j = CONTAINER_OF(job, struct crc_job, job);
+    j->status = chunk_crc_check(&j->id, j->offset / BLOCK_SIZE, j->slices->buf->data,
+                                j->slices->size, bytes_slice(&j->crcs), &j->bad_block);
+}
+
+static void on_job_done(struct bulk_job *job)
+{
+    struct crc_job *ended = CONTAINER_OF(job, struct crc_job, job), j = *ended;
+    free(ended);
+    j.io->crc_job = NULL;
+    if (j.io->kind == CHUNK_IO_WRITE)
+        j.io->crcs = j.crcs;
+    else
+        bytes_release(&j.crcs);
+    j.done(j.io, j.status, j.bad_block);
+}
+
+static void start_job(struct chunk_io *io, struct crc_job job)
+{
+    CHECK(!io->crc_job && io->crcs.size == 0);
+    job.job.kind = BULK_CRC;
+    job.job.done = on_job_done;
+    job.io = io;
+    io->crc_job = xmalloc(sizeof job);
+    *io->crc_job = job;
+    bulk_start(io->c->loop, &io->crc_job->job);
+}
+
+void chunk_crc_start_write(struct chunk_io *io, chunk_crc_fn *done)
+{
+    start_job(io, (struct crc_job){.job.run = run_write,
+                                   .done = done,
+                                   .id = io->id,
+                                   .offset = io->offset,
+                                   .slices = io->slices,
+                                   .slice_count = io->slice_count});
+}
+
+void chunk_crc_start_read(struct chunk_io *io, struct slice crcs, chunk_crc_fn *done)
+{
+    struct crc_job job = {.job.run = run_read,
+                          .done = done,
+                          .id = chunk_io_stored(io),
+                          .offset = chunk_io_offset(io),
+                          .slices = &io->unchecked};
+    bytes_append(&job.crcs, crcs.data, crcs.size);
+    start_job(io, job);
+}
+
+void chunk_crc_cancel(struct chunk_io *io)
+{
+    if (!io->crc_job)
+        return;
+    bulk_cancel(&io->crc_job->job);
+    bytes_release(&io->crc_job->crcs);
+    free(io->crc_job);
+    io->crc_job = NULL;
 }

@@ -14,6 +14,9 @@
  * *reverted* if the client's virtual machine was set back to a snapshot; its requests must not be
  * sent.
  *
+ * A worker computes the CRCs of a large write before step 1, and checks those of a large read in
+ * step 3. To all other code, that is only a slower network.
+ *
  * The callback never runs from within chunk_io_start. That is why some checks apply only in states
  * other than IDLE.
  *
@@ -25,9 +28,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/chunk/chunk_checked.h"
 #include "client/chunk/chunk_shard.h"
 #include "client/core/load.h"
 #include "common/base/span.h"
+#include "common/net/bulk.h"
 #include "common/ring/ring.h"
 #include "common/ring/shard_table.h"
 
@@ -52,6 +57,7 @@ struct table_wait {
 };
 
 static void attempt(struct chunk_io *io);
+static chunk_crc_fn on_checked;
 
 static bool goes_to_reader(const struct chunk_io *io)
 {
@@ -143,6 +149,7 @@ static int take_crcs(struct chunk_io *io, struct slice crcs)
     return 0;
 }
 
+/* With 0, a worker may still be checking the bytes: io->crc_job. */
 static int take_read(struct chunk_io *io, struct rpc_reply *reply)
 {
     struct msg_chunk_read_r r;
@@ -161,40 +168,20 @@ static int take_read(struct chunk_io *io, struct rpc_reply *reply)
     io->chunk_length = r.chunk_length;
     if (io->flags & (CHUNK_READ_CRCS | CHUNK_READ_HASHES))
         return take_crcs(io, r.crcs);
-    struct chunk_id id = chunk_io_stored(io);
-    uint32_t bad_block = 0, first_block = chunk_io_offset(io) / BLOCK_SIZE;
-    if (reply->payload)
-        status = chunk_crc_check(&id, first_block, reply->payload->data, reply->payload_size,
-                                 r.crcs, &bad_block);
-    io->c->counters.crc_errors += status == -ERR_CORRUPT;
-    /* Tell the replica of its bad block. */
-    if (status == -ERR_CORRUPT && io->cold.layout == 0) {
-        struct bytes body = {0};
-        struct chunk_peer *peer = chunk_peer_find(io->c, io->target);
-        const struct shard_table *table = client_shard_table(io->c);
-        uint32_t shard = shard_of(io);
-        struct chain_view chain = shard_table_chain(table, warm_table_of(io), shard);
-        encode_chunk_suspect(
-            &body, &(struct msg_chunk_suspect){
-                       .id = id,
-                       .shard = {.layout = warm_table_of(io), .shard = shard, .epoch = chain.epoch},
-                       .block = bad_block,
-                       .session = io->session});
-        /* The replica's scrub would find it too: this only hastens the repair. */
-        (void)rpc_peer_send(peer->rpc, &(struct rpc_call_options){.code = MSG_chunk_suspect,
-                                                                  .body = bytes_slice(&body)});
-        bytes_release(&body);
-    }
-    if (status != 0)
-        return status;
-    io->data = reply->payload;
-    io->data_size = reply->payload ? reply->payload_size : 0;
+    if (!reply->payload)
+        return 0;
+    io->unchecked = (struct net_slice){.buf = reply->payload, .size = reply->payload_size};
     reply->payload = NULL;
-    /* The last block of a packed chunk is padded in its bundle. */
-    if (io->packed.bundle != 0 && io->data_size > 0 && io->offset + io->data_size > r.chunk_length)
-        io->data_size = r.chunk_length > io->offset ? r.chunk_length - io->offset : 0;
-    io->c->counters.bytes_read += io->data_size;
-    return 0;
+    if (bulk_is_worth(io->c->loop, BULK_CRC, io->unchecked.size)) {
+        chunk_crc_start_read(io, r.crcs, on_checked);
+        return 0;
+    }
+    struct chunk_id id = chunk_io_stored(io);
+    uint32_t bad_block = 0;
+    status = chunk_crc_check(&id, chunk_io_offset(io) / BLOCK_SIZE, io->unchecked.buf->data,
+                             io->unchecked.size, r.crcs, &bad_block);
+    chunk_checked_take(io, status, bad_block);
+    return status;
 }
 
 /* A reservation that lacks space is repeated as a new operation if the server is about to free
@@ -256,6 +243,24 @@ static void failed_read(struct chunk_io *io, int status, bool is_remote)
     }
 }
 
+static void succeed(struct chunk_io *io)
+{
+    struct chunk_peer *peer = chunk_peer_find(io->c, io->target);
+    CHECK(!io->crc_job && !io->unchecked.buf);
+    if (peer)
+        peer->avoid_until_ms = 0;
+    end(io, is_forgotten(io) ? -ERR_FORGOTTEN : 0);
+}
+
+static void on_checked(struct chunk_io *io, int status, uint32_t bad_block)
+{
+    chunk_checked_take(io, status, bad_block);
+    if (status == 0)
+        succeed(io);
+    else
+        failed_read(io, status, false);
+}
+
 static void on_reply(void *arg, struct rpc_reply *reply)
 {
     struct chunk_io *io = arg;
@@ -271,6 +276,8 @@ static void on_reply(void *arg, struct rpc_reply *reply)
     bool answered = status == 0;
     if (answered && io->kind != CHUNK_IO_COW)
         status = io->kind == CHUNK_IO_READ ? take_read(io, reply) : take_write(io, reply);
+    if (io->crc_job)
+        return; /* on_checked continues */
     if (reply->is_remote && status == -ERR_NO_SESSION) {
         /* The leader says whether the session has ended, and session_lost then fails the write. If
          * the write failed now, a program would start again in the same dead session. */
@@ -280,9 +287,7 @@ static void on_reply(void *arg, struct rpc_reply *reply)
         else
             end(io, -ERR_IO);
     } else if (status == 0) {
-        if (peer)
-            peer->avoid_until_ms = 0;
-        end(io, is_forgotten(io) ? -ERR_FORGOTTEN : 0);
+        succeed(io);
     } else if (io->kind == CHUNK_IO_READ) {
         failed_read(io, status, reply->is_remote && !answered);
     } else if (io->kind == CHUNK_IO_COW || (reply->is_remote && (err_retry(status) == RETRY_NEVER ||
@@ -503,6 +508,12 @@ static void attempt(struct chunk_io *io)
         call(io, peer, shard);
 }
 
+static void on_summed(struct chunk_io *io, int status, uint32_t bad_block)
+{
+    (void)status, (void)bad_block;
+    attempt(io);
+}
+
 /* A reservation sends its map of blocks in the place of the CRCs. */
 void chunk_io_start(struct chunk_io *io)
 {
@@ -517,6 +528,13 @@ void chunk_io_start(struct chunk_io *io)
     io->pause_ms = PAUSE_FIRST_MS;
     list_init(&io->node);
     io->last_status = -ERR_UNAVAILABLE;
+    bool has_data = io->kind == CHUNK_IO_WRITE && io->slice_count > 0;
+    if (has_data && bulk_is_worth(c->loop, BULK_CRC, io->length)) {
+        CHECK(io->reserve_end <= io->reserve_first);
+        io->state = CHUNK_IO_WAITING;
+        chunk_crc_start_write(io, on_summed);
+        return;
+    }
     if (io->kind == CHUNK_IO_WRITE)
         chunk_crc_of_slices(&io->id, io->offset, io->slices, io->slice_count, &io->crcs);
     if (io->reserve_end > io->reserve_first) {
@@ -630,6 +648,9 @@ void chunk_io_cancel(struct chunk_io *io)
 {
     if (io->state == CHUNK_IO_CALLING && io->rpc_id != 0)
         cancel_request(io);
+    chunk_crc_cancel(io);
+    buf_unref(io->unchecked.buf);
+    io->unchecked = (struct net_slice){0};
     if (io->wait)
         io->wait->io = NULL;
     io->wait = NULL;

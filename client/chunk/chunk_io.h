@@ -25,6 +25,7 @@ enum chunk_io_kind { CHUNK_IO_WRITE = 1, CHUNK_IO_READ, CHUNK_IO_CHANGE, CHUNK_I
 enum chunk_io_state { CHUNK_IO_IDLE, CHUNK_IO_CALLING, CHUNK_IO_WAITING, CHUNK_IO_ENDED };
 
 struct chunk_io;
+struct crc_job;
 struct table_wait;
 /* Never from inside chunk_io_start. May free the memory of the operation. */
 typedef void chunk_io_fn(struct chunk_io *io, int status);
@@ -86,6 +87,8 @@ struct chunk_io {
     uint32_t target;              /* asked now */
     uint32_t known_length;        /* chunk_map_length when it was */
     struct table_wait *wait;
+    struct crc_job *crc_job;    /* NULL unless a worker computes or checks the CRCs */
+    struct net_slice unchecked; /* READ: the bytes of a reply, until they have passed their CRCs */
     int last_status;
     unsigned tries;
     unsigned bad_count, lost_count; /* members that sent a bad block; that do not have the chunk */
@@ -113,6 +116,15 @@ void chunk_crc_of_slices(const struct chunk_id *id, uint32_t offset, const struc
  * zeros. Returns 0, -ERR_PROTOCOL (too few CRCs), or -ERR_CORRUPT with the first bad block. */
 int chunk_crc_check(const struct chunk_id *id, uint32_t first_block, uint8_t *data, uint32_t size,
                     struct slice crcs, uint32_t *ret_block);
+
+/* The same two on a worker. `done` gets what chunk_crc_check returns, and 0 after a write's CRCs
+ * are in io->crcs. */
+typedef void chunk_crc_fn(struct chunk_io *io, int status, uint32_t bad_block);
+void chunk_crc_start_write(struct chunk_io *io, chunk_crc_fn *done);
+/* Checks io->unchecked. `crcs` is copied. */
+void chunk_crc_start_read(struct chunk_io *io, struct slice crcs, chunk_crc_fn *done);
+/* `done` will not come, and no worker uses the bytes any more. Harmless without a job. */
+void chunk_crc_cancel(struct chunk_io *io);
 
 /* ---- chunk_peer.c: connections to chunkservers, and which replica to read from ---- */
 
