@@ -4,6 +4,7 @@ noinst_LIBRARIES += %D%/libfuseroom.a
     %D%/mount.c %D%/mount.h \
     %D%/succession.c %D%/succession.h \
     %D%/kernel/barrier.c %D%/kernel/barrier.h \
+    %D%/kernel/bulk_replies.c %D%/kernel/bulk_replies.h \
     %D%/kernel/estale.c %D%/kernel/estale.h \
     %D%/kernel/invalidate.c %D%/kernel/invalidate.h \
     %D%/kernel/moved.c %D%/kernel/moved.h \

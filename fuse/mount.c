@@ -9,7 +9,7 @@
  *      mount_process or mount_refuse.
  *   4. mount_process has libfuse call the handler in mount_ops. If that does not reply at once, the
  *      lock filter keeps the request, so that it can be run again.
- *   5. write_reply records the end, and sends the reply. */
+ *   5. write_reply records the end, and sends the reply, or has a worker send it. */
 #define _GNU_SOURCE /* statx, dup3 */
 #include "fuse/mount.h"
 
@@ -145,7 +145,15 @@ static ssize_t write_reply(int fd, struct iovec *iov, int count, void *arg)
     struct timed_call *t = timing_end(&m->calls, iov, count);
     /* The buffer of a direct read may be a mapped file of this mount. Writing the reply can then
      * block on a page lock that only the loop releases, so a worker writes it (L71). */
-    if (t && t->is_direct_read && m->mappable_count > 0) {
+    bool may_block = t && t->is_direct_read && m->mappable_count > 0;
+    bool may_be_bulk = t && m->is_answering_in_full && !may_block;
+    if (may_be_bulk && bulk_replies_take(&m->bulk_replies, iov, count, t)) {
+        barriers_before_reply(&m->barriers, &t->barrier);
+        return 0;
+    }
+    if (!may_be_bulk)
+        bulk_replies_await(m->loop);
+    if (may_block) {
         barriers_before_reply(&m->barriers, &t->barrier);
         side_replies_send(m->side_replies, iov, count, t);
         return 0;
@@ -469,6 +477,9 @@ int mount_create(struct client *client, const struct mount_options *options,
     int flags = fcntl(fd, F_GETFL);
     CHECK(flags >= 0 && fcntl(fd, F_SETFL, flags | O_NONBLOCK) == 0);
     m->side_replies = side_replies_create(m->loop, fd, count_reply, m);
+    m->bulk_replies = (struct bulk_replies){
+        .loop = m->loop, .client = client, .device = fd, .sent = count_reply, .arg = m};
+    bulk_replies_init(&m->bulk_replies);
     client_on_discard(client, on_discard, m);
     client_on_inval(client, on_inval, m);
     client_on_attr_recall(client, (struct client_attr_hooks){has_taken_attr, invalidate_attr, m});
@@ -485,6 +496,7 @@ void mount_destroy(struct mount *m)
 {
     m->ended = true;
     loop_watch_release(&m->watch);
+    bulk_replies_release(&m->bulk_replies);
     invalidations_destroy(m->invalidations);
     write_backs_release(m);
     unmount_own(m); /* waits for no reply of this process */

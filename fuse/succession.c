@@ -22,6 +22,7 @@
 #include <unistd.h>
 
 #include "common/base/xalloc.h"
+#include "common/net/bulk.h"
 #include "fuse/kernel/side_replies.h"
 #include "fuse/kernel/moved.h"
 #include "fuse/ops/lock_filter.h"
@@ -102,6 +103,7 @@ static void give_up(struct handover *h, int error, const char *why)
 static void hand_over(struct handover *h)
 {
     struct mount *m = h->m;
+    bulk_await_all(m->loop); /* the exec would end a worker in the middle of a reply (L79) */
     lock_filter_hand_over(m->lock_filter);
     MAP_EACH(e, &m->names) {
         const struct moved_name *n = e->value;

@@ -72,6 +72,10 @@ bool client_take_directory_loss(struct client *c, uint64_t inode);
  * cached pages. */
 void client_note_read(struct client *c, uint64_t inode);
 
+/* Call it inside a client_read_fn, to use its pieces after the callback and on any thread. Yields
+ * references that keep them valid, and returns their number. 0: the pieces cannot be kept. */
+unsigned client_keep_pieces(struct client *c, struct buf *ret_bufs[CLIENT_READ_PIECES_MAX]);
+
 /* Like client_read and client_write, for calls that bypass the page cache. */
 void client_read_direct(struct client_handle *h, uint64_t offset, size_t size, client_read_fn *done,
                         void *arg);

@@ -81,7 +81,8 @@ struct client_data {
     struct list fetched;      /* cached fetches, the oldest first */
     uint64_t fetched_bytes;   /* of them; bounded by read_ahead_bytes */
     struct buf *zeros;
-    struct list retrying; /* files whose first call waits for gate_retry_all */
+    const struct read *answering; /* during its callback, if its pieces lie in its segments */
+    struct list retrying;         /* files whose first call waits for gate_retry_all */
     struct loop_timer retry_timer;
     struct flush_round flush_round;
 };

@@ -21,6 +21,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client/api/page_cache.h"
 #include "client/core/clock.h"
 #include "client/core/tail.h"
 #include "client/file/data.h"
@@ -184,7 +185,9 @@ static void answer(struct read *r)
     size_t size = (size_t)(r->end - r->offset);
     LIST_EACH(node, &r->segments)
         add_segment(&p, CONTAINER_OF(node, struct segment, node));
-    if (p.count <= CLIENT_READ_PIECES_MAX) {
+    struct client_data *data = r->f->c->data;
+    data->answering = p.count <= CLIENT_READ_PIECES_MAX ? r : NULL;
+    if (data->answering) {
         r->done(r->arg, 0, p.slices, p.count, size);
     } else {
         struct buf *flat = buf_create(size);
@@ -197,7 +200,27 @@ static void answer(struct read *r)
         r->done(r->arg, 0, &whole, 1, size);
         buf_unref(flat);
     }
+    data->answering = NULL;
     free(p.slices);
+}
+
+/* Only fetched bytes and zeros are sure not to change. A buffered write or a tail may. */
+unsigned client_keep_pieces(struct client *c, struct buf *ret_bufs[CLIENT_READ_PIECES_MAX])
+{
+    const struct read *r = c->data->answering;
+    unsigned count = 0;
+    if (!r)
+        return 0;
+    ret_bufs[count++] = c->data->zeros;
+    LIST_EACH_OF(const struct segment, s, &r->segments, node) {
+        if (s->buf || count == CLIENT_READ_PIECES_MAX)
+            return 0;
+        if (s->fetch && s->fetch->io.data)
+            ret_bufs[count++] = s->fetch->io.data;
+    }
+    for (unsigned i = 0; i < count; i++)
+        (void)buf_ref(ret_bufs[i]);
+    return count;
 }
 
 /* Of all reads in flight, the kernel takes the size from only one short reply. That must be the one

@@ -19,6 +19,8 @@
 #include "common/base/list.h"
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
+#include "common/net/bulk.h"
+#include "fuse/kernel/bulk_replies.h"
 #include "fuse/kernel/notifier.h"
 
 #include "common/base/banned.h"
@@ -87,6 +89,7 @@ static void send_unsent(void *arg)
     struct invalidations *n = arg;
     if (n->socket < 0)
         return;
+    bulk_replies_await(n->loop);
     LIST_EACH(node, &n->unsent) {
         const struct notice *notice = &CONTAINER_OF(node, struct pending, node)->notice;
         if (send(n->socket, notice, sizeof *notice, MSG_DONTWAIT | MSG_NOSIGNAL) < 0)
@@ -143,6 +146,7 @@ static void on_readable(void *arg)
 static int start(struct invalidations *n)
 {
     n->started_ms = loop_now_ms();
+    bulk_await_all(n->loop); /* the child must inherit no lock that a job holds */
     n->socket = notifier_start(n->options.device, n->options.lifeline, n->options.mount_point);
     if (n->socket < 0)
         return -n->socket;

@@ -58,6 +58,8 @@ static void on_read(void *arg, int status, const struct slice *pieces, unsigned 
     /* The reply may have to wait until the kernel has the file's size. */
     if (is_wanted && status == 0 && !r->is_direct && held_reads_take(arg, pieces, count, size))
         return;
+    struct mount *m = r->m;
+    bool is_full = size == r->size;
     fuse_req_t req = request_end(arg);
     if (!req)
         return;
@@ -72,7 +74,9 @@ static void on_read(void *arg, int status, const struct slice *pieces, unsigned 
             .iov_base = (void *)(uintptr_t)pieces[i].data,
             .iov_len = pieces[i].size,
         };
+    m->is_answering_in_full = is_full;
     fuse_reply_iov(req, iov, (int)count);
+    m->is_answering_in_full = false;
 }
 
 static void read_direct(void *arg)

@@ -7,6 +7,7 @@
 #include "common/base/list.h"
 #include "common/base/map.h"
 #include "client/api/client.h"
+#include "fuse/kernel/bulk_replies.h"
 #include "fuse/kernel/estale.h"
 #include "fuse/kernel/protocol.h"
 #include "fuse/kernel/replies.h"
@@ -29,6 +30,7 @@ struct mount {
     uint32_t device[2];      /* major and minor; unique while /dev/fuse is open */
     struct invalidations *invalidations;
     struct side_replies *side_replies;
+    struct bulk_replies bulk_replies;
     struct kernel_traits kernel;
     struct barriers barriers; /* write_backs.c */
     struct loop_timer barrier_timer;
@@ -43,6 +45,7 @@ struct mount {
     struct buf *request_block; /* which contains it */
     bool is_block_taken;       /* it has a reference to that */
     bool is_refusing;          /* it is a WRITE that must fail */
+    bool is_answering_in_full; /* libfuse is passing on the pieces of a read that is not short */
     struct lock_filter *lock_filter;
     struct removers *removers;
     struct namer *namer;
