@@ -1,17 +1,19 @@
 # sim-cluster: the whole cluster in the world (docs/internals/testing.md).
+bulk_wraps = --wrap=bulk_is_worth --wrap=bulk_start --wrap=bulk_cancel --wrap=transport_fill --wrap=transport_drain
+
 EXTRA_PROGRAMS += %D%/metaserver.img
-%C%_metaserver_img_SOURCES = $(metaserver_cairn_metaserver_SOURCES) %D%/metaserver_probe.c %D%/net_probe.c %D%/probe.h
+%C%_metaserver_img_SOURCES = $(metaserver_cairn_metaserver_SOURCES) %D%/metaserver_probe.c %D%/net_probe.c %D%/bulk_probe.c %D%/probe.h
 %C%_metaserver_img_LDADD = $(metaserver_cairn_metaserver_LDADD)
 %C%_metaserver_img_LINK = $(IMAGE_LINK) --wrap=fs_apply --wrap=chunkservers_tick --wrap=rpc_server_create \
-    --wrap=log_store_options_defaults --wrap=changes_propose
+    --wrap=log_store_options_defaults --wrap=changes_propose $(bulk_wraps)
 EXTRA_%C%_metaserver_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
 EXTRA_PROGRAMS += %D%/chunkserver.img
-%C%_chunkserver_img_SOURCES = $(chunkserver_cairn_chunkserver_SOURCES) %D%/chunkserver_probe.c %D%/net_probe.c %D%/store_probe.c
+%C%_chunkserver_img_SOURCES = $(chunkserver_cairn_chunkserver_SOURCES) %D%/chunkserver_probe.c %D%/net_probe.c %D%/store_probe.c %D%/bulk_probe.c
 %C%_chunkserver_img_LDADD = $(chunkserver_cairn_chunkserver_LDADD)
 %C%_chunkserver_img_LINK = $(IMAGE_LINK) --wrap=rpc_reply_error --wrap=survey_read_stray --wrap=pending_reply \
     --wrap=store_give_up --wrap=store_read --wrap=store_clone --wrap=heartbeat_tick --wrap=rpc_server_create \
-    --wrap=chain_options_defaults --wrap=store_open
+    --wrap=chain_options_defaults --wrap=store_open $(bulk_wraps)
 EXTRA_%C%_chunkserver_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
 EXTRA_PROGRAMS += %D%/cairn.img
@@ -21,9 +23,9 @@ EXTRA_PROGRAMS += %D%/cairn.img
 EXTRA_%C%_cairn_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
 EXTRA_PROGRAMS += %D%/mount.img
-%C%_mount_img_SOURCES = %D%/mount_main.c %D%/mount_probe.c %D%/call.h
+%C%_mount_img_SOURCES = %D%/mount_main.c %D%/mount_probe.c %D%/bulk_probe.c %D%/call.h
 %C%_mount_img_LDADD = $(CLIENT_LIBS)
-%C%_mount_img_LINK = $(IMAGE_LINK) --wrap=chunk_io_start
+%C%_mount_img_LINK = $(IMAGE_LINK) --wrap=chunk_io_start $(bulk_wraps)
 EXTRA_%C%_mount_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
 IN_WORLD += tests/sim/sim-cluster

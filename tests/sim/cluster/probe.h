@@ -16,9 +16,10 @@ struct shard_table;
 
 void probe_count(enum count event);
 
-/* ---- from net_probe.c, metaserver_probe.c and mount_main.c to site.c ---- */
+/* ---- from net_probe.c, bulk_probe.c, metaserver_probe.c and mount_main.c to site.c ---- */
 
 bool probe_encrypts(void);
+uint64_t probe_bulk_bytes(void);    /* from this size on, bytes go to a worker */
 unsigned probe_segment_bytes(void); /* 0 = the default */
 void probe_mount_options(struct client_options *options);
 

@@ -156,6 +156,13 @@ bool probe_encrypts(void)
     return drawn.checkpoint_s % 7 == 0;
 }
 
+/* A third of the sites each: almost all data, as in production, and as with one core. */
+uint64_t probe_bulk_bytes(void)
+{
+    static const uint64_t sizes[] = {2 << 10, 128 << 10, UINT64_MAX};
+    return sizes[drawn.checkpoint_s % 3];
+}
+
 unsigned probe_segment_bytes(void)
 {
     return site.shape.segment_bytes;
