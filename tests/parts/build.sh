@@ -19,3 +19,4 @@ build asan-tests build/asan "$asan" check-programs
 [ -n "${CAIRN_LAST:-}" ] || job build/last builds 3000 "" "" tests/lib/last_release.sh "$out/last"
 build tsan "" "$out/tsan" "tests/unit/common/net/test-common-net-timed tests/unit/chunkserver/store/test-chunkserver-store-timed tests/unit/metaserver/test-metaserver-queries" \
     --enable-werror --enable-sanitize=thread CFLAGS="-Og -g1"
+build tsan-programs build/tsan "$out/tsan" "metaserver/cairn-metaserver chunkserver/cairn-chunkserver fuse/cairn-mount tools/cairn"

@@ -11,6 +11,8 @@ ports="t0141 t0142 t0143 t0144 t0145 t0146 t0147 t0148 t0212 t0220 t0221 t0222 t
 long="t0173"
 # These run under ASan. The others run on the release build, and in `soak` under ASan.
 sanitized="$quick t0002 t0003 t0007 t0031 t0035 t0042 t0125"
+# These run under TSan, whose build costs too much for `full`, unless that names them.
+threaded="t0260"
 # These begin first, so that none of them is left alone at the end.
 longest="t0145 t0144 t0093 t0094 t0204 t0237 t0050 t0149 t0091 t0043 t0014 t0021 t0037 t0039 t0052 t0053 t0073 t0175 t0179"
 
@@ -60,6 +62,7 @@ for script in $(in_order | awk '!seen[$0]++'); do
     [ "$check" != quick ] || [[ $quick = *$number* ]] || continue
     if [ "$check" = ports ]; then [[ $ports = *$number* ]]; else [[ $ports != *$number* ]]; fi || continue
     [[ $long != *$number* || $check = soak || " ${words[*]}" = *" $number"* ]] || continue
+    [[ $threaded != *$number* || $check != full || " ${words[*]}" = *" $number"* ]] || continue
     # LMDB reads past a damaged page, and ASan ends it. The long form has the release build.
     [ "$check/$number" != soak/t0101 ] || continue
     if [ "$check/$subject" = full/packages ]; then # only by name: they take long
@@ -74,6 +77,8 @@ for script in $(in_order | awk '!seen[$0]++'); do
     # Some scripts choose the release build themselves. Those of the quick check do not.
     if [[ $quick = *$number* ]]; then
         directory=$asan needs=build/asan programs=$(programs_of "$asan")
+    elif [[ $threaded = *$number* ]]; then
+        directory=$out/tsan needs=build/tsan-programs programs=$(echo "$out"/tsan/{metaserver,chunkserver,fuse,tools})
     elif [[ $sanitized = *$number* ]] || [ "$check" = soak ]; then
         directory=$asan needs="build/asan-tests build/release-tests" programs="$(script_programs_of "$asan") $(script_programs_of "$release")"
     else
