@@ -9,6 +9,7 @@ noinst_LIBRARIES += %D%/libstore.a
     %D%/store_clone.c \
     %D%/store_edit.c \
     %D%/store_file.c \
+    %D%/store_group.c \
     %D%/store_header.c %D%/store_header.h \
     %D%/store_import.c \
     %D%/store_index.c \

@@ -366,7 +366,7 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
      * the next start finds the note of whichever label it reads. */
     struct kill_note last = s->note;
     kill_note_create(&s->note, &s->label);
-    mark_file(s->intents.fd);
+    mark_file(s->intents.file.fd);
     error = intent_reset_inflight(&s->intents, s->label.incarnation);
     if (error == 0)
         error = label_write_both(s->label_fd, &s->label); /* no slot may still say "clean" */
@@ -409,15 +409,14 @@ int store_open(const char *path, const struct store_options *options, struct sto
     CHECK(s != NULL);
     s->magic = STORE_MAGIC;
     s->progress = options->progress ? options->progress : &unwatched;
-    s->label_fd = s->trash = s->intents.fd = s->note.fd = -1;
+    s->label_fd = s->trash = s->note.fd = -1;
     s->reserve_per_mille =
         options->reserve_per_mille ? options->reserve_per_mille : RESERVE_PER_MILLE_DEFAULT;
     CHECK(pthread_mutex_init(&s->label_lock, NULL) == 0);
     /* Prefer writers: by default a stream of readers would starve them. */
     s->names = (pthread_rwlock_t)PTHREAD_RWLOCK_WRITER_NONRECURSIVE_INITIALIZER_NP;
     CHECK(pthread_mutex_init(&s->told_lock, NULL) == 0);
-    CHECK(pthread_mutex_init(&s->intents.lock, NULL) == 0);
-    CHECK(pthread_cond_init(&s->intents.synced, NULL) == 0);
+    group_file_init(&s->intents.file, "flush of the intent log", &s->counters.intent_syncs);
     CHECK(pthread_mutex_init(&s->index.lock, NULL) == 0);
     CHECK(pthread_mutex_init(&s->chores, NULL) == 0);
     CHECK(pthread_mutex_init(&s->flushing, NULL) == 0);

@@ -92,12 +92,11 @@ int intent_create(int root)
 
 int intent_open(int root, struct intent_log *log)
 {
-    log->fd = openat(root, "intents", O_RDWR | O_CLOEXEC);
-    if (log->fd < 0)
+    log->file.fd = openat(root, "intents", O_RDWR | O_CLOEXEC);
+    if (log->file.fd < 0)
         return errno == ENOENT ? -ERR_CORRUPT : err_from_errno(errno);
-    if (lseek(log->fd, 0, SEEK_END) != 2 * (off_t)AREA_SIZE) {
-        (void)close(log->fd);
-        log->fd = -1;
+    if (lseek(log->file.fd, 0, SEEK_END) != 2 * (off_t)AREA_SIZE) {
+        group_file_close(&log->file);
         return -ERR_CORRUPT;
     }
     return 0;
@@ -105,9 +104,7 @@ int intent_open(int root, struct intent_log *log)
 
 void intent_release(struct intent_log *log)
 {
-    if (log->fd >= 0)
-        (void)close(log->fd);
-    log->fd = -1;
+    group_file_close(&log->file);
     map_release(&log->announced);
 }
 
@@ -116,7 +113,7 @@ int intent_read(struct intent_log *log, uint64_t generation_clean, struct intent
     static const uint8_t unused[INTENT_SIZE];
     uint8_t *raw = xmalloc(INFLIGHT_AT);
     size_t size;
-    int error = io_read(log->fd, raw, INFLIGHT_AT, 0, &size);
+    int error = io_read(log->file.fd, raw, INFLIGHT_AT, 0, &size);
     if (error != 0) {
         free(raw);
         return err_from_errno(error);
@@ -137,46 +134,18 @@ int intent_read(struct intent_log *log, uint64_t generation_clean, struct intent
 
 void intent_next_generation(struct intent_log *log, uint64_t generation)
 {
-    lock_mutex(&log->lock);
+    lock_mutex(&log->file.lock);
     atomic_store(&log->used, 0);
     atomic_store(&log->generation, generation);
     map_release(&log->announced);
-    unlock_mutex(&log->lock);
-}
-
-/* Waits until the first `entry` entries are durable. The caller holds the log's lock. This is a
- * group commit: if no flush is running, this thread flushes all entries written so far. */
-static int wait_durable(struct store *s, uint64_t entry)
-{
-    struct intent_log *log = &s->intents;
-    while (log->entries_synced < entry) {
-        if (atomic_load(&s->failed))
-            return -ERR_TARGET_FAILED;
-        if (log->syncing) {
-            CHECK(pthread_cond_wait(&log->synced, &log->lock) == 0);
-            continue;
-        }
-        log->syncing = true;
-        uint64_t upto = log->entries_written;
-        unlock_mutex(&log->lock);
-        int error = wait_for_file(log->fd);
-        COUNT(s, intent_syncs);
-        if (error != 0)
-            (void)store_fail(s, "flush of the intent log", error);
-        lock_mutex(&log->lock);
-        log->syncing = false;
-        if (error == 0 && upto > log->entries_synced)
-            log->entries_synced = upto;
-        CHECK(pthread_cond_broadcast(&log->synced) == 0);
-    }
-    return 0;
+    unlock_mutex(&log->file.lock);
 }
 
 int intent_flush(struct store *s)
 {
-    lock_mutex(&s->intents.lock);
-    int status = wait_durable(s, s->intents.entries_written);
-    unlock_mutex(&s->intents.lock);
+    lock_mutex(&s->intents.file.lock);
+    int status = group_file_wait(s, &s->intents.file, s->intents.file.written);
+    unlock_mutex(&s->intents.file.lock);
     return status;
 }
 
@@ -190,12 +159,12 @@ static int append(struct store *s, const struct intent *e)
     if (used == INTENT_CAPACITY)
         return -ERR_BUSY;
     pack(e, e->is_overwrite ? OVERWRITE_SEED : LOG_SEED, raw);
-    int error = io_write(log->fd, raw, sizeof raw,
+    int error = io_write(log->file.fd, raw, sizeof raw,
                          e->generation % 2 * AREA_SIZE + (uint64_t)used * INTENT_SIZE);
     if (error != 0)
         return store_fail(s, "write to the intent log", error);
     atomic_store(&log->used, used + 1);
-    log->entries_written++;
+    log->file.written++;
     return 0;
 }
 
@@ -203,7 +172,7 @@ static int append(struct store *s, const struct intent *e)
 static int cover(struct store *s, struct chunk *c, struct intent *overwrite, bool durable)
 {
     struct intent_log *log = &s->intents;
-    lock_mutex(&log->lock);
+    lock_mutex(&log->file.lock);
     uint64_t generation = atomic_load(&log->generation);
     struct intent change = {.id = c->id,
                             .generation = generation,
@@ -215,8 +184,8 @@ static int cover(struct store *s, struct chunk *c, struct intent *overwrite, boo
         status = append(s, overwrite);
     }
     if (status == 0 && durable)
-        status = wait_durable(s, log->entries_written);
-    unlock_mutex(&log->lock);
+        status = group_file_wait(s, &log->file, log->file.written);
+    unlock_mutex(&log->file.lock);
     if (status == 0)
         c->intent_generation = generation;
     return status;
@@ -239,7 +208,7 @@ int intent_announce(struct store *s, const struct store_entry *entries, uint32_t
     struct intent_log *log = &s->intents;
     uint32_t named = 0;
     int status = 0;
-    lock_mutex(&log->lock);
+    lock_mutex(&log->file.lock);
     uint64_t generation = atomic_load(&log->generation);
     while (status == 0 && named < count && atomic_load(&log->used) < INTENT_CAPACITY / 2) {
         const struct store_entry *e = &entries[named++];
@@ -247,22 +216,23 @@ int intent_announce(struct store *s, const struct store_entry *entries, uint32_t
             s, &(struct intent){
                    .id = e->id, .generation = generation, .shard = e->shard, .layout = e->layout});
     }
+    /* The wait releases the lock, so a checkpoint may begin meanwhile. */
     if (status == 0 && named > 0)
-        status = wait_durable(s, log->entries_written); /* it releases the lock meanwhile */
+        status = group_file_wait(s, &log->file, log->file.written);
     if (status == 0 && generation == atomic_load(&log->generation))
         for (const struct store_entry *e = entries; e < entries + named; e++)
             (void)map_put_bytes(&log->announced, slice_of(&e->id, sizeof e->id), log);
-    unlock_mutex(&log->lock);
+    unlock_mutex(&log->file.lock);
     return status;
 }
 
 int intent_cover_delete(struct store *s, struct chunk *c)
 {
     struct intent_log *log = &s->intents;
-    lock_mutex(&log->lock);
+    lock_mutex(&log->file.lock);
     if (map_remove_bytes(&log->announced, slice_of(&c->id, sizeof c->id)))
         c->intent_generation = atomic_load(&log->generation);
-    unlock_mutex(&log->lock);
+    unlock_mutex(&log->file.lock);
     return intent_cover(s, c, true);
 }
 
@@ -304,7 +274,7 @@ int intent_reset_inflight(const struct intent_log *log, uint64_t incarnation)
 {
     uint8_t raw[INFLIGHT_SIZE] = {0};
     pack(&(struct intent){.generation = incarnation, .is_overwrite = true}, INFLIGHT_SEED, raw);
-    return io_write(log->fd, raw, sizeof raw, INFLIGHT_AT);
+    return io_write(log->file.fd, raw, sizeof raw, INFLIGHT_AT);
 }
 
 /* The overwrites that the process `incarnation` had under way. False if the records are not its
@@ -315,7 +285,7 @@ bool intent_read_inflight(const struct intent_log *log, uint64_t incarnation,
     uint8_t raw[INFLIGHT_SIZE];
     struct intent signature;
     size_t size;
-    if (io_read(log->fd, raw, sizeof raw, INFLIGHT_AT, &size) != 0 || size != sizeof raw ||
+    if (io_read(log->file.fd, raw, sizeof raw, INFLIGHT_AT, &size) != 0 || size != sizeof raw ||
         !unpack(raw, INFLIGHT_SEED, &signature) || signature.generation != incarnation)
         return false;
     *ret_count = 0;
@@ -328,8 +298,8 @@ static int write_inflight(struct store *s, unsigned record, const uint8_t raw[IN
 {
     CHECK(record > 0 && record < INFLIGHT_COUNT);
     CHECK(atomic_load(&s->intents.is_inflight_used[record]));
-    int error =
-        io_write(s->intents.fd, raw, INTENT_SIZE, INFLIGHT_AT + (uint64_t)record * INTENT_SIZE);
+    int error = io_write(s->intents.file.fd, raw, INTENT_SIZE,
+                         INFLIGHT_AT + (uint64_t)record * INTENT_SIZE);
     return error == 0 ? 0 : store_fail(s, "write to the intent log", error);
 }
 
@@ -375,9 +345,9 @@ void intent_assert_overwrite(const struct chunk *c, struct block_range blocks)
 
 void intent_assert_invariants(struct intent_log *log)
 {
-    lock_mutex(&log->lock);
+    lock_mutex(&log->file.lock);
     CHECK(atomic_load(&log->used) <= INTENT_CAPACITY);
-    CHECK(atomic_load(&log->used) <= log->entries_written);
-    CHECK(log->entries_synced <= log->entries_written);
-    unlock_mutex(&log->lock);
+    CHECK(atomic_load(&log->used) <= log->file.written);
+    CHECK(log->file.durable <= log->file.written);
+    unlock_mutex(&log->file.lock);
 }

@@ -83,6 +83,24 @@ int store_check_present(struct store *s);
 int store_read_place(struct store *s, int fd, void *into, size_t size, uint64_t offset,
                      size_t *ret_size);
 
+/* ---- a file of entries that share their flushes: store_group.c ---- */
+
+struct group_file {
+    int fd;               /* -1 = not open */
+    pthread_mutex_t lock; /* held for each append */
+    pthread_cond_t flushed;
+    uint64_t written, durable; /* counts of entries, since the store was opened */
+    bool is_flushing;
+    const char *what; /* names the flush in the text of a failure */
+    atomic_uint_fast64_t *flush_count;
+};
+
+void group_file_init(struct group_file *g, const char *what, atomic_uint_fast64_t *flush_count);
+void group_file_close(struct group_file *g);
+/* Waits until the first `entry` entries are durable. The caller holds the lock, which is released
+ * meanwhile. A failed flush fails the target. */
+int group_file_wait(struct store *s, struct group_file *g, uint64_t entry);
+
 /* ---- intent log: which chunks may be torn after an unclean stop ---- */
 
 enum {
@@ -126,13 +144,9 @@ struct suspicion {
 };
 
 struct intent_log {
-    int fd;
-    pthread_mutex_t lock;
-    pthread_cond_t synced;
-    atomic_uint_fast64_t generation; /* written under lock */
+    struct group_file file;
+    atomic_uint_fast64_t generation; /* written under file.lock */
     atomic_uint used;                /* entries in the current generation's area */
-    uint64_t entries_written, entries_synced;
-    bool syncing;
     struct map announced; /* ids with a durable entry of intent_announce in this generation */
     atomic_bool is_inflight_used[INFLIGHT_COUNT];
 };

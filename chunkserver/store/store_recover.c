@@ -325,7 +325,7 @@ static int read_log(struct recovery *r)
     static uint8_t yes;
     struct store *s = r->store;
     int status =
-        s->intents.fd < 0 ? 0 : intent_read(&s->intents, s->label.generation_clean, &r->log);
+        s->intents.file.fd < 0 ? 0 : intent_read(&s->intents, s->label.generation_clean, &r->log);
     /* A bad sector in the log is no error: the recovery then works without the log. */
     if (status != 0 && (status != -ERR_IO || !store_disk_answers(s)))
         return status;
