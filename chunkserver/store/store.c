@@ -419,6 +419,7 @@ int store_open(const char *path, const struct store_options *options, struct sto
     group_file_init(&s->intents.file, "flush of the intent log", &s->counters.intent_syncs);
     CHECK(pthread_mutex_init(&s->index.lock, NULL) == 0);
     CHECK(pthread_mutex_init(&s->chores, NULL) == 0);
+    CHECK(pthread_mutex_init(&s->root_lock, NULL) == 0);
     CHECK(pthread_mutex_init(&s->flushing, NULL) == 0);
     s->index.locked.size_max = (size_t)options->index_memory_max;
     cache_init(&s->cache, options->open_chunks_max);

@@ -125,9 +125,11 @@ int store_make_dir(struct store *s, const char *name)
 {
     char dir[DIR_NAME_SIZE];
     (void)store_split_name(name, dir);
-    if (mkdirat(s->root, dir, 0700) != 0 && errno != EEXIST)
-        return store_write_error(s, "mkdir of a shard", errno);
-    return fsync(s->root) == 0 ? 0 : store_fail(s, "flush of the target's directory", errno);
+    lock_mutex(&s->root_lock);
+    s->has_new_dir = true;
+    int error = mkdirat(s->root, dir, 0700) == 0 ? 0 : errno;
+    unlock_mutex(&s->root_lock);
+    return error == 0 || error == EEXIST ? 0 : store_write_error(s, "mkdir of a shard", error);
 }
 
 static int open_new(struct store *s, const char *name, int *ret_fd)

@@ -328,10 +328,12 @@ struct store {
     struct store_index index;
     struct cache cache;
     struct store_sizes sizes;
-    struct map suspicions;    /* id -> struct suspicion. Fixed once open */
-    pthread_rwlock_t names;   /* written while a whole directory of chunks moves; taken last */
-    pthread_mutex_t flushing; /* by syncfs; see struct chunk */
-    pthread_mutex_t chores;   /* checkpoint and emptying the cache: one at a time */
+    struct map suspicions;     /* id -> struct suspicion. Fixed once open */
+    pthread_rwlock_t names;    /* written while a whole directory of chunks moves; taken last */
+    pthread_mutex_t root_lock; /* guards the next field, over a mkdir or a flush of the root */
+    bool has_new_dir;          /* of a shard, whose name may not be durable */
+    pthread_mutex_t flushing;  /* by syncfs; see struct chunk */
+    pthread_mutex_t chores;    /* checkpoint and emptying the cache: one at a time */
     atomic_uint_fast64_t now_ms;
     uint64_t checkpoint_ms;
     uint32_t reserve_per_mille;
@@ -374,7 +376,7 @@ void store_file_name(const struct store_entry *e, char ret_name[FILE_NAME_SIZE])
 const char *store_split_name(const char *name, char ret_dir[DIR_NAME_SIZE]);
 /* True for the name of a shard's directory, followed by `suffix`. Sets layout and shard. */
 bool store_parse_dir(const char *name, const char *suffix, struct store_entry *ret_place);
-/* Makes the directory that a chunk file is to lie in; its name is durable. */
+/* Makes the directory that a chunk file is to lie in. Its name is flushed with that of the file. */
 int store_make_dir(struct store *s, const char *name);
 /* What a file is called in trash/; "2-03ff/..." is its name here. Without `prefix` it is purged. */
 #define TRASH_KEPT "kept."

@@ -86,6 +86,18 @@ static int flush_data(struct store *s, struct chunk *c, struct flush_goal *ret_g
     return error == 0 ? 0 : store_fail(s, "flush of a chunk", error);
 }
 
+/* Makes the names of all shards' directories durable. Free if they are. */
+static int sync_root(struct store *s)
+{
+    lock_mutex(&s->root_lock);
+    int status = store_failed(s, NULL);
+    if (status == 0 && s->has_new_dir && fsync(s->root) != 0)
+        status = store_fail(s, "flush of the target's directory", errno);
+    s->has_new_dir = false;
+    unlock_mutex(&s->root_lock);
+    return status;
+}
+
 static int sync_dir(struct store *s, const struct flush_goal *goal)
 {
     struct store_entry e = {.shard = goal->shard, .layout = goal->layout};
@@ -102,6 +114,8 @@ static int sync_dir(struct store *s, const struct flush_goal *goal)
     }
     if (error != 0)
         return store_fail(s, "flush of a directory", error);
+    if (sync_root(s) != 0)
+        return -ERR_TARGET_FAILED;
     return intent_flush(s); /* after a power cut, only that entry leads to a new chunk (D62) */
 }
 
