@@ -7,6 +7,7 @@ noinst_LIBRARIES += %D%/libstore.a
     %D%/store_changes.c \
     %D%/store_check.c \
     %D%/store_clone.c \
+    %D%/store_commit.c \
     %D%/store_edit.c \
     %D%/store_file.c \
     %D%/store_group.c \
@@ -15,6 +16,8 @@ noinst_LIBRARIES += %D%/libstore.a
     %D%/store_index.c \
     %D%/store_intent.c \
     %D%/store_io.c \
+    %D%/store_journal.c \
+    %D%/store_journal_format.c %D%/store_journal_format.h \
     %D%/store_kill.c \
     %D%/store_label.c \
     %D%/store_load.c \
@@ -24,6 +27,7 @@ noinst_LIBRARIES += %D%/libstore.a
     %D%/store_read.c \
     %D%/store_record.c %D%/store_record.h \
     %D%/store_recover.c \
+    %D%/store_replay.c \
     %D%/store_reserve.c \
     %D%/store_sizes.c \
     %D%/store_sync.c \

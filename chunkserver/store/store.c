@@ -2,8 +2,9 @@
  * and small queries.
  *
  * The directory has a *label* with its identity and the state of its last stop, an *intent log*
- * that names the chunks that are being changed, an *index* of all chunks, trash/, and one directory
- * of chunk files for each shard. store_open takes these steps:
+ * that names the chunks that are being changed, a *journal* of small synced writes, an *index* of
+ * all chunks, trash/, and one directory of chunk files for each shard. store_open takes these
+ * steps:
  *   1. open_label locks and checks the label, or creates a new target.
  *   2. start recovers from the last stop (store_recover.c), and counts the chunks.
  *   3. start then writes the label with a new incarnation, and as not clean. Only store_close marks
@@ -323,7 +324,7 @@ static void publish_position(struct store *s)
 
 /* After this the target is ours, recovered, and durably noted as in use. */
 static int start(struct store *s, const struct store_options *o, bool is_new,
-                 enum store_start *ret_start, struct err_text *why)
+                 struct store_info *info, struct err_text *why)
 {
     uint8_t instance[INSTANCE_SIZE];
     struct err_text reason = {""};
@@ -344,14 +345,15 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
     bool has_note = kill_note_find(&s->note, &s->label);
     bool kept_all =
         s->label.clean || (has_note && memcmp(s->label.instance, instance, INSTANCE_SIZE) == 0);
-    status = store_recover(s, &kept_all, ret_start, &reason);
+    status = store_recover(s, &kept_all, info, &reason);
     if (status == 0)
         status = index_each(s, sizes_add);
     if (status != 0)
         return err_set((enum err)(-status), why, "recovery failed: %.200s",
                        reason.text[0] ? reason.text : err_text(status));
     if (is_new)
-        *ret_start = STORE_START_NEW;
+        info->start = STORE_START_NEW;
+    journal_open(s);
     memcpy(s->label.instance, instance, INSTANCE_SIZE);
     /* If the cluster knows a later process than the label does, the disk may lack its writes. */
     bool is_behind = o->incarnation_above > s->label.incarnation;
@@ -359,7 +361,7 @@ static int start(struct store *s, const struct store_options *o, bool is_new,
         next_incarnation(is_behind ? o->incarnation_above : s->label.incarnation);
     if (is_new || !kept_all || is_behind)
         s->label.memory_since = s->label.incarnation;
-    s->label.clean = false;
+    s->label.clean = s->label.has_lost_journal = false;
     s->label.index_good = s->label.index_is_durable = true;
     s->label.logs_overwrites = true;
     /* Each incarnation has its own note. Both exist while the label changes, so that after a kill
@@ -389,6 +391,7 @@ static void store_free(struct store *s)
     sizes_release(s);
     store_recover_release(s);
     intent_release(&s->intents);
+    group_file_close(&s->journal.file);
     if (s->label_fd >= 0)
         (void)close(s->label_fd);
     if (s->trash >= 0)
@@ -404,7 +407,7 @@ int store_open(const char *path, const struct store_options *options, struct sto
 {
     struct store *s = calloc(1, sizeof *s);
     bool is_new;
-    enum store_start how;
+    struct store_info found = {.start = STORE_START_NEW};
     struct store_progress unwatched = {0};
     CHECK(s != NULL);
     s->magic = STORE_MAGIC;
@@ -417,6 +420,7 @@ int store_open(const char *path, const struct store_options *options, struct sto
     s->names = (pthread_rwlock_t)PTHREAD_RWLOCK_WRITER_NONRECURSIVE_INITIALIZER_NP;
     CHECK(pthread_mutex_init(&s->told_lock, NULL) == 0);
     group_file_init(&s->intents.file, "flush of the intent log", &s->counters.intent_syncs);
+    journal_init(s);
     CHECK(pthread_mutex_init(&s->index.lock, NULL) == 0);
     CHECK(pthread_mutex_init(&s->chores, NULL) == 0);
     CHECK(pthread_mutex_init(&s->root_lock, NULL) == 0);
@@ -430,12 +434,13 @@ int store_open(const char *path, const struct store_options *options, struct sto
     if (status == 0)
         status = open_label(s, path, options, &is_new, why);
     if (status == 0)
-        status = start(s, options, is_new, &how, why);
+        status = start(s, options, is_new, &found, why);
     s->progress = NULL;
     if (status != 0) {
         store_free(s);
         return status;
     }
+    journal_begin(s);
     if (ret_info)
         *ret_info = (struct store_info){.cluster = s->label.cluster,
                                         .target = s->label.target,
@@ -444,7 +449,10 @@ int store_open(const char *path, const struct store_options *options, struct sto
                                         .number = s->label.number,
                                         .disk_class = s->label.disk_class,
                                         .scrub = s->label.scrub,
-                                        .start = how,
+                                        .start = found.start,
+                                        .had_torn_journal = found.had_torn_journal,
+                                        .has_lost_journal = found.has_lost_journal,
+                                        .replayed_count = found.replayed_count,
                                         .may_have_orphans = s->label.cut_generation != 0,
                                         .can_prove_kill = s->note.fd >= 0};
     if (ret_info)

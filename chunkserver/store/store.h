@@ -1,8 +1,8 @@
 /* One target: a disk directory of chunk files, with block CRCs, versions and an index.
  *
  * Layout on disk, byte by byte: docs/reference/disk-formats.md. What survives what:
- *   - after store_sync (or a write with STORE_WRITE_SYNC) returned 0, the chunk as of that call
- *     survives kill -9 and a power cut, whatever is in flight afterwards to OTHER blocks;
+ *   - after store_sync, store_commit or a write with STORE_WRITE_SYNC returned 0, the chunk as of
+ *     that call survives kill -9 and a power cut, whatever is in flight afterwards to OTHER blocks;
  *   - a block whose overwrite was in flight may hold old bytes, new bytes, or a mixture that fails
  *     its CRC. Such a chunk is *suspect* after the restart: see store_suspects.
  *
@@ -103,6 +103,9 @@ struct store_info {
     uint8_t disk_class;    /* as it was made */
     enum store_start start;
     bool may_have_orphans;    /* see store_orphans.h */
+    bool had_torn_journal;    /* it ended in an entry that the stop had interrupted */
+    bool has_lost_journal;    /* it was moved away, so the last commits may be missing */
+    uint32_t replayed_count;  /* records of the journal */
     bool can_prove_kill;      /* false without /dev/shm: a kill then counts as a power cut (D47) */
     struct store_scrub scrub; /* as store_set_scrub left it */
     /* Changes with each boot, and each time that the file system is mounted. */
@@ -117,6 +120,8 @@ struct store_info {
  *   -ERR_WRONG_CLUSTER    label of another cluster or another target
  *   -ERR_VERSION          label of an unknown format version
  *   -ERR_CORRUPT          both copies of the label are damaged
+ *   -ERR_REFUSED          after an unclean stop, the journal is damaged or cannot be replayed.
+ *                         Without the file `journal` the start goes on: see has_lost_journal
  *   -ERR_BUSY             locked by another process
  *   -ERR_IO               a directory cannot be read to its end: its chunks would be missing
  * `ret_info` may be NULL. It reads the whole index, and after an unclean stop the headers of the
@@ -190,7 +195,7 @@ struct store_fault {
 
 enum store_write_flags {
     STORE_WRITE_CREATE = 1u << 0,       /* the chunk comes into being when it is missing */
-    STORE_WRITE_SYNC = 1u << 1,         /* store_sync before returning */
+    STORE_WRITE_SYNC = 1u << 1,         /* store_commit before returning */
     STORE_WRITE_CRCS_CHECKED = 1u << 2, /* the caller has compared crcs with the data already */
     /* A background write: it waits for its write-out, and never causes a flush of the whole disk.
      */
@@ -315,7 +320,10 @@ uint64_t store_trash_bytes(struct store *s);
  * directory (hazard D29) and its entry in the intent log (D62), so it takes three flushes.
  * Free when nothing was written since the last flush. */
 int store_sync(struct store *s, const struct chunk_id *id);
-/* The same for one of many callers: it may flush the whole disk, once for all of them. */
+/* The same promise, but a few small writes take only one flush, that of the journal. The chunk's
+ * own file then has them only after its next flush, or after the next store_open. */
+int store_commit(struct store *s, const struct chunk_id *id);
+/* As store_sync, for one of many callers: it may flush the whole disk, once for all of them. */
 int store_sync_shared(struct store *s, const struct chunk_id *id);
 
 /* The same for all chunks of a shard that this process has written to. */
@@ -323,8 +331,11 @@ int store_sync_shard(struct store *s, uint8_t layout, uint32_t shard);
 
 /* One round of housekeeping, to be called from a worker about once a second, never by two threads
  * at a time for one store: flushes chunks written more than 5 s ago, brings the index up to date,
- * retires the intent log (once a minute, or after 8,192 entries). `now_ms` is monotonic. */
+ * retires the intent log and the journal (once a minute, or when one of them fills up), and creates
+ * the journal if the level allows one. `now_ms` is monotonic. */
 int store_sync_some(struct store *s, uint64_t now_ms);
+/* NON-BLOCKING. True if the journal is nearly full, so that store_sync_some should run at once. */
+bool store_is_sync_urgent(struct store *s);
 
 /* How far the flushes have come, in log indexes. The caller tells the newest one that it has heard
  * of. All that was written before it told the clean index is on the disk. The next store_sync_some
@@ -563,6 +574,9 @@ bool store_has_inode(struct store *s, const struct chunk_id *id);
     C(dir_flushes, "flushes of a directory")                         \
     C(disk_syncs, "flushes of the whole disk")                       \
     C(intent_syncs, "flushes of the intent log")                     \
+    C(journal_syncs, "flushes of the journal")                       \
+    C(journal_records, "commits through the journal")                \
+    C(journal_full, "commits that found the journal full")           \
     C(checkpoints, "times the intent log was retired")               \
     C(index_commits, "batches written to the index")                 \
     C(no_space, "writes refused for lack of space")                  \

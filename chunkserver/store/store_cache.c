@@ -96,6 +96,7 @@ static struct chunk *chunk_create(const struct chunk_id *id)
     c->id = *id;
     c->fd = -1;
     list_init(&c->node);
+    list_init(&c->live_node);
     /* A stream of readers must not keep a writer waiting for ever. */
     c->lock = (pthread_rwlock_t)PTHREAD_RWLOCK_WRITER_NONRECURSIVE_INITIALIZER_NP;
     return c;
@@ -116,6 +117,7 @@ static void take_out(struct store *s, struct chunk *c)
 {
     CHECK(c->references == 0);
     CHECK(c->synced_count == c->write_count && c->name_synced_count >= c->created_count);
+    CHECK(!c->has_records);
     list_remove(&c->node);
     (void)map_remove_bytes(&s->cache.chunks, key_of(&c->id));
 }
@@ -278,20 +280,54 @@ static void update_entry(struct store *s, struct chunk *c, bool for_index)
         store_changes_note(&s->cache.changes, &c->entry, c->entry_present);
 }
 
+/* Under both locks: something was written, so the chunk is unflushed. */
+static void count_change(struct store *s, struct chunk *c)
+{
+    if (c->write_count == c->synced_count) {
+        c->dirty_since_ms = atomic_load(&s->now_ms);
+        c->dirty_index = atomic_load(&s->log_index);
+        c->noted.count = 0;
+    }
+    c->write_count++;
+}
+
+/* Under both locks: only a flush can make the last change durable. */
+static void forbid_records(struct chunk *c)
+{
+    c->unrecordable_count = c->write_count;
+    c->noted.count = 0;
+}
+
 /* Under the chunk's write lock. `changed`: something was written, so the chunk is unflushed. */
 void chunk_publish(struct store *s, struct chunk *c, bool changed)
 {
     intent_end_overwrite(s, c);
     lock_mutex(&s->cache.lock);
     if (changed) {
-        if (c->write_count == c->synced_count) {
-            c->dirty_since_ms = atomic_load(&s->now_ms);
-            c->dirty_index = atomic_load(&s->log_index);
-        }
-        c->write_count++;
+        count_change(s, c);
+        forbid_records(c);
     }
     update_entry(s, c, changed);
     unlock_mutex(&s->cache.lock);
+}
+
+void chunk_publish_write(struct store *s, struct chunk *c, uint32_t first, uint32_t count)
+{
+    intent_end_overwrite(s, c);
+    lock_mutex(&s->cache.lock);
+    count_change(s, c);
+    if (count > RECORD_BLOCKS_MAX || !noted_add(&c->noted, first, count))
+        forbid_records(c);
+    update_entry(s, c, true);
+    unlock_mutex(&s->cache.lock);
+}
+
+bool chunk_is_dirty(struct store *s, const struct chunk *c)
+{
+    lock_mutex(&s->cache.lock);
+    bool is_dirty = c->write_count != c->synced_count;
+    unlock_mutex(&s->cache.lock);
+    return is_dirty;
 }
 
 /* The chunk was deleted, so it has nothing left to flush. */
@@ -379,6 +415,7 @@ static int load(struct store *s, struct chunk *c, enum chunk_access access)
     }
     struct store_entry now = entry_of(c);
     lock_mutex(&s->cache.lock);
+    c->flushed_version = c->header.version;
     c->entry = e; /* the shard's totals have counted this entry so far */
     c->entry_known = c->entry_present = true;
     update_entry(s, c,
@@ -421,14 +458,20 @@ int chunk_acquire(struct store *s, const struct chunk_id *id, enum chunk_access 
     return status;
 }
 
+struct chunk *cache_find(struct store *s, const struct chunk_id *id)
+{
+    lock_mutex(&s->cache.lock);
+    struct chunk *c = find_and_ref(s, id);
+    unlock_mutex(&s->cache.lock);
+    return c;
+}
+
 /* As chunk_acquire for reading, but -ERR_BUSY instead of any wait or load. */
 int chunk_try_acquire(struct store *s, const struct chunk_id *id, struct chunk **ret_chunk)
 {
     if (atomic_load(&s->failed))
         return -ERR_TARGET_FAILED;
-    lock_mutex(&s->cache.lock);
-    struct chunk *c = find_and_ref(s, id);
-    unlock_mutex(&s->cache.lock);
+    struct chunk *c = cache_find(s, id);
     if (!c)
         return -ERR_BUSY;
     if (pthread_rwlock_tryrdlock(&c->lock) == 0) {
@@ -534,6 +577,8 @@ static void assert_unreferenced(const struct cache *cache, const struct chunk *c
     CHECK(c->entry_known == (c->state != CHUNK_UNKNOWN));
     CHECK(c->entry_present == (c->entry_known && c->state != CHUNK_ABSENT));
     CHECK(c->overwritten.first <= c->overwritten.last && c->overwritten.last < CHUNK_BLOCK_COUNT);
+    CHECK(c->bar_count == 0);
+    CHECK(!c->has_records || (c->state == CHUNK_PRESENT && c->write_count != c->synced_count));
     if (is_thorough && c->entry_known)
         assert_published(cache, c);
     if (c->state != CHUNK_PRESENT) {

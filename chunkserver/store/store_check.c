@@ -215,6 +215,7 @@ void store_assert_invariants(struct store *s, const struct chunk_id *id)
 {
     CHECK_OBJ(s, STORE_MAGIC);
     intent_assert_invariants(&s->intents);
+    journal_assert_invariants(&s->journal);
     lock_mutex(&s->cache.lock);
     cache_assert_invariants(&s->cache, id);
     changes_assert_invariants(&s->cache.changes, id == NULL);

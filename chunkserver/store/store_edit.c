@@ -412,6 +412,7 @@ static int remove_file(struct store *s, const struct chunk *c, enum removal how)
     CHECK(c->entry_present && c->entry.layout == e.layout && c->entry.shard == e.shard);
     /* After a power cut, the log must lead the start to the index entry of this file (D62). */
     intent_assert_covered(s, c);
+    CHECK(journal_is_settled(s, c));
     store_file_name(&e, name);
     int status = -ERR_NO_SPACE; /* a final removal skips the trash, as if that were full */
     if (how != REMOVAL_FINAL)
@@ -438,8 +439,11 @@ static int delete_chunk(struct store *s, const struct chunk_id *id, const struct
         status = chunk_acquire(s, id, CHUNK_REMOVE, &c);
     if (status != 0)
         return status;
-    status = c->state == CHUNK_ABSENT || is_elsewhere(c, place) ? -ERR_LOST_CHUNK
-                                                                : intent_cover_delete(s, c);
+    status = chunk_settle(s, c);
+    if (status == 0 && (c->state == CHUNK_ABSENT || is_elsewhere(c, place)))
+        status = -ERR_LOST_CHUNK;
+    if (status == 0)
+        status = intent_cover_delete(s, c);
     if (status == 0)
         status = remove_file(s, c, how);
     if (status != 0) {
@@ -458,6 +462,13 @@ int store_delete(struct store *s, const struct chunk_id *id, bool quarantine)
     return delete_chunk(s, id, NULL, quarantine ? REMOVAL_QUARANTINE : REMOVAL_FINAL);
 }
 
+/* Takes the flushes that the deletes of these chunks would take one by one. */
+static int prepare_deletes(struct store *s, const struct store_entry *entries, uint32_t count)
+{
+    int status = intent_announce(s, entries, count);
+    return status == 0 ? store_settle_all(s, entries, count) : status;
+}
+
 int store_announce_deletes(struct store *s, const struct chunk_id *ids, uint32_t count)
 {
     struct store_entry *entries = xcalloc(count + 1, sizeof *entries);
@@ -465,7 +476,7 @@ int store_announce_deletes(struct store *s, const struct chunk_id *ids, uint32_t
     CHECK_OBJ(s, STORE_MAGIC);
     for (uint32_t i = 0; i < count; i++)
         found += store_stat(s, &ids[i], &entries[found]) == 0;
-    int status = intent_announce(s, entries, found);
+    int status = prepare_deletes(s, entries, found);
     free(entries);
     return status;
 }
@@ -486,7 +497,7 @@ int store_remove_some(struct store *s, uint8_t layout, uint32_t shard, uint32_t 
         uint32_t wanted = count_max - removed < REMOVE_BATCH ? count_max - removed : REMOVE_BATCH;
         status = store_list(s, layout, shard, &cursor, batch, wanted, &found);
         if (status == 0)
-            status = intent_announce(s, batch, found);
+            status = prepare_deletes(s, batch, found);
         for (uint32_t i = 0; status == 0 && i < found && !atomic_load(stop); i++) {
             int error = delete_chunk(s, &batch[i].id, &batch[i], REMOVAL_QUARANTINE);
             removed += error == 0;

@@ -5,7 +5,8 @@
  *   3. write_plan checks the space, and makes the entries in the *intent log*, which tell a start
  *      after a crash what may be torn. It then writes the data, the pages of CRCs, and the header
  *      page.
- *   4. With the chunk unlocked, it flushes, or starts the write-out of a completed window.
+ *   4. With the chunk unlocked, it commits (store_commit.c), or starts the write-out of a completed
+ * window.
  *
  * A block whose CRC is 0 is a *hole*. Holes are written before blocks that have content: only holes
  * can meet a full disk, and then no content has changed yet. */
@@ -179,6 +180,7 @@ static int create_chunk(struct store *s, struct chunk *c, const struct store_wri
     lock_mutex(&s->cache.lock);
     /* The flush that covers the coming write must also flush the file's name. */
     c->created_count = c->write_count + 1;
+    c->flushed_version = c->header.version;
     unlock_mutex(&s->cache.lock);
     return 0;
 }
@@ -275,19 +277,26 @@ static int write_plan(struct store *s, struct chunk *c, const struct plan *p, bo
     return chunk_write_header(s, c, range);
 }
 
+static bool is_misplaced(const struct chunk *c, const struct store_write *w)
+{
+    bool is_in_place = c->header.shard == w->shard && c->header.layout == w->layout;
+    return c->state != CHUNK_ABSENT && (w->flags & STORE_WRITE_CREATE) && !is_in_place;
+}
+
 /* A chunk belongs to one shard for ever. So if a write would create it, a file of that id in
  * another shard is not this chunk, and goes to trash/ (D14). */
 static int trash_misplaced(struct store *s, struct chunk *c, const struct store_write *w)
 {
+    int status = is_misplaced(c, w) ? chunk_settle(s, c) : 0;
+    if (status != 0 || !is_misplaced(c, w)) /* it may have changed meanwhile */
+        return status;
     struct store_entry e = {.id = c->id, .shard = c->header.shard, .layout = c->header.layout};
     char name[FILE_NAME_SIZE];
-    if (c->state == CHUNK_ABSENT || !(w->flags & STORE_WRITE_CREATE) ||
-        (e.shard == w->shard && e.layout == w->layout))
-        return 0;
+    CHECK(journal_is_settled(s, c));
     /* In two tables, either chunk may be the file's real one, so the first keeps the id (S29). */
     if (e.layout != w->layout)
         return -ERR_STALE_HANDLE;
-    int status = intent_cover(s, c, true);
+    status = intent_cover(s, c, true);
     store_file_name(&e, name);
     if (status == 0)
         status = store_move_to_trash(s, "", name);
@@ -299,8 +308,30 @@ static int trash_misplaced(struct store *s, struct chunk *c, const struct store_
     return status;
 }
 
+/* Steps 2 and 3. Publishes the change, also after a failure. */
+static int change_chunk(struct store *s, struct chunk *c, const struct plan *p, bool fresh)
+{
+    const struct block_source *source = &p->source;
+    bool is_empty = p->w->data.size == 0;
+    bool has_pieces = c->pieces != NULL; /* the write punches them, which no record can hold */
+    int status = fresh ? create_chunk(s, c, p->w) : 0;
+    if (status != 0)
+        return status;
+    if (is_empty && !fresh)
+        status = intent_cover(s, c, true);
+    if (status == 0)
+        status = write_plan(s, c, p, fresh);
+    if (status != 0 && fresh)
+        undo_create(s, c);
+    if (status != 0 || has_pieces)
+        chunk_publish(s, c, true);
+    else
+        chunk_publish_write(s, c, source->first, is_empty ? 0 : source->last - source->first + 1);
+    return status;
+}
+
 static int write_locked(struct store *s, struct chunk *c, const struct store_write *w,
-                        struct store_fault *ret_fault, bool *ret_changed)
+                        struct store_fault *ret_fault)
 {
     struct plan p = {.w = w};
     int status = trash_misplaced(s, c, w);
@@ -310,17 +341,8 @@ static int write_locked(struct store *s, struct chunk *c, const struct store_wri
     status = fresh ? 0 : chunk_usable(c, ret_fault);
     if (status == 0 && w->data.size > 0)
         status = make_plan(s, c, &p, ret_fault);
-    if (status == 0 && fresh)
-        status = create_chunk(s, c, w);
-    if (status == 0) {
-        *ret_changed = true;
-        if (w->data.size == 0 && !fresh)
-            status = intent_cover(s, c, true);
-        if (status == 0)
-            status = write_plan(s, c, &p, fresh);
-        if (status != 0 && fresh)
-            undo_create(s, c);
-    }
+    if (status == 0)
+        status = change_chunk(s, c, &p, fresh);
     if (p.crcs != p.crcs_inline)
         free(p.crcs);
     return status;
@@ -376,7 +398,6 @@ static int write_window_out(struct store *s, struct chunk *c, const struct store
 int store_write(struct store *s, const struct store_write *w, struct store_fault *ret_fault)
 {
     struct chunk *c;
-    bool changed = false;
     CHECK_OBJ(s, STORE_MAGIC);
     if (w->offset > CHUNK_SIZE || w->data.size > CHUNK_SIZE - w->offset || w->layout == 0 ||
         w->shard > STORE_SHARD_MAX)
@@ -386,12 +407,10 @@ int store_write(struct store *s, const struct store_write *w, struct store_fault
         status = chunk_acquire(s, &w->id, CHUNK_WRITE, &c);
     if (status != 0)
         return status;
-    status = write_locked(s, c, w, ret_fault, &changed);
-    if (changed)
-        chunk_publish(s, c, true);
+    status = write_locked(s, c, w, ret_fault);
     chunk_unlock(c);
     if (status == 0 && (w->flags & STORE_WRITE_SYNC))
-        status = chunk_flush(s, c);
+        status = chunk_commit(s, c);
     else if (status == 0 && (w->flags & STORE_WRITE_GENTLY))
         status = write_out_gently(s, c, w);
     else if (status == 0)

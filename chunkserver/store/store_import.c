@@ -223,12 +223,16 @@ static int replace_chunk(struct store *s, struct chunk *c, struct store_import *
 {
     struct chunk *made = &im->chunk;
     CHECK(chunk_id_equal(&c->id, &made->id) && made->fd >= 0);
+    int status = chunk_settle(s, c);
+    if (status != 0)
+        return status;
+    CHECK(journal_is_settled(s, c));
     if (c->state == CHUNK_ABSENT) /* the intent names its directory */
         c->header = (struct chunk_header){
             .id = c->id, .shard = made->header.shard, .layout = made->header.layout};
     /* Force a new entry in the intent log. */
     c->intent_generation = 0;
-    int status = intent_cover(s, c, true);
+    status = intent_cover(s, c, true);
     if (status == 0)
         status = chunk_write_header(s, made, (struct block_range){0, CHUNK_BLOCK_COUNT - 1});
     if (status == 0)

@@ -32,10 +32,13 @@ enum {
     CLASS_AT = 176,
     INDEX_COMMIT_AT = 184,
     CUT_GENERATION_AT = 192,
+    JOURNAL_AREA_AT = 200,
+    JOURNAL_SECRET_AT = 208,
     FLAG_CLEAN = 1,
     FLAG_INDEX_GOOD = 4,      /* formerly 2, without CRCs; an old release rebuilds the index */
     FLAG_LOGS_OVERWRITES = 8, /* a program that does not know it clears it */
     FLAG_INDEX_DURABLE = 16,  /* the same */
+    FLAG_LOST_JOURNAL = 32,
     LABEL_SIZE = SLOT_COUNT * SLOT_SPACING,
 };
 
@@ -80,7 +83,8 @@ static void pack(const struct label *l, uint8_t slot[SLOT_SIZE])
     put_u32(slot + 8, LABEL_FORMAT);
     put_u32(slot + 12, (l->clean ? FLAG_CLEAN : 0u) | (l->index_good ? FLAG_INDEX_GOOD : 0u) |
                            (l->logs_overwrites ? FLAG_LOGS_OVERWRITES : 0u) |
-                           (l->index_is_durable ? FLAG_INDEX_DURABLE : 0u));
+                           (l->index_is_durable ? FLAG_INDEX_DURABLE : 0u) |
+                           (l->has_lost_journal ? FLAG_LOST_JOURNAL : 0u));
     put_u64(slot + 16, l->sequence);
     memcpy(slot + 24, l->cluster.bytes, UUID_SIZE);
     memcpy(slot + 40, l->target.bytes, UUID_SIZE);
@@ -97,6 +101,8 @@ static void pack(const struct label *l, uint8_t slot[SLOT_SIZE])
     slot[CLASS_AT] = l->disk_class;
     put_u64(slot + INDEX_COMMIT_AT, l->index_commit);
     put_u64(slot + CUT_GENERATION_AT, l->cut_generation);
+    put_u32(slot + JOURNAL_AREA_AT, l->journal.area_pages);
+    memcpy(slot + JOURNAL_SECRET_AT, l->journal.secret.bytes, UUID_SIZE);
     put_u32(slot + SLOT_CRC_AT, checksum_crc32(0, slot, SLOT_CRC_AT));
 }
 
@@ -124,7 +130,12 @@ static int unpack(const uint8_t slot[SLOT_SIZE], struct label *ret_label)
         .clean = (get_u32(slot + 12) & FLAG_CLEAN) != 0,
         .index_good = (get_u32(slot + 12) & FLAG_INDEX_GOOD) != 0,
         .logs_overwrites = (get_u32(slot + 12) & FLAG_LOGS_OVERWRITES) != 0,
+        .journal.area_pages = get_u32(slot + JOURNAL_AREA_AT),
+        .has_lost_journal = (get_u32(slot + 12) & FLAG_LOST_JOURNAL) != 0,
     };
+    if (l.journal.area_pages > JOURNAL_AREA_PAGES_MAX)
+        return -ERR_CORRUPT;
+    memcpy(l.journal.secret.bytes, slot + JOURNAL_SECRET_AT, UUID_SIZE);
     memcpy(l.cluster.bytes, slot + 24, UUID_SIZE);
     memcpy(l.target.bytes, slot + 40, UUID_SIZE);
     memcpy(l.instance, slot + 88, INSTANCE_SIZE);

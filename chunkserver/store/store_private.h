@@ -1,8 +1,8 @@
 /* The state behind store.h, and the internal functions of this room.
  *
  * Lock order: chores > (flushing | chunk.flushing) > chunk.lock > index.lock > (label.lock |
- * intent.lock) > cache.lock, told_lock. The last two are never held over a system call that may
- * wait for a disk.
+ * intents.file.lock | journal.file.lock | root_lock) > cache.lock, told_lock. The last two are
+ * never held over a system call that may wait for a disk.
  *
  * store_assert_invariants checks what the comments of these structs promise. */
 #ifndef CAIRN_CHUNKSERVER_STORE_STORE_PRIVATE_H
@@ -15,6 +15,7 @@
 #include "chunkserver/store/store.h"
 #include "common/base/layout.h"
 #include "chunkserver/store/store_header.h"
+#include "chunkserver/store/store_journal_format.h"
 #include "common/base/check.h"
 #include "common/base/list.h"
 #include "common/base/locked_file.h"
@@ -53,6 +54,8 @@ struct label {
     uint64_t index_commit;           /* the index on the disk has at least this LMDB transaction */
     uint64_t cut_generation;         /* see label_was_cut; 0 = its orphans are swept */
     bool logs_overwrites; /* the last process logged overwrites; release 0.3.0 does not */
+    struct journal_shape journal;
+    bool has_lost_journal; /* until the start that has found it missing has ended */
 };
 
 int label_create(int root, struct label *l, int *ret_fd);
@@ -171,6 +174,33 @@ bool intent_read_inflight(const struct intent_log *log, uint64_t incarnation,
 void intent_next_generation(struct intent_log *log, uint64_t generation);
 void intent_assert_invariants(struct intent_log *log); /* takes its lock */
 
+/* ---- journal: store_journal.c explains it ---- */
+
+struct journal {
+    atomic_bool is_ready; /* it takes records; `shape` and the descriptor are fixed from then on */
+    struct journal_shape shape;
+    uint64_t create_due_ms;                  /* only for store_sync_some */
+    struct group_file file;                  /* its lock guards the rest */
+    atomic_uint_fast64_t generation;         /* of the intent log, at the last append */
+    atomic_uint_fast64_t crowded_generation; /* the last one that has nearly filled its area */
+    uint32_t used_pages;                     /* in the area of `generation` */
+    struct list live;                        /* chunks with live records, by their first_record */
+    uint32_t live_count;
+};
+
+/* What a replay has found. */
+struct journal_report {
+    struct intent_list named; /* the chunks of live records; the caller frees the items */
+    uint32_t replayed_count;
+    bool was_torn;
+};
+
+/* The blocks that were written since a chunk's last record or flush. More are harmless. */
+struct noted_blocks {
+    uint32_t count;
+    uint16_t blocks[RECORD_BLOCKS_MAX];
+};
+
 /* ---- what a kill leaves in the kernel: store_kill.c explains the note and the marks ---- */
 
 struct kill_note {
@@ -242,7 +272,16 @@ struct chunk {
     struct block_map *reserved;     /* blocks with allocated space, written or not; NULL = none */
     struct pieces *pieces;          /* NULL = none */
     uint32_t placed_blocks;         /* for which chunk_has_place holds; chunk_set_crcs keeps it */
+    struct noted_blocks noted;
+    /* Values of write_count: at the last record, and at the last change that no record can hold. */
+    uint64_t recorded_count, unrecordable_count;
     uint8_t page[HEADER_SIZE];
+
+    /* guarded by journal.file.lock */
+    bool has_records;      /* live ones. It is then dirty, or about to be */
+    struct list live_node; /* in journal.live while it has them */
+    uint64_t first_record,
+        last_entry; /* numbers: its oldest live record; its last record or void */
 
     /* guarded by cache.lock */
     unsigned references;
@@ -255,6 +294,8 @@ struct chunk {
     uint64_t dirty_since_ms;
     uint64_t dirty_index; /* no unflushed write is older than this value of store.log_index */
     bool written_gently;  /* a hint: it may have an unflushed STORE_WRITE_GENTLY */
+    unsigned bar_count;   /* flushes under way, and callers of chunk_settle; they forbid records */
+    struct chunk_version flushed_version; /* that its file has on the disk at least */
 };
 
 /* A pending update of one chunk's index entry. */
@@ -325,6 +366,7 @@ struct store {
     struct store_progress *progress; /* only within store_open */
     struct kill_note note;           /* once open, it changes under `flushing` and `told_lock` */
     struct intent_log intents;
+    struct journal journal;
     struct store_index index;
     struct cache cache;
     struct store_sizes sizes;
@@ -408,6 +450,38 @@ void intent_assert_covered(const struct store *s, const struct chunk *c);
 /* Before existing bytes of these blocks change: intent_cover_overwrite has named them (D35). */
 void intent_assert_overwrite(const struct chunk *c, struct block_range blocks);
 
+/* store_journal.c */
+void journal_init(struct store *s);
+/* Allows records, if the label names a journal. That label must be durable. */
+void journal_begin(struct store *s);
+/* Creates the journal if there is none, and level and space allow it. Only for store_sync_some. */
+int journal_create_if_due(struct store *s, uint64_t now_ms);
+/* Appends a record of a chunk that is locked for writing. The caller fills in what `d` says of the
+ * chunk and the images. -ERR_BUSY: the journal is full. */
+int journal_add_record(struct store *s, struct chunk *c, struct journal_descriptor *d,
+                       const uint8_t *images);
+/* Ends the records of chunks that are flushed and still barred, durably. Free without records. */
+int journal_void(struct store *s, struct chunk *const *chunks, uint32_t count);
+/* Waits until the chunk's last record or void is durable. */
+int journal_wait(struct store *s, const struct chunk *c);
+bool journal_has_records(struct store *s, const struct chunk *c);
+/* True if no replay can write to the chunk. */
+bool journal_is_settled(struct store *s, const struct chunk *c);
+bool journal_has_entries(struct store *s); /* in the current generation */
+void journal_assert_invariants(struct journal *j);
+
+/* store_replay.c, at a start. After a stop that may have lost writes: writes the live records back,
+ * durably, or sets the label's has_lost_journal. `report` begins zeroed. -ERR_REFUSED: see
+ * store_open. */
+int journal_replay(struct store *s, struct journal_report *report, struct err_text *why);
+/* After the recovery: opens the file. A bad one leaves the label, which the caller writes. */
+void journal_open(struct store *s);
+
+/* store_commit.c. False if these blocks do not fit; some may have been added. */
+bool noted_add(struct noted_blocks *noted, uint32_t first, uint32_t count);
+/* store_commit, for a chunk that is referenced, not locked. */
+int chunk_commit(struct store *s, struct chunk *c);
+
 /* store_cache.c */
 enum chunk_access { CHUNK_READ, CHUNK_WRITE, CHUNK_REMOVE /* as WRITE, but opens no file */ };
 void cache_init(struct cache *cache, uint32_t count_max);
@@ -424,6 +498,11 @@ int chunk_try_acquire(struct store *s, const struct chunk_id *id, struct chunk *
 /* Ends what acquire began. `changed`: something was written, perhaps without success. */
 void chunk_let_go(struct store *s, struct chunk *c, bool changed);
 void chunk_publish(struct store *s, struct chunk *c, bool changed); /* under the write lock */
+/* The same after a write that has changed only these blocks, their CRCs and the header page. */
+void chunk_publish_write(struct store *s, struct chunk *c, uint32_t first, uint32_t count);
+bool chunk_is_dirty(struct store *s, const struct chunk *c);
+/* The chunk, referenced and not locked; NULL if it is not in memory. */
+struct chunk *cache_find(struct store *s, const struct chunk_id *id);
 /* Deleted: there is nothing left to flush. Should a power cut bring the file back, the start that
  * follows finds it, since the intent log names it. */
 void chunk_publish_gone(struct store *s, struct chunk *c);
@@ -559,6 +638,15 @@ void sizes_assert_invariants(const struct store_sizes *sizes); /* needs cache.lo
 /* store_sync.c */
 int flush_all(struct store *s);
 int chunk_flush(struct store *s, struct chunk *c);
+/* Finds a usable chunk, and calls `sync` with it referenced, not locked. */
+int chunk_sync_by(struct store *s, const struct chunk_id *id,
+                  int (*sync)(struct store *, struct chunk *));
+/* Before the name of a chunk is removed or replaced: flushes it if a replay could still write to
+ * it. It releases the write lock meanwhile, so the caller must read the chunk's state afterwards.
+ */
+int chunk_settle(struct store *s, struct chunk *c);
+/* Flushes those of these chunks that have records together, so that their deletes need not. */
+int store_settle_all(struct store *s, const struct store_entry *entries, uint32_t count);
 int store_checkpoint(struct store *s);
 
 /* store_names.c. These return 0 or an errno. Removing a missing file succeeds. If a file's inode is
@@ -578,9 +666,8 @@ int names_resume(struct store *s);
 
 /* store_recover.c; `why` says which directory cannot be read, where that is the reason.
  * `kept_all`: the kernel has lost no write of the last process. It is cleared if that is in doubt.
- */
-int store_recover(struct store *s, bool *kept_all, enum store_start *ret_start,
-                  struct err_text *why);
+ * Fills in what `info` says of the start and of the journal. */
+int store_recover(struct store *s, bool *kept_all, struct store_info *info, struct err_text *why);
 void store_recover_release(struct store *s);
 
 /* store_walk.c. Each stops at the first error of `visit`. `why` may be NULL. */

@@ -6,8 +6,10 @@
  *      label's generation_clean.
  *   2. judge_stop decides whether the stop was a mere kill, after which the kernel has kept all
  *      writes, or counts as a power cut.
- *   3. recover_index repairs or scans.
- *   4. The suspects leave the page cache, the index is flushed, and the log is *retired*: its
+ *   3. Unless the kernel has kept all, replay_journal restores the last commits. After a kill that
+ *      would undo unsynced writes, which the cluster still counts on.
+ *   4. recover_index repairs or scans.
+ *   5. The suspects leave the page cache, the index is flushed, and the log is *retired*: its
  *      generations count as clean.
  *
  * A repair suffices, because on the disk the log names each chunk in which the index and the files
@@ -45,8 +47,10 @@ struct recovery {
     struct store *store;
     struct err_text *why;
     struct intent_list log;
-    struct map named;       /* ids in the intent log */
-    struct map overwritten; /* id -> one of its overwrites, widened to cover them all */
+    struct map named;                 /* ids in the intent log */
+    struct map overwritten;           /* id -> one of its overwrites, widened to cover them all */
+    struct intent_list recorded_list; /* what the journal names */
+    struct map recorded;              /* id -> its last item in that list */
     bool unclean;
     bool lacks_log;      /* it is missing or unreadable, so any chunk may be torn */
     bool kept_all;       /* the kernel has lost no write of the last process */
@@ -131,6 +135,9 @@ static uint16_t blocks_on_disk(int fd)
 static struct header_torn torn_by_stop(const struct recovery *r, const struct chunk_id *id,
                                        bool by_kill)
 {
+    /* A replay has set CRCs back, so each later overwrite may fail its check. */
+    if (map_get_bytes(&r->recorded, slice_of(id, sizeof *id)))
+        by_kill = false;
     const struct intent *e =
         by_kill ? NULL : map_get_bytes(&r->overwritten, slice_of(id, sizeof *id));
     for (uint32_t i = 0; by_kill && i < r->under_way_count; i++)
@@ -218,6 +225,18 @@ void store_recover_release(struct store *s)
     map_release(&s->suspicions);
 }
 
+/* The journal is lost, so a recent chunk may lack commits that its header counts. It gets the
+ * lowest version of its epoch: each replica that was in sync then wins, and one that left before
+ * does not. A draft stays a draft, and no other chunk becomes one. The version of a cold part
+ * describes its contents, and a part never has records. */
+static void lower_version(const struct recovery *r, struct chunk_header *h)
+{
+    bool is_recent = is_named(r, &h->id) || h->generation > r->store->label.generation_clean;
+    uint64_t lowest = chunk_seq_is_draft(h->version.seq) ? 1 : chunk_seq_at(1);
+    if (is_recent && !layout_is_cold(h->layout) && h->version.seq > lowest)
+        h->version.seq = lowest;
+}
+
 /* Fills in a file's index entry from its header, and marks the header if the chunk is suspect. */
 static int examine_header(struct recovery *r, int fd, struct store_entry *e)
 {
@@ -243,6 +262,8 @@ static int examine_header(struct recovery *r, int fd, struct store_entry *e)
     bool suspect = was_written || is_orphan || (h.flags & HEADER_SUSPECT);
     if (h.generation > r->generation_max)
         r->generation_max = h.generation;
+    if (r->store->label.has_lost_journal)
+        lower_version(r, &h);
     e->version = h.version;
     e->length = h.length;
     e->flags = suspect ? STORE_ENTRY_SUSPECT : 0;
@@ -370,6 +391,26 @@ static int judge_stop(struct recovery *r, bool was_killed)
     return error == 0 ? 0 : err_from_errno(error);
 }
 
+/* Replays the journal, and adds the chunks that it names to those of the intent log. */
+static int replay_journal(struct recovery *r, struct store_info *info)
+{
+    static uint8_t yes;
+    struct journal_report report = {.replayed_count = 0};
+    int status = journal_replay(r->store, &report, r->why);
+    r->recorded_list = report.named;
+    for (uint32_t i = 0; i < report.named.count; i++) {
+        const struct intent *n = &report.named.items[i];
+        (void)map_put_bytes(&r->named, slice_of(&n->id, sizeof n->id), &yes);
+        (void)map_put_bytes(&r->recorded, slice_of(&n->id, sizeof n->id), &report.named.items[i]);
+        if (n->generation > r->generation_max)
+            r->generation_max = n->generation;
+    }
+    info->replayed_count = report.replayed_count;
+    info->had_torn_journal = report.was_torn;
+    info->has_lost_journal = r->store->label.has_lost_journal;
+    return status;
+}
+
 /* ---- the index ---- */
 
 /* False if the index may lack a chunk that the log does not name, which would be forgotten (D8). A
@@ -377,7 +418,8 @@ static int judge_stop(struct recovery *r, bool was_killed)
 static bool open_old_index(struct recovery *r)
 {
     struct store *s = r->store;
-    bool can_repair = s->label.index_is_durable && !r->lacks_log && !r->log.has_damage;
+    bool are_all_named = !r->lacks_log && !r->log.has_damage && !s->label.has_lost_journal;
+    bool can_repair = s->label.index_is_durable && are_all_named;
     if (!s->label.index_good || (r->unclean && !can_repair) || !index_exists(s))
         return false;
     if (r->unclean)
@@ -394,6 +436,12 @@ static int visit_named_chunks(struct recovery *r)
         const struct intent *n = &r->log.items[i];
         struct store_entry e = {.id = n->id, .shard = n->shard, .layout = n->layout};
         status = n->is_overwrite ? 0 : visit_file(r, &e);
+    }
+    MAP_EACH(item, &r->recorded) {
+        const struct intent *n = item->value;
+        struct store_entry e = {.id = n->id, .shard = n->shard, .layout = n->layout};
+        if (status == 0)
+            status = visit_file(r, &e);
     }
     return status == 0 && store_syncfs(r->store) != 0 ? -ERR_IO : status;
 }
@@ -510,8 +558,7 @@ static void retire_log(struct recovery *r)
     intent_next_generation(&r->store->intents, r->generation_max + 1);
 }
 
-int store_recover(struct store *s, bool *kept_all, enum store_start *ret_start,
-                  struct err_text *why)
+int store_recover(struct store *s, bool *kept_all, struct store_info *info, struct err_text *why)
 {
     struct recovery *r = xcalloc(1, sizeof *r);
     r->store = s;
@@ -521,11 +568,14 @@ int store_recover(struct store *s, bool *kept_all, enum store_start *ret_start,
     r->generation_max = s->label.generation_clean;
     map_init(&r->named, random_u64());
     map_init(&r->overwritten, random_u64());
+    map_init(&r->recorded, random_u64());
     int status = read_log(r);
     if (status == 0 && r->unclean)
         status = judge_stop(r, *kept_all);
+    if (status == 0 && !r->kept_all)
+        status = replay_journal(r, info);
     if (status == 0)
-        status = recover_index(r, ret_start);
+        status = recover_index(r, &info->start);
     if (status == 0 && r->unclean)
         status = drop_cached_suspects(r);
     if (status == 0 && index_flush(s, &s->label.index_commit) != 0)
@@ -537,6 +587,8 @@ int store_recover(struct store *s, bool *kept_all, enum store_start *ret_start,
     *kept_all = r->kept_all;
     map_release(&r->named);
     map_release(&r->overwritten);
+    map_release(&r->recorded);
+    free(r->recorded_list.items);
     free(r->log.items);
     free(r);
     return status;

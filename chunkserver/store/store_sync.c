@@ -6,6 +6,9 @@
  * name of a new file is dirty, too, until its directory and the intent log are flushed. Many chunks
  * are flushed with one syncfs.
  *
+ * Each flush lies between begin_flush and end_flushes. It *bars* the chunk from the journal
+ * meanwhile, and voids its records before it counts (store_journal.c).
+ *
  * The intent log names the chunks that change in each *generation*. A checkpoint begins a new
  * generation, and makes all of the old one durable, so that a start need not examine its chunks.
  * The lock `chores` allows one checkpoint at a time.
@@ -30,25 +33,35 @@ struct flush_goal {
     bool dirty, name_dirty;
     uint8_t layout; /* this and the shard: the directory of a name that is dirty */
     uint32_t shard;
+    struct chunk_version version;
+    bool has_begun; /* the chunk is barred */
 };
 
-static struct flush_goal goal_of(struct store *s, struct chunk *c)
+/* Under the chunk's lock, so that each record so far is in its file. */
+static struct flush_goal begin_flush(struct store *s, struct chunk *c)
 {
     lock_mutex(&s->cache.lock);
     struct flush_goal goal = {.write_count = c->write_count,
                               .log_index = atomic_load(&s->log_index),
                               .dirty = c->write_count != c->synced_count,
-                              .name_dirty = c->created_count > c->name_synced_count};
+                              .name_dirty = c->created_count > c->name_synced_count,
+                              .layout = c->header.layout,
+                              .shard = c->header.shard,
+                              .version = c->header.version,
+                              .has_begun = true};
+    c->bar_count++;
     unlock_mutex(&s->cache.lock);
     return goal;
 }
 
 static void note_goal_reached(struct store *s, struct chunk *c, const struct flush_goal *goal)
 {
+    CHECK(journal_is_settled(s, c)); /* or a replay could undo this flush (D80) */
     lock_mutex(&s->cache.lock);
     CHECK(goal->write_count <= c->write_count);
     if (goal->write_count > c->synced_count) {
         c->synced_count = goal->write_count;
+        c->flushed_version = goal->version;
         c->dirty_index = goal->log_index;
         if (c->synced_count != c->write_count)
             c->dirty_since_ms = atomic_load(&s->now_ms);
@@ -60,6 +73,29 @@ static void note_goal_reached(struct store *s, struct chunk *c, const struct flu
     unlock_mutex(&s->cache.lock);
 }
 
+static void lift_bar(struct store *s, struct chunk *c)
+{
+    lock_mutex(&s->cache.lock);
+    CHECK(c->bar_count > 0);
+    c->bar_count--;
+    unlock_mutex(&s->cache.lock);
+}
+
+/* Ends the flushes of these chunks. With `status` 0 their files and names are durable. */
+static int end_flushes(struct store *s, struct chunk **chunks, const struct flush_goal *goals,
+                       uint32_t count, int status)
+{
+    if (status == 0)
+        status = journal_void(s, chunks, count);
+    for (uint32_t i = 0; i < count; i++) {
+        if (status == 0)
+            note_goal_reached(s, chunks[i], &goals[i]);
+        if (goals[i].has_begun)
+            lift_bar(s, chunks[i]);
+    }
+    return status;
+}
+
 /* Sets the goal, and flushes the chunk's file. Writers continue meanwhile, and a duplicate of the
  * descriptor keeps the file open if the chunk is deleted. A chunk without a file has nothing to
  * flush. */
@@ -68,9 +104,7 @@ static int flush_data(struct store *s, struct chunk *c, struct flush_goal *ret_g
     if (atomic_load(&s->failed))
         return -ERR_TARGET_FAILED;
     CHECK(pthread_rwlock_rdlock(&c->lock) == 0);
-    *ret_goal = goal_of(s, c);
-    ret_goal->layout = c->header.layout;
-    ret_goal->shard = c->header.shard;
+    *ret_goal = begin_flush(s, c);
     bool wanted = c->state == CHUNK_PRESENT && (ret_goal->dirty || ret_goal->name_dirty);
     int fd = wanted ? fcntl(c->fd, F_DUPFD_CLOEXEC, 0) : -1;
     int error = wanted && fd < 0 ? errno : 0;
@@ -122,13 +156,12 @@ static int sync_dir(struct store *s, const struct flush_goal *goal)
 /* The chunk is referenced, not locked. */
 int chunk_flush(struct store *s, struct chunk *c)
 {
-    struct flush_goal goal;
+    struct flush_goal goal = {.has_begun = false};
     lock_mutex(&c->flushing);
     int status = flush_data(s, c, &goal);
     if (status == 0 && goal.name_dirty)
         status = sync_dir(s, &goal);
-    if (status == 0)
-        note_goal_reached(s, c, &goal);
+    status = end_flushes(s, &c, &goal, 1, status);
     unlock_mutex(&c->flushing);
     return status;
 }
@@ -152,9 +185,7 @@ static int flush_each(struct store *s, struct chunk **chunks, struct flush_goal 
             if (goals[j].shard == goals[i].shard && goals[j].layout == goals[i].layout)
                 goals[j].name_dirty = false;
     }
-    for (uint32_t i = 0; i < count && status == 0; i++)
-        note_goal_reached(s, chunks[i], &goals[i]);
-    return status;
+    return end_flushes(s, chunks, goals, count, status);
 }
 
 static int flush_by_syncfs(struct store *s, struct chunk **chunks, struct flush_goal *goals,
@@ -162,17 +193,18 @@ static int flush_by_syncfs(struct store *s, struct chunk **chunks, struct flush_
 {
     lock_mutex(&s->flushing);
     int status = store_failed(s, NULL);
-    for (uint32_t i = 0; i < count; i++)
-        goals[i] = goal_of(s, chunks[i]);
+    for (uint32_t i = 0; i < count; i++) {
+        CHECK(pthread_rwlock_rdlock(&chunks[i]->lock) == 0);
+        goals[i] = begin_flush(s, chunks[i]);
+        chunk_unlock(chunks[i]);
+    }
     if (status == 0)
         status = store_syncfs(s);
     COUNT(s, disk_syncs);
     unlock_mutex(&s->flushing);
-    for (uint32_t i = 0; i < count && status == 0; i++) {
-        note_goal_reached(s, chunks[i], &goals[i]);
-        COUNT(s, flushes);
-    }
-    return status;
+    if (status == 0)
+        (void)atomic_fetch_add(&s->counters.flushes, count);
+    return end_flushes(s, chunks, goals, count, status);
 }
 
 /* One syncfs is the least work for many chunks, but every other flush of the disk waits for it. So
@@ -211,6 +243,38 @@ int flush_all(struct store *s)
     struct chunk **dirty = cache_all(s, true, &count);
     int status = flush_these(s, dirty, count);
     unref_all(s, dirty, count);
+    return status;
+}
+
+/* A void without the flush would not do: the removal may fail or be undone, and trash/ may hold the
+ * last copy. The bar keeps new records out until the lock is back. */
+int chunk_settle(struct store *s, struct chunk *c)
+{
+    if (journal_is_settled(s, c))
+        return 0;
+    lock_mutex(&s->cache.lock);
+    c->bar_count++;
+    unlock_mutex(&s->cache.lock);
+    chunk_unlock(c);
+    int status = chunk_flush(s, c);
+    CHECK(pthread_rwlock_wrlock(&c->lock) == 0);
+    lift_bar(s, c);
+    return status;
+}
+
+int store_settle_all(struct store *s, const struct store_entry *entries, uint32_t count)
+{
+    struct chunk **recorded = xcalloc(count + 1, sizeof(struct chunk *));
+    uint32_t recorded_count = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        struct chunk *c = cache_find(s, &entries[i].id);
+        if (c && journal_has_records(s, c))
+            recorded[recorded_count++] = c;
+        else if (c)
+            chunk_unref(s, c);
+    }
+    int status = recorded_count > 0 ? flush_these(s, recorded, recorded_count) : 0;
+    unref_all(s, recorded, recorded_count);
     return status;
 }
 
@@ -274,7 +338,8 @@ int store_checkpoint(struct store *s)
     return 0;
 }
 
-int store_sync(struct store *s, const struct chunk_id *id)
+int chunk_sync_by(struct store *s, const struct chunk_id *id,
+                  int (*sync)(struct store *, struct chunk *))
 {
     struct chunk *c;
     int status = chunk_acquire(s, id, CHUNK_READ, &c);
@@ -283,9 +348,14 @@ int store_sync(struct store *s, const struct chunk_id *id)
     status = chunk_usable(c, NULL);
     chunk_unlock(c);
     if (status == 0)
-        status = chunk_flush(s, c);
+        status = sync(s, c);
     chunk_unref(s, c);
     return status;
+}
+
+int store_sync(struct store *s, const struct chunk_id *id)
+{
+    return chunk_sync_by(s, id, chunk_flush);
 }
 
 /* The first caller flushes for all. The others wait for `chores`, and find their chunks clean. */
@@ -297,7 +367,7 @@ int store_sync_shared(struct store *s, const struct chunk_id *id)
         return status;
     chunk_unlock(c);
     lock_mutex(&s->chores);
-    if (goal_of(s, c).dirty) {
+    if (chunk_is_dirty(s, c)) {
         uint32_t count;
         struct chunk **dirty = cache_all(s, true, &count);
         if (is_for_syncfs(s, dirty, count))
@@ -343,17 +413,36 @@ uint64_t store_clean_index(struct store *s)
     return atomic_load(&s->clean_index);
 }
 
+static bool is_old(struct store *s, const struct chunk *c, uint64_t now_ms)
+{
+    lock_mutex(&s->cache.lock);
+    bool old = now_ms - c->dirty_since_ms >= FLUSH_AGE_MS;
+    unlock_mutex(&s->cache.lock);
+    return old;
+}
+
+static bool has_old_records(struct store *s, struct chunk **chunks, uint32_t count, uint64_t now_ms)
+{
+    for (uint32_t i = 0; i < count; i++)
+        if (is_old(s, chunks[i], now_ms) && journal_has_records(s, chunks[i]))
+            return true;
+    return false;
+}
+
 /* Flushes the chunks that have been dirty for FLUSH_AGE_MS, or since before the wanted log index;
- * or all, if they fill half of the cache. The chunks that stay dirty limit the new clean index. */
+ * or all, if they fill half of the cache. Chunks with records go together, so that one syncfs and
+ * one round of voids serve them all. The chunks that stay dirty limit the new clean index. */
 static int flush_due(struct store *s, uint64_t now_ms)
 {
     uint64_t clean = atomic_load(&s->log_index), wanted = atomic_load(&s->clean_wanted);
     uint32_t count, due = 0;
     struct chunk **dirty = cache_all(s, true, &count);
     bool crowded = count > s->cache.count_max / 2;
+    bool takes_records = has_old_records(s, dirty, count, now_ms);
     for (uint32_t i = 0; i < count; i++) {
+        bool old =
+            is_old(s, dirty[i], now_ms) || (takes_records && journal_has_records(s, dirty[i]));
         lock_mutex(&s->cache.lock);
-        bool old = now_ms - dirty[i]->dirty_since_ms >= FLUSH_AGE_MS;
         uint64_t index = dirty[i]->dirty_index;
         unlock_mutex(&s->cache.lock);
         if (old || crowded || index < wanted) {
@@ -371,6 +460,15 @@ static int flush_due(struct store *s, uint64_t now_ms)
     return status;
 }
 
+/* Entries of the journal are retired even on an idle disk, so that their rot does not matter. */
+static bool is_checkpoint_due(struct store *s, uint64_t now_ms)
+{
+    unsigned used = atomic_load(&s->intents.used);
+    bool has_work = used > 0 || changes_count(s) > 0 || journal_has_entries(s);
+    return used >= INTENT_CHECKPOINT_COUNT || store_is_sync_urgent(s) ||
+           (has_work && now_ms - s->checkpoint_ms >= CHECKPOINT_AGE_MS);
+}
+
 int store_sync_some(struct store *s, uint64_t now_ms)
 {
     CHECK_OBJ(s, STORE_MAGIC);
@@ -382,12 +480,10 @@ int store_sync_some(struct store *s, uint64_t now_ms)
     int status = flush_due(s, now_ms);
     if (status != 0)
         return status;
-    unsigned used = atomic_load(&s->intents.used);
-    if (used >= INTENT_CHECKPOINT_COUNT ||
-        (now_ms - s->checkpoint_ms >= CHECKPOINT_AGE_MS && (used > 0 || changes_count(s) > 0))) {
+    if (is_checkpoint_due(s, now_ms)) {
         lock_mutex(&s->chores);
         status = store_checkpoint(s);
         unlock_mutex(&s->chores);
     }
-    return status;
+    return status == 0 ? journal_create_if_due(s, now_ms) : status;
 }

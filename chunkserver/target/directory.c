@@ -74,6 +74,10 @@ static int store_refused(const struct disk_target_config *config, int status, st
         advice = "check the cluster key, and data in [node]";
     else if (status == -ERR_CONFIG)
         advice = "mount the disk, or use an empty directory to initialize a new disk";
+    else if (status == -ERR_REFUSED)
+        advice = "replace the disk; if it has last copies, move its file 'journal' away";
+    else if (status == -ERR_NO_SPACE)
+        advice = "free space on the disk, for example in its trash/";
     else if (status == -ERR_VERSION) /* the reason says what to do */
         return err_set(ERR_VERSION, why, "data directory %.80s: %.150s", config->data, reason.text);
     return err_set((enum err) - status, why, "data directory %.80s: %.100s: %s", config->data,
@@ -148,6 +152,22 @@ static int dir_open(const struct disk_target_config *config, struct store_progre
     return status == 0 ? 0 : store_refused(config, status, why);
 }
 
+/* Logs what the start has found in the journal. A loss also shows in the health of the disk. */
+static void report_journal(struct disk_target *dt)
+{
+    const struct store_info *info = &dt->info;
+    if (info->replayed_count > 0 || info->had_torn_journal)
+        log_info("journal.replayed", "name=%s records=%u end=%s", dt->config.name,
+                 info->replayed_count, info->had_torn_journal ? "torn" : "whole");
+    if (!info->has_lost_journal)
+        return;
+    log_error("journal.lost",
+              "name=%s: the journal is missing after an unclean stop, so this disk may lack the "
+              "synced writes of its last seconds; other replicas take precedence",
+              dt->config.name);
+    dt->rot.found++;
+}
+
 /* Opens dt->store, and reads the marker files. Blocks on the disk, so it may run on a worker. */
 int directory_open_store(struct disk_target *dt, struct err_text *why)
 {
@@ -177,6 +197,7 @@ int directory_open_store(struct disk_target *dt, struct err_text *why)
              /* memory_since is the start since which no page cache was lost. */
              dt->info.memory_since == dt->info.incarnation ? "lost" : "kept",
              dt->has_suspects ? "yes" : "no");
+    report_journal(dt);
     if (!dt->info.can_prove_kill)
         log_warn("store.no_shm",
                  "name=%s: /dev/shm is not writable, so a crash will be treated as a power "

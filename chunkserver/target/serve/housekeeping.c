@@ -177,24 +177,35 @@ static void log_totals(struct disk_target *dt)
              (unsigned long long)c.resync_restarts);
 }
 
+static void start_sync(struct disk_target *dt, uint64_t now_ms)
+{
+    struct housekeeping *k = &dt->housekeeping;
+    k->crowded = housekeeping_is_crowded(dt);
+    /* Files are purged by their age. While the leader is not sure of the time (lacks_time),
+     * only a crowded disk purges. */
+    k->purge = now_ms >= k->purge_due_ms && dt->may_delete && target_has_lease(dt) &&
+               (k->crowded || !k->lacks_time);
+    if (k->purge)
+        k->purge_due_ms = now_ms + PURGE_EVERY_MS;
+    k->sync_due_ms = now_ms + SYNC_EVERY_MS;
+    const struct target *self = shard_table_target(&dt->table, dt->target);
+    k->is_aside = self && self->aside;
+    k->sync_work = (struct work){.run = sync_run, .done = sync_done};
+    k->sync_running = work_submit(dt->pool, &k->sync_work) == 0;
+}
+
+void housekeeping_sync_if_urgent(struct disk_target *dt)
+{
+    if (!dt->housekeeping.sync_running && store_is_sync_urgent(dt->store))
+        start_sync(dt, loop_now_ms());
+}
+
 void housekeeping_tick(struct disk_target *dt)
 {
     struct housekeeping *k = &dt->housekeeping;
     uint64_t now_ms = loop_now_ms();
-    if (!k->sync_running && now_ms >= k->sync_due_ms) {
-        k->crowded = housekeeping_is_crowded(dt);
-        /* Files are purged by their age. While the leader is not sure of the time (lacks_time),
-         * only a crowded disk purges. */
-        k->purge = now_ms >= k->purge_due_ms && dt->may_delete && target_has_lease(dt) &&
-                   (k->crowded || !k->lacks_time);
-        if (k->purge)
-            k->purge_due_ms = now_ms + PURGE_EVERY_MS;
-        k->sync_due_ms = now_ms + SYNC_EVERY_MS;
-        const struct target *self = shard_table_target(&dt->table, dt->target);
-        k->is_aside = self && self->aside;
-        k->sync_work = (struct work){.run = sync_run, .done = sync_done};
-        k->sync_running = work_submit(dt->pool, &k->sync_work) == 0;
-    }
+    if (!k->sync_running && now_ms >= k->sync_due_ms)
+        start_sync(dt, now_ms);
     if (!k->space_running && now_ms >= k->space_due_ms) {
         k->space_due_ms = now_ms + SPACE_EVERY_MS;
         k->space_work = (struct work){.run = space_run, .done = space_done};

@@ -28,7 +28,7 @@ static void flush_by(struct work *work, int (*sync)(struct store *, const struct
 
 static void flush_alone(struct work *work)
 {
-    flush_by(work, store_sync);
+    flush_by(work, store_commit);
 }
 
 static void flush_shared(struct work *work)

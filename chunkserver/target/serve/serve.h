@@ -145,6 +145,8 @@ void report_send(struct disk_target *dt, const struct rec_shard_report *report);
 
 int housekeeping_start(struct disk_target *dt);
 void housekeeping_tick(struct disk_target *dt);
+/* Starts the sync work before its time if the journal is nearly full. */
+void housekeeping_sync_if_urgent(struct disk_target *dt);
 /* Records the latency of a disk operation that began at `since_us`. Any thread. */
 void housekeeping_worked(struct disk_target *dt, uint64_t since_us);
 void housekeeping_hear(struct disk_target *dt, const struct msg_heartbeat_r *m);

@@ -125,6 +125,7 @@ static void action_end(struct store_action *a, int status)
         a->action.done.damaged = a->fault.header;
     if (a->lacks_space)
         dt->heartbeat.lacks_space = true;
+    housekeeping_sync_if_urgent(dt);
     log_fault(dt, a, status);
     repair_blocking_block(dt, a, status);
     /* The blocks of a resync are now read. That action ends only when the receiver has replied. */

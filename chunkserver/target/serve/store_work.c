@@ -452,7 +452,7 @@ int store_work_run(struct store_action *a)
             return store_lose_range(a->dt->store, &w->chunk, w->version, w->offset, w->length);
         return store_zero(a->dt->store, &w->chunk, w->version, w->offset, w->length, &a->fault);
     case CHAIN_WORK_STORE_SYNC:
-        return store_sync(a->dt->store, &w->chunk);
+        return store_commit(a->dt->store, &w->chunk);
     case CHAIN_WORK_STORE_DELETE:
         return run_delete(a);
     case CHAIN_WORK_STORE_LOAD:

@@ -80,6 +80,7 @@ static void power_cuts_in_a_directory_move(void)
         (void)snprintf(path, sizeof path, "d/f%u", i);
         s[i] = sample_put(path, 2 * BLOCK_SIZE);
     }
+    world_sleep_us(10 * SECOND); /* until the chunks are flushed: a failed flush ends the target */
     for (; !move.has_hit_the_delete; gone++) {
         EXPECT(gone < VICTIMS_MAX);
         delete_with_a_power_cut(&s[gone], gone + 1);

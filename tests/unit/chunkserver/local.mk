@@ -1,7 +1,8 @@
 # Unit tests of chunkserver.
 IN_WORLD += %D%/test-chunkserver
 %C%_test_chunkserver_SOURCES =
-%C%_test_chunkserver_LDADD = %D%/test-chunkserver.img $(WORLD_LIBS) $(CUNIT_LIBS)
+# The second copy of the image is the worker of test_journal_model.c.
+%C%_test_chunkserver_LDADD = %D%/test-chunkserver.img %D%/test-chunkserver.img $(WORLD_LIBS) $(CUNIT_LIBS)
 EXTRA_PROGRAMS += %D%/test-chunkserver.img
 %C%_test_chunkserver_img_SOURCES = \
     %D%/faults.c %D%/faults.h \
@@ -19,6 +20,8 @@ EXTRA_PROGRAMS += %D%/test-chunkserver.img
     %D%/test_device.c \
     %D%/test_stray.c \
     %D%/test_allowlist.c \
+    %D%/test_journal.c \
+    %D%/test_journal_model.c \
     %D%/test_lease.c \
     %D%/test_life.c \
     %D%/test_load.c \

@@ -1,6 +1,7 @@
 /* Runs the tests of chunkserver. */
 #include <signal.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/base/log.h"
 #include "tests/lib/test_key.h"
@@ -9,6 +10,8 @@
 
 int main(int argc, char **argv)
 {
+    if (argc == 3 && strcmp(argv[1], JOURNAL_MODEL_WORKER) == 0)
+        return journal_model_worker(argv[2]);
     (void)test_tls(); /* options are read with it, too */
     CU_SuiteInfo suites[] = {
         {"chunkserver/views", NULL, NULL, NULL, NULL, view_tests},
@@ -16,6 +19,8 @@ int main(int argc, char **argv)
         {"chunkserver/options", NULL, NULL, NULL, NULL, option_tests},
         {"chunkserver/device", NULL, NULL, NULL, NULL, device_tests},
         {"chunkserver/power_cuts", NULL, NULL, NULL, NULL, power_cut_tests},
+        {"chunkserver/journal", NULL, NULL, NULL, NULL, journal_tests},
+        {"chunkserver/journal_model", NULL, NULL, NULL, NULL, journal_model_tests},
         {"chunkserver/life", NULL, NULL, fixture_setup, fixture_teardown, life_tests},
         {"chunkserver/allowlist", NULL, NULL, fixture_setup, fixture_teardown, allowlist_tests},
         {"chunkserver/daemon", NULL, NULL, fixture_setup, fixture_teardown, daemon_tests},
