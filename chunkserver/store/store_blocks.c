@@ -52,6 +52,13 @@ int source_parts(const struct block_source *source, uint32_t first, uint32_t las
     return count;
 }
 
+const uint8_t *source_block(const struct block_source *source, uint32_t block)
+{
+    struct iovec parts[3];
+    CHECK(source_parts(source, block, block, parts) == 1);
+    return parts[0].iov_base;
+}
+
 /* Frees the space that a failed write has taken in holes. */
 static void punch_unplaced(const struct chunk *c, uint32_t first, uint32_t last)
 {

@@ -16,6 +16,17 @@ struct block_source {
 int source_parts(const struct block_source *source, uint32_t first, uint32_t last,
                  struct iovec *ret_parts);
 
+/* Where the source has this block. */
+const uint8_t *source_block(const struct block_source *source, uint32_t block);
+
+/* store_commit.c. Makes a coming overwrite durable in the journal, together with the chunk's
+ * earlier writes. `header` and `crcs` (one for each block of the source) are those after it. The
+ * caller then makes the write, and keeps the write lock until chunk_publish_recorded. -ERR_BUSY:
+ * the journal cannot take it; nothing was changed. */
+int chunk_record_ahead(struct store *s, struct chunk *c, const struct block_source *source,
+                       const uint32_t *crcs, struct chunk_header header);
+void chunk_publish_recorded(struct store *s, struct chunk *c);
+
 /* Writes the data, holes first. -ERR_NO_SPACE leaves all content as it was. */
 int source_write(struct store *s, struct chunk *c, const struct block_source *source);
 

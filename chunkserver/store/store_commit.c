@@ -5,6 +5,10 @@
  * records until the chunk's next flush (chunk_publish). Only a successful write of few blocks is an
  * exception: it *notes* its blocks (chunk_publish_write). A record has the header page, the noted
  * blocks, and the pages of the tail table that hold their CRCs. Such a write changes no other page.
+ *
+ * A synced overwrite is recorded *ahead* of its write. It then needs no overwrite entry in the
+ * intent log, and so no second flush: no page changes before the record is durable, and afterwards
+ * a replay restores the blocks, or a void proves them flushed.
  */
 #include <stdlib.h>
 
@@ -34,6 +38,7 @@ bool noted_add(struct noted_blocks *noted, uint32_t first, uint32_t count)
 struct record_source {
     const uint8_t *page, *tail; /* as in struct chunk */
     const struct noted_blocks *noted;
+    const struct block_source *ahead; /* those of them that are not in the file yet; or NULL */
 };
 
 /* Returns where the image of this page of the chunk's file belongs. */
@@ -49,7 +54,12 @@ static uint8_t *add_image(struct journal_descriptor *d, uint8_t *images, uint64_
 static bool copy_block(const struct chunk *c, const struct record_source *source, uint32_t block,
                        uint8_t *into)
 {
+    const struct block_source *ahead = source->ahead;
     size_t size;
+    if (ahead && block >= ahead->first && block <= ahead->last) {
+        memcpy(into, source_block(ahead, block), BLOCK_SIZE);
+        return true;
+    }
     int error = io_read(c->fd, into, BLOCK_SIZE, DATA_AT + (uint64_t)block * BLOCK_SIZE, &size);
     return error == 0 && size == BLOCK_SIZE &&
            chunk_block_crc(&c->id, block, into) == header_crc(source->page, source->tail, block);
@@ -117,6 +127,12 @@ static enum commit_way way_for_changes(struct store *s, const struct chunk *c)
     return is_barred ? COMMIT_IS_BARRED : COMMIT_BY_RECORD;
 }
 
+static void note_recorded(struct chunk *c)
+{
+    c->recorded_count = c->write_count;
+    c->noted.count = 0;
+}
+
 /* Appends a record if one is needed and possible. Returns what is left to do. */
 static enum commit_way try_record(struct store *s, struct chunk *c)
 {
@@ -128,8 +144,7 @@ static enum commit_way try_record(struct store *s, struct chunk *c)
         struct record_source source = {.page = c->page, .tail = c->tail, .noted = &c->noted};
         way = COMMIT_BY_FLUSH; /* also after a failure, which the flush reports */
         if (add_record(s, c, &source) == 0) {
-            c->recorded_count = c->write_count;
-            c->noted.count = 0;
+            note_recorded(c);
             way = COMMIT_IS_RECORDED;
         }
     }
@@ -155,4 +170,55 @@ int chunk_commit(struct store *s, struct chunk *c)
 int store_commit(struct store *s, const struct chunk_id *id)
 {
     return chunk_sync_by(s, id, chunk_commit);
+}
+
+/* ---- ahead of the write ---- */
+
+/* Appends a record of the chunk as it will be. Its memory stays as it is. */
+static int add_record_ahead(struct store *s, struct chunk *c, const struct block_source *source,
+                            const uint32_t *crcs, const struct chunk_header *header,
+                            const struct noted_blocks *noted)
+{
+    uint8_t page[HEADER_SIZE];
+    uint8_t *tail = c->tail ? memcpy(xmalloc(TAIL_SIZE), c->tail, TAIL_SIZE) : NULL;
+    memcpy(page, c->page, sizeof page);
+    for (uint32_t block = source->first; block <= source->last; block++) {
+        CHECK(chunk_crc(c, block) != 0); /* a write into a hole could still be refused */
+        header_set_crc(page, tail, block, crcs[block - source->first]);
+    }
+    header_checksum(&c->id, page, tail, source->first, source->last);
+    header_pack(header, page);
+    int status = add_record(s, c, &(struct record_source){page, tail, noted, source});
+    free(tail);
+    return status;
+}
+
+int chunk_record_ahead(struct store *s, struct chunk *c, const struct block_source *source,
+                       const uint32_t *crcs, struct chunk_header header)
+{
+    struct noted_blocks noted = c->noted;
+    uint64_t covered_generation = c->intent_generation;
+    if (!chunk_is_dirty(s, c))
+        noted.count = 0;
+    if (way_for_changes(s, c) != COMMIT_BY_RECORD ||
+        !noted_add(&noted, source->first, source->last - source->first + 1))
+        return -ERR_BUSY;
+    /* Until these are durable, the record names the chunk. A kill needs them as for any overwrite,
+     * because no replay follows it. */
+    int status = intent_cover(s, c, false);
+    if (status == 0)
+        status = intent_begin_overwrite(s, c, (struct block_range){source->first, source->last});
+    header.generation = c->intent_generation;
+    if (status == 0)
+        status = add_record_ahead(s, c, source, crcs, &header, &noted);
+    if (status == 0)
+        return journal_wait(s, c);
+    c->intent_generation = covered_generation; /* nothing durable names it in the new one */
+    return status;
+}
+
+void chunk_publish_recorded(struct store *s, struct chunk *c)
+{
+    chunk_publish_write(s, c, 0, 0);
+    note_recorded(c);
 }

@@ -4,7 +4,7 @@
  *   2. create_chunk makes the file of a new (`fresh`) chunk.
  *   3. write_plan checks the space, and makes the entries in the *intent log*, which tell a start
  *      after a crash what may be torn. It then writes the data, the pages of CRCs, and the header
- *      page.
+ *      page. For a small synced overwrite, write_ahead uses the journal in place of those entries.
  *   4. With the chunk unlocked, it commits (store_commit.c), or starts the write-out of a completed
  * window.
  *
@@ -208,15 +208,19 @@ static int write_joined(struct store *s, struct chunk *c, const struct plan *p)
     return error == 0 ? 0 : store_write_error(s, "write of a chunk", error);
 }
 
+static void apply_plan_to_header(struct chunk_header *h, const struct store_write *w)
+{
+    uint32_t end = w->offset + (uint32_t)w->data.size;
+    if (w->data.size > 0 && end > h->length)
+        h->length = end;
+    h->version = w->version;
+}
+
 static void apply_plan_in_memory(struct chunk *c, const struct plan *p)
 {
-    const struct store_write *w = p->w;
-    uint32_t end = w->offset + (uint32_t)w->data.size;
-    if (w->data.size > 0)
+    if (p->w->data.size > 0)
         chunk_set_crcs(c, p->source.first, p->source.last - p->source.first + 1, p->crcs);
-    if (w->data.size > 0 && end > c->header.length)
-        c->header.length = end;
-    c->header.version = w->version;
+    apply_plan_to_header(&c->header, p->w);
 }
 
 /* Step 3. Counts the blocks that are holes, and those that need new space because they are neither
@@ -275,6 +279,46 @@ static int write_plan(struct store *s, struct chunk *c, const struct plan *p, bo
         return status;
     apply_plan_in_memory(c, p);
     return chunk_write_header(s, c, range);
+}
+
+/* True for a small synced write that changes only existing blocks and their CRCs. */
+static bool is_plain_synced_overwrite(const struct chunk *c, const struct plan *p)
+{
+    bool is_plain = !(c->header.flags & HEADER_SUSPECT) && !header_has_losses(&c->header);
+    bool is_small = p->w->data.size > 0 && p->source.last - p->source.first < RECORD_BLOCKS_MAX;
+    if (!is_plain || !is_small || !(p->w->flags & STORE_WRITE_SYNC))
+        return false;
+    for (uint32_t block = p->source.first; block <= p->source.last; block++)
+        if (chunk_crc(c, block) == 0)
+            return false;
+    return true;
+}
+
+/* Makes such a write durable in the journal, and then in the file's pages, and publishes it.
+ * -ERR_BUSY: the journal cannot take it; nothing was changed. */
+static int write_ahead(struct store *s, struct chunk *c, const struct plan *p)
+{
+    struct block_range range = {p->source.first, p->source.last};
+    struct chunk_header header = c->header;
+    apply_plan_to_header(&header, p->w);
+    int status = chunk_check_shared(s, c, range, RESERVE_QUARTER);
+    if (status == 0)
+        status = chunk_record_ahead(s, c, &p->source, p->crcs, header);
+    if (status == -ERR_BUSY)
+        return status;
+    if (status == 0) {
+        CHECK(c->inflight != 0 && journal_has_records(s, c));
+        status = source_write(s, c, &p->source);
+    }
+    if (status == 0) {
+        apply_plan_in_memory(c, p);
+        status = chunk_write_header(s, c, range);
+    }
+    if (status == 0)
+        chunk_publish_recorded(s, c);
+    else
+        chunk_publish(s, c, true);
+    return status;
 }
 
 static bool is_misplaced(const struct chunk *c, const struct store_write *w)
@@ -341,8 +385,12 @@ static int write_locked(struct store *s, struct chunk *c, const struct store_wri
     status = fresh ? 0 : chunk_usable(c, ret_fault);
     if (status == 0 && w->data.size > 0)
         status = make_plan(s, c, &p, ret_fault);
-    if (status == 0)
-        status = change_chunk(s, c, &p, fresh);
+    if (status == 0) {
+        bool may_go_ahead = !fresh && is_plain_synced_overwrite(c, &p);
+        status = may_go_ahead ? write_ahead(s, c, &p) : -ERR_BUSY;
+        if (status == -ERR_BUSY)
+            status = change_chunk(s, c, &p, fresh);
+    }
     if (p.crcs != p.crcs_inline)
         free(p.crcs);
     return status;

@@ -303,21 +303,26 @@ static int write_inflight(struct store *s, unsigned record, const uint8_t raw[IN
     return error == 0 ? 0 : store_fail(s, "write to the intent log", error);
 }
 
-/* Logs the overwrite durably, and writes an in-flight record for it. chunk.inflight is the number
- * of that record; 0 = none. -ERR_BUSY: all records are in use. */
-int intent_cover_overwrite(struct store *s, struct chunk *c, struct block_range blocks)
+/* Writes an in-flight record. chunk.inflight is the number of that record; 0 = none. -ERR_BUSY: all
+ * records are in use. */
+int intent_begin_overwrite(struct store *s, struct chunk *c, struct block_range blocks)
 {
     uint8_t raw[INTENT_SIZE];
-    CHECK(blocks.first <= blocks.last && blocks.last < CHUNK_BLOCK_COUNT);
-    int status = log_overwrite(s, c, blocks);
-    for (unsigned i = 1; status == 0 && c->inflight == 0 && i < INFLIGHT_COUNT; i++)
+    for (unsigned i = 1; c->inflight == 0 && i < INFLIGHT_COUNT; i++)
         c->inflight = atomic_exchange(&s->intents.is_inflight_used[i], true) ? 0 : i;
-    if (status != 0 || c->inflight == 0)
-        return status != 0 ? status : -ERR_BUSY;
+    if (c->inflight == 0)
+        return -ERR_BUSY;
     struct intent e = {
         .id = c->id, .generation = c->intent_generation, .is_overwrite = true, .blocks = blocks};
     pack(&e, INFLIGHT_SEED, raw);
     return write_inflight(s, c->inflight, raw);
+}
+
+int intent_cover_overwrite(struct store *s, struct chunk *c, struct block_range blocks)
+{
+    CHECK(blocks.first <= blocks.last && blocks.last < CHUNK_BLOCK_COUNT);
+    int status = log_overwrite(s, c, blocks);
+    return status == 0 ? intent_begin_overwrite(s, c, blocks) : status;
 }
 
 /* Frees the chunk's in-flight record. If the target has failed, the change may be half done, so the

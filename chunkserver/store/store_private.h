@@ -444,6 +444,8 @@ int intent_cover_delete(struct store *s, struct chunk *c);
  * in-flight record, which chunk_publish frees through intent_end_overwrite. -ERR_BUSY: none is
  * free. */
 int intent_cover_overwrite(struct store *s, struct chunk *c, struct block_range blocks);
+/* Takes only the in-flight record, for an overwrite that the journal can restore. */
+int intent_begin_overwrite(struct store *s, struct chunk *c, struct block_range blocks);
 void intent_end_overwrite(struct store *s, struct chunk *c);
 /* Before a chunk's file changes: the log names the chunk, in a generation that is not retired. */
 void intent_assert_covered(const struct store *s, const struct chunk *c);

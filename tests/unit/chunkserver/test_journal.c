@@ -148,8 +148,8 @@ static void small_commit_takes_one_flush(void)
     (void)put(2, 0, RECORD_BLOCKS_MAX + 1, 'a');
     CU_ASSERT_EQUAL(store_counters(t.store).journal_records, record_count);
     pass_a_minute();
-    (void)put(1, 0, 2, 'b');
-    (void)put(1, 9000, 1, 'b');
+    CU_ASSERT_EQUAL(put(1, 0, 2, 'b'), 1); /* scattered overwrites, in a new generation */
+    CU_ASSERT_EQUAL(put(1, 9000, 1, 'b'), 1);
     cut_power();
     CU_ASSERT_EQUAL_FATAL(start(), 0);
     CU_ASSERT_TRUE(has(1, 1, 'b') && has(1, 9000, 'b'));
