@@ -12,6 +12,7 @@
 #include "tests/sim/cluster/rows.h"
 #include "tests/sim/cluster/times.h"
 #include "tests/sim/cluster/watch.h"
+#include "tests/world/files.h"
 #include "tests/world/net.h"
 
 #define AFTERMATH_US (2 * MINUTE) /* a daemon may meet the fault of its disk so much later */
@@ -243,6 +244,18 @@ static bool cut_in_call(void)
     return drive && return_power(cut_power(drive->machine, world_one_in(2) ? 100 : 0));
 }
 
+static bool flushes_a_journal(const struct drive *drive, const struct disk_call *call)
+{
+    return call->kind == DISK_FLUSH && drive->number != 0 && strstr(call->path, "/journal");
+}
+
+/* The record that is being flushed is likely to be torn. */
+static bool cut_in_commit(void)
+{
+    struct drive *drive = await_call(flushes_a_journal, 10);
+    return drive && return_power(cut_power(drive->machine, world_one_in(2) ? 100 : 0));
+}
+
 static bool flushes_an_old_copy(const struct drive *drive, const struct disk_call *call)
 {
     unsigned copies;
@@ -382,6 +395,31 @@ static bool system_disks_fill(void)
     return fill(drives, site.server_count);
 }
 
+/* D81: a disk loses power, and its journal rots. It refuses to start, and the other replicas go on.
+ * The operator then moves the journal away, and restarts the server. */
+static bool journal_rots(void)
+{
+    char path[TEXT_SIZE];
+    struct drive *drive = await_call(flushes_a_journal, 10);
+    if (!drive || !watch_knows(drive) || !watch_can_spare(drive->machine, drive))
+        return false;
+    struct machine *server = drive->machine;
+    (void)snprintf(path, sizeof path, "/mnt/d%u/cairn/journal", drive->number);
+    struct outage outage = cut_power(server, 0);
+    if (!rot_journal(server->host, path))
+        return return_power(outage);
+    expect_exits(server, 3 * AFTERMATH_US + 3 * ROWS_HOLD_US_MAX);
+    (void)return_power(outage);
+    rows_hold();
+    uint64_t until_us = world_now_us() + 2 * AFTERMATH_US;
+    while (world_now_us() < until_us && !watch_can_spare(server, drive))
+        world_sleep_us(SECOND);
+    machine_cut_power(server);
+    files_remove(server->host, path);
+    machine_return_power(server);
+    return true;
+}
+
 /* ---- disks and servers that die ---- */
 
 /* Other faults may leave the dead one as the last in sync. It has missed no write, however: none
@@ -451,6 +489,7 @@ const struct row faults[] = {
     ROW(power_cut, 3, 0),
     ROW(blackout, 3, 0),
     ROW(cut_in_call, 3, 0),
+    ROW(cut_in_commit, 2, 0),
     ROW(cut_in_resync, 4, CLAIM_LAYOUT),
     ROW(disk_hangs, 1, 0),
     ROW(disk_is_slow, 1, 0),
@@ -462,6 +501,7 @@ const struct row faults[] = {
     ROW(rot_part, 4, CLAIM_REDUNDANCY),
     ROW(rot_alone, 4, CLAIM_REDUNDANCY | CLAIM_LAYOUT),
     ROW(rot_and_kill, 1, CLAIM_REDUNDANCY | CLAIM_LAYOUT),
+    ROW(journal_rots, 2, CLAIM_REDUNDANCY | CLAIM_LAYOUT),
     ROW(disk_dies, 1, CLAIM_REDUNDANCY | CLAIM_LAYOUT),
     ROW(server_dies, 1, CLAIM_REDUNDANCY | CLAIM_LAYOUT | CLAIM_MEMBERS),
     ROW(days_pass, 1, 0),

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "chunkserver/store/store_journal_format.h"
 #include "common/base/chunk.h"
 #include "common/base/map.h"
 #include "tests/sim/cluster/model.h"
@@ -349,6 +350,43 @@ bool rot_alone(void)
     for (unsigned i = 0; i < count; i++)
         activate_server(away[i]->machine->host->name);
     return has_rotted && await_repair(&v);
+}
+
+/* Finds the entry with the incarnation and number of `wanted`; with NULL, the newest one. */
+static bool find_entry(struct host *host, const char *path, const struct journal_descriptor *wanted,
+                       struct journal_descriptor *ret_found)
+{
+    uint8_t page[JOURNAL_PAGE] = {0};
+    struct journal_descriptor d, found = {.number = 0};
+    (void)files_read(host, path, 0, page, sizeof page);
+    struct journal_shape shape = {.area_pages =
+                                      (uint32_t)(files_size(host, path) / JOURNAL_PAGE / 2)};
+    memcpy(shape.secret.bytes, page + 16, UUID_SIZE);
+    for (uint32_t at = 1; at < journal_file_pages(&shape); at++) {
+        (void)files_read(host, path, (uint64_t)at * JOURNAL_PAGE, page, CHUNK_SECTOR_BYTES);
+        if (!journal_unpack(&shape, page, at, &d))
+            continue;
+        bool is_newer = d.incarnation != found.incarnation ? d.incarnation > found.incarnation
+                                                           : d.number > found.number;
+        if (wanted ? d.incarnation == wanted->incarnation && d.number == wanted->number : is_newer)
+            found = d;
+    }
+    *ret_found = found;
+    return found.number != 0;
+}
+
+bool rot_journal(struct host *host, const char *path)
+{
+    struct journal_descriptor newest, live;
+    if (!find_entry(host, path, NULL, &newest) || newest.oldest_live > newest.durable)
+        return false;
+    newest.number = newest.oldest_live;
+    if (!find_entry(host, path, &newest, &live))
+        return false;
+    uint64_t page = live.page + world_below(1 + live.image_count);
+    world_note("spoils page %llu of %s on %s", (unsigned long long)page, path, host->name);
+    site.has_rotted = true;
+    return files_flip(host, path, page * JOURNAL_PAGE + world_below(CHUNK_SECTOR_BYTES), 1);
 }
 
 static void rot_header(void *host, const char *path)

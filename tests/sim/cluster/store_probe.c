@@ -1,11 +1,13 @@
 /* In the image of the chunkserver: reports when its store drops what could prove a good copy. Also
- * lets some clones fail, at one member or more. */
-#include "chunkserver/store/store.h"
+ * lets some clones fail, at one member or more, and keeps the journals small, so that they fill. */
+#include "chunkserver/store/store_private.h"
 #include "tests/sim/cluster/probe.h"
 
 __typeof__(store_give_up) __real_store_give_up, __wrap_store_give_up;
 __typeof__(store_read) __real_store_read, __wrap_store_read;
 __typeof__(store_clone) __real_store_clone, __wrap_store_clone;
+__typeof__(journal_area_pages) __wrap_journal_area_pages;
+__typeof__(journal_add_record) __real_journal_add_record, __wrap_journal_add_record;
 
 int __wrap_store_give_up(struct store *s, const struct chunk_id *id, bool *ret_given_up)
 {
@@ -30,5 +32,20 @@ int __wrap_store_clone(struct store *s, const struct chunk_id *id, const struct 
 {
     int status = random_u64() % 8 == 0 ? -ERR_BUSY : __real_store_clone(s, id, ask);
     probe_count(status == 0 ? EVENT_piece_cloned : EVENT_clone_declined);
+    return status;
+}
+
+uint32_t __wrap_journal_area_pages(uint64_t disk_bytes)
+{
+    (void)disk_bytes;
+    return JOURNAL_AREA_PAGES_MIN * (random_u64() % 4 == 0 ? 4 : 1);
+}
+
+int __wrap_journal_add_record(struct store *s, struct chunk *c, struct journal_descriptor *d,
+                              const uint8_t *images)
+{
+    int status = __real_journal_add_record(s, c, d, images);
+    if (status == 0 || status == -ERR_BUSY)
+        probe_count(status == 0 ? EVENT_journal_record : EVENT_journal_full);
     return status;
 }
