@@ -247,6 +247,27 @@ static int clear_behind_length(struct store *s, struct chunk *c)
     return status == -ERR_CORRUPT ? 0 : status;
 }
 
+/* A page of CRCs may have reached the disk without the header that brings it into use. When it
+ * comes into use again, a power cut could leave those CRCs, and a new block would be taken for rot
+ * (D35). It is zeroed, not punched, because a reservation may count on its space. */
+static int clear_unused_tail(struct store *s, const struct chunk *c)
+{
+    static const uint8_t zeros[HEADER_SIZE];
+    for (unsigned page = 0; page < TAIL_PAGE_COUNT; page++) {
+        uint8_t data[HEADER_SIZE];
+        uint64_t at = TAIL_AT + (uint64_t)page * HEADER_SIZE;
+        size_t size = 0;
+        if (c->header.tail_pages & 1u << page)
+            continue;
+        if (io_read(c->fd, data, sizeof data, at, &size) != 0 || memcmp(data, zeros, size) == 0)
+            continue;
+        int error = io_write(c->fd, zeros, sizeof zeros, at);
+        if (error != 0)
+            return store_write_error(s, "write of block CRCs", error);
+    }
+    return 0;
+}
+
 int store_clear_suspect(struct store *s, const struct chunk_id *id)
 {
     struct chunk *c;
@@ -255,6 +276,8 @@ int store_clear_suspect(struct store *s, const struct chunk_id *id)
         return status;
     if (c->header.flags & HEADER_SUSPECT)
         status = clear_behind_length(s, c);
+    if (status == 0 && (c->header.flags & HEADER_SUSPECT))
+        status = clear_unused_tail(s, c);
     if (status != 0)
         return edit_end(s, c, status);
     /* A write whose CRCs did not reach the disk may have left its bytes. The next torn write there

@@ -349,7 +349,34 @@ static void wrong_file_gets_no_current_header(void)
     tear_down();
 }
 
+/* D35: a replay takes back the header of an unsynced write, but not its page of CRCs. */
+static void resolved_suspect_has_no_stale_crcs(void)
+{
+    enum { FAR_BLOCK = 900, TAIL_OFFSET = JOURNAL_PAGE + CHUNK_SIZE };
+    static const uint8_t zeros[JOURNAL_PAGE];
+    uint8_t page[JOURNAL_PAGE] = {0};
+    struct store_write w = {.id = id_of(1),
+                            .layout = LAYOUT,
+                            .version = {EPOCH, UINT32_MAX},
+                            .offset = FAR_BLOCK * BLOCK_SIZE,
+                            .data = slice_str("unsynced")};
+    set_up_with_journal();
+    (void)put(1, 0, 1, 'a');
+    pass_a_minute();
+    (void)put(1, 0, 1, 'b');
+    CU_ASSERT_EQUAL(store_write(t.store, &w, NULL), 0);
+    disk_flush(t.disk);
+    cut_power();
+    CU_ASSERT_EQUAL_FATAL(start(), 0);
+    CU_ASSERT_EQUAL(entry_of(1).length, BLOCK_SIZE);
+    CU_ASSERT_EQUAL(store_clear_suspect(t.store, &w.id), 0);
+    (void)files_read(fixture_host(), path_of(1), TAIL_OFFSET, page, sizeof page);
+    CU_ASSERT_EQUAL(memcmp(page, zeros, sizeof page), 0);
+    tear_down();
+}
+
 CU_TestInfo journal_tests[] = {
+    {"resolved_suspect_has_no_stale_crcs", resolved_suspect_has_no_stale_crcs},
     {"small_commit_takes_one_flush", small_commit_takes_one_flush},
     {"journal_needs_level_and_space", journal_needs_level_and_space},
     {"full_journal_asks_for_a_checkpoint", full_journal_asks_for_a_checkpoint},

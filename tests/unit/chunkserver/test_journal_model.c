@@ -318,9 +318,7 @@ static int read_block(struct model *m, unsigned chunk, unsigned unit, uint64_t r
     return status;
 }
 
-/* As a resolve without peers. Only a block that was changed after the last commit may be torn, or a
- * hole: a page of CRCs that comes into use again may still have those of an earlier lost write. The
- * hole must then turn out to be zeros. */
+/* As a resolve without peers. Only a block that was changed after the last commit may be torn. */
 static bool accept_torn_blocks(struct model *m, unsigned chunk)
 {
     const struct chunk_model *c = &m->chunks[chunk];
@@ -329,10 +327,7 @@ static bool accept_torn_blocks(struct model *m, unsigned chunk)
     for (unsigned unit = 0; unit < UNIT_COUNT; unit += 2) {
         if (read_block(m, chunk, unit, stamps) == 0)
             continue;
-        bool was_changed =
-            c->changed[unit] > c->stable.stamp || c->changed[unit + 1] > c->stable.stamp;
-        bool is_hole = c->stable.units[unit] == 0 && c->stable.units[unit + 1] == 0;
-        if (!was_changed && !is_hole)
+        if (c->changed[unit] <= c->stable.stamp && c->changed[unit + 1] <= c->stable.stamp)
             return FIND(m, "chunk %u: the committed unit %u is torn", chunk, unit);
         if (store_accept_block(m->store, &id, offset_of(unit) / BLOCK_SIZE) != 0)
             return FIND(m, "chunk %u: the torn unit %u counts as rot", chunk, unit);
