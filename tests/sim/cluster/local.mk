@@ -13,7 +13,8 @@ EXTRA_PROGRAMS += %D%/chunkserver.img
 %C%_chunkserver_img_LDADD = $(chunkserver_cairn_chunkserver_LDADD)
 %C%_chunkserver_img_LINK = $(IMAGE_LINK) --wrap=rpc_reply_error --wrap=survey_read_stray --wrap=pending_reply \
     --wrap=store_give_up --wrap=store_read --wrap=store_clone --wrap=heartbeat_tick --wrap=rpc_server_create \
-    --wrap=chain_options_defaults --wrap=store_open --wrap=journal_area_pages --wrap=journal_add_record $(bulk_wraps)
+    --wrap=chain_options_defaults --wrap=store_open --wrap=journal_area_pages --wrap=journal_add_record \
+    --wrap=store_is_sync_urgent $(bulk_wraps)
 EXTRA_%C%_chunkserver_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
 EXTRA_PROGRAMS += %D%/cairn.img

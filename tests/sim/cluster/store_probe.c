@@ -7,6 +7,7 @@ __typeof__(store_give_up) __real_store_give_up, __wrap_store_give_up;
 __typeof__(store_read) __real_store_read, __wrap_store_read;
 __typeof__(store_clone) __real_store_clone, __wrap_store_clone;
 __typeof__(journal_area_pages) __wrap_journal_area_pages;
+__typeof__(store_is_sync_urgent) __real_store_is_sync_urgent, __wrap_store_is_sync_urgent;
 __typeof__(journal_add_record) __real_journal_add_record, __wrap_journal_add_record;
 
 int __wrap_store_give_up(struct store *s, const struct chunk_id *id, bool *ret_given_up)
@@ -39,6 +40,13 @@ uint32_t __wrap_journal_area_pages(uint64_t disk_bytes)
 {
     (void)disk_bytes;
     return JOURNAL_AREA_PAGES_MIN * (random_u64() % 4 == 0 ? 4 : 1);
+}
+
+/* The world's disks are so fast that an urgent checkpoint always comes in time. So every other
+ * process lets its journals fill. */
+bool __wrap_store_is_sync_urgent(struct store *s)
+{
+    return s->label.incarnation / 1000 % 2 == 0 && __real_store_is_sync_urgent(s);
 }
 
 int __wrap_journal_add_record(struct store *s, struct chunk *c, struct journal_descriptor *d,
