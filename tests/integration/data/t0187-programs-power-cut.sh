@@ -4,32 +4,17 @@
 # One more cut, before the rounds, follows each way to write a file without an fsync (patterns.py).
 # ROUNDS=, SEED= of the moments, FS=xfs for the chunkservers' disks. LOCAL=1 runs the same on one such disk without Cairn, to compare.
 . "$(dirname "$0")/../../lib/integration.sh"
+. "$lib/disks.sh"
 begin t0187-programs-power-cut
 RANDOM=${SEED:=$RANDOM}
 echo "# SEED=$SEED"
 ROUNDS=${ROUNDS:-3} FS=${FS:-ext4} LOCAL=${LOCAL:-}
 servers=(m1 m2 m3 c1 c2 c3) notes=$work/notes load=
-declare -A disks # image: place
 trap 'code=$?; end_load; cluster_down; umount -l "${disks[@]}" 2> /dev/null; (exit $code); finish' EXIT
 
-new_disk() { # NAME KIND PLACE
-    disks[$work/$1.img]=$3
-    mkdir -p "$3" && truncate -s 2G "$work/$1.img" && "mkfs.$2" -q "$work/$1.img" && mount -o loop "$work/$1.img" "$3" && rm -rf "$3/lost+found"
-}
 end_load() { [ -z "$load" ] || { kill -9 -- "-$load"; wait "$load"; } 2> /dev/null; load=; }
 has_load_ended() { ! kill -0 "$load"; }
 goes_on() { sleep 2 && touch "$notes/stop" && wait_for 120 has_load_ended && wait "$load"; }
-# All stands still first, so that nobody sees a disk fail.
-power_off() { # PID...
-    [ $# = 0 ] || kill -STOP -- "$@"
-    python3 -c "
-import fcntl, os, struct, sys
-for disk in sys.argv[1:]:
-    fcntl.ioctl(os.open(disk, os.O_RDONLY), 0x8004587d, struct.pack('I', 2))  # EXT4_IOC_SHUTDOWN, XFS_IOC_GOINGDOWN" "${disks[@]}"
-    [ $# = 0 ] || kill -9 -- "$@"
-}
-mount_disks() { for image in "${!disks[@]}"; do wait_for 60 umount "${disks[$image]}" && mount -o loop "$image" "${disks[$image]}" || return; done; }
-server_pids() { for name in "${servers[@]}"; do cat "$D/$name"/*pid; echo; done; }
 is_healthy() { "$cairn" health --cluster "$D"; }
 judge() { timeout 300 python3 "$here/programs.py" judge "$M" "$notes" | tee -a "$work/verdicts"; return "${PIPESTATUS[0]}"; }
 
@@ -37,9 +22,8 @@ if [ -n "$LOCAL" ]; then
     new_disk local "$FS" "$M"
 else
     few_shards 64 --chunk 3
-    for name in "${servers[@]}"; do new_disk "$name" "$([[ $name = c* ]] && echo "$FS" || echo ext4)" "$D/$name/data" || break; done
-fi
-[ "$(findmnt -no SOURCE | grep -c /dev/loop)" -ge ${#disks[@]} ] || { echo "ok $test_name # skipped: no loop devices"; exit 0; }
+    new_server_disks
+fi || { echo "ok $test_name # skipped: no loop devices"; exit 0; }
 [ -n "$LOCAL" ] || { cluster_up; "$cairn" config set down_out 10m --cluster "$D" > /dev/null; }
 patterns() { python3 "$here/patterns.py" "$1" "$M" > "$work/patterns"; }
 check "the patterns are set up" patterns setup
