@@ -1,6 +1,6 @@
 #!/bin/bash
 # Cairn, MooseFS and GlusterFS side by side on this machine, with 2 copies each, and its local disk. Cairn has 3 metaservers.
-#   tests/bench/compare.sh [BUILD]      PEERS="moosefs gluster local" ROUNDS=1 SZ=1024 NF=2000 RT=5 PARTS="bulk mount day_two beside field" TREE=/usr/include
+#   tests/bench/compare.sh [BUILD]      PEERS="moosefs gluster local" ROUNDS=1 SZ=1024 NF=2000 RT=5 PARTS="bulk mount day_two beside field databases" TREE=/usr/include
 # Prints one line per figure and, at the end, a table of medians. Needs root; installs the peers' packages and
 # fio. Figures are worth comparing within one run only; the machine should do nothing else.
 set -u
@@ -114,7 +114,20 @@ part_field() {
         put_away
     done
 }
-for part in ${PARTS:-bulk mount day_two beside field}; do "part_$part"; done | tee "$work/figures"
+part_databases() {
+    [ -d /usr/lib/postgresql ] && command -v qemu-img > /dev/null ||
+        DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends postgresql qemu-utils > /dev/null || exit 1
+    chmod 755 "$work" # for the user postgres
+    for _ in $(seq "${ROUNDS:-1}"); do
+        up
+        mount_second || exit 1
+        "$here/databases.sh" cairn "$work/cairn-mnt" "$work/cairn-second"
+        umount_second
+        [[ $peers != *moosefs* ]] || "$here/databases.sh" moosefs "$work/moosefs/mnt" "$work/moosefs/second"
+        put_away
+    done
+}
+for part in ${PARTS:-bulk mount day_two beside field databases}; do "part_$part"; done | tee "$work/figures"
 [ "${PIPESTATUS[0]}" = 0 ] || exit 1
 python3 - "$work/figures" <<'P'
 import statistics, sys
