@@ -368,7 +368,8 @@ static enum flush_kind kind_of_close(struct client_file *f)
 
 /* Starts the flush of a new, private file, and returns true: close need not wait for it.
  * Not for a file without a name: it may be gone at the leader before its last commit, which would
- * be refused then. */
+ * be refused then. Not for a marked file: it may have no commit to fill its place, and the removal
+ * of the mark would wait behind that place. */
 static bool close_behind(struct client_handle *h)
 {
     struct client_file *f = h->file;
@@ -379,7 +380,7 @@ static bool close_behind(struct client_handle *h)
     bool is_flushing = f->place || !list_empty(&f->data->flushes);
     bool is_buffer_large =
         c->data->buffered_bytes > BEHIND_MAX || c->data->piece_count > BEHIND_PIECES_MAX;
-    if (has_error || is_flushing || is_buffer_large)
+    if (has_error || is_flushing || is_buffer_large || mark_may_exist(f))
         return false;
     if (gate_must_wait(f->data, CALL_FLUSH))
         return false; /* a write at the gate may need credit, whose request waits for the queue */

@@ -134,6 +134,23 @@ static void a_mark_ends_with_its_series(void)
     EXPECT(db[3].before.attr.mtime_ns == 1);
 }
 
+static void a_marked_new_file_closes_at_once(void)
+{
+    make_directory("new");
+    struct call *create = CALL(create, .inode = inode_of("new"), .name = "file",
+                               .flags = OPEN_WRITE | OPEN_EXCLUSIVE);
+    must_call(create);
+    struct database db = {.handle = create->handle, .file.data = xmalloc(1)};
+    EXPECT(sample_write(&db.file, db.handle, 0, FILE_BYTES) == 0);
+    for (unsigned i = 0; i < 12; i++) /* a look from another mount would end its privacy */
+        overwrite(&db);
+    world_sleep_us(500 * MS);
+    uint64_t begun_us = world_now_us();
+    sample_close(db.handle);
+    must_call(CALL(sync, .inode = create->inode));
+    EXPECT(world_now_us() - begun_us < 5 * SECOND);
+}
+
 /* ---- fallocate ---- */
 
 static int allocate(struct handle handle, enum client_fallocate_mode mode, uint64_t offset,
@@ -226,6 +243,7 @@ const struct drill mark_drills[] = {
     DRILL(a_restore_keeps_the_marks, 3, 1, 2),
     DRILL(a_series_of_fsyncs_spares_the_log, 3, 1, 2),
     DRILL(a_mark_ends_with_its_series, 3, 1, 2),
+    DRILL(a_marked_new_file_closes_at_once, 3, 1, 2),
     DRILL(zeros_beyond_the_end_need_no_entry, 3, 1, 2),
     DRILL(a_small_reservation_needs_no_entry, 3, 1, 2),
     DRILL(the_last_write_syncs_its_chunk, 3, 1, 2),
