@@ -147,7 +147,8 @@ static bool is_small_reservation(const struct resize *r)
     return has_chunks && !r->fd->is_commit_due && may_act_as_write(r);
 }
 
-/* Gives the file its new size and time. The reserved range within that size counts as written. */
+/* Gives the file its new size and time. The reserved range within that size counts as written.
+ * A reservation is no overwrite, so each sync commits it. */
 static void act_as_write(const struct resize *r)
 {
     struct client_handle writer = {
@@ -158,6 +159,8 @@ static void act_as_write(const struct resize *r)
     uint64_t from = r->reserve_end != 0 ? offset_clamp(r->reserve_from, 0, end) : end;
     CHECK(!delegs_was_lost(r->fd->f->c, r->fd->f->inode)); /* L16 */
     file_data_dirty(r->fd, &writer, from, end);
+    if (r->reserve_end != 0)
+        r->fd->f->dirty_has_grown = true;
 }
 
 bool resize_try_locally(struct resize *r)

@@ -160,6 +160,11 @@ static int allocate(struct handle handle, enum client_fallocate_mode mode, uint6
                                             .offset = offset, .size = size));
 }
 
+static int fdatasync_of(struct handle handle)
+{
+    return mount_call(site.clients[0], CALL(fsync, .handle = handle, .flags = 1));
+}
+
 static void append_zeros(struct sample *s, struct handle handle, uint64_t size)
 {
     EXPECT(allocate(handle, CLIENT_ZERO_RANGE, s->size, size) == 0);
@@ -205,6 +210,17 @@ static void a_small_reservation_needs_no_entry(void)
     EXPECT(sample_try(site.clients[1], &s) == 0);
 }
 
+static void a_sync_commits_a_small_reservation(void)
+{
+    struct database db = open_marked("d/file");
+    for (unsigned i = 1; i <= 2; i++) {
+        EXPECT(allocate(db.handle, CLIENT_ALLOCATE_KEEP_SIZE, i * FILE_BYTES, FILE_BYTES) == 0);
+        EXPECT((i == 1 ? sample_sync(db.handle) : fdatasync_of(db.handle)) == 0);
+        EXPECT(times_look(site.clients[0], db.file.inode).attr.blocks ==
+               (i + 1) * FILE_BYTES / BLOCK_SIZE);
+    }
+}
+
 /* ---- a sync on the last write ---- */
 
 static void cut_all_power(void)
@@ -213,11 +229,6 @@ static void cut_all_power(void)
         machine_cut_power(site.servers[i]);
     for (unsigned i = 0; i < site.server_count; i++)
         machine_return_power(site.servers[i]);
-}
-
-static int fdatasync_of(struct handle handle)
-{
-    return mount_call(site.clients[0], CALL(fsync, .handle = handle, .flags = 1));
 }
 
 static void the_last_write_syncs_its_chunk(void)
@@ -246,6 +257,7 @@ const struct drill mark_drills[] = {
     DRILL(a_marked_new_file_closes_at_once, 3, 1, 2),
     DRILL(zeros_beyond_the_end_need_no_entry, 3, 1, 2),
     DRILL(a_small_reservation_needs_no_entry, 3, 1, 2),
+    DRILL(a_sync_commits_a_small_reservation, 3, 1, 2),
     DRILL(the_last_write_syncs_its_chunk, 3, 1, 2),
     {NULL, NULL, {0}},
 };
