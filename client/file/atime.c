@@ -108,7 +108,7 @@ void client_note_read(struct client *c, uint64_t inode)
     const struct wire_attr *last = attr_cache_last(&c->cache, inode);
     /* Uncommitted writes may get an mtime after this read, so relatime cannot decide yet. But a
      * close that has returned before its commit (`is_promised`) has fixed the mtime. */
-    bool is_changing = f && f->dirty && !f->is_promised;
+    bool is_changing = f && f->dirty && !f->is_promised && !mark_is_idle(f);
     if (!last || !S_ISREG(last->mode) || is_changing || inode_is_snapped(inode) ||
         c->reads.times.count >= FILES_MAX)
         return;

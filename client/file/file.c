@@ -159,7 +159,7 @@ void file_overlay(struct client *c, struct wire_attr *attr)
 {
     const struct client_file *f = file_find(c, attr->inode);
     read_times_overlay(c, attr);
-    if (!f || !f->dirty)
+    if (!f || !f->dirty || mark_is_idle(f))
         return;
     if (f->dirty_end > attr->size)
         attr->size = f->dirty_end;

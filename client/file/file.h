@@ -157,6 +157,8 @@ void file_data_truncate(struct client_file *f, const struct client_caller *who, 
 bool mark_may_exist(const struct client_file *f);
 /* True if the file is dirty only for its mark, so that the end of the session loses no data. */
 bool mark_covers_all(const struct client_file *f);
+/* True if the file is marked, and all its writes are committed: the leader's attributes hold. */
+bool mark_is_idle(const struct client_file *f);
 
 /* ---- atime.c ---- */
 void read_times_init(struct client *c);

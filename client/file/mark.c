@@ -31,6 +31,11 @@ bool mark_covers_all(const struct client_file *f)
     return mark_may_exist(f) && f->data->mark.synced_count == f->data->write_count;
 }
 
+bool mark_is_idle(const struct client_file *f)
+{
+    return mark_may_exist(f) && f->data->committed_count == f->data->write_count;
+}
+
 static bool is_in_series(const struct file_mark *mark)
 {
     return loop_now_ms() < mark->synced_ms + SERIES_GAP_MS;

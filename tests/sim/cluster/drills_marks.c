@@ -151,6 +151,16 @@ static void a_marked_new_file_closes_at_once(void)
     EXPECT(world_now_us() - begun_us < 5 * SECOND);
 }
 
+static void a_marked_file_shows_the_time_of_another_host(void)
+{
+    struct database db = open_marked("d/file");
+    world_sleep_us(500 * MS);
+    struct call *set =
+        CALL(setattr, .inode = db.file.inode, .set = {.valid = SETATTR_MTIME, .mtime_ns = 1});
+    EXPECT(mount_call(site.clients[1], set) == 0);
+    EXPECT(times_look(site.clients[1], db.file.inode).attr.mtime_ns == 1); /* P3 */
+}
+
 /* ---- fallocate ---- */
 
 static int allocate(struct handle handle, enum client_fallocate_mode mode, uint64_t offset,
@@ -255,6 +265,7 @@ const struct drill mark_drills[] = {
     DRILL(a_series_of_fsyncs_spares_the_log, 3, 1, 2),
     DRILL(a_mark_ends_with_its_series, 3, 1, 2),
     DRILL(a_marked_new_file_closes_at_once, 3, 1, 2),
+    DRILL(a_marked_file_shows_the_time_of_another_host, 3, 1, 2),
     DRILL(zeros_beyond_the_end_need_no_entry, 3, 1, 2),
     DRILL(a_small_reservation_needs_no_entry, 3, 1, 2),
     DRILL(a_sync_commits_a_small_reservation, 3, 1, 2),

@@ -66,6 +66,12 @@ bool mark_may_exist(const struct client_file *f)
     return false;
 }
 
+bool mark_is_idle(const struct client_file *f)
+{
+    (void)f;
+    return false;
+}
+
 void mark_confirm(struct file_data *fd)
 {
     (void)fd;
