@@ -65,11 +65,13 @@ bool mark_put(struct op *o, const struct wire_caller *caller, uint64_t inode)
 }
 
 /* data_version stays: the next writer compares it with the last expiry of a session, to learn that
- * a dead writer may have left bytes beyond the end (D40). */
+ * a dead writer may have left bytes beyond the end (D40). The writer's key is not known any more,
+ * so the set-id bits go, as in the commit of a key with --as (S38). */
 static void stamp(struct op *o, struct inode *i)
 {
     inode_changed(o, i);
     i->mtime_ns = i->ctime_ns;
+    i->mode &= ~set_id_rights(i, &(struct wire_caller){.uid = 0});
     capability_drop(o, i);
     inode_put(o->fs, i);
 }

@@ -303,7 +303,9 @@ static void a_mark_ends_only_on_request(void)
     CU_ASSERT_EQUAL(APPLY(&m, meta_unmark, ROOT, file), 0);
     CU_ASSERT(mark_count() == 0 && inode_now().mtime_ns == 1);
     CU_ASSERT(mark(file));
+    CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, ROOT, file, .valid = SETATTR_MODE, .mode = 06755), 0);
     CU_ASSERT_EQUAL(APPLY(&m, meta_unmark, ROOT, file, .stamps = 1), 0);
+    CU_ASSERT_EQUAL(inode_now().mode, S_IFREG | 0755); /* S38 */
     CU_ASSERT(mark_count() == 0 && inode_now().mtime_ns == inode_now().ctime_ns);
     for (unsigned i = 0; i <= MARKS_MAX; i++) { /* P8 */
         char name[16];
