@@ -20,7 +20,8 @@
  *
  * Two kinds of fallocate count as writes of no bytes: they only make the file dirty, and the next
  * flush commits them. Zeros beyond the end need none of the steps. A small reservation in existing
- * chunks commits nothing in steps 1 and 4, but still has its space on all replicas when it ends.
+ * chunks that keeps the size commits nothing in steps 1 and 4, but still has its space on all
+ * replicas when it ends.
  *
  * `r->status` has the first error. `at_leader` is set while a request to the leader is under way.
  * Such a request cannot be cancelled, so its callback frees a resize that was abandoned
@@ -136,15 +137,16 @@ static bool may_act_as_write(const struct resize *r)
     return client_is_mount(f->c) && !has_failed_write && !resize_meets_old_bytes(f, r->size);
 }
 
-/* A new chunk needs the commit, which keeps it from counting as dead. A range of WINDOW_SIZE lies
- * in at most two chunks. */
+/* A new chunk needs the commit, which keeps it from counting as dead. So does a new size, which
+ * other hosts must see at once (P3). A range of WINDOW_SIZE lies in at most two chunks. */
 static bool is_small_reservation(const struct resize *r)
 {
     if (r->reserve_end == 0 || r->reserve_end - r->reserve_from > WINDOW_SIZE)
         return false;
     bool has_chunks =
         file_locate(r->f, r->reserve_from).exists && file_locate(r->f, r->reserve_end - 1).exists;
-    return has_chunks && !r->fd->is_commit_due && may_act_as_write(r);
+    bool keeps_size = r->size <= r->f->attr.size;
+    return has_chunks && keeps_size && !r->fd->is_commit_due && may_act_as_write(r);
 }
 
 /* Gives the file its new size and time. The reserved range within that size counts as written.

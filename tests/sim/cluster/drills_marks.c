@@ -231,6 +231,14 @@ static void a_sync_commits_a_small_reservation(void)
     }
 }
 
+static void other_hosts_see_the_size_of_a_reservation(void)
+{
+    struct sample s = sample_create("d/file", BLOCK_SIZE);
+    struct handle handle = sample_open(&s, OPEN_READ | OPEN_WRITE);
+    EXPECT(allocate(handle, CLIENT_ALLOCATE, 0, FILE_BYTES) == 0);
+    EXPECT(times_look(site.clients[0], s.inode).attr.size == FILE_BYTES); /* P3 */
+}
+
 /* ---- a sync on the last write ---- */
 
 static void cut_all_power(void)
@@ -269,6 +277,7 @@ const struct drill mark_drills[] = {
     DRILL(zeros_beyond_the_end_need_no_entry, 3, 1, 2),
     DRILL(a_small_reservation_needs_no_entry, 3, 1, 2),
     DRILL(a_sync_commits_a_small_reservation, 3, 1, 2),
+    DRILL(other_hosts_see_the_size_of_a_reservation, 3, 1, 2),
     DRILL(the_last_write_syncs_its_chunk, 3, 1, 2),
     {NULL, NULL, {0}},
 };
