@@ -47,11 +47,9 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/file/file.c %D%/file/file.h \
     %D%/file/flush.c \
     %D%/file/flush.h \
-    %D%/file/flush_sync.c \
     %D%/file/gate.c \
     %D%/file/growth.c \
     %D%/file/map_load.c %D%/file/map_load.h \
-    %D%/file/mark.c \
     %D%/file/page_cache.c \
     %D%/file/pause_driver.c %D%/file/pause_driver.h \
     %D%/file/read.c \
@@ -63,12 +61,14 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/file/clone.c \
     %D%/file/cow.c \
     %D%/file/seek.c \
-    %D%/file/sync_all.c \
-    %D%/file/unsynced.c \
+    %D%/file/sync/flush_sync.c \
+    %D%/file/sync/mark.c \
+    %D%/file/sync/sync_all.c \
+    %D%/file/sync/unflushed.c \
+    %D%/file/sync/unsynced.c \
     %D%/file/write.c \
     %D%/file/write_buf.c \
     %D%/file/write_send.c \
-    %D%/file/unflushed.c \
     %D%/ops/lock.c \
     %D%/ops/lock_deleg.c %D%/ops/lock_deleg.h \
     %D%/ops/names.c %D%/api/names.h \

@@ -402,7 +402,7 @@ void client_append(struct client_handle *h, struct client_append *append, struct
 void client_flush(struct client_handle *h, client_done_fn *done, void *arg);
 /* fsync(2). Waits until the earlier writes are on stable storage on all replicas, and for all that
  * client_sync waits for (P1). Reports each error of the file once per handle. In a series of
- * overwrites, other clients get the mtime 100 ms later (client/file/mark.c). */
+ * overwrites, other clients get the mtime 100 ms later (client/file/sync/mark.c). */
 void client_fsync(struct client_handle *h, client_done_fn *done, void *arg);
 /* fdatasync(2). Like client_fsync, but sends no commit after mere overwrites. mtime and the block
  * count follow within 5 s, or at close. */

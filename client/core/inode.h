@@ -37,7 +37,7 @@ struct client_inode {
     uint64_t number;
     struct client_file *file;    /* file/file.c; NULL while the file is not in use */
     struct file_deleg *deleg;    /* file/deleg_driver.c; or NULL */
-    struct inode_writes *writes; /* file/unsynced.c; or NULL */
+    struct inode_writes *writes; /* file/sync/unsynced.c; or NULL */
     struct tail *tail;           /* core/tail.c; or NULL */
     struct chunk_map map;
     uint64_t writable_epoch; /* see file_note_writable */

@@ -8,7 +8,7 @@
  * tables its maybe-lost writes went to, and their forgot sum at that time. loss_bits_settle then
  * finds one of two outcomes. If the sum has changed, all maybe-lost bits of the group become
  * losses. If the servers have flushed the writes first, the bits are cleared. The client tracks
- * these flushes in numbered *rounds* (client/file/unsynced.c). */
+ * these flushes in numbered *rounds* (client/file/sync/unsynced.c). */
 #include "client/core/loss_bits.h"
 
 #include <stdlib.h>

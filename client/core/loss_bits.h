@@ -31,7 +31,7 @@ bool loss_bits_may_have_moved(const struct client *c, uint64_t inode, uint8_t la
 /* A sync of the file has succeeded, or it is empty. */
 void loss_bits_clear_maybe_lost(struct client *c, uint64_t inode);
 /* Turns each maybe-lost mark into a loss if its shard table has lost writes since. Ends the others
- * of rounds below `flushed_round` (client/file/unsynced.c). Visits all records. */
+ * of rounds below `flushed_round` (client/file/sync/unsynced.c). Visits all records. */
 void loss_bits_settle(struct client *c, uint64_t flushed_round);
 
 #endif

@@ -7,12 +7,9 @@
  *   write_buf.c   unsent data by 1 MiB windows: pieces that never overlap
  *   write_send.c  pieces -> requests, limits in flight, replies
  *   flush.c       flush and fsync
- *   flush_sync.c  their syncs of chunks
  *   commit.c      gives the leader size, time and new chunks
  *   map_load.c    gets the chunk map from the leader
  *   growth.c      growth that is not stable yet: synced before its commit, or taken back
- *   unflushed.c   growth that is committed before it is stable
- *   mark.c        spares the commits of a series of fsyncs
  *   rewrite.c     a file that is truncated and written again is synced when it is closed
  *   resize.c      truncate, fallocate
  *   reserve.c     disk space for fallocate
@@ -21,6 +18,11 @@
  *   read.c        a read from buffered pieces, holes and fetches
  *   read_ahead.c  fetches from chunkservers, sequential detection, the cache of fetched data
  *   seek.c        where data and holes are
+ *
+ * In sync/:
+ *   flush_sync.c  their syncs of chunks
+ *   unflushed.c   growth that is committed before it is stable
+ *   mark.c        spares the commits of a series of fsyncs
  *   unsynced.c    chunks of closed files that are not stable yet
  *   sync_all.c    syncs all files that have such chunks, as for an unmount
  *

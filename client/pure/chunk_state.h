@@ -28,8 +28,8 @@ struct chunk_state {
     bool is_growing;     /* unsynced writes have made it longer, and no commit has said so */
     uint32_t grown_from; /* is_growing: its length before them */
     uint64_t grown_epoch; /* and the shard's epoch of the first */
-    /* The same three for what a commit must report as unsynced (client/file/unflushed.c). They last
-     * until a sync or the commit has succeeded. */
+    /* The same three for what a commit must report as unsynced (client/file/sync/unflushed.c). They
+     * last until a sync or the commit has succeeded. */
     bool is_unflushed;
     uint32_t unflushed_from;
     uint64_t unflushed_epoch;
