@@ -281,9 +281,17 @@ static bool invalidate_attr(struct client *c, uint64_t inode)
     bool may_be_read = file_find(c, inode) && client_has_deleg(c, inode);
     if (may_be_read || !c->attr_hooks.invalidate(c->attr_hooks.arg, inode))
         return false;
-    attr_cache_copy_dropped(&c->cache, inode);
+    attr_cache_copy_dropping(&c->cache, inode);
     client_attr_replaced(c, inode);
     return true;
+}
+
+void client_attr_invalidated(struct client *c, uint64_t inode)
+{
+    attr_cache_copy_dropped(&c->cache, inode, client_lease_ms());
+    client_attr_replaced(c, inode);
+    if (c->cache.dropping == 0)
+        session_hurry(c);
 }
 
 /* Ends a metadata lease. Runs again each time that the leader repeats the recall. */
@@ -299,13 +307,15 @@ static enum recall_state recall_lease(struct client *c, const struct rec_recall 
         return await_expiry(c, recall->inode, now_ms);
     if (copy == ATTR_COPY_ENTRIES)
         return RECALL_LEAVES_ENTRIES;
+    if (copy == ATTR_COPY_DROPPING)
+        return RECALL_WAITS;
     if (!c->attr_hooks.has_taken(c->attr_hooks.arg, recall->inode)) {
         attr_cache_recall_is_late(&c->cache, recall->inode, now_ms);
         return RECALL_WAITS;
     }
     if (!invalidate_attr(c, recall->inode))
         return await_expiry(c, recall->inode, now_ms);
-    return RECALL_LEAVES_ENTRIES;
+    return RECALL_WAITS;
 }
 
 /* Handles the lease number and the recalls of a keep-alive's reply, and renews the leases.
@@ -348,6 +358,8 @@ static void hear_leases(struct client *c, const struct msg_session_alive_r *r)
         }
     }
     s->recalls_heard = r->recall_count;
+    /* A late invalidation could make the kernel discard the result of a later change. */
+    s->recalls_wait = s->recalls_wait || c->cache.dropping > 0;
     if (s->recalls_wait)
         return;
     s->reclaim_wanted = s->reclaim_wanted || r->leased != s->leased;

@@ -362,12 +362,22 @@ static bool has_taken_attr(void *arg, uint64_t inode)
     return replies_are_taken(&m->replies, inode, loop_now_ms());
 }
 
-/* It runs on the loop, and not in the notifier, so that no reply comes between has_taken_attr and
- * the invalidation. */
+static void on_attr_invalidated(void *arg, uint64_t inode, int status)
+{
+    struct mount *m = arg;
+    if (status != 0)
+        return;
+    client_attr_invalidated(m->client, inode);
+}
+
 static bool invalidate_attr(void *arg, uint64_t inode)
 {
     struct mount *m = arg;
-    return !m->ended && protocol_inval_attr(fuse_session_fd(m->session), inode);
+    if (m->ended)
+        return false;
+    invalidate_attributes(m->invalidations, inode,
+                          (struct invalidate_wait){.done = on_attr_invalidated, .arg = m});
+    return true;
 }
 
 static void crash(void *arg, int status)

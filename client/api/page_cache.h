@@ -47,11 +47,14 @@ unsigned client_valid_name_ms(struct client *c, uint64_t parent, struct slice na
 struct client_attr_hooks {
     /* True if the kernel has acted on each reply that has shown these attributes. */
     bool (*has_taken)(void *arg, uint64_t inode);
-    /* Invalidates the attributes. False if the kernel may still have them. */
+    /* Starts to invalidate the attributes; client_attr_invalidated follows. False if it cannot. */
     bool (*invalidate)(void *arg, uint64_t inode);
     void *arg;
 };
 void client_on_attr_recall(struct client *c, struct client_attr_hooks hooks);
+/* Reports that the kernel has dropped them. Until then no reply may be cached, and no recall of a
+ * lease is complete. */
+void client_attr_invalidated(struct client *c, uint64_t inode);
 /* Reports a change of the inode's permissions whose reply does not tell them to the kernel. */
 void client_attr_outdated(struct client *c, uint64_t inode);
 

@@ -220,6 +220,8 @@ enum attr_copy attr_cache_recall_narrow(struct attr_cache *cache, const struct r
         return ATTR_COPY_EXPIRES;
     end_lease(cache, e, now_ms);
     e->backoff_ms = now_ms + (e->backoff_ms > now_ms + COPY_MS ? ATTR_BACKOFF_MS : COPY_MS);
+    if (e->is_dropping)
+        return ATTR_COPY_DROPPING;
     if (now_ms >= e->shown_ms)
         return ATTR_COPY_NONE;
     if (is_shown_absent(cache, recall, now_ms))
@@ -236,11 +238,23 @@ void attr_cache_recall_is_late(struct attr_cache *cache, uint64_t inode, uint64_
         (void)attr_cache_recall(cache, inode, now_ms);
 }
 
-void attr_cache_copy_dropped(struct attr_cache *cache, uint64_t inode)
+void attr_cache_copy_dropping(struct attr_cache *cache, uint64_t inode)
+{
+    cache->dropping++;
+    attr_entry_get(cache, inode)->is_dropping = true;
+}
+
+void attr_cache_copy_dropped(struct attr_cache *cache, uint64_t inode, uint64_t now_ms)
 {
     struct attr_entry *e = attr_entry_find(cache, inode);
-    if (e)
-        e->attr_shown_ms = 0;
+    CHECK(cache->dropping > 0);
+    cache->dropping--;
+    if (!e)
+        return;
+    e->is_dropping = false;
+    e->attr_shown_ms = 0;
+    if (e->backoff_ms < now_ms + COPY_MS)
+        e->backoff_ms = now_ms + COPY_MS;
 }
 
 void attr_cache_copy_outdated(struct attr_cache *cache, uint64_t inode)
@@ -252,7 +266,8 @@ void attr_cache_copy_outdated(struct attr_cache *cache, uint64_t inode)
 
 static bool may_show(const struct attr_cache *cache, const struct attr_entry *e, uint64_t now_ms)
 {
-    return e && now_ms >= cache->backoff_ms && now_ms >= e->backoff_ms;
+    bool is_paused = cache->dropping > 0 || now_ms < cache->backoff_ms;
+    return e && !is_paused && now_ms >= e->backoff_ms;
 }
 
 bool attr_cache_show(struct attr_cache *cache, uint64_t parent, uint64_t inode, uint64_t now_ms)

@@ -37,6 +37,7 @@ struct attr_cache {
     uint64_t ended;    /* all leases up to this number have ended */
     uint64_t shown_ms, dropped_ms; /* the latest shown_ms of all entries; of removed entries */
     uint64_t backoff_ms;           /* nothing is shown before this time */
+    unsigned dropping;             /* invalidations of attributes that are under way */
     struct absent_name *absent;    /* ATTR_ABSENT_SLOTS shown negative entries; owned, or NULL */
     struct map attrs, names;
     struct list attrs_used, names_used; /* most recently used first */
@@ -57,17 +58,20 @@ uint64_t attr_cache_recall_all(struct attr_cache *cache, uint64_t now_ms);
 /* What the kernel may cache under the lease of an inode. */
 enum attr_copy {
     ATTR_COPY_NONE,
-    ATTR_COPY_ENTRIES, /* only entries that the change leaves true */
-    ATTR_COPY_CURRENT, /* also the attributes, which may be invalidated */
-    ATTR_COPY_EXPIRES, /* something that can only expire */
+    ATTR_COPY_ENTRIES,  /* only entries that the change leaves true */
+    ATTR_COPY_CURRENT,  /* also the attributes, which may be invalidated */
+    ATTR_COPY_DROPPING, /* also the attributes, whose invalidation is under way */
+    ATTR_COPY_EXPIRES,  /* something that can only expire */
 };
 /* Ends the lease for a narrow recall (struct rec_recall). */
 enum attr_copy attr_cache_recall_narrow(struct attr_cache *cache, const struct rec_recall *recall,
                                         uint64_t now_ms);
 /* Records that this narrow recall must wait for a thread. */
 void attr_cache_recall_is_late(struct attr_cache *cache, uint64_t inode, uint64_t now_ms);
-/* Records that the kernel has dropped the inode's attributes. */
-void attr_cache_copy_dropped(struct attr_cache *cache, uint64_t inode);
+/* Record the start and the end of an invalidation of the inode's attributes. Nothing is shown in
+ * between, because the invalidation could overtake that reply. */
+void attr_cache_copy_dropping(struct attr_cache *cache, uint64_t inode);
+void attr_cache_copy_dropped(struct attr_cache *cache, uint64_t inode, uint64_t now_ms);
 /* Records that the kernel may have old permissions, until the inode is shown again. */
 void attr_cache_copy_outdated(struct attr_cache *cache, uint64_t inode);
 

@@ -20,6 +20,7 @@ struct attr_entry {
     uint64_t shown_ms;      /* until then the kernel may cache the inode, or an entry of or in it */
     uint64_t attr_shown_ms; /* the same for the attributes alone */
     bool must_expire;       /* the kernel may have old permissions (L77) */
+    bool is_dropping;       /* an invalidation of the attributes is under way */
     uint64_t recalled_ms;   /* when a recall last ended a lease; 0 = never */
     uint64_t backoff_ms;    /* the inode is not shown before this time */
     /* Under this lease: the lookups that the leader has served, and the prefetches. */

@@ -247,6 +247,14 @@ void invalidate_inode(struct invalidations *n, uint64_t inode)
     send_unsent(n);
 }
 
+void invalidate_attributes(struct invalidations *n, uint64_t inode, struct invalidate_wait wait)
+{
+    struct pending *p = add(n, NOTICE_ATTR, inode);
+    p->notice.is_urgent = true;
+    wait_begin(p, wait);
+    send_unsent(n);
+}
+
 static struct pending *add_size(struct invalidations *n, uint64_t inode, uint64_t size)
 {
     CHECK(size > 0);

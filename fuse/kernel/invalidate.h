@@ -1,7 +1,7 @@
 /* The mount's pending invalidations of the kernel's caches. The notifier carries them out
  * (notifier.h). This file keeps each one until then, with its callback and its time limit, so no
  * caller needs a list or a timer. Those of one inode end in order, but for
- * invalidate_size_at_once. On the loop. */
+ * those that say otherwise. On the loop. */
 #ifndef CAIRN_FUSE_KERNEL_INVALIDATE_H
 #define CAIRN_FUSE_KERNEL_INVALIDATE_H
 
@@ -46,6 +46,8 @@ void invalidate_ranges(struct invalidations *n, uint64_t inode, const struct del
                        unsigned count, struct invalidate_wait wait);
 /* Drops the attributes and all pages. */
 void invalidate_inode(struct invalidations *n, uint64_t inode);
+/* Drops only the attributes. It overtakes the inode's other invalidations. */
+void invalidate_attributes(struct invalidations *n, uint64_t inode, struct invalidate_wait wait);
 /* Raises the kernel's size of the file to `size` bytes, more than 0. No page changes. */
 void invalidate_size(struct invalidations *n, uint64_t inode, uint64_t size,
                      struct invalidate_wait wait);

@@ -213,7 +213,8 @@ static struct queued *take(struct worker *w)
         n->taken++;
         w->inode = q->notice.inode;
         w->pushes_size = q->notice.kind == NOTICE_SIZE;
-        w->urgent_id = q->notice.is_urgent ? q->notice.id : 0;
+        bool may_return_early = q->notice.is_urgent && q->notice.kind != NOTICE_ATTR;
+        w->urgent_id = may_return_early ? q->notice.id : 0;
         wake_worker(n);
     } else {
         list_remove(&w->node);
@@ -236,6 +237,9 @@ static void tell_kernel(const struct notice *notice)
         protocol_inval_entry(DEVICE_FD, notice->parent, notice->name);
         return;
     case NOTICE_END_SIZES:
+        return;
+    case NOTICE_ATTR:
+        protocol_inval_inode(DEVICE_FD, notice->inode, -1, 0);
         return;
     case NOTICE_MARK:
         protocol_mark(DEVICE_FD, notice->inode, notice->marker);

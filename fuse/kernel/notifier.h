@@ -24,6 +24,7 @@ enum notice_kind {
     NOTICE_SIZE,      /* the file has at least `offset` + `size` bytes */
     NOTICE_NAME,      /* `name` in `parent` */
     NOTICE_END_SIZES, /* each earlier NOTICE_SIZE beyond `size` has taken effect, or never will */
+    NOTICE_ATTR,      /* only the attributes */
     NOTICE_MARK,      /* the kernel queues `marker` (barrier.h) */
 };
 
@@ -34,7 +35,8 @@ struct notice {
     bool may_merge; /* all pages, and no request waits for it */
     /* A NOTICE_SIZE whose page may be locked until the mount has the id back. The kernel takes the
      * size first, so the id returns as soon as the thread sleeps. It then returns twice.
-     * A NOTICE_MARK is urgent, too: it must not wait behind a notice that its barrier holds up. */
+     * A NOTICE_MARK is urgent, too: it must not wait behind a notice that its barrier holds up.
+     * A NOTICE_ATTR is urgent, but its id returns only when the kernel has acted. */
     bool is_urgent;
     char name[NAME_LENGTH_MAX + 1];
 };

@@ -102,21 +102,12 @@ int protocol_clone_device(int fd)
 }
 
 /* An inode that the kernel does not know is an error that means: nothing to do. */
-/* Returns an errno value. */
-static int notify(int fd, int code, struct iovec body, struct iovec tail)
+static void notify(int fd, int code, struct iovec body, struct iovec tail)
 {
     struct fuse_out_header header = {.len = (uint32_t)(sizeof header + body.iov_len + tail.iov_len),
                                      .error = code};
     const struct iovec parts[] = {{&header, sizeof header}, body, tail};
-    return writev(fd, parts, 3) < 0 ? errno : 0;
-}
-
-bool protocol_inval_attr(int fd, uint64_t inode)
-{
-    struct fuse_notify_inval_inode_out inval = {.ino = inode, .off = -1};
-    int error = notify(fd, FUSE_NOTIFY_INVAL_INODE, (struct iovec){&inval, sizeof inval},
-                       (struct iovec){0});
-    return error == 0 || error == ENOENT;
+    (void)!writev(fd, parts, 3);
 }
 
 void protocol_inval_inode(int fd, uint64_t inode, off_t offset, off_t size)

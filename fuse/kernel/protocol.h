@@ -55,10 +55,6 @@ size_t protocol_translate(uint8_t *request, size_t size, bool long_setxattr);
 bool protocol_write_kills_setid(const uint8_t *request, size_t size);
 bool protocol_setattr_kills_setid(const uint8_t *request, size_t size);
 
-/* Invalidates the inode's attributes. True if the kernel has done so, or does not have the inode.
- * It locks no page and no directory for that, so the loop may call this. */
-bool protocol_inval_attr(int fd, uint64_t inode);
-
 /* The flags of open(2) in an OPEN or a READ; else 0. */
 uint32_t protocol_open_flags(const uint8_t *request, size_t size);
 /* True for a WRITE of a page that is dirty through a mapping. */
@@ -82,7 +78,8 @@ bool protocol_takes_lock(const uint8_t *request, size_t size, uint64_t *ret_owne
  * close fails only the requests that were read from it; the last close ends the connection. */
 int protocol_clone_device(int fd);
 
-/* For the notifier only: these wait for locks of the kernel. `fd` is the device. */
+/* For the notifier only: each of these can wait for a lock of the kernel, if only behind an
+ * unmount (L80). `fd` is the device. */
 /* Drops the attributes, and the pages of that range. Offset -1: no page; size 0: to the end. */
 void protocol_inval_inode(int fd, uint64_t inode, off_t offset, off_t size);
 /* Drops the directory entry. */

@@ -769,6 +769,37 @@ def names_after_a_look(here, there):
     after_a_look(here, there, create, move, give_away)
 
 
+def notifier_of(mount):
+    return int(subprocess.check_output(["pgrep", "-f", f"^cairn-notifier {mount}$"]))
+
+
+def only_the_notifier_notifies(here, there):
+    """L80: the mount itself sends no notification, so a recall waits for a stopped notifier. The mount goes on serving."""
+    def create(mine, other):
+        notifier = notifier_of(os.path.dirname(here))
+        change = threading.Thread(target=os.mkdir, args=(f"{other}/new",))
+        os.kill(notifier, signal.SIGSTOP)
+        try:
+            await_kernel_cache(mine)
+            change.start()
+            while change.is_alive() and "u_seq" not in subprocess.getoutput(f"ss -xp | grep -E 'ESTAB +[1-9].*pid={notifier},'"):
+                os.statvfs(mine)
+            has_waited.append(change.is_alive())
+        finally:
+            os.kill(notifier, signal.SIGCONT)
+        change.join()
+        equal(attributes(mine), attributes(other))
+
+    has_waited = []
+    os.mkdir(there)
+    for attempt in range(5):  # on a busy host the attributes may expire first
+        os.mkdir(f"{there}/{attempt}")
+        create(f"{here}/{attempt}", f"{there}/{attempt}")
+        if has_waited[-1]:
+            return
+    sys.exit("no recall has waited for the notifier")
+
+
 CASES = {case.__name__: case for case in (appends, synced_appends, long_appends, appends_in_turn, reader_has_it_open,
                                           cut_by_the_other, cut_under_a_long_read, cut_before_several_readers,
                                           cut_under_a_busy_reader, cut_before_a_lock, mapped, mapped_and_read_beside, last_byte_mapped,
@@ -782,7 +813,8 @@ CASES = {case.__name__: case for case in (appends, synced_appends, long_appends,
                                           direct_beside_a_mapping,
                                           busy_mappers,
                                           privileges_from_the_other,
-                                          holes_of_a_mapping, stat_during_an_append, changed_after_a_look, names_after_a_look)}
+                                          holes_of_a_mapping, stat_during_an_append, changed_after_a_look, names_after_a_look,
+                                          only_the_notifier_notifies)}
 
 if __name__ == "__main__" and len(sys.argv) == 1:
     print("\n".join(CASES))

@@ -358,6 +358,8 @@ static void gives_back_what_was_leased(void)
 static struct {
     uint64_t taken_ms;       /* it has not taken its replies before this time */
     uint64_t invalidated_ms; /* 0 = never */
+    uint64_t delay_ms;       /* of an invalidation */
+    uint64_t inode;          /* whose invalidation is under way; 0 = none */
 } kernel;
 
 static bool has_taken(void *arg, uint64_t inode)
@@ -368,7 +370,9 @@ static bool has_taken(void *arg, uint64_t inode)
 
 static bool invalidate(void *arg, uint64_t inode)
 {
-    (void)arg, (void)inode;
+    (void)arg;
+    CU_ASSERT_EQUAL(kernel.inode, 0);
+    kernel.inode = inode;
     kernel.invalidated_ms = client_lease_ms();
     return true;
 }
@@ -381,7 +385,7 @@ static uint64_t show_new_dir(const char *name)
     while (fx_getattr(dir) == 0 && client_valid_ms(fx.client, 0, dir) == 0)
         fx_sleep_ms(50);
     CU_ASSERT_EQUAL(client_valid_absent_ms(fx.client, dir, slice_str("missing")), ATTR_SHOWN_MS);
-    kernel.invalidated_ms = kernel.taken_ms = 0;
+    kernel.invalidated_ms = kernel.taken_ms = kernel.delay_ms = 0;
     return dir;
 }
 
@@ -390,8 +394,17 @@ static bool narrow_recall_expires(uint64_t dir, const char *name)
 {
     uint64_t began_ms = client_lease_ms();
     fake_meta_recall_narrow(fx.meta, dir, name);
-    while (fx.meta->recalls_done != fx.meta->recall_count)
+    while (fx.meta->recalls_done != fx.meta->recall_count) {
         fx_sleep_ms(1);
+        if (kernel.inode == 0)
+            continue;
+        CU_ASSERT_EQUAL(client_valid_ms(fx.client, 0, ROOT_INODE), 0);
+        if (client_lease_ms() >= kernel.invalidated_ms + kernel.delay_ms) {
+            client_attr_invalidated(fx.client, kernel.inode);
+            kernel.inode = 0;
+        }
+    }
+    CU_ASSERT_EQUAL(kernel.inode, 0);
     return client_lease_ms() >= began_ms + ATTR_SHOWN_MS + ATTR_LATE_MS / 2;
 }
 
@@ -418,6 +431,11 @@ static void narrow_recalls_invalidate(void)
     client_attr_outdated(fx.client, dir);
     CU_ASSERT_TRUE(narrow_recall_expires(dir, "new"));
     CU_ASSERT_EQUAL(kernel.invalidated_ms, 0);
+
+    dir = show_new_dir("d"); /* L80: the notifier is slow */
+    CU_ASSERT_EQUAL(fx_getattr(ROOT_INODE), 0);
+    kernel.delay_ms = 1000;
+    CU_ASSERT_TRUE(narrow_recall_expires(dir, "new"));
 }
 
 /* Others may see a change before we are answered, and one that is never answered may have happened:
