@@ -526,13 +526,16 @@ void client_attr_outdated(struct client *c, uint64_t inode)
     attr_cache_copy_outdated(&c->cache, inode);
 }
 
-unsigned client_valid_name_ms(struct client *c, uint64_t parent, struct slice name, uint64_t inode)
+bool client_knows_name(struct client *c, uint64_t parent, struct slice name, uint64_t inode)
 {
     uint64_t now_inode = 0;
-    bool is_known =
-        attr_cache_name(&c->cache, parent, name, client_lease_ms(), &now_inode) == NAME_KNOWN &&
-        now_inode == inode;
-    return is_known ? client_valid_ms(c, parent, inode) : 0;
+    return attr_cache_name(&c->cache, parent, name, client_lease_ms(), &now_inode) == NAME_KNOWN &&
+           now_inode == inode;
+}
+
+unsigned client_valid_name_ms(struct client *c, uint64_t parent, struct slice name, uint64_t inode)
+{
+    return client_knows_name(c, parent, name, inode) ? client_valid_ms(c, parent, inode) : 0;
 }
 
 /* Replaces `attr` by the newest version that the client knows, with its uncommitted writes. */

@@ -39,6 +39,8 @@ void client_return_deleg(struct client *c, uint64_t inode);
 unsigned client_valid_ms(struct client *c, uint64_t parent, uint64_t inode);
 /* The same for a negative entry. */
 unsigned client_valid_absent_ms(struct client *c, uint64_t parent, struct slice name);
+/* True if a lease proves that this name leads to `inode` now. */
+bool client_knows_name(struct client *c, uint64_t parent, struct slice name, uint64_t inode);
 /* Like client_valid_ms, for an entry of a listing that was fetched earlier. */
 unsigned client_valid_name_ms(struct client *c, uint64_t parent, struct slice name, uint64_t inode);
 

@@ -8,6 +8,8 @@
  * Entries come with their attributes, which saves a lookup for each stat that follows. In a huge
  * directory these would expire before a program that lists first could use them. So they stop after
  * DIRECTORY_FULL_ENTRIES, and resume when a lookup shows that the program does not list first.
+ * The kernel links each such entry, even with a timeout of 0, and moves a directory there. So an
+ * entry of a kept batch has attributes only while a lease confirms its name (L81).
  *
  * The fsync of a directory waits for the write-behind queue and for the data of closed files, and
  * reports their loss. The fsync of the root syncs the whole mount. */
@@ -28,12 +30,15 @@
 #include "fuse/ops/removers.h"
 #include "fuse/ops/write_backs.h"
 
+enum batch_age { BATCH_FRESH, BATCH_KEPT };
+
 /* A reply being filled. */
 struct filling {
     fuse_req_t req;
     char *at;
     size_t left;
     bool plus;
+    enum batch_age age;
 };
 
 static bool add(struct filling *f, const char *name, const struct fuse_entry_param *entry,
@@ -78,6 +83,13 @@ static struct fuse_entry_param full_entry(fuse_req_t req, const struct directory
     return request_entry(m, &attr, request_note_shown(req, attr.inode, valid_ms));
 }
 
+static bool is_current(const struct filling *f, const struct directory *d,
+                       const struct client_dirent *e)
+{
+    return f->age == BATCH_FRESH ||
+           client_knows_name(request_mount(f->req)->client, d->inode, e->name, e->attr.inode);
+}
+
 static void add_entries(struct filling *f, struct directory *d, unsigned index)
 {
     struct mount *m = request_mount(f->req);
@@ -89,7 +101,8 @@ static void add_entries(struct filling *f, struct directory *d, unsigned index)
         memcpy(name, e->name.data, e->name.size);
         name[e->name.size] = 0;
         struct fuse_entry_param entry = {.attr = request_stat(m, &e->attr)};
-        if (f->plus && d->full_count < DIRECTORY_FULL_ENTRIES && fits(f, name)) {
+        bool wants_attr = f->plus && d->full_count < DIRECTORY_FULL_ENTRIES;
+        if (wants_attr && fits(f, name) && is_current(f, d, e)) {
             entry = full_entry(f->req, d, e, name);
             d->full_count++;
         }
@@ -103,7 +116,7 @@ static uint64_t cookie_of(uint64_t offset)
     return offset <= DIRECTORY_DOTS ? 0 : offset - DIRECTORY_DOTS;
 }
 
-static void reply(struct request *r, unsigned index)
+static void reply(struct request *r, unsigned index, enum batch_age age)
 {
     struct directory *d = r->directory;
     uint64_t offset = r->offset;
@@ -113,7 +126,7 @@ static void reply(struct request *r, unsigned index)
     if (!req)
         return;
     char *space = xmalloc(size);
-    struct filling f = {.req = req, .at = space, .left = size, .plus = plus};
+    struct filling f = {.req = req, .at = space, .left = size, .plus = plus, .age = age};
     if (add_dots(&f, d, offset))
         add_entries(&f, d, index);
     fuse_reply_buf(req, space, size - f.left);
@@ -132,7 +145,7 @@ static void on_entries(void *arg, int status, const struct client_dirent *entrie
     if (r->req) {
         directory_put(r->directory, cookie_of(r->offset), entries, count, end,
                       loop_now_ms() + DIRECTORY_BATCH_MS);
-        reply(r, 0);
+        reply(r, 0, BATCH_FRESH);
     } else {
         request_end(r);
     }
@@ -157,7 +170,7 @@ static void read_directory(fuse_req_t req, size_t size, off_t offset, struct fus
     uint64_t name_changes = client_name_changes(m->client, d->inode);
     if (offset > DIRECTORY_DOTS && d->name_changes == name_changes &&
         directory_find(d, cookie_of(r->offset), loop_now_ms(), &index)) {
-        reply(r, index);
+        reply(r, index, BATCH_KEPT);
         return;
     }
     d->name_changes = name_changes;

@@ -800,6 +800,22 @@ def only_the_notifier_notifies(here, there):
     sys.exit("no recall has waited for the notifier")
 
 
+def moved_during_a_listing(here, there):
+    """L81: the rest of a listing does not move a directory back to its old name."""
+    os.makedirs(f"{there}/new")
+    for number in range(400):
+        os.makedirs(f"{there}/old/{number}")
+    libc, space = ctypes.CDLL(None), ctypes.create_string_buffer(1024)
+    for name in os.listdir(f"{there}/old")[-3:]:  # only the first change after a look is slow
+        listing = os.open(f"{here}/old", os.O_RDONLY)
+        assert libc.getdents64(listing, space, len(space)) > 0
+        os.rename(f"{there}/old/{name}", f"{there}/new/{name}")
+        os.chdir(f"{here}/new/{name}")
+        while libc.getdents64(listing, space, len(space)) > 0:
+            pass
+        equal(os.getcwd(), os.path.realpath(f"{here}/new/{name}"))
+
+
 CASES = {case.__name__: case for case in (appends, synced_appends, long_appends, appends_in_turn, reader_has_it_open,
                                           cut_by_the_other, cut_under_a_long_read, cut_before_several_readers,
                                           cut_under_a_busy_reader, cut_before_a_lock, mapped, mapped_and_read_beside, last_byte_mapped,
@@ -814,7 +830,7 @@ CASES = {case.__name__: case for case in (appends, synced_appends, long_appends,
                                           busy_mappers,
                                           privileges_from_the_other,
                                           holes_of_a_mapping, stat_during_an_append, changed_after_a_look, names_after_a_look,
-                                          only_the_notifier_notifies)}
+                                          only_the_notifier_notifies, moved_during_a_listing)}
 
 if __name__ == "__main__" and len(sys.argv) == 1:
     print("\n".join(CASES))
