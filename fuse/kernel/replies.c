@@ -2,12 +2,8 @@
 #include "fuse/kernel/replies.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <linux/fuse.h>
 #include <signal.h>
-#include <stdio.h>
-#include <string.h>
-#include <unistd.h>
 
 #include "common/base/banned.h"
 
@@ -63,19 +59,11 @@ void replies_on_request(struct replies *all, pid_t thread, uint32_t opcode)
         reply->taken_ms = 0;
 }
 
-/* False in doubt. Unlike `stat`, the file `status` does not wait for an exec, which may wait for
- * this mount. It escapes a newline in the thread's name. /proc may hide a thread that exists. */
-static bool sleeps_or_has_ended(pid_t thread)
+/* Unlike /proc, kill takes no lock of the thread, and uses this process's pid namespace, which is
+ * that of the connection. A zombie, or a new thread with this id, only makes the recall wait. */
+static bool has_ended(pid_t thread)
 {
-    char text[256];
-    (void)snprintf(text, sizeof text, "/proc/%d/status", (int)thread);
-    int fd = open(text, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return kill(thread, 0) != 0 && errno == ESRCH;
-    ssize_t size = read(fd, text, sizeof text - 1);
-    close(fd);
-    text[size < 0 ? 0 : size] = '\0';
-    return strstr(text, "\nState:\tS") || strstr(text, "\nState:\tZ");
+    return kill(thread, 0) != 0 && errno == ESRCH;
 }
 
 bool replies_are_taken(struct replies *all, uint64_t inode, uint64_t now_ms)
@@ -84,7 +72,7 @@ bool replies_are_taken(struct replies *all, uint64_t inode, uint64_t now_ms)
         bool is_about_inode = reply->inode == inode || reply->has_others;
         if (now_ms >= reply->taken_ms || !is_about_inode)
             continue;
-        if (!sleeps_or_has_ended(reply->thread))
+        if (!has_ended(reply->thread))
             return false;
         reply->taken_ms = 0;
     }

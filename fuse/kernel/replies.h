@@ -8,9 +8,9 @@
  *     on with the mode and owner from before, however old they are.
  * So the mount invalidates attributes only when each reply that has shown them is *taken*. The
  * kernel then has the current permissions, and a later reply that it discards does no harm. A reply
- * is taken if its thread has sent another request, sleeps interruptibly, or has ended: none of that
- * happens between the wake-up and the store. After REPLIES_LATE_MS it counts as taken, as it does
- * for the expiry.
+ * is taken if its thread has sent another request, or has ended. That the thread sleeps proves
+ * nothing: before the store, it may wait for a page of its buffer or for a security module. After
+ * REPLIES_LATE_MS the reply counts as taken, as it does for the expiry.
  *
  * The table is direct-mapped by thread. If it cannot record a reply, no inode counts as taken for
  * that time. */
@@ -42,7 +42,7 @@ struct replies {
 void replies_note(struct replies *all, pid_t thread, uint64_t inode, uint64_t now_ms);
 /* Call it for each request that arrives from the kernel. */
 void replies_on_request(struct replies *all, pid_t thread, uint32_t opcode);
-/* True if all replies about the inode are taken. Reads /proc for those that may not be. */
+/* True if all replies about the inode are taken. It never blocks. */
 bool replies_are_taken(struct replies *all, uint64_t inode, uint64_t now_ms);
 
 #endif

@@ -2,9 +2,12 @@
 #include <fcntl.h>
 #include <linux/falloc.h>
 #include <linux/fuse.h>
+#include <poll.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "client/api/client.h"
@@ -185,6 +188,23 @@ static void refused_threads(void)
     CU_ASSERT_FALSE(estale_take_refusal(&r, 0, 100));
 }
 
+/* L77: a thread that sleeps may not have stored its reply yet. */
+static void sleeper_has_not_taken(void)
+{
+    static struct replies all;
+    pid_t sleeper = fork();
+    if (sleeper == 0)
+        _exit(pause());
+    CU_ASSERT_FATAL(sleeper > 0);
+    for (unsigned look = 0; look < 20; look++) {
+        replies_note(&all, sleeper, 5, 1000);
+        CU_ASSERT_FALSE(replies_are_taken(&all, 5, 1000));
+        (void)poll(NULL, 0, 1);
+    }
+    CU_ASSERT(kill(sleeper, SIGKILL) == 0 && waitpid(sleeper, NULL, 0) == sleeper);
+    CU_ASSERT_TRUE(replies_are_taken(&all, 5, 1000));
+}
+
 /* L77: a reply is not taken while its thread runs, as this one does. */
 static void taken_replies(void)
 {
@@ -207,13 +227,14 @@ static void taken_replies(void)
     CU_ASSERT_FALSE(replies_are_taken(&all, 5, 2000));
 }
 
-#define TESTS(T)       \
-    T(options)         \
-    T(mount_points)    \
-    T(conversions)     \
-    T(directories)     \
-    T(init_is_patched) \
-    T(taken_replies)   \
+#define TESTS(T)             \
+    T(options)               \
+    T(mount_points)          \
+    T(conversions)           \
+    T(directories)           \
+    T(init_is_patched)       \
+    T(taken_replies)         \
+    T(sleeper_has_not_taken) \
     T(refused_threads)
 CU_TestInfo tests_pure[] = {
 #define T(name) {#name, name},
