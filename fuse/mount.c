@@ -367,6 +367,7 @@ static void on_attr_invalidated(void *arg, uint64_t inode, int status)
     struct mount *m = arg;
     if (status != 0)
         return;
+    m->replies.invalidated_ms = loop_now_ms();
     client_attr_invalidated(m->client, inode);
 }
 

@@ -210,8 +210,9 @@ static bool is_shown_absent(const struct attr_cache *cache, const struct rec_rec
     return slot->key == key && now_ms < slot->shown_ms;
 }
 
-/* The short backoff outlasts each request that the invalidation makes the kernel discard, so that
- * no such reply counts as shown. A long backoff is renewed, because its cause is likely to last. */
+/* The short backoff outlasts the quick requests whose replies the invalidation makes the kernel
+ * discard. The mount shows no slow one (fuse/kernel/replies.h). A long backoff is renewed, because
+ * its cause is likely to last. */
 enum attr_copy attr_cache_recall_narrow(struct attr_cache *cache, const struct rec_recall *recall,
                                         uint64_t now_ms)
 {

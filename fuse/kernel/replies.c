@@ -78,3 +78,9 @@ bool replies_are_taken(struct replies *all, uint64_t inode, uint64_t now_ms)
     }
     return now_ms >= all->unrecorded_ms;
 }
+
+bool replies_may_be_discarded(const struct replies *all, uint64_t arrived_ms, uint64_t now_ms)
+{
+    bool is_slow = now_ms >= arrived_ms + REPLIES_LATE_MS;
+    return is_slow && arrived_ms < all->invalidated_ms + REPLIES_LATE_MS;
+}

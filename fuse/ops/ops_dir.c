@@ -38,6 +38,7 @@ struct filling {
     char *at;
     size_t left;
     bool plus;
+    bool may_show; /* request_may_show */
     enum batch_age age;
 };
 
@@ -71,16 +72,17 @@ static bool fits(const struct filling *f, const char *name)
 }
 
 /* An entry with attributes, which the kernel may cache. It must fit into the reply. */
-static struct fuse_entry_param full_entry(fuse_req_t req, const struct directory *d,
+static struct fuse_entry_param full_entry(const struct filling *f, const struct directory *d,
                                           const struct client_dirent *e, const char *name)
 {
-    struct mount *m = request_mount(req);
+    struct mount *m = request_mount(f->req);
     struct wire_attr attr = e->attr;
     client_newest_attr(m->client, &attr);
     if (S_ISDIR(attr.mode))
         moved_put(&m->names, attr.inode, d->inode, name);
-    unsigned valid_ms = client_valid_name_ms(m->client, d->inode, e->name, attr.inode);
-    return request_entry(m, &attr, request_note_shown(req, attr.inode, valid_ms));
+    unsigned valid_ms =
+        f->may_show ? client_valid_name_ms(m->client, d->inode, e->name, attr.inode) : 0;
+    return request_entry(m, &attr, request_note_shown(f->req, attr.inode, valid_ms));
 }
 
 static bool is_current(const struct filling *f, const struct directory *d,
@@ -103,7 +105,7 @@ static void add_entries(struct filling *f, struct directory *d, unsigned index)
         struct fuse_entry_param entry = {.attr = request_stat(m, &e->attr)};
         bool wants_attr = f->plus && d->full_count < DIRECTORY_FULL_ENTRIES;
         if (wants_attr && fits(f, name) && is_current(f, d, e)) {
-            entry = full_entry(f->req, d, e, name);
+            entry = full_entry(f, d, e, name);
             d->full_count++;
         }
         if (!add(f, name, &entry, (off_t)(e->cookie + DIRECTORY_DOTS)))
@@ -121,12 +123,13 @@ static void reply(struct request *r, unsigned index, enum batch_age age)
     struct directory *d = r->directory;
     uint64_t offset = r->offset;
     size_t size = r->size;
-    bool plus = r->plus;
+    bool plus = r->plus, may_show = request_may_show(r);
     fuse_req_t req = request_end(r);
     if (!req)
         return;
     char *space = xmalloc(size);
-    struct filling f = {.req = req, .at = space, .left = size, .plus = plus, .age = age};
+    struct filling f = {
+        .req = req, .at = space, .left = size, .plus = plus, .may_show = may_show, .age = age};
     if (add_dots(&f, d, offset))
         add_entries(&f, d, index);
     fuse_reply_buf(req, space, size - f.left);

@@ -65,7 +65,7 @@ static unsigned entry_valid_ms(const struct request *r, int status, const struct
 static void on_entry(void *arg, int status, const struct wire_attr *attr)
 {
     struct request *r = arg;
-    unsigned valid_ms = r->req ? entry_valid_ms(r, status, attr) : 0;
+    unsigned valid_ms = request_may_show(r) ? entry_valid_ms(r, status, attr) : 0;
     note_name(r, attr);
     fuse_req_t req = request_end(r);
     if (!req)
@@ -174,7 +174,8 @@ static void on_attr(void *arg, int status, const struct wire_attr *attr)
 {
     const struct request *r = arg;
     struct client *c = r->m->client;
-    bool is_cached = status == 0 && r->req && !(r->sets_attr && client_is_open(c, attr->inode));
+    bool is_cached =
+        status == 0 && request_may_show(r) && !(r->sets_attr && client_is_open(c, attr->inode));
     fuse_req_t req = request_end(arg);
     if (!req)
         return;

@@ -63,6 +63,7 @@ struct request *request_new(fuse_req_t req)
     struct request *r = xcalloc(1, sizeof *r);
     r->m = request_mount(req);
     r->req = req;
+    r->arrived_ms = loop_now_ms();
     list_init(&r->append_node);
     loop_timer_init(&r->timer, r->m->loop, on_interrupt_timer, r);
     fuse_req_interrupt_func(req, on_interrupt, r);
@@ -248,8 +249,11 @@ struct stat request_stat(const struct mount *m, const struct wire_attr *attr)
     return st;
 }
 
-/* An inode with an ACL gets a timeout of 0 for its attributes. The kernel forgets a cached ACL when
- * it asks for attributes, but not when it finds the inode by a new name (L32). */
+bool request_may_show(const struct request *r)
+{
+    return r->req && !replies_may_be_discarded(&r->m->replies, r->arrived_ms, loop_now_ms());
+}
+
 unsigned request_note_shown(fuse_req_t req, uint64_t inode, unsigned valid_ms)
 {
     if (valid_ms != 0)
@@ -257,6 +261,8 @@ unsigned request_note_shown(fuse_req_t req, uint64_t inode, unsigned valid_ms)
     return valid_ms;
 }
 
+/* An inode with an ACL gets a timeout of 0 for its attributes. The kernel forgets a cached ACL when
+ * it asks for attributes, but not when it finds the inode by a new name (L32). */
 struct fuse_entry_param request_entry(const struct mount *m, const struct wire_attr *attr,
                                       unsigned valid_ms)
 {

@@ -32,6 +32,7 @@ enum { LOCKED_PAGE_MS = 100 };
 struct request {
     struct mount *m;
     fuse_req_t req; /* NULL after an early reply, such as EINTR */
+    uint64_t arrived_ms;
     struct loop_timer timer;
     uint64_t inode, parent, offset;
     size_t size, at;
@@ -108,6 +109,8 @@ void request_drop_old_end(struct request *r, loop_fn *then);
 void request_on_done(void *arg, int status);
 void request_on_attr_done(void *arg, int status, const struct wire_attr *attr);
 
+/* False if the kernel gets no reply, or may discard its attributes. It may cache nothing then. */
+bool request_may_show(const struct request *r);
 /* Records that the reply to `req` lets the kernel cache the attributes of `inode` for `valid_ms`,
  * which may be 0. Returns `valid_ms`. */
 unsigned request_note_shown(fuse_req_t req, uint64_t inode, unsigned valid_ms);

@@ -205,6 +205,17 @@ static void sleeper_has_not_taken(void)
     CU_ASSERT_TRUE(replies_are_taken(&all, 5, 1000));
 }
 
+/* L77: no reply is shown whose request may be older than an invalidation. */
+static void slow_replies(void)
+{
+    static struct replies all = {.invalidated_ms = 5000};
+    const uint64_t backoff_end_ms = 5000 + 2 * REPLIES_LATE_MS;
+    for (uint64_t arrived_ms = 4000; arrived_ms < 5000 + REPLIES_LATE_MS; arrived_ms++)
+        CU_ASSERT_TRUE(replies_may_be_discarded(&all, arrived_ms, backoff_end_ms));
+    CU_ASSERT_FALSE(replies_may_be_discarded(&all, 5000 + REPLIES_LATE_MS, 9000));
+    CU_ASSERT_FALSE(replies_may_be_discarded(&all, 5001, 5002)); /* other inodes stay cached */
+}
+
 /* L77: a reply is not taken while its thread runs, as this one does. */
 static void taken_replies(void)
 {
@@ -234,6 +245,7 @@ static void taken_replies(void)
     T(directories)           \
     T(init_is_patched)       \
     T(taken_replies)         \
+    T(slow_replies)          \
     T(sleeper_has_not_taken) \
     T(refused_threads)
 CU_TestInfo tests_pure[] = {
