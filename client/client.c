@@ -519,6 +519,7 @@ unsigned client_valid_absent_ms(struct client *c, uint64_t parent, struct slice 
 void client_on_attr_recall(struct client *c, struct client_attr_hooks hooks)
 {
     c->attr_hooks = hooks;
+    c->cache.dropping = 0;
 }
 
 void client_attr_outdated(struct client *c, uint64_t inode)

@@ -177,6 +177,7 @@ void mount_stop(struct mount *m)
     m->ended = true;
     loop_watch_release(&m->watch);
     namer_stop(m->namer);
+    client_on_attr_recall(m->client, (struct client_attr_hooks){0});
     m->on_end(m->arg);
 }
 
@@ -365,7 +366,7 @@ static bool has_taken_attr(void *arg, uint64_t inode)
 static void on_attr_invalidated(void *arg, uint64_t inode, int status)
 {
     struct mount *m = arg;
-    if (status != 0)
+    if (status != 0 || m->ended)
         return;
     m->replies.invalidated_ms = loop_now_ms();
     client_attr_invalidated(m->client, inode);

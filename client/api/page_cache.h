@@ -53,6 +53,7 @@ struct client_attr_hooks {
     bool (*invalidate)(void *arg, uint64_t inode);
     void *arg;
 };
+/* The client waits for no invalidation of earlier hooks. All NULL: the kernel's mount has ended. */
 void client_on_attr_recall(struct client *c, struct client_attr_hooks hooks);
 /* Reports that the kernel has dropped them. Until then no reply may be cached, and no recall of a
  * lease is complete. */
