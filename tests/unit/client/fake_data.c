@@ -553,3 +553,9 @@ bool delegs_is_alone(const struct client *c, uint64_t inode)
     (void)c, (void)inode;
     return false;
 }
+
+unsigned client_keep_pieces(struct client *c, struct buf *ret_bufs[CLIENT_READ_PIECES_MAX])
+{
+    (void)c, (void)ret_bufs;
+    return 0;
+}
