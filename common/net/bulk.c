@@ -23,6 +23,7 @@ enum {
     THREADS_MIN = 4, /* a preempted worker must not hold up the jobs of other connections */
     THREADS_MAX = 8, /* one loop cannot feed more */
     JOBS_MAX = 64,   /* under way; then the loop does the work itself, and so accepts less */
+    RETRY_MS = 1000, /* after no thread could be started */
     CORES_AMPLE = 4, /* for the loop, a worker, the program and the kernel */
 };
 
@@ -35,6 +36,7 @@ static const uint32_t bytes_min[BULK_KINDS] = {[BULK_CIPHER] = 128 << 10,
 struct bulk {
     unsigned core_count;             /* that this process may use */
     struct work_pool *pool;          /* NULL until the first job */
+    uint64_t retry_ms;               /* no attempt to start the pool before this time */
     struct list tickets[BULK_KINDS]; /* whose jobs may not have run yet, the oldest first */
 };
 
@@ -83,13 +85,24 @@ static bool has_cores_for(const struct bulk *bulk, enum bulk_kind kind)
     return bulk->core_count > 1 && encrypts;
 }
 
+/* False if the process may have no further thread: then the loop does the work (B27). */
+static bool ensure_pool(struct loop *loop, struct bulk *bulk)
+{
+    if (!bulk->pool && loop_now_ms() >= bulk->retry_ms) {
+        unsigned thread_count = (unsigned)clamp_u64(bulk->core_count, THREADS_MIN, THREADS_MAX);
+        bulk->pool = work_pool_try_create(loop, thread_count, UINT_MAX);
+        bulk->retry_ms = loop_now_ms() + RETRY_MS;
+    }
+    return bulk->pool != NULL;
+}
+
 bool bulk_is_worth(struct loop *loop, enum bulk_kind kind, uint64_t bytes)
 {
     if (bytes < bytes_min[kind])
         return false;
-    const struct bulk *bulk = bulk_of(loop);
+    struct bulk *bulk = bulk_of(loop);
     bool is_full = bulk->pool && work_pool_pending(bulk->pool) >= JOBS_MAX;
-    return !is_full && has_cores_for(bulk, kind);
+    return !is_full && has_cores_for(bulk, kind) && ensure_pool(loop, bulk);
 }
 
 /* On a worker, or on the loop. */
@@ -119,11 +132,7 @@ static void on_done(struct work *work)
 void bulk_start(struct loop *loop, struct bulk_job *job)
 {
     struct bulk *bulk = bulk_of(loop);
-    CHECK(!job->ticket && job->run && job->done);
-    if (!bulk->pool) {
-        unsigned thread_count = (unsigned)clamp_u64(bulk->core_count, THREADS_MIN, THREADS_MAX);
-        bulk->pool = work_pool_create(loop, thread_count, UINT_MAX);
-    }
+    CHECK(bulk->pool && !job->ticket && job->run && job->done);
     struct bulk_ticket *ticket = job->ticket = xmalloc(sizeof *ticket);
     *ticket = (struct bulk_ticket){.work = {.run = run_once, .done = on_done}, .job = job};
     CHECK(pthread_mutex_init(&ticket->lock, NULL) == 0);

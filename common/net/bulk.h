@@ -35,7 +35,7 @@ struct bulk_job {
 };
 
 /* True if a job for so many bytes saves more than its hand-off costs, and the workers keep up.
- * Otherwise the caller does the work itself. */
+ * It starts the first worker, and is false if that fails. The caller then does the work itself. */
 bool bulk_is_worth(struct loop *loop, enum bulk_kind kind, uint64_t bytes);
 /* Call it directly after bulk_is_worth has agreed. `done` never runs from inside. */
 void bulk_start(struct loop *loop, struct bulk_job *job);

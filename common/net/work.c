@@ -138,13 +138,12 @@ void work_block_signals(sigset_t *ret_before)
     CHECK(pthread_sigmask(SIG_SETMASK, &all, ret_before) == 0);
 }
 
-/* Only the first thread must start. The pool can do without the others. */
+/* It may fail. A pool can do without all threads but its first. */
 static void start_thread(struct work_pool *pool)
 {
     sigset_t before;
     work_block_signals(&before);
     bool good = pthread_create(&pool->threads[pool->started], NULL, worker_main, pool) == 0;
-    CHECK(good || pool->started > 0);
     pool->started += good;
     CHECK(pthread_sigmask(SIG_SETMASK, &before, NULL) == 0);
 }
@@ -160,6 +159,7 @@ static void await_idle(struct work_pool *pool)
     unlock(pool);
 }
 
+/* NULL if no thread can be started. */
 static struct work_pool *create(struct loop *loop, unsigned thread_count, unsigned queue_limit,
                                 bool is_behind)
 {
@@ -179,20 +179,34 @@ static struct work_pool *create(struct loop *loop, unsigned thread_count, unsign
 
     pool->threads = xcalloc(thread_count, sizeof pool->threads[0]);
     start_thread(pool);
+    if (pool->started == 0) {
+        work_pool_destroy(pool);
+        return NULL;
+    }
     if (!is_behind) /* a thread of low priority may start late on a busy machine */
         await_idle(pool);
     return pool;
 }
 
-struct work_pool *work_pool_create(struct loop *loop, unsigned thread_count, unsigned queue_limit)
+struct work_pool *work_pool_try_create(struct loop *loop, unsigned thread_count,
+                                       unsigned queue_limit)
 {
     return create(loop, thread_count, queue_limit, false);
+}
+
+struct work_pool *work_pool_create(struct loop *loop, unsigned thread_count, unsigned queue_limit)
+{
+    struct work_pool *pool = create(loop, thread_count, queue_limit, false);
+    CHECK(pool != NULL);
+    return pool;
 }
 
 struct work_pool *work_pool_create_behind(struct loop *loop, unsigned thread_count,
                                           unsigned queue_limit)
 {
-    return create(loop, thread_count, queue_limit, true);
+    struct work_pool *pool = create(loop, thread_count, queue_limit, true);
+    CHECK(pool != NULL);
+    return pool;
 }
 
 void work_pool_destroy(struct work_pool *pool)

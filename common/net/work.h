@@ -37,6 +37,10 @@ struct work_pool *work_pool_create(struct loop *loop, unsigned thread_count, uns
 /* The same for background work: its threads have a lower priority (nice 10). */
 struct work_pool *work_pool_create_behind(struct loop *loop, unsigned thread_count,
                                           unsigned queue_limit);
+/* As work_pool_create, but NULL if no thread can be started. For a pool that is created on demand,
+ * when the process may have reached its limit of threads (B27). */
+struct work_pool *work_pool_try_create(struct loop *loop, unsigned thread_count,
+                                       unsigned queue_limit);
 /* Everything submitted is still run, on the workers, and its done called here. Blocks until then.
  */
 void work_pool_destroy(struct work_pool *pool);

@@ -96,7 +96,6 @@ SYS_DOES_NOTHING(getpwnam)
 SYS_DOES_NOTHING(umask)
 SYS_DOES_NOTHING(getpriority)
 SYS_DOES_NOTHING(setpriority)
-SYS_DOES_NOTHING(setrlimit)
 
 SYS(getpwuid_r);
 int sys_getpwuid_r(uid_t uid, struct passwd *entry, char *space, size_t size,

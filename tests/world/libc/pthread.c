@@ -2,8 +2,10 @@
  * when they are zero. */
 #include "tests/world/libc/sys.h"
 
+#include <errno.h>
 #include <pthread.h>
 #include <semaphore.h>
+#include <sys/resource.h>
 
 struct lock {
     struct list waiters;
@@ -21,11 +23,24 @@ _Static_assert(sizeof(struct semaphore) <= sizeof(sem_t), "it fits");
 
 /* ---- threads ---- */
 
+static int limited_pid; /* of the process that may start no thread, or 0 */
+
+/* Only a limit of no threads has an effect. */
+SYS(setrlimit);
+int sys_setrlimit(__rlimit_resource_t resource, const struct rlimit *limit)
+{
+    if (resource == RLIMIT_NPROC)
+        limited_pid = limit->rlim_cur == 0 ? sys_process()->pid : 0;
+    return 0;
+}
+
 SYS(pthread_create);
 int sys_pthread_create(pthread_t *ret_thread, const pthread_attr_t *attributes, void *(*fn)(void *),
                        void *arg)
 {
     CHECK(!attributes);
+    if (limited_pid != 0 && sys_process()->pid == limited_pid)
+        return EAGAIN;
     *ret_thread = (pthread_t)thread_create(sys_process(), fn, arg);
     return 0;
 }

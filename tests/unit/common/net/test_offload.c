@@ -2,6 +2,7 @@
  * S15). *Blockers* occupy all workers, so that the jobs behind them wait. In the world only. */
 #include <pthread.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "common/base/check.h"
@@ -29,7 +30,7 @@ static void pass_gate(struct bulk_job *job)
 
 static void block_workers(void)
 {
-    CHECK(pthread_mutex_lock(&gate) == 0);
+    CHECK(bulk_is_worth(f.loop, BULK_CIPHER, MIB) && pthread_mutex_lock(&gate) == 0);
     done_count = 0;
     for (unsigned i = 0; i < BLOCKERS; i++) {
         blockers[i] = (struct bulk_job){.kind = BULK_SOCKET, .run = pass_gate, .done = count_done};
@@ -88,6 +89,7 @@ static void cancel_and_await_leave_nothing_running(void)
 {
     struct bulk_job job = {.kind = BULK_REPLY, .run = run_slowly, .done = count_done};
     begun_count = ended_count = done_count = 0;
+    CU_ASSERT_FATAL(bulk_is_worth(f.loop, BULK_CIPHER, MIB));
     bulk_start(f.loop, &job);
     run_for_ms(5);
     bulk_cancel(&job); /* it is running */
@@ -211,6 +213,21 @@ static void key_is_checked_before_a_job(void)
     rpc_peer_destroy(peer);
 }
 
+/* B27 */
+static void the_loop_works_without_threads(void)
+{
+    struct outcome o = {0};
+    struct rpc_peer *peer = connected_peer();
+    CHECK(setrlimit(RLIMIT_NPROC, &(struct rlimit){0, RLIM_INFINITY}) == 0);
+    (void)send_bulk(peer, CODE_ECHO, f.bulk, &o);
+    CU_ASSERT(wait_for(&o.good, 1) && o.payload_size == MIB);
+    CU_ASSERT_FALSE(bulk_is_worth(f.loop, BULK_CIPHER, MIB));
+    CHECK(setrlimit(RLIMIT_NPROC, &(struct rlimit){RLIM_INFINITY, RLIM_INFINITY}) == 0);
+    run_for_ms(1100);
+    CU_ASSERT(bulk_is_worth(f.loop, BULK_CIPHER, MIB));
+    rpc_peer_destroy(peer);
+}
+
 #define TESTS(T)                              \
     T(cancel_and_await_leave_nothing_running) \
     T(small_frames_need_no_worker)            \
@@ -218,6 +235,7 @@ static void key_is_checked_before_a_job(void)
     T(cancelled_call_keeps_its_bytes)         \
     T(bytes_behind_a_job_are_read)            \
     T(frame_waits_for_the_end_of_a_pause)     \
+    T(the_loop_works_without_threads)         \
     T(key_is_checked_after_a_job)             \
     T(key_is_checked_before_a_job)
 
