@@ -67,8 +67,6 @@ static void submit_file_work(struct rpc_leader *leader, struct work work)
 {
     struct leader_list *list = &leader->list;
     CHECK(!list->is_busy);
-    if (!list->pool)
-        list->pool = work_pool_create(leader->loop, 1, 1);
     list->work = work;
     list->is_busy = work_submit(list->pool, &list->work) == 0;
 }
@@ -209,6 +207,10 @@ static void keep_list(struct rpc_leader *leader, const struct learned *learned)
     if (!leader->options.list_file || !leader->options.keeps_list || list->is_busy ||
         strcmp(text, list->text) == 0)
         return;
+    if (!list->pool)
+        list->pool = work_pool_try_create(leader->loop, 1, 1);
+    if (!list->pool)
+        return; /* the next list from the leader tries again (B27) */
     memcpy(list->text, text, sizeof text);
     submit_file_work(leader, (struct work){.run = write_list, .done = on_written});
 }

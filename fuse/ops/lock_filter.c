@@ -256,6 +256,14 @@ static struct holder_lock describe(const struct client_lost_lock *lost,
     return lock;
 }
 
+/* False if no thread can be started (B27). */
+static bool ensure_pool(struct lock_filter *f)
+{
+    if (!f->pool)
+        f->pool = work_pool_try_create(f->m->loop, 1, 2); /* one may be ending */
+    return f->pool != NULL;
+}
+
 static void ask(struct lock_filter *f, struct kept *k, const struct client_lost_lock *lost,
                 unsigned count)
 {
@@ -272,8 +280,6 @@ static void ask(struct lock_filter *f, struct kept *k, const struct client_lost_
     memcpy(q->device, f->m->device, sizeof q->device);
     q->losses = client_lock_losses(f->m->client);
     q->is_all = harm == HARM_CHANGE;
-    if (!f->pool)
-        f->pool = work_pool_create(f->m->loop, 1, 2); /* one may be ending */
     CHECK(work_submit(f->pool, &q->work) == 0);
     f->is_working = true;
     f->asked = k;
@@ -288,8 +294,10 @@ static void on_advance(void *arg)
         unsigned count = locks_against(f, k->request, k->size, &lost);
         if (count == 0)
             pass(f, k);
-        else
+        else if (ensure_pool(f))
             ask(f, k, lost, count);
+        else
+            refuse(f, k); /* as when the answer does not come */
         free(lost);
     }
     if (f->is_working && !loop_timer_is_running(&f->patience))

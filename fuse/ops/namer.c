@@ -137,7 +137,11 @@ static void on_timer(void *arg)
     struct namer *n = arg;
     struct lookup *l = &n->lookup;
     if (!n->pool)
-        n->pool = work_pool_create(client_loop(n->client), 1, 1);
+        n->pool = work_pool_try_create(client_loop(n->client), 1, 1);
+    if (!n->pool) {
+        resume(n);
+        return;
+    }
     if (work_pool_pending(n->pool) > 0)
         return;
     l->kind = n->waiting[OWNER_USER].count > 0 ? OWNER_USER : OWNER_GROUP;

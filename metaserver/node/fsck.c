@@ -123,6 +123,12 @@ static void done(struct work *work)
 static void on_read_ready(void *arg, int status)
 {
     struct fsck *f = arg;
+    if (status == 0 && !f->pool)
+        f->pool = work_pool_try_create(f->m->loop, 1, 2);
+    if (status == 0 && !f->pool) {
+        finish(f, -ERR_LIMIT, "the leader cannot start a thread; raise its limit of tasks");
+        return;
+    }
     if (status == 0)
         status = meta_walk_begin(f->m, &f->walk);
     if (status != 0) {
@@ -130,8 +136,6 @@ static void on_read_ready(void *arg, int status)
         return;
     }
     f->begun_ms = loop_now_ms();
-    if (!f->pool)
-        f->pool = work_pool_create(f->m->loop, 1, 2);
     CHECK(work_submit(f->pool, &f->work) == 0);
 }
 
