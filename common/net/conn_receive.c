@@ -297,8 +297,8 @@ static void read_some(struct conn *conn)
     for (int call = 0; call < READ_CALLS_MAX && may_parse(conn); call++) {
         if (conn_offload_read(conn))
             return;
-        if (!read_once(conn) && !has_more(conn))
-            break;
+        if (!read_once(conn))
+            break; /* also if the read has spent its budget (B28) */
     }
     if (has_more(conn))
         loop_defer_schedule(&conn->resume);

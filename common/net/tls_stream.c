@@ -15,6 +15,10 @@
  * when the bytes that the caller had already queued, such as its hello, have been encrypted:
  * `until_clear` counts them down (settle_writing).
  *
+ * One read gives OpenSSL a *budget* of pieces, because a peer can send records that cost time and
+ * yield little or nothing (B28). When it is spent, the rest is in `received`, where tls_has_more
+ * reports it, or in the socket, which stays readable.
+ *
  * While a worker has the stream (conn_offload.c), it uses `worker_block` instead of the loop's
  * block, and does not look at the process's keys. The loop checks them before and after. */
 #include <openssl/err.h>
@@ -30,6 +34,7 @@
 enum {
     RECORD_SIZE = SSL3_RT_MAX_PLAIN_LENGTH, /* 16 KiB */
     RECORD_MORE = 64, /* at most, for header and tag of a record: 22, and what a new key needs */
+    PIECES_MAX = 128, /* for one read. OpenSSL takes a record in two: its header and the rest */
 };
 
 /* Encrypted bytes of which the first `at` are done with. */
@@ -54,6 +59,7 @@ struct tls_stream {
     unsigned key;      /* tls_key.number of the handshake's key; 0 = not known yet */
 
     struct slice in; /* received, and not yet seen by OpenSSL; in `received` or the loop's block */
+    unsigned budget; /* pieces of `in` that OpenSSL may still take */
     struct backlog received, unsent;
     uint8_t *block; /* where OpenSSL writes to while not NULL: LOOP_CIPHER_SIZE */
     size_t block_size;
@@ -103,10 +109,11 @@ static int bio_read(BIO *bio, char *to, int size)
 {
     struct tls_stream *s = BIO_get_data(bio);
     BIO_clear_retry_flags(bio);
-    if (s->in.size == 0) {
+    if (s->in.size == 0 || s->budget == 0) {
         BIO_set_retry_read(bio);
         return -1;
     }
+    s->budget--;
     size_t taken = s->in.size < (size_t)size ? s->in.size : (size_t)size;
     memcpy(to, s->in.data, taken);
     s->in = slice_of(s->in.data + taken, s->in.size - taken);
@@ -303,7 +310,8 @@ static size_t decrypt(struct tls_stream *s, struct places *p, int *ret_error)
 }
 
 /* Decrypts the backlog, and reads the socket while OpenSSL wants more, until a read has yielded
- * data. Data goes before an error or the end of the stream. Returns as readv does. */
+ * data or the budget is spent. Data goes before an error or the end of the stream. Returns as readv
+ * does. */
 static ssize_t read_encrypted(struct transport *t, struct places *p)
 {
     struct tls_stream *s = t->state;
@@ -311,10 +319,16 @@ static ssize_t read_encrypted(struct transport *t, struct places *p)
     ssize_t got = 0;
     int error;
     s->in = slice_of(s->received.bytes.data + s->received.at, backlog_size(&s->received));
+    s->budget = PIECES_MAX;
     for (;;) {
         total += decrypt(s, p, &error);
         if (error != SSL_ERROR_WANT_READ || s->is_ended || (total > 0 && got > 0))
             break;
+        if (s->budget == 0) {
+            errno = EAGAIN;
+            got = -1;
+            break;
+        }
         backlog_release(&s->received); /* all of it was taken */
         got = receive(t, p->room);
         if (got <= 0)

@@ -8,6 +8,9 @@
 
 #include "common/base/banned.h"
 
+/* Twice what the largest job needs. A peer decides how little one read yields (B28). */
+enum { FILL_CALLS_MAX = 16 };
+
 static ssize_t plain_readv(struct transport *t, const struct iovec *parts, int count)
 {
     return readv(t->fd, parts, count);
@@ -64,7 +67,7 @@ static int lasting_error(void)
 struct transport_moved transport_fill(struct transport *t, struct iovec place)
 {
     size_t total = 0;
-    while (total < place.iov_len) {
+    for (int call = 0; call < FILL_CALLS_MAX && total < place.iov_len; call++) {
         struct iovec rest = {(uint8_t *)place.iov_base + total, place.iov_len - total};
         ssize_t size = t->ops->readv(t, &rest, 1);
         if (size < 0)

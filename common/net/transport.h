@@ -13,8 +13,8 @@ struct transport;
 
 struct transport_ops {
     /* Bytes moved (> 0), 0 at the end of the stream (readv) or when only earlier bytes have left
-     * (writev), or -1 with errno; EAGAIN means wait until the descriptor is ready again. Never
-     * raises SIGPIPE. */
+     * (writev), or -1 with errno; EAGAIN means wait until the descriptor is ready again, unless
+     * has_more. A read does a bounded amount of work. Never raises SIGPIPE. */
     ssize_t (*readv)(struct transport *t, const struct iovec *parts, int count);
     ssize_t (*writev)(struct transport *t, const struct iovec *parts, int count);
     /* True if readv has buffered bytes. They raise no socket event, and would else stay unread
@@ -53,7 +53,8 @@ struct transport_moved {
     bool is_ended; /* a read has met the end of the stream */
 };
 
-/* Reads until `place` is full, or the socket is empty. Any thread that has the transport. */
+/* Reads until `place` is full or the socket is empty, but only a few times: bytes may remain in the
+ * socket and in the transport. Any thread that has the transport. */
 struct transport_moved transport_fill(struct transport *t, struct iovec place);
 /* Writes as much of `parts` as the socket takes. Any thread that has the transport. */
 struct transport_moved transport_drain(struct transport *t, const struct iovec *parts, int count);

@@ -7,6 +7,8 @@
 
 #include "common/base/check.h"
 #include "common/net/bulk.h"
+#include "common/net/conn.h"
+#include "common/net/sock.h"
 #include "common/net/tls_internal.h"
 #include "tests/unit/common/net/fixture.h"
 
@@ -228,6 +230,116 @@ static void the_loop_works_without_threads(void)
     rpc_peer_destroy(peer);
 }
 
+/* ---- records that yield little or nothing (B28) ---- */
+
+enum { FLOOD = 2000 };
+
+struct pair {
+    struct transport hostile, victim;
+};
+
+static void send_singly(struct transport *t, uint8_t *data, size_t size)
+{
+    for (size_t i = 0; i < size; i++)
+        CHECK(transport_drain(t, &(struct iovec){data + i, 1}, 1).bytes == 1);
+}
+
+/* They leave with the next data. */
+static void update_keys(struct transport *t)
+{
+    SSL *ssl = *(SSL **)t->state; /* the first member of a TLS stream */
+    for (unsigned i = 0; i < FLOOD; i++)
+        CHECK(SSL_key_update(ssl, SSL_KEY_UPDATE_NOT_REQUESTED) == 1 && SSL_do_handshake(ssl) == 1);
+}
+
+static void connect_sockets(int ret_fds[2])
+{
+    struct sock_address at;
+    int listen_fd;
+    CHECK(sock_parse("127.0.0.1:0", &at, NULL) == 0 && sock_listen(&at, &listen_fd, NULL) == 0);
+    CHECK(sock_local(listen_fd, &at) == 0 && sock_connect(&at, NULL, &ret_fds[0], NULL) == 0);
+    run_for_ms(10);
+    CHECK(sock_accept(listen_fd, &ret_fds[1], &at) == 0 && close(listen_fd) == 0);
+}
+
+static struct pair pair_open(void)
+{
+    int fds[2];
+    uint8_t byte = 0;
+    struct iovec one = {&byte, 1};
+    connect_sockets(fds);
+    struct pair p = {transport_tls(f.tls, f.loop, fds[0], TLS_CALLS),
+                     transport_tls(f.tls, f.loop, fds[1], TLS_SERVES)};
+    for (int round = 0; round < 3; round++) {
+        CHECK(transport_fill(&p.hostile, one).error == 0);
+        run_for_ms(5);
+        CHECK(transport_fill(&p.victim, one).error == 0);
+        run_for_ms(5);
+    }
+    p.hostile.ops->settle(&p.hostile, false, 0);
+    p.victim.ops->settle(&p.victim, false, 0);
+    return p;
+}
+
+/* Returns how many runs of reads it takes to get `size` bytes, and closes the pair. */
+static unsigned count_fills(struct pair *p, size_t size)
+{
+    uint8_t data[FLOOD];
+    unsigned count = 0;
+    run_for_ms(50);
+    for (; size > 0 && count < FLOOD; count++)
+        size -= transport_fill(&p->victim, (struct iovec){data, size}).bytes;
+    CU_ASSERT_EQUAL(size, 0);
+    p->hostile.ops->close(&p->hostile);
+    p->victim.ops->close(&p->victim);
+    return count;
+}
+
+static void tiny_records_end_a_job(void)
+{
+    struct pair p = pair_open();
+    send_singly(&p.hostile, f.bulk->data, FLOOD);
+    CU_ASSERT(count_fills(&p, FLOOD) > 1);
+}
+
+static void key_updates_end_a_read(void)
+{
+    struct pair p = pair_open();
+    update_keys(&p.hostile);
+    send_singly(&p.hostile, f.bulk->data, 1);
+    CU_ASSERT(count_fills(&p, 1) > FLOOD / 100);
+}
+
+static void count_message(void *arg, struct conn_message *message)
+{
+    (void)message;
+    ++*(unsigned *)arg;
+}
+
+static void fail_on_close(void *arg, int status, const char *why)
+{
+    (void)arg, (void)status, (void)why;
+    CU_FAIL("closed");
+}
+
+/* The first read empties the socket, so no event shows the frame behind the flood. */
+static void a_spent_budget_loses_no_wake_up(void)
+{
+    static const struct conn_owner owner = {.message = count_message, .closed = fail_on_close};
+    unsigned count = 0;
+    struct pair p = pair_open();
+    struct bytes frame = raw_frame(CODE_SINK, 1, slice_str("behind"), 0);
+    update_keys(&p.hostile);
+    send_singly(&p.hostile, frame.data, frame.size);
+    run_for_ms(50);
+    struct conn *conn =
+        conn_create(f.loop, p.victim, &(struct conn_options){.owner = &owner, .arg = &count});
+    CU_ASSERT(wait_for(&count, 1));
+    conn_destroy(conn);
+    p.hostile.ops->close(&p.hostile);
+    bytes_release(&frame);
+}
+
 #define TESTS(T)                              \
     T(cancel_and_await_leave_nothing_running) \
     T(small_frames_need_no_worker)            \
@@ -236,6 +348,9 @@ static void the_loop_works_without_threads(void)
     T(bytes_behind_a_job_are_read)            \
     T(frame_waits_for_the_end_of_a_pause)     \
     T(the_loop_works_without_threads)         \
+    T(tiny_records_end_a_job)                 \
+    T(key_updates_end_a_read)                 \
+    T(a_spent_budget_loses_no_wake_up)        \
     T(key_is_checked_after_a_job)             \
     T(key_is_checked_before_a_job)
 
