@@ -307,10 +307,21 @@ static unsigned watch_period_ms(const struct conn *conn)
     return period_ms / 4 + 1;
 }
 
+void conn_watch_on(struct conn *conn)
+{
+    if (conn->is_reprieved && !loop_timer_is_running(&conn->watchdog))
+        loop_timer_start_ms(&conn->watchdog, watch_period_ms(conn));
+}
+
+/* After a stall of this process, the progress may be in a job, and not counted yet. So the verdict
+ * waits for that job, but only once, because a slow peer could always have one (B29). */
 static void on_watchdog(void *arg)
 {
     struct conn *conn = arg;
     const char *why = overdue(conn, loop_now_ms());
+    conn->is_reprieved = why && conn->offload && !conn->is_reprieved;
+    if (conn->is_reprieved)
+        return; /* conn_watch_on continues */
     if (why)
         conn_close(conn, -ERR_TIMEOUT, why);
     else

@@ -44,6 +44,7 @@ struct conn {
     struct loop_watch watch;
     struct loop_defer flush, resume;
     struct loop_timer watchdog;
+    bool is_reprieved; /* the watchdog has found it overdue during a job, and looks once more */
     uint64_t heard_ms, sent_ms;
 
     struct send_queue queue;
@@ -87,6 +88,8 @@ void conn_offload_note_readable(struct conn *conn);
 /* Takes the transport back at once, for closing it. What its job has moved is lost. */
 void conn_offload_cancel(struct conn *conn);
 
+/* Restarts the watchdog if it has waited for the job. */
+void conn_watch_on(struct conn *conn);
 /* Removes written bytes from the queue. */
 void conn_count_written(struct conn *conn, uint64_t bytes);
 /* Ends a run of writes: tells the owner, and waits for the socket if bytes are left. */

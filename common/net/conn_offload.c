@@ -86,6 +86,7 @@ static struct transport_moved take_back(struct conn *conn)
     conn->offload = NULL;
     buf_unref(offload->block);
     free(offload);
+    conn_watch_on(conn);
     return moved;
 }
 

@@ -340,6 +340,24 @@ static void a_spent_budget_loses_no_wake_up(void)
     bytes_release(&frame);
 }
 
+/* ---- time-outs ---- */
+
+/* B29 */
+static void a_late_job_is_no_stall_of_the_peer(void)
+{
+    struct outcome o = {0};
+    fixture_serve(&(struct rpc_server_options){.stall_timeout_ms = 200});
+    struct rpc_peer *peer = fixture_peer();
+    block_workers();
+    (void)call(peer, CODE_BULK, "", 5000, &o);
+    run_for_ms(600);
+    CU_ASSERT(f.served == 1 && o.count == 0);
+    free_workers();
+    run_for_ms(600);
+    CU_ASSERT(o.good == 1 && f.disconnected == 0);
+    rpc_peer_destroy(peer);
+}
+
 #define TESTS(T)                              \
     T(cancel_and_await_leave_nothing_running) \
     T(small_frames_need_no_worker)            \
@@ -351,6 +369,7 @@ static void a_spent_budget_loses_no_wake_up(void)
     T(tiny_records_end_a_job)                 \
     T(key_updates_end_a_read)                 \
     T(a_spent_budget_loses_no_wake_up)        \
+    T(a_late_job_is_no_stall_of_the_peer)     \
     T(key_is_checked_after_a_job)             \
     T(key_is_checked_before_a_job)
 
