@@ -138,6 +138,14 @@ void tls_set_keys(struct tls *tls, const struct keys *keys)
 
 /* ---- life ---- */
 
+/* Else exit would free OpenSSL's tables while a worker encrypts (B30). Only the first call of
+ * OpenSSL in a process can say so, and that may be anywhere. The tables stay reachable, so they are
+ * no leak. */
+__attribute__((constructor)) static void keep_openssl_at_exit(void)
+{
+    CHECK(OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL) == 1);
+}
+
 struct tls *tls_create(const struct key *key)
 {
     struct tls *tls = xcalloc(1, sizeof *tls);
