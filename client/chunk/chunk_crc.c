@@ -133,10 +133,12 @@ static void on_job_done(struct bulk_job *job)
     struct crc_job *ended = CONTAINER_OF(job, struct crc_job, job), j = *ended;
     free(ended);
     j.io->crc_job = NULL;
-    if (j.io->kind == CHUNK_IO_WRITE)
+    if (j.io->kind == CHUNK_IO_WRITE) {
+        list_remove(&j.io->node);
         j.io->crcs = j.crcs;
-    else
+    } else {
         bytes_release(&j.crcs);
+    }
     j.done(j.io, j.status, j.bad_block);
 }
 
@@ -151,8 +153,18 @@ static void start_job(struct chunk_io *io, struct crc_job job)
     bulk_start(io->c->loop, &io->crc_job->job);
 }
 
+/* If a short last write with SYNC overtook an earlier one, the chunk would need a second flush. */
+bool chunk_crc_needs_job(const struct chunk_io *io)
+{
+    LIST_EACH_OF(struct chunk_io, earlier, &io->c->peers->summing, node)
+        if (chunk_id_equal(&earlier->id, &io->id))
+            return true;
+    return bulk_is_worth(io->c->loop, BULK_CRC, io->length);
+}
+
 void chunk_crc_start_write(struct chunk_io *io, chunk_crc_fn *done)
 {
+    list_append(&io->c->peers->summing, &io->node);
     start_job(io, (struct crc_job){.job.run = run_write,
                                    .done = done,
                                    .id = io->id,
@@ -177,6 +189,8 @@ void chunk_crc_cancel(struct chunk_io *io)
     if (!io->crc_job)
         return;
     bulk_cancel(&io->crc_job->job);
+    if (io->kind == CHUNK_IO_WRITE)
+        list_remove(&io->node);
     bytes_release(&io->crc_job->crcs);
     free(io->crc_job);
     io->crc_job = NULL;

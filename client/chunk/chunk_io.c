@@ -15,7 +15,8 @@
  * sent.
  *
  * A worker computes the CRCs of a large write before step 1, and checks those of a large read in
- * step 3. To all other code, that is only a slower network.
+ * step 3. To all other code, that is only a slower network. Later writes to the chunk take the same
+ * way, whatever their size, so that they leave in order.
  *
  * The callback never runs from within chunk_io_start. That is why some checks apply only in states
  * other than IDLE.
@@ -529,7 +530,7 @@ void chunk_io_start(struct chunk_io *io)
     list_init(&io->node);
     io->last_status = -ERR_UNAVAILABLE;
     bool has_data = io->kind == CHUNK_IO_WRITE && io->slice_count > 0;
-    if (has_data && bulk_is_worth(c->loop, BULK_CRC, io->length)) {
+    if (has_data && chunk_crc_needs_job(io)) {
         CHECK(io->reserve_end <= io->reserve_first);
         io->state = CHUNK_IO_WAITING;
         chunk_crc_start_write(io, on_summed);

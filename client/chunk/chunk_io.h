@@ -123,6 +123,8 @@ typedef void chunk_crc_fn(struct chunk_io *io, int status, uint32_t bad_block);
 void chunk_crc_start_write(struct chunk_io *io, chunk_crc_fn *done);
 /* Checks io->unchecked. `crcs` is copied. */
 void chunk_crc_start_read(struct chunk_io *io, struct slice crcs, chunk_crc_fn *done);
+/* True if a write is large, or if an earlier write to its chunk still waits for its CRCs. */
+bool chunk_crc_needs_job(const struct chunk_io *io);
 /* `done` will not come, and no worker uses the bytes any more. Harmless without a job. */
 void chunk_crc_cancel(struct chunk_io *io);
 
@@ -144,6 +146,7 @@ struct chunk_peers {
     struct loop_timer timer;   /* while there are any */
     uint64_t next_op;          /* with the session, it identifies a write */
     char zone[ZONE_NAME_SIZE]; /* of this machine; "" = none */
+    struct list summing;       /* struct chunk_io: writes that wait for their CRCs */
 };
 
 void chunk_peers_create(struct client *c); /* sets c->peers */

@@ -101,6 +101,7 @@ void chunk_peers_create(struct client *c)
     peers->next_op = prng_next(&c->prng) >> 16; /* a session that is taken over starts elsewhere */
     map_init(&peers->map, prng_next(&c->prng));
     list_init(&peers->calling);
+    list_init(&peers->summing);
     zone_read(c->cluster.key_file, peers->zone);
     loop_timer_init(&peers->timer, c->loop, chunk_io_look, c);
 }

@@ -37,7 +37,8 @@ struct bulk_job {
 /* True if a job for so many bytes saves more than its hand-off costs, and the workers keep up.
  * It starts the first worker, and is false if that fails. The caller then does the work itself. */
 bool bulk_is_worth(struct loop *loop, enum bulk_kind kind, uint64_t bytes);
-/* Call it directly after bulk_is_worth has agreed. `done` never runs from inside. */
+/* Call it directly after bulk_is_worth has agreed, or to stay behind a job that is under way.
+ * `done` never runs from inside. */
 void bulk_start(struct loop *loop, struct bulk_job *job);
 /* When it returns, `run` has ended or will never begin, and `done` will not come. Harmless if the
  * job is not under way. */

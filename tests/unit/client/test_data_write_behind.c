@@ -1,6 +1,9 @@
 /* A close that is answered before its data is written (docs/internals/coherence.md, "Metadata
  * write-behind"), and chunkservers that do not take it. */
+#include <unistd.h>
+
 #include "client/file/data.h"
+#include "common/net/bulk.h"
 #include "tests/unit/client/data_fixture.h"
 
 enum { DEADLINE_MS = 1500, WAIT_MS = 5, WAITS_MAX = 2000, LAST = 8192 };
@@ -174,10 +177,38 @@ static void a_close_waits_for_many_pieces(void)
     client_release(df.handle);
 }
 
+static void run_slowly(struct bulk_job *job)
+{
+    (void)job;
+    (void)usleep(500000);
+}
+
+static void ignore_job(struct bulk_job *job)
+{
+    (void)job;
+}
+
+static void a_short_write_stays_behind_crcs(void)
+{
+    struct bulk_job slow = {.kind = BULK_CRC, .run = run_slowly, .done = ignore_job};
+    create_one(20000);
+    CU_ASSERT_FATAL(bulk_is_worth(df.loop, BULK_CIPHER, WINDOW_SIZE)); /* starts the workers */
+    bulk_start(df.loop, &slow);
+    CU_ASSERT_EQUAL(data_write(0, WINDOW_SIZE, 1), 0);
+    CU_ASSERT_EQUAL(data_write(WINDOW_SIZE, LAST, 2), 0);
+    CU_ASSERT_EQUAL(data_flush(), 0);
+    data_sleep_ms(300);
+    CU_ASSERT_EQUAL(df.client->counters.bytes_written, 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_EQUAL(df.client->counters.bytes_written, WINDOW_SIZE + LAST);
+    client_release(df.handle);
+}
+
 #define TESTS(T)                        \
     T(contents_have_no_deadline)        \
     T(only_who_waits_ends_the_pause)    \
     T(a_close_waits_for_many_pieces)    \
+    T(a_short_write_stays_behind_crcs)  \
     T(names_wait_for_contents)          \
     T(a_read_behind_it_is_noted)        \
     T(nobody_waits_for_the_dead)        \
