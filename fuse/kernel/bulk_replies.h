@@ -4,7 +4,8 @@
  * reply before all that the mount says later (L79): whoever sends another reply or an invalidation
  * first calls bulk_replies_await. Only the replies to full reads may overtake each other. That is
  * harmless, because each only fills pages that the kernel has set aside for it. A short reply would
- * also change the kernel's size of the file. On the loop. */
+ * also change the kernel's size of the file. An invalidation of attributes only need not wait,
+ * because a full reply changes no attribute that it drops. On the loop. */
 #ifndef CAIRN_FUSE_KERNEL_BULK_REPLIES_H
 #define CAIRN_FUSE_KERNEL_BULK_REPLIES_H
 
