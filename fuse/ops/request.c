@@ -14,6 +14,7 @@
 #include "common/base/xalloc.h"
 #include "fuse/ops/caller.h"
 #include "fuse/ops/convert.h"
+#include "fuse/kernel/bulk_replies.h"
 #include "fuse/kernel/invalidate.h"
 #include "fuse/ops/namer.h"
 #include "fuse/ops/write_backs.h"
@@ -256,6 +257,7 @@ bool request_may_show(const struct request *r)
 
 unsigned request_note_shown(fuse_req_t req, uint64_t inode, unsigned valid_ms)
 {
+    bulk_replies_await(request_mount(req)->loop); /* the reply will, and its time starts below */
     if (valid_ms != 0)
         replies_note(&request_mount(req)->replies, fuse_req_ctx(req)->pid, inode, loop_now_ms());
     return valid_ms;
