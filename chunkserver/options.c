@@ -33,7 +33,7 @@ static int addresses_load(struct options *o, struct err_text *why)
         return err_set(ERR_CONFIG, why, "metaservers = %s", problem.text);
     if (status != 0)
         return err_set(ERR_CONFIG, why, "metaservers = %.100s: %s", value, problem.text);
-    _Static_assert((int)ADDRESS_LIST_MAX <= (int)CHUNKSERVER_METASERVERS_MAX, "each list fits");
+    static_assert((int)ADDRESS_LIST_MAX <= (int)CHUNKSERVER_METASERVERS_MAX, "each list fits");
     for (unsigned i = 0; i < o->addresses.count; i++) {
         status = sock_check(o->addresses.address[i], why);
         if (status != 0)

@@ -71,7 +71,7 @@ int client_cluster_parse(const char *text, struct client_cluster *ret_cluster, s
         return status;
     if (list.count == 0)
         return err_set(ERR_CONFIG, why, "no address in \"%.100s\"", text);
-    _Static_assert(sizeof cluster.address == sizeof list.address, "both have the same limits");
+    static_assert(sizeof cluster.address == sizeof list.address, "both have the same limits");
     memcpy(cluster.address, list.address, sizeof list.address);
     cluster.count = list.count;
     status = read_key(is_dir ? text : NULL, &cluster, why);

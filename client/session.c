@@ -49,8 +49,8 @@ enum {
     SET_ROW = 12,             /* inode and writers of each */
     FILES_MAX = 1000000,      /* below SET_MAX, because creates in flight are not counted */
 };
-_Static_assert((int)FILES_MAX < (int)SET_MAX && SET_MAX * SET_ROW + 64 <= (int)FRAME_BODY_MAX,
-               "all open files must fit a frame");
+static_assert((int)FILES_MAX < (int)SET_MAX && SET_MAX * SET_ROW + 64 <= (int)FRAME_BODY_MAX,
+              "all open files must fit a frame");
 
 #define OTHER_HISTORY "the metadata was rolled back to an older state"
 

@@ -354,7 +354,7 @@ static void on_pause(void *arg)
 }
 
 /* A successor that cannot serve leaves the ledger as it is, for the next one. */
-static _Noreturn void fail_to_follow(const struct program *p, const char *why)
+[[noreturn]] static void fail_to_follow(const struct program *p, const char *why)
 {
     log_error("mount.failed", "path=%s: %s", p->mount_point, why);
     _exit(1);
@@ -499,7 +499,7 @@ static void fill_standard_descriptors(void)
             CHECK(open("/dev/null", O_RDWR) == fd);
 }
 
-static _Noreturn void refuse_start(const char *why)
+[[noreturn]] static void refuse_start(const char *why)
 {
     fprintf(stderr, "cairn-mount: %s\n", why);
     exit(1);

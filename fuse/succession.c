@@ -272,7 +272,7 @@ static void finish_close(struct mount *m)
         struct fuse_in_header header;
         struct fuse_flush_in in; /* a release begins with the handle, too */
     } last;
-    _Static_assert(sizeof last <= LEDGER_SCRATCH_BYTES, "handle_one keeps no more");
+    static_assert(sizeof last <= LEDGER_SCRATCH_BYTES, "handle_one keeps no more");
     memcpy(&last, ledger_scratch(m->ledger), sizeof last);
     void *open = map_get(&m->handles, last.in.fh);
     if (open && last.header.opcode == FUSE_FLUSH)

@@ -2,7 +2,6 @@
 #ifndef CAIRN_TRANSFER_ENTRY_H
 #define CAIRN_TRANSFER_ENTRY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "transfer/transfer.h"

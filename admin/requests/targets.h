@@ -3,8 +3,6 @@
 #ifndef CAIRN_ADMIN_REQUESTS_TARGETS_H
 #define CAIRN_ADMIN_REQUESTS_TARGETS_H
 
-#include <stdbool.h>
-
 #include "common/base/err.h"
 #include "common/wire/codec.h"
 

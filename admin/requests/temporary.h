@@ -7,7 +7,6 @@
 #ifndef CAIRN_ADMIN_REQUESTS_TEMPORARY_H
 #define CAIRN_ADMIN_REQUESTS_TEMPORARY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { TEMPORARY_SIZE = 80 };

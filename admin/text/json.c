@@ -2,7 +2,6 @@
 #include "admin/text/json.h"
 
 #include <ctype.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

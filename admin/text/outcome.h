@@ -3,8 +3,6 @@
 #ifndef CAIRN_ADMIN_TEXT_OUTCOME_H
 #define CAIRN_ADMIN_TEXT_OUTCOME_H
 
-#include <stdbool.h>
-
 #include "common/base/err.h"
 
 /* What scripts may rely on; the table in cairn(1). */

@@ -3,7 +3,6 @@
 #define CAIRN_ADMIN_TEXT_TEXT_H
 
 #include <stdarg.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

@@ -37,7 +37,6 @@
 #ifndef CAIRN_CHUNKSERVER_CHAIN_CHAIN_H
 #define CAIRN_CHUNKSERVER_CHAIN_CHAIN_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -4,7 +4,6 @@
 #ifndef CAIRN_CHUNKSERVER_CHAIN_LEASE_H
 #define CAIRN_CHUNKSERVER_CHAIN_LEASE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct lease_offer {

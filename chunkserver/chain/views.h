@@ -2,8 +2,6 @@
 #ifndef CAIRN_CHUNKSERVER_CHAIN_VIEWS_H
 #define CAIRN_CHUNKSERVER_CHAIN_VIEWS_H
 
-#include <stdbool.h>
-
 #include "chunkserver/chain/chain.h"
 #include "common/ring/shard_table.h"
 

@@ -27,7 +27,6 @@
 #define CAIRN_CHUNKSERVER_STORE_STORE_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -72,7 +72,7 @@ void cache_release(struct cache *cache)
 
 static struct slice key_of(const struct chunk_id *id)
 {
-    _Static_assert(sizeof *id == 16, "the id is its own key: it must not have padding");
+    static_assert(sizeof *id == 16, "the id is its own key: it must not have padding");
     return slice_of(id, sizeof *id);
 }
 

@@ -22,7 +22,7 @@ enum {
     TORN_AT = RESERVED_AT + 4,
     LABEL_AT = TORN_AT + 16,
 };
-_Static_assert(LABEL_AT + 16 == (int)SECTOR_CRC_AT, "the first sector is full");
+static_assert(LABEL_AT + 16 == (int)SECTOR_CRC_AT, "the first sector is full");
 
 /* Seeded with the chunk's id and the sector's number, so that a misplaced sector fails. */
 static uint32_t sector_crc(const struct chunk_id *id, unsigned sector, const uint8_t *data)

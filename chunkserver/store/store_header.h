@@ -9,7 +9,6 @@
 #define CAIRN_CHUNKSERVER_STORE_STORE_HEADER_H
 
 #include <endian.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

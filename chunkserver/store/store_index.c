@@ -41,9 +41,9 @@ enum { INDEX_READERS_MAX = 1024, FAULT_PAUSE_S = 10, READ_PIECE_BYTES = 1 << 20 
 
 /* ---- pages that cannot be read, or are not what was written ---- */
 
-static _Thread_local const struct store *current_store; /* the store whose index this thread uses */
+static thread_local const struct store *current_store; /* the store whose index this thread uses */
 /* While LMDB follows the pages of an index. A crash there could recur at each start. */
-static _Thread_local volatile sig_atomic_t is_in_lmdb;
+static thread_local volatile sig_atomic_t is_in_lmdb;
 static void (*fault_end)(void);
 static const int fault_signals[] = {SIGBUS, SIGSEGV, SIGFPE, SIGABRT};
 enum { FAULT_SIGNAL_COUNT = sizeof fault_signals / sizeof fault_signals[0] };

@@ -12,10 +12,10 @@ enum {
     DIGEST_AT = 104,
     PLACES_AT = DIGEST_AT + SHA256_SIZE,
 };
-_Static_assert(PLACES_AT + 4 * RECORD_IMAGES_MAX <= (int)SECTOR_CRC_AT, "one sector holds it");
-_Static_assert((int)JOURNAL_PAGE == (int)HEADER_SIZE && (int)JOURNAL_PAGE == (int)BLOCK_SIZE,
-               "an image is a header page, a page of CRCs, or a block");
-_Static_assert(RECORD_IMAGES_MAX == 1 + TAIL_PAGE_COUNT + RECORD_BLOCKS_MAX, "all may be needed");
+static_assert(PLACES_AT + 4 * RECORD_IMAGES_MAX <= (int)SECTOR_CRC_AT, "one sector holds it");
+static_assert((int)JOURNAL_PAGE == (int)HEADER_SIZE && (int)JOURNAL_PAGE == (int)BLOCK_SIZE,
+              "an image is a header page, a page of CRCs, or a block");
+static_assert(RECORD_IMAGES_MAX == 1 + TAIL_PAGE_COUNT + RECORD_BLOCKS_MAX, "all may be needed");
 
 uint32_t journal_area_pages(uint64_t disk_bytes)
 {

@@ -27,7 +27,7 @@
 #include "common/base/banned.h"
 
 enum { READ_PAGES = 64 };
-_Static_assert((int)READ_PAGES >= (int)RECORD_IMAGES_MAX, "the buffer also holds a record");
+static_assert((int)READ_PAGES >= (int)RECORD_IMAGES_MAX, "the buffer also holds a record");
 
 struct replay {
     struct store *store;

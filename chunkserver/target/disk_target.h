@@ -5,7 +5,6 @@
 #ifndef CAIRN_CHUNKSERVER_TARGET_DISK_TARGET_H
 #define CAIRN_CHUNKSERVER_TARGET_DISK_TARGET_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "chunkserver/store/store.h"

@@ -19,7 +19,6 @@
 #ifndef CAIRN_CLIENT_API_CLIENT_H
 #define CAIRN_CLIENT_API_CLIENT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -80,10 +80,10 @@ struct kept_deleg {
     uint8_t mode, is_unclean, was_lost;
 };
 
-_Static_assert(sizeof(struct kept_session) == 112 && sizeof(struct kept_inode) == 64 &&
-                   sizeof(struct kept_chunk) == 16 && sizeof(struct kept_handle) == 32 &&
-                   sizeof(struct kept_locker) == 32 && sizeof(struct kept_handover) == 2088,
-               "only append, and leave no padding: see SUCCESSION_FORMAT");
+static_assert(sizeof(struct kept_session) == 112 && sizeof(struct kept_inode) == 64 &&
+                  sizeof(struct kept_chunk) == 16 && sizeof(struct kept_handle) == 32 &&
+                  sizeof(struct kept_locker) == 32 && sizeof(struct kept_handover) == 2088,
+              "only append, and leave no padding: see SUCCESSION_FORMAT");
 
 void keep_session(const struct client *c);
 /* The metaservers that the client knows now. They may all have changed since its start. */

@@ -32,10 +32,10 @@ enum {
     CLIENT_RETURNS_MAX = 16, /* of lock delegations, beyond the other changes */
 };
 
-_Static_assert(CLIENT_READS_MAX + CLIENT_DELEGS_MAX + CLIENT_CHANGES_MAX + CLIENT_PLAIN_MAX +
-                       CLIENT_WAITS_MAX + CLIENT_RETURNS_MAX + 1 <
-                   1024,
-               "one for meta_many, which waits for no room");
+static_assert(CLIENT_READS_MAX + CLIENT_DELEGS_MAX + CLIENT_CHANGES_MAX + CLIENT_PLAIN_MAX +
+                      CLIENT_WAITS_MAX + CLIENT_RETURNS_MAX + 1 <
+                  1024,
+              "one for meta_many, which waits for no room");
 
 #define CLIENT_FILE_SIZE_MAX ((uint64_t)CHUNK_SIZE * FILE_CHUNKS_MAX)
 

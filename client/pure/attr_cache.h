@@ -11,7 +11,6 @@
 #ifndef CAIRN_CLIENT_PURE_ATTR_CACHE_H
 #define CAIRN_CLIENT_PURE_ATTR_CACHE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/list.h"

@@ -5,7 +5,6 @@
 #ifndef CAIRN_CLIENT_PURE_BUSIEST_H
 #define CAIRN_CLIENT_PURE_BUSIEST_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { BUSIEST_SLOTS = 8 };

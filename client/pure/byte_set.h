@@ -4,7 +4,6 @@
 #ifndef CAIRN_CLIENT_PURE_BYTE_SET_H
 #define CAIRN_CLIENT_PURE_BYTE_SET_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct byte_range {

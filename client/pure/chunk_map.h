@@ -6,7 +6,6 @@
 #ifndef CAIRN_CLIENT_PURE_CHUNK_MAP_H
 #define CAIRN_CLIENT_PURE_CHUNK_MAP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/chunk.h"

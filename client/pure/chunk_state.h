@@ -6,7 +6,6 @@
 #ifndef CAIRN_CLIENT_PURE_CHUNK_STATE_H
 #define CAIRN_CLIENT_PURE_CHUNK_STATE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

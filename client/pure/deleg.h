@@ -14,7 +14,6 @@
 #ifndef CAIRN_CLIENT_PURE_DELEG_H
 #define CAIRN_CLIENT_PURE_DELEG_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "client/api/range.h"

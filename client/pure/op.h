@@ -15,7 +15,6 @@
 #ifndef CAIRN_CLIENT_PURE_OP_H
 #define CAIRN_CLIENT_PURE_OP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum op_state { OP_NEW, OP_STALLED, OP_SENT, OP_PAUSED, OP_DONE };

@@ -7,7 +7,6 @@
 #ifndef CAIRN_CLIENT_PURE_OPEN_ORDER_H
 #define CAIRN_CLIENT_PURE_OPEN_ORDER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/bytes.h"

@@ -4,7 +4,6 @@
 #ifndef CAIRN_CLIENT_PURE_PARTICIPANT_H
 #define CAIRN_CLIENT_PURE_PARTICIPANT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/wire/types.h"

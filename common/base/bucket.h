@@ -5,7 +5,6 @@
 #ifndef CAIRN_BASE_BUCKET_H
 #define CAIRN_BASE_BUCKET_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct bucket {

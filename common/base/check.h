@@ -4,8 +4,8 @@
 #ifndef CAIRN_BASE_CHECK_H
 #define CAIRN_BASE_CHECK_H
 
-__attribute__((noreturn, format(printf, 3, 4))) void check_failed(const char *file, int line,
-                                                                  const char *format, ...);
+[[noreturn]] __attribute__((format(printf, 3, 4))) void check_failed(const char *file, int line,
+                                                                     const char *format, ...);
 
 #define CHECK(condition)                                        \
     do {                                                        \

@@ -3,7 +3,6 @@
 #ifndef CAIRN_BASE_CHECKSUM_H
 #define CAIRN_BASE_CHECKSUM_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

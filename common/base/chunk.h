@@ -4,7 +4,6 @@
 #ifndef CAIRN_BASE_CHUNK_H
 #define CAIRN_BASE_CHUNK_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -108,7 +107,7 @@ struct chunk_clone {
     uint32_t offset, end;         /* `offset` is a multiple of BLOCK_SIZE */
     uint32_t is_commit;           /* not 0: no piece; those up to `end` become the content */
 };
-_Static_assert(sizeof(struct chunk_clone) == 40, "it must not have padding");
+static_assert(sizeof(struct chunk_clone) == 40, "it must not have padding");
 
 /* "inode.index.generation" in hexadecimal without leading zeros, the name of a chunk in messages
  * and on disk. */

@@ -1,6 +1,7 @@
 /* Parses a daemon's options from its file, the environment and the command line (conf.h). */
 #include "common/base/conf.h"
 
+#include <stdckdint.h>
 #include <ctype.h>
 #include <ini.h>
 #include <stdio.h>
@@ -68,8 +69,7 @@ static bool take_whole(const char **at, uint64_t *ret_number)
 {
     uint64_t number = 0;
     for (; isdigit((unsigned char)**at); ++*at) {
-        if (__builtin_mul_overflow(number, 10, &number) ||
-            __builtin_add_overflow(number, **at - '0', &number))
+        if (ckd_mul(&number, number, 10) || ckd_add(&number, number, **at - '0'))
             return false;
         if ((*at)[1] == ',' && number > 0 && strspn(*at + 2, DIGITS) == 3)
             ++*at;
@@ -110,8 +110,8 @@ static int add_term(const struct grammar *g, const char *text, const char **at, 
                        text, g->example);
 
     uint64_t fraction = fraction_of(decimals, decimal_count, unit->factor);
-    if (__builtin_mul_overflow(whole, unit->factor, &value) ||
-        __builtin_add_overflow(value, fraction, &value) || __builtin_add_overflow(*sum, value, sum))
+    if (ckd_mul(&value, whole, unit->factor) || ckd_add(&value, value, fraction) ||
+        ckd_add(sum, *sum, value))
         return err_set(ERR_CONFIG, why, "'%s' is too large", text);
     *at = word + size + strspn(word + size, " ");
     return 0;

@@ -14,7 +14,6 @@
 #ifndef CAIRN_BASE_CONF_H
 #define CAIRN_BASE_CONF_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

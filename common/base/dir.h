@@ -2,7 +2,6 @@
 #ifndef CAIRN_BASE_DIR_H
 #define CAIRN_BASE_DIR_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 

@@ -2,7 +2,6 @@
 #ifndef CAIRN_BASE_KERNEL_H
 #define CAIRN_BASE_KERNEL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

@@ -8,7 +8,6 @@
 #ifndef CAIRN_BASE_LAYOUT_H
 #define CAIRN_BASE_LAYOUT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* These numbers are on disk. */

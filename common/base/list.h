@@ -2,7 +2,6 @@
 #ifndef CAIRN_BASE_LIST_H
 #define CAIRN_BASE_LIST_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct list {
@@ -70,9 +69,9 @@ static inline void *list_item(const struct list *head, struct list *node, size_t
     ((item) ? list_item(head, (item)->member.next, offsetof(type, member)) : NULL)
 
 /* The same over the structs that are linked by their field `member`. */
-#define LIST_EACH_OF(type, item, head, member)                                           \
-    for (__typeof__(type) *item = list_item(head, (head)->next, offsetof(type, member)), \
-                          *item##_next = LIST_AFTER(type, item, head, member);           \
+#define LIST_EACH_OF(type, item, head, member)                                       \
+    for (typeof(type) *item = list_item(head, (head)->next, offsetof(type, member)), \
+                      *item##_next = LIST_AFTER(type, item, head, member);           \
          (item) != NULL; (item) = item##_next, item##_next = LIST_AFTER(type, item, head, member))
 
 #endif

@@ -3,7 +3,6 @@
 #ifndef CAIRN_BASE_LOCKED_FILE_H
 #define CAIRN_BASE_LOCKED_FILE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

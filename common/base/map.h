@@ -4,7 +4,6 @@
 #ifndef CAIRN_BASE_MAP_H
 #define CAIRN_BASE_MAP_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

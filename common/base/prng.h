@@ -3,7 +3,6 @@
 #ifndef CAIRN_BASE_PRNG_H
 #define CAIRN_BASE_PRNG_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

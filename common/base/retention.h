@@ -6,7 +6,6 @@
 #ifndef CAIRN_BASE_RETENTION_H
 #define CAIRN_BASE_RETENTION_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* All zero: there is no schedule. */

@@ -8,7 +8,7 @@
 /* The epoch of a part's version, from the lowest bit: length - 1, warm layout, digest, and a 1. */
 enum { LAYOUT_AT = 26, DIGEST_AT = LAYOUT_AT + 8, MARK_AT = DIGEST_AT + COLD_DIGEST_BITS };
 enum { DIGEST_MASK = (1u << COLD_DIGEST_BITS) - 1 };
-_Static_assert(CHUNK_SIZE == 1u << LAYOUT_AT && MARK_AT == 63, "the fields must fill an epoch");
+static_assert(CHUNK_SIZE == 1u << LAYOUT_AT && MARK_AT == 63, "the fields must fill an epoch");
 
 bool cold_is_valid(const struct cold *c)
 {

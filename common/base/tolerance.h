@@ -4,7 +4,6 @@
 #ifndef CAIRN_BASE_TOLERANCE_H
 #define CAIRN_BASE_TOLERANCE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* These numbers are on the wire. */

@@ -1,6 +1,7 @@
 /* The wall clock, and the cluster time that this process follows. */
 #include "common/base/wall.h"
 
+#include <stdckdint.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <time.h>
@@ -38,7 +39,7 @@ void wall_follow(int64_t cluster_ns)
 int64_t wall_cluster_ns(void)
 {
     int64_t own_ns = wall_now_ns(), base_ns = atomic_load(&booted_ns), cluster_ns;
-    if (base_ns == 0 || __builtin_add_overflow(base_ns, wall_uptime_ns(), &cluster_ns))
+    if (base_ns == 0 || ckd_add(&cluster_ns, base_ns, wall_uptime_ns()))
         return own_ns;
     return llabs(own_ns - cluster_ns) <= WALL_NEAR_NS ? own_ns : cluster_ns;
 }

@@ -2,7 +2,6 @@
 #ifndef CAIRN_BASE_WRITE_OUT_H
 #define CAIRN_BASE_WRITE_OUT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Begins to write out what is dirty in the range (size 0: to the end of the file), and with `wait`

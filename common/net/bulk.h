@@ -10,7 +10,6 @@
 #ifndef CAIRN_NET_BULK_H
 #define CAIRN_NET_BULK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/net/loop.h"

@@ -9,7 +9,6 @@
 #ifndef CAIRN_NET_CONN_H
 #define CAIRN_NET_CONN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

@@ -16,7 +16,6 @@
 #ifndef CAIRN_NET_FLOW_H
 #define CAIRN_NET_FLOW_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct rpc_peer;

@@ -9,8 +9,6 @@
 #ifndef CAIRN_NET_KEY_H
 #define CAIRN_NET_KEY_H
 
-#include <stdbool.h>
-
 #include "common/base/checksum.h"
 #include "common/base/err.h"
 

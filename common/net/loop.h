@@ -11,7 +11,6 @@
 #ifndef CAIRN_NET_LOOP_H
 #define CAIRN_NET_LOOP_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -13,7 +13,6 @@
 #ifndef CAIRN_NET_RPC_CLIENT_H
 #define CAIRN_NET_RPC_CLIENT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

@@ -14,7 +14,6 @@
 #ifndef CAIRN_NET_RPC_LEADER_H
 #define CAIRN_NET_RPC_LEADER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/net/loop.h"

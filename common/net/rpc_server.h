@@ -18,7 +18,6 @@
 #ifndef CAIRN_NET_RPC_SERVER_H
 #define CAIRN_NET_RPC_SERVER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/err.h"

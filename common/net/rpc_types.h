@@ -2,7 +2,6 @@
 #ifndef CAIRN_NET_RPC_TYPES_H
 #define CAIRN_NET_RPC_TYPES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/buf.h"

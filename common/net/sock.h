@@ -2,7 +2,6 @@
 #ifndef CAIRN_NET_SOCK_H
 #define CAIRN_NET_SOCK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/socket.h>
 

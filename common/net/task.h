@@ -10,7 +10,6 @@
 #ifndef CAIRN_NET_TASK_H
 #define CAIRN_NET_TASK_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
 #ifndef CAIRN_NET_TRANSPORT_H
 #define CAIRN_NET_TRANSPORT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 #include <sys/uio.h>

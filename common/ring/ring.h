@@ -7,7 +7,6 @@
 #ifndef CAIRN_RING_RING_H
 #define CAIRN_RING_RING_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/checksum.h"

@@ -36,7 +36,7 @@ enum {
                  SHARD_COUNT_MAX * (COPIES_MAX * SHARD_ROW + SLOTS_OF_ALL * SLOT_PACKED_SIZE) +
                  ANSWER_REST,
 };
-_Static_assert((int)ANSWER_MAX <= (int)FRAME_BODY_MAX, "the tables of one class must fit a frame");
+static_assert((int)ANSWER_MAX <= (int)FRAME_BODY_MAX, "the tables of one class must fit a frame");
 
 bool shard_table_fits(const struct shard_table *t, struct layout_set layouts)
 {

@@ -3,8 +3,6 @@
 #ifndef CAIRN_RING_SHARD_PROOF_H
 #define CAIRN_RING_SHARD_PROOF_H
 
-#include <stdbool.h>
-
 struct shard_proof {
     unsigned present, away;   /* witnesses that are SYNCING, and that are OFFLINE */
     bool is_early, went_back; /* the authority's marks */

@@ -13,7 +13,6 @@
 #ifndef CAIRN_RING_SHARD_TABLE_H
 #define CAIRN_RING_SHARD_TABLE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/bytes.h"

@@ -18,8 +18,6 @@
 #ifndef CAIRN_WIRE_FRAME_H
 #define CAIRN_WIRE_FRAME_H
 
-#include <stdbool.h>
-
 #include "common/base/slice.h"
 
 enum {

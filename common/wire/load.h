@@ -2,8 +2,6 @@
 #ifndef CAIRN_WIRE_LOAD_H
 #define CAIRN_WIRE_LOAD_H
 
-#include <stdbool.h>
-
 #include "common/wire/types.h"
 
 /* The longest duration that `bucket` counts: 100 us, 300 us, 1 ms ... 10 s. The last bucket has no

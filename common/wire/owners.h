@@ -5,7 +5,6 @@
 #ifndef CAIRN_WIRE_OWNERS_H
 #define CAIRN_WIRE_OWNERS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/bytes.h"

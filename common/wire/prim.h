@@ -2,8 +2,6 @@
 #ifndef CAIRN_WIRE_PRIM_H
 #define CAIRN_WIRE_PRIM_H
 
-#include <stdbool.h>
-
 #include "common/base/bytes.h"
 #include "common/wire/types.h"
 

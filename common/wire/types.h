@@ -483,7 +483,7 @@ enum {
 
 /* The largest file that a client writes or opens: 64 TiB. So its chunk map fits into one list. */
 enum { FILE_CHUNKS_MAX = 1 << 20 };
-_Static_assert(FILE_CHUNKS_MAX == 1 << PART_SHIFT, "no chunk of a file may have the id of a part");
+static_assert(FILE_CHUNKS_MAX == 1 << PART_SHIFT, "no chunk of a file may have the id of a part");
 
 /* Limits for one log entry, so that it does not delay the others. */
 enum {

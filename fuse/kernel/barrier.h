@@ -27,7 +27,6 @@
 #ifndef CAIRN_FUSE_KERNEL_BARRIER_H
 #define CAIRN_FUSE_KERNEL_BARRIER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/list.h"

@@ -9,7 +9,6 @@
 #ifndef CAIRN_FUSE_KERNEL_BULK_REPLIES_H
 #define CAIRN_FUSE_KERNEL_BULK_REPLIES_H
 
-#include <stdbool.h>
 #include <sys/uio.h>
 
 #include "client/api/client.h"

@@ -14,7 +14,6 @@
 #ifndef CAIRN_FUSE_KERNEL_ESTALE_H
 #define CAIRN_FUSE_KERNEL_ESTALE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -349,7 +349,7 @@ static void refuse_requests(struct notifier *n)
 }
 
 /* Its first message says whether it is ready: 0, or an errno value. */
-static _Noreturn void serve(void)
+[[noreturn]] static void serve(void)
 {
     struct notifier n = {.loop = loop_create(),
                          .lock = PTHREAD_MUTEX_INITIALIZER,
@@ -373,7 +373,7 @@ static _Noreturn void serve(void)
 /* The first child only forks, so the mount never waits for a notifier's exit. Its exit status is an
  * errno value. The notifier inherits the blocked SIGTERM, SIGINT and SIGHUP. Its own session keeps
  * it from a kill of the mount's process group. */
-static _Noreturn void detach(int socket_fd, int device, int lifeline, const char *mount_point)
+[[noreturn]] static void detach(int socket_fd, int device, int lifeline, const char *mount_point)
 {
     title_set(NOTIFIER_NAME, mount_point);
     (void)prctl(PR_SET_NAME, NOTIFIER_NAME);

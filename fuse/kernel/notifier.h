@@ -13,7 +13,6 @@
 #ifndef CAIRN_FUSE_KERNEL_NOTIFIER_H
 #define CAIRN_FUSE_KERNEL_NOTIFIER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -2,7 +2,6 @@
 #ifndef CAIRN_FUSE_KERNEL_PROTOCOL_H
 #define CAIRN_FUSE_KERNEL_PROTOCOL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/uio.h>

@@ -21,7 +21,6 @@
 #ifndef CAIRN_FUSE_KERNEL_REPLIES_H
 #define CAIRN_FUSE_KERNEL_REPLIES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -6,7 +6,6 @@
 #ifndef CAIRN_FUSE_KERNEL_SIDE_REPLIES_H
 #define CAIRN_FUSE_KERNEL_SIDE_REPLIES_H
 
-#include <stdbool.h>
 #include <sys/uio.h>
 
 #include "common/net/loop.h"

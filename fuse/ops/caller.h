@@ -2,7 +2,6 @@
 #ifndef CAIRN_FUSE_OPS_CALLER_H
 #define CAIRN_FUSE_OPS_CALLER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

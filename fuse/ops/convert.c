@@ -1,6 +1,7 @@
 /* Converts attributes, inode numbers and flags between the client's forms and the kernel's. */
 #include "fuse/ops/convert.h"
 
+#include <stdckdint.h>
 #include <fcntl.h>
 #include <linux/falloc.h>
 
@@ -25,9 +26,9 @@ static struct timespec convert_time(int64_t ns)
 static int64_t convert_ns(struct timespec t)
 {
     int64_t ns;
-    if (__builtin_mul_overflow((int64_t)t.tv_sec, NS, &ns))
+    if (ckd_mul(&ns, (int64_t)t.tv_sec, NS))
         return t.tv_sec < 0 ? INT64_MIN + 1 : INT64_MAX;
-    if (__builtin_add_overflow(ns, (int64_t)t.tv_nsec, &ns))
+    if (ckd_add(&ns, ns, (int64_t)t.tv_nsec))
         return INT64_MAX;
     return ns;
 }

@@ -14,7 +14,6 @@
 #ifndef CAIRN_FUSE_OPS_HOLDER_H
 #define CAIRN_FUSE_OPS_HOLDER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

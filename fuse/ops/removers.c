@@ -87,7 +87,7 @@ static struct command_at_work identify(pid_t thread)
     if (at.process != thread)
         at = caller_family(at.process); /* threads have names of their own */
     struct command_at_work c = {.process = at.process, .is_one_job = is_among(at.name, jobs)};
-    _Static_assert(sizeof at.name == sizeof c.removal.program, "both are the kernel's");
+    static_assert(sizeof at.name == sizeof c.removal.program, "both are the kernel's");
     memcpy(c.removal.program, at.name, sizeof at.name);
     for (unsigned n = 0; n < ANCESTORS_MAX; n++) {
         at = caller_family(at.parent);

@@ -288,7 +288,7 @@ struct client_caller request_anybody(fuse_req_t req)
 
 struct client_caller request_caller_with_groups(fuse_req_t req)
 {
-    _Static_assert(sizeof(gid_t) == sizeof(uint32_t), "groups are sent as 32 bits");
+    static_assert(sizeof(gid_t) == sizeof(uint32_t), "groups are sent as 32 bits");
     struct client_caller who = request_anybody(req);
     uint32_t *groups = request_mount(req)->groups;
     if (who.uid == 0 || fuse_req_ctx(req)->pid == 0)

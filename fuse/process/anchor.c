@@ -12,7 +12,7 @@ struct envelope {
     struct msghdr message;
     struct iovec part;
     char byte;
-    _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))];
+    alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))];
 };
 
 static struct cmsghdr *envelope_init(struct envelope *e)

@@ -4,8 +4,6 @@
 #ifndef CAIRN_FUSE_PROCESS_ANCHOR_H
 #define CAIRN_FUSE_PROCESS_ANCHOR_H
 
-#include <stdbool.h>
-
 struct anchor {
     int holder; /* only the mount and its supervisor may have this end: calls hang while it is open
                  */

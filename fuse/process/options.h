@@ -2,7 +2,6 @@
 #ifndef CAIRN_FUSE_PROCESS_OPTIONS_H
 #define CAIRN_FUSE_PROCESS_OPTIONS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -3,7 +3,6 @@
 #ifndef CAIRN_FUSE_PROCESS_REPLACE_H
 #define CAIRN_FUSE_PROCESS_REPLACE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/ioctl.h>
 

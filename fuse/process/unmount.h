@@ -2,8 +2,6 @@
 #ifndef CAIRN_FUSE_PROCESS_UNMOUNT_H
 #define CAIRN_FUSE_PROCESS_UNMOUNT_H
 
-#include <stdbool.h>
-
 /* True when it was busy and had to be detached: new operations on its open files will fail. As root
  * directly, otherwise through fusermount3. Blocks. */
 bool unmount_path(const char *path);

@@ -3,7 +3,6 @@
 #ifndef CAIRN_METASERVER_ACCESS_NEEDS_H
 #define CAIRN_METASERVER_ACCESS_NEEDS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* What a request asks of a client's key. A server's key may do all. */

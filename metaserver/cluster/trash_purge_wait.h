@@ -15,7 +15,6 @@
 #ifndef CAIRN_METASERVER_CLUSTER_TRASH_PURGE_WAIT_H
 #define CAIRN_METASERVER_CLUSTER_TRASH_PURGE_WAIT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The trash and the disks at one moment, in bytes. */

@@ -16,7 +16,6 @@
 #ifndef CAIRN_METASERVER_CLUSTER_TRASH_WRITERS_H
 #define CAIRN_METASERVER_CLUSTER_TRASH_WRITERS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Start with zeros. */

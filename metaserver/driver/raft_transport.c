@@ -131,7 +131,7 @@ int raft_driver_decode(struct slice body, struct raft_message *ret_message,
 
 /* Ends a node whose leader lacks committed entries. If it kept running it would pass for a good
  * member, and the operator would not learn that only this directory has those entries. */
-_Noreturn static void exit_for_other_history(const struct raft_driver *d, uint32_t leader)
+[[noreturn]] static void exit_for_other_history(const struct raft_driver *d, uint32_t leader)
 {
     log_error(
         "meta.other_history",

@@ -10,7 +10,6 @@
 #ifndef CAIRN_METASERVER_LEASES_DELEG_TABLE_H
 #define CAIRN_METASERVER_LEASES_DELEG_TABLE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/list.h"

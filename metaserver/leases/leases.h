@@ -10,7 +10,6 @@
 #ifndef CAIRN_METASERVER_LEASES_LEASES_H
 #define CAIRN_METASERVER_LEASES_LEASES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/list.h"

@@ -25,7 +25,7 @@ enum {
     CALM_MS = 600000, /* after so long without a try, the wait is the shortest again */
 };
 
-_Static_assert((int)RAFT_ADDRESS_MAX < (int)FS_ADDRESS_SIZE, "a row has room for each address");
+static_assert((int)RAFT_ADDRESS_MAX < (int)FS_ADDRESS_SIZE, "a row has room for each address");
 
 uint32_t machines_successor(struct metaserver *m)
 {

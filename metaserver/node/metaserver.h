@@ -271,7 +271,7 @@ void meta_end_by_damage(void);
  * the database. Then the fault is in checkpoint or log too, and restarts would never end. */
 void meta_note_status(const struct metaserver *m, int status);
 /* Aborts the process, whose state differs from the others'. The next start rebuilds the state. */
-_Noreturn void meta_end_diverged(const struct metaserver *m, uint64_t index);
+[[noreturn]] void meta_end_diverged(const struct metaserver *m, uint64_t index);
 
 /* ---- apply.c ---- */
 void meta_apply_init(struct metaserver *m);

@@ -36,7 +36,6 @@
 #ifndef CAIRN_METASERVER_RAFT_RAFT_H
 #define CAIRN_METASERVER_RAFT_RAFT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -98,7 +98,7 @@ static void find_narrow(struct leasing_change *c)
 
 static void find_inodes(struct metaserver *m, struct leasing_change *c)
 {
-    _Static_assert((int)TOUCHED_ENTRIES == (int)LEASES_NAMES, "each entry has its turn");
+    static_assert((int)TOUCHED_ENTRIES == (int)LEASES_NAMES, "each entry has its turn");
     c->change.count = 0;
     if (c->many)
         (void)msg_each_inode(c->code, c->body, add_listed, c, NULL);

@@ -3,7 +3,6 @@
 #ifndef CAIRN_METASERVER_SESSIONS_STAMPING_H
 #define CAIRN_METASERVER_SESSIONS_STAMPING_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct metaserver;

@@ -2,7 +2,6 @@
 #ifndef CAIRN_METASERVER_STORE_CHECKPOINT_FORMAT_H
 #define CAIRN_METASERVER_STORE_CHECKPOINT_FORMAT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

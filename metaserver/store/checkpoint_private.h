@@ -3,7 +3,6 @@
 #define CAIRN_METASERVER_STORE_CHECKPOINT_PRIVATE_H
 
 #include <pthread.h>
-#include <stdbool.h>
 
 #include "common/base/check.h"
 #include "metaserver/store/checkpoint_store.h"

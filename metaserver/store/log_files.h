@@ -3,7 +3,6 @@
 #ifndef CAIRN_METASERVER_STORE_LOG_FILES_H
 #define CAIRN_METASERVER_STORE_LOG_FILES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -7,7 +7,6 @@
 #ifndef CAIRN_METASERVER_STORE_LOG_FORMAT_H
 #define CAIRN_METASERVER_STORE_LOG_FORMAT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -10,7 +10,6 @@
 #ifndef CAIRN_METASERVER_STORE_LOG_RECOVER_H
 #define CAIRN_METASERVER_STORE_LOG_RECOVER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -28,7 +28,6 @@
 #ifndef CAIRN_METASERVER_STORE_LOG_STORE_H
 #define CAIRN_METASERVER_STORE_LOG_STORE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -7,7 +7,6 @@
 #ifndef CAIRN_METASERVER_STORE_LOG_VOTE_H
 #define CAIRN_METASERVER_STORE_LOG_VOTE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/checksum.h"

@@ -8,7 +8,6 @@
 #ifndef CAIRN_METASERVER_STORE_MEMBER_FILE_H
 #define CAIRN_METASERVER_STORE_MEMBER_FILE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/bytes.h"

@@ -3,7 +3,6 @@
 #ifndef CAIRN_SERVICES_CSI_CHILD_H
 #define CAIRN_SERVICES_CSI_CHILD_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "common/base/err.h"

@@ -4,7 +4,6 @@
 #ifndef CAIRN_SERVICES_CSI_GRPC_H
 #define CAIRN_SERVICES_CSI_GRPC_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/bytes.h"

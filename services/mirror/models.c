@@ -149,7 +149,7 @@ static int copy_small(struct side_file *from, struct side_file *to)
 /* Fills the empty file `to` from the model. A model that cannot be read is ignored. */
 int model_use(struct receiver *x, uint64_t model, struct side_file *to)
 {
-    _Static_assert((int)CLONE_BYTES_MIN <= (int)SIDE_PIECE, "see copy_small");
+    static_assert((int)CLONE_BYTES_MIN <= (int)SIDE_PIECE, "see copy_small");
     struct side_file *from;
     int status = 0;
     if (model == 0 || inodes_open(x->to, model, &from) != 0)

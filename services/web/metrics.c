@@ -61,8 +61,8 @@ static const struct column disk_columns[] = {
      FIGURE(moved_bytes)},
 };
 enum { DISK_COLUMNS = sizeof disk_columns / sizeof disk_columns[0] };
-_Static_assert(DISK_COLUMNS * sizeof(uint64_t) == sizeof(struct wire_figures),
-               "each of TARGET_FIGURES needs a row");
+static_assert(DISK_COLUMNS * sizeof(uint64_t) == sizeof(struct wire_figures),
+              "each of TARGET_FIGURES needs a row");
 
 #define LOAD(name) offsetof(struct wire_load, name)
 static const struct column session_columns[] = {

@@ -11,7 +11,6 @@
 #ifndef CAIRN_TESTS_HISTORY_HISTORY_H
 #define CAIRN_TESTS_HISTORY_HISTORY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>

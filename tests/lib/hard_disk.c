@@ -21,7 +21,6 @@
 #include <fuse_lowlevel.h>
 #include <math.h>
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/prctl.h>

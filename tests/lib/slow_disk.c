@@ -63,7 +63,7 @@ static void delay(int fd, const char *path)
 }
 
 #define CALL_NEXT(name, on_fd, on_path, ...)       \
-    static __typeof__(name) *next;                 \
+    static typeof(name) *next;                     \
     if (!next)                                     \
         *(void **)&next = dlsym(RTLD_NEXT, #name); \
     delay(on_fd, on_path);                         \

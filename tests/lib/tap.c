@@ -1,7 +1,6 @@
 /* CUnit with one line per test. */
 #include "tests/lib/tap.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

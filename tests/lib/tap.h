@@ -3,7 +3,6 @@
 #ifndef CAIRN_TESTS_LIB_TAP_H
 #define CAIRN_TESTS_LIB_TAP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <CUnit/CUnit.h>
 

@@ -5,7 +5,6 @@
 #ifndef CAIRN_TESTS_SIM_CHAIN_SIM_H
 #define CAIRN_TESTS_SIM_CHAIN_SIM_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "chunkserver/chain/chain.h"

@@ -7,7 +7,6 @@
 #ifndef CAIRN_TESTS_SIM_DELEG_SIM_H
 #define CAIRN_TESTS_SIM_DELEG_SIM_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

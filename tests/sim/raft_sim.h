@@ -9,7 +9,6 @@
 #ifndef CAIRN_TESTS_SIM_RAFT_SIM_H
 #define CAIRN_TESTS_SIM_RAFT_SIM_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -3,7 +3,6 @@
 #ifndef CAIRN_TESTS_RING_SIM_H
 #define CAIRN_TESTS_RING_SIM_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

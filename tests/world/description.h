@@ -3,7 +3,6 @@
 #ifndef CAIRN_TESTS_WORLD_DESCRIPTION_H
 #define CAIRN_TESTS_WORLD_DESCRIPTION_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 #include <sys/uio.h>
 

@@ -12,7 +12,6 @@
 #ifndef CAIRN_TESTS_WORLD_DISK_H
 #define CAIRN_TESTS_WORLD_DISK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/list.h"

@@ -3,7 +3,6 @@
 #ifndef CAIRN_TESTS_WORLD_IMAGE_H
 #define CAIRN_TESTS_WORLD_IMAGE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct image {
@@ -23,7 +22,7 @@ struct image {
 void image_register(const struct image *image);
 /* Fails the test: a program has called a function that libc/ lacks, and passes.txt does not name.
  */
-__attribute__((noreturn)) void image_lacks(const char *function);
+[[noreturn]] void image_lacks(const char *function);
 
 /* Returns a free copy of the program, with its variables as at a start. Fails the test if there is
  * none. The caller gives it back by clearing is_taken. */
@@ -35,8 +34,8 @@ void image_copy(void *to, const void *from, size_t size);
 
 #define IMAGE(program)                                                                     \
     extern char image_data[], image_data_end[];                                            \
-    static _Thread_local long first_local __attribute__((section(".tbss.first")));         \
-    static _Thread_local long last_local __attribute__((section(".tbss.last")));           \
+    static thread_local long first_local __attribute__((section(".tbss.first")));          \
+    static thread_local long last_local __attribute__((section(".tbss.last")));            \
     int main(int argc, char **argv);                                                       \
     __attribute__((constructor)) static void announce(void)                                \
     {                                                                                      \

@@ -41,7 +41,7 @@ struct process {
  * threads. */
 void process_end(struct process *p);
 /* Ends the process of the calling thread. */
-__attribute__((noreturn)) void process_exit(int status);
+[[noreturn]] void process_exit(int status);
 
 /* Of memento.c: true if the block must stay allocated, because process_revert needs it. */
 bool process_has_saved(const struct process *p, const void *block);

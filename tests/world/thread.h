@@ -34,7 +34,7 @@ void thread_destroy(struct thread *t);
 /* Lets a held thread run. */
 void thread_continue(struct thread *t);
 /* The calling thread never runs again. */
-__attribute__((noreturn)) void thread_halt(void);
+[[noreturn]] void thread_halt(void);
 
 /* Moves the clock by one step, so that a loop which only reads the clock ends. */
 void world_tick(void);

@@ -9,7 +9,6 @@
 #ifndef CAIRN_TESTS_WORLD_WORLD_H
 #define CAIRN_TESTS_WORLD_WORLD_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -74,10 +73,10 @@ void world_mix(uint64_t value);
 __attribute__((format(printf, 1, 2))) void world_note(const char *format, ...);
 /* Ends the real process with status 1. The handler prints the reason; the default one prints
  * "not ok", the seed and the time. */
-__attribute__((format(printf, 1, 2), noreturn)) void world_fail(const char *format, ...);
+[[noreturn]] __attribute__((format(printf, 1, 2))) void world_fail(const char *format, ...);
 /* Ends the real process. It flushes the output and the counters of gcov, but skips LeakSanitizer,
  * which would blame the world for its hosts and the test for its model. */
-__attribute__((noreturn)) void world_exit(int status);
+[[noreturn]] void world_exit(int status);
 void world_on_failure(void (*handler)(const char *why));
 
 #endif

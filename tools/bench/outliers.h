@@ -2,7 +2,6 @@
 #ifndef CAIRN_TOOLS_BENCH_OUTLIERS_H
 #define CAIRN_TOOLS_BENCH_OUTLIERS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -5,8 +5,6 @@
 #ifndef CAIRN_TOOLS_CLI_COMMAND_H
 #define CAIRN_TOOLS_CLI_COMMAND_H
 
-#include <stdbool.h>
-
 #include "admin/text/outcome.h"
 
 enum { OPTIONS_MAX = 24, REPEATED_MAX = 64, CONFLICTS_MAX = 4 };

@@ -130,7 +130,7 @@ struct text_table *scratch_table(const char *spare)
 
 /* ---- errors ---- */
 
-__attribute__((noreturn)) static void end_command(int code)
+[[noreturn]] static void end_command(int code)
 {
     CHECK(code != EXIT_GOOD);
     scratch_release();

@@ -30,12 +30,12 @@ void scratch_release(void);
 /* ---- errors ---- */
 
 /* These print as complain_text and complain do, release everything, and exit. */
-__attribute__((noreturn, format(printf, 2, 3))) void die(enum exit_code code, const char *format,
-                                                         ...);
-__attribute__((noreturn, format(printf, 2, 3))) void die_of(int status, const char *format, ...);
+[[noreturn]] __attribute__((format(printf, 2, 3))) void die(enum exit_code code, const char *format,
+                                                            ...);
+[[noreturn]] __attribute__((format(printf, 2, 3))) void die_of(int status, const char *format, ...);
 /* As `die`, with the exit code of this status. Unlike die_of, it adds nothing to the text. */
-__attribute__((noreturn, format(printf, 2, 3))) void die_saying(int status, const char *format,
-                                                                ...);
+[[noreturn]] __attribute__((format(printf, 2, 3))) void die_saying(int status, const char *format,
+                                                                   ...);
 /* Dies with the text of `why`, unless the status is 0. */
 void die_if_error(int status, const struct err_text *why);
 /* For a function that prints its own error and returns an exit code: exits unless that is

@@ -200,7 +200,7 @@ static void read_join_line(const char *word, struct client_cluster *ret_cluster,
     die_if_error(status, &why);
 }
 
-static __attribute__((noreturn)) void refuse_other_key(const struct key *own)
+[[noreturn]] static void refuse_other_key(const struct key *own)
 {
     die(EXIT_REFUSED,
         "this machine has the key of another cluster, %s\n"

@@ -27,8 +27,8 @@ static const char *noun(const struct drain *d)
     return d->is_exact ? "disk" : "server";
 }
 
-static __attribute__((noreturn)) void die_undrained(const struct drain *d, int status,
-                                                    const struct err_text *why)
+[[noreturn]] static void die_undrained(const struct drain *d, int status,
+                                       const struct err_text *why)
 {
     die_saying(status, "%s cannot be drained: %s%s", d->set.text, why->text,
                may_come_back(status) ? "\n  try again in a few seconds" : "");

@@ -50,8 +50,7 @@ struct output {
 
 /* Runs in the child. A confirmed run keeps the standard output, so that its report reaches the
  * operator even if the parent dies. */
-static __attribute__((noreturn)) void exec_daemon(const struct recovery *r, bool is_confirmed,
-                                                  int out, int err)
+[[noreturn]] static void exec_daemon(const struct recovery *r, bool is_confirmed, int out, int err)
 {
     char program[DEV_PATH_MAX + 64];
     int null = open("/dev/null", O_RDONLY | O_CLOEXEC);

@@ -26,7 +26,7 @@ struct scrubs {
     bool is_partial; /* some disk was not read to its end, or not repaired */
 };
 
-__attribute__((noreturn)) static void die_of_scrub(const struct disks *d, int status)
+[[noreturn]] static void die_of_scrub(const struct disks *d, int status)
 {
     die(exit_of(status), "the scrub failed: %s", d->why.text);
 }

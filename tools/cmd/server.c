@@ -51,8 +51,8 @@ static struct drain_found find_drain(const struct selection *s)
 }
 
 /* Says why the targets cannot do `action`. If a job drains them, it names that job instead. */
-__attribute__((noreturn)) static void die_of_refusal(const struct selection *s, int status,
-                                                     const char *action, const char *reason)
+[[noreturn]] static void die_of_refusal(const struct selection *s, int status, const char *action,
+                                        const char *reason)
 {
     char name[JOB_NAME_MAX];
     uint32_t job = status == -ERR_REFUSED ? find_drain(s).job : 0;
@@ -287,8 +287,7 @@ static void refuse_if_draining(const struct selection *s)
         s->set.text, name, name);
 }
 
-__attribute__((noreturn)) static void die_of_refused_removal(const struct selection *s,
-                                                             const char *reason)
+[[noreturn]] static void die_of_refused_removal(const struct selection *s, const char *reason)
 {
     uint64_t slots = count_slots(s);
     const char *if_lost = "";

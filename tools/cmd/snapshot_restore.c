@@ -18,8 +18,8 @@
 
 #define UNDO_PREFIX "before-restore-"
 
-__attribute__((noreturn)) static void die_not_found(const char *path, const char *name,
-                                                    const struct msg_snapshot_list_r *list)
+[[noreturn]] static void die_not_found(const char *path, const char *name,
+                                       const struct msg_snapshot_list_r *list)
 {
     struct rec_snapshot_info one;
     struct rec_snapshot_dir d;

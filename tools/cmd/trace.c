@@ -65,7 +65,7 @@ static bool print_records(const struct trace_ioctl *got, bool is_json)
     return true;
 }
 
-__attribute__((noreturn)) static void die_of_ioctl(const char *mount, int error)
+[[noreturn]] static void die_of_ioctl(const char *mount, int error)
 {
     if (error == EPERM)
         die(EXIT_NOT_ALLOWED, "%s: only root on the host, or the mount's owner, can trace it",

@@ -12,7 +12,6 @@
 #ifndef CAIRN_TOOLS_HOST_DEV_CLUSTER_H
 #define CAIRN_TOOLS_HOST_DEV_CLUSTER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

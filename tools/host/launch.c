@@ -130,8 +130,7 @@ void launch_forget_environment(void)
 }
 
 /* In the child: detaches from the terminal, switches to the daemon's user, and runs the program. */
-static __attribute__((noreturn)) void exec_daemon(const struct launch *l, int log_fd,
-                                                  const char *ready_name)
+[[noreturn]] static void exec_daemon(const struct launch *l, int log_fd, const char *ready_name)
 {
     int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
     (void)setsid();

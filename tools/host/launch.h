@@ -3,7 +3,6 @@
 #ifndef CAIRN_TOOLS_HOST_LAUNCH_H
 #define CAIRN_TOOLS_HOST_LAUNCH_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 #include "common/base/err.h"

@@ -3,7 +3,6 @@
 #ifndef CAIRN_TOOLS_HOST_RECOVER_H
 #define CAIRN_TOOLS_HOST_RECOVER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/checksum.h"

@@ -20,7 +20,7 @@
 #include "common/base/banned.h"
 
 enum { RESYNC_PIECE_BYTES = 16 << 10 }; /* a page of InnoDB; its hash is 0.2 % of it */
-_Static_assert(CHAIN_COMPARE_BLOCKS_MAX *BLOCK_SIZE <= HASHED_PIECES_MAX * RESYNC_PIECE_BYTES, "");
+static_assert(CHAIN_COMPARE_BLOCKS_MAX * BLOCK_SIZE <= HASHED_PIECES_MAX * RESYNC_PIECE_BYTES, "");
 
 /* Hashes the number and the bytes of each block that is not all zeros. A block that fails its CRC
  * gives the zero hash, which means "none". */

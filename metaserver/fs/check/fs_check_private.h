@@ -97,7 +97,7 @@ int walk_pass(struct walk *w, enum pass pass);
 #define DECLARE_ROWS(pass, fn)                                row_fn fn;
 #define DECLARE_RANGE(pass, fn)                               row_fn fn;
 #define DECLARE_WHOLE(pass, fn)                               int fn(struct walk *w);
-#define DECLARE_WITH(other)                                   _Static_assert(TABLE_##other != 0, "");
+#define DECLARE_WITH(other)                                   static_assert(TABLE_##other != 0, "");
 #define TABLE(byte, name, key, history, dump, check, restore) DECLARE_##check
 #include "metaserver/fs/rows.tbl"
 #undef TABLE

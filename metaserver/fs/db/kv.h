@@ -12,8 +12,6 @@
 #ifndef CAIRN_METASERVER_FS_DB_KV_H
 #define CAIRN_METASERVER_FS_DB_KV_H
 
-#include <stdbool.h>
-
 #include "common/base/slice.h"
 
 enum { KV_KEY_SIZE_MAX = 64, KV_VALUE_SIZE_MAX = 1 << 20 };

@@ -65,7 +65,7 @@ struct lmdb_cursor {
 /* ---- damage ---- */
 
 static void (*damage_end)(void);
-static _Thread_local _Atomic uint64_t steps;
+static thread_local _Atomic uint64_t steps;
 
 void kv_lmdb_catch_damage(void (*end)(void))
 {

@@ -26,10 +26,10 @@ enum { IS_UNSAVED, IS_SAVED };
 #define KEY(...)               KEY_SIZE(__VA_ARGS__, none, none, none)
 #define KEY_SIZE(a, b, c, ...) (1 + SIZE_##a + SIZE_##b + SIZE_##c)
 
-#define TABLE(byte, name, key, history, dump, check, restore)                            \
-    _Static_assert(byte <= TABLE_INODES, "the inodes must stay the last table");         \
-    _Static_assert(!IS_##history || (key >= OWNER_PREFIX && 1 + key + 8 <= ROW_KEY_MAX), \
-                   "a saved row needs a short key of fixed size that begins with an inode");
+#define TABLE(byte, name, key, history, dump, check, restore)                           \
+    static_assert(byte <= TABLE_INODES, "the inodes must stay the last table");         \
+    static_assert(!IS_##history || (key >= OWNER_PREFIX && 1 + key + 8 <= ROW_KEY_MAX), \
+                  "a saved row needs a short key of fixed size that begins with an inode");
 #include "metaserver/fs/rows.tbl"
 #undef TABLE
 

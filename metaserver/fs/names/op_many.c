@@ -188,7 +188,7 @@ int op_meta_dir_deleg(struct op *o, const struct msg_meta_dir_deleg *m)
 /* S35: a change may climb from each inode that it names to the root, for sums and quotas. An entry
  * ends after so many levels; those of shallow inodes do not count. */
 enum { CLIMBED_LEVELS_MAX = 16384, SHALLOW_LEVELS = 256 };
-_Static_assert(MANY_MAX <= UINT8_MAX, "window.batch_done");
+static_assert(MANY_MAX <= UINT8_MAX, "window.batch_done");
 
 /* False if a batch names an inode that is not private to its session. o->block is 0 outside a
  * batch. */

@@ -28,6 +28,8 @@
  *   the reconciler cannot loop. */
 #include "metaserver/fs/places/policy.h"
 
+#include <stdckdint.h>
+
 #include "common/base/xalloc.h"
 #include "metaserver/fs/leftover.h"
 #include "metaserver/fs/snapshots/shared.h"
@@ -182,8 +184,7 @@ static int64_t due_ns(const struct trial *t)
 {
     const struct inode *i = t->file;
     int64_t changed_ns = i->mtime_ns < i->ctime_ns ? i->mtime_ns : i->ctime_ns, due;
-    return __builtin_add_overflow(changed_ns, t->v->rule.after_s * SECOND_NS, &due) ? INT64_MAX
-                                                                                    : due;
+    return ckd_add(&due, changed_ns, t->v->rule.after_s * SECOND_NS) ? INT64_MAX : due;
 }
 
 static bool is_too_new(const struct trial *t)

@@ -382,7 +382,7 @@ static int mark_maybe_old(struct op *o, const struct layout_set *silent,
 #define RULE_KEPT                                             true
 #define RULE_EMPTIED(step)                                    (sizeof &step > 0)
 #define RULE_REVISED(step)                                    (sizeof &step > 0)
-#define TABLE(byte, name, key, history, dump, check, restore) _Static_assert(RULE_##restore, #name);
+#define TABLE(byte, name, key, history, dump, check, restore) static_assert(RULE_##restore, #name);
 #include "metaserver/fs/rows.tbl"
 #undef TABLE
 

@@ -2,6 +2,7 @@
  * rows), and which machines keep only metadata (MACHINES rows). */
 #include "metaserver/fs/state.h"
 
+#include <stdckdint.h>
 #include <string.h>
 
 #include "common/base/banned.h"
@@ -123,8 +124,8 @@ int machine_admin(struct op *o, const struct msg_target_admin *m)
         return status;
     if (m->admin == TARGET_ACTIVE)
         machine.maintenance_end_ns = 0;
-    else if (m->for_ms == 0 || __builtin_mul_overflow(m->for_ms, 1000000, &for_ns) ||
-             __builtin_add_overflow(o->now_ns, for_ns, &machine.maintenance_end_ns))
+    else if (m->for_ms == 0 || ckd_mul(&for_ns, m->for_ms, 1000000) ||
+             ckd_add(&machine.maintenance_end_ns, o->now_ns, for_ns))
         machine.maintenance_end_ns = INT64_MAX;
     return put_machine(o, m->node, &machine);
 }

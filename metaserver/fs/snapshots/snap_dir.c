@@ -23,7 +23,7 @@
  * .snap tells that. The mirror and `cairn snapshot ls` depend on these two values. */
 enum { SIZE_OF_INHERITED = 0, SIZE_OF_OWN = 1 };
 
-_Static_assert(ENTRANCE_DEPTH_MAX + 1 <= (int)SNAPSHOT_LANES, "each directory may add a lane");
+static_assert(ENTRANCE_DEPTH_MAX + 1 <= (int)SNAPSHOT_LANES, "each directory may add a lane");
 
 /* ---- the path ---- */
 

@@ -6,7 +6,6 @@
 #include "config.h"
 #include <dlfcn.h>
 #include <lmdb.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/syscall.h>
@@ -21,7 +20,7 @@ static bool is_asked(const char *fault)
 
 int mdb_cursor_get(MDB_cursor *cursor, MDB_val *key, MDB_val *data, MDB_cursor_op op)
 {
-    static _Thread_local int (*real)(MDB_cursor *, MDB_val *, MDB_val *, MDB_cursor_op);
+    static thread_local int (*real)(MDB_cursor *, MDB_val *, MDB_val *, MDB_cursor_op);
     static int *volatile nowhere = (int *)sizeof(int);
     if (gettid() != getpid() && is_asked("crash"))
         *nowhere = 1;

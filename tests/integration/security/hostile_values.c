@@ -110,10 +110,9 @@ static void learn_attr(struct actor *a, const char *field, const wire_attr *v)
 #define learn_latency              LEARN_NOTHING
 #define learn_load                 LEARN_NOTHING
 
-#define RECORD(name)                                                                    \
-    __attribute__((unused)) static void learn_##name##_item(struct actor *a,            \
-                                                            const struct rec_##name *m) \
-    {                                                                                   \
+#define RECORD(name)                                                                              \
+    [[maybe_unused]] static void learn_##name##_item(struct actor *a, const struct rec_##name *m) \
+    {                                                                                             \
         (void)a, (void)m;
 #define MSG(code, name, served_by, sent_by, repeat)                  \
     static void learn_msg_##name(struct actor *a, struct slice body) \
@@ -397,9 +396,9 @@ static void release_lists(struct bytes lists[LISTS_MAX])
     void (*const put)(struct bytes *, const type *) = encode; \
     struct bytes lists[LISTS_MAX] = {0}, *list = lists;       \
     (void)a, (void)list;
-#define RECORD(name)                                                                           \
-    __attribute__((unused)) static void make_##name##_item(struct actor *a, struct bytes *out) \
-    {                                                                                          \
+#define RECORD(name)                                                                    \
+    [[maybe_unused]] static void make_##name##_item(struct actor *a, struct bytes *out) \
+    {                                                                                   \
         BEGIN(struct rec_##name, put_rec_##name)
 #define MSG(code, name, served_by, sent_by, repeat)                 \
     static void make_msg_##name(struct actor *a, struct bytes *out) \

@@ -9,7 +9,6 @@
 #include <fcntl.h>
 #include <openssl/ssl.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,7 +30,7 @@ struct control {
 
 static struct control *control;
 static const char *disk;
-static _Thread_local bool is_due;
+static thread_local bool is_due;
 
 __attribute__((constructor)) static void begin(void)
 {
@@ -61,7 +60,7 @@ static void count_frames(const uint8_t *at, size_t size)
 
 int SSL_write_ex(SSL *ssl, const void *buf, size_t num, size_t *written)
 {
-    __typeof__(&SSL_write_ex) real;
+    typeof(&SSL_write_ex) real;
     *(void **)&real = dlsym(RTLD_NEXT, "SSL_write_ex");
     count_frames(buf, num);
     return real(ssl, buf, num, written);
@@ -69,7 +68,7 @@ int SSL_write_ex(SSL *ssl, const void *buf, size_t num, size_t *written)
 
 ssize_t sendmsg(int fd, const struct msghdr *message, int flags)
 {
-    __typeof__(&sendmsg) real;
+    typeof(&sendmsg) real;
     *(void **)&real = dlsym(RTLD_NEXT, "sendmsg");
     for (size_t i = 0; i < message->msg_iovlen; i++)
         count_frames(message->msg_iov[i].iov_base, message->msg_iov[i].iov_len);

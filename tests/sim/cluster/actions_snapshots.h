@@ -2,8 +2,6 @@
 #ifndef CAIRN_TESTS_SIM_CLUSTER_ACTIONS_SNAPSHOTS_H
 #define CAIRN_TESTS_SIM_CLUSTER_ACTIONS_SNAPSHOTS_H
 
-#include <stdbool.h>
-
 /* A tree is wrecked, and `cairn snapshot restore` must bring back each name and byte. */
 bool put_back(void);
 /* A client with a valid session asks the chunkservers to change the chunks of a snapshot. */

@@ -9,11 +9,11 @@
 
 enum { USUAL_US_MAX = 100, PREEMPTED_US_MAX = 5000, PREEMPTED_ONE_IN = 16 };
 
-__typeof__(bulk_is_worth) __real_bulk_is_worth, __wrap_bulk_is_worth;
-__typeof__(bulk_start) __real_bulk_start, __wrap_bulk_start;
-__typeof__(bulk_cancel) __real_bulk_cancel, __wrap_bulk_cancel;
-__typeof__(transport_fill) __real_transport_fill, __wrap_transport_fill;
-__typeof__(transport_drain) __real_transport_drain, __wrap_transport_drain;
+typeof(bulk_is_worth) __real_bulk_is_worth, __wrap_bulk_is_worth;
+typeof(bulk_start) __real_bulk_start, __wrap_bulk_start;
+typeof(bulk_cancel) __real_bulk_cancel, __wrap_bulk_cancel;
+typeof(transport_fill) __real_transport_fill, __wrap_transport_fill;
+typeof(transport_drain) __real_transport_drain, __wrap_transport_drain;
 
 bool __wrap_bulk_is_worth(struct loop *loop, enum bulk_kind kind, uint64_t bytes)
 {

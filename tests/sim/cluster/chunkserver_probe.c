@@ -4,12 +4,12 @@
 #include "common/base/check.h"
 #include "tests/sim/cluster/probe.h"
 
-__typeof__(rpc_reply_error) __real_rpc_reply_error, __wrap_rpc_reply_error;
-__typeof__(survey_read_stray) __real_survey_read_stray, __wrap_survey_read_stray;
-__typeof__(pending_reply) __real_pending_reply, __wrap_pending_reply;
-__typeof__(heartbeat_tick) __real_heartbeat_tick, __wrap_heartbeat_tick;
-__typeof__(chain_options_defaults) __real_chain_options_defaults, __wrap_chain_options_defaults;
-__typeof__(store_open) __real_store_open, __wrap_store_open;
+typeof(rpc_reply_error) __real_rpc_reply_error, __wrap_rpc_reply_error;
+typeof(survey_read_stray) __real_survey_read_stray, __wrap_survey_read_stray;
+typeof(pending_reply) __real_pending_reply, __wrap_pending_reply;
+typeof(heartbeat_tick) __real_heartbeat_tick, __wrap_heartbeat_tick;
+typeof(chain_options_defaults) __real_chain_options_defaults, __wrap_chain_options_defaults;
+typeof(store_open) __real_store_open, __wrap_store_open;
 
 int __wrap_store_open(const char *path, const struct store_options *options,
                       struct store **ret_store, struct store_info *ret_info, struct err_text *why)

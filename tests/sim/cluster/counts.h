@@ -2,7 +2,6 @@
 #ifndef CAIRN_TESTS_SIM_CLUSTER_COUNTS_H
 #define CAIRN_TESTS_SIM_CLUSTER_COUNTS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum count {

@@ -3,8 +3,6 @@
 #ifndef CAIRN_TESTS_SIM_CLUSTER_LAST_ACT_H
 #define CAIRN_TESTS_SIM_CLUSTER_LAST_ACT_H
 
-#include <stdbool.h>
-
 /* After verdict_on_era. Fails the seed, or returns when the cluster has healed again. */
 void last_act(void);
 /* True if no placement on the site's disks lets one of its codes survive what a cold rule wants. */

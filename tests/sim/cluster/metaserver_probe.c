@@ -12,10 +12,10 @@
 #include "metaserver/store/log_store.h"
 #include "tests/sim/cluster/probe.h"
 
-__typeof__(fs_apply) __real_fs_apply, __wrap_fs_apply;
-__typeof__(changes_propose) __real_changes_propose, __wrap_changes_propose;
-__typeof__(chunkservers_tick) __real_chunkservers_tick, __wrap_chunkservers_tick;
-__typeof__(log_store_options_defaults) __real_log_store_options_defaults,
+typeof(fs_apply) __real_fs_apply, __wrap_fs_apply;
+typeof(changes_propose) __real_changes_propose, __wrap_changes_propose;
+typeof(chunkservers_tick) __real_chunkservers_tick, __wrap_chunkservers_tick;
+typeof(log_store_options_defaults) __real_log_store_options_defaults,
     __wrap_log_store_options_defaults;
 
 void __wrap_log_store_options_defaults(struct log_store_options *ret_options)

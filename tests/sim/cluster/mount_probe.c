@@ -2,7 +2,7 @@
 #include "client/chunk/chunk_io.h"
 #include "tests/sim/cluster/probe.h"
 
-__typeof__(chunk_io_start) __real_chunk_io_start, __wrap_chunk_io_start;
+typeof(chunk_io_start) __real_chunk_io_start, __wrap_chunk_io_start;
 
 void __wrap_chunk_io_start(struct chunk_io *io)
 {

@@ -3,7 +3,7 @@
 #include "common/net/rpc_server.h"
 #include "tests/sim/cluster/probe.h"
 
-__typeof__(rpc_server_create) __real_rpc_server_create, __wrap_rpc_server_create;
+typeof(rpc_server_create) __real_rpc_server_create, __wrap_rpc_server_create;
 
 int __wrap_rpc_server_create(struct loop *loop, const struct rpc_server_options *options,
                              struct rpc_server **ret_server, struct err_text *why)

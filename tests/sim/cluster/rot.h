@@ -2,7 +2,6 @@
 #ifndef CAIRN_TESTS_SIM_CLUSTER_ROT_H
 #define CAIRN_TESTS_SIM_CLUSTER_ROT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "tests/world/host.h"

@@ -6,7 +6,6 @@
 #ifndef CAIRN_TESTS_SIM_CLUSTER_ROWS_H
 #define CAIRN_TESTS_SIM_CLUSTER_ROWS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* What only one row at a time may change. */

@@ -3,12 +3,12 @@
 #include "chunkserver/store/store_private.h"
 #include "tests/sim/cluster/probe.h"
 
-__typeof__(store_give_up) __real_store_give_up, __wrap_store_give_up;
-__typeof__(store_read) __real_store_read, __wrap_store_read;
-__typeof__(store_clone) __real_store_clone, __wrap_store_clone;
-__typeof__(journal_area_pages) __wrap_journal_area_pages;
-__typeof__(store_is_sync_urgent) __real_store_is_sync_urgent, __wrap_store_is_sync_urgent;
-__typeof__(journal_add_record) __real_journal_add_record, __wrap_journal_add_record;
+typeof(store_give_up) __real_store_give_up, __wrap_store_give_up;
+typeof(store_read) __real_store_read, __wrap_store_read;
+typeof(store_clone) __real_store_clone, __wrap_store_clone;
+typeof(journal_area_pages) __wrap_journal_area_pages;
+typeof(store_is_sync_urgent) __real_store_is_sync_urgent, __wrap_store_is_sync_urgent;
+typeof(journal_add_record) __real_journal_add_record, __wrap_journal_add_record;
 
 int __wrap_store_give_up(struct store *s, const struct chunk_id *id, bool *ret_given_up)
 {

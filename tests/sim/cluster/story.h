@@ -2,7 +2,6 @@
 #ifndef CAIRN_TESTS_SIM_CLUSTER_STORY_H
 #define CAIRN_TESTS_SIM_CLUSTER_STORY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { SCENE_CALLS = 150 }; /* of story_aim, to the disks of all servers */

@@ -3,7 +3,6 @@
 #define CAIRN_TESTS_SIM_CLUSTER_VERDICT_H
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The cluster heals without an operator (P5), and all clients can mount anew. The site is then

@@ -8,8 +8,8 @@
 
 bool probe_forges(void);
 
-__typeof__(put_rec_dirent) __real_put_rec_dirent, __wrap_put_rec_dirent;
-__typeof__(put_rec_changed) __real_put_rec_changed, __wrap_put_rec_changed;
+typeof(put_rec_dirent) __real_put_rec_dirent, __wrap_put_rec_dirent;
+typeof(put_rec_changed) __real_put_rec_changed, __wrap_put_rec_changed;
 
 static void forge(struct slice *name, struct wire_attr *attr)
 {

@@ -3,7 +3,6 @@
 #ifndef CAIRN_TESTS_UNIT_CHUNKSERVER_FAULTS_H
 #define CAIRN_TESTS_UNIT_CHUNKSERVER_FAULTS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 void fault_hold(const char *part);              /* writes and flushes wait */

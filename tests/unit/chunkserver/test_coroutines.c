@@ -24,7 +24,7 @@ static struct {
     unsigned count, stop_at; /* of the victim's waits; 0 = never */
 } waits;
 
-__typeof__(task_wait) __real_task_wait, __wrap_task_wait;
+typeof(task_wait) __real_task_wait, __wrap_task_wait;
 
 void __wrap_task_wait(struct tasks *tasks)
 {

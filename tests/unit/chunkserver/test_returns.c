@@ -240,7 +240,7 @@ static void older_copy_is_not_taken(void)
 static enum { WITNESS_HONEST, WITNESS_OF_LEVEL_5, WITNESS_WRONG } witness;
 static uint32_t exported_bytes;
 
-__typeof__(adopt_export) __real_adopt_export, __wrap_adopt_export;
+typeof(adopt_export) __real_adopt_export, __wrap_adopt_export;
 
 int __wrap_adopt_export(struct store_action *a)
 {

@@ -2,8 +2,6 @@
 #ifndef CAIRN_TESTS_TEST_FUSE_H
 #define CAIRN_TESTS_TEST_FUSE_H
 
-#include <stdbool.h>
-
 #include "tests/lib/tap.h"
 
 extern CU_TestInfo tests_pure[], tests_barrier[], tests_invalidate[], tests_mount[],

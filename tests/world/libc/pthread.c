@@ -18,8 +18,8 @@ struct semaphore {
     unsigned count;
 };
 
-_Static_assert(sizeof(struct lock) <= sizeof(pthread_mutex_t), "it fits");
-_Static_assert(sizeof(struct semaphore) <= sizeof(sem_t), "it fits");
+static_assert(sizeof(struct lock) <= sizeof(pthread_mutex_t), "it fits");
+static_assert(sizeof(struct semaphore) <= sizeof(sem_t), "it fits");
 
 /* ---- threads ---- */
 

@@ -16,7 +16,7 @@
 #include "tests/world/thread.h"
 
 /* Declares sys_NAME with the type of NAME, so that the compiler compares them. */
-#define SYS(name) __typeof__(name) sys_##name
+#define SYS(name) typeof(name) sys_##name
 
 /* Defines a call that has no effect in the world, and succeeds. It ignores all arguments. */
 #define SYS_DOES_NOTHING(name) \

@@ -4,7 +4,6 @@
 #ifndef CAIRN_TESTS_UNIT_CHUNKSERVER_STORE_FAULTS_H
 #define CAIRN_TESTS_UNIT_CHUNKSERVER_STORE_FAULTS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Writes and flushes there wait, until disk_let_go. */

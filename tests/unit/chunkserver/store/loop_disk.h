@@ -2,8 +2,6 @@
 #ifndef CAIRN_TESTS_STORE_LOOP_DISK_H
 #define CAIRN_TESTS_STORE_LOOP_DISK_H
 
-#include <stdbool.h>
-
 #define EXT4_SHUTDOWN        0x8004587d
 #define EXT4_SHUTDOWN_NO_LOG 2u /* what the journal has not written is gone */
 

@@ -146,7 +146,7 @@ static void *overwrite_block_2(void *arg)
 }
 
 /* Overwrites blocks 1 and 3, and ends within the overwrite of block 2. */
-static _Noreturn void end_within_a_write(void)
+[[noreturn]] static void end_within_a_write(void)
 {
     char path[400];
     pthread_t thread;

@@ -3,7 +3,6 @@
 #define CAIRN_TESTS_NET_FIXTURE_H
 
 #include <CUnit/CUnit.h>
-#include <stdbool.h>
 
 #include "common/net/loop.h"
 #include "common/net/rpc_client.h"

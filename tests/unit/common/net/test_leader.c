@@ -65,7 +65,7 @@ static void serve_node(void *arg, struct rpc_request *request)
             rpc_reply(request, request->code, request->body, NULL, 0);
             break;
         }
-        __attribute__((fallthrough));
+        [[fallthrough]];
     case NODE_SILENT: /* even its pings: see silent_leader */
         if (node->held_count < 64)
             node->held[node->held_count++] = request;

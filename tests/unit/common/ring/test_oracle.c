@@ -262,7 +262,7 @@ static void step(struct world *w)
         break;
     case 1:
         crash(w, id);
-        __attribute__((fallthrough));
+        [[fallthrough]];
     case 2:
         w->process[id].incarnation += !w->process[id].alive;
         w->process[id].alive = true;

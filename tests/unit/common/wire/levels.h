@@ -2,7 +2,6 @@
 #ifndef CAIRN_TESTS_UNIT_COMMON_WIRE_LEVELS_H
 #define CAIRN_TESTS_UNIT_COMMON_WIRE_LEVELS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/level.h"

@@ -1,7 +1,6 @@
 #include "tests/unit/metaserver/fs/spoil.h"
 
 #include <fcntl.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 #include <unistd.h>

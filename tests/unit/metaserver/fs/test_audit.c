@@ -40,9 +40,9 @@ static int commit(uint32_t uid)
 
 static void only_changes_are_events(void)
 {
-    _Static_assert(AUDIT_CREATE == 1 && AUDIT_RENAME == 3 && AUDIT_REMOVE == 4 &&
-                       AUDIT_CHMOD == 7 && AUDIT_WRITE == 10,
-                   "these numbers are stored");
+    static_assert(AUDIT_CREATE == 1 && AUDIT_RENAME == 3 && AUDIT_REMOVE == 4 && AUDIT_CHMOD == 7 &&
+                      AUDIT_WRITE == 10,
+                  "these numbers are stored");
     begin("1M");
     CU_ASSERT_STRING_EQUAL(new_kinds(), "");
     struct wire_caller caller = ROOT;
