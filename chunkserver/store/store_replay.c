@@ -2,13 +2,17 @@
  * the chunks' files. store_journal.c has the terms. The steps of a replay:
  *   1. read_descriptors looks at every page, and keeps the last process's unretired entries.
  *   2. find_prefix finds those that count: from the oldest live record to the first gap.
- *   3. check_live_records reads all images before anything is changed.
- *   4. write_live_records writes them, in order.
+ *   3. check_end looks for a damaged descriptor where the next entry belongs.
+ *   4. check_live_records reads all images before anything is changed.
+ *   5. write_live_records writes them, in order.
  *
  * Each descriptor says how far the journal was durable before it. A gap beyond all such claims is a
  * *torn end*: the normal result of a power cut, and nothing behind it was acknowledged. A gap or a
  * bad live image within a claim is *damage*. It may hide a commit or a void, so the start is
  * refused (D81). A fault below the oldest live record is harmless.
+ *
+ * No claim covers the last entry. But a power cut leaves a descriptor's sector whole or absent, so
+ * one that is partly right is damage, too. So is an unreadable page, which may hold anything.
  *
  * The operator can accept the loss by moving the file away. The journal is then *lost*, and the
  * recovery lowers the versions of all recent chunks (store_recover.c).
@@ -169,6 +173,48 @@ static int find_prefix(struct replay *r)
     return r->count > 0 && next <= r->durable ? -ERR_CORRUPT : 0;
 }
 
+/* -ERR_CORRUPT: the entry that may begin at this page is damaged, and not merely torn. */
+static int check_place(struct replay *r, uint32_t page)
+{
+    struct store *s = r->store;
+    const struct label *l = &s->label;
+    struct journal_descriptor d;
+    size_t size;
+    int status = store_read_place(s, s->journal.file.fd, r->pages, JOURNAL_PAGE,
+                                  (uint64_t)page * JOURNAL_PAGE, &size);
+    if (status != 0)
+        return status;
+    if (!journal_unpack(&l->journal, r->pages, page, &d)) {
+        /* Either the secret is intact, or the rest is. The CRC covers the secret, so a client
+         * cannot forge the rest in an old image (P8). */
+        bool has_secret = memcmp(r->pages, l->journal.secret.bytes, UUID_SIZE) == 0;
+        memcpy(r->pages, l->journal.secret.bytes, UUID_SIZE);
+        return has_secret || journal_unpack(&l->journal, r->pages, page, &d) ? -ERR_CORRUPT : 0;
+    }
+    if (r->end == r->count || r->entries[r->end].page != page)
+        return 0;
+    /* Its images have looked torn, but read_pages hides bad sectors. */
+    return store_read_place(s, s->journal.file.fd, r->pages, (size_t)d.image_count * JOURNAL_PAGE,
+                            (uint64_t)(page + 1) * JOURNAL_PAGE, &size);
+}
+
+/* The entry after the prefix follows the last one, or is the first of a generation. */
+static int check_end(struct replay *r)
+{
+    const struct label *l = &r->store->label;
+    const struct journal_descriptor *last = r->end > 0 ? &r->entries[r->end - 1] : NULL;
+    uint64_t generation = last ? last->generation : l->generation_clean;
+    int status = 0;
+    if (last) {
+        uint32_t page = last->page + 1 + last->image_count;
+        if (page < journal_area_at(&l->journal, generation) + l->journal.area_pages)
+            status = check_place(r, page);
+    }
+    while (status == 0 && ++generation <= l->generation_clean + 2)
+        status = check_place(r, journal_area_at(&l->journal, generation));
+    return status;
+}
+
 /* For an entry from the start of the prefix on. */
 static bool is_live(const struct replay *r, const struct journal_descriptor *d)
 {
@@ -327,6 +373,8 @@ static int take_steps(struct replay *r, struct journal_report *report)
         status = store_disk_answers(s) ? -ERR_CORRUPT : -ERR_IO;
     if (status == 0)
         status = find_prefix(r);
+    if (status == 0)
+        status = check_end(r);
     if (status == 0)
         status = check_live_records(r);
     if (status == 0)

@@ -208,39 +208,54 @@ enum {
     ENTRIES_END = 14,
 };
 
+/* The first page of the area that is being filled. */
+static uint64_t current_area(void)
+{
+    uint64_t generation = store_counters(t.store).checkpoints + t.boot_count;
+    return journal_area_at(&(struct journal_shape){.area_pages = JOURNAL_AREA_PAGES_MIN},
+                           generation);
+}
+
 /* Returns the first page of their area. */
 static uint64_t write_entries(void)
 {
     struct chunk_id first = id_of(1);
-    uint64_t generation = store_counters(t.store).checkpoints + t.boot_count;
+    uint64_t area = current_area();
     (void)put(1, 0, 1, 'a');
     CHECK(store_sync(t.store, &first) == 0);
     (void)put(2, 0, 1, 'b');
     (void)put(3, 0, 1, 'c');
     (void)put(3, 0, RECORD_BLOCKS_MAX + 1, 'd');
     (void)put(4, 0, 1, 'e');
-    return journal_area_at(&(struct journal_shape){.area_pages = JOURNAL_AREA_PAGES_MIN},
-                           generation);
+    return area;
 }
 
-static void spoil(uint64_t page, bool is_unreadable)
+/* A foreign sector has neither the secret nor the CRC of a descriptor. */
+enum harm { HARM_BIT, HARM_UNREADABLE, HARM_FOREIGN, HARM_COUNT };
+
+static void spoil(uint64_t page, enum harm harm)
 {
-    if (is_unreadable)
+    if (harm == HARM_UNREADABLE)
         t.bad_page = page;
     else
         CHECK(files_flip(fixture_host(), JOURNAL, page * JOURNAL_PAGE + 20, 1));
+    if (harm == HARM_FOREIGN)
+        CHECK(files_flip(fixture_host(), JOURNAL, page * JOURNAL_PAGE, 1));
 }
 
 static void only_damage_to_live_entries_refuses_the_start(void)
 {
-    for (unsigned i = 0; i < 2 * (ENTRIES_END + 2); i++) {
-        unsigned page = i / 2;
+    for (unsigned i = 0; i < HARM_COUNT * (ENTRIES_END + 2); i++) {
+        unsigned page = i / HARM_COUNT;
+        enum harm harm = i % HARM_COUNT;
         set_up_with_journal();
         uint64_t area = write_entries();
         cut_power();
-        spoil(page > ENTRIES_END ? 0 : area + page, i % 2);
-        bool matters = (page >= LIVE_RECORD && page <= VOID_RECORD) || page == ITS_VOID;
+        spoil(page > ENTRIES_END ? 0 : area + page, harm);
+        bool is_claimed = (page >= LIVE_RECORD && page <= VOID_RECORD) || page == ITS_VOID;
         bool is_last = page >= LAST_RECORD && page < ENTRIES_END;
+        bool may_hide_entry = harm == HARM_UNREADABLE && (is_last || page == ENTRIES_END);
+        bool matters = is_claimed || may_hide_entry || (page == LAST_RECORD && harm == HARM_BIT);
         CU_ASSERT_EQUAL(start(), matters ? -ERR_REFUSED : 0);
         if (t.store) {
             CU_ASSERT_TRUE(has(1, 0, 'a') && has(2, 0, 'b') && has(3, 0, 'd'));
@@ -248,6 +263,40 @@ static void only_damage_to_live_entries_refuses_the_start(void)
         }
         tear_down();
     }
+}
+
+/* Without the void, the record of the file's creation would replace the flushed file. */
+static void damaged_last_void_refuses_the_start(void)
+{
+    enum { VOID_PAGE = 3, UNREADABLE = 1000 };
+    static const unsigned offsets[] = {0, 15, 16, 32, 60, 300, 511, UNREADABLE};
+    for (size_t i = 0; i < sizeof offsets / sizeof offsets[0]; i++) {
+        set_up_with_journal();
+        uint64_t page = current_area() + VOID_PAGE;
+        (void)put(1, 0, 1, 'a');
+        (void)put(1, 1, RECORD_BLOCKS_MAX + 1, 'b');
+        cut_power();
+        if (offsets[i] == UNREADABLE)
+            t.bad_page = page;
+        else
+            CHECK(files_flip(fixture_host(), JOURNAL, page * JOURNAL_PAGE + offsets[i], 1));
+        CU_ASSERT_EQUAL(start(), -ERR_REFUSED);
+        files_remove(fixture_host(), JOURNAL);
+        CU_ASSERT_TRUE((t.store || start() == 0) && has(1, 1, 'b'));
+        tear_down();
+    }
+}
+
+/* No entry of its own generation leads to it. */
+static void damaged_first_entry_of_an_area_refuses_the_start(void)
+{
+    set_up_with_journal();
+    uint64_t area = current_area();
+    (void)put(1, 0, 1, 'a');
+    cut_power();
+    spoil(area, HARM_BIT);
+    CU_ASSERT_EQUAL(start(), -ERR_REFUSED);
+    tear_down();
 }
 
 static void idle_disk_needs_no_entry(void)
@@ -261,7 +310,7 @@ static void idle_disk_needs_no_entry(void)
     pass_a_minute();
     cut_power();
     for (uint64_t area = 0; area < 2; area++)
-        spoil(1 + area * JOURNAL_AREA_PAGES_MIN + 1, false);
+        spoil(1 + area * JOURNAL_AREA_PAGES_MIN + 1, HARM_BIT);
     CU_ASSERT_EQUAL_FATAL(start(), 0);
     CU_ASSERT_TRUE(has(1, 0, 'b') && t.info.replayed_count == 0 && !t.info.had_torn_journal);
     tear_down();
@@ -382,6 +431,9 @@ CU_TestInfo journal_tests[] = {
     {"full_journal_asks_for_a_checkpoint", full_journal_asks_for_a_checkpoint},
     {"only_damage_to_live_entries_refuses_the_start",
      only_damage_to_live_entries_refuses_the_start},
+    {"damaged_last_void_refuses_the_start", damaged_last_void_refuses_the_start},
+    {"damaged_first_entry_of_an_area_refuses_the_start",
+     damaged_first_entry_of_an_area_refuses_the_start},
     {"idle_disk_needs_no_entry", idle_disk_needs_no_entry},
     {"zeroed_or_short_journal_refuses_the_start", zeroed_or_short_journal_refuses_the_start},
     {"lost_journal_lowers_recent_versions", lost_journal_lowers_recent_versions},
