@@ -233,12 +233,25 @@ static int check_live_records(struct replay *r)
 
 /* ---- writing; these return 0 or an errno ---- */
 
-/* A file of that name is an older chunk whose removal was undone, or a part of this one. */
+/* True if a copy in trash/ cannot take what the start needs: the journal's size for the records,
+ * and as much again for directories and the index. */
+static bool has_space_for_copy(struct store *s)
+{
+    struct store_space space;
+    uint64_t journal_bytes = (uint64_t)journal_file_pages(&s->label.journal) * JOURNAL_PAGE;
+    if (store_space(s, &space) != 0)
+        return true; /* the write will tell what is wrong */
+    bool has_inodes = space.inodes_total == 0 || space.inodes_free > 0;
+    return has_inodes && space.bytes_unused >= 2 * journal_bytes;
+}
+
+/* A file of that name is an older chunk whose removal was undone, or a part of this one. The
+ * records hold all that was promised, so its copy in trash/ is only a precaution. */
 static int create_anew(struct store *s, const char *name, int *ret_fd)
 {
     int status = store_make_dir(s, name);
     if (status == 0)
-        status = store_move_to_trash(s, "", name);
+        status = has_space_for_copy(s) ? store_move_to_trash(s, "", name) : -ERR_NO_SPACE;
     if (status != 0 && status != -ERR_NO_SPACE)
         return EIO;
     int error = status == 0 ? 0 : names_remove(s, name);

@@ -196,6 +196,22 @@ static void full_journal_asks_for_a_checkpoint(void)
     tear_down();
 }
 
+/* The new files have survived, so their replay needs no further space. */
+static void full_disk_replays_its_journal(void)
+{
+    enum { FILE_COUNT = 8 };
+    set_up_with_journal();
+    for (unsigned chunk = 1; chunk <= FILE_COUNT; chunk++)
+        CU_ASSERT_EQUAL(put(chunk, 0, 8, 'a'), 1);
+    disk_flush(t.disk);
+    cut_power();
+    t.disk->foreign_bytes = disk_free_bytes(t.disk) - (64 << 10); /* for the index */
+    CU_ASSERT_EQUAL(start(), 0);
+    for (unsigned chunk = 1; t.store && chunk <= FILE_COUNT; chunk++)
+        CU_ASSERT_TRUE(has(chunk, 7, 'a'));
+    tear_down();
+}
+
 /* ---- damage ---- */
 
 /* The pages of an area after `write_entries`. */
@@ -429,6 +445,7 @@ CU_TestInfo journal_tests[] = {
     {"small_commit_takes_one_flush", small_commit_takes_one_flush},
     {"journal_needs_level_and_space", journal_needs_level_and_space},
     {"full_journal_asks_for_a_checkpoint", full_journal_asks_for_a_checkpoint},
+    {"full_disk_replays_its_journal", full_disk_replays_its_journal},
     {"only_damage_to_live_entries_refuses_the_start",
      only_damage_to_live_entries_refuses_the_start},
     {"damaged_last_void_refuses_the_start", damaged_last_void_refuses_the_start},
