@@ -577,10 +577,13 @@ void gate_open(struct file_data *fd)
     file_drop(f);
 }
 
-/* Fails and frees a call that was taken out of `fd->waiting`. */
+/* Fails and frees a call that was taken out of `fd->waiting`. The kernel does not repeat a
+ * write-back, so its page is lost. */
 void gate_end_call(struct data_call *call, int status)
 {
     stop_timer(call);
+    if (call->is_writeback && !call->f->c->closing)
+        file_fail_write_back(call->f, status);
     refuse(call, status);
     file_drop(call->f);
     free(call);

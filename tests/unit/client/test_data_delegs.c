@@ -79,6 +79,21 @@ static void a_waiting_page_of_a_marked_file_is_missed(void)
     client_release(df.handle);
 }
 
+/* The kernel does not repeat it, so the next fsync must report its loss. */
+static void a_page_that_fails_at_the_gate_is_missed(void)
+{
+    write_one();
+    struct file_data *fd = df.handle->file->data;
+    fd->gate_closed = true;
+    data_begin();
+    client_write_back(df.handle, 0, data_pattern(4096, 2), 0, 4096, data_on_done, NULL);
+    gate_fail(fd, -ERR_IO);
+    gate_open(fd);
+    CU_ASSERT_EQUAL(data_wait(), -ERR_IO);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_IO);
+    client_release(df.handle);
+}
+
 /* L39: a write that waits for the delegation of the next session. */
 static void a_write_outlives_no_lock(void)
 {
@@ -585,6 +600,7 @@ static void an_open_overtakes_no_close(void)
     T(a_call_outwaits_no_endless_commit)         \
     T(a_call_outwaits_no_full_leader)            \
     T(a_waiting_read_ends_in_time)               \
+    T(a_page_that_fails_at_the_gate_is_missed)   \
     T(each_call_has_its_own_time)                \
     T(a_new_number_gives_all_back)
 
