@@ -267,6 +267,8 @@ static void on_told_synced(void *arg, int status)
  * still tell the leader, which could otherwise cut off synced bytes (D44). */
 static void finish_uncommitted(struct flush *flush)
 {
+    if (flush->f->place) /* nothing will fill it, and the flush's requests would wait behind it */
+        queue_leave(flush->f->c, flush->f->place);
     if (flush->unflushed_news == 0 || !has_synced_all(flush)) {
         finish(flush);
         return;

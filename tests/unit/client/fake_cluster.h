@@ -67,6 +67,7 @@ struct fake_cluster {
     uint8_t job_state;        /* of the last job */
     bool is_full;             /* nothing can be reserved */
     int commit_fails;         /* the status of all commits */
+    int setattr_fails;        /* the same for meta_setattr */
     bool is_silent;           /* keep-alives are not answered until it is false */
     uint64_t clean_index;     /* for their replies */
     bool keep_garbage;        /* the old chunks of a moved file stay */

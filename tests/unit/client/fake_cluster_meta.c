@@ -305,6 +305,8 @@ static void on_file(struct fake_cluster *k, struct rpc_request *req)
     } else if (req->code == MSG_meta_getattr) {
         DECODE(meta_getattr, req);
         reply_entry(req, &k->files[r.inode]);
+    } else if (req->code == MSG_meta_setattr && k->setattr_fails != 0) {
+        rpc_reply_error(req, k->setattr_fails, "", NULL);
     } else if (req->code == MSG_meta_setattr) {
         DECODE(meta_setattr, req);
         k->setattrs++;

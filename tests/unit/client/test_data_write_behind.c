@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "client/file/data.h"
+#include "client/file/deleg_driver.h"
 #include "common/net/bulk.h"
 #include "tests/unit/client/data_fixture.h"
 
@@ -70,6 +71,25 @@ static void only_who_waits_ends_the_pause(void)
     close_one(20000, 0, 0);
     client_release(df.handle);
     CU_ASSERT_EQUAL(df.client->queue.awaited, 0);
+}
+
+/* The file is dirty only because its renewal was put off, so no commit fills the close's place. */
+static void a_renewal_waits_for_no_place(void)
+{
+    create_one(20000);
+    client_release(df.handle);
+    data_be_mount();
+    data_create("b");
+    CU_ASSERT_EQUAL(data_write(0, LAST, 1), 0);
+    delegs_set_unclean(df.client, client_handle_inode(df.handle), true);
+    df.cluster->setattr_fails = -ERR_NO_SPACE;
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_NO_SPACE);
+    df.cluster->setattr_fails = 0;
+    CU_ASSERT_EQUAL(data_flush(), 0);
+    CU_ASSERT(df.handle->file->is_promised);
+    data_sleep_ms(500);
+    CU_ASSERT_EQUAL(df.cluster->setattrs, 1);
+    client_release(df.handle);
 }
 
 static void set_mode_of_root(void)
@@ -213,6 +233,7 @@ static void a_short_write_stays_behind_crcs(void)
     T(a_read_behind_it_is_noted)        \
     T(nobody_waits_for_the_dead)        \
     T(nothing_follows_lost_contents)    \
+    T(a_renewal_waits_for_no_place)     \
     T(who_syncs_hears_of_lost_contents) \
     T(later_writes_have_a_deadline)
 
