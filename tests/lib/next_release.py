@@ -58,7 +58,7 @@ def add_level(source):
     change(source / 'common/base/level.h', r'return (level < LEVEL_OF_CLIENTS)', r'return level >= NEW_LEVEL ? NEW_LEVEL : \1')
     change(source / 'metaserver/fs/servers/op_cluster.c', r's->level = m->level;', r'heard_level = \g<0>')
     change(source / 'metaserver/fs/fs.c', r'^    fs->committed = fs->state;', r'\g<0> heard_level = fs->state.level;')
-    change(source / 'chunkserver/target/heartbeat.c', r'^    h->term_told = ', r'    heard_level = m->level;\n\g<0>')
+    change(source / 'chunkserver/target/heartbeat.c', r'^ +h->term_told = ', r'    heard_level = m->level;\n\g<0>')
     change(source / 'client/session.c', r'^static void hear_leases.*\n{', r'\g<0> heard_level = r->level;')
 
 
