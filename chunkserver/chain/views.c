@@ -102,7 +102,7 @@ bool view_make(const struct shard_table *table, uint32_t target, const struct vi
         .member_count = chain.member_count,
     };
     for (unsigned i = 0; i < chain.member_count; i++) {
-        enum slot_state member_state = SLOT_INSYNC;
+        uint8_t member_state = SLOT_INSYNC;
         if (i >= chain.insync_count)
             member_state = SLOT_SYNCING;
         else if (chain.member[i] == chain.leaving)

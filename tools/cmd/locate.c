@@ -54,7 +54,7 @@ static void add_parts(struct listing *l, const struct chunk_report *c)
 }
 
 /* The state of a member of the shard that has reported no copy. */
-static const char *unreported_state(uint8_t slot_state)
+static const char *unreported_state(enum slot_state slot_state)
 {
     if (slot_state == SLOT_SYNCING)
         return "being filled";

@@ -493,9 +493,10 @@ static void restore_without_a_list(void)
 /* The time in the command that lists files, behind this text of a report. */
 static int64_t time_behind(const char *report, const char *text)
 {
-    char *rest = strstr(report, text);
-    EXPECT(rest);
-    int64_t seconds = strtoll(rest + strlen(text), &rest, 10);
+    const char *found = strstr(report, text);
+    EXPECT(found);
+    char *rest;
+    int64_t seconds = strtoll(found + strlen(text), &rest, 10);
     return seconds * 1000000000 + strtoll(rest + 1, NULL, 10);
 }
 
