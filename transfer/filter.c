@@ -145,8 +145,7 @@ void filter_name(struct filter *f, const char *path)
     while (size > 0 && path[size - 1] == '/')
         size--;
     if ((f->name_count & (f->name_count - 1)) == 0) { /* full: it doubles */
-        f->names = realloc(f->names, (f->name_count ? 2 * f->name_count : 1) * sizeof *f->names);
-        CHECK(f->names);
+        f->names = xrealloc(f->names, (f->name_count ? 2 * f->name_count : 1) * sizeof *f->names);
     }
     f->names[f->name_count] = strndup(path, size);
     CHECK(f->names[f->name_count++]);

@@ -122,6 +122,7 @@ static int read_listing(void *arg)
             return errno ? err_from_errno(errno) : 0;
         if (strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0)
             continue;
+        // NOLINTNEXTLINE(*.StdCLibraryFunctions) dirfd cannot fail on an open directory
         int status = local_status(fstatat(fd, e->d_name, &st, AT_SYMLINK_NOFOLLOW));
         if (status == -ERR_NO_ENTRY)
             continue; /* it has just gone */

@@ -80,6 +80,7 @@ static bool copy_images(const struct chunk *c, const struct record_source *sourc
     }
     for (size_t page = 0; page < TAIL_PAGE_COUNT; page++)
         if (tail_pages & 1u << page)
+            // NOLINTNEXTLINE(*.NonNullParamChecker) copy_block has read a CRC in this tail
             memcpy(add_image(d, images, TAIL_AT + page * HEADER_SIZE),
                    source->tail + page * HEADER_SIZE, HEADER_SIZE);
     return true;

@@ -138,6 +138,7 @@ int header_tail_page(uint32_t block)
 static uint8_t *sector_at(uint8_t *page, uint8_t *tail, unsigned sector)
 {
     if (sector < HEADER_SECTORS)
+        // NOLINTNEXTLINE(*.NullPointerArithm) only the tail can be NULL
         return page + (size_t)sector * SECTOR_SIZE;
     return tail ? tail + (size_t)(sector - HEADER_SECTORS) * SECTOR_SIZE : NULL;
 }

@@ -89,6 +89,7 @@ static int move_all(int from, int to, const char *unmarked)
         while (error == 0 && (errno = 0, d = readdir(dir)) != NULL) {
             if (chunk_id_parse(d->d_name, &id) != 0)
                 continue;
+            // NOLINTNEXTLINE(*.StdCLibraryFunctions) a descriptor that fails gives EBADF
             if (renameat(dirfd(dir), d->d_name, to, d->d_name) == 0)
                 has_moved = true;
             else if (errno != EIO && errno != EUCLEAN && errno != EBADMSG)

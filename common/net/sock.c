@@ -186,6 +186,7 @@ int sock_listen(const struct sock_address *address, int *ret_fd, struct err_text
     if (status)
         return status;
     set_int(fd, SOL_SOCKET, SO_REUSEADDR, 1);
+    // NOLINTNEXTLINE(*.StdCLibraryFunctions) err_set never returns 0
     if (bind(fd, (const struct sockaddr *)&address->storage, address->size) == 0 &&
         listen(fd, BACKLOG) == 0) {
         *ret_fd = fd;
@@ -241,6 +242,7 @@ static int bind_source(int fd, const struct sock_address *address,
         ((struct sockaddr_in6 *)(void *)&host.storage)->sin6_port = 0;
     /* The port is chosen by connect, when the other end is known: many may share one. */
     set_int(fd, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, 1);
+    // NOLINTNEXTLINE(*.StdCLibraryFunctions) err_set never returns 0
     if (bind(fd, (const struct sockaddr *)&host.storage, host.size) == 0)
         return 0;
     return err_set(ERR_UNREACHABLE, why, "cannot connect from %s: %s", text, strerror(errno));
@@ -260,6 +262,7 @@ int sock_connect(const struct sock_address *address, const struct sock_address *
         (void)close(fd);
         return status;
     }
+    // NOLINTNEXTLINE(*.StdCLibraryFunctions) err_set never returns 0
     if (connect(fd, (const struct sockaddr *)&address->storage, address->size) != 0 &&
         errno != EINPROGRESS) {
         int error = errno;

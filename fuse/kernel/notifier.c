@@ -160,6 +160,7 @@ static bool is_asleep(pid_t thread)
     int fd = open(text, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return true;
+    // NOLINTNEXTLINE(*.BlockInCriticalSection) a file of /proc, which needs no disk
     ssize_t size = read(fd, text, sizeof text - 1);
     close(fd);
     text[size < 0 ? 0 : size] = '\0';

@@ -109,7 +109,8 @@ static void look_up(struct work *work)
     run_getent(l, fd);
     FILE *out = fdopen(fd, "r");
     CHECK(out != NULL);
-    for (rewind(out); getline(&line, &size, out) > 0;)
+    bool is_at_start = fseek(out, 0, SEEK_SET) == 0;
+    while (is_at_start && getline(&line, &size, out) > 0)
         take_line(l, line);
     free(line);
     (void)fclose(out);

@@ -37,7 +37,7 @@ void checkpoint_name(struct checkpoint_id id, bool temporary, char ret_name[CHEC
 static bool name_parse(const char *text, struct checkpoint_id *ret_id, bool *ret_temporary)
 {
     struct checkpoint_id id;
-    // NOLINTNEXTLINE(cert-err34-c) a number too large does not format to the same text below
+    // NOLINTNEXTLINE(*-to-number-*) a number too large does not format to the same text below
     if (sscanf(text, "checkpoint-%20" SCNu64 "-%20" SCNu64, &id.index, &id.term) != 2)
         return false;
     for (int temporary = 0; temporary < 2; temporary++) {
@@ -354,6 +354,7 @@ int checkpoint_settle(struct checkpoint_store *store, int take_fd, struct checkp
     checkpoint_name(id, false, name);
     checkpoint_name(id, true, temporary);
     int result = 0;
+    // NOLINTNEXTLINE(*.StdCLibraryFunctions) err_set never returns 0
     if (fsync(take_fd) != 0)
         result =
             err_set((enum err) - err_from_errno(errno), why, "%s: %s", temporary, strerror(errno));

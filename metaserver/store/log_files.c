@@ -42,10 +42,10 @@ bool log_file_name_parse(const char *text, struct log_file_name *ret_name)
 {
     struct log_file_name name = {0};
     char again[LOG_NAME_SIZE];
-    // NOLINTNEXTLINE(cert-err34-c) what is not a number does not format to the same text below
+    // NOLINTNEXTLINE(*-to-number-*) what is not a number does not format to the same text below
     if (sscanf(text, "log-%16" SCNx64 "-%16" SCNx64, &name.number, &name.first_batch) != 2) {
         name.spare = true;
-        // NOLINTNEXTLINE(cert-err34-c) as above
+        // NOLINTNEXTLINE(*-to-number-*) as above
         if (sscanf(text, "spare-%16" SCNx64, &name.number) != 1)
             return false;
     }
@@ -357,7 +357,7 @@ int log_identity_parse(const void *bytes, size_t size, struct log_identity *ret_
     text[size] = '\0';
     struct log_identity identity;
     unsigned version;
-    // NOLINTNEXTLINE(cert-err34-c) a wrong number shows as another cluster or node
+    // NOLINTNEXTLINE(*-to-number-*) a wrong number shows as another cluster or node
     if (sscanf(text,
                "cairn metadata log\nversion %u\ncluster %36s\nnode %" SCNu32
                "\nsegment-size %" SCNu64,

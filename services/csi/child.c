@@ -101,7 +101,7 @@ int child_run(const char *const *argv, const char *variable, struct err_text *wh
     pid_t child = start(&fd);
     if (child == 0) {
         int null = open("/dev/null", O_WRONLY | O_CLOEXEC);
-        if (dup2(null, STDOUT_FILENO) >= 0)
+        if (null >= 0 && dup2(null, STDOUT_FILENO) >= 0)
             (void)execvpe(argv[0], (char *const *)(uintptr_t)argv, environment);
         _exit(127);
     }

@@ -190,6 +190,8 @@ int server_listen(struct loop *loop, const struct driver *driver, bool is_for_ku
         return err_set(ERR_CONFIG, why, "the path %.150s is too long for a socket", path);
     memcpy(address.sun_path, path, strlen(path));
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd < 0)
+        return err_set(ERR_IO, why, "cannot create a socket: %s", strerror(errno));
     if (connect(fd, (const struct sockaddr *)&address, sizeof address) == 0 || errno == EAGAIN) {
         (void)close(fd);
         return err_set(ERR_CONFIG, why, "another driver is serving %s", path);

@@ -127,7 +127,7 @@ const struct command command_config_get = {
 /* A log that is off keeps its events. An older leader does not tell their size. */
 static const char *audit_restart_harm(struct blocking_client *b, uint64_t size)
 {
-    struct msg_audit_list_r log;
+    struct msg_audit_list_r log = {0};
     struct err_text why = {""};
     die_if_error(ASK(b, &log, &why, audit_list, .from = 0), &why);
     bool is_known_to_fit = log.bytes != 0 && log.bytes <= size;

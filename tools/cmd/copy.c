@@ -18,7 +18,8 @@
 static void read_filter_file(struct filter *f, const char *path, const char *option)
 {
     bool has_names = strcmp(option, "files-from") == 0;
-    FILE *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
+    bool is_stdin = strcmp(path, "-") == 0;
+    FILE *file = is_stdin ? stdin : fopen(path, "re");
     char *line = NULL;
     size_t capacity = 0;
     if (!file)
@@ -36,7 +37,7 @@ static void read_filter_file(struct filter *f, const char *path, const char *opt
     free(line);
     if (ferror(file))
         die_of(-ERR_IO, "--%s %s", option, path);
-    if (file != stdin)
+    if (!is_stdin)
         (void)fclose(file);
     if (has_names)
         f->has_names = true; /* an empty list names nothing */

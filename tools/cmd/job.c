@@ -92,7 +92,7 @@ static void show_job(const struct listing *l, const struct rec_job_info *job, bo
 static int run_job_show(const struct arguments *a)
 {
     struct listing l = open_listing(a);
-    struct rec_job_info job;
+    struct rec_job_info job = {0};
     bool only_blocked = option_given(a, "blocked");
     exit_if_failed(fetch_job(&l, a->words[0], &job));
     if (!a->is_json)

@@ -56,7 +56,8 @@ struct output {
     int null = open("/dev/null", O_RDONLY | O_CLOEXEC);
     dev_program_path(DEV_META, program);
     launch_forget_environment();
-    (void)dup2(null, STDIN_FILENO);
+    if (null >= 0)
+        (void)dup2(null, STDIN_FILENO);
     if (!is_confirmed)
         (void)dup2(out, STDOUT_FILENO);
     (void)dup2(err, STDERR_FILENO);

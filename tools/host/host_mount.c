@@ -114,7 +114,8 @@ static bool add_to_fstab(const char *dir, const char *chosen)
     /* The last line may have been written without an end. */
     if (fseek(table, -1, SEEK_END) == 0 && fgetc(table) != '\n')
         is_good = fseek(table, 0, SEEK_END) == 0 && fputc('\n', table) != EOF;
-    rewind(table);
+    if (fseek(table, 0, SEEK_SET) != 0)
+        is_good = false;
     while (!is_there && (line = getmntent(table)))
         if (strcmp(line->mnt_dir, dir) == 0) {
             is_there = true;

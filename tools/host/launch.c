@@ -136,7 +136,9 @@ void launch_forget_environment(void)
     (void)setsid();
     launch_forget_environment();
     (void)setenv("NOTIFY_SOCKET", ready_name, 1);
-    (void)dup2(null, STDIN_FILENO);
+    if (null >= 0)
+        (void)dup2(null, STDIN_FILENO);
+    // NOLINTNEXTLINE(*.StdCLibraryFunctions) err_set never returns 0
     (void)dup2(log_fd, STDOUT_FILENO);
     (void)dup2(log_fd, STDERR_FILENO);
     if (l->user != 0 && (setgroups(0, NULL) != 0 || setgid(l->group) != 0 || setuid(l->user) != 0))

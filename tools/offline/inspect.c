@@ -97,7 +97,7 @@ int inspect_owner(int dir_fd)
         while (owner == 0 && fgets(line, sizeof line, locks)) {
             char kind[16];
             int pid;
-            // NOLINTNEXTLINE(cert-err34-c) the kernel's own numbers
+            // NOLINTNEXTLINE(*-to-number-*) the kernel's own numbers
             if (strstr(line, wanted) && sscanf(line, "%*s %15s %*s %*s %d", kind, &pid) == 2 &&
                 strcmp(kind, "FLOCK") == 0)
                 owner = pid;

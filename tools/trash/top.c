@@ -223,6 +223,7 @@ static int descend_in_cluster(const struct trash_top *t, char *path, bool makes,
 static int make_as(int fd, const char *name, const struct stat *owner)
 {
     int gid = setfsgid(owner->st_gid), uid = setfsuid(owner->st_uid);
+    // NOLINTNEXTLINE(*.StdCLibraryFunctions) err_from_errno never returns 0
     int status = mkdirat(fd, name, 0700) == 0 || errno == EEXIST ? 0 : err_from_errno(errno);
     (void)setfsuid((uid_t)uid);
     (void)setfsgid((gid_t)gid);
@@ -255,6 +256,7 @@ static int descend_in_mount(const struct trash_top *t, char *path, bool makes,
     for (char *name = strtok_r(path, "/", &state); name && status == 0;
          name = strtok_r(NULL, "/", &state)) {
         int made = makes ? make_as(fd, name, &top) : 0;
+        // NOLINTNEXTLINE(*.StdCLibraryFunctions) err_from_errno never returns 0
         int next = openat(fd, name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
         if (next < 0 || fstat(next, &st) != 0)
             status = made ? made : err_from_errno(errno);

@@ -6,7 +6,7 @@ begin t0144-distcheck
 . "$lib/debian.sh"
 distcheck() (
     cd "$work/source" && ./configure -q && unset CAIRN_BUILD_DIR PASSED MINUTES &&
-        XZ_OPT=-0 make -s -j"$(nproc)" distcheck DISTCHECK_CONFIGURE_FLAGS="-q --enable-werror CC=clang-14 CFLAGS=-O1" > "$work/log" 2>&1 ||
+        XZ_OPT=-0 make -s -j"$(nproc)" distcheck DISTCHECK_CONFIGURE_FLAGS="-q --enable-werror CC=clang-22 CFLAGS=-O1" > "$work/log" 2>&1 ||
         { grep -E '^not ok|error' "$work/log"; tail -8 "$work/log"; false; }
 )
 check "the archive" unpack_archive "$work/source"
