@@ -13,9 +13,10 @@ cd "$stage/$name/files"
 
 programs="bin/cairn $(find sbin -name 'cairn-*' ! -name cairn-gateway)" # that one is a script
 loader=$(basename "$(patchelf --print-interpreter bin/cairn)")
-# glibc loads libgcc only for a backtrace, so ldd does not list it.
 # shellcheck disable=SC2086
-libraries="$(ldd $programs | sed -n 's|^[^/]*\(/[^ ]*\) (0x.*|\1|p' | sort -u) $($CC -print-file-name=libgcc_s.so.1)"
+libraries="$(ldd $programs | sed -n 's|^[^/]*\(/[^ ]*\) (0x.*|\1|p' | sort -u)"
+# glibc loads libgcc only for a backtrace, so ldd does not list it. Take the system's: the compiler may have its own.
+libraries="$libraries $(echo "$libraries" | sed -n 's|/libc\.so\.6$|/libgcc_s.so.1|p')"
 # Each set has a directory of its own: a program that starts during an upgrade must not get a mixture.
 # shellcheck disable=SC2086
 set=lib/cairn/$(cat $libraries | sha256sum | cut -c 1-12)
