@@ -11,11 +11,13 @@ AM_PROG_AR
 AC_PROG_RANLIB
 AC_SYS_LARGEFILE
 
+m4_include([m4/compiler.m4])
 m4_include([m4/warnings.m4])
 m4_include([m4/sanitizers.m4])
 m4_include([m4/hardening.m4])
 m4_include([m4/probe.m4])
 
+CAIRN_COMPILER
 CAIRN_WARNINGS
 CAIRN_SANITIZERS
 CAIRN_HARDENING

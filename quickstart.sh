@@ -2,6 +2,7 @@
 # Builds Cairn, starts a cluster on this machine, mounts it and runs the main job on real files while
 # servers are killed. Leaves the cluster running. It uses sudo only to install missing packages.
 #   ./quickstart.sh [DIRECTORY]     default: ~/cairn-dev with the mount at DIRECTORY/mnt
+# It needs GCC 16, or clang 22 with CC=clang-22. install-packages.sh checks that, and says how to get one.
 set -eu
 cd "$(dirname "$0")"
 src=$PWD

@@ -34,7 +34,7 @@ AC_DEFUN([CAIRN_PROBE_CSI], [
 ])
 AC_DEFUN([CAIRN_PROBE_LIBRARIES], [
   AC_CHECK_TYPE([unsigned __int128], [],
-    [AC_MSG_ERROR([the compiler has no __int128: Cairn needs a 64-bit system, and gcc or clang])])
+    [AC_MSG_ERROR([the compiler has no __int128: Cairn needs a 64-bit system])])
   PKG_PROG_PKG_CONFIG([0.29])
   AS_IF([test -z "$PKG_CONFIG"],
     [AC_MSG_ERROR([pkg-config was not found; on Debian: apt-get install pkg-config])])

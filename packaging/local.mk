@@ -58,8 +58,8 @@ dist-hook:
 	    $(srcdir)/%D%/cairn.spec.in > $(distdir)/cairn.spec
 
 deb:
-	sh $(srcdir)/%D%/build-deb.sh $(abs_builddir)/deb
+	CC="$(CC)" sh $(srcdir)/%D%/build-deb.sh $(abs_builddir)/deb
 binary-tarball: all
-	MAKE="$(MAKE)" CC="$(CC)" sh $(srcdir)/%D%/build-tarball.sh $(PACKAGE)-$(VERSION)-linux-$$(uname -m)
+	MAKE="$(MAKE)" sh $(srcdir)/%D%/build-tarball.sh $(PACKAGE)-$(VERSION)-linux-$$(uname -m)
 bundle: binary-tarball # the name that releases up to 0.8 documented
 .PHONY: deb binary-tarball bundle

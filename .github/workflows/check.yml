@@ -31,13 +31,13 @@ jobs:
         with:
           fetch-depth: 0 # the upgrade tests build earlier releases
       - run: git config --global --add safe.directory "$PWD"
-      # The sanitizers of gcc 12 crash with more random bits in addresses.
+      # ThreadSanitizer does not support more random bits in addresses.
       - run: echo 28 > /proc/sys/vm/mmap_rnd_bits
-      # t0146 needs a newer rclone than Debian's, and t0237 needs Kubernetes.
-      - if: env.CHECK == 'ports' || env.CHECK == 'release'
-        uses: mamba-org/setup-micromamba@v2
+      # Debian 12 has no GCC 16. Also, t0146 needs a newer rclone than Debian's, and t0237 needs Kubernetes.
+      - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - run: sh packaging/install-gcc.sh
       - if: env.CHECK != 'soak'
         run: ./check.sh $CHECK
       - if: github.event_name == 'pull_request'

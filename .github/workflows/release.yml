@@ -23,7 +23,7 @@ jobs:
           [ "$HAS_KEY" = true ] && exit
           echo "::error::The secret CAIRN_SIGNING_KEY is not set, so nothing can be signed. See docs/internals/releasing.md."
           exit 1
-      - run: apt-get update -q && apt-get install -y -q --no-install-recommends ca-certificates git
+      - run: apt-get update -q && apt-get install -y -q --no-install-recommends bzip2 ca-certificates git
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$PWD"
       - name: Check that the tag names this version
@@ -32,6 +32,10 @@ jobs:
           grep -qF "AC_INIT([cairn], [${GITHUB_REF_NAME#v}])" configure.ac && exit
           echo "::error::The tag $GITHUB_REF_NAME does not match the version in configure.ac."
           exit 1
+      - uses: mamba-org/setup-micromamba@v2 # Debian 12 and 13 have no GCC 16
+        with:
+          init-shell: none
+      - run: sh packaging/install-gcc.sh
       - run: sh packaging/install-packages.sh release
       - name: Build the site
         run: docs/site/build.py build/publish

@@ -21,11 +21,12 @@ install() { # DIRECTORY PACKAGES...: those of the directory, and others of Debia
         chroot "$tree" env DEBIAN_FRONTEND=noninteractive sh -c 'apt-get install -y -q --no-install-recommends /packages/*.deb "$@"' sh "$@"
 }
 add_packages() { chroot "$tree" env DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends "$@"; }
+add_gcc() { sh "$top/packaging/install-gcc.sh" "$tree"; } # needs micromamba
 # in_tree COMMAND...: after leave_tree. It has the network of the machine. All its processes and mounts end with it.
 in_tree() {
     [ -e "$tree/dev/fuse" ] || mknod -m 666 "$tree/dev/fuse" c 10 229
     unshare --mount --pid --fork --kill-child sh -c 'mount --rbind "$0" "$0" && mount -t proc proc "$0/proc" &&
-        exec chroot "$0" env -i HOME=/root PATH=/usr/sbin:/usr/bin:/sbin:/bin "$@"' "$tree" "$@"
+        exec chroot "$0" env -i HOME=/root PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin "$@"' "$tree" "$@"
 }
 
 release_name=cairn-$(sed -n 's/^AC_INIT(\[cairn\], \[\([0-9.]*\)\].*/\1/p' "$top/configure.ac")

@@ -21,7 +21,8 @@ rm -rf "$1"
 mkdir -p "$1/tree"
 git -C "$top" archive "$commit" | tar -x -C "$1/tree"
 cd "$1"
-DEB_CFLAGS_APPEND="-g0 -O0 -w" DEB_BUILD_OPTIONS="parallel=$(nproc) nostrip" sh tree/packaging/build-deb.sh "$PWD/packages" > /dev/null
+# Releases up to 0.8.1 rely on `= {0}` to clear all of a union, which GCC 16 does only with this flag.
+CC=gcc DEB_CFLAGS_APPEND="-g0 -O0 -w -fzero-init-padding-bits=all" DEB_BUILD_OPTIONS="parallel=$(nproc) nostrip" sh tree/packaging/build-deb.sh "$PWD/packages" > /dev/null
 (cd packages/source/debian/build && cp --parents "${programs[@]}" "$OLDPWD")
 rm -rf tree packages/source
 echo "$commit" > commit

@@ -11,7 +11,7 @@ trap 'rm -rf "$build"' EXIT
 trap 'exit 130' INT TERM
 cd "$build"
 : >config.h # what configure would say; nothing of it matters here
-flags="-std=gnu23 -fno-strict-aliasing -D_GNU_SOURCE -I$build -I$top"
+flags="-std=gnu23 -fno-strict-aliasing -fzero-init-padding-bits=all -D_GNU_SOURCE -I$build -I$top"
 base=""
 for name in buf check checksum err prng; do
     base="$base $top/common/base/$name.c"

@@ -1,5 +1,5 @@
 #!/bin/bash
-# From the archive of `make dist`, on a bare Debian 13, as a user with sudo: ./quickstart.sh, then `sudo make install`.
+# From the archive of `make dist`, on a bare Debian 13 with GCC 16, as a user with sudo: ./quickstart.sh, then `sudo make install`.
 # That gives a cluster under systemd which comes back after a boot.
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0141-from-source
@@ -12,6 +12,7 @@ add_user() {
 as_ann=(setpriv --reuid ann --regid ann --init-groups --reset-env)
 
 check "a bare Debian 13" make_tree trixie
+check "GCC 16" add_gcc
 check "a user with sudo, and the archive" add_user
 leave_tree
 check "./quickstart.sh" in_tree "${as_ann[@]}" $source/quickstart.sh

@@ -11,8 +11,8 @@ add_compiler() {
         add_packages make gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user e2fsprogs iproute2 \
             {pkgconf,zlib1g-dev,lib{c6,cunit1,event,fuse3,inih,isal,jansson,lmdb,ssl}-dev}:arm64
 }
-# The qemu of Debian 12 needs memory for each mapped page: over 20 GiB for the maps of LMDB.
-check "a bare Debian 13" make_tree trixie
+# Debian 14 is the first with a GCC 16 for arm64. Also, the qemu of Debian 12 needs over 20 GiB for the maps of LMDB.
+check "a bare Debian 14" make_tree forky
 check "a compiler and libraries for arm64" add_compiler
 leave_tree
 check "the archive" unpack_archive "$tree/cairn"
