@@ -42,7 +42,7 @@ static bool is_alone_in_rack(const struct machine *server)
 
 static unsigned refusal_to_drain(const struct machine *server, const struct drive *drive)
 {
-    if (!drive && is_alone_in_rack(server))
+    if ((!drive && is_alone_in_rack(server)) || watch_is_weaker_without(server, drive))
         return MAY_REFUSE;
     return watch_has_places_without(server, drive) ? 0 : MAY_REFUSE;
 }

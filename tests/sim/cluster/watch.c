@@ -172,22 +172,50 @@ bool watch_can_spare(const struct machine *server, const struct drive *drive)
     return true;
 }
 
+/* Spreads the parts of a stripe evenly over the servers, without this server or this drive of it.
+ * Returns the loss of how many servers the stripe then survives; -1 if it finds too few places. */
+static int servers_survived(uint8_t code, const struct machine *server, const struct drive *drive)
+{
+    unsigned parts[SERVERS_MAX] = {0}, left = layout_copies(code), parity = layout_parity(code);
+    for (unsigned round = 0; round < parity; round++)
+        for (unsigned i = 0; i < site.server_count && left > 0; i++) {
+            const struct machine *m = site.servers[i];
+            unsigned disks = 0;
+            for (const struct drive *d = m->drives; d < m->drives + DRIVES_MAX; d++)
+                disks += d->disk && d->disk_class == layout_class(code) &&
+                         (drive ? d != drive : m != server);
+            if (disks > round)
+                parts[i]++, left--;
+        }
+    if (left > 0)
+        return -1;
+    int survived = 0;
+    for (unsigned size = parity, spare = parity; size > 0; size--) /* the fullest servers first */
+        for (unsigned i = 0; i < site.server_count; i++) {
+            if (parts[i] != size)
+                continue;
+            if (size > spare)
+                return survived;
+            spare -= size;
+            survived++;
+        }
+    return survived;
+}
+
 bool watch_has_places_without(const struct machine *server, const struct drive *drive)
 {
-    for (const uint8_t *code = site.codes; code < site.codes + 2 && *code; code++) {
-        unsigned places = 0;
-        for (unsigned i = 0; i < site.server_count; i++) {
-            const struct machine *m = site.servers[i];
-            unsigned count = 0;
-            for (const struct drive *d = m->drives; d < m->drives + DRIVES_MAX; d++)
-                count += d->disk && d->disk_class == layout_class(*code) &&
-                         (drive ? d != drive : m != server);
-            places += count < layout_parity(*code) ? count : layout_parity(*code);
-        }
-        if (places < layout_copies(*code))
+    for (const uint8_t *code = site.codes; code < site.codes + 2 && *code; code++)
+        if (servers_survived(*code, server, drive) < 0)
             return false;
-    }
     return true;
+}
+
+bool watch_is_weaker_without(const struct machine *server, const struct drive *drive)
+{
+    for (const uint8_t *code = site.codes; code < site.codes + 2 && *code; code++)
+        if (servers_survived(*code, server, drive) < servers_survived(*code, NULL, NULL))
+            return true;
+    return false;
 }
 
 bool watch_is_whole(void)

@@ -36,6 +36,8 @@ bool watch_is_being_filled(const struct shard *s, unsigned copies, const struct 
 /* True if each code of the site finds its places without the server; with `drive`: without that
  * drive of it. */
 bool watch_has_places_without(const struct machine *server, const struct drive *drive);
+/* True if some code of the site would then survive the loss of fewer servers than now. */
+bool watch_is_weaker_without(const struct machine *server, const struct drive *drive);
 /* True if each shard has an in-sync copy, or k parts, up and outside the server. With `drive`:
  * outside that drive of it. */
 bool watch_can_spare(const struct machine *server, const struct drive *drive);
