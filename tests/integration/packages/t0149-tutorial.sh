@@ -209,6 +209,8 @@ check "the quota stops Bob" prints "dd: .*quota exceeded" fills bob
 
 for host in n1 n2 n3; do check "$host is back" boot_server $host; done
 wait_for 120 eval '! on n1 cairn health | grep -E "SERVER_DOWN|UNAVAILABLE|HEALTH_ERR"'
+has_heard() { on n1 cairn health > "$work/health"; grep MIRROR_READ_ONLY "$work/health"; }
+check "the first site hears of the failover" wait_for 180 has_heard
 type_until "run --once"
 check "what the disaster has lost is in a snapshot" on n1 sh -c 'cairn cat "cairn:/.snap/$(cairn ls cairn:/.snap | grep before-follow)/projects/ann/late" | grep lost'
 check "the first site is a healthy standby" gets_well n1
