@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/xalloc.h"
 #include "tests/sim/cluster/disasters.h"
 #include "tests/sim/cluster/drill.h"
 #include "tests/sim/cluster/verdict.h"
@@ -229,7 +230,46 @@ static void strays_heal_deleted_parts(void)
     return_with_strays(&s, server);
 }
 
-/* The same for all replicas of a warm chunk. */
+/* The first server that has m parts. */
+static struct machine *server_with_m_parts(const struct places *all)
+{
+    for (unsigned i = 0; i < all->count; i++) {
+        unsigned count = 0;
+        for (unsigned j = 0; j < all->count; j++)
+            count += all->at[j].drive->machine == all->at[i].drive->machine;
+        if (count == PARITY)
+            return all->at[i].drive->machine;
+    }
+    world_fail("no server has %d parts", PARITY);
+}
+
+/* F6: a block rots, and a server with m parts is replaced. A write to another block must not make
+ * the loss final, because that server returns. */
+static void cow_while_strays_are_away(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    cool_all();
+    struct places all = parts_of(s.inode);
+    struct machine *server = server_with_m_parts(&all);
+    const struct place *rotten = all.at;
+    while (rotten->drive->machine == server)
+        rotten++;
+    spoil_block(rotten, 0);
+    server_leaves(server);
+    world_sleep_us(10 * SECOND);
+    AWAIT(is_whole(rotten) && health_says("LOST"));
+
+    struct sample written = s;
+    written.data = memcpy(xmalloc(s.size), s.data, s.size);
+    int status = sample_try_store(&written, 0, BLOCK_SIZE);
+    server_returns(server);
+    world_sleep_us(10 * SECOND);
+    sample_check(status == 0 ? &written : &s);
+    sample_store(&s, 0, BLOCK_SIZE);
+    sample_check(&s);
+}
+
+/* As strays_heal_deleted_parts, for all replicas of a warm chunk. */
 static void strays_heal_deleted_replicas(void)
 {
     struct sample s = sample_put("d/f", MIB);
@@ -574,6 +614,7 @@ const struct drill loss_drills[] = {
     DRILL(rot_in_zeros, 3, 2, 2),
     DRILL(strays_heal_dead_disks, 4, 2, 2),
     DRILL(strays_heal_deleted_parts, 4, 2, 2),
+    DRILL(cow_while_strays_are_away, 4, 2, 2),
     DRILL(strays_heal_deleted_replicas, 4, 1, 2),
     DRILL(strays_outlive_a_forgotten_chunk, 4, 1, 2),
     DRILL(part_deleted_while_stopped, 3, 2, 2),
