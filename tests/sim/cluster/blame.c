@@ -271,6 +271,12 @@ bool blame_has_missed_a_copy(uint64_t inode, uint64_t since_us)
     return false;
 }
 
+bool blame_has_missed_disks(const struct machine *server, uint64_t since_us)
+{
+    look();
+    return is_recent(data_faulty_us[server->host->index], since_us);
+}
+
 static uint64_t unavailable_seconds(const struct uses *all)
 {
     uint64_t seconds = 0;

@@ -35,6 +35,8 @@ bool blame_is_quiet(void);
 bool blame_may_have_forgotten(const struct machine *server);
 /* True if a copy of the file was out of sync since then, or its server has had a fault. */
 bool blame_has_missed_a_copy(uint64_t inode, uint64_t since_us);
+/* True if the server's disks were out of reach since then, or shortly before. */
+bool blame_has_missed_disks(const struct machine *server, uint64_t since_us);
 
 /* Why the call may have failed during the faults; NO_DOUBT if it may not. The client began its step
  * at `since_us`. */

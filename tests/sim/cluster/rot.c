@@ -7,6 +7,9 @@
 #include "chunkserver/store/store_journal_format.h"
 #include "common/base/chunk.h"
 #include "common/base/map.h"
+#include "common/base/stripe.h"
+#include "common/base/xalloc.h"
+#include "tests/sim/cluster/blame.h"
 #include "tests/sim/cluster/model.h"
 #include "tests/sim/cluster/operator.h"
 #include "tests/sim/cluster/probe.h"
@@ -35,6 +38,13 @@ static struct map rotten; /* the inodes in which any byte of a replica has rotte
 static struct map
     alone; /* those whose good copies are kept offline now, in or out of their shard */
 static struct map ruined; /* those whose good copies will never be taken back */
+
+static struct rotten_part {
+    struct chunk_id id;
+    uint8_t layout;
+    char directory[TEXT_SIZE]; /* /cairn/LAYOUT-SHARD */
+    struct rotten_part *older;
+} * rotten_parts;
 
 /* A path is /mnt/dN/cairn/COPIES-SHARD/CHUNK. */
 static uint64_t inode_of(const char *path)
@@ -195,6 +205,51 @@ static void consider_part(void *arg, const char *path)
         (void)snprintf(v->path, sizeof v->path, "%s", path);
 }
 
+static void note_rotten_part(const char *path)
+{
+    const char *below = strstr(path, "/cairn/"), *name = strrchr(path, '/');
+    struct rotten_part *p = xmalloc(sizeof *p);
+    *p = (struct rotten_part){.layout = watch_layout_of(path), .older = rotten_parts};
+    CHECK(chunk_id_parse(name + 1, &p->id) == 0);
+    (void)snprintf(p->directory, sizeof p->directory, "%.*s", (int)(name - below), below);
+    rotten_parts = p;
+}
+
+/* True if a server with a fault has this part of the same chunk, as a member or as a stray. */
+static bool is_part_away(const struct rotten_part *p, unsigned part, uint64_t since_us)
+{
+    struct chunk_id chunk = part_chunk(&p->id), id = part_id(&chunk, p->layout, part);
+    char name[CHUNK_ID_TEXT_SIZE], path[2 * TEXT_SIZE];
+    chunk_id_format(&id, name);
+    for (unsigned i = 0; i < site.server_count * DRIVES_MAX; i++) {
+        const struct machine *server = site.servers[i / DRIVES_MAX];
+        const struct drive *d = &server->drives[i % DRIVES_MAX];
+        (void)snprintf(path, sizeof path, "/mnt/d%u%s/%s", d->number, p->directory, name);
+        if (d->disk && files_size(server->host, path) > 0 &&
+            blame_has_missed_disks(server, since_us))
+            return true;
+    }
+    return false;
+}
+
+static bool has_few_parts(const struct rotten_part *p, uint64_t since_us)
+{
+    unsigned away = 0;
+    for (unsigned part = 0; part < layout_copies(p->layout); part++)
+        away += part != part_number(&p->id) && is_part_away(p, part, since_us);
+    return away >= layout_parity(p->layout);
+}
+
+bool rot_has_left_few_parts(uint64_t inode, uint64_t since_us)
+{
+    const struct uses *all = uses_of_file(inode);
+    for (const struct rotten_part *p = rotten_parts; p; p = p->older)
+        for (const struct use *u = all->items; u < all->items + all->count; u++)
+            if (u->inode == p->id.inode && u->layout == p->layout && has_few_parts(p, since_us))
+                return true;
+    return false;
+}
+
 /* Any byte, also of the header. The shard is whole, and no other part rots before this is repaired.
  */
 bool rot_part(void)
@@ -213,6 +268,7 @@ bool rot_part(void)
         return false;
     world_note("flips byte %llu of %s on %s", (unsigned long long)v.at, v.path, v.host->name);
     site.has_rotted = true;
+    note_rotten_part(v.path);
     (void)files_read(v.host, v.path, v.at, &v.bad, 1);
     return await_repair(&v);
 }

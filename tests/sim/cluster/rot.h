@@ -32,6 +32,9 @@ bool is_old_chunk(const char *path);
 bool rot_has_hit(uint64_t inode);
 /* True while the good copies of such a chunk are kept offline, even if they have left its shard. */
 bool rot_is_alone(uint64_t inode);
+/* True if a part of such a chunk has rotted, and m other parts were out of reach since then, in or
+ * out of their shard. Fewer than k good ones are then left. */
+bool rot_has_left_few_parts(uint64_t inode, uint64_t since_us);
 /* True if such a chunk is lost, although it has a good copy (KNOWN_loss_without_proof). `inode` may
  * also be that of the chunk. */
 bool rot_has_ruined(uint64_t inode);

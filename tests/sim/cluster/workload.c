@@ -62,6 +62,8 @@ static enum count reason_for_damage(const struct step *step, uint64_t inode)
 {
     if (rot_has_ruined(inode))
         return KNOWN_loss_without_proof;
+    if (!step->is_calm && rot_has_left_few_parts(inode, step->begun_us))
+        return EXCUSE_rot_in_few_parts;
     bool is_alone =
         !step->is_calm && (rot_is_alone(inode) || blame_has_missed_a_copy(inode, step->begun_us));
     return is_alone && rot_has_hit(inode) ? EXCUSE_rot_while_alone : NO_DOUBT;
