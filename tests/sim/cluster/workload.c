@@ -95,11 +95,11 @@ static enum count reason_for_error(const struct step *step, const struct call *c
     if (fault != NO_DOUBT)
         return fault;
     /* A sync reports the losses of all files that the mount has written, and a rename those of its
-     * file. */
+     * file. A chunk that a power cut has taken as a whole gives -ERR_LOST_CHUNK, also EIO. */
     if (status == -ERR_FORGOTTEN && watch.forgot_us != 0 && call->kind == CALL_sync)
         return EXCUSE_old_error;
-    if ((status == -ERR_FORGOTTEN || status == -ERR_LOST_CHUNK) && call->kind == CALL_rename &&
-        watch.forgot_us >= step->begun_us)
+    if ((status == -ERR_FORGOTTEN || status == -ERR_LOST_CHUNK) &&
+        (call->kind == CALL_rename || call->kind == CALL_sync) && watch.forgot_us >= step->begun_us)
         return EXCUSE_old_error;
     if (status == -ERR_FORGOTTEN && call->kind == CALL_fsync && watch.forgot_us >= step->begun_us)
         return EXCUSE_lost_with_power;
