@@ -35,6 +35,7 @@
 #include "client/file/attr.h"
 #include "client/file/deleg_driver.h"
 #include "client/file/flush.h"
+#include "client/file/map_load.h"
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 
@@ -247,6 +248,18 @@ static bool has_synced_all(const struct flush *flush)
            flush->f->error_count == flush->errors_before;
 }
 
+/* If the map has not come, the next fsync is refused again, and asks for it. */
+static void on_cut_seen(void *arg, int)
+{
+    struct flush *flush = arg;
+    if (flush->abandoned)
+        flush_free(flush);
+    else
+        finish(flush);
+}
+
+/* The leader refuses each sync that names a generation from before a cut. So the flush then fetches
+ * the new chunk map, or all later fsyncs would fail, too. */
 static void on_told_synced(void *arg, int status)
 {
     struct flush *flush = arg;
@@ -260,7 +273,10 @@ static void on_told_synced(void *arg, int status)
         file_fail(flush->f, status);
     else
         note_leader_knows_sync(flush);
-    finish(flush);
+    if (status == -ERR_FORGOTTEN)
+        file_refresh(flush->f, leader_deadline(flush), on_cut_seen, flush);
+    else
+        finish(flush);
 }
 
 /* Ends a flush that sends no commit. If the file has an unflushed tail, a successful fsync must

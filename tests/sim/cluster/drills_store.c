@@ -253,7 +253,31 @@ static void a_cut_reaches_the_writer(void)
     EXPECT(size == MIB && size == size_seen_by(site.clients[1], s.inode));
 }
 
+static void return_all_power(void *)
+{
+    world_sleep_us(5 * SECOND);
+    for (unsigned i = 0; i < site.server_count; i++)
+        machine_return_power(site.servers[i]);
+}
+
+/* The fsync begins in a blackout that has taken the file's only chunk. It reports that loss. Later
+ * ones succeed again, although no other call makes the mount fetch the new chunk map. */
+static void fsync_across_a_cut(void)
+{
+    struct sample s = sample_write_new("d/f", MIB / 8);
+    struct handle handle = sample_open(&s, OPEN_WRITE);
+    world_sleep_us(200 * MS); /* until the close is committed */
+    for (unsigned i = 0; i < site.server_count; i++)
+        machine_cut_power(site.servers[i]);
+    world_spawn(return_all_power, NULL);
+    EXPECT(sample_sync(handle) != 0);
+    verdict_heals(false);
+    (void)sample_sync(handle); /* it may report the cut (known-issues.md) */
+    EXPECT(sample_sync(handle) == 0);
+}
+
 const struct drill store_drills[] = {
+    DRILL(fsync_across_a_cut, 3, 1, 2),
     DRILL(a_cut_reaches_the_writer, 3, 2, 1),
     DRILL(a_scrub_passes_deleted_chunks, 2, 1, 2),
     DRILL(scan_outlasts_down_out, 3, 1, 2),
