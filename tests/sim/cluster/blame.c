@@ -31,6 +31,7 @@ static uint64_t quiet_us; /* no host with a fault */
 static struct shard_state {
     uint64_t degraded_us;    /* a member was not sound */
     struct past unavailable; /* too few were */
+    uint64_t stalled_us;     /* a member was faulty and still in sync, so writes waited for it */
     struct past full;        /* a member's disk may have been full */
 } * shard_states[LAYOUT_END];
 
@@ -140,6 +141,8 @@ static void look_at_shard(uint8_t layout, uint32_t number, const unsigned *host_
             faulty_us[host_of[absent]] = world_now_us();
         else if (drive) /* the last slots stay in sync when their disks are gone */
             sound += !is_recent(data_faulty_us[host_of[slot->target]], world_now_us());
+        if (slot->state == SLOT_INSYNC && data_faulty_us[host_of[slot->target]] == world_now_us())
+            state_of(layout, number)->stalled_us = world_now_us();
         if (drive && (drive->fillers > 0 || site.is_nearly_full))
             mark(&state_of(layout, number)->full);
     }
@@ -363,11 +366,25 @@ static enum count reason_to_time_out(const struct machine *client, const struct 
                                                                          : NO_DOUBT;
 }
 
+/* True if a shard to which a mount writes has waited for a faulty member since then. */
+static bool has_stalled_writer(uint64_t since_us)
+{
+    for (unsigned i = 0; i < site.client_count; i++) {
+        const struct uses *all = uses_of_writer(site.clients[i]);
+        for (const struct use *u = all->items; u < all->items + all->count; u++)
+            if (is_within(state_of(u->layout, u->shard)->stalled_us, 0, since_us))
+                return true;
+    }
+    return false;
+}
+
 /* A mount misses its vote if it has a fault, or cannot write its data out. */
 static enum count blame_for_pause(uint64_t since_us)
 {
     if (is_recent(any_unavailable_us, since_us))
         return EXCUSE_unavailable_shard;
+    if (has_stalled_writer(since_us))
+        return EXCUSE_stalled_writer;
     return faulty_count('u', since_us) > 0 ? EXCUSE_command_needs_mount : NO_DOUBT;
 }
 
