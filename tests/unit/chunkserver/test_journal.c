@@ -23,8 +23,8 @@ static struct {
     struct err_text why;
     unsigned boot_count, flush_count;
     uint64_t now_ms, seq;
-    uint64_t bad_page;     /* of the journal: it cannot be read; UINT64_MAX = none */
-    int chunk_write_error; /* an errno */
+    uint64_t bad_page; /* of the journal: it cannot be read; UINT64_MAX = none */
+    int chunk_write_error, journal_write_error, journal_flush_error; /* each an errno */
 } t;
 
 static int on_call(void *arg, const struct disk_call *call)
@@ -34,8 +34,14 @@ static int on_call(void *arg, const struct disk_call *call)
     t.flush_count += call->kind == DISK_FLUSH;
     if (call->kind == DISK_WRITE && strstr(call->path, "/2-"))
         return t.chunk_write_error;
+    if (strcmp(call->path, JOURNAL) != 0)
+        return 0;
+    if (call->kind == DISK_WRITE)
+        return t.journal_write_error;
+    if (call->kind == DISK_FLUSH)
+        return t.journal_flush_error;
     bool is_bad = call->offset <= bad_at && bad_at < call->offset + call->size;
-    return call->kind == DISK_READ && strcmp(call->path, JOURNAL) == 0 && is_bad ? EIO : 0;
+    return call->kind == DISK_READ && is_bad ? EIO : 0;
 }
 
 static int start(void)
@@ -167,6 +173,10 @@ static void journal_needs_level_and_space(void)
     pass_a_minute();
     CU_ASSERT_EQUAL(files_size(fixture_host(), JOURNAL), -1);
     t.disk->foreign_bytes = 0;
+    t.journal_write_error = ENOSPC; /* a short file would take commits that no start replays */
+    pass_a_minute();
+    CU_ASSERT_EQUAL(files_size(fixture_host(), JOURNAL), -1);
+    t.journal_write_error = 0;
     pass_a_minute();
     CU_ASSERT_EQUAL(put(1, 0, 1, 'a'), 1);
     /* After a clean stop it holds nothing, so a bad one is replaced. */
@@ -345,6 +355,27 @@ static void zeroed_or_short_journal_refuses_the_start(void)
     tear_down();
 }
 
+/* After a failed flush, only the page cache has the record. If a power cut interrupted its replay,
+ * nothing could restore the synced block that it overwrites. */
+static void record_that_the_disk_lacks_is_not_replayed(void)
+{
+    set_up_with_journal();
+    (void)put(1, 0, 1, 'a');
+    pass_a_minute();
+    struct store_write w = {.id = id_of(1),
+                            .layout = LAYOUT,
+                            .flags = STORE_WRITE_SYNC,
+                            .version = {EPOCH, ++t.seq},
+                            .data = slice_str("failed")};
+    t.journal_flush_error = EIO;
+    CU_ASSERT_EQUAL(store_write(t.store, &w, NULL), -ERR_TARGET_FAILED);
+    t.journal_flush_error = 0;
+    store_abandon(t.store);
+    CU_ASSERT_EQUAL_FATAL(start(), 0);
+    CU_ASSERT_TRUE(t.info.replayed_count == 0 && has(1, 0, 'a'));
+    tear_down();
+}
+
 static void put_empty(unsigned chunk, uint8_t layout, uint64_t seq)
 {
     struct store_write w = {
@@ -453,6 +484,7 @@ CU_TestInfo journal_tests[] = {
      damaged_first_entry_of_an_area_refuses_the_start},
     {"idle_disk_needs_no_entry", idle_disk_needs_no_entry},
     {"zeroed_or_short_journal_refuses_the_start", zeroed_or_short_journal_refuses_the_start},
+    {"record_that_the_disk_lacks_is_not_replayed", record_that_the_disk_lacks_is_not_replayed},
     {"lost_journal_lowers_recent_versions", lost_journal_lowers_recent_versions},
     {"wrong_file_gets_no_current_header", wrong_file_gets_no_current_header},
     CU_TEST_INFO_NULL};
