@@ -169,11 +169,27 @@ static int commit(struct fake_cluster *k, const struct msg_meta_commit *r)
 static void on_commit(struct fake_cluster *k, struct rpc_request *req)
 {
     DECODE(meta_commit, req);
+    struct bytes body = {0};
     int status = commit(k, &r);
-    if (status != 0)
+    if (status != 0) {
         rpc_reply_error(req, status, "", NULL);
-    else
-        reply_entry(req, &k->files[r.inode]);
+        return;
+    }
+    encode_meta_entry_r(&body, &(struct msg_meta_entry_r){.attr = k->files[r.inode],
+                                                          .index = k->index,
+                                                          .is_marked = r.sets_mark});
+    reply(req, MSG_meta_entry_r, &body);
+}
+
+/* A stamp makes the mtime one nanosecond later. */
+static void on_unmark(struct fake_cluster *k, struct rpc_request *req)
+{
+    DECODE(meta_unmark, req);
+    if (r.stamps) {
+        k->files[r.inode].mtime_ns++;
+        k->files[r.inode].version = ++k->index;
+    }
+    reply_entry(req, &k->files[r.inode]);
 }
 
 /* Of what clients answer first only closes happen here. */
@@ -283,6 +299,8 @@ static void on_file(struct fake_cluster *k, struct rpc_request *req)
         on_many(k, req);
     } else if (req->code == MSG_meta_commit) {
         on_commit(k, req);
+    } else if (req->code == MSG_meta_unmark) {
+        on_unmark(k, req);
     } else if (req->code == MSG_meta_claim) {
         on_claim(k, req);
     } else if (req->code == MSG_meta_lock || req->code == MSG_meta_lock_take ||

@@ -66,6 +66,37 @@ static void overwrite_commits_beside_its_sync(void)
     client_release(df.handle);
 }
 
+static void on_mtime(void *ret_mtime_ns, int status, const struct wire_attr *attr)
+{
+    if (status == 0)
+        *(int64_t *)ret_mtime_ns = attr->mtime_ns;
+    data_on_attr(NULL, status, attr);
+}
+
+/* D70: the leader refuses the commit that an fsync has deferred. A backup must still see a new
+ * mtime, also through the writer's own mount. */
+static void refused_deferred_commit_leaves_a_new_mtime(void)
+{
+    data_be_mount();
+    write_one();
+    struct file_data *fd = df.handle->file->data;
+    for (unsigned i = 0; i < 20 && !fd->mark.owes_time; i++) {
+        CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
+        CU_ASSERT_EQUAL(data_fsync(), 0);
+    }
+    CU_ASSERT_FATAL(fd->mark.owes_time);
+    int64_t old_ns = df.cluster->files[2].mtime_ns, seen_ns = old_ns;
+    df.cluster->commit_fails = -ERR_ACCESS;
+    CU_ASSERT_EQUAL(data_flush(), -ERR_ACCESS);
+    CU_ASSERT_FALSE(df.handle->file->dirty);
+    CU_ASSERT_EQUAL(df.handle->file->attr.version, df.cluster->files[2].version);
+    data_begin();
+    client_getattr(df.client, &(struct client_caller){0}, 2, on_mtime, &seen_ns);
+    CU_ASSERT_EQUAL(data_wait(), 0);
+    CU_ASSERT(seen_ns > old_ns && seen_ns == df.cluster->files[2].mtime_ns);
+    client_release(df.handle);
+}
+
 static void close_and_age(void)
 {
     client_release(df.handle);
@@ -582,6 +613,7 @@ static void first_write_meets_remains(void)
     T(recall_syncs_small_growth)                      \
     T(later_growth_stays)                             \
     T(overwrite_commits_beside_its_sync)              \
+    T(refused_deferred_commit_leaves_a_new_mtime)     \
     T(late_sync_commits_nothing)                      \
     T(late_sync_leaves_the_leader_alone)              \
     T(append_after_a_refused_write_stays)             \
