@@ -26,19 +26,10 @@ bool mark_may_exist(const struct client_file *f)
     return f->data && f->data->mark.state != MARK_NONE;
 }
 
-/* Its program has made that change already, and would not hear that the call is refused. */
-static bool has_waiting_write_back(const struct file_data *fd)
-{
-    LIST_EACH_OF(const struct data_call, call, &fd->waiting, node)
-        if (call->is_writeback)
-            return true;
-    return false;
-}
-
+/* A write-back that still waits at the gate reports its own loss (gate_end_call). */
 bool mark_covers_all(const struct client_file *f)
 {
-    return mark_may_exist(f) && f->data->mark.synced_count == f->data->write_count &&
-           !has_waiting_write_back(f->data);
+    return mark_may_exist(f) && f->data->mark.synced_count == f->data->write_count;
 }
 
 bool mark_is_idle(const struct client_file *f)
