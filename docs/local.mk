@@ -26,7 +26,7 @@ nobase_dist_doc_DATA = \
     %D%/reference/settings.md %D%/reference/keys.md %D%/reference/metrics.md \
     %D%/images/architecture.svg %D%/images/page-light.png %D%/images/page-dark.png %D%/images/protection.png \
     %D%/internals/benchmarks.md %D%/internals/leftovers.md %D%/internals/snapshots.md \
-    %D%/internals/audit.md %D%/internals/bundles.md %D%/internals/mirror.md %D%/internals/csi.md %D%/internals/authority.md %D%/internals/power-cuts.md %D%/internals/journal.md %D%/internals/client.md %D%/internals/coherence.md %D%/internals/succession.md \
+    %D%/internals/audit.md %D%/internals/bundles.md %D%/internals/mirror.md %D%/internals/csi.md %D%/internals/authority.md %D%/internals/power-cuts.md %D%/internals/journal.md %D%/internals/time.md %D%/internals/client.md %D%/internals/coherence.md %D%/internals/succession.md \
     %D%/internals/backup.md %D%/internals/database.md %D%/internals/fairness.md %D%/internals/figures.md %D%/internals/gateways.md %D%/internals/kernels.md \
     %D%/internals/data-path.md %D%/internals/decisions.md %D%/internals/hazards.md \
     %D%/internals/chunk-life.md %D%/internals/mover.md \
