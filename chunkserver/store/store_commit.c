@@ -97,12 +97,12 @@ static int add_record(struct store *s, struct chunk *c, const struct record_sour
     d.base = c->flushed_version;
     unlock_mutex(&s->cache.lock);
     d.kind = is_name_dirty && !journal_has_records(s, c) ? JOURNAL_CREATION : JOURNAL_CHANGE;
-    /* Each block may need a page of CRCs. */
-    uint8_t *images = xmalloc((1 + 2 * (size_t)source->noted->count) * JOURNAL_PAGE);
-    int status = copy_images(c, source, &d, images) ? 0 : -ERR_BUSY;
+    /* The descriptor, the header, and for each block perhaps a page of CRCs. */
+    uint8_t *pages = xmalloc((2 + 2 * (size_t)source->noted->count) * JOURNAL_PAGE);
+    int status = copy_images(c, source, &d, pages + JOURNAL_PAGE) ? 0 : -ERR_BUSY;
     if (status == 0)
-        status = journal_add_record(s, c, &d, images);
-    free(images);
+        status = journal_add_record(s, c, &d, pages);
+    free(pages);
     return status;
 }
 

@@ -29,7 +29,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
-#include <sys/uio.h>
 #include <unistd.h>
 
 #include "chunkserver/store/store_private.h"
@@ -37,7 +36,7 @@
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
 
-enum { CREATE_RETRY_MS = 60000, ZEROS_SIZE = 256 << 10 };
+enum { CREATE_RETRY_MS = 60000, FILL_PAGES = 64 };
 
 /* ---- the file ---- */
 
@@ -63,13 +62,16 @@ void journal_begin(struct store *s)
  * system's own journal. 0 or an errno. */
 static int fill_file(int fd, const struct journal_shape *shape)
 {
-    uint64_t size = (uint64_t)journal_file_pages(shape) * JOURNAL_PAGE;
-    uint8_t *zeros = xcalloc(1, ZEROS_SIZE), first[JOURNAL_PAGE];
-    journal_pack_first_page(shape, first);
-    int error = io_write(fd, first, sizeof first, 0);
-    for (uint64_t at = JOURNAL_PAGE; at < size && error == 0; at += ZEROS_SIZE)
-        error = io_write(fd, zeros, size - at < ZEROS_SIZE ? size - at : ZEROS_SIZE, at);
-    free(zeros);
+    uint8_t *pages = xmalloc((size_t)FILL_PAGES * JOURNAL_PAGE);
+    journal_pack_first_page(shape, pages);
+    int error = io_write(fd, pages, JOURNAL_PAGE, 0);
+    for (uint32_t at = 1; at < journal_file_pages(shape) && error == 0; at += FILL_PAGES) {
+        uint32_t count = 0;
+        for (; count < FILL_PAGES && at + count < journal_file_pages(shape); count++)
+            journal_pack_blank_page(shape, at + count, pages + (size_t)count * JOURNAL_PAGE);
+        error = io_write(fd, pages, (size_t)count * JOURNAL_PAGE, (uint64_t)at * JOURNAL_PAGE);
+    }
+    free(pages);
     return error;
 }
 
@@ -130,11 +132,11 @@ static void follow_generation(struct store *s)
         j->used_pages = 0;
 }
 
-/* Completes the descriptor, and writes the entry behind the last one. */
-static int append_entry(struct store *s, struct journal_descriptor *d, const uint8_t *images)
+/* Completes the descriptor, and writes the entry behind the last one. `pages` is as for
+ * journal_pack. */
+static int append_entry(struct store *s, struct journal_descriptor *d, uint8_t *pages)
 {
     struct journal *j = &s->journal;
-    uint8_t page[JOURNAL_PAGE];
     if (atomic_load(&s->failed))
         return -ERR_TARGET_FAILED;
     d->incarnation = s->label.incarnation;
@@ -146,10 +148,9 @@ static int append_entry(struct store *s, struct journal_descriptor *d, const uin
         d->oldest_live = CONTAINER_OF(j->live.next, struct chunk, live_node)->first_record;
     d->page = journal_area_at(&j->shape, d->generation) + j->used_pages;
     CHECK(j->used_pages + 1 + d->image_count + j->live_count <= j->shape.area_pages);
-    journal_pack(&j->shape, d, page);
-    struct iovec parts[] = {{page, sizeof page},
-                            {(void *)(uintptr_t)images, (size_t)d->image_count * JOURNAL_PAGE}};
-    int error = io_writev(j->file.fd, parts, images ? 2 : 1, (uint64_t)d->page * JOURNAL_PAGE);
+    journal_pack(&j->shape, d, pages);
+    int error = io_write(j->file.fd, pages, (1 + (size_t)d->image_count) * JOURNAL_PAGE,
+                         (uint64_t)d->page * JOURNAL_PAGE);
     if (error != 0)
         return store_fail(s, "write to the journal", error);
     j->used_pages += 1 + d->image_count;
@@ -172,18 +173,17 @@ static int take_room(struct store *s, const struct chunk *c, const struct journa
 }
 
 int journal_add_record(struct store *s, struct chunk *c, struct journal_descriptor *d,
-                       const uint8_t *images)
+                       uint8_t *pages)
 {
     struct journal *j = &s->journal;
     CHECK(atomic_load(&j->is_ready) && d->kind != JOURNAL_VOID);
-    journal_digest(images, d->image_count, d->digest);
     lock_mutex(&j->file.lock);
     follow_generation(s);
     /* The record stands for the chunk's entry in the intent log, so it must not retire first. */
     CHECK(atomic_load(&j->generation) >= c->intent_generation);
     int status = take_room(s, c, d);
     if (status == 0)
-        status = append_entry(s, d, images);
+        status = append_entry(s, d, pages);
     if (status == 0 && !c->has_records) {
         c->has_records = true;
         c->first_record = d->number;
@@ -202,12 +202,13 @@ static int add_void(struct store *s, struct chunk *c)
 {
     struct journal *j = &s->journal;
     struct journal_descriptor d = {.kind = JOURNAL_VOID, .id = c->id};
+    uint8_t page[JOURNAL_PAGE];
     if (atomic_load(&s->failed)) /* perhaps by an earlier try of this */
         return -ERR_TARGET_FAILED;
     follow_generation(s);
     list_remove(&c->live_node); /* the void's oldest_live passes these records */
     j->live_count--;
-    int status = append_entry(s, &d, NULL);
+    int status = append_entry(s, &d, page);
     if (status == 0) {
         c->has_records = false;
         c->last_entry = d.number;

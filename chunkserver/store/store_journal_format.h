@@ -1,10 +1,16 @@
 /* The bytes of a target's journal: pack and unpack. Pure; any thread. store_journal.c explains the
- * journal, and docs/reference/disk-formats.md lists the fields. */
+ * journal, and docs/reference/disk-formats.md lists the fields.
+ *
+ * Each sector of the two areas ends in a *trailer*, from the file's creation on: the tag of the
+ * entry that has written it, and a CRC. A power cut leaves each sector with its old or its new
+ * contents, and both have a right CRC. So a foreign tag proves that an entry was never durable, and
+ * a wrong CRC proves damage (D81). The bytes of an image that the trailers displace lie in the
+ * descriptor's page. */
 #ifndef CAIRN_CHUNKSERVER_STORE_STORE_JOURNAL_FORMAT_H
 #define CAIRN_CHUNKSERVER_STORE_STORE_JOURNAL_FORMAT_H
 
-#include "common/base/checksum.h"
 #include "common/base/chunk.h"
+#include "common/base/checksum.h"
 
 #define JOURNAL_FILE "journal"
 
@@ -30,7 +36,7 @@ enum journal_kind {
     JOURNAL_VOID = 3,     /* ends the chunk's earlier records; it has no images */
 };
 
-/* The first page of an entry. Only its first sector is used, so it is whole or absent. */
+/* The first sector of an entry, which is whole or absent. */
 struct journal_descriptor {
     uint64_t incarnation; /* of the process; each start ends the entries of the one before */
     uint64_t generation;  /* of the intent log */
@@ -43,9 +49,6 @@ struct journal_descriptor {
     uint32_t shard;
     uint8_t layout;
     struct chunk_version base; /* of the chunk's file on the disk: its version at the last flush */
-    /* Of the images. A CRC would not see a torn header page, whose sectors end in their own CRCs:
-     * the old and the new page have the same one (D59). */
-    uint8_t digest[SHA256_SIZE];
     uint32_t image_count;
     uint16_t places[RECORD_IMAGES_MAX]; /* the page of the chunk's file for each; the first is 0 */
 };
@@ -63,17 +66,32 @@ static inline uint32_t journal_area_at(const struct journal_shape *shape, uint64
     return 1 + (uint32_t)(generation % 2) * shape->area_pages;
 }
 
-/* Page 0 only tells an empty journal from a zeroed or a foreign file. */
+/* Page 0 names the format, so that a start can replace a foreign file. */
 void journal_pack_first_page(const struct journal_shape *shape, uint8_t ret_page[JOURNAL_PAGE]);
+/* What page number `at` of a new file holds, for `at` above 0. */
+void journal_pack_blank_page(const struct journal_shape *shape, uint32_t at,
+                             uint8_t ret_page[JOURNAL_PAGE]);
 
+/* Makes an entry as it lies in the file, in place. `pages` has one page of any contents, and then
+ * the d->image_count images. */
 void journal_pack(const struct journal_shape *shape, const struct journal_descriptor *d,
-                  uint8_t ret_page[JOURNAL_PAGE]);
-/* Reads what page number `at` of the file holds. False unless that is a whole descriptor of this
- * journal, in its own place, and within all bounds. */
+                  uint8_t *pages);
+/* Reads the first sector of page number `at` of the file. False unless that is a whole descriptor
+ * of this journal, in its own place, and within all bounds. */
 bool journal_unpack(const struct journal_shape *shape, const uint8_t page[JOURNAL_PAGE],
                     uint32_t at, struct journal_descriptor *ret_descriptor);
+/* True if the first sector of page number `at` is none that this journal has ever written there. */
+bool journal_is_page_damaged(const struct journal_shape *shape, const uint8_t page[JOURNAL_PAGE],
+                             uint32_t at);
 
-/* Computes journal_descriptor.digest. */
-void journal_digest(const uint8_t *images, uint32_t count, uint8_t ret_digest[SHA256_SIZE]);
+enum journal_images {
+    IMAGES_WHOLE,
+    IMAGES_TORN,    /* a sector still has its former contents, so the record was never durable */
+    IMAGES_DAMAGED, /* a sector is damaged, and none proves that the record is torn */
+};
+/* Undoes journal_pack, in place: `pages` has all pages of the entry. Only with IMAGES_WHOLE are the
+ * images then behind its first page. */
+enum journal_images journal_unpack_images(const struct journal_shape *shape,
+                                          const struct journal_descriptor *d, uint8_t *pages);
 
 #endif

@@ -459,9 +459,10 @@ void journal_begin(struct store *s);
 /* Creates the journal if there is none, and level and space allow it. Only for store_sync_some. */
 int journal_create_if_due(struct store *s, uint64_t now_ms);
 /* Appends a record of a chunk that is locked for writing. The caller fills in what `d` says of the
- * chunk and the images. -ERR_BUSY: the journal is full. */
+ * chunk and the images. `pages` is as for journal_pack, which changes it. -ERR_BUSY: the journal is
+ * full. */
 int journal_add_record(struct store *s, struct chunk *c, struct journal_descriptor *d,
-                       const uint8_t *images);
+                       uint8_t *pages);
 /* Ends the records of chunks that are flushed and still barred, durably. Free without records. */
 int journal_void(struct store *s, struct chunk *const *chunks, uint32_t count);
 /* Waits until the chunk's last record or void is durable. */

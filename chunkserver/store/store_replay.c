@@ -11,8 +11,8 @@
  * bad live image within a claim is *damage*. It may hide a commit or a void, so the start is
  * refused (D81). A fault below the oldest live record is harmless.
  *
- * No claim covers the last entry. But a power cut leaves a descriptor's sector whole or absent, so
- * one that is partly right is damage, too. So is an unreadable page, which may hold anything.
+ * No claim covers the last entries. But the trailers of their sectors tell a torn entry from a
+ * damaged one (store_journal_format.h), so damage there refuses the start, too.
  *
  * The operator can accept the loss by moving the file away. The journal is then *lost*, and the
  * recovery lowers the versions of all recent chunks (store_recover.c).
@@ -31,14 +31,13 @@
 #include "common/base/banned.h"
 
 enum { READ_PAGES = 64 };
-static_assert((int)READ_PAGES >= (int)RECORD_IMAGES_MAX, "the buffer also holds a record");
+static_assert((int)READ_PAGES > (int)RECORD_IMAGES_MAX, "the buffer also holds a record");
 
 struct replay {
     struct store *store;
     struct err_text *why;
     struct journal_descriptor *entries; /* by number, once they are all read */
     uint32_t count;
-    bool is_ours;        /* the file has a descriptor with the label's secret, however old */
     uint64_t durable;    /* the highest claim */
     uint32_t first, end; /* of the prefix, in `entries` */
     struct map voids;    /* id -> its last void in the prefix */
@@ -59,8 +58,8 @@ static int refuse_damage(struct err_text *why)
 
 /* ---- reading ---- */
 
-/* A page that has a bad sector, or lies behind the end, reads as zeros. -ERR_IO: the disk is away.
- */
+/* A page that has a bad sector, or lies behind the end, reads as zeros, which count as damage.
+ * -ERR_IO: the disk is away. */
 static int read_pages(struct store *s, uint32_t first, uint32_t count, uint8_t *into)
 {
     size_t size = 0, wanted = (size_t)count * JOURNAL_PAGE;
@@ -108,7 +107,6 @@ static int read_descriptors(struct replay *r)
             struct journal_descriptor *d = &r->entries[r->count];
             if (!journal_unpack(&l->journal, r->pages + (size_t)i * JOURNAL_PAGE, first + i, d))
                 continue;
-            r->is_ours = true;
             r->count += d->incarnation == l->incarnation && d->generation > l->generation_clean;
         }
     }
@@ -117,18 +115,30 @@ static int read_descriptors(struct replay *r)
     return 0;
 }
 
-/* Reads a record's images into r->pages. -ERR_CORRUPT: they are not those that were written. */
-static int read_images(struct replay *r, const struct journal_descriptor *d)
+/* Reads a record into r->pages. Its images are at image_at, unless it is torn or damaged. */
+static int read_record(struct replay *r, const struct journal_descriptor *d,
+                       enum journal_images *ret_state)
 {
-    uint8_t digest[SHA256_SIZE];
     if (store_is_cancelled(r->store))
         return -ERR_CANCELLED;
     (void)atomic_fetch_add(&r->store->progress->steps, 1);
-    int status = read_pages(r->store, d->page + 1, d->image_count, r->pages);
-    if (status != 0)
-        return status;
-    journal_digest(r->pages, d->image_count, digest);
-    return memcmp(digest, d->digest, sizeof digest) == 0 ? 0 : -ERR_CORRUPT;
+    int status = read_pages(r->store, d->page, 1 + d->image_count, r->pages);
+    if (status == 0)
+        *ret_state = journal_unpack_images(&r->store->label.journal, d, r->pages);
+    return status;
+}
+
+static uint8_t *image_at(struct replay *r, uint32_t index)
+{
+    return r->pages + (1 + (size_t)index) * JOURNAL_PAGE;
+}
+
+/* Reads a record that must be whole. -ERR_CORRUPT: it is not. */
+static int read_images(struct replay *r, const struct journal_descriptor *d)
+{
+    enum journal_images state = IMAGES_WHOLE;
+    int status = read_record(r, d, &state);
+    return state == IMAGES_WHOLE ? status : -ERR_CORRUPT;
 }
 
 /* ---- which entries count ---- */
@@ -149,7 +159,7 @@ static uint64_t find_oldest_live(const struct replay *r)
     return oldest;
 }
 
-/* -ERR_CORRUPT: a durable entry is missing. */
+/* -ERR_CORRUPT: a durable entry is missing, or a record that may be durable is damaged. */
 static int find_prefix(struct replay *r)
 {
     uint64_t next = find_oldest_live(r);
@@ -161,11 +171,14 @@ static int find_prefix(struct replay *r)
     for (r->end = r->first; r->end < r->count && r->entries[r->end].number == next; r->end++) {
         struct journal_descriptor *d = &r->entries[r->end];
         bool may_be_torn = d->kind != JOURNAL_VOID && d->number > r->durable;
-        int status = may_be_torn ? read_images(r, d) : 0;
-        if (status == -ERR_CORRUPT)
-            break;
+        enum journal_images state = IMAGES_WHOLE;
+        int status = may_be_torn ? read_record(r, d, &state) : 0;
         if (status != 0)
             return status;
+        if (state == IMAGES_DAMAGED)
+            return -ERR_CORRUPT;
+        if (state == IMAGES_TORN)
+            break;
         if (d->kind == JOURNAL_VOID)
             (void)map_put_bytes(&r->voids, key_of(d), d);
         next++;
@@ -173,29 +186,13 @@ static int find_prefix(struct replay *r)
     return r->count > 0 && next <= r->durable ? -ERR_CORRUPT : 0;
 }
 
-/* -ERR_CORRUPT: the entry that may begin at this page is damaged, and not merely torn. */
+/* -ERR_CORRUPT: the descriptor that may lie at this page is damaged. */
 static int check_place(struct replay *r, uint32_t page)
 {
-    struct store *s = r->store;
-    const struct label *l = &s->label;
-    struct journal_descriptor d;
-    size_t size;
-    int status = store_read_place(s, s->journal.file.fd, r->pages, JOURNAL_PAGE,
-                                  (uint64_t)page * JOURNAL_PAGE, &size);
+    int status = read_pages(r->store, page, 1, r->pages);
     if (status != 0)
         return status;
-    if (!journal_unpack(&l->journal, r->pages, page, &d)) {
-        /* Either the secret is intact, or the rest is. The CRC covers the secret, so a client
-         * cannot forge the rest in an old image (P8). */
-        bool has_secret = memcmp(r->pages, l->journal.secret.bytes, UUID_SIZE) == 0;
-        memcpy(r->pages, l->journal.secret.bytes, UUID_SIZE);
-        return has_secret || journal_unpack(&l->journal, r->pages, page, &d) ? -ERR_CORRUPT : 0;
-    }
-    if (r->end == r->count || r->entries[r->end].page != page)
-        return 0;
-    /* Its images have looked torn, but read_pages hides bad sectors. */
-    return store_read_place(s, s->journal.file.fd, r->pages, (size_t)d.image_count * JOURNAL_PAGE,
-                            (uint64_t)(page + 1) * JOURNAL_PAGE, &size);
+    return journal_is_page_damaged(&r->store->label.journal, r->pages, page) ? -ERR_CORRUPT : 0;
 }
 
 /* The entry after the prefix follows the last one, or is the first of a generation. */
@@ -292,13 +289,13 @@ static int open_flushed(struct replay *r, const struct journal_descriptor *d, co
         (void)close(fd);
         return status == -ERR_IO ? EIO : ENOENT;
     }
-    keep_suspicion(&h, r->pages);
+    keep_suspicion(&h, image_at(r, 0));
     *ret_fd = fd;
     return 0;
 }
 
-/* Writes the images in r->pages. It compares nothing first: after a failed write-out the page cache
- * shows bytes that the disk lacks. */
+/* Writes the images that were just read. It compares nothing first: after a failed write-out the
+ * page cache shows bytes that the disk lacks. */
 static int write_record(struct replay *r, struct journal_descriptor *d)
 {
     char name[FILE_NAME_SIZE];
@@ -313,8 +310,7 @@ static int write_record(struct replay *r, struct journal_descriptor *d)
         return 0;
     }
     for (uint32_t i = 0; i < d->image_count && error == 0; i++)
-        error = io_write(fd, r->pages + (size_t)i * JOURNAL_PAGE, JOURNAL_PAGE,
-                         (uint64_t)d->places[i] * JOURNAL_PAGE);
+        error = io_write(fd, image_at(r, i), JOURNAL_PAGE, (uint64_t)d->places[i] * JOURNAL_PAGE);
     if (fd >= 0)
         (void)close(fd);
     return error;
@@ -349,7 +345,7 @@ static int write_live_records(struct replay *r, struct journal_report *report)
     return 0;
 }
 
-/* Also a record behind the prefix names its chunk. It may have rotted after its writes began. */
+/* Also a record behind the prefix names its chunk, whose file may have been changed already. */
 static void name_chunks(const struct replay *r, struct intent_list *ret_named)
 {
     struct intent_list named = {.items = xcalloc(r->count + 1, sizeof *named.items)};
@@ -382,8 +378,6 @@ static int take_steps(struct replay *r, struct journal_report *report)
         return err_set(ERR_IO, r->why, "cannot flush the journal: %s", strerror(errno));
     (void)posix_fadvise(s->journal.file.fd, 0, 0, POSIX_FADV_DONTNEED);
     int status = has_right_size(s) ? read_descriptors(r) : -ERR_CORRUPT;
-    if (status == 0 && !r->is_ours && !has_first_page(s))
-        status = store_disk_answers(s) ? -ERR_CORRUPT : -ERR_IO;
     if (status == 0)
         status = find_prefix(r);
     if (status == 0)

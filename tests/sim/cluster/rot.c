@@ -439,9 +439,10 @@ static bool find_entry(struct host *host, const char *path, const struct journal
 bool rot_journal(struct host *host, const char *path)
 {
     struct journal_descriptor newest, live;
-    if (!find_entry(host, path, NULL, &newest) || newest.oldest_live > newest.durable)
+    if (!find_entry(host, path, NULL, &newest))
         return false;
-    newest.number = newest.oldest_live;
+    if (world_one_in(2)) /* otherwise the last entry, which no later one proves to be durable */
+        newest.number = newest.oldest_live;
     if (!find_entry(host, path, &newest, &live))
         return false;
     uint64_t page = live.page + world_below(1 + live.image_count);

@@ -19,8 +19,8 @@ bool rot_alone(void);
 /* A row of the faults. A chunk that was just written rots, and all its servers are killed. Its own
  * returns first, and must not take the block for a torn one (P11). */
 bool rot_and_kill(void);
-/* Spoils the oldest live record in the journal at `path`, so that a start can prove the damage. The
- * host is off. False if there is no such record. */
+/* Spoils the oldest live record or the last entry of the journal at `path`. The host is off.
+ * False if there is no such record. */
 bool rot_journal(struct host *host, const char *path);
 /* Spoils the header of one copy of each chunk whose other copies are good. */
 void rot_headers(void);

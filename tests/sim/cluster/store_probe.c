@@ -50,9 +50,9 @@ bool __wrap_store_is_sync_urgent(struct store *s)
 }
 
 int __wrap_journal_add_record(struct store *s, struct chunk *c, struct journal_descriptor *d,
-                              const uint8_t *images)
+                              uint8_t *pages)
 {
-    int status = __real_journal_add_record(s, c, d, images);
+    int status = __real_journal_add_record(s, c, d, pages);
     if (status == 0 || status == -ERR_BUSY)
         probe_count(status == 0 ? EVENT_journal_record : EVENT_journal_full);
     return status;

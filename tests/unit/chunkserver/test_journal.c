@@ -256,17 +256,22 @@ static uint64_t write_entries(void)
     return area;
 }
 
-/* A foreign sector has neither the secret nor the CRC of a descriptor. */
-enum harm { HARM_BIT, HARM_UNREADABLE, HARM_FOREIGN, HARM_COUNT };
+/* Each hits the first sector of a page. A misplaced one is a good sector of the other area. */
+enum harm { HARM_BIT, HARM_UNREADABLE, HARM_ZEROS, HARM_MISPLACED, HARM_COUNT };
 
 static void spoil(uint64_t page, enum harm harm)
 {
+    uint8_t sector[512] = {0};
+    uint64_t other = 1 + (page + JOURNAL_AREA_PAGES_MIN - 1) % (2 * JOURNAL_AREA_PAGES_MIN);
+    if (harm == HARM_MISPLACED)
+        (void)files_read(fixture_host(), JOURNAL, other * JOURNAL_PAGE, sector, sizeof sector);
     if (harm == HARM_UNREADABLE)
         t.bad_page = page;
-    else
+    else if (harm == HARM_BIT)
         CHECK(files_flip(fixture_host(), JOURNAL, page * JOURNAL_PAGE + 20, 1));
-    if (harm == HARM_FOREIGN)
-        CHECK(files_flip(fixture_host(), JOURNAL, page * JOURNAL_PAGE, 1));
+    else
+        files_overwrite(fixture_host(), JOURNAL, page * JOURNAL_PAGE,
+                        slice_of(sector, sizeof sector));
 }
 
 static void only_damage_to_live_entries_refuses_the_start(void)
@@ -279,14 +284,28 @@ static void only_damage_to_live_entries_refuses_the_start(void)
         cut_power();
         spoil(page > ENTRIES_END ? 0 : area + page, harm);
         bool is_claimed = (page >= LIVE_RECORD && page <= VOID_RECORD) || page == ITS_VOID;
-        bool is_last = page >= LAST_RECORD && page < ENTRIES_END;
-        bool may_hide_entry = harm == HARM_UNREADABLE && (is_last || page == ENTRIES_END);
-        bool matters = is_claimed || may_hide_entry || (page == LAST_RECORD && harm == HARM_BIT);
-        CU_ASSERT_EQUAL(start(), matters ? -ERR_REFUSED : 0);
-        if (t.store) {
-            CU_ASSERT_TRUE(has(1, 0, 'a') && has(2, 0, 'b') && has(3, 0, 'd'));
-            CU_ASSERT_TRUE(is_last || has(4, 0, 'e'));
-        }
+        bool may_hide_entry = page >= LAST_RECORD && page <= ENTRIES_END;
+        CU_ASSERT_EQUAL(start(), is_claimed || may_hide_entry ? -ERR_REFUSED : 0);
+        if (t.store)
+            CU_ASSERT_TRUE(has(1, 0, 'a') && has(2, 0, 'b') && has(3, 0, 'd') && has(4, 0, 'e'));
+        tear_down();
+    }
+}
+
+/* The world tears only whole pages, but a real disk may miss any sector of a record. */
+static void record_with_one_old_sector_is_torn(void)
+{
+    enum { SECTOR = 512, RECORD_BYTES = 3 * JOURNAL_PAGE };
+    for (uint64_t at = 0; at < RECORD_BYTES; at += SECTOR) {
+        uint8_t old[SECTOR];
+        set_up_with_journal();
+        uint64_t offset = current_area() * JOURNAL_PAGE + RECORD_BYTES + at;
+        (void)put(1, 0, 1, 'a');
+        (void)files_read(fixture_host(), JOURNAL, offset, old, sizeof old);
+        (void)put(2, 0, 1, 'b');
+        cut_power();
+        files_overwrite(fixture_host(), JOURNAL, offset, slice_of(old, sizeof old));
+        CU_ASSERT_TRUE(start() == 0 && t.info.replayed_count == 1 && has(1, 0, 'a'));
         tear_down();
     }
 }
@@ -479,6 +498,7 @@ CU_TestInfo journal_tests[] = {
     {"full_disk_replays_its_journal", full_disk_replays_its_journal},
     {"only_damage_to_live_entries_refuses_the_start",
      only_damage_to_live_entries_refuses_the_start},
+    {"record_with_one_old_sector_is_torn", record_with_one_old_sector_is_torn},
     {"damaged_last_void_refuses_the_start", damaged_last_void_refuses_the_start},
     {"damaged_first_entry_of_an_area_refuses_the_start",
      damaged_first_entry_of_an_area_refuses_the_start},
