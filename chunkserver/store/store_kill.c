@@ -10,7 +10,10 @@
  *   and is off during a wait. So a marked file still has each error that it has met.
  *
  * The next start calls kill_judge, which checks the intent log and each chunk file that the log
- * names. Without a note, the kill counts as a power cut. */
+ * names. Without a note, the kill counts as a power cut.
+ *
+ * Another program's syncfs can take the superblock's record, too. That must not cost a commit. So a
+ * file with live records in the journal needs its mark, or the disk must have those records. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -107,7 +110,7 @@ void mark_file(int fd)
     set_hint(fd, RWH_WRITE_LIFE_NONE);
 }
 
-static bool is_marked(int fd)
+bool file_is_marked(int fd)
 {
     uint64_t hint = 0;
     return fcntl(fd, F_GET_RW_HINT, &hint) == 0 && hint == RWH_WRITE_LIFE_NONE;
@@ -135,15 +138,14 @@ int wait_for_range(int fd, uint64_t offset, uint64_t size)
 
 /* ---- the verdict ---- */
 
-/* Asks the kernel whether a write-out of this file has failed. With `needs_mark`, a file without an
- * error is proven good only if it is still marked. Restores the mark, in case this start is killed,
- * too. */
-static enum kill_verdict ask_file(struct store *s, const char *name, bool needs_mark)
+/* Asks the kernel whether a write-out of this file has failed. A file without an error is proven
+ * good only if it is still marked. Restores the mark, in case this start is killed, too. */
+static enum kill_verdict ask_file(struct store *s, const char *name)
 {
     int fd = openat(s->root, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0)
-        return needs_mark && errno != ENOENT ? KILL_MAY_HAVE_LOST : KILL_KEPT_ALL;
-    bool was_marked = is_marked(fd);
+        return errno == ENOENT ? KILL_KEPT_ALL : KILL_MAY_HAVE_LOST;
+    bool was_marked = file_is_marked(fd);
     set_hint(fd, 0);
     bool has_failed = sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE) != 0;
     if (was_marked && !has_failed)
@@ -151,9 +153,7 @@ static enum kill_verdict ask_file(struct store *s, const char *name, bool needs_
     (void)close(fd);
     if (has_failed)
         return KILL_LOST_WRITES;
-    if (needs_mark && !was_marked)
-        return KILL_MAY_HAVE_LOST;
-    return KILL_KEPT_ALL;
+    return was_marked ? KILL_KEPT_ALL : KILL_MAY_HAVE_LOST;
 }
 
 static enum kill_verdict worse(enum kill_verdict a, enum kill_verdict b)
@@ -169,16 +169,18 @@ enum kill_verdict kill_judge(struct store *s, const struct intent *intents, uint
 {
     struct stat st;
     bool was_in_syncfs = fstat(s->note.fd, &st) != 0 || st.st_size != 0;
-    enum kill_verdict verdict = ask_file(s, "intents", was_in_syncfs);
+    enum kill_verdict verdict = ask_file(s, "intents");
     for (const struct intent *i = intents; i < intents + count; i++) {
         char name[FILE_NAME_SIZE];
         if (i->is_overwrite)
             continue;
         store_file_name(&(struct store_entry){.id = i->id, .shard = i->shard, .layout = i->layout},
                         name);
-        verdict = worse(verdict, ask_file(s, name, was_in_syncfs));
+        verdict = worse(verdict, ask_file(s, name));
         if (verdict == KILL_LOST_WRITES)
             break;
     }
+    if (verdict == KILL_MAY_HAVE_LOST && !was_in_syncfs && journal_proves_commits(s))
+        return KILL_KEPT_ALL;
     return verdict;
 }

@@ -220,6 +220,7 @@ int store_syncfs(struct store *s);
 
 /* Marks a file that has no unflushed write of an earlier open. */
 void mark_file(int fd);
+bool file_is_marked(int fd);
 /* Flushes a marked file. One wait at a time for each file. 0 or an errno. */
 int wait_for_file(int fd);
 /* The same, but it only writes a range out, which makes nothing durable. Size 0: to the end. */
@@ -477,6 +478,9 @@ void journal_assert_invariants(struct journal *j);
  * durably, or sets the label's has_lost_journal. `report` begins zeroed. -ERR_REFUSED: see
  * store_open. */
 int journal_replay(struct store *s, struct journal_report *report, struct err_text *why);
+/* After a kill, in place of a replay. True if the file of each live record still has its mark, or
+ * holds on the disk what a replay would write. False also if the journal cannot be read. */
+bool journal_proves_commits(struct store *s);
 /* After the recovery: opens the file. A bad one leaves the label, which the caller writes. */
 void journal_open(struct store *s);
 

@@ -17,6 +17,8 @@
  * The operator can accept the loss by moving the file away. The journal is then *lost*, and the
  * recovery lowers the versions of all recent chunks (store_recover.c).
  *
+ * After a kill, steps 1 to 3 find the live records for a comparison, which changes nothing.
+ *
  * A replay may be interrupted and repeated: it writes the same bytes each time, and only the
  * start's last write of the label ends the entries. */
 #define _GNU_SOURCE
@@ -41,14 +43,43 @@ struct replay {
     uint64_t durable;    /* the highest claim */
     uint32_t first, end; /* of the prefix, in `entries` */
     struct map voids;    /* id -> its last void in the prefix */
-    struct map met;      /* id -> its first live record, once that was written or skipped */
+    struct map met;      /* id -> a live record, once one was written, skipped or compared */
     struct map skipped;  /* the same, if it was skipped */
+    struct map compared; /* after a kill: the pages whose newest image was compared */
     uint8_t pages[READ_PAGES * JOURNAL_PAGE];
 };
 
 static struct slice key_of(const struct journal_descriptor *d)
 {
     return slice_of(&d->id, sizeof d->id);
+}
+
+static void name_file(const struct journal_descriptor *d, char ret_name[FILE_NAME_SIZE])
+{
+    store_file_name(&(struct store_entry){.id = d->id, .shard = d->shard, .layout = d->layout},
+                    ret_name);
+}
+
+static struct replay *replay_create(struct store *s, struct err_text *why)
+{
+    struct replay *r = xcalloc(1, sizeof *r);
+    r->store = s;
+    r->why = why;
+    map_init(&r->voids, random_u64());
+    map_init(&r->met, random_u64());
+    map_init(&r->skipped, random_u64());
+    map_init(&r->compared, random_u64());
+    return r;
+}
+
+static void replay_destroy(struct replay *r)
+{
+    map_release(&r->voids);
+    map_release(&r->met);
+    map_release(&r->skipped);
+    map_release(&r->compared);
+    free(r->entries);
+    free(r);
 }
 
 static int refuse_damage(struct err_text *why)
@@ -300,8 +331,7 @@ static int write_record(struct replay *r, struct journal_descriptor *d)
 {
     char name[FILE_NAME_SIZE];
     int fd = -1;
-    store_file_name(&(struct store_entry){.id = d->id, .shard = d->shard, .layout = d->layout},
-                    name);
+    name_file(d, name);
     int error = d->kind == JOURNAL_CREATION ? create_anew(r->store, name, &fd)
                                             : open_flushed(r, d, name, &fd);
     (void)map_put_bytes(&r->met, key_of(d), d);
@@ -369,6 +399,15 @@ static bool has_first_page(struct store *s)
     return read_pages(s, 0, 1, page) == 0 && memcmp(page, wanted, sizeof page) == 0;
 }
 
+/* Steps 1 to 3. -ERR_CORRUPT: the journal is damaged. */
+static int find_entries(struct replay *r)
+{
+    int status = has_right_size(r->store) ? read_descriptors(r) : -ERR_CORRUPT;
+    if (status == 0)
+        status = find_prefix(r);
+    return status == 0 ? check_end(r) : status;
+}
+
 /* -ERR_CORRUPT: the journal is damaged. */
 static int take_steps(struct replay *r, struct journal_report *report)
 {
@@ -377,11 +416,7 @@ static int take_steps(struct replay *r, struct journal_report *report)
     if (kernel_fdatasync(s->journal.file.fd) != 0)
         return err_set(ERR_IO, r->why, "cannot flush the journal: %s", strerror(errno));
     (void)posix_fadvise(s->journal.file.fd, 0, 0, POSIX_FADV_DONTNEED);
-    int status = has_right_size(s) ? read_descriptors(r) : -ERR_CORRUPT;
-    if (status == 0)
-        status = find_prefix(r);
-    if (status == 0)
-        status = check_end(r);
+    int status = find_entries(r);
     if (status == 0)
         status = check_live_records(r);
     if (status == 0)
@@ -402,41 +437,89 @@ static int note_loss(struct store *s)
     return error == 0 ? 0 : err_from_errno(error);
 }
 
+/* 0 or an errno. */
+static int open_file(struct store *s)
+{
+    struct group_file *file = &s->journal.file;
+    if (file->fd < 0)
+        file->fd = openat(s->root, JOURNAL_FILE, O_RDWR | O_NOFOLLOW | O_CLOEXEC);
+    return file->fd < 0 ? errno : 0;
+}
+
 int journal_replay(struct store *s, struct journal_report *report, struct err_text *why)
 {
     if (s->label.journal.area_pages == 0)
         return 0;
-    s->journal.file.fd = openat(s->root, JOURNAL_FILE, O_RDWR | O_NOFOLLOW | O_CLOEXEC);
-    if (s->journal.file.fd < 0) {
-        int error = errno;
-        if (error == ENOENT)
-            return note_loss(s);
+    int error = open_file(s);
+    if (error == ENOENT)
+        return note_loss(s);
+    if (error != 0)
         return names_is_bad_file(s, error) ? refuse_damage(why) : err_from_errno(error);
-    }
-    struct replay *r = xcalloc(1, sizeof *r);
-    r->store = s;
-    r->why = why;
-    map_init(&r->voids, random_u64());
-    map_init(&r->met, random_u64());
-    map_init(&r->skipped, random_u64());
+    struct replay *r = replay_create(s, why);
     int status = take_steps(r, report);
-    map_release(&r->voids);
-    map_release(&r->met);
-    map_release(&r->skipped);
-    free(r->entries);
-    free(r);
+    replay_destroy(r);
     return status == -ERR_CORRUPT ? refuse_damage(why) : status;
 }
 
+/* ---- after a kill ---- */
+
+/* Compares the record with the file on the disk, except in pages that a later record has. Later
+ * unsynced writes make them differ, too: nothing tells those from bytes that are too old. */
+static bool is_on_disk(struct replay *r, struct journal_descriptor *d, int fd)
+{
+    uint8_t page[JOURNAL_PAGE];
+    if (!map_put_bytes(&r->met, key_of(d), d)) {
+        if (kernel_fdatasync(fd) != 0)
+            return false;
+        (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+    }
+    if (read_images(r, d) != 0)
+        return false;
+    for (uint32_t i = 0; i < d->image_count; i++) {
+        uint64_t at = (uint64_t)d->places[i] * JOURNAL_PAGE;
+        uint64_t key[] = {d->id.inode, d->id.index, d->id.generation, at};
+        size_t size;
+        if (map_put_bytes(&r->compared, slice_of(key, sizeof key), d))
+            continue;
+        if (io_read(fd, page, sizeof page, at, &size) != 0 || size != sizeof page ||
+            memcmp(page, image_at(r, i), sizeof page) != 0)
+            return false;
+    }
+    return true;
+}
+
+static bool is_proven(struct replay *r, struct journal_descriptor *d)
+{
+    char name[FILE_NAME_SIZE];
+    int fd;
+    name_file(d, name);
+    if (names_open(r->store, name, O_RDONLY, &fd) != 0)
+        return false;
+    bool has_proof = file_is_marked(fd) || is_on_disk(r, d, fd);
+    (void)close(fd);
+    return has_proof;
+}
+
+bool journal_proves_commits(struct store *s)
+{
+    if (s->label.journal.area_pages == 0)
+        return true;
+    struct replay *r = replay_create(s, NULL);
+    bool are_proven = open_file(s) == 0 && find_entries(r) == 0;
+    for (uint32_t i = r->end; i > r->first && are_proven; i--) /* the newest image counts */
+        are_proven = !is_live(r, &r->entries[i - 1]) || is_proven(r, &r->entries[i - 1]);
+    replay_destroy(r);
+    return are_proven;
+}
+
+/* ---- after the recovery ---- */
+
 void journal_open(struct store *s)
 {
-    struct group_file *file = &s->journal.file;
     if (s->label.journal.area_pages == 0)
         return;
-    if (file->fd < 0)
-        file->fd = openat(s->root, JOURNAL_FILE, O_RDWR | O_NOFOLLOW | O_CLOEXEC);
-    if (file->fd >= 0 && has_right_size(s) && has_first_page(s))
+    if (open_file(s) == 0 && has_right_size(s) && has_first_page(s))
         return;
-    group_file_close(file);
+    group_file_close(&s->journal.file);
     s->label.journal = (struct journal_shape){.area_pages = 0};
 }

@@ -133,6 +133,22 @@ bool files_is_dirty(struct host *h, const char *path)
     return i && !list_empty(&i->dirty_node);
 }
 
+bool files_has_hint(struct host *h, const char *path)
+{
+    const struct inode *i = path_find(h, path);
+    return i && i->write_hint != 0;
+}
+
+void files_drop_hint(struct host *h, const char *path)
+{
+    path_find(h, path)->write_hint = 0;
+}
+
+void files_fail_write_out(struct host *h, const char *path)
+{
+    inode_fail_flush(path_find(h, path));
+}
+
 static void walk(const struct inode *i, char path[PATH_MAX], files_fn *each, void *arg)
 {
     size_t size = strlen(path);

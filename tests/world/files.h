@@ -20,6 +20,10 @@ void files_remove(struct host *h, const char *path);
 void files_copy(struct host *from_host, const char *from, struct host *to_host, const char *to);
 /* Changes bits of one byte, as rot does. False if the file has no data there. */
 bool files_flip(struct host *h, const char *path, uint64_t offset, uint8_t bits);
+/* A write-out of the file fails, and no later call reports that. */
+void files_fail_write_out(struct host *h, const char *path);
+/* Takes away the file's write hint, as the eviction of its inode does. */
+void files_drop_hint(struct host *h, const char *path);
 
 /* The length of a file, or -1 if the path leads nowhere. */
 int64_t files_size(struct host *h, const char *path);
@@ -27,6 +31,8 @@ int64_t files_size(struct host *h, const char *path);
 size_t files_read(struct host *h, const char *path, uint64_t offset, void *into, size_t size);
 /* True if a power cut could change the file. */
 bool files_is_dirty(struct host *h, const char *path);
+/* True if the file has a write hint (F_SET_RW_HINT). */
+bool files_has_hint(struct host *h, const char *path);
 
 /* Calls `each` with the path of each file at or below `path`. It must not wait, nor change a
  * name. */

@@ -30,7 +30,7 @@ bool blame_has_fault_within(uint64_t duration_us);
 /* True if no host has had a fault lately. */
 bool blame_is_quiet(void);
 /* True if the server may have lost unflushed writes that the leader has not yet heard of: by a
- * power cut, a fault of a disk, or a kill inside a syncfs. The leader has heard of all once the
+ * power cut, a fault of a disk, or a kill inside a flush. The leader has heard of all once the
  * whole site has been quiet. */
 bool blame_may_have_forgotten(const struct machine *server);
 /* True if a copy of the file was out of sync since then, or its server has had a fault. */

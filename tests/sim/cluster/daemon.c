@@ -104,6 +104,26 @@ bool machine_is_in_syncfs(const struct machine *server)
     return notes.has_syncfs;
 }
 
+struct flushes {
+    struct host *host;
+    bool has_one;
+};
+
+/* A chunk's file lacks its mark only during a wait for the disk (D47). */
+static void find_flush(void *arg, const char *path)
+{
+    struct flushes *f = arg;
+    f->has_one |= watch_layout_of(path) != 0 && files_is_dirty(f->host, path) &&
+                  !files_has_hint(f->host, path);
+}
+
+static bool is_flushing(const struct machine *server)
+{
+    struct flushes flushes = {server->host, false};
+    files_walk(server->host, "/mnt", find_flush, &flushes);
+    return flushes.has_one || machine_is_in_syncfs(server);
+}
+
 static void on_end(void *arg, int status)
 {
     struct daemon *d = arg;
@@ -118,7 +138,7 @@ static void on_end(void *arg, int status)
                argvs[d->program][0], m->host->name, status, tail_of(d->process));
     if (d->program == MOUNT)
         mount_on_end(d->machine);
-    if (d->program == CHUNKSERVER && machine_is_in_syncfs(m))
+    if (d->program == CHUNKSERVER && is_flushing(m))
         d->machine->cache_doubt_us = world_now_us();
     d->restart.fn = on_restart;
     d->restart.arg = d;

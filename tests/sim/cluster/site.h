@@ -63,7 +63,7 @@ struct machine {
     bool founds;              /* its metaserver is one of the first, or was restored */
     unsigned outages;         /* faults that keep its power off */
     uint64_t disk_trouble_us; /* until then a daemon may exit because of a disk */
-    uint64_t cache_doubt_us;  /* when it last lost power, or its chunkserver died in a syncfs */
+    uint64_t cache_doubt_us;  /* when it last lost power, or its chunkserver died in a flush */
     unsigned silences;        /* of a client: faults that may keep it from the leader */
     uint64_t silenced_us;     /* when such a fault last ended */
 };

@@ -395,6 +395,50 @@ static void record_that_the_disk_lacks_is_not_replayed(void)
     tear_down();
 }
 
+/* D47: a kill, after which the kernel may forget the file and any error of its write-out.
+ * Returns whether the next start counts the kill as proven. */
+static bool is_kill_proven(bool has_write_out_failed, bool is_evicted)
+{
+    uint64_t memory_since = t.info.memory_since;
+    store_abandon(t.store);
+    if (has_write_out_failed)
+        files_fail_write_out(fixture_host(), path_of(1));
+    if (is_evicted)
+        files_drop_hint(fixture_host(), path_of(1));
+    struct store_options options = {.boot_id = "0"};
+    CHECK(store_open(TARGET, &options, &t.store, &t.info, &t.why) == 0);
+    return t.info.memory_since == memory_since;
+}
+
+static void hidden_write_error_costs_no_commit(void)
+{
+    set_up_with_journal();
+    (void)put(1, 0, 2, 'a');
+    pass_a_minute();
+    (void)put(1, 0, 2, 'b');
+    CU_ASSERT_FALSE(is_kill_proven(true, true));
+    CU_ASSERT_TRUE(has(1, 0, 'b') && has(1, 1, 'b'));
+    tear_down();
+}
+
+static void kill_with_live_records_can_be_proven(void)
+{
+    set_up_with_journal();
+    (void)put(1, 0, 2, 'a');
+    (void)put(1, 1, 1, 'b');
+    CU_ASSERT_TRUE(is_kill_proven(false, true)); /* by the disk */
+    (void)put(1, 0, 1, 'c');
+    struct store_write w = {.id = id_of(1),
+                            .shard = 1,
+                            .layout = LAYOUT,
+                            .version = {EPOCH, ++t.seq},
+                            .data = slice_str("unsynced")};
+    CU_ASSERT_EQUAL(store_write(t.store, &w, NULL), 0);
+    CU_ASSERT_TRUE(is_kill_proven(false, false)); /* by the mark */
+    CU_ASSERT_TRUE(has(1, 0, 'u') && has(1, 1, 'b'));
+    tear_down();
+}
+
 static void put_empty(unsigned chunk, uint8_t layout, uint64_t seq)
 {
     struct store_write w = {
@@ -505,6 +549,8 @@ CU_TestInfo journal_tests[] = {
     {"idle_disk_needs_no_entry", idle_disk_needs_no_entry},
     {"zeroed_or_short_journal_refuses_the_start", zeroed_or_short_journal_refuses_the_start},
     {"record_that_the_disk_lacks_is_not_replayed", record_that_the_disk_lacks_is_not_replayed},
+    {"hidden_write_error_costs_no_commit", hidden_write_error_costs_no_commit},
+    {"kill_with_live_records_can_be_proven", kill_with_live_records_can_be_proven},
     {"lost_journal_lowers_recent_versions", lost_journal_lowers_recent_versions},
     {"wrong_file_gets_no_current_header", wrong_file_gets_no_current_header},
     CU_TEST_INFO_NULL};
