@@ -292,6 +292,9 @@ static bool quota(void)
     const struct shelf *shelf = &era.shelves[world_below(era.shelf_count)];
     const char *directory = shelf->workload->name;
     uint64_t limit = bytes_below(directory) + (1ull << world_between(12, 28));
+    bool has_links = directory == workload_archive.name || directory == workload_library.name;
+    if (has_links && archive_is_splitting())
+        return false;
     blame_quota_begins(shelf->inode, 0);
     bool is_set = attempt(GOOD | NEEDS_MOUNTS, "quota set --yes cairn:/%s/%s --size %" PRIu64,
                           era.name, directory, limit);
@@ -300,7 +303,6 @@ static bool quota(void)
     rows_hold();
     uint64_t after = bytes_below(directory);
     /* An older hard link across the border begins to count inside when its other name goes. */
-    bool has_links = directory == workload_archive.name || directory == workload_library.name;
     if (is_set && after > limit && after > before && !has_links)
         world_fail("%s has grown from %" PRIu64 " to %" PRIu64 " bytes, past its quota of %" PRIu64,
                    directory, before, after, limit);
@@ -315,7 +317,7 @@ static bool quota(void)
 struct shuttle {
     uint64_t sides[2], sub;
     unsigned sub_side;
-    uint64_t file_dir; /* `sub`, or a side */
+    uint64_t file, file_dir; /* the latter is `sub`, or a side */
 };
 
 static uint64_t make_directory_in(struct step *step, uint64_t parent, const char *name)
@@ -345,6 +347,36 @@ static bool move_once(struct shuttle *s)
     return !mount_has_lost_since(step.client, step.begun_us);
 }
 
+/* The call would leave a file with names on both sides. */
+static void expect_refusal(struct step *step, struct call *call)
+{
+    int status = mount_call(step->client, call);
+    if (status == 0)
+        world_fail("%s has left hard links under two quotas", mount_call_name(call));
+    if (status == -ERR_CROSS_DEVICE)
+        count(EVENT_links_kept_together);
+    else
+        step_judge(step, call);
+}
+
+/* Nothing else in the storm may fail with EXDEV. */
+static void try_to_split_links(const struct shuttle *s)
+{
+    struct step step = step_begin();
+    uint64_t here = s->file_dir == s->sub ? s->sides[s->sub_side] : s->file_dir;
+    uint64_t there = s->sides[here == s->sides[0]];
+    expect_refusal(&step, CALL(link, .other = s->file, .inode = there, .name = "g"));
+    if (!step_call(&step, CALL(link, .other = s->file, .inode = here, .name = "g")) ||
+        !step_call(&step, CALL(sync, .inode = here)) ||
+        mount_has_lost_since(step.client, step.begun_us))
+        return;
+    expect_refusal(&step, CALL(rename, .inode = here, .name = "g", .other = there,
+                               .other_name = "g", .moved = s->file));
+    if (s->file_dir == s->sub)
+        expect_refusal(&step, CALL(rename, .inode = here, .name = "sub", .other = there,
+                                   .other_name = "sub", .moved = s->file));
+}
+
 /* Appends to the file without a sync, while any mount moves it. */
 static void write_and_move(struct step *step, struct shuttle *s, uint64_t piece)
 {
@@ -352,9 +384,10 @@ static void write_and_move(struct step *step, struct shuttle *s, uint64_t piece)
     struct call *create = CALL(create, .inode = s->sub, .name = "f", .flags = OPEN_WRITE);
     if (!step_call(step, create))
         return;
-    uint64_t size = 0;
-    for (unsigned round = 0; round < 16 && !mount_has_lost_since(step->client, step->begun_us);
-         round++) {
+    uint64_t size = 0, begun_us = step->begun_us;
+    unsigned round = 0;
+    s->file = create->attr.inode;
+    for (; round < 16 && !mount_has_lost_since(step->client, step->begun_us); round++) {
         struct call *write =
             CALL(write, .handle = create->handle, .offset = size, .size = piece, .data = data);
         step->begun_us = world_now_us();
@@ -365,7 +398,11 @@ static void write_and_move(struct step *step, struct shuttle *s, uint64_t piece)
         if (!mount_has_lost_since(step->client, step->begun_us) && !move_once(s))
             break;
     }
+    bool is_place_known = round == 16 && step_call(step, CALL(sync, .inode = s->sub)) &&
+                          !mount_has_lost_since(step->client, begun_us);
     step_release(step, create->handle);
+    if (is_place_known)
+        try_to_split_links(s);
 }
 
 /* The tight quota must hold, whether the bytes are written below it or moved there. */

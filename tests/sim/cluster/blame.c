@@ -314,10 +314,6 @@ static bool meets_quota(const struct quota *q, const struct call *call)
 {
     uint64_t file = file_of(call);
     bool crosses = call->kind == CALL_rename || call->kind == CALL_link;
-    if (call->status == -ERR_CROSS_DEVICE) /* only a file with several names can be refused */
-        return crosses && q->directory != 0 && is_below(file, q->directory) &&
-               is_below(call->other, q->directory) &&
-               (call->kind == CALL_link || (file != call->other && uses_is_linked(call->moved)));
     if (q->directory != 0)
         return is_below(call->kind == CALL_rename ? call->other : file, q->directory) ||
                (call->status == -ERR_FILE_OPEN && is_below(file, q->directory));
@@ -401,8 +397,6 @@ static enum count reason_to_fail(const struct machine *client, uint64_t since_us
 {
     if (call->status == -ERR_QUOTA || call->status == -ERR_QUOTA_HELD)
         return had_quota(call, since_us) ? EXCUSE_quota_reached : NO_DOUBT;
-    if (call->status == -ERR_CROSS_DEVICE)
-        return had_quota(call, since_us) ? EXCUSE_links_in_two_quotas : NO_DOUBT;
     if (call->status == -ERR_FILE_OPEN && call->kind == CALL_rename)
         return had_quota(call, since_us) ? blame_for_pause(since_us) : NO_DOUBT;
     if (call->status == -ERR_NO_SPACE && is_within(site.short_us, SPACE_US, since_us))
@@ -423,6 +417,14 @@ enum count blame_for(const struct machine *client, uint64_t since_us, const stru
 {
     look();
     return reason_to_fail(client, since_us, call);
+}
+
+bool blame_has_quota_on(uint64_t directory)
+{
+    for (const struct quota *q = quotas; q && is_recent(q->set_us, world_now_us()); q = q->older)
+        if (q->directory == directory)
+            return true;
+    return false;
 }
 
 enum count blame_for_quota(uint64_t directory, uint64_t since_us)

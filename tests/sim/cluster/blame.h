@@ -24,6 +24,8 @@ void blame_paths(uint64_t hosts, int by);
  * stands for all. One lasts at a time. */
 void blame_quota_begins(uint64_t directory, uint32_t uid);
 void blame_quota_ends(void);
+/* True if this very directory may have a tight quota. */
+bool blame_has_quota_on(uint64_t directory);
 
 /* True if a host has had a fault within that time, or was still recovering from one. */
 bool blame_has_fault_within(uint64_t duration_us);

@@ -36,6 +36,8 @@ extern const struct workload workload_files, workload_logs, workload_images, wor
     workload_readers, workload_trees, workload_names, workload_locks, workload_bursts,
     workload_scratch, workload_spool, workload_saves, workload_archive, workload_library,
     workload_mail;
+/* True while "archive" or "library" makes a call that a new quota on either would refuse. */
+bool archive_is_splitting(void);
 /* A row of the actions: the export of "mail" gets a space limit for a while. */
 bool limit_export(void);
 /* Removes the files of that export. */

@@ -4,13 +4,21 @@
 #include "config.h"
 
 #include "common/base/xalloc.h"
+#include "tests/sim/cluster/blame.h"
 #include "tests/sim/cluster/reading.h"
+#include "tests/sim/cluster/uses.h"
 #include "tests/sim/cluster/writing.h"
 
 enum { NAMES_MAX = 24 }; /* in one directory at a time; each costs time in every repair */
 
 /* The steps of both take turns, because a file can have a name in each directory. */
 static bool is_in_step;
+static bool is_splitting; /* a call that may give a file names in both is under way */
+
+bool archive_is_splitting(void)
+{
+    return is_splitting;
+}
 
 static bool exists(const struct file *f)
 {
@@ -68,9 +76,16 @@ static void bring(struct writer *w, struct shelf *from)
         (void)writer_close(&source);
         return;
     }
+    bool links = world_one_in(2);
+    bool splits =
+        from != w->shelf && (links || uses_is_linked(source.file->naming->content->inode));
+    if (splits && (blame_has_quota_on(from->inode) || blame_has_quota_on(w->shelf->inode)))
+        return; /* it would be refused, which move_between_quotas checks */
     struct file *to = shelf_add_file(w->shelf);
-    bool is_done = world_one_in(2) ? file_link(&w->step, source.file, w->shelf, to)
-                                   : file_move(&w->step, from, source.file, w->shelf, to);
+    is_splitting = splits;
+    bool is_done = links ? file_link(&w->step, source.file, w->shelf, to)
+                         : file_move(&w->step, from, source.file, w->shelf, to);
+    is_splitting = false;
     if (is_done && file_commit(&w->step, w->shelf, to))
         (void)file_commit(&w->step, from, source.file);
     if (is_done && from != w->shelf)
