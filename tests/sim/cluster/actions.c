@@ -333,9 +333,9 @@ static bool move_once(struct shuttle *s)
     unsigned side = (unsigned)world_below(2);
     bool moves_file = world_one_in(2);
     uint64_t to = moves_file && world_one_in(2) ? s->sub : s->sides[side];
-    struct call *rename =
-        CALL(rename, .inode = moves_file ? s->file_dir : s->sides[s->sub_side], .other = to,
-             .name = moves_file ? "f" : "sub", .other_name = moves_file ? "f" : "sub");
+    struct call *rename = CALL(rename, .inode = moves_file ? s->file_dir : s->sides[s->sub_side],
+                               .other = to, .name = moves_file ? "f" : "sub",
+                               .other_name = moves_file ? "f" : "sub", .moved = s->file);
     if (!step_call(&step, rename))
         return rename->status == -ERR_QUOTA;
     if (rename->inode != to)

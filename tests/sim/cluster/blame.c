@@ -362,24 +362,22 @@ static enum count reason_to_time_out(const struct machine *client, const struct 
                                                                          : NO_DOUBT;
 }
 
-/* True if a shard to which a mount writes has waited for a faulty member since then. */
-static bool has_stalled_writer(uint64_t since_us)
+/* True if a shard of this file has waited for a faulty member since then. */
+static bool has_stalled(uint64_t file, uint64_t since_us)
 {
-    for (unsigned i = 0; i < site.client_count; i++) {
-        const struct uses *all = uses_of_writer(site.clients[i]);
-        for (const struct use *u = all->items; u < all->items + all->count; u++)
-            if (is_within(state_of(u->layout, u->shard)->stalled_us, 0, since_us))
-                return true;
-    }
+    const struct uses *all = uses_of_file(file);
+    for (const struct use *u = all->items; u < all->items + all->count; u++)
+        if (is_within(state_of(u->layout, u->shard)->stalled_us, 0, since_us))
+            return true;
     return false;
 }
 
 /* A mount misses its vote if it has a fault, or cannot write its data out. */
-static enum count blame_for_pause(uint64_t since_us)
+static enum count blame_for_pause(const struct call *rename, uint64_t since_us)
 {
     if (is_recent(any_unavailable_us, since_us))
         return EXCUSE_unavailable_shard;
-    if (has_stalled_writer(since_us))
+    if (has_stalled(rename->moved, since_us))
         return EXCUSE_stalled_writer;
     return faulty_count('u', since_us) > 0 ? EXCUSE_command_needs_mount : NO_DOUBT;
 }
@@ -398,7 +396,7 @@ static enum count reason_to_fail(const struct machine *client, uint64_t since_us
     if (call->status == -ERR_QUOTA || call->status == -ERR_QUOTA_HELD)
         return had_quota(call, since_us) ? EXCUSE_quota_reached : NO_DOUBT;
     if (call->status == -ERR_FILE_OPEN && call->kind == CALL_rename)
-        return had_quota(call, since_us) ? blame_for_pause(since_us) : NO_DOUBT;
+        return had_quota(call, since_us) ? blame_for_pause(call, since_us) : NO_DOUBT;
     if (call->status == -ERR_NO_SPACE && is_within(site.short_us, SPACE_US, since_us))
         return EXCUSE_no_space;
     bool has_ended = ended_us[client->host->index] >= since_us;

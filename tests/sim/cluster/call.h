@@ -59,7 +59,8 @@ struct call {
     enum call_kind kind;
     uint64_t inode, other;
     const char *name, *other_name;
-    uint64_t moved; /* rename: the inode that moves, if the caller knows it */
+    uint64_t
+        moved; /* rename: the file that moves, alone or in its directory, if the caller knows it */
     struct handle handle, source;
     uint64_t offset, size;
     uint8_t *data;
