@@ -551,25 +551,14 @@ static void on_late(void *arg)
     file_drop(f);
 }
 
-/* Predicts flush_is_overwrite before the writes have their replies. */
-static bool ends_in_old_bytes(const struct client_file *f)
-{
-    if (f->dirty_end == 0 || f->dirty_end > f->attr.size)
-        return false;
-    struct chunk_id id = file_locate(f, f->dirty_end - 1).id;
-    return (f->dirty_end - 1) % CHUNK_SIZE < chunk_map_length(file_map(f), id.index, id.generation);
-}
-
-/* True if the buffered writes should carry the flush's sync. They should not if the commit can run
- * beside the syncs: it waits for the writes, and so would wait for their sync. */
+/* True if the buffered writes should carry the flush's sync. A small overwrite can then go through
+ * the journal, so that no power cut can tear it. */
 static bool syncs_with_writes(const struct flush *flush)
 {
     const struct client_file *f = flush->f;
-    if (flush->kind == FLUSH_FSYNC)
-        return mark_may_defer(flush) || !ends_in_old_bytes(f);
     if (flush->kind == FLUSH_ORDERED)
         return f->dirty_end > f->attr.size && write_buf_is_one_run(flush->fd);
-    return flush->kind == FLUSH_FDATASYNC;
+    return flush->kind == FLUSH_FSYNC || flush->kind == FLUSH_FDATASYNC;
 }
 
 /* The kind that decides on the stages. ORDERED, RECALL and TIMED work like a CLOSE if the file has
