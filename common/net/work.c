@@ -2,7 +2,10 @@
  * One post to the loop (on_done) completes all works that are done by then.
  *
  * A *strand* orders the works that have the same key: only one of them is ready or running, and
- * the others wait in the strand. A pool that is *behind* runs at a lower priority. */
+ * the others wait in the strand. A pool that is *behind* runs at a lower priority.
+ *
+ * No thread wakes another while it holds the pool's lock. The woken thread often preempts its
+ * waker, and would at once have to sleep again for that lock. */
 #include "common/net/work.h"
 
 #include <pthread.h>
@@ -120,7 +123,9 @@ static void *worker_main(void *arg)
         finish(pool, work);
         if (!pool->done_posted) {
             pool->done_posted = true;
+            unlock(pool);
             loop_post(pool->loop, on_done, pool);
+            lock(pool);
         }
     }
     unlock(pool);
@@ -234,7 +239,7 @@ static int submit(struct work_pool *pool, uint32_t strand_index, struct work *wo
     CHECK(loop_is_here(pool->loop) && work->run && work->done);
     if (pool->pending >= pool->queue_limit)
         return -ERR_LIMIT;
-    bool is_short = false;
+    bool is_short = false, wakes = false;
     if (pool->pending++ == 0)
         pool->moved_ms = loop_now_ms();
     work->status = 0;
@@ -249,12 +254,13 @@ static int submit(struct work_pool *pool, uint32_t strand_index, struct work *wo
             strand->is_busy = true;
         list_append(&pool->ready, &work->node);
         pool->ready_count++;
-        if (pool->idle_count > 0)
-            CHECK(pthread_cond_signal(&pool->available) == 0);
+        wakes = pool->idle_count > 0;
         /* Threads that were signalled and have not woken yet still count as idle. */
         is_short = pool->ready_count > pool->idle_count;
     }
     unlock(pool);
+    if (wakes)
+        CHECK(pthread_cond_signal(&pool->available) == 0);
     if (is_short && pool->started < pool->thread_count)
         start_thread(pool);
     return 0;

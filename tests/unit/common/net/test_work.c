@@ -1,6 +1,8 @@
 /* The worker pool and its strands. */
+#define _GNU_SOURCE /* sched_setaffinity */
 #include <dirent.h>
 #include <fcntl.h>
+#include <sched.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
@@ -182,8 +184,47 @@ static void a_blocked_list_file_holds_up_no_end(void)
     CU_ASSERT(writer >= 0 && close(writer) == 0 && unlink(path) == 0);
 }
 
+static struct work_pool *series_pool;
+static long worker_sleeps;
+
+static void note_sleeps(struct work *)
+{
+    struct rusage usage;
+    worker_sleeps = getrusage(RUSAGE_THREAD, &usage) == 0 ? usage.ru_nvcsw : -1;
+}
+
+static void submit_again(struct work *work)
+{
+    if (++done_count < WORKS)
+        CU_ASSERT_EQUAL(work_submit(series_pool, work), 0);
+}
+
+/* A woken thread does not sleep again for the pool's lock. On one core it often runs at once. */
+static void a_work_costs_one_sleep(void)
+{
+    enum { WORKS_AND_SLACK = WORKS + WORKS / 20 };
+    struct work work = {.run = note_sleeps, .done = submit_again};
+    struct rusage before, after;
+    cpu_set_t all, one = {};
+    CPU_SET((unsigned)sched_getcpu(), &one);
+    CU_ASSERT_FATAL(sched_getaffinity(0, sizeof all, &all) == 0);
+    CU_ASSERT(sched_setaffinity(0, sizeof one, &one) == 0);
+    series_pool = work_pool_create(f.loop, 1, 1);
+    done_count = 0;
+    CU_ASSERT(getrusage(RUSAGE_THREAD, &before) == 0 && work_submit(series_pool, &work) == 0);
+    CU_ASSERT(wait_for(&done_count, WORKS));
+    CU_ASSERT(getrusage(RUSAGE_THREAD, &after) == 0);
+    printf("# sleeps for %d works: %ld of the loop, %ld of the worker\n", WORKS,
+           after.ru_nvcsw - before.ru_nvcsw, worker_sleeps);
+    CU_ASSERT(after.ru_nvcsw - before.ru_nvcsw <= WORKS_AND_SLACK);
+    CU_ASSERT(worker_sleeps >= 0 && worker_sleeps <= WORKS_AND_SLACK);
+    work_pool_destroy(series_pool);
+    CU_ASSERT(sched_setaffinity(0, sizeof all, &all) == 0);
+}
+
 #define TESTS(T)                           \
     T(a_blocked_list_file_holds_up_no_end) \
+    T(a_work_costs_one_sleep)              \
     T(strands_keep_order)                  \
     T(limit_and_destroy)                   \
     T(threads_come_when_needed)            \
