@@ -227,6 +227,14 @@ struct client_quotas {
     uint64_t orphan_closed_ms; /* when this client last closed one; 0 = never */
 };
 
+/* ---- ops/namespace.c ---- */
+enum { FOUND_SLOTS = 64 }; /* direct-mapped: a collision forgets the older lookup */
+
+/* The result of a lookup at the leader. It has no lease, so it is only a hint. */
+struct client_found {
+    uint64_t key, inode; /* found_key of the name */
+};
+
 /* ---- ops/open_ahead.c ---- */
 struct client_ahead {
     struct open_order order;
@@ -289,6 +297,7 @@ struct client {
     struct client_puts puts;
     struct client_quotas quotas;
     struct participant pause; /* file/pause_driver.c */
+    struct client_found found[FOUND_SLOTS];
     struct client_ahead ahead;
     struct client_walk walk;
     bool waits;                /* for each change: -o sync_metadata */

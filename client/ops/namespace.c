@@ -10,6 +10,7 @@
  * other clients are changing may still lease some of its parts (enum leased_parts). */
 #include "client/core/meta_op.h"
 #include "common/base/xalloc.h"
+#include "common/wire/cookie.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -53,6 +54,11 @@ static bool answer_from_rights(struct client *c, uint64_t inode, client_attr_fn 
     return true;
 }
 
+static uint64_t found_key(uint64_t parent, struct slice name)
+{
+    return parent + cookie_first(name) / COOKIE_COLLISIONS_MAX;
+}
+
 /* Caches the name and the rights from a lookup's reply, each by its own lease. Sets op->leased_at
  * for the attributes, which the caller caches. */
 static void keep_found(struct meta_op *op, const struct msg_meta_entry_r *entry)
@@ -61,6 +67,8 @@ static void keep_found(struct meta_op *op, const struct msg_meta_entry_r *entry)
     uint64_t name_leased_at = meta_leased_at(op, entry->leased & LEASED_PARENT);
     if (op->parent == 0) /* "." and ".." are not cached */
         return;
+    uint64_t key = found_key(op->parent, op->name);
+    op->c->found[key % FOUND_SLOTS] = (struct client_found){key, entry->attr.inode};
     if (name_leased_at != 0)
         attr_cache_lease(cache, op->parent);
     attr_cache_name_put(cache, op->parent, op->name, entry->attr.inode,
@@ -319,13 +327,18 @@ static void finish_removed(struct meta_op *op, int status, struct rpc_reply *rep
         name_note_removed(op, &entry.attr);
 }
 
-/* Returns the entry's inode if it is cached and not open here; else 0. A removal names it as
- * `closed`, so that the leader need not keep the file for this client. */
+/* Returns the entry's inode if it is known and not open here; else 0. A removal names it as
+ * `closed`, so that the leader need not keep the file for this client.
+ *
+ * A busy directory has no lease, so the kernel's last lookup must do. If the name leads to another
+ * file by now, this one is still closed, and the leader ignores it. */
 uint64_t name_closed_file(struct client *c, uint64_t parent, struct slice name)
 {
-    uint64_t inode = 0;
-    enum name_found found = attr_cache_name(&c->cache, parent, name, client_lease_ms(), &inode);
-    return found == NAME_KNOWN && !file_find(c, inode) ? inode : 0;
+    uint64_t inode = 0, key = found_key(parent, name);
+    const struct client_found *last = &c->found[key % FOUND_SLOTS];
+    if (attr_cache_name(&c->cache, parent, name, client_lease_ms(), &inode) != NAME_KNOWN)
+        inode = last->key == key ? last->inode : 0;
+    return inode != 0 && !file_find(c, inode) ? inode : 0;
 }
 
 void client_unlink(struct client *c, const struct client_caller *who, uint64_t parent,

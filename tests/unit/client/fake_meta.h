@@ -75,6 +75,7 @@ struct fake_meta {
     /* what was seen */
     unsigned calls[0x10000];
     unsigned executed, repeated;
+    unsigned closed_unlinks; /* those that name a file as closed */
     uint64_t last_sequence, last_lowest;
     struct rec_read_time read_time; /* the last that was told */
     uint64_t lowest_wrong;          /* requests whose lowest_unanswered was above their sequence */

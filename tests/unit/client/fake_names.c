@@ -374,6 +374,7 @@ static void do_names(struct fake_meta *m, struct fake_reply *a, const struct rpc
     }
     case MSG_meta_unlink: {
         DECODE(meta_unlink, req);
+        m->closed_unlinks += r.closed != 0;
         do_gone(m, a, r.parent, r.name);
         return;
     }

@@ -208,6 +208,23 @@ static void opens_wait_for_own_removals(void)
     client_release(fx.opened.handle);
 }
 
+/* A busy directory has no lease. Unless the removal says that the file is closed, the leader keeps
+ * an orphan, which takes another request. An open file must never pass for closed. */
+static void busy_names_are_removed_as_closed(void)
+{
+    fx.meta->leases_nothing = true;
+    (void)fake_meta_make(fx.meta, ROOT_INODE, "closed", S_IFREG | 0644);
+    CU_ASSERT_EQUAL(fx_create(ROOT_INODE, "open"), 0);
+    struct client_handle *h = fx.opened.handle;
+    CU_ASSERT_EQUAL(fx_lookup(ROOT_INODE, "open"), 0);
+    CU_ASSERT_EQUAL(fx_lookup(ROOT_INODE, "closed"), 0);
+    CU_ASSERT_EQUAL(fx_unlink(ROOT_INODE, "open"), 0);
+    CU_ASSERT_EQUAL(fx.meta->closed_unlinks, 0);
+    CU_ASSERT_EQUAL(fx_unlink(ROOT_INODE, "closed"), 0);
+    CU_ASSERT_EQUAL(fx.meta->closed_unlinks, 1);
+    client_release(h);
+}
+
 static unsigned entry_count;
 static bool has_ended;
 
@@ -431,6 +448,7 @@ static void reads_are_noted(void)
     T(long_chunk_maps)                    \
     T(unlinked_open_files)                \
     T(opens_wait_for_own_removals)        \
+    T(busy_names_are_removed_as_closed)   \
     T(truncate_by_open)                   \
     T(listed_names_are_no_paths)          \
     T(readdir_in_batches)                 \
