@@ -159,6 +159,29 @@ static void on_made(void *arg, int status, const struct wire_attr *attr)
         request_end_status(arg, status);
 }
 
+/* The kernel may cache the entry of a new directory, but not its attributes. A job often makes a
+ * directory, and then sleeps while other hosts create files there. Their recall would wait 200 ms,
+ * because nothing proves that a sleeping thread has stored its attributes (L77). */
+static void on_dir_made(void *arg, int status, const struct wire_attr *attr)
+{
+    struct request *r = arg;
+    if (status != 0) {
+        request_end_status(r, status);
+        return;
+    }
+    bulk_replies_await(r->m->loop); /* the reply will, and its time starts below */
+    unsigned valid_ms = 0;
+    if (request_may_show(r))
+        valid_ms = client_valid_name_ms(r->m->client, r->parent, slice_str(r->text), attr->inode);
+    note_name(r, attr);
+    fuse_req_t req = request_end(r);
+    if (!req)
+        return;
+    struct fuse_entry_param entry = request_entry(request_mount(req), attr, valid_ms);
+    entry.attr_timeout = 0;
+    fuse_reply_entry(req, &entry);
+}
+
 static struct request *request_in(fuse_req_t req, uint64_t parent, const char *name)
 {
     struct request *r = request_new(req);
@@ -403,7 +426,7 @@ void ops_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
 void ops_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 {
     struct client_caller who = request_caller(req);
-    client_mkdir(request_mount(req)->client, &who, parent, slice_str(name), mode, on_made,
+    client_mkdir(request_mount(req)->client, &who, parent, slice_str(name), mode, on_dir_made,
                  request_in(req, parent, name));
 }
 

@@ -769,6 +769,30 @@ def names_after_a_look(here, there):
     after_a_look(here, there, create, move, give_away)
 
 
+def created_after_a_mkdir(here, there):
+    """The maker of a directory sleeps. That does not delay another host, and the maker sees its change."""
+    def create_and_time(path, go, seconds):
+        go.wait()
+        began = time.monotonic()
+        os.mknod(path)
+        seconds.append(time.monotonic() - began)
+
+    os.mkdir(there)
+    seconds = []
+    for attempt in range(8):  # on a busy machine, any one may be slow
+        go = threading.Event()
+        creator = threading.Thread(target=create_and_time, args=(f"{there}/{attempt}/new", go, seconds))
+        creator.start()
+        await_kernel_cache(here)
+        os.mkdir(f"{here}/{attempt}")
+        go.set()
+        creator.join()
+        equal(attributes(f"{here}/{attempt}"), attributes(f"{there}/{attempt}"))
+        if seconds[-1] < 0.05:
+            return
+    sys.exit(f"each create has waited for the kernel's cache: {seconds}")
+
+
 def notifier_of(mount):
     return int(subprocess.check_output(["pgrep", "-f", f"^cairn-notifier {mount}$"]))
 
@@ -830,7 +854,7 @@ CASES = {case.__name__: case for case in (appends, synced_appends, long_appends,
                                           busy_mappers,
                                           privileges_from_the_other,
                                           holes_of_a_mapping, stat_during_an_append, changed_after_a_look, names_after_a_look,
-                                          only_the_notifier_notifies, moved_during_a_listing)}
+                                          created_after_a_mkdir, only_the_notifier_notifies, moved_during_a_listing)}
 
 if __name__ == "__main__" and len(sys.argv) == 1:
     print("\n".join(CASES))
