@@ -12,7 +12,8 @@
  *
  * Listings. A listing has the first entries of a directory in the order of their readdir cookies,
  * and serves readdir. A cookie is a hash of the name, plus a number for collisions. So the client
- * can usually put a name of its own into the right place without asking the leader.
+ * can usually put a name of its own into the right place without asking the leader. A directory
+ * that the client has made begins with an empty listing, so it is listed without any request.
  *
  * Prefetch. After several lookups in a directory have gone to the leader (`found`), the client
  * fetches a part of its listing. `guesses` counts those prefetches. */
@@ -31,6 +32,8 @@
 enum { GUESS_BYTES = 16 << 10, GUESS_DOUBLINGS = 3 };
 /* One large reply has about GAP_LOOK entries. It is cheaper than more than GAPS_MAX small ones. */
 enum { GAP_LOOK = 1024, GAPS_MAX = 4 };
+/* A longer listing slows each change, which does not pay unless a program has asked for it. */
+enum { UNASKED_MAX = 1024 };
 
 /* A directory entry. The key is the parent (8 bytes), then the name. */
 struct name_entry {
@@ -53,7 +56,8 @@ enum { NAME_KEY_MAX = 8 + NAME_LENGTH_MAX };
  * one of them is evicted. */
 struct listing {
     uint32_t count, capacity;
-    uint64_t end; /* it has all entries up to this cookie; LISTED = it is complete */
+    uint64_t end;    /* it has all entries up to this cookie; LISTED = it is complete */
+    bool is_unasked; /* it began with its directory; it is dropped above UNASKED_MAX entries */
     struct name_entry *names[];
 };
 
@@ -114,7 +118,8 @@ static void listing_follow(struct attr_entry *dir, struct name_entry *e)
     if (!was_listed && (e->inode == 0 || first > l->end))
         return;
     bool is_alone = last <= l->end && first_after(l, last) == at;
-    if (was_listed ? e->cookie != first : !is_alone) {
+    bool has_place = is_alone && (!l->is_unasked || l->count < UNASKED_MAX);
+    if (was_listed ? e->cookie != first : !has_place) {
         attr_entry_forget_listing(dir);
     } else if (!was_listed) {
         l = listing_grow(dir, 1);
@@ -169,6 +174,11 @@ void attr_cache_is_new(struct attr_cache *cache, uint64_t dir, uint64_t leased_a
     if (!attr_entry_is_leased(cache, e) || leased_at == 0 || leased_at < e->names_changed)
         return;
     e->whole = e->lease;
+    if (e->listing || e->present != 0) /* another call has used the directory already */
+        return;
+    struct listing *l = listing_grow(e, 0);
+    l->end = LISTED;
+    l->is_unasked = true;
 }
 
 bool attr_cache_is_empty(const struct attr_cache *cache, uint64_t dir)

@@ -85,6 +85,29 @@ static void listing_outlives_own_changes(void)
     }
 }
 
+/* A small directory that the mount has made is listed without a request, in the leader's order. */
+static void new_directories_have_listings(void)
+{
+    enum { SMALL = 50, LARGE = 1100 };
+    static const unsigned sizes[] = {0, SMALL, LARGE};
+    char name[NAME_SIZE];
+    uint64_t d = inode_of("d");
+    for (unsigned i = 0; i < sizeof sizes / sizeof *sizes; i++) {
+        world_sleep_us(15 * SECOND); /* all recalls have ended */
+        (void)snprintf(name, sizeof name, "new-%u", i);
+        struct call *made = CALL(mkdir, .inode = d, .name = name);
+        must_call(made);
+        uint64_t dir = made->attr.inode;
+        for (unsigned n = 0; n < sizes[i]; n++) {
+            (void)snprintf(name, sizeof name, "sub-%u", n);
+            must_call(CALL(mkdir, .inode = dir, .name = name));
+        }
+        struct listed here = list(site.clients[0], dir);
+        EXPECT(here.count == sizes[i] && here.fetched == (sizes[i] == LARGE ? LARGE : 0));
+        EXPECT(here.sum == list(site.clients[1], dir).sum);
+    }
+}
+
 /* ---- L64: a cached answer to F_GETLK misses no lock ---- */
 
 enum { READER, SECOND_READER, LOCKER, MOUNTS, ASKER = 1, OWNER = 2, AT = 100 };
@@ -322,6 +345,7 @@ static void fsync_across_an_eviction(void)
 
 const struct drill cache_drills[] = {
     DRILL(listing_outlives_own_changes, 3, 1, 2, .clients = 2),
+    DRILL(new_directories_have_listings, 3, 1, 2, .clients = 2),
     DRILL(fsync_after_an_eviction, 2, 1, 2),
     DRILL(fsync_across_an_eviction, 2, 1, 2),
     LOCK_DRILL(lock_leases_are_recalled),

@@ -5,6 +5,7 @@
 
 #include "client/api/page_cache.h"
 #include "client/ops/write_behind.h"
+#include "client/pure/attr_cache_private.h"
 #include "client/core/queue.h"
 #include "client/file/file.h"
 #include "client/core/clock.h"
@@ -203,12 +204,35 @@ static unsigned list(uint64_t dir)
     return count;
 }
 
+/* The mount knows all names of a small directory that it has made, and their order. */
+static void a_new_dir_is_listed_here(void)
+{
+    uint64_t d = begin("d");
+    CU_ASSERT_EQUAL(fx_mkdir(d, "a"), 0);
+    uint64_t a = fx.attr.inode;
+    CU_ASSERT(fx_mkdir(a, "b") == 0 && fx_mkdir(a, "c") == 0);
+    CU_ASSERT(list(d) == 1 && list(a) == 2);
+    CU_ASSERT_EQUAL(fx.meta->calls[MSG_meta_readdir], 0);
+    sync_all();
+    (void)fake_meta_make(fx.meta, a, "other", S_IFREG | 0644);
+    fx_recall(a);
+    CU_ASSERT_EQUAL(list(a), 3);
+}
+
+/* As in a directory that has outgrown its first listing. */
+static void forget_listing(uint64_t dir)
+{
+    attr_entry_forget_listing(attr_entry_find(&fx.client->cache, dir));
+}
+
 /* A list waits for changes of its directory, and for no others. */
 static void a_list_waits_for_its_dir(void)
 {
     uint64_t d = begin("d");
     CU_ASSERT_EQUAL(fx_mkdir(d, "a"), 0);
     uint64_t a = fx.attr.inode;
+    forget_listing(d);
+    forget_listing(a);
     sync_all();
     pause_queue();
     CU_ASSERT_EQUAL(fx_mkdir(a, "b"), 0);
@@ -563,6 +587,7 @@ CU_TestInfo tests_write_behind[] = {
     {"what is known here is newer", what_is_known_here_is_newer},
     {"a late answer stays old", a_late_answer_stays_old},
     {"a list is put right", a_list_is_put_right},
+    {"a new directory is listed here", a_new_dir_is_listed_here},
     {"a list waits for its directory", a_list_waits_for_its_dir},
     {"an old answer cuts nothing", an_old_answer_cuts_nothing},
     {"the leader decides", the_leader_decides},
