@@ -302,10 +302,11 @@ bool flush_is_overwrite(const struct flush *flush)
            !flush->late && f->error_count == flush->errors_before && !has_made_chunks(flush->fd);
 }
 
-/* After an overwrite, fdatasync leaves the times and st_blocks to the next commit. */
+/* After an overwrite, fdatasync leaves the times and st_blocks to the file's timer. But in a series
+ * of them, the timer may never find the file idle. */
 static bool needs_no_commit(const struct flush *flush)
 {
-    return flush->kind == FLUSH_FDATASYNC && flush_is_overwrite(flush);
+    return flush->kind == FLUSH_FDATASYNC && flush_is_overwrite(flush) && !flush->fd->is_commit_due;
 }
 
 static bool is_recalled(const struct file_data *fd)

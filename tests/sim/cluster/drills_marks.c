@@ -28,6 +28,11 @@ static void overwrite(struct database *db)
     EXPECT(sample_sync(db->handle) == 0);
 }
 
+static int fdatasync_of(struct handle handle)
+{
+    return mount_call(site.clients[0], CALL(fsync, .handle = handle, .flags = 1));
+}
+
 /* Returns just after an fsync that has deferred its commit. */
 static struct database open_marked(const char *path)
 {
@@ -109,6 +114,19 @@ static void a_series_of_fsyncs_spares_the_log(void)
     EXPECT(sample_sync(db.handle) == 0);
 }
 
+/* P1: the file's timer always finds an fdatasync under way, and the times must still follow. */
+static void a_series_of_fdatasyncs_commits_its_times(void)
+{
+    struct sample s = sample_put("d/file", FILE_BYTES);
+    struct handle handle = sample_open(&s, OPEN_READ | OPEN_WRITE);
+    for (unsigned round = 0; round < 3; round++) {
+        struct sighting before = times_look(site.clients[0], s.inode);
+        for (uint64_t end_us = world_now_us() + 6 * SECOND; world_now_us() < end_us;)
+            EXPECT(sample_write(&s, handle, 0, BLOCK_SIZE) == 0 && fdatasync_of(handle) == 0);
+        EXPECT(!times_look_alike(&before));
+    }
+}
+
 /* Each of these removes the mark, so the mount's death changes no time. */
 static void a_mark_ends_with_its_series(void)
 {
@@ -168,11 +186,6 @@ static int allocate(struct handle handle, enum client_fallocate_mode mode, uint6
 {
     return mount_call(site.clients[0], CALL(allocate, .handle = handle, .flags = mode,
                                             .offset = offset, .size = size));
-}
-
-static int fdatasync_of(struct handle handle)
-{
-    return mount_call(site.clients[0], CALL(fsync, .handle = handle, .flags = 1));
 }
 
 static void append_zeros(struct sample *s, struct handle handle, uint64_t size)
@@ -271,6 +284,7 @@ const struct drill mark_drills[] = {
     DRILL(a_killed_mount_leaves_new_times, 3, 1, 2, .metaservers = 3),
     DRILL(a_restore_keeps_the_marks, 3, 1, 2),
     DRILL(a_series_of_fsyncs_spares_the_log, 3, 1, 2),
+    DRILL(a_series_of_fdatasyncs_commits_its_times, 3, 1, 2),
     DRILL(a_mark_ends_with_its_series, 3, 1, 2),
     DRILL(a_marked_new_file_closes_at_once, 3, 1, 2),
     DRILL(a_marked_file_shows_the_time_of_another_host, 3, 1, 2),
