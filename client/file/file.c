@@ -176,7 +176,7 @@ void file_overlay(struct client *c, struct wire_attr *attr)
 void file_discard_pages(struct client_file *f)
 {
     struct client *c = f->c;
-    attr_cache_drop(&c->cache, f->inode);
+    attr_cache_evict(&c->cache, f->inode);
     file_data_forget_read(f);
     if (c->discard)
         c->discard(c->discard_arg, f->inode);

@@ -66,10 +66,18 @@ static void attr_remove(struct attr_cache *cache, struct attr_entry *e)
     free(e);
 }
 
+/* Removes the entry of an inode that still exists, and so may get a new entry. */
+static void attr_evict(struct attr_cache *cache, struct attr_entry *e)
+{
+    if (e->shown_ms > cache->evicted_ms)
+        cache->evicted_ms = e->shown_ms;
+    attr_remove(cache, e);
+}
+
 void attr_cache_clear(struct attr_cache *cache)
 {
     LIST_EACH(node, &cache->attrs_used)
-        attr_remove(cache, CONTAINER_OF(node, struct attr_entry, node));
+        attr_evict(cache, CONTAINER_OF(node, struct attr_entry, node));
     attr_cache_clear_names(cache);
 }
 
@@ -89,9 +97,11 @@ struct attr_entry *attr_entry_get(struct attr_cache *cache, uint64_t inode)
     if (e)
         return e;
     if (cache->attrs.count >= cache->entries_max)
-        attr_remove(cache, CONTAINER_OF(cache->attrs_used.previous, struct attr_entry, node));
+        attr_evict(cache, CONTAINER_OF(cache->attrs_used.previous, struct attr_entry, node));
     e = xcalloc(1, sizeof *e);
     e->attr.inode = inode;
+    e->shown_ms = e->attr_shown_ms = cache->evicted_ms; /* it may have had an entry until now */
+    e->must_expire = true;
     list_prepend(&cache->attrs_used, &e->node);
     CHECK(map_put(&cache->attrs, inode, e) == NULL);
     return e;
@@ -398,6 +408,13 @@ void attr_cache_read(struct attr_cache *cache, uint64_t inode, int64_t atime_ns)
     struct attr_entry *e = attr_entry_find(cache, inode);
     if (e && atime_ns > e->attr.atime_ns && atime_ns > e->attr.ctime_ns)
         e->attr.atime_ns = atime_ns;
+}
+
+void attr_cache_evict(struct attr_cache *cache, uint64_t inode)
+{
+    struct attr_entry *e = attr_entry_find(cache, inode);
+    if (e)
+        attr_evict(cache, e);
 }
 
 void attr_cache_drop(struct attr_cache *cache, uint64_t inode)

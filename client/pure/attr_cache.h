@@ -35,6 +35,7 @@ struct attr_cache {
     uint64_t leases;   /* the number of the newest lease */
     uint64_t ended;    /* all leases up to this number have ended */
     uint64_t shown_ms, dropped_ms; /* the latest shown_ms of all entries; of removed entries */
+    uint64_t evicted_ms;           /* of those removed entries whose inodes still exist */
     uint64_t backoff_ms;           /* nothing is shown before this time */
     unsigned dropping;             /* invalidations of attributes that are under way */
     struct absent_name *absent;    /* ATTR_ABSENT_SLOTS shown negative entries; owned, or NULL */
@@ -111,6 +112,8 @@ void attr_cache_touch_dir(struct attr_cache *cache, uint64_t parent,
                           const struct wire_attr *changed, int nlink_delta);
 /* Sets the inode's atime, if `atime_ns` is later than its atime and ctime. */
 void attr_cache_read(struct attr_cache *cache, uint64_t inode, int64_t atime_ns);
+/* Forgets an inode that still exists; and one that is gone. */
+void attr_cache_evict(struct attr_cache *cache, uint64_t inode);
 void attr_cache_drop(struct attr_cache *cache, uint64_t inode);
 
 /* Extended attributes: all of one inode, as an encoded list of struct rec_xattr. */

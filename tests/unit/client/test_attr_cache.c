@@ -249,15 +249,27 @@ static void an_overtaken_listing_erases_no_name(void)
     CU_ASSERT_FALSE(served(NOW_MS) & NAME);
 }
 
-#define TESTS(T)                           \
-    T(a_listing_follows_changes)           \
-    T(a_part_of_a_listing_follows_changes) \
-    T(equal_hashes_drop_the_listing)       \
-    T(an_overtaken_listing_erases_no_name) \
-    T(leases_expire)                       \
-    T(a_directory_is_recalled)             \
-    T(a_listed_file_is_recalled)           \
-    T(all_is_recalled)                     \
+/* L1: the kernel's copy outlives the entry, so a recall must still wait for it. */
+static void a_new_entry_remembers_an_evicted_one(void)
+{
+    CU_ASSERT(attr_cache_show(&cache, DIR_INODE, FILE_INODE, NOW_MS));
+    attr_cache_evict(&cache, FILE_INODE);
+    attr_cache_put(&cache, &file, cache.moment);
+    struct rec_recall narrow = {.inode = FILE_INODE};
+    CU_ASSERT_EQUAL(attr_cache_recall_narrow(&cache, &narrow, NOW_MS), ATTR_COPY_EXPIRES);
+    CU_ASSERT(attr_cache_recall(&cache, FILE_INODE, NOW_MS) >= ATTR_SHOWN_MS);
+}
+
+#define TESTS(T)                            \
+    T(a_listing_follows_changes)            \
+    T(a_part_of_a_listing_follows_changes)  \
+    T(equal_hashes_drop_the_listing)        \
+    T(an_overtaken_listing_erases_no_name)  \
+    T(a_new_entry_remembers_an_evicted_one) \
+    T(leases_expire)                        \
+    T(a_directory_is_recalled)              \
+    T(a_listed_file_is_recalled)            \
+    T(all_is_recalled)                      \
     T(a_query_is_older_than_a_change)
 
 CU_TestInfo tests_attr_cache[] = {
