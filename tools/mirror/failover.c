@@ -64,8 +64,8 @@ unsigned print_sessions(struct site *own, bool all)
     return count;
 }
 
-/* Walks the tree twice. The first walk only counts the differences. If there are any, a new
- * snapshot keeps the present state. The second walk changes the tree. */
+/* Walks the tree twice. The first walk only counts the differences. If there are any, or with
+ * r->keeps, a new snapshot keeps the present state. The second walk changes the tree. */
 int roll_back(struct site *own, struct rollback *r, struct err_text *why)
 {
     char path[PATH_MAX];
@@ -82,14 +82,14 @@ int roll_back(struct site *own, struct rollback *r, struct err_text *why)
     p.lists = r->lists;
     int status = put_back_run(&p);
     r->differing = p.added + p.removed + p.changed + p.failed;
-    if (status == 0 && r->differing > 0) {
+    if (status == 0 && (r->differing > 0 || r->keeps)) {
         status = site_take_snapshot(own, r->dir, r->prefix, r->token, &kept, &p.why);
         if (status == 0)
             text_print_line(stdout, "Kept the present state in %s/" SNAP_DIR "/%.*s", like.dir_path,
                             (int)kept.name.size, (const char *)kept.name.data);
     }
     if (status == 0) { /* also for the times of directories, which do not count as differences */
-        CHECK(r->differing == 0 || (kept.dir == r->dir && kept.token == r->token));
+        CHECK((r->differing == 0 && !r->keeps) || (kept.dir == r->dir && kept.token == r->token));
         p = like;
         p.changes = true;
         status = put_back_run(&p);

@@ -1,8 +1,8 @@
 /* Makes a cluster the standby of another (roles.h). That is also the first step of a failback.
  *
  * No file is deleted without a snapshot: the rounds change only the mirrored directories and the
- * exports in them. Each of these is empty, equals the common snapshot, or gets a snapshot here,
- * after all writers are gone and before the role allows a round.
+ * exports in them. Each of these is empty, equals a snapshot of which the source has an intact
+ * copy, or gets a snapshot here, after all writers are gone and before the role allows a round.
  *
  * A *tree* is a mirrored directory or export. Its *base* is a pair of equal snapshots, one at
  * each site. In a *failback* the source was once this cluster's standby, so its records of the
@@ -37,6 +37,7 @@
 #include "services/mirror/receive.h"
 #include "tools/mirror/roles.h"
 #include "services/mirror/settings.h"
+#include "admin/report/mirrors.h"
 #include "admin/report/snapshots.h"
 
 #include "common/base/banned.h"
@@ -325,19 +326,28 @@ static bool is_common(const struct following *f, const struct rec_mirror_tree *t
 
 /* Goes back to the common snapshot, so that only the source's changes since then must travel. If
  * both sides are complete, it stores the source's record with the sides swapped. The first round
- * (ROUND_PAIR) then only has to pair the inodes. */
+ * (ROUND_PAIR) then only has to pair the inodes.
+ *
+ * The rounds soon remove the common snapshot here. If the source's copy of it is incomplete or
+ * damaged, this cluster has the only good copy of some files, so a snapshot must keep them
+ * (M16). */
 static int fail_back(struct following *f, const struct rec_mirror_tree *theirs)
 {
+    bool has_gaps = theirs->failed > 0 || mirrors_own_copy(&f->source.status).is_suspect;
     struct rollback r = {.dir = theirs->source_dir,
                          .snapshot = theirs->base,
                          .prefix = KEPT_NAME,
                          .token = random_u64() | 1,
+                         .keeps = has_gaps,
                          .lists = true};
     CHECK(f->is_failback && theirs->epoch == f->source.role.epoch);
     CHECK(slice_equal(f->paths, f->source.role.paths));
     int status = roll_back(f->own, &r, &f->why);
     if (status == 0 && r.differing > 0)
         (void)printf("The changes above have never reached the other cluster.\n");
+    if (status == 0 && has_gaps)
+        (void)printf("The other cluster's copy was incomplete or damaged. Restore what it lacks "
+                     "from that snapshot.\n");
     if (status != 0 || r.failed > 0 || theirs->failed > 0)
         return status;
     struct rec_mirror_tree t = {.dir = theirs->source_dir,
@@ -441,6 +451,8 @@ static void demote(struct following *f)
     check_step(f, site_end_sessions(own, &f->why));
     check_step(f, site_fetch_snapshots(own, &f->why));
     check_step(f, site_fetch_snapshots(&f->source, &f->why));
+    if (f->is_failback)
+        check_step(f, site_fetch_status(&f->source, &f->why));
     if (!f->is_failback && is_empty(f))
         return;
     check_step(f, each_path(f, keep_path, own));

@@ -46,6 +46,7 @@ struct rollback {
     uint64_t dir, snapshot;
     const char *prefix;         /* of the snapshot that keeps the present state, if that differs */
     uint64_t token;             /* of that one */
+    bool keeps;                 /* takes that snapshot even if nothing differs */
     bool lists;                 /* prints the differences */
     uint64_t differing, failed; /* results: names */
 };

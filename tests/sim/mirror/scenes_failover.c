@@ -2,6 +2,7 @@
 #include "config.h"
 #include "tests/sim/mirror/steps.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -168,6 +169,38 @@ static void leftovers(void)
     service_stop(now.standby);
 }
 
-const struct scene scenes_of_failovers[] = {
-    {"leftovers", leftovers},   {"old_primary", old_primary}, {"no_failover", no_failover},
-    {"ransomware", ransomware}, {"round_trip", round_trip},   {NULL, NULL}};
+/* M16: a file is too large for the standby, or is damaged and then removed there. Nothing else has
+ * changed at the former primary, which must keep its copy. */
+static void only_copy(void)
+{
+    char path[TEXT_MAX];
+    found(1, 1, 100 * MIB);
+    for (unsigned is_damaged = 0; is_damaged < 2; is_damaged++) {
+        uint64_t bytes = is_damaged ? 3 * MIB : 101 * MIB;
+        EXPECT(drive(now.primary, "fill", 1, bytes) == 0);
+        (void)cairn_at(now.standby, HOUR, "mirror run --once");
+        if (is_damaged) {
+            node_rot(&now.standby->nodes[0], 3 * MIB);
+            EXPECT(compare_bases() == DRIVER_DAMAGED);
+            world_sleep_us(10 * SECOND);
+        }
+        EXPECT(cairn_at(now.standby, HOUR, "mirror failover --force --yes") == EXIT_PARTIAL);
+        (void)cairn_at(now.standby, MINUTE, "rm cairn:/in/f%" PRIu64 "-0", bytes);
+        exchange_roles();
+        insist_at(now.standby, "mirror run --once");
+        world_sleep_us(MINUTE);
+        insist_at(now.standby, "ls cairn:/in/.snap");
+        const char *name = strstr(said, "before-follow-");
+        EXPECT(name != NULL);
+        (void)snprintf(path, sizeof path, "/in/.snap/%.*s", (int)strcspn(name, "\n/"), name);
+        insist_at(now.standby, "ls cairn:%s/f%" PRIu64 "-0", path, bytes);
+    }
+}
+
+const struct scene scenes_of_failovers[] = {{"leftovers", leftovers},
+                                            {"old_primary", old_primary},
+                                            {"no_failover", no_failover},
+                                            {"ransomware", ransomware},
+                                            {"round_trip", round_trip},
+                                            {"only_copy", only_copy},
+                                            {NULL, NULL}};
