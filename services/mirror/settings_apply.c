@@ -241,13 +241,15 @@ static void apply_access(struct applying *a, struct map *is_decided)
 
 /* ---- all of them ---- */
 
+/* After `follow --adopt`, no tree has a base until its comparison ends. The result is then
+ * UINT64_MAX, which selects the newest settings. */
 static uint64_t newest_base(const struct site *standby)
 {
     struct rec_mirror_tree t;
     uint64_t newest = 0;
     for (struct slice at = standby->state.trees.raw; rec_mirror_tree_next(&at, &t);)
         newest = t.local_base > newest ? t.local_base : newest;
-    return newest;
+    return newest != 0 ? newest : UINT64_MAX;
 }
 
 /* True if another host has run rounds since this one last saved the settings. A round saves the

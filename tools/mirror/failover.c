@@ -257,6 +257,13 @@ static void tell_inherited(const struct site *own)
             fmt_bytes(bytes));
 }
 
+/* True for a standby that has begun no round since `follow`, so that nothing is known about its
+ * files. */
+static bool has_no_round(const struct site *own)
+{
+    return own->role.role == SITE_STANDBY && own->state.trees.count == 0;
+}
+
 /* Steps 2 to 4. A repeated command must go back to the same snapshots, so the choice is stored
  * in the role's record, as `back_to`. */
 static int promote(struct site *own, struct mirror *m, uint64_t until_number, bool is_lossless)
@@ -265,7 +272,7 @@ static int promote(struct site *own, struct mirror *m, uint64_t until_number, bo
     struct err_text why = {""};
     uint64_t incomplete = 0;
     bool forgets_trees = role.role == SITE_DEMOTING;
-    bool is_whole = site_fetch_status(own, &why) == 0 &&
+    bool is_whole = site_fetch_status(own, &why) == 0 && !has_no_round(own) &&
                     (own->state.trees.count == 0 ||
                      (!mirrors_own_copy(&own->status).is_suspect && own->role.missing == 0));
     role.role = SITE_PROMOTING;
@@ -335,8 +342,11 @@ static bool tell_gaps(struct site *own)
     if (site_fetch_status(own, &why) != 0)
         return false;
     struct rec_standby copy = mirrors_own_copy(&own->status);
+    if (has_no_round(own))
+        (void)printf("No round has begun since cairn mirror follow, so the files stay as they are, "
+                     "and no settings are applied.\n");
     if (own->state.trees.count == 0)
-        return own->role.role != SITE_STANDBY;
+        return !has_no_round(own);
     (void)printf("The mirror has %s%s", mirrors_scope_text(&copy, text),
                  mirrors_is_complete(&copy) ? "" : ", ");
     (void)printf("%s.\n", mirrors_gaps_text(&copy, text));

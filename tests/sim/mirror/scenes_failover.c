@@ -197,10 +197,39 @@ static void only_copy(void)
     }
 }
 
-const struct scene scenes_of_failovers[] = {{"leftovers", leftovers},
-                                            {"old_primary", old_primary},
-                                            {"no_failover", no_failover},
-                                            {"ransomware", ransomware},
-                                            {"round_trip", round_trip},
-                                            {"only_copy", only_copy},
-                                            {NULL, NULL}};
+/* Kills a round that a new file in this directory keeps busy. */
+static void cut_round(const char *dir)
+{
+    EXPECT(drive(now.primary, "fill", 1, 20 * MIB) == 0);
+    insist_at(now.primary, "cp cairn:/in/f%" PRIu64 "-0 cairn:%s/large", 20 * MIB, dir);
+    insist_at(now.primary, "rm cairn:/in/f%" PRIu64 "-0", 20 * MIB);
+    now.standby->admin.host->link_mbit = 2;
+    EXPECT(cairn_at(now.standby, 30 * SECOND, "mirror run --once") >= PROCESS_SIGNALED);
+    now.standby->admin.host->link_mbit = 0;
+}
+
+/* M13: the disaster comes after `follow --adopt`, when no tree has a base. */
+static void without_base(void)
+{
+    char settings[TEXT_MAX];
+    found(1, 1, 4096 * MIB);
+    insist_at(now.primary, "client add web --admin");
+    insist_at(now.standby, "mirror run --once");
+    insist_at(now.standby, "snapshot hold cairn:/in");
+    insist_at(now.primary, "client rm web");
+    insist_at(now.primary, "client add web --read-only");
+    insist_at(now.standby, "mirror run --once");
+    read_settings(now.primary, settings);
+    insist_at(now.standby, "mirror follow --adopt --yes");
+    cut_round("/in");
+    EXPECT(cairn_at(now.standby, HOUR, "mirror failover --force --yes") == EXIT_PARTIAL);
+    expect_settings(now.standby, settings);
+    exchange_roles(); /* and no round follows */
+    EXPECT(cairn_at(now.standby, HOUR, "mirror failover --force --yes") == EXIT_PARTIAL);
+}
+
+const struct scene scenes_of_failovers[] = {
+    {"leftovers", leftovers},       {"old_primary", old_primary},
+    {"no_failover", no_failover},   {"ransomware", ransomware},
+    {"round_trip", round_trip},     {"only_copy", only_copy},
+    {"without_base", without_base}, {NULL, NULL}};
