@@ -7,7 +7,7 @@
  * settings, too, but loses none, because it also has other contents.
  *
  * In struct applying, `wanted` has the source's settings. Without `applies`, they are only
- * printed. `goes_back` means that the failover goes to an older snapshot than the newest.
+ * printed. If `until` is not 0, the failover goes back to that older snapshot.
  * applying_tell prints one setting or its failure. A failure does not stop the others, unless it
  * is of the connection, which sets `broken`.
  *
@@ -74,7 +74,7 @@ static bool translate(const struct applying *a, uint16_t export_id, bool is_loca
     struct slice lists[] = {a->site->state.trees.raw, a->site->state.removed_trees.raw};
     struct rec_mirror_tree t;
     *ret_other = 0;
-    for (unsigned i = 0; export_id != 0 && i < 1u + a->goes_back; i++)
+    for (unsigned i = 0; export_id != 0 && i < 1u + (a->until != 0); i++)
         while (*ret_other == 0 && rec_mirror_tree_next(&lists[i], &t))
             if (export_of(is_local ? t.dir : t.source_dir) == export_id)
                 *ret_other = export_of(is_local ? t.source_dir : t.dir);
@@ -277,7 +277,7 @@ static const char *why_unreliable(const struct applying *a)
             return "release 0.8 has recorded them, so the modes of " SNAP_DIR
                    " are missing, and maybe the clients; give each client its rights when you add "
                    "it";
-    if (a->goes_back && a->wanted.is_later)
+    if (a->until != 0 && a->wanted.is_later)
         return "this host has only later ones, so check each line";
     if (has_missed_rounds(a))
         return "this host has missed the latest rounds, so check each line";
@@ -294,8 +294,9 @@ static void apply_all(struct applying *a)
         (void)err_set(ERR_NO_ENTRY, &a->why, "%s", flaw);
         applying_tell(a, -ERR_NO_ENTRY, "the search for the settings of that snapshot");
     }
-    if (a->goes_back)
+    if (a->until != 0)
         places_move_exports(a);
+    places_note_rollbacks(a);
     for (size_t i = 0; i < sizeof kinds / sizeof *kinds && a->broken == 0; i++) {
         struct map set;
         map_init(&set, random_u64());
@@ -309,7 +310,7 @@ static void apply_all(struct applying *a)
 int settings_apply(struct site *standby, uint64_t snapshot, bool applies, uint64_t *failed,
                    struct err_text *why)
 {
-    struct applying a = {.site = standby, .applies = applies, .goes_back = snapshot != 0};
+    struct applying a = {.site = standby, .applies = applies, .until = snapshot};
     int status = applying_begin(&a);
     bool has_some =
         settings_load(standby->cluster, snapshot ? snapshot : newest_base(standby), &a.wanted);

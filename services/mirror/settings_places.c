@@ -4,8 +4,8 @@
  *
  * A *tree* is a directory that the operator has *named* for the mirror (a->named), or an export
  * below one. Its *top* is that directory. a->above has the ancestors of the named directories.
- * a->goes_back means that the cluster was rolled back to an older snapshot than the newest. A
- * function that returns a directory returns 0 for none.
+ * If a->until is not 0, the cluster was rolled back to that older snapshot. A function that returns
+ * a directory returns 0 for none.
  *
  * The source's paths are only its claims, so each result is checked to lie in a tree, or to be
  * an ancestor of one. An error of the connection is kept in a->broken. The whole work must then
@@ -67,6 +67,7 @@ int applying_begin(struct applying *a)
     struct slice path;
     map_init(&a->named, random_u64());
     map_init(&a->above, random_u64());
+    map_init(&a->recreated, random_u64());
     int status = site_fetch_snapshots(a->site, &a->why);
     if (status == 0)
         status = site_start_session(a->site, options, &a->files, &a->why);
@@ -86,6 +87,7 @@ int applying_end(struct applying *a)
         (void)blocking_stop(a->files);
     map_release(&a->named);
     map_release(&a->above);
+    map_release(&a->recreated);
     bytes_release(&a->wanted.all);
     return a->broken ? err_set((enum err) - a->broken, &a->why, "%s", err_text(a->broken)) : 0;
 }
@@ -135,7 +137,7 @@ static uint64_t find_tree(struct slice trees, uint64_t source)
 static uint64_t find_top(struct applying *a, uint64_t source)
 {
     uint64_t dir = find_tree(a->site->state.trees.raw, source);
-    return dir == 0 && a->goes_back ? find_tree(a->site->state.removed_trees.raw, source) : dir;
+    return dir == 0 && a->until != 0 ? find_tree(a->site->state.removed_trees.raw, source) : dir;
 }
 
 static uint64_t find_pair(struct applying *a, uint64_t source)
@@ -154,17 +156,49 @@ static uint64_t find_pair(struct applying *a, uint64_t source)
     return S_ISDIR(r.attr.mode) ? r.attr.inode : 0;
 }
 
+static void note_place(struct applying *a, const struct rec_mirror_tree *t, uint64_t source,
+                       struct slice path)
+{
+    uint64_t dir = export_of(source) == export_of(t->source_dir) ? resolve(a, path) : 0;
+    if (dir != 0 && place_top(a, dir) == t->dir)
+        (void)map_put(&a->recreated, source, (void *)(uintptr_t)dir);
+}
+
+/* A rollback restores names, and not inodes. So a directory that it has renamed back has no pair,
+ * or that of another one. Only its path identifies it, as of the snapshot of its own tree, which
+ * can be older than a->wanted. */
+void places_note_rollbacks(struct applying *a)
+{
+    struct rec_mirror_tree t;
+    struct rec_snapshot_info s;
+    struct rec_quota_info q;
+    struct rec_snapshot_dir d;
+    for (struct slice at = a->site->state.trees.raw; rec_mirror_tree_next(&at, &t);) {
+        struct settings then;
+        if ((a->until == 0 && t.pending == 0) || !site_choose_snapshot(a->site, &t, a->until, &s))
+            continue;
+        if (settings_load(a->site->cluster, s.number, &then)) {
+            while (rec_quota_info_next(&then.quotas, &q))
+                note_place(a, &t, q.dir, q.path);
+            while (rec_snapshot_dir_next(&then.dirs, &d))
+                note_place(a, &t, d.dir, d.path);
+        }
+        bytes_release(&then.all);
+    }
+}
+
 /* Returns the local directory for the source's inode `source`, whose path there is `path`.
- * Normally the pair is more reliable than the path. After a rollback the path comes first,
- * because a directory that the rollback has created anew has no pair. */
+ * Normally the pair is more reliable than the path. After a rollback the path comes first. */
 uint64_t place_find(struct applying *a, uint64_t source, struct slice path)
 {
     uint64_t dir = find_top(a, source);
-    if (dir == 0 && !a->goes_back)
+    if (dir == 0)
+        dir = (uintptr_t)map_get(&a->recreated, source);
+    if (dir == 0 && a->until == 0)
         dir = find_pair(a, source);
     if (dir == 0)
         dir = resolve(a, path);
-    if (dir == 0 && a->goes_back)
+    if (dir == 0 && a->until != 0)
         dir = find_pair(a, source);
     return dir != 0 && (map_get(&a->above, dir) || place_top(a, dir) != 0) ? dir : 0;
 }

@@ -10,9 +10,10 @@ struct applying {
     struct site *site;
     struct blocking_client *files;
     bool applies;
-    bool goes_back; /* to an older snapshot than the base, so a pair may have another path by now */
+    uint64_t until; /* the older snapshot to which the failover goes back; 0 = the bases */
     struct settings wanted;
     struct map named, above; /* the mirrored directories, and their ancestors */
+    struct map recreated;    /* source directory -> local one, in the trees that were rolled back */
     unsigned failed;
     int broken; /* the first error after which all must be repeated */
     struct err_text why;
@@ -32,6 +33,8 @@ __attribute__((format(printf, 3, 4))) void applying_tell(struct applying *a, int
 
 /* The top of the tree that has this local directory; 0 if it is not mirrored. */
 uint64_t place_top(struct applying *a, uint64_t dir);
+/* Fills a->recreated. Call it before place_find. */
+void places_note_rollbacks(struct applying *a);
 /* The local directory for one of the source. It is mirrored, or an ancestor of what is; else 0. */
 uint64_t place_find(struct applying *a, uint64_t source, struct slice path);
 /* The same for an export, which must be a mirrored export here. */

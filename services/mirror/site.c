@@ -166,6 +166,23 @@ bool site_find_named(const struct site *s, uint64_t dir, struct slice name,
     return false;
 }
 
+bool site_choose_snapshot(const struct site *s, const struct rec_mirror_tree *t, uint64_t until,
+                          struct rec_snapshot_info *ret)
+{
+    struct rec_snapshot_info one;
+    bool is_found = false;
+    if (until == 0 && site_find_snapshot(s, t->dir, t->local_base, ret))
+        return true;
+    for (struct slice at = s->snapshots.snapshots.raw; rec_snapshot_info_next(&at, &one);) {
+        bool is_better = one.is_scheduled && (until == 0 || one.number < until || !is_found);
+        if (one.dir == t->dir && (one.number == until || is_better)) {
+            *ret = one;
+            is_found = true;
+        }
+    }
+    return is_found;
+}
+
 const char *site_path_of(const struct site *s, uint64_t dir, char ret_path[PATH_MAX])
 {
     struct rec_snapshot_dir d;

@@ -50,6 +50,12 @@ bool site_find_snapshot(const struct site *s, uint64_t dir, uint64_t number,
                         struct rec_snapshot_info *ret);
 bool site_find_named(const struct site *s, uint64_t dir, struct slice name,
                      struct rec_snapshot_info *ret);
+/* Finds the snapshot to which a failover takes a tree; false if there is none. If `until` is 0,
+ * that is its base, or else its newest scheduled snapshot. Otherwise it is the snapshot with that
+ * number, or the newest scheduled one before it. A tree that has only later ones takes the first of
+ * them. */
+bool site_choose_snapshot(const struct site *s, const struct rec_mirror_tree *t, uint64_t until,
+                          struct rec_snapshot_info *ret);
 /* The path of a directory with snapshots; "" if it has none. Returns `ret_path`. */
 const char *site_path_of(const struct site *s, uint64_t dir, char ret_path[PATH_MAX]);
 /* Takes a snapshot whose name is `prefix` and the leader's time, waits until it is on the disks,

@@ -177,27 +177,6 @@ static void tell_source(struct mirror *m)
         (void)printf("The source is read-only now.\n");
 }
 
-/* Finds the snapshot to which a tree goes back; false if there is none. Without `until`, that is
- * its base, or else its newest scheduled snapshot. With `until`, it is `until` itself, or the
- * newest scheduled snapshot before it. A tree that has only later ones takes the first of them. */
-static bool choose_snapshot(const struct site *own, const struct rec_mirror_tree *t,
-                            const struct rec_snapshot_info *until, struct rec_snapshot_info *ret)
-{
-    struct rec_snapshot_info s;
-    bool is_found = false;
-    if (!until && site_find_snapshot(own, t->dir, t->local_base, ret))
-        return true;
-    for (struct slice at = own->snapshots.snapshots.raw; rec_snapshot_info_next(&at, &s);)
-        if (s.dir == t->dir &&
-            (until ? s.number == until->number ||
-                         (s.is_scheduled && (s.number < until->number || !is_found))
-                   : s.is_scheduled)) {
-            *ret = s;
-            is_found = true;
-        }
-    return is_found;
-}
-
 static bool is_incomplete(const struct rec_snapshot_info *s)
 {
     size_t size = strlen(INCOMPLETE_PREFIX);
@@ -209,8 +188,8 @@ static int roll_tree_back(struct site *own, const struct rec_mirror_tree *t, uin
                           bool acts, uint64_t *incomplete, struct err_text *why)
 {
     char path[PATH_MAX];
-    struct rec_snapshot_info until = {.number = until_number}, s;
-    if (!choose_snapshot(own, t, until_number ? &until : NULL, &s)) {
+    struct rec_snapshot_info s;
+    if (!site_choose_snapshot(own, t, until_number, &s)) {
         text_print_line(stdout, "%s: it has no complete copy, and stays as it is",
                         *site_path_of(own, t->dir, path) ? path : "a directory");
         ++*incomplete;

@@ -228,8 +228,35 @@ static void without_base(void)
     EXPECT(cairn_at(now.standby, HOUR, "mirror failover --force --yes") == EXIT_PARTIAL);
 }
 
-const struct scene scenes_of_failovers[] = {
-    {"leftovers", leftovers},       {"old_primary", old_primary},
-    {"no_failover", no_failover},   {"ransomware", ransomware},
-    {"round_trip", round_trip},     {"only_copy", only_copy},
-    {"without_base", without_base}, {NULL, NULL}};
+/* Directories with settings change their names in the round that the disaster cuts off. The second
+ * time, that is in an export, and the tree above it has finished its round. */
+static void renamed_directories(void)
+{
+    char settings[TEXT_MAX];
+    found(1, 1, 4096 * MIB);
+    insist_at(now.primary, "client add ann --only /in/ann");
+    for (unsigned i = 0; i < 2; i++) {
+        const char *top = i == 0 ? "/in" : "/in/ann";
+        insist_at(now.primary, "mkdir cairn:%s/next cairn:%s/now", top, top);
+        insist_at(now.primary, "quota set cairn:%s/next --size 7G", top);
+        insist_at(now.primary, "quota set cairn:%s/now --size 1G", top);
+        insist_at(now.standby, "mirror run --once");
+        read_settings(now.primary, settings);
+        insist_at(now.primary, "mv cairn:%s/now cairn:%s/old", top, top);
+        insist_at(now.primary, "mv cairn:%s/next cairn:%s/now", top, top);
+        cut_round(top);
+        EXPECT(cairn_at(now.standby, HOUR, "mirror failover --force --yes") == EXIT_GOOD);
+        expect_settings(now.standby, settings);
+        exchange_roles();
+    }
+}
+
+const struct scene scenes_of_failovers[] = {{"leftovers", leftovers},
+                                            {"old_primary", old_primary},
+                                            {"no_failover", no_failover},
+                                            {"ransomware", ransomware},
+                                            {"round_trip", round_trip},
+                                            {"only_copy", only_copy},
+                                            {"without_base", without_base},
+                                            {"renamed_directories", renamed_directories},
+                                            {NULL, NULL}};
