@@ -34,6 +34,14 @@ void settings_forget_all(const char *cluster);
 int settings_apply(struct site *standby, uint64_t snapshot, bool applies, uint64_t *failed,
                    struct err_text *why);
 
+/* ---- settings_places.c ---- */
+
+/* Before a failover rolls a tree back. `wanted` has records snapshot_dir: each path is cleared, and
+ * gets the export `dir` unless that is 0. `until` is as `snapshot` above. It prints each move. A
+ * move that fails is no error, because the rollback then reports that name. */
+int settings_move_exports(struct site *standby, struct slice wanted, uint64_t until,
+                          struct err_text *why);
+
 /* ---- settings_clients.c ---- */
 
 /* Gives each client that can read a mirrored directory a new key, which no host has. So a key that

@@ -67,17 +67,16 @@ static void apply_quotas(struct applying *a, struct map *set)
 
 /* Translates the number of an export: a local one into the source's if `is_local`, else the
  * reverse. Returns false if it is not mirrored. Export 0, which has all other files, is the same
- * at both sites. Trees that the source has removed count only if the failover goes back. */
+ * at both sites. */
 static bool translate(const struct applying *a, uint16_t export_id, bool is_local,
                       uint16_t *ret_other)
 {
-    struct slice lists[] = {a->site->state.trees.raw, a->site->state.removed_trees.raw};
+    struct slice at = bytes_slice(&a->trees);
     struct rec_mirror_tree t;
     *ret_other = 0;
-    for (unsigned i = 0; export_id != 0 && i < 1u + (a->until != 0); i++)
-        while (*ret_other == 0 && rec_mirror_tree_next(&lists[i], &t))
-            if (export_of(is_local ? t.dir : t.source_dir) == export_id)
-                *ret_other = export_of(is_local ? t.source_dir : t.dir);
+    while (export_id != 0 && *ret_other == 0 && rec_mirror_tree_next(&at, &t))
+        if (export_of(is_local ? t.dir : t.source_dir) == export_id)
+            *ret_other = export_of(is_local ? t.source_dir : t.dir);
     return export_id == 0 || *ret_other != 0;
 }
 
@@ -294,8 +293,6 @@ static void apply_all(struct applying *a)
         (void)err_set(ERR_NO_ENTRY, &a->why, "%s", flaw);
         applying_tell(a, -ERR_NO_ENTRY, "the search for the settings of that snapshot");
     }
-    if (a->until != 0)
-        places_move_exports(a);
     places_note_rollbacks(a);
     for (size_t i = 0; i < sizeof kinds / sizeof *kinds && a->broken == 0; i++) {
         struct map set;

@@ -16,7 +16,6 @@
 #include <sys/stat.h>
 
 #include "admin/text/text.h"
-#include "admin/requests/path.h"
 #include "services/mirror/receive.h"
 #include "services/mirror/settings_private.h"
 
@@ -59,12 +58,17 @@ static uint64_t parent_of(struct applying *a, uint64_t dir)
                : 0;
 }
 
-/* Starts a session, and fills a->named and a->above. Call applying_end in any case. */
+/* Starts a session, and fills a->trees, a->named and a->above. Call applying_end in any case. */
 int applying_begin(struct applying *a)
 {
     struct client_options options = {.name = a->applies ? MIRROR_FAILOVER_NAME : NULL,
                                      .no_cache = true};
     struct slice path;
+    struct rec_mirror_tree t;
+    for (struct slice at = a->site->state.removed_trees.raw; rec_mirror_tree_next(&at, &t);)
+        if (site_tree_comes_back(&t, a->until))
+            put_rec_mirror_tree(&a->trees, &t);
+    bytes_append(&a->trees, a->site->state.trees.raw.data, a->site->state.trees.raw.size);
     map_init(&a->named, random_u64());
     map_init(&a->above, random_u64());
     map_init(&a->recreated, random_u64());
@@ -88,6 +92,7 @@ int applying_end(struct applying *a)
     map_release(&a->named);
     map_release(&a->above);
     map_release(&a->recreated);
+    bytes_release(&a->trees);
     bytes_release(&a->wanted.all);
     return a->broken ? err_set((enum err) - a->broken, &a->why, "%s", err_text(a->broken)) : 0;
 }
@@ -126,18 +131,13 @@ uint64_t place_top(struct applying *a, uint64_t dir)
     return dir != 0 && export_root != 0 ? export_root : dir;
 }
 
-static uint64_t find_tree(struct slice trees, uint64_t source)
+static uint64_t find_top(struct applying *a, uint64_t source)
 {
-    for (struct rec_mirror_tree t; rec_mirror_tree_next(&trees, &t);)
+    struct rec_mirror_tree t;
+    for (struct slice at = bytes_slice(&a->trees); rec_mirror_tree_next(&at, &t);)
         if (t.source_dir == source)
             return t.dir;
     return 0;
-}
-
-static uint64_t find_top(struct applying *a, uint64_t source)
-{
-    uint64_t dir = find_tree(a->site->state.trees.raw, source);
-    return dir == 0 && a->until != 0 ? find_tree(a->site->state.removed_trees.raw, source) : dir;
 }
 
 static uint64_t find_pair(struct applying *a, uint64_t source)
@@ -173,7 +173,7 @@ void places_note_rollbacks(struct applying *a)
     struct rec_snapshot_info s;
     struct rec_quota_info q;
     struct rec_snapshot_dir d;
-    for (struct slice at = a->site->state.trees.raw; rec_mirror_tree_next(&at, &t);) {
+    for (struct slice at = bytes_slice(&a->trees); rec_mirror_tree_next(&at, &t);) {
         struct settings then;
         if ((a->until == 0 && t.pending == 0) || !site_choose_snapshot(a->site, &t, a->until, &s))
             continue;
@@ -254,7 +254,7 @@ int place_locate(struct applying *a, uint64_t dir, uint64_t *ret_parent,
     return status == 0 && !*ret_name ? -ERR_NO_ENTRY : status;
 }
 
-/* ---- moving exports. No snapshot has the name of an export, so a rollback leaves it alone ---- */
+/* ---- moving exports ---- */
 
 static int move(struct applying *a, uint64_t dir, uint64_t new_parent, const char *new_name)
 {
@@ -266,43 +266,65 @@ static int move(struct applying *a, uint64_t dir, uint64_t new_parent, const cha
                                     slice_str(new_name), RENAME_FLAG_NOREPLACE, NULL);
 }
 
-/* Another export that has the path is from a later time, and is renamed out of the way. */
-static int move_to_path(struct applying *a, uint64_t dir, struct slice path)
+/* Renames what is in the way. It keeps its parent, which may restrict the access to it. An export
+ * stays under that name. The rollback saves anything else in its snapshot, and removes it. */
+static int move_aside(struct applying *a, uint64_t parent, const char *name, uint64_t inode)
 {
-    char text[PATH_MAX], above[PATH_MAX], kept[KEPT_NAME_SIZE];
-    const char *name;
-    (void)snprintf(text, sizeof text, "%.*s", TEXT_OF(path));
-    int status = place_split(text, above, &name);
-    uint64_t parent = status == 0 ? resolve(a, slice_str(*above ? above : "/")) : 0,
-             other = resolve(a, path);
-    if (parent == 0 || place_top(a, parent) == 0)
-        return -ERR_NO_ENTRY;
-    if (other != 0 && export_of(other) != export_of(parent))
-        status = move(a, other, parent, receive_kept_name(other, kept));
-    return status ? status : move(a, dir, parent, name);
+    char kept[KEPT_NAME_SIZE];
+    return blocking_rename(a->files, &root, parent, slice_str(name), parent,
+                           slice_str(receive_kept_name(inode, kept)), RENAME_FLAG_NOREPLACE, NULL);
 }
 
-static void move_export(struct applying *a, uint64_t source, struct slice path, struct map *done)
+/* Frees the last name of the path, and gives it to the export `dir`, unless that is 0. The
+ * directories on the way are created if necessary; the rollback gives them their attributes. */
+static int move_to_path(struct applying *a, uint64_t dir, char *path)
 {
-    uint64_t dir = find_top(a, source);
-    if (dir != 0 && !map_get(&a->named, dir) && !map_put(done, dir, a) && resolve(a, path) != dir)
-        applying_tell(a, a->applies ? move_to_path(a, dir, path) : 0,
-                      "the move of an export back to %.*s", TEXT_OF(path));
+    struct wire_attr attr = {.inode = ROOT_INODE};
+    char *state, *name = strtok_r(path, "/", &state);
+    int status = 0;
+    for (char *next; status == 0 && name; name = next) {
+        uint64_t parent = attr.inode;
+        next = strtok_r(NULL, "/", &state);
+        status = blocking_lookup(a->files, &root, parent, slice_str(name), &attr);
+        bool is_plain_dir = status == 0 && S_ISDIR(attr.mode) && export_of(attr.inode) == 0;
+        if (next && is_plain_dir)
+            continue;
+        if (status == 0)
+            status = move_aside(a, parent, name, attr.inode);
+        else if (status == -ERR_NO_ENTRY)
+            status = 0;
+        if (status == 0 && next)
+            status = blocking_mkdir(a->files, &root, parent, slice_str(name), 0700, &attr);
+        else if (status == 0 && dir != 0)
+            status = move(a, dir, parent, name);
+    }
+    return status;
 }
 
-/* Moves each export to the path that it has in the source's settings. The source lists an export
- * among its directories with snapshots only from the second round on, so the clients' paths are
- * used, too. */
-void places_move_exports(struct applying *a)
+/* True for an export that the source has removed, and that this failover does not roll back. */
+static bool stays_removed(const struct applying *a, uint64_t dir)
 {
-    struct map done;
-    struct rec_snapshot_dir d;
-    struct rec_client_info c;
-    map_init(&done, random_u64());
-    for (struct slice at = a->wanted.dirs; rec_snapshot_dir_next(&at, &d);)
-        move_export(a, d.dir, d.path, &done);
-    for (struct slice at = a->wanted.clients; rec_client_info_next(&at, &c);)
-        if (c.root != 0)
-            move_export(a, c.root, c.path, &done);
-    map_release(&done);
+    struct rec_mirror_tree t;
+    for (struct slice at = a->site->state.removed_trees.raw; rec_mirror_tree_next(&at, &t);)
+        if (t.dir == dir)
+            return !site_tree_comes_back(&t, a->until);
+    return false;
+}
+
+int settings_move_exports(struct site *standby, struct slice wanted, uint64_t until,
+                          struct err_text *why)
+{
+    char path[PATH_MAX];
+    struct applying a = {.site = standby, .applies = true, .until = until};
+    int status = applying_begin(&a);
+    for (struct rec_snapshot_dir d; status == 0 && rec_snapshot_dir_next(&wanted, &d);) {
+        if (a.broken != 0 || d.path.size >= sizeof path || stays_removed(&a, d.dir))
+            continue;
+        (void)snprintf(path, sizeof path, "%.*s", TEXT_OF(d.path));
+        applying_tell(&a, move_to_path(&a, d.dir, path), "the move of an export %s %.*s",
+                      d.dir != 0 ? "back to" : "away from", TEXT_OF(d.path));
+    }
+    int last = applying_end(&a);
+    *why = a.why;
+    return status ? status : last;
 }

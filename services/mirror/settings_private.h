@@ -12,6 +12,9 @@ struct applying {
     bool applies;
     uint64_t until; /* the older snapshot to which the failover goes back; 0 = the bases */
     struct settings wanted;
+    /* The records of the trees that count. Those that come back from their removal are first, so
+     * that they win over a later copy of the same export. */
+    struct bytes trees;
     struct map named, above; /* the mirrored directories, and their ancestors */
     struct map recreated;    /* source directory -> local one, in the trees that were rolled back */
     unsigned failed;
@@ -46,8 +49,6 @@ bool place_is_below(struct applying *a, uint64_t dir, uint64_t ancestor);
 /* Finds the name of a local directory. */
 int place_locate(struct applying *a, uint64_t dir, uint64_t *ret_parent,
                  char ret_name[NAME_LENGTH_MAX + 1]);
-/* Moves each export to the path that it has in a->wanted. */
-void places_move_exports(struct applying *a);
 
 /* ---- settings_clients.c ---- */
 

@@ -74,6 +74,12 @@ static inline uint64_t site_received_token(const struct site *s)
     return site_is_upgraded(s) ? SNAPSHOT_RECEIVED : 0;
 }
 
+/* True if a failover to the snapshot `until` brings back a tree that the source has removed. */
+static inline bool site_tree_comes_back(const struct rec_mirror_tree *removed, uint64_t until)
+{
+    return until != 0 && until < removed->removed_index && removed->local_base != 0;
+}
+
 static inline bool is_same_id(const struct uuid *a, const struct uuid *b)
 {
     return memcmp(a, b, sizeof *a) == 0;

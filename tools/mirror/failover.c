@@ -12,7 +12,7 @@
  * 2. `promote` sets the role SITE_PROMOTING, tells the source, and ends all sessions.
  * 3. It rolls each tree back to its base, which undoes an unfinished round. With --snapshot, it
  *    goes back to that snapshot instead. `until_number` is that snapshot's number, or 0 for the
- *    bases.
+ *    bases. The exports in a tree first go back to their places in its snapshot.
  * 4. It applies the source's saved settings, and sets the role SITE_PRIMARY.
  *
  * A command that finds the role SITE_PROMOTING resumes at step 2, unless the source is primary
@@ -183,6 +183,32 @@ static bool is_incomplete(const struct rec_snapshot_info *s)
     return s->name.size > size && memcmp(s->name.data, INCOMPLETE_PREFIX, size) == 0;
 }
 
+/* A rollback leaves exports alone, so this moves them to where the snapshot has them. It takes two
+ * passes, because an export that is in the way hides what the snapshot has below that name. */
+static int move_exports_back(struct site *own, const struct rec_mirror_tree *t, uint64_t snapshot,
+                             uint64_t until_number, struct err_text *why)
+{
+    if (export_of(t->dir) != 0) /* exports are not nested */
+        return 0;
+    for (unsigned pass = 0; pass < 2; pass++) {
+        struct put_back p = {.admin = own->admin,
+                             .snapshot = snapshot,
+                             .dir = t->dir,
+                             .dir_path = t->dir == ROOT_INODE ? "" : fmt_slice(t->path),
+                             .below = "",
+                             .minds_no_exports = true,
+                             .misplaced = scratch_bytes()};
+        int status = put_back_run(&p);
+        *why = p.why;
+        if (status != 0 || p.misplaced->size == 0)
+            return status;
+        status = settings_move_exports(own, bytes_slice(p.misplaced), until_number, why);
+        if (status != 0)
+            return status;
+    }
+    return 0;
+}
+
 /* Prints what the tree goes back to, or with `acts` does that. Counts what stays incomplete. */
 static int roll_tree_back(struct site *own, const struct rec_mirror_tree *t, uint64_t until_number,
                           bool acts, uint64_t *incomplete, struct err_text *why)
@@ -199,10 +225,13 @@ static int roll_tree_back(struct site *own, const struct rec_mirror_tree *t, uin
         .dir = t->dir, .snapshot = s.number, .prefix = "before-failover-", .token = SNAPSHOT_UNDO};
     CHECK(s.dir == t->dir);
     *incomplete += is_incomplete(&s) || (s.number != t->local_base && until_number == 0);
-    if (!acts)
+    if (!acts) {
         text_print_line(stdout, "%s: as in its snapshot %.*s", site_path_of(own, t->dir, path),
                         (int)s.name.size, (const char *)s.name.data);
-    int status = acts ? roll_back(own, &r, why) : 0;
+        return 0;
+    }
+    int status = move_exports_back(own, t, r.snapshot, until_number, why);
+    status = status ? status : roll_back(own, &r, why);
     *incomplete += r.failed;
     return status;
 }
@@ -218,7 +247,7 @@ static int roll_trees_back(struct site *own, uint64_t until_number, bool acts, u
         status = roll_tree_back(own, &t, until_number, acts, incomplete, why);
     for (struct slice at = own->state.removed_trees.raw;
          status == 0 && rec_mirror_tree_next(&at, &t);)
-        if (until_number != 0 && until_number < t.removed_index && t.local_base != 0)
+        if (site_tree_comes_back(&t, until_number))
             status = roll_tree_back(own, &t, until_number, acts, incomplete, why);
     return status;
 }

@@ -64,7 +64,8 @@ static const char *path_of(struct walk *w)
 
 static void leave_out(struct walk *w, const char *path, const char *why)
 {
-    text_print_line(stderr, "cairn: %s: %s", path, why);
+    if (!w->p->misplaced)
+        text_print_line(stderr, "cairn: %s: %s", path, why);
     w->p->failed++;
 }
 
@@ -279,9 +280,15 @@ static void meet_dir(struct walk *w, uint64_t dir, const struct rec_difference *
 
 static void meet_export(struct walk *w, const struct rec_difference *d)
 {
-    if (d->old.inode != d->live.inode && d->old.inode != 0)
-        leave_out(w, path_of(w),
-                  "this is or was an export, and the snapshot does not include its files");
+    bool was_export = export_of(d->old.inode) != export_of(w->p->dir);
+    if (d->old.inode == d->live.inode || d->old.inode == 0)
+        return;
+    if (w->p->misplaced)
+        put_rec_snapshot_dir(w->p->misplaced,
+                             &(struct rec_snapshot_dir){.dir = was_export ? d->old.inode : 0,
+                                                        .path = bytes_slice(&w->path)});
+    leave_out(w, path_of(w),
+              "this is or was an export, and the snapshot does not include its files");
 }
 
 /* Handles one difference. A live directory that must go is emptied first. */

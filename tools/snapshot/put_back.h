@@ -15,6 +15,10 @@ struct put_back {
     bool is_undo;           /* the path may be missing in the snapshot, and is then removed */
     bool wants_dir;         /* it was named with a slash at its end */
     bool minds_no_exports;  /* it does not say that the exports below stay as they are */
+    /* If it is set, the walk reports nothing. It appends a record snapshot_dir for each name of the
+     * snapshot at which either side has an export that the other lacks. `dir` is the snapshot's
+     * export, or 0. */
+    struct bytes *misplaced;
 
     uint64_t added, removed, changed; /* names, since the snapshot */
     uint64_t failed;                  /* names that are not as in the snapshot; each was told */

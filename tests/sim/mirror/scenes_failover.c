@@ -251,12 +251,47 @@ static void renamed_directories(void)
     }
 }
 
-const struct scene scenes_of_failovers[] = {{"leftovers", leftovers},
-                                            {"old_primary", old_primary},
-                                            {"no_failover", no_failover},
-                                            {"ransomware", ransomware},
-                                            {"round_trip", round_trip},
-                                            {"only_copy", only_copy},
-                                            {"without_base", without_base},
-                                            {"renamed_directories", renamed_directories},
-                                            {NULL, NULL}};
+/* Exports change their places in the round that the disaster cuts off, and one takes the name of a
+ * directory. Later, an attacker moves an export out of the mirror, and back with other files. */
+static void moved_exports(void)
+{
+    char settings[TEXT_MAX], good[TEXT_MAX];
+    found(1, 1, 4096 * MIB);
+    make_settings();
+    insist_at(now.primary, "mkdir -p cairn:/in/nas/photos");
+    insist_at(now.standby, "mirror run --once");
+    read_settings(now.primary, settings);
+    insist_at(now.primary, "mv cairn:/in/home cairn:/in/users");
+    insist_at(now.primary, "mv cairn:/in/nas cairn:/in/old");
+    insist_at(now.primary, "mv cairn:/in/users/bob cairn:/in/nas");
+    cut_round("/in");
+    EXPECT(cairn_at(now.standby, HOUR, "mirror failover --force --yes") == EXIT_GOOD);
+    expect_settings(now.standby, settings);
+    insist_at(now.standby, "ls cairn:/in/nas/photos cairn:/in/home/bob/notes");
+
+    exchange_roles();
+    for (unsigned i = 0; i < 2; i++) {
+        world_sleep_us(2 * SECOND);
+        insist_at(now.standby, "mirror run --once");
+    }
+    find_newest(good);
+    insist_at(now.standby, "snapshot hold cairn:/in");
+    insist_at(now.standby, "snapshot hold cairn:/in/home/ann");
+    insist_at(now.standby, "snapshot hold cairn:/in/home/bob");
+    insist_at(now.primary, "mv cairn:/in/home/ann cairn:/out");
+    insist_at(now.standby, "mirror run --once");
+    insist_at(now.primary, "rm -r cairn:/out/ann/thesis");
+    insist_at(now.primary, "mv cairn:/out/ann cairn:/in/home");
+    insist_at(now.standby, "mirror run --once");
+    EXPECT(cairn_at(now.standby, HOUR, "mirror failover --force --yes --snapshot %s",
+                    strrchr(good, '/') + 1) == EXIT_GOOD);
+    insist_at(now.standby, "ls cairn:/in/home/ann/thesis");
+    expect_settings(now.standby, settings);
+}
+
+const struct scene scenes_of_failovers[] = {
+    {"leftovers", leftovers},         {"old_primary", old_primary},
+    {"no_failover", no_failover},     {"ransomware", ransomware},
+    {"round_trip", round_trip},       {"only_copy", only_copy},
+    {"without_base", without_base},   {"renamed_directories", renamed_directories},
+    {"moved_exports", moved_exports}, {NULL, NULL}};
