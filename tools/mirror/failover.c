@@ -230,6 +230,10 @@ static int roll_tree_back(struct site *own, const struct rec_mirror_tree *t, uin
                         (int)s.name.size, (const char *)s.name.data);
         return 0;
     }
+    /* Without an unfinished round, only the standby's own replicas and cold rules can have changed
+     * since the base, and those must stay. */
+    if (until_number == 0 && t->pending == 0 && s.number == t->local_base)
+        return 0;
     int status = move_exports_back(own, t, r.snapshot, until_number, why);
     status = status ? status : roll_back(own, &r, why);
     *incomplete += r.failed;

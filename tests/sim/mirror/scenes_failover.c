@@ -289,9 +289,30 @@ static void moved_exports(void)
     expect_settings(now.standby, settings);
 }
 
-const struct scene scenes_of_failovers[] = {
-    {"leftovers", leftovers},         {"old_primary", old_primary},
-    {"no_failover", no_failover},     {"ransomware", ransomware},
-    {"round_trip", round_trip},       {"only_copy", only_copy},
-    {"without_base", without_base},   {"renamed_directories", renamed_directories},
-    {"moved_exports", moved_exports}, {NULL, NULL}};
+/* The operator prepares the standby for its users, and then fails over. */
+static void own_replicas(void)
+{
+    char before[TEXT_MAX];
+    found(1, 3, 4096 * MIB);
+    insist_at(now.standby, "mirror run --once");
+    insist_at(now.standby, "storage set cairn:/in --replicas 2 --yes");
+    insist_at(now.standby, "mirror run --once");
+    insist_at(now.standby, "storage set cairn:/in --replicas 3");
+    insist_at(now.standby, "storage get cairn:/in");
+    memcpy(before, said, sizeof before);
+    insist_at(now.standby, "mirror failover --force --yes");
+    insist_at(now.standby, "storage get cairn:/in");
+    EXPECT(strcmp(before, said) == 0);
+}
+
+const struct scene scenes_of_failovers[] = {{"leftovers", leftovers},
+                                            {"old_primary", old_primary},
+                                            {"no_failover", no_failover},
+                                            {"ransomware", ransomware},
+                                            {"round_trip", round_trip},
+                                            {"only_copy", only_copy},
+                                            {"without_base", without_base},
+                                            {"renamed_directories", renamed_directories},
+                                            {"moved_exports", moved_exports},
+                                            {"own_replicas", own_replicas},
+                                            {NULL, NULL}};
