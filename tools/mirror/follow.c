@@ -306,7 +306,8 @@ static const char *check_own(struct following *f)
     if (is_resumed)
         return NULL;
     return "This cluster becomes read-only, and its files become those of the source. What it "
-           "has now is kept in a snapshot. If it was primary, the keys of its clients are revoked.";
+           "has now is kept in a snapshot. If it was primary, or mirrored other directories, the "
+           "keys of its clients are revoked.";
 }
 
 /* ---- what is here already ---- */
@@ -444,7 +445,8 @@ static void demote(struct following *f)
     struct msg_site_set anew = {.voids_pairs = 1, .forgets_trees = 1};
     CHECK(f->source.role.role == SITE_PRIMARY);
     CHECK(!is_same_id(&f->line.key.cluster, &own->state.cluster));
-    bool was_standby = own->role.role == SITE_STANDBY;
+    /* A standby keeps the keys of exports that are not mirrored, which other paths may include. */
+    bool keeps_keys = own->role.role == SITE_STANDBY && slice_equal(own->role.paths, f->paths);
     if (!follows_already(f))
         settings_forget_all(own->cluster);
     check_step(f, site_set(own, next_role(f, SITE_DEMOTING), anew, &f->why));
@@ -453,10 +455,9 @@ static void demote(struct following *f)
     check_step(f, site_fetch_snapshots(&f->source, &f->why));
     if (f->is_failback)
         check_step(f, site_fetch_status(&f->source, &f->why));
-    if (!f->is_failback && is_empty(f))
-        return;
-    check_step(f, each_path(f, keep_path, own));
-    if (!was_standby)
+    if (f->is_failback || !is_empty(f))
+        check_step(f, each_path(f, keep_path, own));
+    if (!keeps_keys)
         check_step(f, settings_revoke_keys(own, &f->why));
 }
 

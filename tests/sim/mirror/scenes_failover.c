@@ -305,14 +305,28 @@ static void own_replicas(void)
     EXPECT(strcmp(before, said) == 0);
 }
 
-const struct scene scenes_of_failovers[] = {{"leftovers", leftovers},
-                                            {"old_primary", old_primary},
-                                            {"no_failover", no_failover},
-                                            {"ransomware", ransomware},
-                                            {"round_trip", round_trip},
-                                            {"only_copy", only_copy},
-                                            {"without_base", without_base},
-                                            {"renamed_directories", renamed_directories},
-                                            {"moved_exports", moved_exports},
-                                            {"own_replicas", own_replicas},
-                                            {NULL, NULL}};
+/* M13: a former primary keeps the key of an export outside the mirror, until that is mirrored.
+ * It has no files, which must make no difference. */
+static void wider_mirror(void)
+{
+    found(1, 1, 4096 * MIB);
+    insist_at(now.primary, "client add nas --only /out/nas --print-key");
+    site_steal_key(now.primary, said);
+    insist_at(now.standby, "mirror run --once");
+    insist_at(now.primary, "mirror switchover");
+    insist_at(now.standby, "mirror failover");
+    now.primary = &sites[1];
+    now.standby = &sites[0];
+    follow("");
+    EXPECT(run_on(sites[0].admin.host, MINUTE, "cairn ls cairn:/ --cluster " STOLEN_DIR) == 0);
+    insist_at(now.standby, "mirror follow --only / --adopt --yes");
+    EXPECT(run_on(sites[0].admin.host, MINUTE, "cairn ls cairn:/ --cluster " STOLEN_DIR) != 0);
+}
+
+const struct scene scenes_of_failovers[] = {
+    {"leftovers", leftovers},         {"old_primary", old_primary},
+    {"no_failover", no_failover},     {"ransomware", ransomware},
+    {"round_trip", round_trip},       {"only_copy", only_copy},
+    {"without_base", without_base},   {"renamed_directories", renamed_directories},
+    {"moved_exports", moved_exports}, {"own_replicas", own_replicas},
+    {"wider_mirror", wider_mirror},   {NULL, NULL}};
