@@ -384,6 +384,18 @@ static bool tell_loss(struct site *own, uint64_t until_number)
     return incomplete == 0;
 }
 
+/* A primary cannot take the settings later, so the operator must learn this before the failover. */
+static const char *settings_harm(const struct site *own)
+{
+    struct settings saved = {.is_later = false};
+    bool lacks = own->state.trees.count > 0 && !settings_load(own->cluster, UINT64_MAX, &saved);
+    bytes_release(&saved.all);
+    return lacks ? "The source's quotas, schedules and clients would be lost, because this host "
+                   "does not have them. If the host of cairn mirror follow still exists, run this "
+                   "command there."
+                 : NULL;
+}
+
 /* Step 1. Returns EXIT_GOOD if the promotion may follow. A planned failover that fails continues
  * as a forced one if --force was given. `absence` says why m->source is not open. */
 static int prepare(struct site *own, struct mirror *m, const struct failover_order *order,
@@ -426,6 +438,7 @@ static int prepare(struct site *own, struct mirror *m, const struct failover_ord
                "they have not synced.";
     if (is_dry(order)) /* it also shows the settings */
         return EXIT_GOOD;
+    harm = harm_join(harm, settings_harm(own));
     return confirm_verdict(order->consent, harm) == VERDICT_PROCEED ? EXIT_GOOD : EXIT_REFUSED;
 }
 

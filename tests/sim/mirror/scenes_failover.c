@@ -155,6 +155,9 @@ static void leftovers(void)
         insist_at(now.standby, "mirror run --once");
     }
     EXPECT(cairn_at(now.standby, MINUTE, "snapshot schedule cairn:/in --off") == EXIT_REFUSED);
+    EXPECT(run_on(now.standby->nodes[0].host, HOUR,
+                  "cairn mirror failover --force --cluster /etc/cairn") == EXIT_REFUSED &&
+           strstr(said, "this host does not have them"));
     node_save(&now.primary->nodes[0]);
     insist_at(now.standby, "mirror failover --force --yes");
     EXPECT(strstr(said, "/in (none), on hold") && strstr(said, "0500 of .snap in /in, as in /"));
