@@ -142,6 +142,16 @@ restart_ended_daemons() {
         start_daemon "$daemon"
     done
 }
+# A snapshot restore replaces the file. smbd would keep the old one open, and so miss each new password and each removed user.
+end_smbd_on_new_passwords() {
+    local now
+    now=$(stat -c %i "$home/passdb.tdb" 2> /dev/null) || return 0
+    if [ "${passwords_inode:-$now}" != "$now" ]; then
+        say "$home/passdb.tdb was replaced, so smbd must start again; check the users with: pdbedit -L"
+        kill -KILL -- "-${pid[smbd]}"
+    fi
+    passwords_inode=$now
+}
 are_daemons_listening() { local port; for port in $ports; do listens "$port" || return; done; }
 
 # Reads lines "ADDRESS:PORT PEER:PORT". The peer answers a wrong ACK with the right one, to which this host's kernel replies with a
@@ -196,6 +206,7 @@ hold() {
     while flock -n 9; do # fails once the lock is lost
         [ /dev/fd/9 -ef "$home/lock" ] || fail "$home/lock was removed or replaced, so another host could serve, too" "if it is missing, run setup again"
         [ ! -L "$mount/shared" ] && [ ! -L "$home" ] && [ ! -L "$home/passdb.tdb" ] && [ ! -L "$home/secrets.tdb" ] && [ ! -L "$home/nfs" ] || check_home
+        [ -z "$smb" ] || end_smbd_on_new_passwords
         restart_ended_daemons
         if ((round == 0)) && ! are_daemons_listening; then
             ((SECONDS - began_at < start_s)) || fail "the daemons have not opened their ports within $start_s s" "see the lines above"

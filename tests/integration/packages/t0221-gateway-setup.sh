@@ -118,6 +118,10 @@ check "and says why" wait_for 5 journal_says g1 'link of card is down, so'
 ip -n "$(net switch)" link set v-g1 up
 check "and becomes the standby" wait_for 60 eval 'are_ready && is g2 serving'
 
+check "the file of passwords is replaced, as by a snapshot restore" on pc sh -c 'cd "$0" && cp -p passdb.tdb new && mv new passdb.tdb' $exported/.gateway
+check "a user is removed" on g2 smbpasswd -x bob
+check "and cannot log in" wait_for 30 prints LOGON_FAILURE on pc smbclient //$floating/shared -U bob%old -c ls
+
 # ---- hosts that must not serve ----
 
 check "the standby's smb.conf is broken" on g1 sh -c 'cp /etc/samba/smb.conf /tmp && echo "read only = perhaps" >> /etc/samba/smb.conf'
