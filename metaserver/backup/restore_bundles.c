@@ -146,8 +146,9 @@ static int by_holder(const void *left, const void *right)
 }
 
 /* Sorts by shard and chunk. Of one chunk, the newest bytes come first. Ties go to a readable
- * bundle, then to one that is not lost, to the longest member, to the bundle in the best state, and
- * to the newest bundle. The states ascend: LOST, UNREADABLE, DEGRADED, COMPLETE. */
+ * bundle, then to one that is not lost, to one that lacks fewer parts, to the longest member, to
+ * the bundle in the best state, and to the newest bundle. The states ascend: LOST, UNREADABLE,
+ * DEGRADED, COMPLETE. */
 static int best_first(const void *left, const void *right)
 {
     const struct found_member *a = left, *b = right;
@@ -157,6 +158,7 @@ static int best_first(const void *left, const void *right)
         ORDER(b->chunk.seq, a->chunk.seq),
         ORDER(b->bundle->state > BUNDLE_UNREADABLE, a->bundle->state > BUNDLE_UNREADABLE),
         ORDER(b->bundle->state > BUNDLE_LOST, a->bundle->state > BUNDLE_LOST),
+        ORDER(a->bundle->lacking, b->bundle->lacking),
         ORDER(b->chunk.packed.length, a->chunk.packed.length),
         ORDER(b->bundle->state, a->bundle->state),
         ORDER(b->bundle->id.inode, a->bundle->id.inode),

@@ -138,11 +138,19 @@ static int compare_chunks(const void *left, const void *right)
     return by_chunk(left, right);
 }
 
-/* The chunk's newest replicas, in a sorted list. */
+/* The parts that a copy needs to have k. A part with lost blocks counts as there. */
+static uint8_t parts_lacking(const struct copy *c)
+{
+    unsigned spare = layout_parity(c->cold.layout);
+    return c->missing > spare ? (uint8_t)(c->missing - spare) : 0;
+}
+
+/* The chunk's newest replicas, in a sorted list. Parts under its own id count as one. */
 struct replicas {
     unsigned count;
     uint64_t seq;
     uint32_t length;
+    uint8_t lacking; /* as parts_lacking; UINT8_MAX if nothing was found */
 };
 
 static struct replicas find_replicas(const struct copy *all, size_t count, const struct copy *of)
@@ -150,8 +158,10 @@ static struct replicas find_replicas(const struct copy *all, size_t count, const
     const struct copy *at = count ? bsearch(of, all, count, sizeof *all, compare_chunks) : NULL;
     while (at && at > all && by_chunk(at - 1, of) == 0)
         at--;
-    struct replicas r = {0, at ? at->version.seq : 0, at ? at->chunk.length : 0};
-    for (; at && at < all + count && by_chunk(at, of) == 0 && at->version.seq == r.seq; at++)
+    if (!at)
+        return (struct replicas){.lacking = UINT8_MAX};
+    struct replicas r = {0, at->version.seq, at->chunk.length, parts_lacking(at)};
+    for (; at < all + count && by_chunk(at, of) == 0 && at->version.seq == r.seq; at++)
         r.count += !at->chunk.is_partial;
     return r;
 }
@@ -244,8 +254,8 @@ static bool may_be_on_silent(const struct listing *l, const struct sealed *old, 
  * - Otherwise it wins if it can be read, or has k parts, even if one of them is flawed. These are
  *   preferred to an old place that only silent disks may have. The operator has declared those
  *   disks lost with --allow-silent, and can repeat the restore if one returns.
- * - With fewer parts it is the last resort, except for a single whose old place a silent disk may
- *   have. */
+ * - With fewer parts it is the last resort. It loses to an old place that lacks no more parts, and
+ *   a single also to one that a silent disk may have. */
 static bool prefers_bundle(const struct listing *l, const struct found_member *m, struct replicas r)
 {
     struct sealed old;
@@ -256,10 +266,14 @@ static bool prefers_bundle(const struct listing *l, const struct found_member *m
         m->chunk.packed.length < old.packed.length || m->chunk.packed.length < r.length;
     if (has_other)
         return m->bundle->state == BUNDLE_COMPLETE && !is_trimmed;
-    if (m->bundle->state > BUNDLE_UNREADABLE || m->bundle->has_k_parts)
+    if (m->bundle->lacking == 0)
         return true;
     /* Each part of a single names its member, even in a failed try. So a few parts do not prove
-     * that the single was committed. */
+     * that the single was committed. One lost block makes each try fail, and the old place then
+     * still has all other blocks. */
+    const struct fs_found_bundle *before = fs_found_bundle(l->seen, &old.packed);
+    if ((before ? before->lacking : r.lacking) <= m->bundle->lacking)
+        return false;
     return !packed_is_single(&m->chunk.packed) || !may_be_on_silent(l, &old, m->bundle->layout);
 }
 
@@ -313,7 +327,7 @@ static void add_bundle(struct lister *lister, const struct copy *best, const str
     unsigned replicas = find_replicas(best, (size_t)(end - best), best).count;
     if (best->chunk.is_partial) {
         unsigned spare = layout_parity(b.cold.layout) + count_silent(l, b.cold.layout, shard);
-        b.has_k_parts = best->missing <= layout_parity(b.cold.layout);
+        b.lacking = parts_lacking(best);
         b.state = best->missing <= spare ? BUNDLE_UNREADABLE : BUNDLE_LOST;
     } else if (best->chunk.is_cold) {
         b.state = best->missing == 0 ? BUNDLE_COMPLETE : BUNDLE_DEGRADED;

@@ -48,8 +48,8 @@ struct fs_found_bundle {
     uint8_t layout, contents_layout;
     /* UNREADABLE: it has enough parts only together with those that silent disks may have. */
     enum { BUNDLE_LOST, BUNDLE_UNREADABLE, BUNDLE_DEGRADED, BUNDLE_COMPLETE } state;
-    bool has_k_parts; /* also if some of them have lost blocks */
-    bool is_new;      /* see fs_bundle_is_new */
+    uint8_t lacking; /* parts that it needs to have k; those with lost blocks count as there */
+    bool is_new;     /* see fs_bundle_is_new */
 };
 
 /* A chunk that the table of contents of a new bundle names. If `packed` is zero, it keeps the place

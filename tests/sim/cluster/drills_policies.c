@@ -469,6 +469,33 @@ static void a_warm_single_follows_its_file(void)
     expect_sound();
 }
 
+/* A chunk with a lost block cannot move, but each try makes the parts that do not need the block.
+ * A restore must not prefer these few parts to the chunk's own. */
+static void restore_beside_a_move_of_a_damaged_chunk(void)
+{
+    struct sample s = sample_put("d/f", 6 * MIB);
+    cool_all();
+    struct places parts = parts_of(s.inode);
+    for (unsigned i = 3; i < PARTS; i++)
+        spoil_block(&parts.at[i], 0);
+    insist(GOOD, "scrub");
+    AWAIT(health_says("LOST"));
+    EXPECT(take_backup());
+    insist(GOOD, "storage set cairn:/d --cold 3+2 --force --bwlimit 100KiB");
+    for (uint64_t end_us = world_now_us() + 5 * MINUTE; parts_of(0).count == PARTS;
+         world_sleep_us(MS))
+        EXPECT(world_now_us() < end_us);
+    daemon_stop(metaserver(0));
+    world_sleep_us(MINUTE);
+    EXPECT(parts_of(0).count > PARTS);
+    disaster_restore(era.backups);
+    verdict_heals(true);
+    struct handle handle = sample_open(&s, OPEN_READ);
+    for (uint64_t at = 0; at < s.size; at += MIB)
+        EXPECT(sample_read(&s, handle, at, MIB - BLOCK_SIZE) == 0);
+    EXPECT(check_metadata());
+}
+
 const struct drill policy_drills[] = {
     DRILL(a_small_tail_cools, 3, 2, 2),
     DRILL(codes_change_in_place, 3, 2, 2),
@@ -490,5 +517,6 @@ const struct drill policy_drills[] = {
     DRILL(restore_after_a_new_code, 3, 2, 2),
     DRILL(a_warm_single_follows_its_file, 3, 2, 2),
     DRILL(inherit_waits, 3, 2, 2),
+    DRILL(restore_beside_a_move_of_a_damaged_chunk, 3, 2, 2),
     {NULL, NULL, {0}},
 };
