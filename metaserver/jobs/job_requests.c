@@ -173,10 +173,17 @@ void jobs_on_code_plan(struct metaserver *m, struct rpc_request *take_request)
 }
 
 /* A new cold rule needs enough disks for its code. Unless it is forced, the code must also survive
- * the loss of a server. */
+ * the loss of a server. A job that warms does not look at the rule again, so it would undo what a
+ * new or an inherited code has done. */
 static int may_start_cold(struct metaserver *m, const struct msg_job_start *ask,
                           struct err_text *why)
 {
+    const struct job *warming = fs_job_warming(m->fs, meta_view(m), ask->inode);
+    if (warming && (ask->cold_layout != 0 || ask->removes_rule))
+        return err_set(ERR_REFUSED, why,
+                       "job %u is still converting these files to replicas; wait for it, or "
+                       "cancel it",
+                       warming->number);
     if (!layout_is_cold(ask->cold_layout))
         return 0;
     int status = check_targets_heard(m, why);

@@ -82,6 +82,8 @@ bool fs_job_is_empty(const struct fs *fs, const struct job *job);
 struct fs_view;
 const struct job *fs_job_at_odds(const struct fs *fs, struct fs_view *view,
                                  const struct job_copies *wanted);
+/* Returns a running job with GOAL_WARM that converts the files of this directory, or NULL. */
+const struct job *fs_job_warming(const struct fs *fs, struct fs_view *view, uint64_t dir);
 /* The bytes that moving a file adds to its job's progress: the size, but at most what its chunks
  * can hold. */
 uint64_t fs_copied_bytes(uint64_t size, uint32_t chunk_total);

@@ -14,6 +14,7 @@
 
 #include "common/base/check.h"
 #include "common/base/level.h"
+#include "metaserver/fs/places/cold.h"
 
 #include "common/base/banned.h"
 
@@ -84,6 +85,20 @@ const struct job *fs_job_at_odds(const struct fs *fs, struct fs_view *view,
     for (unsigned i = 0; i < fs->jobs.count; i++) {
         const struct job *j = &fs->jobs.list[i];
         if (job_is_running(j) && j->kind == JOB_COPIES && are_at_odds(view, &j->of_copies, wanted))
+            return j;
+    }
+    return NULL;
+}
+
+/* Such a job stays out of the directories whose rule names a code. */
+const struct job *fs_job_warming(const struct fs *fs, struct fs_view *view, uint64_t dir)
+{
+    if (fs_cold_rule_of(view, dir).layout != 0)
+        return NULL;
+    for (unsigned i = 0; i < fs->jobs.count; i++) {
+        const struct job *j = &fs->jobs.list[i];
+        if (job_is_running(j) && j->kind == JOB_COPIES && j->of_copies.goal == GOAL_WARM &&
+            is_within(view, dir, j->of_copies.inode))
             return j;
     }
     return NULL;

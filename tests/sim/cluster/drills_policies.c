@@ -496,6 +496,22 @@ static void restore_beside_a_move_of_a_damaged_chunk(void)
     EXPECT(check_metadata());
 }
 
+/* A job that warms does not look at the rules again, so it would undo what a new code has done. */
+static void a_code_waits_for_a_forced_warming(void)
+{
+    make_directory("other");
+    insist(GOOD, "storage set cairn:/ --cold 4+2 --after 0");
+    struct sample s = sample_put("d/f", 8 * MIB);
+    cool_all();
+    insist(GOOD, "storage warm cairn:/d --force --bwlimit 10KiB");
+    EXPECT(set("d", "--cold 4+2 --after 0 --bwlimit 0") == EXIT_REFUSED);
+    EXPECT(set("d", "--cold inherit") == EXIT_REFUSED);
+    EXPECT(set("other", "--cold 4+2 --after 0") == EXIT_GOOD);
+    insist(GOOD, "job cancel r-3");
+    EXPECT(set("d", "--cold 4+2 --after 0 --bwlimit 0") == EXIT_GOOD && has(s.inode, 0, PARTS));
+    sample_check(&s);
+}
+
 const struct drill policy_drills[] = {
     DRILL(a_small_tail_cools, 3, 2, 2),
     DRILL(codes_change_in_place, 3, 2, 2),
@@ -518,5 +534,6 @@ const struct drill policy_drills[] = {
     DRILL(a_warm_single_follows_its_file, 3, 2, 2),
     DRILL(inherit_waits, 3, 2, 2),
     DRILL(restore_beside_a_move_of_a_damaged_chunk, 3, 2, 2),
+    DRILL(a_code_waits_for_a_forced_warming, 3, 2, 2),
     {NULL, NULL, {0}},
 };
