@@ -46,6 +46,7 @@ struct bundling {
     /* Of a single: the table and the shard in which its parts free at least their own size; else
      * the layout is 0. */
     struct wire_shardref frees;
+    bool takes_space;     /* as in the order of any member */
     uint32_t data_blocks; /* of a single, as in bundle_commit */
     /* Of the present try. */
     uint64_t number;

@@ -124,12 +124,12 @@ int bundling_write(struct metaserver *m, struct bundling *b)
 
 /* How much of each disk's reserve the parts may use: 0 = none, 1 = half, 2 = seven eighths. A
  * single gets half if it frees at least its own size (E19), and more if it frees that on a disk
- * that is full (E30). A bundle of small chunks gets half, and more for a compaction while space is
- * short (E37). */
+ * that is full (E30). A bundle of small chunks gets half on the same condition, and more for a
+ * compaction while space is short (E37). */
 static uint8_t reserve_for(const struct metaserver *m, const struct bundling *b)
 {
     if (!b->form.is_single)
-        return b->set->frees_space ? 2 : 1;
+        return b->set->frees_space ? 2 : !b->takes_space;
     return (uint8_t)((b->frees.layout != 0) + bundlings_is_relief(m, b));
 }
 

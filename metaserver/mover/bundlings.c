@@ -129,6 +129,7 @@ void bundlings_add(struct metaserver *m, struct bundlings *set, struct bundling_
                         .rec = {.id = order.id, .length = order.length, .inode = order.inode},
                         .trimmed_length = order.trimmed_length};
     b->blocks += member_blocks(order.length);
+    b->takes_space = b->takes_space || order.takes_space;
     if (is_full(m, b))
         close_one(m, b);
 }

@@ -36,10 +36,16 @@ struct bundling_order {
     uint64_t inode;  /* a file that has it; may be 0 if it is sealed, and keeps its length */
     uint32_t length; /* it has at least so many bytes */
     uint32_t trimmed_length; /* as in struct verdict */
+    bool takes_space;        /* its parts take more of their class than the move frees there */
 };
 static inline struct bundling_order bundling_order_of(const struct verdict *v)
 {
-    return (struct bundling_order){v->chunk.id, v->form, v->inode, v->length, v->trimmed_length};
+    return (struct bundling_order){.id = v->chunk.id,
+                                   .form = v->form,
+                                   .inode = v->inode,
+                                   .length = v->length,
+                                   .trimmed_length = v->trimmed_length,
+                                   .takes_space = !policy_frees_space(v)};
 }
 
 /* ---- bundlings.c ---- */

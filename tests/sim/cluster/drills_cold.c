@@ -308,6 +308,24 @@ static void parts_of_a_former_leader_go(void)
     expect_sound();
 }
 
+/* E19: the code takes twice the space of these files, so their parts must leave the reserve. */
+static void small_files_spare_the_reserve(void)
+{
+    enum { FILES = 48 };
+    for (unsigned i = 0; i < FILES; i++)
+        (void)put_numbered("d", i, MIB / 2);
+    crowd(CLASS_DEFAULT, MIB);
+    world_sleep_us(10 * SECOND);
+    insist(GOOD, "storage set cairn:/d --cold 2+2 --after 0 --force");
+    world_sleep_us(5 * MINUTE);
+    (void)CAIRN("job cancel r-1");
+    world_sleep_us(MINUTE);
+    for (unsigned i = 0; i < site.server_count; i++) {
+        const struct disk *disk = site.servers[i]->drives[0].disk;
+        EXPECT(disk_free_bytes(disk) + MIB / 2 >= disk->bytes / 20);
+    }
+}
+
 const struct drill cold_drills[] = {
     DRILL(old_map_of_a_down_shard, 3, 2, 1),
     DRILL(cooling_while_a_read_waits, 4, 2, 1),
@@ -321,5 +339,6 @@ const struct drill cold_drills[] = {
     DRILL(rules_that_leave_a_file, 3, 2, 2),
     DRILL(more_replicas_during_a_job, 3, 2, 2),
     DRILL(parts_of_a_former_leader_go, 3, 2, 2),
+    DRILL(small_files_spare_the_reserve, 4, 1, 1),
     {NULL, NULL, {0}},
 };
