@@ -137,7 +137,9 @@ static void add_file(struct damage *found, const struct file_report *report)
     (void)map_put(&found->files, report->inode, kept);
 }
 
-static int examine_all(struct disks *d, const struct map *suspect_files, struct damage *found)
+/* Adds the intact files with a loss behind their end to `overlong`. */
+static int examine_all(struct disks *d, const struct map *suspect_files, struct damage *found,
+                       struct map *overlong)
 {
     struct map bundles = {0};
     int status = 0;
@@ -146,6 +148,8 @@ static int examine_all(struct disks *d, const struct map *suspect_files, struct 
         status = examine_file(d, e->key, &(struct examine_options){.bundles = &bundles}, &report);
         if (status == 0)
             add_file(found, &report);
+        if (status == 0 && report.has_loss_behind && report.lost_bytes == 0)
+            (void)map_put(overlong, report.inode, found);
         status = status == -ERR_NO_ENTRY ? 0 : status;
         if (status != 0)
             break;
@@ -162,6 +166,14 @@ static void add_name(void *arg, void *file, const char *path, bool is_removed)
         found->names = xrealloc(found->names, found->name_capacity * sizeof *found->names);
     }
     found->names[found->name_count++] = (struct damaged_name){xstrdup(path), file, is_removed};
+}
+
+static void add_overlong(void *arg, void *value, const char *path, bool is_removed)
+{
+    (void)value;
+    struct damage *found = arg;
+    if (!is_removed)
+        bytes_append(&found->overlong, path, strlen(path) + 1);
 }
 
 static void add_snapped(void *arg, const struct file_report *report, const char *path,
@@ -183,7 +195,7 @@ static int compare_names(const void *a, const void *b)
 int damage_find(struct disks *d, struct damage *found)
 {
     struct spool spool;
-    struct map suspect_files;
+    struct map suspect_files, overlong = {0};
     *found = (struct damage){.table_version = d->table.version};
     map_init(&found->files, random_u64());
     map_init(&suspect_files, random_u64());
@@ -192,7 +204,9 @@ int damage_find(struct disks *d, struct damage *found)
     if (status == 0)
         status = compare_shards(d, &spool, &suspect_files);
     if (status == 0)
-        status = examine_all(d, &suspect_files, found);
+        status = examine_all(d, &suspect_files, found, &overlong);
+    if (status == 0 && overlong.count > 0)
+        status = spool_paths(&spool, &overlong, add_overlong, found, &d->why);
     if (status == 0 && found->files.count > 0)
         status = spool_paths(&spool, &found->files, add_name, found, &d->why);
     /* A mirror's round skips the snapshots, because it cannot repair them. */
@@ -201,6 +215,7 @@ int damage_find(struct disks *d, struct damage *found)
     if (found->name_count > 0)
         qsort(found->names, found->name_count, sizeof *found->names, compare_names);
     map_release(&suspect_files);
+    map_release(&overlong);
     spool_release(&spool);
     return status;
 }
@@ -211,6 +226,7 @@ void damage_release(struct damage *found)
     for (size_t i = 0; i < found->name_count; i++)
         free(found->names[i].path);
     free(found->names);
+    bytes_release(&found->overlong);
 }
 
 int damage_tell(struct disks *d, const struct damage *found)

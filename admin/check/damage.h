@@ -20,6 +20,8 @@ struct damage {
     uint64_t unchecked_count;   /* files with a chunk whose servers do not answer */
     struct damaged_name *names; /* of the first two kinds, ordered by path */
     size_t name_count, name_capacity;
+    /* The paths of intact files with has_loss_behind, each ended by a zero byte. */
+    struct bytes overlong;
     struct map files; /* private */
 };
 

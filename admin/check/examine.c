@@ -89,12 +89,29 @@ static bool is_final(const struct disks *d, const struct chunk_report *c)
     return disks_is_whole(d, c->layout, c->shard);
 }
 
+/* A truncate does not shorten a frozen chunk, so a lost block can stay behind the file's end. The
+ * mover trims a packed chunk, but nothing trims a loose one. */
+static bool has_loss_behind(const struct chunk_report *c)
+{
+    if (c->packed.bundle != 0 || is_flawless(c))
+        return false;
+    for (uint32_t block = member_blocks(c->part); block < CHUNK_BLOCK_COUNT; block++) {
+        unsigned bad_count = 0;
+        for (unsigned i = 0; i < c->copy_count; i++)
+            bad_count += block_map_has(&c->copy[i].bad, block);
+        if (bad_count == c->copy_count)
+            return true;
+    }
+    return false;
+}
+
 void file_report_add(struct file_report *f, const struct chunk_report *c, bool is_settled)
 {
     uint64_t begin = c->offset;
     struct loss loss = loss_of(c);
     f->is_unchecked = f->is_unchecked || c->copy_count == 0;
     f->differs = f->differs || c->differs;
+    f->has_loss_behind = f->has_loss_behind || has_loss_behind(c);
     if (loss.bytes == 0)
         return;
     f->first_lost = f->lost_bytes == 0 ? begin + loss.first : f->first_lost;

@@ -1,6 +1,7 @@
 /* cairn damage ls: checks all files, and lists the damaged ones. cairn damage truncate: cuts off
  * their lost ends. Both record the result of their check for cairn health. */
 #include <stdio.h>
+#include <string.h>
 
 #include "admin/check/damage.h"
 #include "admin/report/health.h"
@@ -99,6 +100,16 @@ static void print_json(const struct damage *found)
                          json_of_number(found->unchecked_count), "damaged", list));
 }
 
+/* Growth copies a frozen chunk up to the file's end, and the second truncate trims any other. */
+static void print_overlong(const struct bytes *paths)
+{
+    for (size_t at = 0; at < paths->size; at += strlen((const char *)paths->data + at) + 1) {
+        (void)text_print_name(stderr, (const char *)paths->data + at);
+        (void)fprintf(stderr, " is intact, but LOST counts a block behind its end; to drop that "
+                              "block: truncate -s +4K FILE && truncate -s -4K FILE\n");
+    }
+}
+
 /* Prints the totals and advice on standard error. Returns the exit code. */
 static int summarize(const struct damage *found)
 {
@@ -112,6 +123,7 @@ static int summarize(const struct damage *found)
     (void)fprintf(stderr, "%s %s, %s damaged\n", fmt_count(found->file_count),
                   text_plural(found->file_count, "file", "files"),
                   fmt_count(found->damaged_count + found->differing_count));
+    print_overlong(&found->overlong);
     if (may_return)
         (void)fprintf(stderr, "some data may be recoverable from a server that is down or still "
                               "rebuilding; start all servers, then check again\n");

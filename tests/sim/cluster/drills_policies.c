@@ -512,6 +512,33 @@ static void a_code_waits_for_a_forced_warming(void)
     sample_check(&s);
 }
 
+static bool damage_ls_names(const char *path)
+{
+    struct outcome o = run_on(site.admin, HOUR, "cairn damage ls");
+    return o.status == EXIT_GOOD && strstr(o.text, path);
+}
+
+/* A truncate cannot shorten a frozen chunk. So a lost block stays behind the end of an intact file,
+ * and health reports it. The check must name that file, and its advice must end the report. */
+static void a_loss_behind_the_end_is_named(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    world_sleep_us(3 * MINUTE); /* so that rot does not pass for a torn write */
+    struct places replicas = replicas_of(s.inode);
+    for (unsigned i = 0; i < replicas.count; i++)
+        spoil_block(&replicas.at[i], 400);
+    insist(GOOD, "scrub");
+    AWAIT(health_says("LOST"));
+    EXPECT(set("d", "--cold 4+2 --after 0") == EXIT_PARTIAL); /* it seals the chunk */
+    cut(&s, MIB + 5);
+    EXPECT(damage_ls_names("/d/f") && health_says("LOST"));
+    cut(&s, s.size + BLOCK_SIZE);
+    cut(&s, s.size - BLOCK_SIZE);
+    AWAIT(!health_says("LOST"));
+    EXPECT(!damage_ls_names("/d/f"));
+    sample_check(&s);
+}
+
 const struct drill policy_drills[] = {
     DRILL(a_small_tail_cools, 3, 2, 2),
     DRILL(codes_change_in_place, 3, 2, 2),
@@ -535,5 +562,6 @@ const struct drill policy_drills[] = {
     DRILL(inherit_waits, 3, 2, 2),
     DRILL(restore_beside_a_move_of_a_damaged_chunk, 3, 2, 2),
     DRILL(a_code_waits_for_a_forced_warming, 3, 2, 2),
+    DRILL(a_loss_behind_the_end_is_named, 3, 2, 2),
     {NULL, NULL, {0}},
 };
