@@ -12,6 +12,7 @@
 #include "admin/report/job_text.h"
 
 #include "common/base/tolerance.h"
+#include "admin/report/tolerances.h"
 #include "admin/text/json.h"
 #include "admin/requests/voter_plan.h"
 
@@ -190,6 +191,13 @@ static void print_snapshots(FILE *out, const struct msg_status_r *s, const struc
         (void)fprintf(out, "        " SNAPSHOTS_KEEP_REPLICAS "\n");
 }
 
+static void print_indexes(FILE *out, const struct msg_status_r *s, const struct rec_job_check *c)
+{
+    if (c->check == JOB_CHECK_COPIES && tolerances_hold_indexes(s, c->layout))
+        (void)fprintf(out, "        the indexes of small cold files have these replicas, too; to "
+                           "remove them: cairn storage warm PATH\n");
+}
+
 static void print_metas(FILE *out, const struct msg_status_r *s, const struct target_set *set)
 {
     char name[TARGET_NAME_MAX];
@@ -231,6 +239,7 @@ void plan_print(FILE *out, const struct msg_status_r *s, const struct target_set
         print_class(out, s, &c);
         print_trash(out, s, &c);
         print_snapshots(out, s, &c);
+        print_indexes(out, s, &c);
     }
     print_metas(out, s, set);
 }

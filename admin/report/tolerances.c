@@ -10,9 +10,8 @@ static struct tolerance_text text_of(const struct msg_status_r *s, uint32_t pack
     return tolerance_text(tolerance_unpack(packed), s->rack_count, s->zone_count);
 }
 
-/* An erasure code brings replicas that no directory has asked for: the index of a bundle has one
- * more than the code has parity parts. */
-static bool holds_indexes(const struct msg_status_r *s, uint8_t layout)
+/* The index of a bundle has one more replica than the code has parity parts. */
+bool tolerances_hold_indexes(const struct msg_status_r *s, uint8_t layout)
 {
     struct rec_table_tolerance t;
     for (struct slice at = s->tolerances.raw; rec_table_tolerance_next(&at, &t);)
@@ -36,7 +35,7 @@ void tolerances_print(FILE *out, const struct msg_status_r *s)
             (void)fprintf(out, "the loss of %s", text_of(s, t.now).text);
         if (t.now != t.placed)
             (void)fprintf(out, " (when not degraded: %s)", text_of(s, t.placed).text);
-        if (holds_indexes(s, t.layout))
+        if (tolerances_hold_indexes(s, t.layout))
             (void)fputs("; also used for the indexes of packed cold files", out);
         (void)fputc('\n', out);
     }

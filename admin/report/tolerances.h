@@ -6,6 +6,8 @@
 
 #include "admin/report/health.h"
 
+/* True if an erasure code may use these replicas, although no directory has asked for them. */
+bool tolerances_hold_indexes(const struct msg_status_r *s, uint8_t layout);
 /* A line for each layout in use. */
 void tolerances_print(FILE *out, const struct msg_status_r *s);
 /* The caller owns the result. */

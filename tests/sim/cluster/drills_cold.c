@@ -3,6 +3,7 @@
 #include "config.h"
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "tests/sim/cluster/drill.h"
 #include "tests/sim/cluster/verdict.h"
@@ -326,6 +327,16 @@ static void small_files_spare_the_reserve(void)
     }
 }
 
+/* No file has three replicas, so the plan must say what does. */
+static void a_drain_names_the_indexes(void)
+{
+    (void)sample_put("d/f", MIB / 2);
+    insist(GOOD, "storage set cairn:/d --cold 2+2 --after 0 --wait");
+    struct outcome o =
+        run_on(site.admin, MINUTE, "cairn server drain %s --dry-run", site.servers[2]->host->name);
+    EXPECT(o.status == EXIT_REFUSED && strstr(o.text, "indexes of small cold files"));
+}
+
 const struct drill cold_drills[] = {
     DRILL(old_map_of_a_down_shard, 3, 2, 1),
     DRILL(cooling_while_a_read_waits, 4, 2, 1),
@@ -340,5 +351,6 @@ const struct drill cold_drills[] = {
     DRILL(more_replicas_during_a_job, 3, 2, 2),
     DRILL(parts_of_a_former_leader_go, 3, 2, 2),
     DRILL(small_files_spare_the_reserve, 4, 1, 1),
+    DRILL(a_drain_names_the_indexes, 3, 2, 2),
     {NULL, NULL, {0}},
 };
