@@ -15,13 +15,14 @@
  * if the one that it is reading was removed.
  *
  * Invariant: when shard_walk_on returns true, `shards` has every shard in which an unflushed
- * snapshot has a chunk. It may have more, from snapshots that were removed meanwhile. That can only
- * delay the report. */
+ * snapshot has an unsealed chunk. It may have more, from snapshots that were removed meanwhile.
+ * That can only delay the report. */
 #include "metaserver/fs/snapshots/shard_walk.h"
 
 #include "common/base/check.h"
 #include "metaserver/fs/state.h"
 #include "metaserver/fs/chunks/unflushed.h"
+#include "metaserver/fs/places/cold.h"
 
 #include "common/base/banned.h"
 
@@ -65,7 +66,7 @@ static int next_entry(struct shard_walk *w, struct fs_view *v, struct position a
 }
 
 /* The slot of chunk 0 is in the inode. A shared chunk lies in the shard of the file that made
- * it. */
+ * it. A sealed chunk is flushed already, and may have left that shard. */
 static int next_chunk(struct shard_walk *w, const struct fs *fs, struct fs_view *v,
                       const struct inode *i, uint32_t index)
 {
@@ -73,9 +74,9 @@ static int next_chunk(struct shard_walk *w, const struct fs *fs, struct fs_view 
     int status = index > 0 ? slot_seek(v, i->number, index, &slot) : 0;
     if (status != 0 || chunk_part(i, slot.index) == 0)
         return status;
-    uint32_t shard =
-        ring_shard_of_chunk(slot_chunk(i->number, &slot).inode, slot.index, fs->state.shard_count);
-    if (slot.generation != 0)
+    struct chunk_id id = slot_chunk(i->number, &slot);
+    uint32_t shard = ring_shard_of_chunk(id.inode, slot.index, fs->state.shard_count);
+    if (slot.generation != 0 && !chunk_is_sealed(v, &id))
         (void)map_put(&w->shards, (uint64_t)i->layout << 32 | shard, w);
     if (i->size > (slot.index + UINT64_C(1)) * CHUNK_SIZE)
         push(w, i->number, slot.index + 1);

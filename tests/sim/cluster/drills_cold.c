@@ -337,6 +337,17 @@ static void a_drain_names_the_indexes(void)
     EXPECT(o.status == EXIT_REFUSED && strstr(o.text, "indexes of small cold files"));
 }
 
+/* F23: the server that had the file's only replica is down. The parts need no flush. */
+static void a_snapshot_passes_a_former_shard(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    struct machine *server = replicas_of(s.inode).at[0].drive->machine;
+    cool_all();
+    server_leaves(server);
+    world_sleep_us(MINUTE);
+    EXPECT(CAIRN("snapshot create cairn:/d s") == EXIT_GOOD);
+}
+
 const struct drill cold_drills[] = {
     DRILL(old_map_of_a_down_shard, 3, 2, 1),
     DRILL(cooling_while_a_read_waits, 4, 2, 1),
@@ -351,6 +362,7 @@ const struct drill cold_drills[] = {
     DRILL(more_replicas_during_a_job, 3, 2, 2),
     DRILL(parts_of_a_former_leader_go, 3, 2, 2),
     DRILL(small_files_spare_the_reserve, 4, 1, 1),
+    DRILL(a_snapshot_passes_a_former_shard, 3, 2, 1),
     DRILL(a_drain_names_the_indexes, 3, 2, 2),
     {NULL, NULL, {0}},
 };
