@@ -90,10 +90,10 @@ static bool is_final(const struct disks *d, const struct chunk_report *c)
 }
 
 /* A truncate does not shorten a frozen chunk, so a lost block can stay behind the file's end. The
- * mover trims a packed chunk, but nothing trims a loose one. */
+ * mover trims only a packed chunk, and only if no clone shares it. */
 static bool has_loss_behind(const struct chunk_report *c)
 {
-    if (c->packed.bundle != 0 || is_flawless(c))
+    if (is_flawless(c))
         return false;
     for (uint32_t block = member_blocks(c->part); block < CHUNK_BLOCK_COUNT; block++) {
         unsigned bad_count = 0;

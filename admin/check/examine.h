@@ -40,7 +40,7 @@ struct file_report {
     bool may_return;        /* an absent server or a running repair may bring the bytes back */
     bool is_unchecked;      /* some chunk could not be checked */
     bool differs;           /* the copies of some chunk contradict each other */
-    bool has_loss_behind;   /* a loose chunk has a lost block behind the file's end */
+    bool has_loss_behind;   /* a chunk has a lost block behind the file's end */
     uint64_t run_begin, run_end; /* private: the lost end of the last chunk with a loss */
 };
 

@@ -300,6 +300,36 @@ static void a_lost_block_names_its_file(void)
     expect_sound();
 }
 
+/* The mover cannot trim a chunk that clones share, so its lost block stays behind their ends. */
+static void a_loss_behind_clones_is_named(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    struct sample clone = sample_clone(&s, "d/clone"), *both[] = {&s, &clone};
+    clone.data = memcpy(xmalloc(clone.size), clone.data, clone.size);
+    cool_all();
+    insist(GOOD, "storage warm cairn:/d --wait");
+    world_sleep_us(3 * MINUTE); /* so that rot does not pass for a torn write */
+    struct places places = replicas_of(s.inode);
+    for (unsigned i = 0; i < places.count; i++)
+        spoil_block(&places.at[i], 400);
+    (void)CAIRN("scrub --wait");
+    AWAIT(health_says("LOST"));
+    for (unsigned i = 0; i < 2; i++)
+        resize(both[i], MIB);
+    insist(GOOD, "damage ls");
+    make_leader_scan();
+    world_sleep_us(3 * MINUTE);
+    EXPECT(health_says("LOST"));
+    struct outcome o = run_on(site.admin, HOUR, "cairn damage ls");
+    EXPECT(o.status == EXIT_GOOD && strstr(o.text, "/d/f") && strstr(o.text, "/d/clone"));
+    for (unsigned i = 0; i < 2; i++) { /* as it advises */
+        resize(both[i], MIB + BLOCK_SIZE);
+        resize(both[i], MIB);
+        sample_check(both[i]);
+    }
+    AWAIT(!health_says("LOST"));
+}
+
 /* Each of two bundles has a removed file, and one has a lost block. */
 static void a_loss_compacts_only_its_bundle(void)
 {
@@ -439,6 +469,7 @@ const struct drill bundle_drills[] = {
     DRILL(a_truncate_frees_a_member, 3, 1, 2),
     DRILL(a_truncate_frees_a_cold_member, 6, 1, 2),
     DRILL(a_lost_block_names_its_file, 3, 1, 2),
+    DRILL(a_loss_behind_clones_is_named, 3, 2, 3),
     DRILL(a_loss_compacts_only_its_bundle, 3, 1, 2),
     DRILL(removal_frees_a_full_cluster, 2, 1, 2),
     DRILL(restore_finds_packed_files, 3, 1, 2),
