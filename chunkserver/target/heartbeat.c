@@ -405,12 +405,14 @@ static void take_reply(struct disk_target *dt, const struct beat *b,
     take_orders(dt, m);
 }
 
-/* The metadata was restored to an older state (D4). The table and the core's state belong to a
- * history that is gone. The target stops, and the daemon reopens it. */
+/* The metadata was restored to an older state (D4), or this machine was reverted with its memory
+ * (H8). The table and the core's state belong to a history that is gone. The target stops, and the
+ * daemon reopens it. */
 static void restart_after_rollback(struct disk_target *dt)
 {
     log_warn("metaserver.other_history",
-             "name=%s: the metadata was rolled back to an older state; restarting this disk",
+             "name=%s: the metadata or this server was rolled back to an older state; restarting "
+             "this disk",
              dt->config.name);
     disk_target_end(dt, DISK_TARGET_STOPPED);
 }

@@ -15,6 +15,7 @@
  * disk counts without a lease. */
 #include <stdio.h>
 
+#include "common/base/log.h"
 #include "common/base/wall.h"
 #include "metaserver/background/expiry.h"
 #include "metaserver/background/file_check.h"
@@ -158,6 +159,27 @@ static uint64_t permits_from(const struct metaserver *m)
     return epoch > m->leader_ready_index ? epoch : m->leader_ready_index;
 }
 
+/* A process counts its written bytes upwards. A lower count than before comes from a late
+ * heartbeat, or from a machine that was reverted with its memory, and lacks writes (H8). */
+static bool is_behind(const struct target_report *h, const struct msg_heartbeat *ask)
+{
+    return h->has_figures && h->incarnation == ask->incarnation &&
+           ask->figures.write_bytes < h->figures.write_bytes;
+}
+
+/* True if the process was reverted. A heartbeat that is behind gets no lease, so its sender
+ * registers again. No late heartbeat follows that registration, so the next one decides. */
+static bool is_proven_reverted(struct target_report *h, const struct msg_heartbeat *ask)
+{
+    if (!is_behind(h, ask))
+        h->behind_ms = 0;
+    else if (h->behind_ms == 0)
+        h->behind_ms = loop_now_ms();
+    else
+        return h->up_since_ms >= h->behind_ms;
+    return false;
+}
+
 void chunkservers_on_heartbeat(struct metaserver *m, struct rpc_request *take_request)
 {
     struct msg_heartbeat ask;
@@ -201,11 +223,18 @@ void chunkservers_on_heartbeat(struct metaserver *m, struct rpc_request *take_re
     if (target && target->incarnation == ask.incarnation &&
         (ask.address.size == 0 || slice_equal(ask.address, slice_str(target->address)))) {
         struct target_report *h = targets_report_to_fill(m, ask.target);
+        if (is_proven_reverted(h, &ask)) { /* the error restarts it, so it is resynced */
+            log_warn("target.went_back",
+                     "target=%u name=%s: the server was reverted with its memory", target->id,
+                     target->name);
+            rpc_reply_error(take_request, -ERR_OTHER_HISTORY, NULL, NULL);
+            return;
+        }
         clocks_hear_target(m, target, ask.wall_ns);
         /* A lower flushed_index means that the machine was rolled back with its process. It gets no
          * lease, so it must register again, and is then treated as a returning target (H8). */
         if (target->state == TARGET_UP && !ask.failed && !planning_takes_offline(m, ask.target) &&
-            ask.flushed_index >= target->flushed_index) {
+            ask.flushed_index >= target->flushed_index && !is_behind(h, &ask)) {
             r.lease_ms = (uint32_t)m->options.lease;
             h->program = take_request->remote->program;
             take_figures(m, h, &ask);

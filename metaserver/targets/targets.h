@@ -58,6 +58,7 @@ struct target_report {
     uint64_t rival_incarnation, rival_since_ms, rival_ms;
     char copy_address[TARGET_TEXT_MAX]; /* of one that was found to have a copy, and its last try */
     uint64_t copy_ms;
+    uint64_t behind_ms; /* since when its heartbeats count too few written bytes; 0 = they do not */
     /* For returns.h. */
     uint64_t flushed_index; /* of its label */
     uint64_t

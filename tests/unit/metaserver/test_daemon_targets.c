@@ -9,7 +9,7 @@ struct test_target {
     struct uuid uuid;
     uint32_t id;
     uint64_t gib, used; /* of a large disk; 0 = a small one */
-    uint64_t incarnation, batch_done, clean_index;
+    uint64_t incarnation, batch_done, clean_index, write_bytes;
     const char *device; /* NULL = it tells no place */
 };
 static struct test_target a, b;
@@ -47,6 +47,7 @@ static int beat(struct test_target *t, uint64_t incarnation, bool is_deleting,
            .figures = {.bytes_total = t->gib ? t->gib << 30 : 1000,
                        .bytes_used = t->gib ? t->used << 30 : 100,
                        .chunk_bytes = 20,
+                       .write_bytes = t->write_bytes,
                        .stray_bytes = 10},
            .clean_index = t->clean_index, .index_seen = t->clean_index,
            .deleted_batch = t->batch_done, .directory = slice_str(t->device ? "/mnt/d1/cairn" : ""),
@@ -463,6 +464,25 @@ static void one_server_serves_a_target(void)
     a = twin;
 }
 
+/* H8: a process that has written less than before must restart. A late heartbeat proves nothing. */
+static void reverted_process_restarts(void)
+{
+    for (unsigned is_reverted = 0; is_reverted < 2; is_reverted++) {
+        a.write_bytes = 2000;
+        beat_for(300, true, true);
+        a.write_bytes = 1000;
+        CU_ASSERT_EQUAL(beat(&a, a.incarnation, false, NULL), 0);
+        CU_ASSERT_EQUAL(beat(&a, a.incarnation, false, NULL), 0);
+        CU_ASSERT_EQUAL(enroll_at(&a, "a", "127.0.0.1:2", a.incarnation), 0);
+        a.write_bytes = is_reverted ? 1000 : 2000;
+        CU_ASSERT_EQUAL(beat(&a, a.incarnation, false, NULL),
+                        is_reverted ? -ERR_OTHER_HISTORY : LEASE_MS);
+    }
+    a.write_bytes = 0;
+    CU_ASSERT_EQUAL(enroll_at(&a, "a", "127.0.0.1:2", a.incarnation + 1), 0);
+    CU_ASSERT_EQUAL(beat(&a, a.incarnation, false, NULL), LEASE_MS);
+}
+
 static bool is_shown_with_place(const struct test_target *one)
 {
     struct rec_target_status t;
@@ -587,6 +607,7 @@ CU_TestInfo daemon_target_tests[] = {
     {"goodbye", goodbye},
     {"new_leader_holds_registrations", new_leader_holds_registrations},
     {"one_server_serves_a_target", one_server_serves_a_target},
+    {"reverted_process_restarts", reverted_process_restarts},
     {"roles", roles},
     {"new_leader_puts_off_statfs", new_leader_puts_off_statfs},
     {"place_outlives_leader", place_outlives_leader},
