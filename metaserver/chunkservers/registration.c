@@ -195,6 +195,9 @@ static void on_registered(struct metaserver *m, struct rpc_request *request, str
     h->flushed_index = h->clean_index = 0;
     h->silent_ms = 0;
     h->starting_ms = h->start_reached = 0;
+    /* A process whose address has changed was refused as a rival at first. If that stayed on
+     * record, its own heartbeats would prove it a copy at the next change (H10). */
+    h->rival_incarnation = 0;
     /* The target should have all that was written before the entry kept_index. If this start has
      * lost the page cache (memory_since), that is only what it had flushed. Otherwise it is all
      * that is committed so far. It may still lack a write that was never acknowledged, but its

@@ -464,6 +464,22 @@ static void one_server_serves_a_target(void)
     a = twin;
 }
 
+/* H10: a process whose address changes and changes back is not its own rival. */
+static void changed_address_makes_no_copy(void)
+{
+    static const char *const addresses[] = {"127.0.0.1:1", "127.0.0.1:2"};
+    beat_for(5500, true, true); /* the leader forgets the rival of the last test */
+    for (unsigned i = 0; i < 2; i++) {
+        int status;
+        beat_for(300, true, true);
+        while ((status = enroll_at(&a, "a", addresses[i], a.incarnation)) == -ERR_BUSY) {
+            (void)beat(&b, b.incarnation, true, NULL);
+            pause_ms(100);
+        }
+        CU_ASSERT_EQUAL(status, 0);
+    }
+}
+
 /* H8: a process that has written less than before must restart. A late heartbeat proves nothing. */
 static void reverted_process_restarts(void)
 {
@@ -607,6 +623,7 @@ CU_TestInfo daemon_target_tests[] = {
     {"goodbye", goodbye},
     {"new_leader_holds_registrations", new_leader_holds_registrations},
     {"one_server_serves_a_target", one_server_serves_a_target},
+    {"changed_address_makes_no_copy", changed_address_makes_no_copy},
     {"reverted_process_restarts", reverted_process_restarts},
     {"roles", roles},
     {"new_leader_puts_off_statfs", new_leader_puts_off_statfs},
