@@ -4,7 +4,11 @@
  * reported, and the bytes that it has written.
  *
  * The client judges, because only it knows what it has sent since it asked. So a late or
- * repeated message cannot end a sound session. */
+ * repeated message cannot end a sound session.
+ *
+ * A clone that has missed nothing passes the check, and its original still runs. So a check closes
+ * the session's previous connection. Then only one of the two can send changes, and the other one
+ * must check again, and finds them. */
 #include "metaserver/sessions/sessions.h"
 #include "metaserver/sessions/state.h"
 
@@ -24,6 +28,16 @@ void sessions_note_change(struct metaserver *m, const struct rpc_request *reques
     s->top_crc = msg_change_crc(request->body);
 }
 
+/* A sound client has already left that connection. */
+static void close_previous_connection(struct metaserver *m, struct session_state *s,
+                                      uint64_t connection)
+{
+    uint64_t previous = s->checked_connection != 0 ? s->checked_connection : s->connection;
+    if (previous != 0 && previous != connection)
+        rpc_server_disconnect(m->server, previous);
+    s->checked_connection = connection;
+}
+
 /* Replies with the newer of the last applied change and the last received one. Runs only when
  * this node is sure to lead, because a deposed leader may not know the newest changes. */
 static void on_progress_sure(struct metaserver *m, struct rpc_request *take_request)
@@ -31,13 +45,14 @@ static void on_progress_sure(struct metaserver *m, struct rpc_request *take_requ
     struct msg_session_progress ask;
     struct msg_session_progress_r r;
     int status = decode_session_progress(take_request->body, &ask);
-    const struct session_state *s = status == 0 ? session_find(m, ask.session) : NULL;
+    struct session_state *s = status == 0 ? session_find(m, ask.session) : NULL;
     if (status == 0 && (!s || fs_session_progress(meta_view(m), s->id, &r) != 0))
         status = -ERR_NO_SESSION;
     if (status != 0) {
         rpc_reply_error(take_request, status, NULL, NULL);
         return;
     }
+    close_previous_connection(m, s, take_request->remote->connection);
     if (s->top_sequence >= r.sequence) {
         r.sequence = s->top_sequence;
         r.crc = s->top_crc;

@@ -50,7 +50,8 @@ struct session_state {
     uint32_t files_allowed;       /* below this count, skip the check of the client's limit */
     uint64_t top_sequence; /* session_progress.c: of its changes that this leader has received */
     uint32_t top_crc;
-    uint64_t index_seen; /* the highest in its keep-alives */
+    uint64_t index_seen;         /* the highest in its keep-alives */
+    uint64_t checked_connection; /* of its last session_progress; 0 = none came to this leader */
     struct private_block privates;
     struct session_figures figures;
 };

@@ -37,6 +37,7 @@
     X(keep)      /* handle; gives other: its number in the ledger */                            \
     X(inherit)   /* other: such a number; gives the successor's handle */                       \
     X(hand_over) /* returns when the process executes its successor */                          \
+    X(session)   /* data; gives other: its number, data: its owner; or takes these */           \
     X(lock)      /* handle, offset, size (0 = all), flags: a lock_type, tag: the owner */       \
     X(find_lock) /* the same; gives other: the type of a lock in the way */
 

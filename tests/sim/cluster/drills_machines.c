@@ -8,6 +8,7 @@
 #include "tests/sim/cluster/batch.h"
 #include "tests/sim/cluster/watch.h"
 #include "tests/world/files.h"
+#include "tests/world/tcp.h"
 
 /* ---- reverts (L76) ---- */
 
@@ -77,6 +78,32 @@ static void a_reverted_mount_has_no_delegation(void)
         (void)sample_sync(handle);
     world_sleep_us(10 * SECOND);
     EXPECT(sample_try(site.clients[1], &log) == 0);
+}
+
+/* The cluster is quiet, so the clone has missed nothing when it connects. Each mount may then get
+ * an error, but never the reply to the other's change. */
+static void a_clone_of_an_idle_mount_shares_no_reply(void)
+{
+    static const char *const names[] = {"original", "clone"};
+    uint8_t owner[UUID_SIZE];
+    struct call *session = CALL(session, .data = owner);
+    int statuses[2];
+    remount();
+    world_sleep_us(20 * SECOND);
+    must_call(session);
+    for (unsigned i = 0; i < 2; i++)
+        (void)mount_on_eviction(site.clients[i]);
+    EXPECT(mount_call(site.clients[1], CALL(session, .other = session->other, .data = owner)) == 0);
+    tcp_reset_all(site.clients[1]->host);
+    world_sleep_us(3 * SECOND);
+    for (unsigned i = 0; i < 2; i++)
+        statuses[i] =
+            mount_call(site.clients[i], CALL(symlink, .inode = ROOT_INODE, .name = names[i],
+                                             .size = 1, .data = (uint8_t[]){'x'}));
+    world_sleep_us(10 * SECOND);
+    for (unsigned i = 0; i < 2; i++)
+        EXPECT(statuses[i] != 0 || CAIRN("ls cairn:/%s", names[i]) == EXIT_GOOD);
+    (void)sample_create("d/later", 3000);
 }
 
 /* ---- clones (H10) ---- */
@@ -294,6 +321,7 @@ static void a_failed_allocation_fails_no_disk(void)
 const struct drill machine_drills[] = {
     DRILL(a_reverted_mount_reuses_no_inode, 2, 1, 2),
     DRILL(a_reverted_mount_has_no_delegation, 2, 1, 2),
+    DRILL(a_clone_of_an_idle_mount_shares_no_reply, 2, 1, 2),
     DRILL(a_clone_stays_out, 3, 1, 2),
     DRILL(an_old_clone_boots_first, 3, 1, 2),
     DRILL(servers_stop_in_turn, 3, 1, 2, .metaservers = 3),

@@ -253,6 +253,18 @@ static struct client_caller caller_of(const struct call *call)
         .uid = uid, .gid = call->tag, .flags = uid ? CALLER_CHECKED : 0, .removal.id = call->tag};
 }
 
+/* A mount that has changed nothing yet becomes a clone of another by taking its session. */
+static void swap_session(struct call *call)
+{
+    if (call->other != 0) {
+        client->session.id = call->other;
+        memcpy(&client->identity.client, call->data, sizeof(struct uuid));
+    }
+    call->other = client->session.id;
+    memcpy(call->data, &client->identity.client, sizeof(struct uuid));
+    on_done(call, 0);
+}
+
 static void start_call(struct call *call)
 {
     struct client *c = client;
@@ -302,6 +314,8 @@ static void start_call(struct call *call)
         return on_done(call, call->handle.of_client ? 0 : -ERR_NO_ENTRY);
     case CALL_hand_over:
         return hand_over(call);
+    case CALL_session:
+        return swap_session(call);
     default:
         return start_on_file(call, &who);
     }
