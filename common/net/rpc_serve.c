@@ -14,9 +14,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "common/base/check.h"
+#include "common/base/wall.h"
 #include "common/base/xalloc.h"
 #include "common/net/key.h"
 #include "common/net/relay.h"
@@ -77,6 +77,22 @@ static const char *refuse_hello(const struct rpc_identity *mine, const struct ms
     return "the caller belongs to another cluster";
 }
 
+/* Returns why a join line with this end is not valid now, or NULL (S14). A server that has not
+ * heard the other clocks may be years behind. All old lines then seem to end far in the future, so
+ * such an end is refused, too. */
+static const char *refuse_line(uint64_t end_s)
+{
+    enum { AHEAD_MAX_S = 2 * 24 * 3600 }; /* a line lasts one day */
+    uint64_t now_s = (uint64_t)(wall_cluster_ns() / 1000000000);
+    if (end_s <= now_s)
+        return "the join line has expired by the cluster's clock; for a new one, run on a server: "
+               "sudo cairn token";
+    if (end_s - now_s > AHEAD_MAX_S)
+        return "the join line was made in the future by the cluster's clock; correct the clocks of "
+               "the servers, and make a new one";
+    return NULL;
+}
+
 /* Returns why the caller's key does not allow this role, or NULL. `client` is the id in the key
  * of a client or a join line; it is zero for the cluster key, which allows all roles. A client's
  * rights are checked later: by its row on the metaservers, by its session on chunkservers. */
@@ -92,9 +108,7 @@ static const char *refuse_role(const struct uuid *client, unsigned role)
                    : "this is a client key, not the cluster key";
     if (role != ROLE_ADMIN)
         return "a join line is valid only for cairn join";
-    return (uint64_t)time(NULL) < end_s ? NULL
-                                        : "the join line has expired by this server's clock; for a "
-                                          "new one, run on a server: sudo cairn token";
+    return refuse_line(end_s);
 }
 
 /* Counts a client's connection; false if there are too many. All clients together must leave a

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/wall.h"
 #include "common/net/sock.h"
 #include "common/net/tls.h"
 #include "tests/unit/common/net/fixture.h"
@@ -137,23 +138,38 @@ static void one_client_cannot_take_all_memory(void)
         tls_destroy(who[i].tls);
 }
 
-/* S14: it opens the metaservers to a tool, and nothing after its end. */
+/* Asks with a join line that ends so many seconds after this host's own time. */
+static int ask_with_line(int64_t left_s, uint8_t role, char ret_why[200])
+{
+    struct uuid id = key_joiner(NULL, (uint64_t)(wall_now_ns() / 1000000000 + left_s));
+    struct key key = key_of_client(tls_key(f.tls), &id);
+    struct tls *tls = tls_create(&key);
+    int status = ask_with(tls, role, ret_why);
+    tls_destroy(tls);
+    return status;
+}
+
+/* S14: it opens the metaservers to a tool, and nothing after its end, even if the server's own
+ * clock is behind. */
 static void join_lines_end(void)
 {
-    static const uint64_t never = UINT32_MAX, long_ago = 1;
+    enum { DAY_S = 24 * 3600 };
     char why[200];
     fixture_serve(NULL);
-    for (unsigned i = 0; i < 2; i++) {
-        struct uuid id = key_joiner(NULL, i == 0 ? never : long_ago);
-        struct key key = key_of_client(tls_key(f.tls), &id);
-        struct tls *tls = tls_create(&key);
-        for (uint8_t role = ROLE_CLIENT; role <= ROLE_CHUNK; role++)
-            CU_ASSERT_EQUAL(ask_with(tls, role, why) == 0, i == 0 && role == ROLE_ADMIN);
-        CU_ASSERT_EQUAL(ask_with(tls, ROLE_ADMIN, why), i == 0 ? 0 : -ERR_WRONG_CLUSTER);
-        CU_ASSERT_EQUAL(strstr(why, "has expired") != NULL, i == 1);
-        tls_destroy(tls);
+    for (uint8_t role = ROLE_CLIENT; role <= ROLE_CHUNK; role++) {
+        CU_ASSERT_EQUAL(ask_with_line(DAY_S, role, why) == 0, role == ROLE_ADMIN);
+        CU_ASSERT_NOT_EQUAL(ask_with_line(-1, role, why), 0);
     }
-    CU_ASSERT_EQUAL(f.served, 2);
+    CU_ASSERT_EQUAL(ask_with_line(-1, ROLE_ADMIN, why), -ERR_WRONG_CLUSTER);
+    CU_ASSERT_PTR_NOT_NULL(strstr(why, "has expired"));
+    CU_ASSERT_EQUAL(ask_with_line(3 * DAY_S, ROLE_ADMIN, why), -ERR_WRONG_CLUSTER);
+    CU_ASSERT_PTR_NOT_NULL(strstr(why, "in the future"));
+
+    wall_follow(wall_now_ns() + INT64_C(2000000000) * DAY_S);
+    CU_ASSERT_EQUAL(ask_with_line(DAY_S, ROLE_ADMIN, why), -ERR_WRONG_CLUSTER);
+    CU_ASSERT_PTR_NOT_NULL(strstr(why, "has expired"));
+    wall_follow(wall_now_ns());
+    CU_ASSERT_EQUAL(f.served, 1);
 }
 
 /* ---- another key, while everything runs ---- */
