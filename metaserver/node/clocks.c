@@ -78,6 +78,29 @@ static uint64_t machine_of(const char *name)
            checksum_crc32(0, host, is_address ? strlen(host) : strcspn(host, "."));
 }
 
+/* The length of "HOST:" in HOST:PORT. */
+static size_t host_size(struct slice address)
+{
+    size_t size = address.size;
+    while (size > 0 && address.data[size - 1] != ':')
+        size--;
+    return size;
+}
+
+/* True if the target is on the machine of a metaserver. This compares addresses, because a
+ * metaserver that is down has not told its name, and a chunkserver may have another name than its
+ * host. */
+static bool is_beside_member(const struct raft_config *config, const struct target *t)
+{
+    struct slice host = slice_of(t->address, host_size(slice_str(t->address)));
+    for (const struct raft_server *s = config->servers; s < config->servers + config->count; s++) {
+        size_t size = host_size(slice_of(s->address, s->address_size));
+        if (slice_equal(host, slice_of(s->address, size)))
+            return true;
+    }
+    return false;
+}
+
 static void hear(struct map *all, uint64_t key, uint64_t machine, int64_t wall_ns)
 {
     if (wall_ns <= 0 || wall_ns > TIME_MAX_NS)
@@ -99,7 +122,8 @@ void clocks_hear_metaserver(struct metaserver *m, uint32_t node, const char *mac
 
 void clocks_hear_target(struct metaserver *m, const struct target *t, int64_t wall_ns)
 {
-    hear(&m->clocks->hosts, machine_of(t->host), machine_of(t->host), wall_ns);
+    if (!is_beside_member(raft_driver_config(m->driver), t)) /* else the metaserver has the vote */
+        hear(&m->clocks->hosts, machine_of(t->host), machine_of(t->host), wall_ns);
 }
 
 /* Removes one clock that has not been heard for KEPT_NS. One in each tick is enough, because
@@ -157,28 +181,6 @@ static int64_t break_tie(struct metaserver *m, int64_t early_ns, int64_t late_ns
     return distance_ns(early_ns, known_ns) <= distance_ns(late_ns, known_ns) ? early_ns : late_ns;
 }
 
-/* The length of "HOST:" in HOST:PORT. */
-static size_t host_size(struct slice address)
-{
-    size_t size = address.size;
-    while (size > 0 && address.data[size - 1] != ':')
-        size--;
-    return size;
-}
-
-/* True if the target is on the machine of a metaserver. This compares addresses, because a
- * metaserver that is down has not told its name. */
-static bool is_beside_member(const struct raft_config *config, const struct target *t)
-{
-    struct slice host = slice_of(t->address, host_size(slice_str(t->address)));
-    for (const struct raft_server *s = config->servers; s < config->servers + config->count; s++) {
-        size_t size = host_size(slice_of(s->address, s->address_size));
-        if (slice_equal(host, slice_of(s->address, size)))
-            return true;
-    }
-    return false;
-}
-
 /* The number of machines in the cluster: the metaservers, and the other hosts of targets. A
  * silent machine counts twice if its daemons have different addresses. That only makes agreement
  * harder. */
@@ -190,9 +192,8 @@ static size_t count_machines(const struct metaserver *m)
     map_init(&hosts, 0);
     for (const struct target *t = table->targets; t < table->targets + table->target_count; t++) {
         uint64_t machine = machine_of(t->host);
-        bool votes = map_get(&m->clocks->hosts, machine) != NULL;
         if (t->state != TARGET_OUT && !has_metaserver(m->clocks, machine) &&
-            (votes || !is_beside_member(config, t)))
+            !is_beside_member(config, t))
             (void)map_put(&hosts, machine, &hosts);
     }
     size_t count = hosts.count + config->count;

@@ -185,6 +185,23 @@ static void the_trash_expires_without_one_server(void)
     EXPECT(!is_in_trash("early"));
 }
 
+/* Its chunkserver still has the old name. Two clocks are a tie, so nothing may expire. */
+static void a_renamed_server_has_one_vote(void)
+{
+    struct machine *server = site.servers[0];
+    char first_letter = server->host->name[0];
+    (void)sample_create("d/early", 100);
+    remove_file("early");
+    world_sleep_us(5 * SECOND);
+    machine_cut_power(server);
+    server->host->name[0] = 'x';
+    times_set(server->host, 3 * (int64_t)DAY);
+    machine_return_power(server);
+    world_sleep_us(MINUTE);
+    server->host->name[0] = first_letter;
+    EXPECT(is_in_trash("early"));
+}
+
 const struct drill time_drills[] = {
     DRILL(the_leader_has_a_wrong_clock, 3, 1, 2, .metaservers = 3),
     DRILL(a_boot_with_a_wrong_clock, 3, 1, 2),
@@ -193,5 +210,6 @@ const struct drill time_drills[] = {
     DRILL(a_disk_goes_back_to_before_a_wrong_clock, 3, 1, 2, .metaservers = 3),
     DRILL(the_trash_outlives_a_clock_that_was_behind, 3, 1, 2),
     DRILL(the_trash_expires_without_one_server, 3, 1, 2, .metaservers = 3),
+    DRILL(a_renamed_server_has_one_vote, 2, 1, 2),
     {NULL, NULL, {0}},
 };
