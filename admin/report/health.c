@@ -19,6 +19,7 @@
 #include <string.h>
 
 #include "common/base/escape.h"
+#include "common/base/wall.h"
 #include "admin/text/text.h"
 #include "admin/report/clocks.h"
 #include "admin/report/job_text.h"
@@ -582,7 +583,7 @@ void health_judge_with_jobs(const struct msg_status_r *s, const struct msg_job_l
         add(r, HEALTH_WARN,
             "NOT_FORMED  no file can be written until enough chunkservers have joined; start the "
             "chunkservers, or add one with: sudo cairn token");
-    if (s->trash_early_ns != 0 && s->time_ns - s->trash_early_ns < INT64_C(3600) * 1000000000)
+    if (s->trash_early_ns != 0 && wall_age_ms(s->trash_early_ns, s->time_ns) < 3600000)
         add(r, HEALTH_WARN,
             "TRASH_SHORT  free space is low, so files were purged from the trash early; delete "
             "files, add a disk, or shorten the retention with: cairn config set trash_keep");

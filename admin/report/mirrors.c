@@ -16,6 +16,7 @@
 
 #include "common/base/checksum.h"
 #include "common/base/escape.h"
+#include "common/base/wall.h"
 
 #include "common/base/banned.h"
 
@@ -45,9 +46,7 @@ const char *site_role_name(enum site_role role)
 
 uint64_t mirrors_age_ms(const struct msg_status_r *s, int64_t time_ns)
 {
-    return time_ns == 0           ? UINT64_MAX
-           : time_ns < s->time_ns ? ((uint64_t)s->time_ns - (uint64_t)time_ns) / 1000000
-                                  : 0;
+    return time_ns == 0 ? UINT64_MAX : wall_age_ms(time_ns, s->time_ns);
 }
 
 /* Hashes three signs of damage: lost chunks, a check of all files that is due because copies

@@ -9,6 +9,7 @@
 #include <time.h>
 
 #include "common/base/escape.h"
+#include "common/base/wall.h"
 #include "common/wire/mirror.h"
 #include "admin/text/text.h"
 #include "admin/text/date.h"
@@ -209,8 +210,7 @@ uint64_t snapshots_newest_ms(const struct msg_snapshot_list_r *list, uint64_t on
     struct rec_snapshot_info s;
     uint64_t least_ms = UINT64_MAX;
     for (struct slice at = list->snapshots.raw; rec_snapshot_info_next(&at, &s);) {
-        uint64_t age_ms =
-            s.time_ns < now_ns ? ((uint64_t)now_ns - (uint64_t)s.time_ns) / 1000000 : 0;
+        uint64_t age_ms = wall_age_ms(s.time_ns, now_ns);
         if ((only == 0 || s.dir == only) && age_ms < least_ms)
             least_ms = age_ms;
     }

@@ -48,3 +48,11 @@ int64_t wall_skew_ms(int64_t other_ns)
 {
     return other_ns ? other_ns / 1000000 - wall_cluster_ns() / 1000000 : 0;
 }
+
+uint64_t wall_age_ms(int64_t then_ns, int64_t now_ns)
+{
+    if (then_ns <= now_ns)
+        return ((uint64_t)now_ns - (uint64_t)then_ns) / 1000000;
+    uint64_t ahead_ns = (uint64_t)then_ns - (uint64_t)now_ns;
+    return ahead_ns > WALL_STEP_NS ? ahead_ns / 1000000 : 0;
+}

@@ -27,5 +27,8 @@ int64_t wall_cluster_ns(void);
  * value; 0 means that the peer sent no time, and gives 0. The result is too low by the time that
  * the message has travelled. */
 int64_t wall_skew_ms(int64_t other_ns);
+/* The age of something that is dated `then_ns`. A date that is over WALL_STEP_NS ahead comes from a
+ * wrong clock, and must not pass for recent, so its distance counts as its age. */
+uint64_t wall_age_ms(int64_t then_ns, int64_t now_ns);
 
 #endif

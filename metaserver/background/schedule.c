@@ -23,6 +23,7 @@
 #include <time.h>
 
 #include "common/base/log.h"
+#include "common/base/wall.h"
 #include "common/base/xalloc.h"
 #include "metaserver/background/time_jumps.h"
 #include "metaserver/cluster/summary.h"
@@ -41,6 +42,7 @@ enum {
     BUSY_TRIES = 30,         /* before -ERR_BUSY counts as a failure */
     FORCE_AFTER_MS = 240000, /* then the clients in the way lose their sessions (F24), */
     FORCE_EVERY_MS = 30000,  /* but not more often */
+    DAY_MS = 86400000,
 };
 
 struct schedules {
@@ -145,7 +147,7 @@ static bool has_stuck_snapshot(struct metaserver *m)
 {
     struct fs_snapshot s;
     return fs_oldest_unflushed_snapshot(m->fs, meta_view(m), &s) == 0 &&
-           meta_time_ns(m) - s.time_ns > (int64_t)AGAIN_MS * 1000000;
+           wall_age_ms(s.time_ns, meta_time_ns(m)) > AGAIN_MS;
 }
 
 /* ---- exports that no schedule covers ---- */
@@ -206,7 +208,7 @@ static void add_kept(struct kept *k, const struct fs_snapshot *s)
  * or today's is. */
 static void list_kept(struct metaserver *m, unsigned lane, uint64_t token, struct kept *k)
 {
-    const int64_t day_ns = INT64_C(86400) * 1000000000, now_ns = meta_time_ns(m);
+    const int64_t day_ns = DAY_MS * INT64_C(1000000), now_ns = meta_time_ns(m);
     struct fs_snapshot s = {.number = UINT64_MAX};
     k->count = k->latest = 0;
     k->old_undo = 0;
@@ -215,7 +217,7 @@ static void list_kept(struct metaserver *m, unsigned lane, uint64_t token, struc
         if (s.token == token && !fs_mirror_needs(meta_view(m), &s) &&
             s.time_ns - CLOCKS_AGREE_NS < now_ns)
             add_kept(k, &s);
-        k->is_restoring |= s.token == SNAPSHOT_UNDO && now_ns - s.time_ns < day_ns;
+        k->is_restoring |= s.token == SNAPSHOT_UNDO && wall_age_ms(s.time_ns, now_ns) < DAY_MS;
         bool is_old = s.token == SNAPSHOT_UNDO && now_ns - s.time_ns > UNDO_KEPT_DAYS * day_ns;
         if ((is_old && time_may_expire(m)) || fs_mirror_has_left(meta_view(m), &s))
             k->old_undo = s.number;

@@ -2,6 +2,8 @@
  * records when a periodic duty was last done. What its `count` means depends on its kind. */
 #include "admin/report/health.h"
 
+#include "common/base/wall.h"
+
 #include "common/base/banned.h"
 
 /* Finds the note of a kind. If there is none, the age is that of the cluster, from NOTE_FOUNDED. */
@@ -12,9 +14,8 @@ struct health_note health_note(const struct msg_status_r *s, enum note_kind kind
     while (rec_note_next(&cursor, &note))
         if (note.kind == kind || (note.kind == NOTE_FOUNDED && found.kind != kind))
             found = note;
-    uint64_t age_ns = (uint64_t)s->time_ns - (uint64_t)found.time_ns;
     return (struct health_note){.is_written = found.kind == kind,
-                                .age_ms = found.time_ns < s->time_ns ? age_ns / 1000000 : 0,
+                                .age_ms = wall_age_ms(found.time_ns, s->time_ns),
                                 .count = found.count,
                                 .table_version = found.table_version,
                                 .machine = found.machine,

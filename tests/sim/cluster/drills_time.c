@@ -202,6 +202,41 @@ static void a_renamed_server_has_one_vote(void)
     EXPECT(is_in_trash("early"));
 }
 
+/* Sets all clocks, and waits until the leader has noticed. */
+static void jump_all(int64_t by_us)
+{
+    times_set(NULL, by_us);
+    world_sleep_us(20 * SECOND);
+}
+
+static void a_backup_from_the_future_is_not_recent(void)
+{
+    jump_all((int64_t)YEAR);
+    insist(GOOD, "offsite done");
+    EXPECT(!health_says("OFFSITE_OLD"));
+    jump_all(-(int64_t)YEAR);
+    times_pass(4 * DAY);
+    world_sleep_us(20 * SECOND);
+    EXPECT(health_says("OFFSITE_OLD"));
+}
+
+static void a_restore_in_the_future_holds_no_snapshots(void)
+{
+    struct sample s = sample_create("d/file", 100);
+    insist(GOOD, "snapshot create cairn:/d first");
+    sample_store(&s, 0, 100);
+    jump_all((int64_t)YEAR);
+    insist(GOOD, "snapshot restore cairn:/d first --yes");
+    jump_all(-(int64_t)YEAR);
+    insist(GOOD, "cluster accept-time --yes");
+    insist(GOOD, "snapshot schedule cairn:/d --hourly 2");
+    for (unsigned hour = 0; hour < 4; hour++) {
+        times_pass(HOUR);
+        world_sleep_us(20 * SECOND);
+    }
+    EXPECT(count_past_snapshots() == 1 + 2);
+}
+
 const struct drill time_drills[] = {
     DRILL(the_leader_has_a_wrong_clock, 3, 1, 2, .metaservers = 3),
     DRILL(a_boot_with_a_wrong_clock, 3, 1, 2),
@@ -211,5 +246,7 @@ const struct drill time_drills[] = {
     DRILL(the_trash_outlives_a_clock_that_was_behind, 3, 1, 2),
     DRILL(the_trash_expires_without_one_server, 3, 1, 2, .metaservers = 3),
     DRILL(a_renamed_server_has_one_vote, 2, 1, 2),
+    DRILL(a_backup_from_the_future_is_not_recent, 2, 1, 2),
+    DRILL(a_restore_in_the_future_holds_no_snapshots, 2, 1, 2),
     {NULL, NULL, {0}},
 };
