@@ -261,11 +261,20 @@ int op_audit_cap(struct op *o, const struct msg_audit_cap *m)
 
 /* ---- queries ---- */
 
-/* Bisects the events in [low, high) for the first one at or after since_ns. Events are in the order
- * of their times, unless the clock was set back. */
+/* True if the cluster time may have jumped since then. The trash is dated anew at each jump. */
+static bool may_have_jumped(struct fs_view *v, int64_t since_ns)
+{
+    struct rec_note note;
+    return fs_get_note(v, NOTE_TRASH_DATED, &note) == 0 && note.time_ns >= since_ns;
+}
+
+/* Bisects the events in [low, high) for the first one at or after since_ns. Events from a clock
+ * that was behind would hide all before them, so after a jump the caller gets all, and filters. */
 static uint64_t first_since(struct fs_view *v, uint64_t low, uint64_t high, int64_t since_ns)
 {
-    while (since_ns != 0 && low < high) {
+    if (since_ns == 0 || may_have_jumped(v, since_ns))
+        return low;
+    while (low < high) {
         uint64_t middle = low + (high - low) / 2;
         struct slice value;
         struct rec_audit_event e;

@@ -237,6 +237,17 @@ static void a_restore_in_the_future_holds_no_snapshots(void)
     EXPECT(count_past_snapshots() == 1 + 2);
 }
 
+static void the_audit_log_is_searched_across_a_jump(void)
+{
+    insist(GOOD, "config set audit_size 1M");
+    insist(GOOD, "mkdir cairn:/d/early");
+    jump_all(-(int64_t)YEAR);
+    for (unsigned i = 0; i < 10; i++)
+        insist(GOOD, "mkdir cairn:/d/meanwhile%u", i);
+    jump_all((int64_t)YEAR);
+    EXPECT(strstr(run_on(site.admin, MINUTE, "cairn audit --since 1h").text, "/d/early"));
+}
+
 const struct drill time_drills[] = {
     DRILL(the_leader_has_a_wrong_clock, 3, 1, 2, .metaservers = 3),
     DRILL(a_boot_with_a_wrong_clock, 3, 1, 2),
@@ -248,5 +259,6 @@ const struct drill time_drills[] = {
     DRILL(a_renamed_server_has_one_vote, 2, 1, 2),
     DRILL(a_backup_from_the_future_is_not_recent, 2, 1, 2),
     DRILL(a_restore_in_the_future_holds_no_snapshots, 2, 1, 2),
+    DRILL(the_audit_log_is_searched_across_a_jump, 2, 1, 2),
     {NULL, NULL, {0}},
 };
