@@ -34,6 +34,7 @@
 #include "chunkserver/store/store_private.h"
 #include "common/base/bundle.h"
 #include "common/base/level.h"
+#include "common/base/wall.h"
 #include "common/base/banned.h"
 
 enum { RESERVE_PER_MILLE_DEFAULT = 50 };
@@ -597,6 +598,19 @@ int store_suspects(struct store *s, struct store_cursor *cursor, struct store_en
     return list_everywhere(s, true, cursor, ret_entries, capacity, ret_count);
 }
 
+/* A file from a clock that was ahead would take space until that date, so it gets today's. `rest`
+ * is the part of its name behind the date. */
+static void trash_date_anew(struct store *s, const char *name, uint64_t entered_s, const char *rest)
+{
+    enum { DAY_S = 24 * 3600 };
+    char dated[TRASH_NAME_SIZE];
+    uint64_t now_s = (uint64_t)(wall_cluster_ns() / 1000000000);
+    if (entered_s <= now_s + DAY_S)
+        return;
+    (void)snprintf(dated, sizeof dated, "%llu%s", (unsigned long long)now_s, rest);
+    (void)renameat(s->trash, name, s->trash, dated); /* else the next purge tries again */
+}
+
 /* A file's name in trash/ begins with the second at which it arrived. Files that are kept for the
  * operator have a prefix, and so never match. */
 int store_trash_purge(struct store *s, uint64_t before_s, uint32_t *ret_count)
@@ -609,8 +623,11 @@ int store_trash_purge(struct store *s, uint64_t before_s, uint32_t *ret_count)
     for (struct dirent *d; count < STORE_PURGE_MAX && (d = readdir(dir));) {
         char *end;
         unsigned long long entered_s = strtoull(d->d_name, &end, 10);
-        if (end != d->d_name && *end == '.' && entered_s < before_s &&
-            unlinkat(s->trash, d->d_name, 0) == 0)
+        if (end == d->d_name || *end != '.')
+            continue;
+        if (entered_s >= before_s)
+            trash_date_anew(s, d->d_name, entered_s, end);
+        else if (unlinkat(s->trash, d->d_name, 0) == 0)
             count++;
     }
     (void)closedir(dir);

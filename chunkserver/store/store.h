@@ -307,7 +307,8 @@ int store_remove_some(struct store *s, uint8_t layout, uint32_t shard, uint32_t 
                       const atomic_bool *stop, uint32_t *ret_count);
 
 /* Removes files that entered trash/ before `before_s` (CLOCK_REALTIME seconds), at most
- * STORE_PURGE_MAX a call; `ret_count` says how many. Those that a loss has put there stay. */
+ * STORE_PURGE_MAX a call; `ret_count` says how many. Those that a loss has put there stay. Those
+ * that are dated over a day ahead of the cluster time get the present date. */
 enum { STORE_PURGE_MAX = 1000 };
 int store_trash_purge(struct store *s, uint64_t before_s, uint32_t *ret_count);
 /* The space that trash/ takes. With many files it is an estimate from a sample. 0 on an error. */

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/base/wall.h"
 #include "tests/unit/chunkserver/store/faults.h"
 #include "tests/unit/chunkserver/store/fixture.h"
 #include "common/base/banned.h"
@@ -211,6 +212,25 @@ static void listings(void)
         (struct store_cursor){.last = id_of(49), .shard = SHARD, .layout = COPIES, .started = true};
     CU_ASSERT_EQUAL(store_list_all(f.store, &cursor, e, 1, &count), 0);
     CU_ASSERT(count == 1 && e[0].id.inode == 50 && e[0].version.epoch == 2);
+}
+
+/* A chunk that entered trash/ while the clock was ahead ages from the next purge on. */
+static void trash_from_the_future_ages(void)
+{
+    const int64_t year_ns = INT64_C(365) * 24 * 3600 * 1000000000;
+    struct chunk_id a = id_of(1);
+    uint32_t count;
+    CU_ASSERT_EQUAL(put(1, 0, "a", 1, 1), 0);
+    wall_follow(wall_now_ns() + year_ns);
+    CU_ASSERT_EQUAL(store_delete(f.store, &a, true), 0);
+    wall_follow(wall_now_ns());
+    uint64_t now_s = (uint64_t)(wall_now_ns() / 1000000000);
+    for (unsigned i = 0; i < 2; i++) {
+        CU_ASSERT_EQUAL(store_trash_purge(f.store, now_s - 3600, &count), 0);
+        CU_ASSERT_EQUAL(count, 0);
+    }
+    CU_ASSERT_EQUAL(store_trash_purge(f.store, now_s + 3600, &count), 0);
+    CU_ASSERT_EQUAL(count, 1);
 }
 
 /* Deleted chunks go to trash/ when asked, and are purged by age. */
@@ -506,6 +526,7 @@ static void new_chunks_are_known_as_new(void)
     T(power_cuts_are_told)                  \
     T(full_size_chunk)                      \
     T(listings)                             \
+    T(trash_from_the_future_ages)           \
     T(delete_and_quarantine)                \
     T(read_without_waiting)                 \
     T(refuses_what_is_not_its_target)       \
