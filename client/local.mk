@@ -71,7 +71,7 @@ noinst_LIBRARIES += %D%/libclient.a
     %D%/file/write_send.c \
     %D%/ops/lock.c \
     %D%/ops/lock_deleg.c %D%/ops/lock_deleg.h \
-    %D%/ops/names.c %D%/api/names.h \
+    %D%/ops/names.c %D%/api/names.h %D%/api/cluster_time.h \
     %D%/ops/namespace.c \
     %D%/ops/open.c \
     %D%/ops/put.c \

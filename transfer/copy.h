@@ -275,6 +275,8 @@ bool resume_suits(const struct side *from, const struct side *to, const struct e
 bool resume_note(struct pair *p, const struct listed *left, const struct names *sources);
 /* The same for a name of the command line, whose directory is not listed otherwise. */
 void resume_look(struct bulk_copy *c, struct pair *p, const struct copy_job *j);
+/* The present by the clock that dates this side's files, for the age of a leftover. */
+int64_t resume_now_ns(const struct side *side);
 /* Opens the job's leftover as `n`, which has its temporary name. False if there is none. */
 bool resume_take(struct copy_job *j, struct new_file *n);
 /* As copy_data, for such a file. */

@@ -16,7 +16,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
@@ -291,7 +290,7 @@ static void take_temporaries_off(struct bulk_copy *c, struct pair *p, const stru
 {
     struct dir *d = p->to;
     size_t kept = 0;
-    int64_t now_ns = (int64_t)time(NULL) * 1000000000;
+    int64_t now_ns = resume_now_ns(d->side);
     for (size_t i = 0; i < n->count; i++) {
         struct listed *one = &n->items[i];
         if (!temporary_is(one->name)) {

@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <time.h>
 
+#include "client/api/cluster_time.h"
 #include "common/base/check.h"
 #include "transfer/copy.h"
 
@@ -45,12 +46,17 @@ bool resume_note(struct pair *p, const struct listed *left, const struct names *
     return false;
 }
 
+int64_t resume_now_ns(const struct side *side)
+{
+    return side->client ? client_cluster_ns(side->client) : (int64_t)time(NULL) * 1000000000;
+}
+
 /* Finds the leftovers for a name of the command line, whose directory is not listed otherwise. */
 void resume_look(struct bulk_copy *c, struct pair *p, const struct copy_job *j)
 {
     struct listed source = {j->target, j->from, 0};
     struct names all = {0};
-    int64_t now_ns = (int64_t)time(NULL) * 1000000000;
+    int64_t now_ns = resume_now_ns(p->to->side);
     if (!c->options.dry_run && resume_suits(p->from->side, p->to->side, &j->from))
         (void)p->to->side->ops->list(p->to, &all);
     for (const struct listed *one = all.items; one < all.items + all.count; one++)

@@ -3,6 +3,7 @@
  * seen, and the next timestamp lies after it. */
 #include "client/core/clock.h"
 
+#include "client/api/cluster_time.h"
 #include "common/base/wall.h"
 
 #include "common/base/banned.h"
@@ -24,17 +25,22 @@ void client_heard_time(struct client *c, int64_t leader_ns)
         c->newest_ns = leader_ns;
 }
 
+int64_t client_cluster_ns(const struct client *c)
+{
+    return wall_uptime_ns() + c->clock_ns;
+}
+
 void client_heard_change(struct client *c, int64_t ctime_ns)
 {
     /* A time more than WALL_STEP_NS ahead comes from a clock that was wrong once, and is
      * ignored. */
-    if (ctime_ns > c->newest_ns && ctime_ns < wall_uptime_ns() + c->clock_ns + WALL_STEP_NS)
+    if (ctime_ns > c->newest_ns && ctime_ns < client_cluster_ns(c) + WALL_STEP_NS)
         c->newest_ns = ctime_ns;
 }
 
 int64_t client_time_ns(struct client *c)
 {
-    int64_t now = wall_uptime_ns() + c->clock_ns;
+    int64_t now = client_cluster_ns(c);
     c->newest_ns = now > c->newest_ns ? now : c->newest_ns + 1;
     return c->newest_ns;
 }

@@ -248,6 +248,16 @@ static void the_audit_log_is_searched_across_a_jump(void)
     EXPECT(strstr(run_on(site.admin, MINUTE, "cairn audit --since 1h").text, "/d/early"));
 }
 
+static void a_copy_with_a_wrong_clock_spares_others(void)
+{
+    struct sample running = sample_create("d/.cairn-cp-00000001-1-1-0", 100);
+    make_directory("source");
+    (void)sample_create("source/file", 100);
+    times_set(site.admin, 30 * (int64_t)DAY);
+    insist(GOOD, "sync cairn:/source cairn:/d");
+    EXPECT(sample_try(site.clients[1], &running) == 0 && inode_of(running.path) == running.inode);
+}
+
 const struct drill time_drills[] = {
     DRILL(the_leader_has_a_wrong_clock, 3, 1, 2, .metaservers = 3),
     DRILL(a_boot_with_a_wrong_clock, 3, 1, 2),
@@ -260,5 +270,6 @@ const struct drill time_drills[] = {
     DRILL(a_backup_from_the_future_is_not_recent, 2, 1, 2),
     DRILL(a_restore_in_the_future_holds_no_snapshots, 2, 1, 2),
     DRILL(the_audit_log_is_searched_across_a_jump, 2, 1, 2),
+    DRILL(a_copy_with_a_wrong_clock_spares_others, 2, 1, 2),
     {NULL, NULL, {0}},
 };
