@@ -15,6 +15,7 @@ readonly ends_max=3 ends_window_s=600 link_down_max_s=5
 
 say() { echo "cairn-gateway: $*" >&2; }
 fail() { say "$1"; [ $# = 1 ] || printf '  %s\n' "${@:2}" >&2; exit "${status:-1}"; } # WHAT-AND-WHY [WHAT-TO-DO...]
+uptime_s() { cut -d. -f1 /proc/uptime; } # the wall clock can be set (R25)
 misuse() { status=2 fail "$@"; }
 usage() {
     cat << 'E'
@@ -133,8 +134,8 @@ restart_ended_daemons() {
     for daemon in $daemons; do
         ! kill -0 "${pid[$daemon]}" 2> /dev/null || continue
         kill -KILL -- "-${pid[$daemon]}" 2> /dev/null
-        recent=("$SECONDS")
-        for time in ${ends[$daemon]:-}; do ((SECONDS - time > ends_window_s)) || recent+=("$time"); done
+        recent=("$(uptime_s)")
+        for time in ${ends[$daemon]:-}; do (($(uptime_s) - time > ends_window_s)) || recent+=("$time"); done
         ends[$daemon]=${recent[*]}
         ((${#recent[@]} < ends_max)) ||
             fail "$daemon has ended $ends_max times, so this host gives up $ip" "look for the cause above, and in /var/log/samba"
@@ -202,20 +203,20 @@ hold() {
     echo starting
     check_home
     for daemon in $daemons; do start_daemon "$daemon"; done
-    began_at=$SECONDS linked_at=$SECONDS
+    began_at=$(uptime_s) linked_at=$(uptime_s)
     while flock -n 9; do # fails once the lock is lost
         [ /dev/fd/9 -ef "$home/lock" ] || fail "$home/lock was removed or replaced, so another host could serve, too" "if it is missing, run setup again"
         [ ! -L "$mount/shared" ] && [ ! -L "$home" ] && [ ! -L "$home/passdb.tdb" ] && [ ! -L "$home/secrets.tdb" ] && [ ! -L "$home/nfs" ] || check_home
         [ -z "$smb" ] || end_smbd_on_new_passwords
         restart_ended_daemons
         if ((round == 0)) && ! are_daemons_listening; then
-            ((SECONDS - began_at < start_s)) || fail "the daemons have not opened their ports within $start_s s" "see the lines above"
+            (($(uptime_s) - began_at < start_s)) || fail "the daemons have not opened their ports within $start_s s" "see the lines above"
             echo starting
             sleep 0.2
             continue
         fi
-        if has_link; then linked_at=$SECONDS; fi
-        ((SECONDS - linked_at < link_down_max_s)) || fail "the link of $device is down, so this host gives up $ip" "check the cable"
+        if has_link; then linked_at=$(uptime_s); fi
+        (($(uptime_s) - linked_at < link_down_max_s)) || fail "the link of $device is down, so this host gives up $ip" "check the cable"
         ip address replace "$address" dev "$device" valid_lft $lifetime_s preferred_lft $lifetime_s ||
             fail "cannot add $address to $device" "see the line above"
         # A former gateway that wakes up can draw clients back to itself, at any time.
@@ -260,10 +261,10 @@ run() {
             echo "$state" > $runtime/state
             say "$(describe "$state")"
         fi
-        if [ "$state" != starting ] && { [ "$state" != "$last" ] || ((SECONDS - reported_at >= report_s)); }; then
+        if [ "$state" != starting ] && { [ "$state" != "$last" ] || (($(uptime_s) - reported_at >= report_s)); }; then
             [ -z "$reporter" ] || ! grep -qx "$reporter" <<< "$(jobs -pr)" || kill "$reporter"
             timeout $silence_s cairn gateway report "$ip" "$state" &
-            reporter=$! reported_at=$SECONDS
+            reporter=$! reported_at=$(uptime_s)
         fi
         last=$state
     done
@@ -418,8 +419,8 @@ setup() {
         printf '# Written by cairn-gateway setup.\naddress=%s\nmount=%s\nsmb=%s\nnfs=%s\n' "$address" "$mount" "$smb" "$nfs" > $conf &&
         sync $drop_in $conf && systemctl daemon-reload && systemctl --quiet enable --now cairn-gateway ||
         fail "cannot start cairn-gateway.service" "see: systemctl status cairn-gateway"
-    end=$((SECONDS + start_s))
-    until grep -qsE 'serving|standby' $runtime/state || ((SECONDS > end)); do sleep 0.2; done
+    end=$(($(uptime_s) + start_s))
+    until grep -qsE 'serving|standby' $runtime/state || (($(uptime_s) > end)); do sleep 0.2; done
     show_status
     ! grep -qs serving $runtime/state || echo "For failover, run the same command on a second host."
 }
