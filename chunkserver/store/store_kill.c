@@ -180,7 +180,8 @@ enum kill_verdict kill_judge(struct store *s, const struct intent *intents, uint
         if (verdict == KILL_LOST_WRITES)
             break;
     }
-    if (verdict == KILL_MAY_HAVE_LOST && !was_in_syncfs && journal_proves_commits(s))
+    if (verdict == KILL_MAY_HAVE_LOST && !was_in_syncfs &&
+        journal_proves_commits(s, intents, count))
         return KILL_KEPT_ALL;
     return verdict;
 }

@@ -478,9 +478,10 @@ void journal_assert_invariants(struct journal *j);
  * durably, or sets the label's has_lost_journal. `report` begins zeroed. -ERR_REFUSED: see
  * store_open. */
 int journal_replay(struct store *s, struct journal_report *report, struct err_text *why);
-/* After a kill, in place of a replay. True if the file of each live record still has its mark, or
- * holds on the disk what a replay would write. False also if the journal cannot be read. */
-bool journal_proves_commits(struct store *s);
+/* After a kill, in place of a replay. True if `intents` name the chunk of each live record, and its
+ * file still has its mark, or holds on the disk what a replay would write. False also if the
+ * journal cannot be read, or the start is cancelled. */
+bool journal_proves_commits(struct store *s, const struct intent *intents, uint32_t count);
 /* After the recovery: opens the file. A bad one leaves the label, which the caller writes. */
 void journal_open(struct store *s);
 

@@ -376,6 +376,8 @@ static int judge_stop(struct recovery *r, bool was_killed)
     struct store *s = r->store;
     enum kill_verdict verdict =
         was_killed && !r->lacks_log ? kill_judge(s, r->log.items, r->log.count) : KILL_LOST_WRITES;
+    if (verdict == KILL_MAY_HAVE_LOST && store_is_cancelled(s))
+        return -ERR_CANCELLED; /* the next start may find the proof */
     r->kept_all = verdict == KILL_KEPT_ALL;
     /* Unless a write is known to be lost, only the overwrites under way count as torn. Otherwise
      * rot could be accepted as a torn write (D35). */

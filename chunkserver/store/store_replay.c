@@ -500,15 +500,24 @@ static bool is_proven(struct replay *r, struct journal_descriptor *d)
     return has_proof;
 }
 
-bool journal_proves_commits(struct store *s)
+bool journal_proves_commits(struct store *s, const struct intent *intents, uint32_t count)
 {
+    struct map logged;
     if (s->label.journal.area_pages == 0)
         return true;
+    map_init(&logged, random_u64());
+    for (const struct intent *i = intents; i < intents + count; i++)
+        if (!i->is_overwrite)
+            (void)map_put_bytes(&logged, slice_of(&i->id, sizeof i->id), s);
     struct replay *r = replay_create(s, NULL);
     bool are_proven = open_file(s) == 0 && find_entries(r) == 0;
-    for (uint32_t i = r->end; i > r->first && are_proven; i--) /* the newest image counts */
-        are_proven = !is_live(r, &r->entries[i - 1]) || is_proven(r, &r->entries[i - 1]);
+    for (uint32_t i = r->end; i > r->first && are_proven; i--) { /* the newest image counts */
+        struct journal_descriptor *d = &r->entries[i - 1];
+        /* Without a replay, only the intent log leads the index to the chunk. */
+        are_proven = !is_live(r, d) || (map_get_bytes(&logged, key_of(d)) && is_proven(r, d));
+    }
     replay_destroy(r);
+    map_release(&logged);
     return are_proven;
 }
 

@@ -139,9 +139,11 @@ bool files_has_hint(struct host *h, const char *path)
     return i && i->write_hint != 0;
 }
 
-void files_drop_hint(struct host *h, const char *path)
+void files_evict(struct host *h, const char *path)
 {
-    path_find(h, path)->write_hint = 0;
+    struct inode *i = path_find(h, path);
+    i->write_hint = 0;
+    inode_evict(i);
 }
 
 void files_fail_write_out(struct host *h, const char *path)

@@ -22,8 +22,8 @@ void files_copy(struct host *from_host, const char *from, struct host *to_host, 
 bool files_flip(struct host *h, const char *path, uint64_t offset, uint8_t bits);
 /* A write-out of the file fails, and no later call reports that. */
 void files_fail_write_out(struct host *h, const char *path);
-/* Takes away the file's write hint, as the eviction of its inode does. */
-void files_drop_hint(struct host *h, const char *path);
+/* The file loses its write hint, and the cached pages of a failed write-out. */
+void files_evict(struct host *h, const char *path);
 
 /* The length of a file, or -1 if the path leads nowhere. */
 int64_t files_size(struct host *h, const char *path);

@@ -395,16 +395,16 @@ static void record_that_the_disk_lacks_is_not_replayed(void)
     tear_down();
 }
 
-/* D47: a kill, after which the kernel may forget the file and any error of its write-out.
- * Returns whether the next start counts the kill as proven. */
-static bool is_kill_proven(bool has_write_out_failed, bool is_evicted)
+/* D47: a kill, after which the kernel may forget a file and any error of its write-out. Returns
+ * whether the next start counts the kill as proven. */
+static bool is_kill_proven(const char *path, bool has_write_out_failed, bool is_evicted)
 {
     uint64_t memory_since = t.info.memory_since;
     store_abandon(t.store);
     if (has_write_out_failed)
-        files_fail_write_out(fixture_host(), path_of(1));
+        files_fail_write_out(fixture_host(), path);
     if (is_evicted)
-        files_drop_hint(fixture_host(), path_of(1));
+        files_evict(fixture_host(), path);
     struct store_options options = {.boot_id = "0"};
     CHECK(store_open(TARGET, &options, &t.store, &t.info, &t.why) == 0);
     return t.info.memory_since == memory_since;
@@ -416,8 +416,13 @@ static void hidden_write_error_costs_no_commit(void)
     (void)put(1, 0, 2, 'a');
     pass_a_minute();
     (void)put(1, 0, 2, 'b');
-    CU_ASSERT_FALSE(is_kill_proven(true, true));
+    CU_ASSERT_FALSE(is_kill_proven(path_of(1), true, true));
     CU_ASSERT_TRUE(has(1, 0, 'b') && has(1, 1, 'b'));
+    tear_down();
+    set_up_with_journal();
+    (void)put(1, 0, 1, 'a');
+    CU_ASSERT_FALSE(is_kill_proven(TARGET "/intents", true, true));
+    CU_ASSERT_TRUE(entry_of(1).length == BLOCK_SIZE && has(1, 0, 'a'));
     tear_down();
 }
 
@@ -426,7 +431,7 @@ static void kill_with_live_records_can_be_proven(void)
     set_up_with_journal();
     (void)put(1, 0, 2, 'a');
     (void)put(1, 1, 1, 'b');
-    CU_ASSERT_TRUE(is_kill_proven(false, true)); /* by the disk */
+    CU_ASSERT_TRUE(is_kill_proven(path_of(1), false, true)); /* by the disk */
     (void)put(1, 0, 1, 'c');
     struct store_write w = {.id = id_of(1),
                             .shard = 1,
@@ -434,7 +439,7 @@ static void kill_with_live_records_can_be_proven(void)
                             .version = {EPOCH, ++t.seq},
                             .data = slice_str("unsynced")};
     CU_ASSERT_EQUAL(store_write(t.store, &w, NULL), 0);
-    CU_ASSERT_TRUE(is_kill_proven(false, false)); /* by the mark */
+    CU_ASSERT_TRUE(is_kill_proven(path_of(1), false, false)); /* by the mark */
     CU_ASSERT_TRUE(has(1, 0, 'u') && has(1, 1, 'b'));
     tear_down();
 }
