@@ -12,8 +12,9 @@ void health_judge_disk(const struct msg_status_r *s, const struct rec_target_sta
     (void)target_name(s, t->target, name);
     if (t->copy_address.size > 0) {
         (void)snprintf(text, sizeof text,
-                       "DISK_COPIED  %s runs at %.*s, and a copy of it at %.*s is kept out; check "
-                       "that the first is the original, and switch the copy off",
+                       "DISK_COPIED  %s runs at %.*s, and a copy of it at %.*s is kept out; only "
+                       "the first has the current data, even if it is the clone, so keep it, and "
+                       "switch the second off",
                        name, (int)t->address.size, (const char *)t->address.data,
                        (int)t->copy_address.size, (const char *)t->copy_address.data);
         health_insert(r, r->line_count, name, HEALTH_WARN, text);

@@ -170,6 +170,24 @@ static void an_old_clone_boots_first(void)
     batch_check(&b);
 }
 
+/* It cannot be told from a moved disk, so health must say which server to keep. */
+static void a_current_clone_boots_first(void)
+{
+    char advice[TEXT_SIZE];
+    struct batch b = batch_create();
+    chunkservers_stop(0, 1);
+    struct host *h = clone_first_server();
+    struct process *clone = boot(h);
+    world_sleep_us(20 * SECOND);
+    EXPECT(strstr(process_output(clone), " register.done "));
+    batch_rewrite(&b);
+    daemon_start(chunkserver(0));
+    (void)snprintf(advice, sizeof advice, "runs at %s:7101, and a copy", h->address);
+    AWAIT(health_says(advice));
+    EXPECT(health_says("only the first has the current data"));
+    batch_check(&b);
+}
+
 /* ---- shutdowns (H11) ---- */
 
 /* Each server but one boots. */
@@ -324,6 +342,7 @@ const struct drill machine_drills[] = {
     DRILL(a_clone_of_an_idle_mount_shares_no_reply, 2, 1, 2),
     DRILL(a_clone_stays_out, 3, 1, 2),
     DRILL(an_old_clone_boots_first, 3, 1, 2),
+    DRILL(a_current_clone_boots_first, 3, 1, 2),
     DRILL(servers_stop_in_turn, 3, 1, 2, .metaservers = 3),
     DRILL(an_heir_keeps_its_good_copy, 2, 1, 2),
     DRILL(the_cluster_is_stopped, 3, 2, 2, .metaservers = 3),
