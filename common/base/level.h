@@ -33,6 +33,7 @@ enum {
     LEVEL_QUOTA_MOVES = 8, /* a rename may cross the border of a quota */
     LEVEL_POD_USERS = 8,   /* the cluster's limits of owners do not apply in an export of volumes */
     LEVEL_OWNER_NAMES = 8, /* mounts report the names of users and groups */
+    LEVEL_ROLLBACKS = 8,   /* a note records that the metadata was rolled back */
     LEVEL_JOURNALS = 8,    /* each disk has a journal */
 };
 

@@ -7,10 +7,12 @@
  * version, which makes it *void*. Targets keep their strays until the next check, and a change of
  * leader loses nothing.
  *
- * A rollback also sets hold_deletes. That a rollback is the reason (m->is_rolled_back) is not
- * logged. A new leader learns it from a disk whose label is still ahead of the log. */
+ * A rollback also sets hold_deletes, and NOTE_ROLLED_BACK records that reason until the hold ends.
+ * Below LEVEL_ROLLBACKS only m->is_rolled_back does, and a new leader must learn it again from a
+ * disk whose label is still ahead of the log. */
 #include "metaserver/background/file_check.h"
 
+#include "common/base/level.h"
 #include "common/base/log.h"
 #include "metaserver/fs/servers/job.h"
 #include "metaserver/sessions/changes.h"
@@ -62,12 +64,26 @@ void file_check_on_reports(struct metaserver *m, const struct rec_shard_report *
     }
 }
 
+bool file_check_is_rolled_back(struct metaserver *m)
+{
+    return m->is_rolled_back || note_of(m, NOTE_ROLLED_BACK).kind != 0;
+}
+
+/* The entry is refused unless deletes are held when it is applied. */
+static void log_rollback(struct metaserver *m)
+{
+    if (fs_level(m->fs) >= LEVEL_ROLLBACKS && note_of(m, NOTE_ROLLED_BACK).kind == 0)
+        changes_propose(m, MESSAGE(note_set, .kind = NOTE_ROLLED_BACK), NULL, NULL);
+}
+
 void file_check_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *beat)
 {
     if (fs_config(m->fs, CONFIG_hold_deletes))
         m->is_rolled_back = m->is_rolled_back || beat->flushed_index > meta_applied(m);
     else if (!changes_is_pending(m, MSG_config_set))
         m->is_rolled_back = false;
+    if (m->is_rolled_back && !changes_is_pending(m, MSG_note_set))
+        log_rollback(m); /* the leader that set the hold may have ended before its note */
     if (beat->differing_chunks == 0 || fs_suspects_loss(meta_view(m)) ||
         changes_is_pending(m, MSG_note_set))
         return;
@@ -92,5 +108,6 @@ void file_check_on_other_history(struct metaserver *m, uint32_t target, uint64_t
     changes_propose(m,
                     MESSAGE(config_set, .name = slice_str("hold_deletes"), .value = slice_str("1")),
                     NULL, NULL);
+    log_rollback(m);
     changes_propose(m, MESSAGE(note_set, .kind = NOTE_FILES_CHECKED), NULL, NULL);
 }

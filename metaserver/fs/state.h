@@ -581,6 +581,8 @@ int config_unpack(struct slice key, struct slice value, struct config_values *re
 /* ---- notes (note.c) ---- */
 
 void note_put(struct fs *fs, const struct rec_note *note);
+/* Removes the note of this kind, if there is one. */
+void note_remove(struct op *o, enum note_kind kind);
 
 /* ---- replies ---- */
 

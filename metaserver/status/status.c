@@ -15,6 +15,7 @@
 #include "common/base/xalloc.h"
 #include "common/net/tls.h"
 #include "metaserver/access/clients.h"
+#include "metaserver/background/file_check.h"
 #include "metaserver/background/restoring.h"
 #include "metaserver/background/schedule.h"
 #include "metaserver/background/time_jumps.h"
@@ -413,7 +414,7 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
         .vanished = m->plan->storm ? m->plan->vanished : 0,
         .notes = list_notes(m, tells_paths, &notes),
         .holds_deletes = (uint8_t)fs_config(m->fs, CONFIG_hold_deletes),
-        .is_rolled_back = m->is_rolled_back,
+        .is_rolled_back = file_check_is_rolled_back(m),
         .trash_names = counts.trash_names,
         .trash_bytes = counts.trash_bytes,
         .trash_keep_ms = fs_trash_keep_ms(m->fs),

@@ -28,6 +28,7 @@ enum {
     PREFIX_SIZE = 15,        /* "cairn-1a2b3c4d-" */
     DATE_SIZE = 17,          /* "20261226T031200Z-" */
     KEEP_MAX = 100000,
+    DISK_WAIT_S = 10, /* for the first heartbeat that a new leader gets */
 };
 
 struct backup {
@@ -233,16 +234,39 @@ static int open_dir(struct backup *b, struct err_text *why)
     return b->dir_fd >= 0 && flock(b->dir_fd, LOCK_EX) == 0 ? 0 : dir_error(b, "write", why);
 }
 
+/* True if the leader has heard none of the disks that have shards. Only they can show a
+ * rollback. */
+static bool awaits_first_disk(const struct msg_status_r *s)
+{
+    struct rec_target_status t;
+    bool has_shards = false;
+    for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);) {
+        if (t.slots > 0 && t.heard_ms != UINT32_MAX)
+            return false;
+        has_shards = has_shards || t.slots > 0;
+    }
+    return has_shards;
+}
+
 /* A backup of a rolled-back state would be the newest, and lack the newest files. */
 static void check_history(const char *cluster)
 {
     struct msg_status_r s;
     struct err_text why = {""};
     size_t mark = scratch_mark();
-    die_if_no_backup(status_fetch(open_admin(cluster), scratch_bytes(), &s, &why), &why);
-    if (s.is_rolled_back && s.holds_deletes)
-        die(EXIT_REFUSED, "no backup was made: the metaservers were rolled back to an older state; "
-                          "for advice, run: cairn health");
+    struct blocking_client *client = open_admin(cluster);
+    for (unsigned waited_s = 0;; waited_s++) {
+        die_if_no_backup(status_fetch(client, scratch_bytes(), &s, &why), &why);
+        if (s.is_rolled_back && s.holds_deletes)
+            die(EXIT_REFUSED, "no backup was made: the metaservers were rolled back to an older "
+                              "state; for advice, run: cairn health");
+        if (!awaits_first_disk(&s))
+            break;
+        if (waited_s == DISK_WAIT_S)
+            die(EXIT_REFUSED, "no backup was made: no disk has connected to the leader, so the "
+                              "metadata may be outdated; start the chunkservers");
+        (void)sleep(1);
+    }
     scratch_release_to(mark); /* the download may take long */
 }
 

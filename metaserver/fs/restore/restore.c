@@ -420,6 +420,7 @@ int fs_restore(struct fs *fs, struct shard_table *take_newest, const struct fs_s
         &o, &(struct msg_config_set){.name = slice_str("hold_deletes"), .value = slice_str("1")});
     audit_restored(&o);
     mirror_restored(&o);
+    note_remove(&o, NOTE_ROLLED_BACK); /* of a survivor that is being recovered */
     note_put(fs, &(struct rec_note){.kind = NOTE_RESTORED, .time_ns = now_ns, .count = o.index});
     status = fs_commit_batch(fs);
     if (status == 0)

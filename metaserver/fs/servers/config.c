@@ -184,6 +184,8 @@ int op_config_set(struct op *o, const struct msg_config_set *m)
     else if (now->text[0])
         row_remove(o->fs, key_of_name(m->name));
     *now = v;
+    if (key == CONFIG_hold_deletes && v.value == 0) /* the operator keeps the old state */
+        note_remove(o, NOTE_ROLLED_BACK);
     o->fs->caches_touched = true;
     return reply_done(o);
 }

@@ -21,6 +21,13 @@ void note_put(struct fs *fs, const struct rec_note *note)
     bytes_release(&row);
 }
 
+void note_remove(struct op *o, enum note_kind kind)
+{
+    struct rec_note note;
+    if (fs_get_note(o->view, kind, &note) == 0)
+        row_remove(o->fs, key_of_u64(TABLE_NOTES, kind));
+}
+
 int fs_get_note(struct fs_view *view, enum note_kind kind, struct rec_note *ret)
 {
     struct slice row;
@@ -89,6 +96,8 @@ static bool may_be_set(const struct op *o, const struct msg_note_set *m)
 {
     if (m->kind == NOTE_CLOCK)
         return o->fs->state.level >= LEVEL_TIME_JUMPS;
+    if (m->kind == NOTE_ROLLED_BACK)
+        return o->fs->state.level >= LEVEL_ROLLBACKS && fs_config(o->fs, CONFIG_hold_deletes);
     if (m->kind >= NOTE_ALERT_SENT && m->kind < NOTE_GATEWAY)
         return m->machine.size > 0;
     return m->kind == NOTE_FILES_CHECKED || m->kind == NOTE_BACKUP || m->kind == NOTE_OFFSITE;

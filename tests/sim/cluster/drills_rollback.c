@@ -149,10 +149,53 @@ static void restore_after_a_rollback(void)
     finish_restore();
 }
 
+/* First no disk is there to show the rollback. Later the log has overtaken all disks. */
+static void no_backup_after_a_rollback(void)
+{
+    char name[NAME_SIZE];
+    batch_prepare_site();
+    struct batch b = batch_create();
+    each_metaserver(daemon_stop);
+    for (unsigned i = 0; i < site.server_count; i++)
+        directory_save(i, directory_of(i));
+    each_metaserver(daemon_start);
+    for (unsigned i = 0; i < 4; i++)
+        batch_rewrite(&b);
+    world_sleep_us(10 * SECOND);
+    chunkservers_stop(0, site.server_count); /* which writes their labels */
+    uint64_t lost_index = watch.index;
+
+    each_metaserver(daemon_stop);
+    for (unsigned i = 0; i < site.server_count; i++)
+        directory_put_back(i, directory_of(i));
+    (void)start_with_old_metaservers(site.server_count);
+    world_sleep_us(10 * SECOND);
+    EXPECT(CAIRN("meta backup /var/lib/cairn/backups") == EXIT_REFUSED);
+
+    chunkservers_start(0, site.server_count);
+    AWAIT(health_says("ROLLED_BACK"));
+    expect_healing();
+    for (unsigned i = 0; watch.index <= lost_index; i++) {
+        (void)snprintf(name, sizeof name, "n%u", i);
+        make_directory(name);
+        world_sleep_us(100 * MS);
+    }
+    make_leader(site.servers[watch.leader == site.servers[0]]);
+    world_sleep_us(10 * SECOND);
+    EXPECT(health_says("ROLLED_BACK"));
+    EXPECT(CAIRN("meta backup /var/lib/cairn/backups") == EXIT_REFUSED);
+
+    insist(GOOD, "config set hold_deletes 0 --yes");
+    AWAIT(!health_says("ROLLED_BACK"));
+    insist(GOOD, "config set hold_deletes 1");
+    EXPECT(!health_says("ROLLED_BACK") && CAIRN("meta backup /var/lib/cairn/backups") == EXIT_GOOD);
+}
+
 const struct drill rollback_drills[] = {
     DRILL(one_metaserver_from_a_copy, 3, 1, 3, .metaservers = 3),
     DRILL(two_metaservers_from_a_copy, 3, 1, 3, .metaservers = 3),
     DRILL(all_metaservers_from_a_copy, 3, 1, 3, .metaservers = 3),
     DRILL(restore_after_a_rollback, 3, 1, 3, .metaservers = 3),
+    DRILL(no_backup_after_a_rollback, 3, 1, 3, .metaservers = 3),
     {NULL, NULL, {0}},
 };

@@ -157,7 +157,7 @@ bool take_backup(void)
     struct outcome o = run_on(site.admin, COMMAND_US, "cairn meta backup /var/lib/cairn/backups");
     const char *path = strstr(o.text, "/var/lib/cairn/backups/");
     if (o.status != EXIT_GOOD) {
-        command_judge(start, 0, "meta backup", o);
+        command_judge(start, strstr(o.text, "no disk has") ? NEEDS_SHARDS : 0, "meta backup", o);
         return false;
     }
     struct backup *b = xmalloc(sizeof *b);
