@@ -357,8 +357,9 @@ static void judge_files(const struct msg_status_r *s, struct health_report *r)
         add(r, HEALTH_WARN,
             "CHECK_DUE  %s, so data may be missing, and the disks keep old copies, which use "
             "space; to find damaged files, run: cairn damage ls",
-            has_forgotten(s) || checked.count == 0 ? "servers lost power or were forgotten"
-                                                   : "the last check is incomplete or outdated");
+            has_forgotten(s) || checked.count == 0
+                ? "servers lost power or an index, or were forgotten"
+                : "the last check is incomplete or outdated");
     else if (health_check_is_due(s, 2 * CHECK_EVERY_MS + 86400000))
         add(r, HEALTH_WARN,
             "CHECK_DUE  no complete check of all files has run recently; to find damaged files, "

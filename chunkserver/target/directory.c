@@ -5,7 +5,10 @@
  * Two marker files in the directory concern cloned disks. COPY_FILE says that the leader has found
  * this disk to be a copy of one that another server serves. Such a disk stays out of the cluster,
  * because it lacks the original's later writes (H10). An operator creates REJOIN_FILE to let a copy
- * or a retired disk register again. Opening the store removes that file, so it counts only once. */
+ * or a retired disk register again. Opening the store removes that file, so it counts only once.
+ *
+ * A third marker, NEW_INDEX_FILE, says that the index was rebuilt, and that the leader does not
+ * know yet. The disk may have forgotten chunks, of which strays are the last copies (D31). */
 #include <dirent.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -19,6 +22,8 @@
 #include "common/base/dir.h"
 #include "common/base/kernel.h"
 #include "common/base/banned.h"
+
+#define NEW_INDEX_FILE "has-new-index"
 
 enum { BOOT_ID_SIZE = 64, USER_NAME_SIZE = 33 };
 
@@ -168,6 +173,16 @@ static void report_journal(struct disk_target *dt)
     dt->rot.found++;
 }
 
+/* Durably creates an empty file in the directory. */
+static int create_marker(const struct disk_target *dt, const char *name)
+{
+    int fd = openat(dt->data_fd, name, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+    int status = fd >= 0 && fsync(dt->data_fd) == 0 ? 0 : err_from_errno(errno);
+    if (fd >= 0)
+        (void)close(fd);
+    return status;
+}
+
 /* Opens dt->store, and reads the marker files. Blocks on the disk, so it may run on a worker. */
 int directory_open_store(struct disk_target *dt, struct err_text *why)
 {
@@ -187,6 +202,10 @@ int directory_open_store(struct disk_target *dt, struct err_text *why)
                      unlinkat(dt->data_fd, REJOIN_FILE, 0) == 0;
     dt->is_unfit = unfit_file_system(&dt->config) != NULL;
     dt->is_copy = fstatat(dt->data_fd, COPY_FILE, &st, 0) == 0;
+    bool is_scanned = dt->info.start == STORE_START_SCANNED;
+    if (is_scanned) /* a full disk must start all the same; this process then tells the leader */
+        (void)create_marker(dt, NEW_INDEX_FILE);
+    dt->has_new_index = is_scanned || fstatat(dt->data_fd, NEW_INDEX_FILE, &st, 0) == 0;
     status = store_suspects(dt->store, &cursor, &entry, 1, &count);
     dt->has_suspects = count > 0;
     char target[UUID_TEXT_SIZE];
@@ -229,15 +248,35 @@ int disk_target_make(const struct disk_target_config *config, struct uuid *ret_t
                : err_set(ERR_IO, why, "data directory %.150s is not writable", config->data);
 }
 
+/* ---- the marker of a rebuilt index ---- */
+
+static void unmark_run(struct work *work)
+{
+    struct disk_target *dt = CONTAINER_OF(work, struct disk_target, heartbeat.index_work);
+    (void)unlinkat(dt->data_fd, NEW_INDEX_FILE, 0);
+}
+
+/* A marker that stays costs only one more check of all files. */
+static void unmark_done(struct work *work)
+{
+    (void)work;
+}
+
+void directory_end_new_index(struct disk_target *dt)
+{
+    if (!dt->has_new_index)
+        return;
+    dt->has_new_index = false;
+    dt->heartbeat.index_work = (struct work){.run = unmark_run, .done = unmark_done};
+    (void)work_submit(dt->pool, &dt->heartbeat.index_work);
+}
+
 /* ---- marking the disk as a copy ---- */
 
 static void mark_run(struct work *work)
 {
     struct disk_target *dt = CONTAINER_OF(work, struct disk_target, heartbeat.copy_work);
-    int fd = openat(dt->data_fd, COPY_FILE, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
-    work->status = fd >= 0 && fsync(dt->data_fd) == 0 ? 0 : err_from_errno(errno);
-    if (fd >= 0)
-        (void)close(fd);
+    work->status = create_marker(dt, COPY_FILE);
 }
 
 static void mark_done(struct work *work)

@@ -357,6 +357,8 @@ static void take_settings(struct disk_target *dt, const struct beat *b,
     lacking_told(dt, b->lacking_end);
     dt->rot.told = b->rot_found;
     scrub_set_every(dt, m->scrub_every_ms);
+    if (m->holds_deletes) /* so a check of all files will follow */
+        directory_end_new_index(dt);
 }
 
 /* The lease counts from the sending of the heartbeat. If it needs a newer table, it waits for that
@@ -507,6 +509,7 @@ static void beat_send(struct disk_target *dt, bool failed)
                               .refused_export = h->refused_export,
                               .knows_unpacks = 1,
                               .is_unfit = dt->is_unfit,
+                              .has_new_index = dt->has_new_index,
                               .address = slice_str(address ? address : ""),
                               .limited_export = h->limited_export,
                               .stray_worth = (uint8_t)held.worth,

@@ -20,6 +20,8 @@ int directory_open_store(struct disk_target *dt, struct err_text *why);
 /* Marks the disk as a copy, in the background (H10). The target goes on asking to register, so that
  * health can name it. On the loop. */
 void directory_mark_as_copy(struct disk_target *dt);
+/* Ends dt->has_new_index, and removes its marker in the background. On the loop. */
+void directory_end_new_index(struct disk_target *dt);
 
 /* ---- starting.c ---- */
 

@@ -1,6 +1,6 @@
 /* Asks for a check of all files (`cairn damage ls`) when data may have been lost unnoticed
- * (file_check.h). There are three causes, one for each public function: a rebuild from a copy that
- * has lost power, replicas that differ, and metadata that was rolled back.
+ * (file_check.h). There are four causes: a rebuild from a copy that has lost power, a rebuilt
+ * index, replicas that differ, and metadata that was rolled back.
  *
  * The note NOTE_FILES_CHECKED in the replicated state records the last complete check, with the
  * version of the shard table at that time. To ask for a check, the leader sets that note without a
@@ -84,10 +84,12 @@ void file_check_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *b
         m->is_rolled_back = false;
     if (m->is_rolled_back && !changes_is_pending(m, MSG_note_set))
         log_rollback(m); /* the leader that set the hold may have ended before its note */
-    if (beat->differing_chunks == 0 || fs_suspects_loss(meta_view(m)) ||
+    if ((beat->differing_chunks == 0 && !beat->has_new_index) || fs_suspects_loss(meta_view(m)) ||
         changes_is_pending(m, MSG_note_set))
         return;
-    log_warn("check.due", "target=%u: a scrub found replicas that differ", beat->target);
+    log_warn("check.due", "target=%u: %s", beat->target,
+             beat->has_new_index ? "the disk has rebuilt its index"
+                                 : "a scrub found replicas that differ");
     changes_propose(m, MESSAGE(note_set, .kind = NOTE_FILES_CHECKED), NULL, NULL);
 }
 

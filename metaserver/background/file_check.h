@@ -10,8 +10,8 @@
  * copy from before a power cut into a stray. */
 void file_check_on_reports(struct metaserver *m, const struct rec_shard_report *reports,
                            uint32_t count);
-/* Proposes that a check is due, if the target has found replicas that differ. Old copies then stay,
- * so that a drain deletes neither version. */
+/* Proposes that a check is due, if the target has rebuilt its index, or has found replicas that
+ * differ. Old copies then stay, so that a drain deletes neither version. */
 void file_check_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *beat);
 
 /* D4: call it when a disk has seen the log index `index`, and this history lacks that entry. Unless

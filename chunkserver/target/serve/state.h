@@ -175,7 +175,7 @@ struct heartbeat {
     bool is_disk_right; /* a table since first_version has no went-back mark for this target */
     uint64_t beat_ms;   /* when the last heartbeat was sent */
     bool seeing, failing;
-    struct work see_work, number_work, copy_work;
+    struct work see_work, number_work, copy_work, index_work;
     bool lacks_space; /* these three: for the next heartbeat */
     uint32_t refused_export, limited_export;
     bool frees_space;                     /* of the last reply */
@@ -271,6 +271,7 @@ struct disk_target {
     bool is_unfit;       /* as in the heartbeat */
     bool stops_daemon;   /* it ends with DISK_TARGET_SHUT_DOWN */
     bool is_copy;        /* it has a COPY_FILE, or is writing one */
+    bool has_new_index;  /* as in the heartbeat */
     bool may_rejoin;     /* it has found a REJOIN_FILE, and has not registered since */
     bool asks_to_rejoin; /* in its next registration, because the last was refused */
     int data_fd;

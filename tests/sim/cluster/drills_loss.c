@@ -289,34 +289,6 @@ static void strays_heal_deleted_replicas(void)
     sample_check(&s);
 }
 
-/* D31: the last replica is gone after a power cut, as if a file system check had dropped it. */
-static void strays_outlive_a_forgotten_chunk(void)
-{
-    struct sample s = sample_put("d/f", MIB);
-    struct places all = replicas_of(s.inode);
-    struct machine *late = all.at[0].drive->machine, *last = all.at[1].drive->machine;
-    world_sleep_us(2 * MINUTE);
-    server_leaves(late);
-    files_remove(last->host, all.at[1].path);
-    world_sleep_us(10 * SECOND);
-    machine_cut_power(last);
-    files_remove(last->host, TARGET_DIRECTORY "/index");
-    machine_return_power(last);
-    world_sleep_us(3 * MINUTE);
-    insist(GOOD, "server drain %s --yes", late->host->name);
-    server_returns(late);
-    world_sleep_us(5 * MINUTE);
-    EXPECT(replicas_of(s.inode).count == 1 && health_says("CHECK_DUE"));
-    EXPECT(is_damaged(ask("damage ls"), s.inode));
-    world_sleep_us(5 * MINUTE);
-    EXPECT(replicas_of(s.inode).count == 1 && health_says("DAMAGED"));
-    insist(GOOD, "rm cairn:/d/f");
-    insist(GOOD, "config set trash_keep 0s --yes");
-    world_sleep_us(MINUTE);
-    insist(GOOD, "damage ls");
-    AWAIT(replicas_of(s.inode).count == 0);
-}
-
 /* No read meets a part of parity. */
 static void part_deleted_while_stopped(void)
 {
@@ -616,7 +588,6 @@ const struct drill loss_drills[] = {
     DRILL(strays_heal_deleted_parts, 4, 2, 2),
     DRILL(cow_while_strays_are_away, 4, 2, 2),
     DRILL(strays_heal_deleted_replicas, 4, 1, 2),
-    DRILL(strays_outlive_a_forgotten_chunk, 4, 1, 2),
     DRILL(part_deleted_while_stopped, 3, 2, 2),
     DRILL(part_deleted_from_a_full_disk, 3, 2, 2),
     DRILL(inventories_during_a_try, 3, 2, 2),

@@ -7,6 +7,7 @@
 #include "common/base/checksum.h"
 #include "common/wire/prim.h"
 #include "tests/sim/cluster/batch.h"
+#include "tests/sim/cluster/verdict.h"
 #include "tests/sim/cluster/watch.h"
 #include "tests/world/files.h"
 
@@ -429,6 +430,50 @@ static void kill_as_a_resync_ends(void)
     interrupt(until_in_sync);
 }
 
+/* D31: the last replica is gone with the index, as if a file system check had dropped both. */
+static void forget_a_chunk(bool cuts_power)
+{
+    struct sample s = sample_put("d/f", MIB);
+    struct places all = replicas_of(s.inode);
+    struct machine *late = all.at[0].drive->machine, *last = all.at[1].drive->machine;
+    world_sleep_us(2 * MINUTE);
+    server_leaves(late);
+    files_remove(last->host, all.at[1].path);
+    world_sleep_us(10 * SECOND);
+    if (cuts_power)
+        machine_cut_power(last);
+    else
+        daemon_stop(&last->daemons[CHUNKSERVER]);
+    files_remove(last->host, TARGET_DIRECTORY "/index");
+    if (cuts_power)
+        machine_return_power(last);
+    else
+        daemon_start(&last->daemons[CHUNKSERVER]);
+    world_sleep_us(3 * MINUTE);
+    insist(GOOD, "server drain %s --yes", late->host->name);
+    server_returns(late);
+    world_sleep_us(5 * MINUTE);
+    EXPECT(replicas_of(s.inode).count == 1 && health_says("CHECK_DUE"));
+    EXPECT(is_damaged(ask("damage ls"), s.inode));
+    world_sleep_us(5 * MINUTE);
+    EXPECT(replicas_of(s.inode).count == 1 && health_says("DAMAGED"));
+    insist(GOOD, "rm cairn:/d/f");
+    insist(GOOD, "config set trash_keep 0s --yes");
+    world_sleep_us(MINUTE);
+    insist(GOOD, "damage ls");
+    AWAIT(replicas_of(s.inode).count == 0);
+}
+
+static void strays_outlive_a_forgotten_chunk(void)
+{
+    forget_a_chunk(true);
+}
+
+static void strays_outlive_a_rebuilt_index(void)
+{
+    forget_a_chunk(false);
+}
+
 const struct drill target_drills[] = {
     DRILL(disk_without_a_label, 3, 1, 3),
     DRILL(disk_of_another_cluster, 3, 1, 3),
@@ -443,5 +488,7 @@ const struct drill target_drills[] = {
     DRILL(kill_as_a_server_dies, 3, 1, 3, .metaservers = 3),
     DRILL(kill_as_a_server_returns, 3, 1, 3, .metaservers = 3),
     DRILL(kill_as_a_resync_ends, 3, 1, 3, .metaservers = 3),
+    DRILL(strays_outlive_a_forgotten_chunk, 4, 1, 2),
+    DRILL(strays_outlive_a_rebuilt_index, 4, 1, 2),
     {NULL, NULL, {0}},
 };
