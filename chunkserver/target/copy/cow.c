@@ -127,6 +127,7 @@ static void run_cow(struct co *co, void *arg)
         .is_cow = true};
     char chunk[CHUNK_ID_TEXT_SIZE];
     uint64_t bytes = 0;
+    uint8_t old_table = m->cold.layout != 0 ? m->cold.layout : order.layout;
     CHECK(!chunk_id_equal(&order.new_id, &order.id) && !chunk_id_is_bundle(&order.new_id));
     int status = check_table(co, m, &order);
     if (status == 0)
@@ -135,7 +136,7 @@ static void run_cow(struct co *co, void *arg)
     if (is_copy)
         status = copy_chunk(co, &order, &bytes);
     if (status == 0 && order.length > 0)
-        status = differences_pass_on(co, &order.id, &order.new_id, order.new_layout);
+        status = differences_pass_on(co, &order.id, old_table, &order.new_id, order.new_layout);
     chunk_id_format(&m->id, chunk);
     log_debug("cow.end", "chunk=%s by=%s bytes=%llu error=%s", chunk, is_copy ? "copy" : "clone",
               (unsigned long long)bytes, status ? err_name(status) : "none");

@@ -18,10 +18,12 @@
  *   2. A *rewrite* by the leader, such as packing, copies one replica and then deletes all. That
  *      would destroy both the right bytes and the entry. So it first calls differences_rule_out.
  *   3. A copy-on-write cannot be refused, so it lists its new chunk (differences_pass_on). If that
- *      has equal replicas, no later comparison can show that the wrong bytes were overwritten. Such
- *      an entry has version zero, and goes only with its chunk.
- *   4. The *review* examines each entry every few seconds, and drops those that no longer apply
- *      (may_drop_entry). */
+ *      has equal replicas, no scrub would find it again. Such an entry has version zero.
+ *   4. The *review* examines each entry every few seconds. It passes the entry on to new members,
+ *      and drops it when its chunk is gone (may_drop_entry).
+ *
+ * No write ends an entry, even if the replicas are equal afterwards. A resync or a repair may have
+ * copied the wrong bytes, or a program may have read them and written them back. */
 #include <stdlib.h>
 
 #include "chunkserver/target/repair/repair.h"
@@ -50,11 +52,11 @@ static const struct small_file file = {"differences", "differences.new",
 struct difference {
     struct chunk_id id;
     uint8_t layout;
-    uint32_t offset;              /* of the MiB in which it was last seen */
+    uint32_t offset;              /* of the MiB in which it was seen */
     struct chunk_version version; /* of the replicas at that time; or zero, see above */
-    /* The epoch of the shard in which the replicas were last seen with `version`. It is not saved,
-     * so it is 0 after a restart. */
-    uint64_t shard_epoch;
+    /* The epoch of the shard whose in-sync members have all been told by the review. It is not
+     * saved, so it is 0 after a restart. */
+    uint64_t told_epoch;
 };
 
 static struct slice key_of(const struct chunk_id *id)
@@ -118,7 +120,7 @@ static void run_load(struct co *co, void *arg)
 {
     struct differences *all = arg;
     struct filing f = {.dir = co->dt->data_fd};
-    struct difference d = {.shard_epoch = 0};
+    struct difference d = {.told_epoch = 0};
     (void)co_work(co, co->dt->behind, read_file, &f);
     for (struct wire_in in = wire_in_of(bytes_slice(&f.contents)); decode_next(&in, &d);)
         put_entry(all, d);
@@ -247,9 +249,7 @@ static bool list_here(struct co *co, const struct difference *d)
     if (!differences_has(co->dt, &d->id)) {
         if (all->by_chunk.count >= room)
             return false;
-        struct difference entry = *d;
-        entry.shard_epoch = chain_of(co->dt, d->layout, &d->id).epoch;
-        put_entry(all, entry);
+        put_entry(all, *d);
         all->is_unsaved = true;
     }
     return (!all->is_unsaved && !all->is_file_busy) || save(co);
@@ -266,7 +266,7 @@ static bool list_at_members(struct co *co, const struct difference *d)
                   "name=%s chunk=%s inode=%llu offset=%u: the replicas of this chunk differ; none "
                   "was changed. To find the file, run: cairn damage ls",
                   co->dt->config.name, chunk, (unsigned long long)d->id.inode, d->offset);
-    /* A member that misses this is told again by the next scrub. */
+    /* A member that misses this is told again by the review. */
     struct chain_view chain = chain_of(co->dt, d->layout, &d->id);
     for (unsigned i = 0; i < chain.insync_count; i++) {
         bool is_own = chain.member[i] == co->dt->target;
@@ -339,7 +339,6 @@ enum likeness differences_check(struct co *co, const struct scrubbed_piece *piec
          tries++)
         likeness = compare_at(co, &at, &own);
     at.version = own.version;
-    CHECK(likeness != LIKENESS_DIFFERENT || at.version.epoch != 0); /* or no write would clear it */
     if (likeness == LIKENESS_DIFFERENT)
         (void)list_at_members(co, &at);
     return likeness;
@@ -473,20 +472,49 @@ int differences_rule_out(struct co *co, const struct replica_range *range)
 
 /* ---- after a copy-on-write ---- */
 
-/* If the old chunk is listed here, lists the new one, too. If no member could list it, the
- * copy-on-write fails, unless the new replicas differ, which the scrub will find again. */
-int differences_pass_on(struct co *co, const struct chunk_id *old_id, const struct chunk_id *new_id,
-                        uint8_t layout)
+/* Sets `ret_is_listed` if another in-sync member lists the chunk. This one may have joined the
+ * shard since the last review. While any chunk is listed, the leader holds deletes, so at other
+ * times a copy-on-write asks nobody. */
+static int ask_for_entry(struct co *co, const struct difference *d, bool *ret_is_listed)
 {
-    const struct difference *old =
+    struct chain_view chain = chain_of(co->dt, d->layout, &d->id);
+    struct msg_chunk_hashes ask = {
+        .id = d->id, .layout = d->layout, .length = BLOCK_SIZE, .piece_length = BLOCK_SIZE};
+    bool is_listed = false;
+    for (unsigned i = 0; !co->dt->may_delete && !is_listed && i < chain.insync_count; i++) {
+        struct hashes its;
+        if (chain.member[i] == co->dt->target)
+            continue;
+        int status = co_hashes(co, chain.member[i], &ask, &its);
+        if (status != 0 && status != -ERR_LOST_CHUNK && status != -ERR_CORRUPT)
+            return -ERR_UNAVAILABLE;
+        is_listed = status == 0 && its.is_listed;
+    }
+    *ret_is_listed = is_listed;
+    return 0;
+}
+
+/* If the old chunk is listed, lists the new one, too. If no member could list it, the copy-on-write
+ * fails, unless the new replicas differ, which the scrub will find again. */
+int differences_pass_on(struct co *co, const struct chunk_id *old_id, uint8_t old_layout,
+                        const struct chunk_id *new_id, uint8_t layout)
+{
+    struct difference old = {.id = *old_id, .layout = old_layout};
+    const struct difference *entry =
         map_get_bytes(&co->dt->repair->differences.by_chunk, key_of(old_id));
     struct hashes own;
-    if (!old)
-        return 0;
+    bool is_listed = entry != NULL;
+    int status = 0;
+    if (entry)
+        old = *entry;
+    else if (!layout_is_cold(old_layout))
+        status = ask_for_entry(co, &old, &is_listed);
+    if (status != 0 || !is_listed)
+        return co_result(co, status);
     /* A member of a bundle of small files lies in the first MiB of its new chunk. */
     bool has_same_offsets = !chunk_id_is_bundle(old_id) || chunk_id_is_single(old_id);
     struct difference d = {
-        .id = *new_id, .layout = layout, .offset = has_same_offsets ? old->offset : 0};
+        .id = *new_id, .layout = layout, .offset = has_same_offsets ? old.offset : 0};
     if (compare_at(co, &d, &own) == LIKENESS_DIFFERENT) /* each member has cloned its own */
         d.version = own.version;
     return co_result(co, list_at_members(co, &d) || d.version.epoch != 0 ? 0 : -ERR_UNAVAILABLE);
@@ -505,19 +533,23 @@ static int stat_chunk(void *arg)
     return store_stat(p->store, &p->id, &(struct store_entry){.length = 0});
 }
 
-/* True if the entry may be dropped. Otherwise it may update `*d`. An entry goes in three cases:
+/* Tells all other in-sync members once in each epoch, because some may be new. */
+static void tell_new_members(struct co *co, struct difference *d, const struct chain_view *chain)
+{
+    bool have_all = true;
+    for (unsigned i = 0; d->told_epoch != chain->epoch && i < chain->insync_count; i++)
+        if (chain->member[i] != co->dt->target && tell_member(co, chain->member[i], d) != 0)
+            have_all = false;
+    if (have_all)
+        d->told_epoch = chain->epoch;
+}
+
+/* True if the entry may be dropped. Otherwise it may update `*d`. An entry goes in two cases:
  *   - The chunk is no longer on this disk.
- *   - This target has left the shard, and a member has taken the entry, or there is none.
- *   - The chunk was written since, within one epoch of the shard, and all its replicas are equal
- *     now. Equal replicas alone are not enough: a rebuild may have copied the wrong one. Nor is a
- *     new version in another epoch, because a resync may have done so.
- *
- * The comparison begins at the known difference, so a chunk that still differs costs one MiB. */
+ *   - This target has left the shard, and a member has taken the entry, or there is none. */
 static bool may_drop_entry(struct co *co, struct difference *d)
 {
     struct disk_target *dt = co->dt;
-    struct hashes own;
-    uint32_t known = d->offset;
     if (co_work(co, dt->behind, stat_chunk, &(struct presence){dt->store, d->id}) ==
         -ERR_LOST_CHUNK)
         return true;
@@ -525,24 +557,8 @@ static bool may_drop_entry(struct co *co, struct difference *d)
     if (stray_is(dt, d->layout,
                  ring_shard_of_chunk(d->id.inode, d->id.index, dt->table.shard_count)))
         return chain.insync_count == 0 || tell_member(co, chain.member[0], d) == 0;
-    if (d->version.epoch == 0)
-        return false;
-    enum likeness likeness = compare_at(co, d, &own);
-    if (likeness != LIKENESS_DIFFERENT && likeness != LIKENESS_EQUAL)
-        return false;
-    /* It still differs, the epoch has changed, or there was no write. Only a later write counts. */
-    if (likeness == LIKENESS_DIFFERENT || chain.epoch != d->shard_epoch ||
-        chunk_version_compare(&own.version, &d->version) == 0) {
-        d->version = own.version;
-        d->shard_epoch = chain.epoch;
-        return false;
-    }
-    CHECK(likeness == LIKENESS_EQUAL); /* of the known MiB, which the loop leaves out */
-    for (d->offset = 0; d->offset < own.chunk_length; d->offset += HASHED_BYTES_MAX)
-        if (d->offset != known && compare_at(co, d, &own) != LIKENESS_EQUAL)
-            return false;
-    d->offset = known;
-    return chain_of(dt, d->layout, &d->id).epoch == chain.epoch;
+    tell_new_members(co, d, &chain);
+    return false;
 }
 
 /* Works on a copy of the list, because entries may be added while it waits. */

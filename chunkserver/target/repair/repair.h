@@ -194,10 +194,10 @@ struct replica_range {
  * or co_status. */
 int differences_rule_out(struct co *co, const struct replica_range *range);
 
-/* E41: call it after a copy-on-write. If the old chunk is listed here, lists the new one, too.
- * -ERR_UNAVAILABLE if no member could do that; or co_status. */
-int differences_pass_on(struct co *co, const struct chunk_id *old_id, const struct chunk_id *new_id,
-                        uint8_t layout);
+/* E41: call it after a copy-on-write. If an in-sync member lists the old chunk, lists the new one,
+ * too. -ERR_UNAVAILABLE if a member cannot be asked, or none could list it; or co_status. */
+int differences_pass_on(struct co *co, const struct chunk_id *old_id, uint8_t old_layout,
+                        const struct chunk_id *new_id, uint8_t layout);
 
 /* These serve chunk_differs and chunk_hashes. */
 void differences_on_told(struct disk_target *dt, struct rpc_request *take_request);

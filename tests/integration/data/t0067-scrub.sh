@@ -48,9 +48,9 @@ check "health has an error" wait_for 20 says health "REPLICAS_DIFFER .* 1 chunk,
 check "also after a restart" eval 'cluster_down && cluster_up && wait_for 60 all_copies && wait_for 20 says health REPLICAS_DIFFER'
 refuse "the check names the file, too" 1 "/files/needle +its replicas differ" "$cairn" damage ls
 check "both versions stay" test "$(replicas)" = "$versions" -a "$(replicas | uniq | wc -l)" = 2
-# A write ends the report only if a review has seen the replicas since their last resync. So the first may not.
-rewrite() { dd if="$work/files/needle" of="$M/files/needle" conv=notrunc,fsync status=none && sleep 7; }
-check "until the file is written again" wait_for 60 eval 'rewrite && "$cairn" damage ls && ! says health "REPLICAS_DIFFER|DAMAGED|CHECK_DUE"'
+replace() { rm "$M/files/needle" && "$cairn" trash purge cairn:/ --yes && cp "$work/files/needle" "$M/files/needle" && sync "$M/files/needle"; }
+check "the file is replaced" replace
+check "which ends the error" wait_for 60 eval '"$cairn" damage ls && ! says health "REPLICAS_DIFFER|DAMAGED|CHECK_DUE"'
 
 cut_power && umount -l "$M" 2> /dev/null
 gone=$(grep -La "a needle for the scrub" "$D"/c1/data/2-*/* | head -n 1)

@@ -7,6 +7,7 @@
 
 #include "common/base/checksum.h"
 #include "tests/sim/cluster/drill.h"
+#include "tests/sim/cluster/verdict.h"
 #include "tests/sim/cluster/watch.h"
 #include "tests/world/files.h"
 
@@ -100,6 +101,15 @@ static void short_chunks_grow_in_a_resync(void)
         sample_check(&all[i]);
 }
 
+/* As the guide advises. */
+static void remove_the_differing_file(void)
+{
+    insist(GOOD, "rm cairn:/d/f");
+    insist(GOOD, "trash purge cairn:/ --yes");
+    AWAIT(!health_says("REPLICAS_DIFFER"));
+    insist(GOOD, "damage ls");
+}
+
 /* A drain keeps one or both versions. Health must know which, without another scrub. */
 static void differing_replicas_meet_a_drain(void)
 {
@@ -115,9 +125,10 @@ static void differing_replicas_meet_a_drain(void)
     EXPECT(health_says("REPLICAS_DIFFER"));  /* also if only one version is left */
     EXPECT(replicas_of(s.inode).count == 3); /* the stray stays until the next check */
     EXPECT(attempt(EXITS(EXIT_ERROR), "scrub --wait"));
-    sample_store(&s, 0, s.size);
-    AWAIT(!health_says("REPLICAS_DIFFER"));
-    insist(GOOD, "damage ls");
+    sample_store(&s, 5 * BLOCK_SIZE, 1); /* not where they differed */
+    world_sleep_us(MINUTE);
+    EXPECT(health_says("REPLICAS_DIFFER") && is_listed_as_damaged(s.path));
+    remove_the_differing_file();
     activate_server(drained);
     expect_sound();
 }
@@ -135,13 +146,60 @@ static void differing_replicas_meet_a_dead_server(void)
         EXPECT(attempt(EXITS(EXIT_ERROR), "damage ls"));
         server_returns(site.servers[i]);
     }
-    /* A write ends the report only if a review has seen the replicas since their last resync. */
+    AWAIT(watch_can_spare(site.servers[0], NULL));
+    remove_the_differing_file();
+    expect_sound();
+}
+
+/* The second server is away while copies-on-write of listed chunks list their copies. */
+static void list_chunks_at_one_server(struct sample *all, unsigned count)
+{
+    char path[NAME_SIZE];
+    for (unsigned i = 0; i < count; i++) {
+        (void)snprintf(path, sizeof path, "d/f%u", i);
+        all[i] = sample_put(path, 8 * BLOCK_SIZE);
+        struct places replicas = replicas_of(all[i].inode);
+        change_with_equal_crc(&replicas.at[0]);
+    }
+    insist(EXITS(EXIT_ERROR), "scrub --wait");
+    insist(GOOD, "snapshot create cairn:/d first");
+    server_leaves(site.servers[1]);
+    for (unsigned i = 0; i < count; i++)
+        sample_store(&all[i], 5 * BLOCK_SIZE, 1);
+    insist(GOOD, "snapshot remove cairn:/d first --yes");
+    world_sleep_us(10 * SECOND);
+}
+
+static void a_new_member_learns_of_a_difference(void)
+{
+    struct sample s;
+    list_chunks_at_one_server(&s, 1);
+    server_returns(site.servers[1]);
     AWAIT(watch_can_spare(site.servers[0], NULL));
     world_sleep_us(MINUTE);
-    sample_store(&s, 0, s.size);
-    AWAIT(!health_says("REPLICAS_DIFFER"));
-    insist(GOOD, "damage ls");
-    expect_sound();
+    server_leaves(site.servers[0]);
+    world_sleep_us(10 * SECOND);
+    EXPECT(is_listed_as_damaged(s.path));
+}
+
+/* The new member becomes the head before a review of so many entries has ended. */
+static void a_new_member_copies_a_difference(void)
+{
+    enum { FILES = 100 };
+    struct sample all[FILES];
+    list_chunks_at_one_server(all, FILES);
+    insist(GOOD, "snapshot create cairn:/d second");
+    server_returns(site.servers[1]);
+    AWAIT(watch_can_spare(site.servers[0], NULL));
+    chunkservers_stop(0, 1);
+    chunkservers_start(0, 1);
+    AWAIT(watch_can_spare(site.servers[1], NULL));
+    for (unsigned i = 0; i < FILES; i++)
+        sample_store(&all[i], 6 * BLOCK_SIZE, 1);
+    json_t *damage = ask("damage ls");
+    for (unsigned i = 0; i < FILES; i++)
+        EXPECT(is_damaged(damage, all[i].inode));
+    json_decref(damage);
 }
 
 /* Health is still OK, because the leader has not heard of the restart. */
@@ -168,6 +226,8 @@ const struct drill resync_drills[] = {
     DRILL(short_chunks_grow_in_a_resync, 2, 1, 2),
     DRILL(differing_replicas_meet_a_drain, 3, 1, 2),
     DRILL(differing_replicas_meet_a_dead_server, 2, 1, 2),
+    DRILL(a_new_member_learns_of_a_difference, 2, 1, 2),
+    DRILL(a_new_member_copies_a_difference, 2, 1, 2),
     DRILL(a_scrub_meets_a_restart, 3, 2, 2),
     {NULL, NULL, {0}},
 };
