@@ -298,6 +298,9 @@ int store_announce_deletes(struct store *s, const struct chunk_id *ids, uint32_t
 /* Removes a copy that a loss replaces. It may be all that is left, so it stays in trash/ until the
  * operator removes it. -ERR_NO_SPACE: trash/ cannot take its name; nothing was changed. */
 int store_put_away(struct store *s, const struct chunk_id *id);
+/* Durably gives the chunk's file a second name in trash/, which only the operator removes. The
+ * chunk itself stays. A repeated call adds no name. -ERR_NO_SPACE: trash/ cannot take the name. */
+int store_keep(struct store *s, const struct chunk_id *id);
 
 /* Moves up to `count_max` chunks of a shard that has left this target into trash/, until `stop`
  * becomes true: then no more is touched than the one under way. What cannot be removed is passed

@@ -17,6 +17,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "chunkserver/store/store_blocks.h"
@@ -263,6 +264,27 @@ int store_take_name(struct store *s, int fd, const char *made, const char *name,
     if (error == ENOENT) /* a purge of trash/ has taken the draft; the disk is good */
         return -ERR_BUSY;
     return error == 0 ? 0 : store_write_error(s, "rename from trash", error);
+}
+
+/* The name has the time of the file's last change, so that each call arrives at the same one. */
+int store_keep(struct store *s, const struct chunk_id *id)
+{
+    char name[FILE_NAME_SIZE], dir[DIR_NAME_SIZE], kept[TRASH_NAME_SIZE];
+    struct store_entry e;
+    struct stat st;
+    int status = store_stat(s, id, &e);
+    if (status != 0)
+        return status;
+    store_file_name(&e, name);
+    if (fstatat(s->root, name, &st, 0) != 0)
+        return -ERR_IO;
+    const char *file = store_split_name(name, dir);
+    (void)snprintf(kept, sizeof kept, TRASH_KEPT "%llu.%s.%s", (unsigned long long)st.st_mtime, dir,
+                   file);
+    int error = linkat(s->root, name, s->trash, kept, 0) == 0 ? 0 : errno;
+    if (error != 0 && error != EEXIST)
+        return error == ENOSPC || error == EDQUOT ? -ERR_NO_SPACE : -ERR_IO;
+    return fsync(s->trash) == 0 ? 0 : store_fail(s, "flush of trash/", errno);
 }
 
 /* Replaces a damaged chunk, which is locked. On failure its state in memory is as before. */

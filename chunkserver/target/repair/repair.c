@@ -395,7 +395,8 @@ static void ask_next_peer(struct co *co, struct repair *r)
                                     .shard = r->shard,
                                     .sender = r->dt->target,
                                     .offset = r->block * BLOCK_SIZE,
-                                    .length = BLOCK_SIZE};
+                                    .length = BLOCK_SIZE,
+                                    .is_last_chance = r->is_last_chance};
         if (co_call(co, target, MESSAGE_OF(repair_read, &m)) == 0)
             take_block(r, &co->reply);
         else

@@ -270,7 +270,10 @@ void survey_on_check(struct disk_target *dt, struct rpc_request *take_request)
 /* ---- blocks of a stray ---- */
 
 /* Sends version 0, which proves nothing, if a power cut may have left the header newer than the
- * blocks. */
+ * blocks.
+ *
+ * A copy-on-write that cannot prove these blocks copies their loss into a new chunk. When the old
+ * chunk is deleted, no member needs this stray any more, but an operator still does (D31). */
 static void stray_run(struct work *work)
 {
     struct survey *v = CONTAINER_OF(work, struct survey, work);
@@ -283,6 +286,8 @@ static void stray_run(struct work *work)
                               v->payload.buf->data, crcs, &read, &fault);
     if (fault.header)
         work->status = -ERR_LOST_CHUNK;
+    if (work->status == 0 && m->is_last_chance)
+        work->status = store_keep(v->store, &m->id);
     if (read.may_be_old)
         read.version = (struct chunk_version){0};
     v->payload.size = read.size;

@@ -202,6 +202,46 @@ static void a_new_member_copies_a_difference(void)
     json_decref(damage);
 }
 
+/* ---- D31 ---- */
+
+static void count_kept(void *count, const char *path)
+{
+    *(unsigned *)count += strstr(path, "/trash/kept.") != NULL;
+}
+
+/* A stray has the lost block, but has missed a write, so nothing proves it. A copy-on-write then
+ * takes the loss along, and the old chunk is deleted. */
+static void a_needed_stray_outlives_its_chunk(void)
+{
+    struct sample s = sample_put("d/f", 8 * BLOCK_SIZE);
+    struct places all = replicas_of(s.inode);
+    struct machine *late = all.at[0].drive->machine;
+    world_sleep_us(2 * MINUTE);
+    server_leaves(late);
+    sample_store(&s, 5 * BLOCK_SIZE, 1);
+    world_sleep_us(3 * MINUTE);
+    struct places now = replicas_of(s.inode);
+    EXPECT(now.count == site.replicas + 1);
+    static const uint8_t rot[100] = {1, 2, 3};
+    site.has_rotted = true;
+    for (const struct place *p = now.at; p < now.at + now.count; p++)
+        if (p->drive->machine != late)
+            files_overwrite(p->drive->machine->host, p->path, BLOCK_SIZE,
+                            slice_of(rot, sizeof rot));
+    EXPECT(sample_try(site.clients[1], &s) != 0);
+    AWAIT(health_says("LOST"));
+    insist(GOOD, "snapshot create cairn:/d s");
+    insist(GOOD, "server drain %s --yes", late->host->name);
+    server_returns(late);
+    world_sleep_us(MINUTE);
+    sample_store(&s, 6 * BLOCK_SIZE, 1);
+    insist(GOOD, "snapshot remove cairn:/d s --yes");
+    AWAIT(files_size(late->host, all.at[0].path) < 0);
+    unsigned kept_count = 0;
+    files_walk(late->host, TARGET_DIRECTORY, count_kept, &kept_count);
+    EXPECT(kept_count == 1);
+}
+
 /* Health is still OK, because the leader has not heard of the restart. */
 static void a_scrub_meets_a_restart(void)
 {
@@ -228,6 +268,7 @@ const struct drill resync_drills[] = {
     DRILL(differing_replicas_meet_a_dead_server, 2, 1, 2),
     DRILL(a_new_member_learns_of_a_difference, 2, 1, 2),
     DRILL(a_new_member_copies_a_difference, 2, 1, 2),
+    DRILL(a_needed_stray_outlives_its_chunk, 3, 1, 2),
     DRILL(a_scrub_meets_a_restart, 3, 2, 2),
     {NULL, NULL, {0}},
 };
