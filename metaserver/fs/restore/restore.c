@@ -303,16 +303,19 @@ static int follow_packed(struct op *o, const struct fs_seen *seen, bool only_sin
 
 /* ---- silent disks ---- */
 
-/* True if the chunk's shard has a silent member, in the table of its file or in any cold table. The
- * chunk may have become cold since the backup, with any code. */
+/* True if the chunk, or a later copy of it, can be in a shard with a silent member. The file may
+ * have got any layout since the backup, and the chunk may have become cold, with any code. The
+ * chunk of a clone has the number of another file, but its copy has that of the clone. */
 static bool may_be_on_silent_disk(const struct fs *fs, const struct layout_set *silent,
                                   const struct inode *i, const struct rec_chunk_slot *slot)
 {
     struct chunk_id id = slot_chunk(i->number, slot);
-    struct layout_set its = silent[ring_shard_of_chunk(id.inode, id.index, fs->table.shard_count)];
+    uint32_t count = fs->table.shard_count;
+    struct layout_set of_chunk = silent[ring_shard_of_chunk(id.inode, id.index, count)],
+                      of_copy = silent[ring_shard_of_chunk(i->number, slot->index, count)];
     TABLE_EACH(layout)
-        if (layout_set_has(its, layout) &&
-            (layout == i->layout || (layout_is_cold(layout) && i->size >= COLD_BYTES_MIN)))
+        if ((layout_set_has(of_chunk, layout) || layout_set_has(of_copy, layout)) &&
+            (!layout_is_cold(layout) || i->size >= COLD_BYTES_MIN))
             return true;
     return false;
 }

@@ -321,11 +321,11 @@ static void newer_bytes_show_in_the_times(void)
     CU_ASSERT(restored.moved_count == 1 && restored.written_count == 0);
 }
 
-/* P4: any chunk counts, but only in the file's own table. */
+/* P4: any chunk counts, also in another table, into which the file may have moved. */
 static void files_of_silent_shards_are_listed(void)
 {
     struct rec_chunk_slot slots[] = {{0, 1, 1, 4096}, {1, 1, 1, 10}};
-    for (unsigned round = 0; round < 3; round++) {
+    for (unsigned round = 0; round < 4; round++) {
         machine_start(&m, kv_mem_create());
         form(COPIES);
         uint64_t file = machine_make(&m, ROOT, ROOT_INODE, "f", S_IFREG | 0644);
@@ -335,9 +335,15 @@ static void files_of_silent_shards_are_listed(void)
         CHECK(fs_view_renew(m.view) == 0 && fs_get_attr(m.view, file, &before) == 0);
         struct shard_table table = kept_table();
         struct layout_set *silent = xcalloc(table.shard_count, sizeof *silent);
-        bool is_listed = round < 2;
-        layout_set_add(&silent[ring_shard_of_chunk(file, round % 2, table.shard_count)],
-                       is_listed ? before.layout : layout_next(before.layout));
+        bool is_listed = round < 3;
+        uint32_t first = ring_shard_of_chunk(file, 0, table.shard_count),
+                 second = ring_shard_of_chunk(file, 1, table.shard_count), other = 0;
+        while (other == first || other == second)
+            other++;
+        CHECK(other < table.shard_count);
+        const uint32_t shards[] = {first, second, first, other};
+        layout_set_add(&silent[shards[round]],
+                       round == 2 ? layout_next(before.layout) : before.layout);
         m.now_ns = before.ctime_ns + 1000;
         restore(&table, &(struct fs_seen){.silent = silent});
         free(silent);
@@ -347,6 +353,29 @@ static void files_of_silent_shards_are_listed(void)
         CU_ASSERT(after.mtime_ns == before.mtime_ns && restored.changed_ns == before.ctime_ns);
         machine_stop(&m);
     }
+}
+
+/* A write to a clone has put the new chunk into another shard than the shared one. */
+static void clones_of_silent_shards_are_listed(void)
+{
+    struct rec_chunk_slot slot = {.generation = 1, .blocks = 1, .length = BLOCK_SIZE};
+    machine_start(&m, kv_mem_create());
+    form(COPIES);
+    uint32_t count = fs_shard_table(m.fs)->shard_count;
+    uint64_t file = machine_make(&m, ROOT, ROOT_INODE, "f", S_IFREG | 0644), clone = file;
+    for (char name[] = "A";
+         ring_shard_of_chunk(clone, 0, count) == ring_shard_of_chunk(file, 0, count); name[0]++)
+        clone = machine_make(&m, ROOT, ROOT_INODE, name, S_IFREG | 0644);
+    CU_ASSERT_EQUAL(
+        APPLY(&m, meta_commit, ROOT, file, BLOCK_SIZE, INT64_MIN, {.count = 1, .items = &slot}), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_clone, ROOT, clone, file, 0, UINT64_MAX), 0);
+    struct shard_table table = kept_table();
+    struct layout_set *silent = xcalloc(count, sizeof *silent);
+    layout_set_add(&silent[ring_shard_of_chunk(clone, 0, count)], COPIES);
+    restore(&table, &(struct fs_seen){.silent = silent});
+    free(silent);
+    CU_ASSERT_EQUAL(restored.maybe_old_count, 1);
+    machine_stop(&m);
 }
 
 /* A file that is large enough may have cooled into a silent shard since the backup. */
@@ -371,6 +400,7 @@ static void files_of_silent_cold_shards_are_listed(void)
 }
 
 CU_TestInfo restore_tests[] = {
+    {"clones_of_silent_shards_are_listed", clones_of_silent_shards_are_listed},
     {"files_of_silent_cold_shards_are_listed", files_of_silent_cold_shards_are_listed},
     {"files_of_silent_shards_are_listed", files_of_silent_shards_are_listed},
     {"newer_bytes_show_in_the_times", newer_bytes_show_in_the_times},
