@@ -105,7 +105,12 @@ int blocking_start(const struct client_options *options, struct blocking_client 
 {
     struct blocking_client *b = xcalloc(1, sizeof *b);
     b->loop = loop_create();
-    CHECK(pthread_create(&b->thread, NULL, run_thread, b) == 0);
+    if (pthread_create(&b->thread, NULL, run_thread, b) != 0) { /* a service tries again (B27) */
+        (void)snprintf(why, BLOCKING_WHY_SIZE, "cannot start a thread: raise the limit of tasks");
+        loop_destroy(b->loop);
+        free(b);
+        return -ERR_LIMIT;
+    }
     struct start_args args = {.b = b, .options = options, .why = why};
     int status = blocking_run(b, start_create, &args);
     if (status != 0)

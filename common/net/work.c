@@ -41,6 +41,8 @@ struct work_pool {
 
     pthread_mutex_t lock; /* of everything below */
     pthread_cond_t available;
+    pthread_cond_t drained;    /* unfinished_count has reached 0 */
+    unsigned unfinished_count; /* works that are submitted, and have not yet run */
     unsigned idle_count, ready_count;
     bool is_closing;
     bool done_posted; /* on_done will run on the loop */
@@ -86,6 +88,8 @@ static void finish(struct work_pool *pool, struct work *work)
 {
     uint32_t strand_index = work->strand;
     list_append(&pool->done, &work->node);
+    if (--pool->unfinished_count == 0)
+        CHECK(pthread_cond_signal(&pool->drained) == 0);
     if (strand_index == NO_STRAND)
         return;
     struct strand *strand = &pool->strands[strand_index];
@@ -176,6 +180,7 @@ static struct work_pool *create(struct loop *loop, unsigned thread_count, unsign
                                .is_behind = is_behind};
     CHECK(pthread_mutex_init(&pool->lock, NULL) == 0);
     CHECK(pthread_cond_init(&pool->available, NULL) == 0);
+    CHECK(pthread_cond_init(&pool->drained, NULL) == 0);
     list_init(&pool->ready);
     list_init(&pool->done);
     for (unsigned i = 0; i < STRAND_COUNT; i++)
@@ -213,20 +218,30 @@ struct work_pool *work_pool_create_behind(struct loop *loop, unsigned thread_cou
     return pool;
 }
 
-void work_pool_destroy(struct work_pool *pool)
+void work_pool_drain(struct work_pool *pool)
 {
     CHECK_OBJ(pool, WORK_POOL_MAGIC);
     CHECK(loop_is_here(pool->loop));
+    lock(pool);
+    while (pool->unfinished_count > 0)
+        CHECK(pthread_cond_wait(&pool->drained, &pool->lock) == 0);
+    unlock(pool);
+    loop_post_cancel(pool->loop, on_done, pool);
+    on_done(pool);
+    CHECK(pool->pending == 0);
+}
+
+void work_pool_destroy(struct work_pool *pool)
+{
+    work_pool_drain(pool);
     lock(pool);
     pool->is_closing = true;
     CHECK(pthread_cond_broadcast(&pool->available) == 0);
     unlock(pool);
     for (unsigned i = 0; i < pool->started; i++)
         CHECK(pthread_join(pool->threads[i], NULL) == 0);
-    loop_post_cancel(pool->loop, on_done, pool);
-    on_done(pool);
-    CHECK(pool->pending == 0);
     (void)pthread_cond_destroy(&pool->available);
+    (void)pthread_cond_destroy(&pool->drained);
     (void)pthread_mutex_destroy(&pool->lock);
     free(pool->threads);
     pool->magic = 0;
@@ -246,6 +261,7 @@ static int submit(struct work_pool *pool, uint32_t strand_index, struct work *wo
     work->strand = strand_index;
     lock(pool);
     CHECK(!pool->is_closing);
+    pool->unfinished_count++;
     struct strand *strand = strand_index == NO_STRAND ? NULL : &pool->strands[strand_index];
     if (strand && strand->is_busy) {
         list_append(&strand->waiting, &work->node);

@@ -41,8 +41,11 @@ struct work_pool *work_pool_create_behind(struct loop *loop, unsigned thread_cou
  * when the process may have reached its limit of threads (B27). */
 struct work_pool *work_pool_try_create(struct loop *loop, unsigned thread_count,
                                        unsigned queue_limit);
-/* Everything submitted is still run, on the workers, and its done called here. Blocks until then.
- */
+/* Blocks until everything submitted has run on the workers, and calls its done here. The pool keeps
+ * its threads, which a process at its limit could not start again (B27). No `done` may submit to
+ * the pool meanwhile, and none of them may be the caller. */
+void work_pool_drain(struct work_pool *pool);
+/* The same, and then ends the threads and frees the pool. */
 void work_pool_destroy(struct work_pool *pool);
 
 /* 0, or -ERR_LIMIT when queue_limit works are under way: then the work is untouched, and the caller

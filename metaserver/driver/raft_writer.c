@@ -238,7 +238,7 @@ void raft_writer_add(struct raft_driver *d, const struct raft_update *u)
 static void drain(struct raft_driver *d)
 {
     loop_timer_stop(&d->space_timer);
-    work_pool_destroy(d->writer); /* runs write_done */
+    work_pool_drain(d->writer); /* runs write_done */
     if (d->is_writing) {          /* it waited for space: no work was under way */
         batch_clear(&d->writing);
         d->is_writing = false;
@@ -254,7 +254,6 @@ void raft_writer_reset(struct raft_driver *d, uint64_t index, uint64_t term)
     d->is_resetting = true;
     drain(d);
     d->is_resetting = false;
-    d->writer = work_pool_create(d->options.loop, 1, 8);
     int status = log_store_reset(d->options.log, index, term);
     if (status == -ERR_NO_SPACE && log_store_ballast_release(d->options.log) == 0)
         status = log_store_reset(d->options.log, index, term);
@@ -280,6 +279,7 @@ void raft_writer_stop(struct raft_driver *d)
 {
     CHECK(d->is_stopping);
     drain(d);
+    work_pool_destroy(d->writer);
     free(d->gathering.items);
     free(d->writing.items);
 }

@@ -269,8 +269,7 @@ void checkpointer_cancel(struct metaserver *m)
     if (!c->is_running)
         return;
     atomic_store(&c->is_cancelled, true);
-    work_pool_destroy(c->pool);
-    c->pool = work_pool_create(m->loop, 1, 2);
+    work_pool_drain(c->pool);
     atomic_store(&c->is_cancelled, false);
 }
 

@@ -112,6 +112,11 @@ void process_block_output(struct process *p, bool is_blocked)
     p->is_output_blocked = is_blocked;
 }
 
+void process_limit_threads(struct process *p, bool is_limited)
+{
+    p->has_thread_limit = is_limited;
+}
+
 size_t process_heap_bytes(const struct process *p)
 {
     return p->heap.bytes;

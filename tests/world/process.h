@@ -39,6 +39,8 @@ int process_wait(struct process *p, uint64_t limit_us);
 const char *process_output(const struct process *p);
 /* While it is blocked, a write to standard output or error waits, as to a full pipe. */
 void process_block_output(struct process *p, bool is_blocked);
+/* While it is limited, the process can start no further thread. */
+void process_limit_threads(struct process *p, bool is_limited);
 unsigned process_descriptor_count(const struct process *p);
 size_t process_heap_bytes(const struct process *p);
 

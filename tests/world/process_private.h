@@ -21,7 +21,7 @@ struct process {
     struct process_options options; /* without argv and env */
     char **argv, **env;
     int pid, status;
-    bool is_stopped, is_output_blocked;
+    bool is_stopped, is_output_blocked, has_thread_limit;
     struct memento *memento; /* or NULL */
     /* Set by a thread that halts; the world then ends the process. */
     bool is_exiting, has_returned, executes;

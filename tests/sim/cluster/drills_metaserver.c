@@ -369,6 +369,20 @@ static void meta_install_after_wipe(void)
     install_checkpoint(d);
 }
 
+/* B27: the victim has started its threads, and can start no further one. */
+static void install_at_the_limit_of_threads(void)
+{
+    struct daemon *d = begin();
+    (void)leave_behind(d, 0);
+    start(d);
+    await_line(d, " snapshot.fetch ");
+    EXPECT(!daemon_has_logged(d, " snapshot.installed "));
+    process_limit_threads(d->process, true);
+    AWAIT(daemon_has_logged(d, " snapshot.installed "));
+    daemon_kill(metaserver(0));
+    change(3);
+}
+
 /* R9: the others are lost at the moment of the harm. The victim has a state that once existed. */
 static void meta_install_and_lose_the_others(void)
 {
@@ -437,6 +451,7 @@ const struct drill metaserver_drills[] = {
     ON_THREE(meta_install_as_first_checkpoint),
     ON_THREE(meta_install_after_wipe),
     ON_THREE(meta_install_and_lose_the_others),
+    ON_THREE(install_at_the_limit_of_threads),
     DRILL(two_retirements_at_once, 5, 1, 1, .metaservers = 3),
     {NULL, NULL, {0}},
 };

@@ -23,14 +23,12 @@ static_assert(sizeof(struct semaphore) <= sizeof(sem_t), "it fits");
 
 /* ---- threads ---- */
 
-static int limited_pid; /* of the process that may start no thread, or 0 */
-
 /* Only a limit of no threads has an effect. */
 SYS(setrlimit);
 int sys_setrlimit(__rlimit_resource_t resource, const struct rlimit *limit)
 {
     if (resource == RLIMIT_NPROC)
-        limited_pid = limit->rlim_cur == 0 ? sys_process()->pid : 0;
+        process_limit_threads(sys_process(), limit->rlim_cur == 0);
     return 0;
 }
 
@@ -39,7 +37,7 @@ int sys_pthread_create(pthread_t *ret_thread, const pthread_attr_t *attributes, 
                        void *arg)
 {
     CHECK(!attributes);
-    if (limited_pid != 0 && sys_process()->pid == limited_pid)
+    if (sys_process()->has_thread_limit)
         return EAGAIN;
     *ret_thread = (pthread_t)thread_create(sys_process(), fn, arg);
     return 0;

@@ -102,6 +102,24 @@ static void limit_and_destroy(void)
     CU_ASSERT_EQUAL(atomic_load(&running_most), THREADS);
 }
 
+/* B27: a drain finishes what was taken, and the pool then takes more. */
+static void drain_keeps_the_pool(void)
+{
+    struct work_pool *pool = work_pool_create(f.loop, THREADS, THREADS);
+    struct work works[THREADS];
+    for (unsigned round = 0; round < 2; round++) {
+        done_count = 0;
+        atomic_store(&running_most, 0);
+        for (int i = 0; i < THREADS; i++) {
+            works[i] = (struct work){.run = run_together, .done = count_done};
+            CU_ASSERT_EQUAL(work_submit(pool, &works[i]), 0);
+        }
+        work_pool_drain(pool);
+        CU_ASSERT(done_count == THREADS && work_pool_pending(pool) == 0);
+    }
+    work_pool_destroy(pool);
+}
+
 static unsigned thread_count(void)
 {
     unsigned count = 0;
@@ -227,6 +245,7 @@ static void a_work_costs_one_sleep(void)
     T(a_work_costs_one_sleep)              \
     T(strands_keep_order)                  \
     T(limit_and_destroy)                   \
+    T(drain_keeps_the_pool)                \
     T(threads_come_when_needed)            \
     T(threads_behind_are_nice)
 static CU_TestInfo tests[] = {
