@@ -1,17 +1,33 @@
-/* What /proc says of the thread that waits for a request. */
+/* What /proc says of the thread behind a request. caller.h says which thread may be asked how. */
+#define _GNU_SOURCE /* getdents64, sem_clockwait */
 #include "fuse/ops/caller.h"
 
+#include <ctype.h>
+#include <dirent.h>
+#include <fcntl.h>
 #include <linux/capability.h>
+#include <pthread.h>
+#include <semaphore.h>
 #include <signal.h>
+#include <stdatomic.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/base/check.h"
+#include "common/base/xalloc.h"
+#include "common/net/work.h"
 #include "common/base/banned.h"
 
-enum { LINE_SIZE = 128 };
+enum {
+    LINE_SIZE = 128,
+    HELPER_WAIT_S = 1, /* a read takes 50 us, but an overloaded host may start the helper late */
+};
+
+/* ---- a thread that waits ---- */
 
 /* What stands behind `key` in its status; "" when there is no such thread or line. */
 static const char *status_of(pid_t pid, const char *key, char space[LINE_SIZE])
@@ -68,40 +84,148 @@ bool caller_shares_pids(pid_t pid)
     return ids[0] && !strchr(ids, '\t') && !strchr(status_of(getpid(), "NSpid:\t", own), '\t');
 }
 
-pid_t caller_process(pid_t pid)
+pid_t caller_parent(pid_t pid)
 {
     char space[LINE_SIZE];
-    return (pid_t)strtol(status_of(pid, "Tgid:\t", space), NULL, 10);
+    return (pid_t)strtol(status_of(pid, "PPid:\t", space), NULL, 10);
 }
 
-/* Not from /proc/PID/stat: that waits while the process execs, perhaps a program of this mount. */
-struct caller_family caller_family(pid_t pid)
+/* ---- any thread ---- */
+
+/* The list of a process's threads begins with the one whose id is that of the process. */
+pid_t caller_process(pid_t pid)
 {
-    char line[LINE_SIZE];
-    struct caller_family family = {.name = ""};
-    (void)snprintf(line, sizeof line, "/proc/%d/status", (int)pid);
-    FILE *status = fopen(line, "re");
-    if (!status)
-        return family;
-    while (family.parent == 0 && fgets(line, sizeof line, status)) {
-        line[strcspn(line, "\n")] = '\0';
-        if (strncmp(line, "Name:\t", 6) == 0)
-            (void)snprintf(family.name, sizeof family.name, "%.15s", line + 6);
-        else if (strncmp(line, "Tgid:\t", 6) == 0)
-            family.process = (pid_t)strtol(line + 6, NULL, 10);
-        else if (strncmp(line, "PPid:\t", 6) == 0)
-            family.parent = (pid_t)strtol(line + 6, NULL, 10);
+    alignas(struct dirent64) char entries[LINE_SIZE]; /* ".", "..", and a few threads */
+    (void)snprintf(entries, sizeof entries, "/proc/%d/task", (int)pid);
+    int fd = open(entries, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0)
+        return 0;
+    ssize_t size = getdents64(fd, entries, sizeof entries);
+    (void)close(fd);
+    pid_t process = 0;
+    for (ssize_t at = 0; process == 0 && at < size;) {
+        unsigned short entry_size;
+        memcpy(&entry_size, entries + at + offsetof(struct dirent64, d_reclen), sizeof entry_size);
+        process = (pid_t)strtol(entries + at + offsetof(struct dirent64, d_name), NULL, 10);
+        at += entry_size;
     }
-    (void)fclose(status);
-    return family;
+    return process;
+}
+
+void caller_name(pid_t pid, char ret_name[CALLER_NAME_SIZE])
+{
+    char path[LINE_SIZE];
+    (void)snprintf(path, sizeof path, "/proc/%d/comm", (int)pid);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    memset(ret_name, 0, CALLER_NAME_SIZE);
+    if (fd < 0)
+        return;
+    ssize_t size = read(fd, ret_name, CALLER_NAME_SIZE);
+    (void)close(fd);
+    if (size > 0)
+        ret_name[size - 1] = '\0'; /* the newline, or the cut of a kernel thread's long name */
 }
 
 bool caller_is_named(pid_t pid, const char *name)
 {
-    char space[LINE_SIZE];
-    const char *own = status_of(pid, "Name:\t", space);
-    return strncmp(own, name, strlen(name)) == 0 && own[strlen(name)] == '\n';
+    char own[CALLER_NAME_SIZE];
+    caller_name(pid, own);
+    return strcmp(own, name) == 0;
 }
+
+/* One read of a status by a helper thread. The helper and its starter each own a reference. */
+struct status_read {
+    atomic_uint references;
+    sem_t has_text;
+    pid_t pid;
+    char *text; /* NULL if there is no such thread */
+};
+
+static void status_read_unref(struct status_read *take_read)
+{
+    if (atomic_fetch_sub(&take_read->references, 1) > 1)
+        return;
+    (void)sem_destroy(&take_read->has_text);
+    free(take_read->text);
+    free(take_read);
+}
+
+static void *read_status(void *arg)
+{
+    struct status_read *r = arg;
+    char path[LINE_SIZE], *text = NULL;
+    size_t size = 0;
+    (void)snprintf(path, sizeof path, "/proc/%d/status", (int)r->pid);
+    FILE *status = fopen(path, "re");
+    if (status && getdelim(&text, &size, '\0', status) > 0)
+        r->text = text;
+    else
+        free(text);
+    if (status)
+        (void)fclose(status);
+    CHECK(sem_post(&r->has_text) == 0);
+    status_read_unref(r);
+    return NULL;
+}
+
+/* The status of a thread that may be exiting, which the caller frees. NULL if there is no such
+ * thread, if no helper can be started, or if the helper hangs. Such a helper ends by itself, once
+ * the loop has served the exit. */
+static char *status_by_helper(pid_t pid)
+{
+    struct status_read *r = xcalloc(1, sizeof *r);
+    pthread_t helper;
+    sigset_t before;
+    char *text = NULL;
+    r->references = 2;
+    r->pid = pid;
+    CHECK(sem_init(&r->has_text, 0, 0) == 0);
+    work_block_signals(&before);
+    if (pthread_create(&helper, NULL, read_status, r) == 0) {
+        struct timespec end;
+        CHECK(pthread_detach(helper) == 0 && clock_gettime(CLOCK_MONOTONIC, &end) == 0);
+        end.tv_sec += HELPER_WAIT_S;
+        if (sem_clockwait(&r->has_text, CLOCK_MONOTONIC, &end) == 0) {
+            text = r->text;
+            r->text = NULL;
+        }
+    } else {
+        r->references = 1;
+    }
+    CHECK(pthread_sigmask(SIG_SETMASK, &before, NULL) == 0);
+    status_read_unref(r);
+    return text;
+}
+
+/* What stands behind `key` in the text of a status, which may be NULL. "" without such a line. */
+static char *value_in(char *status, const char *key)
+{
+    static char none[] = "";
+    char *line = status ? strstr(status, key) : NULL;
+    return line ? line + strlen(key) : none;
+}
+
+/* Not from /proc/PID/stat: that waits while the process execs, perhaps a program of this mount. */
+pid_t caller_parent_of_any(pid_t pid)
+{
+    char *status = status_by_helper(pid);
+    pid_t parent = (pid_t)strtol(value_in(status, "\nPPid:\t"), NULL, 10);
+    free(status);
+    return parent;
+}
+
+unsigned caller_groups_of_any(pid_t pid, uint32_t *ret_groups, unsigned count_max)
+{
+    char *status = status_by_helper(pid), *at = value_in(status, "\nGroups:\t");
+    unsigned count = 0;
+    for (; isdigit((unsigned char)*at) && count < count_max; at += *at == ' ')
+        ret_groups[count++] = (uint32_t)strtoul(at, &at, 10);
+    bool has_more = isdigit((unsigned char)*at);
+    free(status);
+    return has_more ? 0 : count;
+}
+
+/* ---- rights ---- */
 
 /* Maps an id of the host into the thread's user namespace; -1 = unmapped. See
  * user_namespaces(7). */

@@ -1,25 +1,40 @@
-/* What /proc says of the thread that waits for a request. Any thread; it reads small files. */
+/* What /proc says of the thread behind a request. Any thread may call these functions.
+ *
+ * A read of /proc/PID/status or stat holds a reference to the memory of that process. If the
+ * process exits meanwhile, the reader drops the last reference, and then waits for the write-backs
+ * of its mappings, and for its asynchronous I/O. The loop would so wait for itself. Therefore it
+ * may read these files only of a thread that *waits* for a request that has no reply yet, since not
+ * even SIGKILL ends that wait. */
 #ifndef CAIRN_FUSE_OPS_CALLER_H
 #define CAIRN_FUSE_OPS_CALLER_H
 
 #include <stdint.h>
 #include <sys/types.h>
 
+/* ---- of any thread, even one that exits. 0 or "" if there is no such thread ---- */
+
+enum { CALLER_NAME_SIZE = 16 }; /* the kernel's TASK_COMM_LEN */
+
+/* The process that the thread belongs to. */
+pid_t caller_process(pid_t pid);
+/* The name of its program, unless the thread has named itself. */
+void caller_name(pid_t pid, char ret_name[CALLER_NAME_SIZE]);
+bool caller_is_named(pid_t pid, const char *name);
+/* These two start a helper thread for the read, and wait for at most a second. They also return 0
+ * if the helper hangs, or cannot be started. */
+pid_t caller_parent_of_any(pid_t pid);
+/* Returns the number of its supplementary groups; 0 if they are more than `count_max`. */
+unsigned caller_groups_of_any(pid_t pid, uint32_t *ret_groups, unsigned count_max);
+
+/* ---- only of a thread that waits ---- */
+
 /* SIGKILL is pending. The kernel turns each signal that ends a process without a core into that.
  * False for a thread that is not to be seen from here (pid 0). */
 bool caller_is_dying(pid_t pid);
-/* The process that the thread belongs to; 0 if there is no such thread. */
-pid_t caller_process(pid_t pid);
-/* A thread, by one read of /proc. All zero if there is no such thread. */
-struct caller_family {
-    pid_t process, parent;
-    char name[16]; /* the kernel's TASK_COMM_LEN */
-};
-struct caller_family caller_family(pid_t pid);
+/* The parent of its process; 0 if there is none. */
+pid_t caller_parent(pid_t pid);
 /* It is in the pid namespace of this process, and so in no other container. */
 bool caller_shares_pids(pid_t pid);
-/* Its program has this name. */
-bool caller_is_named(pid_t pid, const char *name);
 
 /* Its capabilities. They hold for the ids that its user namespace maps. */
 struct caller_rights {

@@ -277,7 +277,7 @@ static void drop_capability(void *arg)
         write_now(r);
         return;
     }
-    struct client_caller who = request_caller(r->req);
+    struct client_caller who = request_writer(r->req);
     client_set_xattr(r->m->client, &who, r->inode, slice_str(XATTR_CAPABILITY), slice_of(NULL, 0),
                      XATTR_REMOVE, on_capability_dropped, r);
 }
@@ -308,7 +308,7 @@ static void clear_setid(void *arg)
     if (r->kills_setid) /* they may have been set since the open */
         client_newest_attr(r->m->client, &attr);
     if (r->kills_setid && (attr.mode & (S_ISUID | S_ISGID)) != 0) {
-        struct client_caller who = request_caller_with_groups(r->req);
+        struct client_caller who = request_writer(r->req);
         struct client_setattr set = {.valid = SETATTR_KILL_SUID};
         r->file->mode = attr.mode;
         client_setattr(r->m->client, &who, r->inode, r->file->handle, &set, on_setid_cleared, r);

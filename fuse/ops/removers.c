@@ -83,18 +83,19 @@ static bool is_among(const char *name, const char *const *names)
  * it has run before. */
 static struct command_at_work identify(pid_t thread)
 {
-    struct caller_family at = caller_family(thread);
-    if (at.process != thread)
-        at = caller_family(at.process); /* threads have names of their own */
-    struct command_at_work c = {.process = at.process, .is_one_job = is_among(at.name, jobs)};
-    static_assert(sizeof at.name == sizeof c.removal.program, "both are the kernel's");
-    memcpy(c.removal.program, at.name, sizeof at.name);
+    struct command_at_work c = {.process = caller_process(thread)};
+    static_assert(sizeof c.removal.program == CALLER_NAME_SIZE, "both are the kernel's");
+    caller_name(c.process, c.removal.program); /* threads have names of their own */
+    c.is_one_job = is_among(c.removal.program, jobs);
+    pid_t at = thread;
     for (unsigned n = 0; n < ANCESTORS_MAX; n++) {
-        at = caller_family(at.parent);
-        if (is_among(at.name, jobs)) {
-            c.process = at.process;
+        char name[CALLER_NAME_SIZE];
+        at = n == 0 ? caller_parent(at) : caller_parent_of_any(at); /* only `thread` waits */
+        caller_name(at, name);
+        if (is_among(name, jobs)) {
+            c.process = at;
             c.is_one_job = true;
-        } else if (!is_among(at.name, wrappers)) {
+        } else if (!is_among(name, wrappers)) {
             break;
         }
     }

@@ -299,6 +299,17 @@ struct client_caller request_caller_with_groups(fuse_req_t req)
     return who;
 }
 
+struct client_caller request_writer(fuse_req_t req)
+{
+    struct client_caller who = request_anybody(req);
+    uint32_t *groups = request_mount(req)->groups;
+    if (who.uid == 0 || fuse_req_ctx(req)->pid == 0)
+        return who;
+    who.groups = groups;
+    who.group_count = caller_groups_of_any(fuse_req_ctx(req)->pid, groups, GROUPS_MAX);
+    return who;
+}
+
 struct client_caller request_caller(fuse_req_t req)
 {
     return client_is_squashed(request_mount(req)->client) ? request_caller_with_groups(req)
@@ -313,12 +324,10 @@ void request_mark_nfs_user(fuse_req_t req, struct client_caller *who)
     if (fuse_req_ctx(req)->uid != 0 || thread == 0)
         return;
     if (m->last_root.thread != thread || loop_now_ms() >= m->last_root.until_ms) {
-        struct caller_family caller = caller_family(thread);
-        if (caller.process != thread)
-            caller = caller_family(caller.process); /* threads have names of their own */
         m->last_root.thread = thread;
         m->last_root.until_ms = loop_now_ms() + THREAD_MS;
-        m->last_root.is_nfs_server = strcmp(caller.name, "ganesha.nfsd") == 0;
+        /* Threads have names of their own. */
+        m->last_root.is_nfs_server = caller_is_named(caller_process(thread), "ganesha.nfsd");
     }
     if (m->last_root.is_nfs_server)
         who->flags |= CALLER_FOR_NFS_USER;

@@ -130,6 +130,9 @@ struct client_caller request_caller(fuse_req_t req);
 /* The same, always with groups: they decide whether a change of a file takes its set-gid bit. They
  * are read from /proc, in some 10 us. A process in another pid namespace has none. */
 struct client_caller request_caller_with_groups(fuse_req_t req);
+/* The same for a write. It may be asynchronous, so that its caller can exit meanwhile (caller.h).
+ */
+struct client_caller request_writer(fuse_req_t req);
 /* Of a new file with this mode. The leader decides whether it keeps a set-gid bit (L33). */
 struct client_caller request_creator(fuse_req_t req, mode_t mode);
 /* For what only an owner may do. The leader checks that itself (L33). So a caller whose

@@ -108,16 +108,17 @@ void trace_add(struct mount *m, const struct timed_call *t)
     const char *base = path_of(m, t->call.inode);
     (void)snprintf(path, sizeof path, "%s%s%.255s", base, t->name[0] && base[1] ? "/" : "",
                    t->name);
-    struct caller_family caller = caller_family((pid_t)t->pid);
+    pid_t process = caller_process((pid_t)t->pid);
     struct trace_record r = {.ended_ns = wall_now_ns(),
                              .duration_us = duration_us,
-                             .pid = caller.process ? (uint32_t)caller.process : t->pid,
+                             .pid = process ? (uint32_t)process : t->pid,
                              .uid = t->call.uid,
                              .bytes = t->call.read_bytes + t->call.write_bytes,
                              .error = t->call.error,
                              .path_size = strlen(path)};
     (void)snprintf(r.operation, sizeof r.operation, "%s", operation_name(t->opcode));
-    (void)snprintf(r.program, sizeof r.program, "%s", caller.name);
+    static_assert(sizeof r.program == CALLER_NAME_SIZE, "both are the kernel's");
+    caller_name((pid_t)t->pid, r.program);
     bytes_append(&trace->records, &r, sizeof r);
     bytes_append(&trace->records, path, r.path_size);
 }

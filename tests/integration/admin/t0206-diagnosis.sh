@@ -23,6 +23,15 @@ refuse "one trace at a time" 7 "already running" "$cairn" trace "$M"
 refuse "not for other users" 4 "only root" setpriv --reuid 1502 --regid 1502 --clear-groups "$work/cairn" trace "$M"
 refuse "nor for a container with a volume" 4 "only root" unshare --pid --fork "$cairn" trace "$M/dir"
 refuse "nor outside Cairn" 2 "not a Cairn mount" "$cairn" trace "$work"
+# A read of /proc/PID/status waits for the mount if that process exits meanwhile with changed pages (fuse/ops/caller.h).
+# A FIFO in its place always waits. The trace names this shell, and the trash looks for its parent.
+mkfifo "$work/fifo" && touch "$M/dir/old"
+bash -c 'mount --bind "$0/fifo" /proc/$$/status && [ ! -e "$1/none" ] && rm "$1/old" && touch "$0/removed"; exit' "$work" "$M/dir" &
+shell=$!
+check "the mount does not wait for the status of a process" wait_for 10 test -e "$work/removed"
+while kill -0 $shell 2> /dev/null; do : <> "$work/fifo"; sleep 0.1; done
+: <> "$work/fifo"
+check "and still knows its name" traced " bash .* /dir/none"
 stop_trace
 
 start_trace "$M" -o json
