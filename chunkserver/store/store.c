@@ -154,8 +154,9 @@ static int measure(struct store *s, struct store_space *ret_space)
 
 /* As store_take_space, but two kinds of write may use a part of the reserve. A new bundle of a
  * compaction may use 15/16, so that a full cluster can still free space (E37). A write with
- * STORE_WRITE_USES_RESERVE may use 10/16, so that a packed file can still be overwritten (E45). The
- * head of the chain refuses such writes earlier, so that its members stay in sync. */
+ * STORE_WRITE_USES_RESERVE may use 10/16, so that a packed file can still be overwritten (E45), and
+ * a lost block repaired. The head of the chain refuses such writes earlier, so that its members
+ * stay in sync. */
 int store_take_space_for(struct store *s, const struct store_write *w, uint64_t bytes)
 {
     struct store_space space = {0};

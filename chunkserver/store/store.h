@@ -243,6 +243,7 @@ struct store_read {
     /* With STORE_READ_VERIFY: a block may be older than `version`, although it passes its check. A
      * power cut has interrupted a write to it, and may have kept only the header. */
     bool may_be_old;
+    bool has_losses; /* the chunk has lost blocks, perhaps outside the range */
 };
 
 /* Reads whole blocks: offset and size are multiples of BLOCK_SIZE, `into` holds size bytes and
@@ -437,7 +438,7 @@ struct store_seen {
  * makes the block a hole (its data is ignored); others are compared with the data first:
  * -ERR_CORRUPT. Version and length stay; blocks behind the length are refused with -ERR_INVALID.
  * -ERR_BUSY: the chunk is not as it was `seen` any more; nothing was changed. `seen` may be NULL if
- * no other change is possible. */
+ * no other change is possible. It may use the reserve, as with STORE_WRITE_USES_RESERVE. */
 int store_repair_blocks(struct store *s, const struct chunk_id *id, uint32_t first_block,
                         uint32_t count, const void *data, const uint32_t *crcs,
                         const struct store_seen *seen);

@@ -336,7 +336,9 @@ static int repair_run(struct store *s, struct chunk *c, uint32_t first, uint32_t
     if (crcs[0] != 0) {
         struct block_source source = {
             .first = first, .last = first + count - 1, .middle_first = first, .middle = data};
-        status = store_take_space(s, (uint64_t)count * BLOCK_SIZE);
+        /* These bytes were accepted long ago, and cannot be read until they are back. */
+        const struct store_write as_write = {.flags = STORE_WRITE_USES_RESERVE};
+        status = store_take_space_for(s, &as_write, (uint64_t)count * BLOCK_SIZE);
         if (status == 0)
             status = chunk_check_shared(s, c, (struct block_range){source.first, source.last},
                                         RESERVE_QUARTER);

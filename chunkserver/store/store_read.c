@@ -115,7 +115,10 @@ static int read_locked(struct store *s, struct chunk *c, uint32_t offset, uint32
         status = verify(s, c, &blocks, ret_fault);
     if (status != 0)
         return status;
-    *ret_read = (struct store_read){.version = c->header.version, .length = length, .size = filled};
+    *ret_read = (struct store_read){.version = c->header.version,
+                                    .length = length,
+                                    .size = filled,
+                                    .has_losses = header_has_losses(&c->header)};
     for (uint32_t i = 0; (flags & STORE_READ_VERIFY) && i < count; i++)
         // NOLINTNEXTLINE(*.NullPointerArithm) a read that verifies has a buffer
         ret_read->may_be_old |= chunk_may_be_old(s, c, first + i, into + (size_t)i * BLOCK_SIZE);

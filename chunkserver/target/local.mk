@@ -26,6 +26,7 @@ noinst_LIBRARIES += %D%/libtarget.a
     %D%/repair/losses.c \
     %D%/repair/lost_bundles.c \
     %D%/repair/orphans.c \
+    %D%/repair/peer_run.c %D%/repair/peer_run.h \
     %D%/repair/repair_state.c %D%/repair/repair.h \
     %D%/repair/repair.c \
     %D%/repair/scrub.c \

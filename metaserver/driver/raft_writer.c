@@ -239,7 +239,7 @@ static void drain(struct raft_driver *d)
 {
     loop_timer_stop(&d->space_timer);
     work_pool_drain(d->writer); /* runs write_done */
-    if (d->is_writing) {          /* it waited for space: no work was under way */
+    if (d->is_writing) {        /* it waited for space: no work was under way */
         batch_clear(&d->writing);
         d->is_writing = false;
     }

@@ -9,6 +9,9 @@
  *      repair may still restore it. The store remembers the chunk's version at the time of the
  *      loss.
  *
+ * A chunk can have thousands of lost blocks in a row. So the peer that has restored one is asked
+ * first for the next, and for several at once (peer_run.h).
+ *
  * A *resolve* is the repair of a whole chunk by the only in-sync member, after an unclean stop or
  * when the chunk is *damaged*, that is, has lost its file or header. It accepts a block that the
  * stop may have torn as it is, treats all blocks of a damaged chunk as bad, and gives the chunk a
@@ -23,10 +26,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "chunkserver/target/repair/peer_run.h"
 #include "chunkserver/target/repair/repair.h"
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
-#include "common/wire/prim.h"
 #include "common/base/banned.h"
 
 enum {
@@ -53,7 +56,8 @@ struct repair {
     bool found;                         /* `block` is bad */
     uint32_t block;
     struct chunk_version found_version; /* of the chunk then; no later write has covered `block` */
-    struct buf *data; /* the block from the last peer asked; NULL = it sent none */
+    struct peer_run run;
+    const uint8_t *data; /* the block from the last peer asked; NULL = it sent none */
     uint32_t crc;
     struct chunk_version peer_version;
     bool is_stray, is_in_sync;         /* the peer is no member; is an in-sync member */
@@ -63,6 +67,7 @@ struct repair {
     bool is_last_chance; /* the caller will make a loss final, so each target must reply */
     bool known;          /* `block` was lost before */
     bool is_new;         /* this repair has recorded a new loss */
+    bool is_for_read;    /* `rpc` is a read, which one lost block fails; so the repair ends there */
     uint32_t targets[];  /* the peers, in the order in which they are asked */
 };
 
@@ -71,6 +76,7 @@ static void repair_free(struct driver_action *take_action)
     struct repair *r = CONTAINER_OF(take_action, struct repair, action);
     CHECK(r->kind != REPAIR_SUSPECT || r->dt->repair->repair_count > 0);
     r->dt->repair->repair_count -= r->kind == REPAIR_SUSPECT;
+    peer_run_release(&r->run);
     free(r);
 }
 
@@ -237,7 +243,7 @@ static bool peer_corrects_one_byte(const struct repair *r)
     struct store_read read;
     return store_read(r->dt->store, &r->id, r->block * BLOCK_SIZE, BLOCK_SIZE, 0, bad, &crc, &read,
                       NULL) == 0 &&
-           read.size == BLOCK_SIZE && chunk_block_corrects(r->data->data, bad);
+           read.size == BLOCK_SIZE && chunk_block_corrects(r->data, bad);
 }
 
 /* True if the peer's block may replace the bad one. An equal CRC alone is no proof, because an
@@ -306,7 +312,7 @@ static int replace_block(struct repair *r, const struct own *own)
         CHECK(own->lost || own->crc == (uint32_t)CRC_LOST ||
               (r->kind == REPAIR_RESOLVE && !r->is_stray));
     }
-    return store_repair_blocks(r->dt->store, &r->id, r->block, 1, r->data->data, &r->crc, &seen);
+    return store_repair_blocks(r->dt->store, &r->id, r->block, 1, r->data, &r->crc, &seen);
 }
 
 /* Stores the peer's block if it is right. Rereads the local block first, since a write may have
@@ -361,21 +367,34 @@ static void note_peer_error(struct repair *r, const struct rpc_reply *reply)
         drop_target(r);
 }
 
-/* Takes the block from a peer's reply. A block beyond the end of the peer's copy is a hole. */
-static void take_block(struct repair *r, struct rpc_reply *reply)
+/* Sets r->data if the peer has the block. Only lost blocks are fetched in runs. */
+static void ask_peer(struct co *co, struct repair *r, uint32_t target)
 {
-    struct msg_chunk_read_r m;
-    if (reply->code != MSG_chunk_read_r || decode_chunk_read_r(reply->body, &m) != 0)
+    uint32_t left = (r->end + BLOCK_SIZE - 1) / BLOCK_SIZE - r->block;
+    struct wanted_block w = {.id = r->id,
+                             .shard = r->shard,
+                             .target = target,
+                             .block = r->block,
+                             .count_max = r->known ? left : 1,
+                             .is_last_chance = r->is_last_chance,
+                             .found_version = r->found_version};
+    struct peer_block got;
+    if (peer_run_get(co, &r->run, &w, &got) != 0) {
+        note_peer_error(r, &co->reply);
         return;
-    if (m.crcs.size == sizeof r->crc && reply->payload && reply->payload_size == BLOCK_SIZE) {
-        r->crc = load_u32(m.crcs.data);
-        r->data = reply->payload;
-        reply->payload = NULL;
-    } else if (reply->payload_size == 0 && m.chunk_length <= r->block * BLOCK_SIZE) {
-        r->crc = 0;
-        r->data = buf_create(BLOCK_SIZE);
     }
-    r->peer_version = (struct chunk_version){m.version_epoch, m.version_seq};
+    r->data = got.data;
+    r->crc = got.crc;
+    r->peer_version = got.version;
+}
+
+/* Moves the last peer asked to the front of this repair's list. */
+static void prefer_target(struct repair *r)
+{
+    CHECK(r->target_next > 0 && r->target_next <= r->target_count);
+    uint32_t target = r->targets[r->target_next - 1];
+    memmove(r->targets + 1, r->targets, (r->target_next - 1) * sizeof *r->targets);
+    r->targets[0] = target;
 }
 
 /* Asks the next peer for the block, and sets r->data if it sends one. Does nothing if no peer is
@@ -391,16 +410,7 @@ static void ask_next_peer(struct co *co, struct repair *r)
         r->is_in_sync = s && shard_has_in_sync(s, r->shard.layout, target);
         if (!peers_can_call(r->dt, target))
             continue;
-        struct msg_repair_read m = {.id = r->id,
-                                    .shard = r->shard,
-                                    .sender = r->dt->target,
-                                    .offset = r->block * BLOCK_SIZE,
-                                    .length = BLOCK_SIZE,
-                                    .is_last_chance = r->is_last_chance};
-        if (co_call(co, target, MESSAGE_OF(repair_read, &m)) == 0)
-            take_block(r, &co->reply);
-        else
-            note_peer_error(r, &co->reply);
+        ask_peer(co, r, target);
         return;
     }
 }
@@ -416,12 +426,14 @@ static int repair_found(struct co *co, struct repair *r)
         log_warn("chunk.corrupt", "chunk=%s block=%u", chunk, r->block);
     r->dt->rot.found += !r->known && r->kind != REPAIR_RESOLVE; /* a torn block is no rot */
     r->target_next = 0;
+    uint32_t repaired = r->repaired;
     do {
         ask_next_peer(co, r);
         status = co_work_on_chunk(co, &r->id, store_peer_block, r);
-        buf_unref(r->data);
         r->data = NULL;
     } while (status == -ERR_CORRUPT && r->target_next < r->target_count);
+    if (r->known && r->repaired > repaired)
+        prefer_target(r);
     return status;
 }
 
@@ -430,7 +442,7 @@ static int repair_blocks(struct co *co, struct repair *r)
     int status = co_work_on_chunk(co, &r->id, scan, r);
     while (status == 0 && r->found) {
         status = repair_found(co, r);
-        r->at = (r->block + 1) * BLOCK_SIZE;
+        r->at = r->is_for_read && r->lost > 0 ? r->end : (r->block + 1) * BLOCK_SIZE;
         if (status == 0)
             status = co_work_on_chunk(co, &r->id, scan, r);
     }
@@ -548,6 +560,67 @@ void repair_suspect(struct disk_target *dt, struct rpc_request *take_request)
     }
     start_block_repair(dt, &m.id, &m.shard, m.block, take_request);
 }
+
+/* ---- a read that meets a lost block ---- */
+
+/* True if a target that no client can read from may have blocks of the shard: a member that is not
+ * yet in sync, or a holder. */
+static bool has_hidden_source(const struct disk_target *dt, const struct chain_work *w)
+{
+    struct chain_view chain = shard_table_chain(&dt->table, w->layout, w->shard);
+    struct holders holders = losses_holders(dt, w->layout, w->shard);
+    bool has_holder = false;
+    for (unsigned i = 0; i < HOLDERS_MAX; i++) {
+        const struct target *t = shard_table_target(&dt->table, holders.targets[i]);
+        has_holder = has_holder || (t && t->state == TARGET_UP);
+    }
+    return has_holder || chain.member_count > chain.insync_count;
+}
+
+static bool has_bad_block(const struct store_action *a)
+{
+    uint32_t first = a->item.offset / BLOCK_SIZE;
+    for (uint32_t i = 0; i < a->read.size / BLOCK_SIZE; i++) {
+        const uint8_t *data = a->data->data + (size_t)i * BLOCK_SIZE;
+        uint32_t crc = a->read_crcs[i];
+        if (crc != 0 && chunk_block_crc(&a->item.chunk, first + i, data) != crc)
+            return true;
+    }
+    return false;
+}
+
+/* The client repeats its read after -ERR_BUSY, and turns to another replica after -ERR_CORRUPT. */
+static void run_for_read(struct co *co, void *arg)
+{
+    struct repair *r = arg;
+    int status = repair_blocks(co, r);
+    bool may_succeed = status == 0 || is_transient(status);
+    co_reply(co, r->rpc, may_succeed ? -ERR_BUSY : -ERR_CORRUPT, MESSAGE(done_r, .is_strained = 0));
+    repair_free(&r->action);
+}
+
+void repair_reply_read(struct pending *p, struct chunk_version version,
+                       const struct store_action *a)
+{
+    const struct chain_work *w = &a->item;
+    bool is_of_client = p->rpc->remote->identity.role != ROLE_CHUNK; /* servers may copy a loss */
+    if (!a->read.has_losses || !a->data || !is_of_client || !has_hidden_source(p->dt, w) ||
+        !has_bad_block(a)) {
+        reply_read(p, version, a);
+    } else if (p->dt->repair->repair_count >= SUSPECTS_MAX / 2) { /* as in repair_suspect */
+        rpc_reply_error(p->rpc, -ERR_BUSY, NULL, NULL);
+    } else {
+        struct wire_shardref shard = {w->layout, w->shard, w->epoch};
+        struct repair *r = repair_create(p->dt, REPAIR_SUSPECT, &w->chunk, &shard);
+        r->rpc = p->rpc;
+        r->is_for_read = true;
+        r->at = w->offset;
+        r->end = w->offset + a->read.size;
+        (void)co_start(p->dt, run_for_read, r);
+    }
+}
+
+/* ---- what this target finds by itself ---- */
 
 /* Repairs a bad block that this target has found, unless too many repairs are under way. */
 void repair_block(struct disk_target *dt, const struct chunk_id *id,

@@ -114,6 +114,9 @@ void repair_state_destroy(struct disk_target *dt); /* after workers and coroutin
 
 /* Serves chunk_suspect: a client has read a bad block here. Replies after the repair. */
 void repair_suspect(struct disk_target *dt, struct rpc_request *take_request);
+/* Replies to a client's read, as reply_read does. But if the read has met a lost block that a
+ * returning target may have, it first repairs the range, and then has the client read again. */
+pending_reply_fn repair_reply_read;
 
 enum repair_reach {
     REPAIR_FROM_PEERS, /* the members, and the holders that have offered strays */

@@ -276,7 +276,37 @@ static void fsync_across_a_cut(void)
     EXPECT(sample_sync(handle) == 0);
 }
 
+/* D31: both members have given up a chunk, and their disks are full. The last copy returns as a
+ * stray, over a long path. A read does not fail while the repair is on its way to that block. */
+static void reads_wait_for_a_returning_stray(void)
+{
+    struct sample s = sample_put("d/f", 16 * MIB);
+    struct machine *server = replicas_of(s.inode).at[0].drive->machine;
+    world_sleep_us(2 * MINUTE);
+    server_leaves(server);
+    world_sleep_us(2 * MINUTE);
+    struct places all = replicas_of(s.inode);
+    for (const struct place *p = all.at; p < all.at + all.count; p++)
+        if (p->drive->machine != server)
+            files_remove(p->drive->machine->host, p->path);
+    insist(GOOD, "scrub");
+    insist(GOOD, "server drain %s --yes", server->host->name);
+    AWAIT(health_says("LOST"));
+    world_sleep_us(MINUTE);
+    crowd(CLASS_DEFAULT, 0);
+    server->host->delay_us = 50 * MS;
+    server_returns(server);
+    world_sleep_us(5 * SECOND);
+    EXPECT(health_says("LOST"));
+    struct handle handle = sample_open(&s, OPEN_READ);
+    EXPECT(sample_read(&s, handle, s.size - BLOCK_SIZE, BLOCK_SIZE) == 0);
+    world_sleep_us(MINUTE); /* a round trip for each block would take seven */
+    EXPECT(!health_says("LOST"));
+    sample_check(&s);
+}
+
 const struct drill store_drills[] = {
+    DRILL(reads_wait_for_a_returning_stray, 4, 1, 2),
     DRILL(fsync_across_a_cut, 3, 1, 2),
     DRILL(a_cut_reaches_the_writer, 3, 2, 1),
     DRILL(a_scrub_passes_deleted_chunks, 2, 1, 2),

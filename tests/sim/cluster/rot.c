@@ -78,11 +78,6 @@ bool rot_is_alone(uint64_t inode)
     return has_chunk_in(&alone, inode);
 }
 
-bool rot_was_given_up(uint64_t inode)
-{
-    return has_chunk_in(&given_up, inode);
-}
-
 bool rot_has_ruined(uint64_t inode)
 {
     return has_chunk_in(&ruined, inode);

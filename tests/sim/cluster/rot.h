@@ -32,8 +32,6 @@ bool is_old_chunk(const char *path);
 bool rot_has_hit(uint64_t inode);
 /* True while the good copies of such a chunk are kept offline, even if they have left its shard. */
 bool rot_is_alone(uint64_t inode);
-/* True if a server has given up such a chunk, because its header has rotted. */
-bool rot_was_given_up(uint64_t inode);
 /* True if a part of such a chunk has rotted, and m other parts were out of reach since then, in or
  * out of their shard. Fewer than k good ones are then left. */
 bool rot_has_left_few_parts(uint64_t inode, uint64_t since_us);

@@ -66,13 +66,7 @@ static enum count reason_for_damage(const struct step *step, uint64_t inode)
         return EXCUSE_rot_in_few_parts;
     bool is_alone =
         !step->is_calm && (rot_is_alone(inode) || blame_has_missed_a_copy(inode, step->begun_us));
-    if (is_alone && rot_has_hit(inode))
-        return EXCUSE_rot_while_alone;
-    /* On a busy link, the blocks of 1 MiB have taken 26 s to return. */
-    uint64_t since_us = step->begun_us > MINUTE ? step->begun_us - MINUTE : 0;
-    bool may_be_in_repair =
-        !step->is_calm && rot_was_given_up(inode) && blame_has_missed_a_copy(inode, since_us);
-    return may_be_in_repair ? KNOWN_slow_repair : NO_DOUBT;
+    return is_alone && rot_has_hit(inode) ? EXCUSE_rot_while_alone : NO_DOUBT;
 }
 
 void step_judge_read(struct step *step, const struct content *c, int status, const char *where)

@@ -52,20 +52,23 @@ static void rewrite_with_same_crc(uint32_t block)
     send_block(block);
 }
 
-/* By the checksums, as a client judges it. What passes must be the last content. */
+/* As a client judges it: by the checksum, or by the error after a repair that has failed. What
+ * passes must be the last content. */
 static unsigned good_blocks(unsigned server)
 {
-    struct answer a;
     unsigned good = 0;
-    CU_ASSERT_EQUAL_FATAL(client_read(server, &id, SHARD, 0, SIZE, &a), 0);
     for (uint32_t i = 0; i < BLOCKS; i++) {
-        size_t at = (size_t)i * BLOCK_SIZE;
-        if (chunk_block_crc(&id, i, a.bytes + at) != a.crcs[i])
+        struct answer a;
+        int status = client_read(server, &id, SHARD, i * BLOCK_SIZE, BLOCK_SIZE, &a);
+        CU_ASSERT_FATAL(status == 0 || status == -ERR_CORRUPT);
+        if (status != 0)
             continue;
-        CU_ASSERT_EQUAL(memcmp(a.bytes + at, data + at, BLOCK_SIZE), 0);
-        good++;
+        if (chunk_block_crc(&id, i, a.bytes) == a.crcs[0]) {
+            CU_ASSERT_EQUAL(memcmp(a.bytes, data + (size_t)i * BLOCK_SIZE, BLOCK_SIZE), 0);
+            good++;
+        }
+        free(a.bytes);
     }
-    free(a.bytes);
     return good;
 }
 
