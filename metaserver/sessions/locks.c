@@ -72,9 +72,9 @@ void locks_freed(struct metaserver *m, uint64_t inode)
     }
 }
 
-/* `other` is in the way of `wanted`. Its holder loses its session if it is silent (sessions_want
- * with 0). A lock delegation is also recalled, and its holder loses its session if it does not
- * return the delegation in time (sessions_want with the time of the first recall).
+/* `other` is in the way of `wanted`. Its holder loses its session if it is silent
+ * (sessions_want_lock). A lock delegation is also recalled, and its holder loses its session if it
+ * does not return the delegation in time (sessions_want with the time of the first recall).
  *
  * Retries repeat the recall, because a new lease number drops recalls. But they do so once per
  * tick at most, or a flood of requests would pile recalls up (S32). */
@@ -82,7 +82,7 @@ static void press_holder(struct metaserver *m, const struct fs_lock *wanted,
                          const struct fs_lock *other)
 {
     if (other->lock.kind != LOCK_DELEGATED) {
-        sessions_want(m, other->session, 0);
+        sessions_want_lock(m, other->session, other->inode);
         return;
     }
     uint64_t now = loop_now_ms();
@@ -100,7 +100,7 @@ static void press_holder(struct metaserver *m, const struct fs_lock *wanted,
     sessions_want(m, other->session, r->since_ms);
     /* locks_tick frees `r` when requests pause, which restarts since_ms. So also check the
      * silence from the first request, or a dead holder might never expire (L75). */
-    sessions_want(m, other->session, 0);
+    sessions_want_lock(m, other->session, other->inode);
 }
 
 void locks_tick(struct metaserver *m)

@@ -215,6 +215,7 @@ void sessions_ended(struct metaserver *m, uint64_t session, bool is_lost)
         delegs_expired(m, s);
     else
         delegs_dropped(m, session);
+    map_release_and_free(&s->wanted_locks);
     free(s);
 }
 
@@ -237,6 +238,7 @@ void session_note_alive(struct metaserver *m, uint64_t session)
             s->moved_ms = s->woke_ms;
     }
     s->heard_ms = loop_now_ms();
+    map_release_and_free(&s->wanted_locks);
 }
 
 void sessions_disconnected(struct metaserver *m, uint64_t connection)
@@ -326,21 +328,41 @@ static struct holder_progress progress_of(const struct session_state *s)
                                     .is_hard = s->is_hard};
 }
 
-/* Another client waits for a lock or for private inodes of this session. Expires the session if
- * it is silent, or stuck since the recall at `since_ms`. With `since_ms` 0, there was no recall,
- * and only silence counts: from the first such request since the session was last heard. */
+/* Another client has waited for the session since `since_ms`. Expires the session if it is silent,
+ * or if it is stuck although it was recalled. */
+static void expire_if_late(struct metaserver *m, struct session_state *s, uint64_t since_ms,
+                           bool is_recalled)
+{
+    uint64_t now = meta_listened_ms(m, loop_now_ms());
+    bool is_slow = is_recalled && deleg_table_is_stuck(since_ms, progress_of(s), now);
+    if (is_slow || deleg_table_is_too_silent(since_ms, progress_of(s), now))
+        session_expire(m, s, "wanted");
+}
+
 void sessions_want(struct metaserver *m, uint64_t session, uint64_t since_ms)
 {
     struct session_state *s = session_find(m, session);
-    uint64_t now = meta_listened_ms(m, loop_now_ms());
-    if (!s || s->expiring)
-        return;
-    if (since_ms == 0 && s->lock_wanted_ms < s->heard_ms)
-        s->lock_wanted_ms = loop_now_ms();
-    bool is_slow = since_ms != 0 && deleg_table_is_stuck(since_ms, progress_of(s), now);
-    if (is_slow ||
-        deleg_table_is_too_silent(since_ms ? since_ms : s->lock_wanted_ms, progress_of(s), now))
-        session_expire(m, s, "wanted");
+    if (s && !s->expiring)
+        expire_if_late(m, s, since_ms, true);
+}
+
+/* The time of the first request for a lock of this file since the session was last heard. The map
+ * has only files that the session has locked, and is emptied when it is heard again. */
+static uint64_t lock_wanted_since(struct session_state *s, uint64_t inode)
+{
+    if (!map_get(&s->wanted_locks, inode)) {
+        uint64_t *since_ms = xmalloc(sizeof *since_ms);
+        *since_ms = loop_now_ms();
+        (void)map_put(&s->wanted_locks, inode, since_ms);
+    }
+    return *(const uint64_t *)map_get(&s->wanted_locks, inode);
+}
+
+void sessions_want_lock(struct metaserver *m, uint64_t session, uint64_t inode)
+{
+    struct session_state *s = session_find(m, session);
+    if (s && !s->expiring)
+        expire_if_late(m, s, s->is_hard ? lock_wanted_since(s, inode) : 0, false);
 }
 
 /* True if the session has not listed its open files to this leader, or under its present lease

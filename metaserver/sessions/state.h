@@ -26,7 +26,6 @@ struct session_state {
     uint64_t closed_ms;               /* when the client closed that; 0 = it has not */
     uint64_t woke_ms;                 /* when it was last heard after a silence; 0 = never */
     uint64_t patience_ms;       /* the timeout of a mount, at most PATIENCE_MAX_MS; 0 for a tool */
-    uint64_t lock_wanted_ms;    /* the first request for one of its locks since it was heard */
     uint64_t unknown_wanted_ms; /* the first request that waited because of `may_hold`; 0 = none */
     uint64_t pause_waited_ms;   /* when a pause last failed for its silence */
     bool delays_snapshot;       /* that pause was a snapshot's */
@@ -52,6 +51,7 @@ struct session_state {
     uint32_t top_crc;
     uint64_t index_seen;         /* the highest in its keep-alives */
     uint64_t checked_connection; /* of its last session_progress; 0 = none came to this leader */
+    struct map wanted_locks;     /* of a hard mount: inode -> see lock_wanted_since */
     struct private_block privates;
     struct session_figures figures;
 };
@@ -185,8 +185,11 @@ bool sessions_can_reach(const struct metaserver *m, uint64_t session, uint64_t i
 struct private_block *sessions_private(const struct metaserver *m, uint64_t session);
 /* Another client waits for a lock or for private inodes of this session. Expires the session if it
  * is silent (deleg_table_is_too_silent), or stuck (deleg_table_is_stuck) since the recall at
- * `since_ms`. With `since_ms` 0, only silence counts. */
+ * `since_ms`. */
 void sessions_want(struct metaserver *m, uint64_t session, uint64_t since_ms);
+/* The same for a lock of this file, without a recall. Only silence counts: from the first request
+ * for a lock of that file since the session was last heard. */
+void sessions_want_lock(struct metaserver *m, uint64_t session, uint64_t inode);
 /* True until a mount has returned the delegations of the last leader. */
 bool sessions_is_unknown(const struct metaserver *m, uint64_t session);
 /* True of a mount that has been silent for longer than its leases last, and whose delegations this

@@ -124,9 +124,10 @@ void sessions_stop(struct metaserver *m)
     pausing_stop(m, ended);
     locks_stop(m, ended);
     MAP_EACH(e, &ended->by_id) {
-        const struct session_state *s = e->value;
+        struct session_state *s = e->value;
         if (s->alive) /* else the client would look for another leader only after seconds */
             meta_refuse(m, s->alive);
+        map_release_and_free(&s->wanted_locks);
     }
     changes_stop(m, ended);
     auditing_stop(ended);

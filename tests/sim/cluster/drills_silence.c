@@ -446,6 +446,26 @@ static void silent_hard_mount_has_a_lock(void)
     EXPECT(has_passed(asked_us, 30 * SECOND, 40 * SECOND));
 }
 
+/* A program tries one lock once. Much later, another program wants the lock of another file. */
+static void silent_hard_mount_has_two_locks(void)
+{
+    struct handle wanted[2];
+    start_job(true);
+    for (unsigned i = 0; i < 2; i++) {
+        struct sample locked = sample_put(i == 0 ? "d/first" : "d/second", FILE_BYTES);
+        struct call *open = CALL(open, .inode = locked.inode, .flags = OPEN_READ | OPEN_WRITE);
+        EXPECT(mount_call(site.clients[1], open) == 0);
+        EXPECT(lock(0, sample_open(&locked, OPEN_READ), LOCK_SHARED) == 0);
+        wanted[i] = open->handle;
+    }
+    cut_off();
+    EXPECT(lock(1, wanted[0], LOCK_EXCLUSIVE) != 0);
+    world_sleep_us(50 * SECOND);
+    EXPECT(lock(1, wanted[1], LOCK_EXCLUSIVE) != 0);
+    reconnect_at(MINUTE);
+    expect_no_loss();
+}
+
 /* ---- the path of a command ---- */
 
 static void reconnect_late(void *arg)
@@ -592,6 +612,7 @@ const struct drill silence_drills[] = {
     SILENCE_DRILL(silent_hard_reader_is_unknown, .metaservers = 3),
     SILENCE_DRILL(silent_hard_mount_has_a_directory),
     SILENCE_DRILL(silent_hard_mount_has_a_lock),
+    SILENCE_DRILL(silent_hard_mount_has_two_locks),
     SILENCE_DRILL(silent_mount_has_the_path),
     SILENCE_DRILL(silent_mount_stops_a_move),
     SILENCE_DRILL(silent_often_but_briefly),
