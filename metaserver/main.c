@@ -234,6 +234,7 @@ static int start_driver(struct metaserver *m, struct err_text *why)
         .joining = m->member.state == MEMBER_JOINING,
         .identity = &m->identity,
         .table_version = table_version,
+        .peer_state = last_figures_on_peer,
         .raft = &raft,
         .snapshot_rate = m->options.snapshot_rate,
         .log = m->log,

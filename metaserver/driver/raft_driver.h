@@ -54,6 +54,8 @@ struct raft_driver_options {
     bool joining;                        /* as in raft.h */
     const struct rpc_identity *identity; /* borrowed for the driver's life */
     rpc_table_version_fn *table_version;
+    /* As `state` of rpc_peer_options, for each other metaserver. May be NULL. */
+    void (*peer_state)(void *arg, struct rpc_peer *peer, bool is_up, const char *why);
     const struct raft_options *raft;
     uint64_t snapshot_rate;               /* bytes of a checkpoint fetched per second, not 0 */
     struct log_store *log;                /* borrowed */

@@ -51,6 +51,7 @@ static struct meta_peer *open_peer(struct raft_driver *d, uint32_t id, struct sl
                                        .role = ROLE_META,
                                        .node = id,
                                        .table_version = o->table_version,
+                                       .state = o->peer_state,
                                        .arg = o->arg,
                                        .connect_timeout_ms = 1000,
                                        .stall_timeout_ms = 3000,

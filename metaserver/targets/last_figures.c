@@ -195,6 +195,29 @@ void last_figures_on_report(struct metaserver *m, struct rpc_request *take_reque
 
 /* ---- the leader ---- */
 
+/* The figures have no age, so a new leader's replace all others. Therefore a metaserver must have
+ * the current ones before it can lead. For that it needs the log, so the leader sends the figures
+ * ahead of the log on each new connection, and at the start of its term. */
+void last_figures_on_peer(void *arg, struct rpc_peer *peer, bool is_up, const char *why)
+{
+    const struct metaserver *m = arg;
+    struct msg_meta_disks report = {0};
+    struct bytes rows = {0}, body = {0};
+    (void)why;
+    if (!is_up || !m->is_leader || m->last_figures->disks.count == 0)
+        return;
+    MAP_EACH(e, &m->last_figures->disks) {
+        put_rec_disk_figures(&rows, &((const struct disk *)e->value)->known);
+        report.disks.count++;
+    }
+    report.disks.raw = bytes_slice(&rows);
+    encode_meta_disks(&body, &report);
+    (void)rpc_peer_send(
+        peer, &(struct rpc_call_options){.code = MSG_meta_disks, .body = bytes_slice(&body)});
+    bytes_release(&body);
+    bytes_release(&rows);
+}
+
 /* NULL if nothing is known. The uuid must match, because after a restore another disk may have the
  * target's number. */
 static struct disk *find_disk(const struct metaserver *m, const struct target *t)
@@ -256,7 +279,7 @@ void last_figures_start(struct metaserver *m)
 {
     struct last_figures *all = m->last_figures;
     memcpy(all->deleted, fs_freed(m->fs)->deleted, sizeof all->deleted);
-    all->send_at_ms = loop_now_ms() + SEND_EVERY_MS;
+    all->send_at_ms = 0;
 }
 
 /* The new value of one figure of a disk that is behind, which has reported `before` and then `now`.

@@ -10,6 +10,8 @@ struct last_figures *last_figures_create(struct metaserver *m);
 void last_figures_destroy(struct last_figures *all); /* NULL is allowed */
 /* Follower: takes the leader's figures. There is no reply. */
 void last_figures_on_report(struct metaserver *m, struct rpc_request *take_request);
+/* The `peer_state` of the Raft driver; `arg` is the metaserver. */
+void last_figures_on_peer(void *arg, struct rpc_peer *peer, bool is_up, const char *why);
 
 /* The rest is for a ready leader, which calls last_figures_start first in each term. */
 void last_figures_start(struct metaserver *m);

@@ -77,6 +77,31 @@ static void df_outlives_disks_and_leaders(void)
     expect_df_stays(before);
 }
 
+/* A metaserver misses some writes, and then the stop of all disks. It leads as soon as it can. */
+static void df_outlives_a_leader_that_was_away(void)
+{
+    make_files(1, MIB);
+    make_leader(site.servers[0]);
+    crowd(CLASS_DEFAULT, 40 * MIB);
+    world_sleep_us(15 * SECOND);
+    for (unsigned round = 0; round < 2; round++) {
+        daemon_stop(metaserver(2));
+        if (round == 1)
+            files_remove(site.servers[2]->host, "/var/lib/cairn/m3");
+        crowd(CLASS_DEFAULT, (30 - 10 * round) * MIB);
+        world_sleep_us(15 * SECOND);
+        chunkservers_stop(0, 3);
+        struct df before = df();
+        daemon_start(metaserver(2));
+        while (watch.leader != site.servers[2] && CAIRN("meta transfer m3") != EXIT_GOOD)
+            world_sleep_us(100 * MS);
+        expect_df_stays(before);
+        make_leader(site.servers[0]);
+        chunkservers_start(0, 3);
+        world_sleep_us(15 * SECOND);
+    }
+}
+
 /* The rebuild makes the cluster smaller. */
 static void df_drops_a_disk_that_was_replaced(void)
 {
@@ -408,6 +433,7 @@ static void one_disk_runs_out_of_inodes(void)
 
 const struct drill space_drills[] = {
     DRILL(df_outlives_disks_and_leaders, 3, 1, 2, .metaservers = 3),
+    DRILL(df_outlives_a_leader_that_was_away, 3, 1, 2, .metaservers = 3),
     DRILL(df_drops_a_disk_that_was_replaced, 3, 1, 2),
     DRILL(removals_free_space_in_an_outage, 2, 1, 2),
     DRILL(freed_space_stays_free_after_an_outage, 2, 1, 2),
