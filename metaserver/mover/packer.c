@@ -183,6 +183,11 @@ static void scan_files(struct metaserver *m, struct packer *p)
     p->files.ended_ms = loop_now_ms();
 }
 
+static bool is_packing_off(const struct metaserver *m)
+{
+    return fs_config(m->fs, CONFIG_pack_after) > (uint64_t)wall_cluster_ns() / 1000000;
+}
+
 /* Advances the phases of the work on files. The worklist stays empty while a loss of data is
  * suspected, because packing keeps only one replica's bytes, and that could be the wrong one. */
 static void tend_files(struct metaserver *m, struct packer *p)
@@ -190,7 +195,7 @@ static void tend_files(struct metaserver *m, struct packer *p)
     struct reconciler *r = m->layout_jobs->reconciler;
     uint64_t after_ms = fs_config(m->fs, CONFIG_pack_after);
     uint64_t rest_ms = after_ms < REST_MIN_MS ? REST_MIN_MS : after_ms;
-    if (after_ms > (uint64_t)wall_cluster_ns() / 1000000) /* packing is off */
+    if (is_packing_off(m))
         bundlings_drop(m, &p->files.at_rest);
     if (p->files.phase == FILES_SCANNING) {
         scan_files(m, p);
@@ -548,9 +553,10 @@ bool packer_serves_writers(const struct metaserver *m, uint32_t target)
     return packer_dead_bytes_on(m, target) > 0 && compaction_disk_refuses(m, target);
 }
 
-void packer_report(const struct metaserver *m, struct msg_status_r *status)
+void packer_report(struct metaserver *m, struct msg_status_r *status)
 {
     const struct totals *t = &m->layout_jobs->packer->bundles.found;
+    status->is_packing_stopped = !is_packing_off(m) && !space_has_slack(m);
     status->bundle_count = t->bundles;
     status->packed_count = t->members;
     status->bundle_dead_bytes = t->dead_blocks * BLOCK_SIZE;

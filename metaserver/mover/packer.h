@@ -25,6 +25,6 @@ uint64_t packer_dead_bytes_on(const struct metaserver *m, uint32_t target);
 /* True if a writer that the disk refuses should wait for that. */
 bool packer_serves_writers(const struct metaserver *m, uint32_t target);
 /* Sets the fields that count bundles, as of its last scan. */
-void packer_report(const struct metaserver *m, struct msg_status_r *status);
+void packer_report(struct metaserver *m, struct msg_status_r *status);
 
 #endif

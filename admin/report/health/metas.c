@@ -131,6 +131,11 @@ void health_judge_metas(const struct msg_status_r *s, struct health_report *r)
                 "the others, so it does not stay the leader; check or replace the disk of %.*s",
                 m.node, m.slow_flush_ms, (int)m.space_place.size, (const char *)m.space_place.data);
     }
+    if (s->is_packing_stopped && s->space_level == SPACE_OK) /* else judge_space has said more */
+        add_meta(r, s->leader, HEALTH_WARN,
+                 "PACKING_STOPPED  the metaservers have little space to spare, so small files are "
+                 "neither packed nor erasure-coded; free some space on their disks, or raise "
+                 "database_max; see: cairn meta ls");
     if (r->metas < 3 && has_three_machines(s))
         add_meta(r, s->leader, HEALTH_WARN,
                  "FEW_METASERVERS  only %u %s, so one failure loses the quorum and stops the "

@@ -401,10 +401,11 @@ static void packing_spares_the_metaservers(void)
     insist(GOOD, "config set pack_after 1s");
     world_sleep_us(MINUTE);
     (void)CAIRN("storage set cairn:/d --cold 2+1 --after 0 --force --wait");
-    EXPECT(home_of(&f[0]) == f[0].inode);
+    EXPECT(home_of(&f[0]) == f[0].inode && health_says("PACKING_STOPPED"));
     system->foreign_bytes = 0;
     insist(GOOD, "storage set cairn:/d --cold 2+1 --after 0 --force");
     await_packed(f, FILES);
+    EXPECT(!health_says("PACKING_STOPPED"));
 }
 
 /* The database's file passes half of its limit, and keeps that size when the rows are removed. */
