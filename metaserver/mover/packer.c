@@ -80,8 +80,10 @@ struct packer {
     struct { /* cold chunks of level 7 */
         struct bundlings hand;
         struct cold_cursor at;
-        bool has_found; /* in this scan */
         uint64_t due_ms;
+        struct cold_cursor counted_at;
+        uint64_t count, counting; /* by the last scan of count_old, and by the present one */
+        uint64_t count_due_ms;
     } old;
     struct { /* compaction */
         struct bundlings hand;
@@ -139,9 +141,9 @@ void packer_start(struct metaserver *m)
     p->files.phase = FILES_RESTING;
     p->files.pass = 0;
     p->files.ended_ms = loop_now_ms() + BUNDLES_MS - REST_MS; /* may wrap */
-    p->old.at = (struct cold_cursor){.layout = 0};
-    p->old.has_found = false;
-    p->old.due_ms = 0;
+    p->old.at = p->old.counted_at = (struct cold_cursor){.layout = 0};
+    p->old.due_ms = p->old.count_due_ms = 0;
+    p->old.count = p->old.counting = 0;
     p->bundles.phase = SCAN_RESTING;
     p->bundles.ended_ms = loop_now_ms() - BUNDLES_MS;
     p->bundles.index = meta_applied(m);
@@ -225,22 +227,40 @@ static bool may_convert(struct metaserver *m, const struct sealed *s)
            shard_cold_is_whole(shard_table_shard(t, s->cold.layout, number), s->cold.layout);
 }
 
+/* Counts them once a minute, until none is left. No new ones are made at this level. */
+static void count_old(struct metaserver *m, struct packer *p)
+{
+    int64_t looks = LOOKS;
+    int status = 1; /* as in tend_old */
+    if (loop_now_ms() < p->old.count_due_ms || !singles_are_allowed(m))
+        return;
+    while (status == 1 && looks-- > 0) {
+        status = fs_next_old_cold(meta_view(m), &p->old.counted_at, &looks);
+        p->old.counting += status == 1;
+    }
+    if (status != -ERR_NO_ENTRY)
+        return;
+    p->old.count = p->old.counting;
+    p->old.count_due_ms = p->old.count > 0 ? loop_now_ms() + BUNDLES_MS : UINT64_MAX;
+    p->old.counted_at = (struct cold_cursor){.layout = 0};
+    p->old.counting = 0;
+}
+
 /* Each moves into a single with the same code, also if only a snapshot has it. That frees nothing,
- * so it waits while space is short. It ends for this term when a scan has found none. */
+ * so it waits while space is short, and while packing is off. */
 static void tend_old(struct metaserver *m, struct packer *p)
 {
     int64_t looks = LOOKS;
     /* Of fs_next_old_cold: 1 = it has found a chunk, -ERR_NO_ENTRY = the scan is at its end. */
     int status = 1;
     struct sealed s;
-    if (loop_now_ms() < p->old.due_ms || !singles_are_allowed(m) || any_class_is_short(m) ||
-        !space_has_slack(m))
+    if (loop_now_ms() < p->old.due_ms || p->old.count == 0 || is_packing_off(m) ||
+        any_class_is_short(m) || !space_has_slack(m))
         return;
     while (status == 1 && bundlings_have_room(m, &p->old.hand)) {
         status = fs_next_old_cold(meta_view(m), &p->old.at, &looks);
         if (status != 1 || !fs_stored(meta_view(m), &p->old.at.id, &s))
             continue;
-        p->old.has_found = true;
         if (!may_convert(m, &s))
             continue;
         bundlings_add(m, &p->old.hand,
@@ -249,9 +269,8 @@ static void tend_old(struct metaserver *m, struct packer *p)
     }
     if (status != -ERR_NO_ENTRY)
         return;
-    p->old.due_ms = p->old.has_found ? loop_now_ms() + REST_MS : UINT64_MAX;
+    p->old.due_ms = loop_now_ms() + REST_MS;
     p->old.at = (struct cold_cursor){.layout = 0};
-    p->old.has_found = false;
 }
 
 /* ---- compaction ---- */
@@ -500,6 +519,7 @@ void packer_tick(struct metaserver *m)
     if (fs_level(m->fs) == 0 || targets_first_unheard(m))
         return;
     tend_compaction(m, m->layout_jobs->packer);
+    count_old(m, m->layout_jobs->packer);
     if (!bundles_are_allowed(m))
         return;
     tend_files(m, m->layout_jobs->packer);
@@ -557,6 +577,8 @@ void packer_report(struct metaserver *m, struct msg_status_r *status)
 {
     const struct totals *t = &m->layout_jobs->packer->bundles.found;
     status->is_packing_stopped = !is_packing_off(m) && !space_has_slack(m);
+    status->old_cold_count = m->layout_jobs->packer->old.count;
+    status->is_old_cold_paused = is_packing_off(m);
     status->bundle_count = t->bundles;
     status->packed_count = t->members;
     status->bundle_dead_bytes = t->dead_blocks * BLOCK_SIZE;

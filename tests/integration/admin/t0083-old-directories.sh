@@ -66,7 +66,10 @@ for archive in "$top"/tests/golden/releases/*.tar.xz "$top"/tests/golden/0.[4-7]
     [[ $release = 0.4.* ]] || expect_classes_and_parts
     [[ $release = 0.[4-7].* ]] || expect_users_and_audit
     check "$release: a copy works" sh -c "'$cairn' cp -r '$lib' cairn:/lib && diff -r '$lib' '$M/lib' && rm -r '$M/lib'"
+    check "$release: packing is turned off" "$cairn" config set pack_after forever
     check "$release: the upgrade is finished" wait_for 30 "$cairn" upgrade finish --yes
+    [[ $release = 0.4.* ]] || check "$release: its cold chunks are counted, and wait" wait_for 30 eval '"$cairn" status | grep "cold chunks of release 0.8 left to convert; paused"'
+    check "$release: and on again" "$cairn" config set pack_after 24h
     check "$release: a tree is removed and restored" sh -c "rm -r '$M/tree' && '$cairn' trash restore '$M/tree'"
     check "$release: as it was, but for the time of the root" eval 'python3 "$lib/tree.py" "$M" | sed 1d | diff -a <(sed 1d "$D/listing") -'
     refuse "$release: its quota holds" 1 'quota exceeded' dd if=/dev/zero of="$M/limited/large" bs=1M count=2
