@@ -13,7 +13,6 @@
 
 #include "common/base/xalloc.h"
 #include "admin/check/examine.h"
-#include "admin/requests/admin.h"
 
 /* One cold chunk: the leader's description of it, and the parts that were found. */
 struct stripe_count {
@@ -36,7 +35,7 @@ static int fetch_rows(struct disks *d, uint8_t layout, uint32_t shard, struct ma
     struct bytes answer = {0};
     int status = 0;
     while (status == 0 && !r.end) {
-        status = admin_ask(d->admin, MESSAGE_OF(cold_list, &m), MSG_cold_list_r, &answer, &d->why);
+        status = disks_ask_leader(d, MESSAGE_OF(cold_list, &m), MSG_cold_list_r, &answer);
         if (status == 0)
             status = decode_cold_list_r(bytes_slice(&answer), &r);
         for (; status == 0 && rec_cold_chunk_next(&r.chunks.raw, &row); m.after = row.id) {
@@ -56,8 +55,9 @@ static int count_parts(struct disks *d, uint32_t target, uint8_t layout, uint32_
     struct msg_resync_inventory_r r = {.end = 0};
     struct rec_chunk_inventory row;
     struct bytes answer = {0};
+    size_t found = 0;
     int status = 0;
-    while (status == 0 && !r.end) {
+    while (status == 0 && !r.end && found < counts->count) { /* the end costs another request */
         status = disks_ask(d, target, MESSAGE_OF(chunk_list, &m), &answer);
         if (status == 0)
             status = decode_resync_inventory_r(bytes_slice(&answer), &r);
@@ -66,8 +66,10 @@ static int count_parts(struct disks *d, uint32_t target, uint8_t layout, uint32_
             struct stripe_count *count = map_get_bytes(counts, id_key(&id));
             struct cold its =
                 cold_of_version(layout, (struct chunk_version){row.version_epoch, row.version_seq});
-            if (count && !row.suspect && cold_equal(&its, &count->cold))
+            if (count && !row.suspect && cold_equal(&its, &count->cold)) {
                 count->parts |= 1u << part_number(&row.id);
+                found++;
+            }
         }
     }
     bytes_release(&answer);
@@ -100,6 +102,31 @@ int cold_measure_shard(struct disks *d, uint32_t shard, struct map *good_ends)
         if (status == 0 && layout_is_cold(layout) && d->table.shards[layout])
             status = measure_in(d, layout, shard, good_ends);
     return status;
+}
+
+void cold_plan_rows(struct disks *d, uint32_t shard)
+{
+    TABLE_EACH(layout)
+        if (layout_is_cold(layout) && d->table.shards[layout])
+            disks_plan(d, DISKS_LEADER, MESSAGE(cold_list, .layout = layout, .shard = shard));
+}
+
+void cold_plan_parts(struct disks *d, uint32_t shard)
+{
+    TABLE_EACH(layout) {
+        if (!layout_is_cold(layout) || !d->table.shards[layout])
+            continue;
+        const struct shard *s = shard_table_shard(&d->table, layout, shard);
+        const struct bytes *rows =
+            disks_peek(d, DISKS_LEADER, MESSAGE(cold_list, .layout = layout, .shard = shard));
+        struct msg_cold_list_r r;
+        if (!rows || decode_cold_list_r(bytes_slice(rows), &r) != 0 || r.chunks.count == 0)
+            continue;
+        for (unsigned i = 0; i < layout_copies(layout); i++)
+            if (s->slot[i].state != SLOT_OFFLINE)
+                disks_plan(d, s->slot[i].target,
+                           MESSAGE(chunk_list, .layout = layout, .shard = shard));
+    }
 }
 
 /* ---- one chunk ---- */

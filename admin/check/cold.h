@@ -11,6 +11,9 @@ struct chunk_report;
  * length if it has k parts without a flaw, as the disks' indexes tell, and else none. Errors are
  * those of disks_ask. */
 int cold_measure_shard(struct disks *d, uint32_t shard, struct map *good_ends);
+/* These plan its first requests (disks_plan). The second needs the answers to the first. */
+void cold_plan_rows(struct disks *d, uint32_t shard);
+void cold_plan_parts(struct disks *d, uint32_t shard);
 
 /* Fills in the report of a cold chunk: each part, and as its one copy what a reader gets. With
  * fewer than k flawless parts a member reads all of it. Errors are those of disks_ask. */

@@ -24,6 +24,10 @@
 
 #include "common/base/banned.h"
 
+/* The lists of so many shards are requested together, but of fewer if these have so many chunks.
+ * That keeps the answers small, and a shard with more needs several requests anyway. */
+enum { BATCH_SHARDS = 64, BATCH_CHUNKS = 4096 };
+
 /* The chunks that the metadata names in one shard. */
 struct shard_walk {
     const struct named_chunk *chunks;
@@ -102,13 +106,46 @@ static int compare_shard(struct disks *d, void *arg)
     return status;
 }
 
+/* Returns the position behind the last named chunk of the shard that begins at `first`. */
+static size_t end_of_shard(const struct spool *s, size_t first)
+{
+    size_t end = first;
+    while (end < s->chunk_count && s->chunks[end].layout == s->chunks[first].layout &&
+           s->chunks[end].shard == s->chunks[first].shard)
+        end++;
+    return end;
+}
+
+/* Fetches the first page of each list that compare_shard needs for the next shards, from the chunk
+ * `first` on. Returns the position behind them. */
+static size_t fetch_batch(struct disks *d, const struct spool *s, size_t first)
+{
+    size_t end = first;
+    disks_drop_planned(d);
+    for (unsigned n = 0; n < BATCH_SHARDS && end < s->chunk_count && end - first < BATCH_CHUNKS;
+         n++, end = end_of_shard(s, end)) {
+        const struct named_chunk *c = &s->chunks[end];
+        struct chain_view chain = shard_table_chain(&d->table, c->layout, c->shard);
+        for (unsigned i = 0; i < chain.reader_count; i++)
+            disks_plan(d, chain.reader[i],
+                       MESSAGE(chunk_list, .layout = c->layout, .shard = c->shard));
+        cold_plan_rows(d, c->shard);
+    }
+    disks_send_planned(d);
+    for (size_t at = first; at < end; at = end_of_shard(s, at))
+        cold_plan_parts(d, s->chunks[at].shard);
+    disks_send_planned(d);
+    return end;
+}
+
 static int compare_shards(struct disks *d, const struct spool *s, struct map *suspect_files)
 {
     int status = disks_refresh(d);
-    for (size_t first = 0, end = 0; status == 0 && first < s->chunk_count; first = end) {
-        while (end < s->chunk_count && s->chunks[end].layout == s->chunks[first].layout &&
-               s->chunks[end].shard == s->chunks[first].shard)
-            end++;
+    size_t fetched_end = 0;
+    for (size_t first = 0, end; status == 0 && first < s->chunk_count; first = end) {
+        if (first == fetched_end)
+            fetched_end = fetch_batch(d, s, first);
+        end = end_of_shard(s, first);
         struct shard_walk w = {.chunks = s->chunks + first,
                                .count = end - first,
                                .versions = xcalloc(end - first, sizeof *w.versions),
@@ -121,6 +158,7 @@ static int compare_shards(struct disks *d, const struct spool *s, struct map *su
         free(w.versions);
         map_release(&w.cold);
     }
+    disks_drop_planned(d);
     return status;
 }
 

@@ -16,13 +16,16 @@
 
 #include "common/base/xalloc.h"
 #include "common/net/tls.h"
+#include "common/wire/prim.h"
 #include "admin/requests/admin.h"
+#include "admin/text/wait_notice.h"
 
 #include "common/base/banned.h"
 
 enum {
     CALL_MS = 30000,     /* a busy disk reads a whole chunk in this time */
     PATIENCE_MS = 15000, /* a lease, an election and a short resync */
+    PLANNED_MS = 5000,   /* a dead server must not cost CALL_MS twice */
     PAUSE_MS = 50,
 };
 
@@ -84,6 +87,7 @@ void disks_release(struct disks *d)
     MAP_EACH(e, &d->peers)
         peer_destroy(e->value);
     map_release(&d->peers);
+    disks_drop_planned(d);
     tls_destroy(d->identity.tls);
     loop_destroy(d->loop);
     shard_table_release(&d->table);
@@ -123,6 +127,160 @@ static struct peer *peer_of(struct disks *d, const struct target *t)
     return p;
 }
 
+/* ---- planned requests ---- */
+
+struct planned {
+    bool is_sent;
+    struct flight *flight; /* valid while it is under way */
+    uint32_t target;
+    uint16_t code, answer_code; /* answer_code 0 = it has no answer */
+    struct bytes body, answer;
+};
+
+/* The planned requests that are under way, either to targets or to the leader. Those to the leader
+ * end on the thread of d->admin, while the owner of `d` waits. */
+struct flight {
+    struct disks *d;
+    struct blocking_call *call; /* NULL for targets */
+    unsigned count;
+};
+
+static struct bytes key_of(uint32_t target, struct wire_message message)
+{
+    struct bytes key = {0};
+    put_u32(&key, target);
+    put_u32(&key, message.code);
+    message_encode(&key, message);
+    return key;
+}
+
+static struct planned *find_planned(const struct disks *d, uint32_t target,
+                                    struct wire_message message)
+{
+    struct bytes key = key_of(target, message);
+    struct planned *p = map_get_bytes(&d->planned, bytes_slice(&key));
+    bytes_release(&key);
+    return p;
+}
+
+void disks_plan(struct disks *d, uint32_t target, struct wire_message message)
+{
+    if (find_planned(d, target, message))
+        return;
+    struct planned *p = xmalloc(sizeof *p);
+    struct bytes key = key_of(target, message);
+    *p = (struct planned){.target = target, .code = message.code};
+    message_encode(&p->body, message);
+    (void)map_put_bytes(&d->planned, bytes_slice(&key), p);
+    bytes_release(&key);
+}
+
+static void flight_count_down(struct flight *f)
+{
+    if (--f->count > 0)
+        return;
+    if (f->call)
+        blocking_done(f->call, 0);
+    else
+        loop_stop(f->d->loop);
+}
+
+static void on_planned_answer(void *arg, int status, uint16_t code, struct slice body,
+                              const char *detail)
+{
+    struct planned *p = arg;
+    (void)detail;
+    if (status == 0) {
+        p->answer_code = code;
+        bytes_append(&p->answer, body.data, body.size);
+    }
+    flight_count_down(p->flight);
+}
+
+static void on_planned_reply(void *arg, struct rpc_reply *reply)
+{
+    on_planned_answer(arg, reply->status, reply->code, reply->body, "");
+}
+
+static void send_to_leader(struct blocking_call *call, struct client *c, void *arg)
+{
+    struct flight *f = arg;
+    f->call = call;
+    f->count = 1; /* of this function, since a call may end at once */
+    MAP_EACH(e, &f->d->planned) {
+        struct planned *p = e->value;
+        if (p->is_sent || p->target != DISKS_LEADER)
+            continue;
+        p->is_sent = true;
+        p->flight = f;
+        f->count++;
+        client_leader_call(c, p->code, bytes_slice(&p->body), on_planned_answer, p);
+    }
+    flight_count_down(f);
+}
+
+/* It skips a silent target, so that only disks_persist waits for that one. */
+void disks_send_planned(struct disks *d)
+{
+    struct flight f = {.d = d};
+    bool asks_leader = false;
+    MAP_EACH(e, &d->planned) {
+        struct planned *p = e->value;
+        const struct target *t = shard_table_target(&d->table, p->target);
+        asks_leader = asks_leader || (p->target == DISKS_LEADER && !p->is_sent);
+        if (p->is_sent || !t || t->state != TARGET_UP || peer_of(d, t)->is_silent)
+            continue;
+        struct rpc_call_options call = {.code = p->code,
+                                        .body = bytes_slice(&p->body),
+                                        .deadline_ms = loop_now_ms() + PLANNED_MS};
+        p->is_sent = true;
+        p->flight = &f;
+        f.count++;
+        (void)rpc_call(peer_of(d, t)->rpc, &call, on_planned_reply, p);
+    }
+    if (f.count > 0)
+        loop_run(d->loop);
+    if (!asks_leader)
+        return;
+    wait_notice_begin();
+    (void)blocking_run(d->admin, send_to_leader, &f);
+    wait_notice_end();
+}
+
+const struct bytes *disks_peek(const struct disks *d, uint32_t target, struct wire_message message)
+{
+    const struct planned *p = find_planned(d, target, message);
+    return p && p->answer_code != 0 ? &p->answer : NULL;
+}
+
+/* Moves a stored answer to `out`, and returns its code; 0 = there is none. A second attempt so gets
+ * a new answer. */
+static uint16_t take_planned(struct disks *d, uint32_t target, struct wire_message message,
+                             struct bytes *out)
+{
+    struct planned *p = find_planned(d, target, message);
+    uint16_t code = p ? p->answer_code : 0;
+    if (code == 0)
+        return 0;
+    bytes_release(out);
+    *out = p->answer;
+    p->answer = (struct bytes){0};
+    p->answer_code = 0;
+    return code;
+}
+
+void disks_drop_planned(struct disks *d)
+{
+    MAP_EACH(e, &d->planned) {
+        struct planned *p = e->value;
+        bytes_release(&p->body);
+        bytes_release(&p->answer);
+    }
+    map_release_and_free(&d->planned);
+}
+
+/* ---- single requests ---- */
+
 struct call {
     struct disks *d;
     const struct target *target;
@@ -151,6 +309,8 @@ int disks_ask(struct disks *d, uint32_t target, struct wire_message message, str
 {
     struct call c = {.d = d, .target = shard_table_target(&d->table, target), .out = out};
     struct bytes body = {0};
+    if (take_planned(d, target, message, out) != 0)
+        return 0;
     message_encode(&body, message);
     c.peer = c.target && c.target->state == TARGET_UP ? peer_of(d, c.target) : NULL;
     bytes_clear(out);
@@ -165,6 +325,14 @@ int disks_ask(struct disks *d, uint32_t target, struct wire_message message, str
     }
     bytes_release(&body);
     return c.status;
+}
+
+int disks_ask_leader(struct disks *d, struct wire_message message, uint16_t wanted,
+                     struct bytes *out)
+{
+    if (take_planned(d, DISKS_LEADER, message, out) == wanted)
+        return 0;
+    return admin_ask(d->admin, message, wanted, out, &d->why);
 }
 
 int disks_persist(struct disks *d, disks_attempt_fn *attempt, void *arg)

@@ -19,6 +19,7 @@ struct disks {
     struct loop *loop;
     struct rpc_identity identity;
     struct map peers;
+    struct map planned; /* the encoded request -> struct planned */
     bool is_impatient;
 };
 
@@ -37,6 +38,21 @@ int disks_refresh(struct disks *d); /* the table */
 /* One request to a target; the answer's body replaces what is in `out`. -ERR_UNAVAILABLE: it is
  * down, or cannot answer now. -ERR_PERMISSION: the key is not a server's. */
 int disks_ask(struct disks *d, uint32_t target, struct wire_message message, struct bytes *out);
+
+/* The same to the leader, with the errors of admin_ask. */
+int disks_ask_leader(struct disks *d, struct wire_message message, uint16_t wanted,
+                     struct bytes *out);
+
+/* A walk with many small requests *plans* them, so that they travel together. The next equal
+ * disks_ask or disks_ask_leader then gets the stored answer. A planned request that has failed is
+ * simply sent again then. The caller limits their number. */
+enum { DISKS_LEADER = 0 }; /* in the place of a target */
+void disks_plan(struct disks *d, uint32_t target, struct wire_message message);
+/* Sends the planned requests that are not yet sent, and waits for their answers. */
+void disks_send_planned(struct disks *d);
+/* The stored answer, which stays stored; NULL if there is none. */
+const struct bytes *disks_peek(const struct disks *d, uint32_t target, struct wire_message message);
+void disks_drop_planned(struct disks *d);
 
 /* Calls `attempt` with ever newer tables while it returns -ERR_UNAVAILABLE, for as long as the
  * cluster may need to deal with a dead server. Once that was in vain, later calls try twice and do

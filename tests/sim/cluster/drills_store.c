@@ -305,7 +305,34 @@ static void reads_wait_for_a_returning_stray(void)
     sample_check(&s);
 }
 
+/* Most shards have a file, and some a cold one. One round trip for each list would take 50 s. */
+static void damage_is_listed_from_afar(void)
+{
+    char path[NAME_SIZE];
+    for (unsigned i = 0; i < 8; i++) {
+        (void)snprintf(path, sizeof path, "d/%u", i);
+        (void)sample_create(path, MIB);
+    }
+    cool_all();
+    struct sample lost;
+    for (unsigned i = 0; i < 200; i++) {
+        (void)snprintf(path, sizeof path, "%u", i);
+        lost = sample_create(path, 100);
+    }
+    site.admin->delay_us = 50 * MS;
+    uint64_t begun_us = world_now_us();
+    insist(GOOD, "damage ls");
+    EXPECT(world_now_us() < begun_us + 5 * SECOND);
+    struct places all = replicas_of(lost.inode);
+    for (const struct place *p = all.at; p < all.at + all.count; p++)
+        spoil_block(p, 0);
+    EXPECT(sample_try(site.clients[1], &lost) != 0);
+    AWAIT(health_says("LOST"));
+    EXPECT(is_listed_as_damaged("199"));
+}
+
 const struct drill store_drills[] = {
+    DRILL(damage_is_listed_from_afar, 3, 2, 2, .shards = 256),
     DRILL(reads_wait_for_a_returning_stray, 4, 1, 2),
     DRILL(fsync_across_a_cut, 3, 1, 2),
     DRILL(a_cut_reaches_the_writer, 3, 2, 1),

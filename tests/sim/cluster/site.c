@@ -429,7 +429,7 @@ static unsigned take_shape(void)
     site.is_nearly_full = false;
     site.short_us = 0;
     site.zone_count = site.rack_count = site.shape.zones != 0 ? site.shape.zones : 1;
-    drawn.shards = 8;
+    drawn.shards = site.shape.shards != 0 ? site.shape.shards : 8;
     drawn.down_out_s = 40;
     return site.shape.servers;
 }

@@ -76,6 +76,7 @@ struct shape {
     unsigned zones;         /* the servers take turns; 0 = none */
     unsigned clients;       /* 0 = by lot */
     unsigned segment_bytes; /* of the metaservers' logs, with a tiny ballast; 0 = the default */
+    unsigned shards;        /* 0 = 8 */
     unsigned database_mib;  /* database_max; 0 = 1 GiB */
 };
 
