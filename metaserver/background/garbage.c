@@ -10,6 +10,10 @@
  * copy returns without a resync. If one of its shards changes, the window is void, and its chunks
  * are sent again by the new table.
  *
+ * A table that only garbage uses would wait for ever if all disks of its class are dead, and these
+ * could then not be removed. So its rows go without any delete, and then the table goes. A disk
+ * that returns after all finds only strays of a table that is gone, and deletes them.
+ *
  * A change of leader loses only the window. Its rows are still in the state, and deleting a chunk
  * twice does no harm.
  *
@@ -130,10 +134,25 @@ static void add_row(struct garbage *c, const struct fs_garbage *g, uint32_t shar
     c->row_count++;
 }
 
+/* The tables whose rows need no delete: see the preface. */
+static struct layout_set find_given_up(const struct metaserver *m)
+{
+    const struct shard_table *table = fs_shard_table(m->fs);
+    struct layout_set given_up = fs_layouts_abandoned(m->fs);
+    bool is_up[CLASS_COUNT] = {false};
+    for (const struct target *t = table->targets; t < table->targets + table->target_count; t++)
+        is_up[t->disk_class] |= t->state == TARGET_UP;
+    TABLE_EACH(layout)
+        if (is_up[layout_class(layout)])
+            layout_set_remove(&given_up, layout);
+    return given_up;
+}
+
 static void open_window(struct metaserver *m, struct garbage *c)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
     struct fs_garbage g = {.seq = c->scanned};
+    struct layout_set given_up = find_given_up(m);
     unsigned looked_at = 0;
     CHECK(c->row_count == 0 && c->parts.count == 0 && !c->proposing);
     CHECK(!fs_config(m->fs, CONFIG_hold_deletes));
@@ -145,6 +164,8 @@ static void open_window(struct metaserver *m, struct garbage *c)
         /* Never delete the parts that the chunk has now. A restore may have found the chunk in the
          * very code whose delete its backup had queued (E25). */
         if (layout_is_cold(g.layout) && fs_chunk_cold(meta_view(m), &g.id).layout == g.layout)
+            s = NULL;
+        if (layout_set_has(given_up, g.layout))
             s = NULL;
         if (!s || is_settled(t, s, g.layout))
             add_row(c, &g, shard, s);

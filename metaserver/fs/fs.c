@@ -265,6 +265,7 @@ int fs_open(struct kv *take_kv, struct fs **ret_fs)
         return status;
     }
     bundles_count_dead(fs);
+    garbage_count_rows(fs);
     fs->freed_committed = fs->freed;
     *ret_fs = fs;
     return 0;

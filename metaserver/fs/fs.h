@@ -93,6 +93,7 @@ struct fs_freed {
     uint64_t dead[CLASS_COUNT]; /* of removed members, in bundles that still exist */
     uint64_t
         deleted[CLASS_COUNT]; /* of the removed chunks that have become garbage since fs_open */
+    uint64_t garbage_rows[TABLE_COUNT]; /* no bytes: the queued deletes of each shard table */
 };
 const struct fs_freed *fs_freed(const struct fs *fs);
 /* The level of the cluster, as of the last applied entry; 0 before cluster_init. */
@@ -430,6 +431,9 @@ struct layout_set fs_layouts_unused(const struct fs *fs);
 /* The same, and the tables of one replica that only directories use. These stay, but no data
  * becomes unavailable with their shards. */
 struct layout_set fs_layouts_empty(const struct fs *fs);
+/* The wanted tables that nothing but queued deletes uses, also while deletes are held. Never the
+ * cluster's default. The count behind this is not replicated, so no command may depend on it. */
+struct layout_set fs_layouts_abandoned(const struct fs *fs);
 
 /* ---- the stream of a checkpoint: (index, term), rows, the driver's config ---- */
 

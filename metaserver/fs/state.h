@@ -392,6 +392,7 @@ bool inode_needs_table(uint32_t mode);
 /* `by` is 1 for a new inode or deleted chunk, and -1 for one that goes. */
 void layout_count_inode(struct fs *fs, const struct inode *i, int by);
 void layout_count_garbage(struct fs *fs, uint8_t layout, int by);
+void garbage_count_rows(struct fs *fs); /* sets fs->freed.garbage_rows, for fs_open */
 /* Sets i->layout of a counted inode, moves its count, and marks the new table as wanted. */
 void inode_set_layout(struct fs *fs, struct inode *i, uint8_t layout);
 

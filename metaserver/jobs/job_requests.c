@@ -246,7 +246,9 @@ static int check_remaining_disks(const struct metaserver *m, const struct msg_ta
         if (r.count > 0 && shard_table_check_removal(table, &r) == -ERR_NO_SPACE)
             return err_set(
                 ERR_REFUSED, why,
-                "no other disk%s is up to take over the data; add one first with cairn disk add",
+                "no other disk%s is up to take over the data; add one first with cairn disk add, "
+                "or "
+                "remove all files, directories and snapshots of that class, and purge the trash",
                 disk_class_suffix(i).text);
     }
     return 0;

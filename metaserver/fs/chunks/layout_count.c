@@ -95,6 +95,19 @@ struct layout_set fs_layouts_unused(const struct fs *fs)
     return unused;
 }
 
+struct layout_set fs_layouts_abandoned(const struct fs *fs)
+{
+    const struct fs_state *s = &fs->state;
+    struct layout_set abandoned = {0};
+    TABLE_EACH(layout) {
+        unsigned i = table_index(layout);
+        if (layout_set_has(s->layouts_used, layout) &&
+            s->by_layout[i].count == fs->freed.garbage_rows[i] && !is_wanted_by_a_job(fs, layout))
+            layout_set_add(&abandoned, layout);
+    }
+    return abandoned;
+}
+
 /* The layouts whose tables hold no data: the unused ones, and those with one replica that only
  * directories have. After an upgrade, one_replica_dirs is too low until all inodes are counted, so
  * such a table then does not look empty. */

@@ -247,12 +247,28 @@ int op_garbage_done(struct op *o, const struct msg_garbage_done *m)
     while (rec_garbage_ref_next(&cursor, &row)) {
         struct row_key key = key_of_u64(TABLE_DELETED, row.seq);
         if (row_get(o->view, key, &value) == 0 && value.size == GARBAGE_SIZE) {
-            layout_count_garbage(o->fs, value.data[GARBAGE_SIZE - 1], -1);
+            uint8_t layout = value.data[GARBAGE_SIZE - 1];
+            layout_count_garbage(o->fs, layout, -1);
+            o->fs->freed.garbage_rows[table_index(layout)]--;
             row_remove(o->fs, key);
             o->fs->state.garbage_count--;
         }
     }
     return reply_done(o);
+}
+
+void garbage_count_rows(struct fs *fs)
+{
+    struct row_key from = key_of_table(TABLE_DELETED);
+    struct slice key, value;
+    struct fs_view *v;
+    if (fs_view_begin(fs, &v) != 0)
+        return;
+    int status = row_seek(v, from, 1, &key, &value);
+    for (; status == 0; status = row_next(v, from, 1, &key, &value))
+        if (value.size == GARBAGE_SIZE && layout_is_table(value.data[GARBAGE_SIZE - 1]))
+            fs->freed.garbage_rows[table_index(value.data[GARBAGE_SIZE - 1])]++;
+    fs_view_end(v);
 }
 
 int fs_next_garbage(struct fs_view *v, uint64_t after, struct fs_garbage *ret)

@@ -220,5 +220,6 @@ void garbage_put(struct fs *fs, struct chunk_id id, uint8_t layout)
     value[16] = layout;
     row_put(fs, key_of_u64(TABLE_DELETED, fs->state.garbage_next++), slice_of(value, sizeof value));
     fs->state.garbage_count++;
+    fs->freed.garbage_rows[table_index(layout)]++;
     layout_count_garbage(fs, layout, 1);
 }

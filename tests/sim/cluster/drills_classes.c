@@ -84,6 +84,32 @@ static void restore_of_a_class_that_was_given_up(void)
     sample_check(&s);
 }
 
+/* All disks of a class die. They can be removed once nothing but deleted chunks is left in it. */
+static void a_dead_class_is_removed(void)
+{
+    struct sample other = sample_put("other", MIB);
+    unsigned numbers[SERVERS];
+    (void)put_on_ssds();
+    for (unsigned i = 0; i < SERVERS; i++) {
+        numbers[i] = ssd_of(i)->number;
+        site_drop_drive(ssd_of(i));
+    }
+    world_sleep_us(2 * MINUTE);
+    char names[TEXT_SIZE];
+    (void)snprintf(names, sizeof names, "%s.%u %s.%u %s.%u", site.servers[0]->host->name,
+                   numbers[0], site.servers[1]->host->name, numbers[1], site.servers[2]->host->name,
+                   numbers[2]);
+    insist(GOOD, "storage set cairn:/d --disks default");
+    world_sleep_us(10 * SECOND);
+    EXPECT(CAIRN("target forget %s --data-loss --yes", names) == EXIT_REFUSED);
+    insist(GOOD, "rm cairn:/d/f");
+    insist(GOOD, "trash purge cairn:/ --yes");
+    AWAIT(!watch.table.shards[layout_of(CLASS_SSD, REPLICAS)]);
+    insist(GOOD, "target remove %s", names);
+    expect_sound();
+    sample_check(&other);
+}
+
 /* D54: one SSD is left for two replicas. The repair must wait for another, and take no other
  * class. */
 static void repair_waits_for_its_class(void)
@@ -178,7 +204,11 @@ static void empty_directory_with_one_replica(void)
 
 #define CLASS_DRILL(name) DRILL(name, SERVERS, 2, REPLICAS, .second_class = CLASS_SSD)
 const struct drill class_drills[] = {
-    CLASS_DRILL(restore_of_a_class_that_was_given_up), CLASS_DRILL(repair_waits_for_its_class),
-    CLASS_DRILL(busy_file_changes_its_class),          CLASS_DRILL(cp_tells_of_a_changed_class),
-    CLASS_DRILL(empty_directory_with_one_replica),     {NULL, NULL, {0}},
+    CLASS_DRILL(restore_of_a_class_that_was_given_up),
+    CLASS_DRILL(repair_waits_for_its_class),
+    CLASS_DRILL(a_dead_class_is_removed),
+    CLASS_DRILL(busy_file_changes_its_class),
+    CLASS_DRILL(cp_tells_of_a_changed_class),
+    CLASS_DRILL(empty_directory_with_one_replica),
+    {NULL, NULL, {0}},
 };
