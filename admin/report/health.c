@@ -483,30 +483,13 @@ static void judge_unusable(const struct msg_status_r *s, struct health_report *r
         escape_text(server_of(s, s->smallest_target), smallest, sizeof smallest));
 }
 
-static bool has_disk_of_class(const struct msg_status_r *s, unsigned disk_class)
-{
-    struct rec_target_status t;
-    for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);)
-        if (t.disk_class == disk_class && t.state == TARGET_UP)
-            return true;
-    return false;
-}
-
-/* Reports a layout whose shards cannot be placed, for lack of servers. After a restore, while
- * deletes are held, the leader keeps every shard table of the backup. The status does not say
- * whether files still use that layout, so the line names both cases. */
+/* Reports a layout whose shards cannot be placed, for lack of servers. */
 static void judge_unformed(const struct msg_status_r *s, struct health_report *r)
 {
     char of_class[TEXT_SIZE];
     unsigned disk_class = layout_class(s->layout_unformed);
     bool has_class = s->layout_unformed && *health_of_class(s, disk_class, of_class);
-    if (has_class && s->holds_deletes && !has_disk_of_class(s, disk_class))
-        add(r, HEALTH_ERR,
-            "TOO_FEW_SERVERS  the restored metadata refers to disks%s, but none is up; if no file "
-            "uses that class any more, this error clears when you run: cairn meta restore "
-            "--finish; otherwise start or add disks%s",
-            of_class, of_class);
-    else if (has_class)
+    if (has_class)
         add(r, HEALTH_ERR,
             "TOO_FEW_SERVERS  files with %s cannot be written; start or add disks%s, or choose "
             "another class or fewer replicas with: cairn storage set",

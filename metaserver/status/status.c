@@ -137,9 +137,9 @@ static uint32_t count_no_room(const struct metaserver *m)
 /* A layout that files need, but whose table cannot be formed for lack of disks; 0 = none. */
 static uint8_t layout_unformed(const struct metaserver *m)
 {
-    struct layout_set wanted = fs_layouts_wanted(m->fs), unused = fs_layouts_unused(m->fs);
+    struct layout_set wanted = fs_layouts_wanted(m->fs), abandoned = fs_layouts_abandoned(m->fs);
     LAYOUT_EACH(layout)
-        if (layout_set_has(wanted, layout) && !layout_set_has(unused, layout) &&
+        if (layout_set_has(wanted, layout) && !layout_set_has(abandoned, layout) &&
             !fs_shard_table(m->fs)->shards[layout] && targets_suffice(m, layout, NULL) != 0)
             return layout;
     return 0;

@@ -76,7 +76,9 @@ static void restore_of_a_class_that_was_given_up(void)
 
     disaster_restore(era.backups);
     EXPECT(deletes_pending() > 0);
-    move_to_default(); /* the directory has its old class again */
+    AWAIT(health_says("TOO_FEW_SERVERS")); /* the directory has its old class again */
+    move_to_default();
+    EXPECT(!health_says("TOO_FEW_SERVERS"));
     insist(GOOD, "meta restore --finish");
     AWAIT(deletes_pending() == 0);
     expect_sound();

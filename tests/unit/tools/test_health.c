@@ -505,10 +505,6 @@ static void the_class_that_lacks_disks_is_named(void)
     healthy();
     status.layout_unformed = layout_of(CLASS_SSD, 2);
     expect_one(HEALTH_ERR, "TOO_FEW_SERVERS  files with ");
-    status.holds_deletes = 1;
-    CU_ASSERT_TRUE(says("refers to disks of class ssd") && says("cairn meta restore --finish"));
-    targets[0].disk_class = CLASS_SSD;
-    CU_ASSERT_TRUE(says("TOO_FEW_SERVERS  files with "));
 }
 
 static struct rec_note gateway_note(unsigned place, const char *name, enum gateway_state state)
