@@ -7,6 +7,9 @@
  * this disk: restored metadata would call newer files dead (D4). The shard must be whole, so that
  * no resync brings the chunk back. First verdicts are kept only in memory.
  *
+ * A power cut often damages chunks that were never committed. So the head of a shard asks about
+ * its chunks with lost blocks at once, and does not report the dead ones as losses.
+ *
  * A *verdict* is one answer of the leader that a chunk is dead. A shard is *whole* if all its slots
  * are in sync and up, and none moves. The *core* is the replication state machine in
  * chunkserver/chain, and trash/ is the disk's own directory for quarantined files. */
@@ -25,7 +28,9 @@ enum {
     VERDICT_GAP_DEFAULT_MS = 600000,
     DEADLINE_MS = 10000,
     RETRY_MS = 5000,
-    REST_TIMES = 20, /* a batch that had to read a disk, here or at the leader, slows the round */
+    LOSSES_MS = 15000, /* between two questions about a shard's new losses, */
+    LOSSES_TRIES = 12, /* for as long as a dead writer's session and generation may take to end */
+    REST_TIMES = 20,   /* a batch that had to read a disk, here or at the leader, slows the round */
 };
 
 struct first_verdict {
@@ -34,9 +39,20 @@ struct first_verdict {
     uint32_t round; /* of the latest verdict */
 };
 
+/* A replicated shard that this target is the head of, and that has chunks with lost blocks. It is
+ * forgotten as soon as their number or the term changes, so that it hides no other loss. */
+struct lossy_shard {
+    struct store_shard at;
+    uint64_t term;
+    uint64_t dead_count; /* of at.size.lost */
+    unsigned tries;
+    uint64_t due_ms;
+};
+
 /* The chunks of one question to the leader. */
 struct batch {
     struct disk_target *dt;
+    struct store_shard at; /* of a question about losses */
     struct store_entry rows[BATCH_MAX];
     struct rec_chunk_ref asked[BATCH_MAX]; /* those of the rows that are sent, in order */
     uint32_t row_count, asked_count;
@@ -202,7 +218,8 @@ static void take_answer(const struct batch *b, const struct msg_inventory_check_
 
 /* ---- a batch ---- */
 
-static void ask_leader(struct co *co, const struct batch *b)
+/* True if the answer was taken. */
+static bool ask_leader(struct co *co, const struct batch *b)
 {
     struct disk_target *dt = b->dt;
     struct msg_inventory_check m = {.target = dt->target,
@@ -215,11 +232,13 @@ static void ask_leader(struct co *co, const struct batch *b)
         status = decode_inventory_check_r(co->reply.body, &r);
     if (status != 0) {
         log_debug("inventory.failed", "error=%s", err_name(status));
-        return;
+        return false;
     }
     dt->repair->dead_chunks.round_ms = r.round_ms;
-    if (is_believed(dt, r.term, r.index))
-        take_answer(b, &r);
+    if (!is_believed(dt, r.term, r.index))
+        return false;
+    take_answer(b, &r);
+    return true;
 }
 
 /* On a worker. */
@@ -266,7 +285,7 @@ static void run_batch(struct co *co, void *arg)
     if (status == 0 && b->row_count < BATCH_MAX)
         round_end(dt);
     if (b->asked_count > 0)
-        ask_leader(co, b);
+        (void)ask_leader(co, b);
     free(b);
     struct dead_chunks *v = &dt->repair->dead_chunks;
     uint64_t now_ms = loop_now_ms(), rest_ms = REST_TIMES * (now_ms - begun_ms);
@@ -275,12 +294,104 @@ static void run_batch(struct co *co, void *arg)
     v->is_running = false;
 }
 
+/* ---- chunks with lost blocks ---- */
+
+static bool is_current(const struct disk_target *dt, const struct lossy_shard *l)
+{
+    return l->term == dt->heartbeat.term &&
+           l->at.size.lost == store_shard_size(dt->store, l->at.layout, l->at.shard).lost;
+}
+
+uint64_t dead_chunks_among_lost(const struct disk_target *dt, const struct store_shard *at)
+{
+    const struct lossy_shard *l =
+        map_get(&dt->repair->dead_chunks.lossy, shard_key(at->layout, at->shard));
+    return l && l->term == dt->heartbeat.term && l->at.size.lost == at->size.lost ? l->dead_count
+                                                                                  : 0;
+}
+
+/* On a worker. Any beyond BATCH_MAX go on counting as losses. */
+static int list_lost(void *arg)
+{
+    struct batch *b = arg;
+    struct store_cursor cursor = {.started = false};
+    int status;
+    do {
+        status = store_list(b->dt->store, b->at.layout, b->at.shard, &cursor, b->rows, BATCH_MAX,
+                            &b->row_count);
+        for (uint32_t i = 0; status == 0 && i < b->row_count && b->asked_count < BATCH_MAX; i++)
+            if (b->rows[i].flags & STORE_ENTRY_LOST)
+                b->asked[b->asked_count++] = (struct rec_chunk_ref){.id = b->rows[i].id,
+                                                                    .layout = b->at.layout,
+                                                                    .shard = b->at.shard,
+                                                                    .has_lost = 1};
+    } while (status == 0 && b->row_count > 0 && b->asked_count < BATCH_MAX);
+    return status;
+}
+
+/* Asks about the losses of one shard, if that is due. After LOSSES_TRIES it asks once a round. */
+static void judge_losses_of(struct co *co, const struct store_shard *at)
+{
+    struct disk_target *dt = co->dt;
+    struct dead_chunks *v = &dt->repair->dead_chunks;
+    uint64_t key = shard_key(at->layout, at->shard);
+    struct lossy_shard *l = map_get(&v->lossy, key);
+    if (l && loop_now_ms() < l->due_ms)
+        return;
+    if (!l) {
+        l = xmalloc(sizeof *l);
+        *l = (struct lossy_shard){.at = *at, .term = dt->heartbeat.term};
+        (void)map_put(&v->lossy, key, l);
+    }
+    l->due_ms = ++l->tries < LOSSES_TRIES ? 0 : loop_now_ms() + every_ms(dt);
+    struct batch *b = xcalloc(1, sizeof *b);
+    b->dt = dt;
+    b->at = *at;
+    bool is_answered = co_work(co, dt->behind, list_lost, b) == 0 && ask_leader(co, b);
+    l = map_get(&v->lossy, key); /* it may have been forgotten meanwhile */
+    if (l && is_answered && is_current(dt, l) && b->asked_count <= l->at.size.lost) {
+        l->dead_count = 0;
+        for (uint32_t i = 0; i < b->asked_count; i++)
+            l->dead_count += map_get_bytes(&v->first_verdicts, id_key(&b->asked[i].id)) != NULL;
+    }
+    free(b);
+}
+
+static void judge_losses(struct co *co, void *arg)
+{
+    struct disk_target *dt = arg;
+    struct store_shard at = {.layout = 0};
+    while (co_status(co) == 0 && store_next_shard(dt->store, &at))
+        if (at.size.lost > 0 && !layout_is_cold(at.layout) && is_settled(dt, at.layout, at.shard) &&
+            shard_table_chain(&dt->table, at.layout, at.shard).member[0] == dt->target)
+            judge_losses_of(co, &at);
+    dt->repair->dead_chunks.losses_due_ms = loop_now_ms() + LOSSES_MS;
+    dt->repair->dead_chunks.is_judging_losses = false;
+}
+
+static void tend_losses(struct disk_target *dt)
+{
+    struct dead_chunks *v = &dt->repair->dead_chunks;
+    MAP_EACH(e, &v->lossy)
+        if (!is_current(dt, e->value))
+            free(map_remove(&v->lossy, e->key));
+    if (v->is_judging_losses || loop_now_ms() < v->losses_due_ms || !target_has_lease(dt))
+        return;
+    v->is_judging_losses = true;
+    (void)co_start(dt, judge_losses, dt);
+}
+
+/* ---- life ---- */
+
 /* Spreads the batches evenly over the round. */
 void dead_chunks_tick(struct disk_target *dt)
 {
     struct dead_chunks *v = &dt->repair->dead_chunks;
     uint64_t now_ms = loop_now_ms();
-    if (v->is_running || now_ms < v->due_ms || dt->life != LIFE_SERVING)
+    if (dt->life != LIFE_SERVING)
+        return;
+    tend_losses(dt);
+    if (v->is_running || now_ms < v->due_ms)
         return;
     if (!target_has_lease(dt) || dt->table.version < dt->repair->stray.heard_table) {
         v->due_ms = now_ms + (every_ms(dt) < RETRY_MS ? every_ms(dt) : RETRY_MS);
@@ -296,9 +407,11 @@ void dead_chunks_tick(struct disk_target *dt)
 void dead_chunks_start(struct disk_target *dt)
 {
     dt->repair->dead_chunks.due_ms = loop_now_ms() + random_u64() % every_ms(dt);
+    dt->repair->dead_chunks.losses_due_ms = loop_now_ms() + LOSSES_MS;
 }
 
 void dead_chunks_release(struct disk_target *dt)
 {
     map_release_and_free(&dt->repair->dead_chunks.first_verdicts);
+    map_release_and_free(&dt->repair->dead_chunks.lossy);
 }

@@ -81,6 +81,9 @@ struct dead_chunks {
     uint32_t round;
     struct store_cursor cursor;
     struct map first_verdicts; /* chunk id -> struct first_verdict: said to be dead once */
+    bool is_judging_losses;
+    uint64_t losses_due_ms;
+    struct map lossy; /* shard_key -> struct lossy_shard */
 };
 
 /* The chunks whose replicas the scrub has found to differ (differences.c). */
@@ -259,6 +262,8 @@ void dead_chunks_tick(struct disk_target *dt);
 void dead_chunks_on_told(struct disk_target *dt, struct rpc_request *take_request);
 /* Voids the first verdict on a part that is about to be built (E25). */
 void dead_chunks_forget(struct disk_target *dt, const struct chunk_id *part);
+/* How many of the shard's chunks with lost blocks the leader has called dead. */
+uint64_t dead_chunks_among_lost(const struct disk_target *dt, const struct store_shard *at);
 void dead_chunks_release(struct disk_target *dt);
 
 /* ---- survey.c ---- */

@@ -88,7 +88,8 @@ struct held stray_held(const struct disk_target *dt)
         struct store_size *of = stray_is(dt, at.layout, at.shard) ? &held.stray : &held.ours;
         of->chunks += at.size.chunks;
         of->bytes += at.size.bytes;
-        of->lost += at.size.lost > 0 && is_head(dt, &at) ? at.size.lost : 0;
+        if (at.size.lost > 0 && is_head(dt, &at))
+            of->lost += at.size.lost - dead_chunks_among_lost(dt, &at);
         if (of == &held.ours)
             add_to_table(&held, &at);
         enum stray_worth worth = of == &held.stray ? worth_of(dt, &at) : STRAYS_SPARE;

@@ -331,7 +331,31 @@ static void damage_is_listed_from_afar(void)
     EXPECT(is_listed_as_damaged("199"));
 }
 
+/* All replicas of a chunk are damaged whose writer has died before its commit. Health soon stops
+ * calling that a loss, but it still reports the loss of a file in the same shard. */
+static void a_dead_chunk_is_no_loss(void)
+{
+    struct sample kept = sample_put("d/kept", MIB), s = sample_create("d/f", 0);
+    struct handle handle = sample_open(&s, OPEN_WRITE);
+    EXPECT(sample_write(&s, handle, 0, MIB) == 0);
+    while (replicas_of(s.inode).count < site.replicas ||
+           files_size(site.servers[0]->host, replicas_of(s.inode).at[0].path) < (int64_t)MIB)
+        world_sleep_us(MS);
+    daemon_kill(&site.clients[0]->daemons[MOUNT]);
+    world_sleep_us(3 * MINUTE); /* so that rot does not pass for a torn write */
+    for (unsigned round = 0; round < 2; round++) {
+        struct places all = replicas_of(round == 0 ? s.inode : kept.inode);
+        for (const struct place *p = all.at; p < all.at + all.count; p++)
+            spoil_block(p, 0);
+        (void)CAIRN("scrub --wait");
+        world_sleep_us(MINUTE);
+        EXPECT(daemon_has_logged(chunkserver(0), " chunk.lost "));
+        EXPECT(health_says("LOST") == (round == 1));
+    }
+}
+
 const struct drill store_drills[] = {
+    DRILL(a_dead_chunk_is_no_loss, 1, 1, 1, .shards = 1),
     DRILL(damage_is_listed_from_afar, 3, 2, 2, .shards = 256),
     DRILL(reads_wait_for_a_returning_stray, 4, 1, 2),
     DRILL(fsync_across_a_cut, 3, 1, 2),
