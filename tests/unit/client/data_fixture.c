@@ -1,6 +1,8 @@
 /* A client on the fake cluster, and calls that wait. */
 #include "tests/unit/client/data_fixture.h"
 
+#include "client/file/data.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -167,6 +169,12 @@ int data_read(uint64_t offset, size_t size)
     data_begin();
     client_read(df.handle, offset, size, on_read, NULL);
     return data_wait();
+}
+
+void data_send(void)
+{
+    df.handle->file->data->push = true;
+    write_send(df.handle->file->data);
 }
 
 int data_flush(void)

@@ -47,6 +47,7 @@ void data_open_for(uint64_t inode, uint32_t flags);
 struct buf *data_pattern(size_t size, uint64_t seed);
 int data_write(uint64_t offset, size_t size, uint64_t seed);
 int data_read(uint64_t offset, size_t size);
+void data_send(void); /* the buffered writes, without a commit */
 int data_flush(void);
 int data_fsync(void);
 int data_truncate(uint64_t size);

@@ -283,20 +283,34 @@ static void idle_data_leaves(void)
     client_release(df.handle);
 }
 
-#define TESTS(T)                       \
-    T(small_file_costs_two_rpcs)       \
-    T(small_writes_are_gathered)       \
-    T(fsync_syncs_before_it_commits)   \
-    T(fsync_after_reopen_syncs)        \
-    T(reads_see_unsent_writes)         \
-    T(grown_file_shows_no_old_bytes)   \
-    T(punched_ranges_are_zeros)        \
-    T(sequential_reads_fetch_ahead)    \
-    T(budget_holds_writers_back)       \
-    T(scattered_writers_are_held_back) \
-    T(one_chunk_has_few_requests)      \
-    T(scattered_writes_fail_together)  \
-    T(one_file_buffers_little)         \
+/* P4: only such a write can go through the journal, and then needs no overwrite entry. */
+static void buffered_overwrite_carries_its_sync(void)
+{
+    data_create("a");
+    CU_ASSERT_EQUAL(data_write(0, 8192, 1), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    unsigned syncs = df.cluster->syncs, changes = df.cluster->changes;
+    CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_TRUE(df.cluster->syncs == syncs + 1 && df.cluster->changes == changes);
+    client_release(df.handle);
+}
+
+#define TESTS(T)                           \
+    T(small_file_costs_two_rpcs)           \
+    T(small_writes_are_gathered)           \
+    T(fsync_syncs_before_it_commits)       \
+    T(fsync_after_reopen_syncs)            \
+    T(reads_see_unsent_writes)             \
+    T(grown_file_shows_no_old_bytes)       \
+    T(punched_ranges_are_zeros)            \
+    T(sequential_reads_fetch_ahead)        \
+    T(budget_holds_writers_back)           \
+    T(scattered_writers_are_held_back)     \
+    T(one_chunk_has_few_requests)          \
+    T(scattered_writes_fail_together)      \
+    T(buffered_overwrite_carries_its_sync) \
+    T(one_file_buffers_little)             \
     T(idle_data_leaves)
 
 CU_TestInfo tests_data[] = {

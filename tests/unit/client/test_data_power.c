@@ -41,8 +41,7 @@ static void commit_before_the_sync(void)
 {
     unsigned commits = df.cluster->commits;
     CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
-    df.handle->file->data->push = true; /* a buffered write would carry the sync itself */
-    write_send(df.handle->file->data);
+    data_send(); /* a buffered write would carry the sync itself */
     df.cluster->defers_syncs = true;
     data_begin();
     client_fsync(df.handle, data_on_done, NULL);
@@ -51,18 +50,6 @@ static void commit_before_the_sync(void)
         data_sleep_ms(5);
     CU_ASSERT_EQUAL(df.pending, 1);
     df.cluster->defers_syncs = false;
-}
-
-/* P4: only such a write can go through the journal, and then needs no overwrite entry. */
-static void buffered_overwrite_carries_its_sync(void)
-{
-    write_one();
-    CU_ASSERT_EQUAL(data_fsync(), 0);
-    unsigned syncs = df.cluster->syncs, changes = df.cluster->changes;
-    CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
-    CU_ASSERT_EQUAL(data_fsync(), 0);
-    CU_ASSERT_TRUE(df.cluster->syncs == syncs + 1 && df.cluster->changes == changes);
-    client_release(df.handle);
 }
 
 /* P1: the commit's reply alone does not end the fsync. */
@@ -626,7 +613,6 @@ static void first_write_meets_remains(void)
     T(recall_takes_growth_back)                       \
     T(recall_syncs_small_growth)                      \
     T(later_growth_stays)                             \
-    T(buffered_overwrite_carries_its_sync)            \
     T(overwrite_commits_beside_its_sync)              \
     T(refused_deferred_commit_leaves_a_new_mtime)     \
     T(late_sync_commits_nothing)                      \
