@@ -275,7 +275,8 @@ static void leave_others(struct rpc_leader *leader, const struct leader_server *
 }
 
 /* Sends all waiting calls to the leader, or one call to the next candidate. A keep-alive is sent in
- * any case: that one call may wait for other clients, which in turn wait for the keep-alive. */
+ * any case: that one call may wait for other clients, which in turn wait for the keep-alive. So is
+ * the only call that may be sent, because it holds the keep-alive back. */
 static void on_advance(void *arg)
 {
     struct rpc_leader *leader = arg;
@@ -292,7 +293,8 @@ static void on_advance(void *arg)
     /* During a search, `is_asked` says that the candidate has its one call. A call with a try_id
      * is already at a server. */
     LIST_EACH_OF(struct leader_call, call, &leader->calls, node) {
-        if (call->try_id || !leader_may_send(call) || (is_asked && call->code != MSG_session_alive))
+        bool is_urgent = call->code == MSG_session_alive || call->code == leader->only_code;
+        if (call->try_id || !leader_may_send(call) || (is_asked && !is_urgent))
             continue;
         leader_send_try(call, to);
         is_asked = !leader->found;

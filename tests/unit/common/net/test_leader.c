@@ -61,7 +61,7 @@ static void serve_node(void *arg, struct rpc_request *request)
         rpc_reply_error(request, -ERR_NOT_LEADER, NULL, NULL);
         break;
     case NODE_WAITS: /* for what keep-alives say */
-        if (request->code == MSG_session_alive) {
+        if (request->code == MSG_session_alive || request->code == MSG_session_progress) {
             rpc_reply(request, request->code, request->body, NULL, 0);
             break;
         }
@@ -183,6 +183,20 @@ static void a_keep_alive_waits_for_no_call(void)
     CU_ASSERT(wait_for(&o.good, 1));
     CU_ASSERT_STRING_EQUAL(rpc_leader_address(leader), addresses[0]);
     CU_ASSERT_EQUAL(waiting.good, 0);
+    rpc_leader_destroy(leader);
+}
+
+/* L76: the same holds for the check, behind which the keep-alive waits. */
+static void the_only_call_waits_for_no_other(void)
+{
+    start_node(0, NODE_WAITS);
+    struct rpc_leader *leader = make_leader(1);
+    struct outcome waiting = {0}, o = {0};
+    ask(leader, MSG_session_open, 3000, &waiting);
+    CU_ASSERT(wait_for(&nodes[0].held_count, 1));
+    rpc_leader_send_only(leader, MSG_session_progress);
+    ask(leader, MSG_session_progress, 1000, &o);
+    CU_ASSERT(wait_for(&o.count, 1) && o.good == 1);
     rpc_leader_destroy(leader);
 }
 
@@ -557,25 +571,26 @@ static void a_replaced_server_is_relayed(void)
     (void)close(dead);
 }
 
-#define TESTS(T)                       \
-    T(a_relay_follows_the_leader)      \
-    T(a_replaced_server_is_relayed)    \
-    T(a_wrong_hint_hides_no_server)    \
-    T(hints_are_followed)              \
-    T(a_keep_alive_waits_for_no_call)  \
-    T(repeats_are_told)                \
-    T(hints_outside_the_list)          \
-    T(the_rest_is_asked_in_turn)       \
-    T(an_election_is_waited_for)       \
-    T(a_dying_leader_is_replaced)      \
-    T(a_silent_leader_is_left)         \
-    T(all_calls_leave_a_former_leader) \
-    T(a_silent_leader_is_left_again)   \
-    T(a_slow_leader_is_waited_for)     \
-    T(an_own_pause_is_no_silence)      \
-    T(a_timeout_lists_the_problems)    \
-    T(a_call_from_a_timeout_times_out) \
-    T(addresses_can_be_replaced)       \
+#define TESTS(T)                        \
+    T(a_relay_follows_the_leader)       \
+    T(a_replaced_server_is_relayed)     \
+    T(a_wrong_hint_hides_no_server)     \
+    T(hints_are_followed)               \
+    T(a_keep_alive_waits_for_no_call)   \
+    T(the_only_call_waits_for_no_other) \
+    T(repeats_are_told)                 \
+    T(hints_outside_the_list)           \
+    T(the_rest_is_asked_in_turn)        \
+    T(an_election_is_waited_for)        \
+    T(a_dying_leader_is_replaced)       \
+    T(a_silent_leader_is_left)          \
+    T(all_calls_leave_a_former_leader)  \
+    T(a_silent_leader_is_left_again)    \
+    T(a_slow_leader_is_waited_for)      \
+    T(an_own_pause_is_no_silence)       \
+    T(a_timeout_lists_the_problems)     \
+    T(a_call_from_a_timeout_times_out)  \
+    T(addresses_can_be_replaced)        \
     T(the_list_is_learnt)
 static CU_TestInfo tests[] = {
 #define T(name) {#name, name},
