@@ -50,8 +50,8 @@ struct dir_deleg {
 struct waiter {
     struct list node; /* dir_deleg.waiters */
     struct client_caller who;
-    struct change change; /* its names are in `names` */
-    uint64_t lock_losses;
+    struct change change;               /* its names are in `names` */
+    uint64_t lock_losses, queue_losses; /* of the client, when the wait began */
     uint8_t names[];
 };
 
@@ -61,8 +61,10 @@ static void wait_for(struct dir_deleg *t, const struct client_caller *who,
                      const struct change *change)
 {
     struct waiter *w = xmalloc(sizeof *w + change->name.size + change->new_name.size);
-    *w = (struct waiter){
-        .who = caller_keep(who), .change = *change, .lock_losses = t->c->lock_losses};
+    *w = (struct waiter){.who = caller_keep(who),
+                         .change = *change,
+                         .lock_losses = t->c->lock_losses,
+                         .queue_losses = t->c->queue.losses};
     if (change->name.size != 0)
         w->change.name.data = memcpy(w->names, change->name.data, change->name.size);
     if (change->new_name.size != 0)
@@ -97,6 +99,8 @@ static void resume(struct client *c, const struct waiter *w)
     int status = 0;
     if (c->closing)
         status = -ERR_CANCELLED;
+    else if (w->queue_losses != c->queue.losses) /* L8: it may build on a change that is lost */
+        status = -ERR_IO;
     else if (w->lock_losses != c->lock_losses)
         status = -ERR_ASK_AGAIN;
     c->dir_delegs.is_resuming = true;

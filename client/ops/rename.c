@@ -42,7 +42,7 @@ struct rename {
     struct client_caller who;
     struct rename_args args; /* its names are in `names` */
     uint64_t deadline_ms;
-    uint64_t lock_losses; /* of the client, at the call */
+    uint64_t lock_losses, queue_losses; /* of the client, at the call */
     client_attr_fn *done;
     void *arg;
     bool is_second_try;       /* the leader has asked for a sync */
@@ -96,6 +96,7 @@ void client_rename(struct client *c, const struct client_caller *who, uint64_t p
                          .args = args,
                          .deadline_ms = client_deadline(c),
                          .lock_losses = c->lock_losses,
+                         .queue_losses = c->queue.losses,
                          .done = done,
                          .arg = arg};
     r->args.name.data = memcpy(r->names, name.data, name.size);
@@ -166,6 +167,7 @@ static bool queue_behind_sync(struct rename *r)
     uint64_t source;
     return !r->is_second_try && a->flags == 0 && f && flush_is_queued(f) &&
            unreported_loss(r) == 0 && r->lock_losses == r->c->lock_losses &&
+           r->queue_losses == r->c->queue.losses &&
            find_cached(r->c, a->parent, a->name, &source) == NAME_KNOWN && source == r->source &&
            write_behind_rename(r->c, &r->who, a->parent, a->name, a->new_parent, a->new_name,
                                on_queued_behind_sync, r);
@@ -250,6 +252,8 @@ static void end_sync(struct rename *r, int status)
     r->file = NULL;
     if (r->lock_losses != r->c->lock_losses) /* L39: the program may have lost a lock meanwhile */
         status = -ERR_ASK_AGAIN;
+    if (r->queue_losses != r->c->queue.losses) /* L8: it may build on a change that is lost */
+        status = -ERR_IO;
     if (status != 0) {
         end_try(r, status, NULL);
     } else if (is_exchange && !r->is_at_other) {

@@ -370,6 +370,32 @@ static void a_size_ends_with_its_session(void)
     client_release(h);
 }
 
+/* L8: a rename that is still looking for its file must not pass a change that is lost meanwhile. */
+static void a_rename_ends_with_earlier_changes(void)
+{
+    uint64_t d = begin("d"), log = fake_meta_make(fx.meta, ROOT_INODE, "log", S_IFREG | 0644);
+    (void)fake_meta_make(fx.meta, ROOT_INODE, "old", S_IFREG | 0644);
+    CU_ASSERT_EQUAL(fx_open(log, OPEN_READ), 0); /* so a rename looks for unsynced writes */
+    struct client_handle *h = fx.opened.handle;
+    fx.meta->fail_code = MSG_meta_many;
+    fx.meta->fail_status = -ERR_BUSY;
+    fx.meta->fail_count = UINT32_MAX;
+    CU_ASSERT_EQUAL(fx_mkdir(d, "a"), 0);
+    fx.meta->is_slow = true;
+    client_rename(fx.client, &root, ROOT_INODE, slice_str("old"), ROOT_INODE, slice_str("new"), 0,
+                  fx_on_attr, NULL);
+    while (!fx.meta->late)
+        fx_sleep_ms(1);
+    fake_meta_expire(fx.meta);
+    while (fx.meta->sessions_opened != 2)
+        fx_sleep_ms(1);
+    fake_meta_answer(fx.meta);
+    CU_ASSERT_EQUAL(fx_wait(), -ERR_IO);
+    CU_ASSERT_NOT_EQUAL(fake_meta_find(fx.meta, ROOT_INODE, "old"), 0);
+    fx.meta->fail_count = 0;
+    client_release(h);
+}
+
 static int sync_file(uint64_t inode)
 {
     CU_ASSERT_EQUAL(fx_open(inode, OPEN_READ), 0);
@@ -595,6 +621,7 @@ CU_TestInfo tests_write_behind[] = {
     {"the leader knows full disks", the_leader_knows_full_disks},
     {"a refusal ends the session", a_refusal_ends_the_session},
     {"a size ends with its session", a_size_ends_with_its_session},
+    {"a rename ends with earlier changes", a_rename_ends_with_earlier_changes},
     {"who syncs hears of a lost rename", who_syncs_hears_of_a_lost_rename},
     {"what is gone is not remembered", what_is_gone_is_not_remembered},
     {"a directory knows itself", a_dir_knows_itself},
