@@ -362,13 +362,16 @@ static enum count reason_to_time_out(const struct machine *client, const struct 
                                                                          : NO_DOUBT;
 }
 
-/* True if a shard of this file has waited for a faulty member since then. */
+/* True if a shard of this file has waited for a faulty member, or for space, since then. */
 static bool has_stalled(uint64_t file, uint64_t since_us)
 {
     const struct uses *all = uses_of_file(file);
-    for (const struct use *u = all->items; u < all->items + all->count; u++)
-        if (is_within(state_of(u->layout, u->shard)->stalled_us, 0, since_us))
+    for (const struct use *u = all->items; u < all->items + all->count; u++) {
+        const struct shard_state *state = state_of(u->layout, u->shard);
+        bool was_full = state->full.bits != 0 && state->full.second >= since_us / SECOND;
+        if (was_full || is_within(state->stalled_us, 0, since_us))
             return true;
+    }
     return false;
 }
 
