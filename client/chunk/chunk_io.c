@@ -36,6 +36,7 @@
 #include "common/net/bulk.h"
 #include "common/ring/ring.h"
 #include "common/ring/shard_table.h"
+#include "common/wire/details.h"
 
 #include "client/core/clock.h"
 #include "client/core/inode.h"
@@ -294,6 +295,8 @@ static void on_reply(void *arg, struct rpc_reply *reply)
     } else if (io->kind == CHUNK_IO_COW || (reply->is_remote && (err_retry(status) == RETRY_NEVER ||
                                                                  status == -ERR_LOST_CHUNK))) {
         end(io, status);
+    } else if (reply->status == -ERR_BUSY && strcmp(reply->detail, DETAIL_AWAITS_SPACE) == 0) {
+        pause_io(io, -ERR_NO_SPACE); /* which is the result if the wait is in vain */
     } else {
         pause_io(io, status);
     }

@@ -7,6 +7,6 @@ noinst_LIBRARIES += %D%/libwire.a
     %D%/frame.c %D%/frame.h \
     %D%/load.c %D%/load.h \
     %D%/lock_row.c %D%/lock_row.h \
-    %D%/keeps.h %D%/mirror.h %D%/volumes.h %D%/owners.h \
+    %D%/details.h %D%/keeps.h %D%/mirror.h %D%/volumes.h %D%/owners.h \
     %D%/prim.c %D%/prim.h \
     %D%/types.h

@@ -15,6 +15,7 @@
 #include "chunkserver/target/serve/serve.h"
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
+#include "common/wire/details.h"
 #include "common/base/banned.h"
 
 enum { PENDING_MAGIC = 0x70656e64 };
@@ -210,6 +211,7 @@ void pending_reply(struct pending *take_pending, int status, struct chunk_versio
                    const struct store_action *result)
 {
     struct pending *p = take_pending;
+    const char *detail = NULL;
     CHECK_OBJ(p, PENDING_MAGIC);
     if (status == -ERR_NO_SPACE && p->over_limit != 0) {
         status = p->over_limit;
@@ -219,11 +221,13 @@ void pending_reply(struct pending *take_pending, int status, struct chunk_versio
         p->dt->heartbeat.lacks_space = true;
         if (!p->reserves)
             p->dt->heartbeat.refused_export = 1u + p->export_id;
-        if (p->dt->heartbeat.frees_space)
+        if (p->dt->heartbeat.frees_space) {
             status = -ERR_BUSY;
+            detail = DETAIL_AWAITS_SPACE;
+        }
     }
     if (p->rpc && status != 0)
-        rpc_reply_error(p->rpc, status, NULL, NULL);
+        rpc_reply_error(p->rpc, status, detail, NULL);
     else if (p->rpc)
         p->reply(p, version, result);
     else if (!p->dt->closing) /* `arg` may be on the stack of a coroutine that has ended */

@@ -344,7 +344,7 @@ static bool misbehave(struct fake_target *t, struct rpc_request *req)
     if (t->fail_count > 0) {
         t->fail_count--;
         if (t->fail_status != 0)
-            rpc_reply_error(req, t->fail_status, "told to", NULL);
+            rpc_reply_error(req, t->fail_status, t->fail_detail, NULL);
         else
             rpc_request_drop(req);
         return true;

@@ -26,8 +26,9 @@ struct fake_target {
     uint32_t id;
     int fail_status; /* of the next fail_count requests; 0 = no answer at all */
     unsigned fail_count;
-    bool corrupt; /* spoils what it sends */
-    bool lost;    /* has no chunks */
+    const char *fail_detail; /* or NULL */
+    bool corrupt;            /* spoils what it sends */
+    bool lost;               /* has no chunks */
     unsigned reads, suspects;
 };
 

@@ -3,6 +3,7 @@
 #include "client/file/data.h"
 #include "client/file/flush.h"
 #include "client/file/file.h"
+#include "common/wire/details.h"
 #include "tests/unit/client/data_fixture.h"
 
 static void write_one(void)
@@ -74,6 +75,21 @@ static void late_map_drops_no_chunk(void)
     data_sleep_ms(20);
     CU_ASSERT_EQUAL(data_read(CHUNK_SIZE, 4096), 0);
     CU_ASSERT(data_is_pattern(0, 4096, 2));
+    client_release(df.handle);
+}
+
+/* T9: others may take all the space that is freed. The program must then hear that the disk is
+ * full. */
+static void vain_wait_for_space_ends_with_enospc(void)
+{
+    write_one();
+    struct fake_target *head = fake_cluster_member(df.cluster, 2, 0, 0);
+    head->fail_status = -ERR_BUSY;
+    head->fail_detail = DETAIL_AWAITS_SPACE;
+    head->fail_count = UINT32_MAX;
+    CU_ASSERT_EQUAL(data_write(8192, 4096, 2), 0);
+    CU_ASSERT_EQUAL(data_fsync(), -ERR_NO_SPACE);
+    head->fail_count = 0;
     client_release(df.handle);
 }
 
@@ -469,29 +485,30 @@ static void queued_claims_get_their_turn(void)
         client_release(handles[i]);
 }
 
-#define TESTS(T)                         \
-    T(bad_block_is_read_elsewhere)       \
-    T(late_map_drops_no_chunk)           \
-    T(lost_chunk_is_an_error)            \
-    T(dropped_growth_is_no_zeros)        \
-    T(full_store_is_told_once)           \
-    T(write_follows_the_new_head)        \
-    T(write_leaves_a_dead_head)          \
-    T(sync_has_one_deadline)             \
-    T(next_sync_waits_for_the_rest)      \
-    T(silent_replica_is_left)            \
-    T(an_abandoned_hole_fails)           \
-    T(sync_ends_after_its_last_progress) \
-    T(sync_follows_a_move)               \
-    T(queued_claims_get_their_turn)      \
-    T(deadline_is_kept)                  \
-    T(release_during_a_flush)            \
-    T(close_leaves_the_error)            \
-    T(lost_session_drops_data)           \
-    T(lost_session_fails_a_read)         \
-    T(commit_waits_for_room)             \
-    T(chunk_of_a_void_commit)            \
-    T(chunk_of_a_failed_commit)          \
+#define TESTS(T)                            \
+    T(bad_block_is_read_elsewhere)          \
+    T(late_map_drops_no_chunk)              \
+    T(lost_chunk_is_an_error)               \
+    T(dropped_growth_is_no_zeros)           \
+    T(full_store_is_told_once)              \
+    T(write_follows_the_new_head)           \
+    T(write_leaves_a_dead_head)             \
+    T(vain_wait_for_space_ends_with_enospc) \
+    T(sync_has_one_deadline)                \
+    T(next_sync_waits_for_the_rest)         \
+    T(silent_replica_is_left)               \
+    T(an_abandoned_hole_fails)              \
+    T(sync_ends_after_its_last_progress)    \
+    T(sync_follows_a_move)                  \
+    T(queued_claims_get_their_turn)         \
+    T(deadline_is_kept)                     \
+    T(release_during_a_flush)               \
+    T(close_leaves_the_error)               \
+    T(lost_session_drops_data)              \
+    T(lost_session_fails_a_read)            \
+    T(commit_waits_for_room)                \
+    T(chunk_of_a_void_commit)               \
+    T(chunk_of_a_failed_commit)             \
     T(chunk_of_a_lost_session)
 
 CU_TestInfo tests_data_faults[] = {
