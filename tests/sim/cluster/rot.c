@@ -326,6 +326,7 @@ bool rot_and_kill(void)
         daemon_settle(away[i]);
     }
     world_sleep_us(5 * SECOND); /* until they are offline */
+    (void)map_put(&alone, inode_of(v.path), &alone);
     for (unsigned turn = 0; turn < 2; turn++) {
         for (unsigned i = 0; i < count; i++)
             if ((away[i]->machine == server) == (turn == 0)) {
@@ -338,6 +339,8 @@ bool rot_and_kill(void)
             world_sleep_us(10 * SECOND);
         }
     }
+    world_sleep_us(15 * SECOND); /* until they have registered */
+    (void)map_remove(&alone, inode_of(v.path));
     return await_repair(&v);
 }
 
