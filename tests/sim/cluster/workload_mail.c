@@ -38,9 +38,10 @@ static void compose(uint32_t number, struct mail *ret)
 /* The targets hear of a new limit with their next heartbeat. */
 static bool call_under_limit(struct step *step, struct call *call)
 {
+    int status = mount_call(step->client, call); /* the limit may begin while it waits */
     bool is_limited =
         limited_us != 0 && (limited_us == NEVER || step->begun_us < limited_us + MINUTE);
-    if (mount_call(step->client, call) != 0 && !(is_limited && call->status == -ERR_NO_SPACE))
+    if (status != 0 && !(is_limited && status == -ERR_NO_SPACE))
         step_judge(step, call);
     return call->status == 0;
 }
