@@ -30,17 +30,20 @@ uint32_t estale_name(uint64_t parent, const char *name)
     return checksum_crc32((uint32_t)parent, name, strlen(name));
 }
 
-bool estale_is_renaming(pid_t thread)
+enum renaming estale_renaming(pid_t thread)
 {
     char path[32], call[32] = "";
     (void)snprintf(path, sizeof path, "/proc/%d/syscall", (int)thread);
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
-        return false;
+        return RENAMING_NO;
     ssize_t size = read(fd, call, sizeof call - 1);
     (void)close(fd);
+    if (strcmp(call, "running\n") == 0)
+        return RENAMING_UNKNOWN;
     long number = size > 0 ? strtol(call, NULL, 10) : -1;
-    return number == SYS_rename || number == SYS_renameat || number == SYS_renameat2;
+    bool is_rename = number == SYS_rename || number == SYS_renameat || number == SYS_renameat2;
+    return is_rename ? RENAMING_YES : RENAMING_NO;
 }
 
 static struct estale_thread *row_of(struct estale *e, pid_t thread)
@@ -57,7 +60,8 @@ bool estale_found_twice(struct estale *e, pid_t thread, uint32_t name, const str
     row->name = name;
     row->found = attr->inode;
     bool has_links = !S_ISDIR(attr->mode) && attr->nlink != 1;
-    if (!is_other_name || (has_links && row->twice == attr->inode) || !estale_is_renaming(thread))
+    if (!is_other_name || (has_links && row->twice == attr->inode) ||
+        estale_renaming(thread) != RENAMING_YES)
         return false;
     row->twice = attr->inode;
     return true;

@@ -37,8 +37,10 @@ struct estale {
 /* A hash of a directory entry. */
 uint32_t estale_name(uint64_t parent, const char *name);
 
-/* True if the thread is in rename(2); the kernel does not say why it looks up. Reads /proc. */
-bool estale_is_renaming(pid_t thread);
+/* Whether the thread is in rename(2); the kernel does not say why it looks up. Reads /proc, which
+ * does not know that of a thread that was preempted before it could wait for its request. */
+enum renaming { RENAMING_NO, RENAMING_YES, RENAMING_UNKNOWN };
+enum renaming estale_renaming(pid_t thread);
 
 /* Records a lookup. True if the thread is in a rename and has just found the same inode under
  * another name. For a file with several links it is true only once: both names may be right, and

@@ -113,7 +113,7 @@ static bool meets_rename(const struct request *r)
 {
     pid_t thread = fuse_req_ctx(r->req)->pid;
     return r->m->renames > 0 || loop_now_ms() < r->m->renamed_ms + DROP_MS || thread == 0 ||
-           estale_is_renaming(thread);
+           estale_renaming(thread) != RENAMING_NO;
 }
 
 /* Starts the drop, once for each lookup. True if it has, and the lookup is repeated later. */

@@ -238,15 +238,33 @@ static void taken_replies(void)
     CU_ASSERT_FALSE(replies_are_taken(&all, 5, 2000));
 }
 
-#define TESTS(T)             \
-    T(options)               \
-    T(mount_points)          \
-    T(conversions)           \
-    T(directories)           \
-    T(init_is_patched)       \
-    T(taken_replies)         \
-    T(slow_replies)          \
-    T(sleeper_has_not_taken) \
+/* A thread that does not sleep yet may be in a rename. */
+static void runner_may_be_renaming(void)
+{
+    pid_t runner = fork();
+    CU_ASSERT_FATAL(runner >= 0);
+    if (runner == 0)
+        for (volatile bool spins = true; spins;)
+            continue;
+    enum renaming state = RENAMING_NO;
+    for (unsigned i = 0; i < 1000 && state == RENAMING_NO; i++) { /* it may wait for a page */
+        state = estale_renaming(runner);
+        (void)poll(NULL, 0, 1);
+    }
+    CU_ASSERT_EQUAL(state, RENAMING_UNKNOWN);
+    CU_ASSERT(kill(runner, SIGKILL) == 0 && waitpid(runner, NULL, 0) == runner);
+}
+
+#define TESTS(T)              \
+    T(options)                \
+    T(mount_points)           \
+    T(conversions)            \
+    T(directories)            \
+    T(init_is_patched)        \
+    T(taken_replies)          \
+    T(slow_replies)           \
+    T(sleeper_has_not_taken)  \
+    T(runner_may_be_renaming) \
     T(refused_threads)
 CU_TestInfo tests_pure[] = {
 #define T(name) {#name, name},
