@@ -141,7 +141,7 @@ static void judge_routes(const struct msg_status_r *s, const struct rec_target_s
                    host_name(s, host, from), to, server_name(s, t, via));
 }
 
-/* Reports a disk that was rolled back, has lost flushed chunks, or has corrupt data. */
+/* Reports a disk that was rolled back, has lost flushed chunks, or may have corrupt data. */
 static void judge_faults(const struct msg_status_r *s, const struct rec_target_status *t,
                          struct health_report *r)
 {
@@ -175,6 +175,12 @@ static void judge_faults(const struct msg_status_r *s, const struct rec_target_s
                    "--wait; then replace the disk: sudo cairn disk replace %s DIRECTORY; or keep "
                    "it: cairn disk accept %s",
                    name, name, name, name);
+    if (t->faults & DISK_UNVERIFIED)
+        add_single(r, name, HEALTH_WARN,
+                   "TORN_WRITES  %s stopped during an overwrite, and has kept blocks that no "
+                   "checksum confirms; check the files that its log names under chunk.unverified; "
+                   "then run: cairn disk accept %s",
+                   name, name);
 }
 
 static bool is_over_90_percent(const struct wire_figures *f)

@@ -40,7 +40,7 @@ struct beat {
     int64_t sent_ms;
     /* How many missing chunks, and how many bad blocks or headers, had been found when it was sent.
      * A reply with a lease acknowledges these, and later heartbeats do not repeat them. */
-    uint64_t lacking_end, rot_found;
+    uint64_t lacking_end, rot_found, unverified_found;
     bool failed;      /* it reports a failed disk, so the target ends when the call does */
     bool has_waiters; /* requests wait for the reply's allowlist */
 };
@@ -356,6 +356,7 @@ static void take_settings(struct disk_target *dt, const struct beat *b,
     ceilings_take(dt, m);
     lacking_told(dt, b->lacking_end);
     dt->rot.told = b->rot_found;
+    dt->unverified.told = b->unverified_found;
     scrub_set_every(dt, m->scrub_every_ms);
     if (m->holds_deletes) /* so a check of all files will follow */
         directory_end_new_index(dt);
@@ -517,6 +518,7 @@ static void beat_send(struct disk_target *dt, bool failed)
                               .lost_parts = {.count = held.lost_count, .items = held.lost},
                               .lost_bundles = lost_bundles_list(dt),
                               .rotted = dt->rot.found > dt->rot.told,
+                              .has_unverified = dt->unverified.found > dt->unverified.told,
                               .lacking = {.count = dt->lacking.count, .items = dt->lacking.rows}};
     struct beat *b = xmalloc(sizeof *b);
     scrub_tell(dt, &m.figures);
@@ -530,6 +532,7 @@ static void beat_send(struct disk_target *dt, bool failed)
                        .sent_ms = clock_now_ms(),
                        .lacking_end = dt->lacking.first + dt->lacking.count,
                        .rot_found = dt->rot.found,
+                       .unverified_found = dt->unverified.found,
                        .failed = failed,
                        .has_waiters = dt->allowlist_waiters != NULL};
     h->beat_ms = loop_now_ms();

@@ -35,6 +35,7 @@ enum {
     LEVEL_OWNER_NAMES = 8, /* mounts report the names of users and groups */
     LEVEL_ROLLBACKS = 8,   /* a note records that the metadata was rolled back */
     LEVEL_JOURNALS = 8,    /* each disk has a journal */
+    LEVEL_TORN_WRITES = 8, /* accepted torn blocks are a fault of their disk */
 };
 
 /* The client level that turns on all that a cluster's level has brought. */

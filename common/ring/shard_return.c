@@ -298,5 +298,7 @@ bool shard_table_note_disk(struct shard_table *t, const struct rec_disk_news *ne
         target->faults |= DISK_LACKED;
     if (news->rotted)
         target->faults |= DISK_ROTTED;
+    if (news->has_unverified)
+        target->faults |= DISK_UNVERIFIED;
     return true;
 }

@@ -402,8 +402,9 @@ enum shard_report_kind {
     REPORT_COMPARED
 };
 /* Faults found on a disk. WENT_BACK: it registered with an older label than it has had. LACKED:
- * chunks that it had flushed were missing or unusable. ROTTED: blocks or headers went bad. */
-enum disk_faults { DISK_WENT_BACK = 1, DISK_LACKED = 2, DISK_ROTTED = 4 };
+ * chunks that it had flushed were missing or unusable. ROTTED: blocks or headers went bad.
+ * UNVERIFIED: it has accepted blocks as torn, which may as well have rotted. */
+enum disk_faults { DISK_WENT_BACK = 1, DISK_LACKED = 2, DISK_ROTTED = 4, DISK_UNVERIFIED = 8 };
 /* START: a new round, at full speed. SLOW: the present one goes on at the usual pace. */
 enum scrub_action { SCRUB_ASK, SCRUB_START, SCRUB_SLOW };
 /* UNUSABLE: the index has it, but its file or header is gone. */

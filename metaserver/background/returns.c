@@ -17,6 +17,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/level.h"
 #include "common/base/log.h"
 #include "metaserver/cluster/summary.h"
 #include "metaserver/fs/servers/job.h"
@@ -29,42 +30,45 @@ enum {
     NEWS_EVERY_MS = 5000,
 };
 
-static void hear_rot(struct metaserver *m, uint32_t target)
+/* Has the fault logged soon. Returns the target if that is news, and otherwise NULL. */
+static const struct target *hear_fault(struct metaserver *m, uint32_t target, uint8_t fault)
 {
     const struct target *t = shard_table_target(fs_shard_table(m->fs), target);
     struct target_report *h = map_get(&m->target_reports, target);
-    if (!t || !h || h->rotted || (t->faults & DISK_ROTTED))
-        return;
-    log_warn("target.rotted", "target=%u name=%s: data on this disk was corrupted", t->id, t->name);
-    h->rotted = true;
+    if (!t || !h || ((t->faults | h->new_faults) & fault))
+        return NULL;
+    h->new_faults |= fault;
     m->returns.news_at_ms = m->returns.look_at_ms = 0;
+    return t;
 }
 
 void returns_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *ask)
 {
     struct slice cursor = ask->lacking.raw;
     struct rec_chunk_lacking row;
-    if (ask->rotted)
-        hear_rot(m, ask->target);
+    const struct target *t = ask->rotted ? hear_fault(m, ask->target, DISK_ROTTED) : NULL;
+    if (t)
+        log_warn("target.rotted", "target=%u name=%s: data on this disk was corrupted", t->id,
+                 t->name);
+    if (ask->has_unverified && fs_level(m->fs) >= LEVEL_TORN_WRITES)
+        (void)hear_fault(m, ask->target, DISK_UNVERIFIED);
     if (fs_config(m->fs, CONFIG_hold_deletes))
         return; /* after a restore the files name chunks that the disks were told to delete */
     while (rec_chunk_lacking_next(&cursor, &row)) {
-        const struct target *t = shard_table_target(fs_shard_table(m->fs), row.target);
-        struct target_report *h = map_get(&m->target_reports, row.target);
+        t = shard_table_target(fs_shard_table(m->fs), row.target);
+        const struct target_report *h = map_get(&m->target_reports, row.target);
         char chunk[CHUNK_ID_TEXT_SIZE];
         uint64_t index;
-        if (!t || !h || h->lacked || (t->faults & DISK_LACKED) ||
-            fs_chunk_written_at(meta_view(m), &row.id, &index) != 0 ||
+        if (!t || !h || fs_chunk_written_at(meta_view(m), &row.id, &index) != 0 ||
             /* A disk is at fault only if it had flushed the chunk, so a chunk that was written
              * later is skipped. */
-            index > (h->kept_index ? h->kept_index : t->flushed_index))
+            index > (h->kept_index ? h->kept_index : t->flushed_index) ||
+            !hear_fault(m, row.target, DISK_LACKED))
             continue;
         chunk_id_format(&row.id, chunk);
         log_warn("target.lacked",
                  "target=%u name=%s chunk=%s: the disk has lost chunks that it had already flushed",
                  t->id, t->name, chunk);
-        h->lacked = true;
-        m->returns.news_at_ms = m->returns.look_at_ms = 0;
     }
 }
 
@@ -74,10 +78,8 @@ static void on_proposed(struct metaserver *m, void *arg, int status)
     (void)arg;
     for (unsigned i = 0; status == 0 && i < table->target_count; i++) {
         struct target_report *h = map_get(&m->target_reports, table->targets[i].id);
-        if (h && (table->targets[i].faults & DISK_LACKED))
-            h->lacked = false; /* the table has it now */
-        if (h && (table->targets[i].faults & DISK_ROTTED))
-            h->rotted = false;
+        if (h)
+            h->new_faults &= (uint8_t)~table->targets[i].faults; /* the table has these now */
     }
     CHECK(m->returns.under_way > 0);
     m->returns.under_way--;
@@ -113,15 +115,16 @@ static void log_news(struct metaserver *m)
         struct rec_disk_news one = {.target = t->id, .incarnation = t->incarnation};
         if (t->state == TARGET_UP) {
             one.flushed_index = h->flushed_index;
-            one.lacked = h->lacked;
-            one.rotted = h->rotted;
+            one.lacked = (h->new_faults & DISK_LACKED) != 0;
+            one.rotted = (h->new_faults & DISK_ROTTED) != 0;
+            one.has_unverified = (h->new_faults & DISK_UNVERIFIED) != 0;
         }
         if (has_new_place(m, h)) {
             one.directory = slice_str(h->place.directory);
             one.device = slice_str(h->place.device);
         }
-        if (one.lacked || one.rotted || one.flushed_index > t->flushed_index ||
-            one.directory.size > 0)
+        if (one.lacked || one.rotted || one.has_unverified ||
+            one.flushed_index > t->flushed_index || one.directory.size > 0)
             news[disks.disks.count++] = one;
     }
     if (disks.disks.count > 0) {

@@ -96,7 +96,7 @@ static void fill_target(struct metaserver *m, const struct target *t,
     ret->differing_chunks = h->differing_chunks;
     ret->release = slice_str(h->program.release);
     ret->level_max = h->program.level_max;
-    ret->faults |= h->rotted ? DISK_ROTTED : 0; /* on its way into the log */
+    ret->faults |= h->new_faults; /* on their way into the log */
     ret->relays = slice_str(h->relays);
     ret->hang_ms = h->silent_ms >= SLOW_HANG_MS ? h->silent_ms : 0;
     ret->pace = t->aside ? PACE_ASIDE : (uint8_t)h->pace;

@@ -63,8 +63,7 @@ struct target_report {
     uint64_t flushed_index; /* of its label */
     uint64_t
         kept_index;   /* it came back with all that was written before this entry; 0 = not known */
-    bool lacked;      /* DISK_LACKED is to be logged */
-    bool rotted;      /* the same for DISK_ROTTED */
+    uint8_t new_faults; /* enum disk_faults: those that are still to be logged */
     bool has_waited;  /* none of its slots has SLOT_EARLY */
     bool has_figures; /* this process sent a heartbeat: the figures are its own */
     bool failed;

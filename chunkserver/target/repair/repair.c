@@ -62,6 +62,7 @@ struct repair {
     struct chunk_version peer_version;
     bool is_stray, is_in_sync;         /* the peer is no member; is an in-sync member */
     uint32_t repaired, accepted, lost; /* blocks: replaced, kept although torn, and left as lost */
+    bool is_unverified;                /* `block` was accepted, but may as well have rotted */
     bool lacks_reply;                  /* a peer that may have the block gave no usable reply */
     bool has_witnesses;                /* witnesses are present: a silent peer must be waited for */
     bool is_last_chance; /* the caller will make a loss final, so each target must reply */
@@ -235,15 +236,29 @@ static bool peer_is_current(const struct repair *r)
     return peer_has_reached(r, &r->found_version);
 }
 
+/* Reads the local block without a check. False if that fails. */
+static bool read_own_block(const struct repair *r, uint8_t ret_data[BLOCK_SIZE])
+{
+    uint32_t crc;
+    struct store_read read;
+    return store_read(r->dt->store, &r->id, r->block * BLOCK_SIZE, BLOCK_SIZE, 0, ret_data, &crc,
+                      &read, NULL) == 0 &&
+           read.size == BLOCK_SIZE;
+}
+
 /* True if the peer's block differs from the bad one in only one byte. */
 static bool peer_corrects_one_byte(const struct repair *r)
 {
     uint8_t bad[BLOCK_SIZE];
-    uint32_t crc;
-    struct store_read read;
-    return store_read(r->dt->store, &r->id, r->block * BLOCK_SIZE, BLOCK_SIZE, 0, bad, &crc, &read,
-                      NULL) == 0 &&
-           read.size == BLOCK_SIZE && chunk_block_corrects(r->data, bad);
+    return read_own_block(r, bad) && chunk_block_corrects(r->data, bad);
+}
+
+/* True if the local block has only zeros: the disk has missed a write into a hole. */
+static bool was_never_written(const struct repair *r)
+{
+    static const uint8_t zeros[BLOCK_SIZE];
+    uint8_t data[BLOCK_SIZE];
+    return read_own_block(r, data) && memcmp(data, zeros, BLOCK_SIZE) == 0;
 }
 
 /* True if the peer's block may replace the bad one. An equal CRC alone is no proof, because an
@@ -277,7 +292,8 @@ static bool peer_is_right(const struct repair *r, const struct own *own)
  *   1. A peer was silent while witnesses are present, and the block was not lost before. The repair
  *      fails, to be tried again.
  *   2. This is a resolve, and the block may be torn. It is accepted as it is. The store says
- *      -ERR_REFUSED if no write can have torn it.
+ *      -ERR_REFUSED if no write can have torn it. A torn overwrite looks like bit rot in that
+ *      block, so health reports it (P4).
  *   3. A peer was silent, and this is no resolve. The repair fails, to be tried again. A resolve
  *      continues, because the only in-sync member cannot wait for ever.
  *   4. The block is recorded as lost. A peer that returns can still restore it. */
@@ -291,6 +307,7 @@ static int accept_or_lose_block(struct repair *r)
     if (r->kind == REPAIR_RESOLVE)
         status = store_accept_block(r->dt->store, &r->id, r->block);
     r->accepted += status == 0;
+    r->is_unverified = status == 0 && !was_never_written(r);
     if (status != -ERR_REFUSED)
         return status;
     if (r->lacks_reply && r->kind != REPAIR_RESOLVE)
@@ -426,6 +443,7 @@ static int repair_found(struct co *co, struct repair *r)
         log_warn("chunk.corrupt", "chunk=%s block=%u", chunk, r->block);
     r->dt->rot.found += !r->known && r->kind != REPAIR_RESOLVE; /* a torn block is no rot */
     r->target_next = 0;
+    r->is_unverified = false;
     uint32_t repaired = r->repaired;
     do {
         ask_next_peer(co, r);
@@ -434,6 +452,12 @@ static int repair_found(struct co *co, struct repair *r)
     } while (status == -ERR_CORRUPT && r->target_next < r->target_count);
     if (r->known && r->repaired > repaired)
         prefer_target(r);
+    if (r->is_unverified) {
+        r->dt->unverified.found++;
+        log_warn("chunk.unverified", "name=%s chunk=%s inode=%llu offset=%llu", r->dt->config.name,
+                 chunk, (unsigned long long)r->id.inode,
+                 (unsigned long long)r->id.index * CHUNK_SIZE + r->block * BLOCK_SIZE);
+    }
     return status;
 }
 

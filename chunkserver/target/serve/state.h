@@ -216,8 +216,8 @@ struct lacking {
     uint64_t first; /* the number of rows that the leader has acknowledged */
 };
 
-/* Counts blocks and headers that went bad on this disk: found, and acknowledged by the leader. */
-struct rot {
+/* Counts one kind of bad data on this disk: found, and acknowledged by the leader. */
+struct findings {
     uint64_t found, told;
 };
 
@@ -302,7 +302,8 @@ struct disk_target {
     struct table_fetch table_fetch;
     struct reports reports;
     struct lacking lacking;
-    struct rot rot;
+    struct findings rot;        /* blocks and headers that went bad */
+    struct findings unverified; /* blocks that were accepted as torn */
     struct housekeeping housekeeping;
     struct chunk_id damaged; /* the last that was logged, and in which epoch of its shard */
     uint64_t damaged_epoch;

@@ -4,7 +4,7 @@ import contextlib, glob, json, os, re, subprocess, time
 import blame, chunk_files, excuses, journal
 from cluster import wait_for
 from events import PATIENCE_S
-from machines import META, MOUNT, read_text
+from machines import CHUNK, META, MOUNT, read_text
 from workloads import Sparse, Sync, trash
 
 CALM_S = 8           # of work in the healed cluster
@@ -50,6 +50,7 @@ def staying_lines(s):
     return [r'QUOTA +/(quota|synced) ', *['LEADER_UNSTABLE'] * (len(elections) > ELECTIONS_USUAL),
             *['BROKEN_PATH'] * bool(blame.faulty(time.time() - BROKEN_PATH_S)),
             *['TRASH_SHORT'] * (s.stage.has_played('fill') and 'trash.short' in logs(s, META)),
+            *['TORN_WRITES'] * ('chunk.unverified' in logs(s, CHUNK)),
             *(rf'ROTTING .*\b{server}\b' for server in set(s.stage.rotted.values()))]
 
 

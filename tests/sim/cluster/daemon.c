@@ -66,6 +66,8 @@ static void on_line(void *arg, const char *line)
         world_fail("an honest client is refused: %s", line);
     if (strstr(line, " scrub.differs ") && !site.has_differing_replicas)
         world_fail("replicas differ: %s", line);
+    if (strstr(line, " chunk.unverified "))
+        site.has_torn_writes = true;
     if (strstr(line, " target.lacked "))
         verdict_on_blame(line);
     for (size_t i = 0; i < sizeof findings / sizeof findings[0]; i++)

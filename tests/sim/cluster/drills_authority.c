@@ -384,9 +384,28 @@ static void a_repeated_write_blames_no_disk(void)
     }
 }
 
+/* P4: no checksum tells bit rot from a torn write, if the block was just overwritten. */
+static void rot_that_passes_for_torn_is_reported(void)
+{
+    struct sample s = sample_create("d/file", 1 << 20);
+    sample_store(&s, 0, s.size);
+    struct places all = replicas_of(s.inode);
+    for (unsigned i = 0; i < all.count; i++)
+        machine_cut_power(all.at[i].drive->machine);
+    spoil_block(&all.at[0], 1);
+    machine_return_power(all.at[0].drive->machine);
+    AWAIT(health_says("TORN_WRITES"));
+    machine_return_power(all.at[1].drive->machine);
+    AWAIT(watch_is_whole());
+    EXPECT(health_says("TORN_WRITES"));
+    EXPECT(CAIRN("disk accept %s.1", all.at[0].drive->machine->host->name) == EXIT_GOOD);
+    EXPECT(!health_says("TORN_WRITES"));
+}
+
 const struct drill authority_drills[] = {
     {"full_restarts_of_two_replicas", full_restarts, {.servers = 4, .drives = 1, .replicas = 2}},
     {"full_restarts_of_three_replicas", full_restarts, {.servers = 5, .drives = 1, .replicas = 3}},
     DRILL(a_repeated_write_blames_no_disk, 3, 1, 2),
+    DRILL(rot_that_passes_for_torn_is_reported, 3, 1, 2),
     {NULL, NULL, {0}},
 };

@@ -95,6 +95,7 @@ extern struct site {
     unsigned zone_count, rack_count; /* 1: the servers do not name theirs */
     unsigned last_meta_id;
     bool is_nearly_full, has_rotted, has_lost_headers, has_lost_disks, has_differing_replicas;
+    bool has_torn_writes;    /* a chunkserver has logged that it has accepted one */
     bool has_small_disks;    /* of some MiB, so that a test can fill them; set before site_found */
     bool has_full_export;    /* one may be at its limit now */
     bool has_had_quota;      /* a tight one */
