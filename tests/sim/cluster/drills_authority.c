@@ -217,6 +217,8 @@ static struct blame damage_shards(enum damage damage, unsigned *late)
         if (candidate_count == 0)
             continue;
         unsigned lost_count = damage_shard(damage, victim, below);
+        /* A changed file with live records leaves a kill unproven (power-cuts.md, "A kill"). */
+        site.servers[victim]->cache_doubt_us = world_now_us();
         if (holder_count > site.replicas)
             *late |= 1u << victim;
         else if ((holders & refilled & ~(1u << victim)) == 0)

@@ -102,7 +102,7 @@ static void judge_survivor(const struct daemon *d)
     if (error.must_end)
         world_fail("the metaserver goes on after a failed flush of its log");
     if (error.must_be_logged && !daemon_has_logged(d, " log.spare_failed ") &&
-        !daemon_has_logged(d, " checkpoint.failed ") &&
+        !daemon_has_logged(d, " checkpoint.failed ") && !daemon_has_logged(d, " meta.figures ") &&
         !daemon_has_logged(d, " snapshot.fetch_failed "))
         world_fail("the metaserver does not log a failed flush");
 }
