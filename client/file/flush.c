@@ -144,10 +144,44 @@ static bool has_committed_all(const struct flush *flush)
            fd->piece_count == 0 && flush->f->dirty;
 }
 
+/* If the map has not come, the next fsync is refused, and asks for it again. Writes that came
+ * during this flush may lie behind the cut. Another flush then ends the file there at once, so that
+ * it drops no write that follows the report. */
+static void on_cut_seen(void *arg, int)
+{
+    struct flush *flush = arg;
+    if (flush->abandoned) {
+        flush_free(flush);
+        return;
+    }
+    if (flush->fd->fail_floor != UINT64_MAX && !has_committed_all(flush))
+        flush_start(flush->fd, FLUSH_FDATASYNC, client_deadline(flush->f->c), flush_nobody_waits,
+                    NULL);
+    finish(flush);
+}
+
+/* True for an fsync that reports a power cut, for which the leader may also cut the file. The
+ * leader refuses each sync that names a generation from before that cut, so the next fsync would
+ * report the same loss. Therefore this one fetches the chunk map, which comes only after the cut.
+ */
+static bool must_see_cut(const struct flush *flush)
+{
+    const struct client_file *f = flush->f;
+    return is_fsync(flush->kind) && !flush->has_refreshed &&
+           f->error_count != flush->errors_before && f->error == -ERR_FORGOTTEN &&
+           file_map(f)->unflushed_news != 0;
+}
+
 /* The last step. `is_last`: the flush has covered every write, so the file becomes clean. */
 static void finish(struct flush *flush)
 {
     struct file_data *fd = flush->fd;
+    if (must_see_cut(flush)) {
+        flush->has_refreshed = true;
+        flush->stage = FLUSH_COMMIT;
+        file_refresh(flush->f, leader_deadline(flush), on_cut_seen, flush);
+        return;
+    }
     mark_note_flush(flush);
     bool is_last = has_committed_all(flush) && !mark_stays(flush);
     CHECK(fd->flushes.next == &flush->node && flush->sync_count == 0);
@@ -248,18 +282,6 @@ static bool has_synced_all(const struct flush *flush)
            flush->f->error_count == flush->errors_before;
 }
 
-/* If the map has not come, the next fsync is refused again, and asks for it. */
-static void on_cut_seen(void *arg, int)
-{
-    struct flush *flush = arg;
-    if (flush->abandoned)
-        flush_free(flush);
-    else
-        finish(flush);
-}
-
-/* The leader refuses each sync that names a generation from before a cut. So the flush then fetches
- * the new chunk map, or all later fsyncs would fail, too. */
 static void on_told_synced(void *arg, int status)
 {
     struct flush *flush = arg;
@@ -273,10 +295,7 @@ static void on_told_synced(void *arg, int status)
         file_fail(flush->f, status);
     else
         note_leader_knows_sync(flush);
-    if (status == -ERR_FORGOTTEN)
-        file_refresh(flush->f, leader_deadline(flush), on_cut_seen, flush);
-    else
-        finish(flush);
+    finish(flush);
 }
 
 /* Ends a flush that sends no commit. If the file has an unflushed tail, a successful fsync must

@@ -16,7 +16,7 @@ struct flush {
     bool is_for_recall;
     bool may_leave_mark; /* its caller does not need a clean file */
     bool is_one_write;   /* all of the file goes out in one request, with SYNC */
-    bool has_renewed;
+    bool has_renewed, has_refreshed;
     bool has_committed; /* the commit has its reply */
     bool stays_dirty;   /* it has left the commit to the next one */
     int late; /* a stage timed out: nothing is lost, the next flush starts it again (B14) */

@@ -61,6 +61,10 @@ static void sync_failed(const struct chunk_sync *sync, int status)
         file_tell_dropped(flush->f, status);
         file_discard_pages(flush->f);
     }
+    /* The lost chunk has left the file, so the next fsync has nothing to sync or to report. */
+    if (status == -ERR_LOST_CHUNK && is_fsync(flush->kind) &&
+        !file_locate(flush->f, (uint64_t)state->index * CHUNK_SIZE).exists)
+        state->unsynced = false;
 }
 
 static void sync_end(struct chunk_sync *sync, int status)

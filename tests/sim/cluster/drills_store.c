@@ -260,19 +260,23 @@ static void return_all_power(void *)
         machine_return_power(site.servers[i]);
 }
 
-/* The fsync begins in a blackout that has taken the file's only chunk. It reports that loss. Later
- * ones succeed again, although no other call makes the mount fetch the new chunk map. */
+/* The fsync begins in a blackout that has taken the file's only chunk. It reports that loss. The
+ * next succeeds, although no other call makes the mount fetch the new chunk map. In half of the
+ * seeds the file also has an append that is not committed. */
 static void fsync_across_a_cut(void)
 {
     struct sample s = sample_write_new("d/f", MIB / 8);
     struct handle handle = sample_open(&s, OPEN_WRITE);
     world_sleep_us(200 * MS); /* until the close is committed */
+    if (world_one_in(2)) {
+        EXPECT(sample_write(&s, handle, s.size, 100) == 0);
+        world_sleep_us(world_below(2 * SECOND));
+    }
     for (unsigned i = 0; i < site.server_count; i++)
         machine_cut_power(site.servers[i]);
     world_spawn(return_all_power, NULL);
     EXPECT(sample_sync(handle) != 0);
     verdict_heals(false);
-    (void)sample_sync(handle); /* it may report the cut (known-issues.md) */
     EXPECT(sample_sync(handle) == 0);
 }
 
