@@ -241,21 +241,40 @@ static struct rec_inode_ref *open_set(struct client *c, uint32_t *ret_count)
     return set;
 }
 
-/* A wanted reclaim waits for three things. An O_TMPFILE create in flight (`nameless`) would be
- * missing from the set, so the leader would delete its file. And the set must follow the return of
- * old delegations, and the completion of all recalls. */
-static bool may_reclaim(const struct client_session *s)
+/* True if a create that began before the last set still awaits its reply. That reply may have been
+ * lost with a connection, and the leader may have forgotten since that the file is open here. */
+static bool awaits_older_create(const struct client *c)
 {
-    return s->reclaim_wanted && s->nameless == 0 && !s->is_returning && !s->recalls_wait;
+    LIST_EACH_OF(struct meta_call, call, &c->calls.started[META_CHANGE], node) {
+        if (call->code == MSG_meta_create &&
+            CONTAINER_OF(call, struct meta_op, call)->reclaims != c->session.reclaims)
+            return true;
+    }
+    return false;
 }
 
-/* The leader recalls the file's delegations: those of its locks and of its contents. */
-static void return_file(struct client *c, uint64_t inode)
+/* A wanted reclaim follows the return of old delegations, and the completion of all recalls. It
+ * also waits for creates, whose files would be missing from the set, so that the leader could
+ * delete them: for each one with O_TMPFILE (`nameless`), and for the others if it is not the first
+ * set of its lease number. The leader does not take that first set for complete. */
+static bool may_reclaim(const struct client *c)
 {
-    struct client_file *f = file_find(c, inode);
+    const struct client_session *s = &c->session;
+    return s->reclaim_wanted && s->nameless == 0 && !s->is_returning && !s->recalls_wait &&
+           !(s->listed == s->leased && awaits_older_create(c));
+}
+
+/* The leader recalls the file's delegations: those of its locks and of its contents. A narrow
+ * recall only makes sure that this mount knows of its own removal of the file. If it does, it
+ * reports the last close by itself. */
+static void return_file(struct client *c, const struct rec_recall *recall)
+{
+    struct client_file *f = file_find(c, recall->inode);
+    if (f && recall->is_narrow && f->attr.inode != 0 && f->attr.nlink == 0)
+        return;
     if (f)
         lock_deleg_return(f);
-    delegs_recalled(c, inode);
+    delegs_recalled(c, recall->inode);
 }
 
 static void return_all_files(struct client *c)
@@ -354,7 +373,7 @@ static void hear_leases(struct client *c, const struct msg_session_alive_r *r)
         } else if (is_news && recall.inode == 0) {
             write_behind_recalled(c);
         } else if (is_news) {
-            return_file(c, recall.inode);
+            return_file(c, &recall);
         }
     }
     s->recalls_heard = r->recall_count;
@@ -377,9 +396,9 @@ static uint64_t pause_ms(struct client *c, bool is_answered)
     bool expects_news = participant_is_in_pause(&c->pause) || credits_expect_recall(c);
     if (pause_driver_vote(c).phase != c->pause.heard.phase)
         return VOTE_MS;
-    if (s->recalls_wait || write_behind_is_awaited(c) || (s->reclaim_wanted && !may_reclaim(s)))
+    if (s->recalls_wait || write_behind_is_awaited(c) || (s->reclaim_wanted && !may_reclaim(c)))
         return GIVE_BACK_MS;
-    if (is_answered && (s->leased != 0 || may_reclaim(s) || expects_news))
+    if (is_answered && (s->leased != 0 || may_reclaim(c) || expects_news))
         return 0;
     return s->leased != 0 || expects_news ? REOPEN_MS : alive_ms(c);
 }
@@ -432,6 +451,8 @@ static void finish_alive(struct meta_op *op, int status, struct rpc_reply *reply
     if (status == 0 && reply->code == MSG_session_alive_r &&
         decode_session_alive_r(reply->body, &r) == 0) {
         client_heard_time(c, r.time_ns);
+        if (op->flags)
+            s->listed = s->leased;
         hear_leases(c, &r);
         s->level = r.level;
         s->clean_index = r.clean_index > s->clean_index ? r.clean_index : s->clean_index;
@@ -464,7 +485,7 @@ static void send_alive(struct client *c)
     if (s->alive_sent)
         return;
     s->is_returning = s->is_returning && !delegs_hold_nothing(c);
-    bool reclaims = may_reclaim(s);
+    bool reclaims = may_reclaim(c);
     keep_key(c); /* a successor needs a new key before the leader revokes the old one */
     struct msg_session_alive alive = {
         .options = slice_str(c->mount_options),

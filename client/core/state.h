@@ -70,6 +70,7 @@ struct client_session {
     bool reclaim_wanted, alive_sent;
     uint64_t alive_sent_ms; /* by client_lease_ms */
     uint64_t leased;        /* the lease number; 0 = no metadata is leased */
+    uint64_t listed;        /* `leased` of the last set that has had a reply */
     bool is_returning;      /* delegations from an older lease number are not all returned yet */
     uint32_t recalls_heard, recalls_done;
     bool recalls_wait;   /* the kernel still caches a recalled inode */

@@ -352,6 +352,13 @@ void leases_recall_contents(struct leases *l, uint64_t session, uint64_t inode)
         recall(l, h, (struct rec_recall){.inode = inode, .contents = 1}, NULL);
 }
 
+void leases_recall_removed(struct leases *l, uint64_t session, uint64_t inode)
+{
+    struct holder *h = find(l, session);
+    if (h)
+        recall(l, h, (struct rec_recall){.inode = inode, .contents = 1, .is_narrow = 1}, NULL);
+}
+
 uint64_t leases_next_asked(struct leases *l)
 {
     if (list_empty(&l->asked))

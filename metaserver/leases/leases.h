@@ -48,6 +48,9 @@ void leases_answer(struct leases *l, uint64_t session, struct msg_session_alive_
 uint64_t leases_echoed(const struct leases *l, uint64_t session, uint64_t connection);
 /* Queues a recall of the session's delegation on `inode`; with inode 0, of its private inodes. */
 void leases_recall_contents(struct leases *l, uint64_t session, uint64_t inode);
+/* The same for a file that the session itself has removed. It may keep the delegation if it has
+ * got that reply. */
+void leases_recall_removed(struct leases *l, uint64_t session, uint64_t inode);
 /* Offers the session a new lease number, so that it gives up all that it caches. */
 void leases_renumber(struct leases *l, uint64_t session);
 /* A session whose keep-alive needs a reply now; 0 = none. */

@@ -90,6 +90,20 @@ static void answer(struct rpc_request *take_request, int status, uint16_t code, 
         rpc_reply_error(take_request, status, NULL, NULL);
 }
 
+/* Asks the victim's holders whether they still have it open. The sender, whose session is the first
+ * field of the body, learns of the removal from the reply. But its call may have timed out, and it
+ * would then keep the delegation, and thus the orphan, beyond its close. */
+static void ask_holders(struct metaserver *m, const struct pending *p)
+{
+    uint64_t sender = fs_has_caller(p->request->code) ? load_u64(p->request->body.data) : 0;
+    deleg_table_ask_all(m->sessions->deleg_table, p->removes, sender, loop_now_ms());
+    if (p->change.touches.closed == p->removes ||
+        !deleg_table_may_have_open(m->sessions->deleg_table, sender, p->removes))
+        return;
+    leases_recall_removed(m->sessions->leases, sender, p->removes);
+    sessions_go_on(m);
+}
+
 /* Raft has applied the request's entry (status 0), or has given up on it. This can happen after
  * the term of the request. The leases, pins and delegations of that term are gone then, so the
  * steps that concern them run only if `is_same_term`. */
@@ -129,12 +143,8 @@ static void on_applied(void *arg, int status, uint64_t index)
         delegs_unpin(m, p->pinned);
     if (status == 0 && is_same_term && p->steps->applied)
         p->steps->applied(m, p->request, body);
-    /* Ask the victim's other holders whether they still have it open. The sender's session is
-     * the first field of the body. */
     if (status == 0 && is_same_term && p->removes)
-        deleg_table_ask_all(m->sessions->deleg_table, p->removes,
-                            fs_has_caller(p->request->code) ? load_u64(p->request->body.data) : 0,
-                            loop_now_ms());
+        ask_holders(m, p);
     if (status == 0 && meta_is_repeated(m, index))
         p->request->deleg_mode = DELEG_MODE_NONE; /* others may have written to the file since */
     if (status == -ERR_NOT_LEADER)

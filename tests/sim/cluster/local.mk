@@ -58,6 +58,7 @@ tests_sim_sim_cluster_SOURCES = \
     %D%/drills_policies.c \
     %D%/policies.c %D%/policies.h \
     %D%/drills_figures.c \
+    %D%/drills_reconnects.c \
     %D%/drills_replicas.c \
     %D%/drills_restore.c \
     %D%/drills_rewrites.c \

@@ -1,0 +1,109 @@
+/* Drills on what the leader knows of a mount's files after a lost reply, a reconnect or an election
+ * (T7). */
+#include "config.h"
+
+#include "tests/sim/cluster/drill.h"
+#include "tests/sim/cluster/mount.h"
+#include "tests/sim/cluster/watch.h"
+#include "tests/world/net.h"
+
+static void each_path(const struct machine *client,
+                      void (*change)(const struct host *, const struct host *))
+{
+    for (unsigned i = 0; i < site.server_count; i++) {
+        change(client->host, site.servers[i]->host);
+        change(site.servers[i]->host, client->host);
+    }
+}
+
+static void cut_off(struct machine *client)
+{
+    client->silences++;
+    each_path(client, net_cut);
+}
+
+static void reconnect(struct machine *client)
+{
+    each_path(client, net_repair);
+    client->silences--;
+    client->silenced_us = world_now_us();
+}
+
+/* ---- removals without a trash ---- */
+
+/* The next change in the directory then waits 5 s. */
+static void fall_silent_with_a_lease(struct machine *client, uint64_t dir)
+{
+    EXPECT(mount_call(client, CALL(getattr, .inode = dir)) == 0);
+    cut_off(client);
+}
+
+static uint64_t begin_without_trash(void)
+{
+    insist(GOOD, "config set trash_keep 0s");
+    insist(GOOD, "mkdir cairn:/shared");
+    return inode_of("shared");
+}
+
+static void call_on_first(void *call)
+{
+    (void)mount_call(site.clients[0], call);
+}
+
+static void call_on_second(void *call)
+{
+    (void)mount_call(site.clients[1], call);
+}
+
+/* The reply to the create is lost. Its repeat queues behind another mount's removal of the file. */
+static void reconnect_during_a_create(void)
+{
+    uint64_t dir = begin_without_trash();
+    struct sample s = sample_put("shared/f", 100);
+    struct call *create = CALL(create, .inode = dir, .name = "f", .flags = OPEN_READ | OPEN_WRITE);
+    struct call *removal = CALL(unlink, .inode = dir, .name = "f");
+    world_sleep_us(3 * SECOND);
+    cut_off(site.clients[0]);
+    net_repair(site.clients[0]->host, watch.leader->host);
+    world_spawn(call_on_first, create);
+    world_sleep_us(100 * MS);
+    net_cut(site.clients[0]->host, watch.leader->host);
+    world_sleep_us(15 * SECOND);
+    fall_silent_with_a_lease(site.clients[2], dir);
+    world_spawn(call_on_second, removal);
+    world_sleep_us(100 * MS);
+    reconnect(site.clients[0]);
+    AWAIT(create->is_done && removal->is_done);
+    EXPECT(create->status == 0 && removal->status == 0);
+    EXPECT(sample_write(&s, create->handle, 0, 100) == 0 && sample_sync(create->handle) == 0);
+}
+
+static void make_first_impatient(const struct host *host, struct client_options *options)
+{
+    if (host == site.clients[0]->host)
+        options->deadline_ms = 2000;
+}
+
+/* The removal takes effect after its call has timed out. The close must still free the file. */
+static void removal_without_a_reply(void)
+{
+    site.tune_mount = make_first_impatient;
+    remount();
+    uint64_t dir = begin_without_trash();
+    struct sample s = sample_put("shared/f", MIB / 2);
+    struct handle handle = sample_open(&s, OPEN_READ);
+    world_sleep_us(3 * SECOND);
+    fall_silent_with_a_lease(site.clients[1], dir);
+    EXPECT(mount_call(site.clients[0], CALL(unlink, .inode = dir, .name = "f")) == -ERR_TIMEOUT);
+    world_sleep_us(10 * SECOND);
+    reconnect(site.clients[1]);
+    sample_close(handle);
+    world_sleep_us(MINUTE);
+    EXPECT(replicas_of(s.inode).count == 0);
+}
+
+const struct drill reconnect_drills[] = {
+    DRILL(reconnect_during_a_create, 3, 1, 2, .clients = 3),
+    DRILL(removal_without_a_reply, 3, 1, 2, .clients = 2),
+    {NULL, NULL, {0}},
+};
