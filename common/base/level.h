@@ -34,6 +34,7 @@ enum {
     LEVEL_POD_USERS = 8,   /* the cluster's limits of owners do not apply in an export of volumes */
     LEVEL_OWNER_NAMES = 8, /* mounts report the names of users and groups */
     LEVEL_ROLLBACKS = 8,   /* a note records that the metadata was rolled back */
+    LEVEL_WRITE_LISTS = 8, /* the log says which files an idle or silent hard mount may write */
     LEVEL_JOURNALS = 8,    /* each disk has a journal */
     LEVEL_TORN_WRITES = 8, /* accepted torn blocks are a fault of their disk */
 };

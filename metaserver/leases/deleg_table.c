@@ -501,6 +501,12 @@ void deleg_table_add_unknown(struct deleg_table *c, uint64_t session, uint16_t e
     free(map_put(&c->unknown, session, u));
 }
 
+void deleg_table_remove_unknown(struct deleg_table *c, uint64_t session, uint64_t now_ms)
+{
+    free(map_remove(&c->unknown, session));
+    grant_waiting_of_all_files(c, now_ms);
+}
+
 bool deleg_table_awaits_unknown(const struct deleg_table *c, uint64_t session)
 {
     const struct unknown *u = map_get(&c->unknown, session);
@@ -552,8 +558,7 @@ void deleg_table_drop(struct deleg_table *c, uint64_t session, uint64_t now_ms)
         file_free_if_unused(c, f);
     }
     free(own);
-    free(map_remove(&c->unknown, session));
-    grant_waiting_of_all_files(c, now_ms);
+    deleg_table_remove_unknown(c, session, now_ms);
 }
 
 uint64_t deleg_table_wanted_since(const struct deleg_table *c, uint64_t session)

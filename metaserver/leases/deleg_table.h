@@ -38,6 +38,8 @@ void deleg_table_assert(const struct deleg_table *c);
 #define HOLDER_FORMER UINT64_MAX
 void deleg_table_add_unknown(struct deleg_table *c, uint64_t session, uint16_t export_id,
                              bool only_reads);
+/* The session has no delegation besides those in the table. */
+void deleg_table_remove_unknown(struct deleg_table *c, uint64_t session, uint64_t now_ms);
 
 /* ---- delegations ---- */
 

@@ -23,4 +23,5 @@ noinst_LIBRARIES += %D%/libsessions.a
     %D%/state.h \
     %D%/sweep.c %D%/sweep.h \
     %D%/term.c \
-    %D%/visits.c %D%/visits.h
+    %D%/visits.c %D%/visits.h \
+    %D%/write_lists.c

@@ -537,6 +537,7 @@ void sessions_tick(struct metaserver *m)
             s->blocked_ms = now;
         if (s->is_hard && session_silent_ms(m, s) >= HOLDER_SILENT_MS && awaited_since(m, s) != 0)
             excuse_bystanders(m, s);
+        write_list_tick(m, s);
         if (s->reconcile && s->reclaimed)
             session_release_unheld(m, s);
         if (!s->unknown_wanted_ms && deleg_table_awaits_unknown(m->sessions->deleg_table, s->id))
@@ -604,6 +605,7 @@ static void on_alive_sure(struct metaserver *m, struct rpc_request *take_request
      * files then does not wait for the data (L18). Nor does a client that must change one of
      * them to return a delegation (L24). */
     is_due = private_on_alive(m, s->id, ask.private_from) || is_due;
+    write_list_on_alive(m, s);
     is_due = pausing_on_alive(m, &ask) || s->is_credit_wanted || is_due;
     if (is_due || is_behind_with_set(m, s, connection))
         answer_alive(m, s);

@@ -14,6 +14,15 @@
  * then (F34). */
 enum { PATIENCE_MAX_MS = 300000 };
 
+/* Only write_lists.c changes it. */
+struct write_list {
+    enum { WRITE_LIST_NONE, WRITE_LIST_LOGGED, WRITE_LIST_ERASING } state;
+    bool has_files; /* these two: of the list in the log */
+    uint64_t private_from;
+    bool is_loaded;   /* this leader has begun with a list, and so knows all write delegations */
+    uint64_t look_ms; /* no list is logged earlier */
+};
+
 struct session_state {
     uint64_t id;
     struct uuid owner;
@@ -53,6 +62,7 @@ struct session_state {
     uint64_t checked_connection; /* of its last session_progress; 0 = none came to this leader */
     struct map wanted_locks;     /* of a hard mount: inode -> see lock_wanted_since */
     struct private_block privates;
+    struct write_list list;
     struct session_figures figures;
 };
 
@@ -139,6 +149,17 @@ void obstacles_acquit(struct metaserver *m, const struct session_state *s, uint6
 /* obstacles.c: a pause or a job needs this session. True if that work must wait, because the mount
  * is silent or has just returned. The wait counts against the limits of its key (F34). */
 bool obstacles_spare(struct metaserver *m, const struct session_state *s);
+
+/* ---- write_lists.c ---- */
+
+/* A new leader has loaded the sessions and their private inodes. */
+void write_lists_start(struct metaserver *m);
+void write_list_tick(struct metaserver *m, struct session_state *s);
+/* A keep-alive has reported the session's `private_from`. */
+void write_list_on_alive(struct metaserver *m, struct session_state *s);
+/* Call it before the session gets a write delegation, or a batch of it is proposed. False: that
+ * must not happen yet, but may after one log entry. */
+bool write_list_lets_grow(struct metaserver *m, uint64_t session);
 
 /* NULL: there is none, or the term has ended. */
 static inline struct session_state *session_find(const struct metaserver *m, uint64_t id)

@@ -107,6 +107,7 @@ void sessions_start(struct metaserver *m)
     for (struct fs_session row = {.id = 0}; fs_next_session(meta_view(m), row.id, &row) == 0;)
         session_add(m, &row, false);
     private_start(m);
+    write_lists_start(m);
     delegs_began(m);
 }
 

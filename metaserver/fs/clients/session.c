@@ -385,7 +385,9 @@ static void cut_text(char *ret, size_t capacity, struct slice text)
     ret[size] = 0;
 }
 
-static int session_unpack(struct slice key, struct slice value, struct fs_session *ret)
+/* *ret_list is the rest of the row: the write list, or nothing. */
+static int unpack_with_list(struct slice key, struct slice value, struct fs_session *ret,
+                            struct slice *ret_list)
 {
     struct slice name, mount;
     struct uuid client, owner;
@@ -400,7 +402,52 @@ static int session_unpack(struct slice key, struct slice value, struct fs_sessio
         .id = key_u64(key, 1), .owner = owner, .rights = rights, .keeps = keeps, .root = root};
     cut_text(ret->name, sizeof ret->name, name);
     cut_text(ret->mount, sizeof ret->mount, mount);
+    *ret_list = slice_of(in.at, (size_t)(in.end - in.at));
     return 0;
+}
+
+static int session_unpack(struct slice key, struct slice value, struct fs_session *ret)
+{
+    return unpack_with_list(key, value, ret, &(struct slice){0});
+}
+
+/* Splits the session's row into its fixed part and its write list. */
+static int split_row(struct fs_view *v, uint64_t session, struct slice *ret_fixed,
+                     struct slice *ret_list)
+{
+    struct row_key key = key_of_u64(TABLE_SESSIONS, session);
+    struct fs_session row;
+    struct slice value;
+    int status = row_get(v, key, &value);
+    if (status == 0)
+        status = unpack_with_list(key_slice(&key), value, &row, ret_list);
+    if (status == 0)
+        *ret_fixed = slice_of(value.data, value.size - ret_list->size);
+    return status;
+}
+
+int op_session_writes(struct op *o, const struct msg_session_writes *m)
+{
+    struct slice fixed, list;
+    struct rec_inode_ref ref;
+    struct bytes row = {0};
+    if (o->check_only || split_row(o->view, m->session, &fixed, &list) != 0)
+        return reply_done(o);
+    bytes_append(&row, fixed.data, fixed.size);
+    if (m->is_listed)
+        put_u64(&row, m->private_from);
+    for (struct slice at = m->inodes.raw; m->is_listed && rec_inode_ref_next(&at, &ref);)
+        put_u64(&row, ref.inode);
+    row_put(o->fs, key_of_u64(TABLE_SESSIONS, m->session), bytes_slice(&row));
+    bytes_release(&row);
+    return reply_done(o);
+}
+
+void fs_session_writes(struct fs_view *v, uint64_t session, struct bytes *out)
+{
+    struct slice fixed, list;
+    if (split_row(v, session, &fixed, &list) == 0 && list.size > 0)
+        bytes_append(out, list.data, list.size);
 }
 
 int fs_next_session(struct fs_view *v, uint64_t after, struct fs_session *ret)

@@ -1,5 +1,5 @@
 /* Drills on what the leader knows of a mount's files after a lost reply, a reconnect or an election
- * (T7). */
+ * (T7, L73). */
 #include "config.h"
 
 #include "tests/sim/cluster/drill.h"
@@ -102,7 +102,95 @@ static void removal_without_a_reply(void)
     EXPECT(replicas_of(s.inode).count == 0);
 }
 
+/* ---- a hard mount and an election ---- */
+
+static void make_first_hard(const struct host *host, struct client_options *options)
+{
+    if (host == site.clients[0]->host)
+        options->deadline_ms = CLIENT_FOREVER_MS;
+}
+
+static void mount_first_hard(void)
+{
+    site.tune_mount = make_first_hard;
+    remount();
+}
+
+static void change_leader(void)
+{
+    make_leader(site.servers[watch.leader == site.servers[0]]);
+}
+
+/* The second mount reads the file and rewrites its first byte, within the time of one lease. */
+static void expect_prompt_use(const struct sample *s)
+{
+    uint64_t asked_us = world_now_us();
+    struct machine *client = site.clients[1];
+    struct call *open = CALL(open, .inode = s->inode, .flags = OPEN_WRITE);
+    EXPECT(sample_try(client, s) == 0 && mount_call(client, open) == 0);
+    EXPECT(mount_call(client, CALL(write, .handle = open->handle, .size = 1, .data = s->data)) ==
+           0);
+    EXPECT(mount_call(client, CALL(fsync, .handle = open->handle)) == 0);
+    EXPECT(mount_call(client, CALL(release, .handle = open->handle)) == 0);
+    EXPECT(world_now_us() < asked_us + 8 * SECOND);
+}
+
+static void reconnect_first_soon(void *)
+{
+    world_sleep_us(15 * SECOND);
+    reconnect(site.clients[0]);
+}
+
+/* The second mount must wait for the bytes that the first has not sent. */
+static void expect_unsent_write(const struct sample *s, struct handle handle)
+{
+    world_spawn(reconnect_first_soon, NULL);
+    EXPECT(sample_try(site.clients[1], s) == 0);
+    EXPECT(sample_sync(handle) == 0);
+}
+
+/* It dies together with the leader. */
+static void election_beside_an_idle_hard_mount(void)
+{
+    mount_first_hard();
+    make_directory("own");
+    struct sample made = sample_create("own/made", 100);
+    world_sleep_us(90 * SECOND);
+    cut_off(site.clients[0]);
+    change_leader();
+    expect_prompt_use(&made);
+}
+
+static void election_beside_a_sleeping_writer(void)
+{
+    mount_first_hard();
+    struct sample other = sample_put("d/other", 100), s = sample_put("d/f", 100);
+    struct handle handle = sample_open(&s, OPEN_WRITE);
+    EXPECT(sample_write(&s, handle, 0, 100) == 0);
+    cut_off(site.clients[0]);
+    world_sleep_us(12 * SECOND);
+    change_leader();
+    expect_prompt_use(&other);
+    expect_unsent_write(&s, handle);
+}
+
+/* The log has an empty write list when the mount begins to write. */
+static void election_after_a_first_write(void)
+{
+    mount_first_hard();
+    struct sample s = sample_put("d/f", 100);
+    world_sleep_us(20 * SECOND);
+    struct handle handle = sample_open(&s, OPEN_WRITE);
+    EXPECT(sample_write(&s, handle, 0, 100) == 0);
+    cut_off(site.clients[0]);
+    change_leader();
+    expect_unsent_write(&s, handle);
+}
+
 const struct drill reconnect_drills[] = {
+    DRILL(election_beside_an_idle_hard_mount, 3, 1, 2, .clients = 2, .metaservers = 3),
+    DRILL(election_beside_a_sleeping_writer, 3, 1, 2, .clients = 2, .metaservers = 3),
+    DRILL(election_after_a_first_write, 3, 1, 2, .clients = 2, .metaservers = 3),
     DRILL(reconnect_during_a_create, 3, 1, 2, .clients = 3),
     DRILL(removal_without_a_reply, 3, 1, 2, .clients = 2),
     {NULL, NULL, {0}},
