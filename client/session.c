@@ -24,6 +24,7 @@
 #include "client/ops/lock_deleg.h"
 #include "client/ops/write_behind.h"
 #include "common/base/clamp.h"
+#include "common/base/level.h"
 #include "common/base/xalloc.h"
 #include "common/net/tls.h"
 #include "common/wire/frame.h"
@@ -51,6 +52,8 @@ enum {
 };
 static_assert((int)FILES_MAX < (int)SET_MAX && SET_MAX * SET_ROW + 64 <= (int)FRAME_BODY_MAX,
               "all open files must fit a frame");
+
+enum sent { SENT_SET = 1, SENT_HELD = 2 }; /* in a keep-alive */
 
 #define OTHER_HISTORY "the metadata was rolled back to an older state"
 
@@ -253,10 +256,11 @@ static bool awaits_older_create(const struct client *c)
     return false;
 }
 
-/* A wanted reclaim follows the return of old delegations, and the completion of all recalls. It
- * also waits for creates, whose files would be missing from the set, so that the leader could
- * delete them: for each one with O_TMPFILE (`nameless`), and for the others if it is not the first
- * set of its lease number. The leader does not take that first set for complete. */
+/* A wanted reclaim follows the completion of all recalls, and the return of the old delegations
+ * that it cannot name. It also waits for creates, whose files would be missing from the set, so
+ * that the leader could delete them: for each one with O_TMPFILE (`nameless`), and for the others
+ * if it is not the first set of its lease number. The leader does not take that first set for
+ * complete. */
 static bool may_reclaim(const struct client *c)
 {
     const struct client_session *s = &c->session;
@@ -477,7 +481,9 @@ static void finish_alive(struct meta_op *op, int status, struct rpc_reply *reply
     } else if (op->flags) {
         s->reclaim_wanted = true; /* this was a reclaim, which may not have arrived */
     }
-    loop_timer_start_ms(&s->timer, pause_ms(c, status == 0));
+    /* The leader refuses a set again and again while a delegation in it conflicts with another. */
+    bool may_be_refused = (op->flags & SENT_HELD) && s->reclaim_wanted;
+    loop_timer_start_ms(&s->timer, may_be_refused ? GIVE_BACK_MS : pause_ms(c, status == 0));
 }
 
 static void send_alive(struct client *c)
@@ -485,7 +491,7 @@ static void send_alive(struct client *c)
     struct client_session *s = &c->session;
     if (s->alive_sent)
         return;
-    s->is_returning = s->is_returning && !delegs_hold_nothing(c);
+    s->is_returning = s->is_returning && !delegs_allow_set(c);
     bool reclaims = may_reclaim(c);
     keep_key(c); /* a successor needs a new key before the leader revokes the old one */
     struct msg_session_alive alive = {
@@ -502,22 +508,25 @@ static void send_alive(struct client *c)
         .bytes_written = c->counters.bytes_written,
     };
     struct rec_inode_ref *set = NULL;
-    struct bytes unsent = {0};
+    struct bytes unsent = {0}, held = {0};
     pause_driver_fill(c, &alive, &unsent);
     client_load_tell(c, &alive);
     if (reclaims) {
         set = open_set(c, &alive.open.count);
         alive.open.items = set;
+        if (s->level >= LEVEL_HELD_FILES)
+            alive.held = delegs_list_held(c, &held);
         s->reclaims++;
         s->reclaim_wanted = false;
     }
     struct meta_op *op = meta_op_new(c, finish_alive, NULL);
-    /* For finish_alive: the session of this keep-alive, and whether it is a reclaim. */
+    /* For finish_alive: the session of this keep-alive, and what it has carried. */
     op->inode = s->id;
-    op->flags = alive.reclaim;
+    op->flags = (reclaims ? SENT_SET : 0u) | (alive.held.count > 0 ? SENT_HELD : 0u);
     encode_session_alive(&op->call.body, &alive);
     free(set);
     bytes_release(&unsent);
+    bytes_release(&held);
     s->alive_sent = true;
     s->alive_sent_ms = client_lease_ms();
     meta_op_start(op, META_PLAIN, MSG_session_alive);

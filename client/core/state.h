@@ -71,7 +71,7 @@ struct client_session {
     uint64_t alive_sent_ms; /* by client_lease_ms */
     uint64_t leased;        /* the lease number; 0 = no metadata is leased */
     uint64_t listed;        /* `leased` of the last set that has had a reply */
-    bool is_returning;      /* delegations from an older lease number are not all returned yet */
+    bool is_returning;      /* the set waits for delegations from an older lease number */
     uint32_t recalls_heard, recalls_done;
     bool recalls_wait;   /* the kernel still caches a recalled inode */
     bool caches_entries; /* as in session_alive; it belongs to `recalls_done` */

@@ -27,6 +27,7 @@
 #include "client/core/tail.h"
 #include "client/file/map_load.h"
 #include "common/base/check.h"
+#include "common/base/level.h"
 #include "common/base/xalloc.h"
 
 #include "common/base/banned.h"
@@ -35,6 +36,7 @@ enum {
     AGAIN_MS = 50,   /* something could not be written out yet */
     UNSURE_MS = 200, /* a silent mount has 1 s to invalidate its pages */
     IDLE_RETURNS_MAX = 4096,
+    HELD_MAX = 4096, /* twice as many files as can have unsent data (PIECES_MAX) */
     /* For return_neighbours: */
     IDLE_READ_MS = 2000,
     IDLE_WRITE_MS = 20,
@@ -512,12 +514,31 @@ void delegs_return_idle(struct client *c, uint64_t idle_ms)
     }
 }
 
-bool delegs_hold_nothing(const struct client *c)
+/* The return of a file that is in use may wait for chunkservers that are down, and no other file
+ * must wait for that. Unused files are returned within milliseconds, and the set waits for them,
+ * because each named file costs a request. */
+bool delegs_allow_set(const struct client *c)
 {
+    unsigned count = 0, count_max = c->session.level >= LEVEL_HELD_FILES ? HELD_MAX : 0;
     LIST_EACH_OF(const struct file_deleg, t, &c->delegs.used, node)
-        if (t->deleg.mode != DELEG_MODE_NONE)
+        if (t->deleg.mode != DELEG_MODE_NONE && (++count > count_max || !file_find(c, t->inode)))
             return false;
     return true;
+}
+
+struct wire_list delegs_list_held(const struct client *c, struct bytes *out)
+{
+    uint32_t count = 0;
+    LIST_EACH_OF(const struct file_deleg, t, &c->delegs.used, node) {
+        bool is_returning = t->deleg.phase != DELEG_STEADY || t->deleg.is_recalled;
+        if (t->deleg.mode == DELEG_MODE_NONE || !is_returning)
+            continue;
+        put_rec_inode_ref(out,
+                          &(struct rec_inode_ref){.inode = t->inode,
+                                                  .writers = t->deleg.mode == DELEG_MODE_WRITE});
+        count++;
+    }
+    return (struct wire_list){.count = count, .raw = bytes_slice(out)};
 }
 
 void delegs_look_for_silence(struct client *c)

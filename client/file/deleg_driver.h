@@ -84,7 +84,11 @@ void delegs_recall_all(struct client *c, bool was_silent);
 /* Starts to return the write delegations of some files that were not used for so long. Not of a
  * large open one: its program may be reading the page cache. */
 void delegs_return_idle(struct client *c, uint64_t idle_ms);
-bool delegs_hold_nothing(const struct client *c);
+/* True if all delegations are returned, or if a set of open files can name the rest. */
+bool delegs_allow_set(const struct client *c);
+/* Names the delegations that are being returned, as `held` of session_alive. `out` has the records.
+ */
+struct wire_list delegs_list_held(const struct client *c, struct bytes *out);
 /* Call it before a keep-alive's reply extends the leases. */
 void delegs_look_for_silence(struct client *c);
 

@@ -550,15 +550,41 @@ void deleg_table_drop(struct deleg_table *c, uint64_t session, uint64_t now_ms)
         answer(c, claim, DELEG_MODE_NONE);
         file_free_if_unused(c, f);
     }
-    struct holder *own = map_remove(&c->sessions, session);
-    while (own && !list_empty(&own->holds)) {
-        struct hold *h = CONTAINER_OF(own->holds.next, struct hold, of_session);
-        struct held_file *f = h->file;
-        hold_remove(h);
-        file_free_if_unused(c, f);
-    }
-    free(own);
+    struct holder *own = map_get(&c->sessions, session);
+    if (own)
+        LIST_EACH_OF(struct hold, h, &own->holds, of_session) {
+            struct held_file *f = h->file;
+            if (h->stays) {
+                h->stays = false;
+                continue;
+            }
+            hold_remove(h);
+            file_free_if_unused(c, f);
+        }
+    if (own && own->count == 0)
+        free(map_remove(&c->sessions, session));
     deleg_table_remove_unknown(c, session, now_ms);
+}
+
+bool deleg_table_drop_but(struct deleg_table *c, uint64_t session, const struct deleg_held *held,
+                          uint32_t count, uint64_t now_ms)
+{
+    bool is_unknown = map_get(&c->unknown, session) != NULL;
+    for (uint32_t i = 0; is_unknown && i < count; i++) {
+        const struct held_file *f = map_get(&c->files, held[i].inode);
+        if (f && !is_free(f, session, held[i].mode))
+            return false;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        if (!is_unknown && !deleg_table_may_have_open(c, session, held[i].inode))
+            continue;
+        struct hold *h = hold_find_or_add(c, file_find_or_add(c, held[i].inode), session);
+        if (is_unknown && h->mode < held[i].mode)
+            h->mode = held[i].mode;
+        h->stays = true;
+    }
+    deleg_table_drop(c, session, now_ms);
+    return true;
 }
 
 uint64_t deleg_table_wanted_since(const struct deleg_table *c, uint64_t session)

@@ -112,6 +112,15 @@ void deleg_table_end_bars(struct deleg_table *c, uint64_t now_ms);
  * when the session reports its open files again, or when it has ended and no chunkserver accepts
  * its writes any more (L16). */
 void deleg_table_drop(struct deleg_table *c, uint64_t session, uint64_t now_ms);
+struct deleg_held {
+    uint64_t inode;
+    uint8_t mode;
+};
+/* The same, but the session is still returning these delegations. They keep their deadlines. Only
+ * an unknown session is believed if the table lacks one. False, and nothing has changed: such a
+ * delegation conflicts with that of another session. */
+bool deleg_table_drop_but(struct deleg_table *c, uint64_t session, const struct deleg_held *held,
+                          uint32_t count, uint64_t now_ms);
 
 /* What the leader knows of a session's progress. Each is the last such moment; 0 = never. */
 struct holder_progress {

@@ -42,6 +42,7 @@ struct hold {
     uint64_t asked_ms;  /* when it was recalled; 0 = not since its last request */
     uint64_t wanted_ms; /* the first request of a client that conflicted with it; 0 = none */
     uint8_t mode;       /* DELEG_MODE_NONE: it only has the file open */
+    bool stays;         /* only within deleg_table_drop_but */
     bool writes;        /* it writes without a delegation */
 };
 

@@ -28,7 +28,7 @@ void delegs_on_made(struct metaserver *m, struct rpc_request *request, uint64_t 
 bool delegs_may_exist(struct metaserver *m, uint64_t inode);
 /* The leader has changed the file's contents. All holders must return their delegations. */
 void delegs_recall_file(struct metaserver *m, uint64_t inode);
-/* The session holds no delegation any more: it has said so, or has ended. */
+/* The session holds no delegation any more, because it has ended. */
 void delegs_dropped(struct metaserver *m, uint64_t session);
 
 /* The session has expired, and may have writes in flight. Its delegations are dropped once no

@@ -10,8 +10,10 @@
  * is complete.
  *
  * The file also limits the number of files that one client key has open. */
+#include <stdlib.h>
 #include <string.h>
 
+#include "common/base/xalloc.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/delegs.h"
 #include "metaserver/sessions/sessions.h"
@@ -25,6 +27,7 @@ enum {
     FILES_MAX = 1000000, /* open or held, in all sessions of a client: 200 MiB of the leader */
     /* A session may open this many more files before its client's files are counted again. */
     FILES_STEP = 256,
+    HELD_MAX = 8192, /* delegations that a set may name. A mount waits until it has half as many */
     SET_HOLDS_MAX = 64, /* log entries that one keep-alive may cause */
 };
 
@@ -183,10 +186,31 @@ int sessions_check_open(struct metaserver *m, uint64_t session, uint64_t inode,
 
 /* ---- the set of a keep-alive ---- */
 
-/* Takes the *set* of a keep-alive: the session's list of its open files. With the set, the
- * client says that it holds no delegation. The leader drops all that it knew of the session's
- * files if the lease number is new, or if the session may have had delegations of the last
- * leader (`may_hold`). Else the set only adds, because the client may have opened more files
+/* Drops the session's delegations and open files, except those that it is still returning. False if
+ * it cannot have them all. It is then asked for its set again. */
+static bool drop_unnamed(struct metaserver *m, const struct session_state *s,
+                         const struct wire_list *named)
+{
+    struct rec_inode_ref ref;
+    uint32_t count = 0;
+    if (named->count > HELD_MAX)
+        return false;
+    struct deleg_held *held = xcalloc(named->count + 1, sizeof *held);
+    for (struct slice at = named->raw; count < named->count && rec_inode_ref_next(&at, &ref);) {
+        bool writes = ref.writers > 0 && !(s->rights & CLIENT_READ_ONLY);
+        held[count++] = (struct deleg_held){ref.inode, writes ? DELEG_MODE_WRITE : DELEG_MODE_READ};
+    }
+    bool is_dropped =
+        deleg_table_drop_but(m->sessions->deleg_table, s->id, held, count, loop_now_ms());
+    free(held);
+    sessions_go_on(m);
+    return is_dropped;
+}
+
+/* Takes the *set* of a keep-alive: the session's list of its open files. With the set, the client
+ * says that it holds no delegation but those that it names. The leader drops all that it knew of
+ * the session's files if the lease number is new, or if the session may have had delegations of the
+ * last leader (`may_hold`). Else the set only adds, because the client may have opened more files
  * since it made the set.
  *
  * Such opens may also have overtaken a set that drops. So the session counts as unlisted until
@@ -198,11 +222,12 @@ void session_take_set(struct metaserver *m, struct session_state *s,
     struct rec_inode_ref ref;
     unsigned proposed = 0;
     bool drops = s->may_hold || lease_number != s->lease_number;
+    if (drops && !drop_unnamed(m, s, &ask->held))
+        return;
     if (drops) {
         s->may_hold = false;
         s->lease_number = lease_number;
         s->files_allowed = 0;
-        delegs_dropped(m, s->id);
     }
     while (rec_inode_ref_next(&cursor, &ref)) {
         bool writes = !s->is_mount && ref.writers > 0;

@@ -367,14 +367,7 @@ static enum count reason_to_time_out(const struct machine *client, const struct 
         return host ? EXCUSE_faulty_client : quorum ? EXCUSE_no_quorum : EXCUSE_unavailable_shard;
     if (__builtin_popcountll(unleased_seconds(uses_of_file(file_of(call)))) >= TIMEOUT_S_MIN)
         return KNOWN_slow_leader;
-    /* coherence.md, rule 13: a mount gets no file until it has sent its data. After an election,
-     * nor does any other. */
-    for (unsigned i = 0; i < site.client_count; i++)
-        if (watch.elected_us + MINUTE > world_now_us() ||
-            (site.clients[i] == client && call->was_returning))
-            shards |= unavailable_seconds(uses_of_writer(site.clients[i]));
-    return __builtin_popcountll(host | quorum | shards) >= TIMEOUT_S_MIN ? KNOWN_unsent_data_blocks
-                                                                         : NO_DOUBT;
+    return NO_DOUBT;
 }
 
 /* True if a shard of this file has waited for a faulty member, or for space, since then. */

@@ -1,6 +1,8 @@
 /* Drills on what the leader knows of a mount's files after a lost reply, a reconnect or an election
- * (T7, L73). */
+ * (T7, L73, S31). */
 #include "config.h"
+
+#include <stdio.h>
 
 #include "tests/sim/cluster/drill.h"
 #include "tests/sim/cluster/mount.h"
@@ -187,7 +189,69 @@ static void election_after_a_first_write(void)
     expect_unsent_write(&s, handle);
 }
 
+/* ---- unsent data for a server that is down ---- */
+
+static struct machine *server_of(const struct sample *s)
+{
+    return replicas_of(s->inode).at[0].drive->machine;
+}
+
+static struct sample put_beside(const struct machine *server)
+{
+    char path[NAME_SIZE];
+    for (unsigned i = 0;; i++) {
+        (void)snprintf(path, sizeof path, "d/other%u", i);
+        struct sample s = sample_put(path, MIB / 2);
+        if (server_of(&s) != server)
+            return s;
+    }
+}
+
+static void return_server_soon(void *server)
+{
+    world_sleep_us(3 * SECOND);
+    server_returns(server);
+}
+
+/* Both mounts can use another file. The stuck file stays delegated, so no read misses its bytes. */
+static void write_to_a_down_server(void (*renumber)(void))
+{
+    struct sample s = sample_put("d/f", MIB / 2);
+    struct machine *server = server_of(&s);
+    struct sample other = put_beside(server);
+    struct handle handle = sample_open(&s, OPEN_WRITE);
+    server_leaves(server);
+    EXPECT(sample_write(&s, handle, s.size, 100) == 0);
+    renumber();
+    uint64_t asked_us = world_now_us();
+    sample_store(&other, 0, 100);
+    EXPECT(world_now_us() < asked_us + 15 * SECOND);
+    expect_prompt_use(&other);
+    world_spawn(return_server_soon, server);
+    EXPECT(sample_try(site.clients[1], &s) == 0);
+    EXPECT(sample_sync(handle) == 0);
+}
+
+static void election_with_unsent_data(void)
+{
+    write_to_a_down_server(change_leader);
+}
+
+static void cut_first_off_briefly(void)
+{
+    cut_off(site.clients[0]);
+    world_sleep_us(8 * SECOND);
+    reconnect(site.clients[0]);
+}
+
+static void reconnect_with_unsent_data(void)
+{
+    write_to_a_down_server(cut_first_off_briefly);
+}
+
 const struct drill reconnect_drills[] = {
+    DRILL(election_with_unsent_data, 3, 1, 1, .clients = 2, .metaservers = 3),
+    DRILL(reconnect_with_unsent_data, 3, 1, 1, .clients = 2),
     DRILL(election_beside_an_idle_hard_mount, 3, 1, 2, .clients = 2, .metaservers = 3),
     DRILL(election_beside_a_sleeping_writer, 3, 1, 2, .clients = 2, .metaservers = 3),
     DRILL(election_after_a_first_write, 3, 1, 2, .clients = 2, .metaservers = 3),

@@ -33,10 +33,8 @@ static struct map inherited; /* number -> struct client_handle */
 static void on_done(void *arg, int status)
 {
     ((struct call *)arg)->was_local = arg == starting;
-    if (!is_ending) {
-        ((struct call *)arg)->was_returning = client->session.is_returning;
+    if (!is_ending)
         probe_session(client_session(client));
-    }
     probe_call_done(arg, status);
 }
 

@@ -383,10 +383,15 @@ void delegs_return_idle(struct client *c, uint64_t idle_ms)
     (void)c, (void)idle_ms;
 }
 
-bool delegs_hold_nothing(const struct client *c)
+bool delegs_allow_set(const struct client *c)
 {
     (void)c;
     return true;
+}
+
+struct wire_list delegs_list_held(const struct client *, struct bytes *)
+{
+    return (struct wire_list){0};
 }
 
 void gate_submit(struct data_call *call)

@@ -165,6 +165,32 @@ static void unknown_session_holds_up_only_its_own(void)
     stop();
 }
 
+/* A named delegation blocks only its file, and naming it again gains no time (S30). */
+static void still_returning(void)
+{
+    const struct deleg_held held[] = {{FILE_1, DELEG_MODE_WRITE}, {FILE_2, DELEG_MODE_WRITE}};
+    struct deleg_claim first, second;
+    start();
+    deleg_table_add_unknown(c, B, 0, false);
+    deleg_table_add_unknown(c, C, 0, false);
+    ask(&first, A, FILE_1, DELEG_MODE_READ);
+    ask(&second, A, FILE_2, DELEG_MODE_READ);
+    CU_ASSERT_TRUE(deleg_table_drop_but(c, B, held, 1, now_ms));
+    asked_back(B);
+    CU_ASSERT_FALSE(deleg_table_drop_but(c, C, held, 1, now_ms));
+    nobody_answered();
+    deleg_table_drop(c, C, now_ms);
+    answered(&second, DELEG_MODE_READ);
+    CU_ASSERT_TRUE(deleg_table_drop_but(c, B, held, 2, now_ms + 20000));
+    CU_ASSERT_FALSE(deleg_table_may_have_open(c, B, FILE_2));
+    CU_ASSERT_EQUAL(deleg_table_wanted_since(c, B), now_ms);
+    deleg_table_assert(c);
+    nobody_answered();
+    deleg_table_drop(c, B, now_ms + 20000);
+    answered(&first, DELEG_MODE_READ);
+    stop();
+}
+
 /* S30 */
 static void progress_has_an_end(void)
 {
@@ -350,6 +376,7 @@ CU_TestInfo tests_claims[] = {
     {"silent_or_slow", silent_or_slow},
     {"new_leader", new_leader},
     {"unknown_session_holds_up_only_its_own", unknown_session_holds_up_only_its_own},
+    {"still_returning", still_returning},
     {"progress_has_an_end", progress_has_an_end},
     {"a_full_leader_stops_the_clock", a_full_leader_stops_the_clock},
     {"who_has_it_open", who_has_it_open},
