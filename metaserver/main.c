@@ -398,6 +398,7 @@ static void stop(struct metaserver *m, bool is_clean)
     exports_release(m);
     last_figures_destroy(m->last_figures);
     shard_walk_release(&m->unflushed.walk);
+    map_release(&m->unflushed.stuck);
     planner_destroy(m->planner);
     census_destroy(m->census);
     tolerances_destroy(m->tolerances);

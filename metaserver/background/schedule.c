@@ -141,13 +141,33 @@ static void on_removed(struct metaserver *m, void *arg, int status)
     m->schedules->is_working = false;
 }
 
-/* True if a snapshot has been unflushed for a minute. It would be removed if its servers have lost
- * power, and so would all later ones. So the schedules take no more until it is flushed. */
-static bool has_stuck_snapshot(struct metaserver *m)
+/* Finds the lane's oldest snapshot that is unflushed. */
+static bool find_unflushed(struct metaserver *m, unsigned lane, struct fs_snapshot *ret)
 {
-    struct fs_snapshot s;
-    return fs_oldest_unflushed_snapshot(m->fs, meta_view(m), &s) == 0 &&
-           wall_age_ms(s.time_ns, meta_time_ns(m)) > AGAIN_MS;
+    bool is_found = false;
+    struct fs_snapshot s = {.number = UINT64_MAX};
+    while (fs_unflushed_snapshot(m->fs) != 0 &&
+           fs_lane_older(meta_view(m), lane, s.number, &s) == 0) {
+        if (fs_snapshot_is_unflushed(m->fs, &s)) {
+            *ret = s;
+            is_found = true;
+        }
+    }
+    return is_found;
+}
+
+static bool has_unflushed(struct metaserver *m, unsigned lane)
+{
+    return find_unflushed(m, lane, &(struct fs_snapshot){0});
+}
+
+/* True if a snapshot of the lane has been unflushed for a minute. It would be removed if its
+ * servers have lost power, and later ones would need the same servers. So the lane's schedule takes
+ * no more until it is flushed. */
+static bool has_stuck_snapshot(struct metaserver *m, unsigned lane)
+{
+    struct fs_snapshot s = {.number = 0};
+    return find_unflushed(m, lane, &s) && wall_age_ms(s.time_ns, meta_time_ns(m)) > AGAIN_MS;
 }
 
 /* ---- exports that no schedule covers ---- */
@@ -262,8 +282,7 @@ static uint64_t choose_removal(struct metaserver *m, unsigned lane, const struct
         number = find_received_surplus(m, lane, l);
     if (number == 0 || !time_may_expire(m))
         number = k->old_undo;
-    bool must_keep = number == 0 || l->is_held || k->is_restoring ||
-                     fs_unflushed_snapshot(m->fs) != 0 ||
+    bool must_keep = number == 0 || l->is_held || k->is_restoring || has_unflushed(m, lane) ||
                      (lane_has_schedule(l) && fs_lane_has_moved(meta_view(m), l));
     return must_keep ? 0 : number;
 }
@@ -284,7 +303,7 @@ static void look_at_lane(struct metaserver *m, unsigned lane, struct fs_lane *l)
         *state = (struct lane_state){.look_ms = state->look_ms};
     } else if (!clocks_agree(m) && loop_now_ms() < m->leader_ready_ms + AGAIN_MS) {
         return; /* the clocks that are still to be heard may change the date */
-    } else if (has_stuck_snapshot(m)) {
+    } else if (has_stuck_snapshot(m, lane)) {
         (void)err_set(
             ERR_REFUSED, &state->failure,
             "the previous snapshot has not been flushed to disk, because servers are down or slow");
@@ -292,7 +311,7 @@ static void look_at_lane(struct metaserver *m, unsigned lane, struct fs_lane *l)
                                 meta_time_ns(m))) {
         force_if_late(m, l, state);
         take_snapshot(m, l, state);
-    } else if (fs_unflushed_snapshot(m->fs) == 0) {
+    } else if (!has_unflushed(m, lane)) {
         if (state->is_forced)
             obstacles_forgive(m);
         *state = (struct lane_state){.look_ms = state->look_ms};

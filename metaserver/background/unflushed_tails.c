@@ -14,8 +14,8 @@
  *   starts with the least index of all shards, and lowers it below each tail that waits. It is
  *   published when the next round begins, because only then are this round's commands applied. If
  *   one of them fails, nothing is published.
- * - That the newest snapshot is on the disks (F20). Its shards must be clean when the round begins,
- *   and the round must find no lost tail that is older than the snapshot.
+ * - That a snapshot is on the disks (F20). Its shards must be clean when the round begins, and the
+ *   round must find no lost tail that is older than the snapshot.
  *
  * The tails are in the replicated state. A new leader starts with clean index 0, and a target that
  * it has not heard counts as having flushed nothing. So a change of leader only delays the work.
@@ -27,6 +27,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/base/level.h"
 #include "common/base/log.h"
 #include "common/base/xalloc.h"
 #include "metaserver/fs/chunks/unflushed.h"
@@ -103,9 +104,9 @@ static uint64_t least_clean_index(const struct metaserver *m)
 enum shards_state { SHARDS_CLEAN, SHARDS_FLUSHING, SHARDS_DOWN };
 
 /* Whether the shards are flushed up to `index`: those that the walk `only` has found, or all with
- * NULL. */
+ * NULL. With SHARDS_DOWN, *ret_down is such a shard: its layout << 32 | its number. */
 static enum shards_state state_of(const struct metaserver *m, uint64_t index,
-                                  const struct shard_walk *only)
+                                  const struct shard_walk *only, uint64_t *ret_down)
 {
     const struct shard_table *table = fs_shard_table(m->fs);
     struct layout_set unused = fs_layouts_unused(m->fs);
@@ -115,28 +116,62 @@ static enum shards_state state_of(const struct metaserver *m, uint64_t index,
             if (layout_set_has(unused, layout) || (only && !shard_walk_has(only, layout, n)) ||
                 clean_index(m, layout, n) >= index)
                 continue;
-            if (is_down(table, layout, n))
+            if (is_down(table, layout, n)) {
+                *ret_down = (uint64_t)layout << 32 | n;
                 return SHARDS_DOWN;
+            }
             state = SHARDS_FLUSHING;
         }
     return state;
 }
 
-/* True if the shards are flushed up to the newest unflushed snapshot (0 = none). A shard that is
- * down matters only if the snapshots have a chunk in it (F23). So while one is down, a walk over
- * many ticks collects the shards that they use. */
-static bool are_snapshots_clean(struct metaserver *m, uint64_t newest)
+/* True if a walk has found that the snapshot needs a shard which is still down. */
+static bool is_still_stuck(struct metaserver *m, uint64_t snapshot)
 {
-    enum shards_state state = newest != 0 ? state_of(m, newest, NULL) : SHARDS_FLUSHING;
-    bool is_walked = false;
-    if (state != SHARDS_DOWN)
-        shard_walk_release(&m->unflushed.walk);
-    else
-        is_walked = shard_walk_on(&m->unflushed.walk, m->fs, meta_view(m), 8 * STEP_ROWS);
-    if (is_walked)
-        state = state_of(m, newest, &m->unflushed.walk);
-    m->unflushed.is_stuck = is_walked && state == SHARDS_DOWN;
+    uint64_t shard = (uintptr_t)map_get(&m->unflushed.stuck, snapshot);
+    if (shard != 0 && is_down(fs_shard_table(m->fs), (unsigned)(shard >> 32), (uint32_t)shard))
+        return true;
+    (void)map_remove(&m->unflushed.stuck, snapshot);
+    return false;
+}
+
+/* Continues a walk that collects the snapshot's shards over many ticks. True if they are flushed.
+ */
+static bool are_own_shards_clean(struct metaserver *m, const struct fs_snapshot *s)
+{
+    uint64_t down = 0;
+    if (!shard_walk_on(&m->unflushed.walk, m->fs, meta_view(m), s, 8 * STEP_ROWS))
+        return false;
+    enum shards_state state = state_of(m, s->number, &m->unflushed.walk, &down);
+    if (state == SHARDS_DOWN)
+        (void)map_put(&m->unflushed.stuck, s->number, (void *)(uintptr_t)down);
     return state == SHARDS_CLEAN;
+}
+
+/* A snapshot whose shards are flushed; 0 = none. That also holds for all older ones, unless it sets
+ * m->unflushed.is_alone. Usually all shards flush, and the result is the newest snapshot. But a
+ * shard that is down matters only for the snapshots that have a chunk in it (F23). So while one is
+ * down, they are judged one by one, from the oldest on. */
+static uint64_t find_clean_snapshot(struct metaserver *m)
+{
+    uint64_t newest = fs_unflushed_snapshot(m->fs), down;
+    enum shards_state state = newest != 0 ? state_of(m, newest, NULL, &down) : SHARDS_FLUSHING;
+    m->unflushed.is_alone = false;
+    if (state != SHARDS_DOWN) {
+        shard_walk_release(&m->unflushed.walk);
+        map_release(&m->unflushed.stuck);
+        return state == SHARDS_CLEAN ? newest : 0;
+    }
+    for (struct fs_snapshot s = {.number = 0};;) {
+        int status = fs_next_unflushed_snapshot(m->fs, meta_view(m), s.number, &s);
+        if (status != 0)
+            return status == -ERR_NO_ENTRY && !m->unflushed.is_alone ? newest : 0;
+        if (!is_still_stuck(m, s.number))
+            return are_own_shards_clean(m, &s) ? s.number : 0;
+        if (fs_level(m->fs) < LEVEL_FLUSHED_ALONE)
+            return 0;
+        m->unflushed.is_alone = true;
+    }
 }
 
 /* ---- cuts ---- */
@@ -264,8 +299,10 @@ static void step(struct metaserver *m)
     if (cut)
         propose_cut(m, cut);
     if (count > 0 || snapshot != 0)
-        propose_flushed(m, &(struct msg_unflushed_clear){.ends = {.count = count, .items = flushed},
-                                                         .snapshot = snapshot});
+        propose_flushed(
+            m, &(struct msg_unflushed_clear){.ends = {.count = count, .items = flushed},
+                                             .snapshot = snapshot,
+                                             .is_alone = snapshot != 0 && m->unflushed.is_alone});
     free(flushed);
 }
 
@@ -273,7 +310,7 @@ void unflushed_tails_start(struct metaserver *m)
 {
     m->unflushed.last = (struct rec_unflushed_ref){0};
     m->unflushed.round_at_ms = 0;
-    m->unflushed.is_stuck = false;
+    map_release(&m->unflushed.stuck);
     m->unflushed.clean_index = m->unflushed.next_clean_index = 0;
     shard_walk_release(&m->unflushed.walk);
 }
@@ -283,8 +320,7 @@ void unflushed_tails_start(struct metaserver *m)
 static void begin_round_if_due(struct metaserver *m)
 {
     CHECK(!m->unflushed.is_proposing && m->unflushed.last.inode == 0); /* the last round is done */
-    uint64_t snapshot = fs_unflushed_snapshot(m->fs);
-    m->unflushed.snapshot = are_snapshots_clean(m, snapshot) ? snapshot : 0;
+    m->unflushed.snapshot = find_clean_snapshot(m);
     if (m->unflushed.snapshot == 0 && loop_now_ms() < m->unflushed.round_at_ms)
         return;
     m->unflushed.round_at_ms = loop_now_ms() + ROUND_MS;

@@ -193,7 +193,8 @@ struct metaserver {
         struct map cutting;        /* inode -> its cut that is under way */
         bool is_proposing;
         struct shard_walk walk; /* runs only while shards are unavailable */
-        bool is_stuck;          /* the unflushed snapshots have chunks in those */
+        struct map stuck;       /* snapshot -> such a shard that it needs: layout << 32 | shard */
+        bool is_alone;          /* an older snapshot than `snapshot` stays unflushed */
     } unflushed;
     uint64_t plan_at_ms, plan_rests_until_ms, moving_until_ms;
     struct garbage *garbage;

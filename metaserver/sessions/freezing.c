@@ -190,14 +190,27 @@ static int check(struct metaserver *m, struct slice body, uint64_t *ret_dir, str
 static const struct paused_command snapshots = {
     .subject = "snapshots", .holds_writes = true, .check = check, .propose = propose};
 
+/* If a power cut has just removed the snapshot, it counts as unflushed, so that the client repeats
+ * its request. Below the level, a snapshot also waits for the shards of older ones. */
 static void reply(struct metaserver *m, void *take_request, const struct paused_result *result)
 {
-    if (result->status == 0)
-        rpc_answer(take_request, MESSAGE(paused_r, .waited_ms = result->waited_ms,
-                                         .is_unflushed = fs_unflushed_snapshot(m->fs) != 0,
-                                         .is_stuck = m->unflushed.is_stuck));
-    else
-        pausing_reply(m, take_request, result);
+    struct rpc_request *request = take_request;
+    struct fs_snapshot s = {.number = 0};
+    if (result->status != 0) {
+        pausing_reply(m, request, result);
+        return;
+    }
+    struct msg_snapshot_take entry = entry_of(m, request->body, false);
+    int lane = lane_of(meta_view(m), entry.dir);
+    bool is_unflushed = lane < 0 ||
+                        snapshot_by_name(meta_view(m), (unsigned)lane, entry.name, &s) != 0 ||
+                        fs_snapshot_is_unflushed(m->fs, &s);
+    bool is_stuck = fs_level(m->fs) < LEVEL_FLUSHED_ALONE
+                        ? m->unflushed.stuck.count > 0
+                        : s.number != 0 && map_get(&m->unflushed.stuck, s.number);
+    rpc_answer(request,
+               MESSAGE(paused_r, .waited_ms = result->waited_ms, .is_unflushed = is_unflushed,
+                       .is_stuck = is_unflushed && is_stuck));
 }
 
 void freezing_on_snapshot(struct metaserver *m, struct rpc_request *take_request)

@@ -260,6 +260,7 @@ int op_meta_synced(struct op *o, const struct msg_meta_synced *m)
 int op_unflushed_clear(struct op *o, const struct msg_unflushed_clear *m)
 {
     struct history_state *h = &o->fs->state.history;
+    struct fs_snapshot s;
     struct rec_unflushed_ref ref;
     struct fs_unflushed y;
     if (o->check_only)
@@ -267,7 +268,12 @@ int op_unflushed_clear(struct op *o, const struct msg_unflushed_clear *m)
     for (struct slice at = m->ends.raw; rec_unflushed_ref_next(&at, &ref);)
         if (tail_get(o->view, &ref, &y) == 0)
             row_remove(o->fs, key_of_ref(&ref));
-    h->flushed = m->snapshot > h->flushed ? m->snapshot : h->flushed;
+    if (!m->is_alone) {
+        h->flushed = m->snapshot > h->flushed ? m->snapshot : h->flushed;
+    } else if (snapshot_get(o->view, m->snapshot, &s) == 0) {
+        s.is_flushed_alone = 1;
+        snapshot_put(o->fs, &s);
+    }
     return reply_done(o);
 }
 
@@ -277,10 +283,21 @@ uint64_t fs_unflushed_snapshot(const struct fs *fs)
     return h->epoch > h->flushed ? h->epoch : 0;
 }
 
-int fs_oldest_unflushed_snapshot(const struct fs *fs, struct fs_view *v, struct fs_snapshot *ret)
+bool fs_snapshot_is_unflushed(const struct fs *fs, const struct fs_snapshot *s)
 {
-    return fs_unflushed_snapshot(fs) != 0 ? fs_next_snapshot(v, fs->state.history.flushed, ret)
-                                          : -ERR_NO_ENTRY;
+    return s->number > fs->state.history.flushed && !s->is_flushed_alone;
+}
+
+int fs_next_unflushed_snapshot(const struct fs *fs, struct fs_view *v, uint64_t after,
+                               struct fs_snapshot *ret)
+{
+    uint64_t flushed = fs->state.history.flushed;
+    if (fs_unflushed_snapshot(fs) == 0)
+        return -ERR_NO_ENTRY;
+    int status = fs_next_snapshot(v, after > flushed ? after : flushed, ret);
+    while (status == 0 && ret->is_flushed_alone)
+        status = fs_next_snapshot(v, ret->number, ret);
+    return status;
 }
 
 void unflushed_forget_all(struct op *o)

@@ -34,10 +34,13 @@ static inline bool unflushed_is_lost(const struct fs_unflushed *y, const struct 
 /* The first unflushed tail behind `after`, in the order of the key. -ERR_NO_ENTRY. */
 int fs_next_unflushed(struct fs_view *v, const struct rec_unflushed_ref *after,
                       struct fs_unflushed *ret);
-/* The number of the newest snapshot, if it may not be on the disks yet; else 0. */
+/* The number of the newest snapshot, if any snapshot may not be on the disks yet; else 0. */
 uint64_t fs_unflushed_snapshot(const struct fs *fs);
-/* -ERR_NO_ENTRY: all snapshots are on the disks. */
-int fs_oldest_unflushed_snapshot(const struct fs *fs, struct fs_view *v, struct fs_snapshot *ret);
+/* True if a power cut may still remove the snapshot. */
+bool fs_snapshot_is_unflushed(const struct fs *fs, const struct fs_snapshot *s);
+/* The first such snapshot with number > after; -ERR_NO_ENTRY. */
+int fs_next_unflushed_snapshot(const struct fs *fs, struct fs_view *v, uint64_t after,
+                               struct fs_snapshot *ret);
 
 int unflushed_unpack(struct slice key, struct slice value,
                      struct fs_unflushed *ret); /* -ERR_CORRUPT */

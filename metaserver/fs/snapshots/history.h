@@ -70,8 +70,6 @@ void inode_renew(struct op *o, struct inode *i);
 
 /* ---- op_snapshot.c ---- */
 
-/* True if a power cut may still remove it. */
-bool snapshot_is_unflushed(const struct fs *fs, uint64_t number);
 /* Removes the snapshots behind this log index that may not be on the disks, and may show the file;
  * with NULL all of them. Moves the cursor. */
 void snapshots_remove_unflushed(struct op *o, const struct inode *file, uint64_t after);

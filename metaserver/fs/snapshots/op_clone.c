@@ -158,8 +158,9 @@ static bool ends_at(struct fs_view *v, const struct inode *i, uint64_t offset)
  * but leave the clone with references to the lost data. */
 static bool is_unflushed(struct op *o, uint64_t source, uint64_t snapshot)
 {
+    struct fs_snapshot s;
     if (snapshot != 0)
-        return snapshot_is_unflushed(o->fs, snapshot);
+        return snapshot_get(o->view, snapshot, &s) != 0 || fs_snapshot_is_unflushed(o->fs, &s);
     return unflushed_state_of(o->view, source) != UNFLUSHED_NONE;
 }
 

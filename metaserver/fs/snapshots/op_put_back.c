@@ -19,6 +19,7 @@
  * Between the first two steps, the file belongs to root and has mode 0, so that no user reads an
  * incomplete file. */
 #include "common/base/check.h"
+#include "metaserver/fs/chunks/unflushed.h"
 #include "metaserver/fs/audit.h"
 #include "metaserver/fs/chunks/footprint.h"
 #include "metaserver/fs/leftover.h"
@@ -192,7 +193,7 @@ static int check_request(struct op *o, const struct msg_snapshot_put_back *m, st
         return -ERR_INVALID;
     if (snapshot_get(o->view, m->snapshot, &s) != 0)
         return -ERR_STALE_HANDLE;
-    if (snapshot_is_unflushed(o->fs, s.number))
+    if (fs_snapshot_is_unflushed(o->fs, &s))
         return -ERR_BUSY;
     if (export_of(m->parent) != export_of(s.dir))
         return -ERR_CROSS_DEVICE;

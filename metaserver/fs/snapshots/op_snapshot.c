@@ -242,19 +242,13 @@ int op_snapshot_remove(struct op *o, const struct msg_snapshot_remove *m)
     return status ? status : reply_done(o);
 }
 
-/* True if a power cut may still remove the snapshot. */
-bool snapshot_is_unflushed(const struct fs *fs, uint64_t number)
-{
-    return fs_unflushed_snapshot(fs) != 0 && number > fs->state.history.flushed;
-}
-
 /* Removes the unflushed snapshots above the number `after`, because a power cut has taken data that
  * they may show. With a `file`, it removes only those whose lanes may contain that file. */
 void snapshots_remove_unflushed(struct op *o, const struct inode *file, uint64_t after)
 {
     uint64_t lanes = file ? cover_of(o->view, &o->fs->state.history, file).lanes : UINT64_MAX;
-    struct fs_snapshot s = {.number = o->fs->state.history.flushed};
-    while (fs_unflushed_snapshot(o->fs) != 0 && fs_next_snapshot(o->view, s.number, &s) == 0)
+    struct fs_snapshot s = {.number = 0};
+    while (fs_next_unflushed_snapshot(o->fs, o->view, s.number, &s) == 0)
         if (s.number > after && (lanes >> s.lane & 1) &&
             (!file || export_of(s.dir) == export_of(file->number)))
             o->result->snapshots_lost += remove_snapshot(o, &s) == 0;

@@ -1,9 +1,9 @@
-/* Finds the shards in which the unflushed snapshots have chunks (shard_walk.h).
+/* Finds the shards in which an unflushed snapshot has chunks (shard_walk.h).
  *
  * A snapshot is reported as taken once its data is on the disks. Usually the leader just waits
  * until all shards have flushed. But a shard that is down cannot flush, and must hold up only the
  * snapshots that have a chunk in it (F23). No index leads from a snapshot to its shards, so this
- * file reads the tree of each unflushed snapshot, from the oldest to the newest.
+ * file reads the snapshot's tree.
  *
  * A tree may be huge, so the walk is depth first with a stack of its own, and stops after any step.
  * A step pops one position, and reads one directory entry or one chunk slot. It then pushes the
@@ -11,12 +11,10 @@
  * only as deep as the tree.
  *
  * The walk can continue many log entries later, because it reads the rows as of the snapshot, and
- * those never change. It starts again if another snapshot has become the oldest unflushed one, or
- * if the one that it is reading was removed.
+ * those never change.
  *
- * Invariant: when shard_walk_on returns true, `shards` has every shard in which an unflushed
- * snapshot has an unsealed chunk. It may have more, from snapshots that were removed meanwhile.
- * That can only delay the report. */
+ * Invariant: when shard_walk_on returns true, `shards` has every shard in which the snapshot has an
+ * unsealed chunk. */
 #include "metaserver/fs/snapshots/shard_walk.h"
 
 #include "common/base/check.h"
@@ -36,7 +34,7 @@ void shard_walk_release(struct shard_walk *w)
 {
     bytes_release(&w->todo);
     map_release(&w->shards);
-    *w = (struct shard_walk){.oldest = 0};
+    *w = (struct shard_walk){.snapshot = 0};
 }
 
 bool shard_walk_has(const struct shard_walk *w, unsigned layout, uint32_t shard)
@@ -87,10 +85,10 @@ static int step(struct shard_walk *w, const struct fs *fs, struct fs_view *v)
 {
     struct position at;
     struct inode i;
-    CHECK(w->todo.size >= sizeof at && w->newest != 0);
+    CHECK(w->todo.size >= sizeof at && w->snapshot != 0);
     w->todo.size -= sizeof at;
     memcpy(&at, w->todo.data + w->todo.size, sizeof at);
-    v->as_of = w->newest;
+    v->as_of = w->snapshot;
     int status = inode_get(v, at.inode, &i);
     if (status == 0 && S_ISDIR(i.mode))
         status = next_entry(w, v, at);
@@ -100,27 +98,18 @@ static int step(struct shard_walk *w, const struct fs *fs, struct fs_view *v)
     return status == -ERR_NO_ENTRY ? 0 : status;
 }
 
-bool shard_walk_on(struct shard_walk *w, const struct fs *fs, struct fs_view *v, unsigned rows)
+bool shard_walk_on(struct shard_walk *w, const struct fs *fs, struct fs_view *v,
+                   const struct fs_snapshot *s, unsigned rows)
 {
-    struct fs_snapshot s = {.number = 0};
-    int status = fs_oldest_unflushed_snapshot(fs, v, &s);
-    bool is_out_of_date =
-        s.number != w->oldest || (w->todo.size > 0 && snapshot_get(v, w->newest, &s) != 0);
-    if (is_out_of_date)
+    int status = 0;
+    if (w->snapshot != s->number) {
         shard_walk_release(w);
-    for (; status == 0 && rows > 0; rows--) {
-        if (w->todo.size > 0) {
-            status = step(w, fs, v);
-            continue;
-        }
-        status = fs_next_snapshot(v, w->newest ? w->newest : fs->state.history.flushed, &s);
-        if (status != 0)
-            break;
-        w->oldest = w->oldest ? w->oldest : s.number;
-        w->newest = s.number;
-        push(w, s.dir, 0);
+        w->snapshot = s->number;
+        push(w, s->dir, 0);
     }
-    if (status != 0 && status != -ERR_NO_ENTRY)
+    for (; status == 0 && rows > 0 && w->todo.size > 0; rows--)
+        status = step(w, fs, v);
+    if (status != 0)
         shard_walk_release(w);
-    return status == -ERR_NO_ENTRY;
+    return status == 0 && w->todo.size == 0;
 }

@@ -128,6 +128,9 @@ int snapshot_get(struct fs_view *v, uint64_t number, struct fs_snapshot *ret)
                    get_u64(&in, &ret->held_bytes) && get_i64(&in, &ret->time_ns) &&
                    get_u16(&in, &ret->prefix) && get_u8(&in, &ret->lane) &&
                    ret->lane < SNAPSHOT_LANES && get_text(&in, ret->name, sizeof ret->name);
+    if (is_sane &&
+        get_u8(&in, &(uint8_t){0})) /* from level 8 on, a zero byte and a flag may follow */
+        is_sane = get_u8(&in, &ret->is_flushed_alone);
     return is_sane && number != 0 ? 0 : view_fail(v, -ERR_CORRUPT);
 }
 
@@ -141,6 +144,10 @@ void snapshot_put(struct fs *fs, const struct fs_snapshot *s)
     put_u16(&row, s->prefix);
     put_u8(&row, s->lane);
     bytes_append(&row, s->name, strlen(s->name));
+    if (s->is_flushed_alone) {
+        put_u8(&row, 0);
+        put_u8(&row, s->is_flushed_alone);
+    }
     put_row(fs, key_of_u64(TABLE_SNAPSHOTS, s->number), &row);
 }
 

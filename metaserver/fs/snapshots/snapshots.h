@@ -17,6 +17,7 @@ struct fs_snapshot {
     int64_t time_ns;
     uint16_t prefix;
     uint8_t lane;
+    uint8_t is_flushed_alone; /* it has reached the disks while an older one was unflushed */
     char name[SNAPSHOT_NAME_MAX + 1];
 };
 

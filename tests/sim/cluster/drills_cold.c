@@ -348,7 +348,34 @@ static void a_snapshot_passes_a_former_shard(void)
     EXPECT(CAIRN("snapshot create cairn:/d s") == EXIT_GOOD);
 }
 
+static bool has_snapshot(const char *name)
+{
+    return strstr(run_on(site.admin, MINUTE, "cairn snapshot ls").text, name) != NULL;
+}
+
+/* F23: only the first snapshot needs the server, so its power cut removes only that one. */
+static void a_snapshot_passes_a_stuck_one(void)
+{
+    struct sample s = sample_put("d/f", MIB / 2);
+    struct machine *server = replicas_of(s.inode).at[0].drive->machine;
+    insist(GOOD, "mkdir cairn:/other");
+    server_leaves(server);
+    world_sleep_us(20 * SECOND);
+    EXPECT(CAIRN("snapshot create cairn:/d stuck") != EXIT_GOOD && has_snapshot("stuck"));
+    EXPECT(CAIRN("snapshot create cairn:/other later") == EXIT_GOOD);
+    world_sleep_us(MINUTE);
+    insist(GOOD, "snapshot schedule cairn:/other --hourly 2");
+    world_sleep_us(20 * SECOND);
+    EXPECT(has_snapshot("auto-") && !health_says("SNAPSHOT_LATE"));
+    machine_cut_power(server);
+    machine_return_power(server);
+    server_returns(server);
+    AWAIT(sample_try(site.clients[0], &s) == 0);
+    EXPECT(!has_snapshot("stuck") && has_snapshot("later") && has_snapshot("auto-"));
+}
+
 const struct drill cold_drills[] = {
+    DRILL(a_snapshot_passes_a_stuck_one, 3, 1, 1, .metaservers = 3),
     DRILL(old_map_of_a_down_shard, 3, 2, 1),
     DRILL(cooling_while_a_read_waits, 4, 2, 1),
     DRILL(shared_chunks_cool, 3, 2, 2),
