@@ -144,20 +144,14 @@ static bool has_committed_all(const struct flush *flush)
            fd->piece_count == 0 && flush->f->dirty;
 }
 
-/* If the map has not come, the next fsync is refused, and asks for it again. Writes that came
- * during this flush may lie behind the cut. Another flush then ends the file there at once, so that
- * it drops no write that follows the report. */
+/* If the map has not come, the next fsync is refused, and asks for it again. */
 static void on_cut_seen(void *arg, int)
 {
     struct flush *flush = arg;
-    if (flush->abandoned) {
+    if (flush->abandoned)
         flush_free(flush);
-        return;
-    }
-    if (flush->fd->fail_floor != UINT64_MAX && !has_committed_all(flush))
-        flush_start(flush->fd, FLUSH_FDATASYNC, client_deadline(flush->f->c), flush_nobody_waits,
-                    NULL);
-    finish(flush);
+    else
+        finish(flush);
 }
 
 /* True for an fsync that reports a power cut, for which the leader may also cut the file. The

@@ -17,6 +17,16 @@
 
 #include "common/base/banned.h"
 
+/* P1: the next flush ends the file at a failed write, and no error says so again. If the handle has
+ * nothing left to report, that flush must therefore come before its next write. */
+static void end_file_at_failure(const struct client_handle *h)
+{
+    struct client_file *f = h->file;
+    if (f->data && f->data->fail_floor != UINT64_MAX && f->data->flushes_of_data == 0 &&
+        h->errors_told == f->error_count)
+        file_data_flush(f, FLUSH_FDATASYNC, client_deadline(f->c), flush_nobody_waits, NULL);
+}
+
 static void submit_write(const struct client_handle *h, struct data_call *call,
                          client_done_fn *done, void *arg)
 {
@@ -50,6 +60,7 @@ static void submit_write(const struct client_handle *h, struct data_call *call,
         done(arg, -ERR_IO);
         return;
     }
+    end_file_at_failure(h);
     gate_submit(call);
 }
 

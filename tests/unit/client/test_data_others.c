@@ -209,6 +209,33 @@ static void size_after_a_failed_write(void)
     client_release(df.handle);
 }
 
+/* P1: another thread's write fails while an fsync waits for the disks, and that fsync reports it.
+ * What is written after the report must not be cut off with the failed write. */
+static void writes_after_a_late_failure_stay(void)
+{
+    enum { MIB = 1 << 20 };
+    int reported = 1;
+    data_create("a");
+    CU_ASSERT_EQUAL(data_write(0, MIB, 1), 0);
+    data_send();
+    df.cluster->defers_syncs = true;
+    client_fsync(df.handle, on_one, &reported);
+    data_sleep_ms(330); /* between two tries of the sync */
+    fake_cluster_member(df.cluster, 2, 0, 0)->fail_status = -ERR_IO;
+    fake_cluster_member(df.cluster, 2, 0, 0)->fail_count = 1;
+    CU_ASSERT_EQUAL(data_write(MIB, MIB, 2), 0);
+    data_sleep_ms(20);
+    df.cluster->defers_syncs = false;
+    data_begin();
+    data_wait();
+    CU_ASSERT_EQUAL(reported, -ERR_IO);
+    CU_ASSERT_EQUAL(data_write(MIB, MIB, 3), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    CU_ASSERT_EQUAL(df.cluster->files[2].size, 2 * MIB);
+    CU_ASSERT(data_read(MIB, 4096) == 0 && data_is_pattern(0, 4096, 3));
+    client_release(df.handle);
+}
+
 /* D9: bytes that were never committed do not come back after a truncate. */
 static void uncommitted_bytes_go_with_a_truncate(void)
 {
@@ -357,6 +384,7 @@ static void loss_outlasts_many_files(void)
     T(waiting_read_meets_a_cut)             \
     T(each_sync_tells_its_loss)             \
     T(size_after_a_failed_write)            \
+    T(writes_after_a_late_failure_stay)     \
     T(uncommitted_bytes_go_with_a_truncate) \
     T(failed_gap_is_told)                   \
     T(appends_follow_each_other)            \
