@@ -10,8 +10,10 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "common/base/escape.h"
 #include "common/base/memory.h"
 #include "metaserver/backup/backup.h"
+#include "metaserver/fs/snapshots/snapshots.h"
 #include "metaserver/node/start.h"
 
 struct history {
@@ -118,7 +120,7 @@ static void print_newer(const struct history *h)
 {
     const struct fs_restored *r = &h->restored;
     int64_t before_ns = h->now_ns - 1;
-    if (r->written_count + r->moved_count + r->reverted_count == 0)
+    if (r->written_count + r->moved_count + r->reverted_count + r->clone_count == 0)
         return;
     (void)printf("files that may have newer data than at the %s: %llu were written, %llu had their "
                  "replicas changed\n",
@@ -127,12 +129,34 @@ static void print_newer(const struct history *h)
     if (r->reverted_count > 0)
         (void)printf("files that may have lost all later writes: %llu\n",
                      (unsigned long long)r->reverted_count);
+    if (r->clone_count > 0)
+        (void)printf("clones that show the newer data of another file: %llu\n",
+                     (unsigned long long)r->clone_count);
     (void)printf("  list them: find MOUNT -type f -newerct @%lld.%09lld\n",
                  (long long)(before_ns / 1000000000), (long long)(before_ns % 1000000000));
-    if (r->shared_count > 0)
-        (void)printf("warning: snapshots or clones of %llu of these files may show the newer data\n"
-                     "  if you removed a snapshot or clone after the %s, remove it again\n",
-                     (unsigned long long)r->shared_count, h->source);
+}
+
+/* F27 */
+static void print_snapshots(const struct history *h)
+{
+    struct fs_view *v = meta_view(h->m);
+    struct fs_lane lane;
+    char path[4 * sizeof lane.path], name[4 * SNAPSHOT_NAME_MAX + 1];
+    if (h->restored.snapshots.count == 0)
+        return;
+    (void)printf("warning: these snapshots show newer data than when they were taken, because they "
+                 "were removed after the %s.\n"
+                 "  Do not restore files from them. Remove them again: cairn snapshot remove\n",
+                 h->source);
+    for (struct fs_snapshot s = {.number = 0}; fs_next_snapshot(v, s.number, &s) == 0;) {
+        if (!map_get(&h->restored.snapshots, s.number) || fs_get_lane(v, s.lane, &lane) != 0)
+            continue;
+        fs_lane_find_path(v, &lane);
+        (void)printf("  %s/" SNAP_DIR "/%s\n",
+                     s.dir == ROOT_INODE ? ""
+                                         : escape_text(slice_str(lane.path), path, sizeof path),
+                     escape_text(slice_str(s.name), name, sizeof name));
+    }
 }
 
 static void print_maybe_old(const struct history *h)
@@ -178,6 +202,7 @@ static void print_report(const struct history *h)
                  h->source, (unsigned long long)counts.file_count,
                  (unsigned long long)counts.directory_count, date);
     print_newer(h);
+    print_snapshots(h);
     print_maybe_old(h);
     print_clients(h->m);
 }
@@ -187,10 +212,10 @@ int meta_begin_history(struct metaserver *m, const struct raft_config *metaserve
 {
     struct history h = {.m = m, .source = m->options.restore[0] ? "backup" : "end of the log"};
     int status = change_state(&h, metaservers, why);
-    if (status != 0)
-        return status;
     /* The report comes first. After the checkpoint, a second try would find no newer files. */
-    print_report(&h);
+    if (status == 0)
+        print_report(&h);
     (void)fflush(stdout);
-    return begin_log(&h, why);
+    map_release(&h.restored.snapshots);
+    return status != 0 ? status : begin_log(&h, why);
 }

@@ -71,6 +71,7 @@ noinst_LIBRARIES += %D%/libfs.a
     %D%/restore/restore.c %D%/restore/restore.h \
     %D%/restore/restore_newer.c %D%/restore/restore_newer.h \
     %D%/restore/restore_packed.c \
+    %D%/restore/restore_shared.c \
     %D%/servers/config.c %D%/servers/config.tbl \
     %D%/servers/job.c %D%/servers/job.h \
     %D%/mirror/mirror.h %D%/mirror/site.c %D%/mirror/trees.c \

@@ -11,7 +11,8 @@
  * 2. sweep_all removes the backup's leftovers.
  * 3. follow_cold and follow_packed record which chunks are now cold, or in singles. A change of
  *    layout does not copy cold chunks, so step 4 must know them.
- * 4. follow_files gives files the chunks that have replaced theirs (restore_newer.c).
+ * 4. follow_files gives files the chunks that have replaced theirs (restore_newer.c). It
+ *    then finds the snapshots and clones whose chunks were overwritten (restore_shared.c).
  * 5. mark_maybe_old changes the ctime of each file with a chunk in the shard of a *silent* disk,
  *    which is one that has not replied.
  * 6. renew_files raises the chunk generation of each file above all on the disks, and freezes it.
@@ -222,22 +223,55 @@ static int sweep_all(struct op *o)
     return 0;
 }
 
-static int follow_files(struct op *o, const struct fs_seen *seen, struct fs_restored *restored)
+/* Lists the snapshots that have an overwritten chunk, and marks such clones as written. */
+static int mark_sharers(struct op *o, const struct map *overwritten, struct fs_restored *restored)
 {
-    struct fs_found *chunks = seen->newer;
+    struct map clones = {0};
     int status = fs_begin_batch(o->fs);
     if (status != 0)
         return status;
+    restore_find_sharers(o, overwritten, &clones, &restored->snapshots);
+    status = fs_commit_batch(o->fs);
+    size_t cursor = 0;
+    const struct map_entry *clone = map_next(&clones, &cursor);
+    while (status == 0 && clone && (status = fs_begin_batch(o->fs)) == 0) {
+        for (unsigned n = 0; clone && n < BATCH_INODES; n++, clone = map_next(&clones, &cursor)) {
+            struct inode i;
+            if (view_fail(o->view, inode_get(o->view, clone->key, &i)) != 0)
+                continue;
+            if (i.version < o->index && i.ctime_ns > restored->changed_ns)
+                restored->changed_ns = i.ctime_ns;
+            restore_mark_written(o, &i);
+            inode_put(o->fs, &i);
+        }
+        status = fs_commit_batch(o->fs);
+    }
+    restored->clone_count = clones.count;
+    map_release(&clones);
+    return status;
+}
+
+static int follow_files(struct op *o, const struct fs_seen *seen, struct fs_restored *restored)
+{
+    struct fs_found *chunks = seen->newer;
+    struct map overwritten = {0};
+    int status = fs_begin_batch(o->fs);
+    if (status != 0)
+        return status;
+    restore_find_overwritten(o, seen, &overwritten);
     size_t count = restore_sort_newer(o->view, seen);
     status = fs_commit_batch(o->fs);
     for (size_t at = 0; status == 0 && at < count;) {
         status = fs_begin_batch(o->fs);
         if (status != 0)
-            return status;
+            break;
         for (size_t end = at + BATCH_INODES; at < count && at < end;)
             at += restore_follow_file(o, chunks + at, count - at, restored);
         status = fs_commit_batch(o->fs);
     }
+    if (status == 0)
+        status = mark_sharers(o, &overwritten, restored);
+    map_release(&overwritten);
     return status;
 }
 

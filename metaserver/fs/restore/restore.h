@@ -4,6 +4,7 @@
 #ifndef CAIRN_METASERVER_FS_RESTORE_RESTORE_H
 #define CAIRN_METASERVER_FS_RESTORE_RESTORE_H
 
+#include "common/base/map.h"
 #include "metaserver/fs/fs.h"
 
 /* A restore skips so many log indexes: more than a log gets without any disk hearing of them. */
@@ -93,11 +94,14 @@ struct fs_restored {
     int64_t changed_ns; /* the last change of a file in the backup */
     /* Files with newer chunks. Their ctime is at least the time of the restore. */
     uint64_t written_count, moved_count;
-    uint64_t shared_count;   /* of the written: a snapshot or a clone may show the new bytes */
+    uint64_t clone_count;    /* these show the newer bytes of another file (F27) */
     uint64_t reverted_count; /* these have taken none of their newer chunks */
     /* Files with a chunk in a shard of fs_seen.silent. Their ctime is at most 1 ns before the
      * restore, so a search for the files above does not find them. */
     uint64_t maybe_old_count;
+    /* The numbers of the snapshots that show newer bytes (F27), as a set. The caller releases it,
+     * also after an error. */
+    struct map snapshots;
 };
 
 /* Outside a batch. `take_newest` is the newest shard table, as shard_table_update leaves it; the

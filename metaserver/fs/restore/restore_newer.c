@@ -394,17 +394,10 @@ static size_t keep_candidates(struct fs_found *chunks, size_t count)
     return kept;
 }
 
-/* True if a chunk was written in place although a snapshot or a clone of the backup may share it.
- * The lost history must have removed those, and unfrozen the file (F27). They are back now, and may
- * show the new bytes, so the restore reports such files. */
-static bool has_changed_frozen(struct op *o, const struct inode *i, const struct fs_found *chunks,
-                               size_t count)
+void restore_mark_written(struct op *o, struct inode *i)
 {
-    for (const struct fs_found *c = chunks; c < chunks + count; c++)
-        if (c->is_in_backup && (c->id.generation < i->history.frozen_below ||
-                                inode_is_surely_due(o->view, &o->fs->state.history, i)))
-            return true;
-    return false;
+    inode_contents_changed(o, i);
+    i->mode &= ~set_id_rights(i, &(struct wire_caller){.uid = 0});
 }
 
 /* Step 3, for the file of chunks[0]. The file counts as *written* if it may have other bytes than
@@ -422,15 +415,12 @@ size_t restore_follow_file(struct op *o, struct fs_found *chunks, size_t count,
     restored->changed_ns = i.ctime_ns > restored->changed_ns ? i.ctime_ns : restored->changed_ns;
     for (size_t k = 0; k < n; k++)
         is_written |= chunks[k].is_in_backup;
-    restored->shared_count += has_changed_frozen(o, &i, chunks, n);
     const struct inode before = i;
     bool has_moved = follow_move(o, &i, chunks, n);
     is_written |= has_moved && !is_of_a_move(&before, i.chunk_generation - 1);
     is_written |= !has_moved && follow_cow(o, &i, chunks, n);
-    if (is_written) { /* the writer is unknown, so set-id bits and capabilities go */
-        inode_contents_changed(o, &i);
-        i.mode &= ~set_id_rights(&i, &(struct wire_caller){.uid = 0});
-    }
+    if (is_written)
+        restore_mark_written(o, &i);
     bool is_reverted = !is_written && !has_moved;
     if (is_reverted)
         inode_changed(o, &i); /* so that the operator finds it */

@@ -288,6 +288,45 @@ static void restore_of_a_removed_snapshot(void)
     EXPECT(check_metadata());
 }
 
+/* ---- F27 ---- */
+
+/* A full cluster overwrites a file in place, once nothing shares its chunk. The backup still has a
+ * clone of it, a snapshot of it, and a snapshot of an earlier clone. */
+static void restore_names_what_shares_a_write(void)
+{
+    insist(GOOD, "trash off cairn:/");
+    make_directory("e");
+    make_directory("idle");
+    take("d", "before");
+    struct sample s = sample_create("d/f", 4 * MIB), other = sample_create("idle/f", MIB);
+    struct sample clone = sample_clone(&s, "clone"), twin = sample_clone(&other, "twin");
+    (void)sample_clone(&s, "e/f");
+    take("d", "own");
+    take("e", "cloned");
+    take("idle", "other");
+    insist(GOOD, "rm cairn:/e/f");
+    take("e", "after");
+    const struct backup *b = make_backup();
+    int64_t backup_ns = hosts_true_us() * 1000;
+    drop("d", "own");
+    drop("e", "cloned");
+    insist(GOOD, "rm cairn:/clone");
+    crowd(CLASS_DEFAULT, MIB);
+    world_sleep_us(10 * SECOND);
+    mark(&s, 1);
+
+    disaster_lose_metaservers(NULL);
+    struct outcome o;
+    AWAIT((o = disaster_try_revival(site.servers[0], b, false)).status == 0);
+    EXPECT(strstr(o.text, "/d/.snap/own\n") && strstr(o.text, "/e/.snap/cloned\n"));
+    EXPECT(!strstr(o.text, "/before") && !strstr(o.text, "/after") && !strstr(o.text, "/other"));
+    daemon_start(metaserver(0));
+    remount();
+    expect_file_at(&s, "d/f");
+    EXPECT(attributes_of(&clone).ctime_ns > backup_ns && attributes_of(&twin).ctime_ns < backup_ns);
+    EXPECT(check_metadata());
+}
+
 /* ---- F8 ---- */
 
 static void go_back_to(const struct backup *b)
@@ -584,6 +623,7 @@ const struct drill restore_drills[] = {
     DRILL(restore_during_a_rebuild, 4, 1, 2),
     DRILL(restore_after_copies_on_write, 2, 1, 2),
     DRILL(restore_of_a_removed_snapshot, 2, 1, 2),
+    DRILL(restore_names_what_shares_a_write, 2, 1, 2),
     DRILL(restore_of_a_newer_backup, 2, 1, 2),
     DRILL(restore_beside_bad_replicas, 2, 1, 2),
     DRILL(restore_beside_lost_chunks, 2, 1, 2),

@@ -8,6 +8,7 @@
 #define ROOT caller_of(&m, 0, 0)
 
 static struct fs_restored restored;
+static size_t snapshots_told;          /* by the last restore */
 static struct wire_attr before, after; /* of the file of generation_after() */
 static bool has_snapshot;              /* the same */
 static bool has_cooled;                /* its first chunk, since the backup */
@@ -29,6 +30,8 @@ static void restore(struct shard_table *take_table, const struct fs_seen *seen)
 {
     struct fs_status status;
     CU_ASSERT_EQUAL_FATAL(fs_restore(m.fs, take_table, seen, m.now_ns, &restored), 0);
+    snapshots_told = restored.snapshots.count;
+    map_release(&restored.snapshots);
     CHECK(fs_view_renew(m.view) == 0);
     fs_get_status(m.fs, &status);
     CU_ASSERT_TRUE(status.applied_index > seen->index && status.applied_term > seen->term);
@@ -296,10 +299,10 @@ static void dropped_writes_are_listed(void)
 /* F27 */
 static void changed_snapshots_are_told(void)
 {
-    CU_ASSERT(AFTER(OLD(0, 4096), WRITTEN(1, 10)) == 1 && restored.shared_count == 0);
+    CU_ASSERT(AFTER(OLD(0, 4096), WRITTEN(1, 10)) == 1 && snapshots_told == 0);
     has_snapshot = true;
-    CU_ASSERT(AFTER(OLD(0, 4096), WRITTEN(1, 10)) == 1 && restored.shared_count == 1);
-    CU_ASSERT(AFTER(OLD(0, 4096), OLD(1, 10), COPIED(1, 3, 10)) == 1 && restored.shared_count == 0);
+    CU_ASSERT(AFTER(OLD(0, 4096), WRITTEN(1, 10)) == 1 && snapshots_told == 1);
+    CU_ASSERT(AFTER(OLD(0, 4096), OLD(1, 10), COPIED(1, 3, 10)) == 1 && snapshots_told == 0);
     has_snapshot = false;
 }
 
