@@ -6,7 +6,7 @@
  * 2. If the candidate answers as the leader, leader_found ends the search, and all calls follow.
  * 3. If it names another server as the leader (a *hint*), follow_hint makes that the candidate.
  *    `hinter` is then 1 + the index of the first server that gave a hint, or 0 without one.
- * 4. If it fails or is silent, ask_next takes the next server of the list.
+ * 4. If it fails, is silent or is too late, ask_next takes the next server of the list.
  * 5. After a *round*, in which as many servers have failed as the list has, the search pauses.
  *
  * A new search begins when the leader fails, falls silent, or says that it no longer leads. A
@@ -28,6 +28,7 @@ enum {
     /* Hints followed in a row without a pause: two servers may each take the other for the leader
      * for as long as an election lasts. */
     HINTS_MAX = 3,
+    LATE_CALLS_MAX = 2,
 };
 
 /* ---- servers ---- */
@@ -246,6 +247,21 @@ void leader_try_failed(struct rpc_leader *leader, struct leader_server *server,
         ask_next(leader, (unsigned)index);
     if (reply->status == -ERR_NOT_LEADER)
         rpc_peer_not_leader(server->peer); /* a relay may lead to the former leader (B19) */
+}
+
+/* A search sends its oldest call, which may have less time left than a slow link needs. If calls
+ * keep coming, as heartbeats do, each reply then comes too late, but shows that the candidate is
+ * not silent (B31). One such call proves nothing, because it may have been about to end. */
+void leader_try_timed_out(struct rpc_leader *leader, struct leader_server *server)
+{
+    int index = index_of(leader, server);
+    if (leader->found || leader->is_pausing || (int)leader->next != index)
+        return;
+    loop_defer_schedule(&leader->advance); /* the other calls have waited for this one */
+    if (++server->late_count < LATE_CALLS_MAX)
+        return;
+    server->late_count = 0;
+    ask_next(leader, (unsigned)index);
 }
 
 void leader_found(struct rpc_leader *leader, struct leader_server *server)

@@ -130,6 +130,8 @@ static void on_try_reply(void *arg, struct rpc_reply *reply)
     struct rpc_leader *leader = call->leader;
     struct leader_server *server = call->server;
     enum verdict verdict = judge(reply);
+    if (reply->is_remote)
+        server->late_count = 0;
     leader_enter(leader);
     if (leader->is_doomed) {
         fail(call, -ERR_CANCELLED, "the connection to the metaservers is being shut down");
@@ -208,8 +210,10 @@ static uint64_t sweep(struct rpc_leader *leader, uint64_t now_ms)
     rpc_leader_describe(leader, detail, sizeof detail);
     while (!list_empty(&leader->overdue)) {
         struct leader_call *call = CONTAINER_OF(leader->overdue.next, struct leader_call, node);
-        if (call->try_id)
+        if (call->try_id) {
             (void)rpc_cancel(call->server->peer, call->try_id);
+            leader_try_timed_out(leader, call->server);
+        }
         fail(call, -ERR_TIMEOUT, detail);
     }
     return next_ms;

@@ -20,6 +20,7 @@ struct leader_server {
     char *address;
     struct rpc_peer *peer;
     char problem[LEADER_PROBLEM_SIZE]; /* the last one; "" = none */
+    unsigned late_count; /* calls in a row that have timed out there during a search */
 };
 
 struct leader_call {
@@ -95,6 +96,8 @@ void leader_found(struct rpc_leader *leader, struct leader_server *server);
 /* A try ended without a verdict. The server may be gone from the table. */
 void leader_try_failed(struct rpc_leader *leader, struct leader_server *server,
                        const struct rpc_reply *reply);
+/* A call has timed out while it had a try at this server. Calls no callback. */
+void leader_try_timed_out(struct rpc_leader *leader, struct leader_server *server);
 /* ---- leader_follow.c ---- */
 void leader_follow_init(struct rpc_leader *leader);
 void leader_follow_begin(struct rpc_leader *leader); /* a leader was found */

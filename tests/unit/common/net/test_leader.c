@@ -380,6 +380,21 @@ static void a_slow_leader_is_waited_for(void)
     rpc_leader_destroy(leader);
 }
 
+/* B31: the server answers pings, but each call ends before its reply comes, as heartbeats do on a
+ * slow link. */
+static void a_late_candidate_is_left(void)
+{
+    start_node(0, NODE_SILENT);
+    start_node(1, NODE_LEADER);
+    struct rpc_leader *leader = make_leader(2);
+    struct outcome o = {0};
+    for (unsigned i = 1; i <= 3; i++)
+        ask(leader, MSG_heartbeat, 500 * i, &o);
+    CU_ASSERT(wait_for(&o.count, 3));
+    CU_ASSERT_EQUAL(o.good, 1);
+    rpc_leader_destroy(leader);
+}
+
 /* B17: the caller itself stands still for longer than a server may be silent. */
 static void an_own_pause_is_no_silence(void)
 {
@@ -587,6 +602,7 @@ static void a_replaced_server_is_relayed(void)
     T(all_calls_leave_a_former_leader)  \
     T(a_silent_leader_is_left_again)    \
     T(a_slow_leader_is_waited_for)      \
+    T(a_late_candidate_is_left)         \
     T(an_own_pause_is_no_silence)       \
     T(a_timeout_lists_the_problems)     \
     T(a_call_from_a_timeout_times_out)  \
