@@ -502,6 +502,16 @@ bool raft_driver_hears(const struct raft_driver *d, uint32_t id)
     return false;
 }
 
+bool raft_driver_is_late(const struct raft_driver *d, uint32_t id)
+{
+    struct raft_status status;
+    raft_status_get(d->raft, &status);
+    for (unsigned i = 0; i < status.peer_count; i++)
+        if (status.peers[i].id == id)
+            return status.peers[i].is_late;
+    return false;
+}
+
 /* The address of some voter if this node was removed; else "". A removed node hears of no leader,
  * but may be the only metaserver that a client knows. */
 static const char *successor_address(const struct raft_driver *d)

@@ -128,6 +128,8 @@ const char *raft_driver_leader_address(const struct raft_driver *d);
 void raft_driver_status(const struct raft_driver *d, struct raft_status *ret_status);
 /* Leader: the follower has answered within the last election timeout. */
 bool raft_driver_hears(const struct raft_driver *d, uint32_t id);
+/* Leader: the follower's answers take so long that it should not be made the leader (R32). */
+bool raft_driver_is_late(const struct raft_driver *d, uint32_t id);
 /* Leader: true if a majority of the voters other than `without` has answered within `ms`. This node
  * counts as answering. */
 bool raft_driver_most_answer(const struct raft_driver *d, uint32_t without, uint64_t ms);

@@ -36,7 +36,8 @@ uint32_t machines_successor(struct metaserver *m)
     for (const struct rec_meta_status *one = metas; one < metas + count; one++)
         if (one->node != m->options.id && one->voter && one->up && !one->joining &&
             !one->metadata_only && !one->in_maintenance && one->space_level == SPACE_OK &&
-            one->slow_flush_ms == 0 && one->match_index + LAG_MAX > commit_index &&
+            one->slow_flush_ms == 0 && !raft_driver_is_late(m->driver, one->node) &&
+            one->match_index + LAG_MAX > commit_index &&
             (!best || one->match_index > best->match_index))
             best = one;
     return best ? best->node : 0;

@@ -209,7 +209,7 @@ static uint32_t find_successor(const struct space *s)
     for (unsigned i = 0; i < config->count; i++) {
         uint32_t id = config->servers[i].id;
         if (config->servers[i].voter && id != m->options.id && level_of(s, id) == SPACE_OK &&
-            raft_driver_hears(m->driver, id))
+            raft_driver_hears(m->driver, id) && !raft_driver_is_late(m->driver, id))
             return id;
     }
     return 0;

@@ -442,6 +442,7 @@ struct raft_peer_status {
     uint32_t id;
     bool voter;
     bool joining; /* counts nowhere yet */
+    bool is_late; /* its last answer took over half a lease, so it would be a poor leader (R32) */
     enum raft_progress_state state;
     uint64_t match_index, next_index;
     uint64_t heard_ms; /* last answer in this term; 0 = none */

@@ -68,7 +68,8 @@ struct raft_progress {
     uint64_t heard_ms;   /* last answer in this term */
     bool heard;          /* there was one */
     uint64_t lease_ms;   /* newest sent_ms it has answered; 0 = none */
-    uint64_t round;      /* newest read round it has answered */
+    uint64_t round_trip_ms;           /* of that request */
+    uint64_t round;                   /* newest read round it has answered */
     bool vote_answered, vote_granted; /* of the (pre-)election under way */
     unsigned inflight_head, inflight_count;
     uint64_t inflight_bytes;
@@ -145,6 +146,7 @@ struct raft {
     uint64_t noop_index;
     uint64_t sequence;
     uint64_t heartbeat_at_ms;
+    uint32_t late_beats; /* heartbeats that found no lease, less those that found one */
     uint32_t transfer_to;
     uint64_t transfer_until_ms;
     bool timeout_now_sent; /* so an election may start at any time: the lease is void */

@@ -226,8 +226,10 @@ void raft_on_append_reply(struct raft *r, const struct raft_message *m)
     raft_note_join(r, p, m->join);
     p->heard_ms = r->now_ms;
     p->heard = true;
-    if (m->sent_ms > p->lease_ms)
+    if (m->sent_ms > p->lease_ms) {
         p->lease_ms = m->sent_ms;
+        p->round_trip_ms = r->now_ms - least(m->sent_ms, r->now_ms);
+    }
     if (m->round > p->round)
         p->round = m->round;
     if (m->rejected)

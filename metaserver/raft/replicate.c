@@ -6,7 +6,8 @@
  * A follower whose entries are no longer in memory is in SNAPSHOT, and gets a *notice* to fetch
  * a checkpoint.
  *
- * The leader steps down if no quorum answers, or if its own disk hangs (raft_leader_tick).
+ * The leader steps down if no quorum answers, if the answers are too late for a lease, or if its
+ * own disk hangs (raft_leader_tick).
  *
  * In a *transfer*, the leader refuses proposals until the successor has the whole log. It then
  * sends TIMEOUT_NOW, which makes the successor start an election at once. The transfer is given
@@ -211,6 +212,35 @@ static bool is_disk_in_the_way(struct raft *r)
                                        r->now_ms - r->persist_since_ms >= PATIENCE * stall_ms);
 }
 
+static uint64_t confirmed_value(const struct raft *r, const struct raft_progress *p)
+{
+    return p->id == r->self ? r->now_ms : p->lease_ms;
+}
+
+static uint64_t heard_of_others_value(const struct raft *r, const struct raft_progress *p)
+{
+    return p->id == r->self ? 0 : p->heard_ms;
+}
+
+/* Call it once for each heartbeat. True if the leader should step down, because the answers are
+ * too late for a lease, and the others could elect a leader without it (R32). It counts heartbeats
+ * and not time, so that a starved leader, which sends few, is the more patient. */
+static bool is_link_in_the_way(struct raft *r)
+{
+    enum { PATIENCE = 3 }; /* longest election timeouts: by default, one lease of a target */
+    const struct raft_options *o = &r->options;
+    uint64_t patience_ms = (uint64_t)PATIENCE * raft_backed_off(r, o->election_ms_max);
+    bool is_too_long = (uint64_t)r->late_beats * o->heartbeat_ms >= patience_ms;
+    bool is_late =
+        o->lease_ms != 0 && r->now_ms >= raft_quorum_value(r, confirmed_value) + o->lease_ms;
+    if (is_late)
+        r->late_beats += !is_too_long;
+    else
+        r->late_beats -= r->late_beats > 0;
+    return is_late && is_too_long &&
+           r->now_ms - raft_quorum_value(r, heard_of_others_value) <= o->election_ms_max;
+}
+
 /* The successor has not taken over in time. A TIMEOUT_NOW that was sent may still arrive, and
  * start an election at any moment. So the leader can have no lease in this term, and begins
  * another (R30). */
@@ -231,10 +261,15 @@ void raft_leader_tick(struct raft *r)
     }
     if (r->transfer_to != 0 && r->now_ms >= r->transfer_until_ms)
         give_up_transfer(r);
-    if (r->role == RAFT_LEADER && r->now_ms >= r->heartbeat_at_ms) {
-        raft_heartbeat_all(r);
-        r->heartbeat_at_ms = r->now_ms + r->options.heartbeat_ms;
+    if (r->role != RAFT_LEADER || r->now_ms < r->heartbeat_at_ms)
+        return;
+    if (is_link_in_the_way(r)) {
+        raft_become_follower(r, r->term, 0);
+        r->election_at_ms += raft_backed_off(r, r->options.election_ms_max); /* others first */
+        return;
     }
+    raft_heartbeat_all(r);
+    r->heartbeat_at_ms = r->now_ms + r->options.heartbeat_ms;
 }
 
 int raft_on_transfer(struct raft *r, const struct raft_event *event)

@@ -115,6 +115,7 @@ void raft_become_leader(struct raft *r)
     r->transfer_to = 0;
     r->timeout_now_sent = false;
     r->sequence = r->round = 0;
+    r->late_beats = 0;
     r->noop_index = raft_log_last_index(&r->log) + 1;
     for (unsigned i = 0; i < r->member_count; i++)
         raft_progress_reset(&r->members[i], r->noop_index, r->now_ms);

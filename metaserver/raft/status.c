@@ -76,6 +76,7 @@ void raft_status_get(const struct raft *raft, struct raft_status *ret_status)
             .id = p->id,
             .voter = p->voter,
             .joining = p->join != 0,
+            .is_late = r->options.lease_ms != 0 && p->round_trip_ms > r->options.lease_ms / 2,
             .state = p->state,
             .match_index = p->match_index,
             .next_index = p->next_index,

@@ -33,7 +33,6 @@ static struct shard_state {
     struct past unavailable; /* too few were */
     uint64_t stalled_us;     /* a member was faulty and still in sync, so writes waited for it */
     struct past full;        /* a member's disk may have been full */
-    struct past unleased;    /* too few were up, while the leader had a bad link */
 } * shard_states[LAYOUT_END];
 
 static const struct drive *drive_of[TARGET_COUNT_MAX]; /* by target id; NULL if it is gone */
@@ -134,7 +133,7 @@ static struct shard_state *state_of(uint8_t layout, uint32_t shard)
 static void look_at_shard(uint8_t layout, uint32_t number, const unsigned *host_of)
 {
     const struct shard *s = &watch.table.shards[layout][number];
-    unsigned sound = 0, up = 0;
+    unsigned sound = 0;
     for (const struct slot *slot = s->slot; slot < s->slot + layout_copies(layout); slot++) {
         uint32_t absent = slot->instead_of != 0 ? slot->instead_of : slot->target;
         const struct drive *drive = drive_of[slot->target];
@@ -144,13 +143,9 @@ static void look_at_shard(uint8_t layout, uint32_t number, const unsigned *host_
             sound += !is_recent(data_faulty_us[host_of[slot->target]], world_now_us());
         if (slot->state == SLOT_INSYNC && data_faulty_us[host_of[slot->target]] == world_now_us())
             state_of(layout, number)->stalled_us = world_now_us();
-        const struct target *t = shard_table_target(&watch.table, slot->target);
-        up += slot->state == SLOT_INSYNC && t && t->state == TARGET_UP;
         if (drive && (drive->fillers > 0 || site.is_nearly_full))
             mark(&state_of(layout, number)->full);
     }
-    if (up < layout_needed(layout) && watch.leader && bad_paths[watch.leader->host->index] > 0)
-        mark(&state_of(layout, number)->unleased);
     if (sound < layout_copies(layout))
         state_of(layout, number)->degraded_us = world_now_us();
     if (sound < layout_needed(layout) || shard_proof(s).waits) {
@@ -301,14 +296,6 @@ static uint64_t full_seconds(const struct uses *all)
     return seconds;
 }
 
-static uint64_t unleased_seconds(const struct uses *all)
-{
-    uint64_t seconds = 0;
-    for (const struct use *u = all->items; u < all->items + all->count; u++)
-        seconds |= seconds_of(&state_of(u->layout, u->shard)->unleased);
-    return seconds;
-}
-
 static uint64_t file_of(const struct call *call)
 {
     return call->handle.of_client ? call->handle.inode : call->inode;
@@ -365,8 +352,6 @@ static enum count reason_to_time_out(const struct machine *client, const struct 
         shards |= unavailable_seconds(uses_of_writer(client));
     if (__builtin_popcountll(host | quorum | shards) >= TIMEOUT_S_MIN)
         return host ? EXCUSE_faulty_client : quorum ? EXCUSE_no_quorum : EXCUSE_unavailable_shard;
-    if (__builtin_popcountll(unleased_seconds(uses_of_file(file_of(call)))) >= TIMEOUT_S_MIN)
-        return KNOWN_slow_leader;
     return NO_DOUBT;
 }
 

@@ -275,6 +275,25 @@ static void a_slow_leader_hands_over(void)
     EXPECT(!health_says("META_DISK_SLOW"));
 }
 
+/* R32: its heartbeats arrive in time, but their replies are too late for a lease. */
+static void a_leader_with_a_slow_link_steps_down(void)
+{
+    struct sample s = sample_put("d/f", BLOCK_SIZE);
+    struct machine *slow = site.servers[1]; /* the first may be metadata-only */
+    make_leader(slow);
+    slow->host->delay_us = 50 * MS;
+    world_sleep_us(20 * SECOND);
+    EXPECT(watch.leader == slow);
+    slow->host->delay_us = world_between(170 * MS, 600 * MS);
+    world_sleep_us(20 * SECOND);
+    struct machine *next = watch.leader;
+    EXPECT(next && next != slow);
+    for (unsigned i = 0; i < 10; i++, world_sleep_us(2 * SECOND))
+        EXPECT(time_a_mkdir() < 200 * MS && watch.leader == next);
+    sample_check(&s);
+    slow->host->delay_us = 0;
+}
+
 static void a_blocked_log_stops_nothing(void)
 {
     for (unsigned i = 0; i < site.server_count; i++) {
@@ -347,6 +366,7 @@ const struct drill machine_drills[] = {
     DRILL(an_heir_keeps_its_good_copy, 2, 1, 2),
     DRILL(the_cluster_is_stopped, 3, 2, 2, .metaservers = 3),
     DRILL(a_slow_leader_hands_over, 3, 1, 2, .metaservers = 3),
+    DRILL(a_leader_with_a_slow_link_steps_down, 3, 1, 2, .metaservers = 3),
     DRILL(a_blocked_log_stops_nothing, 3, 1, 2, .metaservers = 3),
     DRILL(a_suspended_client_reads_nothing_old, 2, 1, 2),
     DRILL(a_failed_allocation_fails_no_disk, 2, 1, 2),
