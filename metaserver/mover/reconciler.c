@@ -387,8 +387,8 @@ static bool note_verdict(void *arg, const struct verdict *v)
     struct findings *f = s->finding;
     f->slots++;
     note_footprint(s, v);
-    if (v->slots > 1 && s->has_rules)
-        votes_add(&f->votes, &v->chunk.id, v->slots, v->vote);
+    if (v->slots > 1 && (s->has_rules || v->chunk.packed.layout != 0))
+        votes_add(&f->votes, &v->chunk.id, v->slots, v->inode, v->vote);
     if (v->moves && v->state != COLD_DUE)
         add_work(&f->packer, f->slots, v);
     struct rule_found *rule = v->rule.dir != 0 ? map_get(&f->rules, v->rule.dir) : NULL;

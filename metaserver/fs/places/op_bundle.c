@@ -102,7 +102,7 @@ int op_bundle_seal(struct op *o, const struct msg_bundle_seal *m)
 }
 
 /* A cold single gets only parts. Any other bundle is first written as replicas, and has a table of
- * contents. */
+ * contents. A warm single may be the first user of its table. */
 int op_bundle_begin(struct op *o, const struct msg_bundle_begin *m)
 {
     int status = packing_check(o);
@@ -110,7 +110,7 @@ int op_bundle_begin(struct op *o, const struct msg_bundle_begin *m)
         return status;
     bool has_replicas = !m->is_single || m->code == 0;
     if (!layout_is_valid(m->layout) ||
-        (has_replicas && !layout_set_has(fs_layouts_wanted(o->fs), m->layout)) ||
+        (!m->is_single && !layout_set_has(fs_layouts_wanted(o->fs), m->layout)) ||
         (m->code != 0 && !layout_is_cold(m->code)) || m->export_id >= o->fs->state.export_next ||
         (m->is_single && !has_singles(o)))
         return -ERR_INVALID;

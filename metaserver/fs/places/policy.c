@@ -22,7 +22,8 @@
  *
  * A verdict can be out of date when it is used, so a job asks again before it commits, and that
  * command checks the rest. These rules hold for each verdict:
- * - No move makes a file less durable, unless its own policy is forced.
+ * - No move makes a file less durable, unless its own policy is forced. A vote can be one pass old,
+ *   so policy_judge asks each file again before a shared chunk is weakened.
  * - A shared chunk takes the most durable form that any of its files wants (E26).
  * - After a move, each of its files has its form, or yields to a more durable form or to a tie. So
  *   the reconciler cannot loop. */
@@ -40,6 +41,7 @@ enum {
     SLOT_LOOKS = 6,                          /* about so many rows are read for one slot */
     DATA_PER_CHUNK_MIN = COLD_BYTES_MIN / 2, /* on average; encoding reads the holes, too */
     NAME_LOOKS_MAX = 16384, /* further names of a file have no say, and nothing is forced on it */
+    CONSENTS_MAX = 4096, /* a chunk of more files is never weakened, because each is asked again */
 };
 #define SECOND_NS INT64_C(1000000000)
 #define DAY_NS    (86400 * SECOND_NS)
@@ -317,7 +319,7 @@ static uint16_t vote_of(const struct trial *t, enum cold_state alone)
  * number wins. The low byte of a vote is its layout. */
 static bool wins_over(const struct trial *t, uint16_t other)
 {
-    uint16_t own = t->v->vote;
+    uint16_t own = t->v->vote.form;
     if (other == own || other == 0)
         return true;
     if (is_less_safe(t, (uint8_t)own, (uint8_t)other))
@@ -327,12 +329,13 @@ static bool wins_over(const struct trial *t, uint16_t other)
 }
 
 /* True if the move would make the data of others less durable, who have no vote: files in the
- * trash, and snapshots of clones that have changed or are gone. Even a forced rule must not. */
+ * trash, and snapshots of clones that have changed or are gone. Even a forced rule must not.
+ * Files that are too many to be asked again count as such others, too. */
 static bool harms_bystanders(const struct trial *t, const struct ballot *b)
 {
     if (!would_weaken(t))
         return false;
-    if (b->abstained > 0)
+    if (b->abstained > 0 || b->cast > CONSENTS_MAX)
         return true;
     if (t->shared.saved == 0)
         return false;
@@ -340,16 +343,22 @@ static bool harms_bystanders(const struct trial *t, const struct ballot *b)
     return t->shared.saved > history_count_slots(t->c->view, t->file->number, &t->v->chunk.id);
 }
 
+/* The ballot of the last pass. It counts only if each file that has the chunk now has voted. */
+static bool find_ballot(const struct trial *t, struct ballot *ret)
+{
+    *ret = (struct ballot){.slots = 1, .cast = 1};
+    if (t->v->slots > 1)
+        *ret = votes_count(t->c->votes, &t->v->chunk.id);
+    return ret->slots == t->v->slots && ret->cast >= ret->slots;
+}
+
 /* Step 2, for a due chunk (E26). Sets v->moves if this file's form wins against all votes, and
- * returns COLD_SHARED if it loses. The result of the last pass counts only if each file that has
- * the chunk now has voted. An unshared chunk needs no votes, but may have bystanders. */
+ * returns COLD_SHARED if it loses. An unshared chunk needs no votes, but may have bystanders. */
 static enum cold_state judge_together(const struct trial *t)
 {
     struct verdict *v = t->v;
-    struct ballot b = {.slots = 1, .cast = 1};
-    if (v->slots > 1)
-        b = votes_count(t->c->votes, &v->chunk.id);
-    if (b.slots != v->slots || b.cast < b.slots)
+    struct ballot b;
+    if (!find_ballot(t, &b))
         return COLD_DUE; /* the next pass decides */
     bool wins = !b.has_veto && !harms_own_snapshots(t) && !harms_bystanders(t, &b);
     for (unsigned i = 0; i < VOTE_FORMS_MAX; i++)
@@ -394,17 +403,25 @@ static uint32_t trimmed_length(const struct trial *t)
     return needed < place->length ? needed : 0;
 }
 
-/* True if a warm single should move into the shard table of its file. It is in another table if a
- * clone has warmed it, or if the file was restored from the trash or a snapshot. The move must not
- * make it less durable. If it is shared, the move must make it more durable, or its files could
- * move it back and forth. */
-static bool is_misplaced(const struct trial *t)
+/* The shard table into which a warm single should move; 0 = none. It is not in that of its file if
+ * a clone has warmed it, or if the file was restored from the trash or a snapshot. The move must
+ * not make it less durable, so it keeps its number of replicas if the file's would. If it is
+ * shared, the move must make it more durable, or leave a class that none of its files uses.
+ * Otherwise they could move it back and forth. */
+static uint8_t better_table(const struct trial *t)
 {
     const struct verdict *v = t->v;
-    uint8_t table = v->chunk.packed.layout;
-    if (table == 0 || table == v->layout || is_less_safe(t, v->layout, table))
-        return false;
-    return v->slots == 1 || is_less_safe(t, table, v->layout);
+    uint8_t from = v->chunk.packed.layout, to = v->layout;
+    struct ballot b;
+    if (from == 0)
+        return 0;
+    if (is_less_safe(t, to, from))
+        to = layout_of(layout_class(to), layout_copies(from));
+    if (to == from || is_less_safe(t, to, from))
+        return 0;
+    if (v->slots == 1 || is_less_safe(t, from, to))
+        return to;
+    return !v->vote.uses_class && find_ballot(t, &b) && !b.is_class_used ? to : 0;
 }
 
 /* Returns the state, and sets the vote and the move. */
@@ -412,7 +429,11 @@ static enum cold_state judge(const struct trial *t)
 {
     struct verdict *v = t->v;
     enum cold_state state = judge_alone(t);
-    v->vote = vote_of(t, state);
+    v->vote.form = vote_of(t, state);
+    v->vote.weakens = state == COLD_DUE && v->slots > 1 && v->vote.form != 0 &&
+                      v->vote.form != present_vote(v) && would_weaken(t);
+    v->vote.uses_class =
+        t->file->nlink > 0 && layout_class(v->layout) == layout_class(present_layout(v));
     v->trimmed_length = trimmed_length(t);
     v->form = bundle_form_of(&v->chunk, v->layout);
     v->form.is_single = needs_single(t);
@@ -424,10 +445,10 @@ static enum cold_state judge(const struct trial *t)
         v->form.layout = v->rule.layout != 0 ? v->form.layout : v->layout;
         return COLD_DUE;
     }
-    if (is_misplaced(t))
-        v->form.layout = v->layout;
-    v->moves =
-        t->file->nlink > 0 && (v->trimmed_length != 0 || is_ready_to_pack(t) || is_misplaced(t));
+    uint8_t table = better_table(t);
+    if (table != 0)
+        v->form.layout = table;
+    v->moves = t->file->nlink > 0 && (v->trimmed_length != 0 || is_ready_to_pack(t) || table != 0);
     return v->moves && state == COLD_ENCODED ? COLD_DUE : state;
 }
 
@@ -491,7 +512,8 @@ static bool is_in_file(const struct inode *i, uint32_t index)
     return index < FILE_CHUNKS_MAX && chunk_part(i, index) > 0;
 }
 
-bool policy_judge(struct policy_context *c, uint64_t inode, uint32_t index, struct verdict *ret)
+static bool judge_index(struct policy_context *c, uint64_t inode, uint32_t index,
+                        struct verdict *ret)
 {
     struct inode i;
     struct rec_chunk_slot slot;
@@ -500,6 +522,30 @@ bool policy_judge(struct policy_context *c, uint64_t inode, uint32_t index, stru
         return false;
     struct fs_cold_rule rule = policy_of(c, &i);
     judge_slot(c, &i, &rule, &slot, ret);
+    return true;
+}
+
+/* True if each file that has the chunk has voted for a less durable form, and still does. */
+static bool all_still_consent(struct policy_context *c, const struct verdict *v)
+{
+    struct consent one = {.next = votes_count(c->votes, &v->chunk.id).consent};
+    struct verdict now;
+    uint64_t count = 0;
+    for (; one.next != 0; count++) {
+        one = votes_consent(c->votes, one.next);
+        if (!judge_index(c, one.inode, v->chunk.id.index, &now) ||
+            !chunk_id_equal(&now.chunk.id, &v->chunk.id) || now.vote.form != one.form)
+            return false;
+    }
+    return count == v->slots;
+}
+
+bool policy_judge(struct policy_context *c, uint64_t inode, uint32_t index, struct verdict *ret)
+{
+    if (!judge_index(c, inode, index, ret))
+        return false;
+    if (ret->state == COLD_DUE && ret->moves && ret->vote.weakens && !all_still_consent(c, ret))
+        ret->moves = false; /* the next pass decides */
     return true;
 }
 

@@ -26,7 +26,7 @@ struct verdict {
     struct sealed chunk;     /* as fs_stored gives it */
     uint32_t length, blocks; /* of the slot */
     uint64_t slots;          /* of all files that have the chunk */
-    uint16_t vote;           /* if that is more than one */
+    struct vote vote;        /* if that is more than one */
 };
 
 /* What the verdicts depend on besides the rows. The caller sets all fields up to `looks`, and
@@ -51,7 +51,9 @@ struct policy_context {
 };
 void policy_context_release(struct policy_context *c);
 
-/* Judges one slot. False: the file has none there. Takes no heed of the budget. */
+/* Judges one slot. False: the file has none there. Takes no heed of the budget. Unlike the two
+ * functions below, it trusts no earlier vote for a less durable form, so a move needs its verdict.
+ */
 bool policy_judge(struct policy_context *c, uint64_t inode, uint32_t index, struct verdict *ret);
 
 /* E19: true if the move frees at least as much of its class as its parts take. */

@@ -204,6 +204,45 @@ static void empty_directory_with_one_replica(void)
     expect_sound();
 }
 
+static unsigned count_on_ssds(const struct sample *s)
+{
+    struct places p = replicas_of(s->inode);
+    unsigned count = 0;
+    for (unsigned i = 0; i < p.count; i++)
+        count += p.at[i].drive->disk_class == CLASS_SSD;
+    return count;
+}
+
+/* Each chunk is warmed for its first file, on the SSDs. That file goes, and two clones of the
+ * default class remain. The second chunk has more replicas than they ask for, and keeps them. */
+static void warmed_clones_leave_a_class(void)
+{
+    char path[NAME_SIZE];
+    insist(GOOD, "storage set cairn:/d --disks ssd");
+    struct sample files[] = {sample_put("d/two", MIB), sample_put("d/three", MIB)}, clones[4];
+    for (unsigned i = 0; i < 4; i++) {
+        (void)snprintf(path, sizeof path, "d/%u", i);
+        clones[i] = sample_clone(&files[i % 2], path);
+    }
+    insist(GOOD, "storage set cairn:/d --cold 2+1 --after 0 --force --wait");
+    insist(GOOD, "storage set cairn:/d/three --replicas 3 --wait");
+    for (unsigned i = 0; i < 4; i++)
+        insist(GOOD, "storage set cairn:/d/%u --disks default --wait", i);
+    (void)run_on(site.admin, HOUR, "cairn storage set cairn:/d --cold none --wait");
+    insist(GOOD, "config set pack_after 1m"); /* a pass each minute */
+    world_sleep_us(4 * MINUTE);
+    EXPECT(count_on_ssds(&files[0]) == 2 && count_on_ssds(&files[1]) == 3);
+    insist(GOOD, "rm cairn:/d/two cairn:/d/three");
+    insist(GOOD, "trash purge cairn:/ --yes");
+    insist(GOOD, "storage set cairn:/d --cold inherit");
+    world_sleep_us(4 * MINUTE);
+    for (unsigned i = 0; i < 2; i++)
+        EXPECT(count_on_ssds(&files[i]) == 0 && replicas_of(files[i].inode).count == 2 + i);
+    for (unsigned i = 0; i < 4; i++)
+        sample_check(&clones[i]);
+    expect_sound();
+}
+
 #define CLASS_DRILL(name) DRILL(name, SERVERS, 2, REPLICAS, .second_class = CLASS_SSD)
 const struct drill class_drills[] = {
     CLASS_DRILL(restore_of_a_class_that_was_given_up),
@@ -212,5 +251,6 @@ const struct drill class_drills[] = {
     CLASS_DRILL(busy_file_changes_its_class),
     CLASS_DRILL(cp_tells_of_a_changed_class),
     CLASS_DRILL(empty_directory_with_one_replica),
+    CLASS_DRILL(warmed_clones_leave_a_class),
     {NULL, NULL, {0}},
 };

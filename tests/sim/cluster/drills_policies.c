@@ -137,6 +137,24 @@ static void a_move_leaves_its_snapshot(void)
     EXPECT(has(moved.inode, 0, 3) && has(below.inode, 0, 3));
 }
 
+/* E26: three files have voted for 2+1. One leaves while the job converts their chunk. It is not the
+ * file for which the job does that. */
+static void a_clone_leaves_a_forced_rule(void)
+{
+    make_directory("e");
+    struct sample s = sample_put("d/f", 8 * MIB), stays = sample_put("d/g", MIB);
+    (void)sample_clone(&s, "d/first");
+    (void)sample_clone(&s, "d/leaves");
+    (void)sample_clone(&stays, "d/stays");
+    insist(GOOD, "storage set cairn:/d --cold 2+1 --after 0 --force --bwlimit 200KiB");
+    world_sleep_us(10 * SECOND);
+    EXPECT(replicas_of(s.inode).count == 3);
+    insist(GOOD, "mv cairn:/d/leaves cairn:/e/left");
+    world_sleep_us(3 * MINUTE);
+    EXPECT(has(stays.inode, 0, 3));
+    EXPECT(has(s.inode, 3, 0));
+}
+
 static void many_clones_are_reported(void)
 {
     make_directory("e");
@@ -544,6 +562,7 @@ const struct drill policy_drills[] = {
     DRILL(codes_change_in_place, 3, 2, 2),
     DRILL(a_clone_leaves_its_source, 3, 2, 2),
     DRILL(a_move_leaves_its_snapshot, 3, 2, 3),
+    DRILL(a_clone_leaves_a_forced_rule, 3, 2, 3),
     DRILL(many_clones_are_reported, 3, 2, 2),
     DRILL(links_and_renames, 3, 2, 2),
     DRILL(a_cut_chunk_is_trimmed, 3, 2, 2),
