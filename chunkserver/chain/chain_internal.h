@@ -454,7 +454,8 @@ bool resync_gives_way(const struct chain *c, const struct resync *job); /* to cl
 /* An op of this chunk was accepted: it will be forwarded, or the job must look at the chunk later.
  * `creates`: the chunk did not exist before. */
 void resync_touch(struct chain *c, struct chain_chunk *k, const struct chain_op *op, bool creates);
-void resync_touch_deleted(struct chain *c, struct chain_chunk *k);
+/* The chunk is deleted locally. `is_queued`: by the leader's queue, which tells each member. */
+void resync_touch_deleted(struct chain *c, struct chain_chunk *k, bool is_queued);
 
 /* resync_copy.c: one chunk to one syncing member */
 enum copy_state {

@@ -107,7 +107,7 @@ void chunk_delete_local(struct chain *c, struct chain_chunk *k, struct chain_op 
 {
     chunk_fail_arrivals(c, k, -ERR_STALE_HANDLE);
     chunk_fail_pending(c, k, -ERR_STALE_HANDLE);
-    resync_touch_deleted(c, k);
+    resync_touch_deleted(c, k, !take_op->absent);
     k->arrival_count++;
     list_append(&k->arrivals, &take_op->node);
 }

@@ -213,14 +213,15 @@ void resync_touch(struct chain *c, struct chain_chunk *k, const struct chain_op 
 }
 
 /* The chunk is deleted locally, which is not forwarded. So each job that may have passed the chunk
- * examines it again. */
-void resync_touch_deleted(struct chain *c, struct chain_chunk *k)
+ * examines it again. A queued delete needs no such help: its row stays in the leader's queue until
+ * the receiver has made it, too. That frees the space, while a resync would fill trash/. */
+void resync_touch_deleted(struct chain *c, struct chain_chunk *k, bool is_queued)
 {
     struct chain_shard *s = k->shard;
     LIST_EACH(node, &k->copies) {
         copy_abandon(c, CONTAINER_OF(node, struct chunk_copy, node), 0);
     }
-    for (unsigned i = 0; i < s->member_count; i++) {
+    for (unsigned i = 0; !is_queued && i < s->member_count; i++) {
         struct resync *job = s->members[i].job;
         if (resync_is_active(job) &&
             ((k->forwards_to & member_bit(i)) || walk_may_miss(job, &k->id)))

@@ -10,6 +10,11 @@
  * copy returns without a resync. If one of its shards changes, the window is void, and its chunks
  * are sent again by the new table.
  *
+ * But a resync may need the very space that those chunks take. So while a disk is short of space,
+ * every other window is an *early* one: it has the rows of shards that resync, and leaves them in
+ * the queue. It goes first to the in-sync members, and then to the receivers. In the other order,
+ * a source would hear of the delete from its receiver, and keep its own copy in trash/.
+ *
  * A table that only garbage uses would wait for ever if all disks of its class are dead, and these
  * could then not be removed. So its rows go without any delete, and then the table goes. A disk
  * that returns after all finds only strays of a table that is gone, and deletes them.
@@ -34,8 +39,11 @@
 
 enum {
     WINDOW_ROWS = 4096,
-    SCAN_ROWS = 65536, /* rows that are looked at for one window */
+    SCAN_ROWS = 65536,      /* rows that are looked at for one window */
+    EARLY_AGAIN_MS = 30000, /* at least, between two passes of early windows over the queue */
 };
+
+enum window_kind { WINDOW_FINAL, WINDOW_SOURCES, WINDOW_RECEIVERS };
 
 /* One target's batch of deletes. */
 struct part {
@@ -58,6 +66,12 @@ struct garbage {
     uint64_t term;    /* in which the window was opened */
     uint64_t batch;   /* number of the window: term and counter, unique */
     uint64_t window_count;
+    enum window_kind kind;
+    /* The early windows make one pass over the queue, and another if the table has changed. */
+    struct {
+        uint64_t after, last; /* the rows up to `after` are done; the open window ends at `last` */
+        uint64_t table_version, begun_ms; /* at the beginning of the pass */
+    } early;
     bool proposing;
     struct map parts; /* target -> struct part */
 };
@@ -102,20 +116,38 @@ static void add_chunk(struct garbage *c, uint32_t target, const struct rec_chunk
     p->chunks[p->count++] = *chunk;
 }
 
-/* True if deletes may be sent to the shard now; the preface has the reasons. */
-static bool is_settled(const struct shard_table *t, const struct shard *s, unsigned layout)
+static bool has_absent_member(const struct shard_table *t, const struct shard *s, unsigned layout)
 {
-    if (layout_is_cold(layout)) /* a member that misses a delete learns it from its inventory */
-        return true;
-    if (s->move.incoming) /* the incoming target would miss the delete */
-        return false;
     for (unsigned slot = 0; slot < layout_copies(layout); slot++) {
         const struct target *target = shard_table_target(t, s->slot[slot].target);
-        bool is_up = target && target->state == TARGET_UP;
-        if (s->slot[slot].state == SLOT_SYNCING || (s->slot[slot].state == SLOT_INSYNC && !is_up))
-            return false;
+        if (s->slot[slot].state == SLOT_INSYNC && (!target || target->state != TARGET_UP))
+            return true;
     }
-    return true;
+    return false;
+}
+
+static bool has_receiver(const struct shard *s, unsigned layout)
+{
+    for (unsigned slot = 0; slot < layout_copies(layout); slot++)
+        if (s->slot[slot].state == SLOT_SYNCING)
+            return true;
+    return s->move.incoming != 0;
+}
+
+/* True if a window of this kind may have the shard's rows now; the preface has the reasons. */
+static bool may_send(enum window_kind kind, const struct shard_table *t, const struct shard *s,
+                     unsigned layout)
+{
+    if (layout_is_cold(layout)) /* a member that misses a delete learns it from its inventory */
+        return kind == WINDOW_FINAL;
+    return !has_absent_member(t, s, layout) && has_receiver(s, layout) == (kind != WINDOW_FINAL);
+}
+
+static bool is_addressed(enum window_kind kind, enum slot_state state)
+{
+    if (kind == WINDOW_SOURCES)
+        return state == SLOT_INSYNC || state == SLOT_LEAVING;
+    return kind == WINDOW_FINAL || state == SLOT_SYNCING;
 }
 
 /* `s` is NULL if the row has nothing to delete, as when a restore has left its table out. */
@@ -123,10 +155,14 @@ static void add_row(struct garbage *c, const struct fs_garbage *g, uint32_t shar
                     const struct shard *s)
 {
     struct rec_chunk_ref chunk = {.id = g->id, .layout = g->layout, .shard = shard};
+    bool has_incoming = s && !layout_is_cold(g->layout) && s->move.incoming != 0;
     CHECK(c->row_count < WINDOW_ROWS && !c->proposing);
-    CHECK(!s || layout_is_cold(g->layout) || !s->move.incoming); /* the slots are all members */
+    CHECK(!has_incoming || c->kind != WINDOW_FINAL);
     for (unsigned slot = 0; s && slot < layout_copies(g->layout); slot++)
-        add_chunk(c, s->slot[slot].target, &chunk);
+        if (is_addressed(c->kind, s->slot[slot].state))
+            add_chunk(c, s->slot[slot].target, &chunk);
+    if (has_incoming && is_addressed(c->kind, s->move.state))
+        add_chunk(c, s->move.incoming, &chunk);
     c->rows[c->row_count] = (struct rec_garbage_ref){.seq = g->seq};
     c->places[c->row_count].shard = shard;
     c->places[c->row_count].layout = s ? g->layout : 0;
@@ -148,17 +184,22 @@ static struct layout_set find_given_up(const struct metaserver *m)
     return given_up;
 }
 
-static void open_window(struct metaserver *m, struct garbage *c)
+/* Takes the rows behind *at, up to the row `last`, and advances *at to the last one that it has
+ * looked at. Returns how many those were. */
+static unsigned open_window(struct metaserver *m, struct garbage *c, enum window_kind kind,
+                            uint64_t *at, uint64_t last)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
-    struct fs_garbage g = {.seq = c->scanned};
+    struct fs_garbage g = {.seq = *at};
     struct layout_set given_up = find_given_up(m);
     unsigned looked_at = 0;
     CHECK(c->row_count == 0 && c->parts.count == 0 && !c->proposing);
     CHECK(!fs_config(m->fs, CONFIG_hold_deletes));
+    c->kind = kind;
     while (c->row_count < WINDOW_ROWS && looked_at < SCAN_ROWS &&
-           fs_next_garbage(meta_view(m), g.seq, &g) == 0) {
+           fs_next_garbage(meta_view(m), g.seq, &g) == 0 && g.seq <= last) {
         looked_at++;
+        *at = g.seq;
         uint32_t shard = ring_shard_of_chunk(g.id.inode, g.id.index, t->shard_count);
         const struct shard *s = shard_table_shard(t, g.layout, shard);
         /* Never delete the parts that the chunk has now. A restore may have found the chunk in the
@@ -167,14 +208,57 @@ static void open_window(struct metaserver *m, struct garbage *c)
             s = NULL;
         if (layout_set_has(given_up, g.layout))
             s = NULL;
-        if (!s || is_settled(t, s, g.layout))
+        if (s ? may_send(kind, t, s, g.layout) : kind == WINDOW_FINAL)
             add_row(c, &g, shard, s);
     }
-    c->scanned = looked_at == SCAN_ROWS ? g.seq : 0; /* resume after rows that must wait */
     /* A target reports only the number of its last finished batch. A reopened window must run
      * again, so no number is used twice. */
     c->term = m->leader_term;
     c->batch = c->term << 32 | ++c->window_count;
+    return looked_at;
+}
+
+static void open_final_window(struct metaserver *m, struct garbage *c)
+{
+    if (open_window(m, c, WINDOW_FINAL, &c->scanned, UINT64_MAX) < SCAN_ROWS)
+        c->scanned = 0; /* else resume after rows that must wait */
+}
+
+static void open_early_window(struct metaserver *m, struct garbage *c)
+{
+    uint64_t version = fs_shard_table(m->fs)->version;
+    if (m->is_data_ample)
+        return;
+    c->early.last = c->early.after;
+    bool is_at_end = open_window(m, c, WINDOW_SOURCES, &c->early.last, UINT64_MAX) == 0;
+    if (c->row_count == 0)
+        c->early.after = c->early.last;
+    if (is_at_end && version != c->early.table_version &&
+        loop_now_ms() >= c->early.begun_ms + EARLY_AGAIN_MS) {
+        c->early.after = 0;
+        c->early.table_version = version;
+        c->early.begun_ms = loop_now_ms();
+    }
+}
+
+/* The kinds take turns, so that neither holds up the other. */
+static void open_next_window(struct metaserver *m, struct garbage *c)
+{
+    if (c->kind == WINDOW_FINAL)
+        open_early_window(m, c);
+    if (c->row_count == 0)
+        open_final_window(m, c);
+}
+
+/* All targets of an early window have finished their batch. Its rows stay in the queue. */
+static void continue_early(struct metaserver *m, struct garbage *c)
+{
+    uint64_t at = c->early.after;
+    close_window(c);
+    if (c->kind == WINDOW_SOURCES)
+        (void)open_window(m, c, WINDOW_RECEIVERS, &at, c->early.last);
+    if (c->row_count == 0)
+        c->early.after = c->early.last;
 }
 
 static bool is_void(const struct metaserver *m, const struct garbage *c)
@@ -183,7 +267,7 @@ static bool is_void(const struct metaserver *m, const struct garbage *c)
     for (unsigned i = 0; i < c->row_count; i++) {
         const struct shard *s = shard_table_shard(t, c->places[i].layout, c->places[i].shard);
         if ((s ? s->epoch : 0) != c->places[i].epoch ||
-            (s && !is_settled(t, s, c->places[i].layout)))
+            (s && !may_send(c->kind, t, s, c->places[i].layout)))
             return true;
     }
     return false;
@@ -219,9 +303,13 @@ void garbage_tick(struct metaserver *m)
     if (c->row_count != 0 && (is_held || c->term != m->leader_term || is_void(m, c)))
         close_window(c);
     if (c->row_count == 0 && !is_held)
-        open_window(m, c);
+        open_next_window(m, c);
     if (c->row_count == 0 || !is_window_done(m, c))
         return;
+    if (c->kind != WINDOW_FINAL) {
+        continue_early(m, c);
+        return;
+    }
     CHECK(c->term == m->leader_term && !is_held);
     CHECK(!is_void(m, c)); /* the rows go, so no member may have missed its deletes */
     c->proposing = true;

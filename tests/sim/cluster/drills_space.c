@@ -134,6 +134,35 @@ static void removals_free_space_in_an_outage(void)
     chunkservers_start(0, 2);
 }
 
+/* D14: a disk returns with too little space for its resync, until files are removed. The second
+ * server has most of them, too. None of their replicas may stay, not even in trash/. */
+static void removals_free_space_for_a_resync(void)
+{
+    enum { OLD = 24, NEW = 8 };
+    struct sample kept[NEW];
+    char path[NAME_SIZE];
+    insist(GOOD, "trash off cairn:/d");
+    make_files(OLD, MIB);
+    server_leaves(site.servers[1]);
+    for (unsigned i = 0; i < NEW; i++) {
+        (void)snprintf(path, sizeof path, "d/new%u", i);
+        kept[i] = sample_create(path, MIB);
+    }
+    crowd(CLASS_DEFAULT, MIB / 2);
+    struct disk *small = site.servers[1]->drives[0].disk;
+    server_returns(site.servers[1]);
+    world_sleep_us(MINUTE);
+    EXPECT(!watch_is_whole());
+    uint64_t free_bytes = disk_free_bytes(small);
+    for (unsigned i = 0; i < OLD; i++)
+        remove_file(i);
+    world_sleep_us(MINUTE);
+    EXPECT(watch_is_whole() && replicas_of(0).count == 2 * NEW);
+    EXPECT(disk_free_bytes(small) > free_bytes + (OLD - NEW - 2) * MIB);
+    for (unsigned i = 0; i < NEW; i++)
+        sample_check(&kept[i]);
+}
+
 static void start_first(void *count)
 {
     chunkservers_start(0, *(unsigned *)count);
@@ -436,6 +465,7 @@ const struct drill space_drills[] = {
     DRILL(df_outlives_a_leader_that_was_away, 3, 1, 2, .metaservers = 3),
     DRILL(df_drops_a_disk_that_was_replaced, 3, 1, 2),
     DRILL(removals_free_space_in_an_outage, 2, 1, 2),
+    DRILL(removals_free_space_for_a_resync, 2, 1, 2, .shards = 1),
     DRILL(freed_space_stays_free_after_an_outage, 2, 1, 2),
     DRILL(full_disks_that_are_down_are_not_ample, 2, 1, 2),
     DRILL(a_reservation_waits_for_the_disks, 2, 1, 2),

@@ -387,19 +387,31 @@ static void silence(void)
     CU_ASSERT_EQUAL(beat(&a, 11, false, NULL), LEASE_MS);
 }
 
-/* D14: while a copy is being received nothing of the shard is handed out for deletion. */
+/* D14: while a copy is being received nothing of the shard is handed out for deletion. If space is
+ * short it is, but the deletes stay in the queue. */
 static void garbage_waits_for_resync(void)
 {
     unsigned count = 0;
     CU_ASSERT_EQUAL_FATAL(enroll(&b, "b", 23), 0);
     b.batch_done = 0;
+    a.gib = b.gib = 100;
     beat_for(1500, true, true);
     make_garbage("later", 40);
     beat_for(500, true, false);
     CU_ASSERT_EQUAL(beat(&a, 11, false, &count), LEASE_MS);
     /* Some shards may be received only later: of those the source deletes at once. */
     CU_ASSERT_TRUE(count < 40);
-    CU_ASSERT_TRUE(status_now().deletes_pending >= 1);
+    beat_for(500, true, true);
+    uint64_t held = status_now().deletes_pending;
+    CU_ASSERT_TRUE(held >= 1);
+    a.gib = b.gib = 0;
+    beat_for(1500, true, false);
+    CU_ASSERT_EQUAL(beat(&b, 23, false, &count), LEASE_MS);
+    CU_ASSERT_EQUAL(count, 0); /* the source comes first */
+    CU_ASSERT_EQUAL(beat(&a, 11, false, &count), LEASE_MS);
+    CU_ASSERT_EQUAL(count, held);
+    beat_for(1000, true, true);
+    CU_ASSERT_EQUAL(status_now().deletes_pending, held);
 }
 
 /* A target that says goodbye is offline at once. */
