@@ -22,6 +22,7 @@ noinst_LIBRARIES += %D%/libservices.a
     %D%/mirror/settings_apply.c \
     %D%/mirror/settings_clients.c \
     %D%/mirror/settings_file.c \
+    %D%/mirror/settings_parents.c \
     %D%/mirror/settings_places.c \
     %D%/mirror/settings_private.h \
     %D%/mirror/site.c %D%/mirror/site.h \

@@ -1,6 +1,6 @@
 /* The settings that travel with a mirror: quotas, limits of users and groups, schedules, who may
- * enter each SNAP_DIR, and the names and rights of clients. They wait in files for a failover. One
- * thread; the functions block. */
+ * enter each SNAP_DIR and the parents of the mirrored directories, and the names and rights of
+ * clients. They wait in files for a failover. One thread; the functions block. */
 #ifndef CAIRN_SERVICES_MIRROR_SETTINGS_H
 #define CAIRN_SERVICES_MIRROR_SETTINGS_H
 
@@ -11,9 +11,10 @@
 /* Records, with the source's inode numbers. The lists point into `all`. */
 struct settings {
     struct slice quotas, owners, dirs,
-        clients;     /* quota_info, owner_info, snapshot_dir, client_info */
-    bool is_later;   /* than the snapshot that was asked for */
-    uint64_t newest; /* the first snapshot that the last round of this host can have taken */
+        clients;          /* quota_info, owner_info, snapshot_dir, client_info */
+    struct slice parents; /* the records of settings_parents.c */
+    bool is_later;        /* than the snapshot that was asked for */
+    uint64_t newest;      /* the first snapshot that the last round of this host can have taken */
     struct bytes all;
 };
 

@@ -1,6 +1,7 @@
 /* At a failover, makes a standby's settings equal to those that were saved from its source
  * (settings.h): quotas, limits of users and groups, snapshot schedules, the access to each
- * SNAP_DIR (the hidden directory that shows the snapshots), and clients (settings_clients.c).
+ * SNAP_DIR (the hidden directory that shows the snapshots), the parents of the mirrored directories
+ * (settings_parents.c), and clients (settings_clients.c).
  *
  * Each kind is set as the source has it, and then removed where only the standby has it. The map
  * `set` has what the first half has set. An ancestor of a mirrored directory gets the source's
@@ -285,8 +286,8 @@ static const char *why_unreliable(const struct applying *a)
 
 static void apply_all(struct applying *a)
 {
-    static void (*const kinds[])(struct applying *, struct map *) = {apply_quotas, apply_owners,
-                                                                     apply_schedules, apply_access};
+    static void (*const kinds[])(struct applying *, struct map *) = {
+        parents_apply, apply_quotas, apply_owners, apply_schedules, apply_access};
     (void)printf("Settings of the source:\n");
     const char *flaw = why_unreliable(a);
     if (flaw) {

@@ -1,10 +1,10 @@
 /* Saves the source's settings in files on the standby's host, and loads them for a failover
  * (settings.h).
  *
- * Each file has four blobs of records, in hexadecimal: quotas, owners, directories with
- * snapshots, and clients. Its name is a number, and it is valid for the standby's snapshots from
- * that number up to the next file's. For example, with the files 1 and 40, snapshot 39 has the
- * settings of file 1, and snapshot 55 those of file 40.
+ * Each file has five blobs of records, in hexadecimal: quotas, owners, directories with
+ * snapshots, clients, and parents, which release 0.8 lacks. Its name is a number, and it is valid
+ * for the standby's snapshots from that number up to the next file's. For example, with the files 1
+ * and 40, snapshot 39 has the settings of file 1, and snapshot 55 those of file 40.
  *
  * Each round calls settings_save. It writes a new file only if something has changed, and
  * removes the files that no snapshot needs. */
@@ -17,7 +17,7 @@
 #include "common/base/conf.h"
 #include "common/base/dir.h"
 #include "common/base/xalloc.h"
-#include "services/mirror/settings.h"
+#include "services/mirror/settings_private.h"
 #include "admin/report/owners.h"
 #include "admin/report/quotas.h"
 
@@ -94,8 +94,11 @@ static bool read_file(const char *path, struct settings *ret)
                                 16));
     bytes_release(&text);
     struct wire_in in = wire_in_of(bytes_slice(&ret->all));
-    return get_blob(&in, &ret->quotas) && get_blob(&in, &ret->owners) &&
-           get_blob(&in, &ret->dirs) && get_blob(&in, &ret->clients);
+    bool is_whole = get_blob(&in, &ret->quotas) && get_blob(&in, &ret->owners) &&
+                    get_blob(&in, &ret->dirs) && get_blob(&in, &ret->clients);
+    if (!is_whole || !get_blob(&in, &ret->parents))
+        ret->parents = slice_of(NULL, 0);
+    return is_whole;
 }
 
 /* 0 if it is unknown. */
@@ -181,7 +184,8 @@ static int put_clients(struct site *source, struct bytes *out, struct err_text *
     return status;
 }
 
-static int fetch(struct site *source, struct bytes *all, struct err_text *why)
+static int fetch(struct site *source, const struct site *standby, const struct settings *old,
+                 struct bytes *all, struct err_text *why)
 {
     static int (*const parts[])(struct site *, struct bytes *, struct err_text *) = {
         put_quotas, put_owners, put_dirs, put_clients};
@@ -192,6 +196,11 @@ static int fetch(struct site *source, struct bytes *all, struct err_text *why)
         put_blob(all, bytes_slice(&part));
         bytes_release(&part);
     }
+    struct bytes parents = {0};
+    if (status == 0)
+        status = parents_fetch(source, standby, old->parents, &parents, why);
+    put_blob(all, bytes_slice(&parents));
+    bytes_release(&parents);
     if (status == 0 && all->size > SETTINGS_BYTES_MAX)
         return err_set(ERR_RANGE, why, "its settings have more than %d MiB",
                        SETTINGS_BYTES_MAX >> 20);
@@ -244,7 +253,7 @@ int settings_save(struct site *source, const struct site *standby, const char *c
     for (struct slice at = standby->snapshots.snapshots.raw; rec_snapshot_info_next(&at, &s);)
         next = s.number >= next ? s.number + 1 : next;
     bool has_old = settings_load(cluster, next, &old) && !old.is_later;
-    int status = fetch(source, &all, why);
+    int status = fetch(source, standby, &old, &all, why);
     if (status == 0 && !(has_old && slice_equal(bytes_slice(&old.all), bytes_slice(&all))))
         status = write_file(path_of(cluster, next, path), &all, why);
     (void)snprintf(number, sizeof number, "%llu", (unsigned long long)next);

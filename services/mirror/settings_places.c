@@ -37,7 +37,7 @@ static bool exists(struct applying *a, int status)
 }
 
 /* 0 if the path leads to no live directory. */
-static uint64_t resolve(struct applying *a, struct slice path)
+uint64_t place_resolve(struct applying *a, struct slice path)
 {
     char text[PATH_MAX];
     struct wire_attr attr;
@@ -76,7 +76,7 @@ int applying_begin(struct applying *a)
     if (status == 0)
         status = site_start_session(a->site, options, &a->files, &a->why);
     for (struct slice at = a->site->role.paths; status == 0 && mirror_next_path(&at, &path);) {
-        uint64_t dir = resolve(a, path);
+        uint64_t dir = place_resolve(a, path);
         if (dir != 0)
             (void)map_put(&a->named, dir, a);
         while (dir != 0 && (dir = parent_of(a, dir)) != 0)
@@ -159,7 +159,7 @@ static uint64_t find_pair(struct applying *a, uint64_t source)
 static void note_place(struct applying *a, const struct rec_mirror_tree *t, uint64_t source,
                        struct slice path)
 {
-    uint64_t dir = export_of(source) == export_of(t->source_dir) ? resolve(a, path) : 0;
+    uint64_t dir = export_of(source) == export_of(t->source_dir) ? place_resolve(a, path) : 0;
     if (dir != 0 && place_top(a, dir) == t->dir)
         (void)map_put(&a->recreated, source, (void *)(uintptr_t)dir);
 }
@@ -197,7 +197,7 @@ uint64_t place_find(struct applying *a, uint64_t source, struct slice path)
     if (dir == 0 && a->until == 0)
         dir = find_pair(a, source);
     if (dir == 0)
-        dir = resolve(a, path);
+        dir = place_resolve(a, path);
     if (dir == 0 && a->until != 0)
         dir = find_pair(a, source);
     return dir != 0 && (map_get(&a->above, dir) || place_top(a, dir) != 0) ? dir : 0;

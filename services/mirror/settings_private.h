@@ -34,6 +34,8 @@ __attribute__((format(printf, 3, 4))) void applying_tell(struct applying *a, int
 /* The arguments of "%.*s" for a text of the source. */
 #define TEXT_OF(slice) (int)((slice).size % PATH_MAX), (const char *)(slice).data
 
+/* The live local directory with this path; else 0. */
+uint64_t place_resolve(struct applying *a, struct slice path);
 /* The top of the tree that has this local directory; 0 if it is not mirrored. */
 uint64_t place_top(struct applying *a, uint64_t dir);
 /* Fills a->recreated. Call it before place_find. */
@@ -49,6 +51,14 @@ bool place_is_below(struct applying *a, uint64_t dir, uint64_t ancestor);
 /* Finds the name of a local directory. */
 int place_locate(struct applying *a, uint64_t dir, uint64_t *ret_parent,
                  char ret_name[NAME_LENGTH_MAX + 1]);
+
+/* ---- settings_parents.c ---- */
+
+/* Fills the empty `out` with the records of the source's parents. `old`: those of the last time. */
+int parents_fetch(const struct site *source, const struct site *standby, struct slice old,
+                  struct bytes *out, struct err_text *why);
+/* `shared` is an empty map for its own use. */
+void parents_apply(struct applying *a, struct map *shared);
 
 /* ---- settings_clients.c ---- */
 

@@ -289,8 +289,10 @@ int main(int argc, char **argv)
         return (int)compare(argv);
     if (strcmp(argv[1], "settings") == 0)
         return print_settings(argv[2]);
-    if (strcmp(argv[1], "restrict") == 0)
-        return restrict_snapshots(argv[2], argv[3], (uint32_t)strtoul(argv[4], NULL, 8));
+    if (strcmp(argv[1], "restrict") == 0 || strcmp(argv[1], "chmod") == 0)
+        return set_mode(argv[2], argv[3], *argv[1] == 'r', (uint32_t)strtoul(argv[4], NULL, 8));
+    if (strcmp(argv[1], "reach") == 0)
+        return reach_as(argv[2], argv[3], (uint32_t)strtoul(argv[4], NULL, 10));
     int status = run_in(argv[2], argc == 4 ? argv[3] : NULL, &w);
     if (status == 0 && argc == 4)
         (void)printf("%016llx\n", hash_of(bytes_slice(&w.description.text)));

@@ -9,6 +9,8 @@
  *   driver compare SOURCE STANDBY HOLES the two bases of each tree
  *   driver settings CLUSTER             prints the clients, quotas and schedules, one in each line
  *   driver restrict CLUSTER PATH MODE   sets the mode of a directory's .snap
+ *   driver chmod CLUSTER PATH MODE      sets the mode of the path itself
+ *   driver reach CLUSTER PATH UID       DRIVER_DIFFERS if that user may not reach the path
  *   driver write CLUSTER SECONDS 0      mounts, waits, and then makes a file with fsync
  *
  * HOLES is 1 if both clusters must have the same holes: nothing packs files or reserves space. */
@@ -33,6 +35,7 @@ int overwrite_kept(struct side *side);
 
 /* settings.c; they block, and return an enum driver_exit. */
 int print_settings(const char *cluster);
-int restrict_snapshots(const char *cluster, const char *path, uint32_t mode);
+int set_mode(const char *cluster, const char *path, bool is_of_snap_dir, uint32_t mode);
+int reach_as(const char *cluster, const char *path, uint32_t uid);
 
 #endif

@@ -326,10 +326,52 @@ static void wider_mirror(void)
     EXPECT(run_on(sites[0].admin.host, MINUTE, "cairn ls cairn:/ --cluster " STOLEN_DIR) != 0);
 }
 
-const struct scene scenes_of_failovers[] = {
-    {"leftovers", leftovers},         {"old_primary", old_primary},
-    {"no_failover", no_failover},     {"ransomware", ransomware},
-    {"round_trip", round_trip},       {"only_copy", only_copy},
-    {"without_base", without_base},   {"renamed_directories", renamed_directories},
-    {"moved_exports", moved_exports}, {"own_replicas", own_replicas},
-    {"wider_mirror", wider_mirror},   {NULL, NULL}};
+/* `command`: restrict or chmod (driver.h). */
+static void set_at_primary(const char *command, const char *path, unsigned mode)
+{
+    EXPECT(run_on(now.primary->user, MINUTE, "driver %s %s %s %o", command, now.primary->cluster,
+                  path, mode) == DRIVER_GOOD);
+}
+
+static bool user_reaches(struct cluster *site, const char *path)
+{
+    int status = run_on(site->user, MINUTE, "driver reach %s %s 1501", site->cluster, path);
+    EXPECT(status == DRIVER_GOOD || status == DRIVER_DIFFERS);
+    return status == DRIVER_GOOD;
+}
+
+/* M13: the parent of a mirrored directory is closed later. At the other site it is opened again,
+ * which must not open what only the first site has in it. */
+static void closed_parent(void)
+{
+    found(1, 1, 4096 * MIB);
+    insist_at(now.primary, "mkdir -p cairn:/out/pay cairn:/out/secret");
+    set_at_primary("chmod", "/out", 0755);
+    insist_at(now.standby, "mirror follow --only /in --only /out/pay --adopt --yes");
+    insist_at(now.standby, "mirror run --once");
+    set_at_primary("chmod", "/out", 0700);
+    insist_at(now.primary, "mirror switchover");
+    EXPECT(cairn_at(now.standby, HOUR, "mirror failover") == EXIT_GOOD);
+    EXPECT(user_reaches(now.standby, "/in") && !user_reaches(now.standby, "/out/pay"));
+    exchange_roles();
+    insist_at(now.standby, "mirror run --once");
+    set_at_primary("chmod", "/out", 0755);
+    insist_at(now.primary, "mirror switchover");
+    EXPECT(cairn_at(now.standby, HOUR, "mirror failover") == EXIT_PARTIAL &&
+           strstr(said, "files that are not mirrored"));
+    EXPECT(user_reaches(now.standby, "/in") && !user_reaches(now.standby, "/out/secret"));
+}
+
+const struct scene scenes_of_failovers[] = {{"closed_parent", closed_parent},
+                                            {"leftovers", leftovers},
+                                            {"old_primary", old_primary},
+                                            {"no_failover", no_failover},
+                                            {"ransomware", ransomware},
+                                            {"round_trip", round_trip},
+                                            {"only_copy", only_copy},
+                                            {"without_base", without_base},
+                                            {"renamed_directories", renamed_directories},
+                                            {"moved_exports", moved_exports},
+                                            {"own_replicas", own_replicas},
+                                            {"wider_mirror", wider_mirror},
+                                            {NULL, NULL}};

@@ -105,7 +105,7 @@ int print_settings(const char *cluster)
     return is_good ? DRIVER_GOOD : DRIVER_FAILED;
 }
 
-int restrict_snapshots(const char *cluster, const char *path, uint32_t mode)
+int set_mode(const char *cluster, const char *path, bool is_of_snap_dir, uint32_t mode)
 {
     char why[BLOCKING_WHY_SIZE];
     struct blocking_client *files;
@@ -113,10 +113,28 @@ int restrict_snapshots(const char *cluster, const char *path, uint32_t mode)
     if (blocking_start(&(struct client_options){.cluster = cluster, .no_cache = true}, &files,
                        why) != 0)
         return DRIVER_FAILED;
+    int status = is_of_snap_dir ? find_snap_dir(files, slice_str(path), &attr)
+                                : blocking_resolve(files, &root, path, &attr);
     bool is_good =
-        find_snap_dir(files, slice_str(path), &attr) == 0 &&
+        status == 0 &&
         blocking_setattr(files, &root, attr.inode, NULL,
                          &(struct client_setattr){.valid = SETATTR_MODE, .mode = mode}, NULL) == 0;
     (void)blocking_stop(files);
     return is_good ? DRIVER_GOOD : DRIVER_FAILED;
+}
+
+int reach_as(const char *cluster, const char *path, uint32_t uid)
+{
+    char why[BLOCKING_WHY_SIZE];
+    struct blocking_client *files;
+    struct wire_attr attr;
+    if (blocking_start(&(struct client_options){.cluster = cluster, .no_cache = true}, &files,
+                       why) != 0)
+        return DRIVER_FAILED;
+    int status =
+        blocking_resolve(files, &(struct client_caller){.uid = uid, .gid = uid}, path, &attr);
+    (void)blocking_stop(files);
+    if (status == -ERR_ACCESS)
+        return DRIVER_DIFFERS;
+    return status == 0 ? DRIVER_GOOD : DRIVER_FAILED;
 }
