@@ -26,6 +26,7 @@ noinst_LIBRARIES += %D%/libservices.a
     %D%/mirror/settings_places.c \
     %D%/mirror/settings_private.h \
     %D%/mirror/site.c %D%/mirror/site.h \
+    %D%/mirror/snap_access.c \
     %D%/mirror/task_pool.c %D%/mirror/task_pool.h \
     %D%/mirror/trees.c \
     %D%/mirror/verify.c %D%/mirror/verify.h \

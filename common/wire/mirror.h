@@ -39,6 +39,7 @@ enum {
 };
 
 enum { SNAPSHOT_RECEIVED = 10 }; /* the token of a round's snapshot at the standby. Level 7 has 0 */
+enum { SNAP_DIR_OF_ROOT = 0500 };           /* the mode of a SNAP_DIR that only root may enter */
 #define MIRROR_UNCHECKED       UINT64_MAX   /* no damage stamp has this value */
 #define MIRROR_FAILOVER_NAME   "(failover)" /* of the session in which that command may write */
 #define MIRROR_SNAPSHOT_PREFIX "mirror-"    /* of the names that a standby gives at its source */
@@ -60,12 +61,18 @@ static inline bool mirror_next_path(struct slice *at, struct slice *ret_path)
     return true;
 }
 
-/* True if the path is one of `paths`, or lies below one. It compares the texts. */
+/* True if the path is `top`, or lies below it. It compares the texts. */
+static inline bool mirror_path_is_below(struct slice path, struct slice top)
+{
+    return top.size == 1 || (path.size >= top.size && memcmp(path.data, top.data, top.size) == 0 &&
+                             (path.size == top.size || path.data[top.size] == '/'));
+}
+
+/* The same for any of `paths`. */
 static inline bool mirror_paths_have(struct slice paths, struct slice path)
 {
     for (struct slice top; mirror_next_path(&paths, &top);)
-        if (top.size == 1 || (path.size >= top.size && memcmp(path.data, top.data, top.size) == 0 &&
-                              (path.size == top.size || path.data[top.size] == '/')))
+        if (mirror_path_is_below(path, top))
             return true;
     return false;
 }

@@ -236,7 +236,9 @@ static int finish(struct round *r, struct rec_mirror_tree *t)
     struct mirror *m = r->m;
     struct receipt *receipt = xcalloc(1, sizeof *receipt);
     struct rec_snapshot_info s = {.number = t->local_base};
-    int status = receive(r, t, receipt);
+    int status = snap_access_follow(r, t);
+    if (status == 0)
+        status = receive(r, t, receipt);
     if (status == 0 && t->method != ROUND_PAIR)
         status = AT_STANDBY(site_take_snapshot(&m->standby, t->dir,
                                                receipt->failed ? INCOMPLETE_PREFIX : "auto-",
@@ -256,6 +258,8 @@ static int finish(struct round *r, struct rec_mirror_tree *t)
     }
     if (status == 0)
         own_damage_settle(r, t->dir);
+    if (status == 0) /* a first snapshot has closed the SNAP_DIR */
+        status = snap_access_follow(r, t);
     if (receipt->failed != 0)
         m->failure = receipt->failure;
     bytes_release(&receipt->retries);
@@ -376,6 +380,10 @@ static int prepare(struct round *r)
         status = mirror_greet(m, r->why);
     for (struct slice at = m->standby.role.paths; status == 0 && mirror_next_path(&at, &path);)
         status = defer_error(r, tree_add_named(r, path));
+    if (status == 0)
+        status = AT_SOURCE(
+            parents_list_closed(&m->source, &m->standby, r->receiver, &r->closed_parents, r->why),
+            r->why);
     return status ? status : refresh(r);
 }
 
@@ -437,6 +445,7 @@ int mirror_round(struct mirror *m, struct err_text *why)
     map_init(&r.damaged, random_u64());
     status = run(&r);
     (void)blocking_stop(r.receiver);
+    bytes_release(&r.closed_parents);
     return tell_result(&r, epoch, status);
 }
 

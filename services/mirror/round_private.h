@@ -13,6 +13,7 @@ struct round {
     /* The first error that has not ended the round. */
     int worst;
     struct err_text worst_why;
+    struct bytes closed_parents; /* of parents_list_closed */
     /* Of own_damage.c. */
     struct map damaged;   /* a tree's directory -> struct bytes of struct damaged_copy */
     struct bytes retries; /* of the tree that has its turn */
@@ -38,6 +39,11 @@ int tree_add_named(struct round *r, struct slice named);
 void tree_name_error(struct round *r, const struct rec_mirror_tree *t);
 /* As in the record site. */
 uint32_t trees_share(struct round *r);
+
+/* ---- snap_access.c ---- */
+
+/* Lets no user into the tree's snapshots whom the source keeps out. */
+int snap_access_follow(struct round *r, const struct rec_mirror_tree *t);
 
 /* ---- own_damage.c ---- */
 

@@ -6,6 +6,12 @@
 
 #include "services/mirror/site.h"
 
+/* A snap_mode of 0 means that the source has not reported it. */
+static inline bool snap_dir_is_restricted(const struct rec_snapshot_dir *d)
+{
+    return d->snap_mode != 0 && (d->snap_mode & 0777) != SNAP_DIR_OPEN;
+}
+
 /* ---- settings_file.c. `cluster` is the standby's directory ---- */
 
 /* Records, with the source's inode numbers. The lists point into `all`. */
@@ -34,6 +40,13 @@ void settings_forget_all(const char *cluster);
  * have failed to *failed; missing settings count as one. After an error it must be repeated. */
 int settings_apply(struct site *standby, uint64_t snapshot, bool applies, uint64_t *failed,
                    struct err_text *why);
+
+/* ---- settings_parents.c ---- */
+
+/* Appends the path of each parent that some user cannot pass at the source, and that has other
+ * permissions at the standby, with a newline behind it. `files`: a session at the standby. */
+int parents_list_closed(const struct site *source, const struct site *standby,
+                        struct blocking_client *files, struct bytes *out, struct err_text *why);
 
 /* ---- settings_places.c ---- */
 

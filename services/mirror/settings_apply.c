@@ -167,12 +167,6 @@ static void apply_schedules(struct applying *a, struct map *set)
 
 /* ---- who may enter a SNAP_DIR ---- */
 
-/* A snap_mode of 0 means that the source has not reported it. */
-static bool is_restricted(const struct rec_snapshot_dir *d)
-{
-    return d->snap_mode != 0 && (d->snap_mode & 0777) != SNAP_DIR_OPEN;
-}
-
 /* Sets the mode and group of the SNAP_DIR in `dir`. Only a directory with snapshots or a
  * schedule has a SNAP_DIR of its own, which the size 1 shows. But the mode outlasts both, so any
  * other directory gets a schedule just for this change. */
@@ -210,33 +204,43 @@ static void pass_access_down(struct applying *a, uint64_t dir, const struct rec_
                           site_path_of(a->site, t.dir, path), TEXT_OF(d->path));
 }
 
-/* The first loop copies the mode of each SNAP_DIR. The second closes a gap: the standby's
- * snapshots are in the SNAP_DIR at the top of each tree, where the source may have none. That
- * SNAP_DIR must not show what a restricted one above or below it hides at the source.
- * `is_decided` has the directories whose mode the second loop must leave alone. */
-static void apply_access(struct applying *a, struct map *is_decided)
+/* Copies the modes that the source's administrator has chosen, or else all others. */
+static void copy_access(struct applying *a, bool are_chosen, struct map *is_decided)
 {
     struct rec_snapshot_dir d;
     for (struct slice at = a->wanted.dirs; rec_snapshot_dir_next(&at, &d);) {
-        uint64_t dir = d.snap_mode != 0 ? place_find(a, d.dir, d.path) : 0;
-        int status = dir != 0 ? set_access(a, dir, d.snap_mode, d.snap_gid) : 0;
-        if (dir != 0 && (is_restricted(&d) || status != 0))
+        bool is_chosen = snap_dir_is_restricted(&d) || retention_total(RETENTION_OF(d)) > 0;
+        uint64_t dir =
+            d.snap_mode != 0 && is_chosen == are_chosen ? place_find(a, d.dir, d.path) : 0;
+        if (dir == 0 || map_put(is_decided, dir, a))
+            continue;
+        int status = set_access(a, dir, d.snap_mode, d.snap_gid);
+        if (snap_dir_is_restricted(&d) || status != 0)
             applying_tell(a, status, "the mode %04o of " SNAP_DIR " in %.*s", d.snap_mode & 0777,
                           TEXT_OF(d.path));
-        if (dir != 0 && (is_restricted(&d) || retention_total(RETENTION_OF(d)) > 0))
-            (void)map_put(is_decided, dir, a);
     }
+}
+
+/* Copies the mode of each SNAP_DIR. The loop closes a gap: the standby's snapshots are in the
+ * SNAP_DIR at the top of each tree, where the source may have none. That SNAP_DIR must not show
+ * what a restricted one above or below it hides at the source, not even for a moment.
+ * `is_decided` has the directories that have got their mode. */
+static void apply_access(struct applying *a, struct map *is_decided)
+{
+    struct rec_snapshot_dir d;
+    copy_access(a, true, is_decided);
     for (struct slice at = a->wanted.dirs; rec_snapshot_dir_next(&at, &d);) {
         char path[PATH_MAX];
-        uint64_t dir = is_restricted(&d) ? place_find(a, d.dir, d.path) : 0;
+        uint64_t dir = snap_dir_is_restricted(&d) ? place_find(a, d.dir, d.path) : 0;
         uint64_t top = dir != 0 ? place_top(a, dir) : 0;
         if (dir != 0 && top == 0)
             pass_access_down(a, dir, &d, is_decided);
         if (top != 0 && !map_put(is_decided, top, a))
-            applying_tell(a, set_access(a, top, 0500, 0),
+            applying_tell(a, set_access(a, top, SNAP_DIR_OF_ROOT, 0),
                           "the mode 0500 of " SNAP_DIR " in %s, because it has the history of %.*s",
                           site_path_of(a->site, top, path), TEXT_OF(d.path));
     }
+    copy_access(a, false, is_decided);
 }
 
 /* ---- all of them ---- */

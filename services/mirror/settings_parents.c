@@ -167,6 +167,26 @@ int parents_fetch(const struct site *source, const struct site *standby, struct 
                   : 0;
 }
 
+int parents_list_closed(const struct site *source, const struct site *standby,
+                        struct blocking_client *files, struct bytes *out, struct err_text *why)
+{
+    struct bytes theirs = {0}, ours = {0};
+    struct parent p, own;
+    int status = parents_fetch(source, standby, slice_of(NULL, 0), &theirs, why);
+    for (struct wire_in in = wire_in_of(bytes_slice(&theirs)); parent_next(&in, &p);) {
+        if ((p.mode & 0111) == 0111 && p.acl.size == 0)
+            continue;
+        if (parent_fetch(files, p.path, &ours) == 0 &&
+            parent_find(bytes_slice(&ours), p.path, &own) && is_same_parent(&own, &p))
+            continue;
+        bytes_append(out, p.path.data, p.path.size);
+        put_u8(out, '\n');
+    }
+    bytes_release(&theirs);
+    bytes_release(&ours);
+    return status;
+}
+
 /* ---- applying ---- */
 
 struct foreign_search {

@@ -340,6 +340,13 @@ static bool user_reaches(struct cluster *site, const char *path)
     return status == DRIVER_GOOD;
 }
 
+static bool user_reaches_newest(void)
+{
+    char path[TEXT_MAX];
+    find_newest(path);
+    return user_reaches(now.standby, path);
+}
+
 /* M13: the parent of a mirrored directory is closed later. At the other site it is opened again,
  * which must not open what only the first site has in it. */
 static void closed_parent(void)
@@ -349,6 +356,7 @@ static void closed_parent(void)
     set_at_primary("chmod", "/out", 0755);
     insist_at(now.standby, "mirror follow --only /in --only /out/pay --adopt --yes");
     insist_at(now.standby, "mirror run --once");
+    EXPECT(user_reaches_newest());
     set_at_primary("chmod", "/out", 0700);
     insist_at(now.primary, "mirror switchover");
     EXPECT(cairn_at(now.standby, HOUR, "mirror failover") == EXIT_GOOD);
@@ -362,16 +370,34 @@ static void closed_parent(void)
     EXPECT(user_reaches(now.standby, "/in") && !user_reaches(now.standby, "/out/secret"));
 }
 
-const struct scene scenes_of_failovers[] = {{"closed_parent", closed_parent},
-                                            {"leftovers", leftovers},
-                                            {"old_primary", old_primary},
-                                            {"no_failover", no_failover},
-                                            {"ransomware", ransomware},
-                                            {"round_trip", round_trip},
-                                            {"only_copy", only_copy},
-                                            {"without_base", without_base},
-                                            {"renamed_directories", renamed_directories},
-                                            {"moved_exports", moved_exports},
-                                            {"own_replicas", own_replicas},
-                                            {"wider_mirror", wider_mirror},
-                                            {NULL, NULL}};
+/* M13: each way in which the primary hides its history also holds at the standby, from its first
+ * snapshot on. */
+static void hidden_history(void)
+{
+    static const struct {
+        const char *command, *path;
+    } ways[] = {{"restrict", "/in/db"}, {"restrict", "/in"}, {"restrict", "/"}, {"chmod", "/"}};
+    found(1, 1, 4096 * MIB);
+    insist_at(now.primary, "mkdir cairn:/in/db");
+    insist_at(now.primary, "snapshot create cairn:/in/db s");
+    insist_at(now.primary, "snapshot create cairn:/ s");
+    for (size_t i = 0; i < sizeof ways / sizeof *ways; i++)
+        for (unsigned is_open = 0; is_open < 2; is_open++) {
+            set_at_primary(ways[i].command, ways[i].path, is_open ? 0755 : 0700);
+            insist_at(now.standby, "mirror run --once");
+            EXPECT(user_reaches_newest() == is_open);
+        }
+    set_at_primary("restrict", "/in/db", 0700);
+    insist_at(now.standby, "mirror run --once");
+    insist_at(now.standby, "mirror failover --force --yes");
+    EXPECT(!user_reaches_newest());
+}
+
+const struct scene scenes_of_failovers[] = {
+    {"hidden_history", hidden_history}, {"closed_parent", closed_parent},
+    {"leftovers", leftovers},           {"old_primary", old_primary},
+    {"no_failover", no_failover},       {"ransomware", ransomware},
+    {"round_trip", round_trip},         {"only_copy", only_copy},
+    {"without_base", without_base},     {"renamed_directories", renamed_directories},
+    {"moved_exports", moved_exports},   {"own_replicas", own_replicas},
+    {"wider_mirror", wider_mirror},     {NULL, NULL}};
