@@ -18,6 +18,7 @@
  * Each row also has the *height* of its tree. So the limit on the depth of directories can be
  * checked at a rename without a walk down the tree. */
 #include "metaserver/fs/chunks/footprint.h"
+#include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/fs/snapshots/snapshots.h"
 #include "metaserver/fs/state.h"
 
@@ -231,7 +232,10 @@ int sums_check_depth(const struct op *o, uint64_t parent, uint64_t moved)
     uint32_t height = moved ? sums_get(o->view, moved).height : 0;
     if (depth + height <= FS_DEPTH_MAX || (moved && depth <= depth_of(o->view, moved)))
         return 0;
-    return -ERR_NAME_TOO_LONG;
+    /* Only a mirror writes at a cluster that is no primary. It must take what write-behind has made
+     * at the source, and the work directory of a round adds a level. */
+    bool is_mirror = o->fs->state.level >= LEVEL_FAILOVERS && fs_site(o->view).role != SITE_PRIMARY;
+    return is_mirror && depth + height <= 3 * FS_DEPTH_MAX ? 0 : -ERR_NAME_TOO_LONG;
 }
 
 uint32_t sums_depth_beyond(const struct op *o, uint64_t inode, uint32_t shallow)

@@ -106,7 +106,8 @@ void sums_discharge(struct op *o, struct inode *i, uint64_t session);
 void sums_adopt(struct op *o, struct inode *i);
 
 /* Q5: -ERR_NAME_TOO_LONG if a new directory in `parent` would lie deeper than FS_DEPTH_MAX. With
- * `moved` the same for a tree that moves there; a tree may always move upwards. */
+ * `moved` the same for a tree that moves there; a tree may always move upwards. A mirror has the
+ * higher limit of write-behind. */
 int sums_check_depth(const struct op *o, uint64_t parent, uint64_t moved);
 /* The depth of a directory, or of the one in which another inode counts; 0 if that is at most
  * `shallow`. While the whole tree is so shallow, it reads only one row. */

@@ -2,6 +2,7 @@
  * wrong. The depth of a tree is bounded (Q5). */
 #include "common/base/prng.h"
 #include "metaserver/fs/check/fs_check.h"
+#include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/fs/trash/trash.h"
 #include "tests/unit/metaserver/fs/fixture.h"
 
@@ -214,6 +215,24 @@ static void depth_is_bounded(void)
     machine_stop(&m);
 }
 
+/* Q5: what write-behind has made at a source must fit into its standby, but not any depth. */
+static void a_mirror_takes_deep_trees(void)
+{
+    machine_start(&m, kv_mem_create());
+    machine_init_cluster(&m);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_numbers, ROOT), 0);
+    uint64_t top = load_u64(m.result.body.data);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_mkdir, ROOT, ROOT_INODE, S("top"), .number = top), 0);
+    uint64_t end = dig(top, 3 * FS_DEPTH_MAX - 1), deep = top + FS_DEPTH_MAX;
+    CU_ASSERT_EQUAL(APPLY(&m, meta_mkdir, ROOT, deep, S("new")), -ERR_NAME_TOO_LONG);
+    struct rec_site site = {.role = SITE_DEMOTING};
+    CU_ASSERT_EQUAL(APPLY(&m, site_set, {.count = 1, .items = &site}), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_mkdir, ROOT, deep, S("new")), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_rename, ROOT, deep, S("new"), deep + 1, S("new")), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_mkdir, ROOT, end, S("new")), -ERR_NAME_TOO_LONG);
+    machine_stop(&m);
+}
+
 static const struct kv_ops *usual_ops;
 static uint64_t get_count;
 
@@ -303,4 +322,5 @@ CU_TestInfo sums_tests[] = {{"a_deep_batch_takes_steps", a_deep_batch_takes_step
                             {"sums_equal_a_recount", sums_equal_a_recount},
                             {"check_finds_wrong_sums", check_finds_wrong_sums},
                             {"depth_is_bounded", depth_is_bounded},
+                            {"a_mirror_takes_deep_trees", a_mirror_takes_deep_trees},
                             CU_TEST_INFO_NULL};
