@@ -23,7 +23,7 @@ enum {
     LEVEL_GOODBYES = 8,   /* a replica that stopped cleanly can become the authority */
     LEVEL_READERS = 8,    /* the saved rows are listed by snapshot */
     LEVEL_FAILOVERS = 8,  /* a failover stops the old primary; received snapshots have a token */
-    LEVEL_GATEWAY_EXPORTS = 8, /* the note of a gateway names its export */
+    LEVEL_GATEWAY_EXPORTS = 8, /* a gateway's note names its export; it has spare files */
     LEVEL_SPELLINGS = 8,       /* a setting may be spelled 1.5T or 2w */
     LEVEL_EXPORT_RULES = 8,    /* a directory keeps its cold rule when it becomes an export */
     LEVEL_SINGLES = 8, /* a large chunk moves into a bundle of its own; clients must know it, too */

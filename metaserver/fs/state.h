@@ -137,6 +137,7 @@ struct op {
      * inodes: those in this block of numbers from `private_from` on, and those taken since. */
     uint64_t block, private_from;
     uint64_t paid_dir, paid_quota; /* cache: the directory last charged (0 = none), its quota */
+    uint32_t spare_files;          /* by which quota_judge lets the limits of files be exceeded */
     uint32_t removed_rows;         /* counted by leftover_spend */
     uint32_t climbed_levels;       /* counted by op_many.c */
     uint32_t depth;                /* of the deepest new directory; valid after sums_flush */

@@ -41,13 +41,37 @@ static int place_check(struct fs_view *v, uint64_t parent, struct slice name,
     return status ? status : directory_writable(v, &ret->parent, c);
 }
 
+/* A gateway records each NFS client in GATEWAY_HOME, and a client without a record cannot reclaim
+ * its locks after a failover. So root may exceed the limits of files there, by enough for some
+ * thousand clients. */
+#define GATEWAY_HOME ".gateway"
+enum { GATEWAY_SPARE_FILES = 16384 };
+
+static bool is_for_gateway(struct op *o, uint64_t parent, const struct wire_caller *c)
+{
+    struct fs_session s;
+    uint64_t home;
+    return o->fs->state.level >= LEVEL_GATEWAY_EXPORTS && c->uid == 0 &&
+           session_get(o->view, c->session, &s) == 0 &&
+           fs_find_name(o->view, s.root ? s.root : ROOT_INODE, slice_str(GATEWAY_HOME), &home) ==
+               0 &&
+           fs_counts_below(o->view, parent, home, &(uint64_t){0});
+}
+
 static int place_admit(struct op *o, uint64_t parent, struct slice name,
                        const struct wire_caller *c, struct place *ret)
 {
     int status = place_check(o->view, parent, name, c, ret);
-    return status ? status
-                  : quota_admit(o, parent, owners_of_new(&ret->parent, c),
-                                (struct quota_amount){.files = 1});
+    if (status != 0)
+        return status;
+    struct owners owners = owners_of_new(&ret->parent, c);
+    status = quota_admit(o, parent, owners, (struct quota_amount){.files = 1});
+    if ((status != -ERR_QUOTA && status != -ERR_QUOTA_HELD) || !is_for_gateway(o, parent, c))
+        return status;
+    o->spare_files = GATEWAY_SPARE_FILES;
+    status = quota_admit(o, parent, owners, (struct quota_amount){.files = 1});
+    o->spare_files = 0;
+    return status;
 }
 
 static void place_fill(struct op *o, struct place *p, struct slice name, struct inode *i,

@@ -241,6 +241,13 @@ static int judge_both(struct quota_amount limit, struct totals total, struct quo
     return bytes ? bytes : files;
 }
 
+static struct quota_amount with_spare_files(const struct op *o, struct quota_amount limit)
+{
+    if (limit.files != 0 && limit.files <= UINT64_MAX - o->spare_files)
+        limit.files += o->spare_files;
+    return limit;
+}
+
 int quota_judge(struct op *o, struct payer payer, struct quota_amount need,
                 struct quota_amount *ret_left)
 {
@@ -249,7 +256,8 @@ int quota_judge(struct op *o, struct payer payer, struct quota_amount need,
     sums_flush(o);
     for (uint64_t quota = payer.quota; quota != 0; quota = quota_above(o->view, quota)) {
         struct quota_row q = quota_get(o->view, quota);
-        int status = judge_both(q.limit, sums_get(o->view, quota).total, q.reserved, need, &left);
+        int status = judge_both(with_spare_files(o, q.limit), sums_get(o->view, quota).total,
+                                q.reserved, need, &left);
         if (status == -ERR_QUOTA)
             return status;
         if (status != 0)
@@ -259,8 +267,8 @@ int quota_judge(struct op *o, struct payer payer, struct quota_amount need,
     for (enum owner_kind kind = 0; has_owners && kind < OWNER_KINDS; kind++) {
         uint64_t owner = owners_get(payer.owners, kind);
         struct owner_usage u = owner_usage_get(o->view, owner);
-        int status = judge_both(owner_limit_in_force(o->view, owner).limit, u.total, u.reserved,
-                                need, &left);
+        int status = judge_both(with_spare_files(o, owner_limit_in_force(o->view, owner).limit),
+                                u.total, u.reserved, need, &left);
         if (status == -ERR_QUOTA)
             return status;
         if (status != 0)

@@ -389,7 +389,28 @@ static void a_file_is_below_each_ancestor(void)
     end();
 }
 
+/* A gateway records its NFS clients in a full export, but cannot exceed the limit at will. */
+static void a_gateway_has_spare_files(void)
+{
+    begin();
+    uint64_t home = machine_make(&m, ROOT, ROOT_INODE, ".gateway", S_IFDIR | 0777);
+    uint64_t nfs = machine_make(&m, ROOT, home, "nfs", S_IFDIR | 0777);
+    CU_ASSERT_EQUAL(set_quota(ROOT_INODE, 0, 5, true), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_mkdir, ROOT, ROOT_INODE, S("d")), -ERR_QUOTA);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_mkdir, caller_of(&m, 7, 7), nfs, S("d")), -ERR_QUOTA);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_create, ROOT, home, S("connections")), 0);
+    unsigned made = 0;
+    for (char name[16]; made < 20000; made++) {
+        (void)snprintf(name, sizeof name, "%u", made);
+        if (APPLY(&m, meta_mkdir, ROOT, nfs, S(name)) != 0)
+            break;
+    }
+    CU_ASSERT_EQUAL(made, 16383);
+    end();
+}
+
 CU_TestInfo quota_tests[] = {
+    {"a_gateway_has_spare_files", a_gateway_has_spare_files},
     {"a_file_is_below_each_ancestor", a_file_is_below_each_ancestor},
     {"orphans_count_while_they_are_open", orphans_count_while_they_are_open},
     {"an_uncharged_orphan_must_fit", an_uncharged_orphan_must_fit},
