@@ -18,6 +18,11 @@
 enum {
     LIST_BYTES = 256 << 10, /* of one answer: some 2,000 names */
     XATTR_NAME_SIZE = 256,
+    /* The source of a mirror may be hostile, so each listing must end. An answer that is not the
+     * last is *short* only if the leader has skipped 4,096 names that a snapshot lacks. */
+    SHORT_NAMES = 256,
+    SHORT_ANSWERS_MAX = 16384,
+    NAMES_MAX = 1 << 28,
 };
 
 /* ---- waiting for an answer ---- */
@@ -100,15 +105,19 @@ static void on_entries(void *arg, int status, const struct client_dirent *entrie
 int inodes_list(struct side *side, uint64_t dir, struct names *ret_names)
 {
     uint64_t cookie = 0;
+    unsigned short_answers = 0;
     int status = 0;
     for (bool is_end = false; status == 0 && !is_end;) {
         struct answer a = answer_new(side);
+        size_t count = ret_names->count;
         a.names = ret_names;
         a.cookie = cookie;
         client_readdir(side->client, side->who, dir, cookie, LIST_BYTES, on_entries, &a);
         status = answer_wait(side, &a);
-        /* Cookies rise. The source of a mirror may be hostile, and repeat a page for ever. */
-        if (status == 0 && !a.is_end && a.cookie <= cookie)
+        short_answers += ret_names->count - count < SHORT_NAMES;
+        bool is_endless =
+            a.cookie <= cookie || short_answers > SHORT_ANSWERS_MAX || ret_names->count > NAMES_MAX;
+        if (status == 0 && !a.is_end && is_endless)
             status = -ERR_PROTOCOL;
         cookie = a.cookie;
         is_end = a.is_end;

@@ -37,7 +37,8 @@ static int fetch_rows(struct blocking_client *b, size_t count_max, struct bytes 
         status = admin_ask(b, MESSAGE(owner_names, .from = from), MSG_owner_names_r, &out, why);
         if (status == 0)
             status = decode_owner_names_r(bytes_slice(&out), &page);
-        if (status == 0 && page.next != 0 && (page.next <= from || page.names.count == 0))
+        if (status == 0 && page.next != 0 &&
+            (page.next <= from || page.names.count < OWNER_PAGE_MIN))
             status = err_set(ERR_PROTOCOL, why, "a page of the list of names does not advance");
         if (status != 0)
             break;

@@ -7,6 +7,10 @@
 #include "admin/requests/admin.h"
 #include "common/wire/owners.h"
 
+/* Each page of a list of owners or names has more rows, but for the last one. The source of a
+ * mirror may be hostile, and must not send a list in tiny steps. */
+enum { OWNER_PAGE_MIN = 256 };
+
 /* The reported names. All zero at first, which leaves only this host's database. */
 struct owner_names {
     struct rec_owner_name *items; /* in the order of their owners; texts point into `rows` */

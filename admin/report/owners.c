@@ -30,8 +30,8 @@ static int fetch_rows(struct blocking_client *b, size_t count_max, struct owner_
         status = admin_ask(b, MESSAGE(owner_list, .from = from), MSG_owner_list_r, &out, why);
         if (status == 0)
             status = decode_owner_list_r(bytes_slice(&out), &page);
-        /* The source of a mirror may be hostile, and count_max does not limit empty pages. */
-        if (status == 0 && page.next != 0 && (page.next <= from || page.owners.count == 0))
+        if (status == 0 && page.next != 0 &&
+            (page.next <= from || page.owners.count < OWNER_PAGE_MIN))
             status = err_set(ERR_PROTOCOL, why, "a page of the list of users does not advance");
         if (status != 0)
             break;

@@ -3,7 +3,8 @@
 
 #include "common/base/banned.h"
 
-enum { ROWS_BYTES_MAX = 1 << 28 }; /* the source of a mirror may be hostile */
+/* The source of a mirror may be hostile. No cluster has more quotas than PAGES_MAX. */
+enum { ROWS_BYTES_MAX = 1 << 28, PAGES_MAX = 16384 };
 
 int quotas_fetch(struct blocking_client *b, struct bytes *rows, struct err_text *why)
 {
@@ -12,7 +13,7 @@ int quotas_fetch(struct blocking_client *b, struct bytes *rows, struct err_text 
     struct rec_quota_info q;
     uint64_t after = 0;
     int status = 0;
-    while (status == 0 && !page.end) {
+    for (unsigned pages = 0; status == 0 && !page.end; pages++) {
         status = admin_ask(b, MESSAGE(quota_list, .after = after), MSG_quota_list_r, &out, why);
         if (status == 0)
             status = decode_quota_list_r(bytes_slice(&out), &page);
@@ -22,7 +23,7 @@ int quotas_fetch(struct blocking_client *b, struct bytes *rows, struct err_text 
         /* A hostile source could otherwise send empty pages for ever. */
         if (status == 0 && !page.end && after <= asked_after)
             status = err_set(ERR_PROTOCOL, why, "a page of the list of quotas does not advance");
-        if (status == 0 && rows->size > ROWS_BYTES_MAX)
+        if (status == 0 && (rows->size > ROWS_BYTES_MAX || pages > PAGES_MAX))
             status = err_set(ERR_RANGE, why, "the list of quotas is too long");
     }
     bytes_release(&out);

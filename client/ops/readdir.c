@@ -175,6 +175,26 @@ static void end_guess(const struct meta_op *op, const struct client_dirent *entr
     walk_prefetch(c);
 }
 
+/* The listing of a snapshot has found nothing yet, and continues at the cookie `resume`. Each such
+ * reply has skipped 4,096 names. op->flags counts them, because a hostile leader could go on for
+ * ever (P6). */
+static void resume_listing(const struct meta_op *op, uint64_t resume)
+{
+    enum { RESUMES_MAX = 16384 };
+    const struct msg_meta_readdir m = {.caller = meta_caller(&(struct client_caller){0}),
+                                       .inode = op->parent,
+                                       .cookie = resume,
+                                       .bytes_max = op->bytes_max};
+    if (resume <= op->cookie || op->flags == RESUMES_MAX) {
+        op->fn.readdir(op->arg, -ERR_PROTOCOL, NULL, 0, false);
+        return;
+    }
+    struct meta_op *next = listing_new(op->c, &m, op->arg);
+    next->fn.readdir = op->fn.readdir;
+    next->flags = op->flags + 1;
+    meta_op_start(next, META_READ, MSG_meta_readdir);
+}
+
 static void finish_readdir(struct meta_op *op, int status, struct rpc_reply *reply)
 {
     struct client *c = op->c;
@@ -184,11 +204,9 @@ static void finish_readdir(struct meta_op *op, int status, struct rpc_reply *rep
         status = -ERR_PROTOCOL;
     if (status == 0)
         status = decode_meta_readdir_r(reply->body, &r);
-    /* The listing of a snapshot has found nothing yet, and continues at the cookie `resume`. */
     if (status == 0 && r.resume != 0) {
         if (op->fn.readdir)
-            client_readdir(c, &(struct client_caller){0}, op->parent, r.resume, op->bytes_max,
-                           op->fn.readdir, op->arg);
+            resume_listing(op, r.resume);
         else
             end_guess(op, NULL, 0, true);
         return;

@@ -38,6 +38,8 @@
 
 /* Some ten million changes. With more, the tree is compared. */
 #define CHANGES_BYTES_MAX ((size_t)2 << 30)
+/* As many changes, or 268 million saved rows. A hostile source could send empty pages for ever. */
+enum { CHANGES_PAGES_MAX = 16384 };
 
 /* ---- one tree ---- */
 
@@ -123,6 +125,7 @@ static int fetch_changes(struct round *r, const struct rec_mirror_tree *t, struc
 {
     struct msg_snapshot_changes_r page = {.has_links = 0};
     struct bytes reply = {0}, next = {0};
+    unsigned pages = 0;
     int status;
     do {
         status = admin_ask(r->m->source.admin,
@@ -134,7 +137,8 @@ static int fetch_changes(struct round *r, const struct rec_mirror_tree *t, struc
         if (status == 0 && page.next.size > 0 && !is_later_cursor(page.next, bytes_slice(&next)))
             status =
                 err_set(ERR_PROTOCOL, r->why, "a page of the list of changes does not advance");
-        if (status == 0 && all->size + reply.size > CHANGES_BYTES_MAX)
+        if (status == 0 &&
+            (all->size + reply.size > CHANGES_BYTES_MAX || ++pages > CHANGES_PAGES_MAX))
             status = -ERR_RANGE;
         if (status != 0)
             break;

@@ -91,14 +91,15 @@ int site_list_exports(struct site *s, uint64_t dir, struct bytes *out, struct er
 {
     struct msg_export_find_r r = {.next = 0};
     struct bytes reply = {0};
+    unsigned pages = 0;
     int status;
     do {
         uint64_t from = r.next;
         status = admin_ask(s->admin, MESSAGE(export_find, .dir = dir, .from = from),
                            MSG_export_find_r, &reply, why);
         status = status ? status : decode_export_find_r(bytes_slice(&reply), &r);
-        /* A page may be empty, but a hostile source must not repeat it for ever. */
-        if (status == 0 && r.next != 0 && r.next <= from)
+        /* A page may be empty, but a hostile source must not go on for ever. */
+        if (status == 0 && r.next != 0 && (r.next <= from || ++pages > 2 * EXPORTS_END))
             status = err_set(ERR_PROTOCOL, why, "a page of the list of exports does not advance");
         if (status == 0 && r.path.size > 0)
             put_rec_snapshot_dir(out, &(struct rec_snapshot_dir){.dir = r.dir, .path = r.path});

@@ -1,8 +1,9 @@
 # sim-mirror: two clusters in the world (docs/internals/testing.md).
 EXTRA_PROGRAMS += %D%/metaserver.img
-%C%_metaserver_img_SOURCES = $(metaserver_cairn_metaserver_SOURCES) %D%/forger.c
+%C%_metaserver_img_SOURCES = $(metaserver_cairn_metaserver_SOURCES) %D%/forger.c %D%/forger.h
 %C%_metaserver_img_LDADD = $(metaserver_cairn_metaserver_LDADD)
-%C%_metaserver_img_LINK = $(IMAGE_LINK) --wrap=put_rec_dirent --wrap=put_rec_changed
+%C%_metaserver_img_LINK = $(IMAGE_LINK) --wrap=put_rec_dirent --wrap=put_rec_changed \
+    --wrap=encode_meta_readdir_r --wrap=encode_snapshot_changes_r
 EXTRA_%C%_metaserver_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
 EXTRA_PROGRAMS += %D%/chunkserver.img

@@ -149,6 +149,22 @@ static void forged_source(void)
     expect_equal_and_sound();
 }
 
+/* M4: the round ends, and the next one repairs the copy. */
+static void endless_listings(void)
+{
+    found(1, 1, 4096 * MIB);
+    insist_at(now.standby, "mirror run --once");
+    now.standby->admin.host->delay_us = 10 * MS;
+    for (enum endless kind = ENDLESS_CHANGES; kind <= ENDLESS_SKIPS; kind++) {
+        insist_at(now.primary, "mkdir cairn:/in/d%d", kind);
+        now.primary->endless = kind;
+        int status = cairn_at(now.standby, 15 * MINUTE, "mirror run --once");
+        EXPECT(status < PROCESS_SIGNALED && (status == EXIT_GOOD) == (kind == ENDLESS_CHANGES));
+        now.primary->endless = ENDLESS_NONE;
+        expect_equal_and_sound();
+    }
+}
+
 /* A new file that the source cannot read is left out and named, and the others arrive. */
 static void damaged_source(void)
 {
@@ -363,6 +379,7 @@ const struct scene scenes_of_files[] = {{"storm", storm},
                                         {"roles", roles},
                                         {"slow_link", slow_link},
                                         {"forged_source", forged_source},
+                                        {"endless_listings", endless_listings},
                                         {"damaged_source", damaged_source},
                                         {"full_standby", full_standby},
                                         {"kept_directory", kept_directory},

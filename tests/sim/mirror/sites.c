@@ -27,7 +27,11 @@ static struct {
     struct process *command; /* the last one on an admin's host, while it runs */
 } storm;
 
-bool probe_forges(void);
+enum endless probe_endless(void)
+{
+    return sites[process_host(process_self())->name[0] - 'a'].endless;
+}
+
 bool probe_forges(void)
 {
     return sites[process_host(process_self())->name[0] - 'a'].forges;

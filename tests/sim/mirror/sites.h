@@ -4,6 +4,7 @@
 #define CAIRN_TESTS_SIM_MIRROR_SITES_H
 
 #include "tests/sim/mirror/driver.h"
+#include "tests/sim/mirror/forger.h"
 #include "tests/world/process.h"
 #include "tools/cli/command.h" /* the exit statuses */
 
@@ -31,6 +32,7 @@ struct cluster {
     struct host *user;   /* runs the driver; no fault stops it */
     struct process *service;
     bool forges;
+    enum endless endless;
 };
 extern struct cluster sites[2];
 
