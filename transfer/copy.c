@@ -297,16 +297,28 @@ static struct pair *top_pair(const struct copy_top *top)
     return p;
 }
 
-static void survey(struct bulk_copy *c, const struct copy_top *top)
+static void survey(struct bulk_copy *c, const struct copy_top *top, bool deletes)
 {
     const struct copy_options options = c->options;
     struct pair *p = top_pair(top);
     survey_begin(c);
+    c->options.deletes = deletes;
     (void)begin_top(c, top, p);
     jobs_wait(c);
     remove_survey(c);
     pair_leave(c, p);
     survey_end(c, &options);
+}
+
+/* Sets c->refusal, and c->leaves_mark (survey.c). */
+static void judge_sync(struct bulk_copy *c, const struct copy_top *top)
+{
+    survey(c, top, c->options.deletes);
+    if (c->options.deletes || !copy_may_change(c) || c->over || c->has_met_mark || !c->has_met_old)
+        return;
+    survey(c, top, true);
+    c->leaves_mark = c->refusal.kind != REFUSAL_NONE && c->has_met_new;
+    c->refusal = (struct refusal){.kind = REFUSAL_NONE};
 }
 
 /* Phases 2 to 6. Sources that merge into one directory are copied one after the other. */
@@ -346,7 +358,7 @@ int copy_run(struct bulk_copy *c, const struct copy_top *tops, size_t count)
     CHECK(c->options.deletes || !c->options.delete_excluded);
     c->main = task_self(c->tasks);
     if (c->options.is_sync)
-        survey(c, tops);
+        judge_sync(c, tops);
     /* A dry run continues, so that the user can see what was refused. */
     if (!c->over && (c->refusal.kind == REFUSAL_NONE || c->options.dry_run))
         status = copy_all(c, tops, count);

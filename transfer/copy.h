@@ -23,6 +23,9 @@ enum {
 /* The directory cannot be removed: it has snapshots or a schedule. */
 #define COPY_HAS_SNAPSHOTS (-ERR_LOCKED)
 
+/* In a target that a sync without --delete has filled, although one with it was too dangerous. */
+#define COPY_FOREIGN_MARK ".cairn-cp-foreign"
+
 /* A source directory and its counterpart at the target. */
 struct pair {
     struct pair *parent;
@@ -70,6 +73,7 @@ struct refusal {
         REFUSAL_UNRELATED, /* the target has more directories of its own than shared names */
         REFUSAL_LOCKS_OUT, /* at most half of its names are shared, and access would change */
         REFUSAL_TOO_MANY,  /* `removals` of the target's `names` would be removed */
+        REFUSAL_MARKED, /* the same, but the limit is 0, because the target has COPY_FOREIGN_MARK */
     } kind;
     uint64_t removals, names;
 };
@@ -87,6 +91,9 @@ struct bulk_copy {
     bool is_surveying;
     bool has_judged_top; /* until then, any failure of the survey stops the run */
     struct refusal refusal;
+    bool has_met_mark, has_met_new; /* COPY_FOREIGN_MARK; a name that only the source has */
+    bool has_met_old; /* the top of the target is neither empty nor a new file system */
+    bool leaves_mark;
 
     /* jobs (jobs.c) */
     struct list dirs, files;
@@ -346,6 +353,8 @@ void survey_end(struct bulk_copy *c, const struct copy_options *options);
 void survey_meet(struct bulk_copy *c, struct pair *p, struct copy_job *take_job);
 /* For a name of the target whose source cannot be examined or opened. */
 void survey_unread(struct bulk_copy *c, struct pair *p, const struct listed *to);
+/* Puts COPY_FOREIGN_MARK into the top directory of the target. */
+void survey_leave_mark(struct bulk_copy *c, struct pair *p);
 /* Judges the sorted listings of the two top directories. */
 void survey_top(struct bulk_copy *c, const struct pair *p, const struct names *from,
                 const struct names *to);

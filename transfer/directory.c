@@ -284,7 +284,7 @@ static void meet_target_only(struct bulk_copy *c, struct pair *p, const struct l
 
 /* Drops temporary names and marks from the listing. At the target, which has `sources`, it also
  * removes the temporary names of dead runs that cannot be resumed. `sync` removes all marks, too,
- * because it completes the directory. */
+ * because it completes the directory, but COPY_FOREIGN_MARK only with --delete. */
 static void take_temporaries_off(struct bulk_copy *c, struct pair *p, const struct names *sources,
                                  struct names *n)
 {
@@ -297,7 +297,10 @@ static void take_temporaries_off(struct bulk_copy *c, struct pair *p, const stru
             n->items[kept++] = *one;
             continue;
         }
-        bool is_left = (c->options.is_sync && temporary_is_mark(one->name)) ||
+        bool is_foreign_mark = sources && strcmp(one->name, COPY_FOREIGN_MARK) == 0;
+        c->has_met_mark |= is_foreign_mark;
+        bool is_left = (is_foreign_mark && c->options.deletes) ||
+                       (c->options.is_sync && temporary_is_mark(one->name)) ||
                        temporary_is_left(one->name, &c->run, temporary_is_running,
                                          one->entry.ctime_ns, now_ns);
         CHECK(!is_left || c->options.is_sync || !temporary_is_mark(one->name));
@@ -390,6 +393,8 @@ static void list_and_queue(struct bulk_copy *c, struct pair *p)
         c->target_count += to.count;
         if (c->is_surveying && !c->over && p->parent->is_top)
             survey_top(c, p, &from, &to);
+        if (c->leaves_mark && p->parent->is_top)
+            survey_leave_mark(c, p);
         compare(c, p, &from, &to); /* to the survey, a name that was not listed is missing */
     } else {
         remove_what_is_in(c, p, &to);

@@ -197,6 +197,8 @@ void remove_survey(struct bulk_copy *c)
     uint64_t names, count = count_removals(c, &names);
     if (!c->over && are_too_many(c, count, names))
         c->refusal = (struct refusal){REFUSAL_TOO_MANY, count, names};
+    else if (!c->over && count > 0 && c->has_met_mark && c->options.max_delete == COPY_HALF)
+        c->refusal = (struct refusal){REFUSAL_MARKED, count, names};
     remove_victims(c, false, -ERR_CANCELLED);
 }
 

@@ -261,6 +261,14 @@ static int tell_refusal(const struct run *run, const struct refusal *why)
             "  to list these names: --dry-run -v; to remove them: --max-delete %llu",
             (unsigned long long)why->removals, (unsigned long long)why->names,
             text_plural(why->names, "name", "names"), to, from, (unsigned long long)why->removals);
+    if (why->kind == REFUSAL_MARKED)
+        return complain_text(
+            EXIT_REFUSED,
+            "refusing to remove %llu %s in %s, because it did not look like a copy of the source "
+            "before an earlier sync; nothing was changed\n"
+            "  to list these names: --dry-run -v; to remove them: --max-delete %llu",
+            (unsigned long long)why->removals, text_plural(why->removals, "name", "names"), to,
+            (unsigned long long)why->removals);
     const char *slash = place_wants_dir(to) ? "" : "/";
     const char *name = *run->tops->from.name ? run->tops->from.name : "NAME";
     if (why->kind == REFUSAL_LOCKS_OUT)

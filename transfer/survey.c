@@ -2,16 +2,20 @@
  * dry run before the first change. So a refused run has changed nothing, and the same command meets
  * the same trees again, and is refused again.
  *
- * A survey opens no file, and enters no directory that only the source has. If the run deletes
- * nothing, it lists only the two top directories.
+ * A survey opens no file, and enters no directory that only the source has. Without --delete, it
+ * lists only the two top directories.
  *
  * The *target* is the destination. A *victim* is a name that only the target has, and that
- * --delete would remove. There are three reasons for a refusal:
+ * --delete would remove. There are four reasons for a refusal:
  * - REFUSAL_LOCKS_OUT: at least half of the names that stay in the top directory are not shared
  *   with the source, and the source's owner or permissions could lock their users out.
  * - REFUSAL_UNRELATED: the top directory has more directories of its own than shared names.
  * - REFUSAL_TOO_MANY (remove.c): the victims exceed --max-delete. Its default, COPY_HALF, allows
  *   half of the target's names.
+ * - REFUSAL_MARKED (remove.c): there are victims, --max-delete is not given, and the target has the
+ *   *foreign mark*. The copies of a run without --delete raise that half. So a second survey first
+ *   asks whether the run would be refused with --delete. If so, it leaves the mark before its first
+ *   copy. The next run with --delete that is accepted removes the mark.
  *
  * For example, `cairn sync /home/a /backup` is refused if /backup has only the directories a and
  * b, and /home/a has neither name. The user has probably meant /backup/a. */
@@ -28,6 +32,7 @@
 void survey_meet(struct bulk_copy *c, struct pair *p, struct copy_job *take_job)
 {
     struct copy_job *j = take_job;
+    c->has_met_new |= j->to.mode == 0;
     if (S_ISDIR(j->to.mode) && S_ISDIR(j->from.mode) && (p->is_top || c->options.deletes)) {
         job_add(c, j);
         return;
@@ -103,6 +108,7 @@ void survey_top(struct bulk_copy *c, const struct pair *p, const struct names *f
             at++;
         if (strcmp(one->name, "lost+found") == 0)
             continue;
+        c->has_met_old = true;
         if (at < from->count && strcmp(from->items[at].name, one->name) == 0) {
             shared++;
         } else if (may_stay(&c->options, one)) {
@@ -114,6 +120,25 @@ void survey_top(struct bulk_copy *c, const struct pair *p, const struct names *f
         c->refusal.kind = REFUSAL_LOCKS_OUT;
     else if (foreign > shared && (shared == 0 || !c->options.deletes))
         c->refusal.kind = REFUSAL_UNRELATED;
+}
+
+/* The mark is a symbolic link whose text explains it, if the file system has links. */
+void survey_leave_mark(struct bulk_copy *c, struct pair *p)
+{
+    const struct slice text = slice_str(
+        "most names here were not from the source; cairn sync --delete needs --max-delete once");
+    const struct side_ops *ops = p->to->side->ops;
+    struct entry made;
+    CHECK(copy_may_change(c) && !c->options.deletes);
+    int status = ops->make(p->to, COPY_FOREIGN_MARK, &(struct entry){.mode = S_IFLNK}, text, &made);
+    if (status != 0 && status != -ERR_EXISTS)
+        status = ops->make(p->to, COPY_FOREIGN_MARK, &(struct entry){.mode = S_IFDIR},
+                           slice_of(NULL, 0), &made);
+    p->is_changed = true;
+    if (status != 0 && status != -ERR_EXISTS)
+        copy_note(c, p->to, NULL,
+                  "has many names that the source lacks, and cannot be marked; check with "
+                  "--dry-run -v before you add --delete");
 }
 
 void survey_begin(struct bulk_copy *c)

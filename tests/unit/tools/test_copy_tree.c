@@ -191,6 +191,28 @@ static void wrong_targets_stay_untouched(void)
     bench_end();
 }
 
+/* Nor must the copies of a run without --delete, also if the foreign names are in a shared
+ * directory. Once the user has agreed, the limit of one half applies again. */
+static void updates_do_not_raise_the_limit(void)
+{
+    int status;
+    struct copy_options agreed = sync_delete;
+    bench_begin();
+    CHECK(mkdir("to", 0755) == 0 && chmod("to", 0755) == 0 && chmod("from", 0755) == 0);
+    fill("to/data", 5);
+    fill("from/data", 0);
+    fill("from/notes", 20);
+    for (unsigned i = 0; i < 2; i++)
+        CU_ASSERT(copy_with(&update, 0, &status).kept == 5 && status == 0);
+    CU_ASSERT_TRUE(is_refused_twice(&sync_delete));
+    agreed.max_delete = 5;
+    CU_ASSERT(copy_with(&agreed, 0, &status).removed == 5 && status == 0);
+    CHECK(rename("from/notes/0", "from/data/0") == 0);
+    CU_ASSERT(copy_with(&update, 0, &status).kept == 1 && status == 0);
+    CU_ASSERT(copy_with(&sync_delete, 0, &status).removed == 1 && status == 0);
+    bench_end();
+}
+
 /* Nor does it delete to make way for a name of another type. A new disk is no wrong target. */
 static void updates_delete_nothing(void)
 {
@@ -479,6 +501,7 @@ static void acls_of_nfs4_are_counted(void)
     T(links_in_the_way)                  \
     T(syncs_remove_little)               \
     T(wrong_targets_stay_untouched)      \
+    T(updates_do_not_raise_the_limit)    \
     T(updates_delete_nothing)            \
     T(late_victims_stay)                 \
     T(unread_sources_are_judged)         \
