@@ -7,8 +7,8 @@
  *
  * In a copy, `complete_ns` is the time up to which it has the source's files, or 0 before the
  * first round has ended. `paths` has the mirrored directories, each followed by a newline. Its
- * *gaps* are the files that have `failed`, the exports that are `missing`, and possible damage
- * at the standby (`is_suspect`). */
+ * *gaps* are the files that have `failed`, the exports that are `missing`, possible damage at the
+ * standby (`is_suspect`), and settings that could not be saved (`lacks_settings`). */
 #include "admin/report/mirrors.h"
 
 #include <stdarg.h>
@@ -86,12 +86,14 @@ struct rec_standby mirrors_own_copy(const struct msg_status_r *s)
                                 .share = site.share,
                                 .missing = site.missing,
                                 .is_suspect = is_unchecked || s->shards_unavailable > 0,
+                                .lacks_settings = site.lacks_settings,
                                 .error = site.error};
 }
 
 bool mirrors_is_complete(const struct rec_standby *copy)
 {
-    return copy->complete_ns != 0 && copy->failed == 0 && copy->missing == 0 && !copy->is_suspect;
+    return copy->complete_ns != 0 && copy->failed == 0 && copy->missing == 0 && !copy->is_suspect &&
+           !copy->lacks_settings;
 }
 
 static bool has_all(const struct rec_standby *copy)
@@ -151,7 +153,8 @@ const char *mirrors_gaps_text(const struct rec_standby *copy, char ret_text[MIRR
         (void)snprintf(files, sizeof files, " and %s %s", text_count(copy->failed, count),
                        text_plural(copy->failed, "file", "files"));
     char all[MIRRORS_TEXT_SIZE - 16];
-    if (snprintf(all, sizeof all, "%s%s%s", trees, files,
+    if (snprintf(all, sizeof all, "%s%s%s%s", trees, files,
+                 copy->lacks_settings ? " and the newest settings" : "",
                  copy->is_suspect ? " and files that may be damaged or unavailable" : "") == 0)
         return "";
     (void)snprintf(ret_text, MIRRORS_TEXT_SIZE, "except for%s", all + strlen(" and"));

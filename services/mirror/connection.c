@@ -87,7 +87,7 @@ struct msg_standby_report mirror_make_report(const struct site *standby, const s
                                                  standby->role.role == SITE_PROMOTING};
     /* An older source lacks the later fields, so each kind of gap counts as a failed file. */
     if (!site_is_upgraded(source)) {
-        r.failed += own.missing + own.is_suspect;
+        r.failed += own.missing + own.is_suspect + own.lacks_settings;
         return r;
     }
     r.promotion = r.is_primary ? standby->role.promotion : 0;
@@ -95,6 +95,7 @@ struct msg_standby_report mirror_make_report(const struct site *standby, const s
     r.share = own.share;
     r.missing = own.missing;
     r.is_suspect = own.is_suspect;
+    r.lacks_settings = own.lacks_settings;
     r.error = own.error;
     return r;
 }

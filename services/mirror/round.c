@@ -184,6 +184,7 @@ static int begin(struct round *r, struct rec_mirror_tree *t)
     own_damage_note(r, t);
     t->method = t->pending == 0 && may_take_changes(m, t) ? ROUND_CHANGES : ROUND_COMPARE;
     t->pending = s.number;
+    t->lacks_settings |= !r->has_settings;
     t->epoch = m->standby.role.epoch;
     return tree_store(r, t);
 }
@@ -256,6 +257,7 @@ static int finish(struct round *r, struct rec_mirror_tree *t)
         t->local_base = s.number;
         t->pending = 0;
         t->failed = receipt->failed;
+        t->lacks_settings = t->lacks_settings && !r->has_settings;
         t->missing = site_is_upgraded(&m->standby) ? receipt->missing : 0;
         t->retries = bytes_slice(&receipt->retries);
         status = tree_store(r, t);
@@ -309,7 +311,8 @@ static bool is_due(const struct round *r, const struct rec_mirror_tree *t)
     const struct mirror *m = r->m;
     bool is_fresh = m->fresh_from_ns != 0 && t->base_ns >= m->fresh_from_ns && t->pending == 0 &&
                     t->epoch == m->standby.role.epoch && own_damage_of(r, t->dir).size == 0;
-    return !is_fresh && !may_resume(m, t);
+    bool gains_settings = t->lacks_settings && r->has_settings;
+    return (!is_fresh || gains_settings) && !may_resume(m, t);
 }
 
 typedef bool tree_choice_fn(const struct round *r, const struct rec_mirror_tree *t);
@@ -391,18 +394,27 @@ static int prepare(struct round *r)
     return status ? status : refresh(r);
 }
 
+/* The files are copied even if this fails, and the trees then record that they lack the settings.
+ * A cluster whose upgrade is unfinished cannot record that, so its round ends instead. */
+static int save_settings(struct round *r)
+{
+    struct mirror *m = r->m;
+    int status = round_error_at("cannot save the source's settings",
+                                settings_save(&m->source, &m->standby, m->cluster, r->why), r->why);
+    r->has_settings = status == 0;
+    return site_is_upgraded(&m->standby) ? defer_error(r, status) : status;
+}
+
 /* The interrupted trees come first. The settings that are saved next belong to the new
  * snapshots, and not to their older ones. The search for damage follows them, too, because a
  * resumed tree skips its finished files, and so would not repair them. */
 static int run(struct round *r)
 {
-    struct mirror *m = r->m;
     int status = prepare(r);
     if (status == 0)
         status = run_trees(r, is_interrupted);
     if (status == 0)
-        status = defer_error(
-            r, AT_SOURCE(settings_save(&m->source, &m->standby, m->cluster, r->why), r->why));
+        status = save_settings(r);
     if (status == 0)
         status = defer_error(r, own_damage_find(r));
     return status ? status : run_trees(r, is_due);

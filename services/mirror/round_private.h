@@ -13,6 +13,7 @@ struct round {
     /* The first error that has not ended the round. */
     int worst;
     struct err_text worst_why;
+    bool has_settings;           /* it has saved the source's */
     struct bytes closed_parents; /* of parents_list_closed */
     /* Of own_damage.c. */
     struct map damaged;   /* a tree's directory -> struct bytes of struct damaged_copy */

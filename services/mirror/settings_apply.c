@@ -283,6 +283,8 @@ static const char *why_unreliable(const struct applying *a)
                    "it";
     if (a->until != 0 && a->wanted.is_later)
         return "this host has only later ones, so check each line";
+    if (a->until == 0 && a->site->role.lacks_settings)
+        return "the latest round could not save them, so check each line";
     if (has_missed_rounds(a))
         return "this host has missed the latest rounds, so check each line";
     return NULL;

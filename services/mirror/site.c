@@ -117,7 +117,7 @@ int site_set(struct site *s, struct rec_site role, struct msg_site_set like, str
     CHECK(role.role != SITE_DEMOTING || (like.voids_pairs && like.forgets_trees));
     CHECK(!like.forgets_trees || role.role != SITE_STANDBY);
     /* The leader maintains these fields itself, and refuses them at level 7. */
-    role.checked = role.share = role.missing = role.removed = 0;
+    role.checked = role.share = role.missing = role.removed = role.lacks_settings = 0;
     role.promotion = role.wants_standby = 0;
     role.role_index = s->role.role_index;
     role.change = random_u64() | 1;

@@ -415,6 +415,7 @@ int op_standby_report(struct op *o, const struct msg_standby_report *m)
     s.share = m->share;
     s.missing = m->missing;
     s.is_suspect = m->is_suspect;
+    s.lacks_settings = m->lacks_settings;
     s.error = m->error;
     s.every_s = m->every_s;
     s.failed = m->failed;
@@ -457,13 +458,14 @@ int op_mirror_progress(struct op *o, const struct msg_mirror_progress *m)
  * - complete_ns: the time of the oldest base.
  * - failed: the names that the last rounds could not copy, without exports.
  * - missing: those exports, the trees without a base, and the named paths that have no tree yet.
+ * - lacks_settings: whether any tree does.
  * - removed: the trees that the source has removed, and that still have a lane here. */
 static void sum_up_trees(struct fs_view *v, struct rec_site *ret)
 {
     uint32_t named = 0;
     *ret = fs_site(v);
     ret->complete_ns = 0;
-    ret->failed = ret->missing = 0;
+    ret->failed = ret->missing = ret->lacks_settings = 0;
     for (size_t i = 0; i < ret->paths.size; i++)
         named += ret->paths.data[i] == '\n';
     for (struct rec_mirror_tree t = {.dir = 0}; fs_next_mirror_tree(v, t.dir, &t);) {
@@ -472,6 +474,7 @@ static void sum_up_trees(struct fs_view *v, struct rec_site *ret)
             ret->complete_ns = t.base_ns;
         ret->failed += t.failed - exports;
         ret->missing += exports + (t.base_ns == 0);
+        ret->lacks_settings |= t.lacks_settings;
         named -= named > 0 && t.path.size > 0;
     }
     ret->missing += named;

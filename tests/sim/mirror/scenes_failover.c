@@ -6,6 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "tests/world/files.h"
+
 static void old_primary(void)
 {
     now.is_whole = world_one_in(2);
@@ -393,11 +395,39 @@ static void hidden_history(void)
     EXPECT(!user_reaches_newest());
 }
 
-const struct scene scenes_of_failovers[] = {
-    {"hidden_history", hidden_history}, {"closed_parent", closed_parent},
-    {"leftovers", leftovers},           {"old_primary", old_primary},
-    {"no_failover", no_failover},       {"ransomware", ransomware},
-    {"round_trip", round_trip},         {"only_copy", only_copy},
-    {"without_base", without_base},     {"renamed_directories", renamed_directories},
-    {"moved_exports", moved_exports},   {"own_replicas", own_replicas},
-    {"wider_mirror", wider_mirror},     {NULL, NULL}};
+/* M6: the standby's host cannot save the settings. The files still arrive, and both sites warn. */
+static void unsaved_settings(void)
+{
+    static const char blocked[] = "/etc/site-b/mirror/settings.d/newest";
+    found(1, 1, 4096 * MIB);
+    for (unsigned i = 0; i < 2; i++) {
+        insist_at(now.standby, "mirror run --once");
+        EXPECT(says_complete(now.standby) && says_complete(now.primary));
+        files_remove(now.standby->admin.host, blocked);
+        files_make_directory(now.standby->admin.host, blocked);
+        insist_at(now.primary, "mkdir cairn:/in/d%u", i);
+        EXPECT(cairn_at(now.standby, HOUR, "mirror run --once") != EXIT_GOOD);
+        insist_at(now.standby, "ls cairn:/in/d%u", i);
+        for (unsigned site = 0; site < 2; site++)
+            EXPECT(cairn_at(&sites[site], MINUTE, "health") != 0 &&
+                   strstr(said, "MIRROR_INCOMPLETE") && strstr(said, "the newest settings"));
+        files_remove(now.standby->admin.host, blocked);
+    }
+    EXPECT(cairn_at(now.standby, HOUR, "mirror failover --force --yes") == EXIT_PARTIAL);
+}
+
+const struct scene scenes_of_failovers[] = {{"unsaved_settings", unsaved_settings},
+                                            {"hidden_history", hidden_history},
+                                            {"closed_parent", closed_parent},
+                                            {"leftovers", leftovers},
+                                            {"old_primary", old_primary},
+                                            {"no_failover", no_failover},
+                                            {"ransomware", ransomware},
+                                            {"round_trip", round_trip},
+                                            {"only_copy", only_copy},
+                                            {"without_base", without_base},
+                                            {"renamed_directories", renamed_directories},
+                                            {"moved_exports", moved_exports},
+                                            {"own_replicas", own_replicas},
+                                            {"wider_mirror", wider_mirror},
+                                            {NULL, NULL}};
