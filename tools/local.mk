@@ -83,6 +83,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/mirror/failover.c \
     %D%/mirror/follow.c \
     %D%/mirror/roles.h \
+    %D%/mirror/storage.c \
     %D%/mirror/switchover.c \
     %D%/snapshot/put_back.c %D%/snapshot/put_back.h \
     %D%/snapshot/versions.c %D%/snapshot/versions.h \

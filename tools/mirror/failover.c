@@ -12,7 +12,8 @@
  * 2. `promote` sets the role SITE_PROMOTING, tells the source, and ends all sessions.
  * 3. It rolls each tree back to its base, which undoes an unfinished round. With --snapshot, it
  *    goes back to that snapshot instead. `until_number` is that snapshot's number, or 0 for the
- *    bases. The exports in a tree first go back to their places in its snapshot.
+ *    bases. The exports in a tree first go back to their places in its snapshot. The standby's
+ *    own replicas, disk classes and cold rules stay (storage.c).
  * 4. It applies the source's saved settings, and sets the role SITE_PRIMARY.
  *
  * A command that finds the role SITE_PROMOTING resumes at step 2, unless the source is primary
@@ -77,7 +78,9 @@ int roll_back(struct site *own, struct rollback *r, struct err_text *why)
                                   .dir = r->dir,
                                   .dir_path = strcmp(path, "/") == 0 ? "" : path,
                                   .below = "",
-                                  .minds_no_exports = true};
+                                  .minds_no_exports = true,
+                                  .keeps_storage =
+                                      own->role.role == SITE_PROMOTING && site_is_upgraded(own)};
     struct put_back p = like;
     p.lists = r->lists;
     int status = put_back_run(&p);
@@ -237,7 +240,7 @@ static int roll_tree_back(struct site *own, const struct rec_mirror_tree *t, uin
     int status = move_exports_back(own, t, r.snapshot, until_number, why);
     status = status ? status : roll_back(own, &r, why);
     *incomplete += r.failed;
-    return status;
+    return status ? status : storage_convert_again(own, &s, incomplete, why);
 }
 
 /* Calls roll_tree_back for each tree, and for the exports that the source has removed since

@@ -52,6 +52,10 @@ struct rollback {
 };
 /* Makes a live tree equal to one of its snapshots. No session may write. */
 int roll_back(struct site *own, struct rollback *r, struct err_text *why);
+/* After a failover has gone back to `base`: starts the jobs that give the files their newer
+ * replicas and disks again. Prints each, and adds those that have failed to *failed. */
+int storage_convert_again(struct site *own, const struct rec_snapshot_info *base, uint64_t *failed,
+                          struct err_text *why);
 /* Prints the mounts, and with `all` the other sessions, too, each on an indented line of standard
  * error. Returns their number. */
 unsigned print_sessions(struct site *own, bool all);

@@ -253,7 +253,7 @@ static uint64_t begin_dir(struct walk *w, uint64_t dir, const struct rec_differe
     else if (d->what & DIFFERS_ATTRIBUTES)
         inode =
             send_now(w, (struct msg_snapshot_put_back){.parent = inode, .source = d->old.inode});
-    if (inode != 0 && (d->what & DIFFERS_RULE))
+    if (inode != 0 && (d->what & DIFFERS_RULE) && !w->p->keeps_storage)
         text_print_line(stdout,
                         "%s: its cold rule is now as in the snapshot; see: cairn storage ls",
                         path_of(w));

@@ -15,6 +15,7 @@ struct put_back {
     bool is_undo;           /* the path may be missing in the snapshot, and is then removed */
     bool wants_dir;         /* it was named with a slash at its end */
     bool minds_no_exports;  /* it does not say that the exports below stay as they are */
+    bool keeps_storage;     /* in a failover, in which the leader keeps the present cold rules */
     /* If it is set, the walk reports nothing. It appends a record snapshot_dir for each name of the
      * snapshot at which either side has an export that the other lacks. `dir` is the snapshot's
      * export, or 0. */

@@ -100,6 +100,28 @@ static int read_source_rows(struct fs_view *v, uint32_t from, struct put_back *p
     return status;
 }
 
+/* A standby chooses its own replicas, disks and cold rules, so a failover must not undo them. It
+ * takes them from the same inode in the snapshot that it has taken first. A file's chunks keep
+ * their layout, so the tool converts such a file afterwards (tools/mirror/storage.c). */
+static void keep_storage_of_standby(struct op *o, const struct fs_snapshot *s, struct put_back *p)
+{
+    struct fs_snapshot first = {.number = UINT64_MAX}, older;
+    struct inode newer;
+    if (o->fs->state.level < LEVEL_FAILOVERS || fs_site(o->view).role != SITE_PROMOTING)
+        return;
+    while (fs_lane_older(o->view, s->lane, first.number, &older) == 0 &&
+           older.token == SNAPSHOT_UNDO && older.number > s->number)
+        first = older; /* a repeated failover takes another one */
+    if (first.number != UINT64_MAX &&
+        snapshot_enter(o->view, &first, p->source.number, &newer) == 0) {
+        if (p->source.chunk_total == 0)
+            p->source.layout = newer.layout;
+        if (S_ISDIR(p->source.mode))
+            p->rule = fs_cold_rule_at(o->view, p->source.number);
+    }
+    view_leave(o->view);
+}
+
 static int read_source(struct op *o, const struct fs_snapshot *s,
                        const struct msg_snapshot_put_back *m, struct put_back *p)
 {
@@ -109,6 +131,8 @@ static int read_source(struct op *o, const struct fs_snapshot *s,
     view_leave(o->view);
     if (status == 0 && !snapshot_covers(o, p->source.number, s->number))
         status = -ERR_STALE_HANDLE;
+    if (status == 0)
+        keep_storage_of_standby(o, s, p);
     return status ? status : o->view->failure;
 }
 

@@ -310,6 +310,38 @@ static void own_replicas(void)
     EXPECT(strcmp(before, said) == 0);
 }
 
+/* The same after a round that has renamed and removed files was cut off. */
+static void own_replicas_in_round(void)
+{
+    static const char get_dirs[] = "storage get cairn:/in cairn:/in/a cairn:/in/gone cairn:/in/tmp";
+    static const char *const files[] = {"f9000-0", "a/f", "gone/f"};
+    char wanted[TEXT_MAX];
+    found(1, 3, 4096 * MIB);
+    EXPECT(drive(now.primary, "fill", 1, 9000) == 0);
+    insist_at(now.primary, "mkdir cairn:/in/a cairn:/in/gone cairn:/in/tmp");
+    insist_at(now.primary, "cp cairn:/in/f9000-0 cairn:/in/a/f");
+    insist_at(now.primary, "cp cairn:/in/f9000-0 cairn:/in/gone/f");
+    insist_at(now.standby, "mirror run --once");
+    insist_at(now.standby, "storage set cairn:/in --replicas 3 -r --wait --yes");
+    insist_at(now.standby, "storage set cairn:/in/tmp --replicas 1 --yes");
+    insist_at(now.standby, "storage set cairn:/in/a --cold 2+1 --after 30d --force --yes");
+    insist_at(now.standby, "%s", get_dirs);
+    memcpy(wanted, said, sizeof wanted);
+    insist_at(now.primary, "mv cairn:/in/a cairn:/in/b");
+    insist_at(now.primary, "rm -r cairn:/in/gone");
+    cut_round("/in");
+    EXPECT(cairn_at(now.standby, HOUR, "mirror failover --force --yes") == EXIT_GOOD);
+    world_sleep_us(2 * MINUTE);
+    insist_at(now.standby, "%s", get_dirs);
+    if (strcmp(wanted, said) != 0)
+        world_fail("the storage has changed from\n%sto\n%s", wanted, said);
+    for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
+        insist_at(now.standby, "storage get cairn:/in/%s", files[i]);
+        EXPECT(strstr(said, "3 of 3"));
+    }
+    EXPECT(cairn_at(now.standby, HOUR, "fsck") == EXIT_GOOD);
+}
+
 /* M13: a former primary keeps the key of an export outside the mirror, until that is mirrored.
  * It has no files, which must make no difference. */
 static void wider_mirror(void)
@@ -429,5 +461,6 @@ const struct scene scenes_of_failovers[] = {{"unsaved_settings", unsaved_setting
                                             {"renamed_directories", renamed_directories},
                                             {"moved_exports", moved_exports},
                                             {"own_replicas", own_replicas},
+                                            {"own_replicas_in_round", own_replicas_in_round},
                                             {"wider_mirror", wider_mirror},
                                             {NULL, NULL}};
