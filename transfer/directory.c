@@ -290,7 +290,7 @@ static void take_temporaries_off(struct bulk_copy *c, struct pair *p, const stru
 {
     struct dir *d = p->to;
     size_t kept = 0;
-    int64_t now_ns = resume_now_ns(d->side);
+    int64_t now_ns = d ? resume_now_ns(d->side) : 0; /* a dry run may have no directory */
     for (size_t i = 0; i < n->count; i++) {
         struct listed *one = &n->items[i];
         if (!temporary_is(one->name)) {
