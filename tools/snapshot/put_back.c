@@ -22,6 +22,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 
 #include "common/base/check.h"
@@ -455,8 +456,20 @@ static void name_exports(const struct put_back *p)
     bytes_release(&top);
 }
 
+/* The walk takes over 1 KiB of stack for each level, and write-behind can make 12,288 levels. */
+static void make_stack_deep(void)
+{
+    enum { STACK_BYTES = 32 << 20 };
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_STACK, &limit) != 0 || limit.rlim_cur >= STACK_BYTES)
+        return;
+    limit.rlim_cur = limit.rlim_max < STACK_BYTES ? limit.rlim_max : STACK_BYTES;
+    (void)setrlimit(RLIMIT_STACK, &limit);
+}
+
 int put_back_run(struct put_back *p)
 {
+    make_stack_deep();
     struct walk *w = xcalloc(1, sizeof *w);
     w->p = p;
     map_init(&w->twins, p->snapshot);

@@ -90,4 +90,6 @@ check "copies a file on write" mark 0 "$bound/file"
 check "and clones the old one" eval 'cp "$bound/.snap/own/file" "$bound/back" && holds "$work/data" tenants/web/back && ! copies_of tenants/web/back'
 refuse "it takes no snapshot" 4 "admin|restricted" env -u CAIRN_CLUSTER "CAIRN_KEY=$key" "$cairn" snapshot create cairn:/ mine
 refuse "and removes none" 4 "admin|restricted" env -u CAIRN_CLUSTER "CAIRN_KEY=$key" "$cairn" snapshot rm cairn:/ own --yes
+check "a deep tree is added" eval '"$cairn" mkdir cairn:/deep && "$cairn" snapshot create cairn:/deep s && "$cairn" mkdir -p "cairn:/deep$(printf "/d%.0s" {1..600})"'
+check "its walk needs no large stack at the start" equal "$(ulimit -Ss 512; "$cairn" snapshot diff cairn:/deep s | wc -l)" 600
 check "the metadata is sound" "$cairn" fsck

@@ -136,8 +136,9 @@ int sys_getgrnam_r(const char *name, struct group *entry, char *space, size_t si
 SYS(getrlimit);
 int sys_getrlimit(__rlimit_resource_t resource, struct rlimit *ret)
 {
-    CHECK(resource == RLIMIT_NOFILE);
-    *ret = (struct rlimit){DESCRIPTORS_MAX, DESCRIPTORS_MAX};
+    rlim_t limit = resource == RLIMIT_STACK ? RLIM_INFINITY : DESCRIPTORS_MAX;
+    CHECK(resource == RLIMIT_NOFILE || resource == RLIMIT_STACK);
+    *ret = (struct rlimit){limit, limit};
     return 0;
 }
 
