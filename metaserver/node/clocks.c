@@ -11,6 +11,9 @@
  * heard, and show 10:00, 10:01 and 15:00, the cluster time is 10:01. But only two of five are
  * near it, so nothing may be deleted for its age.
  *
+ * If this process *stands still*, as on a suspended host, reports wait in its sockets. They show
+ * the time at which it stopped, and get no vote, because they would turn the cluster time back.
+ *
  * Two notes in the replicated state give a known earlier date: NOTE_CLOCK, which is renewed
  * daily, and NOTE_FOUNDED. */
 #include "metaserver/node/clocks.h"
@@ -25,6 +28,7 @@
 #include "common/base/banned.h"
 
 #define KEPT_NS     INT64_C(60000000000)   /* a silent machine keeps its vote so long */
+#define STILL_NS    (2 * KEPT_NS)          /* so long without a tick, the process stood still */
 #define NOTE_AGE_NS (25 * CLOCKS_AGREE_NS) /* NOTE_CLOCK is renewed daily */
 #define LOOK_NS     INT64_C(1000000000)    /* between two counts of the machines */
 #define TIME_MAX_NS (INT64_MAX - INT64_C(1000000000000000000)) /* in 2230; leaves room to add */
@@ -44,6 +48,8 @@ struct clocks {
     int64_t median_ns;      /* one of them */
     int64_t agreed_ns;      /* the last median with which most machines agreed; 0 = none */
     int64_t looked_ns;      /* the uptime at which is_agreed was set */
+    int64_t ticked_ns;      /* the uptime at which median_ns was set; 0 = never */
+    int64_t stopped_ns;     /* the cluster time at which the last standstill began; 0 = none */
     uint64_t agreed_ms;     /* when they last agreed */
     bool is_agreed;
 };
@@ -101,6 +107,20 @@ static bool is_beside_member(const struct raft_config *config, const struct targ
     return false;
 }
 
+static uint64_t distance_ns(int64_t a_ns, int64_t b_ns)
+{
+    return a_ns > b_ns ? (uint64_t)a_ns - (uint64_t)b_ns : (uint64_t)b_ns - (uint64_t)a_ns;
+}
+
+/* True if a report of this time has waited during a standstill. A clock that has itself stood still
+ * passes for one, but only for a minute. */
+static bool has_waited(struct clocks *c, int64_t wall_ns)
+{
+    if (c->ticked_ns != 0 && wall_uptime_ns() - c->ticked_ns > STILL_NS)
+        c->stopped_ns = c->median_ns + c->ticked_ns;
+    return c->stopped_ns != 0 && distance_ns(wall_ns, c->stopped_ns) <= KEPT_NS;
+}
+
 static void hear(struct map *all, uint64_t key, uint64_t machine, int64_t wall_ns)
 {
     if (wall_ns <= 0 || wall_ns > TIME_MAX_NS)
@@ -117,11 +137,14 @@ static void hear(struct map *all, uint64_t key, uint64_t machine, int64_t wall_n
 void clocks_hear_metaserver(struct metaserver *m, uint32_t node, const char *machine,
                             int64_t wall_ns)
 {
-    hear(&m->clocks->metaservers, node, machine_of(machine), wall_ns);
+    if (!has_waited(m->clocks, wall_ns) || node == m->options.id)
+        hear(&m->clocks->metaservers, node, machine_of(machine), wall_ns);
 }
 
 void clocks_hear_target(struct metaserver *m, const struct target *t, int64_t wall_ns)
 {
+    if (has_waited(m->clocks, wall_ns))
+        return;
     if (!is_beside_member(raft_driver_config(m->driver), t)) /* else the metaserver has the vote */
         hear(&m->clocks->hosts, machine_of(t->host), machine_of(t->host), wall_ns);
 }
@@ -159,11 +182,6 @@ static int compare_times(const void *a, const void *b)
 {
     int64_t x = *(const int64_t *)a, y = *(const int64_t *)b;
     return (x > y) - (x < y);
-}
-
-static uint64_t distance_ns(int64_t a_ns, int64_t b_ns)
-{
-    return a_ns > b_ns ? (uint64_t)a_ns - (uint64_t)b_ns : (uint64_t)b_ns - (uint64_t)a_ns;
 }
 
 /* An even number of clocks has two in the middle. The one counts that is nearer to the time that
@@ -231,6 +249,7 @@ void clocks_tick(struct metaserver *m)
 
     qsort(votes, count, sizeof *votes, compare_times);
     c->median_ns = break_tie(m, votes[(count - 1) / 2], votes[count / 2], uptime_ns);
+    c->ticked_ns = uptime_ns;
     wall_follow(c->median_ns + uptime_ns);
     if (distance_ns(before_ns, c->median_ns) <= WALL_NEAR_NS && uptime_ns < c->looked_ns + LOOK_NS)
         return;

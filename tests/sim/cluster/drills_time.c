@@ -69,6 +69,21 @@ static void a_boot_with_a_wrong_clock(void)
     EXPECT(is_in_trash("early") && !health_says("CLOCK_JUMPED"));
 }
 
+/* The heartbeats that have waited for the only metaserver show the time before its suspension. */
+static void old_reports_are_no_jump(void)
+{
+    struct daemon *d = &site.servers[0]->daemons[METASERVER];
+    struct sample s = sample_create("d/file", 100);
+    d->pauses++;
+    daemon_settle(d);
+    world_sleep_us(600 * MS);
+    times_pass(2 * DAY);
+    d->pauses--;
+    daemon_settle(d);
+    world_sleep_us(10 * SECOND);
+    EXPECT(sample_touch(&s) && !health_says("CLOCK_"));
+}
+
 /* Returns how many of its snapshots are from the true past. */
 static unsigned count_past_snapshots(void)
 {
@@ -261,6 +276,7 @@ static void a_copy_with_a_wrong_clock_spares_others(void)
 const struct drill time_drills[] = {
     DRILL(the_leader_has_a_wrong_clock, 3, 1, 2, .metaservers = 3),
     DRILL(a_boot_with_a_wrong_clock, 3, 1, 2),
+    DRILL(old_reports_are_no_jump, 3, 1, 2),
     DRILL(all_clocks_jump, 3, 1, 2, .metaservers = 3),
     DRILL(a_snapshot_from_the_future_replaces_none, 3, 1, 2),
     DRILL(a_disk_goes_back_to_before_a_wrong_clock, 3, 1, 2, .metaservers = 3),
