@@ -69,18 +69,6 @@ bool shard_cold_admits(const struct shard_table *t, const struct shard *s, unsig
     return count_beside(t, s, layout, incoming, outgoing) < most;
 }
 
-unsigned shard_table_cold_places(const struct shard_table *t, unsigned layout, const bool *counts)
-{
-    unsigned places = 0;
-    for (unsigned i = 0; i < t->target_count && places < layout_copies(layout); i++) {
-        unsigned before = 0;
-        for (unsigned j = 0; counts[i] && j < i; j++)
-            before += counts[j] && strcmp(t->targets[i].host, t->targets[j].host) == 0;
-        places += counts[i] && before < layout_parity(layout);
-    }
-    return places;
-}
-
 /* ---- changes ---- */
 
 static void leave_sync(const struct shard *s, struct slot *slot, enum slot_state to)

@@ -234,9 +234,6 @@ int shard_cold_slot(const struct shard *s, unsigned layout, uint32_t target);
  * shard that has more on some host may have as many on others. */
 bool shard_cold_admits(const struct shard_table *t, const struct shard *s, unsigned layout,
                        uint32_t outgoing, uint32_t incoming);
-/* How many parts of a stripe these targets can hold, with at most m on a host; up to k + m.
- * `counts` has the order of t->targets. */
-unsigned shard_table_cold_places(const struct shard_table *t, unsigned layout, const bool *counts);
 
 /* ---- changes: each true when something changed ----
  *

@@ -336,28 +336,43 @@ static bool *list_counted(const struct drain *d, bool afterwards)
     return is_counted;
 }
 
-/* The parts that the targets can hold with at most m on a host. */
-static unsigned count_places(const struct drain *d, unsigned layout, bool afterwards)
+/* The parts that the targets can hold with at most `most` on a host. */
+static unsigned count_places(const struct drain *d, unsigned most, bool afterwards)
 {
-    bool *is_counted = list_counted(d, afterwards);
-    unsigned places = shard_table_cold_places(d->table, layout, is_counted);
-    free(is_counted);
+    unsigned places = 0;
+    for (const struct place *p = d->places; p < d->places + d->table->target_count; p++) {
+        unsigned before = 0;
+        if (!is_present(p, afterwards))
+            continue;
+        for (const struct place *other = d->places; other < p; other++)
+            before +=
+                is_present(other, afterwards) && strcmp(other->target->host, p->target->host) == 0;
+        places += before < most;
+    }
     return places;
 }
 
+/* The parts of a cold shard that fit afterwards, up to all. A host may have m of them (E14). If the
+ * hosts are too few for that, it may have as many as it must today, and no more (E15). */
+static unsigned count_cold_places(const struct drain *d, unsigned layout)
+{
+    unsigned parts = layout_copies(layout), most = layout_parity(layout);
+    while (most < parts && count_places(d, most, false) < parts)
+        most++;
+    unsigned places = count_places(d, most, true);
+    return places < parts ? places : parts;
+}
+
 /* How many of the layout's slots the remaining targets can keep apart; the result is compared with
- * layout_copies. For replicas it is the number of hosts. For a code it is the number of parts that
- * fit with at most m on a host (E14). If the hosts are too few even before the drain, it is the
- * number of targets. */
+ * layout_copies. For replicas it is the number of hosts, or that of the targets if the hosts are
+ * too few even before the drain. */
 static unsigned servers_for(const struct drain *d, unsigned layout)
 {
     unsigned targets = 0;
+    if (layout_is_cold(layout))
+        return count_cold_places(d, layout);
     for (unsigned i = 0; i < d->table->target_count; i++)
         targets += d->places[i].stays;
-    if (layout_is_cold(layout)) /* E14 */
-        return count_places(d, layout, false) == layout_copies(layout)
-                   ? count_places(d, layout, true)
-                   : targets;
     return count_hosts(d, false) >= layout_copies(layout) ? count_hosts(d, true) : targets;
 }
 

@@ -41,16 +41,21 @@ static void pass(unsigned steps, const uint32_t *silent)
     }
 }
 
-static void start(unsigned targets)
+static void start_on(unsigned hosts, unsigned targets)
 {
     leader_init(&l, targets, SHARDS, 0);
     for (uint32_t id = 1; id <= targets; id++) {
-        (void)snprintf(l.f.table.targets[id - 1].host, TARGET_TEXT_MAX, "h%u", host_of(id));
+        (void)snprintf(l.f.table.targets[id - 1].host, TARGET_TEXT_MAX, "h%u", (id - 1) % hosts);
         l.views[id - 1].figures = (struct wire_figures){.bytes_total = 100ull << 30};
     }
     layout_set_add(&l.options.layouts_wanted, CODE);
     pass(10, NULL);
     CU_ASSERT_PTR_NOT_NULL_FATAL(l.f.table.shards[CODE]);
+}
+
+static void start(unsigned targets)
+{
+    start_on(HOSTS, targets);
 }
 
 /* Each host has two slots of each shard. */
@@ -120,25 +125,42 @@ static void waiting_backfills_stop_no_repair(void)
     leader_release(&l);
 }
 
-static void a_drain_keeps_the_limit(void)
+static bool may_drain(const uint32_t *targets, unsigned count)
 {
     static struct drain_plan plan;
-    const uint32_t of_a_host[] = {1, 4};
-    start(9);
     struct cluster_view v = {.table = &l.f.table,
                              .census = l.census,
                              .targets = l.views,
                              .target_count = LEADER_TARGETS_MAX,
                              .now_ms = l.now_ms,
                              .leader_since_ms = l.since_ms};
-    drain_plan_make(&v, of_a_host, 2, 2, &plan);
-    CU_ASSERT_FALSE(plan.is_good);
-    drain_plan_make(&v, of_a_host, 1, 2, &plan);
-    CU_ASSERT_TRUE(plan.is_good);
+    drain_plan_make(&v, targets, count, 2, &plan);
+    return plan.is_good;
+}
+
+static void a_drain_keeps_the_limit(void)
+{
+    const uint32_t of_a_host[] = {1, 4};
+    start(9);
+    CU_ASSERT_FALSE(may_drain(of_a_host, 2));
+    CU_ASSERT_TRUE(may_drain(of_a_host, 1));
     leader_set_admin(&l, 1, TARGET_DRAINING);
     pass(AN_HOUR, NULL);
     CU_ASSERT_EQUAL(cold_slots(1), 0);
     finish();
+}
+
+/* Two hosts have three parts each, and the table refuses a fourth. Target 2 is one of three disks
+ * on its host, and target 1 is one of four. */
+static void a_drain_gathers_no_parts_on_few_hosts(void)
+{
+    start_on(2, 7);
+    CU_ASSERT_FALSE(may_drain((uint32_t[]){2}, 1));
+    CU_ASSERT_TRUE(may_drain((uint32_t[]){1}, 1));
+    leader_set_admin(&l, 1, TARGET_DRAINING);
+    pass(AN_HOUR, NULL);
+    CU_ASSERT_EQUAL(cold_slots(1), 0);
+    leader_release(&l);
 }
 
 #define TESTS(T)                              \
@@ -146,7 +168,8 @@ static void a_drain_keeps_the_limit(void)
     T(a_slot_without_a_place_stops_no_repair) \
     T(below_k_no_slot_is_given_away)          \
     T(waiting_backfills_stop_no_repair)       \
-    T(a_drain_keeps_the_limit)
+    T(a_drain_keeps_the_limit)                \
+    T(a_drain_gathers_no_parts_on_few_hosts)
 static CU_TestInfo tests[] = {
 #define T(name) {#name, name},
     TESTS(T)
