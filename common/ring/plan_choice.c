@@ -95,6 +95,13 @@ bool plan_is_busier(const struct plan_state *s, uint32_t a, uint32_t b)
     return is_less(y->load, y->share, x->load, x->share);
 }
 
+uint32_t plan_start(const struct plan_state *s, uint32_t shard)
+{
+    if (s->starts[shard] == 0)
+        s->starts[shard] = ring_shard_start(s->ring, shard) + 1;
+    return s->starts[shard] - 1;
+}
+
 /* Chooses among the first REPLACEMENT_CANDIDATES members on the walk that meet the demand and have
  * this nearness. The winner has received least for its share. False if there is none. */
 bool plan_choose(const struct plan_state *s, uint32_t shard, const uint32_t *others, unsigned count,
@@ -110,10 +117,7 @@ bool plan_choose(const struct plan_state *s, uint32_t shard, const uint32_t *oth
     /* Count the candidates first, so that the walk knows when to stop. */
     for (uint32_t i = 0; i < r->member_count && wanted < REPLACEMENT_CANDIDATES; i++)
         wanted += nearness_of(s, i, demand) == nearness;
-    /* `starts` caches the first point of each walk, plus 1. */
-    if (wanted > 0 && s->starts[shard] == 0)
-        s->starts[shard] = ring_shard_start(r, shard) + 1;
-    for (uint32_t at = s->starts[shard] - 1; seen_count < wanted;
+    for (uint32_t at = wanted > 0 ? plan_start(s, shard) : 0; seen_count < wanted;
          at = at + 1 == r->point_count ? 0 : at + 1) {
         uint32_t member = r->points[at].target;
         const struct standing *m = &s->standing[member];

@@ -68,7 +68,7 @@ static void claim(struct plan_state *s, uint32_t shard, uint32_t claimant, enum 
 static void claim_on_walk(struct plan_state *s, uint32_t shard, unsigned window)
 {
     const struct ring *r = s->ring;
-    uint32_t hosts[COPIES_LIMIT * 2], at = ring_shard_start(r, shard);
+    uint32_t hosts[COPIES_LIMIT * 2], at = plan_start(s, shard);
     unsigned count = 0;
     for (uint32_t step = 0; step < r->point_count && count < window; step++) {
         uint32_t member = r->points[at].target;
@@ -104,18 +104,23 @@ static unsigned count_hosts_with_points(const struct ring *r)
     return count;
 }
 
+static bool has_claimant(const struct plan_state *s)
+{
+    for (uint32_t i = 0; i < s->ring->member_count; i++)
+        if (plan_wants(s, i))
+            return true;
+    return false;
+}
+
 void plan_claims(struct plan_state *s)
 {
     /* The window must not exceed the number of hosts, or each shard's walk would go round the whole
      * ring. That would outlast an election, and the next leader would make the same plan. */
     unsigned hosts = count_hosts_with_points(s->ring);
-    bool any = false;
-    for (uint32_t i = 0; i < s->ring->member_count; i++)
-        any = any || plan_wants(s, i);
-    for (unsigned window = s->copies; any && window <= s->copies + 2; window++)
+    for (unsigned window = s->copies; has_claimant(s) && window <= s->copies + 2; window++)
         for (uint32_t shard = 0; shard < s->in->shard_count; shard++)
             claim_on_walk(s, shard, window < hosts ? window : hosts);
-    for (int giver = GIVER_ABOVE_SHARE; any && giver <= GIVER_BUSIER; giver++)
+    for (int giver = GIVER_ABOVE_SHARE; giver <= GIVER_BUSIER; giver++)
         for (uint32_t i = 0; i < s->ring->member_count; i++)
             if (plan_wants(s, i))
                 claim_anywhere(s, i, (enum giver)giver);

@@ -33,6 +33,9 @@ struct plan_state {
 
 /* ---- plan_choice.c: choosing the target for a slot ---- */
 
+/* ring_shard_start, computed once for each shard. */
+uint32_t plan_start(const struct plan_state *s, uint32_t shard);
+
 enum demand {
     DEMAND_WANTS, /* a changed target below its share */
     DEMAND_ROOM,  /* below its limit */

@@ -61,12 +61,12 @@ static unsigned count_beside(const struct shard_table *t, const struct shard *s,
 bool shard_cold_admits(const struct shard_table *t, const struct shard *s, unsigned layout,
                        uint32_t outgoing, uint32_t incoming)
 {
-    unsigned most = layout_parity(layout);
-    for (unsigned i = 0; i < layout_copies(layout); i++) {
+    unsigned most = layout_parity(layout), beside = count_beside(t, s, layout, incoming, outgoing);
+    for (unsigned i = 0; i < layout_copies(layout) && most <= beside; i++) {
         unsigned count = count_beside(t, s, layout, s->slot[i].target, 0);
         most = count > most ? count : most;
     }
-    return count_beside(t, s, layout, incoming, outgoing) < most;
+    return beside < most;
 }
 
 /* ---- changes ---- */

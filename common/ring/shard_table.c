@@ -27,6 +27,8 @@ void shard_table_release(struct shard_table *t)
 const struct target *shard_table_target(const struct shard_table *t, uint32_t id)
 {
     unsigned low = 0, high = t->target_count;
+    if (id - 1 < high && t->targets[id - 1].id == id) /* no lower id is missing, as is usual */
+        return &t->targets[id - 1];
     while (low < high) {
         unsigned middle = (low + high) / 2;
         if (t->targets[middle].id == id)

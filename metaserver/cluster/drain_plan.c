@@ -285,7 +285,12 @@ static void place_shard(struct drain *d, unsigned layout, uint32_t number, bool 
 
 static void place_all(struct drain *d, bool others)
 {
+    bool has_any = false;
     d->no_room_bytes = d->no_target_bytes = 0;
+    for (unsigned i = 0; i < d->table->target_count; i++)
+        has_any |= others ? d->places[i].leaves_too : d->places[i].leaves;
+    if (!has_any)
+        return;
     TABLE_EACH_OF(d->disk_class, layout) {
         d->ring_of_table = ring_view(d->ring, layout, layout_set_has(d->view->wide, layout));
         for (uint32_t n = 0; plan_counts_table(d->view, layout) && n < d->table->shard_count; n++)

@@ -143,6 +143,30 @@ static void replacement_takes_the_least_busy(void)
     ring_destroy(r);
 }
 
+static unsigned asked_count;
+
+static uint32_t count_asking(const void *arg, uint32_t id)
+{
+    (void)arg, (void)id;
+    asked_count++;
+    return 0;
+}
+
+/* One turn of the leader's loop may search for each of 65,536 shards. */
+static void replacement_asks_each_target_once(void)
+{
+    struct ring_target targets[4];
+    uint32_t taken[1] = {1}, id = 0;
+    static const char *const names[] = {"a", "b", "c", "d"};
+    for (uint32_t i = 0; i < 4; i++)
+        targets[i] = target_of(i + 1, i, names[i]);
+    struct ring *r = ring_create(targets, 4);
+    for (uint32_t shard = 0; shard < 100; shard++)
+        CU_ASSERT_EQUAL(ring_replacement(r, shard, taken, 1, count_asking, NULL, &id), 0);
+    CU_ASSERT_EQUAL(asked_count, 300);
+    ring_destroy(r);
+}
+
 static unsigned count_moves(const uint32_t *before, const uint32_t *after, unsigned count)
 {
     unsigned moves = 0;
@@ -216,6 +240,7 @@ static void reassignment_needs_enough_targets(void)
     T(order_does_not_matter)              \
     T(load_is_bounded_and_hosts_distinct) \
     T(too_few_hosts)                      \
+    T(replacement_asks_each_target_once)  \
     T(replacement_takes_the_least_busy)
 static CU_TestInfo tests[] = {
 #define T(name) {#name, name},
