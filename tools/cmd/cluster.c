@@ -79,6 +79,19 @@ static bool read_own_key(struct key *ret_key)
     return status == 0;
 }
 
+/* Refuses a disk that has data of another cluster than `wanted`, which is NULL for a new cluster
+ * (S24). The disks of the cluster `leaving` are no obstacle. It may be NULL. */
+static void check_disks(const struct host *h, const struct uuid *wanted, const struct uuid *leaving)
+{
+    char path[HOST_PATH_MAX];
+    bool takes_system_disk = h->disk_count == 0 && !h->is_metadata_only && !host_has_chunkserver();
+    for (unsigned i = 0; i < (takes_system_disk ? 1 : h->disk_count); i++) {
+        host_disk_path(h, i, path);
+        if (host_place_is_foreign(path, leaving))
+            exit_if_failed(host_place_check_cluster(path, wanted));
+    }
+}
+
 /* ---- init and token ---- */
 
 /* Writes the files of the first server. The key is last: with it the cluster exists. */
@@ -129,6 +142,7 @@ static int run_cluster_init(const struct arguments *a)
             "  to see that cluster: sudo cairn status\n"
             "  to add another server to it: sudo cairn token",
             short_id(&key));
+    check_disks(h, is_repeated ? &key.cluster : NULL, NULL);
     exit_if_failed(enter_check_alone(h, false));
 
     exit_if_failed(zone_store(&h->place));
@@ -259,7 +273,7 @@ static void set_own_aside(const struct host *h, const struct key *own)
     const char *id = short_id(own);
     struct err_text why = {""};
     command_note_change();
-    die_if_error(host_set_aside(h, id, &why), &why);
+    die_if_error(host_set_aside(h, &own->cluster, id, &why), &why);
     enter_say("set aside",
               "this machine's previous cluster %s had no files; its directories are kept as *.%s",
               id, id);
@@ -386,6 +400,7 @@ static int join_as_server(struct host *h, const struct client_cluster *line, boo
         is_metadata_only || (!has_other && h->disk_count == 0 && host_is_metadata_only());
     if (has_other)
         check_own_is_unused(h, &own);
+    check_disks(h, &line->key.cluster, has_other ? &own.cluster : NULL);
     exit_if_failed(enter_check_alone(h, has_other));
     /* The cluster's key may have changed while this machine was away (S16). */
     if (is_ours && memcmp(&own.mark, &line->key.mark, sizeof own.mark) == 0)

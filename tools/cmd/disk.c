@@ -81,6 +81,7 @@ static void check_place(struct change *c, const char *word)
 {
     struct host_place place;
     exit_if_failed(host_place_check(&c->host, word, &place));
+    exit_if_failed(host_place_check_cluster(place.path, &c->key.cluster));
     memcpy(c->path, place.path, sizeof c->path);
     for (const struct host_disk *d = c->disks.items; d < c->disks.items + c->disks.count; d++)
         if (strcmp(d->path, c->path) != 0 && state_of(c, d->name) == TARGET_UP &&

@@ -27,6 +27,7 @@
 #include "common/base/dir.h"
 #include "common/net/sock.h"
 #include "tools/host/launch.h"
+#include "tools/host/host_place.h"
 
 #define FILES CLIENT_DIR_DEFAULT
 #define DATA  HOST_DATA
@@ -552,7 +553,8 @@ int host_end_chunkserver(const struct host *h, struct err_text *why)
     return status ? status : set_aside(configs[DEV_CHUNK], "before", why);
 }
 
-int host_set_aside(const struct host *h, const char *ending, struct err_text *why)
+int host_set_aside(const struct host *h, const struct uuid *cluster, const char *ending,
+                   struct err_text *why)
 {
     static const char *const names[] = {
         DATA "/m1", HOST_CHUNKS, FILES "/metaserver.conf", FILES "/chunkserver.conf",
@@ -563,9 +565,11 @@ int host_set_aside(const struct host *h, const char *ending, struct err_text *wh
         status = host_stop(h, DEV_META, why);
     for (unsigned i = 0; status == 0 && i < h->disk_count; i++) {
         host_disk_path(h, i, path);
-        status = set_aside(path, ending, why);
+        if (!host_place_is_foreign(path, cluster))
+            status = set_aside(path, ending, why);
     }
     for (unsigned i = 0; status == 0 && i < sizeof names / sizeof names[0]; i++)
-        status = set_aside(names[i], ending, why);
+        if (!host_place_is_foreign(names[i], cluster))
+            status = set_aside(names[i], ending, why);
     return status;
 }

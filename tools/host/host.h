@@ -89,8 +89,10 @@ int host_init_disk(unsigned number, unsigned disk_class, struct err_text *why);
 void host_disk_path(const struct host *h, unsigned index, char ret_path[HOST_PATH_MAX]);
 /* Stops the chunkserver, if there is one, and gives its configuration the ending `.before`. */
 int host_end_chunkserver(const struct host *h, struct err_text *why);
-/* Stops both and gives all files and directories the ending `.ending`. Nothing is removed. */
-int host_set_aside(const struct host *h, const char *ending, struct err_text *why);
+/* Stops both and gives all files and directories of this `cluster` the ending `.ending`. The disks
+ * of another cluster stay as they are. Nothing is removed. */
+int host_set_aside(const struct host *h, const struct uuid *cluster, const char *ending,
+                   struct err_text *why);
 
 /* ---- a client ---- */
 

@@ -5,6 +5,7 @@
 #include "tools/host/host_place.h"
 
 #include <dirent.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <mntent.h>
 #include <stdio.h>
@@ -133,6 +134,50 @@ int host_place_check(const struct host *h, const char *word, struct host_place *
                              p.path);
     *ret_place = p;
     return EXIT_GOOD;
+}
+
+/* Reads the cluster's id from the first slot of the label that begins like one (disk-formats.md).
+ * Returns false if there is none. Only the chunkserver judges whether a label is damaged. */
+static bool read_cluster(const char *path, struct uuid *ret_cluster)
+{
+    enum { SLOT_SIZE = 4096, SLOT_COUNT = 2, CLUSTER_AT = 24 };
+    static const char magic[] = "CAIRNTGT";
+    char label[HOST_PATH_MAX + 8];
+    uint8_t head[CLUSTER_AT + UUID_SIZE];
+    bool is_found = false;
+    (void)snprintf(label, sizeof label, "%s/label", path);
+    int fd = open(label, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    for (off_t slot = 0; !is_found && slot < SLOT_COUNT; slot++)
+        is_found = pread(fd, head, sizeof head, slot * SLOT_SIZE) == (ssize_t)sizeof head &&
+                   memcmp(head, magic, strlen(magic)) == 0;
+    (void)close(fd);
+    if (is_found)
+        memcpy(ret_cluster->bytes, head + CLUSTER_AT, UUID_SIZE);
+    return is_found;
+}
+
+bool host_place_is_foreign(const char *path, const struct uuid *cluster)
+{
+    struct uuid found;
+    return read_cluster(path, &found) && (!cluster || memcmp(&found, cluster, sizeof found) != 0);
+}
+
+int host_place_check_cluster(const char *path, const struct uuid *cluster)
+{
+    char id[UUID_TEXT_SIZE];
+    struct uuid found;
+    if (!host_place_is_foreign(path, cluster) || !read_cluster(path, &found))
+        return EXIT_GOOD;
+    uuid_format(&found, id);
+    return complain_text(
+        EXIT_REFUSED,
+        "refused: %s has data of cluster %.8s\n"
+        "  to rejoin that cluster, run on one of its servers: sudo cairn token\n"
+        "  if all its servers were reinstalled, see docs/guide/disasters.md\n"
+        "  to use the disk here instead, and give that data up, move the directory aside",
+        path, id);
 }
 
 int host_place_refuse_shared(const char *word, const char *other)

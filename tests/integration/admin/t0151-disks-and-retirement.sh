@@ -104,3 +104,15 @@ refuse "two do not become one" 7 "only 2 metaservers are voting" on n3 cairn ser
 mkdir -p "$work"/n5/{etc,lib} && chown cairn "$work/n5/lib" && ip address add "$(address n5)/32" dev lo
 for n in $(seq 17); do new_disk "/mnt/many$n"; done
 check "a server joins with 17 disks" on n5 cairn join "$line" --address "$(address n5)" --disk=/mnt/many{1..17}
+
+# S24: n6 is reinstalled, and the operator types `cluster init` instead of `join`.
+mkdir -p "$work"/n6/{etc,lib} && chown cairn "$work/n6/lib" && ip address add "$(address n6)/32" dev lo && new_disk /mnt/n6
+check "a sixth server" on n6 cairn join "$line" --address "$(address n6)" --disk /mnt/n6
+power_off n6 && rm -r "$work"/n6/{etc,lib}/*
+check "is reinstalled" wait_for 30 says 'SERVER_DOWN +n6' health
+refuse "init takes no disk of another cluster" 7 "has data of cluster" on n6 cairn cluster init --shards 64 --address "$(address n6)" --disk /mnt/n6
+check "init without that disk" on n6 cairn cluster init --shards 64 --address "$(address n6)"
+refuse "join then keeps the disk's data" 0 "keeps its existing data" on n6 cairn join "$line" --address "$(address n6)" --disk /mnt/n6
+new_disk /mnt/other && cp -a "$work"/n6/lib/chunks.* /mnt/other/cairn
+refuse "a disk of another cluster is not added" 7 "has data of cluster" on n6 cairn disk add /mnt/other
+refuse "nor does a server join with it" 7 "has data of cluster" on n6 cairn join "$line" --address "$(address n6)" --disk /mnt/other
