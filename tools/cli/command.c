@@ -62,6 +62,9 @@ static int take_value(struct arguments *a, int index, const char *rest, int argc
     if (row->kind == OPTION_SWITCH)
         return rest ? err_set(ERR_CONFIG, why, "--%s takes no value", row->name) : 0;
     const char *next = rest ? rest : *at + 1 < argc ? argv[*at + 1] : NULL;
+    if (next && !*next)
+        return err_set(ERR_CONFIG, why, "the value of --%s is empty; is a variable not set?",
+                       row->name);
     if (row->kind == OPTION_VALUE && earlier && next && strcmp(earlier, next) != 0)
         return err_set(ERR_CONFIG, why, "--%s is given twice; give it once, as --%s %s", row->name,
                        row->name, row->value);
@@ -164,7 +167,9 @@ int arguments_parse(const struct command *command, int argc, char **argv, const 
     bool help = false, only_words = false;
     int status = 0;
     for (int i = 1; status == 0 && i < argc; i++) {
-        if (only_words || argv[i][0] != '-' || argv[i][1] == '\0')
+        if (!argv[i][0]) /* as a path, it could stand for the working directory */
+            status = err_set(ERR_CONFIG, why, "an argument is empty; is a variable not set?");
+        else if (only_words || argv[i][0] != '-' || argv[i][1] == '\0')
             words[a.word_count++] = argv[i];
         else if (strcmp(argv[i], "--") == 0)
             only_words = true;

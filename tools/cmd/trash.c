@@ -58,8 +58,6 @@ static struct run *run_begin(const struct arguments *a)
     struct run *r = scratch(sizeof *r);
     r->a = a;
     r->word = a->word_count ? a->words[0] : ".";
-    if (!r->word[0]) /* an unset variable must not purge the working directory */
-        die(EXIT_USAGE, "the path is empty; write . for the working directory");
     (void)caller_self(); /* before there are threads */
     if (is_remote(r->word))
         r->client = open_session(command_cluster(a));

@@ -146,7 +146,18 @@ static void idle_options_are_refused(void)
     CU_ASSERT_EQUAL(PARSE(commands[0], "--ask", "a:1", "--ask=a:1"), 0);
 }
 
+/* An unset variable must not stand for the working directory, or for the default cluster. */
+static void empty_words_are_refused(void)
+{
+    CU_ASSERT_EQUAL(PARSE(commands[1], ""), -ERR_CONFIG);
+    CU_ASSERT_EQUAL(PARSE(commands[1], "--", ""), -ERR_CONFIG);
+    CU_ASSERT_EQUAL(PARSE(commands[0], "--cluster", ""), -ERR_CONFIG);
+    CU_ASSERT_EQUAL(PARSE(commands[0], "--cluster="), -ERR_CONFIG);
+    CU_ASSERT_EQUAL(PARSE(commands[0], "-w", ""), -ERR_CONFIG);
+}
+
 #define TESTS(T)                 \
+    T(empty_words_are_refused)   \
     T(a_second_list_is_refused)  \
     T(idle_options_are_refused)  \
     T(options_take_values)       \
