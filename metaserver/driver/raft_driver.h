@@ -97,6 +97,8 @@ void raft_driver_take_back(struct raft_driver *d, uint64_t index);
 bool raft_driver_is_behind_answers(const struct raft_driver *d);
 /* True while committed entries wait for free space in the database. */
 bool raft_driver_is_stalled(const struct raft_driver *d);
+/* Ends the process after a disk failure, so that no unwritten change is acknowledged (R19). */
+[[noreturn]] void raft_driver_die(const struct raft_driver *d, const char *what, int status);
 enum { RAFT_SLOW_FLUSH_MS = 100 }; /* several times what a hard disk needs */
 /* The median time of the last flushes of the log, rounded up. 0 = too few are known, or they have
  * been slow for less than 10 s. */

@@ -151,8 +151,6 @@ void raft_writer_add(struct raft_driver *d, const struct raft_update *u);
 void raft_writer_reset(struct raft_driver *d, uint64_t index, uint64_t term);
 /* Space was low: look again soon. */
 void raft_writer_retry_space(struct raft_driver *d);
-/* Ends the process after a disk failure, so that no unwritten change is acknowledged (R19). */
-[[noreturn]] void raft_driver_die(const struct raft_driver *d, const char *what, int status);
 
 /* raft_transport.c */
 void raft_driver_send(struct raft_driver *d, const struct raft_messages *messages);

@@ -9,7 +9,8 @@
  * Every LOOK_MS a worker measures the disk (`run`). Then `done` judges the level, and sends it
  * to the peers. A leader that is low hands over to a metaserver that is not. When space is back,
  * the next check lifts the level without an operator. The level of the cluster is the worse of
- * the leader's and of the best majority's, because a commit needs both.
+ * the leader's and of the best majority's, because a commit needs both. The worker also notices
+ * if files of the log have been deleted, which ends the process.
  *
  * The *ballast* is a file that only reserves space, and is removed when the disk is full. It
  * counts as used even then, and is restored when there is plenty of space. The option
@@ -62,7 +63,8 @@ struct space {
     struct work_pool *pool;
     struct work work;
     bool is_running;
-    bool is_measured;    /* this and the next belong to the worker while it runs */
+    bool is_measured; /* this and the next two belong to the worker while it runs */
+    bool is_log_deleted;
     uint64_t bytes_free; /* less the size of a missing ballast */
     uint64_t look_at_ms;
     enum space_level level;
@@ -86,6 +88,7 @@ static void run(struct work *work)
     uint64_t reserve = s->m->options.reserve;
     struct log_status status;
     struct statvfs disk;
+    s->is_log_deleted = log_store_is_deleted(log);
     s->is_measured = statvfs(s->m->options.data, &disk) == 0;
     if (!s->is_measured)
         return;
@@ -230,6 +233,8 @@ static void done(struct work *work)
 {
     struct space *s = CONTAINER_OF(work, struct space, work);
     s->is_running = false;
+    if (s->is_log_deleted && !s->m->is_stopping)
+        raft_driver_die(s->m->driver, "a file of the log was deleted", -ERR_NO_ENTRY);
     if (!s->is_measured || s->m->is_stopping)
         return;
     note_room(s);

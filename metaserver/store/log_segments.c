@@ -13,6 +13,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/base/xalloc.h"
@@ -202,6 +203,34 @@ int log_store_trim(struct log_store *store, uint64_t index)
     if (log_store_failure(store) != 0)
         return -ERR_IO;
     return log_store_recycle(store, index, false);
+}
+
+static bool has_no_name(int fd)
+{
+    struct stat st;
+    return fstat(fd, &st) == 0 && st.st_nlink == 0;
+}
+
+/* -1 behind the last segment. */
+static int segment_fd(struct log_store *store, size_t index)
+{
+    lock(&store->table_lock);
+    int fd = index < store->segment_count ? store->segments[index]->fd : -1;
+    unlock(&store->table_lock);
+    return fd;
+}
+
+bool log_store_is_deleted(struct log_store *store)
+{
+    bool is_deleted = has_no_name(store->vote_fd);
+    int fd;
+    lock(&store->files_lock); /* no segment is recycled meanwhile */
+    for (size_t i = 0; !is_deleted && (fd = segment_fd(store, i)) >= 0; i++)
+        is_deleted = has_no_name(fd);
+    unlock(&store->files_lock);
+    if (is_deleted)
+        (void)log_store_fail(store, -ERR_NO_ENTRY);
+    return is_deleted;
 }
 
 int log_store_ballast_release(struct log_store *store)

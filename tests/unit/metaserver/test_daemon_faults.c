@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "tests/unit/metaserver/daemon_fixture.h"
+#include "tests/world/files.h"
 
 enum {
     ELECTION_MS = 500, /* the option's value; a follower stands after twice this at most */
@@ -244,6 +245,29 @@ static void failed_sync_ends_it(void)
     (void)daemons_leader();
 }
 
+static void remove_segment(void *host, const char *path)
+{
+    if (strstr(path, "/log/log-"))
+        files_remove(host, path);
+}
+
+/* R19: a metaserver whose log was deleted under it ends, even while nothing is written. */
+static void removed_log_ends_it(void)
+{
+    struct msg_meta_entry_r entry;
+    begin();
+    unsigned leader = daemons_leader();
+    struct host *host = daemons_host(leader);
+    files_walk(host, DAEMON_DATA "/log", remove_segment, host);
+    CU_ASSERT_EQUAL(daemons_end(leader, CALL_MS), 3);
+    CU_ASSERT_TRUE(daemons_has_said(leader, "a file of the log was deleted"));
+    CU_ASSERT_EQUAL(make("after", &entry), 0);
+    daemons_kill(leader, SIGKILL); /* if it is there all the same */
+    files_remove(host, DAEMON_DATA);
+    daemons_start(leader);
+    daemons_wait_all_up();
+}
+
 /* R20: a leader whose disk hangs makes room, though it could still send heartbeats. */
 static void hung_disk_makes_room(void)
 {
@@ -267,6 +291,7 @@ CU_TestInfo daemon_fault_tests[] = {
     {"open_proposals_are_not_failed", open_proposals_are_not_failed},
     {"failed_sync_ends_it", failed_sync_ends_it},
     {"hung_disk_makes_room", hung_disk_makes_room},
+    {"removed_log_ends_it", removed_log_ends_it},
     CU_TEST_INFO_NULL};
 
 int main(int argc, char **argv)
