@@ -123,6 +123,8 @@ if [ -s cluster/left-out.txt ]; then
     lacks="the holes in sparse files exceed HOLES_MAX in offsite.env; files skipped: $(wc -l < cluster/left-out.txt); see $PWD/cluster/left-out.txt"
 fi
 
+list_snapshots() { restic snapshots --host "$host" --json | tr , '\n' | sed -n 's/^"id":"\([0-9a-f]*\)".*/\1/p' | sort; }
+list_snapshots > earlier
 exec 3< cairn
 code=0
 # shellcheck disable=SC2086
@@ -133,7 +135,10 @@ if [ $code = 3 ] && $is_live && ! grep -qvE 'no such file or directory$|^Warning
 [ $code = 0 ] || fail "the backup is incomplete: restic exited with status $code; see the lines above"
 [ -z "$lacks" ] || fail "the backup is incomplete: $lacks"
 
-restic tag --host "$host" --add complete latest
+# "latest" could be the snapshot of an earlier, incomplete run.
+made=$(list_snapshots | comm -13 earlier -)
+[[ $made =~ ^[0-9a-f]+$ ]] || fail "restic has not saved exactly one new snapshot; check BACKUP_OPTIONS in offsite.env, for example for --dry-run"
+restic tag --add complete "$made"
 # `cairn protection` must know what BACKUP_OPTIONS leave out. "*" stands for any filter that is more than a plain path.
 except=() previous=
 inode_of() { local number; number=$(stat -c %i "$1" 2> /dev/null) && echo $((number & (2 ** 48 - 1))) || echo none; }

@@ -99,6 +99,9 @@ check "at that limit" prints =timeout on n1 systemctl show -p Result cairn-offsi
 check "and removes its snapshots" has_no_snapshots
 on n1 sh -c 'rm -r /run/systemd/system/cairn-offsite.service.d && systemctl daemon-reload'
 set_option HOLES_MAX=256G
+set_option 'BACKUP_OPTIONS="--exclude cairn/sparse --dry-run"'
+check "a run that saves nothing fails" fails copy n1
+check "and makes no earlier snapshot complete" test "$(complete n1)" = "$good"
 set_option 'BACKUP_OPTIONS="--exclude cairn/sparse"'
 check "the holes of an excluded directory do not count" copy n1
 good=$(complete n1)
