@@ -177,6 +177,11 @@ static int run_restore(const struct arguments *a)
     text_print_line(stdout, "%s: %llu reverted, %llu recreated, %llu removed", s->path,
                     (unsigned long long)p.changed, (unsigned long long)p.removed,
                     (unsigned long long)p.added);
+    if (p.weakened > 0)
+        text_print_line(stderr,
+                        "cairn: files and directories that now have fewer replicas than before: "
+                        "%llu, as in the snapshot; to raise them again: cairn replicas set N -r",
+                        (unsigned long long)p.weakened);
     text_print_line(stdout,
                     "to undo this restore within %d days: cairn snapshot restore cairn:%s %s",
                     UNDO_KEPT_DAYS, shell_escaped(s->path), undo);

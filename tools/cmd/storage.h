@@ -79,6 +79,9 @@ int storage_fetch_places(struct blocking_client *b, const struct wire_attr *attr
 
 struct cold_totals {
     struct rec_cold_total by_state[COLD_STATES_END];
+    /* Only of cold_examine_tree: the replicas of its path, and the files that are set to fewer. */
+    unsigned copies;
+    uint64_t weaker_files, weaker_bytes;
 };
 /* Compares each file at or below the path with its policy. A file with several names counts once.
  * *ret is valid after EXIT_GOOD and EXIT_PARTIAL. */

@@ -149,10 +149,13 @@ static int add_tree(struct view *v, json_t *object, struct blocking_client *b, c
     int code = cold_examine_tree(b, path, attr, &totals);
     if (code != EXIT_GOOD && code != EXIT_PARTIAL)
         return code;
-    if (object)
+    if (object) {
         (void)json_object_set_new(object, "states", cold_totals_json(&totals));
-    else
+        (void)json_object_set_new(object, "files_with_fewer_replicas",
+                                  json_of_number(totals.weaker_files));
+    } else {
         v->trees[v->tree_count++] = (struct tree){fmt("%s", path), totals};
+    }
     return code;
 }
 

@@ -127,6 +127,13 @@ void cold_totals_print(const char *path, const struct cold_totals *t)
                     fmt_bytes(all.disk_bytes), fmt_bytes(all.replica_bytes),
                     fmt_bytes(saved_bytes(&all)));
     print_advice(t, 0);
+    if (t->weaker_files > 0)
+        text_print_line(stdout,
+                        "  set to fewer replicas than %s (%s %s, %s): to raise them, run cairn "
+                        "replicas set %u -r on that directory",
+                        path, fmt_count(t->weaker_files),
+                        text_plural(t->weaker_files, "file", "files"), fmt_bytes(t->weaker_bytes),
+                        t->copies);
 }
 
 void cold_tell_skipped(struct blocking_client *b, const char *path, uint64_t dir)
@@ -148,6 +155,7 @@ struct tree {
     struct bytes directories; /* u64: those that are still to be read */
     struct bytes files;       /* struct rec_inode_ref: those that are still to be examined */
     struct map linked;        /* the files with several names that were seen */
+    struct cold_totals *totals;
 };
 
 static void note_entry(void *arg, const struct client_dirent *entry)
@@ -156,10 +164,14 @@ static void note_entry(void *arg, const struct client_dirent *entry)
     const struct wire_attr *a = &entry->attr;
     if (S_ISDIR(a->mode))
         bytes_append(&t->directories, &a->inode, sizeof a->inode);
-    else if (S_ISREG(a->mode) && a->size > 0 &&
-             (a->nlink == 1 || !map_put(&t->linked, a->inode, t)))
-        bytes_append(&t->files, &(struct rec_inode_ref){.inode = a->inode},
-                     sizeof(struct rec_inode_ref));
+    if (!S_ISREG(a->mode) || a->size == 0 || (a->nlink != 1 && map_put(&t->linked, a->inode, t)))
+        return;
+    bytes_append(&t->files, &(struct rec_inode_ref){.inode = a->inode},
+                 sizeof(struct rec_inode_ref));
+    if (layout_copies(a->layout) < t->totals->copies) {
+        t->totals->weaker_files++;
+        t->totals->weaker_bytes += a->size;
+    }
 }
 
 static int examine_files(struct blocking_client *b, struct tree *t, struct cold_totals *sum,
@@ -197,11 +209,11 @@ static int examine_directory(struct blocking_client *b, struct tree *t, uint64_t
 int cold_examine_tree(struct blocking_client *b, const char *path, const struct wire_attr *attr,
                       struct cold_totals *ret)
 {
-    struct tree t = {0};
+    struct tree t = {.totals = ret};
     struct err_text why = {""};
     unsigned unreadable = 0;
     int status = 0;
-    *ret = (struct cold_totals){0};
+    *ret = (struct cold_totals){.copies = layout_copies(attr->layout)};
     note_entry(&t, &(struct client_dirent){.attr = *attr});
     while (status == 0 && t.directories.size > 0) {
         uint64_t dir;

@@ -156,12 +156,21 @@ static uint64_t send_now(struct walk *w, struct msg_snapshot_put_back m)
 
 /* ---- one name ---- */
 
+/* Only directories and regular files have replicas. */
+static bool is_weaker(const struct wire_attr *old, const struct wire_attr *live)
+{
+    return (S_ISDIR(old->mode) || S_ISREG(old->mode)) &&
+           layout_copies(old->layout) < layout_copies(live->layout);
+}
+
 /* Counts a difference, and prints it if that is wanted. */
 static void tell(struct walk *w, const struct rec_difference *d)
 {
     struct put_back *p = w->p;
     bool is_dir = S_ISDIR(d->old.inode ? d->old.mode : d->live.mode) && w->path.size > 0;
     ++*(!d->old.inode ? &p->added : !d->live.inode ? &p->removed : &p->changed);
+    if (d->old.inode && d->live.inode && is_weaker(&d->old, &d->live))
+        p->weakened++;
     const char *change = !d->old.inode               ? "added"
                          : !d->live.inode            ? "removed"
                          : d->what & DIFFERS_STORAGE ? "storage"

@@ -22,6 +22,7 @@ struct put_back {
     struct bytes *misplaced;
 
     uint64_t added, removed, changed; /* names, since the snapshot */
+    uint64_t weakened;                /* changed names that have fewer replicas in the snapshot */
     uint64_t failed;                  /* names that are not as in the snapshot; each was told */
     struct err_text why;
 };

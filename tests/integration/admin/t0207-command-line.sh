@@ -34,3 +34,8 @@ check "an owner sets replicas without a key" "${bob[@]}" replicas set 3 "$M/bob"
 refuse "and the file has them" 0 "3 of 3" "$cairn" storage get "$M/bob/f"
 refuse "but not for others' directories" 4 "$M/d" "${bob[@]}" replicas set 1 "$M/d"
 refuse "-r says what to do" 4 "without sudo: find" "${bob[@]}" replicas set 1 -r "$M/bob"
+
+mkdir "$M/plans" && echo data > "$M/many/weak" && sync "$M" && mv "$M/many/weak" "$M/plans" && echo data > "$M/plans/f" && sync "$M"
+refuse "storage get -r finds a moved file with fewer replicas" 0 "fewer replicas than /plans \(1 file" "$cairn" storage get -r cairn:/plans
+check "a snapshot, and then more replicas" eval '"$cairn" snapshot create cairn:/plans s && "$cairn" replicas set 3 cairn:/plans -r --wait'
+refuse "its restore says that it has lowered them" 0 "fewer replicas than before: 3" "$cairn" snapshot restore cairn:/plans s
