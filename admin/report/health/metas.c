@@ -63,8 +63,11 @@ static void judge_space(const struct msg_status_r *s, const struct rec_meta_stat
 
 void health_judge_meta_down(uint32_t node, struct slice address, struct health_report *report)
 {
-    add_meta(report, node, HEALTH_WARN, "META_DOWN  m%u (%.*s) does not respond; %s", node,
-             (int)address.size, (const char *)address.data, text_start_metaserver(address));
+    add_meta(report, node, HEALTH_WARN,
+             "META_DOWN  m%u (%.*s) does not respond; %s; or, if it will never return: cairn meta "
+             "remove m%u",
+             node, (int)address.size, (const char *)address.data, text_start_metaserver(address),
+             node);
 }
 
 static void judge_absence(const struct msg_status_r *s, const struct rec_meta_status *m,

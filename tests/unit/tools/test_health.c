@@ -98,7 +98,8 @@ static void dead_servers_warn(void)
     metas[1].address = slice_str("10.0.0.12:7001");
     expect_one(
         HEALTH_WARN,
-        "META_DOWN  m2 (10.0.0.12:7001) does not respond; run on that server: sudo systemctl");
+        "META_DOWN  m2 (10.0.0.12:7001) does not respond; run on that server: sudo systemctl start "
+        "cairn-metaserver; or, if it will never return: cairn meta remove m2");
     metas[1].in_maintenance = 1;
     expect_one(HEALTH_OK, "MAINTENANCE  m2");
     healthy();
