@@ -238,7 +238,8 @@ static void list_kept(struct metaserver *m, unsigned lane, uint64_t token, struc
             s.time_ns - CLOCKS_AGREE_NS < now_ns)
             add_kept(k, &s);
         k->is_restoring |= s.token == SNAPSHOT_UNDO && wall_age_ms(s.time_ns, now_ns) < DAY_MS;
-        bool is_old = s.token == SNAPSHOT_UNDO && now_ns - s.time_ns > UNDO_KEPT_DAYS * day_ns;
+        bool is_old =
+            s.token == SNAPSHOT_UNDO && time_age_ns(m, s.time_ns) > UNDO_KEPT_DAYS * day_ns;
         if ((is_old && time_may_expire(m)) || fs_mirror_has_left(meta_view(m), &s))
             k->old_undo = s.number;
     }
@@ -259,7 +260,7 @@ static uint64_t find_surplus(struct retention r, const struct kept *k)
 static uint64_t find_received_surplus(struct metaserver *m, unsigned lane, const struct fs_lane *l)
 {
     struct rec_site site = fs_site(meta_view(m));
-    int64_t elapsed_s = (meta_time_ns(m) - site.role_ns) / 1000000000;
+    int64_t elapsed_s = time_age_ns(m, site.role_ns) / 1000000000;
     struct kept k;
     if (site.work == 0) /* it has never been a standby */
         return 0;

@@ -11,7 +11,13 @@
  *
  * The note's `count` is the end of the hold, in seconds. Until that is logged, this leader holds by
  * itself (unlogged_until_s; 0 = nothing to log). If the leader fails before, its successor sees the
- * same jump against the older note. */
+ * same jump against the older note.
+ *
+ * While the clocks disagree, no jump counts, but the leader still dates what it logs. If those
+ * dates were behind, they would expire as soon as the clocks agree again. So nothing expires
+ * then, until NOTE_TRASH_DATED has made all ages start anew. The leader sees such an error from its
+ * uptime. If it already knows that its date is too early, it also tells its successors, by the
+ * count ALL_TOO_EARLY in that note. */
 #include "metaserver/background/time_jumps.h"
 
 #include <stdlib.h>
@@ -23,6 +29,8 @@
 #include "metaserver/sessions/changes.h"
 
 #include "common/base/banned.h"
+
+#define ALL_TOO_EARLY UINT64_MAX
 
 enum {
     MINUTE_S = 60,
@@ -39,17 +47,19 @@ static int64_t seconds(int64_t time_ns)
 }
 
 /* All zero if there is none. */
-static struct rec_note last_note(struct metaserver *m)
+static struct rec_note last_note(struct metaserver *m, enum note_kind kind)
 {
     struct rec_note note = {.kind = 0};
-    (void)fs_get_note(meta_view(m), NOTE_CLOCK, &note);
+    (void)fs_get_note(meta_view(m), kind, &note);
     return note;
 }
 
 void time_jumps_start(struct metaserver *m)
 {
-    m->time_watch = (struct time_watch){.is_watching = false};
+    m->time_watch = (struct time_watch){.earliest_boot_s = INT64_MAX};
 }
+
+/* ---- jumps on which the clocks agree ---- */
 
 /* By how much the cluster time has jumped; 0 = not by enough to count. */
 static int64_t find_jump_s(struct metaserver *m, int64_t now_s, int64_t uptime_s)
@@ -59,7 +69,7 @@ static int64_t find_jump_s(struct metaserver *m, int64_t now_s, int64_t uptime_s
         int64_t jump_s = (now_s - w->time_s) - (uptime_s - w->uptime_s);
         return llabs(jump_s) > JUMP_S ? jump_s : 0;
     }
-    struct rec_note note = last_note(m);
+    struct rec_note note = last_note(m, NOTE_CLOCK);
     int64_t gap_s = now_s - seconds(note.time_ns);
     return note.kind != 0 && (gap_s > OUTAGE_S || gap_s < -JUMP_S) ? gap_s : 0;
 }
@@ -73,7 +83,7 @@ static void on_logged(struct metaserver *m, void *arg, int status)
 static void renew_note(struct metaserver *m, int64_t now_s, bool keeps_note)
 {
     struct time_watch *w = &m->time_watch;
-    struct rec_note note = last_note(m);
+    struct rec_note note = last_note(m, NOTE_CLOCK);
     if (w->unlogged_until_s == note.count)
         w->unlogged_until_s = 0;
     int64_t age_s = now_s - seconds(note.time_ns);
@@ -86,11 +96,9 @@ static void renew_note(struct metaserver *m, int64_t now_s, bool keeps_note)
     changes_propose(m, MESSAGE(note_set, .kind = NOTE_CLOCK, .count = until_s), on_logged, NULL);
 }
 
-void time_jumps_tick(struct metaserver *m, bool keeps_note)
+static void watch_for_jump(struct metaserver *m, bool keeps_note)
 {
     struct time_watch *w = &m->time_watch;
-    if (!clocks_agree(m) || fs_level(m->fs) < LEVEL_TIME_JUMPS)
-        return;
     int64_t now_s = seconds(wall_cluster_ns()), uptime_s = seconds(wall_uptime_ns());
     int64_t jump_s = find_jump_s(m, now_s, uptime_s);
     if (jump_s != 0) {
@@ -106,16 +114,84 @@ void time_jumps_tick(struct metaserver *m, bool keeps_note)
     renew_note(m, now_s, keeps_note);
 }
 
+/* ---- dates that are too early ---- */
+
+static int64_t boot_s(void)
+{
+    return seconds(wall_cluster_ns() - wall_uptime_ns());
+}
+
+static bool has_early_dates(struct metaserver *m)
+{
+    return m->time_watch.earliest_boot_s < boot_s() - JUMP_S ||
+           last_note(m, NOTE_TRASH_DATED).count == ALL_TOO_EARLY;
+}
+
+static bool must_warn_successors(struct metaserver *m)
+{
+    int64_t known_s = seconds(last_note(m, NOTE_CLOCK).time_ns);
+    return seconds(wall_cluster_ns()) < known_s - JUMP_S &&
+           last_note(m, NOTE_TRASH_DATED).count != ALL_TOO_EARLY;
+}
+
+static void on_dated(struct metaserver *m, void *arg, int status)
+{
+    if (status == 0)
+        m->time_watch.earliest_boot_s = INT64_MAX;
+    on_logged(m, arg, status);
+}
+
+static void watch_dates(struct metaserver *m)
+{
+    struct time_watch *w = &m->time_watch;
+    int64_t booted_s = boot_s();
+    if (booted_s < w->earliest_boot_s)
+        w->earliest_boot_s = booted_s;
+    if (w->is_logging || space_of_cluster(m) == SPACE_NONE)
+        return;
+
+    if (clocks_agree(m) && has_early_dates(m)) {
+        w->is_logging = true;
+        changes_propose(m,
+                        MESSAGE(trash_expire, .before_ns = INT64_MIN, .names_max = UINT64_MAX,
+                                .bytes_max = UINT64_MAX, .dates_rows = 1),
+                        on_dated, NULL);
+    } else if (!clocks_agree(m) && must_warn_successors(m)) {
+        w->is_logging = true;
+        changes_propose(m, MESSAGE(note_set, .kind = NOTE_TRASH_DATED, .count = ALL_TOO_EARLY),
+                        on_logged, NULL);
+    }
+}
+
+/* ---- the results ---- */
+
+void time_jumps_tick(struct metaserver *m, bool keeps_note)
+{
+    if (fs_level(m->fs) < LEVEL_TIME_JUMPS || clocks_are_awaited(m))
+        return;
+    if (clocks_agree(m))
+        watch_for_jump(m, keeps_note);
+    if (meta_is_ready(m)) /* a proposal can end the term */
+        watch_dates(m);
+}
+
+int64_t time_age_ns(struct metaserver *m, int64_t then_ns)
+{
+    int64_t dated_ns = last_note(m, NOTE_TRASH_DATED).time_ns;
+    return meta_time_ns(m) - (then_ns > dated_ns ? then_ns : dated_ns);
+}
+
 uint64_t time_held_ms(struct metaserver *m)
 {
     uint64_t until_s = m->time_watch.unlogged_until_s, now_s = (uint64_t)seconds(wall_cluster_ns());
     if (until_s == 0)
-        until_s = last_note(m).count;
+        until_s = last_note(m, NOTE_CLOCK).count;
     return until_s > now_s ? (until_s - now_s) * 1000 : 0;
 }
 
 bool time_may_expire(struct metaserver *m)
 {
-    bool has_looked = m->time_watch.is_watching || fs_level(m->fs) < LEVEL_TIME_JUMPS;
+    bool has_looked =
+        fs_level(m->fs) < LEVEL_TIME_JUMPS || (m->time_watch.is_watching && !has_early_dates(m));
     return clocks_agree(m) && has_looked && time_held_ms(m) == 0;
 }

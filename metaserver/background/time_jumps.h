@@ -12,7 +12,10 @@ void time_jumps_start(struct metaserver *m);
 void time_jumps_tick(struct metaserver *m, bool keeps_note);
 /* True if the trash and old snapshots may be deleted for their age. */
 bool time_may_expire(struct metaserver *m);
-/* For how much longer a jump holds that back; 0 = none does. */
+/* The age by which something that is dated `then_ns` expires. A clock that was behind may have
+ * given that date, so the age counts at most from the last jump. */
+int64_t time_age_ns(struct metaserver *m, int64_t then_ns);
+/* For how much longer a jump holds all expiry back; 0 = none does. */
 uint64_t time_held_ms(struct metaserver *m);
 
 #endif

@@ -172,6 +172,8 @@ struct metaserver {
         bool is_watching, is_logging;
         int64_t time_s, uptime_s;  /* at one moment of the last hour */
         uint64_t unlogged_until_s; /* the end of a hold that the note lacks; 0 = none */
+        /* The lowest cluster time minus uptime, in this term and since the trash was dated. */
+        int64_t earliest_boot_s;
     } time_watch;
     bool follows_outage;   /* leader: of mirrors.c */
     uint32_t losses_found; /* counts the heartbeats that have reported a new one */

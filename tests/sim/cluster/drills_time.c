@@ -189,6 +189,57 @@ static void the_trash_outlives_a_clock_that_was_behind(void)
     EXPECT(is_in_trash("meanwhile"));
 }
 
+static void expect_expiry_of(const char *name)
+{
+    EXPECT(is_in_trash(name) && !health_says("CLOCK_"));
+    times_pass(DAY + HOUR);
+    world_sleep_us(20 * SECOND);
+    EXPECT(!is_in_trash(name));
+}
+
+/* Two servers boot with dead batteries, so the median is wrong, and no other clock agrees with it.
+ * The administrator corrects the clocks at the next boot, so no leader sees the step. */
+static void clocks_are_behind_and_disagree(void)
+{
+    struct sample s = sample_create("d/file", 100);
+    insist(GOOD, "snapshot create cairn:/d first");
+    sample_store(&s, 0, 100);
+    times_set(site.servers[0]->host, -DECADES_US);
+    times_set(site.servers[1]->host, -(int64_t)YEAR);
+    world_sleep_us(20 * SECOND);
+    insist(GOOD, "snapshot restore cairn:/d first --yes");
+    remove_file("file");
+
+    for (unsigned i = 0; i < site.server_count; i++)
+        daemon_kill(metaserver(i));
+    times_set(site.servers[0]->host, DECADES_US);
+    times_set(site.servers[1]->host, (int64_t)YEAR);
+    for (unsigned i = 0; i < site.server_count; i++)
+        daemon_start(metaserver(i));
+    world_sleep_us(MINUTE);
+    EXPECT(strstr(run_on(site.admin, MINUTE, "cairn snapshot ls").text, "before-restore-"));
+    expect_expiry_of("file");
+}
+
+/* The only metaserver has no battery, and boots with the time of its shutdown. That fits the log,
+ * so it serves before it has heard the other clocks. */
+static void a_clock_has_missed_an_outage(void)
+{
+    (void)sample_create("d/file", 100);
+    daemon_kill(metaserver(0));
+    chunkservers_kill(0, site.server_count);
+    times_pass(2 * DAY);
+    times_set(site.servers[0]->host, -2 * (int64_t)DAY);
+    daemon_start(metaserver(0));
+    world_sleep_us(5 * SECOND);
+    insist(GOOD, "rm cairn:/d/file");
+    chunkservers_start(0, site.server_count);
+    world_sleep_us(20 * SECOND);
+    times_set(site.servers[0]->host, 2 * (int64_t)DAY);
+    world_sleep_us(5 * SECOND);
+    expect_expiry_of("file");
+}
+
 static void the_trash_expires_without_one_server(void)
 {
     (void)sample_create("d/early", 100);
@@ -281,6 +332,8 @@ const struct drill time_drills[] = {
     DRILL(a_snapshot_from_the_future_replaces_none, 3, 1, 2),
     DRILL(a_disk_goes_back_to_before_a_wrong_clock, 3, 1, 2, .metaservers = 3),
     DRILL(the_trash_outlives_a_clock_that_was_behind, 3, 1, 2),
+    DRILL(clocks_are_behind_and_disagree, 3, 1, 2, .metaservers = 3),
+    DRILL(a_clock_has_missed_an_outage, 3, 1, 2),
     DRILL(the_trash_expires_without_one_server, 3, 1, 2, .metaservers = 3),
     DRILL(a_renamed_server_has_one_vote, 2, 1, 2),
     DRILL(a_backup_from_the_future_is_not_recent, 2, 1, 2),
