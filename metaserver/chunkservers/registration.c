@@ -43,6 +43,13 @@ static bool is_heard(const struct metaserver *m, uint32_t target)
     return h && h->heard_ms != 0;
 }
 
+/* The highest log index that any leader can have told the target. Until this leader has heard it,
+ * the entries of this term do not count. So they cannot hide a rollback (D4). */
+static uint64_t highest_told(const struct metaserver *m, uint32_t target)
+{
+    return is_heard(m, target) ? meta_applied(m) : m->leader_ready_index;
+}
+
 static bool all_others_are_known(const struct metaserver *m, uint32_t target)
 {
     const struct shard_table *t = fs_shard_table(m->fs);
@@ -152,7 +159,7 @@ static bool may_register(struct metaserver *m, struct rpc_request *request)
         return false;
     }
     /* The disk is ahead of the log, so the metadata was rolled back. */
-    if (known && ask.flushed_index > meta_applied(m) && raft_driver_may_read(m->driver))
+    if (known && ask.flushed_index > highest_told(m, known->id) && raft_driver_may_read(m->driver))
         file_check_on_other_history(m, known->id, ask.flushed_index);
     if (known && ask.flushed_index < known->flushed_index)
         log_warn("target.went_back",

@@ -149,10 +149,9 @@ static void restore_after_a_rollback(void)
     finish_restore();
 }
 
-/* First no disk is there to show the rollback. Later the log has overtaken all disks. */
-static void no_backup_after_a_rollback(void)
+/* Returns the last index of the lost history. The chunkservers stay down. */
+static uint64_t roll_back_without_disks(void)
 {
-    char name[NAME_SIZE];
     batch_prepare_site();
     struct batch b = batch_create();
     each_metaserver(daemon_stop);
@@ -169,17 +168,30 @@ static void no_backup_after_a_rollback(void)
     for (unsigned i = 0; i < site.server_count; i++)
         directory_put_back(i, directory_of(i));
     (void)start_with_old_metaservers(site.server_count);
+    return lost_index;
+}
+
+static void grow_log_beyond(uint64_t index)
+{
+    char name[NAME_SIZE];
+    for (unsigned i = 0; watch.index <= index; i++) {
+        (void)snprintf(name, sizeof name, "n%u", i);
+        make_directory(name);
+        world_sleep_us(100 * MS);
+    }
+}
+
+/* First no disk is there to show the rollback. Later the log has overtaken all disks. */
+static void no_backup_after_a_rollback(void)
+{
+    uint64_t lost_index = roll_back_without_disks();
     world_sleep_us(10 * SECOND);
     EXPECT(CAIRN("meta backup /var/lib/cairn/backups") == EXIT_REFUSED);
 
     chunkservers_start(0, site.server_count);
     AWAIT(health_says("ROLLED_BACK"));
     expect_healing();
-    for (unsigned i = 0; watch.index <= lost_index; i++) {
-        (void)snprintf(name, sizeof name, "n%u", i);
-        make_directory(name);
-        world_sleep_us(100 * MS);
-    }
+    grow_log_beyond(lost_index);
     make_leader(site.servers[watch.leader == site.servers[0]]);
     world_sleep_us(10 * SECOND);
     EXPECT(health_says("ROLLED_BACK"));
@@ -191,11 +203,23 @@ static void no_backup_after_a_rollback(void)
     EXPECT(!health_says("ROLLED_BACK") && CAIRN("meta backup /var/lib/cairn/backups") == EXIT_GOOD);
 }
 
+static void the_log_overtakes_disks_that_are_down(void)
+{
+    uint64_t lost_index = roll_back_without_disks();
+    world_sleep_us(10 * SECOND);
+    grow_log_beyond(lost_index);
+    chunkservers_start(0, site.server_count);
+    world_sleep_us(20 * SECOND);
+    EXPECT(health_says("ROLLED_BACK"));
+    insist(GOOD, "config set hold_deletes 0 --yes");
+}
+
 const struct drill rollback_drills[] = {
     DRILL(one_metaserver_from_a_copy, 3, 1, 3, .metaservers = 3),
     DRILL(two_metaservers_from_a_copy, 3, 1, 3, .metaservers = 3),
     DRILL(all_metaservers_from_a_copy, 3, 1, 3, .metaservers = 3),
     DRILL(restore_after_a_rollback, 3, 1, 3, .metaservers = 3),
     DRILL(no_backup_after_a_rollback, 3, 1, 3, .metaservers = 3),
+    DRILL(the_log_overtakes_disks_that_are_down, 3, 1, 3, .metaservers = 3),
     {NULL, NULL, {0}},
 };
