@@ -125,6 +125,7 @@ static void take_figures(struct metaserver *m, struct target_report *h,
     h->has_figures = true;
     h->incarnation = ask->incarnation;
     h->heard_ms = loop_now_ms();
+    h->beat_count++;
     h->figures = ask->figures;
     h->disk_latency = ask->disk_latency;
     h->skew_ms = wall_skew_ms(ask->wall_ns);

@@ -34,6 +34,7 @@
 
 enum {
     REGISTER_PATIENCE_MS = 3000,
+    LATE_BEATS_MAX = 4, /* that a process can have sent before its end, and that arrive after it */
     START_STALL_MS = 3600000, /* 1 % of a scan takes a full hard disk 15 minutes */
 };
 
@@ -74,8 +75,9 @@ static bool is_served_elsewhere(const struct metaserver *m, const struct target 
 }
 
 /* Records this try of a rival. True if the registered process was still heard a whole lease after
- * the rival's first try, so that both are alive. One rival is watched at a time, until it has not
- * tried for TARGETS_RETRY_MS. */
+ * the rival's first try, so that both are alive. The time alone proves nothing, because a stall of
+ * this leader advances heard_ms, too. One rival is watched at a time, until it has not tried for
+ * TARGETS_RETRY_MS. */
 static bool is_proven_copy(struct metaserver *m, const struct target *known,
                            const struct msg_target_register *ask)
 {
@@ -84,11 +86,13 @@ static bool is_proven_copy(struct metaserver *m, const struct target *known,
     if (h->rival_incarnation == 0 || now_ms > h->rival_ms + TARGETS_RETRY_MS) {
         h->rival_incarnation = ask->incarnation;
         h->rival_since_ms = now_ms;
+        h->rival_since_count = h->beat_count;
     }
     if (h->rival_incarnation != ask->incarnation)
         return false;
     h->rival_ms = now_ms;
-    return h->has_figures && h->heard_ms > h->rival_since_ms + m->options.lease;
+    bool has_beaten = h->beat_count > h->rival_since_count + LATE_BEATS_MAX;
+    return has_beaten && h->heard_ms > h->rival_since_ms + m->options.lease;
 }
 
 /* True if the disk is a copy of a registered one. That is so if it says so itself, or if the

@@ -56,6 +56,7 @@ struct target_report {
     uint64_t start_reached_ms;
     /* The process that wants this target at another address, since when, and its last try. */
     uint64_t rival_incarnation, rival_since_ms, rival_ms;
+    uint64_t beat_count, rival_since_count; /* of heartbeats with a lease: now, and at that time */
     char copy_address[TARGET_TEXT_MAX]; /* of one that was found to have a copy, and its last try */
     uint64_t copy_ms;
     uint64_t behind_ms; /* since when its heartbeats count too few written bytes; 0 = they do not */

@@ -188,6 +188,23 @@ static void a_current_clone_boots_first(void)
     batch_check(&b);
 }
 
+/* The leader stalls while the moved disk waits for the end of its old lease. */
+static void a_moved_disk_is_no_copy(void)
+{
+    struct batch b = batch_create();
+    chunkservers_kill(0, 1);
+    struct process *moved = boot(clone_first_server());
+    while (!strstr(process_output(moved), " register.failed "))
+        world_sleep_us(10 * MS);
+    process_signal(metaserver(0)->process, SIGSTOP);
+    tcp_reset_all(site.servers[0]->host); /* so that the leader notices its stall first */
+    world_sleep_us(4200 * MS);
+    process_signal(metaserver(0)->process, SIGCONT);
+    world_sleep_us(20 * SECOND);
+    EXPECT(strstr(process_output(moved), " register.done ") && !health_says("DISK_COPIED"));
+    batch_check(&b);
+}
+
 /* ---- shutdowns (H11) ---- */
 
 /* Each server but one boots. */
@@ -362,6 +379,7 @@ const struct drill machine_drills[] = {
     DRILL(a_clone_stays_out, 3, 1, 2),
     DRILL(an_old_clone_boots_first, 3, 1, 2),
     DRILL(a_current_clone_boots_first, 3, 1, 2),
+    DRILL(a_moved_disk_is_no_copy, 3, 1, 2),
     DRILL(servers_stop_in_turn, 3, 1, 2, .metaservers = 3),
     DRILL(an_heir_keeps_its_good_copy, 2, 1, 2),
     DRILL(the_cluster_is_stopped, 3, 2, 2, .metaservers = 3),
