@@ -39,7 +39,7 @@ struct copy_tasks {
     uint64_t last; /* the last task number that was issued */
 };
 
-/* Drops all tasks, for a new term. New task numbers exceed those of all earlier terms. */
+/* Drops all tasks, for a new term. New task numbers differ from those of earlier terms. */
 void copy_tasks_begin(struct copy_tasks *t, uint64_t term);
 void copy_tasks_release(struct copy_tasks *t);
 /* Assigns the task to the least loaded in-sync target of the chunk that is up, and sets the task's

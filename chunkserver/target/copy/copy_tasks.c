@@ -15,9 +15,9 @@
  * task that leaves the list earlier is cancelled.
  *
  * A process starts a task only once. When a late reply arrives, the file may already use the new
- * chunk, and a second copy would overwrite newer writes. Task numbers ascend, and all->last is the
- * highest seen. So a task that was dropped and is listed again is recognized, and fails with
- * -ERR_CANCELLED. */
+ * chunk, and a second copy would overwrite newer writes. Task numbers ascend within a term, and
+ * all->last is the highest seen in the newest term. So a task that was dropped and is listed again
+ * is recognized, and fails with -ERR_CANCELLED. */
 #include <stdlib.h>
 
 #include "chunkserver/target/cold/cold.h"
@@ -176,7 +176,7 @@ static void run_task(struct co *co, void *arg)
 {
     struct taken_task *c = arg;
     CHECK(c->co == co && !c->has_ended && c->bytes == 0); /* D12: a task runs once */
-    CHECK(c->ask.task <= c->dt->copying->tasks.last);
+    CHECK(c->is_unasked || c->ask.task <= c->dt->copying->tasks.last);
     int status = do_task(co, c);
     c->co = NULL;
     c->dt->copying->tasks.running--;
@@ -243,6 +243,10 @@ static void task_add(struct disk_target *dt, const struct rec_copy_task *ask)
     bytes_append(&c->members, ask->members.data, ask->members.size);
     c->ask.members = bytes_slice(&c->members);
     list_append(&all->tasks, &c->node);
+    /* The upper half has only 32 bits of the term, so it falls if a clock has shown the year 2106.
+     * No reply of an older term gets here (heartbeat.c), so another upper half is a newer term. */
+    if (ask->task >> 32 != all->last >> 32)
+        all->last = 0;
     bool is_old = ask->task <= all->last;
     if (is_old)
         task_end(c, -ERR_CANCELLED);

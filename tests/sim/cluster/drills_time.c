@@ -175,6 +175,22 @@ static void a_disk_goes_back_to_before_a_wrong_clock(void)
     batch_check(&b);
 }
 
+/* Terms start from the clock, and never fall again. From 2106 on they have more than 32 bits. */
+static void a_metaserver_boots_in_the_next_century(void)
+{
+    const int64_t error_us = (int64_t)(90 * YEAR);
+    struct batch b = batch_create_of(BATCH_FILES_MAX, 0);
+    insist(GOOD, "storage set -r cairn:/d --replicas 3 --wait");
+    daemon_stop(metaserver(0));
+    times_set(site.servers[0]->host, error_us);
+    daemon_start(metaserver(0));
+    await_line(metaserver(0), " leader.ready ");
+    times_set(site.servers[0]->host, -error_us);
+    world_sleep_us(20 * SECOND);
+    insist(GOOD, "storage set -r cairn:/d --replicas 2 --wait --yes");
+    batch_check(&b);
+}
+
 /* The administrator confirms the right date. */
 static void the_trash_outlives_a_clock_that_was_behind(void)
 {
@@ -331,6 +347,7 @@ const struct drill time_drills[] = {
     DRILL(all_clocks_jump, 3, 1, 2, .metaservers = 3),
     DRILL(a_snapshot_from_the_future_replaces_none, 3, 1, 2),
     DRILL(a_disk_goes_back_to_before_a_wrong_clock, 3, 1, 2, .metaservers = 3),
+    DRILL(a_metaserver_boots_in_the_next_century, 3, 1, 2),
     DRILL(the_trash_outlives_a_clock_that_was_behind, 3, 1, 2),
     DRILL(clocks_are_behind_and_disagree, 3, 1, 2, .metaservers = 3),
     DRILL(a_clock_has_missed_an_outage, 3, 1, 2),
