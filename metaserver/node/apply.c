@@ -190,6 +190,15 @@ int meta_apply_to_state(struct metaserver *m, const struct raft_entry *entry,
     return status;
 }
 
+/* The next leader continues from the time of the last entry, although its own clock may be some
+ * seconds behind. A ready leader has given that time itself. */
+static void follow_time(struct metaserver *m, const struct raft_entry *entry)
+{
+    struct fs_command command;
+    if (!meta_is_ready(m) && fs_command_decode(entry->payload, &command) == 0)
+        m->last_time_ns = command.time_ns;
+}
+
 static int apply_entry(struct metaserver *m, uint64_t index)
 {
     const struct raft_entry *entry = raft_driver_entry(m->driver, index);
@@ -201,6 +210,7 @@ static int apply_entry(struct metaserver *m, uint64_t index)
         return status;
     if (result.diverged)
         meta_end_diverged(m, index);
+    follow_time(m, entry);
     after_apply(m, index, &result);
     meta_note_result(m, index, &result, loop_now_us() - began_us);
     return 0;

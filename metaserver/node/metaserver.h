@@ -110,7 +110,7 @@ struct metaserver {
     uint64_t elected_ms[META_ELECTIONS_KEPT], elected_count, elected_term;
     uint64_t leader_ready_ms;    /* when all entries of earlier terms were applied; 0 = not yet */
     uint64_t leader_ready_index; /* the last applied entry at that time */
-    int64_t last_time_ns;        /* the last result of meta_time_ns */
+    int64_t last_time_ns;        /* the last result of meta_time_ns, here or at the last leader */
 
     /* state_hash.c: the index of the last hash that was proposed, that of the last hash that was
      * sent to the peers, and when it was sent; 0 = none. */

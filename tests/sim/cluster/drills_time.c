@@ -256,6 +256,29 @@ static void a_clock_has_missed_an_outage(void)
     expect_expiry_of("file");
 }
 
+static int64_t time_of_new_link(struct machine *client, const char *name)
+{
+    struct call *link =
+        CALL(symlink, .inode = inode_of("d"), .name = name, .size = 1, .data = (uint8_t[]){'x'});
+    EXPECT(mount_call(client, link) == 0);
+    return link->attr.ctime_ns;
+}
+
+/* Each leader uses its own clock, because both are near the median. */
+static void times_ascend_across_a_failover(void)
+{
+    struct machine *next = site.servers[watch.leader == site.servers[0]];
+    struct sample s = sample_create("other", 100);
+    times_set(watch.leader->host, 3900 * (int64_t)MS);
+    times_set(next->host, -3900 * (int64_t)MS);
+    world_sleep_us(5 * SECOND);
+    int64_t before_ns = time_of_new_link(site.clients[0], "before");
+    must_call(CALL(sync, .inode = ROOT_INODE));
+    make_leader(next);
+    insist(GOOD, "mv cairn:/other cairn:/moved");
+    EXPECT(times_look(site.clients[0], s.inode).attr.ctime_ns > before_ns);
+}
+
 static void the_trash_expires_without_one_server(void)
 {
     (void)sample_create("d/early", 100);
@@ -351,6 +374,7 @@ const struct drill time_drills[] = {
     DRILL(the_trash_outlives_a_clock_that_was_behind, 3, 1, 2),
     DRILL(clocks_are_behind_and_disagree, 3, 1, 2, .metaservers = 3),
     DRILL(a_clock_has_missed_an_outage, 3, 1, 2),
+    DRILL(times_ascend_across_a_failover, 3, 1, 2, .metaservers = 3),
     DRILL(the_trash_expires_without_one_server, 3, 1, 2, .metaservers = 3),
     DRILL(a_renamed_server_has_one_vote, 2, 1, 2),
     DRILL(a_backup_from_the_future_is_not_recent, 2, 1, 2),
