@@ -198,6 +198,7 @@ void file_wrote(struct client_file *f, const struct client_handle *h, uint64_t o
     if (end > f->dirty_end)
         f->dirty_end = end;
     f->blocks_written += blocks_of(end) - offset / BLOCK_SIZE;
+    client_heard_change(f->c, f->attr.ctime_ns); /* it may have been too far ahead at the open */
     f->dirty_mtime_ns = client_time_ns(f->c);
     f->writer_uid = h->uid;
     f->writer_gid = h->gid;

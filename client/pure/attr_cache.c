@@ -387,6 +387,8 @@ void attr_cache_touch_dir(struct attr_cache *cache, uint64_t parent,
     e->attr.version = changed->version;
     if (changed->ctime_ns > e->attr.ctime_ns || changed->ctime_ns < e->attr.ctime_ns - WALL_STEP_NS)
         e->attr.ctime_ns = changed->ctime_ns;
+    else
+        e->attr.ctime_ns++;              /* as the leader does */
     e->attr.mtime_ns = e->attr.ctime_ns; /* the old mtime may be in the future */
     e->attr.nlink = (uint32_t)((int64_t)e->attr.nlink + nlink_delta);
 }

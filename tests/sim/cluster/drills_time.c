@@ -279,6 +279,37 @@ static void times_ascend_across_a_failover(void)
     EXPECT(times_look(site.clients[0], s.inode).attr.ctime_ns > before_ns);
 }
 
+static struct wire_attr attributes_of(uint64_t inode)
+{
+    struct call *getattr = CALL(getattr, .inode = inode);
+    must_call(getattr);
+    return getattr->attr;
+}
+
+/* After a step back, old times lie a few seconds ahead. The mount shows its own changes without
+ * asking the leader. */
+static void a_mount_changes_times_that_are_just_ahead(void)
+{
+    struct sample s = sample_create("d/file", 100);
+    uint64_t dir = inode_of("d");
+    (void)times_look(site.clients[0], dir);
+    (void)times_look(site.clients[0], s.inode);
+    times_set(NULL, -18 * (int64_t)SECOND);
+    world_sleep_us(3 * SECOND);
+    struct handle handle = sample_open(&s, OPEN_WRITE);
+    world_sleep_us(9 * SECOND);
+
+    struct wire_attr before = attributes_of(dir);
+    (void)time_of_new_link(site.clients[0], "link");
+    EXPECT(attributes_of(dir).mtime_ns != before.mtime_ns);
+    before = attributes_of(s.inode);
+    EXPECT(sample_write(&s, handle, 0, 100) == 0);
+    EXPECT(attributes_of(s.inode).ctime_ns != before.ctime_ns);
+    EXPECT(sample_sync(handle) == 0);
+    must_call(CALL(release, .handle = handle));
+    times_set(NULL, 18 * (int64_t)SECOND);
+}
+
 static void the_trash_expires_without_one_server(void)
 {
     (void)sample_create("d/early", 100);
@@ -375,6 +406,7 @@ const struct drill time_drills[] = {
     DRILL(clocks_are_behind_and_disagree, 3, 1, 2, .metaservers = 3),
     DRILL(a_clock_has_missed_an_outage, 3, 1, 2),
     DRILL(times_ascend_across_a_failover, 3, 1, 2, .metaservers = 3),
+    DRILL(a_mount_changes_times_that_are_just_ahead, 2, 1, 2),
     DRILL(the_trash_expires_without_one_server, 3, 1, 2, .metaservers = 3),
     DRILL(a_renamed_server_has_one_vote, 2, 1, 2),
     DRILL(a_backup_from_the_future_is_not_recent, 2, 1, 2),
