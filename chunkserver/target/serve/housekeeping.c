@@ -25,6 +25,7 @@ enum {
     PROBE_EVERY_MS = 30000, /* disk_target_config.probe_ms */
     TRASH_KEPT_S = 24 * 3600,
     TRASH_KEPT_CROWDED_S = 3600, /* while less than a tenth of the disk is free */
+    JUMP_S = 3600,               /* as for the leader (time_jumps.c) */
 };
 
 static struct disk_target *target_of(struct housekeeping *k)
@@ -177,14 +178,25 @@ static void log_totals(struct disk_target *dt)
              (unsigned long long)c.resync_restarts);
 }
 
+/* False while the dates in trash/ may be wrong. A clock that was behind may have given them, so
+ * after a jump forward all files stay for their full time. */
+static bool knows_ages(struct housekeeping *k)
+{
+    int64_t uptime_s = wall_uptime_ns() / 1000000000;
+    int64_t booted_s = wall_cluster_ns() / 1000000000 - uptime_s;
+    if (k->booted_s != 0 && booted_s > k->booted_s + JUMP_S)
+        k->spared_until_s = uptime_s + TRASH_KEPT_S;
+    k->booted_s = booted_s;
+    return !k->lacks_time && uptime_s >= k->spared_until_s;
+}
+
 static void start_sync(struct disk_target *dt, uint64_t now_ms)
 {
     struct housekeeping *k = &dt->housekeeping;
     k->crowded = housekeeping_is_crowded(dt);
-    /* Files are purged by their age. While the leader is not sure of the time (lacks_time),
-     * only a crowded disk purges. */
-    k->purge = now_ms >= k->purge_due_ms && dt->may_delete && target_has_lease(dt) &&
-               (k->crowded || !k->lacks_time);
+    /* Files are purged by their age. While that is not known, only a crowded disk purges. */
+    bool may_purge = knows_ages(k) || k->crowded;
+    k->purge = now_ms >= k->purge_due_ms && dt->may_delete && target_has_lease(dt) && may_purge;
     if (k->purge)
         k->purge_due_ms = now_ms + PURGE_EVERY_MS;
     k->sync_due_ms = now_ms + SYNC_EVERY_MS;

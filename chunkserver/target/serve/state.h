@@ -222,7 +222,9 @@ struct findings {
 };
 
 struct housekeeping {
-    bool lacks_time; /* the leader is not sure of the time, so nothing goes for its age */
+    bool lacks_time;        /* the leader is not sure of the time, so nothing goes for its age */
+    int64_t booted_s;       /* the cluster time minus the uptime, at the last look */
+    int64_t spared_until_s; /* the same holds until this uptime, because the time has jumped */
     struct work sync_work, space_work;
     bool sync_running, space_running, is_awaited; /* the last: by a snapshot */
     uint64_t sync_due_ms, space_due_ms, purge_due_ms, log_due_ms;

@@ -6,6 +6,7 @@
 #include "tests/sim/cluster/batch.h"
 #include "tests/sim/cluster/times.h"
 #include "tests/sim/cluster/watch.h"
+#include "tests/world/files.h"
 
 #define DECADES_US ((int64_t)(30 * YEAR))
 
@@ -356,6 +357,41 @@ static void a_backup_from_the_future_is_not_recent(void)
     EXPECT(health_says("OFFSITE_OLD"));
 }
 
+static void count_moved_copy(void *count, const char *path)
+{
+    *(unsigned *)count += strstr(path, "/trash/") != NULL;
+}
+
+static unsigned count_moved_copies(void)
+{
+    unsigned count = 0;
+    files_walk(site.servers[2]->host, TARGET_DIRECTORY, count_moved_copy, &count);
+    return count;
+}
+
+/* During a hold the leader tells no time, so a resync dates trash/ by its server's own clock. */
+static void moved_copies_outlive_a_clock_that_was_behind(void)
+{
+    insist(GOOD, "config set trash_keep 0s --yes");
+    struct batch b = batch_create_of(BATCH_FILES_MAX, 0);
+    expect_healing();
+    jump_all(2 * (int64_t)HOUR);
+    chunkservers_stop(2, 3);
+    for (unsigned i = 0; i < b.count; i++)
+        remove_file(b.files[i].path + strlen("d/"));
+    world_sleep_us(20 * SECOND); /* the other disks delete the chunks */
+    (void)batch_create_of(BATCH_FILES_MAX, 0);
+    times_set(site.servers[2]->host, -DECADES_US);
+    chunkservers_start(2, 3);
+    AWAIT(count_moved_copies() > 0);
+    times_set(site.servers[2]->host, DECADES_US);
+    insist(GOOD, "cluster accept-time --yes");
+    world_sleep_us(70 * SECOND);
+    EXPECT(count_moved_copies() > 0);
+    times_pass(DAY + HOUR);
+    AWAIT(count_moved_copies() == 0);
+}
+
 static void a_restore_in_the_future_holds_no_snapshots(void)
 {
     struct sample s = sample_create("d/file", 100);
@@ -410,6 +446,7 @@ const struct drill time_drills[] = {
     DRILL(the_trash_expires_without_one_server, 3, 1, 2, .metaservers = 3),
     DRILL(a_renamed_server_has_one_vote, 2, 1, 2),
     DRILL(a_backup_from_the_future_is_not_recent, 2, 1, 2),
+    DRILL(moved_copies_outlive_a_clock_that_was_behind, 3, 1, 3),
     DRILL(a_restore_in_the_future_holds_no_snapshots, 2, 1, 2),
     DRILL(the_audit_log_is_searched_across_a_jump, 2, 1, 2),
     DRILL(a_copy_with_a_wrong_clock_spares_others, 2, 1, 2),
