@@ -6,6 +6,7 @@
  * null. */
 #include "admin/report/survey.h"
 
+#include <stdckdint.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -19,6 +20,7 @@
 #include "admin/report/senders.h"
 #include "admin/report/server_text.h"
 #include "admin/report/tolerances.h"
+#include "common/base/wall.h"
 
 #include "common/base/banned.h"
 
@@ -126,16 +128,21 @@ json_t *problems_json(const struct health_report *r)
 
 struct scrub_state scrub_state(const struct msg_status_r *s, const struct wire_figures *all)
 {
-    uint64_t held = all->chunk_bytes + all->stray_bytes, now_s = (uint64_t)s->time_ns / 1000000000;
-    uint64_t oldest_s = held > 0 ? now_s : 0;
+    uint64_t held = all->chunk_bytes + all->stray_bytes;
+    uint64_t oldest_ms = held > 0 ? 0 : UINT64_MAX;
     struct slice cursor = s->targets.raw;
     struct rec_target_status t;
-    while (rec_target_status_next(&cursor, &t))
-        if (t.figures.chunks > 0 && t.figures.scrub_ended_s < oldest_s)
-            oldest_s = t.figures.scrub_ended_s;
+    while (rec_target_status_next(&cursor, &t)) {
+        int64_t ended_ns;
+        bool has_ended = t.figures.scrub_ended_s != 0 &&
+                         !ckd_mul(&ended_ns, t.figures.scrub_ended_s, 1000000000);
+        uint64_t age_ms = has_ended ? wall_age_ms(ended_ns, s->time_ns) : UINT64_MAX;
+        if (t.figures.chunks > 0 && age_ms > oldest_ms)
+            oldest_ms = age_ms;
+    }
     return (struct scrub_state){
         .percent = held > 0 ? (unsigned)((double)all->scrub_bytes * 100 / (double)held) : 0,
-        .age_ms = oldest_s > 0 ? (now_s - oldest_s) * 1000 : UINT64_MAX};
+        .age_ms = oldest_ms};
 }
 
 static json_t *checked_json(const struct msg_status_r *s, const struct health_report *r)

@@ -357,6 +357,17 @@ static void a_backup_from_the_future_is_not_recent(void)
     EXPECT(health_says("OFFSITE_OLD"));
 }
 
+static void a_scrub_from_the_future_is_not_recent(void)
+{
+    (void)batch_create();
+    jump_all((int64_t)YEAR);
+    insist(GOOD, "cluster accept-time --yes");
+    world_sleep_us(5 * SECOND);
+    insist(GOOD, "scrub --wait");
+    jump_all(-(int64_t)YEAR);
+    EXPECT(strstr(run_on(site.admin, MINUTE, "cairn status").text, "the last pass ended 364d"));
+}
+
 static void count_moved_copy(void *count, const char *path)
 {
     *(unsigned *)count += strstr(path, "/trash/") != NULL;
@@ -446,6 +457,7 @@ const struct drill time_drills[] = {
     DRILL(the_trash_expires_without_one_server, 3, 1, 2, .metaservers = 3),
     DRILL(a_renamed_server_has_one_vote, 2, 1, 2),
     DRILL(a_backup_from_the_future_is_not_recent, 2, 1, 2),
+    DRILL(a_scrub_from_the_future_is_not_recent, 2, 1, 2),
     DRILL(moved_copies_outlive_a_clock_that_was_behind, 3, 1, 3),
     DRILL(a_restore_in_the_future_holds_no_snapshots, 2, 1, 2),
     DRILL(the_audit_log_is_searched_across_a_jump, 2, 1, 2),
