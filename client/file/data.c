@@ -366,6 +366,19 @@ static enum flush_kind kind_of_close(struct client_file *f)
     return FLUSH_FDATASYNC;
 }
 
+/* True if the leader may refuse the file's next commit for its chunks (S32). That would end the
+ * session if the commit were in a batch (L8). A refused reservation leaves such chunks. */
+static bool may_be_refused(const struct client_file *f)
+{
+    enum { CHUNKS_MAX = 1024 };
+    if (f->data->chunks->count > CHUNKS_MAX)
+        return true;
+    CHUNK_STATES_EACH(state, f->data->chunks)
+        if (state->made && (uint64_t)state->index * CHUNK_SIZE >= file_size(f))
+            return true;
+    return false;
+}
+
 /* Starts the flush of a new, private file, and returns true: close need not wait for it.
  * Not for a file without a name: it may be gone at the leader before its last commit, which would
  * be refused then. Not for a marked file: it may have no commit to fill its place, and the removal
@@ -380,7 +393,7 @@ static bool close_behind(struct client_handle *h)
     bool is_flushing = f->place || !list_empty(&f->data->flushes);
     bool is_buffer_large =
         c->data->buffered_bytes > BEHIND_MAX || c->data->piece_count > BEHIND_PIECES_MAX;
-    if (has_error || is_flushing || is_buffer_large || mark_may_exist(f))
+    if (has_error || is_flushing || is_buffer_large || mark_may_exist(f) || may_be_refused(f))
         return false;
     if (gate_must_wait(f->data, CALL_FLUSH))
         return false; /* a write at the gate may need credit, whose request waits for the queue */
@@ -465,10 +478,12 @@ void client_fallocate(struct client_handle *h, const struct client_caller *who,
                       client_done_fn *done, void *arg)
 {
     CHECK_OBJ(h, CLIENT_HANDLE_MAGIC);
+    bool reserves = mode == CLIENT_ALLOCATE || mode == CLIENT_ALLOCATE_KEEP_SIZE;
+    uint64_t end_max = reserves ? write_end_max(h->file->c) : CLIENT_FILE_SIZE_MAX;
     int status = 0;
     if (size == 0)
         status = -ERR_INVALID;
-    else if (size > CLIENT_FILE_SIZE_MAX || offset > CLIENT_FILE_SIZE_MAX - size)
+    else if (size > end_max || offset > end_max - size)
         status = -ERR_FILE_TOO_BIG;
     else if (mode < CLIENT_ALLOCATE || mode > CLIENT_ZERO_RANGE_KEEP_SIZE)
         status = -ERR_NOT_SUPPORTED;
@@ -483,7 +498,7 @@ void client_fallocate(struct client_handle *h, const struct client_caller *who,
         resize_new(file_data_get(h->file), grows ? RESIZE_GROW : RESIZE_ZERO, who);
     resize->by_handle = true;
     resize->size = grows ? offset + size : 0;
-    if (mode == CLIENT_ALLOCATE || mode == CLIENT_ALLOCATE_KEEP_SIZE) {
+    if (reserves) {
         resize->reserve_from = offset;
         resize->reserve_end = offset + size;
     } else {

@@ -411,6 +411,9 @@ void gate_await_map(struct client_file *f);
 
 /* Buffers a write that has passed the gate. */
 void write_run(struct data_call *call);
+/* The end of what this client may write or reserve in a file: 16 TiB in an export, because the
+ * leader refuses its commits of higher chunks (S32). */
+uint64_t write_end_max(const struct client *c);
 
 /* ---- resize.c ---- */
 

@@ -17,6 +17,11 @@
 
 #include "common/base/banned.h"
 
+uint64_t write_end_max(const struct client *c)
+{
+    return client_is_bound(c) ? CLIENT_FILE_SIZE_MAX / 4 : CLIENT_FILE_SIZE_MAX;
+}
+
 /* P1: the next flush ends the file at a failed write, and no error says so again. If the handle has
  * nothing left to report, that flush must therefore come before its next write. */
 static void end_file_at_failure(const struct client_handle *h)
@@ -34,7 +39,7 @@ static void submit_write(const struct client_handle *h, struct data_call *call,
     int status = 0;
     if (call->size == 0 || call->size > CLIENT_IO_MAX)
         status = -ERR_INVALID;
-    else if (call->offset > CLIENT_FILE_SIZE_MAX - call->size)
+    else if (call->offset > write_end_max(h->file->c) - call->size)
         status = -ERR_FILE_TOO_BIG;
     else
         status = file_handle_check(h, OPEN_WRITE);
@@ -111,7 +116,7 @@ static int place_append(struct data_call *call)
 {
     struct client_append *a = call->append;
     call->offset = file_size(call->f);
-    if (a->is_unwanted || call->offset > CLIENT_FILE_SIZE_MAX - call->size)
+    if (a->is_unwanted || call->offset > write_end_max(call->f->c) - call->size)
         return a->is_unwanted ? -ERR_CANCELLED : -ERR_FILE_TOO_BIG;
     a->offset = call->offset;
     a->is_placed = true;

@@ -18,7 +18,7 @@ enum {
     ACL_MAX = 4096,      /* bytes, as FUSE passes them on most systems: 507 named entries */
     BEYOND_MAX = 65536,  /* chunks of a file beyond its end, as fallocate can make them */
     /* A client in an export writes at most 16 TiB of a file. A change of replicas switches all
-     * these chunks in one entry, which takes a second. */
+     * these chunks in one entry, which takes a second. Clients know it as write_end_max. */
     CONFINED_CHUNKS = 262144,
     /* Of one key: a keep-alive for each session, its waits for locks, and five busy mounts. */
     UNANSWERED_MAX = 8192,

@@ -92,6 +92,41 @@ static void a_renewal_waits_for_no_place(void)
     client_release(df.handle);
 }
 
+static int reserve_block(uint64_t offset)
+{
+    data_begin();
+    client_fallocate(df.handle, &root, CLIENT_ALLOCATE_KEEP_SIZE, offset, BLOCK_SIZE, data_on_done,
+                     NULL);
+    return data_wait();
+}
+
+/* S32: a commit that the leader refuses must not be in a batch, or all users of the mount lose
+ * their session. A refused reservation leaves its chunks to the next commit. */
+static void a_refusal_ends_no_session(void)
+{
+    create_one(20000);
+    df.cluster->commit_fails = -ERR_FILE_TOO_BIG;
+    CU_ASSERT_EQUAL(reserve_block(CHUNK_SIZE), -ERR_FILE_TOO_BIG);
+    CU_ASSERT_EQUAL(data_write(0, LAST, 1), 0);
+    CU_ASSERT_EQUAL(data_flush(), -ERR_FILE_TOO_BIG);
+    CU_ASSERT_FALSE(df.handle->file->is_promised);
+    df.cluster->commit_fails = 0;
+    client_release(df.handle);
+}
+
+static void an_export_refuses_huge_files_at_once(void)
+{
+    const uint64_t end = (uint64_t)16 << 40;
+    create_one(20000);
+    df.client->session.root = (uint64_t)1 << EXPORT_SHIFT;
+    CU_ASSERT_EQUAL(data_write(end - 1, 2, 1), -ERR_FILE_TOO_BIG);
+    CU_ASSERT_EQUAL(reserve_block(end), -ERR_FILE_TOO_BIG);
+    CU_ASSERT_EQUAL(data_write(end - 1, 1, 1), 0);
+    df.client->session.root = 0;
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    client_release(df.handle);
+}
+
 static void set_mode_of_root(void)
 {
     data_begin();
@@ -224,17 +259,19 @@ static void a_short_write_stays_behind_crcs(void)
     client_release(df.handle);
 }
 
-#define TESTS(T)                        \
-    T(contents_have_no_deadline)        \
-    T(only_who_waits_ends_the_pause)    \
-    T(a_close_waits_for_many_pieces)    \
-    T(a_short_write_stays_behind_crcs)  \
-    T(names_wait_for_contents)          \
-    T(a_read_behind_it_is_noted)        \
-    T(nobody_waits_for_the_dead)        \
-    T(nothing_follows_lost_contents)    \
-    T(a_renewal_waits_for_no_place)     \
-    T(who_syncs_hears_of_lost_contents) \
+#define TESTS(T)                            \
+    T(contents_have_no_deadline)            \
+    T(only_who_waits_ends_the_pause)        \
+    T(a_close_waits_for_many_pieces)        \
+    T(a_short_write_stays_behind_crcs)      \
+    T(names_wait_for_contents)              \
+    T(a_read_behind_it_is_noted)            \
+    T(nobody_waits_for_the_dead)            \
+    T(nothing_follows_lost_contents)        \
+    T(a_renewal_waits_for_no_place)         \
+    T(who_syncs_hears_of_lost_contents)     \
+    T(a_refusal_ends_no_session)            \
+    T(an_export_refuses_huge_files_at_once) \
     T(later_writes_have_a_deadline)
 
 CU_TestInfo tests_data_write_behind[] = {
