@@ -59,7 +59,7 @@ static bool hold_up_or_lease(struct metaserver *m, const struct query_answer *a,
                              meta_request_fn *again)
 {
     if (is_early(m, a)) {
-        rpc_reply_error(a->request, -ERR_BUSY, NULL, NULL);
+        rpc_reply_error(a->request, private_early_error(a->request), NULL, NULL);
         return false;
     }
     if (private_holds_up_query(m, a->request, a->described, again))

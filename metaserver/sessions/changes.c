@@ -280,7 +280,8 @@ static void on_recalled(struct leasing_change *c)
     /* The request names an inode that may still be in its creator's write-behind queue. So the
      * client must retry. changes_refuse would say that the inode does not exist. */
     if (c->is_early) {
-        rpc_reply_error(give_up(p), -ERR_BUSY, NULL, NULL);
+        struct rpc_request *request = give_up(p);
+        rpc_reply_error(request, private_early_error(request), NULL, NULL);
         return;
     }
     int refusal = refusal_of(p->m, p, &why);

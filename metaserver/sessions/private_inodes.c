@@ -240,6 +240,15 @@ static bool is_not_unsent(void *arg, uint64_t *inode)
     return !is_unsent(a->m, a->session, *inode);
 }
 
+/* Any local user chooses the numbers in these requests. A retry for one that is never used would
+ * not end, and would block the other users of that mount. An honest caller has its numbers from a
+ * lookup or from the trash, so the log has them. */
+int private_early_error(const struct rpc_request *request)
+{
+    bool is_of_trash = request->code == MSG_trash_dir || request->code == MSG_trash_restore;
+    return is_of_trash ? -ERR_NO_ENTRY : -ERR_BUSY;
+}
+
 bool private_is_early(struct metaserver *m, const struct rpc_request *request)
 {
     struct slice body = request->body;

@@ -51,8 +51,10 @@ bool private_is_of(const struct metaserver *m, uint64_t session, uint64_t inode)
 bool private_holds_up_query(struct metaserver *m, struct rpc_request *request,
                             struct slice described, meta_request_fn *ask);
 /* True if a query names a private number of another session that the log has not seen yet. Its
- * inode may be in the owner's queue, so this recalls it. The query must then get -ERR_BUSY. */
+ * inode may be in the owner's queue, so this recalls it. The query must then fail. */
 bool private_is_early(struct metaserver *m, const struct rpc_request *request);
+/* The error for an early request: -ERR_BUSY, except for the trash. */
+int private_early_error(const struct rpc_request *request);
 /* As private_holds_up_query, for a change whose inodes are known. It resumes in leasing_take_turn.
  * An early one goes to its `propose` at once, with `is_early` set. */
 bool private_holds_up_change(struct metaserver *m, struct leasing_change *c);

@@ -68,6 +68,13 @@ static void unused_number(void)
     ENCODE(meta_lookup, &body, .caller = caller_of(&two.s, false), .parent = one.first + 9,
            .name = slice_str("x"));
     CU_ASSERT_EQUAL(ask(MSG_meta_lookup, &body)->status, -ERR_BUSY);
+    /* Any local user chooses these numbers. A retry would occupy the user's mount for ever. */
+    ENCODE(trash_dir, &body, .caller = caller_of(&two.s, false), .top = ROOT_INODE,
+           .dir = one.first + 9);
+    CU_ASSERT_EQUAL(ask(MSG_trash_dir, &body)->status, -ERR_NO_ENTRY);
+    ENCODE(trash_restore, &body, .caller = caller_of(&two.s, true), .top = ROOT_INODE,
+           .inode = one.first + 9, .parent = ROOT_INODE, .name = slice_str("x"));
+    CU_ASSERT_EQUAL(ask(MSG_trash_restore, &body)->status, -ERR_NO_ENTRY);
     for (unsigned second = 0; second < 40; second++) {
         ENCODE(meta_setattr, &body, .caller = caller_of(&two.s, true), .inode = one.first + 9,
                .valid = SETATTR_MODE, .mode = 0700);
