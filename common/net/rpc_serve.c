@@ -126,11 +126,13 @@ static bool take_client_place(struct rpc_session *session)
 
 /* Closes the older connections of the same rpc peer. Otherwise an old write could arrive after a
  * newer one (B1). In a hello, `caller` is the peer's random id, and `number` counts its
- * connections from 1. False if this connection is itself the older one: its hello was late. */
+ * connections from 1. False if this connection is itself the older one: its hello was late.
+ * A caller chooses its id, so it may end only connections of its own key (P8). */
 static bool end_older(const struct rpc_session *session)
 {
     LIST_EACH_OF(struct rpc_session, other, &session->server->sessions, node) {
-        if (other == session || session->number == 0 || other->caller != session->caller)
+        if (!other->has_hello || session->number == 0 || other->caller != session->caller ||
+            memcmp(conn_client(other->conn), conn_client(session->conn), UUID_SIZE) != 0)
             continue;
         if (other->number > session->number)
             return false;

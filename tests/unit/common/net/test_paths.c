@@ -52,6 +52,18 @@ static void newer_connection_ends_the_older(void)
     (void)close(first), (void)close(second), (void)close(late), (void)close(other);
 }
 
+/* P8: the caller's id of a connection without a hello is still 0. No hello may end it. */
+static void no_hello_ends_strangers(void)
+{
+    fixture_serve(NULL);
+    int early = raw_connect(), other = hello_as(8, 1);
+    CU_ASSERT(wait_for(&f.connected, 1));
+    int hostile = hello_as(0, 1);
+    CU_ASSERT(wait_for(&f.connected, 2));
+    CU_ASSERT_FALSE(raw_is_closed(early, 100));
+    (void)close(early), (void)close(other), (void)close(hostile);
+}
+
 static void on_message(void *arg, struct conn_message *message)
 {
     (void)arg, (void)message;
@@ -258,6 +270,7 @@ static void relays_so_many_of_each(void)
 
 #define TESTS(T)                       \
     T(relays_so_many_of_each)          \
+    T(no_hello_ends_strangers)         \
     T(newer_connection_ends_the_older) \
     T(goes_round_a_broken_path)        \
     T(goes_round_with_a_key)           \
