@@ -143,7 +143,7 @@ static bool end_older(const struct rpc_session *session)
 
 /* True if encryption ends after the hellos. By default it ends only within one machine, where
  * TLS protects nothing. A tunnel looks like loopback too, so both ends must have computed the
- * same `meeting`, a hash of the boot id and both ports (S17). */
+ * same `meeting`, a hash of the boot id and both addresses (S17). */
 static bool is_in_clear(const struct rpc_session *session, const struct msg_hello *hello)
 {
     const struct rpc_server_options *o = &session->server->options;

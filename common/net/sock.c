@@ -322,19 +322,12 @@ void sock_abort(int fd)
         (void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &now, sizeof now);
 }
 
-static uint16_t port_of(const struct sock_address *address)
-{
-    struct sockaddr_in v4; /* the port of IPv6 stands in the same place */
-    memcpy(&v4, &address->storage, sizeof v4);
-    return ntohs(v4.sin_port);
-}
-
+/* The ports alone would not do: a local user can relay the connection from 127.0.0.2. */
 struct uuid sock_meeting(int fd, bool is_server)
 {
     struct {
-        char boot[36];
-        uint16_t client, server;
-    } seen = {.client = 0};
+        char boot[36], client[SOCK_TEXT_SIZE], server[SOCK_TEXT_SIZE];
+    } seen = {.boot = ""};
     struct uuid meeting = {{0}};
     uint8_t digest[SHA1_SIZE];
     struct sock_address here, there = {.size = sizeof there.storage};
@@ -348,8 +341,8 @@ struct uuid sock_meeting(int fd, bool is_server)
         (void)close(boot);
     if (size != sizeof seen.boot)
         return meeting;
-    seen.client = port_of(is_server ? &there : &here);
-    seen.server = port_of(is_server ? &here : &there);
+    sock_format(is_server ? &there : &here, seen.client);
+    sock_format(is_server ? &here : &there, seen.server);
     checksum_sha1(&seen, sizeof seen, digest);
     memcpy(meeting.bytes, digest, UUID_SIZE);
     return meeting;

@@ -40,8 +40,8 @@ int sock_connect(const struct sock_address *address, const struct sock_address *
                  struct err_text *why);
 /* 0 or -ERR_UNREACHABLE with the reason ("connection refused"). */
 int sock_connect_result(int fd, struct err_text *why);
-/* For a loopback connection: a hash of the boot id and both ports. The two ends get the same value
- * only if they are on one machine, without a tunnel between them. Else all zero. */
+/* For a loopback connection: a hash of the boot id and both addresses. The two ends get the same
+ * value only if they are on one machine, without a tunnel between them. Else all zero. */
 struct uuid sock_meeting(int fd, bool is_server);
 int sock_local(int fd, struct sock_address *ret_address);
 /* The address of this machine from which it reaches `there`, by the kernel's routes: nothing is

@@ -1,4 +1,5 @@
 /* Addresses and listening. */
+#include <netinet/in.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
@@ -143,12 +144,50 @@ static void a_peer_comes_from_its_source(void)
     rpc_peer_destroy(peer);
 }
 
+/* The ends of a connection between these two addresses. A port of 0 becomes the real one. */
+static void connect_pair(struct sock_address *from, struct sock_address *to, int ret_fds[2])
+{
+    int listening = -1;
+    struct sock_address seen;
+    CU_ASSERT_FATAL(sock_listen(to, &listening, NULL) == 0 && sock_local(listening, to) == 0);
+    ret_fds[0] = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    CU_ASSERT_FATAL(bind(ret_fds[0], (struct sockaddr *)&from->storage, from->size) == 0 &&
+                    connect(ret_fds[0], (struct sockaddr *)&to->storage, to->size) == 0);
+    CU_ASSERT_FATAL(sock_local(ret_fds[0], from) == 0);
+    CU_ASSERT_EQUAL_FATAL(sock_accept(listening, &ret_fds[1], &seen), 0);
+    (void)close(listening);
+}
+
+static bool meet(int client, int server)
+{
+    struct uuid one = sock_meeting(client, false), other = sock_meeting(server, true);
+    return !uuid_is_zero(&one) && memcmp(&one, &other, sizeof one) == 0;
+}
+
+/* S17: any local user can relay a connection with the same two ports, on other addresses. */
+static void a_local_relay_is_no_meeting(void)
+{
+    struct sock_address from, to;
+    int first[2], second[2];
+    CU_ASSERT_FATAL(sock_parse("127.7.1.1:0", &from, NULL) == 0 &&
+                    sock_parse("127.7.1.2:0", &to, NULL) == 0);
+    connect_pair(&from, &to, first);
+    ((struct sockaddr_in *)(void *)&from.storage)->sin_addr.s_addr = htonl(0x7f070103);
+    ((struct sockaddr_in *)(void *)&to.storage)->sin_addr.s_addr = htonl(0x7f070104);
+    connect_pair(&from, &to, second);
+    CU_ASSERT_TRUE(meet(first[0], first[1]) && meet(second[0], second[1]));
+    CU_ASSERT_FALSE(meet(first[0], second[1]));
+    for (unsigned i = 0; i < 2; i++)
+        (void)close(first[i]), (void)close(second[i]);
+}
+
 #define TESTS(T)                          \
     T(addresses_are_parsed)               \
     T(only_a_key_opens_addresses)         \
     T(a_port_in_use_is_named)             \
     T(ipv6_serves)                        \
     T(connections_come_from_their_source) \
+    T(a_local_relay_is_no_meeting)        \
     T(a_peer_comes_from_its_source)
 static CU_TestInfo tests[] = {
 #define T(name) {#name, name},
