@@ -8,6 +8,7 @@
 #include "common/net/rpc_server.h"
 
 struct disk_target;
+struct pending;
 
 /* The changes that wait for a write permit (permit_requests.c). */
 struct permit_requests {
@@ -44,9 +45,9 @@ void permit_requests_release(struct disk_target *dt); /* without answers */
 /* Fills in m->exports, which borrows from `list`. */
 void ceilings_report(struct disk_target *dt, struct bytes *list, struct msg_heartbeat *m);
 void ceilings_take(struct disk_target *dt, const struct msg_heartbeat_r *m);
-/* May chunks of this inode grow? -ERR_NO_SPACE: its export is full. -ERR_BUSY: that has used up
- * this target's share, until the next heartbeat. */
-/* With `may_overdraw`, a full export may grow by some MiB more. */
-int ceilings_check(const struct disk_target *dt, uint64_t inode, bool may_overdraw);
+/* May this write take new space? -ERR_NO_SPACE: its export is full. -ERR_BUSY: that has used up
+ * this target's share, until the next heartbeat. With `may_overdraw`, a full export may grow by
+ * some MiB more. */
+int ceilings_check(const struct pending *p, bool may_overdraw);
 
 #endif

@@ -12,8 +12,8 @@
  *
  * Overwrites of existing blocks always proceed (checks.c). The copy that an overwrite of a packed
  * file needs may overdraw a full export a little (E45). The limit is not exact, since writes
- * that are under way are not counted. Ceilings are kept only in memory, and each reply replaces
- * them all. */
+ * that are under way are not counted. Reservations are, because a small request can take a whole
+ * chunk. Ceilings are kept only in memory, and each reply replaces them all. */
 #include "chunkserver/target/serve/serve.h"
 
 #include "common/base/banned.h"
@@ -58,12 +58,24 @@ void ceilings_take(struct disk_target *dt, const struct msg_heartbeat_r *m)
     map_release(&old);
 }
 
-int ceilings_check(const struct disk_target *dt, uint64_t inode, bool may_overdraw)
+/* The most that the export's other accepted reservations may still take. */
+static uint64_t bytes_being_reserved(const struct pending *p)
 {
-    uint64_t value = dt->ceilings.count ? (uintptr_t)map_get(&dt->ceilings, export_of(inode)) : 0;
+    uint64_t count = 0;
+    LIST_EACH_OF(const struct pending, other, &p->dt->pendings, node)
+        count += other != p && other->reserves && other->export_id == p->export_id &&
+                 other->over_limit == 0;
+    return count * CHUNK_SIZE;
+}
+
+int ceilings_check(const struct pending *p, bool may_overdraw)
+{
+    const struct disk_target *dt = p->dt;
+    uint64_t value = dt->ceilings.count ? (uintptr_t)map_get(&dt->ceilings, p->export_id) : 0;
     if (value == 0)
         return 0;
-    bool is_below = store_export_bytes(dt->store, export_of(inode)) < value % HAS_SHARE;
+    uint64_t coming = p->reserves ? bytes_being_reserved(p) : 0;
+    bool is_below = store_export_bytes(dt->store, p->export_id) + coming < value % HAS_SHARE;
     if (value & IS_FULL)
         return may_overdraw && is_below ? 0 : -ERR_NO_SPACE;
     return is_below ? 0 : -ERR_BUSY;

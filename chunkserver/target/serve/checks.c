@@ -94,8 +94,7 @@ static int check_write(struct pending *p)
         p->may_hide_loss = hides_loss(&m, stored_length(p->dt->store, &m.id, 0));
     /* A write into blocks that are already written or reserved needs no new space. But a clone
      * always counts as growth, and so does a reservation in an export that is over its limit. */
-    bool is_growth =
-        (m.flags & CHUNK_WRITE_CLONE) || (p->over_limit && (m.flags & CHUNK_WRITE_RESERVE));
+    bool is_growth = (m.flags & CHUNK_WRITE_CLONE) || (p->over_limit && p->reserves);
     if (status == 0 && p->lacks_room && !is_growth)
         p->lacks_room = !store_has_place(p->dt->store, &m.id, m.offset, m.length);
     if (status == 0 && p->counts_inodes && !p->lacks_room)
@@ -238,7 +237,7 @@ static void check_space(struct pending *p, const struct msg_chunk_write *m)
         p->over_limit = p->lacks_room ? -ERR_NO_SPACE : 0;
         return;
     }
-    p->over_limit = ceilings_check(p->dt, m->id.inode, unpacks);
+    p->over_limit = ceilings_check(p, unpacks);
     p->lacks_room = p->over_limit != 0 ||
                     (unpacks && may_use_reserve(p->dt, &m->shard)
                          ? exceeds_reserve(p, 2)
@@ -253,7 +252,7 @@ void checks_start_write(struct pending *p, struct chain_event *e)
     p->may_hide_loss =
         hides_loss(m, 0) && hides_loss(m, stored_length(p->dt->store, &m->id, STORE_READ_NOWAIT));
     p->export_id = export_of(m->id.inode);
-    p->reserves = (m->flags & CHUNK_WRITE_RESERVE) != 0;
+    p->reserves = (m->flags & CHUNK_WRITE_RESERVE) && m->crcs.size != 0; /* else it releases */
     p->meets_loss = may_meet_loss(p->dt, &m->shard);
     p->counts_inodes = space->inodes_total > 0 && space->inodes_free < INODES_FEW;
     p->may_outrun_mark = p->dt->heartbeat.may_mark_full && (m->flags & CHUNK_WRITE_CREATE) &&

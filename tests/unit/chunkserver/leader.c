@@ -78,6 +78,7 @@ static void on_heartbeat(struct leader *l, struct rpc_request *q)
                                 .frees_space = l->frees_space};
     CHECK(decode_heartbeat(q->body, &m) == 0);
     l->heartbeats++;
+    r.rooms = (struct wire_list){.count = l->room.export_id != 0, .items = &l->room};
     if (m.index_seen < l->allowlist_index || m.index_seen == 0) {
         r.allowlist_end = l->allowlist_end;
         r.allowlist = (struct wire_list){.count = l->allowed_count, .items = l->allowlist};

@@ -462,6 +462,61 @@ static void late_trim_is_refused(void)
     CU_ASSERT_EQUAL(stored().length, BLOCK_SIZE);
 }
 
+/* Reserves the first two blocks of a chunk in export 1, or releases them. */
+static void reserve_in_export(uint32_t index, bool releases, struct answer *a)
+{
+    static uint64_t op = 2000000;
+    struct block_map map = {0};
+    struct bytes body = {0};
+    block_map_set(&map, 0, 2, true);
+    struct msg_chunk_write m = {.id = {inode_with_prefix(7, 1), index, 1},
+                                .shard = shardref(SHARD),
+                                .session = 1,
+                                .op = op++,
+                                .crcs = slice_of(&map, releases ? 0 : sizeof map),
+                                .flags = CHUNK_WRITE_RESERVE | (releases ? 0 : CHUNK_WRITE_CREATE)};
+    encode_chunk_write(&body, &m);
+    client_call_begin(member_at(SHARD, 0), MSG_chunk_write, &body, NULL, 0, a);
+    bytes_release(&body);
+}
+
+/* P8: a small request can reserve a whole chunk, so many at once must not all pass the ceiling. */
+static void reservations_share_the_ceiling(void)
+{
+    enum { COUNT = 4 };
+    static struct answer answers[COUNT];
+    unsigned accepted = 0;
+    f.leader.room = (struct rec_export_bytes){.export_id = 1, .bytes = BLOCK_SIZE};
+    cluster_start(2, 2);
+    for (uint32_t i = 0; i < COUNT; i++)
+        reserve_in_export(i, false, &answers[i]);
+    for (unsigned i = 0; i < COUNT; i++) {
+        client_await(&answers[i]);
+        CU_ASSERT(answers[i].status == 0 || answers[i].status == -ERR_BUSY);
+        accepted += answers[i].status == 0;
+    }
+    CU_ASSERT_EQUAL(accepted, 1);
+}
+
+/* No file has the chunks of a failed fallocate, so their release alone can free the export. */
+static void a_full_export_releases_reservations(void)
+{
+    struct answer a;
+    cluster_start(2, 2);
+    reserve_in_export(0, false, &a);
+    client_await(&a);
+    uint64_t before = store_export_bytes(disk_target_store(f.servers[0]), 1);
+    f.leader.room = (struct rec_export_bytes){.export_id = 1, .bytes = 0};
+    run_ms(2000);
+    reserve_in_export(1, false, &a);
+    client_await(&a);
+    CU_ASSERT_EQUAL(a.status, -ERR_NO_SPACE);
+    reserve_in_export(0, true, &a);
+    client_await(&a);
+    CU_ASSERT_EQUAL(a.status, 0);
+    CU_ASSERT(store_export_bytes(disk_target_store(f.servers[0]), 1) + 2 * BLOCK_SIZE <= before);
+}
+
 #define TESTS(T)                              \
     T(hanging_head_gives_way)                 \
     T(hanging_disk_is_down)                   \
@@ -479,6 +534,8 @@ static void late_trim_is_refused(void)
     T(zeros_into_a_bad_last_block)            \
     T(full_disk_takes_overwrites)             \
     T(late_trim_is_refused)                   \
+    T(reservations_share_the_ceiling)         \
+    T(a_full_export_releases_reservations)    \
     T(reservations_are_on_all_copies)
 CU_TestInfo bad_disk_tests[] = {
 #define T(name) {#name, name},
