@@ -15,6 +15,8 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#include "common/base/chunk.h"
+#include "common/base/dir.h"
 #include "common/base/err.h"
 #include "common/base/xalloc.h"
 #include "admin/text/outcome.h"
@@ -27,19 +29,65 @@ const char *fd_path(int fd, char ret_path[FD_PATH_SIZE])
     return ret_path;
 }
 
-int follow_check(const char *path, uint32_t link_uid, uint32_t target_uid)
+int fd_inode(int fd, uint64_t *ret_inode)
+{
+    union {
+        struct file_handle head;
+        uint8_t space[sizeof(struct file_handle) + MAX_HANDLE_SZ];
+    } handle = {.head.handle_bytes = MAX_HANDLE_SZ};
+    uint32_t halves[2];
+    if (name_to_handle_at(fd, "", &handle.head, &(int){0}, AT_EMPTY_PATH) != 0)
+        return err_from_errno(errno);
+    memcpy(halves, handle.space + sizeof handle.head, sizeof halves);
+    *ret_inode = (uint64_t)halves[0] << 32 | halves[1];
+    return 0;
+}
+
+static int refuse(const char *path, const char *why)
 {
     static bool has_told;
-    if (geteuid() != 0 || link_uid == 0 || link_uid == target_uid)
-        return 0;
     if (!has_told)
         (void)complain_text(EXIT_NOT_ALLOWED,
-                            "%s: a symbolic link owned by uid %u points to a file owned by uid %u\n"
+                            "%s: a symbolic link %s\n"
                             "  for safety, root does not follow such links; if you mean that file, "
                             "specify its real path",
-                            path, link_uid, target_uid);
+                            path, why);
     has_told = true;
     return -ERR_ACCESS;
+}
+
+int follow_check(const char *path, uint32_t link_uid, uint32_t target_uid)
+{
+    char why[80];
+    if (geteuid() != 0 || link_uid == 0 || link_uid == target_uid)
+        return 0;
+    (void)snprintf(why, sizeof why, "owned by uid %u points to a file owned by uid %u", link_uid,
+                   target_uid);
+    return refuse(path, why);
+}
+
+int follow_check_export(const char *path, uint64_t link, uint64_t target)
+{
+    if (geteuid() != 0 || export_of(link) == 0 || export_of(link) == export_of(target))
+        return 0;
+    return refuse(path, "in an export or a snapshot points out of it");
+}
+
+/* Applies both rules to an open link and to what it leads to. */
+static int check_link(const char *path, int link, int target)
+{
+    struct stat from, to;
+    uint64_t link_inode = 0, target_inode = 0;
+    uid_t mounter;
+    if (fstat(link, &from) != 0 || fstat(target, &to) != 0)
+        return err_from_errno(errno);
+    int status = follow_check(path, from.st_uid, to.st_uid);
+    if (status != 0 || !dir_is_in_cairn(link, &mounter))
+        return status;
+    status = fd_inode(link, &link_inode);
+    if (status == 0 && to.st_dev == from.st_dev)
+        status = fd_inode(target, &target_inode);
+    return status ? status : follow_check_export(path, link_inode, target_inode);
 }
 
 static int open_at(int at, const char *name, int flags)
@@ -56,10 +104,9 @@ struct walk {
 static int walk_path(struct walk *w, int from, const char *path);
 
 /* Opens what `link`, which is `name` in `at`, leads to. */
-static int open_behind(struct walk *w, int at, const char *name, int link, uint32_t link_uid)
+static int open_behind(struct walk *w, int at, const char *name, int link)
 {
     struct statfs fs;
-    struct stat st;
     if (++w->links > LINKS_MAX)
         return -ERR_LOOP;
     if (fstatfs(link, &fs) == 0 && fs.f_type == PROC_SUPER_MAGIC) /* the kernel must follow it */
@@ -70,8 +117,7 @@ static int open_behind(struct walk *w, int at, const char *name, int link, uint3
     free(text);
     if (fd < 0)
         return fd;
-    int status =
-        fstat(fd, &st) == 0 ? follow_check(w->whole, link_uid, st.st_uid) : err_from_errno(errno);
+    int status = check_link(w->whole, link, fd);
     if (status != 0)
         (void)close(fd);
     return status == 0 ? fd : status;
@@ -89,7 +135,7 @@ static int walk_name(struct walk *w, int at, const char *name)
     int status = fstat(fd, &st) == 0 ? 0 : err_from_errno(errno);
     if (status == 0 && !S_ISLNK(st.st_mode))
         return fd;
-    int next = status == 0 ? open_behind(w, at, name, fd, st.st_uid) : status;
+    int next = status == 0 ? open_behind(w, at, name, fd) : status;
     (void)close(fd);
     return next;
 }

@@ -272,9 +272,14 @@ int place_follow(struct blocking_client *b, const char *cluster, const char *pat
     char at[PATH_MAX], next[PATH_MAX];
     struct wire_attr attr;
     uint32_t link_uid = 0; /* of the last link that was not root's */
+    uint64_t link = 0;     /* the last one */
     (void)snprintf(at, sizeof at, "%s", path);
     for (int links = 0; links <= LINKS_MAX; links++) {
         int status = blocking_resolve(b, caller_self(), at, &attr);
+        if (status == 0) {
+            status = follow_check_export(path, link, attr.inode);
+            link = attr.inode;
+        }
         if (status == 0 && (!S_ISLNK(attr.mode) || attr.uid != 0)) {
             status = follow_check(path, link_uid, attr.uid);
             link_uid = attr.uid;

@@ -230,22 +230,6 @@ static int make_as(int fd, const char *name, const struct stat *owner)
     return status;
 }
 
-/* Finds Cairn's inode number of an open directory. st_ino lacks the prefix of most exports, but
- * FUSE's file handle begins with the whole number. */
-static int inode_behind(int fd, uint64_t *ret_inode)
-{
-    union {
-        struct file_handle head;
-        uint8_t space[sizeof(struct file_handle) + MAX_HANDLE_SZ];
-    } handle = {.head.handle_bytes = MAX_HANDLE_SZ};
-    uint32_t halves[2];
-    if (name_to_handle_at(fd, "", &handle.head, &(int){0}, AT_EMPTY_PATH) != 0)
-        return err_from_errno(errno);
-    memcpy(halves, handle.space + sizeof handle.head, sizeof halves);
-    *ret_inode = (uint64_t)halves[0] << 32 | halves[1];
-    return 0;
-}
-
 static int descend_in_mount(const struct trash_top *t, char *path, bool makes,
                             struct wire_attr *ret_dir)
 {
@@ -269,7 +253,7 @@ static int descend_in_mount(const struct trash_top *t, char *path, bool makes,
     *ret_dir = (struct wire_attr){
         .inode = t->inode, .mode = st.st_mode, .uid = st.st_uid, .gid = st.st_gid};
     if (status == 0 && fd != t->fd)
-        status = inode_behind(fd, &ret_dir->inode);
+        status = fd_inode(fd, &ret_dir->inode);
     if (fd >= 0 && fd != t->fd)
         (void)close(fd);
     return status;

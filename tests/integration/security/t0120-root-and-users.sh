@@ -38,6 +38,20 @@ check "a link to the user's own directory is followed" "$cairn" cp cairn:/other 
 check "also in the cluster" "$cairn" cp "$work/other" cairn:/home/mine
 check "both have the file" cmp "$home/own/other" "$M/home/own/other"
 
+# A client in an export chooses the owners of its links, so root follows them only within the export.
+"$cairn" client add tenant --only /tenant > /dev/null
+mkdir "$M/tenant/own"
+ln -s "$work/etc" "$M/tenant/local"
+ln -s ../etc ../etc/file "$M/tenant"
+ln -s own "$M/tenant/mine"
+leaves='symbolic link in an export or a snapshot points out of it'
+refuse "root's link from an export to this machine" 4 "$leaves" "$cairn" cp "$M/tenant/local/file" cairn:/tenant/stolen
+refuse "to other files of the cluster" 4 "$leaves" "$cairn" rm -r "$M/tenant/etc/dir"
+refuse "also without a mount" 4 "$leaves" "$cairn" cp "$work/other" cairn:/tenant/file
+check "a link within the export is followed" "$cairn" rm -rf "$M/tenant/mine/none"
+check "also without a mount" "$cairn" cp "$work/other" cairn:/tenant/mine
+check "to its directory" cmp "$work/other" "$M/tenant/own/other"
+
 # ---- S40: which cluster is meant ----
 # No command may read the list of metaservers in $home/his: it says "not an address".
 user mkdir "$home/his" "$home/project" "$home/fuse"
