@@ -178,10 +178,15 @@ static void print_before(struct settings *s)
     print_policy(s);
     for (size_t i = 0; i < count; i++)
         print_directory(s, chosen[i]);
-    /* One whose export has no path now keeps the one that it had: it must not get all files. */
-    for (struct slice at = s->known.clients.raw; rec_client_info_next(&at, &c);)
-        if (c.root == 0 || !directories_get(&s->directories, c.root)->path)
+    /* A client whose export has no path gets no files: another tenant may have its former path.
+     * Its name stays, because `cairn client add` would give an unknown name all files. */
+    for (struct slice at = s->known.clients.raw; rec_client_info_next(&at, &c);) {
+        if (c.root == 0)
             print_client(&c, c.path);
+        else if (!directories_get(&s->directories, c.root)->path)
+            print_client(&(struct rec_client_info){.name = c.name, .rights = CLIENT_WATCH},
+                         slice_of(NULL, 0));
+    }
     free(chosen);
 }
 

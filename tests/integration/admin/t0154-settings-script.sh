@@ -31,4 +31,6 @@ check "the quota" eval 'cairn quota ls | grep -F "5.0 GiB"'
 check "the schedule" eval 'cairn snapshot ls | grep "^/home .* 7 daily, 0 weekly, 6 monthly"'
 check "the export, where it was last" eval 'cairn client ls | grep -E "^nas .* as 1501:100 +/scratch/a/moved "'
 check "a key that may see names" eval 'cairn client ls | grep -E "^eye .*status, names"'
+check "an export is removed, and another client gets its path" eval 'cairn client add left --only /flat && rmdir "$M/flat" && sync "$M" && cairn client add came --only /flat'
+check "the former client gets no files" eval "cairn config script | grep -x \"    run client add 'left' --watch\""
 check "no name has run as code" eval 'test -d "$M/home/$odd" && ! ls | grep ran'
