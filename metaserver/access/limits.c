@@ -156,24 +156,27 @@ int limit_create(struct metaserver *m, const struct rpc_request *request, struct
 
 /* ---- jobs ---- */
 
-/* Any client can state uid 0, and root's jobs share their limit with drains. So root of a host
- * without admin rights gets only half of that limit. */
+/* Any client can state any uid, and root's jobs share their limit with drains. So root of a host
+ * without admin rights gets only half of that limit. And an export must have fewer jobs than there
+ * are free places, as a user must, so that some stay for others. */
 int limit_job(struct metaserver *m, const struct rpc_request *request, struct err_text *why)
 {
     struct msg_job_start ask;
     struct fs_client client;
     unsigned count, taken = 0;
     if (!request->remote->has_client_key || decode_job_start(request->body, &ask) != 0 ||
-        ask.uid != 0 ||
         fs_find_client(meta_view(m), &request->remote->identity.client, &client) != 0 ||
-        (client.rights & CLIENT_ADMIN))
+        (client.rights & CLIENT_ADMIN) || (ask.uid != 0 && client.root == 0))
         return 0;
     if (changes_is_pending(m, MSG_job_start))
         return -ERR_BUSY;
     const struct job *jobs = fs_jobs(m->fs, &count);
-    for (unsigned i = 0; i < count; i++)
-        taken += job_is_running(&jobs[i]) && jobs[i].of_copies.uid == 0;
-    return taken < JOBS_OF_ADMIN_MAX / 2
+    for (const struct job *j = jobs; j < jobs + count; j++) {
+        bool is_own = client.root != 0 && export_of(j->of_copies.inode) == export_of(client.root);
+        if (job_is_running(j) && (j->of_copies.uid == 0) == (ask.uid == 0))
+            taken += is_own ? 2 : 1;
+    }
+    return taken < (ask.uid == 0 ? JOBS_OF_ADMIN_MAX / 2 : JOBS_OF_USERS_MAX)
                ? 0
                : err_set(ERR_REFUSED, why,
                          "too many jobs are running; wait for one to finish (see cairn job ls)");

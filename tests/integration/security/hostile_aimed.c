@@ -240,19 +240,30 @@ bool attack_sequence(uint64_t count)
 }
 
 /* Its files are open for writing, so its jobs never end. */
-bool attack_jobs(uint64_t count)
+static unsigned start_jobs(struct actor *a, uint64_t count, bool is_root)
 {
-    struct actor *a = tenant("jobs", 0, false);
     unsigned started = 0;
     for (unsigned i = 0; i < count; i++) {
-        uint64_t inode = create(a, a->root, i).inode;
+        uint32_t uid = is_root ? 0 : 1000 + i;
+        uint64_t inode = create(a, a->root, 2 * i + is_root).inode;
+        CHECK(ASK(a, NULL, NULL, meta_setattr, .caller = actor_caller(a), .inode = inode,
+                  .valid = SETATTR_UID, .uid = uid) == 0);
         CHECK(ASK(a, NULL, NULL, meta_open, .caller = {.session = a->session}, .inode = inode,
                   .flags = OPEN_WRITE) == 0);
         started += ASK(a, NULL, NULL, job_start, .kind = JOB_COPIES, .inode = inode, .copies = 3,
-                       .by = slice_str("root"), .path = slice_str("/")) == 0;
+                       .uid = uid, .by = slice_str("root"), .path = slice_str("/")) == 0;
     }
-    (void)printf("%u jobs run as root's\n", started);
-    return started > 0 && started <= 8;
+    (void)printf("%s has started %u jobs as %s\n", a->name, started, is_root ? "root" : "users");
+    return started;
+}
+
+bool attack_jobs(uint64_t count)
+{
+    struct actor *a = tenant("jobs", 0, false), *other = tenant("other-jobs", 0, false);
+    unsigned as_root = start_jobs(a, count, true), as_users = start_jobs(a, count, false);
+    unsigned other_root = start_jobs(other, count, true);
+    return as_root > 0 && as_users > 0 && other_root > 0 && as_root + other_root <= 8 &&
+           start_jobs(other, 1, false) == 1;
 }
 
 /* ---- S32: small requests that cause much work ---- */
