@@ -286,6 +286,8 @@ static int run_client_add(const struct arguments *a)
         command_note_change();
         if (only) /* with the path as the cluster has it */
             warn_of_schedule(c, fmt_slice(stored.path));
+        else if (ask.rights == 0) /* as when a removed tenant is added by its name alone */
+            (void)fprintf(stderr, "Client %s is new, and can access all files\n", name);
     }
     print_line(c, &r, name, option_given(a, "print-key"));
     return EXIT_GOOD;
@@ -359,6 +361,9 @@ static void revoke_key(struct clients *c, const char *name)
     struct rec_client_info one = client_or_die(c, name);
     struct err_text why = {""};
     uint64_t begun_ms = loop_now_ms();
+    bool is_plain = one.rights == 0 && one.root == 0;
+    const char *rights =
+        fmt("%s%s%s", rights_text(&one), one.path.size ? " in " : "", fmt_slice(one.path));
     int status = admin_do(c->admin, MESSAGE(client_remove, .client = one.client), &why);
     if (status != 0)
         die_saying(status, "%s: %s", name, why.text);
@@ -376,6 +381,8 @@ static void revoke_key(struct clients *c, const char *name)
                  text_plural(sessions, "session", "sessions"), c->list.targets_told,
                  c->list.targets, text_plural(c->list.targets, "disk notified", "disks notified"),
                  fmt_duration(loop_now_ms() - begun_ms));
+    if (!is_plain)
+        text_print_line(stdout, "  its rights were: %s; name them if you add it again", rights);
 }
 
 static int run_client_rm(const struct arguments *a)

@@ -85,6 +85,8 @@ refuse "and no paths of jobs" 4 "restricted to an export" "$as" nas job ls
 check "files are moved into it as between file systems" bash -c "cp '$M/secret' '$M/gift' && mv '$M/gift' '$M/backup/gift' && sync '$M/backup/gift'"
 check "and are the client's" "$as" nas cat cairn:/gift
 refuse "a second name across its border is refused" 1 "cross-device" ln "$M/secret" "$M/backup/secret"
+check "its removal names its rights" eval '"$cairn" client remove nas --yes --cluster "$D" 2>&1 | grep "rights were: files in /backup"'
+check "its name alone gets all files, and the command says so" eval 'add nas && grep "can access all files" "$work/nas.err"'
 
 # A client that is taken away, while it has a file open.
 exec 7< "$work/reader.mnt/secret"
