@@ -172,7 +172,7 @@ static struct wire_list list_notes(struct metaserver *m, bool tells_paths, struc
     return (struct wire_list){.count = count, .raw = bytes_slice(rows)};
 }
 
-/* A client that is bound to an export learns no paths. */
+/* A client that is bound to an export learns no paths, and no names of other clients. */
 static bool may_see_paths(struct metaserver *m, const struct rpc_remote *remote)
 {
     struct fs_client client;
@@ -183,6 +183,7 @@ static bool may_see_paths(struct metaserver *m, const struct rpc_remote *remote)
 
 static void report_work(struct metaserver *m, struct msg_status_r *r)
 {
+    sessions_report_worst(m, r);
     reconciler_report(m, r);
     packer_report(m, r);
     exports_report(m, r);
@@ -428,7 +429,6 @@ void status_answer(struct metaserver *m, struct rpc_request *take_request)
     fill_room(m, &counts, &r);
     fill_classes(m, &counts, &classes, &r);
     weights_report(m, &r);
-    sessions_report_worst(m, &r);
     (void)fs_trash_oldest(meta_view(m), &r.trash_oldest_ns);
     struct snapshot_texts texts = {.flaws = {0}};
     if (fs_site(meta_view(m)).role != SITE_STANDBY) /* where they do not apply */

@@ -82,6 +82,13 @@ check "its mount ends" "$cairn" umount "$work/nas.mnt"
 refuse "it sees nothing outside" 3 "no such file" "$as" nas cat cairn:/secret
 refuse "nor above" 3 "no such file" "$as" nas cat cairn:/../secret
 refuse "and no paths of jobs" 4 "restricted to an export" "$as" nas job ls
+check "but it can start one" eval '"$as" nas replicas set 3 -r cairn:/tree | grep "in the background"'
+. "$lib/wrong_clock.sh"
+mkdir "$work/late.mnt"
+check "another host has a wrong clock" skewed -90 mount "$D" "$work/late.mnt" -o name=neighbor
+check "which the operator learns" wait_for 20 eval '"$cairn" health --cluster "$D" | grep neighbor'
+check "and the client does not" eval '! "$as" nas health | grep neighbor'
+check "that mount ends" "$cairn" umount "$work/late.mnt"
 check "files are moved into it as between file systems" bash -c "cp '$M/secret' '$M/gift' && mv '$M/gift' '$M/backup/gift' && sync '$M/backup/gift'"
 check "and are the client's" "$as" nas cat cairn:/gift
 refuse "a second name across its border is refused" 1 "cross-device" ln "$M/secret" "$M/backup/secret"
