@@ -210,7 +210,10 @@ static void wait_for_clients(const struct change *c, bool asks)
                         "client mounts or tools have not received their"));
     if (!asks || !confirm_on_terminal(
                      fmt("%s, and would have to join again. Revoke the old key anyway?", behind)))
-        die(EXIT_PARTIAL, "%s; " GOES_ON, behind);
+        die(EXIT_PARTIAL,
+            "%s; " GOES_ON "\n"
+            "  to continue without a silent client, see cairn client ls and cairn client evict",
+            behind);
 }
 
 /* ---- the command ---- */
