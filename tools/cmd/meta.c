@@ -288,10 +288,8 @@ static void transfer(const struct member *leader, const struct member *to, unsig
 static int run_meta_transfer(const struct arguments *a)
 {
     unsigned wait_s = option_number_or_die(a, "timeout", TRANSFER_WAIT_S, 1, 3600);
-    const struct members *all = command_members(a);
+    const struct members *all = command_members_with_leader(a);
     const struct member *to = member_named(all, a->words[0]);
-    if (!all->leader)
-        die(EXIT_NO_LEADER, "there is no leader\n  try: cairn meta ls");
     if (to == all->leader)
         (void)printf("m%u is already the leader\n", to->node);
     else
