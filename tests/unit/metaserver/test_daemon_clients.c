@@ -548,6 +548,20 @@ static void asked_by_tools(void)
     CU_ASSERT_EQUAL(ask(MSG_meta_transfer, &body)->status, -ERR_NO_ENTRY);
 }
 
+/* Only a chunkserver may speak as one, only a metaserver as a metaserver. */
+static void roles(void)
+{
+    struct bytes body = {0};
+    ENCODE(target_goodbye, &body, .target = 1, .incarnation = 13);
+    CU_ASSERT_EQUAL(ask(MSG_target_goodbye, &body)->status, -ERR_REFUSED);
+    body = (struct bytes){0};
+    ENCODE(snapshot_fetch, &body, .node = 1, .length = 1);
+    CU_ASSERT_EQUAL(ask_as_chunkserver(MSG_snapshot_fetch, &body)->status, -ERR_REFUSED);
+    body = (struct bytes){0};
+    ENCODE(session_expire, &body, .session = 1);
+    CU_ASSERT_EQUAL(ask(MSG_session_expire, &body)->status, -ERR_REFUSED);
+}
+
 CU_TestInfo daemon_client_tests[] = {{"answers", answers},
                                      {"seen_at_once", seen_at_once},
                                      {"exactly_once", exactly_once},
@@ -565,6 +579,7 @@ CU_TestInfo daemon_client_tests[] = {{"answers", answers},
                                      {"leased_by_another_leader", leased_by_another_leader},
                                      {"leads_while_busy", leads_while_busy},
                                      {"alone", alone},
+                                     {"roles", roles},
                                      CU_TEST_INFO_NULL};
 
 /* A session that is silent for its time ends: what it held goes, and it is told so. L30: not that

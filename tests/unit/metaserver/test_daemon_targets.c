@@ -546,20 +546,6 @@ static void place_outlives_leader(void)
     CU_ASSERT_EQUAL(checked.findings.count, 0);
 }
 
-/* Only a chunkserver may speak as one, only a metaserver as a metaserver. */
-static void roles(void)
-{
-    struct bytes body = {0};
-    ENCODE(target_goodbye, &body, .target = a.id, .incarnation = 13);
-    CU_ASSERT_EQUAL(ask(MSG_target_goodbye, &body)->status, -ERR_REFUSED);
-    body = (struct bytes){0};
-    ENCODE(snapshot_fetch, &body, .node = 1, .length = 1);
-    CU_ASSERT_EQUAL(ask_as_chunkserver(MSG_snapshot_fetch, &body)->status, -ERR_REFUSED);
-    body = (struct bytes){0};
-    ENCODE(session_expire, &body, .session = user.id);
-    CU_ASSERT_EQUAL(ask(MSG_session_expire, &body)->status, -ERR_REFUSED);
-}
-
 static bool room_becomes(bool is_ample)
 {
     struct msg_session_alive_r r = {.is_ample = !is_ample};
@@ -637,7 +623,6 @@ CU_TestInfo daemon_target_tests[] = {
     {"one_server_serves_a_target", one_server_serves_a_target},
     {"changed_address_makes_no_copy", changed_address_makes_no_copy},
     {"reverted_process_restarts", reverted_process_restarts},
-    {"roles", roles},
     {"new_leader_puts_off_statfs", new_leader_puts_off_statfs},
     {"place_outlives_leader", place_outlives_leader},
     {"clean_index_is_the_least", clean_index_is_the_least},
