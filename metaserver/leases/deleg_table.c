@@ -440,6 +440,16 @@ int deleg_table_pin(struct deleg_table *c, uint64_t inode, uint64_t now_ms)
     return status;
 }
 
+uint64_t deleg_table_writer_recalled_ms(const struct deleg_table *c, uint64_t inode)
+{
+    const struct held_file *f = map_get(&c->files, inode);
+    if (f)
+        LIST_EACH_OF(const struct hold, h, &f->holds, of_file)
+            if (h->mode == DELEG_MODE_WRITE)
+                return h->asked_ms;
+    return 0;
+}
+
 void deleg_table_unpin(struct deleg_table *c, uint64_t inode, uint64_t now_ms)
 {
     struct held_file *f = file_find_or_add(c, inode);

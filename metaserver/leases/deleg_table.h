@@ -99,6 +99,8 @@ uint64_t deleg_table_ask_each(struct deleg_table *c, bool (*matches)(void *arg, 
 int deleg_table_pin(struct deleg_table *c, uint64_t inode, uint64_t now_ms);
 /* True if a session that may be writing is in the way of deleg_table_pin. */
 bool deleg_table_has_writer(const struct deleg_table *c, uint64_t inode);
+/* When the file's write delegation was recalled; 0 if there is none, or it was not recalled. */
+uint64_t deleg_table_writer_recalled_ms(const struct deleg_table *c, uint64_t inode);
 void deleg_table_unpin(struct deleg_table *c, uint64_t inode, uint64_t now_ms);
 /* Lets requests to write the file wait. They neither keep the leader from its pin nor recall it.
  * The bar lasts until deleg_table_unbar, or deleg_table_end_bars at `until_ms` or later. */

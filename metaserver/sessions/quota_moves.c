@@ -65,10 +65,19 @@ static bool has_silent_writer(struct metaserver *m, uint64_t file)
     return false;
 }
 
+/* True if the writer answers, but cannot write its data out, as when its servers are down. */
+static bool has_stalled_writer(struct metaserver *m, uint64_t file)
+{
+    enum { PATIENCE_MS = 6500 }; /* semantics.md promises about 7 s */
+    uint64_t recalled_ms = deleg_table_writer_recalled_ms(m->sessions->deleg_table, file);
+    return recalled_ms != 0 && loop_now_ms() >= recalled_ms + PATIENCE_MS;
+}
+
 static void move_file(struct metaserver *m, struct pending *take_change, struct slice body,
                       uint64_t file)
 {
-    int status = has_silent_writer(m, file) ? -ERR_FILE_OPEN : delegs_pin_ahead_of_writers(m, file);
+    bool is_stuck = has_silent_writer(m, file) || has_stalled_writer(m, file);
+    int status = is_stuck ? -ERR_FILE_OPEN : delegs_pin_ahead_of_writers(m, file);
     if (status != 0)
         changes_turn_down(take_change, status, "the file is being written");
     else

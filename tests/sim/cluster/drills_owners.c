@@ -145,6 +145,24 @@ static void a_move_counts_all_writes(void)
     expect_sound();
 }
 
+/* The caller's kernel holds the lock of all renames meanwhile. */
+static void a_move_leaves_a_stalled_writer(void)
+{
+    make_directory("tight");
+    insist(GOOD, "quota set cairn:/tight --size %u", 10 * PIECE);
+    struct writer_of_user ann = create_as(0, ANN, "a");
+    must_call(CALL(sync, .inode = ROOT_INODE));
+    chunkservers_kill(0, site.server_count);
+    EXPECT(append_piece(&ann) == 0);
+    uint64_t begun_us = world_now_us();
+    EXPECT(move(1, "d", "a", "tight") == -ERR_FILE_OPEN);
+    EXPECT(world_now_us() < begun_us + 8 * SECOND);
+    chunkservers_start(0, site.server_count);
+    AWAIT(move(1, "d", "a", "tight") == 0);
+    finish(&ann);
+    expect_sound();
+}
+
 /* The bytes are not committed, and only one mount knows of them. */
 static void chgrp_counts_all_writes(void)
 {
@@ -433,6 +451,7 @@ const struct drill owner_drills[] = {
     DRILL(open_files_move_between_quotas, 2, 1, 1, .clients = 2),
     DRILL(a_busy_directory_moves_between_quotas, 2, 1, 1, .clients = 2),
     DRILL(a_move_counts_all_writes, 2, 1, 1, .clients = 2),
+    DRILL(a_move_leaves_a_stalled_writer, 2, 1, 1, .clients = 2),
     DRILL(chgrp_counts_all_writes, 2, 1, 1, .clients = 2),
     DRILL(a_full_user_waits_only_once, 2, 1, 1),
     DRILL(an_orphan_is_charged_in_a_new_session, 2, 1, 1),
