@@ -227,7 +227,8 @@ static void take_blocks(struct fetch *f, struct ask *a)
 
 /* An in-sync member has its own part rebuilt if that is missing or bad. A failed ask
  * counts in the result: as `lacking` if an in-sync member has no such part, and as has_silent after
- * any other error. Silence of a non-member counts only with needs_all. */
+ * any other error. Silence of a non-member counts only with needs_all. A block that the old code
+ * cannot decode is lost, and no silence. */
 static void ask_end(struct ask *a, int status)
 {
     struct fetch *f = a->fetch;
@@ -238,12 +239,13 @@ static void ask_end(struct ask *a, int status)
             backfills_tell(dt, a->cold.layout, &a->blocks.id, a->need);
     }
     if (f) {
+        bool is_lost = status == -ERR_CORRUPT && f->order.source.layout != 0;
         list_remove(&a->node);
         if (status == 0)
             take_blocks(f, a);
         else if (status == -ERR_LOST_CHUNK)
             f->result.lacking += a->source.is_in_sync;
-        else if (a->source.part != ANY_PART || f->order.needs_all)
+        else if (!is_lost && (a->source.part != ANY_PART || f->order.needs_all))
             f->result.has_silent = true;
     }
     buf_unref(a->data);

@@ -487,6 +487,22 @@ static void a_warm_single_follows_its_file(void)
     expect_sound();
 }
 
+/* The old code answers, so its lost block is no reason to wait. */
+static void a_new_code_gives_up_a_damaged_chunk(void)
+{
+    struct sample s = sample_put("d/f", 2 * MIB);
+    cool_all();
+    struct places parts = parts_of(s.inode);
+    for (unsigned i = 3; i < PARTS; i++)
+        spoil_block(&parts.at[i], 0);
+    insist(GOOD, "scrub");
+    AWAIT(health_says("LOST"));
+    EXPECT(set("d", "--cold 3+2 --force") == EXIT_PARTIAL);
+    struct handle handle = sample_open(&s, OPEN_READ);
+    EXPECT(sample_read(&s, handle, 0, MIB) == 0);
+    sample_close(handle);
+}
+
 /* A chunk with a lost block cannot move, but each try makes the parts that do not need the block.
  * A restore must not prefer these few parts to the chunk's own. */
 static void restore_beside_a_move_of_a_damaged_chunk(void)
@@ -579,6 +595,7 @@ const struct drill policy_drills[] = {
     DRILL(restore_after_a_new_code, 3, 2, 2),
     DRILL(a_warm_single_follows_its_file, 3, 2, 2),
     DRILL(inherit_waits, 3, 2, 2),
+    DRILL(a_new_code_gives_up_a_damaged_chunk, 3, 2, 2),
     DRILL(restore_beside_a_move_of_a_damaged_chunk, 3, 2, 2),
     DRILL(a_code_waits_for_a_forced_warming, 3, 2, 2),
     DRILL(a_loss_behind_the_end_is_named, 3, 2, 2),
