@@ -19,6 +19,7 @@
 #include "metaserver/access/request_edit.h"
 #include "metaserver/access/rights.h"
 #include "metaserver/background/dead_chunks.h"
+#include "metaserver/background/file_check.h"
 #include "metaserver/backup/backup.h"
 #include "metaserver/chunkservers/chunkservers.h"
 #include "metaserver/daemon.h"
@@ -124,10 +125,25 @@ static void on_config_set(struct metaserver *m, struct rpc_request *take_request
     int status = decode_config_set(take_request->body, &ask);
     if (status == 0)
         status = fs_config_check(&ask, &why);
+    if (status == 0 && slice_equal(ask.name, slice_str("hold_deletes")) &&
+        file_check_is_rolled_back(m))
+        status = err_set(ERR_REFUSED, &why,
+                         "the metaservers were rolled back; restore a backup, or keep the old "
+                         "state with: cairn meta recover");
     if (status != 0)
         rpc_reply_error(take_request, status, why.text, NULL);
     else
         changes_on_request(m, take_request);
+}
+
+/* A state that was rolled back would issue the chunk ids of the lost history again (D4). Without
+ * permits no disk takes a write, not even of a file that was opened before the discovery. */
+static void on_permit_get(struct metaserver *m, struct rpc_request *take_request)
+{
+    if (file_check_is_rolled_back(m))
+        rpc_reply_error(take_request, -ERR_REFUSED, "the metaservers were rolled back", NULL);
+    else
+        on_query(m, take_request);
 }
 
 /* A client must not speak for another gateway, so the leader names the key itself. */
@@ -211,9 +227,9 @@ static bool is_live(void *only_reads, uint64_t *inode)
     return !inode_is_snapped(*inode) || *inode == *(const uint64_t *)only_reads;
 }
 
-/* Refuses a client's request that would change a snapshot (F2), or that the cluster's role in a
- * mirror forbids. Also refuses a client below the client level, which may have connected before
- * that level rose (F19). */
+/* Refuses a client's request that would change a snapshot (F2) or a state that was rolled back
+ * (D4), or that the cluster's role in a mirror forbids. Also refuses a client below the client
+ * level, which may have connected before that level rose (F19). */
 static int check_frozen(struct metaserver *m, const struct request_row *row,
                         const struct rpc_request *request, struct err_text *why)
 {
@@ -227,6 +243,8 @@ static int check_frozen(struct metaserver *m, const struct request_row *row,
     if ((needs.rights & RIGHT_WRITE) && msg_each_inode(request->code, request->body, is_live,
                                                        &needs.only_reads, NULL) == -ERR_REFUSED)
         return err_set(ERR_READ_ONLY, why, "snapshots are read-only");
+    if ((needs.rights & RIGHT_WRITE) && file_check_is_rolled_back(m))
+        return err_set(ERR_READ_ONLY, why, "the metaservers were rolled back; see: cairn health");
     int status = mirrors_check_session(m, request, &needs, why);
     return status ? status
                   : program_may_mount(&request->remote->program, fs_client_level(m->fs), why);

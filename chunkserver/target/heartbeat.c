@@ -353,6 +353,7 @@ static void take_settings(struct disk_target *dt, const struct beat *b,
     h->frees_space = m->frees_space != 0;
     h->may_mark_full = m->may_mark_full != 0;
     h->all_know_unpacks = m->all_know_unpacks != 0;
+    h->may_keep_table = !m->is_rolled_back;
     ceilings_take(dt, m);
     lacking_told(dt, b->lacking_end);
     dt->rot.told = b->rot_found;

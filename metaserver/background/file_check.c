@@ -7,7 +7,7 @@
  * version, which makes it *void*. Targets keep their strays until the next check, and a change of
  * leader loses nothing.
  *
- * A rollback also sets hold_deletes, and NOTE_ROLLED_BACK records that reason until the hold ends.
+ * A rollback also sets hold_deletes, and NOTE_ROLLED_BACK records that reason until a recovery.
  * Below LEVEL_ROLLBACKS only m->is_rolled_back does, and a new leader must learn it again from a
  * disk whose label is still ahead of the log. */
 #include "metaserver/background/file_check.h"
@@ -66,7 +66,7 @@ void file_check_on_reports(struct metaserver *m, const struct rec_shard_report *
 
 bool file_check_is_rolled_back(struct metaserver *m)
 {
-    return m->is_rolled_back || note_of(m, NOTE_ROLLED_BACK).kind != 0;
+    return m->is_rolled_back || fs_is_rolled_back(m->fs, meta_view(m));
 }
 
 /* The entry is refused unless deletes are held when it is applied. */
@@ -103,8 +103,8 @@ void file_check_on_other_history(struct metaserver *m, uint32_t target, uint64_t
     log_error(
         "meta.rolled_back",
         "disk=%s index=%llu: this disk has seen changes that the metaservers lack, so they "
-        "were rolled back to an older state. Deletes are suspended. Restore the newest metadata "
-        "backup from before the rollback with: cairn meta restore",
+        "were rolled back to an older state. Writes and deletes are suspended. Restore the newest "
+        "metadata backup from before the rollback with: cairn meta restore",
         targets_name(m, target), (unsigned long long)index);
     m->is_rolled_back = true;
     changes_propose(m,

@@ -17,7 +17,7 @@ void file_check_on_heartbeat(struct metaserver *m, const struct msg_heartbeat *b
 /* D4: call it when a disk has seen the log index `index`, and this history lacks that entry. Unless
  * a restore explains that, it proposes to hold all deletes, and that a check is due. */
 void file_check_on_other_history(struct metaserver *m, uint32_t target, uint64_t index);
-/* True from the discovery of a rollback until deletes are no longer held. On the leader. */
+/* True from the discovery of a rollback until a restore or a recovery. On the leader. */
 bool file_check_is_rolled_back(struct metaserver *m);
 
 #endif

@@ -58,7 +58,8 @@ struct listing {
     struct bytes cold;   /* struct fs_found_cold */
     struct bytes packed; /* struct fs_found_packed */
     struct bundle_search bundles;
-    bool only_bundles;
+    bool only_bundles, is_rolled_back;
+    struct map queued; /* with is_rolled_back: the numbers of the bundles whose delete is queued */
     struct fs_seen *seen;
     uint64_t seq_of_backup;
     /* A higher seq was written after another restore since this backup. A restore steps
@@ -337,9 +338,12 @@ static void add_bundle(struct lister *lister, const struct copy *best, const str
     }
     /* A cold single that the backup seems to have discarded is kept as a last resort. An earlier
      * restore may have given out its number again, and its version, which is that of its member,
-     * does not show that. The queued delete spares it (E25). */
-    if (!b.is_new && chunk_id_is_single(&b.id) && best->chunk.is_cold &&
-        !bundle_exists(l->m->view, &b.id)) {
+     * does not show that. The queued delete spares it (E25). A state that was rolled back may have
+     * given out the number of any bundle again, so it keeps all whose delete it has not queued. */
+    bool is_spared =
+        (chunk_id_is_single(&b.id) && best->chunk.is_cold) ||
+        (l->is_rolled_back && chunk_id_is_servers(&b.id) && !map_get(&l->queued, b.id.inode));
+    if (!b.is_new && is_spared && !bundle_exists(l->m->view, &b.id)) {
         b.is_new = true;
         b.state = b.state == BUNDLE_COMPLETE ? BUNDLE_DEGRADED : b.state;
     }
@@ -513,6 +517,13 @@ static void list_all(struct listing *l, bool only_bundles)
     }
 }
 
+static void find_queued_bundles(struct listing *l)
+{
+    for (struct fs_garbage g = {.seq = 0}; fs_next_garbage(l->m->view, g.seq, &g) == 0;)
+        if (chunk_id_is_bundle(&g.id))
+            (void)map_put(&l->queued, g.id.inode, l);
+}
+
 int restore_list_chunks(struct metaserver *m, const struct shard_table *table,
                         struct rpc_peer *const *peers, struct fs_seen *seen,
                         const struct target **failed, struct err_text *why)
@@ -523,11 +534,16 @@ int restore_list_chunks(struct metaserver *m, const struct shard_table *table,
                         .table = table,
                         .peers = peers,
                         .bundles = {.m = m, .shard_count = table->shard_count},
+                        .is_rolled_back = fs_is_rolled_back(m->fs, m->view),
                         .seen = seen,
                         .seq_of_backup = chunk_seq_at(backup.applied_index),
                         .seq_of_restore = chunk_seq_at(backup.applied_index + FS_RESTORE_STEP / 2),
                         .why = why};
+    map_init(&l.queued, 0);
+    if (l.is_rolled_back)
+        find_queued_bundles(&l);
     list_all(&l, true);
+    map_release(&l.queued);
     if (l.status == 0) {
         bundle_search_read(&l.bundles);
         seen->bundles = (void *)l.bundles.bundles.data;

@@ -182,6 +182,10 @@ static void add_first_places(struct survey *s, const struct raft_config *metaser
     shard_table_encode(fs_shard_table(s->m->fs), 0, &own);
     CHECK(take_table(s, bytes_slice(&own)) == 0);
     bytes_release(&own);
+    /* The table of a state that was rolled back is older than any that a disk has kept, although
+     * its version may have overtaken theirs. */
+    if (fs_is_rolled_back(s->m->fs, s->m->view))
+        s->newest->version = 0;
     for (unsigned i = 0; i < metaservers->count; i++)
         add_place(s,
                   slice_of(metaservers->servers[i].address, metaservers->servers[i].address_size),

@@ -215,6 +215,7 @@ void chunkservers_on_heartbeat(struct metaserver *m, struct rpc_request *take_re
     r.client_level = fs_client_level(m->fs);
     r.clean_wanted = fs_unflushed_snapshot(m->fs);
     r.permits_from = permits_from(m);
+    r.is_rolled_back = file_check_is_rolled_back(m);
     /* Targets keep their strays and quarantined files while these may be the last good copies. */
     r.keeps_index = fs_config(m->fs, CONFIG_hold_deletes) != 0;
     r.holds_deletes = r.keeps_index || fs_suspects_loss(meta_view(m)) || ask.differing_chunks > 0;

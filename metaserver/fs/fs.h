@@ -404,6 +404,8 @@ bool fs_omissions_hold(struct fs_view *view, const struct rec_note *note);
 /* True if the last check has found damaged files, or data may have been lost since. Its age alone
  * does not count. */
 bool fs_suspects_loss(struct fs_view *view);
+/* True if a leader has logged that this state was rolled back (NOTE_ROLLED_BACK). */
+bool fs_is_rolled_back(const struct fs *fs, struct fs_view *view);
 
 /* Where a target's disk is, as in `heartbeat`. */
 enum { FS_DIRECTORY_SIZE = 200, FS_DEVICE_SIZE = 128 };

@@ -174,19 +174,6 @@ static const char *trash_keep_harm(struct blocking_client *b, const char *value)
                fmt_duration(age_ms));
 }
 
-static const char *hold_deletes_harm(struct blocking_client *b, const char *value)
-{
-    struct err_text why = {""};
-    uint64_t holds;
-    if (conf_parse_number(value, &holds, &why) != 0 || holds != 0)
-        return NULL;
-    const struct msg_status_r *s = status_or_die(b);
-    if (!s->is_rolled_back || !s->holds_deletes)
-        return NULL;
-    return "The metaservers were rolled back. All data that is newer than their state would be "
-           "deleted permanently.";
-}
-
 /* `value` is empty for --default. */
 static const char *setting_harm(const struct policy *p, const char *name, const char *value)
 {
@@ -196,8 +183,6 @@ static const char *setting_harm(const struct policy *p, const char *name, const 
         return audit_size_harm(p->client, fmt_slice(e->value), next);
     if (strcmp(name, "trash_keep") == 0)
         return trash_keep_harm(p->client, next);
-    if (strcmp(name, "hold_deletes") == 0)
-        return hold_deletes_harm(p->client, next);
     return NULL;
 }
 
@@ -251,7 +236,7 @@ const struct command command_config_set = {
     .run = run_config_set,
     .usage = "NAME VALUE | NAME --default",
     .summary = "change a setting for all servers at once",
-    .harm = "purge the trash, the audit log or held data",
+    .harm = "purge the trash or the audit log",
     .examples = "cairn config set background_bandwidth 200MiB\n",
     .words_min = 1,
     .words_max = 2,

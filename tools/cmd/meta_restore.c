@@ -147,8 +147,8 @@ static int finish_restore(const struct arguments *a)
     if (status == 0 && s.is_rolled_back && s.holds_deletes)
         die(EXIT_REFUSED, "refused: the metaservers were rolled back, not restored\n"
                           "  restore the newest backup from before the rollback\n"
-                          "  to keep the old state, and lose all newer data permanently, run: "
-                          "cairn config set hold_deletes 0");
+                          "  to keep the old state, stop the metaservers, and run: "
+                          "cairn meta recover --force-new-cluster");
     if (status == 0)
         status = admin_do(client, MESSAGE(config_set, .name = slice_str("hold_deletes")), &why);
     if (status != 0)

@@ -35,8 +35,8 @@ void health_judge_backup(const struct msg_status_r *s, struct health_report *r)
         health_insert(
             r, r->cluster_lines++, "", HEALTH_ERR,
             "ROLLED_BACK  the metaservers were rolled back to an older state, so even old files "
-            "may be unreadable; deletes and backups are suspended; restore the newest metadata "
-            "backup from before the rollback with: cairn meta restore");
+            "may be unreadable; writes, deletes and backups are suspended; restore the newest "
+            "metadata backup from before the rollback with: cairn meta restore");
     else if (s->holds_deletes)
         health_insert(
             r, r->cluster_lines++, "", HEALTH_WARN,

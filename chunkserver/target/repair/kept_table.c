@@ -57,13 +57,13 @@ static void write_done(struct work *work)
 
 /* Starts a write if the table is newer than the file. k->version is the table version that this
  * process has made durable. version_writing is the one under way, or 0. A lease is needed, because
- * without one the table may be that of a follower that lags, or of metadata that was rolled
- * back. */
+ * without one the table may be that of a follower that lags. The table of metadata that was rolled
+ * back is never kept, because it lacks the places of the data that has moved since (D4). */
 void kept_table_tick(struct disk_target *dt)
 {
     struct kept_table *k = &dt->repair->kept_table;
     if (k->version_writing != 0 || dt->table.version <= k->version || loop_now_ms() < k->due_ms ||
-        !target_has_lease(dt))
+        !target_has_lease(dt) || !dt->heartbeat.may_keep_table)
         return;
     CHECK(k->encoded.size == 0); /* no worker still writes the last table */
     shard_table_encode(&dt->table, 0, &k->encoded);
@@ -125,7 +125,7 @@ static void survey_reply(struct survey *s)
     struct bytes body = {0};
     (void)decode_shard_table_r(bytes_slice(&s->table), &kept);
     uint64_t version = kept.version;
-    if (dt->target != 0 && dt->table.version > version) {
+    if (dt->heartbeat.may_keep_table && dt->table.version > version) {
         bytes_clear(&s->table);
         shard_table_encode(&dt->table, 0, &s->table);
         version = dt->table.version;

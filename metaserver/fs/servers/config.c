@@ -176,6 +176,8 @@ int op_config_set(struct op *o, const struct msg_config_set *m)
         if (status)
             return status;
     }
+    if (key == CONFIG_hold_deletes && v.value == 0 && fs_is_rolled_back(o->fs, o->view))
+        return -ERR_REFUSED;
     if (o->check_only)
         return 0;
     struct config_value *now = &o->fs->config.values[key];
@@ -184,8 +186,6 @@ int op_config_set(struct op *o, const struct msg_config_set *m)
     else if (now->text[0])
         row_remove(o->fs, key_of_name(m->name));
     *now = v;
-    if (key == CONFIG_hold_deletes && v.value == 0) /* the operator keeps the old state */
-        note_remove(o, NOTE_ROLLED_BACK);
     o->fs->caches_touched = true;
     return reply_done(o);
 }

@@ -55,6 +55,13 @@ bool fs_suspects_loss(struct fs_view *view)
             forgot.table_version > checked.table_version);
 }
 
+/* The note exists only while deletes are held, so most callers read no row. */
+bool fs_is_rolled_back(const struct fs *fs, struct fs_view *view)
+{
+    struct rec_note note;
+    return fs_config(fs, CONFIG_hold_deletes) && fs_get_note(view, NOTE_ROLLED_BACK, &note) == 0;
+}
+
 /* The inode at an absolute path; 0 = none, as for a pattern. */
 static uint64_t inode_at(struct fs_view *v, struct slice path)
 {

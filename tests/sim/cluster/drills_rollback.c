@@ -46,6 +46,43 @@ static bool start_with_old_metaservers(unsigned count)
     return true;
 }
 
+static void copy_all_metaservers(void)
+{
+    each_metaserver(daemon_stop);
+    for (unsigned i = 0; i < site.server_count; i++)
+        directory_save(i, directory_of(i));
+    each_metaserver(daemon_start);
+}
+
+static void roll_all_metaservers_back(void)
+{
+    each_metaserver(daemon_stop);
+    for (unsigned i = 0; i < site.server_count; i++)
+        directory_put_back(i, directory_of(i));
+    (void)start_with_old_metaservers(site.server_count);
+}
+
+static int try_mkdir(void)
+{
+    return mount_call(site.clients[1], CALL(mkdir, .inode = ROOT_INODE, .name = "new"));
+}
+
+/* Only a recovery keeps the old state, because it skips the numbers of the lost history. */
+static void keep_old_state(void)
+{
+    struct machine *survivor = watch.leader;
+    insist(EXITS(EXIT_REFUSED), "config set hold_deletes 0 --yes");
+    insist(EXITS(EXIT_REFUSED), "config set hold_deletes --default --yes");
+    disaster_lose_metaservers(survivor);
+    site.meta_count = 1;
+    AWAIT(disaster_try_revival(survivor, NULL, false).status == 0);
+    daemon_start(&survivor->daemons[METASERVER]);
+    remount();
+    expect_healing();
+    EXPECT(!health_says("ROLLED_BACK"));
+    finish_restore();
+}
+
 /* The names are those of the copy, and newer chunks stay. An inode number that is given out again
  * must not find the chunks of the file that had it. */
 static void put_back_metaservers(unsigned count)
@@ -81,7 +118,7 @@ static void put_back_metaservers(unsigned count)
     EXPECT(batch_replica_count(&later) == BATCH_FILES * site.replicas);
     EXPECT(!health_says("DELETES_HELD") && health_says("ROLLED_BACK") == is_older);
     if (is_older)
-        insist(GOOD, "config set hold_deletes 0 --yes");
+        keep_old_state();
     EXPECT(check_metadata());
 
     struct batch fresh = batch_create_of(2 * BATCH_FILES, 1);
@@ -111,10 +148,7 @@ static void restore_after_a_rollback(void)
 {
     batch_prepare_site();
     struct batch b = batch_create();
-    each_metaserver(daemon_stop);
-    for (unsigned i = 0; i < site.server_count; i++)
-        directory_save(i, directory_of(i));
-    each_metaserver(daemon_start);
+    copy_all_metaservers();
     for (unsigned i = 0; i < 4; i++)
         batch_rewrite(&b);
     struct batch later = batch_create();
@@ -123,10 +157,7 @@ static void restore_after_a_rollback(void)
     expect_healing();
     const struct backup *right = make_backup();
 
-    each_metaserver(daemon_stop);
-    for (unsigned i = 0; i < site.server_count; i++)
-        directory_put_back(i, directory_of(i));
-    (void)start_with_old_metaservers(site.server_count);
+    roll_all_metaservers_back();
     AWAIT(health_says("ROLLED_BACK"));
     expect_healing();
     for (unsigned i = 0; i < 2; i++) {
@@ -149,36 +180,27 @@ static void restore_after_a_rollback(void)
     finish_restore();
 }
 
+/* Each command of an operator takes a log entry. */
+static void overtake(uint64_t lost_index)
+{
+    for (unsigned i = 0; watch.index <= lost_index; i++)
+        insist(GOOD, "config set clients_first %u", i % 2);
+}
+
 /* Returns the last index of the lost history. The chunkservers stay down. */
 static uint64_t roll_back_without_disks(void)
 {
     batch_prepare_site();
     struct batch b = batch_create();
-    each_metaserver(daemon_stop);
-    for (unsigned i = 0; i < site.server_count; i++)
-        directory_save(i, directory_of(i));
-    each_metaserver(daemon_start);
+    copy_all_metaservers();
     for (unsigned i = 0; i < 4; i++)
         batch_rewrite(&b);
     world_sleep_us(10 * SECOND);
     chunkservers_stop(0, site.server_count); /* which writes their labels */
     uint64_t lost_index = watch.index;
 
-    each_metaserver(daemon_stop);
-    for (unsigned i = 0; i < site.server_count; i++)
-        directory_put_back(i, directory_of(i));
-    (void)start_with_old_metaservers(site.server_count);
+    roll_all_metaservers_back();
     return lost_index;
-}
-
-static void grow_log_beyond(uint64_t index)
-{
-    char name[NAME_SIZE];
-    for (unsigned i = 0; watch.index <= index; i++) {
-        (void)snprintf(name, sizeof name, "n%u", i);
-        make_directory(name);
-        world_sleep_us(100 * MS);
-    }
 }
 
 /* First no disk is there to show the rollback. Later the log has overtaken all disks. */
@@ -191,14 +213,13 @@ static void no_backup_after_a_rollback(void)
     chunkservers_start(0, site.server_count);
     AWAIT(health_says("ROLLED_BACK"));
     expect_healing();
-    grow_log_beyond(lost_index);
+    overtake(lost_index);
     make_leader(site.servers[watch.leader == site.servers[0]]);
     world_sleep_us(10 * SECOND);
     EXPECT(health_says("ROLLED_BACK"));
     EXPECT(CAIRN("meta backup /var/lib/cairn/backups") == EXIT_REFUSED);
 
-    insist(GOOD, "config set hold_deletes 0 --yes");
-    AWAIT(!health_says("ROLLED_BACK"));
+    keep_old_state();
     insist(GOOD, "config set hold_deletes 1");
     EXPECT(!health_says("ROLLED_BACK") && CAIRN("meta backup /var/lib/cairn/backups") == EXIT_GOOD);
 }
@@ -207,11 +228,92 @@ static void the_log_overtakes_disks_that_are_down(void)
 {
     uint64_t lost_index = roll_back_without_disks();
     world_sleep_us(10 * SECOND);
-    grow_log_beyond(lost_index);
+    overtake(lost_index);
     chunkservers_start(0, site.server_count);
     world_sleep_us(20 * SECOND);
     EXPECT(health_says("ROLLED_BACK"));
-    insist(GOOD, "config set hold_deletes 0 --yes");
+    keep_old_state();
+}
+
+/* A write would go to chunks that the right backup has, too. This one begins before any disk has
+ * shown the rollback. */
+static void no_write_after_a_rollback(void)
+{
+    uint8_t bytes[100] = {1};
+    batch_prepare_site();
+    struct batch b = batch_create();
+    copy_all_metaservers();
+    for (unsigned i = 0; i < 4; i++)
+        batch_rewrite(&b);
+    overtake(watch.index + 100);
+    const struct backup *right = make_backup();
+    world_sleep_us(10 * SECOND);
+    chunkservers_stop(0, site.server_count);
+
+    roll_all_metaservers_back();
+    remount();
+    struct call *open = CALL(open, .inode = b.files[0].inode, .flags = OPEN_WRITE);
+    AWAIT(mount_call(site.clients[0], open) == 0);
+    must_call(CALL(write, .handle = open->handle, .size = sizeof bytes, .data = bytes));
+    world_sleep_us(10 * SECOND);
+    chunkservers_start(0, site.server_count);
+    AWAIT(health_says("ROLLED_BACK"));
+    expect_healing();
+    world_sleep_us(MINUTE);
+    EXPECT(try_mkdir() == -ERR_READ_ONLY);
+
+    disaster_lose_metaservers(NULL);
+    restore_backup(right, false);
+    batch_check(&b);
+    finish_restore();
+}
+
+/* Files move into new shard tables and bundles, which only the disks know after the rollback. The
+ * old state then issues the numbers of those bundles again, and its table gets the higher version.
+ */
+static void moves_before_a_rollback(bool has_backup)
+{
+    struct sample files[] = {sample_put("d/large", 2 * MIB), sample_put("d/a", 9000),
+                             sample_put("d/b", 9000)};
+    const struct backup *right = make_backup();
+    copy_all_metaservers();
+    cool_all();
+    overtake(watch.index + 100);
+    world_sleep_us(10 * SECOND);
+    chunkservers_stop(0, site.server_count);
+    uint64_t lost_index = watch.index;
+
+    roll_all_metaservers_back();
+    remount();
+    (void)sample_create("empty", 0);
+    chunkservers_start(0, site.server_count);
+    AWAIT(health_says("ROLLED_BACK"));
+    overtake(lost_index);
+    chunkservers_stop(0, 1);
+    chunkservers_start(0, 1);
+    expect_healing();
+    world_sleep_us(10 * SECOND);
+
+    if (has_backup) {
+        disaster_lose_metaservers(NULL);
+        restore_backup(right, false);
+        finish_restore();
+    } else {
+        keep_old_state();
+    }
+    expect_healing();
+    for (unsigned i = 0; i < sizeof files / sizeof *files; i++)
+        sample_check(&files[i]);
+}
+
+static void restore_finds_moves_after_a_rollback(void)
+{
+    moves_before_a_rollback(true);
+}
+
+static void recovery_finds_moves_after_a_rollback(void)
+{
+    moves_before_a_rollback(false);
 }
 
 const struct drill rollback_drills[] = {
@@ -221,5 +323,8 @@ const struct drill rollback_drills[] = {
     DRILL(restore_after_a_rollback, 3, 1, 3, .metaservers = 3),
     DRILL(no_backup_after_a_rollback, 3, 1, 3, .metaservers = 3),
     DRILL(the_log_overtakes_disks_that_are_down, 3, 1, 3, .metaservers = 3),
+    DRILL(no_write_after_a_rollback, 3, 1, 3, .metaservers = 3),
+    DRILL(restore_finds_moves_after_a_rollback, 3, 2, 2, .metaservers = 3),
+    DRILL(recovery_finds_moves_after_a_rollback, 3, 2, 2, .metaservers = 3),
     {NULL, NULL, {0}},
 };

@@ -244,9 +244,6 @@ static void other_history(void)
     newer.term_seen = one.term_seen + 1;
     newer.index_seen = one.index_seen;
     CU_ASSERT_EQUAL(session_alive(&newer, false, NULL, 0, NULL), -ERR_OTHER_HISTORY);
-    struct bytes body = {0}; /* chunkservers are asked the same */
-    ENCODE(heartbeat, &body, .term_seen = newer.term_seen, .index_seen = newer.index_seen);
-    CU_ASSERT_EQUAL(ask_as_chunkserver(MSG_heartbeat, &body)->status, -ERR_OTHER_HISTORY);
     daemons_change_leader();
     CU_ASSERT_EQUAL(session_alive(&newer, false, NULL, 0, NULL), -ERR_OTHER_HISTORY);
     CU_ASSERT_EQUAL(session_alive(&one, false, NULL, 0, NULL), 0);
@@ -562,6 +559,19 @@ static void roles(void)
     CU_ASSERT_EQUAL(ask(MSG_session_expire, &body)->status, -ERR_REFUSED);
 }
 
+/* D4: a chunkserver of another history shows a rollback. The cluster then stays read-only, so no
+ * later test can change a file. */
+static void rolled_back(void)
+{
+    struct bytes body = {0};
+    uint64_t inode;
+    session_begin(&one);
+    CU_ASSERT_EQUAL(session_alive(&one, false, NULL, 0, NULL), 0);
+    ENCODE(heartbeat, &body, .term_seen = one.term_seen + 1, .index_seen = one.index_seen);
+    CU_ASSERT_EQUAL(ask_as_chunkserver(MSG_heartbeat, &body)->status, -ERR_OTHER_HISTORY);
+    CU_ASSERT_EQUAL(file_create(&one, "rolled-back", &inode), -ERR_READ_ONLY);
+}
+
 CU_TestInfo daemon_client_tests[] = {{"answers", answers},
                                      {"seen_at_once", seen_at_once},
                                      {"exactly_once", exactly_once},
@@ -578,8 +588,9 @@ CU_TestInfo daemon_client_tests[] = {{"answers", answers},
                                      {"leased_and_recalled", leased_and_recalled},
                                      {"leased_by_another_leader", leased_by_another_leader},
                                      {"leads_while_busy", leads_while_busy},
-                                     {"alone", alone},
                                      {"roles", roles},
+                                     {"rolled_back", rolled_back},
+                                     {"alone", alone},
                                      CU_TEST_INFO_NULL};
 
 /* A session that is silent for its time ends: what it held goes, and it is told so. L30: not that
