@@ -196,12 +196,13 @@ static void search(struct seek *seek)
         ask_chunk(seek);
 }
 
-/* An error of the flush is kept with the file. */
+/* An error of the flush is kept with the file. It ends the seek only if data is still under way,
+ * because that would look like a hole. */
 static void on_flushed(void *arg, int status)
 {
     struct seek *seek = arg;
     struct file_data *fd = seek->f->data;
-    if (fd->abandons != seek->abandons) {
+    if (fd->abandons != seek->abandons || (status != 0 && fd->piece_count != 0)) {
         finish(seek, status, 0);
         return;
     }

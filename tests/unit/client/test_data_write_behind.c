@@ -42,6 +42,27 @@ static void close_one(unsigned deadline_ms, int status, unsigned count)
     CU_ASSERT_EQUAL(df.cluster->commits, 0);
 }
 
+static void on_found(void *arg, int status, uint64_t offset)
+{
+    (void)offset;
+    data_on_done(arg, status);
+}
+
+/* A chunk enters the map when its first write has ended. Until then it looks like a hole. */
+static void unsent_data_is_no_hole(void)
+{
+    close_one(DEADLINE_MS, -ERR_NO_LEASE, 100000);
+    for (unsigned i = 0; i < 2; i++) {
+        data_begin();
+        client_seek(df.handle, 0, i ? CLIENT_SEEK_HOLE : CLIENT_SEEK_DATA, on_found, NULL);
+        CU_ASSERT_EQUAL(data_wait(), -ERR_TIMEOUT);
+    }
+    servers_fail(0, 0);
+    df.client->deadline_ms = 20000;
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    client_release(df.handle);
+}
+
 /* L20: what was answered with success is not given up after the time of a call. */
 static void contents_have_no_deadline(void)
 {
@@ -272,6 +293,7 @@ static void a_short_write_stays_behind_crcs(void)
     T(who_syncs_hears_of_lost_contents)     \
     T(a_refusal_ends_no_session)            \
     T(an_export_refuses_huge_files_at_once) \
+    T(unsent_data_is_no_hole)               \
     T(later_writes_have_a_deadline)
 
 CU_TestInfo tests_data_write_behind[] = {
