@@ -497,6 +497,7 @@ int mount_create(struct client *client, const struct mount_options *options,
     client_on_attr_recall(client, (struct client_attr_hooks){has_taken_attr, invalidate_attr, m});
     m->kernel.keeps_size_of_copy = !kernel_is_before(5, 16);
     m->kernel.copies_write_backs = kernel_is_before(6, 16);
+    m->kernel.detaches_on_error = kernel_is_before(7, 3);
     write_backs_init(m);
     loop_watch_init(&m->watch, m->loop, fd, on_readable, NULL, m);
     loop_watch_read(&m->watch, true);

@@ -30,6 +30,7 @@ struct kernel_traits {
     /* From its version. */
     bool keeps_size_of_copy; /* copy_file_range raises its size of the file (5.16) */
     bool copies_write_backs; /* barrier.h (until 6.15) */
+    bool detaches_on_error;  /* a failed lookup ends the mounts below the name (not in 7.3) */
 };
 
 /* Adds flags to the reply to INIT that libfuse 3.14 never sets, if the kernel has offered them:

@@ -13,6 +13,7 @@
  * filter then checks whether its caller held that lock, and runs it again if not (L39). */
 #include "fuse/ops/ops.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/sysmacros.h>
@@ -140,9 +141,21 @@ static bool waits_for_drop(struct request *r)
 
 /* ---- entries and attributes ---- */
 
+/* True if a lookup has failed without an answer about the name. */
+static bool is_unanswered(int status)
+{
+    int error = status == 0 ? 0 : err_errno(status);
+    return error != 0 && error != ENOENT && error != ESTALE && error != ENOTDIR &&
+           error != ENAMETOOLONG && error != EXDEV && error != EACCES && error != EPERM;
+}
+
 static void on_found(void *arg, int status, const struct wire_attr *attr)
 {
     struct request *r = arg;
+    /* Such a kernel takes any error but ENOMEM and EINTR to mean that a cached name is gone. Many
+     * programs would retry EINTR for ever. */
+    if (r->m->kernel.detaches_on_error && is_unanswered(status))
+        status = -ERR_NO_MEMORY;
     if (status == 0 && r->req && !is_dots(r->text) && drop_old_name(r, attr->inode))
         return;
     bool is_stale = status == 0 && r->req &&

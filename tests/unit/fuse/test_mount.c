@@ -350,6 +350,29 @@ static void failed_write(void)
     close(fd);
 }
 
+/* A lookup that gets no answer must not make the kernel detach what is mounted on that name. */
+static void failed_lookup(void)
+{
+    struct stat st;
+    CU_ASSERT_EQUAL_FATAL(mkdir(at("below"), 0755), 0);
+    CU_ASSERT_EQUAL_FATAL(stat(at("below"), &st), 0);
+    CU_ASSERT_EQUAL_FATAL(mount("none", at("below"), "tmpfs", 0, NULL), 0);
+    CU_ASSERT_EQUAL(mkdir(at("below/mine"), 0755), 0);
+    mt.meta->leases_nothing = true;
+    touch_elsewhere(st.st_ino, 0);
+    touch_elsewhere(ROOT_INODE, 0);
+    mt.meta->fail_status = -ERR_IO;
+    mt.meta->fail_code = MSG_meta_lookup;
+    mt.meta->fail_count = 1000;
+    for (unsigned ms = 0; ms < 10000 && stat(at("below"), &st) == 0; ms++)
+        usleep(1000);
+    CU_ASSERT(mt.meta->fail_count < 1000);
+    mt.meta->fail_count = 0;
+    mt.meta->leases_nothing = false;
+    CU_ASSERT_EQUAL(stat(at("below/mine"), &st), 0);
+    CU_ASSERT_EQUAL(umount2(at("below"), 0), 0);
+}
+
 static void stop_mount(void *arg)
 {
     (void)arg;
@@ -384,7 +407,8 @@ CU_TestInfo tests_detached[] = {{"detached", detached}, CU_TEST_INFO_NULL};
     T(attributes)       \
     T(other_clients)    \
     T(failed_write)     \
-    T(replicas)
+    T(replicas)         \
+    T(failed_lookup)
 CU_TestInfo tests_mount[] = {
 #define T(name) {#name, name},
     TESTS(T)
