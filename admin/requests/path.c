@@ -144,7 +144,12 @@ static const char *find_top(const char *cluster, const char *point, const struct
     static char path[PATH_MAX];
     if (memcmp(&known, top, sizeof known) == 0)
         return path;
-    bool is_confirmed = read_top(point, path) && leads_to(cluster, path, top->inode);
+    /* With live_inodes, a snapshot of the root has the root's number, too. */
+    bool is_listed = read_top(point, path);
+    if (!is_listed)
+        (void)snprintf(path, sizeof path, "/");
+    bool is_confirmed = (top->inode == ROOT_INODE && strcmp(path, "/") == 0) ||
+                        (is_listed && leads_to(cluster, path, top->inode));
     known = is_confirmed ? *top : (struct mount_id){0};
     return is_confirmed ? path : NULL;
 }
@@ -172,7 +177,7 @@ static int strip_mount(const char *cluster, const char *real, char ret_path[PATH
         root = strlen(above);
     }
     (void)snprintf(above, sizeof above, "%.*s", root ? (int)root : 1, real);
-    const char *top = here.inode == ROOT_INODE ? "/" : find_top(cluster, above, &here);
+    const char *top = find_top(cluster, above, &here);
     if (!top)
         return -ERR_CROSS_DEVICE;
     if (real[root] && real[root + 1])

@@ -93,3 +93,9 @@ refuse "and removes none" 4 "admin|restricted" env -u CAIRN_CLUSTER "CAIRN_KEY=$
 check "a deep tree is added" eval '"$cairn" mkdir cairn:/deep && "$cairn" snapshot create cairn:/deep s && "$cairn" mkdir -p "cairn:/deep$(printf "/d%.0s" {1..600})"'
 check "its walk needs no large stack at the start" equal "$(ulimit -Ss 512; "$cairn" snapshot diff cairn:/deep s | wc -l)" 600
 check "the metadata is sound" "$cairn" fsck
+
+# With live_inodes, a snapshot of the root has the root's inode number.
+touch "$M/live" && "$cairn" snapshot create cairn:/ whole > /dev/null 2>&1 && mkdir "$work/view"
+mount_at "$work/same" "$D" -o ro,live_inodes
+refuse "a bind mount of a snapshot is not taken for the root" 2 'cannot confirm' \
+    unshare -m sh -c 'mount --bind "$1/same/.snap/whole" "$1/view" && "$0" rm "$1/view/live"' "$cairn" "$work"
