@@ -140,14 +140,49 @@ static int receive(struct bulk_copy *c, int fd, struct side_file *file)
     return status == 0 ? file->side->ops->finish(file, at) : status;
 }
 
+/* The mode of a file that a program creates with 0666 in `d`: a default ACL replaces the umask. An
+ * ACL is a u32 version and entries of u16 tag, u16 permissions and u32 id, sorted by tag. */
+static int find_new_mode(struct dir *d, uint32_t *ret_mode)
+{
+    enum { HEAD = 4, ENTRY = 8, OWNER = 0x01, GROUP = 0x04, MASK = 0x10, OTHERS = 0x20 };
+    struct xattrs all = {0};
+    mode_t mask = umask(0);
+    (void)umask(mask);
+    uint32_t mode = ~mask;
+    int status = d->side->ops->xattrs(&(struct node){.dir = d}, &all);
+    const struct xattr *acl = xattrs_find(&all, XATTR_DEFAULT_ACL);
+    for (size_t at = HEAD; acl && at + ENTRY <= acl->value.size; at += ENTRY) {
+        unsigned tag = acl->value.data[at], shift = tag == OWNER ? 6 : tag == OTHERS ? 0 : 3;
+        if (tag == OWNER || tag == GROUP || tag == MASK || tag == OTHERS)
+            mode = (mode & ~(7u << shift)) | (acl->value.data[at + 2] & 7u) << shift;
+    }
+    xattrs_release(&all);
+    *ret_mode = S_IFREG | (0666 & mode);
+    return status;
+}
+
+/* Gives the new file the owner, mode, ACL and other extended attributes of the one that it
+ * replaces. Set-id bits and capabilities were given to other contents. */
+static int take_over(struct bulk_copy *c, struct node old, struct node *node)
+{
+    old.entry.mode &= ~(uint32_t)(S_ISUID | S_ISGID);
+    old.entry.mtime_ns = node->entry.mtime_ns; /* so that the times are not set */
+    int status = copy_attributes(c, &old, node);
+    if (status == 0 && old.entry.may_have_xattrs && node->dir->side->is_root)
+        status = node->dir->side->ops->set_xattr(node, XATTR_CAPABILITY, slice_of(NULL, 0));
+    return status == -ERR_NO_DATA ? 0 : status;
+}
+
 int stream_in(struct bulk_copy *c, int fd, struct dir *to, const char *name)
 {
     struct new_file n;
-    struct entry old = {0};
+    struct entry old = {0}, like = {0};
     const struct side_ops *ops = to->side->ops;
     int status = ops->look(to, name, &old);
     bool is_new = status == -ERR_NO_ENTRY;
-    if (status != 0 && !is_new)
+    if (is_new)
+        status = find_new_mode(to, &like.mode);
+    if (status != 0)
         return status;
     if (!is_new && !S_ISREG(old.mode))
         return S_ISDIR(old.mode) ? -ERR_IS_DIR : -ERR_EXISTS;
@@ -155,14 +190,11 @@ int stream_in(struct bulk_copy *c, int fd, struct dir *to, const char *name)
     if (status != 0)
         return status;
     struct node node = {.dir = to, .name = n.temporary, .file = n.file, .entry = n.made};
-    mode_t mask = umask(0);
-    (void)umask(mask);
-    if (is_new)
-        old.mode = S_IFREG | (0666 & ~mask);
-    old.mode &= ~(uint32_t)(S_ISUID | S_ISGID); /* they were given to other contents */
     status = receive(c, fd, n.file);
-    if (status == 0)
-        status = ops->set(&node, &old, ENTRY_MODE | (is_new ? 0 : ENTRY_OWNER));
+    if (status == 0 && is_new)
+        status = ops->set(&node, &like, ENTRY_MODE);
+    else if (status == 0)
+        status = take_over(c, (struct node){.dir = to, .name = name, .entry = old}, &node);
     status = new_file_end(&n, name, status);
     if (status == 0)
         copy_tell_class(c, &n, name, &old);

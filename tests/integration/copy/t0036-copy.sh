@@ -168,6 +168,16 @@ check "a slow reader gets all lines" test "$("$cairn" sync -nv "$L/long" cairn:/
 refuse "one that reads nothing does not block the loop" 124 interrupted bash -c "timeout -k 10 2 '$cairn' sync -nv '$L/long' cairn:/none 1<> '$work/pipe'"
 refuse "a list that cannot be written" 1 'list is incomplete' bash -c "'$cairn' sync -nv '$L/long' cairn:/none >&-"
 check "from a named one" bash -c "seq 10 | '$cairn' cp /dev/stdin cairn:/ten && '$cairn' cat cairn:/ten | cmp - <(seq 10)"
+rights() { getfacl -cnp "$1" && getfattr -d -m '^(user|security)\.[^c]' --absolute-names "$1" | tail -n +2; }
+mkdir "$M/acl" && setfacl -d -m u:1002:rw,g::-,o::- "$M/acl" && touch "$M/acl"/{shell,own,none}
+setfacl -m u:1003:r "$M/acl/own" && setfattr -n user.note -v 1 "$M/acl/own" && setfacl -b "$M/acl/none" && chmod 640 "$M/acl/none"
+for name in own none new; do
+    before=$(rights "$M/acl/${name/new/shell}")
+    echo secret | "$cairn" cp -q - "cairn:/acl/$name"
+    check "a pipe gives the rights that > would: $name" diff -B <(rights "$M/acl/$name") - <<< "$before"
+done
+setfattr -n security.capability -v 0x0100000200200000000000000000000000000000 "$M/acl/own"
+check "but keeps no capability" eval '"$cairn" cp - cairn:/acl/own < /dev/null && ! getfattr -n security.capability "$M/acl/own"'
 check "json" bash -c "'$cairn' cp -o json -q '$L/large' '$L/list' cairn:/site | python3 -c 'import json, sys; v = json.load(sys.stdin); assert v[\"copied\"] == 1 and v[\"complete\"]'"
 refuse "json behind a file" 2 'omit -o json' "$cairn" cp -o json cairn:/ten -
 refuse "a pipe over a file that shall stay" 2 'so --verify' "$cairn" cp --ignore-existing - cairn:/ten
