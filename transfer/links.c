@@ -45,15 +45,19 @@ static bool is_same_file(const struct entry *a, const struct entry *b)
     return a->device == b->device && a->inode == b->inode;
 }
 
-static struct link_group *find_or_add_group(struct bulk_copy *c, const struct entry *from)
+/* A local file system may give the number of a removed file to a new one during the run. So names
+ * are of one file there only if their attributes agree, too. */
+static struct link_group *find_or_add_group(struct bulk_copy *c, const struct copy_job *j)
 {
-    uint64_t key[2];
-    struct link_group *g = map_get_bytes(&c->groups, key_of(from, key));
+    const struct entry *e = &j->from;
+    uint64_t key[] = {e->device, e->inode, e->size, (uint64_t)e->mtime_ns, e->uid, e->mode};
+    struct slice name = j->in->from->side->client ? key_of(e, key) : slice_of(key, sizeof key);
+    struct link_group *g = map_get_bytes(&c->groups, name);
     if (g)
         return g;
     g = xcalloc(1, sizeof *g);
     list_init(&g->waiting);
-    (void)map_put_bytes(&c->groups, key_of(from, key), g);
+    (void)map_put_bytes(&c->groups, name, g);
     return g;
 }
 
@@ -88,7 +92,7 @@ static int make_link(struct bulk_copy *c, struct copy_job *j, struct link_group 
  * LINK_DONE: it is a link to the first copy. LINK_WAITS: links_end will queue the job again. */
 enum link_answer links_begin(struct bulk_copy *c, struct copy_job *j)
 {
-    struct link_group *g = find_or_add_group(c, &j->from);
+    struct link_group *g = find_or_add_group(c, j);
     if (g->is_copying) {
         list_append(&g->waiting, &j->node);
         return LINK_WAITS;
@@ -119,7 +123,7 @@ enum link_answer links_begin(struct bulk_copy *c, struct copy_job *j)
 
 void links_end(struct bulk_copy *c, const struct copy_job *j, const struct entry *made, int status)
 {
-    struct link_group *g = find_or_add_group(c, &j->from);
+    struct link_group *g = find_or_add_group(c, j);
     CHECK(g->is_copying && !g->dir);
     g->is_copying = false;
     if (status == 0 && j->in->to) {

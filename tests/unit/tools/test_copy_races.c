@@ -256,12 +256,44 @@ static void failed_removal_is_not_counted(void)
     bench_end();
 }
 
+/* As if each file had been removed before the next one was made with the same number. */
+static int list_with_one_number(struct dir *d, struct names *ret_names)
+{
+    int status = real->list(d, ret_names);
+    for (size_t i = 0; i < ret_names->count; i++)
+        ret_names->items[i].entry.inode = 7;
+    return status;
+}
+
+static void reuse_numbers(struct side *side)
+{
+    static struct side_ops ops;
+    real = side->ops;
+    ops = *real;
+    ops.list = list_with_one_number;
+    side->ops = &ops;
+}
+
+static void reused_number_is_no_link(void)
+{
+    int status;
+    bench_begin();
+    write_file("from/a", "first");
+    write_file("from/b", "second");
+    CHECK(link("from/a", "a") == 0 && link("from/b", "b") == 0);
+    bench_prepare = reuse_numbers;
+    CU_ASSERT_EQUAL(copy_with(&plain, 0, &status).failed, 0);
+    CU_ASSERT(holds("to/a", "first") && holds("to/b", "second"));
+    bench_end();
+}
+
 #define TESTS(T)                         \
     T(attributes_reach_no_other_file)    \
     T(links_are_of_no_other_file)        \
     T(directories_keep_their_own_mode)   \
     T(failed_removal_ends_its_successor) \
     T(failed_removal_is_not_counted)     \
+    T(reused_number_is_no_link)          \
     T(tops_keep_their_kind)
 CU_TestInfo tests_copy_races[] = {
 #define T(name) {#name, name},
