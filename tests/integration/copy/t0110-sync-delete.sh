@@ -54,6 +54,14 @@ check "--ignore-existing spares a file that appears in the cluster" appears "$wo
 check "or on a local disk" appears cairn:/slow "$work/out" "$work/out"
 refuse "a missing local directory is named" 3 "$work/no: no such" "$cairn" sync --delete "$M/in" "$work/no/in"
 
+mkdir -p "$M/small/dir" "$work/here" && touch "$M/small"/{1..9} && cp -r "$M/small/." "$work/here"
+for rule in 'mine\r' '- mine'; do
+    touch "$work/here/mine"
+    "$cairn" sync -q --delete --exclude-from <(printf -- "$rule\n") "$M/small" "$work/here"
+    check "a file of rsync's with '$rule' protects a name" test -e "$work/here/mine"
+done
+check "and + includes one" eval '"$cairn" sync --delete --exclude-from <(printf "+ mine\n*ine\n") "$M/small" "$work/here" && test ! -e "$work/here/mine"'
+
 other=$work/other && mkdir -p "$other/mnt"
 trap 'code=$?; "$cairn" dev down --dir "$other" > /dev/null 2>&1; (exit $code); finish' EXIT
 is_equal() { diff <(python3 "$lib/tree.py" "$M/tree") <(python3 "$lib/tree.py" "$other/mnt/tree"); }
