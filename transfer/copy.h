@@ -18,6 +18,8 @@ enum {
     RESUME_BYTES_MIN = 64 << 20, /* an interrupted copy of a smaller file begins again */
 };
 
+/* Cairn is mounted on this directory of the target. */
+#define COPY_INTO_MOUNT (-ERR_ADDRESS_IN_USE)
 /* Another source has just been copied to this name. */
 #define COPY_TWICE (-ERR_NOT_EMPTY_STATE)
 /* The directory cannot be removed: it has snapshots or a schedule. */

@@ -140,6 +140,20 @@ static void note_export(struct bulk_copy *c, struct pair *p, const char *name)
                   "is an export, which the snapshot does not include; left unchanged");
 }
 
+/* `sync --delete` does not enter a Cairn mount below a local target, which may even show its own
+ * source. It fails if the source has something to put there. */
+static int spare_mount(struct bulk_copy *c, const struct copy_job *j, const struct pair *p)
+{
+    if (!c->options.deletes || !p->to || j->in->is_top || !side_is_in_mount(p->to))
+        return 0;
+    if (p->from)
+        return COPY_INTO_MOUNT;
+    if (!c->is_counting || c->options.dry_run)
+        copy_note(c, p->to, NULL, "is inside a Cairn mount; skipped");
+    j->in->has_excluded = true;
+    return -ERR_CANCELLED;
+}
+
 /* -ERR_CANCELLED: the directory is skipped, which is no failure. */
 static int open_both(struct bulk_copy *c, struct copy_job *j, struct pair *p)
 {
@@ -162,7 +176,9 @@ static int open_both(struct bulk_copy *c, struct copy_job *j, struct pair *p)
         copy_note(c, p->from, NULL, "is inside a Cairn mount; skipped");
         return -ERR_CANCELLED;
     }
-    return status == 0 ? open_target(c, j, p) : status;
+    if (status == 0)
+        status = open_target(c, j, p);
+    return status == 0 ? spare_mount(c, j, p) : status;
 }
 
 /* ---- what is in it ---- */

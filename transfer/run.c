@@ -216,6 +216,8 @@ static const char *reason(const struct copy_options *o, int status)
         return "the file changed while it was being read";
     case -COPY_TWICE:
         return "will not overwrite what was just copied there from another source";
+    case -COPY_INTO_MOUNT:
+        return "Cairn is mounted there at the destination; exclude it, or sync it separately";
     case -COPY_DIFFERS:
         return "the copy differs from its source";
     case -COPY_HAS_SNAPSHOTS:

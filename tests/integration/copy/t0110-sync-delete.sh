@@ -62,6 +62,12 @@ for rule in 'mine\r' '- mine'; do
 done
 check "and + includes one" eval '"$cairn" sync --delete --exclude-from <(printf "+ mine\n*ine\n") "$M/small" "$work/here" && test ! -e "$work/here/mine"'
 
+mkdir "$M/archive" "$work/here/archive" && touch "$M/archive/only"
+with_mount=(unshare -m sh -c 'mount --bind "$1/archive" "$2/$3" && "$0" sync --delete "$1/small" "$2"' "$cairn" "$M" "$work/here")
+check "a Cairn mount in the destination is skipped" "${with_mount[@]}" archive
+refuse "or fails, if the source has that name" 6 'dir: Cairn is mounted there' "${with_mount[@]}" dir
+check "and keeps its files" test -e "$M/archive/only"
+
 other=$work/other && mkdir -p "$other/mnt"
 trap 'code=$?; "$cairn" dev down --dir "$other" > /dev/null 2>&1; (exit $code); finish' EXIT
 is_equal() { diff <(python3 "$lib/tree.py" "$M/tree") <(python3 "$lib/tree.py" "$other/mnt/tree"); }
