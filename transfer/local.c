@@ -31,6 +31,7 @@ enum {
     PROC_PATH_SIZE = 300, /* "/proc/self/fd/N/" and a name */
     LINK_SIZE = 4096,
     STORED_UNIT = 512, /* of st_blocks */
+    RELISTS = 8,       /* more than a name that comes and goes will be missed in a row */
 };
 
 int local_status(int result)
@@ -106,47 +107,102 @@ static void close_node(const struct node *node, int fd)
 struct listing {
     DIR *dir;
     struct names *names;
+    const char *name; /* for find_name */
 };
 
-static int read_listing(void *arg)
+static int compare_name(const void *name, const void *one)
 {
-    struct listing *l = arg;
+    return strcmp(name, ((const struct listed *)one)->name);
+}
+
+/* Reads the directory from its start: all names, or those of the sorted `only`. Names that are
+ * listed, but not found, go to `gone`. */
+static int read_names(struct listing *l, const struct names *only, struct names *gone)
+{
     char path[PROC_PATH_SIZE];
     int fd = dirfd(l->dir);
-    for (;;) {
+    for (rewinddir(l->dir);;) {
         struct stat st;
         struct entry entry = {0};
         errno = 0;
         const struct dirent *e = readdir(l->dir);
         if (!e)
             return errno ? err_from_errno(errno) : 0;
-        if (strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0)
+        if (strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0 ||
+            (only &&
+             !bsearch(e->d_name, only->items, only->count, sizeof *only->items, compare_name)))
             continue;
         // NOLINTNEXTLINE(*.StdCLibraryFunctions) dirfd cannot fail on an open directory
         int status = local_status(fstatat(fd, e->d_name, &st, AT_SYMLINK_NOFOLLOW));
-        if (status == -ERR_NO_ENTRY)
-            continue; /* it has just gone */
         if (status == 0) {
             local_entry(&st, &entry);
             entry.may_have_xattrs = llistxattr(proc_path(fd, e->d_name, path), NULL, 0) != 0;
         }
-        names_add(l->names, e->d_name, strlen(e->d_name), &entry);
-        l->names->items[l->names->count - 1].status = status;
+        struct names *names = status == -ERR_NO_ENTRY ? gone : l->names;
+        names_add(names, e->d_name, strlen(e->d_name), &entry);
+        names->items[names->count - 1].status = status;
     }
 }
 
-static int local_list(struct dir *d, struct names *ret_names)
+/* A name that is not found has mostly just gone. If it is listed again and again, the file system
+ * cannot open it, as SMB with a name that it cannot convert. That is an error. */
+static int read_listing(void *arg)
+{
+    struct listing *l = arg;
+    struct names gone = {0};
+    int status = read_names(l, NULL, &gone);
+    for (unsigned i = 0; i < RELISTS && status == 0 && gone.count > 0; i++) {
+        struct names before = gone;
+        gone = (struct names){0};
+        names_sort(&before);
+        status = read_names(l, &before, &gone);
+        names_release(&before);
+    }
+    for (size_t i = 0; i < gone.count; i++) {
+        const struct listed *one = &gone.items[i];
+        names_add(l->names, one->name, strlen(one->name), &one->entry);
+        l->names->items[l->names->count - 1].status = one->status;
+    }
+    names_release(&gone);
+    return status;
+}
+
+/* Runs `reader` on a worker thread, with the directory open in `l`. */
+static int with_listing(struct dir *d, int (*reader)(void *arg), struct listing l)
 {
     int at = local_fd(d);
     int fd = at < 0 ? at : openat(at, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
         return at < 0 ? at : err_from_errno(errno);
-    struct listing l = {fdopendir(fd), ret_names};
-    CHECK(l.dir);
-    int status = task_block(d->side->tasks, read_listing, &l);
-    (void)closedir(l.dir);
+    l.dir = fdopendir(fd);
+    int status = l.dir ? task_block(d->side->tasks, reader, &l) : err_from_errno(errno);
+    (void)(l.dir ? closedir(l.dir) : close(fd));
+    return status;
+}
+
+static int local_list(struct dir *d, struct names *ret_names)
+{
+    int status = with_listing(d, read_listing, (struct listing){.names = ret_names});
     names_sort(ret_names);
     return status;
+}
+
+static int find_name(void *arg)
+{
+    const struct listing *l = arg;
+    errno = 0;
+    for (const struct dirent *e; (e = readdir(l->dir)) != NULL;)
+        if (strcmp(e->d_name, l->name) == 0)
+            return -ERR_EXISTS;
+    return errno ? err_from_errno(errno) : SIDE_ALIAS;
+}
+
+/* The status of a system call that was to make `name`. */
+static int status_of_new(struct dir *d, const char *name, int result)
+{
+    if (result != 0 && errno == EEXIST)
+        return with_listing(d, find_name, (struct listing){.name = name});
+    return local_status(result);
 }
 
 static int local_look(struct dir *d, const char *name, struct entry *ret_entry)
@@ -194,7 +250,7 @@ static int local_make(struct dir *d, const char *name, const struct entry *like,
     } else {
         result = mknodat(fd, name, (like->mode & S_IFMT) | 0600, like->rdev);
     }
-    int status = result == 0 ? local_look(d, name, ret_made) : err_from_errno(errno);
+    int status = result == 0 ? local_look(d, name, ret_made) : status_of_new(d, name, result);
     /* No system call both creates and opens these kinds of file, so a user may already have put
      * another file under the name (S41). */
     if (status == 0 &&
@@ -227,7 +283,7 @@ static int local_rename(struct dir *d, const char *name, const char *new_name, b
     int result = replaces ? -1 : renameat2(fd, name, fd, new_name, RENAME_NOREPLACE);
     if (replaces || (result != 0 && errno == EINVAL)) /* some network file systems lack the flag */
         result = renameat(fd, name, fd, new_name);
-    return local_status(result);
+    return replaces ? local_status(result) : status_of_new(d, new_name, result);
 }
 
 static int local_remove(struct dir *d, const char *name, bool is_dir)

@@ -218,6 +218,9 @@ static const char *reason(const struct copy_options *o, int status)
         return "will not overwrite what was just copied there from another source";
     case -COPY_INTO_MOUNT:
         return "Cairn is mounted there at the destination; exclude it, or sync it separately";
+    case -SIDE_ALIAS:
+        return "the destination has this name in another spelling, and may ignore case; rename or "
+               "remove one of the two";
     case -COPY_DIFFERS:
         return "the copy differs from its source";
     case -COPY_HAS_SNAPSHOTS:

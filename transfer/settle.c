@@ -53,8 +53,11 @@ static void give_name(struct bulk_copy *c, struct finished *f, int status, bool 
     const struct side_ops *ops = to->side->ops;
     CHECK(copy_may_change(c));
     CHECK(c->is_settling); /* jobs_wait must not return before the file has its name */
+    /* A name that was not listed is first tried as a new one, because it may be a SIDE_ALIAS. */
     if (status == 0)
-        status = ops->rename(to, f->temporary, f->job->target, !c->options.ignore_existing);
+        status = ops->rename(to, f->temporary, f->job->target, f->job->to.mode != 0);
+    if (status == -ERR_EXISTS && !c->options.ignore_existing)
+        status = ops->rename(to, f->temporary, f->job->target, true);
     if (status != 0)
         copy_discard(to, f->temporary, status);
     else if (is_few)

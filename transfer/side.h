@@ -12,6 +12,10 @@
 #include "transfer/transfer.h"
 #include "transfer/xattrs.h"
 
+/* In place of -ERR_EXISTS from `make` and `rename`: the name exists, but is not listed. The file
+ * system takes it for another name, for example because it ignores case. */
+#define SIDE_ALIAS (-ERR_GAP)
+
 /* A directory, with a reference count. local_dirs.h manages the descriptor of a local one. */
 struct dir {
     struct side *side;

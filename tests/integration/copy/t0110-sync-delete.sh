@@ -68,6 +68,22 @@ check "a Cairn mount in the destination is skipped" "${with_mount[@]}" archive
 refuse "or fails, if the source has that name" 6 'dir: Cairn is mounted there' "${with_mount[@]}" dir
 check "and keeps its files" test -e "$M/archive/only"
 
+if [ "$(command -v strace)" ]; then
+    traced=(env ASAN_OPTIONS="${ASAN_OPTIONS:+$ASAN_OPTIONS:}detect_leaks=0" strace -f -qq -o /dev/null)
+    # A destination that ignores case has a name that it does not list.
+    mv "$M/small/1" "$M/small/one" && mv "$M/small/dir" "$M/small/Dir"
+    refuse "a name that exists in another spelling" 6 'one: .*another spelling' \
+        "${traced[@]}" -e inject=renameat2,mkdirat:error=EEXIST "$cairn" sync --delete "$M/small" "$work/here"
+    check "keeps the old names" test -e "$work/here/1" -a -e "$work/here/dir"
+    # As SMB does for a name that it cannot convert.
+    refuse "a name that is listed, but never found" 6 'here/9: no such' \
+        "${traced[@]}" -P 9 -e inject=%%stat:error=ENOENT "$cairn" sync "$work/here" "$M/lacks"
+    check "one that is missed once is copied" "${traced[@]}" -P 9 -e inject=%%stat:error=ENOENT:when=1 "$cairn" sync "$work/here" "$M/all"
+    check "it is there" test -e "$M/all/9"
+else
+    skip "names that are not as listed" "needs strace"
+fi
+
 other=$work/other && mkdir -p "$other/mnt"
 trap 'code=$?; "$cairn" dev down --dir "$other" > /dev/null 2>&1; (exit $code); finish' EXIT
 is_equal() { diff <(python3 "$lib/tree.py" "$M/tree") <(python3 "$lib/tree.py" "$other/mnt/tree"); }
