@@ -34,14 +34,30 @@ enum {
     RELISTS = 8,       /* more than a name that comes and goes will be missed in a row */
 };
 
-int local_status(int result)
+int local_error(int error)
 {
-    return result < 0 ? err_from_errno(errno) : 0;
+    return error == ESTALE ? -ERR_STALE_HANDLE : err_from_errno(error);
 }
 
+int local_status(int result)
+{
+    return result < 0 ? local_error(errno) : 0;
+}
+
+int local_opened(int fd, struct stat *ret_st)
+{
+    int status = local_status(fd < 0 ? fd : fstat(fd, ret_st));
+    if (status != 0 && fd >= 0)
+        (void)close(fd);
+    return status == 0 ? fd : status;
+}
+
+/* Times beyond the years 1677 to 2262 become the nearest one. */
 static int64_t ns_of(struct timespec t)
 {
-    return (int64_t)t.tv_sec * 1000000000 + t.tv_nsec;
+    const int64_t most = INT64_MAX / 1000000000 - 1;
+    int64_t seconds = t.tv_sec > most ? most : t.tv_sec < -most ? -most : t.tv_sec;
+    return seconds * 1000000000 + t.tv_nsec;
 }
 
 void local_entry(const struct stat *st, struct entry *ret_entry)
@@ -79,7 +95,7 @@ static int open_same(struct dir *d, const char *name, const struct entry *entry)
     int at = local_fd(d);
     int fd = at < 0 ? at : openat(at, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0)
-        return at < 0 ? at : err_from_errno(errno);
+        return at < 0 ? at : local_error(errno);
     if (fstat(fd, &st) == 0 && st.st_dev == entry->device && st.st_ino == entry->inode &&
         (st.st_mode & S_IFMT) == (entry->mode & S_IFMT) && st.st_uid == entry->uid)
         return fd;
@@ -127,7 +143,7 @@ static int read_names(struct listing *l, const struct names *only, struct names 
         errno = 0;
         const struct dirent *e = readdir(l->dir);
         if (!e)
-            return errno ? err_from_errno(errno) : 0;
+            return errno ? local_error(errno) : 0;
         if (strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0 ||
             (only &&
              !bsearch(e->d_name, only->items, only->count, sizeof *only->items, compare_name)))
@@ -173,9 +189,9 @@ static int with_listing(struct dir *d, int (*reader)(void *arg), struct listing 
     int at = local_fd(d);
     int fd = at < 0 ? at : openat(at, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
-        return at < 0 ? at : err_from_errno(errno);
+        return at < 0 ? at : local_error(errno);
     l.dir = fdopendir(fd);
-    int status = l.dir ? task_block(d->side->tasks, reader, &l) : err_from_errno(errno);
+    int status = l.dir ? task_block(d->side->tasks, reader, &l) : local_error(errno);
     (void)(l.dir ? closedir(l.dir) : close(fd));
     return status;
 }
@@ -194,7 +210,7 @@ static int find_name(void *arg)
     for (const struct dirent *e; (e = readdir(l->dir)) != NULL;)
         if (strcmp(e->d_name, l->name) == 0)
             return -ERR_EXISTS;
-    return errno ? err_from_errno(errno) : SIDE_ALIAS;
+    return errno ? local_error(errno) : SIDE_ALIAS;
 }
 
 /* The status of a system call that was to make `name`. */
@@ -219,10 +235,10 @@ static int local_enter(struct dir *d, const char *name, struct entry *entry, str
 {
     struct stat st;
     int at = local_fd(d);
-    int fd = at < 0 ? at : openat(at, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    int flags = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
+    int fd = at < 0 ? at : local_opened(openat(at, name, flags), &st);
     if (fd < 0)
-        return at < 0 ? at : errno == ELOOP ? -ERR_NOT_DIR : err_from_errno(errno);
-    CHECK(fstat(fd, &st) == 0);
+        return at >= 0 && fd == -ERR_LOOP ? -ERR_NOT_DIR : fd;
     local_entry(&st, entry);
     *ret_dir = dir_new(d->side, d, name);
     (*ret_dir)->device = st.st_dev;
@@ -300,7 +316,7 @@ static int local_read_link(struct dir *d, const char *name, const struct entry *
         return fd;
     bytes_reserve(text, LINK_SIZE);
     ssize_t size = readlinkat(fd, "", (char *)text->data + text->size, LINK_SIZE);
-    int status = size < 0 ? err_from_errno(errno) : 0;
+    int status = size < 0 ? local_error(errno) : 0;
     text->size += size < 0 ? 0 : (size_t)size;
     (void)close(fd);
     return status;
@@ -394,7 +410,7 @@ static int add_value(const char *path, const char *name, bool is_root, struct xa
             xattrs_add(ret_xattrs, name, slice_of(value, (size_t)got), is_root);
         free(value);
         if (error != ERANGE) /* it has just grown */
-            return error == 0 || has_none(error) ? 0 : err_from_errno(error);
+            return error == 0 || has_none(error) ? 0 : local_error(error);
     }
 }
 
@@ -406,11 +422,11 @@ static int add_values(const char *path, bool is_root, struct xattrs *ret_xattrs)
         free(list);
         size = listxattr(path, NULL, 0);
         if (size <= 0)
-            return size == 0 || has_none(errno) ? 0 : err_from_errno(errno);
+            return size == 0 || has_none(errno) ? 0 : local_error(errno);
         list = xmalloc((size_t)size);
         got = listxattr(path, list, (size_t)size);
     } while (got < 0 && errno == ERANGE);
-    int status = got < 0 ? err_from_errno(errno) : 0;
+    int status = got < 0 ? local_error(errno) : 0;
     for (const char *name = list; status == 0 && name < list + got; name += strlen(name) + 1)
         status = add_value(path, name, is_root, ret_xattrs);
     free(list);
@@ -436,7 +452,7 @@ static int local_set_xattr(const struct node *node, const char *name, struct sli
         return fd;
     int result = value.data ? setxattr(fd_path(fd, path), name, value.data, value.size, 0)
                             : removexattr(fd_path(fd, path), name);
-    int status = result == 0 || (!value.data && has_none(errno)) ? 0 : err_from_errno(errno);
+    int status = result == 0 || (!value.data && has_none(errno)) ? 0 : local_error(errno);
     close_node(node, fd);
     return status;
 }
@@ -500,9 +516,10 @@ int side_local_top(struct side *side, const char *path, struct dir **ret_dir)
 {
     struct stat st;
     int fd = follow_open(*path ? path : ".", O_RDONLY | O_DIRECTORY);
+    if (fd >= 0)
+        fd = local_opened(fd, &st);
     if (fd < 0)
         return fd;
-    CHECK(fstat(fd, &st) == 0);
     *ret_dir = dir_new(side, NULL, path);
     (*ret_dir)->device = st.st_dev;
     (*ret_dir)->inode = st.st_ino;

@@ -7,8 +7,13 @@
 
 #include "transfer/side.h"
 
+/* As err_from_errno. ESTALE, as from NFS, is about one file here, and not about the session. */
+int local_error(int error);
 /* 0, or errno as a negated err when the result of a system call is negative. */
 int local_status(int result);
+/* Passes on the result of an open. Returns the descriptor, with its attributes in *ret_st, or a
+ * negated err. On a network file system, even fstat can fail. */
+int local_opened(int fd, struct stat *ret_st);
 void local_entry(const struct stat *st, struct entry *ret_entry);
 
 /* ---- local_file.c: members of struct side_ops ---- */

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "common/base/xalloc.h"
+#include "transfer/local.h"
 
 #include "common/base/banned.h"
 
@@ -43,7 +44,7 @@ static int open_again(struct dir *d, int at, const char *name)
     int flags = O_RDONLY | O_DIRECTORY | O_CLOEXEC | (d->parent ? O_NOFOLLOW : 0);
     int fd = openat(at, *name ? name : ".", flags);
     if (fd < 0)
-        return err_from_errno(errno);
+        return local_error(errno);
     if (fstat(fd, &st) != 0 || st.st_ino != d->inode || st.st_dev != d->device) {
         (void)close(fd);
         return -ERR_STALE_HANDLE;

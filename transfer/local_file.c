@@ -24,26 +24,30 @@ enum {
     FSYNCS_MAX = 8,        /* for more files, one syncfs is quicker */
 };
 
-static struct side_file *file_new(struct side *side, int fd, struct entry *ret_now)
+static int open_file(struct dir *d, const char *name, int flags, struct side_file **ret_file,
+                     struct entry *ret_now)
 {
     struct stat st;
+    int at = local_fd(d);
+    int fd =
+        at < 0 ? at : local_opened(openat(at, name, flags | O_NOFOLLOW | O_CLOEXEC, 0600), &st);
+    if (fd < 0)
+        return fd;
     struct side_file *f = calloc(1, sizeof *f);
-    CHECK(f && fstat(fd, &st) == 0);
-    *f = (struct side_file){.side = side, .fd = fd, .device = st.st_dev, .inode = st.st_ino};
+    CHECK(f);
+    *f = (struct side_file){.side = d->side, .fd = fd, .device = st.st_dev, .inode = st.st_ino};
     local_entry(&st, ret_now);
-    return f;
+    *ret_file = f;
+    return 0;
 }
 
 int local_open(struct dir *d, const char *name, const struct entry *entry,
                struct side_file **ret_file, struct entry *ret_now)
 {
     (void)entry;
-    int at = local_fd(d);
-    int fd =
-        at < 0 ? at : openat(at, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
-    if (fd < 0)
-        return at < 0 ? at : err_from_errno(errno);
-    *ret_file = file_new(d->side, fd, ret_now);
+    int status = open_file(d, name, O_RDONLY | O_NONBLOCK | O_NOCTTY, ret_file, ret_now);
+    if (status != 0)
+        return status;
     if (S_ISREG(ret_now->mode))
         return 0;
     local_close(*ret_file); /* it was a file when the directory was listed */
@@ -54,12 +58,9 @@ int local_open(struct dir *d, const char *name, const struct entry *entry,
 int local_edit(struct dir *d, const char *name, const struct entry *entry,
                struct side_file **ret_file, struct entry *ret_now)
 {
-    int at = local_fd(d);
-    int fd =
-        at < 0 ? at : openat(at, name, O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
-    if (fd < 0)
-        return at < 0 ? at : err_from_errno(errno);
-    *ret_file = file_new(d->side, fd, ret_now);
+    int status = open_file(d, name, O_RDWR | O_NONBLOCK | O_NOCTTY, ret_file, ret_now);
+    if (status != 0)
+        return status;
     (*ret_file)->end = ret_now->size;
     if (ret_now->inode == entry->inode && ret_now->device == entry->device)
         return 0;
@@ -71,13 +72,7 @@ int local_create(struct dir *d, const char *name, uint8_t layout, struct side_fi
                  struct entry *ret_made)
 {
     (void)layout;
-    int at = local_fd(d);
-    int fd =
-        at < 0 ? at : openat(at, name, O_RDWR | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
-    if (fd < 0)
-        return at < 0 ? at : err_from_errno(errno);
-    *ret_file = file_new(d->side, fd, ret_made);
-    return 0;
+    return open_file(d, name, O_RDWR | O_CREAT | O_EXCL, ret_file, ret_made);
 }
 
 int local_look_again(struct side_file *f, struct entry *ret_now)
@@ -107,7 +102,7 @@ static int read_piece(void *arg)
         if (n < 0 && errno == EINTR)
             continue;
         if (n < 0)
-            return err_from_errno(errno);
+            return local_error(errno);
         if (n == 0)
             break;
         t->moved += (size_t)n;
@@ -124,7 +119,7 @@ static int write_piece(void *arg)
         if (n < 0 && errno == EINTR)
             continue;
         if (n <= 0)
-            return n < 0 ? err_from_errno(errno) : -ERR_IO;
+            return n < 0 ? local_error(errno) : -ERR_IO;
         t->moved += (size_t)n;
     }
     return 0;
@@ -165,7 +160,7 @@ int local_next_data(struct side_file *f, uint64_t offset, uint64_t size, uint64_
         return 0;
     }
     if (begin < 0)
-        return errno == EINVAL ? 0 : err_from_errno(errno); /* it cannot tell: all is data */
+        return errno == EINVAL ? 0 : local_error(errno); /* it cannot tell: all is data */
     off_t end = lseek(f->fd, begin, SEEK_HOLE);
     *ret_begin = (uint64_t)begin;
     if (end > begin && (uint64_t)end < size)
@@ -268,7 +263,7 @@ static int check_files(void *arg)
         if (!kernel_syncfs_reports_errors(fd))
             status = local_status(fsync(fd));
         else if ((errno = write_out(fd, 0, 0, true)) != 0)
-            status = err_from_errno(errno);
+            status = local_error(errno);
     }
     return status;
 }
@@ -303,7 +298,7 @@ int local_settle_names(struct dir *d, bool all)
     int at = local_fd(d);
     int fd = at < 0 ? at : openat(at, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
-        return at < 0 ? at : err_from_errno(errno);
+        return at < 0 ? at : local_error(errno);
     int status = task_block(d->side->tasks, all ? sync_all : sync_file, &fd);
     (void)close(fd);
     return status;

@@ -80,9 +80,14 @@ if [ "$(command -v strace)" ]; then
         "${traced[@]}" -P 9 -e inject=%%stat:error=ENOENT "$cairn" sync "$work/here" "$M/lacks"
     check "one that is missed once is copied" "${traced[@]}" -P 9 -e inject=%%stat:error=ENOENT:when=1 "$cairn" sync "$work/here" "$M/all"
     check "it is there" test -e "$M/all/9"
+    refuse "a file that NFS calls stale fails alone" 6 'here/9: it was removed or replaced' \
+        "${traced[@]}" -P "$work/here/9" -e inject=%%stat:error=ESTALE "$cairn" sync "$work/here" "$M/stale"
 else
     skip "names that are not as listed" "needs strace"
 fi
+
+touch -d 2300-01-01 "$work/late"
+check "a date that is too late does not wrap around" eval '"$cairn" cp "$work/late" "$M/late" && test "$M/late" -nt "$work/slow"'
 
 other=$work/other && mkdir -p "$other/mnt"
 trap 'code=$?; "$cairn" dev down --dir "$other" > /dev/null 2>&1; (exit $code); finish' EXIT
