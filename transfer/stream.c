@@ -190,11 +190,11 @@ int stream_in(struct bulk_copy *c, int fd, struct dir *to, const char *name)
     if (status != 0)
         return status;
     struct node node = {.dir = to, .name = n.temporary, .file = n.file, .entry = n.made};
-    status = receive(c, fd, n.file);
-    if (status == 0 && is_new)
-        status = ops->set(&node, &like, ENTRY_MODE);
-    else if (status == 0)
-        status = take_over(c, (struct node){.dir = to, .name = name, .entry = old}, &node);
+    /* The rights come first: the old file may go meanwhile, and a stream cannot be read again. */
+    status = is_new ? ops->set(&node, &like, ENTRY_MODE)
+                    : take_over(c, (struct node){.dir = to, .name = name, .entry = old}, &node);
+    if (status == 0)
+        status = receive(c, fd, n.file);
     status = new_file_end(&n, name, status);
     if (status == 0)
         copy_tell_class(c, &n, name, &old);
