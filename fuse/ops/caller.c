@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/map.h"
 #include "common/base/xalloc.h"
 #include "common/net/work.h"
 #include "common/base/banned.h"
@@ -273,4 +274,34 @@ bool caller_is_confined_root(pid_t pid, uint32_t uid)
         return false;
     return !(strtoull(held, NULL, 16) & 1u << CAP_DAC_OVERRIDE) ||
            caller_maps(pid, "uid_map", 1) != caller_maps(getpid(), "uid_map", 1);
+}
+
+/* ---- mounts ---- */
+
+/* A line of mountinfo begins with the id of the mount, that of its parent, and its device. */
+bool caller_has_mounts_in(pid_t pid, const uint32_t device[2])
+{
+    char path[LINE_SIZE], wanted[LINE_SIZE], *line = NULL;
+    size_t capacity = 0;
+    struct map own = {0}, parents = {0};
+    bool has_one = false;
+    (void)snprintf(path, sizeof path, "/proc/%d/mountinfo", (int)pid);
+    (void)snprintf(wanted, sizeof wanted, " %u:%u ", device[0], device[1]);
+    FILE *mounts = fopen(path, "re");
+    if (!mounts)
+        return false;
+    while (!has_one && getline(&line, &capacity, mounts) > 0) {
+        char *at;
+        uint64_t id = strtoull(line, &at, 10), parent = strtoull(at, &at, 10);
+        bool is_own = strncmp(at, wanted, strlen(wanted)) == 0;
+        has_one = map_get(&own, parent) || (is_own && map_get(&parents, id));
+        (void)map_put(&parents, parent, mounts);
+        if (is_own)
+            (void)map_put(&own, id, mounts);
+    }
+    map_release(&own);
+    map_release(&parents);
+    free(line);
+    (void)fclose(mounts);
+    return has_one;
 }

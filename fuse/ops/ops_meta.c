@@ -17,6 +17,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/sysmacros.h>
+#include <unistd.h>
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
@@ -149,12 +150,20 @@ static bool is_unanswered(int status)
            error != ENAMETOOLONG && error != EXDEV && error != EACCES && error != EPERM;
 }
 
+/* An old kernel takes any error but ENOMEM and EINTR to mean that a cached name is gone, and
+ * detaches what is mounted there. Many programs would retry EINTR for ever. ENOMEM misleads, so it
+ * is used only if this host or the caller's container has such mounts. */
+static bool error_may_detach(const struct request *r)
+{
+    return r->m->kernel.detaches_on_error && r->req &&
+           (caller_has_mounts_in(getpid(), r->m->device) ||
+            caller_has_mounts_in(fuse_req_ctx(r->req)->pid, r->m->device));
+}
+
 static void on_found(void *arg, int status, const struct wire_attr *attr)
 {
     struct request *r = arg;
-    /* Such a kernel takes any error but ENOMEM and EINTR to mean that a cached name is gone. Many
-     * programs would retry EINTR for ever. */
-    if (r->m->kernel.detaches_on_error && is_unanswered(status))
+    if (is_unanswered(status) && error_may_detach(r))
         status = -ERR_NO_MEMORY;
     if (status == 0 && r->req && !is_dots(r->text) && drop_old_name(r, attr->inode))
         return;

@@ -71,7 +71,7 @@ check "it is mounted a last time" mount_it ,timeout=2s
 exec 7< "$at/app/file"
 "$cairn" dev kill --dir "$D" m1 > /dev/null
 crash
-refuse "without a cluster the successor's calls end" 1 "timed out|No route|allocate memory" touch "$at/below"
+refuse "without a cluster the successor's calls end" 1 "timed out|No route" touch "$at/below"
 refuse "also those on open files" 1 "timed out|No route" python3 -c 'import os; os.pread(7, 9, 0)'
 "$cairn" dev start --dir "$D" m1 > /dev/null 7<&-
 check "which go on when it is back" wait_for 60 python3 -c 'import os; assert os.pread(7, 9, 0) == b"kept\n"'
