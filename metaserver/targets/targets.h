@@ -63,10 +63,10 @@ struct target_report {
     /* For returns.h. */
     uint64_t flushed_index; /* of its label */
     uint64_t
-        kept_index;   /* it came back with all that was written before this entry; 0 = not known */
+        kept_index; /* it came back with all that was written before this entry; 0 = not known */
     uint8_t new_faults; /* enum disk_faults: those that are still to be logged */
-    bool has_waited;  /* none of its slots has SLOT_EARLY */
-    bool has_figures; /* this process sent a heartbeat: the figures are its own */
+    bool has_waited;    /* none of its slots has SLOT_EARLY */
+    bool has_figures;   /* this process sent a heartbeat: the figures are its own */
     bool failed;
     enum stray_worth stray_worth; /* of the last heartbeat */
 };
