@@ -389,7 +389,7 @@ static void a_late_candidate_is_left(void)
     struct rpc_leader *leader = make_leader(2);
     struct outcome o = {0};
     for (unsigned i = 1; i <= 3; i++)
-        ask(leader, MSG_heartbeat, 500 * i, &o);
+        ask(leader, MSG_session_open, 500 * i, &o);
     CU_ASSERT(wait_for(&o.count, 3));
     CU_ASSERT_EQUAL(o.good, 1);
     rpc_leader_destroy(leader);
