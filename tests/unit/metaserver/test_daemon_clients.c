@@ -601,6 +601,7 @@ static void session_expires(void)
     session_begin(&killed);
     CU_ASSERT_EQUAL(session_alive(&killed, true, NULL, 0, NULL), 0);
     daemons_reconnect();
+    pause_ms(1000); /* so that it ends before `one` does */
     session_begin(&asleep);
     CU_ASSERT_EQUAL(session_alive(&asleep, true, NULL, 0, NULL), 0);
     uint64_t inode = 0, begun = loop_now_ms();
