@@ -272,11 +272,12 @@ static void tell_inherited(const struct site *own)
             fmt_bytes(bytes));
 }
 
-/* True for a standby that has begun no round since `follow`, so that nothing is known about its
- * files. */
+/* True if no round has begun since `follow`, or that command is unfinished. Nothing is known about
+ * the files then: they may have half a round, or half the rollback of a failback. */
 static bool has_no_round(const struct site *own)
 {
-    return own->role.role == SITE_STANDBY && own->state.trees.count == 0;
+    return own->role.role == SITE_DEMOTING ||
+           (own->role.role == SITE_STANDBY && own->state.trees.count == 0);
 }
 
 /* Steps 2 to 4. A repeated command must go back to the same snapshots, so the choice is stored

@@ -8,6 +8,8 @@
 
 #include "tests/world/files.h"
 
+#define NEWEST_SETTINGS "/etc/site-b/mirror/settings.d/newest"
+
 static void old_primary(void)
 {
     now.is_whole = world_one_in(2);
@@ -430,25 +432,40 @@ static void hidden_history(void)
 /* M6: the standby's host cannot save the settings. The files still arrive, and both sites warn. */
 static void unsaved_settings(void)
 {
-    static const char blocked[] = "/etc/site-b/mirror/settings.d/newest";
     found(1, 1, 4096 * MIB);
     for (unsigned i = 0; i < 2; i++) {
         insist_at(now.standby, "mirror run --once");
         EXPECT(says_complete(now.standby) && says_complete(now.primary));
-        files_remove(now.standby->admin.host, blocked);
-        files_make_directory(now.standby->admin.host, blocked);
+        files_remove(now.standby->admin.host, NEWEST_SETTINGS);
+        files_make_directory(now.standby->admin.host, NEWEST_SETTINGS);
         insist_at(now.primary, "mkdir cairn:/in/d%u", i);
         EXPECT(cairn_at(now.standby, HOUR, "mirror run --once") != EXIT_GOOD);
         insist_at(now.standby, "ls cairn:/in/d%u", i);
         for (unsigned site = 0; site < 2; site++)
             EXPECT(cairn_at(&sites[site], MINUTE, "health") != 0 &&
                    strstr(said, "MIRROR_INCOMPLETE") && strstr(said, "the newest settings"));
-        files_remove(now.standby->admin.host, blocked);
+        files_remove(now.standby->admin.host, NEWEST_SETTINGS);
     }
     EXPECT(cairn_at(now.standby, HOUR, "mirror failover --force --yes") == EXIT_PARTIAL);
 }
 
+/* M2: `follow --adopt` fails after it has dropped the trees, which have half a round. */
+static void failover_in_follow(void)
+{
+    found(1, 1, 4096 * MIB);
+    insist_at(now.standby, "mirror run --once");
+    cut_round("/in");
+    files_remove(now.standby->admin.host, NEWEST_SETTINGS);
+    files_make_directory(now.standby->admin.host, NEWEST_SETTINGS);
+    EXPECT(cairn_at(now.standby, HOUR, "mirror follow --adopt --yes") != EXIT_GOOD);
+    EXPECT(has_role(now.standby, "demoting"));
+    EXPECT(cairn_at(now.standby, MINUTE, "cp cairn:/in/large /tmp/large") != EXIT_GOOD &&
+           strstr(said, "permission denied"));
+    EXPECT(cairn_at(now.standby, HOUR, "mirror failover --force --yes") == EXIT_PARTIAL);
+}
+
 const struct scene scenes_of_failovers[] = {{"unsaved_settings", unsaved_settings},
+                                            {"failover_in_follow", failover_in_follow},
                                             {"hidden_history", hidden_history},
                                             {"closed_parent", closed_parent},
                                             {"leftovers", leftovers},
