@@ -65,6 +65,27 @@ unsigned print_sessions(struct site *own, bool all)
     return count;
 }
 
+int exchange_top_mode(const struct site *own, uint64_t dir, uint32_t *mode, struct err_text *why)
+{
+    static const struct client_caller root = {.uid = 0};
+    struct client_options options = {.name = MIRROR_FAILOVER_NAME, .no_cache = true};
+    struct client_setattr set = {.valid = SETATTR_MODE, .mode = *mode};
+    struct blocking_client *files;
+    struct wire_attr old;
+    int status = site_start_session(own, options, &files, why);
+    if (status != 0)
+        return status;
+    status = blocking_lookup(files, &root, dir, slice_str("."), &old);
+    if (status == 0)
+        status = blocking_setattr(files, &root, dir, NULL, &set, NULL);
+    (void)blocking_stop(files);
+    if (status != 0)
+        return err_set((enum err) - status, why, "cannot set the mode of a mirrored directory: %s",
+                       err_text(status));
+    *mode = old.mode & 07777;
+    return 0;
+}
+
 /* Walks the tree twice. The first walk only counts the differences. If there are any, or with
  * r->keeps, a new snapshot keeps the present state. The second walk changes the tree. */
 int roll_back(struct site *own, struct rollback *r, struct err_text *why)
@@ -238,6 +259,10 @@ static int roll_tree_back(struct site *own, const struct rec_mirror_tree *t, uin
     if (until_number == 0 && t->pending == 0 && s.number == t->local_base)
         return 0;
     int status = move_exports_back(own, t, r.snapshot, until_number, why);
+    /* The tree may have half a round, or half an earlier rollback. This one restores the mode.
+     * Before the upgrade, no session can write in this role. */
+    if (status == 0 && site_is_upgraded(own))
+        status = exchange_top_mode(own, t->dir, &(uint32_t){0}, why);
     status = status ? status : roll_back(own, &r, why);
     *incomplete += r.failed;
     return status ? status : storage_convert_again(own, &s, incomplete, why);

@@ -52,7 +52,8 @@ struct following {
     struct client_cluster line; /* the source's addresses and key */
     char source_name[MIRROR_TEXT_MAX];
     struct slice paths;
-    bool drops; /* the new paths drop a directory that is mirrored now */
+    bool drops;       /* the new paths drop a directory that is mirrored now */
+    bool was_standby; /* so its files may have half a round */
     /* Of the trees below `paths`: all of them, those that are not exports, and those that have no
      * lane at the source yet. */
     unsigned trees, named, new_lanes;
@@ -374,8 +375,13 @@ static int keep_dir(struct following *f, uint64_t dir, const char *path)
     for (struct slice at = f->source.state.trees.raw; rec_mirror_tree_next(&at, &t);)
         if (t.source_dir == dir && is_common(f, &t))
             return fail_back(f, &t);
-    int status = site_take_snapshot(f->own, dir, KEPT_NAME, random_u64() | 1, &kept, &f->why);
-    if (status == 0)
+    uint32_t mode = 0;
+    int status = f->was_standby ? exchange_top_mode(f->own, dir, &mode, &f->why) : 0;
+    if (status != 0)
+        return status;
+    status = site_take_snapshot(f->own, dir, KEPT_NAME, random_u64() | 1, &kept, &f->why);
+    int reopened = f->was_standby ? exchange_top_mode(f->own, dir, &mode, &f->why) : 0;
+    if (status == 0 && (status = reopened) == 0)
         text_print_line(stdout, "Kept the present state in %s/" SNAP_DIR "/%.*s",
                         path[1] ? path : "", (int)kept.name.size, (const char *)kept.name.data);
     return status;
@@ -447,6 +453,7 @@ static void demote(struct following *f)
     CHECK(!is_same_id(&f->line.key.cluster, &own->state.cluster));
     /* A standby keeps the keys of exports that are not mirrored, which other paths may include. */
     bool keeps_keys = own->role.role == SITE_STANDBY && slice_equal(own->role.paths, f->paths);
+    f->was_standby = own->role.role == SITE_STANDBY || follows_already(f);
     if (!follows_already(f))
         settings_forget_all(own->cluster);
     check_step(f, site_set(own, next_role(f, SITE_DEMOTING), anew, &f->why));

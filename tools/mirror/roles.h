@@ -52,6 +52,10 @@ struct rollback {
 };
 /* Makes a live tree equal to one of its snapshots. No session may write. */
 int roll_back(struct site *own, struct rollback *r, struct err_text *why);
+/* Exchanges the mode of a tree's top directory with *mode, in the role SITE_PROMOTING or
+ * SITE_DEMOTING. A round sets the permissions of a directory after its contents. So a snapshot that
+ * may have half a round gets the mode 0 at its top, which admits only root (M17). */
+int exchange_top_mode(const struct site *own, uint64_t dir, uint32_t *mode, struct err_text *why);
 /* After a failover has gone back to `base`: starts the jobs that give the files their newer
  * replicas and disks again. Prints each, and adds those that have failed to *failed. */
 int storage_convert_again(struct site *own, const struct rec_snapshot_info *base, uint64_t *failed,

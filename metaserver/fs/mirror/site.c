@@ -16,7 +16,7 @@
  * Why only a primary changes: a session gets its rights when it opens, and keeps them. One that
  * opens in another role is read-only, and the chunkservers know that, too. A role that promises a
  * still tree is entered only while no session may write. The exceptions are the receiver, which has
- * at most one session, and the command that promotes.
+ * at most one session, and the command that changes the role.
  *
  * Why there is one primary: a standby becomes primary without force only after its source has
  * logged that it *yields* to this very cluster. The source does so once, and only while it is
@@ -107,13 +107,14 @@ uint8_t site_session_rights(struct fs_view *v, uint8_t key_rights)
     return fs_site(v).role == writes_in ? key_rights : key_rights | CLIENT_READ_ONLY;
 }
 
-/* True for the session of `cairn mirror failover`, which must write during the promotion. It needs
- * a server's key. */
+/* True for the session of `cairn mirror failover` or `follow`, which must write while it changes
+ * the role. It needs a server's key. */
 bool site_admits_failover(struct op *o, const struct msg_session_open *m)
 {
+    enum site_role role = fs_site(o->view).role;
     return o->fs->state.level >= LEVEL_FAILOVERS && !uuid_is_custom(&m->owner) &&
            slice_equal(m->name, slice_str(MIRROR_FAILOVER_NAME)) &&
-           fs_site(o->view).role == SITE_PROMOTING;
+           (role == SITE_PROMOTING || role == SITE_DEMOTING);
 }
 
 struct retention fs_mirror_retention(struct fs_view *v, const struct fs_lane *l)

@@ -464,8 +464,33 @@ static void failover_in_follow(void)
     EXPECT(cairn_at(now.standby, HOUR, "mirror failover --force --yes") == EXIT_PARTIAL);
 }
 
+/* M17: half a round has the new names of a directory, but still its old mode. */
+static void closed_in_round(void)
+{
+    static const char *const commands[] = {"follow --adopt", "failover --force"},
+                             *const kept[] = {"/in/.snap/before-follow", "/in/.snap/before-fail"};
+    char path[TEXT_MAX];
+    found(1, 1, 4096 * MIB);
+    for (unsigned i = 0; i < 2; i++) {
+        insist_at(now.primary, "mkdir cairn:/in/d%u", i);
+        (void)snprintf(path, sizeof path, "/in/d%u", i);
+        set_at_primary("chmod", path, 0755);
+        insist_at(now.standby, "mirror run --once");
+        set_at_primary("chmod", path, 0700);
+        cut_round(path);
+        insist_at(now.standby, "mirror %s --yes", commands[i]);
+        const char *name = strstr(said, kept[i]);
+        EXPECT(name != NULL);
+        (void)snprintf(path, sizeof path, "%.*s/d%u/large", (int)strcspn(name, "\n"), name, i);
+        EXPECT(!user_reaches(now.standby, path) && user_reaches(now.standby, "/in/.snap"));
+    }
+    insist_at(now.standby, "trash ls cairn:/in");
+    EXPECT(!strstr(said, "large"));
+}
+
 const struct scene scenes_of_failovers[] = {{"unsaved_settings", unsaved_settings},
                                             {"failover_in_follow", failover_in_follow},
+                                            {"closed_in_round", closed_in_round},
                                             {"hidden_history", hidden_history},
                                             {"closed_parent", closed_parent},
                                             {"leftovers", leftovers},
