@@ -4,7 +4,8 @@
  * its top. That SNAP_DIR gets the mode and group of the source's. But if the source hides the files
  * in another way, which the standby lacks until a failover, only root may enter. Those ways are:
  * - a restricted SNAP_DIR above or below the top, unless the top has a schedule that shows it all;
- * - a parent of the mirrored directory that is closed at the source, and different here.
+ * - a parent of the mirrored directory that is closed at the source, and different here. The
+ *   parents of a tree that the source has moved out of the mirrored paths count as closed.
  *
  * A directory has no SNAP_DIR before its first snapshot. So the state machine closes the SNAP_DIR
  * of a first received snapshot, and the round opens it afterwards. */
@@ -41,6 +42,8 @@ static bool may_be_below(struct slice path, struct slice top)
 static bool is_behind_closed_parent(const struct round *r, const struct rec_snapshot_dir *top)
 {
     struct slice parent;
+    if (is_whole_path(top->path) && !mirror_paths_have(r->m->standby.role.paths, top->path))
+        return true;
     for (struct slice at = bytes_slice(&r->closed_parents); mirror_next_path(&at, &parent);)
         if (may_be_below(top->path, parent))
             return true;

@@ -488,9 +488,29 @@ static void closed_in_round(void)
     EXPECT(!strstr(said, "large"));
 }
 
+/* M13: the closed parent of an export's copy has been renamed, so the rounds cannot look at it. */
+static void moved_parent(void)
+{
+    char path[TEXT_MAX];
+    found(1, 1, 4096 * MIB);
+    insist_at(now.primary, "mkdir cairn:/out/pay");
+    insist_at(now.primary, "client add ann --only /out/pay/ann");
+    set_at_primary("chmod", "/out", 0755);
+    insist_at(now.standby, "mirror follow --only /out/pay --adopt --yes");
+    insist_at(now.standby, "mirror run --once");
+    insist_at(now.standby, "ls cairn:/out/pay/ann/.snap");
+    (void)snprintf(path, sizeof path, "/out/pay/ann/.snap/%.*s", (int)strcspn(said, "/\n"), said);
+    EXPECT(user_reaches(now.standby, path));
+    set_at_primary("chmod", "/out", 0700);
+    insist_at(now.primary, "mv cairn:/out cairn:/gone");
+    EXPECT(cairn_at(now.standby, HOUR, "mirror run --once") != EXIT_GOOD);
+    EXPECT(!user_reaches(now.standby, path));
+}
+
 const struct scene scenes_of_failovers[] = {{"unsaved_settings", unsaved_settings},
                                             {"failover_in_follow", failover_in_follow},
                                             {"closed_in_round", closed_in_round},
+                                            {"moved_parent", moved_parent},
                                             {"hidden_history", hidden_history},
                                             {"closed_parent", closed_parent},
                                             {"leftovers", leftovers},
