@@ -136,8 +136,9 @@ static void apply_schedule(struct applying *a, uint64_t dir, struct slice path, 
     char text[SCHEDULE_TEXT_SIZE];
     const struct msg_snapshot_list_r *list = &a->site->snapshots;
     struct retention old = snapshots_schedule_of(list, dir);
-    /* Before the upgrade, the old schedule is what keeps the mirror's own snapshots. */
-    if (!site_is_upgraded(a->site))
+    /* Before the upgrade, the old schedule is what keeps the mirror's own snapshots. That of an
+     * ancestor also protects files that are not mirrored. */
+    if (!site_is_upgraded(a->site) || place_top(a, dir) == 0)
         r = retention_of_both(r, old);
     bool holds = snapshots_beyond(list, dir, r) > snapshots_beyond(list, dir, old);
     int status =
@@ -167,9 +168,22 @@ static void apply_schedules(struct applying *a, struct map *set)
 
 /* ---- who may enter a SNAP_DIR ---- */
 
-/* Sets the mode and group of the SNAP_DIR in `dir`. Only a directory with snapshots or a
- * schedule has a SNAP_DIR of its own, which the size 1 shows. But the mode outlasts both, so any
- * other directory gets a schedule just for this change. */
+/* Takes from `set` what the present SNAP_DIR does not allow. */
+static void keep_restriction(struct client_setattr *set, const struct wire_attr *present)
+{
+    uint32_t mode = present->mode & SNAP_DIR_OPEN;
+    if (mode == SNAP_DIR_OPEN)
+        return;
+    if (set->gid != present->gid && (set->mode & SNAP_DIR_OPEN) != SNAP_DIR_OPEN)
+        mode &= SNAP_DIR_OF_ROOT;
+    set->mode &= mode;
+    set->gid = present->gid;
+}
+
+/* Sets the mode and group of the SNAP_DIR in `dir`. That of an ancestor only loses permissions,
+ * because it has the history of files that the source does not know. Only a directory with
+ * snapshots or a schedule has a SNAP_DIR of its own, which the size 1 shows. But the mode outlasts
+ * both, so any other directory gets a schedule just for this change. */
 static int set_access(struct applying *a, uint64_t dir, uint32_t mode, uint32_t gid)
 {
     struct client_setattr set = {
@@ -179,12 +193,17 @@ static int set_access(struct applying *a, uint64_t dir, uint32_t mode, uint32_t 
     bool has_own = status == 0 && inode_is_snap_dir(attr.inode) && attr.size == 1;
     if (status != 0 && status != -ERR_NO_ENTRY)
         return status;
-    if (!a->applies ||
-        (has_own ? (attr.mode & 0777) == set.mode && attr.gid == gid : set.mode == SNAP_DIR_OPEN))
+    bool is_ancestor = place_top(a, dir) == 0;
+    if (has_own && is_ancestor)
+        keep_restriction(&set, &attr);
+    if (!a->applies || (has_own ? (attr.mode & 0777) == set.mode && attr.gid == set.gid
+                                : set.mode == SNAP_DIR_OPEN))
         return 0;
     status = has_own ? 0 : set_schedule(a, dir, slice_str(""), (struct retention){.monthly = 1});
     if (status == 0)
         status = blocking_lookup(a->files, &root, dir, slice_str(SNAP_DIR), &attr);
+    if (status == 0 && is_ancestor)
+        keep_restriction(&set, &attr);
     if (status == 0)
         status = blocking_setattr(a->files, &root, attr.inode, NULL, &set, NULL);
     int last = has_own ? 0 : set_schedule(a, dir, slice_str(""), (struct retention){0});

@@ -488,6 +488,24 @@ static void closed_in_round(void)
     EXPECT(!strstr(said, "large"));
 }
 
+/* M13: the standby hides the history of files that are not mirrored, and the source does not. */
+static void own_history(void)
+{
+    found(1, 1, 4096 * MIB);
+    insist_at(now.primary, "snapshot schedule cairn:/ --weekly 1");
+    insist_at(now.primary, "snapshot create cairn:/ s");
+    set_at_primary("restrict", "/", 0700);
+    insist_at(now.standby, "mirror run --once");
+    insist_at(now.standby, "mirror failover --force --yes");
+    exchange_roles();
+    set_at_primary("restrict", "/", 0755);
+    insist_at(now.primary, "snapshot schedule cairn:/ --weekly 0 --monthly 1 --yes");
+    insist_at(now.standby, "mirror run --once");
+    insist_at(now.standby, "mirror failover --force --yes");
+    EXPECT(strstr(said, "1 weekly") && strstr(said, "1 monthly"));
+    EXPECT(!user_reaches(now.standby, "/.snap/s/out"));
+}
+
 /* M13: the closed parent of an export's copy has been renamed, so the rounds cannot look at it. */
 static void moved_parent(void)
 {
@@ -510,6 +528,7 @@ static void moved_parent(void)
 const struct scene scenes_of_failovers[] = {{"unsaved_settings", unsaved_settings},
                                             {"failover_in_follow", failover_in_follow},
                                             {"closed_in_round", closed_in_round},
+                                            {"own_history", own_history},
                                             {"moved_parent", moved_parent},
                                             {"hidden_history", hidden_history},
                                             {"closed_parent", closed_parent},
