@@ -309,10 +309,59 @@ static const char *why_unreliable(const struct applying *a)
     return NULL;
 }
 
+/* These two append to `wanted` the records of `then` that it lacks, and that lie in this tree. */
+static void add_quotas_of(struct applying *a, uint64_t top, struct slice then, struct bytes *wanted)
+{
+    struct rec_quota_info q;
+    struct map known;
+    map_init(&known, random_u64());
+    for (struct slice at = bytes_slice(wanted); rec_quota_info_next(&at, &q);)
+        (void)map_put(&known, q.dir, a);
+    while (rec_quota_info_next(&then, &q))
+        if (!map_get(&known, q.dir) && place_top(a, place_find(a, q.dir, q.path)) == top)
+            put_rec_quota_info(wanted, &q);
+    map_release(&known);
+}
+
+static void add_dirs_of(struct applying *a, uint64_t top, struct slice then, struct bytes *wanted)
+{
+    for (struct rec_snapshot_dir d, other; rec_snapshot_dir_next(&then, &d);) {
+        bool is_known = false;
+        for (struct slice at = bytes_slice(wanted); rec_snapshot_dir_next(&at, &other);)
+            is_known |= other.dir == d.dir;
+        if (!is_known && place_top(a, place_find(a, d.dir, d.path)) == top)
+            put_rec_snapshot_dir(wanted, &d);
+    }
+}
+
+/* A tree whose snapshot is older than a->wanted still has the directories that the source has
+ * removed in between. So it also keeps the quotas, schedules and modes of its own time. */
+static void add_older_settings(struct applying *a, struct bytes *quotas, struct bytes *dirs)
+{
+    struct rec_mirror_tree t;
+    struct rec_snapshot_info s;
+    bytes_append(quotas, a->wanted.quotas.data, a->wanted.quotas.size);
+    bytes_append(dirs, a->wanted.dirs.data, a->wanted.dirs.size);
+    for (struct slice at = bytes_slice(&a->trees); rec_mirror_tree_next(&at, &t);) {
+        struct settings then;
+        if (!site_choose_snapshot(a->site, &t, a->until, &s) ||
+            s.number >= (a->until ? a->until : newest_base(a->site)))
+            continue;
+        if (settings_load(a->site->cluster, s.number, &then) && !then.is_later) {
+            add_quotas_of(a, t.dir, then.quotas, quotas);
+            add_dirs_of(a, t.dir, then.dirs, dirs);
+        }
+        bytes_release(&then.all);
+    }
+    a->wanted.quotas = bytes_slice(quotas);
+    a->wanted.dirs = bytes_slice(dirs);
+}
+
 static void apply_all(struct applying *a)
 {
     static void (*const kinds[])(struct applying *, struct map *) = {
         parents_apply, apply_quotas, apply_owners, apply_schedules, apply_access};
+    struct bytes quotas = {0}, dirs = {0};
     (void)printf("Settings of the source:\n");
     const char *flaw = why_unreliable(a);
     if (flaw) {
@@ -320,6 +369,7 @@ static void apply_all(struct applying *a)
         applying_tell(a, -ERR_NO_ENTRY, "the search for the settings of that snapshot");
     }
     places_note_rollbacks(a);
+    add_older_settings(a, &quotas, &dirs);
     for (size_t i = 0; i < sizeof kinds / sizeof *kinds && a->broken == 0; i++) {
         struct map set;
         map_init(&set, random_u64());
@@ -328,6 +378,8 @@ static void apply_all(struct applying *a)
     }
     if (a->broken == 0)
         clients_apply(a);
+    bytes_release(&quotas);
+    bytes_release(&dirs);
 }
 
 int settings_apply(struct site *standby, uint64_t snapshot, bool applies, uint64_t *failed,

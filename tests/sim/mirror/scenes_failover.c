@@ -449,6 +449,25 @@ static void unsaved_settings(void)
     EXPECT(cairn_at(now.standby, HOUR, "mirror failover --force --yes") == EXIT_PARTIAL);
 }
 
+/* A directory with settings is removed in an export's round that the disaster cuts off. The tree
+ * above it has finished that round, so the newest settings lack the directory. */
+static void removed_directory(void)
+{
+    char settings[TEXT_MAX];
+    found(1, 1, 4096 * MIB);
+    insist_at(now.primary, "client add ann --only /in/ann");
+    insist_at(now.primary, "mkdir cairn:/in/ann/db cairn:/in/tmp");
+    insist_at(now.primary, "quota set cairn:/in/ann/db --size 1G");
+    read_settings(now.primary, settings);
+    insist_at(now.primary, "quota set cairn:/in/tmp --size 1G");
+    insist_at(now.standby, "mirror run --once");
+    insist_at(now.primary, "rm -r cairn:/in/ann/db");
+    insist_at(now.primary, "quota rm cairn:/in/tmp");
+    cut_round("/in/ann");
+    EXPECT(cairn_at(now.standby, HOUR, "mirror failover --force --yes") == EXIT_GOOD);
+    expect_settings(now.standby, settings);
+}
+
 /* M2: `follow --adopt` fails after it has dropped the trees, which have half a round. */
 static void failover_in_follow(void)
 {
@@ -526,6 +545,7 @@ static void moved_parent(void)
 }
 
 const struct scene scenes_of_failovers[] = {{"unsaved_settings", unsaved_settings},
+                                            {"removed_directory", removed_directory},
                                             {"failover_in_follow", failover_in_follow},
                                             {"closed_in_round", closed_in_round},
                                             {"own_history", own_history},
