@@ -311,6 +311,39 @@ static const char *check_own(struct following *f)
            "keys of its clients are revoked.";
 }
 
+/* True if the sites have had a mirror, in which neither export was the copy of the other. */
+static bool are_strangers(const struct following *f, uint64_t ours, uint64_t theirs)
+{
+    struct rec_mirror_tree t;
+    bool is_known = f->is_failback;
+    for (struct slice at = f->own->state.trees.raw; rec_mirror_tree_next(&at, &t);)
+        if (t.dir == ours && follows_already(f))
+            return t.source_dir != theirs;
+    for (struct slice at = f->source.state.trees.raw; rec_mirror_tree_next(&at, &t);)
+        is_known &= t.dir != theirs || t.source_dir != ours;
+    return is_known;
+}
+
+/* The rounds pair exports by their paths, and an export's clients can read its snapshots. */
+static void tell_replaced_exports(struct following *f)
+{
+    struct bytes *own = scratch_bytes(), *all = scratch_bytes();
+    struct rec_snapshot_dir ours, theirs;
+    int status = site_list_exports(f->own, ROOT_INODE, own, &f->why);
+    if (status == 0 && own->size > 0 && f->source.state.level != 0)
+        status = site_list_exports(&f->source, ROOT_INODE, all, &f->why);
+    die_if_step_failed(status, "nothing was changed", &f->why);
+    for (struct slice left = bytes_slice(own); rec_snapshot_dir_next(&left, &ours);)
+        for (struct slice at = bytes_slice(all); rec_snapshot_dir_next(&at, &theirs);)
+            if (slice_equal(ours.path, theirs.path) && mirror_paths_have(f->paths, ours.path) &&
+                are_strangers(f, ours.dir, theirs.dir))
+                text_print_line(stderr,
+                                "%.*s is another export at the source than here. After a failover, "
+                                "its clients could read the snapshots of the old one. If they must "
+                                "not, remove those snapshots here after the next round",
+                                (int)ours.path.size, (const char *)ours.path.data);
+}
+
 /* ---- what is here already ---- */
 
 /* True if the source's record `t` of a tree still names two equal snapshots: it is of the
@@ -547,6 +580,7 @@ int mirror_follow(struct site *own, const struct follow_order *order)
                         own->role.source_restored == f->source.state.restored_index;
     if (!is_unchanged) {
         check_limits(f);
+        tell_replaced_exports(f);
         harm = harm_join(harm, check_own(f));
     }
     confirm_harm(order->consent, harm);
