@@ -152,13 +152,14 @@ static int fetch_changes(struct round *r, const struct rec_mirror_tree *t, struc
 }
 
 /* Fails if the source has moved a directory that the operator has named by its path. The source
- * reports the path only of a directory that has snapshots, so `begin` checks before and after it
- * takes one. */
+ * reports the path only of a directory that has snapshots, and in a large parent only if a snapshot
+ * has named it. So `begin` checks before and after it takes one. */
 static int check_path(struct round *r, const struct rec_mirror_tree *t)
 {
     char path[PATH_MAX];
     if (t->path.size == 0 || t->path.size >= QUOTA_PATH_MAX ||
-        !*site_path_of(&r->m->source, t->source_dir, path) || slice_equal(t->path, slice_str(path)))
+        *site_path_of(&r->m->source, t->source_dir, path) != '/' ||
+        slice_equal(t->path, slice_str(path)))
         return 0;
     return err_set(ERR_STALE_HANDLE, r->why,
                    "the source has moved it; move it back, or run: cairn mirror follow --adopt");
@@ -174,9 +175,10 @@ static int begin(struct round *r, struct rec_mirror_tree *t)
         status = AT_STANDBY(site_fetch_status(&m->standby, r->why), r->why);
     t->pending_ns = m->standby.status.time_ns;
     if (status == 0)
-        status = AT_SOURCE(site_take_snapshot(&m->source, t->source_dir, MIRROR_SNAPSHOT_PREFIX,
-                                              mirror_token(&m->key, random_u64()), &s, r->why),
-                           r->why);
+        status =
+            AT_SOURCE(site_take_snapshot(&m->source, t->source_dir, t->path, MIRROR_SNAPSHOT_PREFIX,
+                                         mirror_token(&m->key, random_u64()), &s, r->why),
+                      r->why);
     if (status != 0 || (status = check_path(r, t)) != 0)
         return status;
     if (t->pending == 0 && t->epoch == m->standby.role.epoch && s.number <= t->base)
@@ -245,7 +247,7 @@ static int finish(struct round *r, struct rec_mirror_tree *t)
     if (status == 0)
         status = receive(r, t, receipt);
     if (status == 0 && t->method != ROUND_PAIR)
-        status = AT_STANDBY(site_take_snapshot(&m->standby, t->dir,
+        status = AT_STANDBY(site_take_snapshot(&m->standby, t->dir, t->path,
                                                receipt->failed ? INCOMPLETE_PREFIX : "auto-",
                                                site_received_token(&m->standby), &s, r->why),
                             r->why);

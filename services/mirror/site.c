@@ -217,14 +217,17 @@ static int make_name(struct site *s, uint64_t dir, const char *prefix, uint64_t 
     return status;
 }
 
-int site_take_snapshot(struct site *s, uint64_t dir, const char *prefix, uint64_t token,
-                       struct rec_snapshot_info *ret, struct err_text *why)
+int site_take_snapshot(struct site *s, uint64_t dir, struct slice path, const char *prefix,
+                       uint64_t token, struct rec_snapshot_info *ret, struct err_text *why)
 {
     char name[SNAPSHOT_NAME_MAX] = "";
     struct rec_snapshot_info found;
     struct msg_paused_r r;
     int status = make_name(s, dir, prefix, token, name, why);
-    struct msg_snapshot_create ask = {.dir = dir, .name = slice_str(name), .token = token};
+    struct msg_snapshot_create ask = {.dir = dir,
+                                      .name = slice_str(name),
+                                      .path = path.size <= QUOTA_PATH_MAX ? path : slice_str(""),
+                                      .token = token};
     if (status == 0)
         status = admin_snapshot(s->admin, &ask, &r, why);
     if (status == 0 && r.is_unflushed)

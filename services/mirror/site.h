@@ -59,9 +59,10 @@ bool site_choose_snapshot(const struct site *s, const struct rec_mirror_tree *t,
 /* The path of a directory with snapshots; "" if it has none. Returns `ret_path`. */
 const char *site_path_of(const struct site *s, uint64_t dir, char ret_path[PATH_MAX]);
 /* Takes a snapshot whose name is `prefix` and the leader's time, waits until it is on the disks,
- * and fetches the list. `ret` may be NULL. */
-int site_take_snapshot(struct site *s, uint64_t dir, const char *prefix, uint64_t token,
-                       struct rec_snapshot_info *ret, struct err_text *why);
+ * and fetches the list. `path` may be empty, but the leader cannot find the path of a directory in
+ * a large parent by itself. `ret` may be NULL. */
+int site_take_snapshot(struct site *s, uint64_t dir, struct slice path, const char *prefix,
+                       uint64_t token, struct rec_snapshot_info *ret, struct err_text *why);
 
 /* True if the cluster takes the fields of LEVEL_FAILOVERS in its commands. */
 static inline bool site_is_upgraded(const struct site *s)

@@ -107,7 +107,8 @@ int roll_back(struct site *own, struct rollback *r, struct err_text *why)
     int status = put_back_run(&p);
     r->differing = p.added + p.removed + p.changed + p.failed;
     if (status == 0 && (r->differing > 0 || r->keeps)) {
-        status = site_take_snapshot(own, r->dir, r->prefix, r->token, &kept, &p.why);
+        status =
+            site_take_snapshot(own, r->dir, slice_str(path), r->prefix, r->token, &kept, &p.why);
         if (status == 0)
             text_print_line(stdout, "Kept the present state in %s/" SNAP_DIR "/%.*s", like.dir_path,
                             (int)kept.name.size, (const char *)kept.name.data);

@@ -412,7 +412,8 @@ static int keep_dir(struct following *f, uint64_t dir, const char *path)
     int status = f->was_standby ? exchange_top_mode(f->own, dir, &mode, &f->why) : 0;
     if (status != 0)
         return status;
-    status = site_take_snapshot(f->own, dir, KEPT_NAME, random_u64() | 1, &kept, &f->why);
+    status = site_take_snapshot(f->own, dir, slice_str(path), KEPT_NAME, random_u64() | 1, &kept,
+                                &f->why);
     int reopened = f->was_standby ? exchange_top_mode(f->own, dir, &mode, &f->why) : 0;
     if (status == 0 && (status = reopened) == 0)
         text_print_line(stdout, "Kept the present state in %s/" SNAP_DIR "/%.*s",

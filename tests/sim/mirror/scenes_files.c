@@ -375,6 +375,19 @@ static void link_out_of_the_tree(void)
     EXPECT(compare_bases() == DRIVER_GOOD);
 }
 
+/* The leader gives up its search for the name of a directory after 16,384 names of the parent. This
+ * name is among the last in their order. */
+static void large_parent(void)
+{
+    found(1, 1, 4096 * MIB);
+    EXPECT(drive(now.primary, "fill", 16800, 1) == 0);
+    insist_at(now.primary, "mkdir cairn:/in/d158");
+    insist_at(now.standby, "mirror follow --only /in/d158 --adopt --yes");
+    EXPECT(cairn_at(now.standby, HOUR, "mirror run --once") == EXIT_GOOD);
+    insist_at(now.primary, "mv cairn:/in/d158 cairn:/out");
+    EXPECT(cairn_at(now.standby, HOUR, "mirror run --once") != EXIT_GOOD && strstr(said, "moved"));
+}
+
 const struct scene scenes_of_files[] = {{"storm", storm},
                                         {"roles", roles},
                                         {"slow_link", slow_link},
@@ -389,4 +402,5 @@ const struct scene scenes_of_files[] = {{"storm", storm},
                                         {"known_files", known_files},
                                         {"failing_tree", failing_tree},
                                         {"link_out_of_the_tree", link_out_of_the_tree},
+                                        {"large_parent", large_parent},
                                         {NULL, NULL}};
