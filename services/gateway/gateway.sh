@@ -143,15 +143,19 @@ restart_ended_daemons() {
         start_daemon "$daemon"
     done
 }
-# A snapshot restore replaces the file. smbd would keep the old one open, and so miss each new password and each removed user.
-end_smbd_on_new_passwords() {
+# A restore can replace what a daemon has open. smbd would keep the old passdb.tdb, and so miss each new password and each removed user.
+# Ganesha would keep exporting the old directory, or none.
+end_if_replaced() { # DAEMON PATH [ADVICE]
     local now
-    now=$(stat -c %i "$home/passdb.tdb" 2> /dev/null) || return 0
-    if [ "${passwords_inode:-$now}" != "$now" ]; then
-        say "$home/passdb.tdb was replaced, so smbd must start again; check the users with: pdbedit -L"
-        kill -KILL -- "-${pid[smbd]}"
+    if ! now=$(stat -c %i "$2" 2>&1); then
+        [[ $now != *"No such file"* || -z ${inode[$2]:-} ]] || inode[$2]=missing # the trash returns the same number
+        return 0
     fi
-    passwords_inode=$now
+    if [ "${inode[$2]:-$now}" != "$now" ]; then
+        say "$2 was replaced, so $1 must start again${3:+; $3}"
+        kill -KILL -- "-${pid[$1]}"
+    fi
+    inode[$2]=$now
 }
 are_daemons_listening() { local port; for port in $ports; do listens "$port" || return; done; }
 
@@ -190,7 +194,7 @@ track_connections() {
 # Prints its state at least every 10 s. It never exits, because the mount finds the holders of a lock through their parent.
 hold() {
     local daemon wait_s=0 began_at linked_at round=0
-    local -A pid ends
+    local -A pid ends inode
     trap 'echo failed; exec sleep infinity' EXIT
     check_ready
     exec 9< "$home/lock" || fail "cannot open $home/lock" "run cairn-gateway setup again"
@@ -202,12 +206,14 @@ hold() {
     done
     echo starting
     check_home
+    inode[$mount/shared]=$(stat -c %i "$mount/shared" 2> /dev/null || echo missing)
     for daemon in $daemons; do start_daemon "$daemon"; done
     began_at=$(uptime_s) linked_at=$(uptime_s)
     while flock -n 9; do # fails once the lock is lost
         [ /dev/fd/9 -ef "$home/lock" ] || fail "$home/lock was removed or replaced, so another host could serve, too" "if it is missing, run setup again"
         [ ! -L "$mount/shared" ] && [ ! -L "$home" ] && [ ! -L "$home/passdb.tdb" ] && [ ! -L "$home/secrets.tdb" ] && [ ! -L "$home/nfs" ] || check_home
-        [ -z "$smb" ] || end_smbd_on_new_passwords
+        [ -z "$smb" ] || end_if_replaced smbd "$home/passdb.tdb" "check the users with: pdbedit -L"
+        [ -z "$nfs" ] || end_if_replaced ganesha.nfsd "$mount/shared"
         restart_ended_daemons
         if ((round == 0)) && ! are_daemons_listening; then
             (($(uptime_s) - began_at < start_s)) || fail "the daemons have not opened their ports within $start_s s" "see the lines above"

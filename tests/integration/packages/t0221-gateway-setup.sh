@@ -142,6 +142,8 @@ check "and serves nothing" serves_nothing g1
 check "setup repairs that, and takes a further NFS network" prints '^serving' on g1 "${setup[@]}" --nfs 10.0.7.5
 check "SMB works again" smb ls
 check "NFS too" on pc python3 -c "import sys; sys.path.append('/usr/local/bin'); import nfs41; nfs41.Client('$floating', 'pc').find('shared/first')"
+check "the share is replaced, as by a restore" on pc sh -c 'cd "$0" && mv shared old && mkdir shared && touch shared/newer' $exported
+check "NFS serves the new one" wait_for 60 on pc python3 -c "import sys; sys.path.append('/usr/local/bin'); import nfs41; nfs41.Client('$floating', 'pc').find('shared/newer')"
 on g2 systemctl start cairn-gateway
 check "g2, with the old settings, is no standby" wait_for 20 journal_says g2 'another gateway has changed the settings'
 on g2 systemctl stop cairn-gateway
