@@ -36,7 +36,7 @@ if [ "${1:-}" = clean ]; then
 fi
 remove_snapshots || true # those of a run that has lost power
 
-is_standby='"role": ?"(standby|promoting)"' # its files are in the middle of a round, perhaps
+is_standby='"role": ?"(standby|promoting|demoting)"' # its files are in the middle of a round, perhaps
 [[ ! $(cairn mirror status -o json 2> /dev/null) =~ $is_standby ]] || fail "this cluster is a standby; run the backup at the primary"
 
 holes_max=$(numfmt --from=iec "${HOLES_MAX:-256G}") || fail "HOLES_MAX in offsite.env must be a size, such as 256G"
