@@ -52,8 +52,8 @@ struct following {
     struct client_cluster line; /* the source's addresses and key */
     char source_name[MIRROR_TEXT_MAX];
     struct slice paths;
-    bool drops;       /* the new paths drop a directory that is mirrored now */
-    bool was_standby; /* so its files may have half a round */
+    bool drops;          /* the new paths drop a directory that is mirrored now */
+    bool has_half_round; /* perhaps; as of before the demotion */
     /* Of the trees below `paths`: all of them, those that are not exports, and those that have no
      * lane at the source yet. */
     unsigned trees, named, new_lanes;
@@ -409,12 +409,12 @@ static int keep_dir(struct following *f, uint64_t dir, const char *path)
         if (t.source_dir == dir && is_common(f, &t))
             return fail_back(f, &t);
     uint32_t mode = 0;
-    int status = f->was_standby ? exchange_top_mode(f->own, dir, &mode, &f->why) : 0;
+    int status = f->has_half_round ? exchange_top_mode(f->own, dir, &mode, &f->why) : 0;
     if (status != 0)
         return status;
     status = site_take_snapshot(f->own, dir, slice_str(path), KEPT_NAME, random_u64() | 1, &kept,
                                 &f->why);
-    int reopened = f->was_standby ? exchange_top_mode(f->own, dir, &mode, &f->why) : 0;
+    int reopened = f->has_half_round ? exchange_top_mode(f->own, dir, &mode, &f->why) : 0;
     if (status == 0 && (status = reopened) == 0)
         text_print_line(stdout, "Kept the present state in %s/" SNAP_DIR "/%.*s",
                         path[1] ? path : "", (int)kept.name.size, (const char *)kept.name.data);
@@ -478,6 +478,17 @@ static void check_step(struct following *f, int status)
     die_if_step_failed(status, "this cluster does not follow the source yet", &f->why);
 }
 
+static bool may_have_half_round(const struct following *f)
+{
+    struct rec_mirror_tree t;
+    if (f->own->role.role != SITE_STANDBY)
+        return follows_already(f);
+    for (struct slice at = f->own->state.trees.raw; rec_mirror_tree_next(&at, &t);)
+        if (t.pending != 0 || t.local_base == 0)
+            return true;
+    return f->own->state.trees.count == 0;
+}
+
 /* Makes this cluster read-only, and keeps what it has. */
 static void demote(struct following *f)
 {
@@ -487,7 +498,7 @@ static void demote(struct following *f)
     CHECK(!is_same_id(&f->line.key.cluster, &own->state.cluster));
     /* A standby keeps the keys of exports that are not mirrored, which other paths may include. */
     bool keeps_keys = own->role.role == SITE_STANDBY && slice_equal(own->role.paths, f->paths);
-    f->was_standby = own->role.role == SITE_STANDBY || follows_already(f);
+    f->has_half_round = may_have_half_round(f);
     if (!follows_already(f))
         settings_forget_all(own->cluster);
     check_step(f, site_set(own, next_role(f, SITE_DEMOTING), anew, &f->why));

@@ -507,6 +507,22 @@ static void closed_in_round(void)
     EXPECT(!strstr(said, "large"));
 }
 
+/* Without half a round, `follow --adopt` keeps a snapshot to which a failover can go back. */
+static void adopted_whole(void)
+{
+    char name[TEXT_MAX];
+    found(1, 1, 4096 * MIB);
+    EXPECT(drive(now.primary, "fill", 1, 9) == 0);
+    insist_at(now.standby, "mirror run --once");
+    insist_at(now.standby, "mirror follow --adopt --yes");
+    const char *kept = strstr(said, "before-follow-");
+    EXPECT(kept != NULL);
+    (void)snprintf(name, sizeof name, "%.*s", (int)strcspn(kept, "\n"), kept);
+    insist_at(now.standby, "mirror run --once");
+    insist_at(now.standby, "mirror failover --force --yes --snapshot %s", name);
+    EXPECT(user_reaches(now.standby, "/in/f9-0"));
+}
+
 /* M13: the standby hides the history of files that are not mirrored, and the source does not. */
 static void own_history(void)
 {
@@ -561,6 +577,7 @@ const struct scene scenes_of_failovers[] = {{"unsaved_settings", unsaved_setting
                                             {"removed_directory", removed_directory},
                                             {"failover_in_follow", failover_in_follow},
                                             {"closed_in_round", closed_in_round},
+                                            {"adopted_whole", adopted_whole},
                                             {"own_history", own_history},
                                             {"moved_parent", moved_parent},
                                             {"new_tenant", new_tenant},
