@@ -123,7 +123,8 @@ static void change_leader(void)
     make_leader(site.servers[watch.leader == site.servers[0]]);
 }
 
-/* The second mount reads the file and rewrites its first byte, within the time of one lease. */
+/* The second mount reads the file and rewrites its first byte. That takes one lease, or two if the
+ * new leader is metadata-only, and hands over again. */
 static void expect_prompt_use(const struct sample *s)
 {
     uint64_t asked_us = world_now_us();
@@ -134,7 +135,7 @@ static void expect_prompt_use(const struct sample *s)
            0);
     EXPECT(mount_call(client, CALL(fsync, .handle = open->handle)) == 0);
     EXPECT(mount_call(client, CALL(release, .handle = open->handle)) == 0);
-    EXPECT(world_now_us() < asked_us + 8 * SECOND);
+    EXPECT(world_now_us() < asked_us + 12 * SECOND);
 }
 
 static void reconnect_first_soon(void *)
