@@ -112,6 +112,13 @@ static void renew_generation(const struct data_call *call)
     start_resize_for(call, renewal);
 }
 
+/* A tool that will get no further session must not buffer data, or wait for one. A mount has lost
+ * its delegations then, so check_loss fails its calls. */
+static int check_session(const struct data_call *call)
+{
+    return client_is_mount(call->f->c) ? 0 : call->f->c->session.over;
+}
+
 /* Changes wait during the pause for a snapshot, so that none lands in it (F12). But a call that has
  * already run a step continues until this client has voted for the file. Otherwise frequent
  * snapshots could keep it from ever finishing. */
@@ -299,6 +306,7 @@ struct gate_step {
 /* The generation decides which chunks are frozen or old, so it comes before copy-on-write and gaps.
  * Credit is last, because its check spends it. */
 static const struct gate_step steps[] = {
+    {.check = check_session},
     {.check = check_snapshot, .prefers_loss = true},
     {.check = check_generation, .start = renew_generation, .is_once = true},
     {.check = check_epoch, .start = renew_generation},

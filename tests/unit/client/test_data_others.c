@@ -236,6 +236,18 @@ static void writes_after_a_late_failure_stay(void)
     client_release(df.handle);
 }
 
+/* P6: each write of a mirror's round would otherwise wait a whole timeout for the next session. */
+static void no_write_waits_after_the_only_session(void)
+{
+    write_one();
+    df.client->has_one_session = true;
+    session_lost(df.client, df.client->session.id);
+    uint64_t begun_ms = loop_now_ms();
+    CU_ASSERT_EQUAL(data_write(8192, 4096, 2), -ERR_NO_SESSION);
+    CU_ASSERT(loop_now_ms() < begun_ms + 1000);
+    client_release(df.handle);
+}
+
 /* D9: bytes that were never committed do not come back after a truncate. */
 static void uncommitted_bytes_go_with_a_truncate(void)
 {
@@ -376,18 +388,19 @@ static void loss_outlasts_many_files(void)
     CU_ASSERT_EQUAL(data_write(0, 4096, 2), 0);
 }
 
-#define TESTS(T)                            \
-    T(holes_are_filled_by_others)           \
-    T(sync_is_for_others_too)               \
-    T(cut_takes_a_flushed_append)           \
-    T(loss_outlasts_many_files)             \
-    T(waiting_read_meets_a_cut)             \
-    T(each_sync_tells_its_loss)             \
-    T(size_after_a_failed_write)            \
-    T(writes_after_a_late_failure_stay)     \
-    T(uncommitted_bytes_go_with_a_truncate) \
-    T(failed_gap_is_told)                   \
-    T(appends_follow_each_other)            \
+#define TESTS(T)                             \
+    T(holes_are_filled_by_others)            \
+    T(sync_is_for_others_too)                \
+    T(cut_takes_a_flushed_append)            \
+    T(loss_outlasts_many_files)              \
+    T(waiting_read_meets_a_cut)              \
+    T(each_sync_tells_its_loss)              \
+    T(size_after_a_failed_write)             \
+    T(writes_after_a_late_failure_stay)      \
+    T(no_write_waits_after_the_only_session) \
+    T(uncommitted_bytes_go_with_a_truncate)  \
+    T(failed_gap_is_told)                    \
+    T(appends_follow_each_other)             \
     T(unwanted_appends_are_not_done)
 
 CU_TestInfo tests_data_others[] = {
