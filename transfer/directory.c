@@ -320,7 +320,7 @@ static void take_temporaries_off(struct bulk_copy *c, struct pair *p, const stru
                        temporary_is_left(one->name, &c->run, temporary_is_running,
                                          one->entry.ctime_ns, now_ns);
         CHECK(!is_left || c->options.is_sync || !temporary_is_mark(one->name));
-        if (sources && !c->options.dry_run && is_left && !resume_note(p, one, sources) &&
+        if (d && sources && !c->options.dry_run && is_left && !resume_note(p, one, sources) &&
             d->side->ops->remove(d, one->name, S_ISDIR(one->entry.mode)) == 0)
             p->is_changed = true;
         free(one->name);

@@ -46,10 +46,13 @@ int local_status(int result)
 
 int local_opened(int fd, struct stat *ret_st)
 {
-    int status = local_status(fd < 0 ? fd : fstat(fd, ret_st));
-    if (status != 0 && fd >= 0)
+    if (fd >= 0 && fstat(fd, ret_st) == 0)
+        return fd;
+    int status = local_error(errno);
+    CHECK(status < 0);
+    if (fd >= 0)
         (void)close(fd);
-    return status == 0 ? fd : status;
+    return status;
 }
 
 /* Times beyond the years 1677 to 2262 become the nearest one. */
