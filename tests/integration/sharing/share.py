@@ -183,6 +183,17 @@ def cut_under_a_busy_reader(here, there):
     writer, reader = opened(here), opened(there, os.O_RDONLY)
     data, passes, is_over = b"x" * (4 << 20), multiprocessing.RawValue("i"), multiprocessing.RawValue("b")
     new_end = multiprocessing.RawValue("i", len(data))
+    errors = []
+
+    def part_at(at):
+        # A read that waits during a truncate fails with EIO once in 150 truncates (docs/reference/limits.md). The next one works.
+        try:
+            return os.pread(reader, 65536, at)
+        except OSError as error:
+            errors.append(error)
+            if error.errno != errno.EIO or len(errors) > 2:
+                raise
+            return os.pread(reader, 65536, at)
 
     def read():
         # Linux 5.10 shows zeros behind the new end once in 130 truncates, until it asks for the size (docs/reference/limits.md).
@@ -191,7 +202,7 @@ def cut_under_a_busy_reader(here, there):
         try:
             while not is_over.value:
                 at = 0
-                while part := os.pread(reader, 65536, at):
+                while part := part_at(at):
                     if races < 2 and b"\0" in part and part == data[at:new_end.value][:len(part)].ljust(len(part), b"\0"):
                         races += 1
                         os.fstat(reader)
