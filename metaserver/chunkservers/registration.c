@@ -44,11 +44,12 @@ static bool is_heard(const struct metaserver *m, uint32_t target)
     return h && h->heard_ms != 0;
 }
 
-/* The highest log index that any leader can have told the target. Until this leader has heard it,
- * the entries of this term do not count. So they cannot hide a rollback (D4). */
-static uint64_t highest_told(const struct metaserver *m, uint32_t target)
+/* The highest log index that any leader can have told the target with a lease. Entries do not count
+ * if it was offline, or unheard by this leader. So they cannot hide a rollback (D4). */
+static uint64_t highest_told(const struct metaserver *m, const struct target *t)
 {
-    return is_heard(m, target) ? meta_applied(m) : m->leader_ready_index;
+    uint64_t index = is_heard(m, t->id) ? meta_applied(m) : m->leader_ready_index;
+    return t->offline_index != 0 && t->offline_index < index ? t->offline_index : index;
 }
 
 static bool all_others_are_known(const struct metaserver *m, uint32_t target)
@@ -163,8 +164,13 @@ static bool may_register(struct metaserver *m, struct rpc_request *request)
         return false;
     }
     /* The disk is ahead of the log, so the metadata was rolled back. */
-    if (known && ask.flushed_index > highest_told(m, known->id) && raft_driver_may_read(m->driver))
+    if (known && ask.flushed_index > highest_told(m, known)) {
+        if (!raft_driver_may_read(m->driver)) { /* a successor may have told it that index */
+            meta_refuse(m, request);
+            return false;
+        }
         file_check_on_other_history(m, known->id, ask.flushed_index);
+    }
     if (known && ask.flushed_index < known->flushed_index)
         log_warn("target.went_back",
                  "target=%u name=%s flushed_index=%llu was=%llu: the disk was rolled back to an "

@@ -23,7 +23,7 @@ enum {
      * one. */
     EPOCH_TERM_SHIFT = 20,
     /* A target's row has one byte for its enum target_admin, these flags, and its class of disks.
-     * The byte is left out when it is 0. */
+     * The byte is left out when it is 0 and nothing follows. */
     ROW_REBALANCE = 0x80,
     ROW_FULL = 0x40,
     ROW_ASIDE = 0x20,
@@ -58,12 +58,14 @@ static void put_target(struct fs *fs, const struct target *t)
     uint8_t admin =
         (uint8_t)(t->admin | (t->rebalance ? ROW_REBALANCE : 0) | (t->full ? ROW_FULL : 0) |
                   (t->aside ? ROW_ASIDE : 0) | t->disk_class << ROW_CLASS_SHIFT);
-    if (admin != 0)
+    if (admin != 0 || t->offline_index != 0)
         put_u8(&row, admin);
     if (t->admin == TARGET_MAINTENANCE) {
         put_u64(&row, t->maintenance_ms);
         put_u64(&row, t->maintenance_version);
     }
+    if (t->offline_index != 0)
+        put_u64(&row, t->offline_index);
     put_if_changed(fs, key_of_u64(TABLE_TARGETS, t->id), bytes_slice(&row));
     bytes_release(&row);
 }
@@ -94,6 +96,8 @@ int target_unpack(struct slice value, struct target *ret)
         return -ERR_CORRUPT;
     if ((admin & ~ROW_MARKS) == TARGET_MAINTENANCE &&
         (!get_u64(&in, &ret->maintenance_ms) || !get_u64(&in, &ret->maintenance_version)))
+        return -ERR_CORRUPT;
+    if (in.at != in.end && !get_u64(&in, &ret->offline_index))
         return -ERR_CORRUPT;
     if (in.at != in.end || state < TARGET_UP || state > TARGET_FAILED)
         return -ERR_CORRUPT;
@@ -146,14 +150,24 @@ static void note_forgetting(struct op *o, unsigned layout, uint32_t number, cons
                             .kind = NOTE_FORGOT, .time_ns = o->now_ns, .table_version = o->index});
 }
 
+static void date_offline(const struct op *o, struct target *t)
+{
+    if (t->state == TARGET_UP)
+        t->offline_index = 0;
+    else if (t->offline_index == 0 && o->fs->state.level >= LEVEL_ROLLBACKS)
+        t->offline_index = o->index;
+}
+
 /* Writes this command's changes of fs->table to the rows, and counts the progress of drains. */
 void table_save(struct op *o)
 {
     const struct shard_table *t = &o->fs->table;
     table_drop_replies(o->fs);
     removed_drop(o->fs);
-    for (unsigned i = 0; i < t->target_count; i++)
+    for (unsigned i = 0; i < t->target_count; i++) {
+        date_offline(o, &t->targets[i]);
         put_target(o->fs, &t->targets[i]);
+    }
     TABLE_EACH(layout)
         SHARD_EACH_CHANGED(n, t, layout, o->index - 1) {
             note_forgetting(o, layout, n, &t->shards[layout][n]);

@@ -224,11 +224,15 @@ static void no_backup_after_a_rollback(void)
     EXPECT(!health_says("ROLLED_BACK") && CAIRN("meta backup /var/lib/cairn/backups") == EXIT_GOOD);
 }
 
+/* The leader that meets them has begun its term after that. */
 static void the_log_overtakes_disks_that_are_down(void)
 {
     uint64_t lost_index = roll_back_without_disks();
     world_sleep_us(10 * SECOND);
     overtake(lost_index);
+    each_metaserver(daemon_stop);
+    each_metaserver(daemon_start);
+    world_sleep_us(10 * SECOND);
     chunkservers_start(0, site.server_count);
     world_sleep_us(20 * SECOND);
     EXPECT(health_says("ROLLED_BACK"));
