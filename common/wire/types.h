@@ -440,8 +440,9 @@ enum note_kind {
     NOTE_SENDER,
     NOTE_GATEWAY = NOTE_SENDER + SENDERS_MAX,
     NOTE_CLOCK = NOTE_GATEWAY + GATEWAYS_MAX, /* `count`: no expiry before this Unix time */
-    NOTE_TRASH_DATED, /* the rows of the trash up to `count` age from its time */
-    NOTE_ROLLED_BACK, /* a rollback is the reason for hold_deletes; only a recovery ends it */
+    NOTE_TRASH_DATED,     /* the rows of the trash up to `count` age from its time */
+    NOTE_ROLLED_BACK,     /* a rollback is the reason for hold_deletes; only a recovery ends it */
+    NOTE_CLOCKS_DISAGREE, /* `count`: of the things that had a date by then; 0 = they agree again */
     NOTE_KINDS_END
 };
 

@@ -16,8 +16,8 @@
  * While the clocks disagree, no jump counts, but the leader still dates what it logs. If those
  * dates were behind, they would expire as soon as the clocks agree again. So nothing expires
  * then, until NOTE_TRASH_DATED has made all ages start anew. The leader sees such an error from its
- * uptime. If it already knows that its date is too early, it also tells its successors, by the
- * count ALL_TOO_EARLY in that note. */
+ * uptime. A successor cannot, so NOTE_CLOCKS_DISAGREE tells it to assume the error, if anything
+ * has been dated since that note. */
 #include "metaserver/background/time_jumps.h"
 
 #include <stdlib.h>
@@ -29,8 +29,6 @@
 #include "metaserver/sessions/changes.h"
 
 #include "common/base/banned.h"
-
-#define ALL_TOO_EARLY UINT64_MAX
 
 enum {
     MINUTE_S = 60,
@@ -121,23 +119,29 @@ static int64_t boot_s(void)
     return seconds(wall_cluster_ns() - wall_uptime_ns());
 }
 
-static bool has_early_dates(struct metaserver *m)
+/* Rises with each row of the trash and each snapshot; never 0. */
+static uint64_t count_dated(const struct metaserver *m)
 {
-    return m->time_watch.earliest_boot_s < boot_s() - JUMP_S ||
-           last_note(m, NOTE_TRASH_DATED).count == ALL_TOO_EARLY;
+    struct fs_status counts;
+    fs_get_status(m->fs, &counts);
+    return 1 + counts.trash_last_row + counts.snapshot_epoch;
 }
 
-static bool must_warn_successors(struct metaserver *m)
+static bool has_early_dates(struct metaserver *m)
 {
-    int64_t known_s = seconds(last_note(m, NOTE_CLOCK).time_ns);
-    return seconds(wall_cluster_ns()) < known_s - JUMP_S &&
-           last_note(m, NOTE_TRASH_DATED).count != ALL_TOO_EARLY;
+    const struct time_watch *w = &m->time_watch;
+    if (w->earliest_boot_s < boot_s() - JUMP_S)
+        return true;
+    uint64_t count = last_note(m, NOTE_CLOCKS_DISAGREE).count;
+    return count != 0 && !w->knows_all_dates && count != count_dated(m);
 }
 
 static void on_dated(struct metaserver *m, void *arg, int status)
 {
-    if (status == 0)
+    if (status == 0) {
         m->time_watch.earliest_boot_s = INT64_MAX;
+        m->time_watch.knows_all_dates = true;
+    }
     on_logged(m, arg, status);
 }
 
@@ -150,15 +154,17 @@ static void watch_dates(struct metaserver *m)
     if (w->is_logging || space_of_cluster(m) == SPACE_NONE)
         return;
 
+    bool is_noted = last_note(m, NOTE_CLOCKS_DISAGREE).count != 0;
     if (clocks_agree(m) && has_early_dates(m)) {
         w->is_logging = true;
         changes_propose(m,
                         MESSAGE(trash_expire, .before_ns = INT64_MIN, .names_max = UINT64_MAX,
                                 .bytes_max = UINT64_MAX, .dates_rows = 1),
                         on_dated, NULL);
-    } else if (!clocks_agree(m) && must_warn_successors(m)) {
-        w->is_logging = true;
-        changes_propose(m, MESSAGE(note_set, .kind = NOTE_TRASH_DATED, .count = ALL_TOO_EARLY),
+    } else if (is_noted == clocks_agree(m)) { /* the note is out of date */
+        w->is_logging = w->knows_all_dates = true;
+        uint64_t count = is_noted ? 0 : count_dated(m);
+        changes_propose(m, MESSAGE(note_set, .kind = NOTE_CLOCKS_DISAGREE, .count = count),
                         on_logged, NULL);
     }
 }

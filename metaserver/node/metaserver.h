@@ -174,6 +174,7 @@ struct metaserver {
         uint64_t unlogged_until_s; /* the end of a hold that the note lacks; 0 = none */
         /* The lowest cluster time minus uptime, in this term and since the trash was dated. */
         int64_t earliest_boot_s;
+        bool knows_all_dates; /* no earlier leader has left dates that may be too early */
     } time_watch;
     bool follows_outage;   /* leader: of mirrors.c */
     uint32_t losses_found; /* counts the heartbeats that have reported a new one */

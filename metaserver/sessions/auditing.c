@@ -169,7 +169,8 @@ static bool is_routine_note(const struct rpc_request *request)
 {
     struct msg_note_set note;
     return request->code == MSG_note_set && decode_note_set(request->body, &note) == 0 &&
-           note.kind != NOTE_OFFSITE && note.kind != NOTE_CLOCK && note.kind != NOTE_TRASH_DATED;
+           note.kind != NOTE_OFFSITE && note.kind != NOTE_CLOCK &&
+           note.kind != NOTE_CLOCKS_DISAGREE;
 }
 
 /* True if the request needs an event of its own. One command can send many requests with the

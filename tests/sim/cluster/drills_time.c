@@ -240,7 +240,7 @@ static void clocks_are_behind_and_disagree(void)
 
 /* The only metaserver has no battery, and boots with the time of its shutdown. That fits the log,
  * so it serves before it has heard the other clocks. */
-static void a_clock_has_missed_an_outage(void)
+static void remove_with_an_old_clock(void)
 {
     (void)sample_create("d/file", 100);
     daemon_kill(metaserver(0));
@@ -250,10 +250,27 @@ static void a_clock_has_missed_an_outage(void)
     daemon_start(metaserver(0));
     world_sleep_us(5 * SECOND);
     insist(GOOD, "rm cairn:/d/file");
+}
+
+static void a_clock_has_missed_an_outage(void)
+{
+    remove_with_an_old_clock();
     chunkservers_start(0, site.server_count);
     world_sleep_us(20 * SECOND);
     times_set(site.servers[0]->host, 2 * (int64_t)DAY);
     world_sleep_us(5 * SECOND);
+    expect_expiry_of("file");
+}
+
+/* The next leader sees only an outage of two days. */
+static void a_reboot_corrects_that_clock(void)
+{
+    remove_with_an_old_clock();
+    daemon_kill(metaserver(0));
+    times_set(site.servers[0]->host, 2 * (int64_t)DAY);
+    daemon_start(metaserver(0));
+    chunkservers_start(0, site.server_count);
+    world_sleep_us(20 * SECOND);
     expect_expiry_of("file");
 }
 
@@ -452,6 +469,7 @@ const struct drill time_drills[] = {
     DRILL(the_trash_outlives_a_clock_that_was_behind, 3, 1, 2),
     DRILL(clocks_are_behind_and_disagree, 3, 1, 2, .metaservers = 3),
     DRILL(a_clock_has_missed_an_outage, 3, 1, 2),
+    DRILL(a_reboot_corrects_that_clock, 3, 1, 2),
     DRILL(times_ascend_across_a_failover, 3, 1, 2, .metaservers = 3),
     DRILL(a_mount_changes_times_that_are_just_ahead, 2, 1, 2),
     DRILL(the_trash_expires_without_one_server, 3, 1, 2, .metaservers = 3),
