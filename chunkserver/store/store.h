@@ -448,6 +448,8 @@ int store_repair_blocks(struct store *s, const struct chunk_id *id, uint32_t fir
  * -ERR_REFUSED when the chunk is not suspect, the block is known to be lost, or no write can have
  * torn it (D35): rot is never declared good. */
 int store_accept_block(struct store *s, const struct chunk_id *id, uint32_t block);
+/* True if the file system says that no write of the block has reached the disk. */
+bool store_is_unwritten(struct store *s, const struct chunk_id *id, uint32_t block);
 
 /* ---- a whole copy, from one target to another ---- */
 

@@ -44,15 +44,32 @@ bool disk_may_share(int root)
            (f.f_type == XFS_SUPER_MAGIC || (uint32_t)f.f_type == BTRFS_SUPER_MAGIC);
 }
 
-/* Also true if the file system does not say. */
-static bool is_shared(const struct chunk *c, uint32_t block)
+/* The flags of the block's extent. A hole counts as unwritten. If the file system does not say, the
+ * block counts as written and shared. */
+static uint32_t extent_flags(const struct chunk *c, uint32_t block)
 {
+    uint32_t flags = FIEMAP_EXTENT_SHARED;
     struct fiemap *map = xcalloc(1, sizeof *map + sizeof *map->fm_extents);
     *map = (struct fiemap){.fm_start = data_at(block), .fm_length = BLOCK_SIZE};
     map->fm_extent_count = 1;
-    bool is = ioctl(c->fd, FS_IOC_FIEMAP, map) != 0 ||
-              (map->fm_extents[0].fe_flags & FIEMAP_EXTENT_SHARED);
+    if (ioctl(c->fd, FS_IOC_FIEMAP, map) == 0)
+        flags = map->fm_mapped_extents > 0 ? map->fm_extents[0].fe_flags : FIEMAP_EXTENT_UNWRITTEN;
     free(map);
+    return flags;
+}
+
+static bool is_shared(const struct chunk *c, uint32_t block)
+{
+    return (extent_flags(c, block) & FIEMAP_EXTENT_SHARED) != 0;
+}
+
+bool store_is_unwritten(struct store *s, const struct chunk_id *id, uint32_t block)
+{
+    struct chunk *c;
+    if (chunk_acquire(s, id, CHUNK_READ, &c) != 0)
+        return false;
+    bool is = (extent_flags(c, block) & FIEMAP_EXTENT_UNWRITTEN) != 0;
+    chunk_let_go(s, c, false);
     return is;
 }
 

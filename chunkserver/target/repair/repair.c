@@ -253,12 +253,14 @@ static bool peer_corrects_one_byte(const struct repair *r)
     return read_own_block(r, bad) && chunk_block_corrects(r->data, bad);
 }
 
-/* True if the local block has only zeros: the disk has missed a write into a hole. */
+/* True if the disk has missed a write into a hole. Zeros alone do not prove that, because a disk
+ * can also replace a flushed block with them. */
 static bool was_never_written(const struct repair *r)
 {
     static const uint8_t zeros[BLOCK_SIZE];
     uint8_t data[BLOCK_SIZE];
-    return read_own_block(r, data) && memcmp(data, zeros, BLOCK_SIZE) == 0;
+    return read_own_block(r, data) && memcmp(data, zeros, BLOCK_SIZE) == 0 &&
+           store_is_unwritten(r->dt->store, &r->id, r->block);
 }
 
 /* True if the peer's block may replace the bad one. An equal CRC alone is no proof, because an

@@ -387,14 +387,14 @@ static void a_repeated_write_blames_no_disk(void)
 }
 
 /* P4: no checksum tells bit rot from a torn write, if the block was just overwritten. */
-static void rot_that_passes_for_torn_is_reported(void)
+static void report_as_torn(void (*spoil)(const struct place *p, uint64_t block))
 {
     struct sample s = sample_create("d/file", 1 << 20);
     sample_store(&s, 0, s.size);
     struct places all = replicas_of(s.inode);
     for (unsigned i = 0; i < all.count; i++)
         machine_cut_power(all.at[i].drive->machine);
-    spoil_block(&all.at[0], 1);
+    spoil(&all.at[0], 1);
     machine_return_power(all.at[0].drive->machine);
     AWAIT(health_says("TORN_WRITES"));
     machine_return_power(all.at[1].drive->machine);
@@ -404,10 +404,30 @@ static void rot_that_passes_for_torn_is_reported(void)
     EXPECT(!health_says("TORN_WRITES"));
 }
 
+static void rot_that_passes_for_torn_is_reported(void)
+{
+    report_as_torn(spoil_block);
+}
+
+static void zero_block(const struct place *p, uint64_t block)
+{
+    static const uint8_t zeros[BLOCK_SIZE];
+    files_overwrite(p->drive->machine->host, p->path, (block + 1) * BLOCK_SIZE,
+                    slice_of(zeros, sizeof zeros));
+    site.has_rotted = true;
+}
+
+/* It looks like a write into a hole that has not reached the disk. */
+static void a_zeroed_block_is_reported(void)
+{
+    report_as_torn(zero_block);
+}
+
 const struct drill authority_drills[] = {
     {"full_restarts_of_two_replicas", full_restarts, {.servers = 4, .drives = 1, .replicas = 2}},
     {"full_restarts_of_three_replicas", full_restarts, {.servers = 5, .drives = 1, .replicas = 3}},
     DRILL(a_repeated_write_blames_no_disk, 3, 1, 2),
     DRILL(rot_that_passes_for_torn_is_reported, 3, 1, 2),
+    DRILL(a_zeroed_block_is_reported, 3, 1, 2),
     {NULL, NULL, {0}},
 };

@@ -277,7 +277,11 @@ int sys_file_ioctl(int fd, unsigned long request, void *arg)
 {
     struct open_file *f = sys_description(fd, &open_file_ops);
     if (f && request == FS_IOC_FIEMAP) { /* no block is shared */
-        ((struct fiemap *)arg)->fm_mapped_extents = 0;
+        struct fiemap *map = arg;
+        uint64_t data_at = inode_seek(f->inode, map->fm_start, true);
+        map->fm_mapped_extents =
+            data_at < f->inode->size && data_at < map->fm_start + map->fm_length;
+        map->fm_extents[0].fe_flags = 0;
         return 0;
     }
     if (!f || request != FICLONERANGE)
