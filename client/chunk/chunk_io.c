@@ -370,7 +370,8 @@ static void encode(struct chunk_io *io, struct wire_shardref shard, struct bytes
                                                        .base = io->packed.block * BLOCK_SIZE,
                                                        .packed_length = io->packed.length,
                                                        .new_index = is_single ? io->id.index : 0,
-                                                       .new_layout = is_single ? io->layout : 0});
+                                                       .new_layout = is_single ? io->layout : 0,
+                                                       .frees_source = io->frees_source});
         return;
     }
     UNREACHABLE("chunk io %d", io->kind);

@@ -50,7 +50,7 @@ struct chunk_io {
     uint32_t reserve_first, reserve_end; /* blocks, with CHUNK_WRITE_RESERVE; none = release */
     unsigned slice_count;    /* WRITE: the bytes; references are the caller's until the end */
     uint32_t new_generation; /* COW: with the next, as in chunk_cow */
-    bool keeps_damage;
+    bool keeps_damage, frees_source;
     unsigned turn; /* COW: chooses the reader */
     chunk_io_fn *done;
     void (*progress)(struct chunk_io *io); /* as rpc_progress_fn; may be NULL */

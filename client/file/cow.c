@@ -8,7 +8,8 @@
  * on_reply handles both replies of the leader, and ends when the slot is not frozen. A failed copy
  * returns to step 1, which turns the half copy into garbage, and then tries the next reader. If the
  * copy does not fit, the client asks the leader to unfreeze the chunk *in place*, which succeeds
- * only if nothing shares it any more.
+ * only if nothing shares it any more. A chunk with another file's number stays frozen even then,
+ * but its copy frees it, and so may use the disks' reserve.
  *
  * A copy that keeps failing may wait for an offline server until its deadline. Other mounts must
  * not wait as long for the delegation, so the copy-on-write then *yields*: it ends unfinished, and
@@ -137,6 +138,7 @@ static void copy(struct resize *r, struct chunk_place place)
     r->cow.bundle = place.packed.bundle;
     io->cold = place.cold;
     io->packed = place.packed;
+    io->frees_source = r->cow.frees_source;
     io->turn = r->cow.index + r->cow.tries;
     io->keeps_damage = r->cow.damaged >= layout_copies(chunk_place_table(&place));
     chunk_io_start(io);
@@ -155,12 +157,17 @@ static void on_reply(struct meta_op *op, int status, struct rpc_reply *reply)
         status = -ERR_STALE_HANDLE; /* a tool has truncated the file */
     struct chunk_place place = file_locate(r->f, (uint64_t)r->cow.index * CHUNK_SIZE);
     bool is_frozen = status == 0 && file_is_frozen_at(r->f, place);
+    if (is_frozen && r->cow.is_in_place) {
+        r->cow.is_in_place = false;
+        r->cow.frees_source = true;
+        r->status = 0;
+    }
     if (is_frozen && r->status == 0) {
         if (has_tried_all(r, place.layout) && gate_yield(r))
             resize_finish(r, 0, NULL);
         else
             copy(r, place);
-    } else if (is_frozen && r->status == -ERR_NO_SPACE && !r->cow.is_in_place) {
+    } else if (is_frozen && r->status == -ERR_NO_SPACE && !r->cow.frees_source) {
         r->cow.is_in_place = true;
         r->cow.generation = 0;
         ask_leader(r, false);

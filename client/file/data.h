@@ -452,6 +452,7 @@ struct resize {
         uint32_t index, generation; /* of the last copy; generation 0 = there was none */
         unsigned tries, damaged;    /* copies; and the last ones that have met damage */
         bool is_in_place;           /* the copy did not fit, and it has asked to do without */
+        bool frees_source;          /* so the leader has replied, and left the slot frozen */
         uint8_t cold_layout;        /* of the chunk, at the last copy */
         uint64_t bundle;            /* the same */
         uint64_t deadline_ms;       /* of an earlier attempt that has yielded; 0 = none */

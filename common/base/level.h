@@ -38,6 +38,7 @@ enum {
     LEVEL_HELD_FILES = 8,  /* a mount may list its open files while it still returns delegations */
     LEVEL_JOURNALS = 8,    /* each disk has a journal */
     LEVEL_TORN_WRITES = 8, /* accepted torn blocks are a fault of their disk */
+    LEVEL_LAST_COPIES = 8, /* a copy-on-write that frees its source may use the reserve */
     LEVEL_FLUSHED_ALONE = 8, /* a snapshot can count as flushed before an older one */
 };
 

@@ -38,7 +38,7 @@ static bool may_clone(const struct disk_target *dt, const struct copier_order *o
     uint32_t number = ring_shard_of_chunk(id->inode, id->index, dt->table.shard_count);
     const struct shard *s = shard_table_shard(&dt->table, order->layout, number);
     if (order->new_id.inode != id->inode || order->length == 0 || order->keeps_damage ||
-        order->cold.layout != 0)
+        order->cold.layout != 0 || order->frees_source)
         return false;
     return s && table_shard_is_whole(dt, s, order->layout);
 }

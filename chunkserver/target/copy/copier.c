@@ -337,14 +337,22 @@ static int make_draft(struct copier *c)
     return status != 0 ? status : draft_sync(&c->to);
 }
 
+/* True if the copy may use the disks' reserve, because the space comes back (E45). The parts of a
+ * large cold chunk are smaller than its replicas. */
+static bool gives_space_back(const struct copier_order *order)
+{
+    if (order->packed_length != 0)
+        return !chunk_id_is_single(&order->id) || order->cold.layout == 0;
+    return order->frees_source && order->cold.layout == 0;
+}
+
 int copy_chunk(struct co *co, const struct copier_order *order, uint64_t *bytes)
 {
     struct draft to = {.co = co,
                        .id = order->new_id,
                        .layout = order->new_layout,
                        .is_cow = order->is_cow,
-                       .unpacks = order->is_cow && order->packed_length != 0 &&
-                                  !(chunk_id_is_single(&order->id) && order->cold.layout != 0)};
+                       .unpacks = order->is_cow && gives_space_back(order)};
     struct copier c = {.co = co, .dt = co->dt, .ask = order, .to = to};
     CHECK(order->length <= CHUNK_SIZE && order->known_length <= order->length);
     int status = c.dt->life == LIFE_SERVING ? START_OVER : -ERR_UNAVAILABLE;

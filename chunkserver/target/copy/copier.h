@@ -16,6 +16,7 @@ struct copier_order {
     uint32_t length;       /* at most so many bytes are copied; up to CHUNK_SIZE */
     uint32_t known_length; /* a shorter copy has lost its end; up to `length` */
     bool keeps_damage;     /* losses are copied, if no server can undo them */
+    bool frees_source;     /* of a copy-on-write: nothing else has the old chunk */
     bool is_cow;           /* a client gets the error */
     struct bucket *bucket; /* limits the rate; NULL = no limit */
 };

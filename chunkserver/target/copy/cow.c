@@ -124,6 +124,7 @@ static void run_cow(struct co *co, void *arg)
         .length = m->length,
         .known_length = m->known_length < m->length ? m->known_length : m->length,
         .keeps_damage = m->keeps_damage != 0,
+        .frees_source = m->frees_source != 0,
         .is_cow = true};
     char chunk[CHUNK_ID_TEXT_SIZE];
     uint64_t bytes = 0;

@@ -228,7 +228,8 @@ static bool may_use_reserve(const struct disk_target *dt, const struct wire_shar
  *     limit. Only a new bundle frees the space of removed members (E37).
  *   - The copy-on-write of a packed file (`unpacks`) may use half of the reserve. The file could be
  *     overwritten on a full disk before it was packed, and that must remain so (E45). The copy
- *     leaves a dead member, which compaction frees. */
+ *     leaves a dead member, which compaction frees. So may a copy that replaces an unshared chunk.
+ */
 static void check_space(struct pending *p, const struct msg_chunk_write *m)
 {
     bool unpacks = (m->flags & CHUNK_WRITE_UNPACKS) != 0;

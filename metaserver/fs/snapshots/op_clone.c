@@ -53,6 +53,27 @@ static bool has_no_shared_chunks(struct op *o, const struct inode *i)
            cover_reader(o->view, h, cover_of(o->view, h, i)) == 0;
 }
 
+/* True if a copy of the chunk frees as much as it takes, because only this slot has the chunk. */
+static bool copy_frees_source(struct op *o, const struct inode *i,
+                              const struct rec_chunk_slot *slot)
+{
+    const struct history_state *h = &o->fs->state.history;
+    struct shared z = {0};
+    (void)shared_get(o->view, slot_chunk(i->number, slot), &z);
+    return !fs_config(o->fs, CONFIG_hold_deletes) && z.slots <= 1 && z.saved == 0 &&
+           cover_reader(o->view, h, cover_of(o->view, h, i)) == 0;
+}
+
+/* True if the file can change this chunk without taking more space. */
+static bool may_do_without_space(struct op *o, const struct inode *i, uint32_t index)
+{
+    struct rec_chunk_slot slot;
+    if (o->fs->state.level < LEVEL_LAST_COPIES ||
+        view_fail(o->view, chunk_get(o->view, i, index, &slot)) != 0)
+        return has_no_shared_chunks(o, i);
+    return copy_frees_source(o, i, &slot);
+}
+
 /* True if the chunk has stayed in its place during the copy, which began at the file's
  * data_version. Otherwise the copy is void (E3): the chunk was encoded or packed meanwhile, so the
  * copier may have found its old replicas or parts deleted, and mistaken that for damage. */
@@ -72,7 +93,8 @@ static bool has_same_source(struct op *o, const struct msg_meta_cow *m, const st
  * of date (F1).
  *
  * If the copy does not fit on the disks, the client asks with `in_place` to unfreeze the file
- * instead. That fails with -ERR_NO_SPACE if anything else may refer to the file's chunks. */
+ * instead. That fails with -ERR_NO_SPACE if anything else may refer to the chunk. The slot stays
+ * frozen if its chunk has another file's number, or if other chunks of the file are shared. */
 int op_meta_cow(struct op *o, const struct msg_meta_cow *m)
 {
     struct inode i;
@@ -81,10 +103,11 @@ int op_meta_cow(struct op *o, const struct msg_meta_cow *m)
     int status = file_get(o, m->inode, &i);
     if (status == 0 && m->generation > i.chunk_generation)
         status = -ERR_INVALID;
-    if (status == 0 && m->in_place && !has_no_shared_chunks(o, &i))
+    if (status == 0 && m->in_place && !may_do_without_space(o, &i, m->index))
         status = -ERR_NO_SPACE;
     if (status || o->check_only)
         return status;
+    bool unfreezes = m->in_place && has_no_shared_chunks(o, &i);
     bool has_slot = view_fail(o->view, chunk_get(o->view, &i, m->index, &slot)) == 0;
     bool is_current = m->generation == i.chunk_generation;
     slot_find_cold(o->view, &i, &slot);
@@ -98,7 +121,7 @@ int op_meta_cow(struct op *o, const struct msg_meta_cow *m)
     /* Only this request lowers frozen_below. So after a snapshot during a copy-on-write, the new
      * chunk stays frozen. If frozen_below were lowered for that chunk, a hostile client could
      * unfreeze its other chunks that way (F22). */
-    if (m->in_place)
+    if (unfreezes)
         i.history.frozen_below = 0;
     return put_and_reply(o, &i, &slot, has_slot);
 }

@@ -367,6 +367,22 @@ static void packed_files_change_on_full_disks(void)
     overwrite_all(f, &more);
 }
 
+/* Its chunk keeps the number of the removed file, so it cannot change in place. */
+static void a_lone_clone_changes_on_full_disks(void)
+{
+    insist(GOOD, "trash off cairn:/");
+    struct sample original = sample_create("d/original", MIB);
+    struct sample clone = sample_clone(&original, "clone");
+    struct sample other = sample_create("d/other", MIB), twin = sample_clone(&other, "twin");
+    insist(GOOD, "rm cairn:/d/original");
+    (void)fill_disks("d/more");
+    sample_store(&clone, BLOCK_SIZE, 100);
+    EXPECT(sample_try_store(&twin, BLOCK_SIZE, 100) == -ERR_NO_SPACE);
+    remount();
+    sample_check(&clone);
+    sample_check(&other);
+}
+
 /* A copy in the reserve would not fit on the disk that returns. */
 static void unpacking_leaves_room_for_a_resync(void)
 {
@@ -451,6 +467,7 @@ const struct drill rewrite_drills[] = {
     DRILL(the_trash_yields_in_an_outage, 3, 1, 2),
     DRILL(cold_members_keep_their_code, 6, 1, 2),
     DRILL(packed_files_change_on_full_disks, 2, 1, 2),
+    DRILL(a_lone_clone_changes_on_full_disks, 2, 1, 2),
     DRILL(unpacking_leaves_room_for_a_resync, 2, 1, 2),
     DRILL(packed_files_change_in_a_full_export, 2, 1, 2),
     DRILL(packing_spares_the_metaservers, 3, 1, 2),

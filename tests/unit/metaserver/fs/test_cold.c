@@ -148,7 +148,8 @@ static void only_unchanged_bytes_are_sealed(void)
     CU_ASSERT(commit(shard()->epoch) == 0 && bundle_of_chunk() == 0);
     CU_ASSERT_EQUAL(seal(inode().data_version - 1), -ERR_FILE_OPEN);
     CU_ASSERT_EQUAL(seal(inode().data_version), 0);
-    CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file, .in_place = 1), -ERR_NO_SPACE);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file, .in_place = 1), 0); /* a copy would free it */
+    CU_ASSERT(inode().history.frozen_below != 0);
     end();
 }
 

@@ -177,6 +177,14 @@ static void only_a_lone_file_is_unfrozen_in_place(void)
     CU_ASSERT_EQUAL(APPLY(&m, meta_clone, ROOT, clone, file, 0, UINT64_MAX), 0);
     CU_ASSERT(inode_of(file).history.frozen_below != 0);
     CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file, .in_place = 1), -ERR_NO_SPACE);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, clone, .in_place = 1), -ERR_NO_SPACE);
+
+    /* The clone gives up the first chunk, and still shares the second. */
+    CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, clone), 0);
+    uint32_t generation = inode_of(clone).chunk_generation;
+    CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, clone, 0, generation, .is_copied = 1), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_cow, ROOT, file, .in_place = 1), 0);
+    CU_ASSERT(inode_of(file).history.frozen_below != 0);
     end();
 }
 
