@@ -423,7 +423,8 @@ struct resync {
     bool started;           /* `cursor` is valid: chunks up to it are covered */
     struct chunk_id cursor; /* covered up to here, except those in redo or being copied */
     struct chunk_id window; /* last id of the present batch; valid while COPYING and !window_end */
-    bool window_end;        /* the batch reaches the end of both inventories */
+    struct chunk_id verified; /* the highest cursor of any start */
+    bool window_end;          /* the batch reaches the end of both inventories */
     struct chain_inventory *own, *peer;
     uint32_t own_count, peer_count, own_next, peer_next;
     bool own_end, peer_end, own_listed, peer_listed;

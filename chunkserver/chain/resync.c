@@ -9,7 +9,8 @@
  * when all chunks are forwarded. From then on, writes wait for the member's ack as if it were in
  * sync.
  *
- * A chunk is skipped only if both sides have the same version, and neither is suspect. A failure
+ * A chunk is skipped only if both sides have the same version, and neither is suspect. A move
+ * compares such a chunk all the same, because a good copy is about to be deleted. A failure
  * puts the chunk on the redo list or restarts the resync. A restart gives the job a new serial
  * number, so that the replies to its earlier requests are ignored.
  *
@@ -329,6 +330,13 @@ static const struct chain_inventory *entry_at(const struct resync *job,
     return &list[next];
 }
 
+/* True if a copy of the member's must be read although its version is right. The receiver of a move
+ * may have it from earlier times, as a stray, which no scrub has read since (D31). */
+static bool must_verify(const struct resync *job, const struct chunk_id *id)
+{
+    return !shard_lacks_copies(job->shard) && chunk_id_compare(id, &job->verified) > 0;
+}
+
 /* Finds the next chunk of the batch that must be examined; false at the end. `ret_new_length` is
  * the chunk's length if the member lacks it and it is not suspect here, and 0 otherwise. A short
  * new chunk can be sent in one message. */
@@ -359,7 +367,7 @@ static bool walk_next(struct chain *c, struct resync *job, struct chunk_id *ret_
         }
         bool equal = order == 0 && version_equal(own->version, peer->version) && !own->suspect &&
                      !peer->suspect;
-        if (!equal)
+        if (!equal || must_verify(job, ret_id))
             return true;
         c->counters.resync_chunks_skipped++;
     }
@@ -410,6 +418,8 @@ static void batch_end(struct chain *c, struct resync *job)
     else {
         job->cursor = job->window;
         job->started = true;
+        if (chunk_id_compare(&job->cursor, &job->verified) > 0)
+            job->verified = job->cursor;
     }
     forward_covered(job);
     if (!job->walked) {

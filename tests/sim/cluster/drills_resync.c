@@ -242,6 +242,24 @@ static void a_needed_stray_outlives_its_chunk(void)
     EXPECT(kept_count == 1);
 }
 
+/* The only replica returns to a disk that still has its old copy, which has rotted meanwhile. */
+static void a_move_verifies_what_it_reuses(void)
+{
+    struct sample s = sample_put("d/f", 8 * BLOCK_SIZE);
+    struct place old = replicas_of(s.inode).at[0];
+    struct machine *first = old.drive->machine, *other = site.servers[first == site.servers[0]];
+    insist(GOOD, "config set hold_deletes 1"); /* so the stray stays */
+    insist(GOOD | EXITS(EXIT_PARTIAL), "server drain %s --yes --wait", first->host->name);
+    spoil_block(&old, 1);
+    insist(GOOD, "server activate %s", first->host->name);
+    insist(GOOD | EXITS(EXIT_PARTIAL), "server drain %s --yes --wait", other->host->name);
+    server_leaves(other);
+    remount();
+    sample_check(&s);
+    server_returns(other);
+    insist(GOOD, "config set hold_deletes 0 --yes");
+}
+
 /* Health is still OK, because the leader has not heard of the restart. */
 static void a_scrub_meets_a_restart(void)
 {
@@ -269,6 +287,7 @@ const struct drill resync_drills[] = {
     DRILL(a_new_member_learns_of_a_difference, 2, 1, 2),
     DRILL(a_new_member_copies_a_difference, 2, 1, 2),
     DRILL(a_needed_stray_outlives_its_chunk, 3, 1, 2),
+    DRILL(a_move_verifies_what_it_reuses, 2, 1, 1),
     DRILL(a_scrub_meets_a_restart, 3, 2, 2),
     {NULL, NULL, {0}},
 };
