@@ -808,7 +808,7 @@ def created_after_a_mkdir(here, there):
         go.set()
         creator.join()
         equal(attributes(f"{here}/{attempt}"), attributes(f"{there}/{attempt}"))
-        if seconds[-1] < 0.05:
+        if seconds[-1] < 0.15:  # the wait takes 0.2 s, and a create on an emulated CPU up to 0.1 s
             return
     sys.exit(f"each create has waited for the kernel's cache: {seconds}")
 
