@@ -23,6 +23,7 @@
 #include "fuse/ops/caller.h"
 #include "fuse/ops/convert.h"
 #include "fuse/ops/directory.h"
+#include "fuse/ops/write_backs.h"
 #include "fuse/kernel/moved.h"
 
 #include "common/base/banned.h"
@@ -104,7 +105,8 @@ static void add_entries(struct filling *f, struct directory *d, unsigned index)
         name[e->name.size] = 0;
         struct fuse_entry_param entry = {.attr = request_stat(m, &e->attr)};
         bool wants_attr = f->plus && d->full_count < DIRECTORY_FULL_ENTRIES;
-        if (wants_attr && fits(f, name) && is_current(f, d, e)) {
+        if (wants_attr && fits(f, name) && is_current(f, d, e) &&
+            !write_backs_size_is_unsafe(m, e->attr.inode)) {
             entry = full_entry(f, d, e, name);
             d->full_count++;
         }

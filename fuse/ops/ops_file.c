@@ -231,8 +231,10 @@ static void write_now(struct request *r)
 {
     r->append.offset = r->offset;
     /* The kernel must not learn the new size before step 4 has ended (L70). */
-    if (r->appends && r->is_direct)
+    if (r->appends && r->is_direct) {
+        r->file->has_appended = true;
         request_hide_append(r);
+    }
     if (r->is_writeback)
         client_write_back(r->file->handle, r->offset, r->block, r->at, r->size, on_written, r);
     else if (r->appends)

@@ -160,12 +160,26 @@ static bool error_may_detach(const struct request *r)
             caller_has_mounts_in(fuse_req_ctx(r->req)->pid, r->m->device));
 }
 
+/* Invalidates the file's attributes, once for each lookup, so that the kernel discards those in the
+ * reply. True if it has, and the lookup is repeated later. */
+static bool outdate_reply(struct request *r, uint64_t inode)
+{
+    if (r->is_outdated || r->m->ended || !write_backs_size_is_unsafe(r->m, inode))
+        return false;
+    r->is_outdated = true;
+    client_attr_replaced(r->m->client, inode);
+    invalidate_attributes(r->m->invalidations, inode, request_wait(r, look_again, 0));
+    return true;
+}
+
 static void on_found(void *arg, int status, const struct wire_attr *attr)
 {
     struct request *r = arg;
     if (is_unanswered(status) && error_may_detach(r))
         status = -ERR_NO_MEMORY;
     if (status == 0 && r->req && !is_dots(r->text) && drop_old_name(r, attr->inode))
+        return;
+    if (status == 0 && r->req && outdate_reply(r, attr->inode))
         return;
     bool is_stale = status == 0 && r->req &&
                     estale_found_twice(&r->m->estale, fuse_req_ctx(r->req)->pid, r->name, attr);
@@ -286,6 +300,9 @@ static void on_size(void *arg, int status)
         return;
     }
     client_newest_attr(r->m->client, &r->opened.attr);
+    if (write_backs_size_is_unsafe(r->m,
+                                   r->inode)) /* after a push, the kernel discards the reply */
+        client_size_is_stale(r->m->client, r->inode);
     request_tell_size(r, answer_attr);
 }
 

@@ -21,6 +21,7 @@ struct open_file {
     struct holder_thread opener;
     uint32_t mode;            /* at open: set-id bits that a write has to clear */
     bool is_direct;           /* the kernel reads and writes past its pages */
+    bool has_appended;        /* by a direct write */
     struct size_watch *watch; /* if it is direct and readable; else NULL */
 };
 
@@ -42,6 +43,7 @@ struct request {
     char *old_text;      /* and its old name; owned, or NULL */
     unsigned rename_flags;
     bool has_dropped; /* moved.h */
+    bool is_outdated; /* the kernel will discard the attributes in its reply */
     struct buf *block;
     struct open_file *file;
     struct client_handle *flushed;

@@ -163,6 +163,16 @@ struct open_file *write_backs_find_mappable(const struct mount *m, uint64_t inod
     return NULL;
 }
 
+bool write_backs_size_is_unsafe(const struct mount *m, uint64_t inode)
+{
+    if (!write_backs_find_mappable(m, inode))
+        return false;
+    LIST_EACH_OF(const struct open_file, file, &m->files, node)
+        if (file->has_appended && client_handle_inode(file->handle) == inode)
+            return true;
+    return false;
+}
+
 static void on_passed(void *arg)
 {
     struct request *r = arg;

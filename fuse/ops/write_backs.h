@@ -22,6 +22,10 @@ bool write_backs_take_marker(struct mount *m, const uint8_t *request, size_t siz
 bool write_backs_may_come(const struct mount *m, const struct open_file *any);
 /* Returns such a handle of the inode, or NULL. */
 struct open_file *write_backs_find_mappable(const struct mount *m, uint64_t inode);
+/* True if the kernel must not take this file's size from a reply (L70). It may not have the size of
+ * the last append yet, and would then zero the last page beyond the new size. It does so without a
+ * lock, so a mapping may have the next append in that page by then, and write back the zeros. */
+bool write_backs_size_is_unsafe(const struct mount *m, uint64_t inode);
 
 /* Each of the following calls then(r), perhaps at once. By then the request may have been
  * interrupted, or the mount have ended. */

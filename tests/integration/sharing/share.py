@@ -545,6 +545,34 @@ def stat_during_an_append(here, _):
     equal(os.read(reader, 10), b"new")
 
 
+def mapped_during_an_append(here, _):
+    """L70: a reply with a new size makes the kernel zero the rest of the last page, late enough to hit the next append.
+
+    A store beyond the end stands for that append. The first one waits for its commit, so the kernel does not have its size."""
+    log = opened(here, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_DSYNC)
+    os.write(log, b"old")
+    file, libc = opened(here), ctypes.CDLL(None)
+    libc.mmap.restype = ctypes.c_void_p
+    page = (ctypes.c_char * 4096).from_address(libc.mmap(None, 4096, mmap.PROT_READ | mmap.PROT_WRITE, mmap.MAP_SHARED, file, 0))
+    cluster = os.path.dirname(os.path.dirname(here))
+    metaservers = [int(pid) for pid in subprocess.check_output(["pgrep", "-f", f"cairn-metaserver.*{cluster}/"]).split()]
+    appender = threading.Thread(target=os.write, args=(log, b"new"))
+    os.fstat(file)
+    for pid in metaservers:
+        os.kill(pid, signal.SIGSTOP)
+    try:
+        appender.start()
+        while page[:6] != b"oldnew":
+            time.sleep(0.01)
+        page[100] = b"x"
+        assert os.fstat(file).st_size == 6
+        equal(page[100], b"x")
+    finally:
+        for pid in metaservers:
+            os.kill(pid, signal.SIGCONT)
+    appender.join()
+
+
 def append_to_each(directory, who):
     """One thread for each file: all of them wait at once."""
     logs = [opened(f"{directory}/{number}", os.O_WRONLY | os.O_APPEND) for number in range(FILES)]
@@ -873,7 +901,7 @@ CASES = {case.__name__: case for case in (appends, synced_appends, long_appends,
                                           direct_beside_a_mapping,
                                           busy_mappers,
                                           privileges_from_the_other,
-                                          holes_of_a_mapping, stat_during_an_append, changed_after_a_look, names_after_a_look,
+                                          holes_of_a_mapping, stat_during_an_append, mapped_during_an_append, changed_after_a_look, names_after_a_look,
                                           created_after_a_mkdir, only_the_notifier_notifies, moved_during_a_listing)}
 
 if __name__ == "__main__" and len(sys.argv) == 1:
