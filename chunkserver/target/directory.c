@@ -173,16 +173,6 @@ static void report_journal(struct disk_target *dt)
     dt->rot.found++;
 }
 
-/* Durably creates an empty file in the directory. */
-static int create_marker(const struct disk_target *dt, const char *name)
-{
-    int fd = openat(dt->data_fd, name, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
-    int status = fd >= 0 && fsync(dt->data_fd) == 0 ? 0 : err_from_errno(errno);
-    if (fd >= 0)
-        (void)close(fd);
-    return status;
-}
-
 /* Opens dt->store, and reads the marker files. Blocks on the disk, so it may run on a worker. */
 int directory_open_store(struct disk_target *dt, struct err_text *why)
 {
@@ -202,9 +192,11 @@ int directory_open_store(struct disk_target *dt, struct err_text *why)
                      unlinkat(dt->data_fd, REJOIN_FILE, 0) == 0;
     dt->is_unfit = unfit_file_system(&dt->config) != NULL;
     dt->is_copy = fstatat(dt->data_fd, COPY_FILE, &st, 0) == 0;
+    dt->housekeeping.has_torn_marker = fstatat(dt->data_fd, TORN_FILE, &st, 0) == 0;
+    dt->unverified.found = dt->housekeeping.has_torn_marker;
     bool is_scanned = dt->info.start == STORE_START_SCANNED;
     if (is_scanned) /* a full disk must start all the same; this process then tells the leader */
-        (void)create_marker(dt, NEW_INDEX_FILE);
+        (void)target_create_marker(dt, NEW_INDEX_FILE);
     dt->has_new_index = is_scanned || fstatat(dt->data_fd, NEW_INDEX_FILE, &st, 0) == 0;
     status = store_suspects(dt->store, &cursor, &entry, 1, &count);
     dt->has_suspects = count > 0;
@@ -276,7 +268,7 @@ void directory_end_new_index(struct disk_target *dt)
 static void mark_run(struct work *work)
 {
     struct disk_target *dt = CONTAINER_OF(work, struct disk_target, heartbeat.copy_work);
-    work->status = create_marker(dt, COPY_FILE);
+    work->status = target_create_marker(dt, COPY_FILE);
 }
 
 static void mark_done(struct work *work)

@@ -357,7 +357,8 @@ static void take_settings(struct disk_target *dt, const struct beat *b,
     ceilings_take(dt, m);
     lacking_told(dt, b->lacking_end);
     dt->rot.told = b->rot_found;
-    dt->unverified.told = b->unverified_found;
+    if (m->has_torn_warning)
+        dt->unverified.told = b->unverified_found;
     scrub_set_every(dt, m->scrub_every_ms);
     if (m->holds_deletes) /* so a check of all files will follow */
         directory_end_new_index(dt);

@@ -252,6 +252,7 @@ void chunkservers_on_heartbeat(struct metaserver *m, struct rpc_request *take_re
                 expiry_frees_space(m, target->disk_class) || packer_serves_writers(m, ask.target);
             r.may_mark_full = target_may_be_marked_full(target, &ask.figures);
             r.all_know_unpacks = all_know_unpacks(m);
+            r.has_torn_warning = (target->faults & DISK_UNVERIFIED) != 0;
             r.beat_ms = next_beat(m);
             r.scrub_every_ms = fs_config(m->fs, CONFIG_scrub_every);
         }

@@ -310,6 +310,8 @@ static int accept_or_lose_block(struct repair *r)
         status = store_accept_block(r->dt->store, &r->id, r->block);
     r->accepted += status == 0;
     r->is_unverified = status == 0 && !was_never_written(r);
+    if (r->is_unverified) /* on a full disk, only this process knows */
+        (void)target_create_marker(r->dt, TORN_FILE);
     if (status != -ERR_REFUSED)
         return status;
     if (r->lacks_reply && r->kind != REPAIR_RESOLVE)
@@ -456,6 +458,7 @@ static int repair_found(struct co *co, struct repair *r)
         prefer_target(r);
     if (r->is_unverified) {
         r->dt->unverified.found++;
+        r->dt->housekeeping.has_torn_marker = true;
         log_warn("chunk.unverified", "name=%s chunk=%s inode=%llu offset=%llu", r->dt->config.name,
                  chunk, (unsigned long long)r->id.inode,
                  (unsigned long long)r->id.index * CHUNK_SIZE + r->block * BLOCK_SIZE);

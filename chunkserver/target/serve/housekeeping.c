@@ -12,6 +12,10 @@
  * This file also adds up the latency of the disk, and tells for how long it has been silent.
  * Heartbeats report both, and the leader puts a slow disk *aside*, so that clients avoid it. */
 
+#include <errno.h>
+#include <fcntl.h>
+#include <unistd.h>
+
 #include "common/base/wall.h"
 #include "chunkserver/target/serve/co.h"
 #include "common/wire/load.h"
@@ -31,6 +35,15 @@ enum {
 static struct disk_target *target_of(struct housekeeping *k)
 {
     return CONTAINER_OF(k, struct disk_target, housekeeping);
+}
+
+int target_create_marker(const struct disk_target *dt, const char *name)
+{
+    int fd = openat(dt->data_fd, name, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+    int status = fd >= 0 && fsync(dt->data_fd) == 0 ? 0 : err_from_errno(errno);
+    if (fd >= 0)
+        (void)close(fd);
+    return status;
 }
 
 bool housekeeping_is_crowded(const struct disk_target *dt)
@@ -86,6 +99,8 @@ static void sync_run(struct work *work)
     work->status = store_sync_some(dt->store, loop_now_ms());
     if (work->status == 0 && dt->housekeeping.purge)
         (void)purge(dt);
+    if (dt->housekeeping.drops_torn_marker)
+        (void)unlinkat(dt->data_fd, TORN_FILE, 0);
     (void)buf_trim(loop_now_ms());
 }
 
@@ -199,6 +214,8 @@ static void start_sync(struct disk_target *dt, uint64_t now_ms)
     k->purge = now_ms >= k->purge_due_ms && dt->may_delete && target_has_lease(dt) && may_purge;
     if (k->purge)
         k->purge_due_ms = now_ms + PURGE_EVERY_MS;
+    k->drops_torn_marker = k->has_torn_marker && dt->unverified.told == dt->unverified.found;
+    k->has_torn_marker = k->has_torn_marker && !k->drops_torn_marker;
     k->sync_due_ms = now_ms + SYNC_EVERY_MS;
     const struct target *self = shard_table_target(&dt->table, dt->target);
     k->is_aside = self && self->aside;

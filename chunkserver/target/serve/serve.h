@@ -143,6 +143,10 @@ void report_send(struct disk_target *dt, const struct rec_shard_report *report);
 
 /* ---- housekeeping.c ---- */
 
+/* Marks a disk that has accepted a torn block, until the leader has logged its warning (P4). */
+#define TORN_FILE "has-torn-blocks"
+/* Durably creates an empty file in the target's directory. Blocks on the disk. */
+int target_create_marker(const struct disk_target *dt, const char *name);
 int housekeeping_start(struct disk_target *dt);
 void housekeeping_tick(struct disk_target *dt);
 /* Starts the sync work before its time if the journal is nearly full. */

@@ -229,9 +229,10 @@ struct housekeeping {
     struct work sync_work, space_work;
     bool sync_running, space_running, is_awaited; /* the last: by a snapshot */
     uint64_t sync_due_ms, space_due_ms, purge_due_ms, log_due_ms;
-    bool purge, crowded;          /* what the sync work is to do besides */
-    bool purge_more;              /* the purge has hit its limit, and must continue */
-    _Atomic uint64_t moved_bytes; /* in trash/, after the last purge */
+    bool purge, crowded;                     /* what the sync work is to do besides */
+    bool has_torn_marker, drops_torn_marker; /* TORN_FILE exists; the sync work is to remove it */
+    bool purge_more;                         /* the purge has hit its limit, and must continue */
+    _Atomic uint64_t moved_bytes;            /* in trash/, after the last purge */
     struct store_space space, space_new;
     uint64_t resync_bytes_logged;
     struct work probe_work;

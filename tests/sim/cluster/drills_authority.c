@@ -395,12 +395,21 @@ static void report_as_torn(void (*spoil)(const struct place *p, uint64_t block))
     for (unsigned i = 0; i < all.count; i++)
         machine_cut_power(all.at[i].drive->machine);
     spoil(&all.at[0], 1);
+    world_sleep_us(10 * SECOND); /* or it would yield to the other, which still counts as up */
     machine_return_power(all.at[0].drive->machine);
+    struct daemon *d = &all.at[0].drive->machine->daemons[CHUNKSERVER];
+    await_line(d, " chunk.unverified ");
+    daemon_kill(d); /* before its next heartbeat */
+    daemon_start(d);
     AWAIT(health_says("TORN_WRITES"));
     machine_return_power(all.at[1].drive->machine);
     AWAIT(watch_is_whole());
+    world_sleep_us(5 * SECOND);
     EXPECT(health_says("TORN_WRITES"));
     EXPECT(CAIRN("disk accept %s.1", all.at[0].drive->machine->host->name) == EXIT_GOOD);
+    daemon_kill(d);
+    daemon_start(d);
+    world_sleep_us(20 * SECOND);
     EXPECT(!health_says("TORN_WRITES"));
 }
 
