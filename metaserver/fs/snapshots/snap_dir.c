@@ -16,6 +16,8 @@
 #include "metaserver/fs/snapshots/snap_dir.h"
 
 #include "common/base/check.h"
+#include "common/base/level.h"
+#include "metaserver/fs/mirror/mirror.h"
 
 #include "common/base/banned.h"
 
@@ -35,6 +37,32 @@ static bool is_restricted_differently(const struct inode *dir, const struct inod
            (its->closed != first->closed || its->closed_gid != first->closed_gid);
 }
 
+/* True if only the snapshots of standbys keep the lane in use. A .snap lists none of these. */
+static bool serves_only_standbys(struct fs_view *v, unsigned lane)
+{
+    struct fs_lane l;
+    struct fs_state state;
+    if (fs_get_lane(v, lane, &l) != 0 || lane_has_schedule(&l))
+        return false;
+    for (struct fs_snapshot s = {.number = UINT64_MAX}; fs_lane_older(v, lane, s.number, &s) == 0;)
+        if (!token_is_mirrors(s.token))
+            return false;
+    return state_read(v, &state) == 0 && state.level >= LEVEL_FAILOVERS &&
+           fs_site(v).role == SITE_PRIMARY;
+}
+
+/* A mirror must not hide the snapshots of a restricted directory further up. So that directory
+ * replaces the open lanes that were collected so far, if these have nothing to list. */
+static bool replaces_lanes(struct fs_view *v, const struct snap_path *path, const struct inode *dir)
+{
+    if (dir->history.closed == 0 || path->nearest.history.closed != 0)
+        return false;
+    for (unsigned n = 0; n < path->lane_count; n++)
+        if (!serves_only_standbys(v, path->lanes[n]))
+            return false;
+    return true;
+}
+
 /* A .snap has the mode and group of the nearest lane. So it omits a lane with other restrictions,
  * whose snapshots it would otherwise open to the wrong users. */
 static void add_lane(struct fs_view *v, struct snap_path *path, const struct inode *dir,
@@ -44,6 +72,8 @@ static void add_lane(struct fs_view *v, struct snap_path *path, const struct ino
     struct fs_snapshot newest;
     if (fs_get_lane(v, lane, &l) != 0)
         return;
+    if (replaces_lanes(v, path, dir))
+        path->lane_count = 0;
     if (path->lane_count == 0)
         path->nearest = *dir;
     if (is_restricted_differently(dir, &path->nearest))

@@ -13,10 +13,14 @@
  * which skips /home/ann and /home. On Monday, /home had mode 755, so it passes test 1. /home/ann
  * had mode 700, and passes test 2 as long as it keeps that mode. If Ann changes it to 755, the
  * entry disappears, because other users could otherwise read what she had hidden on Monday. She can
- * still use /home/.snap/monday/ann/src, where each directory is checked in the ordinary way. */
+ * still use /home/.snap/monday/ann/src, where each directory is checked in the ordinary way.
+ *
+ * A snapshot that a standby has taken here has no entry, because the operator has not chosen who
+ * may read it (M18). The standby reaches it by its prefix. */
 #include "metaserver/fs/snapshots/snap_dir.h"
 
 #include "common/base/check.h"
+#include "common/wire/mirror.h"
 
 #include "common/base/banned.h"
 
@@ -79,6 +83,8 @@ static int enter_snapshot(struct fs_view *v, const struct snap_path *path,
                           const struct fs_snapshot *s, struct inode *ret, uint8_t *leased)
 {
     unsigned depth = 0;
+    if (token_is_mirrors(s->token))
+        return -ERR_NO_ENTRY;
     int status = snapshot_enter(v, s, path->dirs[0], ret);
     if (status != 0)
         return status;

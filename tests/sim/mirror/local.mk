@@ -20,7 +20,7 @@ EXTRA_%C%_driver_img_DEPENDENCIES = $(IMAGE_TOOLS)
 
 IN_WORLD += tests/sim/sim-mirror
 tests_sim_sim_mirror_SOURCES = %D%/main.c %D%/sites.c %D%/sites.h %D%/steps.c %D%/steps.h \
-    %D%/scenes_files.c %D%/scenes_failover.c
+    %D%/scenes_files.c %D%/scenes_failover.c %D%/scenes_trees.c
 # Each image once for each process that may run at a time.
 three_mirror_servers = %D%/metaserver.img %D%/metaserver.img %D%/metaserver.img \
     %D%/chunkserver.img %D%/chunkserver.img %D%/chunkserver.img

@@ -55,7 +55,7 @@ int main(void)
     counts = mmap(NULL, sizeof *counts, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     CHECK(counts != MAP_FAILED && setvbuf(stdout, NULL, _IOLBF, 0) == 0);
     world_on_failure(print_failure);
-    const struct scene *const lists[] = {scenes_of_files, scenes_of_failovers};
+    const struct scene *const lists[] = {scenes_of_files, scenes_of_failovers, scenes_of_trees};
     for (size_t i = 0; i < sizeof lists / sizeof *lists; i++)
         for (scene = lists[i]; scene->name; scene++)
             for (now.seed = first;

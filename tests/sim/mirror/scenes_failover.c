@@ -362,20 +362,6 @@ static void wider_mirror(void)
     EXPECT(run_on(sites[0].admin.host, MINUTE, "cairn ls cairn:/ --cluster " STOLEN_DIR) != 0);
 }
 
-/* `command`: restrict or chmod (driver.h). */
-static void set_at_primary(const char *command, const char *path, unsigned mode)
-{
-    EXPECT(run_on(now.primary->user, MINUTE, "driver %s %s %s %o", command, now.primary->cluster,
-                  path, mode) == DRIVER_GOOD);
-}
-
-static bool user_reaches(struct cluster *site, const char *path)
-{
-    int status = run_on(site->user, MINUTE, "driver reach %s %s 1501", site->cluster, path);
-    EXPECT(status == DRIVER_GOOD || status == DRIVER_DIFFERS);
-    return status == DRIVER_GOOD;
-}
-
 static bool user_reaches_newest(void)
 {
     char path[TEXT_MAX];

@@ -89,6 +89,19 @@ void expect_settings(struct cluster *site, const char *wanted)
     counts->settings_compared++;
 }
 
+void set_at_primary(const char *command, const char *path, unsigned mode)
+{
+    EXPECT(run_on(now.primary->user, MINUTE, "driver %s %s %s %o", command, now.primary->cluster,
+                  path, mode) == DRIVER_GOOD);
+}
+
+bool user_reaches(struct cluster *site, const char *path)
+{
+    int status = run_on(site->user, MINUTE, "driver reach %s %s 1501", site->cluster, path);
+    EXPECT(status == DRIVER_GOOD || status == DRIVER_DIFFERS);
+    return status == DRIVER_GOOD;
+}
+
 bool says_complete(struct cluster *site)
 {
     insist_at(site, "mirror status");

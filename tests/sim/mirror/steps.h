@@ -30,7 +30,7 @@ struct scene {
     void (*play)(void);
 };
 /* Each ends with a row of zeros. */
-extern const struct scene scenes_of_files[], scenes_of_failovers[];
+extern const struct scene scenes_of_files[], scenes_of_failovers[], scenes_of_trees[];
 
 /* Starts both sites, and lets the second follow. */
 void found(unsigned primary_nodes, unsigned standby_nodes, uint64_t standby_bytes);
@@ -41,6 +41,9 @@ int compare_bases(void);
 void digest(struct cluster *site, const char *path, char ret[DIGEST_SIZE]);
 void read_settings(struct cluster *site, char ret[TEXT_MAX]);
 void expect_settings(struct cluster *site, const char *wanted);
+/* `command`: restrict or chmod. */
+void set_at_primary(const char *command, const char *path, unsigned mode);
+bool user_reaches(struct cluster *site, const char *path);
 
 /* True if the site's status calls the standby's copy complete. */
 bool says_complete(struct cluster *site);
