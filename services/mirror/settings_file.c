@@ -146,10 +146,16 @@ static int put_quotas(struct site *source, struct bytes *out, struct err_text *w
     return status;
 }
 
+/* A list that was cut short is an error, because a failover would drop the quotas behind it. */
 static int put_owners(struct site *source, struct bytes *out, struct err_text *why)
 {
+    enum { OWNERS_MAX = 16 * OWNERS_WATCHED_MAX };
     struct owner_list owners = {.count = 0};
-    int status = owners_fetch(source->admin, 16 * OWNERS_WATCHED_MAX, &owners, why);
+    int status = owners_fetch(source->admin, OWNERS_MAX, &owners, why);
+    if (status == 0 && owners.count >= OWNERS_MAX)
+        status =
+            err_set(ERR_RANGE, why,
+                    "it has %d or more users and groups; see there: cairn du --users", OWNERS_MAX);
     for (const struct rec_owner_info *o = owners.items; o < owners.items + owners.count; o++)
         if (owner_has_own_quota(o))
             put_rec_owner_info(out, &(struct rec_owner_info){.owner = o->owner,
