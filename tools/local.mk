@@ -80,6 +80,7 @@ noinst_LIBRARIES += %D%/libtools.a
     %D%/host/join_line.c %D%/host/join_line.h \
     %D%/host/launch.c %D%/host/launch.h \
     %D%/host/recover.c %D%/host/recover.h \
+    %D%/mirror/exports.c \
     %D%/mirror/failover.c \
     %D%/mirror/follow.c \
     %D%/mirror/roles.h \

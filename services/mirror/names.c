@@ -265,18 +265,28 @@ static bool had_is_export(const struct placing *p)
     return p->had.mode != 0 && export_of(p->had.inode) != export_of(p->in->local);
 }
 
+/* True if the export that has the name can become the copy of a new tree. Its snapshots may be
+ * those of another tenant (M19), unless both sites have had it at this place in their common
+ * snapshot. */
+static bool may_adopt_export(const struct receiver *x, const struct placing *p)
+{
+    struct rec_mirror_tree other;
+    return had_is_export(p) && !find_tree(x, 0, p->had.inode, &other) &&
+           (x->r->tree.method == ROUND_PAIR || !receive_has_history(x->r->snapshots, p->had.inode));
+}
+
 /* Places the root of an export. A known tree is moved to this name, and an unknown one is added.
- * An export here that has the name and belongs to no tree is reused. Exports cannot be nested. */
+ * Exports cannot be nested. */
 static int place_export(struct receiver *x, struct placing *p)
 {
-    struct rec_mirror_tree t, other;
+    struct rec_mirror_tree t;
     if (export_of(p->in->local) != 0 || export_of(p->wanted.inode) == 0 || !S_ISDIR(p->wanted.mode))
         return -ERR_INVALID;
     bool is_known = find_tree(x, p->wanted.inode, 0, &t);
     /* A tree with a path was named by the operator, and must stay in its place. */
     if (is_known && (t.path.size != 0 || t.dir == p->had.inode))
         return t.path.size != 0 ? -ERR_INVALID : 0;
-    bool may_adopt = !is_known && had_is_export(p) && !find_tree(x, 0, p->had.inode, &other);
+    bool may_adopt = !is_known && may_adopt_export(x, p);
     int status = p->had.mode != 0 && !may_adopt ? name_park(x, p->in->local, p->name, &p->had) : 0;
     if (status != 0)
         return status;

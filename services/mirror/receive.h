@@ -45,5 +45,7 @@ enum { KEPT_NAME_SIZE = 48 };
  * still has snapshots here. Returns `ret_name`. */
 const char *receive_kept_name(uint64_t dir, char ret_name[KEPT_NAME_SIZE]);
 bool receive_has_kept(const char *name, uint64_t dir);
+/* True if one of these records snapshot_info is of a directory in the export of `root`. */
+bool receive_has_history(struct slice snapshots, uint64_t root);
 
 #endif

@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 
 #include "common/base/escape.h"
+#include "services/mirror/receive.h"
 #include "services/mirror/round_private.h"
 
 #include "common/base/banned.h"
@@ -43,6 +44,37 @@ static int make_parent(struct round *r, uint64_t parent, const char *name,
     return status ? status : blocking_setattr(r->receiver, &root, made.inode, NULL, &set, &made);
 }
 
+/* Renames an export that has this name and has snapshots, and closes it to all users but root.
+ * `follow` has not paired it with the source's, so it may be that of another tenant (M19). */
+static int set_stranger_aside(struct round *r, uint64_t parent, const char *name)
+{
+    char kept[KEPT_NAME_SIZE];
+    struct client_setattr set = {.valid = SETATTR_UID | SETATTR_GID | SETATTR_MODE, .mode = 0700};
+    struct wire_attr had;
+    int status = blocking_lookup(r->receiver, &root, parent, slice_str(name), &had);
+    if (status != 0 || export_of(had.inode) == export_of(parent))
+        return status == -ERR_NO_ENTRY ? 0 : status;
+    status = site_fetch_snapshots(&r->m->standby, r->why);
+    if (status != 0 || !receive_has_history(r->m->standby.snapshots.snapshots.raw, had.inode))
+        return status;
+    status = blocking_setattr(r->receiver, &root, had.inode, NULL, &set, NULL);
+    return status ? status
+                  : blocking_rename(r->receiver, &root, parent, slice_str(name), parent,
+                                    slice_str(receive_kept_name(had.inode, kept)),
+                                    RENAME_FLAG_NOREPLACE, NULL);
+}
+
+static int make_export(struct round *r, uint64_t parent, const char *name)
+{
+    int status = set_stranger_aside(r, parent, name);
+    return status ? status
+                  : admin_do(r->m->standby.admin,
+                             MESSAGE(mirror_export, .session = r->session,
+                                     .epoch = r->m->standby.role.epoch, .parent = parent,
+                                     .name = slice_str(name)),
+                             r->why);
+}
+
 /* Walks a named path at both sites, and makes its directories here. The last one is an export if
  * the source's is. Sets the two directories of `t`. */
 static int make_path(struct round *r, struct blocking_client *source, char *path,
@@ -58,11 +90,7 @@ static int make_path(struct round *r, struct blocking_client *source, char *path
         if (status != 0 || inode_is_snapped(theirs.inode))
             return status ? status : -ERR_INVALID;
         if (!next && export_of(theirs.inode) != export_of(their_parent))
-            status = admin_do(r->m->standby.admin,
-                              MESSAGE(mirror_export, .session = r->session,
-                                      .epoch = r->m->standby.role.epoch, .parent = parent,
-                                      .name = slice_str(name)),
-                              r->why);
+            status = make_export(r, parent, name);
         else
             status = make_parent(r, parent, name, &theirs);
         if (status == 0 || status == -ERR_EXISTS)

@@ -79,6 +79,14 @@ bool receive_has_kept(const char *name, uint64_t dir)
     return strcmp(name, receive_kept_name(dir, kept)) == 0;
 }
 
+bool receive_has_history(struct slice snapshots, uint64_t root)
+{
+    for (struct rec_snapshot_info s; rec_snapshot_info_next(&snapshots, &s);)
+        if (export_of(s.dir) == export_of(root))
+            return true;
+    return false;
+}
+
 /* Keeps a removed directory for the sake of its snapshots. It loses its pair, because it is no
  * copy any more. Its former parents no longer restrict the access to it, so only root may enter. */
 static int keep(struct receiver *x, const struct removal *r)

@@ -12,8 +12,9 @@
  * 1. open_source gets the standby's key with the join line, and connects to the source.
  * 2. The checks choose the paths and the retention, and ask the operator to confirm.
  * 3. `introduce` registers this standby at the source.
- * 4. `demote` sets the role SITE_DEMOTING, ends all sessions, and keeps the present files in
- *    snapshots. In a failback it rolls the trees back to the common snapshots.
+ * 4. `demote` sets the role SITE_DEMOTING, pairs the exports (exports.c), ends all sessions, and
+ *    keeps the present files in snapshots. In a failback it rolls the trees back to the common
+ *    snapshots.
  * 5. become_standby stores the keys and the source's settings, and sets the role SITE_STANDBY.
  * 6. start_service starts the rounds.
  *
@@ -58,6 +59,7 @@ struct following {
      * lane at the source yet. */
     unsigned trees, named, new_lanes;
     struct retention retention;
+    struct export_pairs exports;
     bool is_failback; /* the source has failed over from this cluster, and knows the common
                          snapshots */
     struct err_text why;
@@ -311,39 +313,6 @@ static const char *check_own(struct following *f)
            "keys of its clients are revoked.";
 }
 
-/* True if the sites have had a mirror, in which neither export was the copy of the other. */
-static bool are_strangers(const struct following *f, uint64_t ours, uint64_t theirs)
-{
-    struct rec_mirror_tree t;
-    bool is_known = f->is_failback;
-    for (struct slice at = f->own->state.trees.raw; rec_mirror_tree_next(&at, &t);)
-        if (t.dir == ours && follows_already(f))
-            return t.source_dir != theirs;
-    for (struct slice at = f->source.state.trees.raw; rec_mirror_tree_next(&at, &t);)
-        is_known &= t.dir != theirs || t.source_dir != ours;
-    return is_known;
-}
-
-/* The rounds pair exports by their paths, and an export's clients can read its snapshots. */
-static void tell_replaced_exports(struct following *f)
-{
-    struct bytes *own = scratch_bytes(), *all = scratch_bytes();
-    struct rec_snapshot_dir ours, theirs;
-    int status = site_list_exports(f->own, ROOT_INODE, own, &f->why);
-    if (status == 0 && own->size > 0 && f->source.state.level != 0)
-        status = site_list_exports(&f->source, ROOT_INODE, all, &f->why);
-    die_if_step_failed(status, "nothing was changed", &f->why);
-    for (struct slice left = bytes_slice(own); rec_snapshot_dir_next(&left, &ours);)
-        for (struct slice at = bytes_slice(all); rec_snapshot_dir_next(&at, &theirs);)
-            if (slice_equal(ours.path, theirs.path) && mirror_paths_have(f->paths, ours.path) &&
-                are_strangers(f, ours.dir, theirs.dir))
-                text_print_line(stderr,
-                                "%.*s is another export at the source than here. After a failover, "
-                                "its clients could read the snapshots of the old one. If they must "
-                                "not, remove those snapshots here after the next round",
-                                (int)ours.path.size, (const char *)ours.path.data);
-}
-
 /* ---- what is here already ---- */
 
 /* True if the source's record `t` of a tree still names two equal snapshots: it is of the
@@ -502,6 +471,7 @@ static void demote(struct following *f)
     if (!follows_already(f))
         settings_forget_all(own->cluster);
     check_step(f, site_set(own, next_role(f, SITE_DEMOTING), anew, &f->why));
+    check_step(f, exports_record(own, &f->exports, &f->why));
     check_step(f, site_end_sessions(own, &f->why));
     check_step(f, site_fetch_snapshots(own, &f->why));
     check_step(f, site_fetch_snapshots(&f->source, &f->why));
@@ -592,8 +562,10 @@ int mirror_follow(struct site *own, const struct follow_order *order)
                         own->role.source_restored == f->source.state.restored_index;
     if (!is_unchanged) {
         check_limits(f);
-        tell_replaced_exports(f);
         harm = harm_join(harm, check_own(f));
+        int status = exports_match(own, &f->source, f->paths, order->adopts, &f->exports, &f->why);
+        die_if_step_failed(status, "nothing was changed", &f->why);
+        harm = harm_join(harm, f->exports.harm);
     }
     confirm_harm(order->consent, harm);
     become_standby(f, is_unchanged);

@@ -40,6 +40,19 @@ struct failover_order {
 };
 int mirror_failover(struct site *own, const struct failover_order *order);
 
+/* ---- exports.c, for follow ---- */
+
+struct export_pairs {
+    struct bytes *trees; /* records mirror_tree, in scratch memory */
+    const char *harm;    /* NULL, unless an export with snapshots is paired only by its path */
+};
+/* Pairs the exports in `paths` with the source's, and prints those that are in doubt. It changes
+ * nothing. `own` must have fetched its snapshots. `adopts`: the operator has given --adopt. */
+int exports_match(struct site *own, struct site *source, struct slice paths, bool adopts,
+                  struct export_pairs *ret, struct err_text *why);
+/* Stores the records, in the role SITE_DEMOTING. */
+int exports_record(struct site *own, const struct export_pairs *pairs, struct err_text *why);
+
 /* ---- shared by them ---- */
 
 struct rollback {

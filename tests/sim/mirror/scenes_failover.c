@@ -546,19 +546,6 @@ static void moved_parent(void)
     EXPECT(!user_reaches(now.standby, path));
 }
 
-/* `follow --adopt` pairs exports by their paths, so a new tenant inherits an old one's history. */
-static void new_tenant(void)
-{
-    found(1, 1, 4096 * MIB);
-    insist_at(now.primary, "client add old --only /in/x");
-    insist_at(now.primary, "client add same --only /in/y");
-    insist_at(now.standby, "mirror run --once");
-    insist_at(now.primary, "mv cairn:/in/x cairn:/out");
-    insist_at(now.primary, "client add new --only /in/x");
-    insist_at(now.standby, "mirror follow --adopt --yes");
-    EXPECT(strstr(said, "/in/x is another export") && !strstr(said, "/in/y is"));
-}
-
 const struct scene scenes_of_failovers[] = {{"unsaved_settings", unsaved_settings},
                                             {"removed_directory", removed_directory},
                                             {"failover_in_follow", failover_in_follow},
@@ -566,7 +553,6 @@ const struct scene scenes_of_failovers[] = {{"unsaved_settings", unsaved_setting
                                             {"adopted_whole", adopted_whole},
                                             {"own_history", own_history},
                                             {"moved_parent", moved_parent},
-                                            {"new_tenant", new_tenant},
                                             {"hidden_history", hidden_history},
                                             {"closed_parent", closed_parent},
                                             {"leftovers", leftovers},
