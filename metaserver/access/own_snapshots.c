@@ -36,38 +36,44 @@ static bool is_volumes(uint64_t token, const struct fs_client *key)
     return token == SNAPSHOT_VOLUME;
 }
 
-/* Limits each lane to one snapshot in EVERY_MS, with bursts of BURST, and counts this one. *full_ms
- * is the time at which the lane's bucket is full again. A directory without a lane counts for the
- * first free one, which it would get. */
-static bool keeps_pace(struct metaserver *m, uint64_t dir)
+/* Limits each lane to one snapshot in EVERY_MS, with bursts of BURST, and counts one for each bit
+ * of `lanes`. mirror_pace_ms has the time at which a lane's bucket is full again. */
+static bool keeps_pace(struct metaserver *m, uint64_t lanes)
 {
     enum { BURST = 6, EVERY_MS = MIRROR_EVERY_MIN_S * 1000 };
-    uint64_t *full_ms = &m->mirror_pace_ms[fs_lane_for(meta_view(m), dir)], now_ms = loop_now_ms();
-    if (*full_ms > now_ms + (BURST - 1) * (uint64_t)EVERY_MS)
-        return false;
-    *full_ms = (*full_ms > now_ms ? *full_ms : now_ms) + EVERY_MS;
+    uint64_t *full_ms = m->mirror_pace_ms, now_ms = loop_now_ms();
+    for (unsigned lane = 0; lane < SNAPSHOT_LANES; lane++)
+        if ((lanes >> lane & 1) && full_ms[lane] > now_ms + (BURST - 1) * (uint64_t)EVERY_MS)
+            return false;
+    for (unsigned lane = 0; lane < SNAPSHOT_LANES; lane++)
+        if (lanes >> lane & 1)
+            full_ms[lane] = (full_ms[lane] > now_ms ? full_ms[lane] : now_ms) + EVERY_MS;
     return true;
 }
 
-static int limit_standby(struct metaserver *m, const struct fs_client *key, uint64_t dir,
-                         struct err_text *why)
+/* A directory without a lane counts for the first free one, which it would get. A request without a
+ * directory is for lanes that the standby has already. */
+static int limit_standby(struct metaserver *m, const struct fs_client *key,
+                         const struct msg_snapshot_create *ask, struct err_text *why)
 {
-    if (!fs_mirror_may_add(meta_view(m), &key->id, dir))
+    if (ask->dir != 0 && !fs_mirror_may_add(meta_view(m), &key->id, ask->dir))
         return err_set(ERR_RANGE, why,
                        "a mirror gets no further directory: %d have snapshots, or it has %d that "
                        "are no exports",
                        MIRROR_LANES_MAX, MIRROR_NAMED_MAX);
-    if (fs_site(meta_view(m)).role == SITE_PRIMARY && !keeps_pace(m, dir))
+    uint64_t lanes = ask->dir != 0 ? UINT64_C(1) << fs_lane_for(meta_view(m), ask->dir)
+                                   : fs_mirror_lanes(meta_view(m), ask->token);
+    if (fs_site(meta_view(m)).role == SITE_PRIMARY && !keeps_pace(m, lanes))
         return err_set(ERR_BUSY, why, "a standby gets one snapshot of a directory in %d s",
                        MIRROR_EVERY_MIN_S);
     return 0;
 }
 
 /* The state machine limits the number of these snapshots. */
-static int limit_volumes(struct metaserver *m, const struct fs_client *key, uint64_t dir,
-                         struct err_text *why)
+static int limit_volumes(struct metaserver *m, const struct fs_client *key,
+                         const struct msg_snapshot_create *ask, struct err_text *why)
 {
-    (void)key, (void)dir;
+    (void)key, (void)ask;
     return fs_site(meta_view(m)).role == SITE_PRIMARY
                ? 0
                : err_set(ERR_REFUSED, why, "this cluster is not a primary");
@@ -78,8 +84,8 @@ static const struct tenant {
     bool is_preferred; /* so that a key in an export cannot stop the mirror */
     const char *prefix;
     bool (*has_token)(uint64_t token, const struct fs_client *key); /* NULL: any key of this kind */
-    int (*limit)(struct metaserver *m, const struct fs_client *key, uint64_t dir,
-                 struct err_text *why);
+    int (*limit)(struct metaserver *m, const struct fs_client *key,
+                 const struct msg_snapshot_create *ask, struct err_text *why);
 } tenants[] = {
     {RIGHTS_OF_STANDBY, true, MIRROR_SNAPSHOT_PREFIX, is_standbys, limit_standby},
     {CLIENT_VOLUMES, false, VOLUME_SNAPSHOT_PREFIX, is_volumes, limit_volumes},
@@ -146,7 +152,7 @@ static int admit_tenant(struct metaserver *m, const struct fs_client *key,
     unsigned lane = fs_lane_for(meta_view(m), ask->dir);
     bool is_repeat =
         snapshot_by_name(meta_view(m), lane, ask->name, &same) == 0 && same.dir == ask->dir;
-    int status = is_repeat ? 0 : t->limit(m, key, ask->dir, why);
+    int status = is_repeat ? 0 : t->limit(m, key, ask, why);
     if (status == 0)
         pausing_charge_tenant(m);
     return status;

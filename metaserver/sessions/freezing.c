@@ -6,9 +6,11 @@
  *   these chunks through a removed snapshot (F27).
  * - A snapshot runs as a pause (pausing.h): `check` says whether the request needs the pause,
  *   `propose` logs the entry when the clients have voted, and `reply` reports the result.
+ *   A standby can ask for all its directories at once, which then share one pause.
  * - A change of a schedule may reduce the retention only if it comes with a server's key. */
 #include "metaserver/sessions/freezing.h"
 
+#include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/fs/snapshots/snapshots.h"
 #include "metaserver/fs/chunks/unflushed.h"
 #include "metaserver/sessions/changes.h"
@@ -167,6 +169,15 @@ static void propose(struct metaserver *m, struct slice body, bool is_paused)
     pausing_commit(m, MESSAGE_OF(snapshot_take, &entry));
 }
 
+static int check_pause(struct metaserver *m, struct fs_scope scope, struct err_text *why)
+{
+    if (space_refusal(m, false, MSG_snapshot_take) != 0)
+        return err_set(ERR_NO_SPACE, why, "the disks of the metaservers are nearly full");
+    const char *lost = delegs_find_unfenced(m, scope);
+    return lost ? err_set(ERR_BUSY, why, "a client has just lost its session: %s", lost)
+                : PAUSE_NEEDED;
+}
+
 static int check(struct metaserver *m, struct slice body, uint64_t *ret_dir, struct err_text *why)
 {
     struct msg_snapshot_take entry = entry_of(m, body, false);
@@ -178,13 +189,7 @@ static int check(struct metaserver *m, struct slice body, uint64_t *ret_dir, str
     bytes_release(&encoded);
     *ret_dir = entry.dir;
     /* -ERR_BUSY means that the snapshot lacks only the pause. */
-    if (status != -ERR_BUSY)
-        return status;
-    if (space_refusal(m, false, MSG_snapshot_take) != 0)
-        return err_set(ERR_NO_SPACE, why, "the disks of the metaservers are nearly full");
-    const char *lost = delegs_find_unfenced(m, (struct fs_scope){.dir = entry.dir});
-    return lost ? err_set(ERR_BUSY, why, "a client has just lost its session: %s", lost)
-                : PAUSE_NEEDED;
+    return status == -ERR_BUSY ? check_pause(m, (struct fs_scope){.dir = entry.dir}, why) : status;
 }
 
 static const struct paused_command snapshots = {
@@ -213,9 +218,54 @@ static void reply(struct metaserver *m, void *take_request, const struct paused_
                        .is_stuck = is_unflushed && is_stuck));
 }
 
+/* ---- all directories of a standby, at one moment (M20) ---- */
+
+static int check_together(struct metaserver *m, struct slice body, uint64_t *ret_dir,
+                          struct err_text *why)
+{
+    *ret_dir = ROOT_INODE;
+    if (fs_mirror_lanes(meta_view(m), entry_of(m, body, false).token) == 0)
+        return 0;
+    return check_pause(m, (struct fs_scope){.dir = ROOT_INODE, .has_exports = true}, why);
+}
+
+/* The entries touch no lease, so they follow each other in the log, and no change comes between
+ * them. The pause ends with the last. Each can fail alone, so the standby looks which exist. */
+static void propose_together(struct metaserver *m, struct slice body, bool is_paused)
+{
+    struct msg_snapshot_take entry =
+        entry_of(m, body, is_paused && !delegs_find_unfenced(m, m->sessions->pausing.scope));
+    uint64_t left = fs_mirror_lanes(meta_view(m), entry.token);
+    if (left == 0)
+        pausing_end(m, 0);
+    while (left != 0 && meta_is_ready(m)) { /* a proposal can end the term */
+        struct fs_lane l = {.dir = 0};
+        (void)fs_get_lane(meta_view(m), (unsigned)__builtin_ctzll(left), &l);
+        left &= left - 1;
+        entry.dir = l.dir;
+        entry.path = slice_str(l.path);
+        if (left != 0)
+            changes_propose(m, MESSAGE_OF(snapshot_take, &entry), NULL, NULL);
+        else
+            pausing_commit(m, MESSAGE_OF(snapshot_take, &entry));
+    }
+}
+
+/* It yields, because it also pauses the clients that write only outside the mirror. */
+static const struct paused_command snapshots_together = {.subject = "snapshots",
+                                                         .holds_writes = true,
+                                                         .spans_exports = true,
+                                                         .yields = true,
+                                                         .check = check_together,
+                                                         .propose = propose_together};
+
 void freezing_on_snapshot(struct metaserver *m, struct rpc_request *take_request)
 {
-    pausing_run(m, &snapshots, take_request->body, reply, take_request);
+    struct msg_snapshot_take entry = entry_of(m, take_request->body, false);
+    if (entry.dir == 0 && token_is_mirrors(entry.token))
+        pausing_run(m, &snapshots_together, take_request->body, pausing_reply, take_request);
+    else
+        pausing_run(m, &snapshots, take_request->body, reply, take_request);
 }
 
 void freezing_snapshot(struct metaserver *m, const struct msg_snapshot_create *ask, paused_fn *done,

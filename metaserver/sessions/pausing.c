@@ -244,11 +244,15 @@ struct stake_search {
     uint64_t reads, reads_max;
 };
 
+static bool has_export_of(const struct fs_scope *scope, uint64_t inode)
+{
+    return scope->has_exports || export_of(inode) == export_of(scope->dir);
+}
+
 static bool is_below(struct metaserver *m, uint64_t inode, uint64_t *reads)
 {
     const struct fs_scope *scope = &m->sessions->pausing.scope;
-    return (scope->has_exports || export_of(inode) == export_of(scope->dir)) &&
-           fs_counts_below(meta_view(m), inode, scope->dir, reads);
+    return has_export_of(scope, inode) && fs_counts_below(meta_view(m), inode, scope->dir, reads);
 }
 
 /* True if unsent changes of the inode may matter to the pause: it is below the directory, or the
@@ -260,7 +264,7 @@ static bool is_at_stake(void *arg, uint64_t inode)
     struct stake_search *s = arg;
     const struct pausing *p = &s->m->sessions->pausing;
     struct wire_attr attr;
-    if (p->command->holds_writes && export_of(inode) == export_of(p->scope.dir) &&
+    if (p->command->holds_writes && has_export_of(&p->scope, inode) &&
         fs_get_attr(meta_view(s->m), inode, &attr) == 0 && !S_ISDIR(attr.mode) && attr.nlink > 1)
         return true;
     return s->reads >= s->reads_max || is_below(s->m, inode, &s->reads);
@@ -466,7 +470,7 @@ void pausing_run(struct metaserver *m, const struct paused_command *command, str
     p->arg = arg;
     bytes_clear(&p->body);
     bytes_append(&p->body, body.data, body.size);
-    p->scope.has_exports = !command->holds_writes;
+    p->scope.has_exports = !command->holds_writes || command->spans_exports;
     int status = command->check(m, body, &p->scope.dir, &why);
     if (status == PAUSE_NEEDED)
         status = check_awaited(m, &why);

@@ -12,6 +12,7 @@
 struct paused_command {
     const char *subject; /* for error texts, in the plural */
     bool holds_writes;   /* all changes of contents, not only growth */
+    bool spans_exports;  /* it also holds them in the exports below the directory */
     bool yields;         /* it is not worth a mount's session: that is never blamed or ended */
     /* 0: it needs no pause. PAUSE_NEEDED: it needs one of all clients that may write below
      * *ret_dir. An error refuses the request. */

@@ -14,6 +14,12 @@
  * 4. Take a snapshot here, and wait until it is on the disks.
  * 5. Record both as the new base. Then remove the source's old one.
  *
+ * A file that moves between two trees must not be missing in both (M20). So the source takes the
+ * snapshots of step 1 at one *moment*, and steps 4 and 5 wait until all trees have had step 3.
+ * Until then, a failover takes all of them back. A tree that is new or has failed gets a moment of
+ * its own, and does not hold up the others. When it has caught up, a second *pass* over all trees
+ * gives them one moment again.
+ *
  * After an interruption, the pending snapshot is finished first. If it is gone, the state of the
  * tree is unknown, so all of it is compared. The round then saves the source's settings,
  * searches for damage here, and gives each tree its turn. At the end it reports to both
@@ -40,6 +46,23 @@
 #define CHANGES_BYTES_MAX ((size_t)2 << 30)
 /* As many changes, or 268 million saved rows. A hostile source could send empty pages for ever. */
 enum { CHANGES_PAGES_MAX = 16384 };
+
+/* Tries to pause all writers of the source. Each may hold them for 2 s, and any client can make it
+ * fail, so the trees then take their own moments (P8). */
+enum { TOGETHER_TRIES = 3 };
+
+/* Of step 1. All snapshots of one moment have the same name and token. */
+struct moment {
+    uint64_t token;
+    int64_t standby_ns;
+    char when[SNAPSHOT_TIME_SIZE];
+};
+
+/* The result of step 3. */
+struct tree_copy {
+    struct receipt receipt; /* only its results and its `pending` are still valid */
+    uint64_t token;         /* of its moment */
+};
 
 /* ---- one tree ---- */
 
@@ -165,22 +188,44 @@ static int check_path(struct round *r, const struct rec_mirror_tree *t)
                    "the source has moved it; move it back, or run: cairn mirror follow --adopt");
 }
 
-/* Steps 1 and 2. */
-static int begin(struct round *r, struct rec_mirror_tree *t)
+static int choose_moment(struct round *r, struct moment *ret)
+{
+    struct mirror *m = r->m;
+    int status = AT_STANDBY(site_fetch_status(&m->standby, r->why), r->why);
+    *ret = (struct moment){.token = mirror_token(&m->key, random_u64()),
+                           .standby_ns = m->standby.status.time_ns};
+    return status ? status
+                  : AT_SOURCE(site_choose_time(&m->source, ret->token, ret->when, r->why), r->why);
+}
+
+/* The number of the tree's snapshot of this moment; 0 = it has none. */
+static uint64_t find_at_moment(const struct mirror *m, const struct rec_mirror_tree *t,
+                               const struct moment *at)
+{
+    struct rec_snapshot_info s;
+    for (struct slice all = m->source.snapshots.snapshots.raw; rec_snapshot_info_next(&all, &s);)
+        if (s.dir == t->source_dir && s.token == at->token)
+            return s.number;
+    return 0;
+}
+
+/* Steps 1 and 2. If the source has taken the snapshot together with others, step 1 only waits. */
+static int begin(struct round *r, struct rec_mirror_tree *t, const struct moment *at)
 {
     struct mirror *m = r->m;
     struct rec_snapshot_info s;
+    uint64_t taken = find_at_moment(m, t, at);
     int status = check_path(r, t); /* a snapshot would cost the source's writers for nothing */
     if (status == 0)
-        status = AT_STANDBY(site_fetch_status(&m->standby, r->why), r->why);
-    t->pending_ns = m->standby.status.time_ns;
-    if (status == 0)
-        status =
-            AT_SOURCE(site_take_snapshot(&m->source, t->source_dir, t->path, MIRROR_SNAPSHOT_PREFIX,
-                                         mirror_token(&m->key, random_u64()), &s, r->why),
-                      r->why);
+        status = AT_SOURCE(site_take_snapshot_at(&m->source, t->source_dir, t->path,
+                                                 MIRROR_SNAPSHOT_PREFIX, at->when, at->token, &s,
+                                                 r->why),
+                           r->why);
     if (status != 0 || (status = check_path(r, t)) != 0)
         return status;
+    if (taken != 0 && s.number != taken) /* the wait has taken it again, at another moment */
+        return err_set(ERR_STALE_HANDLE, r->why, "the source has lost its newest snapshot");
+    t->pending_ns = at->standby_ns;
     if (t->pending == 0 && t->epoch == m->standby.role.epoch && s.number <= t->base)
         return refuse_reverted(r->why); /* numbers are log indexes, so they must rise */
     own_damage_note(r, t);
@@ -192,9 +237,10 @@ static int begin(struct round *r, struct rec_mirror_tree *t)
 }
 
 /* Step 3. */
-static int receive(struct round *r, struct rec_mirror_tree *t, struct receipt *receipt)
+static int receive(struct round *r, struct rec_mirror_tree *t, struct tree_copy *copy)
 {
     struct mirror *m = r->m;
+    struct receipt *receipt = &copy->receipt;
     struct rec_snapshot_info pending, base;
     struct bytes changes = {0};
     CHECK(m->source.role.role == SITE_PRIMARY || m->source.role.role == SITE_RELEASED);
@@ -203,6 +249,7 @@ static int receive(struct round *r, struct rec_mirror_tree *t, struct receipt *r
     if (!site_find_snapshot(&m->source, t->source_dir, t->pending, &pending) ||
         pending.prefix < PREFIX_SNAPSHOTS || pending.prefix >= PREFIX_SNAP_DIRS)
         return err_set(ERR_PROTOCOL, r->why, "the source has named an invalid snapshot");
+    copy->token = pending.token;
     int status = t->method == ROUND_CHANGES ? fetch_changes(r, t, &changes) : 0;
     if (status == -ERR_RANGE) {
         t->method = ROUND_COMPARE;
@@ -232,25 +279,26 @@ static int receive(struct round *r, struct rec_mirror_tree *t, struct receipt *r
         (void)err_set((enum err) - status, r->why, "%s",
                       *receipt->pool.why.text ? receipt->pool.why.text : err_text(status));
     m->bytes += receipt->pool.bytes_done;
+    if (receipt->failed != 0)
+        m->failure = receipt->failure;
     bytes_release(&changes);
     return status;
 }
 
-/* Steps 3 to 5. A ROUND_PAIR changes no file, so the tree still equals its local base, and needs
- * no new snapshot. */
-static int finish(struct round *r, struct rec_mirror_tree *t)
+/* Steps 4 and 5. `when` ends the name of the snapshot. A ROUND_PAIR changes no file, so the tree
+ * still equals its local base, and needs no new snapshot. */
+static int finish(struct round *r, struct rec_mirror_tree *t, const struct receipt *receipt,
+                  const char *when)
 {
     struct mirror *m = r->m;
-    struct receipt *receipt = xcalloc(1, sizeof *receipt);
     struct rec_snapshot_info s = {.number = t->local_base};
-    int status = snap_access_follow(r, t);
-    if (status == 0)
-        status = receive(r, t, receipt);
-    if (status == 0 && t->method != ROUND_PAIR)
-        status = AT_STANDBY(site_take_snapshot(&m->standby, t->dir, t->path,
-                                               receipt->failed ? INCOMPLETE_PREFIX : "auto-",
-                                               site_received_token(&m->standby), &s, r->why),
-                            r->why);
+    int status = 0;
+    if (t->method != ROUND_PAIR)
+        status =
+            AT_STANDBY(site_take_snapshot_at(&m->standby, t->dir, t->path,
+                                             receipt->failed ? INCOMPLETE_PREFIX : "auto-", when,
+                                             site_received_token(&m->standby), &s, r->why),
+                       r->why);
     if (status == 0) {
         CHECK(receipt->pool.status == 0 && receipt->tree.pending == t->pending);
         CHECK(t->method == ROUND_PAIR ? s.number == t->local_base : s.dir == t->dir);
@@ -268,10 +316,36 @@ static int finish(struct round *r, struct rec_mirror_tree *t)
         own_damage_settle(r, t->dir);
     if (status == 0) /* a first snapshot has closed the SNAP_DIR */
         status = snap_access_follow(r, t);
-    if (receipt->failed != 0)
-        m->failure = receipt->failure;
-    bytes_release(&receipt->retries);
-    free(receipt);
+    return status;
+}
+
+static int choose_local_time(struct round *r, char ret_time[SNAPSHOT_TIME_SIZE])
+{
+    struct site *own = &r->m->standby;
+    return AT_STANDBY(site_choose_time(own, site_received_token(own), ret_time, r->why), r->why);
+}
+
+/* Takes the tree up to step 3, and adds it to r->copies. A first copy is finished at once, because
+ * it has removed nothing of an earlier round, and the other first copies may take days. */
+static int copy_tree(struct round *r, struct rec_mirror_tree *t)
+{
+    char when[SNAPSHOT_TIME_SIZE] = "";
+    struct moment own;
+    int status = 0;
+    if (!may_resume(r->m, t) && (status = choose_moment(r, &own)) == 0)
+        status = begin(r, t, &own);
+    if (status != 0 || (status = snap_access_follow(r, t)) != 0)
+        return status;
+    struct tree_copy *copy = xcalloc(1, sizeof *copy);
+    status = receive(r, t, copy);
+    if (status == 0 && t->base != 0) {
+        (void)map_put(&r->copies, t->dir, copy);
+        return 0;
+    }
+    if (status == 0 && (status = choose_local_time(r, when)) == 0)
+        status = finish(r, t, &copy->receipt, when);
+    bytes_release(&copy->receipt.retries);
+    free(copy);
     return status;
 }
 
@@ -301,49 +375,138 @@ static int defer_error(struct round *r, int status)
     return 0;
 }
 
-static bool is_interrupted(const struct round *r, const struct rec_mirror_tree *t)
+static int defer_tree_error(struct round *r, const struct rec_mirror_tree *t, int status)
 {
-    return may_resume(r->m, t);
+    if (status != 0)
+        tree_name_error(r, t);
+    return defer_error(r, status);
 }
 
-/* True if the tree needs a new snapshot. A tree that can still be resumed has just failed in
- * this round, and is not tried twice. */
-static bool is_due(const struct round *r, const struct rec_mirror_tree *t)
+/* True if a retry may skip the tree. */
+static bool is_fresh(const struct round *r, const struct rec_mirror_tree *t)
 {
-    const struct mirror *m = r->m;
-    bool is_fresh = m->fresh_from_ns != 0 && t->base_ns >= m->fresh_from_ns && t->pending == 0 &&
-                    t->epoch == m->standby.role.epoch && own_damage_of(r, t->dir).size == 0;
     bool gains_settings = t->lacks_settings && r->has_settings;
-    return (!is_fresh || gains_settings) && !may_resume(m, t);
+    return r->fresh_from_ns != 0 && t->base_ns >= r->fresh_from_ns && t->pending == 0 &&
+           t->epoch == r->m->standby.role.epoch && own_damage_of(r, t->dir).size == 0 &&
+           !gains_settings;
 }
 
-typedef bool tree_choice_fn(const struct round *r, const struct rec_mirror_tree *t);
+/* Steps 4 and 5 for all of r->copies. It asks the source nothing, so that a disaster there cannot
+ * stop it halfway. The snapshots get a new time whenever the moment changes. */
+static int finish_copies(struct round *r)
+{
+    char when[SNAPSHOT_TIME_SIZE] = "";
+    struct rec_mirror_tree t;
+    uint64_t token = 0;
+    int status = 0;
+    for (struct slice all = r->m->standby.state.trees.raw;
+         status == 0 && rec_mirror_tree_next(&all, &t);) {
+        const struct tree_copy *copy = map_get(&r->copies, t.dir);
+        if (!copy || copy->receipt.tree.pending != t.pending) /* `follow` has replaced it */
+            continue;
+        if ((copy->token != token || !*when) && (status = choose_local_time(r, when)) != 0)
+            break;
+        token = copy->token;
+        status = defer_tree_error(r, &t, finish(r, &t, &copy->receipt, when));
+    }
+    return status ? status : refresh(r);
+}
 
 /* False if each tree has had its turn. The exports that a round finds come behind their parents. */
-static bool next_tree(const struct round *r, tree_choice_fn *is_chosen, const struct map *done,
-                      struct rec_mirror_tree *ret)
+static bool next_tree(const struct round *r, const struct map *done, struct rec_mirror_tree *ret)
 {
     for (struct slice all = r->m->standby.state.trees.raw; rec_mirror_tree_next(&all, ret);)
-        if (!map_get(done, ret->dir) && is_chosen(r, ret))
+        if (!map_get(done, ret->dir))
             return true;
     return false;
 }
 
-static int run_trees(struct round *r, tree_choice_fn *is_chosen)
+/* Gives each tree its turn that is not in `done`. With `only_resumes`, it begins none. */
+static int run_trees(struct round *r, struct map *done, bool only_resumes)
+{
+    struct rec_mirror_tree t;
+    int status = 0;
+    map_init(&r->copies, random_u64());
+    while (status == 0 && next_tree(r, done, &t)) {
+        (void)map_put(done, t.dir, r);
+        if (only_resumes && !may_resume(r->m, &t))
+            continue;
+        status = defer_tree_error(r, &t, copy_tree(r, &t));
+        status = status ? status : refresh(r);
+    }
+    if (status == 0 && r->copies.count > 0)
+        status = finish_copies(r);
+    MAP_EACH(e, &r->copies)
+        bytes_release(&((struct tree_copy *)e->value)->receipt.retries);
+    map_release_and_free(&r->copies);
+    return status;
+}
+
+static int run_interrupted(struct round *r)
+{
+    struct map done;
+    map_init(&done, random_u64());
+    int status = run_trees(r, &done, true);
+    map_release(&done);
+    return status;
+}
+
+/* Asks for a snapshot of each directory that has one of this standby. Release 0.8 cannot do that.
+ */
+static bool take_together(struct round *r, const struct moment *at)
+{
+    char name[SNAPSHOT_NAME_MAX];
+    int status = r->m->source.state.level != 0 ? -ERR_LOCKED : -ERR_VERSION;
+    (void)snprintf(name, sizeof name, MIRROR_SNAPSHOT_PREFIX "%s", at->when);
+    for (unsigned tries = 0; status == -ERR_LOCKED && tries < TOGETHER_TRIES; tries++)
+        status =
+            admin_do(r->m->source.admin,
+                     MESSAGE(snapshot_create, .name = slice_str(name), .token = at->token), r->why);
+    return status == 0;
+}
+
+/* Steps 1 and 2 for the trees that can have one moment. It adds those that fail to `done`. */
+static int begin_together(struct round *r, struct map *done)
+{
+    struct mirror *m = r->m;
+    struct rec_mirror_tree t;
+    struct moment at;
+    int status = choose_moment(r, &at);
+    if (status != 0)
+        return status;
+    r->lacks_one_moment = !take_together(r, &at);
+    status = AT_SOURCE(site_fetch_snapshots(&m->source, r->why), r->why);
+    for (struct slice all = m->standby.state.trees.raw;
+         status == 0 && rec_mirror_tree_next(&all, &t);) {
+        if (map_get(done, t.dir) || find_at_moment(m, &t, &at) == 0)
+            continue;
+        int result = begin(r, &t, &at);
+        if (result != 0)
+            (void)map_put(done, t.dir, r);
+        status = defer_tree_error(r, &t, result);
+        if (status == 0 && result != 0) /* else each tree would wait for a source that is gone */
+            status = AT_SOURCE(site_fetch_snapshots(&m->source, r->why), r->why);
+    }
+    return status ? status : refresh(r);
+}
+
+/* One pass. A tree that can still be resumed has just failed in this round, and is not tried twice.
+ * The source cannot leave out the fresh trees, so a retry that skips any takes single snapshots. */
+static int run_due(struct round *r)
 {
     struct rec_mirror_tree t;
     struct map done;
-    int status = 0;
+    bool has_fresh = false;
     map_init(&done, random_u64());
-    while (status == 0 && next_tree(r, is_chosen, &done, &t)) {
-        (void)map_put(&done, t.dir, r);
-        status = may_resume(r->m, &t) ? 0 : begin(r, &t);
-        status = status ? status : finish(r, &t);
-        if (status != 0)
-            tree_name_error(r, &t);
-        status = defer_error(r, status);
-        status = status ? status : refresh(r);
+    for (struct slice all = r->m->standby.state.trees.raw; rec_mirror_tree_next(&all, &t);) {
+        has_fresh |= is_fresh(r, &t);
+        if (is_fresh(r, &t) || may_resume(r->m, &t))
+            (void)map_put(&done, t.dir, r);
     }
+    size_t due = r->m->standby.state.trees.count - done.count;
+    int status = due > 1 && !has_fresh ? begin_together(r, &done) : 0;
+    if (status == 0)
+        status = run_trees(r, &done, false);
     map_release(&done);
     return status;
 }
@@ -414,12 +577,19 @@ static int run(struct round *r)
 {
     int status = prepare(r);
     if (status == 0)
-        status = run_trees(r, is_interrupted);
+        status = run_interrupted(r);
     if (status == 0)
         status = save_settings(r);
     if (status == 0)
         status = defer_error(r, own_damage_find(r));
-    return status ? status : run_trees(r, is_due);
+    if (status == 0)
+        status = run_due(r);
+    if (status != 0 || r->worst != 0 || r->lacks_one_moment ||
+        !site_has_two_moments(&r->m->standby, 0, (uint64_t[2]){0}))
+        return status;
+    r->fresh_from_ns = 0; /* the second pass */
+    status = save_settings(r);
+    return status ? status : run_due(r);
 }
 
 /* Records the result at the standby, and reports to the source if the round has run to its end.
@@ -450,7 +620,8 @@ static int tell_result(struct round *r, uint64_t epoch, int status)
 
 int mirror_round(struct mirror *m, struct err_text *why)
 {
-    struct round r = {.m = m, .why = why, .stamp = MIRROR_UNCHECKED};
+    struct round r = {
+        .m = m, .why = why, .fresh_from_ns = m->fresh_from_ns, .stamp = MIRROR_UNCHECKED};
     struct client_options options = {.name = "mirror", .has_one_session = true};
     uint64_t epoch = m->standby.role.epoch;
     m->bytes = 0;

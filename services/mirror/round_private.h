@@ -13,6 +13,9 @@ struct round {
     /* The first error that has not ended the round. */
     int worst;
     struct err_text worst_why;
+    int64_t fresh_from_ns;       /* as in struct mirror, but 0 in a second pass */
+    bool lacks_one_moment;       /* the source could not take its snapshots together */
+    struct map copies;           /* a tree's directory -> its struct tree_copy, in round.c */
     bool has_settings;           /* it has saved the source's */
     struct bytes closed_parents; /* of parents_list_closed */
     /* Of own_damage.c. */

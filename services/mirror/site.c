@@ -184,6 +184,33 @@ bool site_choose_snapshot(const struct site *s, const struct rec_mirror_tree *t,
     return is_found;
 }
 
+static struct slice time_in_name(struct slice name)
+{
+    size_t size = SNAPSHOT_TIME_SIZE - 1;
+    return name.size > size ? slice_of(name.data + name.size - size, size) : name;
+}
+
+bool site_has_two_moments(const struct site *s, uint64_t until, uint64_t ret_dirs[2])
+{
+    struct slice lists[] = {s->state.trees.raw, s->state.removed_trees.raw};
+    struct rec_snapshot_info first = {.dir = 0}, one;
+    struct rec_mirror_tree t;
+    for (unsigned i = 0; i < 2; i++)
+        while (rec_mirror_tree_next(&lists[i], &t)) {
+            if ((t.removed_index != 0 && !site_tree_comes_back(&t, until)) ||
+                !site_choose_snapshot(s, &t, until, &one) || (until != 0 && one.number > until))
+                continue;
+            if (first.dir == 0)
+                first = one;
+            if (slice_equal(time_in_name(first.name), time_in_name(one.name)))
+                continue;
+            ret_dirs[0] = first.dir;
+            ret_dirs[1] = one.dir;
+            return true;
+        }
+    return false;
+}
+
 const char *site_path_of(const struct site *s, uint64_t dir, char ret_path[PATH_MAX])
 {
     struct rec_snapshot_dir d;
@@ -194,42 +221,47 @@ const char *site_path_of(const struct site *s, uint64_t dir, char ret_path[PATH_
     return ret_path;
 }
 
-/* Makes a name from `prefix` and the time, and adds seconds until the name is free. Several
- * snapshots can have the same token, so the leader would mistake a used name for a repeated
- * request. A snapshot at the source (token_is_mirrors) gets this host's time, because the
- * source's status is large. */
-static int make_name(struct site *s, uint64_t dir, const char *prefix, uint64_t token,
-                     char ret_name[SNAPSHOT_NAME_MAX], struct err_text *why)
+static bool is_time_used(const struct site *s, const char *when)
 {
-    struct rec_snapshot_info same;
+    struct rec_snapshot_info one;
+    for (struct slice at = s->snapshots.snapshots.raw; rec_snapshot_info_next(&at, &one);)
+        if (slice_equal(time_in_name(one.name), slice_str(when)))
+            return true;
+    return false;
+}
+
+/* Several snapshots can have the same token, so the leader would mistake a used name for a repeated
+ * request. And in another directory, the same time would claim the same moment. A snapshot at the
+ * source (token_is_mirrors) gets this host's time, because the source's status is large. */
+int site_choose_time(struct site *s, uint64_t token, char ret_time[SNAPSHOT_TIME_SIZE],
+                     struct err_text *why)
+{
     int64_t now_ns = (int64_t)time(NULL) * 1000000000;
     int status = site_fetch_snapshots(s, why);
     if (status == 0 && !token_is_mirrors(token) && (status = site_fetch_status(s, why)) == 0)
         now_ns = s->status.time_ns;
     for (time_t now = (time_t)(now_ns / 1000000000); status == 0; now++) {
         struct tm tm;
-        size_t size = (size_t)snprintf(ret_name, SNAPSHOT_NAME_MAX, "%s", prefix);
-        (void)strftime(ret_name + size, SNAPSHOT_NAME_MAX - size, "%Y.%m.%d-%H.%M.%S",
-                       gmtime_r(&now, &tm));
-        if (!site_find_named(s, dir, slice_str(ret_name), &same))
+        (void)strftime(ret_time, SNAPSHOT_TIME_SIZE, "%Y.%m.%d-%H.%M.%S", gmtime_r(&now, &tm));
+        if (!is_time_used(s, ret_time))
             break;
     }
     return status;
 }
 
-int site_take_snapshot(struct site *s, uint64_t dir, struct slice path, const char *prefix,
-                       uint64_t token, struct rec_snapshot_info *ret, struct err_text *why)
+int site_take_snapshot_at(struct site *s, uint64_t dir, struct slice path, const char *prefix,
+                          const char *when, uint64_t token, struct rec_snapshot_info *ret,
+                          struct err_text *why)
 {
-    char name[SNAPSHOT_NAME_MAX] = "";
+    char name[SNAPSHOT_NAME_MAX];
     struct rec_snapshot_info found;
     struct msg_paused_r r;
-    int status = make_name(s, dir, prefix, token, name, why);
+    (void)snprintf(name, sizeof name, "%s%s", prefix, when);
     struct msg_snapshot_create ask = {.dir = dir,
                                       .name = slice_str(name),
                                       .path = path.size <= QUOTA_PATH_MAX ? path : slice_str(""),
                                       .token = token};
-    if (status == 0)
-        status = admin_snapshot(s->admin, &ask, &r, why);
+    int status = admin_snapshot(s->admin, &ask, &r, why);
     if (status == 0 && r.is_unflushed)
         return err_set(ERR_UNAVAILABLE, why,
                        "a snapshot has not reached the disks, because servers are down or slow");
@@ -240,4 +272,12 @@ int site_take_snapshot(struct site *s, uint64_t dir, struct slice path, const ch
     if (status == 0 && ret)
         *ret = found;
     return status;
+}
+
+int site_take_snapshot(struct site *s, uint64_t dir, struct slice path, const char *prefix,
+                       uint64_t token, struct rec_snapshot_info *ret, struct err_text *why)
+{
+    char when[SNAPSHOT_TIME_SIZE] = "";
+    int status = site_choose_time(s, token, when, why);
+    return status ? status : site_take_snapshot_at(s, dir, path, prefix, when, token, ret, why);
 }

@@ -11,6 +11,8 @@
 #include "admin/requests/admin.h"
 #include "services/mirror/home.h"
 
+enum { SNAPSHOT_TIME_SIZE = sizeof "2027.01.31-02.00.00" }; /* the end of a snapshot's name */
+
 /* All zero at first. The lists and texts are valid until their next fetch. */
 struct site {
     char cluster[CLUSTER_TEXT_MAX];
@@ -56,11 +58,22 @@ bool site_find_named(const struct site *s, uint64_t dir, struct slice name,
  * them. */
 bool site_choose_snapshot(const struct site *s, const struct rec_mirror_tree *t, uint64_t until,
                           struct rec_snapshot_info *ret);
+/* True if site_choose_snapshot takes two trees to different moments of the source, so that a file
+ * that was moved between them can be in neither. The snapshots of one moment have the same time in
+ * their names. A tree that is newer than `until` does not count, because it had no files then. */
+bool site_has_two_moments(const struct site *s, uint64_t until, uint64_t ret_dirs[2]);
 /* The path of a directory with snapshots; "" if it has none. Returns `ret_path`. */
 const char *site_path_of(const struct site *s, uint64_t dir, char ret_path[PATH_MAX]);
-/* Takes a snapshot whose name is `prefix` and the leader's time, waits until it is on the disks,
- * and fetches the list. `path` may be empty, but the leader cannot find the path of a directory in
- * a large parent by itself. `ret` may be NULL. */
+/* Finds the first second from now on that the name of no snapshot has. `token`: of the snapshot. */
+int site_choose_time(struct site *s, uint64_t token, char ret_time[SNAPSHOT_TIME_SIZE],
+                     struct err_text *why);
+/* Takes a snapshot whose name is `prefix` and `when`, unless it exists with this token. It waits
+ * until the snapshot is on the disks, and fetches the list. `path` may be empty, but the leader
+ * cannot find the path of a directory in a large parent by itself. `ret` may be NULL. */
+int site_take_snapshot_at(struct site *s, uint64_t dir, struct slice path, const char *prefix,
+                          const char *when, uint64_t token, struct rec_snapshot_info *ret,
+                          struct err_text *why);
+/* Both of these. */
 int site_take_snapshot(struct site *s, uint64_t dir, struct slice path, const char *prefix,
                        uint64_t token, struct rec_snapshot_info *ret, struct err_text *why);
 

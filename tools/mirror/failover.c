@@ -285,6 +285,20 @@ static int roll_trees_back(struct site *own, uint64_t until_number, bool acts, u
     return status;
 }
 
+/* M20: prints whether files can be missing that were moved between two trees, and returns that. */
+static bool tell_two_moments(const struct site *own, uint64_t until_number)
+{
+    char one[PATH_MAX], other[PATH_MAX];
+    uint64_t dirs[2];
+    if (!site_has_two_moments(own, until_number, dirs))
+        return false;
+    text_print_line(stdout,
+                    "%s is from another moment than %s. Files that were moved between exports or "
+                    "mirrored directories can be missing; look for them in the older snapshots.",
+                    site_path_of(own, dirs[1], other), site_path_of(own, dirs[0], one));
+    return true;
+}
+
 /* Prints how much space the snapshots of past rounds still hold. */
 static void tell_inherited(const struct site *own)
 {
@@ -332,6 +346,8 @@ static int promote(struct site *own, struct mirror *m, uint64_t until_number, bo
     if (status != 0)
         return complain_and_repeat(status, "the failover is not finished", &why);
     incomplete += !is_whole;
+    if (!is_lossless) /* else the source has not changed between the moments */
+        incomplete += tell_two_moments(own, until_number);
     tell_inherited(own);
     role = own->role;
     role.role = SITE_PRIMARY;
@@ -410,6 +426,7 @@ static bool tell_loss(struct site *own, uint64_t until_number)
         (void)printf(
             "Older snapshots may have damaged files; to list them, run: cairn damage ls\n");
     (void)roll_trees_back(own, until_number, false, &incomplete, &why);
+    incomplete += tell_two_moments(own, until_number);
     (void)fflush(stdout);
     return incomplete == 0;
 }

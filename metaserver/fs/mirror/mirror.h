@@ -31,6 +31,9 @@ bool fs_mirror_is_base(struct fs_view *v, const struct fs_snapshot *s);
 bool fs_mirror_has_left(struct fs_view *v, const struct fs_snapshot *s);
 /* True if the standby with this key has a snapshot of the directory, or may take a first one. */
 bool fs_mirror_may_add(struct fs_view *v, const struct uuid *client, uint64_t dir);
+/* The lanes of a snapshot_create without a directory, a bit for each: those in which the standby of
+ * this token has a snapshot, and may take another. None if the token has been used. */
+uint64_t fs_mirror_lanes(struct fs_view *v, uint64_t token);
 /* True if the report tells of a failover that this cluster has still to obey. */
 bool fs_mirror_would_obey(struct fs_view *v, const struct msg_standby_report *m);
 /* True if a standby that has not failed over has no report after this log index. */

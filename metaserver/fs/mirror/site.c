@@ -195,6 +195,23 @@ bool fs_mirror_may_add(struct fs_view *v, const struct uuid *client, uint64_t di
            (is_top(v, dir) || __builtin_popcountll(named) < MIRROR_NAMED_MAX);
 }
 
+/* A repeated request must not complete a first one that a new leader has cut short, because the
+ * snapshots with one token must show one moment. */
+uint64_t fs_mirror_lanes(struct fs_view *v, uint64_t token)
+{
+    static_assert(MIRROR_SNAPSHOTS_MAX == 2);
+    uint64_t used = 0, full = 0;
+    for (struct fs_snapshot s = {0}; fs_next_snapshot(v, s.number, &s) == 0;) {
+        if (s.token == token)
+            return 0;
+        if (!token_is_mirrors(s.token) || s.token >> 32 != token >> 32)
+            continue;
+        full |= used & UINT64_C(1) << s.lane;
+        used |= UINT64_C(1) << s.lane;
+    }
+    return used & ~full;
+}
+
 /* A step of the restore of a backup. A cluster with a mirror may have forgotten a failover, so it
  * is read-only until the operator decides. The new epoch voids all pairs. */
 void mirror_restored(struct op *o)

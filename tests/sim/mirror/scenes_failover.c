@@ -153,7 +153,7 @@ static void leftovers(void)
     EXPECT(says_complete(now.primary) && strstr(said, "only /in ("));
     EXPECT(cairn_at(now.standby, MINUTE, "mirror follow --only /out --adopt") == EXIT_REFUSED &&
            strstr(said, "/in would no longer be mirrored"));
-    insist_at(now.standby, "snapshot schedule cairn:/in --hourly 9");
+    insist_at(now.standby, "snapshot schedule cairn:/in --hourly 9 --yes");
     for (unsigned i = 0; i < 2; i++) {
         world_sleep_us(HOUR);
         insist_at(now.standby, "mirror run --once");
@@ -204,17 +204,6 @@ static void only_copy(void)
     }
 }
 
-/* Kills a round that a new file in this directory keeps busy. */
-static void cut_round(const char *dir)
-{
-    EXPECT(drive(now.primary, "fill", 1, 20 * MIB) == 0);
-    insist_at(now.primary, "cp cairn:/in/f%" PRIu64 "-0 cairn:%s/large", 20 * MIB, dir);
-    insist_at(now.primary, "rm cairn:/in/f%" PRIu64 "-0", 20 * MIB);
-    now.standby->admin.host->link_mbit = 2;
-    EXPECT(cairn_at(now.standby, 30 * SECOND, "mirror run --once") >= PROCESS_SIGNALED);
-    now.standby->admin.host->link_mbit = 0;
-}
-
 /* M13: the disaster comes after `follow --adopt`, when no tree has a base. */
 static void without_base(void)
 {
@@ -236,7 +225,7 @@ static void without_base(void)
 }
 
 /* Directories with settings change their names in the round that the disaster cuts off. The second
- * time, that is in an export, and the tree above it has finished its round. */
+ * time, that is in an export. */
 static void renamed_directories(void)
 {
     char settings[TEXT_MAX];
@@ -435,8 +424,8 @@ static void unsaved_settings(void)
     EXPECT(cairn_at(now.standby, HOUR, "mirror failover --force --yes") == EXIT_PARTIAL);
 }
 
-/* A directory with settings is removed in an export's round that the disaster cuts off. The tree
- * above it has finished that round, so the newest settings lack the directory. */
+/* A directory with settings is removed in an export's round that fails. The tree above it has
+ * finished that round, so the newest settings lack the directory. */
 static void removed_directory(void)
 {
     char settings[TEXT_MAX];
@@ -449,8 +438,8 @@ static void removed_directory(void)
     insist_at(now.standby, "mirror run --once");
     insist_at(now.primary, "rm -r cairn:/in/ann/db");
     insist_at(now.primary, "quota rm cairn:/in/tmp");
-    cut_round("/in/ann");
-    EXPECT(cairn_at(now.standby, HOUR, "mirror failover --force --yes") == EXIT_GOOD);
+    fail_round("/in/ann");
+    EXPECT(cairn_at(now.standby, HOUR, "mirror failover --force --yes") == EXIT_PARTIAL);
     expect_settings(now.standby, settings);
 }
 

@@ -102,7 +102,74 @@ static void adopted_exports(void)
     insist_at(now.standby, "ls cairn:/in/x/.snap/own/ann");
 }
 
-const struct scene scenes_of_trees[] = {{"hidden_at_source", hidden_at_source},
-                                        {"new_tenant", new_tenant},
-                                        {"adopted_exports", adopted_exports},
-                                        {NULL, NULL}};
+static void mirror_two_trees(void)
+{
+    found(1, 1, 4096 * MIB);
+    insist_at(now.primary, "mkdir cairn:/in/film");
+    insist_at(now.standby, "mirror follow --only /in --only /out --adopt --yes");
+}
+
+static void expect_one_film(void)
+{
+    insist_at(now.standby, "ls cairn:/in cairn:/out");
+    const char *first = strstr(said, "film");
+    EXPECT(first && !strstr(first + 1, "film"));
+}
+
+static void run_mover(void *arg)
+{
+    (void)arg;
+    while (now.churns) {
+        insist_at(now.primary, "mv cairn:/in/film cairn:/out");
+        world_sleep_us(world_below(200 * MS));
+        insist_at(now.primary, "mv cairn:/out/film cairn:/in");
+        world_sleep_us(world_below(200 * MS));
+    }
+    now.changers--;
+}
+
+/* M20: a directory moves between two trees while the rounds take their snapshots, from the first
+ * round on. Then it moves in a round that the disaster cuts off. */
+static void moved_between_trees(void)
+{
+    mirror_two_trees();
+    now.churns = true;
+    now.changers = 1;
+    world_spawn(run_mover, NULL);
+    for (unsigned i = 0; i < 8; i++) {
+        insist_at(now.standby, "mirror run --once");
+        expect_one_film();
+    }
+    changes_end();
+    insist_at(now.standby, "mirror run --once");
+    insist_at(now.primary, "mv cairn:/in/film cairn:/out");
+    cut_round("/out");
+    EXPECT(cairn_at(now.standby, HOUR, "mirror failover --force --yes") == EXIT_GOOD);
+    expect_one_film();
+}
+
+/* M20: one tree fails, and the other goes on. A failover says so until the first has caught up. It
+ * says so again if it goes back to that time. */
+static void lagging_tree(void)
+{
+    char lagged[TEXT_MAX];
+    mirror_two_trees();
+    insist_at(now.standby, "mirror run --once");
+    insist_at(now.standby, "snapshot hold cairn:/in");
+    insist_at(now.standby, "snapshot hold cairn:/out");
+    insist_at(now.primary, "mv cairn:/in/film cairn:/out");
+    fail_round("/out");
+    find_newest(lagged);
+    EXPECT(cairn_at(now.standby, HOUR, "mirror failover --dry-run") == EXIT_PARTIAL &&
+           strstr(said, "another moment"));
+    insist_at(now.standby, "mirror run --once");
+    EXPECT(cairn_at(now.standby, HOUR, "mirror failover --dry-run") == EXIT_GOOD);
+    EXPECT(cairn_at(now.standby, HOUR, "mirror failover --force --yes --snapshot %s",
+                    strrchr(lagged, '/') + 1) == EXIT_PARTIAL &&
+           strstr(said, "another moment"));
+}
+
+const struct scene scenes_of_trees[] = {
+    {"moved_between_trees", moved_between_trees}, {"lagging_tree", lagging_tree},
+    {"hidden_at_source", hidden_at_source},       {"new_tenant", new_tenant},
+    {"adopted_exports", adopted_exports},         {NULL, NULL}};

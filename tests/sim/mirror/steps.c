@@ -149,6 +149,32 @@ void expect_equal_and_sound(void)
         EXPECT(cairn_at(&sites[i], HOUR, "fsck") == EXIT_GOOD);
 }
 
+void cut_round(const char *dir)
+{
+    EXPECT(drive(now.primary, "fill", 1, 20 * MIB) == 0);
+    insist_at(now.primary, "cp cairn:/in/f%" PRIu64 "-0 cairn:%s/large", 20 * MIB, dir);
+    insist_at(now.primary, "rm cairn:/in/f%" PRIu64 "-0", 20 * MIB);
+    now.standby->admin.host->link_mbit = 2;
+    EXPECT(cairn_at(now.standby, 30 * SECOND, "mirror run --once") >= PROCESS_SIGNALED);
+    now.standby->admin.host->link_mbit = 0;
+}
+
+void fail_round(const char *dir)
+{
+    struct disk *disk = now.standby->nodes[0].disk;
+    disk->foreign_bytes = disk_free_bytes(disk) - 10 * MIB;
+    EXPECT(drive(now.primary, "fill", 60, 900000) == 0); /* the round would skip one large file */
+    for (unsigned i = 0; i < 60; i++) {
+        insist_at(now.primary, "cp cairn:/in/f900000-%u cairn:%s/%u", i, dir, i);
+        insist_at(now.primary, "rm cairn:/in/f900000-%u", i);
+    }
+    world_sleep_us(10 * SECOND); /* until the leader knows the free space */
+    EXPECT(cairn_at(now.standby, HOUR, "mirror run --once") != EXIT_GOOD &&
+           strstr(said, "this cluster is full"));
+    disk->foreign_bytes = 0;
+    world_sleep_us(MINUTE);
+}
+
 /* ---- changes of the primary ---- */
 
 static void run_user(void *arg)
@@ -368,7 +394,8 @@ void fail_over(void)
     EXPECT(cairn_at(now.standby, HOUR, "mirror failover --yes") != EXIT_GOOD);
     EXPECT(has_role(now.standby, "standby"));
     while (cairn_at(now.standby, HOUR, "mirror failover --dry-run") != 0 &&
-           !strstr(said, "whole director") && !strstr(said, "may be damaged"))
+           !strstr(said, "whole director") && !strstr(said, "may be damaged") &&
+           !strstr(said, "another moment"))
         EXPECT(++dry_runs < 200), world_sleep_us(3 * SECOND);
     const char *line =
         strstr(said, now.is_whole ? "\n/: as in its snapshot " : "\n/in: as in its snapshot ");

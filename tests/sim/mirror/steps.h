@@ -53,6 +53,10 @@ bool has_role(struct cluster *site, const char *role);
 /* The path of /in in the standby's newest snapshot. */
 void find_newest(char ret_path[TEXT_MAX]);
 void expect_equal_and_sound(void);
+/* Kills a round that a new file in this directory keeps busy. */
+void cut_round(const char *dir);
+/* Runs a round in which only the tree of this directory fails, because the standby is full. */
+void fail_round(const char *dir);
 
 /* A user and an operator change the primary at random. */
 void changes_begin(void);
