@@ -176,10 +176,10 @@ static unsigned count_others(const struct process *line, unsigned count,
 static bool has_descriptor(const struct process *line, unsigned count, pid_t witness,
                            const struct holder_lock *lock, const uint32_t device[2])
 {
-    struct opens own = opens_of(line->id, lock->inode, device);
+    struct opens own = opens_of(line->id, lock->shown_inode, device);
     if (own.count == 0)
         return false;
-    struct opens theirs = opens_of(witness, lock->inode, device);
+    struct opens theirs = opens_of(witness, lock->shown_inode, device);
     if (theirs.count > 0 && are_apart(&own, &theirs))
         return false;
     return own.count > count_others(line, count, lock);
@@ -223,7 +223,7 @@ bool holder_has_open(pid_t thread, const struct holder_lock *locks, unsigned loc
     for (const struct dirent *e; !is_open && (e = readdir(descriptors)) != NULL;) {
         uint64_t inode = inode_behind(descriptors, e, device);
         for (unsigned i = 0; inode != 0 && i < lock_count; i++)
-            is_open = is_open || locks[i].inode == inode;
+            is_open = is_open || locks[i].shown_inode == inode;
     }
     (void)closedir(descriptors);
     return is_open;

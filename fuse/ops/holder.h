@@ -24,7 +24,7 @@ struct holder_thread {
 };
 
 struct holder_lock {
-    uint64_t inode;
+    uint64_t inode, shown_inode; /* the second is its st_ino */
     bool is_flock;
     bool counts_children; /* the question is about a new lock in its file */
     struct holder_thread locker, opener;

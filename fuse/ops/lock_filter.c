@@ -236,7 +236,7 @@ static struct holder_thread opener_of(const struct client_handle *h)
 
 /* `before`: the lock before it, or NULL. Locks of one file share their openers, because thousands
  * of descriptors may each have a lock. */
-static struct holder_lock describe(const struct client_lost_lock *lost,
+static struct holder_lock describe(const struct mount *m, const struct client_lost_lock *lost,
                                    const struct holder_lock *before)
 {
     const struct client_handle *h = lost->handle;
@@ -244,6 +244,7 @@ static struct holder_lock describe(const struct client_lost_lock *lost,
                                .is_flock = lost->kind == LOCK_FLOCK,
                                .locker = {(pid_t)lost->pid, lost->taken_ms},
                                .opener = opener_of(h)};
+    lock.shown_inode = request_shown_inode(m, lock.inode);
     if (before && before->inode == lock.inode) {
         lock.openers = before->openers;
         lock.opener_count = before->opener_count;
@@ -274,7 +275,7 @@ static void ask(struct lock_filter *f, struct kept *k, const struct client_lost_
     q->locks = xcalloc(count, sizeof *q->locks);
     q->lock_count = count;
     for (unsigned i = 0; i < count; i++) {
-        q->locks[i] = describe(&lost[i], i > 0 ? &q->locks[i - 1] : NULL);
+        q->locks[i] = describe(f->m, &lost[i], i > 0 ? &q->locks[i - 1] : NULL);
         q->locks[i].counts_children = harm == HARM_LOCK;
     }
     memcpy(q->device, f->m->device, sizeof q->device);

@@ -6,7 +6,9 @@ cluster_up --meta 1 --chunk 1
 second=$work/second
 mkdir "$second"
 check "a second mount" "$cairn" mount "$D" "$second"
-lost_locks() { LEADER=$(cat "$D/m1/pid") timeout 200 python3 "$here/lost_locks.py" "$second" "$M" "$(pgrep -f "^cairn-mount .*$second\$")" "$1"; }
+# From the 32nd export on, st_ino is not the inode's number.
+for i in {1..32}; do "$cairn" client add "c$i" --only "/e$i" --cluster "$D"; done > /dev/null 2>&1
+lost_locks() { LEADER=$(cat "$D/m1/pid") timeout 200 python3 "$here/lost_locks.py" "$second/e32" "$M/e32" "$(pgrep -f "^cairn-mount .*$second\$")" "$1"; }
 for case in ${CASES:-holders sqlite}; do check "$case" lost_locks "$case"; done
 umount -l "$second"
 check "cluster stops" cluster_down
