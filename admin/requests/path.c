@@ -80,11 +80,12 @@ static int mount_of(const char *path, struct mount_id *ret)
         return fd;
     int status =
         statx(fd, "", AT_EMPTY_PATH, STATX_INO | STATX_MNT_ID, &x) == 0 ? 0 : err_from_errno(errno);
-    (void)close(fd);
     *ret = (struct mount_id){.mount = x.stx_mask & STATX_MNT_ID ? x.stx_mnt_id : 0,
                              .inode = x.stx_ino,
                              .major = x.stx_dev_major,
                              .minor = x.stx_dev_minor};
+    (void)fd_inode(fd, &ret->inode); /* st_ino must do if a sandbox forbids that */
+    (void)close(fd);
     return status;
 }
 
@@ -144,7 +145,7 @@ static const char *find_top(const char *cluster, const char *point, const struct
     static char path[PATH_MAX];
     if (memcmp(&known, top, sizeof known) == 0)
         return path;
-    /* With live_inodes, a snapshot of the root has the root's number, too. */
+    /* With live_inodes, a snapshot of the root has the root's st_ino, too. */
     bool is_listed = read_top(point, path);
     if (!is_listed)
         (void)snprintf(path, sizeof path, "/");

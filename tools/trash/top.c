@@ -59,6 +59,7 @@ static int open_in_mount(struct trash_top *t, const char *path, int flags)
     }
     t->fd = fd;
     t->inode = x.stx_ino;
+    (void)fd_inode(fd, &t->inode); /* st_ino must do if a sandbox forbids that */
     t->device = (uint64_t)x.stx_dev_major << 32 | x.stx_dev_minor;
     t->is_root = t->inode == ROOT_INODE || (x.stx_attributes & STATX_ATTR_MOUNT_ROOT);
     return 0;

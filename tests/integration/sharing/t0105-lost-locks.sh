@@ -10,5 +10,8 @@ check "a second mount" "$cairn" mount "$D" "$second"
 for i in {1..32}; do "$cairn" client add "c$i" --only "/e$i" --cluster "$D"; done > /dev/null 2>&1
 lost_locks() { LEADER=$(cat "$D/m1/pid") timeout 200 python3 "$here/lost_locks.py" "$second/e32" "$M/e32" "$(pgrep -f "^cairn-mount .*$second\$")" "$1"; }
 for case in ${CASES:-holders sqlite}; do check "$case" lost_locks "$case"; done
+mkdir "$M/e32/to" "$work/view" && touch "$M/e32/gone" && rm "$M/e32/gone"
+check "commands find such an inode" "$cairn" trash restore "$M/e32/gone" --to "$M/e32/to"
+check "also as the top of a mount" unshare -m sh -c 'mount --bind "$1/e32/to" "$2" && "$0" stat "$2/gone"' "$cairn" "$M" "$work/view"
 umount -l "$second"
 check "cluster stops" cluster_down

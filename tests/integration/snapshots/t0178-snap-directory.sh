@@ -97,5 +97,5 @@ check "the metadata is sound" "$cairn" fsck
 # With live_inodes, a snapshot of the root has the root's inode number.
 touch "$M/live" && "$cairn" snapshot create cairn:/ whole > /dev/null 2>&1 && mkdir "$work/view"
 mount_at "$work/same" "$D" -o ro,live_inodes
-refuse "a bind mount of a snapshot is not taken for the root" 2 'cannot confirm' \
+refuse "a bind mount of a snapshot is not taken for the root" 7 'belongs to a snapshot' \
     unshare -m sh -c 'mount --bind "$1/same/.snap/whole" "$1/view" && "$0" rm "$1/view/live"' "$cairn" "$work"
