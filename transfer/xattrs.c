@@ -14,9 +14,10 @@ static bool has_prefix(const char *name, const char *prefix)
     return strncmp(name, prefix, strlen(prefix)) == 0;
 }
 
+/* XFS shows each ACL a second time, in its own format. To change that attribute changes the ACL. */
 static bool is_kept(const char *name, bool is_root)
 {
-    if (has_prefix(name, "user.cairn."))
+    if (has_prefix(name, "user.cairn.") || has_prefix(name, "trusted.SGI_ACL_"))
         return false;
     if (has_prefix(name, "system."))
         return strcmp(name, XATTR_ACL) == 0 || strcmp(name, XATTR_DEFAULT_ACL) == 0;

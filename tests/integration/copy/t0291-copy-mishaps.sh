@@ -1,0 +1,25 @@
+#!/bin/bash
+# cairn cp, sync and mv lose no file and widen no rights, where other copying tools have done so.
+. "$(dirname "$0")/../../lib/integration.sh"
+begin t0291-copy-mishaps
+cluster_up --meta 1 --chunk 1
+export CAIRN_CLUSTER=$D
+L=$work/local
+chmod 755 "$work" && mkdir "$L" "$L/disk"
+same_acl() { diff <(getfacl -cnp "$1") <(getfacl -cnp "$2"); }
+mkdir "$M/acl" && echo secret > "$M/acl/f" && chmod 600 "$M/acl/f" && setfacl -m u:1001:rw "$M/acl/f" && setfacl -d -m u:1001:r "$M/acl"
+
+# ---- XFS lists each ACL a second time, in "trusted." ----
+if truncate -s 300M "$work/image" && mkfs.xfs -q "$work/image" && mount -o loop "$work/image" "$L/disk"; then
+    for run in 1 2 3; do
+        "$cairn" sync -q cairn:/acl "$L/disk/acl"
+        check "run $run leaves the ACLs on XFS" eval 'same_acl "$M/acl/f" "$L/disk/acl/f" && same_acl "$M/acl" "$L/disk/acl"'
+    done
+    "$cairn" cp -q "$L/disk/acl/f" cairn:/revoked && setfacl -m u:1001:- "$M/revoked" && "$cairn" cp -q cairn:/revoked "$L/disk"
+    check "a revoked right does not return" same_acl "$M/revoked" "$L/disk/revoked"
+    umount "$L/disk"
+else
+    skip "ACLs on XFS" "no XFS, or no loop devices"
+fi
+
+check "cluster stops" cluster_down
