@@ -1,8 +1,9 @@
 /* Gives a copy the owner, mode, ACLs, other extended attributes and times of its source.
  *
  * The order matters. A change of owner clears the set-id bits and the capability, so the owner
- * comes first. Removing an ACL leaves its mask as the group's rights, so the mode is then set
- * again.
+ * comes first. The group's bits in the mode of a file with an ACL are only a mask, so they widen
+ * after the ACL is set. Removing an ACL leaves its mask as the group's rights, so the mode is then
+ * set again. And only a file that its owner may write can get attributes in "user.".
  *
  * A struct node is a name, an open file or a directory, with its attributes in `entry`. `want`
  * has the extended attributes of the source, and `have` those of the copy. What the destination
@@ -13,8 +14,11 @@
 
 #include "common/base/check.h"
 #include "transfer/copy.h"
+#include "transfer/xattrs.h"
 
 #include "common/base/banned.h"
+
+enum { LEFT_OUT = 1 }; /* a result of set_one, besides 0 and errors */
 
 static bool is_acl(const char *name)
 {
@@ -22,10 +26,15 @@ static bool is_acl(const char *name)
 }
 
 /* Sets or removes one attribute. If the target does not support or allow it, the copy warns once
- * and continues. */
-static int set_one(struct bulk_copy *c, const struct node *to, const char *name, struct slice value)
+ * and returns LEFT_OUT. */
+static int set_one(struct bulk_copy *c, struct node *to, const char *name, struct slice value)
 {
-    int status = to->dir->side->ops->set_xattr(to, name, value);
+    const struct side *side = to->dir->side;
+    struct entry writable = to->entry;
+    writable.mode |= S_IWUSR;
+    if (!side->is_root && !is_acl(name) && writable.mode != to->entry.mode)
+        (void)side->ops->set(to, &writable, ENTRY_MODE); /* if it fails, so does the next call */
+    int status = side->ops->set_xattr(to, name, value);
     if (status == -ERR_NO_SPACE)
         return -ERR_RANGE; /* no room for more attributes; the disk may not be full */
     if (status != -ERR_NOT_SUPPORTED && status != -ERR_PERMISSION && status != -ERR_ACCESS)
@@ -34,33 +43,35 @@ static int set_one(struct bulk_copy *c, const struct node *to, const char *name,
         copy_say(c, is_acl(name) ? "the destination does not support ACLs"
                                  : "the destination does not support all extended attributes");
     c->has_told_xattrs = true;
-    return 0;
+    return LEFT_OUT;
 }
 
-/* Removes the attributes that only the copy has. Sets *ret_acl_went if its ACL was among them. */
+/* Removes the attributes that only the copy has. */
 static int remove_others(struct bulk_copy *c, const struct xattrs *want, const struct xattrs *have,
-                         const struct node *to, bool *ret_acl_went)
+                         struct node *to)
 {
     int status = 0;
-    for (unsigned i = 0; i < have->count && status == 0; i++)
-        if (!xattrs_find(want, have->items[i].name)) {
+    for (unsigned i = 0; i < have->count && status >= 0; i++)
+        if (!xattrs_find(want, have->items[i].name))
             status = set_one(c, to, have->items[i].name, slice_of(NULL, 0));
-            *ret_acl_went |= strcmp(have->items[i].name, XATTR_ACL) == 0;
-        }
-    return status;
+    return status < 0 ? status : 0;
 }
 
-/* Sets the attributes that are missing or differ: only the ACLs if `acls`, else only the others. */
+/* Sets the attributes that are missing or differ: only the ACLs if `acls`, else only the others.
+ * If the ACL is left out, narrows the wanted `mode`, so that nobody gains by that. */
 static int set_new(struct bulk_copy *c, const struct xattrs *want, const struct xattrs *have,
-                   const struct node *to, bool acls)
+                   struct node *to, bool acls, uint32_t *mode)
 {
     int status = 0;
-    for (unsigned i = 0; i < want->count && status == 0; i++) {
+    for (unsigned i = 0; i < want->count && status >= 0; i++) {
         const struct xattr *one = &want->items[i], *old = xattrs_find(have, one->name);
-        if (is_acl(one->name) == acls && (!old || !slice_equal(old->value, one->value)))
-            status = set_one(c, to, one->name, one->value);
+        if (is_acl(one->name) != acls || (old && slice_equal(old->value, one->value)))
+            continue;
+        status = set_one(c, to, one->name, one->value);
+        if (status == LEFT_OUT && strcmp(one->name, XATTR_ACL) == 0)
+            *mode = xattrs_mode_without_acl(one->value, *mode);
     }
-    return status;
+    return status < 0 ? status : 0;
 }
 
 /* True if an existing file would gain a capability. Only a file that this run has written, and
@@ -108,35 +119,56 @@ static void tell_nfs4_acl(struct bulk_copy *c, const struct node *from)
                       : "has an NFSv4 ACL, which is not copied; -v lists all such files");
 }
 
+/* A change of the ACL has changed the mode, too, which to->entry does not show. */
+static int set_last_mode(struct node *to, const struct entry *like, bool has_new_acl)
+{
+    const struct side *side = to->dir->side;
+    bool differs = entry_differences(like, &to->entry, side->who) & ENTRY_MODE;
+    return differs || has_new_acl ? side->ops->set(to, like, ENTRY_MODE) : 0;
+}
+
+/* Gives `to` the attributes `like`, and the extended ones `want`. */
+static int give(struct bulk_copy *c, struct entry like, const struct xattrs *want, struct node *to)
+{
+    struct xattrs have = {0};
+    struct entry first = like;
+    CHECK(copy_may_change(c));
+    if (xattrs_find(want, XATTR_ACL))
+        first.mode &= to->entry.mode | ~(uint32_t)(S_IRWXG | S_IRWXO);
+    unsigned what = entry_differences(&first, &to->entry, to->dir->side->who);
+    int status = what ? to->dir->side->ops->set(to, &first, what) : 0;
+    copy_tell_owner(c, &like, &to->entry);
+    if (status == 0 && to->entry.may_have_xattrs)
+        status = to->dir->side->ops->xattrs(to, &have);
+    if (status == 0 && gains_capability(want, &have, to))
+        status = -ERR_STALE_HANDLE;
+    if (status == 0)
+        status = remove_others(c, want, &have, to);
+    if (status == 0)
+        status = set_new(c, want, &have, to, false, &like.mode);
+    if (status == 0)
+        status = set_new(c, want, &have, to, true, &like.mode);
+    if (status == 0 && (want->count > 0 || have.count > 0))
+        status = set_last_mode(to, &like, !xattrs_have_same_acl(want, &have));
+    xattrs_release(&have);
+    return status;
+}
+
+static int read_wanted(const struct node *from, struct xattrs *ret_want)
+{
+    return from->entry.may_have_xattrs ? from->dir->side->ops->xattrs(from, ret_want) : 0;
+}
+
 /* -ERR_STALE_HANDLE: this file must not get the attributes, so a new copy must replace it. */
 int copy_attributes(struct bulk_copy *c, const struct node *from, struct node *to)
 {
-    const struct side_ops *ops = to->dir->side->ops;
-    const struct entry *like = &from->entry;
-    struct xattrs want = {0}, have = {0};
-    unsigned what = entry_differences(like, &to->entry, to->dir->side->who);
-    bool acl_went = false;
-    CHECK(copy_may_change(c));
-    int status = what ? ops->set(to, like, what) : 0;
-    copy_tell_owner(c, like, &to->entry);
-    if (status == 0 && like->may_have_xattrs)
-        status = from->dir->side->ops->xattrs(from, &want);
-    if (status == 0 && to->entry.may_have_xattrs)
-        status = ops->xattrs(to, &have);
-    if (status == 0 && gains_capability(&want, &have, to))
-        status = -ERR_STALE_HANDLE;
+    struct xattrs want = {0};
+    int status = read_wanted(from, &want);
     if (status == 0)
-        status = remove_others(c, &want, &have, to, &acl_went);
-    if (status == 0 && acl_went)
-        status = ops->set(to, like, ENTRY_MODE);
-    if (status == 0)
-        status = set_new(c, &want, &have, to, true);
-    if (status == 0)
-        status = set_new(c, &want, &have, to, false);
+        status = give(c, from->entry, &want, to);
     if (status == 0 && want.lacks_nfs4_acl)
         tell_nfs4_acl(c, from);
     xattrs_release(&want);
-    xattrs_release(&have);
     return status;
 }
 

@@ -24,6 +24,7 @@
 
 #include "common/base/check.h"
 #include "transfer/copy.h"
+#include "transfer/xattrs.h"
 
 #include "common/base/banned.h"
 
@@ -80,8 +81,7 @@ static bool acls_differ(const struct pair *p)
     struct xattrs want = {0}, have = {0};
     bool is_known = (!p->like.may_have_xattrs || p->from->side->ops->xattrs(&from, &want) == 0) &&
                     (!p->now.may_have_xattrs || p->to->side->ops->xattrs(&to, &have) == 0);
-    const struct xattr *one = xattrs_find(&want, XATTR_ACL), *old = xattrs_find(&have, XATTR_ACL);
-    bool differ = !is_known || (one && old ? !slice_equal(one->value, old->value) : one != old);
+    bool differ = !is_known || !xattrs_have_same_acl(&want, &have);
     xattrs_release(&want);
     xattrs_release(&have);
     return differ;

@@ -77,6 +77,28 @@ const struct xattr *xattrs_find(const struct xattrs *x, const char *name)
     return NULL;
 }
 
+bool xattrs_have_same_acl(const struct xattrs *a, const struct xattrs *b)
+{
+    const struct xattr *one = xattrs_find(a, XATTR_ACL), *other = xattrs_find(b, XATTR_ACL);
+    return one && other ? slice_equal(one->value, other->value) : one == other;
+}
+
+/* An ACL is a u32 version and entries of u16 tag, u16 permissions and u32 id. A named user becomes
+ * one of the group or of the others, and a member of a named group one of the others. */
+uint32_t xattrs_mode_without_acl(struct slice acl, uint32_t mode)
+{
+    enum { HEAD = 4, ENTRY = 8, NAMED_USER = 0x02, GROUP = 0x04, NAMED_GROUP = 0x08 };
+    uint32_t mask = mode >> 3 & 7, group = mask, others = mode & 7;
+    for (size_t at = HEAD; at + ENTRY <= acl.size; at += ENTRY) {
+        uint32_t tag = acl.data[at], rights = acl.data[at + 2] & mask;
+        if (tag == NAMED_USER || tag == GROUP)
+            group &= rights;
+        if (tag == NAMED_USER || tag == NAMED_GROUP)
+            others &= rights;
+    }
+    return (mode & ~077u) | group << 3 | others;
+}
+
 void xattrs_release(struct xattrs *x)
 {
     for (unsigned i = 0; i < x->count; i++)

@@ -22,4 +22,24 @@ else
     skip "ACLs on XFS" "no XFS, or no loop devices"
 fi
 
+# ---- a destination without ACLs ----
+echo text > "$M/acl/barred" && setfacl --set u::rw,u:1001:-,g::r,o::r "$M/acl/barred"
+echo text > "$M/acl/open" && setfacl --set u::rw,u:1001:rw,g::r,o::r "$M/acl/open"
+mount -t ramfs none "$L/disk"
+for run in 1 2; do
+    "$cairn" sync -q cairn:/acl "$L/disk/acl"
+    check "run $run gives nobody more than the ACL" test "$(stat -c %a "$L"/disk/acl/{f,barred,open} | xargs)" = "600 600 644"
+done
+umount "$L/disk"
+
+# ---- the extended attributes of read-only files ----
+as_user=(env CAIRN_CLUSTER="$(cluster_for 1234)" setpriv --reuid=1234 --regid=1234 --clear-groups)
+mkdir -p "$M/user/from" && touch "$M/user/from/f" && chmod 555 "$M/user/from" "$M/user/from/f" && chown -R 1234:1234 "$M/user"
+for value in 1 2; do
+    setfattr -n user.sum -v $value "$M/user/from" "$M/user/from/f"
+    "${as_user[@]}" "$cairn" sync -q cairn:/user/from cairn:/user/to
+    check "a user's copy gets the value $value" test "$(getfattr --only-values -n user.sum "$M/user/to"{,/f} 2> /dev/null)" = $value$value
+    check "and the mode" test "$(stat -c %a "$M/user/to"{,/f} | xargs)" = "555 555"
+done
+
 check "cluster stops" cluster_down
