@@ -172,8 +172,22 @@ int copy_attributes(struct bulk_copy *c, const struct node *from, struct node *t
     return status;
 }
 
-/* The same for two inodes of clusters, for the mirror. `file` is the copy if it is open, or
- * NULL. */
+void copy_restrict_dir(struct bulk_copy *c, struct pair *p)
+{
+    struct node from = {.dir = p->from, .entry = p->like}, to = {.dir = p->to, .entry = p->now};
+    struct xattrs want = {0};
+    struct entry like = p->like;
+    like.mode = (like.mode | S_IRWXU) & (p->now.mode | ~(uint32_t)ACCESSPERMS);
+    like.mtime_ns = p->now.mtime_ns; /* so that the times are not set */
+    if (read_wanted(&from, &want) == 0)
+        (void)give(c, like, &want, &to);
+    p->now = to.entry;
+    p->now.may_have_xattrs |= want.count > 0;
+    xattrs_release(&want);
+}
+
+/* Like copy_attributes for two inodes of clusters, for the mirror. `file` is the copy if it is
+ * open, or NULL. */
 int copy_inode_attributes(struct bulk_copy *c, struct side *from, const struct entry *wanted,
                           struct side *to, const struct entry *had, struct side_file *file)
 {

@@ -305,6 +305,9 @@ void copy_tell_class(struct bulk_copy *c, const struct new_file *n, const char *
 /* Gives `to` the attributes of `from`, also the extended ones. -ERR_STALE_HANDLE: that cannot be
  * done to this file, and a new copy must take its place. */
 int copy_attributes(struct bulk_copy *c, const struct node *from, struct node *to);
+/* Gives an existing directory its source's owner and ACLs, and takes away the permissions that the
+ * source lacks, before new files arrive in it. An error is left for copy_dir_end to report. */
+void copy_restrict_dir(struct bulk_copy *c, struct pair *p);
 
 /* ---- settle.c ---- */
 /* Queues a complete file, to be synced and then renamed. Waits while the queue has finished_max
@@ -355,6 +358,8 @@ void survey_end(struct bulk_copy *c, const struct copy_options *options);
 void survey_meet(struct bulk_copy *c, struct pair *p, struct copy_job *take_job);
 /* For a name of the target whose source cannot be examined or opened. */
 void survey_unread(struct bulk_copy *c, struct pair *p, const struct listed *to);
+/* True if the attributes of the source could take the directory away from its present users. */
+bool survey_may_lock_out(const struct pair *p);
 /* Puts COPY_FOREIGN_MARK into the top directory of the target. */
 void survey_leave_mark(struct bulk_copy *c, struct pair *p);
 /* Judges the sorted listings of the two top directories. */

@@ -1,7 +1,8 @@
 /* Runs the job of one directory (copy.h). Here the *target* is the destination of the copy.
  *
  * 1. copy_dir opens the source directory, opens or creates its counterpart, and joins both in a
- *    struct pair. A job without a source (from.mode 0) removes the directory instead.
+ *    struct pair. An existing counterpart at once loses the rights that its source lacks. A job
+ *    without a source (from.mode 0) removes the directory instead.
  * 2. It lists both sides, and drops the temporary names of this and other runs.
  * 3. copy_meet decides for each source name whether it needs a job. With --delete, a name that
  *    only the target has becomes a *victim*, which remove.c removes at the end of the run.
@@ -442,6 +443,8 @@ void copy_dir(struct bulk_copy *c, struct copy_job *take_job)
     if (!p->is_unopened) { /* else `successor` fails with the job */
         p->successor = j->successor;
         j->successor = NULL;
+        if (p->from && !p->is_new && copy_may_change(c) && survey_may_lock_out(p))
+            copy_restrict_dir(c, p);
         list_and_queue(c, p);
     }
     job_end(c, j, status == -ERR_CANCELLED ? 0 : status);

@@ -87,8 +87,7 @@ static bool acls_differ(const struct pair *p)
     return differ;
 }
 
-/* True if the attributes of the source could take the directory away from its present users. */
-static bool may_lock_out(const struct pair *p)
+bool survey_may_lock_out(const struct pair *p)
 {
     return (entry_differences(&p->like, &p->now, p->to->side->who) & ENTRY_OWNER) ||
            (p->now.mode & ~p->like.mode & 01777) || acls_differ(p);
@@ -116,7 +115,7 @@ void survey_top(struct bulk_copy *c, const struct pair *p, const struct names *f
             foreign += is_foreign(&c->options, one);
         }
     }
-    if (staying > 0 && staying >= shared && may_lock_out(p))
+    if (staying > 0 && staying >= shared && survey_may_lock_out(p))
         c->refusal.kind = REFUSAL_LOCKS_OUT;
     else if (foreign > shared && (shared == 0 || !c->options.deletes))
         c->refusal.kind = REFUSAL_UNRELATED;

@@ -265,13 +265,19 @@ static int list_with_one_number(struct dir *d, struct names *ret_names)
     return status;
 }
 
-static void reuse_numbers(struct side *side)
+/* Gives the side operations that a test may replace. */
+static struct side_ops *copy_ops(struct side *side)
 {
     static struct side_ops ops;
     real = side->ops;
     ops = *real;
-    ops.list = list_with_one_number;
     side->ops = &ops;
+    return &ops;
+}
+
+static void reuse_numbers(struct side *side)
+{
+    copy_ops(side)->list = list_with_one_number;
 }
 
 static void reused_number_is_no_link(void)
@@ -287,6 +293,35 @@ static void reused_number_is_no_link(void)
     bench_end();
 }
 
+static int create_if_closed(struct dir *d, const char *name, uint8_t layout,
+                            struct side_file **ret_file, struct entry *ret_made)
+{
+    struct stat st;
+    CHECK(stat("to/d", &st) == 0);
+    CU_ASSERT_EQUAL(st.st_mode, S_IFDIR | 0700);
+    return real->create(d, name, layout, ret_file, ret_made);
+}
+
+static void watch_creates(struct side *side)
+{
+    copy_ops(side)->create = create_if_closed;
+}
+
+/* The rights that the source has lost go first, and those that it has gained come last. */
+static void closed_directory_is_closed_first(void)
+{
+    int status;
+    struct stat st;
+    bench_begin();
+    CHECK(mkdir("from/d", 0) == 0 && mkdir("to", 0755) == 0 && mkdir("to/d", 0) == 0);
+    CHECK(chmod("from/d", 0750) == 0 && chmod("to/d", 0705) == 0);
+    write_file("from/d/f", "secret");
+    bench_prepare = watch_creates;
+    CU_ASSERT_EQUAL(copy_with(&plain, 0, &status).copied, 1);
+    CU_ASSERT(stat("to/d", &st) == 0 && st.st_mode == (S_IFDIR | 0750));
+    bench_end();
+}
+
 #define TESTS(T)                         \
     T(attributes_reach_no_other_file)    \
     T(links_are_of_no_other_file)        \
@@ -294,6 +329,7 @@ static void reused_number_is_no_link(void)
     T(failed_removal_ends_its_successor) \
     T(failed_removal_is_not_counted)     \
     T(reused_number_is_no_link)          \
+    T(closed_directory_is_closed_first)  \
     T(tops_keep_their_kind)
 CU_TestInfo tests_copy_races[] = {
 #define T(name) {#name, name},
