@@ -59,6 +59,7 @@ struct copy_job {
     bool has_grown;             /* it is being written, and begins with the target's contents */
     bool had_old_start;         /* an attempt has begun as a clone of the target */
     bool is_unread;             /* it failed because of the source */
+    bool was_replaced;          /* its name has led to another file than `from` */
     char *target;               /* the name at the target; usually equal to `name` */
     char name[];
 };

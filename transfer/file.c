@@ -269,6 +269,8 @@ static int copy_once(struct bulk_copy *c, struct copy_job *j, struct entry *ret_
     if (status != 0)
         return status;
     from_node.file = from;
+    j->was_replaced =
+        from_node.entry.inode != j->from.inode || from_node.entry.device != j->from.device;
     if (copy_may_put(c, j, &from_node) &&
         (status = copy_put(c, j, &from_node, ret_made)) != -ERR_NOT_SUPPORTED) {
         close_source(j, from, status);

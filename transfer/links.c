@@ -126,7 +126,7 @@ void links_end(struct bulk_copy *c, const struct copy_job *j, const struct entry
     struct link_group *g = find_or_add_group(c, j);
     CHECK(g->is_copying && !g->dir);
     g->is_copying = false;
-    if (status == 0 && j->in->to) {
+    if (status == 0 && j->in->to && !j->was_replaced) {
         g->dir = dir_hold(j->in->to);
         g->name = xstrdup(j->target);
         g->made = *made;

@@ -322,6 +322,31 @@ static void closed_directory_is_closed_first(void)
     bench_end();
 }
 
+static int open_replaced(struct dir *d, const char *name, const struct entry *entry,
+                         struct side_file **ret_file, struct entry *ret_now)
+{
+    (void)rename("new", "from/a");
+    return real->open(d, name, entry, ret_file, ret_now);
+}
+
+static void replace_before_open(struct side *side)
+{
+    copy_ops(side)->open = open_replaced;
+}
+
+static void replaced_name_is_no_link(void)
+{
+    int status;
+    bench_begin();
+    write_file("from/a", "old");
+    write_file("new", "new");
+    CHECK(link("from/a", "from/b") == 0);
+    bench_prepare = replace_before_open;
+    CU_ASSERT_EQUAL(copy_with(&plain, 0, &status).failed, 0);
+    CU_ASSERT(holds("to/a", "new") && holds("to/b", "old"));
+    bench_end();
+}
+
 #define TESTS(T)                         \
     T(attributes_reach_no_other_file)    \
     T(links_are_of_no_other_file)        \
@@ -330,6 +355,7 @@ static void closed_directory_is_closed_first(void)
     T(failed_removal_is_not_counted)     \
     T(reused_number_is_no_link)          \
     T(closed_directory_is_closed_first)  \
+    T(replaced_name_is_no_link)          \
     T(tops_keep_their_kind)
 CU_TestInfo tests_copy_races[] = {
 #define T(name) {#name, name},
