@@ -329,6 +329,19 @@ static void take_temporaries_off(struct bulk_copy *c, struct pair *p, const stru
     n->count = kept;
 }
 
+/* A network file system may list a name twice. At the target, the second would be a victim. */
+static void drop_repeats(struct names *n)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < n->count; i++) {
+        if (kept > 0 && strcmp(n->items[kept - 1].name, n->items[i].name) == 0)
+            free(n->items[i].name);
+        else
+            n->items[kept++] = n->items[i];
+    }
+    n->count = kept;
+}
+
 /* A name of the source whose entry could not be read. `same` is the target's, or NULL. */
 static void fail_unread(struct bulk_copy *c, struct pair *p, const struct listed *one,
                         const struct listed *same)
@@ -391,6 +404,7 @@ static bool list_target(struct bulk_copy *c, struct pair *p, struct names *ret_n
             name = ret_names->items[i].name;
     if (status != 0)
         copy_fail(c, p->to, name, status);
+    drop_repeats(ret_names);
     return status == 0;
 }
 
@@ -405,6 +419,7 @@ static void list_and_queue(struct bulk_copy *c, struct pair *p)
     if (!list_target(c, p, &to)) {
         p->has_failed = true;
     } else if (p->from) {
+        drop_repeats(&from);
         take_temporaries_off(c, p, NULL, &from);
         take_temporaries_off(c, p, &from, &to);
         c->target_count += to.count;

@@ -347,6 +347,38 @@ static void replaced_name_is_no_link(void)
     bench_end();
 }
 
+static int list_twice(struct dir *d, struct names *ret_names)
+{
+    int status = real->list(d, ret_names);
+    if (ret_names->count > 0) {
+        struct listed first = ret_names->items[0];
+        names_add(ret_names, first.name, 1, &first.entry);
+    }
+    names_sort(ret_names);
+    return status;
+}
+
+static void repeat_names(struct side *side)
+{
+    copy_ops(side)->list = list_twice;
+}
+
+/* The source's listing has "a" twice, and the target's has "b" twice. */
+static void repeated_name_stays(void)
+{
+    const struct copy_options sync = {
+        .at_once = 8, .max_delete = 9, .is_sync = true, .deletes = true};
+    int status;
+    bench_begin();
+    write_file("from/b", "text");
+    (void)copy_with(&plain, 0, &status);
+    write_file("from/a", "text");
+    bench_prepare = repeat_names;
+    CU_ASSERT_EQUAL(copy_with(&sync, 0, &status).copied, 1);
+    CU_ASSERT(holds("to/a", "text") && holds("to/b", "text"));
+    bench_end();
+}
+
 #define TESTS(T)                         \
     T(attributes_reach_no_other_file)    \
     T(links_are_of_no_other_file)        \
@@ -356,6 +388,7 @@ static void replaced_name_is_no_link(void)
     T(reused_number_is_no_link)          \
     T(closed_directory_is_closed_first)  \
     T(replaced_name_is_no_link)          \
+    T(repeated_name_stays)               \
     T(tops_keep_their_kind)
 CU_TestInfo tests_copy_races[] = {
 #define T(name) {#name, name},
