@@ -2,7 +2,8 @@
  *
  * 1. The *rules*, which are rsync's patterns. The first that matches includes or excludes the
  *    path, and without a match the path is included. "*", "?" and "[a-z]" do not match a slash,
- *    but "**" does. A leading slash anchors a pattern at the top of the copy, and a trailing one
+ *    but "**" does. Without one of these, a backslash is an ordinary character.
+ *    A leading slash anchors a pattern at the top of the copy, and a trailing one
  *    limits it to directories. "dir" with a slash and three stars means that directory and all
  *    in it.
  * 2. The list of *names*, if there is one. The path must be listed, lie below a listed
@@ -13,6 +14,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
+#include <wctype.h>
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
@@ -21,6 +23,19 @@
 
 /* ---- patterns ---- */
 
+/* If a class such as [:digit:] begins at `at`, notes whether it has `c`, and returns its last
+ * character. Otherwise returns NULL. */
+static const char *match_class(const char *at, char c, bool *found)
+{
+    const char *end = strncmp(at, "[:", 2) == 0 ? strchr(at + 2, ']') : NULL;
+    if (!end || end == at + 2 || end[-1] != ':')
+        return NULL;
+    char *name = xstrndup(at + 2, (size_t)(end - at - 3));
+    *found |= (unsigned char)c < 0x80 && iswctype((unsigned char)c, wctype(name));
+    free(name);
+    return end;
+}
+
 /* Matches `c` against a set such as [a-z] or [!0-9]. `at` points behind the "[". Returns what
  * follows the "]", or NULL if there is none; the "[" is then an ordinary character. */
 static const char *match_set(const char *at, char c, bool *ret_match)
@@ -28,6 +43,11 @@ static const char *match_set(const char *at, char c, bool *ret_match)
     bool is_not = *at == '!' || *at == '^', found = false;
     at += is_not;
     for (const char *first = at; *at != ']' || at == first; at++) {
+        const char *class_end = match_class(at, c, &found);
+        if (class_end) {
+            at = class_end;
+            continue;
+        }
         if (*at == '\\' && at[1])
             at++;
         if (!*at)
@@ -85,12 +105,18 @@ enum { STEPS_MAX = 100000 };
 static bool matches(const char *pattern, const char *text)
 {
     unsigned steps = STEPS_MAX;
-    return match(pattern, text, &steps);
+    return strpbrk(pattern, "*?[") ? match(pattern, text, &steps) : strcmp(pattern, text) == 0;
 }
 
-/* Matches the whole path or, unless `is_anchored`, any end of it that begins after a slash. */
+/* Matches the whole path or, unless `is_anchored`, any end of it that begins after a slash. Leading
+ * stars that cross slashes, and the slash after them, may then also stand for nothing. */
 static bool matches_from(const char *pattern, const char *path, bool is_anchored)
 {
+    size_t stars = strspn(pattern, "*");
+    unsigned steps = STEPS_MAX;
+    if (!is_anchored && stars >= 2 && pattern[stars] == '/' &&
+        match(pattern + stars + 1, path, &steps))
+        return true;
     while (!matches(pattern, path)) {
         const char *slash = is_anchored ? NULL : strchr(path, '/');
         if (!slash)
@@ -130,6 +156,10 @@ static bool rule_matches(const char *rule, const char *path, bool is_dir)
 
 void filter_add(struct filter *f, const char *pattern, bool include)
 {
+    if ((*pattern == '+' || *pattern == '-') && pattern[1] == ' ' && pattern[2]) {
+        include = *pattern == '+';
+        pattern += 2;
+    }
     f->rules = xrealloc(f->rules, (f->rule_count + 1) * sizeof *f->rules);
     f->rules[f->rule_count] = (struct filter_rule){strdup(pattern), include};
     CHECK(f->rules[f->rule_count++].pattern);

@@ -25,14 +25,14 @@ static void read_filter_file(struct filter *f, const char *path, const char *opt
     if (!file)
         die_of(err_from_errno(errno), "--%s %s", option, path);
     for (ssize_t size; (size = getline(&line, &capacity, file)) > 0;) {
+        if (strlen(line) < (size_t)size)
+            die(EXIT_USAGE, "--%s %s has NUL bytes; write one entry per line", option, path);
         size -= line[size - 1] == '\n';
         line[size - (size > 0 && line[size - 1] == '\r')] = '\0';
         if (!*line)
             continue; /* as a name it would mean the whole tree */
         if (has_names)
             filter_name(f, line);
-        else if ((*line == '+' || *line == '-') && line[1] == ' ' && line[2])
-            filter_add(f, line + 2, *line == '+');
         else if (*line != '#')
             filter_add(f, line, false);
     }

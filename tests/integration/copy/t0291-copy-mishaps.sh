@@ -42,4 +42,7 @@ for value in 1 2; do
     check "and the mode" test "$(stat -c %a "$M/user/to"{,/f} | xargs)" = "555 555"
 done
 
+printf 'f\0open\0' > "$L/list"
+refuse "a list with NUL bytes" 2 'NUL' "$cairn" sync --files-from "$L/list" cairn:/acl "$L/some"
+
 check "cluster stops" cluster_down

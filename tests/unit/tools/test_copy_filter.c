@@ -42,6 +42,15 @@ static void patterns_match_as_in_rsync(void)
     CU_ASSERT_FALSE(leaves_out("a\\*", "ab"));
     CU_ASSERT_TRUE(leaves_out("[", "["));
     CU_ASSERT_TRUE(leaves_out("[]x]", "]"));
+    CU_ASSERT_TRUE(leaves_out("**/a", "a"));
+    CU_ASSERT_TRUE(leaves_out("**/a/***", "a/b"));
+    CU_ASSERT_FALSE(leaves_out("**/a", "ba"));
+    CU_ASSERT_FALSE(leaves_out("/**/a", "a"));
+    CU_ASSERT_TRUE(leaves_out("log[[:digit:]x]", "log1"));
+    CU_ASSERT_TRUE(leaves_out("log[[:digit:]x]", "logx"));
+    CU_ASSERT_FALSE(leaves_out("log[![:digit:]]", "log1"));
+    CU_ASSERT_TRUE(leaves_out("a\\b", "a\\b"));
+    CU_ASSERT_TRUE(leaves_out("- a", "a"));
 }
 
 static void a_slash_at_the_end_means_dirs(void)
