@@ -25,12 +25,19 @@ bool entry_time_kept(int64_t from_ns, int64_t to_ns)
     return to_ns == INT32_MIN * SECOND_NS && from_ns < to_ns;
 }
 
+/* Only FAT loses a whole second. Its ctimes, which no program can set, are multiples of 10 ms. */
+static bool has_same_mtime(const struct entry *from, const struct entry *to)
+{
+    return entry_time_kept(from->mtime_ns, to->mtime_ns) &&
+           (from->mtime_ns - to->mtime_ns < SECOND_NS || to->ctime_ns % (SECOND_NS / 100) == 0);
+}
+
 bool entry_same_contents(const struct entry *from, const struct entry *to)
 {
     if ((from->mode & S_IFMT) != (to->mode & S_IFMT))
         return false;
     if (S_ISREG(from->mode))
-        return from->size == to->size && entry_time_kept(from->mtime_ns, to->mtime_ns);
+        return from->size == to->size && has_same_mtime(from, to);
     if (S_ISCHR(from->mode) || S_ISBLK(from->mode))
         return from->rdev == to->rdev;
     return true;
@@ -70,7 +77,7 @@ unsigned entry_differences(const struct entry *from, const struct entry *to,
         what |= ENTRY_OWNER | ENTRY_MODE; /* a new owner clears bits of the mode */
     if (!S_ISLNK(from->mode) && entry_mode(from, uid, gid, who->uid == 0) != (to->mode & 07777))
         what |= ENTRY_MODE;
-    if (!entry_time_kept(from->mtime_ns, to->mtime_ns))
+    if (!has_same_mtime(from, to))
         what |= ENTRY_TIMES;
     return what;
 }

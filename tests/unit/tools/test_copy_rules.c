@@ -32,6 +32,10 @@ static void contents_are_judged_by_size_and_time(void)
     b = a;
     b.mtime_ns += 5;
     CU_ASSERT_FALSE(entry_same_contents(&a, &b));
+    b.mtime_ns = 0; /* as FAT has rounded it */
+    CU_ASSERT_TRUE(entry_same_contents(&a, &b));
+    b.ctime_ns = 1;
+    CU_ASSERT_FALSE(entry_same_contents(&a, &b));
     a.mode = b.mode = S_IFCHR;
     b.rdev = 7;
     CU_ASSERT_FALSE(entry_same_contents(&a, &b));
