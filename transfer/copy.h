@@ -22,6 +22,8 @@ enum {
 #define COPY_INTO_MOUNT (-ERR_ADDRESS_IN_USE)
 /* Another source has just been copied to this name. */
 #define COPY_TWICE (-ERR_NOT_EMPTY_STATE)
+/* A symbolic link would replace the file to which it may lead. */
+#define COPY_ONTO_OWN_FILE (-ERR_NOT_SYNCED)
 /* The directory cannot be removed: it has snapshots or a schedule. */
 #define COPY_HAS_SNAPSHOTS (-ERR_LOCKED)
 

@@ -371,6 +371,18 @@ static void report_dry_run(struct bulk_copy *c, struct copy_job *j)
     job_end(c, j, has_vanished(c, j, status) ? 0 : status);
 }
 
+/* True if `cp` would replace a file by a link whose text ends in that file's name. The link may
+ * lead to this very file. `sync` does it all the same, because it is asked for an equal tree. */
+static bool may_replace_own_file(const struct bulk_copy *c, const struct copy_job *j,
+                                 struct slice text)
+{
+    size_t at = text.size;
+    while (at > 0 && text.data[at - 1] != '/')
+        at--;
+    return !c->options.is_sync && S_ISREG(j->to.mode) && text.size > 0 &&
+           slice_equal(slice_of(text.data + at, text.size - at), slice_str(j->target));
+}
+
 /* What copy_meet has established before the job may replace a name. */
 static void replacement_assert(const struct copy_options *o, const struct copy_job *j)
 {
@@ -406,6 +418,8 @@ void copy_name(struct bulk_copy *c, struct copy_job *take_job)
         return;
     if (S_ISLNK(j->from.mode))
         status = j->in->from->side->ops->read_link(j->in->from, j->name, &j->from, &text);
+    if (status == 0 && may_replace_own_file(c, j, bytes_slice(&text)))
+        status = COPY_ONTO_OWN_FILE;
     if (status == 0 && j->to.mode != 0)
         status = keep_old(c, j, bytes_slice(&text), &is_kept);
     if (is_kept && status == -ERR_STALE_HANDLE) { /* see copy_attributes */

@@ -216,6 +216,9 @@ static const char *reason(const struct copy_options *o, int status)
         return "the file changed while it was being read";
     case -COPY_TWICE:
         return "will not overwrite what was just copied there from another source";
+    case -COPY_ONTO_OWN_FILE:
+        return "this symbolic link may lead to the file that it would replace; if it does not, "
+               "remove that file first";
     case -COPY_INTO_MOUNT:
         return "Cairn is mounted there at the destination; exclude it, or sync it separately";
     case -SIDE_ALIAS:

@@ -368,6 +368,17 @@ const struct command command_mkdir = {
 
 /* ---- mv ---- */
 
+/* Dies if `from` is the file `to`, or a link to it. The rename would do nothing, or destroy it. */
+static void check_two_files(struct blocking_client *b, const char *cluster, const char *from,
+                            const char *to)
+{
+    char real[PATH_MAX];
+    struct wire_attr old, moved;
+    if (blocking_resolve(b, caller_self(), to, &old) == 0 &&
+        place_follow(b, cluster, from, real, &moved) == 0 && moved.inode == old.inode)
+        die(EXIT_REFUSED, "%s and %s are the same file", from, to);
+}
+
 static int move(struct blocking_client *b, const char *cluster, const char *from, const char *to,
                 bool wants_dir)
 {
@@ -390,6 +401,8 @@ static int move(struct blocking_client *b, const char *cluster, const char *from
     }
     if (status == 0)
         status = parent_of(b, to, to_dir, &to_name, &to_parent);
+    if (status == 0)
+        check_two_files(b, cluster, from, to);
     if (status == 0)
         status = blocking_rename(b, caller_self(), from_parent.inode, slice_str(from_name),
                                  to_parent.inode, slice_str(to_name), 0, NULL);

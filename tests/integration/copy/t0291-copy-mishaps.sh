@@ -45,4 +45,10 @@ done
 printf 'f\0open\0' > "$L/list"
 refuse "a list with NUL bytes" 2 'NUL' "$cairn" sync --files-from "$L/list" cairn:/acl "$L/some"
 
+# ---- a link onto its own file ----
+mkdir "$M/data" "$M/links" && echo precious > "$M/data/f" && ln -s ../data/f "$M/links/f"
+refuse "cp of a link onto its file" 6 'may lead to' "$cairn" cp -r cairn:/links/. cairn:/data
+refuse "mv of a link onto its file" 7 'same file' "$cairn" mv cairn:/links/f cairn:/data
+check "the file is still there" grep -q precious "$M/data/f"
+
 check "cluster stops" cluster_down
