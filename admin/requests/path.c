@@ -210,6 +210,11 @@ static int dir_of(const char *text, const char **ret_name, char dir[PATH_MAX],
     return follow_real(is_bare ? "." : *dir ? dir : "/", ret_real);
 }
 
+static bool is_read_only(const char *path)
+{
+    return access(path, W_OK) != 0 && errno == EROFS;
+}
+
 int place_parse(const char *text, struct place *ret_place)
 {
     char real[PATH_MAX], dir[PATH_MAX], inside[PATH_MAX];
@@ -227,6 +232,7 @@ int place_parse(const char *text, struct place *ret_place)
     if (is_there && !S_ISLNK(st.st_mode) && follow_real(text, real) == 0 &&
         cluster_of_path(real, ret_place->cluster) == 0) {
         ret_place->is_remote = true;
+        ret_place->is_read_only = is_read_only(real);
         return strip_mount(ret_place->cluster, real, ret_place->path);
     }
     /* Links, devices and unreadable files do not show their cluster: ask the directory. */
@@ -239,6 +245,7 @@ int place_parse(const char *text, struct place *ret_place)
         return 0;
     }
     ret_place->is_remote = true;
+    ret_place->is_read_only = is_read_only(real);
     status = strip_mount(ret_place->cluster, real, inside);
     return status == 0 ? place_join(inside, name, ret_place->path) : status;
 }
@@ -312,6 +319,12 @@ int place_refuse_snapped(const char *path)
                          "%s belongs to a snapshot, and this command works only on live files\n"
                          "  see: cairn snapshot --help",
                          path);
+}
+
+int place_check_writable(const struct place *place, const char *word)
+{
+    return place->is_read_only ? complain_text(EXIT_REFUSED, "%s is in a read-only mount", word)
+                               : EXIT_GOOD;
 }
 
 int place_live_dir(const char *cluster, const char *path, uint64_t *ret_dir)

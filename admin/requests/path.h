@@ -9,6 +9,7 @@
 
 struct place {
     bool is_remote;
+    bool is_read_only;   /* it was named by its path in a read-only mount of the cluster */
     char path[PATH_MAX]; /* remote: from the root of the cluster, "/a/b"; local: as it was given */
     char cluster[CLUSTER_TEXT_MAX]; /* of the mount that it lies in; "" for "cairn:/a/b" */
 };
@@ -40,6 +41,8 @@ int place_follow(struct blocking_client *b, const char *cluster, const char *pat
                  char ret_path[PATH_MAX], struct wire_attr *ret_attr);
 /* Says that the command does not work in SNAP_DIR. Returns the exit code. */
 int place_refuse_snapped(const char *path);
+/* Returns EXIT_GOOD, or says that the place `word` is read-only, and returns that exit code. */
+int place_check_writable(const struct place *place, const char *word);
 /* Resolves a directory outside snapshots, with a session that ends at once. Prints any error, and
  * returns an exit code. */
 int place_live_dir(const char *cluster, const char *path, uint64_t *ret_dir);

@@ -125,6 +125,7 @@ static int run_command(const struct arguments *a, bool is_sync)
     parse_options(a, is_sync, &p.run.options);
     exit_if_failed(places_parse_copy(a, &p.places, cluster, source));
     scratch_defer(free, p.places);
+    exit_if_failed(place_check_writable(&p.places[a->word_count - 1], a->words[a->word_count - 1]));
     for (unsigned i = 0; i < a->word_count; i++)
         is_remote |= p.places[i].is_remote;
     if (!is_remote)

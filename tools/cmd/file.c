@@ -418,6 +418,8 @@ static int run_mv(const struct arguments *a)
                         "  to copy files into or out of the cluster, use: cairn cp");
     if (place_is_mount_point(from))
         die(EXIT_REFUSED, "refusing to move %s, which is a mount point", from);
+    exit_if_failed(place_check_writable(&places[0], from));
+    exit_if_failed(place_check_writable(&places[1], to));
     bool wants_dir = place_wants_dir(to);
     int status = move(open_session(cluster), cluster, places[0].path, places[1].path, wants_dir);
     if (status == -ERR_NOT_DIR && wants_dir)

@@ -61,7 +61,7 @@ static int add_top(const struct arguments *a, const struct ends *e, const struct
     if (S_ISDIR(end->mode) && !option_given(a, "recursive"))
         return complain_text(EXIT_ERROR, "%s is a directory\n  try: cairn rm -r", place->path);
     run->count++;
-    return EXIT_GOOD;
+    return place_check_writable(place, word);
 }
 
 /* After a bad argument the others are still removed. After a refused one, nothing is. */

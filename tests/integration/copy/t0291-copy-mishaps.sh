@@ -51,4 +51,12 @@ refuse "cp of a link onto its file" 6 'may lead to' "$cairn" cp -r cairn:/links/
 refuse "mv of a link onto its file" 7 'same file' "$cairn" mv cairn:/links/f cairn:/data
 check "the file is still there" grep -q precious "$M/data/f"
 
+# ---- a read-only mount ----
+mount --bind -o ro "$M" "$L/disk" && touch "$M/kept"
+refuse "rm in a read-only mount" 7 'read-only' "$cairn" rm "$L/disk/kept"
+refuse "mv" 7 'read-only' "$cairn" mv "$L/disk/kept" cairn:/moved
+refuse "sync" 7 'read-only' "$cairn" sync cairn:/acl "$L/disk/new"
+check "it is a source" "$cairn" cp "$L/disk/kept" "$L"
+umount "$L/disk"
+
 check "cluster stops" cluster_down
