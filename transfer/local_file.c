@@ -81,6 +81,9 @@ int local_look_again(struct side_file *f, struct entry *ret_now)
     int status = local_status(fstat(f->fd, &st));
     if (status == 0)
         local_entry(&st, ret_now);
+    /* Files in /proc, and some in cloud drives, have contents although their size is 0. */
+    if (status == 0 && st.st_size == 0 && pread(f->fd, &(char){0}, 1, 0) == 1)
+        ret_now->size = 1;
     return status;
 }
 

@@ -59,4 +59,6 @@ refuse "sync" 7 'read-only' "$cairn" sync cairn:/acl "$L/disk/new"
 check "it is a source" "$cairn" cp "$L/disk/kept" "$L"
 umount "$L/disk"
 
+refuse "a file with the size 0 and contents" 6 'changed while' "$cairn" cp /proc/cpuinfo cairn:/
+
 check "cluster stops" cluster_down
