@@ -96,12 +96,13 @@ static void mode_text(uint32_t mode, char ret[11])
 
 static json_t *attr_json(const char *path, const struct wire_attr *t)
 {
-    return json_pack(
-        "{s:o s:o s:o s:i s:i s:i s:i s:I s:I s:I s:i s:s}", "path", json_of_text(path), "inode",
-        json_of_inode(t->inode), "inode_text", json_of_inode_text(t->inode), "mode", (int)t->mode,
-        "nlink", (int)t->nlink, "uid", (int)t->uid, "gid", (int)t->gid, "size", (json_int_t)t->size,
-        "mtime_ns", (json_int_t)t->mtime_ns, "ctime_ns", (json_int_t)t->ctime_ns, "replicas",
-        layout_copies(t->layout), "disks", disk_class_name(layout_class(t->layout)));
+    return json_pack("{s:o s:o s:o s:i s:i s:I s:I s:I s:I s:I s:i s:s}", "path",
+                     json_of_text(path), "inode", json_of_inode(t->inode), "inode_text",
+                     json_of_inode_text(t->inode), "mode", (int)t->mode, "nlink", (int)t->nlink,
+                     "uid", (json_int_t)t->uid, "gid", (json_int_t)t->gid, "size",
+                     (json_int_t)t->size, "mtime_ns", (json_int_t)t->mtime_ns, "ctime_ns",
+                     (json_int_t)t->ctime_ns, "replicas", layout_copies(t->layout), "disks",
+                     disk_class_name(layout_class(t->layout)));
 }
 
 /* As ls(1): a program that reads the output gets names as they are. */

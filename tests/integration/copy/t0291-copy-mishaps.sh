@@ -61,4 +61,7 @@ umount "$L/disk"
 
 refuse "a file with the size 0 and contents" 6 'changed while' "$cairn" cp /proc/cpuinfo cairn:/
 
+chown 4294967294:4000000000 "$M/kept"
+check "large ids in JSON" eval '"$cairn" stat -o json cairn:/kept | grep "\"uid\":4294967294,\"gid\":4000000000"'
+
 check "cluster stops" cluster_down
