@@ -464,6 +464,8 @@ int options_check_mount_point(const struct mount_args *o, char ret_path[OPTIONS_
     }
     memcpy(ret_path, real, strlen(real) + 1);
     free(real);
+    if (dir_is_within(o->cluster, ret_path)) /* a successor would wait for itself */
+        return err_set(ERR_CONFIG, why, "the mount would hide its key; move %s first", o->cluster);
     return 0;
 }
 

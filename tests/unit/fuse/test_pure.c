@@ -65,7 +65,7 @@ static void options(void)
 /* A mount point with files in it, or that is no directory, is refused with the reason. */
 static void mount_points(void)
 {
-    struct mount_args o = {0};
+    struct mount_args o = {.cluster = "/etc/cairn"};
     struct err_text why = {""};
     char real[OPTIONS_PATH_SIZE], dir[] = "/tmp/cairn-fuse-XXXXXX", path[64];
     CU_ASSERT_PTR_NOT_NULL_FATAL(mkdtemp(dir));
@@ -76,6 +76,8 @@ static void mount_points(void)
     CU_ASSERT_EQUAL(options_check_mount_point(&o, real, &why), -ERR_NOT_EMPTY);
     o.nonempty = true;
     CU_ASSERT_EQUAL(options_check_mount_point(&o, real, &why), 0);
+    o.cluster = path;
+    CU_ASSERT_EQUAL(options_check_mount_point(&o, real, &why), -ERR_CONFIG);
     o.mount_point = path;
     CU_ASSERT_EQUAL(options_check_mount_point(&o, real, &why), -ERR_NOT_DIR);
     unlink(path);
