@@ -526,6 +526,8 @@ static void start_first(struct program *p)
     struct mount_args *o = &p->options;
     struct kept_process *process = &p->inheritance.process;
     struct err_text why = {""};
+    if (!o->foreground) /* it outlives its caller, whose locks and pipes must end */
+        (void)close_range(STDERR_FILENO + 1, ~0u, 0);
     if (kernel_check(&why) != 0)
         refuse_start(why.text);
     options_resolve_cluster(o, process->cluster);

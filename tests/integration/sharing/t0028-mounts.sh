@@ -6,6 +6,8 @@ begin t0028-mounts
 cluster_up --meta 1 --chunk 1
 second=$work/second
 mkdir "$second"
+flock "$work/script.lock" "$cairn" mount "$D" "$second"
+check "a mount keeps no lock of the script that has started it" flock -n "$work/script.lock" umount "$second"
 # hold FILE TEXT: writes it and keeps the file open. (The shell closes a copy after each write, which flushes.)
 hold() {
     python3 -c '
