@@ -13,6 +13,7 @@ void directory_release(struct directory *d)
     bytes_release(&d->names);
     d->entries = NULL;
     d->count = 0;
+    d->batch_end_ms = 0;
 }
 
 void directory_put(struct directory *d, uint64_t after, const struct client_dirent *entries,

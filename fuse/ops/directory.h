@@ -31,6 +31,7 @@ struct directory {
     unsigned count;
     struct client_dirent *entries; /* the entries' names point into `names` */
     struct bytes names;
+    struct loop_timer expiry; /* frees the batch at its end */
 };
 
 void directory_release(struct directory *d);

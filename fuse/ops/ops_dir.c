@@ -150,6 +150,7 @@ static void on_entries(void *arg, int status, const struct client_dirent *entrie
     if (r->req) {
         directory_put(r->directory, cookie_of(r->offset), entries, count, end,
                       loop_now_ms() + DIRECTORY_BATCH_MS);
+        loop_timer_start_ms(&r->directory->expiry, DIRECTORY_BATCH_MS);
         reply(r, 0, BATCH_FRESH);
     } else {
         request_end(r);
@@ -184,6 +185,11 @@ static void read_directory(fuse_req_t req, size_t size, off_t offset, struct fus
                    on_entries, r);
 }
 
+static void on_batch_expired(void *directory)
+{
+    directory_release(directory);
+}
+
 struct directory *ops_add_directory(struct mount *m, uint64_t number,
                                     const struct kept_directory *as)
 {
@@ -194,6 +200,7 @@ struct directory *ops_add_directory(struct mount *m, uint64_t number,
                             .opened_by = as->opened_by,
                             .uid = as->uid,
                             .is_writable = as->is_writable};
+    loop_timer_init(&d->expiry, m->loop, on_batch_expired, d);
     list_append(&m->directories, &d->node);
     (void)map_put(&m->handles, number, d);
     return d;
@@ -211,6 +218,7 @@ void ops_close_directory(struct mount *m, struct directory *take_directory)
     ledger_drop(m->ledger, KEPT_DIRECTORY, take_directory->number);
     (void)map_remove(&m->handles, take_directory->number);
     list_remove(&take_directory->node);
+    loop_timer_stop(&take_directory->expiry);
     directory_release(take_directory);
     free(take_directory);
 }

@@ -130,6 +130,7 @@ static void directories(void)
     CU_ASSERT_TRUE(directory_find(&d, 30, 1, &index));
     CU_ASSERT_EQUAL(index, 3);
     directory_release(&d);
+    CU_ASSERT_FALSE(directory_find(&d, 5, 1, &index));
 }
 
 /* INIT's answer gets the flags libfuse forgets, only where the kernel offers them. */
