@@ -174,6 +174,7 @@ static int fill(struct bulk_copy *c, struct side_file *from, struct node *from_n
         status = copy_check_unchanged(from_node);
     if (status == 0)
         status = ops->finish(to->file, now->size);
+    to->entry.mtime_ns = INT64_MIN; /* the writes have changed it: force an update */
     if (status == 0)
         status = copy_attributes(c, from_node, to);
     /* A clone has read nothing, so its source may be damaged. */
