@@ -36,7 +36,11 @@ static int limits_check(const struct disk_target *dt, const struct chain_event *
                   e->kind == CHAIN_EVENT_READ;
     if (client && work_pool_pending(dt->pool) > WORKS_CLIENT_MAX)
         return -ERR_BUSY;
-    return 0;
+    /* The table of metadata that was rolled back may name an outdated replica as the source of a
+     * resync. So no resync changes a chunk until a leader has denied that (D4). */
+    bool is_resync = e->kind == CHAIN_EVENT_RESYNC_CRCS || e->kind == CHAIN_EVENT_RESYNC_WRITE ||
+                     e->kind == CHAIN_EVENT_RESYNC_FINISH;
+    return is_resync && !dt->heartbeat.may_keep_table ? -ERR_BUSY : 0;
 }
 
 static void start_read(struct pending *p, struct chain_event *e)

@@ -320,6 +320,32 @@ static void recovery_finds_moves_after_a_rollback(void)
     moves_before_a_rollback(false);
 }
 
+/* In the old table only the first server is in sync. By now it alone has outdated replicas. */
+static void no_resync_after_a_rollback(void)
+{
+    batch_prepare_site();
+    struct batch b = batch_create();
+    chunkservers_stop(1, site.server_count);
+    batch_rewrite(&b);
+    copy_all_metaservers();
+    chunkservers_start(1, site.server_count);
+    expect_healing();
+    chunkservers_stop(0, 1);
+    batch_rewrite(&b);
+    overtake(watch.index + 100);
+    const struct backup *right = make_backup();
+
+    roll_all_metaservers_back();
+    chunkservers_start(0, 1);
+    AWAIT(health_says("ROLLED_BACK"));
+    world_sleep_us(MINUTE);
+    disaster_lose_metaservers(NULL);
+    restore_backup(right, false);
+    expect_healing();
+    batch_check(&b);
+    finish_restore();
+}
+
 const struct drill rollback_drills[] = {
     DRILL(one_metaserver_from_a_copy, 3, 1, 3, .metaservers = 3),
     DRILL(two_metaservers_from_a_copy, 3, 1, 3, .metaservers = 3),
@@ -330,5 +356,6 @@ const struct drill rollback_drills[] = {
     DRILL(no_write_after_a_rollback, 3, 1, 3, .metaservers = 3),
     DRILL(restore_finds_moves_after_a_rollback, 3, 2, 2, .metaservers = 3),
     DRILL(recovery_finds_moves_after_a_rollback, 3, 2, 2, .metaservers = 3),
+    DRILL(no_resync_after_a_rollback, 3, 1, 3, .metaservers = 3),
     {NULL, NULL, {0}},
 };
