@@ -414,6 +414,26 @@ static void look_at_jobs(struct metaserver *m)
     }
 }
 
+/* True if the state was rolled back, or the disks have had no chance to show that. A move that such
+ * a state has unfinished may have ended in the lost history. Another try would give up its chunks,
+ * which are the only ones now, and a recovery would not find them (D4).
+ *
+ * A disk that was away during the lost history shows nothing, so half of all must be heard. One is
+ * enough after down_out, because the others may be dead, and their removal may need a job. */
+static bool may_be_rolled_back(struct metaserver *m)
+{
+    const struct shard_table *t = fs_shard_table(m->fs);
+    unsigned heard = 0;
+    if (m->is_rolled_back || fs_is_rolled_back(m->fs, meta_view(m)))
+        return true;
+    for (unsigned i = 0; i < t->target_count; i++) {
+        const struct target_report *h = targets_report(m, t->targets[i].id);
+        heard += h && h->heard_ms != 0;
+    }
+    bool has_waited = loop_now_ms() >= m->leader_ready_ms + fs_config(m->fs, CONFIG_down_out);
+    return 2 * heard < t->target_count && !(heard > 0 && has_waited);
+}
+
 /* False without free space, and until all writing clients outside exports have listed their open
  * files to a new leader. For clients in an export, delegs_pin waits file by file. */
 static bool may_begin(struct metaserver *m)
@@ -425,7 +445,7 @@ static bool may_begin(struct metaserver *m)
 static void on_soon(void *arg)
 {
     struct metaserver *m = arg;
-    if (!meta_is_ready(m) || !may_begin(m))
+    if (!meta_is_ready(m) || !may_begin(m) || may_be_rolled_back(m))
         return;
     tend_files(m);
     propose_changes(m);
@@ -438,6 +458,12 @@ void layout_job_tick(struct metaserver *m)
     look_at_jobs(m);
     if (!may_begin(m))
         return;
+    if (may_be_rolled_back(m)) { /* counting changes nothing */
+        for (struct layout_job_run *run = c->runs; run < c->runs + JOBS_RUNNING_MAX; run++)
+            if (run->job && !run->cooling)
+                continue_count(m, run, LOOKS_MAX / JOBS_RUNNING_MAX);
+        return;
+    }
     tend_files(m);
     reconciler_tick(m);
     packer_tick(m);

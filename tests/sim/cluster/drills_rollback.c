@@ -8,6 +8,8 @@
 #include "tests/sim/cluster/watch.h"
 #include "tests/world/files.h"
 
+enum { METASERVERS = 3 }; /* on the first servers */
+
 static const char *directory_of(unsigned server)
 {
     static char path[TEXT_SIZE];
@@ -17,7 +19,7 @@ static const char *directory_of(unsigned server)
 
 static void each_metaserver(void (*fn)(struct daemon *d))
 {
-    for (unsigned i = 0; i < site.server_count; i++)
+    for (unsigned i = 0; i < METASERVERS; i++)
         fn(metaserver(i));
 }
 
@@ -49,7 +51,7 @@ static bool start_with_old_metaservers(unsigned count)
 static void copy_all_metaservers(void)
 {
     each_metaserver(daemon_stop);
-    for (unsigned i = 0; i < site.server_count; i++)
+    for (unsigned i = 0; i < METASERVERS; i++)
         directory_save(i, directory_of(i));
     each_metaserver(daemon_start);
 }
@@ -57,9 +59,9 @@ static void copy_all_metaservers(void)
 static void roll_all_metaservers_back(void)
 {
     each_metaserver(daemon_stop);
-    for (unsigned i = 0; i < site.server_count; i++)
+    for (unsigned i = 0; i < METASERVERS; i++)
         directory_put_back(i, directory_of(i));
-    (void)start_with_old_metaservers(site.server_count);
+    (void)start_with_old_metaservers(METASERVERS);
 }
 
 static int try_mkdir(void)
@@ -346,6 +348,44 @@ static void no_resync_after_a_rollback(void)
     finish_restore();
 }
 
+/* A job runs in the old state, and has ended since. Another try of it would give up the chunks that
+ * the first one has made. The disks return late, so the leader cannot know of the rollback. Only
+ * the first `away` servers are early, and they have missed the lost history. */
+static void job_before_a_rollback(const char *command, uint64_t file_size, unsigned away)
+{
+    struct batch b = batch_create_of(BATCH_FILES, file_size);
+    insist(GOOD, "config set down_out 3m");
+    chunkservers_stop(0, away);
+    insist(GOOD, "%s --bwlimit 10K", command);
+    world_sleep_us(5 * SECOND);
+    for (unsigned i = 0; i < METASERVERS; i++) /* a restart would begin a new try */
+        directory_save(i, directory_of(i));
+    insist(GOOD, "job set r-1 --bwlimit 0");
+    AWAIT(strstr(run_on(site.admin, MINUTE, "cairn job ls").text, " done "));
+    overtake(watch.index + 100);
+    world_sleep_us(10 * SECOND);
+    chunkservers_stop(away, site.server_count);
+
+    roll_all_metaservers_back();
+    chunkservers_start(0, away);
+    world_sleep_us(2 * MINUTE);
+    chunkservers_start(away, site.server_count);
+    AWAIT(health_says("ROLLED_BACK"));
+    world_sleep_us(2 * MINUTE);
+    keep_old_state();
+    batch_check(&b);
+}
+
+static void no_change_of_layout_after_a_rollback(void)
+{
+    job_before_a_rollback("replicas set 3 -r cairn:/d", 2 * MIB, 0);
+}
+
+static void no_cooling_after_a_rollback(void)
+{
+    job_before_a_rollback("storage set cairn:/d --cold 2+1 --after 0", MIB / 2, 1);
+}
+
 const struct drill rollback_drills[] = {
     DRILL(one_metaserver_from_a_copy, 3, 1, 3, .metaservers = 3),
     DRILL(two_metaservers_from_a_copy, 3, 1, 3, .metaservers = 3),
@@ -357,5 +397,7 @@ const struct drill rollback_drills[] = {
     DRILL(restore_finds_moves_after_a_rollback, 3, 2, 2, .metaservers = 3),
     DRILL(recovery_finds_moves_after_a_rollback, 3, 2, 2, .metaservers = 3),
     DRILL(no_resync_after_a_rollback, 3, 1, 3, .metaservers = 3),
+    DRILL(no_change_of_layout_after_a_rollback, 3, 1, 2, .metaservers = 3),
+    DRILL(no_cooling_after_a_rollback, 4, 1, 2, .metaservers = 3),
     {NULL, NULL, {0}},
 };
