@@ -80,13 +80,21 @@ static struct loss loss_of(const struct chunk_report *c)
     return loss;
 }
 
+/* True if the chunk's shard does not exist. A restored backup may have files in a class whose disks
+ * have all been removed since. */
+static bool lacks_shard(const struct disks *d, const struct chunk_report *c)
+{
+    const struct shard *s = shard_table_shard(&d->table, c->layout, c->shard);
+    return !s || s->epoch == 0;
+}
+
 /* True if a loss will not heal by itself: no copy is unusable or away. */
 static bool is_final(const struct disks *d, const struct chunk_report *c)
 {
     for (unsigned i = 0; i < c->copy_count; i++)
         if (c->copy[i].presence == COPY_UNUSABLE)
             return false;
-    return disks_is_whole(d, c->layout, c->shard);
+    return lacks_shard(d, c) || disks_is_whole(d, c->layout, c->shard);
 }
 
 /* A truncate does not shorten a frozen chunk, so a lost block can stay behind the file's end. The
@@ -337,6 +345,10 @@ static int examine_slots(struct disks *d, const struct msg_meta_chunks_r *r, str
                                       : disks_persist(d, check_chunk, &check);
         if (status != 0 && status != -ERR_UNAVAILABLE)
             return status;
+        if (status != 0 && lacks_shard(d, &check.report)) { /* not even in a fresh table */
+            check.report.copy[0] = (struct copy_report){.presence = COPY_ABSENT};
+            check.report.copy_count = 1;
+        }
 
         x->places += place_of(&slot);
         file_report_add(&x->report, &check.report, is_final(d, &check.report));

@@ -86,6 +86,28 @@ static void restore_of_a_class_that_was_given_up(void)
     sample_check(&s);
 }
 
+/* The backup has a file that was removed with its class. No disk is left to ask for it. */
+static void restore_lists_the_files_of_a_removed_class(void)
+{
+    (void)put_on_ssds();
+    EXPECT(take_backup());
+    insist(GOOD, "rm cairn:/d/f");
+    insist(GOOD, "trash purge cairn:/ --yes");
+    move_to_default();
+    for (unsigned i = 0; i < SERVERS; i++)
+        retire(ssd_of(i));
+    world_sleep_us(10 * SECOND); /* until the disks have that table */
+
+    disaster_lose_metaservers(NULL);
+    restore_backup(era.backups, false);
+    AWAIT(is_listed_as_damaged("d/f"));
+    insist(GOOD, "rm cairn:/d/f");
+    insist(GOOD, "trash purge cairn:/ --yes");
+    move_to_default();
+    finish_restore();
+    expect_sound();
+}
+
 /* All disks of a class die. They can be removed once nothing but deleted chunks is left in it. */
 static void a_dead_class_is_removed(void)
 {
@@ -246,6 +268,7 @@ static void warmed_clones_leave_a_class(void)
 #define CLASS_DRILL(name) DRILL(name, SERVERS, 2, REPLICAS, .second_class = CLASS_SSD)
 const struct drill class_drills[] = {
     CLASS_DRILL(restore_of_a_class_that_was_given_up),
+    CLASS_DRILL(restore_lists_the_files_of_a_removed_class),
     CLASS_DRILL(repair_waits_for_its_class),
     CLASS_DRILL(a_dead_class_is_removed),
     CLASS_DRILL(busy_file_changes_its_class),
