@@ -15,16 +15,13 @@ void meta_answer_attr(struct meta_op *op, const struct wire_attr *attr)
     op->fn.attr(op->arg, 0, &newest);
 }
 
-/* A truncate that has failed may still have taken effect, so the chunk map is then uncertain. A
- * truncate or a new generation that succeeds has also frozen the file's chunks for any earlier
+/* A truncate or a new generation that succeeds has also frozen the file's chunks for any earlier
  * snapshot, so the file is writable in the snapshot epoch of the request. */
 static void finish_setattr(struct meta_op *op, int status, struct rpc_reply *reply)
 {
     struct msg_meta_entry_r entry;
     status = meta_entry(reply, status, &entry);
     if (status != 0) {
-        if (op->file && (op->flags & SETATTR_SIZE) != 0)
-            file_map(op->file)->may_be_stale = true;
         op->fn.attr(op->arg, status, NULL);
         return;
     }

@@ -43,6 +43,7 @@ static void on_reply(struct meta_op *op, int status, struct rpc_reply *reply)
     status = slots_receive(op, status, reply);
     if (resize_is_abandoned(r))
         return;
+    resize_note_reply(r, status);
     /* Another mount may have written the source just before, so the next fsync covers all chunks
      * (F3). */
     if (status == 0)

@@ -53,7 +53,7 @@ int slots_receive(const struct meta_op *op, int status, const struct rpc_reply *
         file_note_writable(f, r.writable_epoch);
     } else if (!reply || !reply->is_remote || err_retry(status) != RETRY_NEVER) {
         /* The outcome is unknown: the request may still change slots, and raise the generation. */
-        f->may_lack_slots = file_map(f)->may_be_stale = true;
+        f->may_lack_slots = true;
         delegs_set_unclean(f->c, f->inode, true);
     }
     return status;

@@ -69,7 +69,7 @@ static void leave_inode(struct client_file *f)
 {
     struct client *c = f->c;
     struct client_inode *owner = f->owner;
-    if (has_session(c) && owner->deleg && client_has_deleg(c, f->inode))
+    if (has_session(c) && owner->deleg && client_has_deleg(c, f->inode) && !f->may_lack_slots)
         chunk_map_park(&owner->map, &f->attr);
     else
         chunk_map_release(&owner->map);

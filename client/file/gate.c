@@ -94,11 +94,12 @@ static bool is_truncate(const struct data_call *call)
 
 /* An unclean file needs a new chunk generation before it changes. That marks its chunks as old, so
  * the bytes that a dead writer has left beyond the end are zeroed before they can show (D9). A
- * truncate that does not grow the file raises the generation by itself. */
+ * truncate that does not grow the file raises the generation by itself. But only a renewal comes
+ * before check_map, and so settles a request without a reply. */
 static int check_generation(const struct data_call *call)
 {
     const struct client_file *f = call->f;
-    if (is_truncate(call) && call->resize->size <= file_size(f))
+    if (is_truncate(call) && call->resize->size <= file_size(f) && !f->may_lack_slots)
         return 0;
     return delegs_is_unclean(f->c, f->inode) && !delegs_was_lost(f->c, f->inode) ? GATE_WAIT : 0;
 }
@@ -146,9 +147,9 @@ static int check_epoch(const struct data_call *call)
                : 0;
 }
 
-/* The chunk map must be complete. A truncate by name has no map yet. After a clone or copy-on-write
- * without a reply the map may lack slots. The renewal above has settled the outcome of that
- * request, so a new map is right. */
+/* The chunk map must be complete. A truncate by name has no map yet. After a truncate, clone or
+ * copy-on-write without a reply the map may be out of date. The renewal above has settled the
+ * outcome of that request, so a new map is right. */
 static int check_map(const struct data_call *call)
 {
     return chunk_map_is_loaded(file_map(call->f)) && !call->f->may_lack_slots ? 0 : GATE_WAIT;

@@ -149,18 +149,23 @@ static bool is_small_reservation(const struct resize *r)
     return has_chunks && keeps_size && !r->fd->is_commit_due && may_act_as_write(r);
 }
 
+static void make_dirty(const struct resize *r, uint64_t from, uint64_t end)
+{
+    struct client_handle writer = {
+        .uid = r->who.uid, .gid = r->who.gid, .marks = r->who.flags & CALLER_FOR_NFS_USER};
+    CHECK(!delegs_was_lost(r->fd->f->c, r->fd->f->inode)); /* L16 */
+    file_data_dirty(r->fd, &writer, from, end);
+}
+
 /* Gives the file its new size and time. The reserved range within that size counts as written.
  * A reservation is no overwrite, so each sync commits it. */
 static void act_as_write(const struct resize *r)
 {
-    struct client_handle writer = {
-        .uid = r->who.uid, .gid = r->who.gid, .marks = r->who.flags & CALLER_FOR_NFS_USER};
     uint64_t end = r->size;
     if (r->kind != RESIZE_GROW)
         end = offset_clamp(r->reserve_end, 0, file_size(r->fd->f));
     uint64_t from = r->reserve_end != 0 ? offset_clamp(r->reserve_from, 0, end) : end;
-    CHECK(!delegs_was_lost(r->fd->f->c, r->fd->f->inode)); /* L16 */
-    file_data_dirty(r->fd, &writer, from, end);
+    make_dirty(r, from, end);
     if (r->reserve_end != 0)
         r->fd->f->dirty_has_grown = true;
 }
@@ -189,6 +194,21 @@ bool resize_is_abandoned(struct resize *r)
     return true;
 }
 
+/* D87: a request that has timed out may still take effect, until the leader applies a later change
+ * of this session. So the file becomes unclean, and its next change waits for a renewal and a new
+ * map. It also becomes dirty, so that no other mount gets it before that renewal. */
+void resize_note_reply(const struct resize *r, int status)
+{
+    struct client_file *f = r->f;
+    if (status == 0 || err_retry(status) == RETRY_NEVER)
+        return;
+    f->may_lack_slots = true;
+    if (!client_is_mount(f->c) || resize_has_lost_deleg(r))
+        return;
+    delegs_set_unclean(f->c, f->inode, true);
+    make_dirty(r, 0, 0);
+}
+
 static bool trim_begin(struct resize *r, const struct wire_attr *attr);
 
 /* The leader has truncated the file. Chunks beyond the new end need no sync or commit any more, and
@@ -198,6 +218,7 @@ static void on_size_set(void *arg, int status, const struct wire_attr *attr)
     struct resize *r = arg;
     if (resize_is_abandoned(r))
         return;
+    resize_note_reply(r, status);
     if (status == 0) {
         uint64_t cut = (attr->size + CHUNK_SIZE - 1) / CHUNK_SIZE;
         CHUNK_STATES_EACH(state, r->fd->chunks)
@@ -229,6 +250,7 @@ static void on_committed(void *arg, int status)
     struct resize *r = arg;
     if (resize_is_abandoned(r))
         return;
+    resize_note_reply(r, status);
     /* All was flushed before, and nothing was written since: the commit has named every new one. */
     if (status == 0 && r->reserve_end != 0)
         CHUNK_STATES_EACH(state, r->fd->chunks)
@@ -496,8 +518,10 @@ static void on_map_loaded(void *arg, int status)
     if (resize_is_abandoned(r))
         return;
     r->status = status;
-    if (status == 0)
+    if (status == 0 && r->f->may_lack_slots) {
         r->f->may_lack_slots = false;
+        file_discard_pages(r->f); /* the kernel may still have what a late truncate has removed */
+    }
     resize_tell_leader(r);
 }
 

@@ -21,6 +21,8 @@ void chunk_change_free(struct chunk_change *take_change);
 void resize_finish(struct resize *take_resize, int status, const struct wire_attr *attr);
 /* Call it first when a request with `at_leader` has ended. True: `r` is freed. */
 bool resize_is_abandoned(struct resize *r);
+/* Call it with the status of a request that changes the file's size or chunks. */
+void resize_note_reply(const struct resize *r, int status);
 /* L40: the delegation has ended with its session, and other mounts may have written since. */
 bool resize_has_lost_deleg(const struct resize *r);
 

@@ -250,15 +250,10 @@ void chunk_map_replace(struct chunk_map *map, struct chunk_map *take_whole,
 
 /* ---- over a close ---- */
 
-static bool is_certain(const struct chunk_map *map, const struct wire_attr *attr)
-{
-    return !map->may_be_stale && map->layout == attr->layout;
-}
-
 void chunk_map_park(struct chunk_map *map, const struct wire_attr *attr)
 {
-    if (!chunk_map_is_loaded(map) || !is_certain(map, attr) || map->count > CHUNK_MAP_PARKED_MAX ||
-        has_made(map)) {
+    if (!chunk_map_is_loaded(map) || map->layout != attr->layout ||
+        map->count > CHUNK_MAP_PARKED_MAX || has_made(map)) {
         chunk_map_release(map);
         return;
     }
@@ -271,7 +266,7 @@ void chunk_map_park(struct chunk_map *map, const struct wire_attr *attr)
 
 bool chunk_map_resume(struct chunk_map *map, const struct wire_attr *attr)
 {
-    if (map->state == CHUNK_MAP_UNKNOWN || !is_certain(map, attr))
+    if (map->state == CHUNK_MAP_UNKNOWN || map->layout != attr->layout)
         return false;
     if (chunk_map_is_loaded(map))
         return true;

@@ -44,7 +44,6 @@ struct chunk_map {
     /* Names the shard table of these chunks. The file's attributes may know of a later move. */
     uint8_t layout;
     uint8_t state;        /* enum chunk_map_state */
-    bool may_be_stale;    /* a truncate has failed, and may have taken effect */
     bool may_be_unsynced; /* another client may have written shortly before the map was loaded */
     /* Not 0: the leader may have unflushed tails of the file. It rises with each report of one. */
     uint32_t unflushed_news;
@@ -147,7 +146,7 @@ void chunk_map_replace(struct chunk_map *map, struct chunk_map *take_whole,
 
 /* ---- over a close ---- */
 
-/* The file is closed with these attributes. Releases a map that is long or not certain. */
+/* The file is closed with these attributes. Releases a map that is long or of another layout. */
 void chunk_map_park(struct chunk_map *map, const struct wire_attr *attr);
 /* True if an open can use the map for a file with these attributes. A parked map is then loaded.
  * The caller must have held the delegation all the time. */

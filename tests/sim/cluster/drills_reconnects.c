@@ -104,6 +104,79 @@ static void removal_without_a_reply(void)
     EXPECT(replicas_of(s.inode).count == 0);
 }
 
+/* ---- changes of a file that outlast their call or their session ---- */
+
+static int truncate_to(struct sample *s, struct handle handle, uint64_t size)
+{
+    s->size = size;
+    return mount_call(site.clients[0], CALL(truncate, .handle = handle, .offset = size));
+}
+
+/* The truncate waits at the leader for the lease of the third mount, and so takes effect late. */
+static struct handle time_a_truncate_out(struct sample *s)
+{
+    struct handle handle = sample_open(s, OPEN_READ | OPEN_WRITE);
+    world_sleep_us(3 * SECOND);
+    fall_silent_with_a_lease(site.clients[2], s->inode);
+    EXPECT(truncate_to(s, handle, 0) == -ERR_TIMEOUT);
+    return handle;
+}
+
+/* The second mount overwrites the file. An overwrite needs no commit, so nothing would tell that
+ * mount of an outdated chunk map. */
+static void overwrite_on_second(struct sample *s)
+{
+    struct machine *client = site.clients[1];
+    struct call *open = CALL(open, .inode = s->inode, .flags = OPEN_WRITE);
+    s->size = MIB / 2;
+    s->data[0]++;
+    EXPECT(mount_call(client, open) == 0);
+    EXPECT(mount_call(client,
+                      CALL(write, .handle = open->handle, .size = s->size, .data = s->data)) == 0);
+    EXPECT(mount_call(client, CALL(fsync, .handle = open->handle, .flags = 1)) == 0);
+    world_sleep_us(10 * SECOND);
+    EXPECT(mount_call(client, CALL(release, .handle = open->handle)) == 0);
+}
+
+static void expect_on_third(const struct sample *s)
+{
+    reconnect(site.clients[2]);
+    world_sleep_us(10 * SECOND);
+    EXPECT(sample_try(site.clients[2], s) == 0);
+}
+
+/* D87: no later write may go to the chunks that the truncate drops. */
+static void truncate_without_a_reply(void)
+{
+    enum { SAME_HANDLE, REOPENED, TRUNCATED_AGAIN, OTHER_MOUNT, WAYS };
+    site.tune_mount = make_first_impatient;
+    remount();
+    for (unsigned way = 0; way < WAYS; way++) {
+        char path[NAME_SIZE];
+        (void)snprintf(path, sizeof path, "d/f%u", way);
+        struct sample s = sample_put(path, MIB / 2);
+        struct handle handle = time_a_truncate_out(&s);
+        if (way == OTHER_MOUNT)
+            overwrite_on_second(&s);
+        if (way == REOPENED) {
+            struct handle second = sample_open(&s, OPEN_WRITE); /* with the map from before */
+            sample_close(handle);
+            handle = second;
+        }
+        world_sleep_us(way == REOPENED ? 10 * SECOND : 2 * SECOND);
+        if (way == REOPENED) {
+            sample_close(handle);
+            handle = sample_open(&s, OPEN_WRITE);
+        }
+        if (way == TRUNCATED_AGAIN)
+            EXPECT(truncate_to(&s, handle, 1) == 0);
+        if (way != OTHER_MOUNT)
+            EXPECT(sample_write(&s, handle, 0, MIB / 2) == 0 && sample_sync(handle) == 0);
+        sample_close(handle);
+        expect_on_third(&s);
+    }
+}
+
 /* ---- a hard mount and an election ---- */
 
 static void make_first_hard(const struct host *host, struct client_options *options)
@@ -258,5 +331,6 @@ const struct drill reconnect_drills[] = {
     DRILL(election_after_a_first_write, 3, 1, 2, .clients = 2, .metaservers = 3),
     DRILL(reconnect_during_a_create, 3, 1, 2, .clients = 3),
     DRILL(removal_without_a_reply, 3, 1, 2, .clients = 2),
+    DRILL(truncate_without_a_reply, 3, 1, 2, .clients = 3),
     {NULL, NULL, {0}},
 };

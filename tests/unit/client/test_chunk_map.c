@@ -141,9 +141,6 @@ static void a_parked_map_needs_the_same_file(void)
     CU_ASSERT_TRUE(outlives_close(&map, &attr));
     chunk_map_make(&map, 0, 2);
     CU_ASSERT_FALSE(outlives_close(&map, &attr));
-    load(&map, 1, false);
-    map.may_be_stale = true;
-    CU_ASSERT_FALSE(outlives_close(&map, &attr));
 }
 
 #define TESTS(T)               \
