@@ -96,10 +96,13 @@ static bool has(const struct meta_call *call, enum trait trait)
     return (row_of(call).traits & trait) != 0;
 }
 
+/* A mount's call that `ends_with_session` first gets the reply to its last try, which may prove
+ * that it has not run. */
 static bool has_lost_its_session(const struct meta_call *call)
 {
+    bool awaits_reply = call->op.state == OP_SENT && client_is_mount(call->c);
     return call->asked_in != 0 && call->asked_in != call->c->session.id &&
-           (has(call, OF_SESSION) || call->ends_with_session);
+           (has(call, OF_SESSION) || (call->ends_with_session && !awaits_reply));
 }
 
 /* True for a program's change that has not been sent in this session, if a lock was lost since the
@@ -113,13 +116,22 @@ static bool must_ask_again(const struct meta_call *call)
 
 /* ---- one try ---- */
 
+/* The status of a call that has ended with its session. A mount can start a program's call again if
+ * the request has surely not run. */
+static int status_of_loss(const struct meta_call *call)
+{
+    bool may_repeat = call->ends_with_session && call->op.sends == 0 && client_is_mount(call->c);
+    return may_repeat ? -ERR_ASK_AGAIN : -ERR_IO;
+}
+
 /* Builds an event for op_step. If the call cannot outlive its session, and that has ended, each
- * event but a reply becomes a cancellation with -ERR_IO. */
+ * event but a reply becomes a cancellation. */
 static struct op_event event_of(const struct meta_call *call, enum op_event_kind kind)
 {
     return (struct op_event){
         .kind = kind != OP_EV_REPLY && has_lost_its_session(call) ? OP_EV_CANCEL : kind,
-        .status = has_lost_its_session(call) ? -ERR_IO : -ERR_CANCELLED, /* of a CANCEL */
+        .status =
+            has_lost_its_session(call) ? status_of_loss(call) : -ERR_CANCELLED, /* of a CANCEL */
         .now_ms = loop_now_ms(),
         .session_up = call->kind == META_PLAIN || session_is_up(call->c),
     };

@@ -53,9 +53,10 @@ void file_send_setattr(struct client *c, const struct client_caller *who, uint64
                                                                    .mtime_ns = set->mtime_ns,
                                                                    .by_handle = by_handle});
     op->call.deadline_ms = deadline_ms;
-    /* A new generation must not be requested again in the next session, because another mount may
-     * be writing the file by then (D40). */
-    op->call.ends_with_session = (set->valid & SETATTR_GENERATION) && client_is_mount(c);
+    /* A new size or generation needs the delegation. In the next session another mount may have
+     * that, and would keep writing by its old chunk map (L40). */
+    op->call.ends_with_session =
+        (set->valid & (SETATTR_SIZE | SETATTR_GENERATION)) && client_is_mount(c);
     meta_op_start(op, META_CHANGE, MSG_meta_setattr);
 }
 

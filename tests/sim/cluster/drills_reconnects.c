@@ -177,6 +177,29 @@ static void truncate_without_a_reply(void)
     }
 }
 
+/* L40: the truncate finds no connection, so its session ends before it is sent. By then the second
+ * mount has the file, and must hear of the truncate. */
+static void truncate_into_the_next_session(void)
+{
+    struct sample s = sample_put("d/f", MIB / 2);
+    struct handle handle = sample_open(&s, OPEN_WRITE);
+    struct call *truncate = CALL(truncate, .handle = handle);
+    struct call *open = CALL(open, .inode = s.inode, .flags = OPEN_READ | OPEN_WRITE);
+    cut_off(site.clients[0]);
+    world_sleep_us(2800 * MS);
+    world_spawn(call_on_first, truncate);
+    EXPECT(mount_call(site.clients[1], open) == 0);
+    EXPECT(mount_call(site.clients[1],
+                      CALL(read, .handle = open->handle, .size = 1, .data = s.data)) == 0);
+    reconnect(site.clients[0]);
+    AWAIT(truncate->is_done);
+    EXPECT(truncate->status == -ERR_ASK_AGAIN);
+    EXPECT(mount_call(site.clients[1],
+                      CALL(write, .handle = open->handle, .size = s.size, .data = s.data)) == 0);
+    EXPECT(mount_call(site.clients[1], CALL(fsync, .handle = open->handle)) == 0);
+    EXPECT(sample_try(site.clients[2], &s) == 0);
+}
+
 /* ---- a hard mount and an election ---- */
 
 static void make_first_hard(const struct host *host, struct client_options *options)
@@ -332,5 +355,6 @@ const struct drill reconnect_drills[] = {
     DRILL(reconnect_during_a_create, 3, 1, 2, .clients = 3),
     DRILL(removal_without_a_reply, 3, 1, 2, .clients = 2),
     DRILL(truncate_without_a_reply, 3, 1, 2, .clients = 3),
+    DRILL(truncate_into_the_next_session, 3, 1, 2, .clients = 3),
     {NULL, NULL, {0}},
 };
