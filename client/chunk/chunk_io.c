@@ -298,7 +298,14 @@ static void on_reply(void *arg, struct rpc_reply *reply)
     } else if (reply->status == -ERR_BUSY && strcmp(reply->detail, DETAIL_AWAITS_SPACE) == 0) {
         pause_io(io, -ERR_NO_SPACE); /* which is the result if the wait is in vain */
     } else {
+        /* B36: a change that has timed out may still be in the connection's buffers. It would
+         * arrive when the path recovers, and overwrite what another mount has written since. A
+         * reset discards it. That comes last, because its callbacks may free the operation. */
+        bool is_sync = io->kind == CHUNK_IO_CHANGE && io->change == CHANGE_SYNC;
+        struct rpc_peer *stuck = status == -ERR_TIMEOUT && !is_sync && peer ? peer->rpc : NULL;
         pause_io(io, status);
+        if (stuck && rpc_peer_is_up(stuck))
+            rpc_peer_reset(stuck, "did not answer a write in time");
     }
 }
 

@@ -346,6 +346,29 @@ static void reconnect_with_unsent_data(void)
     write_to_a_down_server(cut_first_off_briefly);
 }
 
+/* B36: the write fails while its bytes are still in the first mount's socket. */
+static void write_without_a_reply(void)
+{
+    site.tune_mount = make_first_impatient;
+    remount();
+    struct sample s = put_beside(watch.leader);
+    struct handle handle = sample_open(&s, OPEN_WRITE);
+    struct call *open = CALL(open, .inode = s.inode, .flags = OPEN_WRITE);
+    const struct host *server = server_of(&s)->host;
+    server_leaves(watch.leader); /* it would relay */
+    EXPECT(sample_write(&s, handle, 0, 100) == 0 && sample_sync(handle) == 0);
+    net_cut(site.clients[0]->host, server);
+    EXPECT(sample_write(&s, handle, 0, 100) == 0 && sample_sync(handle) != 0);
+    s.data[0]++;
+    EXPECT(mount_call(site.clients[1], open) == 0);
+    EXPECT(mount_call(site.clients[1],
+                      CALL(write, .handle = open->handle, .size = 100, .data = s.data)) == 0);
+    EXPECT(mount_call(site.clients[1], CALL(fsync, .handle = open->handle)) == 0);
+    net_repair(site.clients[0]->host, server);
+    world_sleep_us(10 * SECOND);
+    EXPECT(sample_try(site.clients[1], &s) == 0);
+}
+
 const struct drill reconnect_drills[] = {
     DRILL(election_with_unsent_data, 3, 1, 1, .clients = 2, .metaservers = 3),
     DRILL(reconnect_with_unsent_data, 3, 1, 1, .clients = 2),
@@ -355,6 +378,7 @@ const struct drill reconnect_drills[] = {
     DRILL(reconnect_during_a_create, 3, 1, 2, .clients = 3),
     DRILL(removal_without_a_reply, 3, 1, 2, .clients = 2),
     DRILL(truncate_without_a_reply, 3, 1, 2, .clients = 3),
+    DRILL(write_without_a_reply, 2, 1, 1, .clients = 2),
     DRILL(truncate_into_the_next_session, 3, 1, 2, .clients = 3),
     {NULL, NULL, {0}},
 };
