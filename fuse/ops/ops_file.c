@@ -475,6 +475,8 @@ static void tell_allocated(void *arg)
 static void on_allocated(void *arg, int status)
 {
     struct request *r = arg;
+    if (r->how != CLIENT_ALLOCATE && r->how != CLIENT_ALLOCATE_KEEP_SIZE)
+        request_note_removal(r, status);
     if (status != 0 || r->m->ended)
         request_end_status(r, status);
     else

@@ -336,6 +336,8 @@ static void on_attr_set(void *arg, int status, const struct wire_attr *attr)
     struct request *r = arg;
     if (status == -ERR_STALE_HANDLE)
         request_note_refusal(r);
+    if (r->truncates)
+        request_note_removal(r, status);
     if (status != 0 || !r->truncates || r->m->sizes_under_way == 0 || r->m->ended) {
         on_attr(r, status, attr);
         return;

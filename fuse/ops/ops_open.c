@@ -135,6 +135,8 @@ static void on_open(void *arg, int status, const struct client_opened *opened)
         client_release(opened->handle);
         status = -ERR_ACCESS;
     }
+    if (r->truncates)
+        request_note_removal(r, status);
     if (status != 0) {
         if (status == -ERR_STALE_HANDLE)
             request_note_refusal(r);

@@ -152,6 +152,13 @@ bool request_end_if_over(struct request *r)
     return is_over;
 }
 
+/* It does not wait: a truncate blocks the write-backs that an invalidation may need. */
+void request_note_removal(const struct request *r, int status)
+{
+    if ((status != 0 || !r->req) && !r->m->ended)
+        invalidate_inode(r->m->invalidations, r->inode);
+}
+
 void request_hide_append(struct request *r)
 {
     list_append(&r->m->appends, &r->append_node);

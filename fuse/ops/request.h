@@ -78,6 +78,9 @@ void request_note_refusal(struct request *r);
 /* The caller may act on the whole mount: it has opened the mount's root, or it runs on the host,
  * where a mount of a subdirectory is a bind mount. Root of a container may have only a volume. */
 bool request_has_whole_mount(fuse_req_t req, uint64_t inode);
+/* L87: call it when a truncate or a hole in r->inode has ended. The kernel drops their pages only
+ * after a reply of success, although a failed or interrupted call may have removed the bytes. */
+void request_note_removal(const struct request *r, int status);
 /* L70: until this append has dropped the cached page with the old end, that page has zeros in its
  * place. So the kernel must not hear of the new size before request_show_append or the reply. */
 void request_hide_append(struct request *r);

@@ -350,6 +350,34 @@ static void failed_write(void)
     close(fd);
 }
 
+static void expect_first_byte(int fd, char wanted)
+{
+    char byte = '?';
+    for (unsigned ms = 0; ms < 10000 && pread(fd, &byte, 1, 0) == 1 && byte != wanted; ms++)
+        usleep(1000);
+    CU_ASSERT_EQUAL(byte, wanted);
+}
+
+/* L87: a failed hole or truncate may have changed the bytes, so their pages go. */
+static void failed_removal(void)
+{
+    struct stat st;
+    int fd = open(at("removed"), O_CREAT | O_RDWR, 0644);
+    CU_ASSERT_EQUAL(write(fd, "old", 3), 3);
+    CU_ASSERT_EQUAL(fsync(fd), 0);
+    CU_ASSERT_EQUAL(fstat(fd, &st), 0);
+    expect_first_byte(fd, 'o');
+    fake_data_put(st.st_ino, "new");
+    CU_ASSERT_EQUAL(fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, 0, 1), -1);
+    expect_first_byte(fd, 'n');
+    mt.meta->fail_status = -ERR_IO;
+    mt.meta->fail_code = MSG_meta_setattr;
+    mt.meta->fail_count = 1;
+    CU_ASSERT_EQUAL(ftruncate(fd, 0), -1);
+    expect_first_byte(fd, 0);
+    close(fd);
+}
+
 /* A lookup that gets no answer must not make the kernel detach what is mounted on that name. */
 static void failed_lookup(void)
 {
@@ -407,6 +435,7 @@ CU_TestInfo tests_detached[] = {{"detached", detached}, CU_TEST_INFO_NULL};
     T(attributes)       \
     T(other_clients)    \
     T(failed_write)     \
+    T(failed_removal)   \
     T(replicas)         \
     T(failed_lookup)
 CU_TestInfo tests_mount[] = {
