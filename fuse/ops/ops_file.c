@@ -11,7 +11,7 @@
  *   3. write_now passes the data to the client.
  *   4. After a direct write, drop_pages invalidates the range, and on_pages_dropped syncs for
  *      O_DSYNC.
- *   5. answer_write replies. An error in steps 2 and 3 goes to fail_write instead.
+ *   5. answer_write replies. An error in steps 2 to 4 goes to fail_write instead.
  *
  * While a request waits, its caller may be killed; r->req is then NULL, and the handle may be gone.
  * And if any lock is lost meanwhile, the caller may be its holder. A write or fallocate then ends
@@ -120,12 +120,14 @@ static void sync_file(struct request *r, client_done_fn *done)
     (r->syncs_times ? client_fsync : client_fdatasync)(r->file->handle, done, r);
 }
 
+static void fail_write(struct request *r, int status);
+
 static void on_synced(void *arg, int status)
 {
     if (status == 0)
         answer_write(arg);
     else
-        request_end_status(arg, status);
+        fail_write(arg, status);
 }
 
 static void on_pages_dropped(void *arg)
@@ -187,18 +189,21 @@ static void fail_buffered_write(struct request *r)
 }
 
 /* Ends a failed write. After an asynchronous direct write has failed, the kernel truncates the file
- * to its cached size (L27). So it gets the true size first, unless the write has failed for lack of
- * time, or its caller has lost a lock. */
+ * to its cached size (L27). So it gets the true size first, unless its caller has lost a lock. A
+ * write that is out of time does not wait for the delegation, which that needs. */
 static void fail_write(struct request *r, int status)
 {
     struct mount *m = r->m;
     bool is_past_pages = r->is_direct || r->is_writeback;
+    bool tells_size = r->is_direct && !m->is_refusing;
     r->status = status;
     request_show_append(r);
     if (m->ended || status == -ERR_ASK_AGAIN)
         answer_failed(r);
-    else if (r->is_direct && !m->is_refusing && err_retry(status) == RETRY_NEVER)
+    else if (tells_size && err_retry(status) == RETRY_NEVER)
         client_await_size(m->client, r->inode, on_size_of_failed, r);
+    else if (tells_size)
+        request_tell_size(r, answer_failed);
     else if (is_past_pages)
         answer_failed(r);
     else

@@ -4,7 +4,8 @@
 . "$(dirname "$0")/../../lib/integration.sh"
 begin t0008-full-disk
 disk=$work/disk.img directory=$work/disk
-trap 'code=$?; "$cairn" dev down --dir "$D" > /dev/null 2>&1; for i in 1 2 3 4; do umount -l "$directory$i" 2> /dev/null; done; (exit $code); finish' EXIT
+second=$work/second
+trap 'code=$?; "$cairn" umount --force "$second" > /dev/null 2>&1; "$cairn" dev down --dir "$D" > /dev/null 2>&1; for i in 1 2 3 4; do umount -l "$directory$i" 2> /dev/null; done; (exit $code); finish' EXIT
 cluster_up
 export CAIRN_CLUSTER=$D
 echo start > "$M/start" && sync "$M/start" # the move to another disk counts as a power cut
@@ -59,6 +60,21 @@ check "what fits is" wait_for 20 reserves
 check "it is zeros" cmp -n 40M "$M/reserved" /dev/zero
 is_full() { fill_disks; ! head -c 1M /dev/urandom 2> /dev/null > "$M/again" || ! sync "$M/again"; }
 check "all disks are full" wait_for 20 is_full
+keeps_growth() { # L27: the write fails only in its sync, and the kernel then truncates the file to the size that it knows
+    fill_disks
+    PYTHONPATH=$PYTHONPATH:$here/../sharing python3 - "$M/grown" "$second/grown" <<'P'
+import errno, mmap, os, sys
+from share import submitted
+other = os.open(sys.argv[2], os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_DIRECT | os.O_DSYNC)
+os.truncate(sys.argv[1], 4096)
+sys.exit(submitted(other, True, mmap.mmap(-1, 1 << 19), 4096) != -errno.ENOSPC or os.stat(sys.argv[1]).st_size < 4096)
+P
+}
+mkdir "$second"
+check "a second mount" "$cairn" mount "$D" "$second"
+check "a failed asynchronous write keeps what another mount has added" wait_for 20 keeps_growth
+rm "$M/grown"
+"$cairn" umount --force "$second" > /dev/null 2>&1
 head -c 40M /dev/urandom > "$work/random"
 check "what was reserved can be written" dd if="$work/random" of="$M/reserved" bs=1M conv=notrunc,fsync
 check "and read" cmp "$work/random" "$M/reserved"
