@@ -6,6 +6,11 @@
 #include "client/api/client.h"
 #include "client/api/range.h"
 
+/* L88: call it when the caller of a change is killed. As after a lost lock, each change that has
+ * not begun ends with -ERR_ASK_AGAIN, and the mount repeats those that are still wanted. A removal
+ * or rename in `parent` is not sent again either, and ends with -ERR_CANCELLED; 0 = none. */
+void client_caller_died(struct client *c, uint64_t parent);
+
 /* Tells the mount to invalidate all cached pages of an inode, because their data could not be
  * written. The mount passes this to the kernel through its notifier. */
 typedef void client_discard_fn(void *arg, uint64_t inode);

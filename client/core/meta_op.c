@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/api/page_cache.h"
 #include "common/base/xalloc.h"
 #include "common/wire/owners.h"
 
@@ -129,6 +130,20 @@ bool meta_is_changing(struct client *c, uint64_t dir)
 {
     return changes_entries(&c->calls.started[META_CHANGE], dir) ||
            changes_entries(&c->calls.queued[META_CHANGE], dir);
+}
+
+/* The kernel locks the directory during a removal or rename, so there is only one such request. */
+void client_caller_died(struct client *c, uint64_t parent)
+{
+    c->lock_losses++;
+    LIST_EACH_OF(struct meta_call, call, &c->calls.started[META_CHANGE], node) {
+        bool takes_name = call->code == MSG_meta_unlink || call->code == MSG_meta_rmdir ||
+                          call->code == MSG_meta_rename;
+        if (takes_name && CONTAINER_OF(call, struct meta_op, call)->parent == parent) {
+            meta_call_cancel(call);
+            return;
+        }
+    }
 }
 
 void meta_op_fail(struct meta_op *op, int status)

@@ -43,6 +43,16 @@ enum { TAKE_BLOCK_BYTES = 64 << 10 };
 
 /* ---- read ---- */
 
+/* The count of losses also rises when a caller is killed, which must not prolong a read (P6). */
+static bool may_have_lost_lock(const struct request *r)
+{
+    struct client_lost_lock *lost = NULL;
+    bool may_have = r->lock_losses != client_lock_losses(r->m->client) &&
+                    client_lost_locks(r->m->client, 0, &lost) > 0;
+    free(lost);
+    return may_have;
+}
+
 static void on_read(void *arg, int status, const struct slice *pieces, unsigned count, size_t size)
 {
     const struct request *r = arg;
@@ -53,7 +63,7 @@ static void on_read(void *arg, int status, const struct slice *pieces, unsigned 
     if (is_wanted && client_handle_is_lost(r->file->handle))
         status = -ERR_NO_LOCKS;
     /* The reader may have lost a lock through another handle, which the lock filter finds out. */
-    else if (is_wanted && status != 0 && r->lock_losses != client_lock_losses(r->m->client))
+    else if (is_wanted && status != 0 && may_have_lost_lock(r))
         status = -ERR_ASK_AGAIN;
     /* The reply may have to wait until the kernel has the file's size. */
     if (is_wanted && status == 0 && !r->is_direct && held_reads_take(arg, pieces, count, size))
@@ -198,7 +208,7 @@ static void fail_write(struct request *r, int status)
     bool tells_size = r->is_direct && !m->is_refusing;
     r->status = status;
     request_show_append(r);
-    if (m->ended || status == -ERR_ASK_AGAIN)
+    if (m->ended || (status == -ERR_ASK_AGAIN && (r->req || is_past_pages)))
         answer_failed(r);
     else if (tells_size && err_retry(status) == RETRY_NEVER)
         client_await_size(m->client, r->inode, on_size_of_failed, r);

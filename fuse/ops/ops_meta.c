@@ -492,18 +492,25 @@ static struct client_caller remover_of(fuse_req_t req, fuse_ino_t parent, const 
     return who;
 }
 
+static struct request *removal_in(fuse_req_t req, fuse_ino_t parent)
+{
+    struct request *r = request_new(req);
+    r->old_parent = parent;
+    return r;
+}
+
 void ops_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct client_caller who = remover_of(req, parent, name);
     client_unlink(request_mount(req)->client, &who, parent, slice_str(name), request_on_attr_done,
-                  request_new(req));
+                  removal_in(req, parent));
 }
 
 void ops_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct client_caller who = remover_of(req, parent, name);
     client_rmdir(request_mount(req)->client, &who, parent, slice_str(name), request_on_attr_done,
-                 request_new(req));
+                 removal_in(req, parent));
 }
 
 void ops_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const char *name)

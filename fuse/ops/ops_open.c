@@ -227,6 +227,7 @@ void ops_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode
     r->parent = parent;
     r->name = estale_name(parent, name);
     r->is_direct = wants_direct(fi);
+    r->truncates = (flags & OPEN_TRUNCATE) != 0; /* another host may have made the file */
     removers_note_create(r->m->removers, fuse_req_ctx(req)->pid, parent, name);
     if (strcmp(name, PROTOCOL_NO_NAME) == 0) {
         flags |= OPEN_NAMELESS;

@@ -22,7 +22,15 @@
 #include "common/base/banned.h"
 #include "client/api/page_cache.h"
 
-/* Replies early if the caller is being killed. The request itself runs on, with r->req NULL. */
+/* True for a write, a truncate, a fallocate, a removal and a rename. */
+static bool may_destroy(const struct request *r)
+{
+    return r->block || r->truncates || r->how != 0 || r->old_parent != 0;
+}
+
+/* Replies early if the caller is being killed. The request itself runs on, with r->req NULL. But
+ * the job may be done again elsewhere, so a change that is still waiting must not come after it
+ * (L88). */
 static void on_interrupt_timer(void *arg)
 {
     struct request *r = arg;
@@ -43,6 +51,8 @@ static void on_interrupt_timer(void *arg)
         fuse_reply_err(r->req, EINTR);
     }
     r->req = NULL;
+    if (may_destroy(r) && !r->m->ended)
+        client_caller_died(r->m->client, r->old_parent); /* may end the request */
 }
 
 void request_watch_caller(struct request *r)

@@ -39,8 +39,8 @@ struct request {
     size_t size, at;
     uint32_t name;       /* estale_name */
     char *text;          /* of that name; owned, or NULL */
-    uint64_t old_parent; /* of a rename, */
-    char *old_text;      /* and its old name; owned, or NULL */
+    uint64_t old_parent; /* of a removal or rename */
+    char *old_text;      /* the old name of a rename; owned, or NULL */
     unsigned rename_flags;
     bool has_dropped; /* moved.h */
     bool is_outdated; /* the kernel will discard the attributes in its reply */

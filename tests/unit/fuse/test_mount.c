@@ -15,6 +15,7 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/vfs.h>
+#include <sys/wait.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
@@ -378,6 +379,43 @@ static void failed_removal(void)
     close(fd);
 }
 
+/* Kills a process while the leader keeps its request waiting. The leader then serves again. */
+static void kill_during(uint16_t code)
+{
+    enum { REFUSALS = 1000 };
+    mt.meta->fail_status = -ERR_BUSY;
+    mt.meta->fail_code = code;
+    mt.meta->fail_count = REFUSALS;
+    const char *path = at("kept"), *other = at("other");
+    pid_t child = fork();
+    if (child == 0 && code == MSG_meta_open)
+        _exit(open(path, O_WRONLY | O_TRUNC));
+    if (child == 0)
+        _exit(code == MSG_meta_unlink ? unlink(path) : rename(other, path));
+    for (unsigned ms = 0; ms < 10000 && mt.meta->fail_count == REFUSALS; ms++)
+        usleep(1000);
+    CU_ASSERT(mt.meta->fail_count < REFUSALS);
+    CU_ASSERT_EQUAL(kill(child, SIGKILL), 0);
+    CU_ASSERT_EQUAL(waitpid(child, NULL, 0), child);
+    mt.meta->fail_count = 0;
+    usleep(700000); /* longer than the pause between two tries */
+}
+
+/* L88: once a killed process is gone, its waiting call destroys nothing. */
+static void killed_callers(void)
+{
+    static const uint16_t codes[] = {MSG_meta_open, MSG_meta_unlink, MSG_meta_rename};
+    for (unsigned i = 0; i < sizeof codes / sizeof codes[0]; i++) {
+        struct stat st = {0};
+        int fd = open(at("kept"), O_CREAT | O_WRONLY, 0644);
+        CU_ASSERT_EQUAL(write(fd, "kept", 4), 4);
+        close(fd);
+        close(open(at("other"), O_CREAT | O_WRONLY, 0644));
+        kill_during(codes[i]);
+        CU_ASSERT(stat(at("kept"), &st) == 0 && st.st_size == 4);
+    }
+}
+
 /* A lookup that gets no answer must not make the kernel detach what is mounted on that name. */
 static void failed_lookup(void)
 {
@@ -436,6 +474,7 @@ CU_TestInfo tests_detached[] = {{"detached", detached}, CU_TEST_INFO_NULL};
     T(other_clients)    \
     T(failed_write)     \
     T(failed_removal)   \
+    T(killed_callers)   \
     T(replicas)         \
     T(failed_lookup)
 CU_TestInfo tests_mount[] = {
