@@ -59,6 +59,7 @@ struct holder {
     uint64_t heard_ms;           /* its last valid keep-alive */
     uint32_t keeper;             /* its number in `keepers`; 0 = none */
     uint64_t count;
+    unsigned queued; /* its changes between leases_queue and leases_begin */
     struct recalls recalls;
     uint32_t recalls_done, recalls_sent; /* counts of recalls: completed; sent */
     unsigned idle;                       /* keep-alives in a row that completed no recall */
@@ -386,7 +387,7 @@ void leases_tick(struct leases *l, uint64_t now_ms)
 
 uint64_t leases_name(uint64_t parent, struct slice name)
 {
-    uint64_t h = parent;
+    uint64_t h = parent * 0x9e3779b97f4a7c15u; /* or neighbouring directories would collide */
     for (size_t i = 0; i < name.size; i++)
         h = (h ^ name.data[i]) * 0x100000001b3u; /* FNV-1a */
     return h ? h : 1;
@@ -397,8 +398,20 @@ static unsigned place_of(const struct leases_change *change, uint64_t name)
     return change->names[0] == name ? 0 : 1;
 }
 
+static void leave_queue(const struct leases *l, struct leases_change *change)
+{
+    struct holder *own = change->is_queued ? find(l, change->session) : NULL;
+    change->is_queued = false;
+    if (own)
+        own->queued--;
+}
+
 bool leases_queue(struct leases *l, struct leases_change *change)
 {
+    struct holder *own = find(l, change->session);
+    change->is_queued = own != NULL;
+    if (own)
+        own->queued++;
     change->waits = 0;
     list_init(&change->node);
     if (change->names[0] == change->names[1])
@@ -444,6 +457,7 @@ static struct rec_recall recall_of(const struct leases_change *change, unsigned 
 bool leases_begin(struct leases *l, struct leases_change *change)
 {
     const struct holder *own = find(l, change->session);
+    leave_queue(l, change);
     change->waits = 0;
     change->was_recalled = false;
     list_init(&change->node);
@@ -468,6 +482,7 @@ bool leases_begin(struct leases *l, struct leases_change *change)
 bool leases_end(struct leases *l, struct leases_change *change, uint64_t now_ms)
 {
     CHECK(change->waits == 0);
+    leave_queue(l, change);
     l->moment++;
     for (unsigned i = 0; i < change->count; i++) {
         struct spot *spot = spot_of(l, change->inodes[i]);
@@ -509,9 +524,12 @@ static struct holder *find_keeper(const struct leases *l, uint64_t session, uint
     return h && h->is_echoed && h->connection == connection ? h : NULL;
 }
 
+/* L89: the inodes of a queued change are not known yet, and its own session will get no recall. If
+ * its call has timed out, that session would keep what it learns now. */
 uint64_t leases_asked(const struct leases *l, uint64_t session, uint64_t connection)
 {
-    return find_keeper(l, session, connection) ? l->moment : 0;
+    const struct holder *h = find_keeper(l, session, connection);
+    return h && h->queued == 0 ? l->moment : 0;
 }
 
 /* True if the reply may carry a lease on the inode. A reply that was read before a change, and

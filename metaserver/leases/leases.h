@@ -71,6 +71,7 @@ struct leases_change {
     /* private to leases.c */
     unsigned waits; /* recalls and changes that it waits for */
     bool was_recalled;
+    bool is_queued;                           /* it counts in its session's `queued` */
     struct leases_change *next[LEASES_NAMES]; /* the next change of each name */
     struct list node;
 };
@@ -100,7 +101,7 @@ bool leases_is_contended(const struct leases *l, uint64_t session, uint64_t inod
 /* ---- granting ---- */
 
 /* Call this when a query arrives, and pass the result as `since` of its reply. 0: the reply will
- * carry no lease. */
+ * carry no lease, as while a change of the session is queued and has not begun. */
 uint64_t leases_asked(const struct leases *l, uint64_t session, uint64_t connection);
 
 struct leases_answer {

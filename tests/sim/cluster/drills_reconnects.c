@@ -104,6 +104,27 @@ static void removal_without_a_reply(void)
     EXPECT(replicas_of(s.inode).count == 0);
 }
 
+/* L89: the rename times out while it waits for an earlier change of its old name. Its mount then
+ * looks for the new name, and must not cache the answer. */
+static void rename_without_a_reply(void)
+{
+    site.tune_mount = make_first_impatient;
+    remount();
+    insist(GOOD, "mkdir cairn:/from cairn:/to");
+    uint64_t from = inode_of("from"), to = inode_of("to");
+    world_sleep_us(3 * SECOND);
+    fall_silent_with_a_lease(site.clients[2], from);
+    world_spawn(call_on_second, CALL(mknod, .inode = from, .name = "f"));
+    world_sleep_us(300 * MS);
+    EXPECT(mount_call(site.clients[0], CALL(rename, .inode = from, .name = "f", .other = to,
+                                            .other_name = "f")) == -ERR_TIMEOUT);
+    EXPECT(mount_call(site.clients[0], CALL(lookup, .inode = to, .name = "f")) == -ERR_NO_ENTRY);
+    world_sleep_us(10 * SECOND);
+    reconnect(site.clients[2]);
+    for (unsigned i = 0; i < 2; i++)
+        EXPECT(mount_call(site.clients[i], CALL(lookup, .inode = to, .name = "f")) == 0);
+}
+
 /* ---- changes of a file that outlast their call or their session ---- */
 
 static int truncate_to(struct sample *s, struct handle handle, uint64_t size)
@@ -377,6 +398,7 @@ const struct drill reconnect_drills[] = {
     DRILL(election_after_a_first_write, 3, 1, 2, .clients = 2, .metaservers = 3),
     DRILL(reconnect_during_a_create, 3, 1, 2, .clients = 3),
     DRILL(removal_without_a_reply, 3, 1, 2, .clients = 2),
+    DRILL(rename_without_a_reply, 3, 1, 2, .clients = 3),
     DRILL(truncate_without_a_reply, 3, 1, 2, .clients = 3),
     DRILL(write_without_a_reply, 2, 1, 1, .clients = 2),
     DRILL(truncate_into_the_next_session, 3, 1, 2, .clients = 3),
