@@ -79,8 +79,12 @@ static const struct request_row {
     {MSG_meta_lock_return, NEEDS_NO_LOCK | STANDS_ALONE | PASSES_QUEUE, CLIENT_RETURNS_MAX, 0},
     {MSG_meta_credit, NEEDS_NO_LOCK, 0, 0},
     {MSG_meta_numbers, NEEDS_NO_LOCK, 0, 0},
+    {MSG_session_alive, 0, INT_MAX, 0},
     {MSG_session_progress, 0, INT_MAX, 0},
+    /* The plain calls that any user can make, in any number. */
     {MSG_meta_statfs, 0, 0, CLIENT_PLAIN_MAX / 4},
+    {MSG_job_start, 0, 0, CLIENT_PLAIN_MAX / 4},
+    {MSG_job_list, 0, 0, CLIENT_PLAIN_MAX / 4},
 };
 
 static struct request_row row_of(const struct meta_call *call)

@@ -65,6 +65,7 @@ struct fake_cluster {
     unsigned delay_ms;        /* answers come up to so much later */
     unsigned fault_per_mille; /* of chunk requests: closed before or after, or a passing error */
     bool is_blocked;          /* jobs wait for a file that is open for writing */
+    bool is_out_of_jobs;      /* too many run, so none can start */
     uint8_t job_state;        /* of the last job */
     bool is_full;             /* nothing can be reserved */
     int commit_fails;         /* the status of all commits */

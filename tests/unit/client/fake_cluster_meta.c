@@ -230,6 +230,10 @@ static void on_set_copies(struct fake_cluster *k, struct rpc_request *req)
 static void on_job(struct fake_cluster *k, struct rpc_request *req)
 {
     struct bytes body = {0};
+    if (k->is_out_of_jobs) {
+        rpc_reply_error(req, -ERR_LIMIT, "", NULL);
+        return;
+    }
     if (req->code == MSG_job_start) {
         DECODE(job_start, req);
         CHECK(r.kind == JOB_COPIES);

@@ -209,6 +209,31 @@ static void closing_ends_waiting(void)
     client_release(df.handle);
 }
 
+static void on_ping(void *arg, int status, uint16_t code, struct slice body, const char *detail)
+{
+    (void)code, (void)body, (void)detail;
+    data_on_done(arg, status);
+}
+
+/* Any user can make that many calls wait. The keep-alive is of the same kind as the ping. */
+static void waiting_for_jobs_stops_no_other_call(void)
+{
+    enum { CHANGES = 16 * CLIENT_PLAIN_MAX };
+    write_parts();
+    calls = 0;
+    df.cluster->is_out_of_jobs = true;
+    for (unsigned i = 0; i < CHANGES; i++)
+        client_change_copies(df.client, &root, 2, (struct layout_request){.copies = 3}, count_call,
+                             &calls);
+    data_sleep_ms(1000);
+    uint64_t begun_ms = loop_now_ms();
+    data_begin();
+    client_leader_call(df.client, MSG_ping, slice_of("", 0), on_ping, NULL);
+    CU_ASSERT_EQUAL(data_wait(), 0);
+    CU_ASSERT(calls == 0 && loop_now_ms() < begun_ms + 100);
+    client_release(df.handle);
+}
+
 #define TESTS(T)                  \
     T(moves_are_read_through)     \
     T(tables_go_behind_a_reader)  \
@@ -216,7 +241,8 @@ static void closing_ends_waiting(void)
     T(syncs_after_a_move)         \
     T(unknown_writers_are_told)   \
     T(empty_files_change_at_once) \
-    T(closing_ends_waiting)
+    T(closing_ends_waiting)       \
+    T(waiting_for_jobs_stops_no_other_call)
 
 CU_TestInfo tests_copies[] = {
 #define T(name) {#name, name},
