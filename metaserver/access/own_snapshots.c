@@ -147,14 +147,14 @@ static int admit_tenant(struct metaserver *m, const struct fs_client *key,
     struct fs_snapshot same;
     if (!t)
         return 0;
-    if (!pausing_has_turn(m, t->is_preferred))
+    if (!pausing_has_turn(m, export_of(key->root), t->is_preferred))
         return err_set(ERR_BUSY, why, "other snapshots and quotas come first");
     unsigned lane = fs_lane_for(meta_view(m), ask->dir);
     bool is_repeat =
         snapshot_by_name(meta_view(m), lane, ask->name, &same) == 0 && same.dir == ask->dir;
     int status = is_repeat ? 0 : t->limit(m, key, ask, why);
     if (status == 0)
-        pausing_charge_tenant(m);
+        pausing_charge_tenant(m, export_of(key->root));
     return status;
 }
 

@@ -172,19 +172,32 @@ static void keep_tenants_off(struct pausing *p, uint64_t ms)
         p->tenants_wait_ms = loop_now_ms() + ms;
 }
 
-bool pausing_has_turn(struct metaserver *m, bool is_preferred)
+bool pausing_has_turn(struct metaserver *m, uint16_t export_id, bool is_preferred)
 {
     struct pausing *p = &m->sessions->pausing;
     uint64_t now_ms = loop_now_ms();
+    const uint64_t *own_wait_ms = export_id != 0 ? map_get(&p->export_waits, export_id) : NULL;
+    if (own_wait_ms && now_ms < *own_wait_ms)
+        return false;
     bool is_free = !p->done && now_ms >= p->tenants_wait_ms;
     if (is_preferred)
         p->others_wait_ms = is_free ? 0 : now_ms + YIELD_MS;
     return is_free && now_ms >= p->others_wait_ms;
 }
 
-void pausing_charge_tenant(struct metaserver *m)
+void pausing_charge_tenant(struct metaserver *m, uint16_t export_id)
 {
     m->sessions->pausing.is_of_tenant = true;
+    m->sessions->pausing.tenant_export = export_id;
+}
+
+/* A pause that waits for a vote holds no writer, but it keeps all other pauses out. So the other
+ * exports then get as much time for themselves. */
+static void keep_export_off(struct pausing *p)
+{
+    uint64_t now_ms = loop_now_ms(), *until_ms = xmalloc(sizeof *until_ms);
+    *until_ms = (p->tenants_wait_ms > now_ms ? p->tenants_wait_ms : now_ms) + now_ms - p->begun_ms;
+    free(map_put(&p->export_waits, p->tenant_export, until_ms));
 }
 
 static void end_request(struct metaserver *m, int status, const char *why)
@@ -201,6 +214,9 @@ static void end_request(struct metaserver *m, int status, const char *why)
     /* Tenants then wait three times as long as their pause has held the writers, which limits
      * them to a quarter of the time. */
     keep_tenants_off(p, p->is_of_tenant ? 3 * waited_ms : 0);
+    if (was_paused && p->tenant_export != 0)
+        keep_export_off(p);
+    p->tenant_export = 0;
     if (status != 0 && (was_paused || p->is_for_silence))
         log_info("pause.aborted", "error=%s why=\"%s\"", err_name(status), why);
     p->is_of_tenant = p->is_for_silence = p->is_for_spared = false;
@@ -479,7 +495,8 @@ void pausing_run(struct metaserver *m, const struct paused_command *command, str
     } else if (status == 0) {
         command->propose(m, body, false);
     } else {
-        pause_begin(&p->pause, loop_now_ms());
+        p->begun_ms = loop_now_ms();
+        pause_begin(&p->pause, p->begun_ms);
         join_all(m);
         (void)excuse_sleepers(m); /* else each pause would first wait for them in vain */
         announce(m);
@@ -494,5 +511,6 @@ void pausing_stop(struct metaserver *m, struct sessions *ended)
                             &(struct paused_result){.status = -ERR_NOT_LEADER, .why = ""});
     bytes_release(&ended->pausing.body);
     map_release_and_free(&ended->pausing.unsent);
+    map_release_and_free(&ended->pausing.export_waits);
     pause_release(&ended->pausing.pause);
 }

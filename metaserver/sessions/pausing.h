@@ -42,11 +42,13 @@ struct pausing {
     const struct paused_command *command;
     struct bytes body;
     struct fs_scope scope;
-    uint64_t prepared_ms;
+    uint64_t begun_ms, prepared_ms;
     struct map unsent; /* session -> the inodes that its vote has left out */
     bool is_of_tenant, is_for_silence, is_for_spared;
     uint64_t tenants_wait_ms; /* until then, pausing_has_turn says no */
     uint64_t others_wait_ms;  /* the same for tenants that are not preferred */
+    uint16_t tenant_export;   /* of the tenant whose request is under way; 0 = none */
+    struct map export_waits;  /* export -> uint64_t: the same for the tenants in it */
 };
 
 /* Calls `done` when the command is applied or refused, perhaps at once. `command` must stay valid,
@@ -55,10 +57,11 @@ void pausing_run(struct metaserver *m, const struct paused_command *command, str
                  paused_fn *done, void *arg);
 /* P8: true if a tenant (own_snapshots.c) may call pausing_run now. Tenants yield to each other
  * request, and to a preferred tenant that waits. Together they hold the writers for at most a
- * quarter of the time. */
-bool pausing_has_turn(struct metaserver *m, bool is_preferred);
+ * quarter of the time, and those of one export have the pause for at most half of it. `export_id`
+ * is 0 for a tenant that is in no export. */
+bool pausing_has_turn(struct metaserver *m, uint16_t export_id, bool is_preferred);
 /* The pausing_run that follows at once is a tenant's. */
-void pausing_charge_tenant(struct metaserver *m);
+void pausing_charge_tenant(struct metaserver *m, uint16_t export_id);
 /* A `done` that takes a struct rpc_request, and replies done_r. */
 paused_fn pausing_reply;
 /* Proposes the request's log entry. The pause ends with its result. */

@@ -140,12 +140,12 @@ static void move_directory(struct metaserver *m, struct pending *take_change, st
         .subject = "quotas", .yields = true, .check = name_scope, .propose = propose_paused};
     if (!lacks_only_the_pause(m, body)) {
         changes_continue(take_change, &(struct prepared_change){.body = body});
-    } else if (!pausing_has_turn(m, false)) {
+    } else if (!pausing_has_turn(m, export_of(dir), false)) {
         changes_turn_down(take_change, -ERR_BUSY, "other snapshots and quotas come first");
     } else {
         struct move *move = xmalloc(sizeof *move);
         *move = (struct move){take_change, dir};
-        pausing_charge_tenant(m);
+        pausing_charge_tenant(m, export_of(dir));
         pausing_run(m, &command, body, on_pause_ended, move);
     }
 }

@@ -2,6 +2,7 @@
  * pause does with a client that does not vote. */
 #include <sys/stat.h>
 
+#include "common/net/key.h"
 #include "common/wire/keeps.h"
 #include "tests/unit/metaserver/daemon_fixture.h"
 
@@ -147,7 +148,60 @@ static void no_hard_mount_stops_a_schedule(void)
     CU_ASSERT(loop_now_ms() > begun_ms + 300000);
 }
 
+/* An export with a quota on /NAME/a and on /NAME/b, and with the directory /NAME/a/d. Returns the
+ * rename that moves it. */
+static struct msg_meta_rename make_export(const char *name)
+{
+    struct slice own = slice_str(name), d = slice_str("d");
+    CU_ASSERT_EQUAL(CALL(client_add, .client = key_client_make(), .name = own, .path = own,
+                         .parent = ROOT_INODE, .dir = own)
+                        ->status,
+                    0);
+    begin();
+    uint64_t root = inode_of(
+        CALL(meta_lookup, .caller = caller_of(&user, false), .parent = ROOT_INODE, .name = own));
+    uint64_t a = inode_of(CALL(meta_mkdir, CALLER, .parent = root, .name = slice_str("a")));
+    uint64_t b = inode_of(CALL(meta_mkdir, CALLER, .parent = root, .name = slice_str("b")));
+    (void)inode_of(CALL(meta_mkdir, CALLER, .parent = a, .name = d));
+    leave();
+    dir = a;
+    CU_ASSERT_EQUAL(set_quota()->status, 0);
+    dir = b;
+    CU_ASSERT_EQUAL(set_quota()->status, 0);
+    return (struct msg_meta_rename){.parent = a, .name = d, .new_parent = b, .new_name = d};
+}
+
+static int move(struct msg_meta_rename rename, bool votes)
+{
+    struct msg_session_alive_r r = {0};
+    struct answer moved = {0};
+    rename.caller = caller_of(&user, true);
+    encode_meta_rename(&body, &rename);
+    for (ask_async(MSG_meta_rename, &body, &moved); !moved.is_done; pause_ms(50)) {
+        const struct answer *a =
+            CALL(session_alive, .session = user.id, .pause = r.pause, .vote = votes ? r.phase : 0);
+        CU_ASSERT_EQUAL_FATAL(DECODE(session_alive_r, a, &r), 0);
+    }
+    bytes_release(&moved.body);
+    return moved.status;
+}
+
+/* P8: a pause that fails for lack of a vote holds no writer, but it keeps all other pauses out. */
+static void no_export_keeps_the_pause(void)
+{
+    struct msg_meta_rename hog = make_export("hog"), other = make_export("other");
+    begin();
+    CU_ASSERT_EQUAL(move(hog, false), -ERR_FILE_OPEN);
+    pause_ms(3000);
+    CU_ASSERT_EQUAL(move(hog, false), -ERR_BUSY);
+    CU_ASSERT_EQUAL(move(other, true), 0);
+    pause_ms(5000);
+    CU_ASSERT_EQUAL(move(hog, true), 0);
+    leave();
+}
+
 CU_TestInfo daemon_quota_tests[] = {
+    {"no_export_keeps_the_pause", no_export_keeps_the_pause},
     {"a_restore_waits_for_the_writer", a_restore_waits_for_the_writer},
     {"no_client_stops_a_schedule", no_client_stops_a_schedule},
     {"no_hard_mount_stops_a_schedule", no_hard_mount_stops_a_schedule},
