@@ -96,9 +96,11 @@ test -d "$1/all/proj/in" -a -d "$1/part/in"
 echo text > "$1/part/in/file"
 umount "$1/part"
 grep text "$1/all/proj/in/file"
+ln -s in "$1/all/proj/link"
+for path in proj/link ..; do mount -t cairn "$2:/$path" "$1/part" 2>&1 | grep "symbolic link"; done
 umount "$1/all"
 END
-check "mounts by /etc/fstab: a cluster, and a directory of it" timeout 60 unshare --mount bash "$work/by_table" "$work"
+check "mounts by /etc/fstab: a cluster, and a directory of it" timeout 60 unshare --mount bash "$work/by_table" "$work" "$D"
 cat > "$work/flags" << 'END'
 set -ex
 mount -t overlay -o "lowerdir=$1/sbin:/usr/sbin" overlay /usr/sbin
