@@ -6,6 +6,7 @@
 #include "metaserver/access/limits.h"
 
 #include "metaserver/access/request_edit.h"
+#include "metaserver/fs/mirror/mirror.h"
 #include "metaserver/fs/servers/job.h"
 #include "metaserver/sessions/changes.h"
 #include "metaserver/sessions/key_limits.h"
@@ -156,6 +157,19 @@ int limit_create(struct metaserver *m, const struct rpc_request *request, struct
 
 /* ---- jobs ---- */
 
+/* A job has no session, so the role of the cluster must be checked here. All jobs share the tasks
+ * that a target has in hand, and a slow job could keep them for ever. */
+static int check_job(struct metaserver *m, const struct fs_client *client,
+                     const struct msg_job_start *ask, struct err_text *why)
+{
+    if (site_session_rights(meta_view(m), client->rights) & CLIENT_READ_ONLY)
+        return err_set(ERR_READ_ONLY, why, "this cluster is not a primary");
+    if (client->root != 0 && ask->rate_max != 0)
+        return err_set(ERR_PERMISSION, why,
+                       "a client that is restricted to an export cannot use --bwlimit");
+    return 0;
+}
+
 /* Any client can state any uid, and root's jobs share their limit with drains. So root of a host
  * without admin rights gets only half of that limit. And an export must have fewer jobs than there
  * are free places, as a user must, so that some stay for others. */
@@ -166,8 +180,11 @@ int limit_job(struct metaserver *m, const struct rpc_request *request, struct er
     unsigned count, taken = 0;
     if (!request->remote->has_client_key || decode_job_start(request->body, &ask) != 0 ||
         fs_find_client(meta_view(m), &request->remote->identity.client, &client) != 0 ||
-        (client.rights & CLIENT_ADMIN) || (ask.uid != 0 && client.root == 0))
+        (client.rights & CLIENT_ADMIN))
         return 0;
+    int status = check_job(m, &client, &ask, why);
+    if (status != 0 || (ask.uid != 0 && client.root == 0))
+        return status;
     if (changes_is_pending(m, MSG_job_start))
         return -ERR_BUSY;
     const struct job *jobs = fs_jobs(m->fs, &count);

@@ -164,16 +164,17 @@ int main(int argc, char **argv)
     static const struct {
         const char *name;
         bool (*run)(uint64_t count);
-    } attacks[] = {{"confined", attack_confined}, {"unconfined", attack_unconfined},
-                   {"shards", attack_shards},     {"chunks", attack_chunks},
-                   {"opens", attack_opens},       {"jobs", attack_jobs},
-                   {"work", attack_work},         {"sequence", attack_sequence},
-                   {"replies", attack_replies},   {"silence", attack_silence},
-                   {"groups", attack_groups},     {"races", attack_races},
-                   {"huge", attack_huge},         {"snapshots", attack_snapshots},
-                   {"bundles", attack_bundles},   {"flood", attack_flood},
-                   {"probe", attack_probe},       {"rows", attack_rows},
-                   {"numbers", attack_numbers},   {"keeper", attack_keeper}};
+    } attacks[] = {{"confined", attack_confined},   {"unconfined", attack_unconfined},
+                   {"shards", attack_shards},       {"chunks", attack_chunks},
+                   {"opens", attack_opens},         {"jobs", attack_jobs},
+                   {"demoted", attack_demoted},     {"work", attack_work},
+                   {"sequence", attack_sequence},   {"replies", attack_replies},
+                   {"silence", attack_silence},     {"groups", attack_groups},
+                   {"races", attack_races},         {"huge", attack_huge},
+                   {"snapshots", attack_snapshots}, {"bundles", attack_bundles},
+                   {"flood", attack_flood},         {"probe", attack_probe},
+                   {"rows", attack_rows},           {"numbers", attack_numbers},
+                   {"keeper", attack_keeper}};
     struct err_text why = {"usage: hostile DIRECTORY ATTACK [COUNT]"};
     if (argc < 3 || client_cluster_parse(argv[1], &world.cluster, &why) != 0)
         return fprintf(stderr, "hostile: %s\n", why.text), 2;

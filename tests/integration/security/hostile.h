@@ -96,6 +96,7 @@ bool attack_sequence(uint64_t count);
 bool attack_work(uint64_t count);
 bool attack_groups(uint64_t depth);
 bool attack_jobs(uint64_t count);
+bool attack_demoted(uint64_t count);
 bool attack_replies(uint64_t count);
 bool attack_silence(uint64_t count);
 bool attack_snapshots(uint64_t count); /* hostile_snapshots.c */

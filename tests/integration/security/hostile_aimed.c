@@ -6,6 +6,7 @@
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
+#include "common/wire/mirror.h"
 #include "tests/integration/security/hostile.h"
 
 struct actor *tenant(const char *name, uint8_t rights, bool keeps)
@@ -257,13 +258,30 @@ static unsigned start_jobs(struct actor *a, uint64_t count, bool is_root)
     return started;
 }
 
+static int start_job(struct actor *a, uint64_t rate_max)
+{
+    return ASK(a, NULL, NULL, job_start, .kind = JOB_COPIES, .inode = a->root, .copies = 3,
+               .recursive = 1, .rate_max = rate_max, .by = slice_str("root"));
+}
+
+/* Leaves the cluster read-only. */
+bool attack_demoted(uint64_t count)
+{
+    struct actor *a = tenant("demoted", 0, false);
+    struct rec_site site = {.role = SITE_DEMOTING, .change = 1};
+    (void)count;
+    CHECK(ASK(&world.server, NULL, NULL, site_set, .site = {.count = 1, .items = &site}) == 0);
+    return expect_status("a job", start_job(a, 0), -ERR_READ_ONLY);
+}
+
 bool attack_jobs(uint64_t count)
 {
     struct actor *a = tenant("jobs", 0, false), *other = tenant("other-jobs", 0, false);
+    bool is_right = expect_status("a slow job", start_job(a, 1), -ERR_PERMISSION);
     unsigned as_root = start_jobs(a, count, true), as_users = start_jobs(a, count, false);
     unsigned other_root = start_jobs(other, count, true);
     return as_root > 0 && as_users > 0 && other_root > 0 && as_root + other_root <= 8 &&
-           start_jobs(other, 1, false) == 1;
+           start_jobs(other, 1, false) == 1 && is_right;
 }
 
 /* ---- S32: small requests that cause much work ---- */

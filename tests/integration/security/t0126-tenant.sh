@@ -76,3 +76,4 @@ if wants silence; then
 fi
 wait
 check "the cluster works" works last
+if wants demoted; then check "only at a primary does a client start jobs" hostile demoted; fi
