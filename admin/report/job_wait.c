@@ -453,8 +453,6 @@ int job_wait(const struct job_wait *w)
         bool is_found = false;
         if (status != 0 && may_come_back(status)) {
             show_lost(&shown, w, &why);
-        } else if (status == -ERR_PERMISSION && w->patience_ms != 0) { /* the key of an export */
-            code = say_goes_on(NULL, name, w);
         } else if (status != 0) {
             code = complain_text((enum exit_code)exit_of(status),
                                  "cannot get the progress of %s: %s", name, why.text);

@@ -10,15 +10,14 @@ enum request_right {
     RIGHT_READ = 0,       /* any key but one that may only watch */
     RIGHT_WRITE = 1 << 0, /* not a read-only key */
     RIGHT_ADMIN = 1 << 1,
-    RIGHT_OR_WATCH = 1 << 2, /* also a --watch key, which gets no session and so no chunk (S27) */
-    RIGHT_JOIN = 1 << 3,     /* a join line, which may do nothing else */
-    RIGHT_SERVER = 1 << 4,   /* no client's key at all */
-    RIGHT_ALL_EXPORTS = 1 << 5,  /* not a key that is bound to an export */
-    RIGHT_ROOT = 1 << 6,         /* not a key with --squash-root */
-    RIGHT_NAMES = 1 << 7,        /* a --watch key only with --names */
-    RIGHT_OR_MIRROR = 1 << 8,    /* also a key of a mirror, despite RIGHT_ADMIN or RIGHT_SERVER */
-    RIGHT_OR_VOLUMES = 1 << 9,   /* the same for a --volumes key, within its export */
-    RIGHT_OR_RECEIVER = 1 << 10, /* the same for the key of this standby's own service */
+    RIGHT_OR_WATCH = 1 << 2,   /* also a --watch key, which gets no session and so no chunk (S27) */
+    RIGHT_JOIN = 1 << 3,       /* a join line, which may do nothing else */
+    RIGHT_SERVER = 1 << 4,     /* no client's key at all */
+    RIGHT_ROOT = 1 << 5,       /* not a key with --squash-root */
+    RIGHT_NAMES = 1 << 6,      /* a --watch key only with --names */
+    RIGHT_OR_MIRROR = 1 << 7,  /* also a key of a mirror, despite RIGHT_ADMIN or RIGHT_SERVER */
+    RIGHT_OR_VOLUMES = 1 << 8, /* the same for a --volumes key, within its export */
+    RIGHT_OR_RECEIVER = 1 << 9, /* the same for the key of this standby's own service */
 };
 
 struct request_needs {
@@ -31,6 +30,7 @@ struct request_needs {
     uint32_t mode;       /* that it gives to a file */
     uint64_t mode_of;    /* that inode, if it exists already */
     uint32_t job_uid; /* in whose name it starts a job; 0 = it starts none, or needs RIGHT_ROOT */
+    uint32_t cancels; /* the job that it cancels; 0 = none */
 };
 
 #endif

@@ -5,7 +5,8 @@
  * 1. A *join line* may send `join` and nothing else, and no other key may send `join`.
  * 2. The key of a mirror or of the CSI driver (--volumes) has a *grant* for a few requests that
  *    otherwise need an admin or a server. A grant replaces step 3, so each has its own conditions.
- *    These requests are marked with RIGHT_OR_MIRROR, RIGHT_OR_RECEIVER or RIGHT_OR_VOLUMES.
+ *    These requests are marked with RIGHT_OR_MIRROR, RIGHT_OR_RECEIVER or RIGHT_OR_VOLUMES. Any key
+ *    has a grant to cancel a job that it could have started.
  * 3. The key has the *ordinary rights* that the request needs, and the request stays within the
  *    key's export. Its callers are then mapped to other users, if the key demands that.
  *
@@ -24,6 +25,7 @@
 #include "metaserver/access/clients.h"
 #include "metaserver/access/request_edit.h"
 #include "metaserver/fs/mirror/mirror.h"
+#include "metaserver/fs/servers/job.h"
 #include "metaserver/sessions/sessions.h"
 
 #include "common/base/banned.h"
@@ -52,7 +54,7 @@ static int check_export(const struct rpc_request *request, const struct request_
     struct slice changes = msg_changes(request->code, request->body);
     struct rec_change change;
     uint16_t export_id = export_of(root);
-    if ((needs->rights & RIGHT_ALL_EXPORTS) || needs->leaves == root)
+    if (needs->leaves == root)
         return -ERR_REFUSED;
     if (needs->names_no_inode)
         return 0;
@@ -86,9 +88,29 @@ static bool has_volumes_grant(struct metaserver *m, const struct rpc_request *re
     return export_of(needs->volume) == export_id && needs->volume != key->root;
 }
 
+/* A mount cancels the job of a program that gets an error, so that nothing changes later. */
+static bool could_have_started(struct metaserver *m, const struct rpc_request *request,
+                               const struct job *j)
+{
+    struct fs_client key;
+    if (!j || j->kind != JOB_COPIES || j->of_copies.goal != GOAL_LAYOUT ||
+        j->of_copies.request.disks != 0 ||
+        fs_find_client(meta_view(m), &request->remote->identity.client, &key) != 0 ||
+        (site_session_rights(meta_view(m), key.rights) &
+         (CLIENT_READ_ONLY | CLIENT_WATCH | CLIENT_MIRROR)))
+        return false;
+    if (key.root != 0 && export_of(j->of_copies.inode) != export_of(key.root))
+        return false;
+    if (key.rights & CLIENT_AS)
+        return j->of_copies.uid == key.as_uid;
+    return j->of_copies.uid != 0 || !(key.rights & CLIENT_SQUASH_ROOT);
+}
+
 static bool has_grant(struct metaserver *m, const struct rpc_request *request,
                       const struct request_needs *needs)
 {
+    if (needs->cancels != 0)
+        return could_have_started(m, request, fs_job(m->fs, needs->cancels));
     if (!(needs->rights & (RIGHT_OR_MIRROR | RIGHT_OR_VOLUMES | RIGHT_OR_RECEIVER)))
         return false;
     struct fs_client key = clients_key_of(m, request);
@@ -215,7 +237,7 @@ static int check_ordinary_rights(struct metaserver *m, const struct rpc_request 
         status = check_export(request, needs, sender.root);
     if (status == -ERR_REFUSED)
         return err_set(
-            needs->rights & RIGHT_ALL_EXPORTS ? denial_for(request) : ERR_REFUSED, why,
+            ERR_REFUSED, why,
             "this host's key is restricted to an export, and this request is outside that export");
     if (status != 0)
         return status;

@@ -360,17 +360,27 @@ static unsigned fill_blocked(const struct metaserver *m, const struct job *j,
     return count;
 }
 
+/* A client in an export sees only the jobs in it. A revoked key does not get here. */
+static bool may_see(const struct fs_client *key, const struct job *j)
+{
+    return key->root == 0 ||
+           (j->kind == JOB_COPIES && export_of(j->of_copies.inode) == export_of(key->root));
+}
+
 void jobs_on_list(struct metaserver *m, struct rpc_request *take_request)
 {
     struct rec_job_info infos[JOBS_MAX];
     struct bytes targets = {0};
     struct leader_view look;
-    unsigned count, blocked = 0;
+    struct fs_client key = {.root = 0};
+    unsigned count, listed = 0, blocked = 0;
     /* A deposed leader could show an older state than its successor has shown. */
     if (!raft_driver_may_read(m->driver)) {
         meta_refuse(m, take_request);
         return;
     }
+    if (take_request->remote->has_client_key)
+        (void)fs_find_client(meta_view(m), &take_request->remote->identity.client, &key);
     const struct job *jobs = fs_jobs(m->fs, &count);
     struct rec_job_blocked *rows =
         xcalloc(PLAN_BLOCKED_MAX + JOBS_RUNNING_MAX * JOB_REASONS_END, sizeof *rows);
@@ -379,14 +389,17 @@ void jobs_on_list(struct metaserver *m, struct rpc_request *take_request)
     bytes_reserve(&targets, (size_t)JOBS_MAX * JOB_TARGETS_MAX * sizeof(uint32_t));
     for (unsigned i = 0; i < count; i++) {
         const struct job *j = &jobs[count - 1 - i];
-        fill_job(m, &look.view, j, &targets, &infos[i]);
+        if (!may_see(&key, j))
+            continue;
+        struct rec_job_info *info = &infos[listed++];
+        fill_job(m, &look.view, j, &targets, info);
         if (j->kind == JOB_COPIES)
-            blocked = layout_job_blocked(m, j->number, rows, blocked, &infos[i].slots_blocked);
+            blocked = layout_job_blocked(m, j->number, rows, blocked, &info->slots_blocked);
         else
-            blocked = fill_blocked(m, j, rows, blocked, &infos[i].slots_blocked);
+            blocked = fill_blocked(m, j, rows, blocked, &info->slots_blocked);
     }
     targets_look_end(&look);
-    struct msg_job_list_r r = {.jobs = {.count = count, .items = infos},
+    struct msg_job_list_r r = {.jobs = {.count = listed, .items = infos},
                                .blocked = {.count = blocked, .items = rows}};
     rpc_answer(take_request, MESSAGE_OF(job_list_r, &r));
     bytes_release(&targets);

@@ -258,6 +258,37 @@ static unsigned start_jobs(struct actor *a, uint64_t count, bool is_root)
     return started;
 }
 
+static struct msg_job_list_r list_jobs(struct actor *a)
+{
+    struct slice body;
+    struct msg_job_list_r list = {0};
+    if (ASK(a, NULL, &body, job_list, 0) == 0)
+        CHECK(decode_job_list_r(body, &list) == 0);
+    return list;
+}
+
+/* Each has started jobs. `a` must see and cancel its own, and can do nothing else with a job. */
+static bool meddle_with_jobs(struct actor *a, unsigned started, struct actor *other)
+{
+    struct rec_job_info own, others;
+    struct msg_job_list_r list = list_jobs(a);
+    (void)printf("%s sees %u jobs\n", a->name, list.jobs.count);
+    if (list.jobs.count != started || !rec_job_info_next(&list.jobs.raw, &own))
+        return false;
+    list = list_jobs(other);
+    CHECK(rec_job_info_next(&list.jobs.raw, &others));
+    bool is_right = expect_status(
+        "it cancels another's job",
+        ASK(a, NULL, NULL, job_set, .job = others.job, .action = JOB_CANCEL), -ERR_PERMISSION);
+    is_right &= expect_status(
+        "it slows its own down",
+        ASK(a, NULL, NULL, job_set, .job = own.job, .action = JOB_RATE, .rate_max = 1),
+        -ERR_PERMISSION);
+    int status = ASK(a, NULL, NULL, job_set, .job = own.job, .action = JOB_CANCEL);
+    bool has_ended = status == -ERR_REFUSED;
+    return (has_ended || expect_status("it cancels its own", status, 0)) && is_right;
+}
+
 static int start_job(struct actor *a, uint64_t rate_max)
 {
     return ASK(a, NULL, NULL, job_start, .kind = JOB_COPIES, .inode = a->root, .copies = 3,
@@ -281,7 +312,8 @@ bool attack_jobs(uint64_t count)
     unsigned as_root = start_jobs(a, count, true), as_users = start_jobs(a, count, false);
     unsigned other_root = start_jobs(other, count, true);
     return as_root > 0 && as_users > 0 && other_root > 0 && as_root + other_root <= 8 &&
-           start_jobs(other, 1, false) == 1 && is_right;
+           start_jobs(other, 1, false) == 1 && meddle_with_jobs(a, as_root + as_users, other) &&
+           is_right;
 }
 
 /* ---- S32: small requests that cause much work ---- */

@@ -81,8 +81,8 @@ check "which others see at once" diff -r "$top/tests/lib" "$M/backup/tree"
 check "its mount ends" "$cairn" umount "$work/nas.mnt"
 refuse "it sees nothing outside" 3 "no such file" "$as" nas cat cairn:/secret
 refuse "nor above" 3 "no such file" "$as" nas cat cairn:/../secret
-refuse "and no paths of jobs" 4 "restricted to an export" "$as" nas job ls
-check "but it can start one" eval '"$as" nas replicas set 3 -r cairn:/tree | grep "in the background"'
+check "it can start a job, and wait for it" eval '"$as" nas replicas set 3 -r cairn:/tree --wait | grep "got 3 replicas"'
+check "and list it" eval '"$as" nas job ls | grep /tree'
 . "$lib/wrong_clock.sh"
 mkdir "$work/late.mnt"
 check "another host has a wrong clock" skewed -90 mount "$D" "$work/late.mnt" -o name=neighbor
