@@ -237,7 +237,7 @@ void chunkservers_on_heartbeat(struct metaserver *m, struct rpc_request *take_re
          * lease, so it must register again, and is then treated as a returning target (H8). */
         if (target->state == TARGET_UP && !ask.failed && !planning_takes_offline(m, ask.target) &&
             ask.flushed_index >= target->flushed_index && !is_behind(h, &ask)) {
-            r.lease_ms = (uint32_t)m->options.lease;
+            r.lease_ms = space_shortest_lease_ms(m);
             h->program = take_request->remote->program;
             take_figures(m, h, &ask);
             last_figures_on_heartbeat(m, target, &ask.figures);

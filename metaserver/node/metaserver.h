@@ -383,6 +383,9 @@ void space_fill(const struct metaserver *m, uint32_t id, struct rec_meta_status 
 /* How long the recent flushes of metaserver `id` took, if that is slow, and at least half of the
  * other voters are far quicker. Else 0. */
 uint32_t space_slow_flush_ms(const struct metaserver *m, uint32_t id);
+/* The lowest option `lease` among the members. No target may get a longer lease, because the next
+ * leader waits only for its own option. */
+uint32_t space_shortest_lease_ms(const struct metaserver *m);
 /* True if this node's database has space for a batch of ordinary size. */
 bool space_is_ample(const struct metaserver *m);
 /* The bytes by which this node's database can still grow; UINT64_MAX before the first check. */

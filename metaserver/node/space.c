@@ -17,7 +17,7 @@
  * database_max is a second limit: when the database nears it, what remains of it counts as the
  * free space.
  *
- * The reports also carry each peer's machine, zone, clock and flush time, for status. The last
+ * The reports also carry each peer's machine, zone, clock, flush time and option `lease`. The last
  * functions tell other modules how much space they may use. */
 #include <stdlib.h>
 #include <string.h>
@@ -54,7 +54,7 @@ struct space_peer {
     bool is_metadata_only;
     struct program_info program;
     uint64_t heard_ms;
-    uint32_t flush_ms;
+    uint32_t flush_ms, lease_ms;
     int64_t skew_ms; /* its wall clock minus the cluster time */
 };
 
@@ -164,6 +164,7 @@ static void send_report(struct space *s)
                                     .place = slice_str(s->place),
                                     .wall_ns = wall_now_ns(),
                                     .flush_ms = raft_driver_flush_ms(s->m->driver),
+                                    .lease_ms = (uint32_t)s->m->options.lease,
                                     .machine = slice_str(s->machine),
                                     .zone = slice_str(s->zone),
                                     .metadata_only = s->m->options.metadata_only != 0};
@@ -286,6 +287,7 @@ void space_on_report(struct metaserver *m, struct rpc_request *take_request)
                                     .program = take_request->remote->program,
                                     .heard_ms = loop_now_ms(),
                                     .flush_ms = report.flush_ms,
+                                    .lease_ms = report.lease_ms,
                                     .skew_ms = wall_skew_ms(report.wall_ns),
                                     .is_metadata_only = report.metadata_only != 0};
         (void)escape_text(report.machine, peer->machine, sizeof peer->machine);
@@ -295,6 +297,18 @@ void space_on_report(struct metaserver *m, struct rpc_request *take_request)
         memcpy(peer->place, report.place.data, size);
     }
     rpc_request_drop(take_request);
+}
+
+/* A silent member counts with its last report, because it may be elected when it returns. */
+uint32_t space_shortest_lease_ms(const struct metaserver *m)
+{
+    const struct raft_config *config = raft_driver_config(m->driver);
+    uint32_t lease_ms = (uint32_t)m->options.lease;
+    for (const struct space_peer *p = m->space->peers; p < m->space->peers + RAFT_MEMBERS_MAX; p++)
+        for (unsigned i = 0; i < config->count; i++)
+            if (config->servers[i].id == p->id && p->lease_ms != 0 && p->lease_ms < lease_ms)
+                lease_ms = p->lease_ms;
+    return lease_ms;
 }
 
 /* ---- refusing ---- */

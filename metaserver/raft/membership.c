@@ -296,7 +296,7 @@ void raft_note_join(struct raft *r, struct raft_progress *p, uint64_t join)
     if (r->config_index <= r->commit_index)
         append_config(r, &r->config);
     raft_progress_forget(r, p);
-    p->lease_ms = p->round = 0;
+    p->lease_ms = p->lease_end_ms = p->round = 0;
     p->join_round = r->round + 1; /* before its messages are made */
     raft_start_round(r);
 }

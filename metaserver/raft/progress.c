@@ -69,7 +69,7 @@ void raft_progress_reset(struct raft_progress *p, uint64_t next_index, uint64_t 
     p->heard_ms = now_ms;
     p->heard = false;
     p->join = p->join_round = 0;
-    p->lease_ms = p->round_trip_ms = 0;
+    p->lease_ms = p->lease_end_ms = p->round_trip_ms = 0;
     p->round = 0;
     p->inflight_head = p->inflight_count = 0;
     p->inflight_bytes = 0;

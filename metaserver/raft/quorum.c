@@ -59,6 +59,18 @@ uint64_t raft_quorum_value(const struct raft *r,
     return sorted[raft_quorum(r) - 1];
 }
 
+static uint64_t lease_value(const struct raft *r, const struct raft_progress *p)
+{
+    return p->id == r->self ? UINT64_MAX : p->lease_end_ms;
+}
+
+/* A follower refuses other candidates for its election_ms_min after it has heard a request, and so
+ * for longer than its lease_ms after the request was sent. */
+uint64_t raft_lease_end_ms(const struct raft *r)
+{
+    return raft_quorum_value(r, lease_value);
+}
+
 unsigned raft_votes(const struct raft *r, bool granted)
 {
     unsigned votes = 0;

@@ -160,8 +160,8 @@ enum raft_message_kind {
  *   APPEND          the entry before `entries`      commit_index, sequence, round, sent_ms, join,
  *                                                   entries, entry_count
  *   APPEND_REPLY    when rejected: hint where the   match_index, prev_index (= log_index of the
- *                   logs may agree                  request), rejected, join; sequence, round,
- *                                                   sent_ms as in the request
+ *                   logs may agree                  request), rejected, join, lease_ms; sequence,
+ *                                                   round, sent_ms as in the request
  *   SNAPSHOT        last entry in the checkpoint    commit_index, sequence, round, sent_ms
  *   TIMEOUT_NOW
  *
@@ -177,6 +177,7 @@ struct raft_message {
     uint64_t sequence; /* number of the request within the leader's term */
     uint64_t round;    /* read round this message confirms */
     uint64_t sent_ms;  /* leader's clock when the request was made; only echoed by others */
+    uint32_t lease_ms; /* the sender's option, which its election timeout covers; 0 = not known */
     /* APPEND_REPLY: not 0 says that the sender is joining, and names its present life. APPEND: that
      * life counts again as soon as it has applied commit_index. */
     uint64_t join;

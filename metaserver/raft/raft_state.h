@@ -68,6 +68,7 @@ struct raft_progress {
     uint64_t heard_ms;   /* last answer in this term */
     bool heard;          /* there was one */
     uint64_t lease_ms;   /* newest sent_ms it has answered; 0 = none */
+    uint64_t lease_end_ms;            /* until when that answer supports the lease; 0 = none */
     uint64_t round_trip_ms;           /* of that request */
     uint64_t round;                   /* newest read round it has answered */
     bool vote_answered, vote_granted; /* of the (pre-)election under way */
@@ -220,6 +221,8 @@ unsigned raft_quorum(const struct raft *r);
 /* The highest value that a quorum of voters has reached. */
 uint64_t raft_quorum_value(const struct raft *r,
                            uint64_t (*value)(const struct raft *, const struct raft_progress *));
+/* Until when a quorum elects no other leader, unless this one asks for it; 0 = not known. */
+uint64_t raft_lease_end_ms(const struct raft *r);
 unsigned raft_votes(const struct raft *r, bool granted);
 
 /* --- progress.c --- */

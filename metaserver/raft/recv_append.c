@@ -81,6 +81,7 @@ void raft_answer_leader(struct raft *r, bool rejected, uint64_t prev_index)
                                  .sequence = r->request.sequence,
                                  .round = r->request.round,
                                  .sent_ms = r->request.sent_ms,
+                                 .lease_ms = r->options.lease_ms,
                                  .join = r->join,
                                  .rejected = rejected};
     if (rejected && prev_index > 0) {
@@ -227,6 +228,9 @@ void raft_on_append_reply(struct raft *r, const struct raft_message *m)
     p->heard_ms = r->now_ms;
     p->heard = true;
     if (m->sent_ms > p->lease_ms) {
+        /* Each node has its own options, and a follower waits only for its own election timeout. */
+        uint64_t covered_ms = m->lease_ms != 0 ? m->lease_ms : r->options.lease_ms;
+        p->lease_end_ms = m->sent_ms + least(covered_ms, r->options.lease_ms);
         p->lease_ms = m->sent_ms;
         p->round_trip_ms = r->now_ms - least(m->sent_ms, r->now_ms);
     }

@@ -212,11 +212,6 @@ static bool is_disk_in_the_way(struct raft *r)
                                        r->now_ms - r->persist_since_ms >= PATIENCE * stall_ms);
 }
 
-static uint64_t confirmed_value(const struct raft *r, const struct raft_progress *p)
-{
-    return p->id == r->self ? r->now_ms : p->lease_ms;
-}
-
 static uint64_t heard_of_others_value(const struct raft *r, const struct raft_progress *p)
 {
     return p->id == r->self ? 0 : p->heard_ms;
@@ -231,8 +226,7 @@ static bool is_link_in_the_way(struct raft *r)
     const struct raft_options *o = &r->options;
     uint64_t patience_ms = (uint64_t)PATIENCE * raft_backed_off(r, o->election_ms_max);
     bool is_too_long = (uint64_t)r->late_beats * o->heartbeat_ms >= patience_ms;
-    bool is_late =
-        o->lease_ms != 0 && r->now_ms >= raft_quorum_value(r, confirmed_value) + o->lease_ms;
+    bool is_late = o->lease_ms != 0 && r->now_ms >= raft_lease_end_ms(r);
     if (is_late)
         r->late_beats += !is_too_long;
     else

@@ -10,13 +10,7 @@ const struct raft_entry *raft_entry_at(const struct raft *raft, uint64_t index)
     return raft_log_at(&raft->log, index);
 }
 
-static uint64_t lease_value(const struct raft *r, const struct raft_progress *p)
-{
-    return p->id == r->self ? UINT64_MAX : p->lease_ms;
-}
-
-/* A peer's `lease_ms` is when the leader sent the newest request that the peer has answered. A
- * transfer voids the lease, because its TIMEOUT_NOW starts an election in which voters do not
+/* A transfer voids the lease, because its TIMEOUT_NOW starts an election in which voters do not
  * wait. */
 bool raft_lease_valid(const struct raft *raft, uint64_t now_ms)
 {
@@ -27,11 +21,8 @@ bool raft_lease_valid(const struct raft *raft, uint64_t now_ms)
         return false;
     if (raft_is_sole_voter(r))
         return true;
-    /* Each of a quorum refuses other candidates for election_ms_min after it heard the message, so
-     * at least until sent_ms + election_ms_min. */
-    uint64_t sent_ms = raft_quorum_value(r, lease_value);
     uint64_t now = now_ms > r->now_ms ? now_ms : r->now_ms;
-    return sent_ms > 0 && now < sent_ms + r->options.lease_ms;
+    return now < raft_lease_end_ms(r);
 }
 
 void raft_status_get(const struct raft *raft, struct raft_status *ret_status)

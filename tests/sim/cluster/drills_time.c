@@ -1,6 +1,7 @@
 /* Drills with wrong clocks (docs/internals/time.md). */
 #include "config.h"
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "tests/sim/cluster/batch.h"
@@ -174,6 +175,43 @@ static void a_disk_goes_back_to_before_a_wrong_clock(void)
     expect_healing();
     chunkservers_stop(1, 2);
     batch_check(&b);
+}
+
+/* Only the leader has this option. It is cut off with its chunkserver, whose lease must end before
+ * the others go on without it. */
+static void expect_lease_of_the_others(const char *option)
+{
+    struct machine *server = site.servers[1];
+    char text[2048];
+    size_t size = files_read(server->host, METASERVER_CONF, 0, text, sizeof text / 2);
+    (void)snprintf(text + size, sizeof text - size, "%s", option);
+    daemon_stop(metaserver(1));
+    files_write(server->host, METASERVER_CONF, slice_str(text));
+    daemon_start(metaserver(1));
+    expect_healing();
+    make_leader(server);
+    chunkservers_stop(1, 2);
+    chunkservers_start(1, 2);
+    expect_healing();
+    EXPECT(watch.leader == server && !daemon_has_logged(chunkserver(1), " lease.lost "));
+
+    site.bad_path_count++;
+    server->host->loss_percent = 100;
+    world_sleep_us(4500 * MS);
+    EXPECT(daemon_has_logged(chunkserver(1), " lease.lost "));
+    server->host->loss_percent = 0;
+    site.bad_path_count--;
+    expect_healing();
+}
+
+static void one_metaserver_has_a_long_election(void)
+{
+    expect_lease_of_the_others("[raft]\nelection = 20s\n");
+}
+
+static void one_metaserver_has_a_long_lease(void)
+{
+    expect_lease_of_the_others("[cluster]\nlease = 20s\n");
 }
 
 /* Terms start from the clock, and never fall again. From 2106 on they have more than 32 bits. */
@@ -465,6 +503,8 @@ const struct drill time_drills[] = {
     DRILL(all_clocks_jump, 3, 1, 2, .metaservers = 3),
     DRILL(a_snapshot_from_the_future_replaces_none, 3, 1, 2),
     DRILL(a_disk_goes_back_to_before_a_wrong_clock, 3, 1, 2, .metaservers = 3),
+    DRILL(one_metaserver_has_a_long_election, 3, 1, 2, .metaservers = 3),
+    DRILL(one_metaserver_has_a_long_lease, 3, 1, 2, .metaservers = 3),
     DRILL(a_metaserver_boots_in_the_next_century, 3, 1, 2),
     DRILL(the_trash_outlives_a_clock_that_was_behind, 3, 1, 2),
     DRILL(clocks_are_behind_and_disagree, 3, 1, 2, .metaservers = 3),

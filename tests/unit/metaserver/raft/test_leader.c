@@ -250,6 +250,28 @@ static void lease_from_send_time(void)
     CU_ASSERT_FALSE(raft_lease_valid(node, sent_ms + 300));
 }
 
+/* R16: a follower with a lower election timeout votes for another leader sooner. */
+static void lease_of_the_follower(void)
+{
+    restart(3, 1, 0, "1");
+    lead();
+    for (uint32_t lease_ms = 50; lease_ms <= 5000; lease_ms *= 100) {
+        CU_ASSERT_EQUAL(tick(400), 0);
+        const struct raft_message *asked = sent(RAFT_MSG_APPEND, 2);
+        CU_ASSERT_FATAL(asked != NULL);
+        CU_ASSERT_EQUAL(receive((struct raft_message){.kind = RAFT_MSG_APPEND_REPLY,
+                                                      .from = 2,
+                                                      .term = asked->term,
+                                                      .match_index = 2,
+                                                      .sequence = asked->sequence,
+                                                      .sent_ms = asked->sent_ms,
+                                                      .lease_ms = lease_ms}),
+                        0);
+        uint64_t end_ms = now_ms + (lease_ms < 300 ? lease_ms : 300);
+        CU_ASSERT(raft_lease_valid(node, end_ms - 1) && !raft_lease_valid(node, end_ms));
+    }
+}
+
 /* R15: no lease before the no-op of the term is committed. */
 static void no_lease_before_the_no_op(void)
 {
@@ -346,6 +368,7 @@ static void reads_put_off_no_tick(void)
     T(read_waits_for_the_no_op)          \
     T(reads_end_with_leadership)         \
     T(lease_from_send_time)              \
+    T(lease_of_the_follower)             \
     T(no_lease_before_the_no_op)         \
     T(transfer)                          \
     T(transfer_to_a_laggard_is_given_up) \
