@@ -306,13 +306,15 @@ static int open_label(struct store *s, const char *path, const struct store_opti
 
 /* Takes the incarnation from the clock. With a mere counter, a restored or cloned disk could repeat
  * a number that the cluster knows. The leader would then count it as in sync, although it lacks
- * that process's writes (D2). */
+ * that process's writes (D2). For the same reason the step is random if the clock is behind the
+ * last number, as it is after one start with a clock that was ahead. */
 static uint64_t next_incarnation(uint64_t last)
 {
+    enum { STEP_MAX = 1 << 24 }; /* so a repeat is rare, and the numbers last for 10^12 starts */
     struct timespec now;
     (void)clock_gettime(CLOCK_REALTIME, &now);
     uint64_t now_us = (uint64_t)now.tv_sec * 1000000 + (uint64_t)now.tv_nsec / 1000;
-    return now_us > last ? now_us : last + 1;
+    return now_us > last ? now_us : last + 1 + random_u64() % STEP_MAX;
 }
 
 /* Publishes the position. It must be durable, or after a power cut an older leader would be

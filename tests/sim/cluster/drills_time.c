@@ -177,6 +177,30 @@ static void a_disk_goes_back_to_before_a_wrong_clock(void)
     batch_check(&b);
 }
 
+/* D2: its incarnations no longer come from the clock. No leader sees the disk leave. */
+static void a_disk_goes_back_after_a_wrong_clock(void)
+{
+    struct batch b = batch_create();
+    chunkservers_stop(0, 1);
+    times_set(site.servers[0]->host, DECADES_US);
+    chunkservers_start(0, 1);
+    expect_healing();
+    chunkservers_stop(0, 1);
+    times_set(site.servers[0]->host, -DECADES_US);
+    directory_save(0, TARGET_DIRECTORY);
+    chunkservers_start(0, 1);
+    expect_healing();
+    batch_rewrite(&b);
+    daemon_kill(metaserver(0));
+    chunkservers_kill(0, 1);
+    directory_put_back(0, TARGET_DIRECTORY);
+    chunkservers_start(0, 1);
+    daemon_start(metaserver(0));
+    expect_healing();
+    chunkservers_stop(1, 2);
+    batch_check(&b);
+}
+
 /* Only the leader has this option. It is cut off with its chunkserver, whose lease must end before
  * the others go on without it. */
 static void expect_lease_of_the_others(const char *option)
@@ -503,6 +527,7 @@ const struct drill time_drills[] = {
     DRILL(all_clocks_jump, 3, 1, 2, .metaservers = 3),
     DRILL(a_snapshot_from_the_future_replaces_none, 3, 1, 2),
     DRILL(a_disk_goes_back_to_before_a_wrong_clock, 3, 1, 2, .metaservers = 3),
+    DRILL(a_disk_goes_back_after_a_wrong_clock, 2, 1, 2),
     DRILL(one_metaserver_has_a_long_election, 3, 1, 2, .metaservers = 3),
     DRILL(one_metaserver_has_a_long_lease, 3, 1, 2, .metaservers = 3),
     DRILL(a_metaserver_boots_in_the_next_century, 3, 1, 2),
