@@ -11,7 +11,8 @@
  *
  * The note's `count` is the end of the hold, in seconds. Until that is logged, this leader holds by
  * itself (unlogged_until_s; 0 = nothing to log). If the leader fails before, its successor sees the
- * same jump against the older note.
+ * same jump against the older note. Only a count of 0 ends the hold. That entry makes all ages
+ * start anew, because a correction of the clocks may have passed for an outage.
  *
  * While the clocks disagree, no jump counts, but the leader still dates what it logs. If those
  * dates were behind, they would expire as soon as the clocks agree again. So nothing expires
@@ -85,12 +86,14 @@ static void renew_note(struct metaserver *m, int64_t now_s, bool keeps_note)
     if (w->unlogged_until_s == note.count)
         w->unlogged_until_s = 0;
     int64_t age_s = now_s - seconds(note.time_ns);
-    bool is_due = w->unlogged_until_s != 0 || age_s > DAY_S ||
+    uint64_t until_s = w->unlogged_until_s;
+    if (until_s == 0 && note.count > (uint64_t)now_s)
+        until_s = note.count;
+    bool is_due = until_s != note.count || age_s > DAY_S ||
                   (age_s > MINUTE_S && fs_mirror_lacks_report(meta_view(m), UINT64_MAX));
     if (!is_due || keeps_note || w->is_logging || space_of_cluster(m) == SPACE_NONE)
         return;
     w->is_logging = true;
-    uint64_t until_s = w->unlogged_until_s != 0 ? w->unlogged_until_s : note.count;
     changes_propose(m, MESSAGE(note_set, .kind = NOTE_CLOCK, .count = until_s), on_logged, NULL);
 }
 
@@ -199,5 +202,6 @@ bool time_may_expire(struct metaserver *m)
 {
     bool has_looked =
         fs_level(m->fs) < LEVEL_TIME_JUMPS || (m->time_watch.is_watching && !has_early_dates(m));
-    return clocks_agree(m) && has_looked && time_held_ms(m) == 0;
+    bool is_held = m->time_watch.unlogged_until_s != 0 || last_note(m, NOTE_CLOCK).count != 0;
+    return clocks_agree(m) && has_looked && !is_held;
 }

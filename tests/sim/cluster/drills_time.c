@@ -276,6 +276,22 @@ static void expect_expiry_of(const char *name)
     EXPECT(!is_in_trash(name));
 }
 
+/* The clocks are corrected at a boot, which passes for an outage. Little is then left of the hold.
+ */
+static void the_trash_outlives_a_shortened_hold(void)
+{
+    const int64_t error_us = (int64_t)(7 * DAY - 2 * MINUTE);
+    (void)sample_create("d/file", 100);
+    remove_file("file");
+    times_set(NULL, -error_us);
+    world_sleep_us(20 * SECOND);
+    daemon_kill(metaserver(0));
+    times_set(NULL, error_us);
+    daemon_start(metaserver(0));
+    world_sleep_us(3 * MINUTE);
+    expect_expiry_of("file");
+}
+
 /* Two servers boot with dead batteries, so the median is wrong, and no other clock agrees with it.
  * The administrator corrects the clocks at the next boot, so no leader sees the step. */
 static void clocks_are_behind_and_disagree(void)
@@ -532,6 +548,7 @@ const struct drill time_drills[] = {
     DRILL(one_metaserver_has_a_long_lease, 3, 1, 2, .metaservers = 3),
     DRILL(a_metaserver_boots_in_the_next_century, 3, 1, 2),
     DRILL(the_trash_outlives_a_clock_that_was_behind, 3, 1, 2),
+    DRILL(the_trash_outlives_a_shortened_hold, 2, 1, 2),
     DRILL(clocks_are_behind_and_disagree, 3, 1, 2, .metaservers = 3),
     DRILL(a_clock_has_missed_an_outage, 3, 1, 2),
     DRILL(a_reboot_corrects_that_clock, 3, 1, 2),
