@@ -359,7 +359,7 @@ static void hear_leases(struct client *c, const struct msg_session_alive_r *r)
         return;
     delegs_look_for_silence(c);
     c->cache.until_ms = s->alive_sent_ms + META_LEASE_MS;
-    loop_timer_start_ms(&c->delegs.silence, META_LEASE_MS);
+    delegs_watch_silence(c);
     if (r->leased != s->leased)
         s->recalls_wait = attr_cache_recall_all(&c->cache, now_ms) > 0;
     if (r->leased != s->leased && s->leased != 0)

@@ -35,6 +35,7 @@
 enum {
     AGAIN_MS = 50,   /* something could not be written out yet */
     UNSURE_MS = 200, /* a silent mount has 1 s to invalidate its pages */
+    LOOK_MS = 200,   /* between two looks for silence; a part of that second */
     IDLE_RETURNS_MAX = 4096,
     HELD_MAX = 4096, /* twice as many files as can have unsent data (PIECES_MAX) */
     /* For return_neighbours: */
@@ -547,9 +548,19 @@ void delegs_look_for_silence(struct client *c)
         delegs_recall_all(c, true);
 }
 
+/* The kernel serves cached pages without asking, so the mount must notice the expiry by itself. One
+ * timer for the whole lease would be late: it stands still while the host is suspended. */
+void delegs_watch_silence(struct client *c)
+{
+    loop_timer_start_ms(&c->delegs.silence, LOOK_MS);
+}
+
 static void on_silence(void *arg)
 {
-    delegs_look_for_silence(arg);
+    if (delegs_are_sure(arg))
+        delegs_watch_silence(arg);
+    else
+        delegs_recall_all(arg, true);
 }
 
 void delegs_init(struct client *c)

@@ -91,6 +91,8 @@ bool delegs_allow_set(const struct client *c);
 struct wire_list delegs_list_held(const struct client *c, struct bytes *out);
 /* Call it before a keep-alive's reply extends the leases. */
 void delegs_look_for_silence(struct client *c);
+/* Call it afterwards. All delegations are then returned as soon as the leases have expired. */
+void delegs_watch_silence(struct client *c);
 
 /* ---- for succession ---- */
 

@@ -275,19 +275,14 @@ void client_seek(struct client_handle *h, uint64_t offset, enum client_seek what
 
 /* ---- turns: every file is ours alone ---- */
 
-static void on_silence(void *arg)
-{
-    (void)arg;
-}
-
 void delegs_init(struct client *c)
 {
-    loop_timer_init(&c->delegs.silence, c->loop, on_silence, c);
+    (void)c;
 }
 
 void delegs_release(struct client *c)
 {
-    loop_timer_stop(&c->delegs.silence);
+    (void)c;
 }
 
 void delegs_opened(struct client *c, uint64_t inode, uint8_t deleg_mode, bool is_counted)
@@ -352,6 +347,11 @@ bool delegs_may_be_revoked(const struct client *c, uint64_t inode)
 }
 
 void delegs_look_for_silence(struct client *c)
+{
+    (void)c;
+}
+
+void delegs_watch_silence(struct client *c)
 {
     (void)c;
 }

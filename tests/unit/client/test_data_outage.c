@@ -1,4 +1,6 @@
-/* A close during an outage. It waits for its own time limit, and not for that of a recall. */
+/* A mount during an outage. A close waits for its own time limit, and not for that of a recall.
+ * Cached pages go when the leases end. */
+#include "client/core/clock.h"
 #include "client/file/data.h"
 #include "tests/unit/client/data_fixture.h"
 
@@ -58,8 +60,37 @@ static void close_waits_for_the_leader(void)
     expect_saved();
 }
 
+static bool has_invalidated;
+
+static void note_inval(void *arg, uint64_t inode, const struct deleg_range *ranges, unsigned count)
+{
+    (void)ranges, (void)count;
+    has_invalidated = true;
+    client_invalidated(arg, inode);
+}
+
+/* L1: the leases end soon after their last reply if that was late, or if the host was suspended. */
+static void pages_go_when_the_leases_end(void)
+{
+    data_be_mount();
+    data_create("a");
+    CU_ASSERT_EQUAL(data_write(0, 4096, 1), 0);
+    CU_ASSERT_EQUAL(data_fsync(), 0);
+    client_on_inval(df.client, note_inval, df.client);
+    df.cluster->is_silent = true;
+    data_sleep_ms(300);
+    CU_ASSERT_FALSE(has_invalidated);
+    df.client->cache.until_ms = client_lease_ms();
+    for (unsigned waited_ms = 0; !has_invalidated && waited_ms < 1000; waited_ms += 50)
+        data_sleep_ms(50);
+    CU_ASSERT_TRUE(has_invalidated);
+    df.cluster->is_silent = false;
+    client_release(df.handle);
+}
+
 CU_TestInfo tests_data_outage[] = {
     {"recall_ends_the_wait", recall_ends_the_wait},
     {"close_waits_for_the_leader", close_waits_for_the_leader},
+    {"pages_go_when_the_leases_end", pages_go_when_the_leases_end},
     CU_TEST_INFO_NULL,
 };
