@@ -351,6 +351,25 @@ static void an_old_name_leads_to_nothing_new(void)
     end();
 }
 
+/* T10: the owner still has the file open, and writes after the clocks were set back. */
+static void a_step_back_hides_no_write(void)
+{
+    const int64_t minute_ns = INT64_C(60000000000);
+    begin();
+    m.now_ns += 2 * minute_ns;
+    uint64_t file = make_file(ANN, ROOT_INODE, "f");
+    CU_ASSERT_EQUAL(APPLY(&m, meta_setattr, as(ANN), file, SETATTR_MODE, 0644), 0);
+    CU_ASSERT_EQUAL(restore(BOB, remove_name(BOB, ROOT_INODE, "f")), 0);
+    CU_ASSERT_EQUAL(APPLY(&m, meta_link, as(ANN), file, ROOT_INODE, S("g")), 0);
+    uint64_t row = remove_name(BOB, ROOT_INODE, "f");
+    m.now_ns -= minute_ns;
+    CU_ASSERT_EQUAL(write_block(file, 1), 0);
+    CU_ASSERT_EQUAL(purge(ANN, ROOT_INODE, remove_name(ANN, ROOT_INODE, "g")), 1);
+    CU_ASSERT_EQUAL(restore(BOB, row), -ERR_PERMISSION);
+    CU_ASSERT_EQUAL(restore(ANN, row), 0);
+    end();
+}
+
 /* Each new directory takes the last one, which is then removed: no path is ever long. */
 static void the_way_up_is_bounded(void)
 {
@@ -554,6 +573,7 @@ static void random_histories_keep_the_counts(void)
     T(holders_and_the_trash_keep_a_file)      \
     T(a_restore_gives_no_rights)              \
     T(an_old_name_leads_to_nothing_new)       \
+    T(a_step_back_hides_no_write)             \
     T(the_way_up_is_bounded)                  \
     T(a_removal_counts_what_has_gone)         \
     T(a_purge_during_a_removal_is_remembered) \
