@@ -49,6 +49,9 @@ static int handle_failed_open(struct store *s, int error)
         return cache_shed_descriptors(s);
     if (names_is_bad_file(s, error))
         return -ERR_CORRUPT;
+    /* As after a run as root. Nobody repairs such a file, and clients would not try another one. */
+    if (error == EACCES)
+        return store_fail(s, "open of a chunk file (check its owner)", error);
     return err_from_errno(error);
 }
 

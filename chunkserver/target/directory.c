@@ -112,8 +112,8 @@ static int owner_check(const char *data, const char *below, struct err_text *why
         return 0;
     return err_set(
         ERR_CONFIG, why,
-        "%.100s is owned by %s, but the daemon runs as %s; change the owner with chown -R", path,
-        user_name(st.st_uid, owner), user_name(geteuid(), self));
+        "%.100s is owned by %s, but the daemon runs as %s; use chown -R on the data directory",
+        path, user_name(st.st_uid, owner), user_name(geteuid(), self));
 }
 
 /* Returns the name of the file system if it copies on write, as btrfs and ZFS do; else NULL. The
@@ -133,6 +133,8 @@ static int dir_open(const struct disk_target_config *config, struct store_progre
     int status = owner_check(config->data, "", why);
     if (status == 0)
         status = owner_check(config->data, "/label", why);
+    if (status == 0) /* each run writes this file anew, so it shows a run as root */
+        status = owner_check(config->data, "/table", why);
     if (status == 0)
         status = dir_prepare(config->data, config->keep_out, &init, why);
     if (status != 0)
