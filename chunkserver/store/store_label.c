@@ -264,13 +264,20 @@ bool store_disk_answers(struct store *s)
     return label_read(s->label_fd, &l, NULL) == 0;
 }
 
-/* Fails the target if its label was deleted. After `rm -r`, the open label and index would still
- * answer for chunks that are gone. */
-int store_check_present(struct store *s)
+static bool is_deleted(int fd)
 {
     struct stat st;
-    if (fstat(s->label_fd, &st) == 0 && st.st_nlink == 0)
+    return fstat(fd, &st) == 0 && st.st_nlink == 0;
+}
+
+/* Fails the target if its label or its journal was deleted. After `rm -r`, the open label and index
+ * would still answer for chunks that are gone. Commits to a deleted journal are not durable. */
+int store_check_present(struct store *s)
+{
+    if (is_deleted(s->label_fd))
         return store_fail(s, "the label was deleted", ENOENT);
+    if (atomic_load(&s->journal.is_ready) && is_deleted(s->journal.file.fd))
+        return store_fail(s, "the journal was deleted", ENOENT);
     return store_failed(s, NULL);
 }
 

@@ -539,7 +539,20 @@ static void resolved_suspect_has_no_stale_crcs(void)
     tear_down();
 }
 
+/* R19: a flush of a deleted file succeeds. */
+static void deleted_journal_fails_the_target(void)
+{
+    set_up_with_journal();
+    CU_ASSERT_EQUAL(store_probe(t.store, false), 0);
+    files_remove(fixture_host(), JOURNAL);
+    CU_ASSERT_EQUAL(store_probe(t.store, false), -ERR_TARGET_FAILED);
+    cut_power();
+    CU_ASSERT_EQUAL_FATAL(start(), 0);
+    tear_down();
+}
+
 CU_TestInfo journal_tests[] = {
+    {"deleted_journal_fails_the_target", deleted_journal_fails_the_target},
     {"resolved_suspect_has_no_stale_crcs", resolved_suspect_has_no_stale_crcs},
     {"small_commit_takes_one_flush", small_commit_takes_one_flush},
     {"journal_needs_level_and_space", journal_needs_level_and_space},
