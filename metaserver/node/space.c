@@ -10,7 +10,8 @@
  * to the peers. A leader that is low hands over to a metaserver that is not. When space is back,
  * the next check lifts the level without an operator. The level of the cluster is the worse of
  * the leader's and of the best majority's, because a commit needs both. The worker also notices
- * if files of the log have been deleted, which ends the process.
+ * deleted files. The loss of a file of the log ends the process. The member file and the newest
+ * checkpoint are written again.
  *
  * The *ballast* is a file that only reserves space, and is removed when the disk is full. It
  * counts as used even then, and is restored when there is plenty of space. The option
@@ -19,6 +20,9 @@
  *
  * The reports also carry each peer's machine, zone, clock, flush time and option `lease`. The last
  * functions tell other modules how much space they may use. */
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/statvfs.h>
@@ -31,6 +35,7 @@
 #include "common/base/zone.h"
 #include "common/net/work.h"
 #include "metaserver/node/clocks.h"
+#include "metaserver/node/start.h"
 
 enum {
     LOOK_MS = 500,
@@ -63,9 +68,10 @@ struct space {
     struct work_pool *pool;
     struct work work;
     bool is_running;
-    bool is_measured; /* this and the next two belong to the worker while it runs */
-    bool is_log_deleted;
-    uint64_t bytes_free; /* less the size of a missing ballast */
+    bool is_measured; /* from here to bytes_free, all belongs to the worker while it runs */
+    bool is_log_deleted, is_member_deleted, is_checkpoint_deleted;
+    uint64_t checkpoint_index; /* of the newest checkpoint when the worker began; 0 = none */
+    uint64_t bytes_free;       /* less the size of a missing ballast */
     uint64_t look_at_ms;
     enum space_level level;
     /* As of the last check. */
@@ -79,6 +85,33 @@ struct space {
     uint64_t low_since_ms; /* counts only while it leads: it may have begun with a full disk */
 };
 
+/* ---- deleted files ---- */
+
+/* An error says nothing about a file, so only its proven absence counts. */
+static void find_deleted(struct space *s)
+{
+    struct checkpoint_info infos[CHECKPOINT_LIST_MAX];
+    char path[PATH_MAX];
+    (void)snprintf(path, sizeof path, "%s/member", s->m->options.data);
+    s->is_log_deleted = log_store_is_deleted(s->m->log);
+    s->is_member_deleted = access(path, F_OK) != 0 && errno == ENOENT;
+    int count = checkpoint_store_list(s->m->checkpoints, infos);
+    s->is_checkpoint_deleted =
+        count >= 0 && (count > 0 ? infos[0].id.index : 0) < s->checkpoint_index;
+}
+
+/* The process could serve on without these files, but would never start again. */
+static void repair_deleted(struct space *s)
+{
+    struct metaserver *m = s->m;
+    if (s->is_log_deleted)
+        raft_driver_die(m->driver, "a file of the log was deleted", -ERR_NO_ENTRY);
+    if (s->is_member_deleted && meta_store_member_file(m) != 0)
+        raft_driver_die(m->driver, "the file member was deleted", -ERR_NO_ENTRY);
+    if (s->is_checkpoint_deleted && s->checkpoint_index == m->checkpoint.index)
+        checkpointer_force(m);
+}
+
 /* ---- measuring ---- */
 
 static void run(struct work *work)
@@ -88,7 +121,7 @@ static void run(struct work *work)
     uint64_t reserve = s->m->options.reserve;
     struct log_status status;
     struct statvfs disk;
-    s->is_log_deleted = log_store_is_deleted(log);
+    find_deleted(s);
     s->is_measured = statvfs(s->m->options.data, &disk) == 0;
     if (!s->is_measured)
         return;
@@ -234,8 +267,8 @@ static void done(struct work *work)
 {
     struct space *s = CONTAINER_OF(work, struct space, work);
     s->is_running = false;
-    if (s->is_log_deleted && !s->m->is_stopping)
-        raft_driver_die(s->m->driver, "a file of the log was deleted", -ERR_NO_ENTRY);
+    if (!s->m->is_stopping)
+        repair_deleted(s);
     if (!s->is_measured || s->m->is_stopping)
         return;
     note_room(s);
@@ -259,6 +292,7 @@ void space_tick(struct metaserver *m)
     if (s->is_running || (loop_now_ms() < s->look_at_ms && !is_late))
         return;
     s->look_at_ms = loop_now_ms() + LOOK_MS;
+    s->checkpoint_index = m->checkpoint.index;
     s->is_running = work_submit(s->pool, &s->work) == 0;
 }
 

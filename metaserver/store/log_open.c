@@ -128,6 +128,7 @@ static int segment_open(struct log_store *store, const struct log_file_name *nam
     }
     store->segments[store->segment_count++] = segment;
     int result = log_segment_load(segment->fd, image, store->segment_size_bytes, ret_whole);
+    segment->was_damaged = result == 0 && !*ret_whole;
     if (result == 0)
         log_recover_segment(recover, name->number, name->first_batch, image,
                             store->segment_block_count);

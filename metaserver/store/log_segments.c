@@ -12,6 +12,8 @@
  * extents. */
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -205,28 +207,37 @@ int log_store_trim(struct log_store *store, uint64_t index)
     return log_store_recycle(store, index, false);
 }
 
-static bool has_no_name(int fd)
+/* True if the open file has no name any more, or was truncated below this size. */
+static bool is_gone(int fd, uint64_t size_bytes)
 {
     struct stat st;
-    return fstat(fd, &st) == 0 && st.st_nlink == 0;
+    return fstat(fd, &st) == 0 && (st.st_nlink == 0 || (uint64_t)st.st_size < size_bytes);
 }
 
-/* -1 behind the last segment. */
-static int segment_fd(struct log_store *store, size_t index)
+/* Asks by path, because the next start does. So it also finds a directory that was moved. */
+static bool lacks_identity(const struct log_store *store)
+{
+    char path[PATH_MAX];
+    (void)snprintf(path, sizeof path, "%s/identity", store->dir);
+    return access(path, F_OK) != 0 && errno == ENOENT;
+}
+
+/* NULL behind the last segment. */
+static const struct log_segment *segment_at(struct log_store *store, size_t index)
 {
     lock(&store->table_lock);
-    int fd = index < store->segment_count ? store->segments[index]->fd : -1;
+    const struct log_segment *s = index < store->segment_count ? store->segments[index] : NULL;
     unlock(&store->table_lock);
-    return fd;
+    return s;
 }
 
 bool log_store_is_deleted(struct log_store *store)
 {
-    bool is_deleted = has_no_name(store->vote_fd);
-    int fd;
+    bool is_deleted = is_gone(store->vote_fd, LOG_VOTE_FILE_SIZE) || lacks_identity(store);
+    const struct log_segment *s;
     lock(&store->files_lock); /* no segment is recycled meanwhile */
-    for (size_t i = 0; !is_deleted && (fd = segment_fd(store, i)) >= 0; i++)
-        is_deleted = has_no_name(fd);
+    for (size_t i = 0; !is_deleted && (s = segment_at(store, i)) != NULL; i++)
+        is_deleted = is_gone(s->fd, s->was_damaged ? 0 : store->segment_size_bytes);
     unlock(&store->files_lock);
     if (is_deleted)
         (void)log_store_fail(store, -ERR_NO_ENTRY);

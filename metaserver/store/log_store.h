@@ -203,7 +203,7 @@ int log_store_prepare_spare(struct log_store *store);
 /* True while no spare segment exists and the last attempt to make one failed for lack of space:
  * refuse new proposals, go on accepting what is needed to commit. No disk access. */
 bool log_store_space_low(const struct log_store *store);
-/* True if the vote or a segment has been deleted, so that a restart would not find what was synced.
+/* True if a file of the log was deleted or truncated, so that a restart would miss what was synced.
  * That is a failure of the disk, and is kept (R19). It may wait for the disk. */
 bool log_store_is_deleted(struct log_store *store);
 /* The error by which the disk failed permanently, 0 = none (R19). Any thread, as log_store_dir. */

@@ -25,7 +25,8 @@ enum {
 struct log_segment {
     uint64_t number, first_batch;
     int fd;
-    unsigned pins; /* readers in it: it must not be recycled */
+    unsigned pins;    /* readers in it: it must not be recycled */
+    bool was_damaged; /* the start found it short or partly unreadable, and accepted that */
 };
 
 struct log_store {

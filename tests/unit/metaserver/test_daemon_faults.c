@@ -251,14 +251,40 @@ static void remove_segment(void *host, const char *path)
         files_remove(host, path);
 }
 
-/* R19: a metaserver whose log was deleted under it ends, even while nothing is written. */
-static void removed_log_ends_it(void)
+static void empty_segment(void *host, const char *path)
+{
+    if (strstr(path, "/log/log-"))
+        files_write(host, path, slice_str(""));
+}
+
+static void remove_identity(void *host, const char *path)
+{
+    if (strstr(path, "/log/identity"))
+        files_remove(host, path);
+}
+
+static void add_path(void *paths, const char *path)
+{
+    bytes_append(paths, path, strlen(path) + 1);
+}
+
+/* Like files_walk, for a function that removes files. */
+static void harm_each(struct host *host, const char *top, files_fn *harm)
+{
+    struct bytes paths = {0};
+    files_walk(host, top, add_path, &paths);
+    for (size_t at = 0; at < paths.size; at += strlen((char *)paths.data + at) + 1)
+        harm(host, (char *)paths.data + at);
+    bytes_release(&paths);
+}
+
+static void expect_end_by(files_fn *harm)
 {
     struct msg_meta_entry_r entry;
     begin();
     unsigned leader = daemons_leader();
     struct host *host = daemons_host(leader);
-    files_walk(host, DAEMON_DATA "/log", remove_segment, host);
+    harm_each(host, DAEMON_DATA "/log", harm);
     CU_ASSERT_EQUAL(daemons_end(leader, CALL_MS), 3);
     CU_ASSERT_TRUE(daemons_has_said(leader, "a file of the log was deleted"));
     CU_ASSERT_EQUAL(make("after", &entry), 0);
@@ -266,6 +292,39 @@ static void removed_log_ends_it(void)
     files_remove(host, DAEMON_DATA);
     daemons_start(leader);
     daemons_wait_all_up();
+}
+
+/* R19: a metaserver whose log was deleted under it ends, even while nothing is written. */
+static void removed_log_ends_it(void)
+{
+    expect_end_by(remove_segment);
+    expect_end_by(empty_segment);
+    expect_end_by(remove_identity);
+}
+
+static void count_file(void *count, const char *path)
+{
+    *(unsigned *)count += strstr(path, ".ckpt") != NULL;
+}
+
+static void remove_checkpoint(void *host, const char *path)
+{
+    if (strstr(path, ".ckpt"))
+        files_remove(host, path);
+}
+
+static void removed_files_are_written_again(void)
+{
+    unsigned count = 0;
+    begin();
+    CU_ASSERT_EQUAL(ask(MSG_meta_checkpoint, &(struct bytes){0})->status, 0);
+    struct host *host = daemons_host(daemons_leader());
+    files_remove(host, DAEMON_DATA "/member");
+    harm_each(host, DAEMON_DATA "/checkpoints", remove_checkpoint);
+    pause_ms(3000);
+    files_walk(host, DAEMON_DATA "/checkpoints", count_file, &count);
+    CU_ASSERT_TRUE(count > 0);
+    CU_ASSERT_TRUE(files_size(host, DAEMON_DATA "/member") > 0);
 }
 
 /* R20: a leader whose disk hangs makes room, though it could still send heartbeats. */
@@ -292,6 +351,7 @@ CU_TestInfo daemon_fault_tests[] = {
     {"failed_sync_ends_it", failed_sync_ends_it},
     {"hung_disk_makes_room", hung_disk_makes_room},
     {"removed_log_ends_it", removed_log_ends_it},
+    {"removed_files_are_written_again", removed_files_are_written_again},
     CU_TEST_INFO_NULL};
 
 int main(int argc, char **argv)
