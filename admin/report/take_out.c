@@ -35,11 +35,9 @@ int take_out_begin(struct job_wait *w)
     return EXIT_GOOD;
 }
 
-int take_out_end(struct blocking_client *client, const struct target_set *set, bool retires)
+int take_out_end(struct blocking_client *client, const struct target_set *set)
 {
     struct err_text why = {""};
-    return admin_do(client, MESSAGE(target_remove, .targets = target_refs(set), .retires = retires),
-                    &why) == 0
-               ? EXIT_GOOD
-               : not_finished(set, "removed", &why);
+    return targets_remove(client, set, false, &why) == 0 ? EXIT_GOOD
+                                                         : not_finished(set, "removed", &why);
 }

@@ -7,8 +7,7 @@
 
 /* Starts the drain of w->set, or finds the one that runs. Completes `w` for job_wait. */
 int take_out_begin(struct job_wait *w);
-/* Removes the drained targets. The leader refuses while one has needed data. `retires`: their disks
- * stay out when their chunkserver starts again. */
-int take_out_end(struct blocking_client *client, const struct target_set *set, bool retires);
+/* Removes the drained targets. The leader refuses while one has needed data. */
+int take_out_end(struct blocking_client *client, const struct target_set *set);
 
 #endif

@@ -192,8 +192,10 @@ int admin_plan(struct blocking_client *b, const struct target_set *set, struct b
 int targets_remove(struct blocking_client *client, const struct target_set *set, bool data_loss,
                    struct err_text *why)
 {
-    return admin_do(
-        client, MESSAGE(target_remove, .targets = target_refs(set), .data_loss = data_loss), why);
+    return admin_do(client,
+                    MESSAGE(target_remove, .targets = target_refs(set), .data_loss = data_loss,
+                            .retires = true),
+                    why);
 }
 
 int admin_note(struct blocking_client *b, enum note_kind kind, uint64_t count,

@@ -59,7 +59,8 @@ int admin_drain_start(struct blocking_client *b, const struct target_set *set, u
 /* Counts the shards whose only good copies are on these targets, while none of them is up. */
 int admin_last_copies(struct blocking_client *b, const struct target_set *set, uint64_t *ret_shards,
                       struct err_text *why);
-/* Removes targets from the cluster; with `data_loss` even if their data is still needed. */
+/* Removes targets from the cluster; with `data_loss` even if their data is still needed. Their
+ * disks stay out when their chunkserver starts again. */
 int targets_remove(struct blocking_client *client, const struct target_set *set, bool data_loss,
                    struct err_text *why);
 

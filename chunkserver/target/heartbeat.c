@@ -217,9 +217,8 @@ static void on_register(void *arg, struct rpc_reply *reply)
         directory_mark_as_copy(dt);
     } else if (says_removed(reply)) {
         log_warn("target.removed",
-                 "name=%s data=%s: this disk was removed from the cluster and is stopping. If it "
-                 "is still configured when the daemon restarts, it joins as a new disk. But a "
-                 "disk of a retired server returns only through cairn join",
+                 "name=%s data=%s: this disk was removed from the cluster and is stopping. It "
+                 "returns only through cairn join or cairn disk add",
                  dt->config.name, dt->config.data);
         disk_target_end(dt, DISK_TARGET_REMOVED);
     } else if (status != 0) {

@@ -283,7 +283,7 @@ static void remove_old(struct change *c)
                 c->path);
     exit_if_failed(take_out_begin(&wait));
     exit_if_failed(job_wait(&wait));
-    exit_if_failed(take_out_end(c->client, &c->old, false));
+    exit_if_failed(take_out_end(c->client, &c->old));
 }
 
 /* Releases the lock of host_disks_lock. If the command dies, its exit does so. */

@@ -251,7 +251,7 @@ static void drain_and_remove(struct retirement *r)
     refresh(r);
     check_machines(r);
     check_metas_moved(r);
-    exit_if_failed(take_out_end(r->client, &r->set, true));
+    exit_if_failed(take_out_end(r->client, &r->set));
 }
 
 /* Stops the daemons of this machine if it has been retired, and prints the verdict. */

@@ -359,7 +359,7 @@ static void say_role(const struct host *h, const struct msg_status_r *s)
 int enter_no_chunks(const struct host *h)
 {
     struct err_text why = {""};
-    /* A chunkserver that was removed from the cluster would otherwise rejoin at the next boot. */
+    /* A chunkserver that was removed from the cluster would otherwise start at the next boot. */
     die_if_error(host_end_chunkserver(h, &why), &why);
     say_role(h, fetch_own_status());
     return EXIT_GOOD;

@@ -4,7 +4,8 @@
  * keyed by the disk's uuid, keeps its process from registering again. An *incarnation* identifies
  * one run of that process, and the row has the last one that is refused. So after a restart, the
  * disk may join as a new target. There are two variants:
- * - A *retired* disk stays out after a restart, too, unless it asks to rejoin.
+ * - A *retired* disk stays out after a restart, too, unless it asks to rejoin. The tool retires
+ *   each disk that it removes; up to release 0.8.1 only `cairn server retire` did.
  * - A *forgotten* disk was removed with `data_loss`, because it is dead. Its row also keeps its
  *   name, so that a new disk of that server does not get the same number. */
 #include "metaserver/fs/state.h"
