@@ -40,6 +40,12 @@ is_standby='"role": ?"(standby|promoting|demoting)"' # its files are in the midd
 [[ ! $(cairn mirror status -o json 2> /dev/null) =~ $is_standby ]] || fail "this cluster is a standby; run the backup at the primary"
 
 holes_max=$(numfmt --from=iec "${HOLES_MAX:-256G}") || fail "HOLES_MAX in offsite.env must be a size, such as 256G"
+# A local repository in a mount of this cluster would be lost with it.
+repository=${RESTIC_REPOSITORY:-} && repository=${repository#local:}
+if [[ $repository = /* && $(findmnt -no FSTYPE -T "$repository" || true) = *fuse.cairn ]]; then
+    mounted=$(cd "$repository" && env -u CAIRN_CLUSTER cairn status -o json | grep -m1 -oE '"cluster": ?"[^"]*"' || true)
+    [ -z "$mounted" ] || ! grep -qF "$mounted" <<< "$(cairn status -o json)" || fail "RESTIC_REPOSITORY is in the cluster itself, and would be lost with it"
+fi
 restic unlock # only stale locks, as of a run that was killed
 rm -rf cluster exports
 mkdir -p live cairn cluster exports
@@ -123,12 +129,24 @@ if [ -s cluster/left-out.txt ]; then
     lacks="the holes in sparse files exceed HOLES_MAX in offsite.env; files skipped: $(wc -l < cluster/left-out.txt); see $PWD/cluster/left-out.txt"
 fi
 
+# restic matches a relative pattern at any depth, so cairn/tmp would also drop cairn/home/bob/cairn/tmp. So such a path is anchored.
+# It also covers the exports at and below it.
+options=() previous=
+top=$(printf %s "$PWD" | sed 's/[[*?\\]/\\&/g')
+for word in ${BACKUP_OPTIONS:-}; do
+    case "$previous $word" in
+    "--exclude cairn/"*) options+=("$top/$word" --exclude "$top/exports/$word") ;;
+    "--exclude exports/cairn/"*) options+=("$top/$word") ;;
+    *) options+=("$word") ;;
+    esac
+    previous=$word
+done
+
 list_snapshots() { restic snapshots --host "$host" --json | tr , '\n' | sed -n 's/^"id":"\([0-9a-f]*\)".*/\1/p' | sort; }
 list_snapshots > earlier
 exec 3< cairn
 code=0
-# shellcheck disable=SC2086
-{ restic backup --host "$host" --exclude-file patterns ${BACKUP_OPTIONS:-} cairn cluster exports 2>&1 >&4 | tee errors >&2; } 4>&1 || code=$?
+{ restic backup --host "$host" --exclude-file patterns "${options[@]}" cairn cluster exports 2>&1 >&4 | tee errors >&2; } 4>&1 || code=$?
 [ cairn -ef /dev/fd/3 ] || fail "the mount stopped during the backup, so files may be missing; run the backup again"
 # 3: restic could not read some files. Those that users have removed meanwhile are no loss.
 if [ $code = 3 ] && $is_live && ! grep -qvE 'no such file or directory$|^Warning: at least one source file|^$' errors; then code=0; fi

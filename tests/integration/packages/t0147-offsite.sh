@@ -103,7 +103,10 @@ set_option 'BACKUP_OPTIONS="--exclude cairn/sparse --dry-run"'
 check "a run that saves nothing fails" fails copy n1
 check "and makes no earlier snapshot complete" test "$(complete n1)" = "$good"
 set_option 'BACKUP_OPTIONS="--exclude cairn/sparse"'
+on n1 sh -c 'mkdir -p /mnt/cairn/bob/cairn/sparse && echo kept > /mnt/cairn/bob/cairn/sparse/file'
 check "the holes of an excluded directory do not count" copy n1
+check "the same path further down is not excluded" test "$(restic n1 dump latest /cairn/bob/cairn/sparse/file)" = kept
+on n1 rm -r /mnt/cairn/bob
 good=$(complete n1)
 
 on n1 sh -c 'yes doomed | head -c 100000 > /mnt/cairn/damaged && sync /mnt/cairn/damaged'
