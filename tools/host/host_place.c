@@ -89,6 +89,17 @@ static int check_reach(const struct host *h, const char *word, const char *real)
     return EXIT_GOOD;
 }
 
+/* A cluster that stores into its own mount loses those copies together with the others. */
+static bool is_in_cairn(const char *path)
+{
+    uid_t owner;
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    bool is_in = fd >= 0 && dir_is_in_cairn(fd, &owner);
+    if (fd >= 0)
+        (void)close(fd);
+    return is_in || dir_has_cairn(path);
+}
+
 int host_place_check(const struct host *h, const char *word, struct host_place *ret_place)
 {
     char real[PATH_MAX], label[HOST_PATH_MAX + 8];
@@ -106,8 +117,7 @@ int host_place_check(const struct host *h, const char *word, struct host_place *
     (void)snprintf(p.path, sizeof p.path, "%.*s/cairn", MOUNT_POINT_MAX, real);
     (void)snprintf(label, sizeof label, "%s/label", p.path);
     bool is_target = access(label, F_OK) == 0;
-    if (dir_has_cairn(real) ||
-        (!is_target && (is_on("/", p.device) || lacks_mount(real, p.device))))
+    if (is_in_cairn(real) || (!is_target && (is_on("/", p.device) || lacks_mount(real, p.device))))
         return complain_text(EXIT_REFUSED,
                              "refused: no disk is mounted at %s%s\n"
                              "  mount the disk, and add it to /etc/fstab",
