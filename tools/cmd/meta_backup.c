@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/fsuid.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -218,6 +219,22 @@ static bool is_in_cluster(const char *dir, const struct key *key)
     return is_same;
 }
 
+/* Like mkdir. Root makes it as the daemon's user if that user owns the parent, because the timer
+ * runs as that user, and must write there, too. That user owns the key, so it learns nothing. */
+static int make_dir(const char *dir)
+{
+    char above[PATH_MAX];
+    struct stat parent, key;
+    (void)snprintf(above, sizeof above, "%s", dir);
+    if (geteuid() == 0 && stat(dirname(above), &parent) == 0 && stat(KEY_FILE_DEFAULT, &key) == 0 &&
+        parent.st_uid == key.st_uid)
+        (void)setfsuid(key.st_uid);
+    int result = mkdir(dir, 0700), error = errno;
+    (void)setfsuid(geteuid());
+    errno = error;
+    return result;
+}
+
 static int open_dir(struct backup *b, struct err_text *why)
 {
     char above[PATH_MAX];
@@ -227,7 +244,7 @@ static int open_dir(struct backup *b, struct err_text *why)
                        "%.120s is in the cluster itself, and would be lost with it; specify a "
                        "directory on another disk",
                        b->dir);
-    if (mkdir(b->dir, 0700) != 0 && errno != EEXIST)
+    if (make_dir(b->dir) != 0 && errno != EEXIST)
         return dir_error(b, "create a directory", why);
     b->dir_fd = open(b->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     /* Two runs would write one temporary file. */
