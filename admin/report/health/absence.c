@@ -24,7 +24,10 @@
 
 #include "common/base/banned.h"
 
-enum { PHRASE_SIZE = 300 };
+enum {
+    PHRASE_SIZE = 300,
+    FORGOTTEN_MS = 3600000, /* a disk of a running server is not offline on purpose for so long */
+};
 
 static void __attribute__((format(printf, 5, 6)))
 add(struct health_report *r, const char *name, enum health health, bool costs_copies,
@@ -145,6 +148,28 @@ static void judge_maintenance(const struct rec_target_status *t, const char *nam
             name, with, name);
 }
 
+static bool is_in_endless_maintenance(const struct rec_target_status *t)
+{
+    return t->admin == TARGET_MAINTENANCE && t->admin_left_ms == 0;
+}
+
+/* One note for a server that is up, because nothing else reminds the operator of it. */
+static void judge_endless_maintenance(const struct msg_status_r *s,
+                                      const struct rec_target_status *t, struct health_report *r)
+{
+    struct slice cursor = s->targets.raw;
+    struct rec_target_status other;
+    char name[TARGET_NAME_MAX];
+    while (rec_target_status_next(&cursor, &other) && other.target != t->target)
+        if (other.state == TARGET_UP && is_in_endless_maintenance(&other) &&
+            is_same_server(&other, t))
+            return;
+    add(r, server_name(s, t, name), HEALTH_OK, false,
+        "MAINTENANCE  %s is up, but in maintenance without a time limit, so its data is not "
+        "rebuilt if it goes down; to end that, run: cairn server maintenance %s --off",
+        name, name);
+}
+
 /* One line for a server that is down. Its missed target with the lowest number adds the line,
  * with the sums of all. */
 static void judge_server(const struct msg_status_r *s, const struct rec_target_status *t,
@@ -242,7 +267,12 @@ static void judge_disk(const struct msg_status_r *s, const struct msg_job_list_r
     /* The mount point is known only if the target's directory is MOUNTPOINT/cairn. */
     if (place.size == t->directory.size)
         place = slice_str("DIRECTORY");
-    if (!has_failed && t->admin == TARGET_MAINTENANCE)
+    if (!has_failed && is_in_endless_maintenance(t) && t->heard_ms >= FORGOTTEN_MS)
+        add(r, name, HEALTH_WARN, true,
+            "DISK_DOWN  %s is offline, but its server is up; its data is not rebuilt during "
+            "maintenance; mount it again, or end the maintenance",
+            disk_phrase(t, disk));
+    else if (!has_failed && t->admin == TARGET_MAINTENANCE)
         judge_maintenance(t, name, "", r);
     else if (!has_failed && is_anything_lost(s))
         add(r, name, HEALTH_WARN, true,
@@ -319,6 +349,8 @@ void health_judge_absence(const struct msg_status_r *s, const struct msg_job_lis
         judge_hang(s, t, name, r);
     else if (t->state == TARGET_UP && t->pace >= PACE_SLOW)
         judge_pace(s, t, r);
+    if (t->state == TARGET_UP && is_in_endless_maintenance(t))
+        judge_endless_maintenance(s, t, r);
 }
 
 /* ---- missing copies ---- */

@@ -101,6 +101,16 @@ static bool has_three_machines(const struct msg_status_r *s)
     return false;
 }
 
+/* Two voters are what remains of three. The failure of either machine stops the cluster. */
+static bool has_two_voters_apart(const struct msg_status_r *s)
+{
+    struct rec_meta_status m;
+    unsigned count = 0;
+    for (struct slice at = s->metas.raw; rec_meta_status_next(&at, &m);)
+        count += m.voter && machine_of(m.address).size > 0;
+    return count == 2;
+}
+
 /* A rolling upgrade changes the leader a few times, too. The line names no server, because each
  * election would then begin a new problem for the alerts and the dashboard. */
 static void judge_elections(const struct msg_status_r *s, struct health_report *r)
@@ -139,7 +149,7 @@ void health_judge_metas(const struct msg_status_r *s, struct health_report *r)
                  "PACKING_STOPPED  the metaservers have little space to spare, so small files are "
                  "neither packed nor erasure-coded; free some space on their disks, or raise "
                  "database_max; see: cairn meta ls");
-    if (r->metas < 3 && has_three_machines(s))
+    if (r->metas < 3 && (has_three_machines(s) || has_two_voters_apart(s)))
         add_meta(r, s->leader, HEALTH_WARN,
                  "FEW_METASERVERS  only %u %s, so one failure loses the quorum and stops the "
                  "cluster; on servers without a metaserver, run the join line from: cairn token",

@@ -326,6 +326,11 @@ static void one_voter_on_three_machines_is_an_alarm(void)
     expect_one(HEALTH_WARN, "FEW_METASERVERS  only 1 metaserver votes");
     metas[1].voter = metas[2].voter = 1;
     CU_ASSERT_EQUAL(judge().line_count, 0);
+    healthy(); /* two servers whose small third machine was removed */
+    metas[0].address = slice_str("10.0.0.1:7001");
+    metas[1].address = slice_str("10.0.0.2:7001");
+    metas[2].voter = 0;
+    expect_one(HEALTH_WARN, "FEW_METASERVERS  only 2 metaservers vote");
 }
 
 /* What an operator asked for is no alarm: it is told, and the state stays OK. Another server that
@@ -346,6 +351,15 @@ static void orders_are_no_alarm(void)
     CU_ASSERT_PTR_NOT_NULL(strstr(r.lines[0].text, "27m00s"));
     targets[1].state = TARGET_DOWN;
     targets[1].admin = TARGET_ACTIVE;
+    CU_ASSERT_EQUAL(judge().health, HEALTH_WARN);
+    healthy(); /* maintenance without an end is easily forgotten */
+    targets[0].name = slice_str("c1.1");
+    targets[1].name = slice_str("c1.2");
+    targets[0].admin = targets[1].admin = TARGET_MAINTENANCE;
+    expect_one(HEALTH_OK, "MAINTENANCE  c1 is up, but");
+    targets[1].state = TARGET_DOWN;
+    CU_ASSERT_EQUAL(judge().health, HEALTH_OK);
+    targets[1].heard_ms = 2 * 3600000;
     CU_ASSERT_EQUAL(judge().health, HEALTH_WARN);
     healthy();
     targets[0].admin = TARGET_DRAINING;
