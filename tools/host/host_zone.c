@@ -71,9 +71,34 @@ int zone_store(const struct zone_choice *c)
     return status ? complain_text((enum exit_code)exit_of(status), "%s", why.text) : EXIT_GOOD;
 }
 
+/* The middle of "zone/rack/host", or the start of "rack/host". Empty for the rack "default". */
+static struct slice rack_of_host(struct slice host)
+{
+    struct slice zone = zone_of_host(host);
+    const uint8_t *start = host.data + (zone.size > 0 ? zone.size + 1 : 0);
+    size_t left = host.size - (size_t)(start - host.data);
+    const uint8_t *end = left > 0 ? memchr(start, '/', left) : NULL;
+    struct slice rack = slice_of(start, end ? (size_t)(end - start) : 0);
+    return slice_equal(rack, slice_str("default")) ? slice_of(NULL, 0) : rack;
+}
+
+/* The name of a rack if all servers have one; else empty. */
+static struct slice rack_if_all_have_one(const struct msg_status_r *s)
+{
+    struct rec_target_status t;
+    struct slice rack = {0};
+    for (struct slice at = s->targets.raw; rec_target_status_next(&at, &t);) {
+        rack = rack_of_host(t.host);
+        if (rack.size == 0)
+            break;
+    }
+    return rack;
+}
+
 void zone_check_new(const struct zone_choice *c, const struct msg_status_r *s)
 {
     struct rec_target_status t;
+    struct slice rack = rack_if_all_have_one(s);
     for (struct slice at = s->targets.raw; !c->zone[0] && rec_target_status_next(&at, &t);) {
         struct slice zone = zone_of_host(t.host);
         if (zone.size > 0)
@@ -82,4 +107,9 @@ void zone_check_new(const struct zone_choice *c, const struct msg_status_r *s)
                 "needs one, too\n  add: --zone NAME",
                 (int)zone.size, (const char *)zone.data);
     }
+    if (rack.size > 0 && !c->rack[0])
+        die(EXIT_REFUSED,
+            "refused: the other servers have racks, such as %.*s, so this server needs one, too\n"
+            "  add: --rack NAME",
+            (int)rack.size, (const char *)rack.data);
 }

@@ -34,7 +34,7 @@ void zone_check(const struct zone_choice *choice, const char *server, bool is_co
 /* Writes /etc/cairn/zone. */
 int zone_store(const struct zone_choice *choice);
 /* For a new chunkserver. Refuses one without a zone if the cluster has zones, because it would
- * count as a zone of its own. */
+ * count as a zone of its own. The same holds for a rack, if all servers have one. */
 void zone_check_new(const struct zone_choice *choice, const struct msg_status_r *s);
 
 #endif
