@@ -68,20 +68,6 @@ static int parse_words(const struct arguments *a, unsigned first, struct place *
     return code;
 }
 
-int places_parse(const struct arguments *a, unsigned first, struct place **ret_places,
-                 char ret_cluster[CLUSTER_TEXT_MAX])
-{
-    struct place *places = xcalloc(a->word_count, sizeof *places);
-    int code = parse_words(a, first, places);
-    if (code == EXIT_GOOD)
-        code = find_cluster(a, first, places, ret_cluster);
-    if (code == EXIT_GOOD)
-        *ret_places = places;
-    else
-        free(places);
-    return code;
-}
-
 /* True if the two names mean different clusters. Their ids are compared, because two names of
  * one cluster would hide a destination that lies within the source. */
 static bool are_two_clusters(const char *one, const char *other)
@@ -90,6 +76,27 @@ static bool are_two_clusters(const char *one, const char *other)
     struct err_text why;
     return client_cluster_parse(one, &a, &why) == 0 && client_cluster_parse(other, &b, &why) == 0 &&
            memcmp(&a.key.cluster, &b.key.cluster, sizeof a.key.cluster) != 0;
+}
+
+int places_parse(const struct arguments *a, unsigned first, struct place **ret_places,
+                 char ret_cluster[CLUSTER_TEXT_MAX])
+{
+    struct place *places = xcalloc(a->word_count, sizeof *places);
+    const char *named = option_text(a, "cluster");
+    int code = parse_words(a, first, places);
+    if (code == EXIT_GOOD)
+        code = find_cluster(a, first, places, ret_cluster);
+    if (code == EXIT_GOOD && named && *ret_cluster && strcmp(named, ret_cluster) != 0 &&
+        are_two_clusters(named, ret_cluster))
+        code = complain_text(EXIT_USAGE,
+                             "the path is in a mount of the cluster %s, but --cluster names "
+                             "another one\n  omit --cluster, or write cairn:/PATH",
+                             ret_cluster);
+    if (code == EXIT_GOOD)
+        *ret_places = places;
+    else
+        free(places);
+    return code;
 }
 
 /* False unless the word is in a cluster that is known without the other words. */
