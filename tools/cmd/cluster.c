@@ -398,6 +398,10 @@ static int join_as_server(struct host *h, const struct client_cluster *line, boo
     bool has_other = has_key && !is_ours;
     h->is_metadata_only =
         is_metadata_only || (!has_other && h->disk_count == 0 && host_is_metadata_only());
+    if (has_other && memcmp(&own.cluster, &line->key.cluster, sizeof own.cluster) == 0)
+        die(EXIT_REFUSED,
+            "this machine is a client of the cluster, and has a client's key\n"
+            "  to make it a server, unmount the cluster, and first run: sudo rm " KEY_FILE_DEFAULT);
     if (has_other)
         check_own_is_unused(h, &own);
     check_disks(h, &line->key.cluster, has_other ? &own.cluster : NULL);
