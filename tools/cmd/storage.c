@@ -239,6 +239,30 @@ static bool has_more_replicas(const struct wire_attr *attr, const struct client_
             usage->stored_bytes / copies > usage->bytes + usage->files * BLOCK_SIZE);
 }
 
+/* True if the cluster has data with more replicas than this. A tenant is not told. */
+static bool has_higher_table(struct blocking_client *b, unsigned copies)
+{
+    struct bytes out = {0};
+    struct msg_status_r s;
+    struct rec_table_tolerance t;
+    bool has = false;
+    if (status_fetch(b, &out, &s, &(struct err_text){""}) == 0)
+        while (rec_table_tolerance_next(&s.tolerances.raw, &t))
+            has |= !layout_is_cold(t.layout) && layout_copies(t.layout) > copies;
+    bytes_release(&out);
+    return has;
+}
+
+/* In a mixed tree, files with fewer replicas hide those with more in the sum. A tree is taken for
+ * mixed if its files have more than one replica on average, but fewer than `copies`. */
+static bool may_hide_replicas(struct blocking_client *b, const struct wire_attr *attr,
+                              const struct client_usage *usage, unsigned copies)
+{
+    uint64_t rounded = usage->bytes + usage->files * BLOCK_SIZE;
+    return S_ISDIR(attr->mode) && usage->has_stored && usage->stored_bytes > rounded &&
+           usage->stored_bytes / copies < usage->bytes && has_higher_table(b, copies);
+}
+
 /* Adds to c->harm what the change would do to the data that is at this path now. */
 static int note_harm(struct blocking_client *b, struct storage_change *c, const char *path,
                      const struct wire_attr *attr)
@@ -256,7 +280,8 @@ static int note_harm(struct blocking_client *b, struct storage_change *c, const 
     if (usage.bytes == 0)
         return EXIT_GOOD;
 
-    if (changes_replicas && has_more_replicas(attr, &usage, copies))
+    if (changes_replicas &&
+        (has_more_replicas(attr, &usage, copies) || may_hide_replicas(b, attr, &usage, copies)))
         c->harm = harm_join(c->harm, fewer_replicas_text(path, usage.bytes, copies));
     if (cools_in_minutes)
         c->harm =

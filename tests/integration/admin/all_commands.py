@@ -179,6 +179,13 @@ def harm_to_files():
     try_harmless('config set trash_keep 1m')
     try_harmless('replicas set 3 cairn:/d/f --wait')
     try_harm('replicas set 2 cairn:/d -r --wait', r'up to 1.0 MiB')  # only the file has 3
+    must('mkdir cairn:/mixed')  # files with 1 and with 3 replicas take less than 2 each
+    for name, copies in (('a', 1), ('b', 1), ('c', 3)):
+        must(f'cp cairn:/d/f cairn:/mixed/{name}')
+        must(f'replicas set {copies} cairn:/mixed/{name} --wait --yes')
+    try_harm('replicas set 2 cairn:/mixed -r', r'up to 3.0 MiB', goes_on=False)
+    must('rm -r cairn:/mixed')
+    must('trash purge cairn:/ --yes')
     try_harmless('storage set cairn:/d --replicas 1')
     try_harm('storage set cairn:/d/f --replicas 1 --wait', r'1.0 MiB .* one disk')
     try_harm('storage set cairn:/d --cold 2+1 --force --after 6m', r'not months', goes_on=False)
