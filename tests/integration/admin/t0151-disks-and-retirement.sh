@@ -64,6 +64,10 @@ check "that server is back" wait_for 30 on n4 cairn disk add /mnt/n4
 check "and in sync" wait_for 60 on n1 cairn health
 
 new_disk /mnt/g && new_disk /mnt/h
+mkdir /mnt/cairn && on n1 sh -c 'cairn mount /etc/cairn /mnt/cairn && mkdir -m 777 /mnt/cairn/inside
+    cairn disk add /mnt/cairn/inside; umount /mnt/cairn' > "$work/said" 2>&1
+check "a directory of the cluster is no disk" grep "no disk is mounted" "$work/said"
+check "root's backup leaves the directory to the timer" on n1 sh -c 'cairn meta backup /var/lib/cairn/new && [ "$(stat -c %U /var/lib/cairn/new)" = cairn ]'
 check "a further disk" says 'n1\.6 ' disk add /mnt/g
 sed -i '\,/mnt/g/,d' "$work/n1/etc/chunkserver.conf" && kill -HUP "$(cat "$work/n1/lib/chunkserver.pid")"
 check "is forgotten" wait_for 30 on n1 cairn disk forget n1.6 --data-loss --yes
@@ -78,8 +82,14 @@ refuse "a disk with a last copy is not replaced" 7 "only good copy" on n2 cairn 
 refuse "nor is its server retired" 7 "a check has failed" on n4 cairn server retire n2
 chown root /mnt/n2/cairn/label
 refuse "the log names a wrong owner" 1 "is owned by root, but the daemon runs as cairn" on n2 cairn disk add /mnt/n2
-chown cairn /mnt/n2/cairn/label
-check "the disk is back" wait_for 30 on n2 cairn disk add /mnt/n2
+chown cairn /mnt/n2/cairn/label && chown root /mnt/n2/cairn/table
+refuse "also after a run as root" 1 "table is owned by root" on n2 cairn disk add /mnt/n2
+chown cairn /mnt/n2/cairn/table && find /mnt/n2/cairn/1-* -type f -exec chown root {} +
+check "a disk starts with chunks of root" wait_for 30 on n2 cairn disk add /mnt/n2
+on n1 timeout 5 cairn cp -r cairn:/one/files "$work/denied" > /dev/null 2>&1
+check "and fails when it cannot open one" wait_for 10 says 'DISK_FAILED +n2' health
+chown -R cairn /mnt/n2/cairn
+check "the disk is back" wait_for 30 on n2 cairn join "$line" --address "$(address n2)" --disk /mnt/n2
 check "and all is well" wait_for 60 on n1 cairn health
 
 refuse "two servers cannot keep three metaservers" 7 "too few running servers" on n4 cairn server retire n2 n3
@@ -114,5 +124,9 @@ refuse "init takes no disk of another cluster" 7 "has data of cluster" on n6 cai
 check "init without that disk" on n6 cairn cluster init --shards 64 --address "$(address n6)"
 refuse "join then keeps the disk's data" 0 "keeps its existing data" on n6 cairn join "$line" --address "$(address n6)" --disk /mnt/n6
 new_disk /mnt/other && cp -a "$work"/n6/lib/chunks.* /mnt/other/cairn
+check "a server is removed by hand" eval 'on n1 timeout 60 cairn server drain n6 --wait --yes && on n1 cairn server remove n6'
+is_out() { on n6 timeout 20 setpriv --reuid cairn cairn-chunkserver --config /etc/cairn/chunkserver.conf > "$work/said" 2>&1 && grep target.removed "$work/said"; }
+check "and stays out at its next start" wait_for 30 is_out
+check "until it joins again" on n6 cairn join "$line" --address "$(address n6)" --disk /mnt/n6
 refuse "a disk of another cluster is not added" 7 "has data of cluster" on n6 cairn disk add /mnt/other
 refuse "nor does a server join with it" 7 "has data of cluster" on n6 cairn join "$line" --address "$(address n6)" --disk /mnt/other
