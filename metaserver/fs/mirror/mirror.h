@@ -14,7 +14,7 @@ struct fs_snapshot;
 
 /* ---- site.c ---- */
 
-/* All zero for a cluster that has never had another role than primary. */
+/* All zero, but for its promotion, if the cluster has never had another role than primary. */
 struct rec_site fs_site(struct fs_view *v);
 /* The rights of a session that opens now with a key that has these. */
 uint8_t site_session_rights(struct fs_view *v, uint8_t key_rights);
@@ -42,6 +42,8 @@ bool fs_mirror_lacks_report(struct fs_view *v, uint64_t index);
  */
 uint32_t fs_mirror_describe(struct fs_view *v, struct bytes *site, struct bytes *standbys);
 void mirror_forget_standby(struct op *o, const struct uuid *client);
+/* A step of cluster_init. */
+void mirror_founded(struct op *o);
 /* A step of a restore. */
 void mirror_restored(struct op *o);
 

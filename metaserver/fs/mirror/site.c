@@ -212,20 +212,43 @@ uint64_t fs_mirror_lanes(struct fs_view *v, uint64_t token)
     return used & ~full;
 }
 
+/* A file handle names an inode by its number and the promotion. So the promotion changes whenever
+ * the numbers can mean other files (M11). It is never 0. */
+static uint32_t promotion_of(uint64_t random)
+{
+    return (uint32_t)(random >> 32) | 1u << 31;
+}
+
+/* The cluster may replace a lost one, whose NFS clients are still waiting. */
+void mirror_founded(struct op *o)
+{
+    const uint8_t *id = o->fs->state.cluster.bytes;
+    struct rec_site site = {.role = SITE_PRIMARY,
+                            .promotion = promotion_of((uint64_t)load_u32(id) << 32)};
+    if (o->fs->state.level >= LEVEL_FAILOVERS)
+        site_put(o->fs, &site);
+}
+
 /* A step of the restore of a backup. A cluster with a mirror may have forgotten a failover, so it
- * is read-only until the operator decides. The new epoch voids all pairs. */
+ * is read-only until the operator decides. The new epoch voids all pairs. The restore gives out
+ * again the numbers of lost inodes that had no chunks, so it needs a new promotion. */
 void mirror_restored(struct op *o)
 {
     struct slice key, value;
     bool has_standbys = row_seek(o->view, key_of_table(TABLE_STANDBYS), 1, &key, &value) == 0;
     struct rec_site site = fs_site(o->view);
     enum site_role was = site.role;
-    if (was != SITE_PRIMARY || has_standbys) {
+    bool has_mirror = was != SITE_PRIMARY || has_standbys;
+    bool is_upgraded = o->fs->state.level >= LEVEL_FAILOVERS;
+    if (has_mirror) {
         site.role = SITE_RESTORED;
         site.role_index = site.epoch = o->index;
         site.role_ns = o->now_ns;
-        site_put(o->fs, &site);
     }
+    if (is_upgraded) /* each restore begins at least 2^32 entries above the last */
+        site.promotion = promotion_of(((uint64_t)site.promotion << 32) + o->index);
+    if (has_mirror || is_upgraded)
+        site_put(o->fs, &site);
     if (was != SITE_STANDBY && was != SITE_PROMOTING && was != SITE_RESTORED)
         mirror_forget_trees(o); /* a failover must not go back to their bases */
 }
@@ -290,8 +313,7 @@ static void carry_over(struct op *o, const struct msg_site_set *m, struct rec_si
     if (m->voids_pairs)
         site->checked = m->forgets_trees ? 0 : MIRROR_UNCHECKED;
     site->share = slice_equal(site->paths, old.paths) ? old.share : 0;
-    site->promotion =
-        site->role == SITE_PROMOTING ? (uint32_t)(site->change >> 32) | 1u << 31 : old.promotion;
+    site->promotion = site->role == SITE_PROMOTING ? promotion_of(site->change) : old.promotion;
     site->wants_standby = old.role == SITE_PROMOTING && site->role == SITE_PRIMARY;
 }
 

@@ -44,6 +44,7 @@ int op_cluster_init(struct op *o, const struct msg_cluster_init *m)
     inode_put(o->fs, &root);
     sums_state_put(o->fs, &(struct sums_state){.next_dir = SUMS_COMPLETE});
     note_put(o->fs, &(struct rec_note){.kind = NOTE_FOUNDED, .time_ns = o->now_ns});
+    mirror_founded(o);
     return reply_done(o);
 }
 

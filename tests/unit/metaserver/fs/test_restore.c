@@ -68,6 +68,44 @@ static void a_restored_mirror_is_read_only(void)
     }
 }
 
+static uint32_t promotion_of_session(void)
+{
+    struct msg_session_open_r r;
+    CU_ASSERT_EQUAL(APPLY(&m, session_open, .client = {{7}}, .name = slice_str("nfs")), 0);
+    CU_ASSERT_EQUAL_FATAL(decode_session_open_r(m.result.body, &r), 0);
+    return r.promotion;
+}
+
+/* M11: no disk knows the number of a lost directory or empty file, so it is given out again. */
+static void a_restore_ends_all_file_handles(void)
+{
+    machine_start(&m, kv_mem_create());
+    form(COPIES);
+    for (unsigned i = 0; i < 2; i++) {
+        uint32_t old = promotion_of_session();
+        struct shard_table table = kept_table();
+        restore(&table, &(struct fs_seen){.index = m.index + 1000, .term = 5});
+        CU_ASSERT_NOT_EQUAL(promotion_of_session(), old);
+    }
+    machine_stop(&m);
+}
+
+/* M11: a cluster that is rebuilt from an off-site backup has the same numbers for other files. */
+static void a_new_cluster_has_other_file_handles(void)
+{
+    uint32_t promotions[2];
+    for (uint8_t i = 0; i < 2; i++) {
+        machine_start(&m, kv_mem_create());
+        CU_ASSERT_EQUAL(APPLY(&m, cluster_init, .cluster = {{i}}, .copies = 1, .shard_count = 8,
+                              .level = this_program.level_max),
+                        0);
+        promotions[i] = promotion_of_session();
+        CU_ASSERT_NOT_EQUAL(promotions[i], 0); /* as in a cluster that release 0.8 has founded */
+        machine_stop(&m);
+    }
+    CU_ASSERT_NOT_EQUAL(promotions[0], promotions[1]);
+}
+
 static void lost_chunks_are_dead(void)
 {
     struct rec_chunk_slot slot = {.generation = 1, .blocks = 1, .length = 10};
@@ -416,6 +454,8 @@ CU_TestInfo restore_tests[] = {
     {"dropped_writes_are_listed", dropped_writes_are_listed},
     {"another_restore_is_the_last_resort", another_restore_is_the_last_resort},
     {"a_restored_mirror_is_read_only", a_restored_mirror_is_read_only},
+    {"a_restore_ends_all_file_handles", a_restore_ends_all_file_handles},
+    {"a_new_cluster_has_other_file_handles", a_new_cluster_has_other_file_handles},
     {"lost_chunks_are_dead", lost_chunks_are_dead},
     {"the_newest_table_restarts_fully", the_newest_table_restarts_fully},
     CU_TEST_INFO_NULL};
