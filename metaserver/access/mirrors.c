@@ -74,15 +74,14 @@ static bool must_wait(struct metaserver *m, const struct rpc_request *request,
 
 /* At a standby, a mount may open files only in snapshots. The live files may show half a round,
  * which must not pass for a backup (M2). That also holds while the cluster becomes a standby or a
- * primary. Tools, whose sessions cache nothing (`keeps`), may still open them to check and locate
- * them. */
+ * primary, and after a restore of a standby. Tools, whose sessions cache nothing (`keeps`), may
+ * still open them to check and locate them. */
 static int check_open(struct metaserver *m, const struct rpc_request *request, struct err_text *why)
 {
     struct msg_meta_open ask;
     struct fs_session s;
-    enum site_role role = fs_site(meta_view(m)).role;
     if (decode_meta_open(request->body, &ask) != 0 || inode_is_snapped(ask.inode) ||
-        (role != SITE_STANDBY && role != SITE_DEMOTING && role != SITE_PROMOTING) ||
+        !fs_site_may_have_half_round(meta_view(m)) ||
         fs_next_session(meta_view(m), ask.caller.session - 1, &s) != 0 || !s.keeps)
         return 0;
     return err_set(ERR_ACCESS, why, "this cluster is a standby; read its files below " SNAP_DIR);

@@ -128,7 +128,9 @@ static int check_role(struct metaserver *m, const struct fs_client *key, uint64_
 {
     bool is_standby = fs_site(meta_view(m)).role == SITE_STANDBY;
     bool is_receiver = key->rights == RIGHTS_OF_RECEIVER;
-    if (is_standby && !is_receiver)
+    bool is_restored_standby =
+        fs_site(meta_view(m)).role == SITE_RESTORED && fs_site_may_have_half_round(meta_view(m));
+    if ((is_standby && !is_receiver) || is_restored_standby)
         return err_set(ERR_REFUSED, why,
                        "this cluster is a standby, and a new snapshot could show half a round; "
                        "use one of its snapshots, or take one at the primary");

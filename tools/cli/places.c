@@ -163,8 +163,10 @@ static int check_and_visit(const struct arguments *a, unsigned first, const stru
     return verdict == VERDICT_REFUSED ? EXIT_REFUSED : code;
 }
 
-int places_change(const struct arguments *a, unsigned first, place_fn *check,
-                  places_confirm_fn *confirm, place_fn *each, void *arg)
+typedef int connect_fn(const char *cluster, struct blocking_client **ret_client);
+
+static int connect_and_visit(const struct arguments *a, unsigned first, connect_fn *start,
+                             place_fn *check, places_confirm_fn *confirm, place_fn *each, void *arg)
 {
     char cluster[CLUSTER_TEXT_MAX] = "";
     struct blocking_client *b = NULL;
@@ -173,12 +175,23 @@ int places_change(const struct arguments *a, unsigned first, place_fn *check,
     if (code != EXIT_GOOD)
         return code;
     if (*cluster)
-        code = connect_to(cluster, &b);
+        code = start(cluster, &b);
     if (code == EXIT_GOOD)
         code = check_and_visit(a, first, places, b, check, confirm, each, arg);
     free(places);
     int status = b ? blocking_stop(b) : 0;
     return code == EXIT_GOOD && status != 0 ? complain(status, "closing") : code;
+}
+
+int places_change(const struct arguments *a, unsigned first, place_fn *check,
+                  places_confirm_fn *confirm, place_fn *each, void *arg)
+{
+    return connect_and_visit(a, first, connect_to, check, confirm, each, arg);
+}
+
+int places_read(const struct arguments *a, place_fn *each)
+{
+    return connect_and_visit(a, 0, connect_copying, NULL, NULL, each, NULL);
 }
 
 int places_each(const struct arguments *a, unsigned first, place_fn *each, void *arg)

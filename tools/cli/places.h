@@ -21,7 +21,10 @@ int places_parse_copy(const struct arguments *a, struct place **ret_places,
  * last failure. */
 typedef int place_fn(void *arg, struct blocking_client *b, const char *path);
 int places_each(const struct arguments *a, unsigned first, place_fn *each, void *arg);
-/* The same, for those that pass `check`. If that refuses one, `each` is not called at all.
+/* The same for all words, to pass on the contents of files. A standby refuses its live files to
+ * this kind of session (M2). */
+int places_read(const struct arguments *a, place_fn *each);
+/* Like places_each, for those that pass `check`. If that refuses one, `each` is not called at all.
  * `confirm` may be NULL; else it decides after all checks whether `each` is called. */
 typedef enum verdict places_confirm_fn(void *arg);
 int places_change(const struct arguments *a, unsigned first, place_fn *check,

@@ -310,7 +310,7 @@ static int cat_one(void *unused, struct blocking_client *b, const char *path)
 
 static int run_cat(const struct arguments *a)
 {
-    return places_each(a, 0, cat_one, NULL);
+    return places_read(a, cat_one);
 }
 
 const struct command command_cat = {

@@ -16,6 +16,8 @@ struct fs_snapshot;
 
 /* All zero, but for its promotion, if the cluster has never had another role than primary. */
 struct rec_site fs_site(struct fs_view *v);
+/* True if the live files may show half a round, or half a rollback. */
+bool fs_site_may_have_half_round(struct fs_view *v);
 /* The rights of a session that opens now with a key that has these. */
 uint8_t site_session_rights(struct fs_view *v, uint8_t key_rights);
 /* True for the session in which `cairn mirror failover` moves exports and restricts SNAP_DIRs. */

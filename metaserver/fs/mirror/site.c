@@ -229,6 +229,16 @@ void mirror_founded(struct op *o)
         site_put(o->fs, &site);
 }
 
+/* A restored cluster has trees only if its backup is that of a standby. */
+bool fs_site_may_have_half_round(struct fs_view *v)
+{
+    struct rec_mirror_tree t;
+    enum site_role role = fs_site(v).role;
+    if (role == SITE_RESTORED)
+        return fs_next_mirror_tree(v, 0, &t);
+    return role == SITE_STANDBY || role == SITE_DEMOTING || role == SITE_PROMOTING;
+}
+
 /* A step of the restore of a backup. A cluster with a mirror may have forgotten a failover, so it
  * is read-only until the operator decides. The new epoch voids all pairs. The restore gives out
  * again the numbers of lost inodes that had no chunks, so it needs a new promotion. */

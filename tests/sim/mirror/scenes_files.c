@@ -388,6 +388,40 @@ static void large_parent(void)
     EXPECT(cairn_at(now.standby, HOUR, "mirror run --once") != EXIT_GOOD && strstr(said, "moved"));
 }
 
+/* Gives the primary the file /out/kept, and mirrors /out, too. Returns the digest of /out. */
+static void mirror_kept_file(uint64_t bytes, char ret[DIGEST_SIZE])
+{
+    found(1, 1, 4096 * MIB);
+    EXPECT(drive(now.primary, "fill", 1, bytes) == 0);
+    insist_at(now.primary, "mv cairn:/in/f%" PRIu64 "-0 cairn:/out/kept", bytes);
+    insist_at(now.standby, "mirror follow --only /in --only /out --adopt --yes");
+    insist_at(now.standby, "mirror run --once");
+    digest(now.primary, "/out", ret);
+}
+
+/* Kills a round while it overwrites the standby's /out/kept. */
+static void cut_overwrite(void)
+{
+    char before[DIGEST_SIZE], after[DIGEST_SIZE];
+    digest(now.standby, "/out", before);
+    EXPECT(drive(now.primary, "overwrite", 0, 0) == 0);
+    now.standby->admin.host->link_mbit = 2;
+    EXPECT(cairn_at(now.standby, 30 * SECOND, "mirror run --once") >= PROCESS_SIGNALED);
+    now.standby->admin.host->link_mbit = 0;
+    digest(now.standby, "/out", after);
+    EXPECT(strcmp(before, after) != 0);
+}
+
+/* M2: no command prints a file that a round has half written. */
+static void half_written_file(void)
+{
+    char whole[DIGEST_SIZE];
+    mirror_kept_file(20 * MIB, whole);
+    cut_overwrite();
+    EXPECT(cairn_at(now.standby, MINUTE, "cat cairn:/out/kept") != EXIT_GOOD &&
+           strstr(said, "permission denied"));
+}
+
 const struct scene scenes_of_files[] = {{"storm", storm},
                                         {"roles", roles},
                                         {"slow_link", slow_link},
@@ -403,4 +437,5 @@ const struct scene scenes_of_files[] = {{"storm", storm},
                                         {"failing_tree", failing_tree},
                                         {"link_out_of_the_tree", link_out_of_the_tree},
                                         {"large_parent", large_parent},
+                                        {"half_written_file", half_written_file},
                                         {NULL, NULL}};

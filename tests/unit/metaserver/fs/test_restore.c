@@ -68,6 +68,30 @@ static void a_restored_mirror_is_read_only(void)
     }
 }
 
+/* M2: the backup of a standby may be from the middle of a round. */
+static void a_restored_standby_may_have_half_a_round(void)
+{
+    for (unsigned is_standby = 0; is_standby < 2; is_standby++) {
+        struct rec_site site = {.role = is_standby ? SITE_DEMOTING : SITE_RELEASED};
+        struct rec_mirror_tree t = {.dir = ROOT_INODE, .source_dir = ROOT_INODE, .version = 1};
+        machine_start(&m, kv_mem_create());
+        form(COPIES);
+        CU_ASSERT_EQUAL(APPLY(&m, session_evict, .evicted = m.session), 0);
+        CU_ASSERT_EQUAL(APPLY(&m, site_set, {.count = 1, .items = &site}), 0);
+        if (is_standby) {
+            CU_ASSERT_EQUAL(APPLY(&m, mirror_tree, .tree = {.count = 1, .items = &t}), 0);
+            site =
+                (struct rec_site){.role = SITE_STANDBY, .role_index = fs_site(m.view).role_index};
+            CU_ASSERT_EQUAL(APPLY(&m, site_set, {.count = 1, .items = &site}), 0);
+        }
+        struct shard_table table = kept_table();
+        restore(&table, &(struct fs_seen){.index = 1000, .term = 5});
+        CU_ASSERT_EQUAL(fs_site(m.view).role, SITE_RESTORED);
+        CU_ASSERT_EQUAL(fs_site_may_have_half_round(m.view), is_standby);
+        machine_stop(&m);
+    }
+}
+
 static uint32_t promotion_of_session(void)
 {
     struct msg_session_open_r r;
@@ -454,6 +478,7 @@ CU_TestInfo restore_tests[] = {
     {"dropped_writes_are_listed", dropped_writes_are_listed},
     {"another_restore_is_the_last_resort", another_restore_is_the_last_resort},
     {"a_restored_mirror_is_read_only", a_restored_mirror_is_read_only},
+    {"a_restored_standby_may_have_half_a_round", a_restored_standby_may_have_half_a_round},
     {"a_restore_ends_all_file_handles", a_restore_ends_all_file_handles},
     {"a_new_cluster_has_other_file_handles", a_new_cluster_has_other_file_handles},
     {"lost_chunks_are_dead", lost_chunks_are_dead},
