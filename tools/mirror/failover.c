@@ -120,6 +120,7 @@ int roll_back(struct site *own, struct rollback *r, struct err_text *why)
         status = put_back_run(&p);
     }
     r->failed = p.failed;
+    r->weakened = p.weakened;
     *why = p.why;
     return status;
 }
@@ -246,8 +247,9 @@ static int roll_tree_back(struct site *own, const struct rec_mirror_tree *t, uin
         ++*incomplete;
         return 0;
     }
+    const char *prefix = own->role.role == SITE_DEMOTING ? "half-round-" : "before-failover-";
     struct rollback r = {
-        .dir = t->dir, .snapshot = s.number, .prefix = "before-failover-", .token = SNAPSHOT_UNDO};
+        .dir = t->dir, .snapshot = s.number, .prefix = prefix, .token = SNAPSHOT_UNDO};
     CHECK(s.dir == t->dir);
     *incomplete += is_incomplete(&s) || (s.number != t->local_base && until_number == 0);
     if (!acts) {
@@ -297,6 +299,12 @@ static bool tell_two_moments(const struct site *own, uint64_t until_number)
                     "mirrored directories can be missing; look for them in the older snapshots.",
                     site_path_of(own, dirs[1], other), site_path_of(own, dirs[0], one));
     return true;
+}
+
+int undo_unfinished_round(struct site *own, const struct rec_mirror_tree *t, uint64_t *failed,
+                          struct err_text *why)
+{
+    return roll_tree_back(own, t, 0, true, failed, why);
 }
 
 /* Prints how much space the snapshots of past rounds still hold. */

@@ -349,6 +349,9 @@ static int fail_back(struct following *f, const struct rec_mirror_tree *theirs)
     int status = roll_back(f->own, &r, &f->why);
     if (status == 0 && r.differing > 0)
         (void)printf("The changes above have never reached the other cluster.\n");
+    if (status == 0 && r.weakened > 0)
+        (void)printf("Some files or directories have fewer replicas again, as in the last round. "
+                     "To raise them: cairn replicas set N -r\n");
     if (status == 0 && has_gaps)
         (void)printf("The other cluster's copy was incomplete or damaged. Restore what it lacks "
                      "from that snapshot.\n");
@@ -458,6 +461,38 @@ static bool may_have_half_round(const struct following *f)
     return f->own->state.trees.count == 0;
 }
 
+/* M2: no later round or failover would repair half a round in a directory that leaves the mirror.
+ * The role keeps the old paths meanwhile, so that a repeated command comes here again. It lacks the
+ * records then, and can only warn. */
+static void undo_rounds_before_drop(struct following *f)
+{
+    struct site *own = f->own;
+    struct bytes *trees = scratch_bytes();
+    struct rec_mirror_tree t;
+    check_step(f, site_fetch(own, &f->why));
+    if (!may_have_half_round(f))
+        return;
+    uint64_t failed = own->role.role != SITE_STANDBY || own->state.trees.count == 0;
+    bytes_append(trees, own->state.trees.raw.data, own->state.trees.raw.size);
+    struct rec_site role = next_role(f, SITE_DEMOTING);
+    role.paths = own->role.paths;
+    check_step(f, site_set(own, role, (struct msg_site_set){.voids_pairs = 1, .forgets_trees = 1},
+                           &f->why));
+    check_step(f, site_end_sessions(own, &f->why));
+    check_step(f, site_fetch_snapshots(own, &f->why));
+    for (struct slice at = bytes_slice(trees); rec_mirror_tree_next(&at, &t);) {
+        if (t.path.size > 0 && mirror_paths_have(f->paths, t.path))
+            continue;
+        if (t.local_base == 0)
+            failed++;
+        else
+            check_step(f, undo_unfinished_round(own, &t, &failed, &f->why));
+    }
+    if (failed > 0)
+        text_print_line(stderr, "The directories that are no longer mirrored may have incomplete "
+                                "or half-written files. Use only their snapshots.");
+}
+
 /* Makes this cluster read-only, and keeps what it has. */
 static void demote(struct following *f)
 {
@@ -468,6 +503,8 @@ static void demote(struct following *f)
     /* A standby keeps the keys of exports that are not mirrored, which other paths may include. */
     bool keeps_keys = own->role.role == SITE_STANDBY && slice_equal(own->role.paths, f->paths);
     f->has_half_round = may_have_half_round(f);
+    if (f->drops && follows_already(f))
+        undo_rounds_before_drop(f);
     if (!follows_already(f))
         settings_forget_all(own->cluster);
     check_step(f, site_set(own, next_role(f, SITE_DEMOTING), anew, &f->why));

@@ -62,9 +62,14 @@ struct rollback {
     bool keeps;                 /* takes that snapshot even if nothing differs */
     bool lists;                 /* prints the differences */
     uint64_t differing, failed; /* results: names */
+    uint64_t weakened;          /* those that have fewer replicas now */
 };
 /* Makes a live tree equal to one of its snapshots. No session may write. */
 int roll_back(struct site *own, struct rollback *r, struct err_text *why);
+/* Takes a tree back to its base as a failover does, in the role SITE_DEMOTING. `own` must have
+ * fetched its snapshots. Adds what stays incomplete to *failed. */
+int undo_unfinished_round(struct site *own, const struct rec_mirror_tree *t, uint64_t *failed,
+                          struct err_text *why);
 /* Exchanges the mode of a tree's top directory with *mode, in the role SITE_PROMOTING or
  * SITE_DEMOTING. A round sets the permissions of a directory after its contents. So a snapshot that
  * may have half a round gets the mode 0 at its top, which admits only root (M17). */

@@ -156,14 +156,14 @@ uint64_t fs_trash_keep_ms(const struct fs *fs)
 }
 
 /* The nearest setting at or above the directory decides. The standby of a mirror has no trash,
- * because its snapshots keep what is removed. That includes the half-written files that a failover
- * removes. */
+ * because its snapshots keep what is removed. That includes the half-written files that a change of
+ * roles removes. */
 bool trash_is_on(const struct fs *fs, struct fs_view *v, const struct inode *dir)
 {
     struct inode at = *dir;
     enum site_role role = fs_site(v).role;
     if (fs_trash_keep_ms(fs) == 0 || role == SITE_STANDBY ||
-        (role == SITE_PROMOTING && fs->state.level >= LEVEL_FAILOVERS))
+        ((role == SITE_PROMOTING || role == SITE_DEMOTING) && fs->state.level >= LEVEL_FAILOVERS))
         return false;
     for (unsigned depth = 0; depth < SETTING_DEPTH_MAX; depth++)
         if (at.trash.setting != TRASH_INHERIT || at.number == ROOT_INODE ||

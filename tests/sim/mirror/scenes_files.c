@@ -422,6 +422,37 @@ static void half_written_file(void)
            strstr(said, "permission denied"));
 }
 
+/* M2: a directory leaves the mirror during a round, so no later round or failover would repair it.
+ */
+static void dropped_in_round(void)
+{
+    char whole[DIGEST_SIZE], got[DIGEST_SIZE];
+    mirror_kept_file(20 * MIB, whole);
+    cut_overwrite();
+    insist_at(now.standby, "mirror follow --only /in --adopt --yes");
+    expect_equal_and_sound();
+    EXPECT(cairn_at(now.standby, HOUR, "mirror failover --force --yes") == EXIT_GOOD);
+    digest(now.standby, "/out", got);
+    EXPECT(strcmp(whole, got) == 0);
+    insist_at(now.standby, "trash ls cairn:/out");
+    EXPECT(!strstr(said, "kept"));
+}
+
+/* A failback undoes the replicas that the former primary has raised since the last round. */
+static void replicas_before_failback(void)
+{
+    found(2, 1, 4096 * MIB);
+    insist_at(now.primary, "replicas set 1 cairn:/in --yes");
+    insist_at(now.standby, "mirror run --once");
+    insist_at(now.standby, "mirror failover --force --yes");
+    insist_at(now.primary, "replicas set 2 cairn:/in --yes");
+    insist_at(now.standby, "client add site-a --mirror");
+    const char *line = strchr(said, '\'');
+    EXPECT(line != NULL);
+    insist_at(now.primary, "mirror failback %.*s --yes", (int)strcspn(line + 1, "'"), line + 1);
+    EXPECT(strstr(said, "fewer replicas"));
+}
+
 const struct scene scenes_of_files[] = {{"storm", storm},
                                         {"roles", roles},
                                         {"slow_link", slow_link},
@@ -438,4 +469,6 @@ const struct scene scenes_of_files[] = {{"storm", storm},
                                         {"link_out_of_the_tree", link_out_of_the_tree},
                                         {"large_parent", large_parent},
                                         {"half_written_file", half_written_file},
+                                        {"dropped_in_round", dropped_in_round},
+                                        {"replicas_before_failback", replicas_before_failback},
                                         {NULL, NULL}};
