@@ -285,23 +285,21 @@ static int receive(struct round *r, struct rec_mirror_tree *t, struct tree_copy 
     return status;
 }
 
-/* Steps 4 and 5. `when` ends the name of the snapshot. A ROUND_PAIR changes no file, so the tree
- * still equals its local base, and needs no new snapshot. */
+/* Steps 4 and 5. `when` ends the name of the snapshot. A ROUND_PAIR needs one, too: the failback
+ * has given some files new inodes, and a file can revert only to a base that has its inode (M5). */
 static int finish(struct round *r, struct rec_mirror_tree *t, const struct receipt *receipt,
                   const char *when)
 {
     struct mirror *m = r->m;
-    struct rec_snapshot_info s = {.number = t->local_base};
-    int status = 0;
-    if (t->method != ROUND_PAIR)
-        status =
-            AT_STANDBY(site_take_snapshot_at(&m->standby, t->dir, t->path,
-                                             receipt->failed ? INCOMPLETE_PREFIX : "auto-", when,
-                                             site_received_token(&m->standby), &s, r->why),
-                       r->why);
+    struct rec_snapshot_info s = {.number = 0};
+    int status =
+        AT_STANDBY(site_take_snapshot_at(&m->standby, t->dir, t->path,
+                                         receipt->failed ? INCOMPLETE_PREFIX : "auto-", when,
+                                         site_received_token(&m->standby), &s, r->why),
+                   r->why);
     if (status == 0) {
         CHECK(receipt->pool.status == 0 && receipt->tree.pending == t->pending);
-        CHECK(t->method == ROUND_PAIR ? s.number == t->local_base : s.dir == t->dir);
+        CHECK(s.dir == t->dir);
         t->base = t->pending;
         t->base_ns = t->pending_ns;
         t->local_base = s.number;

@@ -438,6 +438,21 @@ static void dropped_in_round(void)
     EXPECT(!strstr(said, "kept"));
 }
 
+/* M5: a failback gives a changed file a new inode, and the source cannot read its new version. */
+static void damaged_after_failback(void)
+{
+    char whole[DIGEST_SIZE], got[DIGEST_SIZE];
+    mirror_kept_file(3 * MIB, whole);
+    EXPECT(drive(now.primary, "overwrite", 0, 0) == 0);
+    insist_at(now.standby, "mirror failover --force --yes");
+    EXPECT(drive(now.standby, "overwrite", 0, 0) == 0);
+    node_rot(&now.standby->nodes[0], 3 * MIB);
+    exchange_roles();
+    EXPECT(cairn_at(now.standby, HOUR, "mirror run --once") == EXIT_PARTIAL);
+    digest(now.standby, "/out", got);
+    EXPECT(strcmp(whole, got) == 0);
+}
+
 /* A failback undoes the replicas that the former primary has raised since the last round. */
 static void replicas_before_failback(void)
 {
@@ -470,5 +485,6 @@ const struct scene scenes_of_files[] = {{"storm", storm},
                                         {"large_parent", large_parent},
                                         {"half_written_file", half_written_file},
                                         {"dropped_in_round", dropped_in_round},
+                                        {"damaged_after_failback", damaged_after_failback},
                                         {"replicas_before_failback", replicas_before_failback},
                                         {NULL, NULL}};
