@@ -181,9 +181,10 @@ static void keep_restriction(struct client_setattr *set, const struct wire_attr 
 }
 
 /* Sets the mode and group of the SNAP_DIR in `dir`. That of an ancestor only loses permissions,
- * because it has the history of files that the source does not know. Only a directory with
- * snapshots or a schedule has a SNAP_DIR of its own, which the size 1 shows. But the mode outlasts
- * both, so any other directory gets a schedule just for this change. */
+ * because it has the history of files that the source does not know. So does each after a failover
+ * to an older snapshot, because the later snapshots stay. Only a directory with snapshots or a
+ * schedule has a SNAP_DIR of its own, which the size 1 shows. But the mode outlasts both, so any
+ * other directory gets a schedule just for this change. */
 static int set_access(struct applying *a, uint64_t dir, uint32_t mode, uint32_t gid)
 {
     struct client_setattr set = {
@@ -194,8 +195,11 @@ static int set_access(struct applying *a, uint64_t dir, uint32_t mode, uint32_t 
     if (status != 0 && status != -ERR_NO_ENTRY)
         return status;
     bool is_ancestor = place_top(a, dir) == 0;
-    if (has_own && is_ancestor)
+    if (has_own && (is_ancestor || a->until != 0))
         keep_restriction(&set, &attr);
+    if (set.mode != (mode & 0777))
+        applying_tell(a, 0, "the stricter mode %04o of " SNAP_DIR " in %s stays", set.mode,
+                      site_path_of(a->site, dir, (char[PATH_MAX]){""}));
     if (!a->applies || (has_own ? (attr.mode & 0777) == set.mode && attr.gid == set.gid
                                 : set.mode == SNAP_DIR_OPEN))
         return 0;

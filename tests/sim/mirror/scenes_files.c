@@ -468,6 +468,25 @@ static void replicas_before_failback(void)
     EXPECT(strstr(said, "fewer replicas"));
 }
 
+/* M13: a failover goes back to before .snap was restricted, but the later snapshots stay. */
+static void restricted_later(void)
+{
+    char old[TEXT_MAX], secret[TEXT_MAX];
+    found(1, 1, 4096 * MIB);
+    insist_at(now.standby, "mirror run --once");
+    insist_at(now.standby, "snapshot hold cairn:/in");
+    insist_at(now.standby, "mirror run --once");
+    find_newest(old);
+    EXPECT(run_on(now.primary->user, MINUTE, "driver restrict %s /in 700", now.primary->cluster) ==
+           DRIVER_GOOD);
+    world_sleep_us(2 * SECOND);
+    insist_at(now.standby, "mirror run --once");
+    find_newest(secret);
+    insist_at(now.standby, "mirror failover --force --yes --snapshot %s", strrchr(old, '/') + 1);
+    EXPECT(run_on(now.standby->user, MINUTE, "driver reach %s %s 1501", now.standby->cluster,
+                  secret) == DRIVER_DIFFERS);
+}
+
 const struct scene scenes_of_files[] = {{"storm", storm},
                                         {"roles", roles},
                                         {"slow_link", slow_link},
@@ -487,4 +506,5 @@ const struct scene scenes_of_files[] = {{"storm", storm},
                                         {"dropped_in_round", dropped_in_round},
                                         {"damaged_after_failback", damaged_after_failback},
                                         {"replicas_before_failback", replicas_before_failback},
+                                        {"restricted_later", restricted_later},
                                         {NULL, NULL}};
