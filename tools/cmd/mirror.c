@@ -71,6 +71,9 @@ static struct slice parse_paths(const struct arguments *a)
         if (!is_plain_path(path))
             die(EXIT_USAGE,
                 "--only takes a plain path from the root of the cluster, such as /home");
+        if (strlen(path) >= QUOTA_PATH_MAX) /* no round would notice that it has moved */
+            die(EXIT_USAGE, "--only takes a path of at most %d bytes; name a directory above it",
+                QUOTA_PATH_MAX - 1);
         for (unsigned k = 0; k < i; k++) {
             const char *earlier = place_without_prefix(a->repeated[k].value);
             if (is_within(path, earlier) || is_within(earlier, path))

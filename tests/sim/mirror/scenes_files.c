@@ -487,6 +487,15 @@ static void restricted_later(void)
                   secret) == DRIVER_DIFFERS);
 }
 
+/* The source cannot report such a path, so no round would notice that the directory has moved. */
+static void long_path(void)
+{
+    found(1, 1, 4096 * MIB);
+    insist_at(now.primary, "mkdir cairn:/in/%0251d", 0);
+    EXPECT(cairn_at(now.standby, MINUTE, "mirror follow --only /in/%0251d --adopt --yes", 0) ==
+           EXIT_USAGE);
+}
+
 const struct scene scenes_of_files[] = {{"storm", storm},
                                         {"roles", roles},
                                         {"slow_link", slow_link},
@@ -507,4 +516,5 @@ const struct scene scenes_of_files[] = {{"storm", storm},
                                         {"damaged_after_failback", damaged_after_failback},
                                         {"replicas_before_failback", replicas_before_failback},
                                         {"restricted_later", restricted_later},
+                                        {"long_path", long_path},
                                         {NULL, NULL}};
