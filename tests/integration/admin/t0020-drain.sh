@@ -184,6 +184,7 @@ check "forgotten" "$cairn" server forget c5 --data-loss --yes
 check "all copies again" wait_for 120 all_copies
 check "it is gone" is c5 condition ""
 refuse "and does not come back as it was" 3 "no chunkserver named" "$cairn" server activate c5
+check "it would stay out, so it leaves the local cluster, too" timeout 60 "$cairn" dev remove-chunk --dir "$D" c5
 
 # ---- the new one goes again, all in one
 check "drain it" timeout 300 "$cairn" server decommission c6 --wait --yes
