@@ -50,7 +50,7 @@ def drain_fully(e, server):
 
 
 def hand_over(e, server):
-    """No fault may restart its chunkserver: once removed, that would join as a new one."""
+    """No fault may restart its chunkserver: once removed, that would exit at once."""
     heir = e.chance.choice([other for other in e.site.servers if other is not server and not other.meta_number])
     e.claim(*all_of(server), (heir, META), (heir, 'system'), (heir, 'admin'), within_s=20)
     e.begin(server, 'from', heir)
