@@ -373,6 +373,7 @@ char *sys_getcwd(char *into, size_t size)
     return into;
 }
 
+SYS_FAILS(name_to_handle_at, ENOTSUP)
 SYS_FAILS(getxattr, ENOTSUP)
 SYS_FAILS(listxattr, ENOTSUP)
 SYS_FAILS(llistxattr, ENOTSUP)
