@@ -555,22 +555,24 @@ def mapped_during_an_append(here, _):
     libc.mmap.restype = ctypes.c_void_p
     page = (ctypes.c_char * 4096).from_address(libc.mmap(None, 4096, mmap.PROT_READ | mmap.PROT_WRITE, mmap.MAP_SHARED, file, 0))
     cluster = os.path.dirname(os.path.dirname(here))
-    metaservers = [int(pid) for pid in subprocess.check_output(["pgrep", "-f", f"cairn-metaserver.*{cluster}/"]).split()]
-    appender = threading.Thread(target=os.write, args=(log, b"new"))
-    os.fstat(file)
-    for pid in metaservers:
-        os.kill(pid, signal.SIGSTOP)
-    try:
+    metaservers = subprocess.check_output(["pgrep", "-f", f"cairn-metaserver.*{cluster}/"], text=True).split()
+
+    def keeps_store(size):
+        """Without the fix, never. With it, the append may still drop the page, or the stat wait for the leader."""
+        appender = threading.Thread(target=os.write, args=(log, b"new"))
+        os.fstat(file)
+        subprocess.run(["kill", "-STOP", *metaservers], check=True)
+        resume = subprocess.Popen(["sh", "-c", 'sleep 1; kill -CONT "$@"', "sh", *metaservers])  # a page fault stops all threads
         appender.start()
-        while page[:6] != b"oldnew":
+        while page[size - 3:size] != b"new":
             time.sleep(0.01)
         page[100] = b"x"
-        assert os.fstat(file).st_size == 6
-        equal(page[100], b"x")
-    finally:
-        for pid in metaservers:
-            os.kill(pid, signal.SIGCONT)
-    appender.join()
+        is_kept = os.fstat(file).st_size == size and page[100] == b"x" and resume.poll() is None
+        resume.wait()
+        appender.join()
+        return is_kept
+
+    assert any(keeps_store(size) for size in range(6, 30, 3))
 
 
 def append_to_each(directory, who):
