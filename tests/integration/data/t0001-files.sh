@@ -110,7 +110,7 @@ writer = threading.Thread(target=write)
 writer.start()
 while len(got) < 9300 and time.monotonic() < end: # as tail -f does
     os.fstat(f.fileno())
-    got += f.read(65536)
+    if part := f.read(65536): got, end = got + part, time.monotonic() + 20
     time.sleep(0.05)
 writer.join()
 assert got == open(here + '/log', 'rb').read(), (len(got), got.count(b'\0'))
