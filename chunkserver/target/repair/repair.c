@@ -253,16 +253,6 @@ static bool peer_corrects_one_byte(const struct repair *r)
     return read_own_block(r, bad) && chunk_block_corrects(r->data, bad);
 }
 
-/* True if the disk has missed a write into a hole. Zeros alone do not prove that, because a disk
- * can also replace a flushed block with them. */
-static bool was_never_written(const struct repair *r)
-{
-    static const uint8_t zeros[BLOCK_SIZE];
-    uint8_t data[BLOCK_SIZE];
-    return read_own_block(r, data) && memcmp(data, zeros, BLOCK_SIZE) == 0 &&
-           store_is_unwritten(r->dt->store, &r->id, r->block);
-}
-
 /* True if the peer's block may replace the bad one. An equal CRC alone is no proof, because an
  * older block can have it (D59). Any of these is:
  *   - the CRC is equal, and the peer is not behind, or the bad block differs in only one byte;
@@ -290,12 +280,33 @@ static bool peer_is_right(const struct repair *r, const struct own *own)
     return r->kind == REPAIR_RESOLVE && order >= 0 && !r->is_stray;
 }
 
+/* Accepts a block that may be torn, or returns -ERR_REFUSED. Its new CRC removes the evidence, so
+ * the marker must be on disk first (P4). A write into a hole that the disk has missed needs none.
+ * Zeros alone do not prove that, because a disk can also replace a flushed block with them. */
+static int accept_if_torn(struct repair *r)
+{
+    static const uint8_t zeros[BLOCK_SIZE];
+    uint8_t data[BLOCK_SIZE], state = STORE_BLOCK_BAD;
+    uint32_t crc;
+    struct store_copy copy;
+    struct store_blocks one = {r->block, 1, data, &crc, &state};
+    int status = store_export(r->dt->store, &r->id, &one, &copy);
+    if (status != 0 || state != STORE_BLOCK_TORN)
+        return status != 0 ? status : -ERR_REFUSED;
+    if (memcmp(data, zeros, BLOCK_SIZE) != 0 ||
+        !store_is_unwritten(r->dt->store, &r->id, r->block)) {
+        if (target_create_marker(r->dt, TORN_FILE) != 0)
+            return -ERR_UNAVAILABLE;
+        r->is_unverified = true;
+    }
+    return store_accept_block(r->dt->store, &r->id, r->block);
+}
+
 /* No peer has supplied the block. The first case that applies decides:
  *   1. A peer was silent while witnesses are present, and the block was not lost before. The repair
  *      fails, to be tried again.
- *   2. This is a resolve, and the block may be torn. It is accepted as it is. The store says
- *      -ERR_REFUSED if no write can have torn it. A torn overwrite looks like bit rot in that
- *      block, so health reports it (P4).
+ *   2. This is a resolve, and the block may be torn. It is accepted as it is. A torn overwrite
+ *      looks like bit rot in that block, so health reports it (P4).
  *   3. A peer was silent, and this is no resolve. The repair fails, to be tried again. A resolve
  *      continues, because the only in-sync member cannot wait for ever.
  *   4. The block is recorded as lost. A peer that returns can still restore it. */
@@ -307,11 +318,8 @@ static int accept_or_lose_block(struct repair *r)
     if (r->lacks_reply && r->has_witnesses && !r->known)
         return -ERR_UNAVAILABLE;
     if (r->kind == REPAIR_RESOLVE)
-        status = store_accept_block(r->dt->store, &r->id, r->block);
+        status = accept_if_torn(r);
     r->accepted += status == 0;
-    r->is_unverified = status == 0 && !was_never_written(r);
-    if (r->is_unverified) /* on a full disk, only this process knows */
-        (void)target_create_marker(r->dt, TORN_FILE);
     if (status != -ERR_REFUSED)
         return status;
     if (r->lacks_reply && r->kind != REPAIR_RESOLVE)

@@ -4,6 +4,7 @@
  * damaged, and the servers start in random order. Each synced byte must be there. Health must name
  * the damaged disks, and no others. Sets of servers are masks. */
 #include "config.h"
+#include <errno.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -386,7 +387,18 @@ static void a_repeated_write_blames_no_disk(void)
     }
 }
 
-/* P4: no checksum tells bit rot from a torn write, if the block was just overwritten. */
+static bool has_refused_marker;
+
+static int refuse_marker(void *arg, const struct disk_call *call)
+{
+    bool refuses = call->kind == DISK_NAME && strstr(call->path, "/has-torn-blocks");
+    (void)arg;
+    has_refused_marker |= refuses;
+    return refuses ? ENOSPC : 0;
+}
+
+/* P4: no checksum tells bit rot from a torn write, if the block was just overwritten. The report
+ * must survive a full disk, and a kill before the next heartbeat. */
 static void report_as_torn(void (*spoil)(const struct place *p, uint64_t block))
 {
     struct sample s = sample_create("d/file", 1 << 20);
@@ -396,10 +408,19 @@ static void report_as_torn(void (*spoil)(const struct place *p, uint64_t block))
         machine_cut_power(all.at[i].drive->machine);
     spoil(&all.at[0], 1);
     world_sleep_us(10 * SECOND); /* or it would yield to the other, which still counts as up */
+    struct disk *disk = all.at[0].drive->disk;
+    disk_fault_fn *usual = disk->fault;
+    disk->fault = refuse_marker;
     machine_return_power(all.at[0].drive->machine);
     struct daemon *d = &all.at[0].drive->machine->daemons[CHUNKSERVER];
+    for (uint64_t end_us = world_now_us() + MINUTE; !has_refused_marker; world_sleep_us(MS))
+        EXPECT(world_now_us() < end_us);
+    world_sleep_us(30 * MS);
+    daemon_kill(d);
+    disk->fault = usual;
+    daemon_start(d);
     await_line(d, " chunk.unverified ");
-    daemon_kill(d); /* before its next heartbeat */
+    daemon_kill(d);
     daemon_start(d);
     AWAIT(health_says("TORN_WRITES"));
     machine_return_power(all.at[1].drive->machine);
