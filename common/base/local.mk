@@ -19,6 +19,7 @@ noinst_LIBRARIES += %D%/libbase.a
     %D%/kernel.c %D%/kernel.h \
     %D%/latency.c %D%/latency.h \
     %D%/layout.c %D%/layout.h \
+    %D%/lease_margin.h \
     %D%/ledger.c %D%/ledger.h \
     %D%/level.c %D%/level.h \
     %D%/list.h \

@@ -15,6 +15,7 @@
 #include "metaserver/sessions/changes.h"
 #include "metaserver/targets/targets.h"
 
+#include "common/base/lease_margin.h"
 #include "common/base/banned.h"
 
 enum {
@@ -29,7 +30,7 @@ static struct plan_options plan_options_of(const struct metaserver *m)
     struct fs_status counts;
     fs_get_status(m->fs, &counts);
     o.lease_ms = (uint32_t)m->options.lease;
-    o.margin_ms = LEASE_MARGIN_MS;
+    o.margin_ms = lease_margin_ms(m->options.lease);
     o.suspect_ms = SUSPECT_MS;
     if (fs_config(m->fs, CONFIG_down_out) != 0) /* else it is about to get its first value */
         o.down_out_ms = (uint32_t)fs_config(m->fs, CONFIG_down_out);

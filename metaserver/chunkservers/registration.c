@@ -30,6 +30,7 @@
 #include "metaserver/sessions/changes.h"
 #include "metaserver/targets/targets.h"
 
+#include "common/base/lease_margin.h"
 #include "common/base/banned.h"
 
 enum {
@@ -72,7 +73,7 @@ static bool is_served_elsewhere(const struct metaserver *m, const struct target 
         return false;
     const struct target_report *h = targets_report(m, known->id);
     uint64_t since_ms = h && h->heard_ms ? h->heard_ms : m->leader_ready_ms;
-    return loop_now_ms() < since_ms + m->options.lease + LEASE_MARGIN_MS;
+    return loop_now_ms() < since_ms + m->options.lease + lease_margin_ms(m->options.lease);
 }
 
 /* Records this try of a rival. True if the registered process was still heard a whole lease after
@@ -180,8 +181,8 @@ static bool may_register(struct metaserver *m, struct rpc_request *request)
     bool is_new_process = known && known->incarnation != ask.incarnation;
     /* After one lease the planner takes all silent targets offline together, which ends the wait.
      * If it cannot, this time limit does. */
-    bool is_overdue = loop_now_ms() >= m->leader_ready_ms + m->options.lease + LEASE_MARGIN_MS +
-                                           REGISTER_PATIENCE_MS;
+    bool is_overdue = loop_now_ms() >= m->leader_ready_ms + m->options.lease +
+                                           lease_margin_ms(m->options.lease) + REGISTER_PATIENCE_MS;
     if (is_new_process && !is_heard(m, known->id) && !is_overdue &&
         !all_others_are_known(m, known->id)) {
         rpc_reply_error(

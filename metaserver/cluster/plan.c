@@ -26,13 +26,14 @@
 
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
+#include "common/base/lease_margin.h"
 #include "common/base/banned.h"
 
 struct plan_options plan_options_default(void)
 {
     return (struct plan_options){
         .lease_ms = 3000,
-        .margin_ms = 500,
+        .margin_ms = lease_margin_ms(3000),
         .suspect_ms = 1250, /* two heartbeats of 500 ms and a half */
         .down_out_ms = 600000,
         .receptions_max = 2,

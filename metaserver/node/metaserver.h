@@ -29,7 +29,6 @@
 #define META_MARK_NAME "database.state"
 
 enum {
-    LEASE_MARGIN_MS = 500,
     SUSPECT_MS = 1500,
     META_TICK_MS = 100,
     META_TICK_COUNTS_MS = 300, /* at most this much of a gap between ticks counts as silence */

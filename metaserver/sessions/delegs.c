@@ -27,6 +27,7 @@
 #include "metaserver/sessions/stamping.h"
 #include "metaserver/sessions/state.h"
 
+#include "common/base/lease_margin.h"
 #include "common/base/banned.h"
 
 struct waiting_claim {
@@ -215,7 +216,7 @@ void delegs_dropped(struct metaserver *m, uint64_t session)
  * serving reads and judging locks, even if it has not heard of its end (L53). */
 static uint64_t harmless_at(const struct metaserver *m, uint64_t lost_ms, uint64_t heard_ms)
 {
-    uint64_t fenced_ms = lost_ms + m->options.lease + LEASE_MARGIN_MS;
+    uint64_t fenced_ms = lost_ms + m->options.lease + lease_margin_ms(m->options.lease);
     return fenced_ms > heard_ms + HOLDER_SILENT_MS ? fenced_ms : heard_ms + HOLDER_SILENT_MS;
 }
 

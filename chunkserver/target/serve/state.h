@@ -32,8 +32,7 @@ enum {
     HEARTBEAT_MS = 500,
     HANG_MS = 60000, /* disk_target_config.hang_ms */
     HEARTBEAT_DEADLINE_MS = 1500,
-    LEASE_DEFAULT_MS = 3000, /* until the leader has told its own */
-    LEASE_MARGIN_MS = 500,
+    LEASE_DEFAULT_MS = 3000,     /* until the leader has told its own */
     REPAIR_MS = 10000,           /* then another server is asked for a good block */
     READ_SIZE_MAX = 4 << 20,     /* a frame's payload */
     NOWAIT_SIZE_MAX = 256 << 10, /* larger reads are copied on a worker: they would hold the loop */

@@ -13,6 +13,7 @@
 #include "chunkserver/chain/views.h"
 #include "common/base/asan.h"
 #include "common/base/xalloc.h"
+#include "common/base/lease_margin.h"
 #include "common/base/banned.h"
 #include "common/ring/ring.h"
 
@@ -85,8 +86,8 @@ void target_table_log(struct disk_target *dt)
 static void send_view_to_chain(struct disk_target *dt, const struct view_before *before)
 {
     struct chain_event e = {.kind = CHAIN_EVENT_VIEW};
-    if (!view_make(&dt->table, dt->target, before, dt->heartbeat.lease_ms + LEASE_MARGIN_MS,
-                   &e.u.view))
+    uint32_t fence_ms = dt->heartbeat.lease_ms + lease_margin_ms(dt->heartbeat.lease_ms);
+    if (!view_make(&dt->table, dt->target, before, fence_ms, &e.u.view))
         return;
     const struct chain_shard_view *v = &e.u.view;
     for (unsigned i = 1; i < v->member_count; i++)

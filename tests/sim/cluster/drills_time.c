@@ -201,18 +201,24 @@ static void a_disk_goes_back_after_a_wrong_clock(void)
     batch_check(&b);
 }
 
+static void restart_with_option(unsigned number, const char *option)
+{
+    struct machine *server = site.servers[number];
+    char text[2048];
+    size_t size = files_read(server->host, METASERVER_CONF, 0, text, sizeof text / 2);
+    (void)snprintf(text + size, sizeof text - size, "%s", option);
+    daemon_stop(metaserver(number));
+    files_write(server->host, METASERVER_CONF, slice_str(text));
+    daemon_start(metaserver(number));
+    expect_healing();
+}
+
 /* Only the leader has this option. It is cut off with its chunkserver, whose lease must end before
  * the others go on without it. */
 static void expect_lease_of_the_others(const char *option)
 {
     struct machine *server = site.servers[1];
-    char text[2048];
-    size_t size = files_read(server->host, METASERVER_CONF, 0, text, sizeof text / 2);
-    (void)snprintf(text + size, sizeof text - size, "%s", option);
-    daemon_stop(metaserver(1));
-    files_write(server->host, METASERVER_CONF, slice_str(text));
-    daemon_start(metaserver(1));
-    expect_healing();
+    restart_with_option(1, option);
     make_leader(server);
     chunkservers_stop(1, 2);
     chunkservers_start(1, 2);
@@ -236,6 +242,22 @@ static void one_metaserver_has_a_long_election(void)
 static void one_metaserver_has_a_long_lease(void)
 {
     expect_lease_of_the_others("[cluster]\nlease = 20s\n");
+}
+
+/* A chunkserver with a slow clock counts a long lease seconds longer, so the leader must wait. */
+static void a_long_lease_has_a_long_margin(void)
+{
+    restart_with_option(0, "[cluster]\nlease = 24s\n");
+    world_sleep_us(5 * SECOND);
+    site.bad_path_count++;
+    site.servers[1]->host->loss_percent = 100;
+    await_line(chunkserver(1), " lease.lost ");
+    uint64_t lost_us = world_now_us();
+    await_line(metaserver(0), " target.offline ");
+    EXPECT(world_now_us() > lost_us + 3 * SECOND);
+    site.servers[1]->host->loss_percent = 0;
+    site.bad_path_count--;
+    expect_healing();
 }
 
 /* Terms start from the clock, and never fall again. From 2106 on they have more than 32 bits. */
@@ -546,6 +568,7 @@ const struct drill time_drills[] = {
     DRILL(a_disk_goes_back_after_a_wrong_clock, 2, 1, 2),
     DRILL(one_metaserver_has_a_long_election, 3, 1, 2, .metaservers = 3),
     DRILL(one_metaserver_has_a_long_lease, 3, 1, 2, .metaservers = 3),
+    DRILL(a_long_lease_has_a_long_margin, 3, 1, 2, .metaservers = 1),
     DRILL(a_metaserver_boots_in_the_next_century, 3, 1, 2),
     DRILL(the_trash_outlives_a_clock_that_was_behind, 3, 1, 2),
     DRILL(the_trash_outlives_a_shortened_hold, 2, 1, 2),
