@@ -21,10 +21,12 @@
  *   may_outrun_mark  it may create a chunk on a disk that has filled faster than the leader could
  *                    mark it as full. The client tries again.
  *
+ * A later member refuses nothing. If its disk has outrun the mark, it delays its ack instead.
+ *
  * The *reserve* is the part of a disk that ordinary writes leave free. */
 #include <stdlib.h>
 
-#include "chunkserver/target/serve/serve.h"
+#include "chunkserver/target/serve/co.h"
 #include "common/base/check.h"
 #include "common/base/xalloc.h"
 #include "common/base/banned.h"
@@ -33,27 +35,38 @@ enum {
     /* More than is used between two measurements of the space. */
     INODES_FEW = 16384,
     BYTES_FEW = 256 << 20,
-    /* The leader marks a disk with 5 % left as full (metaserver/cluster/capacity.c). */
-    PERCENT_UNMARKED = 4,
+    /* The leader marks a disk with 5 % left as full (metaserver/cluster/capacity.c). It rounds
+     * the bytes, but counts the inodes exactly. */
+    BYTES_UNMARKED_PERCENT = 4,
+    INODES_UNMARKED_PERCENT = 5,
+    /* Enough for a heartbeat and a plan, and half of the time after which a member is reported. */
+    ACK_DELAY_MAX_MS = 2000,
+    ACK_LOOK_MS = 100,
 };
 
-/* True if less than PERCENT_UNMARKED of the bytes or of the inodes would be free after using so
- * many more. The disk is then well past the point at which the leader marks it as full. */
+/* True if the disk would be past the point at which the leader marks it as full, after using so
+ * many more bytes and inodes. */
 static bool is_past_mark(const struct store_space *s, uint64_t bytes, uint64_t inodes)
 {
-    return s->bytes_free < s->bytes_total / 100 * PERCENT_UNMARKED + bytes ||
+    return s->bytes_free < s->bytes_total / 100 * BYTES_UNMARKED_PERCENT + bytes ||
            (s->inodes_total > 0 &&
-            s->inodes_free < s->inodes_total * PERCENT_UNMARKED / 100 + inodes);
+            s->inodes_free < s->inodes_total * INODES_UNMARKED_PERCENT / 100 + inodes);
 }
 
 /* D21: new files avoid a disk once it is marked as full. That takes a heartbeat, a plan and a log
  * entry, in which time a small disk could fill up. So new chunks wait for the mark, and what is
  * left then serves the files that have already begun here. */
-static bool must_await_mark(struct pending *p)
+static int check_mark(void *store)
 {
     struct store_space space;
-    return p->may_outrun_mark && store_space(p->dt->store, &space) == 0 &&
-           is_past_mark(&space, 0, 0);
+    return store_space(store, &space) == 0 && is_past_mark(&space, 0, 0) ? -ERR_NO_SPACE : 0;
+}
+
+/* False if the last measurement shows that a write with these flags need not wait for the mark. */
+static bool may_outrun_mark(const struct disk_target *dt, const struct chunk_id *id, uint32_t flags)
+{
+    return dt->heartbeat.may_mark_full && (flags & CHUNK_WRITE_CREATE) && !chunk_id_compacts(id) &&
+           is_past_mark(&dt->housekeeping.space, BYTES_FEW, INODES_FEW);
 }
 
 /* True if a replica of `length` bytes has lost its end, and the write would turn the missing bytes
@@ -99,7 +112,9 @@ static int check_write(struct pending *p)
         p->lacks_room = !store_has_place(p->dt->store, &m.id, m.offset, m.length);
     if (status == 0 && p->counts_inodes && !p->lacks_room)
         p->lacks_room = !store_has_inode(p->dt->store, &m.id);
-    return status == 0 && !p->lacks_room && must_await_mark(p) ? -ERR_BUSY : status;
+    if (status == 0 && !p->lacks_room && p->may_outrun_mark && check_mark(p->dt->store) != 0)
+        status = -ERR_BUSY;
+    return status;
 }
 
 /* True if this target is the head, and the shard has lost blocks. No member can store a write or a
@@ -256,8 +271,7 @@ void checks_start_write(struct pending *p, struct chain_event *e)
     p->reserves = (m->flags & CHUNK_WRITE_RESERVE) && m->crcs.size != 0; /* else it releases */
     p->meets_loss = may_meet_loss(p->dt, &m->shard);
     p->counts_inodes = space->inodes_total > 0 && space->inodes_free < INODES_FEW;
-    p->may_outrun_mark = p->dt->heartbeat.may_mark_full && (m->flags & CHUNK_WRITE_CREATE) &&
-                         !chunk_id_compacts(&m->id) && is_past_mark(space, BYTES_FEW, INODES_FEW);
+    p->may_outrun_mark = may_outrun_mark(p->dt, &m->id, m->flags);
     check_space(p, m);
     bool has_flag = p->meets_loss || p->lacks_room || p->may_hide_loss || p->counts_inodes ||
                     p->may_outrun_mark;
@@ -299,4 +313,38 @@ void checks_start_change(struct pending *p, struct chain_event *e)
         check_start(p, clear_check_run);
     else
         pending_submit(p, e);
+}
+
+/* ---- later members ---- */
+
+struct late_ack {
+    struct rpc_request *request;
+    struct msg_chunk_write_r reply;
+};
+
+static void ack_after_mark(struct co *co, void *take_ack)
+{
+    struct late_ack *ack = take_ack;
+    struct disk_target *dt = co->dt;
+    bool waits = co_work(co, dt->pool, check_mark, dt->store) == -ERR_NO_SPACE;
+    while (waits && dt->heartbeat.may_mark_full &&
+           loop_now_ms() < ack->request->received_ms + ACK_DELAY_MAX_MS)
+        waits = co_sleep_ms(co, ACK_LOOK_MS) == 0;
+    co_reply(co, ack->request, 0, MESSAGE_OF(chunk_write_r, &ack->reply));
+    free(ack);
+}
+
+/* The member must store what the head has accepted. But the writer waits for the ack, and so begins
+ * its next file only after the mark. To the chain, that is a slow link. The ack of a reservation
+ * has a result, so no other may overtake it. */
+bool checks_delay_ack(struct pending *p, const struct msg_chunk_write_r *reply)
+{
+    struct msg_chain_op m;
+    if (p->rpc->code != MSG_chain_op || decode_chain_op(p->rpc->body, &m) != 0 ||
+        (m.flags & CHUNK_WRITE_RESERVE) || !may_outrun_mark(p->dt, &m.id, m.flags))
+        return false;
+    struct late_ack *ack = xmalloc(sizeof *ack);
+    *ack = (struct late_ack){p->rpc, *reply};
+    co_start_queued(p->dt, &p->dt->cos.late_acks, ack_after_mark, ack);
+    return true;
 }

@@ -107,11 +107,13 @@ void cos_create(struct disk_target *dt)
     all->checks.running_max = CO_CHECKS_MAX;
     all->comparisons.running_max = CO_COMPARISONS_MAX;
     all->benches.running_max = 1;
+    all->late_acks.running_max = CO_LATE_ACKS_MAX;
     list_init(&all->running);
     list_init(&all->core_jobs.waiting);
     list_init(&all->checks.waiting);
     list_init(&all->comparisons.waiting);
     list_init(&all->benches.waiting);
+    list_init(&all->late_acks.waiting);
 }
 
 void cos_trim(struct disk_target *dt)
@@ -147,6 +149,7 @@ void cos_assert(const struct disk_target *dt)
     queue_assert(dt, &dt->cos.checks);
     queue_assert(dt, &dt->cos.comparisons);
     queue_assert(dt, &dt->cos.benches);
+    queue_assert(dt, &dt->cos.late_acks);
     CHECK(tasks_stack_count(dt->cos.tasks) <= STACKS_MAX);
 }
 

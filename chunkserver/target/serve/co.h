@@ -24,6 +24,7 @@ enum {
     CO_CORE_JOBS_MAX = 128,
     CO_CHECKS_MAX = 32,      /* checks of a chunk for a tool, and hashes for a peer */
     CO_COMPARISONS_MAX = 16, /* for resyncs */
+    CO_LATE_ACKS_MAX = 16,   /* as many as there are workers to measure the space */
 };
 
 struct co;

@@ -186,6 +186,8 @@ void reply_write(struct pending *p, struct chunk_version version, const struct s
                                   .reserved = p->reserved,
                                   .frees_space = p->dt->heartbeat.frees_space};
     metric_add(&p->dt->metrics.write_bytes, p->payload_size);
+    if (checks_delay_ack(p, &m))
+        return;
     bytes_clear(&p->dt->body);
     encode_chunk_write_r(&p->dt->body, &m);
     rpc_reply(p->rpc, MSG_chunk_write_r, bytes_slice(&p->dt->body), NULL, 0);

@@ -32,6 +32,9 @@ pending_reply_fn reply_empty, reply_write, reply_read, reply_witness, reply_inve
  * it to the core. */
 void checks_start_write(struct pending *p, struct chain_event *e);
 void checks_start_change(struct pending *p, struct chain_event *e);
+/* True if p->rpc is a forward whose ack may have to wait until the leader has marked this disk as
+ * full. It then takes that request, and sends `reply` later. */
+bool checks_delay_ack(struct pending *p, const struct msg_chunk_write_r *reply);
 
 /* ---- chain_driver.c ---- */
 

@@ -152,7 +152,7 @@ struct co_queue {
 struct coroutines {
     struct tasks *tasks;
     struct list running; /* struct co */
-    struct co_queue core_jobs, checks, comparisons, benches;
+    struct co_queue core_jobs, checks, comparisons, benches, late_acks;
 };
 
 struct peers {

@@ -438,26 +438,55 @@ static void a_reservation_gets_the_dead_blocks(void)
     sample_close(handle);
 }
 
-/* The files come so fast that the disk would be full before the leader has marked it. */
-static void one_disk_runs_out_of_inodes(void)
+static struct {
+    uint64_t directory;
+    unsigned files_left, writers;
+} rush;
+
+static void write_small_files(void *arg)
 {
-    enum { RESERVE = 64, LEFT = 40 };
-    struct disk *d = site.servers[0]->drives[0].disk;
-    d->inodes = 600;
-    d->foreign_inodes = d->inodes - d->used_inodes - RESERVE - LEFT;
-    world_sleep_us(15 * SECOND);
-    uint64_t directory = inode_of("d");
-    for (unsigned i = 0; i < 200; i++) {
+    (void)arg;
+    while (rush.files_left > 0) {
         uint8_t data[NAME_SIZE] = {0};
-        (void)snprintf((char *)data, sizeof data, "%u", i);
-        struct call *create = CALL(create, .inode = directory, .name = (char *)data,
+        (void)snprintf((char *)data, sizeof data, "%u", rush.files_left--);
+        struct call *create = CALL(create, .inode = rush.directory, .name = (char *)data,
                                    .flags = OPEN_WRITE | OPEN_EXCLUSIVE);
         must_call(create);
         must_call(CALL(write, .handle = create->handle, .size = sizeof data, .data = data));
         must_call(CALL(flush, .handle = create->handle));
         must_call(CALL(release, .handle = create->handle));
     }
+    rush.writers--;
+}
+
+/* The files come so fast that the disk would be full before the leader has marked it. No disk may
+ * be reported for the wait. */
+static void use_up_inodes(uint64_t inodes, uint64_t left, unsigned writers, unsigned files)
+{
+    enum { RESERVE = 64 };
+    struct disk *d = site.servers[0]->drives[0].disk;
+    d->inodes = inodes;
+    d->foreign_inodes = d->inodes - d->used_inodes - RESERVE - left;
+    world_sleep_us(15 * SECOND);
+    rush.directory = inode_of("d");
+    rush.files_left = files;
+    for (rush.writers = 0; rush.writers < writers; rush.writers++)
+        world_spawn(write_small_files, NULL);
+    AWAIT(rush.writers == 0);
     AWAIT(daemon_has_logged(metaserver(0), "full: new files are placed on other disks"));
+    for (unsigned i = 0; i < site.server_count; i++)
+        EXPECT(!daemon_has_logged(chunkserver(i), "member.silent"));
+}
+
+static void one_disk_runs_out_of_inodes(void)
+{
+    use_up_inodes(600, 40, 1, 200);
+}
+
+/* Many of these writers reach the disk only as a later member of their chains. */
+static void many_writers_use_up_one_disk(void)
+{
+    use_up_inodes(800, 80, 32, 400);
 }
 
 const struct drill space_drills[] = {
@@ -477,5 +506,6 @@ const struct drill space_drills[] = {
     DRILL(dead_blocks_are_free, 2, 1, 2),
     DRILL(a_reservation_gets_the_dead_blocks, 2, 1, 2),
     DRILL(one_disk_runs_out_of_inodes, 3, 1, 2),
+    DRILL(many_writers_use_up_one_disk, 3, 1, 2),
     {NULL, NULL, {0}},
 };
