@@ -64,12 +64,23 @@ static unsigned list_helpers(void *arg, struct rpc_peer *rpc,
     return count;
 }
 
+/* True if a request has made progress, which only a slow one does. The turns of a connection on a
+ * shared link can be seconds apart, so silence then proves nothing, and a read that moves would
+ * travel twice (B21). It still moves at its own time limit, or with a new table. */
+static bool is_link_slow(const struct client *c)
+{
+    LIST_EACH_OF(const struct chunk_io, io, &c->peers->calling, node)
+        if (io->moved_ms > io->called_ms)
+            return true;
+    return false;
+}
+
 static void on_route(void *arg, struct rpc_peer *rpc, enum rpc_route_event event, const char *via)
 {
     struct chunk_peer *peer = arg;
     (void)rpc, (void)via;
     client_tell_route(peer->c, event, peer->address);
-    if (event == RPC_ROUTE_SILENT)
+    if (event == RPC_ROUTE_SILENT && !is_link_slow(peer->c))
         chunk_io_silent(peer->c, peer->target);
 }
 

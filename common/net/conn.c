@@ -17,14 +17,17 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/clamp.h"
 #include "common/base/xalloc.h"
 #include "common/net/conn_internal.h"
 #include "common/net/sock.h"
 #include "common/base/banned.h"
 
 enum {
-    MIN_BYTES_PER_MS = 256, /* 256 KiB/s: slower than that, a frame is not worth its memory */
-    FLUSH_CALLS_MAX = 4,    /* then other connections get their turn */
+    /* Slower than that, a frame is not worth its memory. It is the share of one of 300 connections
+     * on 10 Mbit/s. */
+    MIN_BYTES_PER_MS = 4,
+    FLUSH_CALLS_MAX = 4, /* then other connections get their turn */
 };
 
 void conn_enter(struct conn *conn)
@@ -285,9 +288,11 @@ static const char *overdue(struct conn *conn, uint64_t now_ms)
         uint64_t started_ms, size;
         if (has_output(conn) && now_ms > conn->sent_ms + conn->stall_timeout_ms)
             return "is not reading the data sent to it";
-        if (conn_receive_partial(conn, &started_ms, &size) &&
-            now_ms > started_ms + conn->stall_timeout_ms + size / MIN_BYTES_PER_MS)
-            return "stopped sending in the middle of a message";
+        if (conn_receive_partial(conn, &started_ms, &size)) {
+            uint64_t due_ms = started_ms + size / MIN_BYTES_PER_MS;
+            if (now_ms > clamp_u64(conn->heard_ms, started_ms, due_ms) + conn->stall_timeout_ms)
+                return "stopped sending in the middle of a message";
+        }
     }
     if (conn->idle_timeout_ms && conn->queue.bytes == 0 &&
         now_ms > conn->heard_ms + conn->idle_timeout_ms &&

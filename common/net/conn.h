@@ -48,7 +48,7 @@ struct conn_options {
     void *arg;
     uint64_t queue_bytes_high; /* above: stop reading until half of it has left; 0 = never */
     unsigned idle_timeout_ms;  /* 0 = none */
-    unsigned stall_timeout_ms; /* 0 = none; a frame's bytes must also come at 256 KiB/s */
+    unsigned stall_timeout_ms; /* 0 = none; a frame's bytes must also come at 4 KiB/s */
     /* Closing discards the bytes that the peer has not acknowledged. Else the kernel could deliver
      * an old write after a newer one (B1). */
     bool aborts;

@@ -27,6 +27,32 @@ static void tool_on_a_slow_link(void)
     links_copy_out(110, MIB);
 }
 
+/* Takes the turns of 96 other connections on the operator's link: those of 32 more commands. */
+static void crowd_link(void *is_crowded)
+{
+    for (; *(bool *)is_crowded; world_sleep_us(10 * MS))
+        if (site.admin->receives_until_us < world_now_us() + 100 * MS)
+            site.admin->receives_until_us = world_now_us() + 96 * 13 * MS;
+}
+
+static void crowd_link_soon(void *is_crowded)
+{
+    world_sleep_us(SECOND);
+    crowd_link(is_crowded);
+}
+
+/* The turns of each connection are so far apart that its server seems silent in between. */
+static void tool_on_a_crowded_link(void)
+{
+    static bool is_crowded;
+    links_copy_in(6, MIB);
+    site.admin->link_mbit = SLOW_MBIT;
+    is_crowded = true;
+    world_spawn(crowd_link_soon, &is_crowded);
+    links_copy_out(6, MIB);
+    is_crowded = false;
+}
+
 static void mount_on_a_slow_link(void)
 {
     struct sample s = sample_put("d/f", 20 * MIB);
@@ -200,9 +226,15 @@ static void bench_names_the_far_end(void)
 }
 
 const struct drill link_drills[] = {
-    DRILL(bench_names_the_far_end, 2, 1, 2),    DRILL(tool_on_a_slow_link, 2, 1, 1),
-    DRILL(mount_on_a_slow_link, 2, 1, 2),       DRILL(chains_on_slow_links, 3, 2, 3),
-    DRILL(resync_on_slow_links, 2, 1, 2),       DRILL(adoption_on_slow_links, 2, 1, 2),
-    DRILL(cold_parts_on_slow_links, 3, 2, 2),   DRILL(sparse_adoption_on_slow_links, 2, 1, 2),
-    DRILL(cold_fetch_outlasts_a_read, 3, 2, 2), {NULL, NULL, {0}},
+    DRILL(bench_names_the_far_end, 2, 1, 2),
+    DRILL(tool_on_a_slow_link, 2, 1, 1),
+    DRILL(mount_on_a_slow_link, 2, 1, 2),
+    DRILL(chains_on_slow_links, 3, 2, 3),
+    DRILL(resync_on_slow_links, 2, 1, 2),
+    DRILL(adoption_on_slow_links, 2, 1, 2),
+    DRILL(cold_parts_on_slow_links, 3, 2, 2),
+    DRILL(sparse_adoption_on_slow_links, 2, 1, 2),
+    DRILL(cold_fetch_outlasts_a_read, 3, 2, 2),
+    DRILL(tool_on_a_crowded_link, 3, 1, 2),
+    {NULL, NULL, {0}},
 };
