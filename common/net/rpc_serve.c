@@ -430,6 +430,10 @@ static void on_message(void *arg, struct conn_message *message)
 {
     struct rpc_session *session = arg;
     uint64_t bytes = (uint64_t)message->header.body_size + message->header.payload_size;
+    if (session->is_dismissed) {
+        rpc_session_return(session, bytes);
+        return;
+    }
     if (session->has_hello && message->header.code != MSG_hello &&
         message->header.code != MSG_ping && message->header.code != MSG_reach &&
         message->header.code != MSG_take_keys) {

@@ -333,8 +333,10 @@ void rpc_server_disconnect(struct rpc_server *server, uint64_t connection)
 {
     CHECK_OBJ(server, RPC_SERVER_MAGIC);
     LIST_EACH_OF(struct rpc_session, session, &server->sessions, node) {
-        if (session->remote.connection == connection)
-            loop_defer_schedule(&session->disconnect);
+        if (session->remote.connection != connection)
+            continue;
+        session->is_dismissed = true;
+        loop_defer_schedule(&session->disconnect);
     }
 }
 

@@ -144,8 +144,8 @@ unsigned rpc_server_request_count(const struct rpc_server *server);
 /* Lists the relayed connections by host and destination, as many as fit. "10.0.0.5 3 10.0.0.7 3 "
  * means two hosts that do not reach node 3 directly. */
 void rpc_server_relays(struct rpc_server *server, char *ret_text, size_t size);
-/* Closes the connection with this remote->connection, if it is still there. Its event comes later.
- */
+/* Closes the connection with this remote->connection, if it is still there. No further request of
+ * it is dispatched, even one that has arrived. Its event comes later. */
 void rpc_server_disconnect(struct rpc_server *server, uint64_t connection);
 /* Calls `fn` with remote->connection of each connection that is not read because its client has
  * used up its share of time. `fn` must not call the server. */

@@ -63,6 +63,7 @@ struct rpc_session {
     struct uuid meeting;     /* sock_meeting at this end, to compare with the hello */
     struct loop_timer hello_timer;
     struct loop_defer disconnect; /* rpc_server_disconnect */
+    bool is_dismissed;            /* by that function, so no further frame of it is served */
     struct relay *relay;          /* while a relay is being set up for this connection */
     bool has_hello, is_reported;
     bool is_client; /* counted in client_count */

@@ -30,6 +30,10 @@ static void dispatch(void *arg, struct rpc_request *request)
         payload = (struct net_slice){f.bulk, 0, 1 << 20};
         rpc_reply(request, CODE_BULK, slice_of(NULL, 0), &payload, 1);
         break;
+    case CODE_DISCONNECT:
+        rpc_server_disconnect(f.server, request->remote->connection);
+        rpc_request_drop(request);
+        break;
     case CODE_ERROR:
         rpc_reply_error(request, -ERR_NO_SPACE, "disk full", "10.0.0.1:7001");
         break;

@@ -13,11 +13,12 @@
 
 /* How the test server treats requests: by message code, whatever their body. */
 enum {
-    CODE_ECHO = 0x7001,  /* body and payload come back */
-    CODE_HOLD = 0x7002,  /* kept in fixture.held until the test answers it */
-    CODE_ERROR = 0x7003, /* ERR_NO_SPACE "disk full" */
-    CODE_BULK = 0x7004,  /* answered with 1 MiB */
-    CODE_SINK = 0x7005,  /* answered with nothing */
+    CODE_ECHO = 0x7001,       /* body and payload come back */
+    CODE_HOLD = 0x7002,       /* kept in fixture.held until the test answers it */
+    CODE_ERROR = 0x7003,      /* ERR_NO_SPACE "disk full" */
+    CODE_BULK = 0x7004,       /* answered with 1 MiB */
+    CODE_SINK = 0x7005,       /* answered with nothing */
+    CODE_DISCONNECT = 0x7006, /* the server closes the connection */
 };
 
 enum { HELD_MAX = 4096 };

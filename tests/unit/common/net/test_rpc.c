@@ -211,6 +211,19 @@ static void peer_killed_in_the_middle(void)
     rpc_peer_destroy(peer);
 }
 
+/* L76: not even a request that has arrived together with the last one. */
+static void nothing_is_served_after_a_disconnect(void)
+{
+    fixture_serve(NULL);
+    struct rpc_peer *peer = fixture_peer();
+    struct outcome o = {0};
+    (void)call(peer, CODE_DISCONNECT, "", 0, &o);
+    (void)call(peer, CODE_ECHO, "", 0, &o);
+    CU_ASSERT(wait_for(&o.count, 2));
+    CU_ASSERT_EQUAL(f.served, 1);
+    rpc_peer_destroy(peer);
+}
+
 /* Answers to a connection that is gone go into the void. */
 static void late_answers_go_into_the_void(void)
 {
@@ -288,17 +301,18 @@ static void destroyed_from_a_callback(void)
     CU_ASSERT_EQUAL(o.good, 1);
 }
 
-#define TESTS(T)                     \
-    T(a_call_is_answered)            \
-    T(payloads_come_back)            \
-    T(ten_thousand_pipelined_calls)  \
-    T(deadlines_end_calls)           \
-    T(cancelled_calls_stay_silent)   \
-    T(unreachable_then_reconnected)  \
-    T(peer_killed_in_the_middle)     \
-    T(late_answers_go_into_the_void) \
-    T(oneway_frames_arrive)          \
-    T(names_are_resolved)            \
+#define TESTS(T)                            \
+    T(a_call_is_answered)                   \
+    T(payloads_come_back)                   \
+    T(ten_thousand_pipelined_calls)         \
+    T(deadlines_end_calls)                  \
+    T(cancelled_calls_stay_silent)          \
+    T(unreachable_then_reconnected)         \
+    T(peer_killed_in_the_middle)            \
+    T(nothing_is_served_after_a_disconnect) \
+    T(late_answers_go_into_the_void)        \
+    T(oneway_frames_arrive)                 \
+    T(names_are_resolved)                   \
     T(destroyed_from_a_callback)
 static CU_TestInfo tests[] = {
 #define T(name) {#name, name},
